@@ -128,3 +128,19 @@ func ExampleElection_Run() {
 	// migrating the database once
 	// <nil>
 }
+
+func ExampleResourceLock() {
+	ctx := context.Background()
+	e, _ := election.New(memory.New(), lock.SystemRuntime{}, "controller", election.Config{Lock: lock.Config{Owner: "pod-1", TTL: 15 * time.Second}})
+	defer e.Close(ctx)
+
+	// In a controller this type is resourcelock.LeaderElectionRecord, and the result is the Lock
+	// of a leaderelection.LeaderElectionConfig, which makes the calls below.
+	type record struct{ HolderIdentity string }
+	resource := election.NewResourceLock[record](e)
+
+	err := resource.Update(ctx, record{resource.Identity()})
+	leader, _, _ := resource.Get(ctx)
+	fmt.Println(leader.HolderIdentity, resource.Token(), err)
+	// Output: pod-1 1 <nil>
+}

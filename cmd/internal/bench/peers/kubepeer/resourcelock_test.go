@@ -1,0 +1,98 @@
+package kubepeer
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"k8s.io/client-go/tools/leaderelection"
+	"k8s.io/client-go/tools/leaderelection/resourcelock"
+
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/lock/election"
+)
+
+// These tests of election.ResourceLock are here because no other module compiles client-go's leader election.
+
+// bubbleRuntime is on the clock of a synctest bubble.
+type bubbleRuntime struct{ lock.SystemRuntime }
+
+func (bubbleRuntime) Now() time.Duration { return time.Duration(time.Now().UnixNano()) }
+
+func (bubbleRuntime) Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return context.Cause(ctx)
+}
+
+// controller runs client-go's leader election with its usual settings. Its writes take as long as delay says.
+type controller struct {
+	lock.Store
+	delay atomic.Int64
+	token atomic.Uint64 // while it leads
+	stop  context.CancelFunc
+}
+
+func (c *controller) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	time.Sleep(time.Duration(c.delay.Swap(0)))
+	return c.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+func startController(t *testing.T, store lock.Store, owner string, ttl time.Duration) *controller {
+	t.Helper()
+	ctx, stop := context.WithCancel(t.Context())
+	c := &controller{Store: store, stop: stop}
+	e, err := election.New(c, bubbleRuntime{}, "k", election.Config{Lock: lock.Config{Owner: owner, TTL: ttl}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = e.Close(context.Background()) })
+	resource := election.NewResourceLock[resourcelock.LeaderElectionRecord](e)
+	go leaderelection.RunOrDie(ctx, leaderelection.LeaderElectionConfig{
+		Lock: resource, LeaseDuration: 15 * time.Second, RenewDeadline: 10 * time.Second, RetryPeriod: 2 * time.Second, ReleaseOnCancel: true,
+		Callbacks: leaderelection.LeaderCallbacks{
+			OnStartedLeading: func(context.Context) { c.token.Store(resource.Token()) },
+			OnStoppedLeading: func() { c.token.Store(0) },
+		},
+	})
+	synctest.Wait()
+	return c
+}
+
+func TestClientGoElectsWithAResourceLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memory.New()
+		var all []*controller
+		start := func(owner string) { all = append(all, startController(t, store, owner, 15*time.Second)) }
+		after := func(d time.Duration, what string, tokens ...uint64) {
+			time.Sleep(d)
+			for i, want := range tokens {
+				if got := all[i].token.Load(); got != want {
+					t.Errorf("%s: controller %d has token %d, want %d", what, i, got, want)
+				}
+			}
+		}
+		start("a")
+		start("b")
+		after(time.Minute, "the first leads", 1, 0)
+		all[0].delay.Store(int64(time.Minute))
+		after(25*time.Second, "it stands still, and is replaced after one lease", 1, 2)
+		start("c")
+		after(time.Minute, "it goes on, stops, and leaves the lock of the next one alone", 0, 2, 0)
+		all[1].stop()
+		after(5*time.Second, "who is cancelled releases the lock", 0, 0, 3)
+	})
+}
+
+func TestClientGoDoesNotLeadWithAShorterLeaseThanItCountsOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if token := startController(t, memory.New(), "a", 5*time.Second).token.Load(); token != 0 {
+			t.Errorf("it leads with token %d", token)
+		}
+	})
+}

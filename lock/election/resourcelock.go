@@ -1,0 +1,118 @@
+package election
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockproof/lockproof/lock"
+)
+
+// ResourceLock lets the leader election of client-go, and so controller-runtime, use an Election in place of its
+// Lease, on any store. With R = resourcelock.LeaderElectionRecord it is a resourcelock.Interface; the type is a
+// parameter so that this package need not import client-go.
+//
+// The leader then has a fencing token, never gives up the lock of its successor, and excludes those who use Run or
+// Campaign. But client-go still decides when a leader stops working, which after a pause is up to RenewDeadline too late.
+//
+// A ResourceLock serves one term. To campaign again, make another.
+type ResourceLock[R any] struct {
+	e     *Election
+	lease atomic.Pointer[lock.Lease]
+	led   atomic.Bool // client-go was told that it leads
+}
+
+// leaderRecord is what matters here of a resourcelock.LeaderElectionRecord, by its names in JSON.
+type leaderRecord struct {
+	Holder  string `json:"holderIdentity"`
+	Seconds int64  `json:"leaseDurationSeconds"`
+}
+
+// NewResourceLock returns a ResourceLock. client-go needs the election's Lock.Owner to be set and unique, and its
+// LeaseDuration must not be longer than Lock.TTL.
+func NewResourceLock[R any](e *Election) *ResourceLock[R] { return &ResourceLock[R]{e: e} }
+
+// Get returns who leads, and bytes that change for as long as that one must be left alone. Before the term it
+// tries to acquire the lock: client-go would call Update only after it has waited for a lease itself, and the lock would
+// then wait for another.
+func (r *ResourceLock[R]) Get(ctx context.Context) (*R, []byte, error) {
+	record := leaderRecord{Holder: r.Identity(), Seconds: int64((r.e.cfg.Lock.TTL + time.Second - 1) / time.Second)}
+	var held *lock.HeldError
+	if _, err := r.term(ctx); errors.As(err, &held) {
+		record.Holder = held.Owner
+	} else if err != nil {
+		return nil, nil, err
+	}
+	theirs := new(R)
+	return theirs, fmt.Append(nil, record.Holder, r.e.rt.Now()), convert(record, theirs)
+}
+
+// Create does what Update does.
+func (r *ResourceLock[R]) Create(ctx context.Context, record R) error { return r.Update(ctx, record) }
+
+// Update renews the lease of this process, or releases it if the record names no holder. Once the lease has ended
+// the error matches lock.ErrLost, or lock.ErrReleased.
+func (r *ResourceLock[R]) Update(ctx context.Context, theirs R) error {
+	var record leaderRecord
+	if err := convert(theirs, &record); err != nil {
+		return err
+	}
+	lease, err := r.term(ctx)
+	if err != nil {
+		return err
+	}
+	if record.Holder == "" {
+		return lease.Release(ctx)
+	}
+	if d, ttl := time.Duration(record.Seconds)*time.Second, r.e.cfg.Lock.TTL; d > ttl {
+		return errors.Join(fmt.Errorf("election %q: LeaseDuration %s must not be longer than Lock.TTL %s", r.e.name, d, ttl), lease.Release(ctx))
+	}
+	if err := lease.Renew(ctx); err != nil {
+		return err
+	}
+	r.led.Store(true)
+	return nil
+}
+
+// term returns the lease, and tries to acquire one if the term has not begun.
+func (r *ResourceLock[R]) term(ctx context.Context) (*lock.Lease, error) {
+	if lease := r.lease.Load(); lease != nil && (r.led.Load() || lease.Valid()) {
+		return lease, context.Cause(lease.Context())
+	}
+	lease, err := r.e.client.TryAcquire(ctx, r.e.name, lock.ManualRenewal())
+	if err == nil {
+		r.lease.Store(lease)
+	}
+	return lease, err
+}
+
+// Token returns the fencing token of the term, or 0 before it has begun.
+func (r *ResourceLock[R]) Token() uint64 {
+	if !r.led.Load() {
+		return 0
+	}
+	return r.lease.Load().Token()
+}
+
+// RecordEvent writes to Lock.Logger.
+func (r *ResourceLock[R]) RecordEvent(event string) {
+	r.e.cfg.Lock.Logger.Info(event, "election", r.e.name, "owner", r.Identity())
+}
+
+// Identity returns Lock.Owner.
+func (r *ResourceLock[R]) Identity() string { return r.e.cfg.Lock.Owner }
+
+// Describe returns the name of the election.
+func (r *ResourceLock[R]) Describe() string { return r.e.name }
+
+// convert copies the fields that two records have in common.
+func convert(from, to any) error {
+	text, err := json.Marshal(from)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, to)
+}
