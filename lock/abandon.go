@@ -70,7 +70,7 @@ func (a *attempt) cleanUp(l *Lease) {
 		a.giveBack(ctx)
 		return
 	}
-	_ = l.Release(ctx) // a lease that is not released expires
+	_ = l.releaseNow(ctx) // a lease that is not released expires
 }
 
 // giveBack watches the record for one TTL, leaves the queue, and releases the lock if a

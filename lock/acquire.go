@@ -4,58 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 )
-
-// AcquireOption configures a single call of Acquire, TryAcquire or Do.
-type AcquireOption func(*acquireOptions)
-
-type acquireOptions struct {
-	try           bool
-	waitLimit     time.Duration
-	manualRenewal bool
-	mode          Mode
-	deleteRecord  bool
-	isSession     bool // the lease is a session
-	warnLeft      time.Duration
-	warn          func(*Lease)
-	tied          bool // the lease's context ends with the caller's
-}
-
-// WaitLimit bounds how long Acquire waits. If the lock is not granted within d,
-// Acquire returns an error that matches ErrWaitLimit: a *HeldError if another
-// client is known to hold the lock. To be sure of that, Acquire first gives up its place in
-// the queue, which takes one more request. Zero means no limit.
-func WaitLimit(d time.Duration) AcquireOption { return func(o *acquireOptions) { o.waitLimit = d } }
-
-// ManualRenewal turns off the heartbeat: the caller renews with Lease.Renew. A
-// lease that is not renewed ends TTL after the request that earned it was sent.
-func ManualRenewal() AcquireOption { return func(o *acquireOptions) { o.manualRenewal = true } }
-
-// InMode acquires the lock in the given mode. The default is Exclusive.
-//
-// Shared holders exclude exclusive ones, but not each other. Those that hold the lock
-// at the same time have the same fencing token. While somebody waits for the lock in
-// exclusive mode, no further shared holder is let in. A lease keeps its mode: to
-// change it, release the lock and acquire it again.
-func InMode(m Mode) AcquireOption { return func(o *acquireOptions) { o.mode = m } }
-
-// DeleteOnRelease removes the record of the lock when it is released and nobody waits, for
-// locks whose names are used once. The data is lost, and tokens begin again at 1: do not
-// use them with a resource that compares tokens.
-//
-// A request that arrives after the removal may create the record again, which then blocks the
-// lock for one TTL. A lease with a session (Config.Sessions) would block it for as long as the
-// client lives, so this option has none, and everybody who uses the lock must give it.
-func DeleteOnRelease() AcquireOption { return func(o *acquireOptions) { o.deleteRecord = true } }
-
-// Warn calls f when the lease has only the given time left because no renewal was
-// confirmed, and again each time that this happens after a renewal. It is called even if a
-// renewal hangs, on the task that watches the end of the lease: it must return quickly, and
-// must not call Lease.Release, Lease.Abandon or Client.Close, which wait for that task.
-func Warn(left time.Duration, f func(*Lease)) AcquireOption {
-	return func(o *acquireOptions) { o.warnLeft, o.warn = left, f }
-}
 
 // Acquire acquires the named lock. It blocks until the lock is granted, ctx is
 // done or the wait limit is reached, and retries after conflicts, lost replies and
@@ -110,20 +59,30 @@ func (c *Client) acquireWith(ctx context.Context, name string, o acquireOptions,
 	if err := checkName(name); err != nil {
 		return nil, err
 	}
-	if o.waitLimit < 0 {
-		return nil, fmt.Errorf("acquire lock %q: wait limit %s is negative", name, o.waitLimit)
+	c, err := c.with(&o)
+	if err == nil && o.mode == Exclusive && c.readsUnder(ctx, name) {
+		err = ErrUpgrade
 	}
-	if o.mode != Exclusive && o.mode != Shared {
-		return nil, fmt.Errorf("acquire lock %q: mode %q is neither %q nor %q", name, o.mode, Exclusive, Shared)
+	if err != nil {
+		return nil, fmt.Errorf("acquire lock %q: %w", name, err)
 	}
-	serial := c.nextSerial()
-	a := &attempt{c: c, name: name, serial: serial, o: o, ctx: ctx, began: c.rt.Now()}
+	return c.newAttempt(ctx, name, o).acquire(ctx)
+}
+
+func (c *Client) newAttempt(ctx context.Context, name string, o acquireOptions) *attempt {
+	a := &attempt{c: c, name: name, serial: c.nextSerial(), o: o, ctx: ctx, began: c.rt.Now()}
 	if o.isSession {
 		a.ctx = context.Background() // a session belongs to no caller
 	}
-	limited, leave, err := c.enter(ctx, serial)
+	return a
+}
+
+// acquire runs the attempt within its limits, and clears up after it if it fails.
+func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
+	c, o := a.c, &a.o
+	limited, leave, err := c.enter(ctx, a.serial)
 	if err != nil {
-		return nil, fmt.Errorf("acquire lock %q: %w", name, err)
+		return nil, fmt.Errorf("acquire lock %q: %w", a.name, err)
 	}
 	defer leave()
 	if o.waitLimit > 0 {

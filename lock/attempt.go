@@ -17,6 +17,7 @@ type attempt struct {
 	o      acquireOptions
 	ctx    context.Context // the caller's, without the wait limit
 	began  time.Duration   // when Acquire was called
+	writer *Lease          // the lease that is downgraded, or nil
 
 	v         *view      // last known record, or nil
 	read      bool       // v was obtained during this attempt
@@ -85,6 +86,9 @@ func (a *attempt) joinSession(ctx context.Context) error {
 // step performs one action: read the record, try to take the lock, or wait.
 func (a *attempt) step(ctx context.Context) (l *Lease, done bool, err error) {
 	c := a.c
+	if a.writer != nil {
+		return a.stepDown(ctx)
+	}
 	if a.v == nil && !a.requested && c.caps.ConflictReturnsCurrent {
 		a.v = &view{state: &state{}} // a failed create returns the current record
 	}
@@ -204,11 +208,10 @@ func (a *attempt) take(ctx context.Context) (*Lease, bool, error) {
 	if !a.open {
 		a.id = c.newID(a.serial)
 	}
-	h := holder{id: a.id, owner: c.cfg.Owner, ttl: c.cfg.announced(), beat: a.beats, session: a.sessionName()}
 	before := a.v
 	now := c.rt.Now()
 	judged, _, _ := a.withSessions(before, now)
-	next := c.rules.grant(judged, h, a.o.mode, c.cfg.MaxClockDriftPPM, now)
+	next := c.rules.grant(judged, a.asHolder(), a.o.mode, c.cfg.MaxClockDriftPPM, now)
 	turn := 0
 	if !a.o.try {
 		turn = c.rules.turn(before.state, a.place, a.o.mode)
@@ -218,6 +221,11 @@ func (a *attempt) take(ctx context.Context) (*Lease, bool, error) {
 		c.log.Info("lock taken over", "lock", a.name, "token", l.token)
 	}
 	return l, l != nil, err
+}
+
+// asHolder returns the holder that the next write names.
+func (a *attempt) asHolder() holder {
+	return holder{id: a.id, owner: a.c.cfg.Owner, ttl: a.c.cfg.announced(), beat: a.beats, session: a.sessionName()}
 }
 
 // sending returns the beat of a write that names us and is sent now. Every write has its own: one

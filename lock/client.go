@@ -34,7 +34,7 @@ type Config struct {
 	// Sessions makes the client renew one session instead of each lock that it holds, which
 	// saves requests from about three locks on. In return others may take a lock over only
 	// up to a quarter of TTL later after a holder has died. A lease that is acquired with
-	// ManualRenewal or DeleteOnRelease has no session.
+	// ManualRenewal, DeleteOnRelease or a TTL of its own has no session.
 	Sessions bool
 	// LockDelay is how much longer others wait before they take the lock over from a holder
 	// that died or was cut off, in whole milliseconds. A resource that cannot compare fencing tokens is
@@ -127,7 +127,11 @@ type Client struct {
 	id      string
 	caps    Capabilities
 	log     *slog.Logger
+	*holdings
+}
 
+// holdings are what changes in a Client. The copies that acquire with other settings share them.
+type holdings struct {
 	mu         sync.Mutex // never held over a Store or Runtime call
 	closed     bool
 	attempts   uint64
@@ -152,15 +156,14 @@ func New(store Store, rt Runtime, cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("lock: %w", err)
 	}
 	c := &Client{
-		store:  store,
-		rt:     rt,
-		cfg:    cfg,
-		rules:  r,
-		id:     strconv.FormatUint(rt.Uint64(), 16),
-		caps:   CapabilitiesOf(store),
-		leases: map[*Lease]struct{}{},
+		store: store,
+		rt:    rt,
+		cfg:   cfg,
+		rules: r,
+		id:    strconv.FormatUint(rt.Uint64(), 16),
+		caps:  CapabilitiesOf(store),
 
-		entered: map[uint64]context.CancelCauseFunc{},
+		holdings: &holdings{leases: map[*Lease]struct{}{}, entered: map[uint64]context.CancelCauseFunc{}},
 	}
 	if c.caps.Watch {
 		c.watcher, _ = store.(Watcher)

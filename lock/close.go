@@ -61,7 +61,7 @@ func (c *Client) releaseEach(ctx context.Context, held []*Lease) []error {
 	until := c.rt.Now() + c.cfg.TTL
 	for i, l := range held {
 		limited, stop := limit(ctx, c.rt, max(0, until-c.rt.Now()), errRequestTimeout)
-		errs[i] = l.Release(limited)
+		errs[i] = l.releaseNow(limited)
 		stop()
 		if errs[i] == nil {
 			until = c.rt.Now() + c.cfg.TTL
@@ -69,7 +69,7 @@ func (c *Client) releaseEach(ctx context.Context, held []*Lease) []error {
 	}
 	for i, l := range held {
 		if errs[i] != nil { // another call may have begun the release, and ends by itself
-			errs[i] = l.Release(ctx)
+			errs[i] = l.releaseNow(ctx)
 		}
 	}
 	return errs

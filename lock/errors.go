@@ -22,6 +22,10 @@ var (
 	ErrUnconfirmed = errors.New("release not confirmed, somebody else holds the lock by now")
 	// ErrNotWaiting: no client with that owner waits for the lock.
 	ErrNotWaiting = errors.New("no such client waits for the lock")
+	// ErrUpgrade: a reader asked for the lock in exclusive mode, and would wait for itself. It must
+	// release the lock first, and then look at the data again. Acquire can tell only if its context
+	// comes from the reader's lease, as within Do. It matches ErrRefused.
+	ErrUpgrade = fmt.Errorf("a shared lease cannot become exclusive, release it first: %w", ErrRefused)
 	// ErrClosed: the client was closed.
 	ErrClosed = errors.New("lock client closed")
 )

@@ -18,6 +18,8 @@ type Lease struct {
 	o      acquireOptions
 	// session is the lease on which this one depends, or nil.
 	session *Lease
+	// keepUntil is the end of MinHold, if that was given.
+	keepUntil time.Duration
 
 	ctx    context.Context // returned by Context; canceled when the lease ends
 	cancel context.CancelCauseFunc
@@ -60,6 +62,12 @@ func startLease(a *attempt, v *view, end, sentAt time.Duration) *Lease {
 	l := &Lease{
 		c: c, name: a.name, id: a.id, serial: a.serial, token: v.state.token, o: a.o, session: a.session,
 		v: v, lastBeat: a.beats - 1, end: end, sentAt: sentAt,
+	}
+	if a.o.minHold > 0 {
+		l.keepUntil = c.rt.Now() + a.o.minHold
+	}
+	if a.o.mode == Shared {
+		parent = context.WithValue(parent, readerKey{c.holdings, a.name}, l)
 	}
 	l.ctx, l.cancel = context.WithCancelCause(parent)
 	l.work, l.stop = context.WithCancel(endless)

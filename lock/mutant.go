@@ -37,6 +37,7 @@ func rulesFor(rt Runtime) (rules, error) {
 func mutations() map[string]func(*rules) {
 	all := leaseMutations()
 	maps.Copy(all, queueMutations())
+	maps.Copy(all, downgradeMutations())
 	return all
 }
 
@@ -127,6 +128,21 @@ func queueMutations() map[string]func(*rules) {
 					return 0
 				}
 				return turnOf(s, place, want)
+			}
+		},
+	}
+}
+
+func downgradeMutations() map[string]func(*rules) {
+	return map[string]func(*rules){
+		// A writer becomes a reader whoever holds the lock by then.
+		"downgrade-blind": func(r *rules) {
+			r.downgraded = func(s *state, _ string, reader holder) *state { return s.heldBy(Shared, s.token+1, reader) }
+		},
+		// A writer reads on with the token of its writes.
+		"downgrade-same-token": func(r *rules) {
+			r.downgraded = func(s *state, writer string, reader holder) *state {
+				return downgraded(s.heldBy(s.mode, s.token-1, s.holders...), writer, reader)
 			}
 		},
 	}

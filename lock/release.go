@@ -9,7 +9,7 @@ import (
 )
 
 // Release releases the lock, and hands it to the successor if one was named
-// (NameSuccessor). The lease stops being Valid as soon as Release is called, and the
+// (NameSuccessor). The lease stops being Valid as soon as Release is called (but see MinHold), and the
 // heartbeat is stopped before anything is written.
 //
 // Release returns nil if this call freed the lock, even if the lease had expired
@@ -23,6 +23,16 @@ import (
 // Only the first call has an effect. Other calls wait until it has finished or ctx
 // is done, and return its result.
 func (l *Lease) Release(ctx context.Context) error {
+	if l.o.minHold > 0 {
+		held, stop := limit(ctx, l.c.rt, max(0, l.keepUntil-l.c.rt.Now()), nil)
+		_ = latch{ctx: l.work}.waitFor(held, l.c.rt) // whichever ends first
+		stop()
+	}
+	return l.releaseNow(ctx)
+}
+
+// releaseNow is Release without regard to MinHold.
+func (l *Lease) releaseNow(ctx context.Context) error {
 	r, first := l.beginRelease()
 	if !first {
 		return l.awaitRelease(ctx, r)
@@ -31,14 +41,19 @@ func (l *Lease) Release(ctx context.Context) error {
 		l.stopTasks()
 	}
 	l.cancel(ErrReleased)
-	r.err = l.free(ctx)
-	if r.err != nil && l.session != nil && l.lostErr() == nil {
+	return l.endRelease(r, l.free(ctx))
+}
+
+// endRelease gives the release its result, and returns that.
+func (l *Lease) endRelease(r *release, err error) error {
+	r.err = err
+	if err != nil && l.session != nil && l.lostErr() == nil {
 		a := &attempt{c: l.c, name: l.name, id: l.id, session: l.session}
 		l.c.startBackground(l.ctx, a.giveBack)
 	}
 	l.forget()
 	r.done.open()
-	return r.err
+	return err
 }
 
 // stopTasks ends the lease's background tasks and waits for them.

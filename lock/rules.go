@@ -20,6 +20,7 @@ type rules struct {
 	turn          func(s *state, place string, want Mode) int
 	successor     func(free *state) *state
 	successorFrom func(placedAt, noticedAt time.Duration) time.Duration
+	downgraded    func(s *state, writer string, reader holder) *state
 	unansweredIs  answer
 	joinHeartbeat bool
 	endSession    bool
@@ -45,6 +46,7 @@ func soundRules() rules {
 		turn:          turnOf,
 		successor:     successorOf,
 		successorFrom: func(placedAt, _ time.Duration) time.Duration { return placedAt },
+		downgraded:    downgraded,
 		unansweredIs:  unknown,
 		joinHeartbeat: true,
 		endSession:    true,
@@ -120,6 +122,16 @@ func (r *rules) grant(v *view, h holder, mode Mode, driftPPM int64, now time.Dur
 		}
 	}
 	return v.state.heldBy(mode, r.grantToken(v.state, mode), h)
+}
+
+// downgraded returns the record in which a reader has taken the place of the writer with the given id, or nil
+// if that no longer holds the lock. The token rises, so that a resource rejects what the writer sent and
+// arrives after a read.
+func downgraded(s *state, writer string, reader holder) *state {
+	if !contains(s, writer) {
+		return nil
+	}
+	return s.heldBy(Shared, s.token+1, reader)
 }
 
 // silent reports whether holder i has not renewed for so long that others may take over from it.

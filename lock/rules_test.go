@@ -264,7 +264,8 @@ func signature(r rules) string {
 		r.leaseEnd(5, 6, time.Second, 10_000), r.takeoverAt(5, time.Second, 10_000),
 		r.sameHeartbeat(someHolder("a", 1), someHolder("a", 2)), r.grantToken(held, Exclusive), r.unansweredIs, r.joinHeartbeat, r.endSession,
 		r.successor(read).token, r.successor(read.heldBy("", 3)).token, r.successorFrom(5, 6),
-		r.ordered([]string{"b", "a"}))
+		r.ordered([]string{"b", "a"}),
+		r.downgraded(held, "a", someHolder("c", 0)).token, r.downgraded(held, "b", someHolder("c", 0)) == nil)
 }
 
 type (

@@ -113,7 +113,7 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, options ...Acqu
 			case won:
 				stop(errOtherGranted)
 			case err == nil:
-				_ = l.Release(context.WithoutCancel(ctx)) // a lease that is not released expires
+				_ = l.releaseNow(context.WithoutCancel(ctx)) // a lease that is not released expires
 			}
 		}))
 	}

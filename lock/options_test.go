@@ -1,0 +1,71 @@
+package lock_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/lock"
+)
+
+func TestALeaseMayHaveItsOwnTTLAndOwner(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		c := newClient(t, mem, lock.Config{Owner: "a", TTL: time.Hour, Sessions: true})
+		own := mustAcquire(t, c, "k", lock.WithTTL(ttl), lock.WithOwner("job"))
+		near(t, "its lease", own.Remaining(), leaseLasts, 0)
+		near(t, "the next one", mustAcquire(t, c, "other").Remaining(), 59*time.Minute, time.Minute)
+		time.Sleep(10*renewEvery + time.Second)
+		info, err := c.Inspect(t.Context(), "k")
+		if h := info.Holders[0]; err != nil || h.Owner != "job" || h.TTL != ttl || h.Beat != 10 {
+			t.Errorf("%+v, %v", h, err)
+		}
+		if err := c.Close(t.Context()); err != nil || own.Valid() {
+			t.Errorf("Close has not released it: %v", err)
+		}
+	})
+}
+
+func TestOptionsThatMakeNoSenseAreRefusedByName(t *testing.T) {
+	for want, options := range map[string][]lock.AcquireOption{
+		"TTL -1s must be":        {lock.WithTTL(-time.Second)},
+		"TTL 1.5ms must be":      {lock.WithTTL(1500 * time.Microsecond)},
+		"TTL 10000h0m0s must be": {lock.WithTTL(10_000 * time.Hour)},
+		"MinHold -1s must be":    {lock.MinHold(-time.Second)},
+
+		"MinHold 1s does not go with ManualRenewal": {lock.MinHold(time.Second), lock.ManualRenewal()},
+	} {
+		a := newParty(t, memory.New(), "a")
+		if _, err := a.Acquire(t.Context(), "k", options...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+		wantCalls(t, a.store, want)
+	}
+}
+
+func TestMinHoldPutsTheReleaseOff(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile func(party, context.CancelFunc)
+		ends      time.Duration
+	}{
+		"until it is over":        {func(party, context.CancelFunc) {}, time.Minute},
+		"until the context ends":  {func(_ party, cancel context.CancelFunc) { cancel() }, 2 * time.Second},
+		"until the client closes": {func(a party, _ context.CancelFunc) { _ = a.Close(context.Background()) }, 2 * time.Second},
+		"until the lease is lost": {func(a party, _ context.CancelFunc) { _ = a.ForceRelease(context.Background(), "k", 1) }, renewEvery},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				a := newParty(t, memory.New(), "a")
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				l := mustAcquire(t, a.Client, "k", lock.MinHold(time.Minute))
+				time.AfterFunc(2*time.Second, func() { c.meanwhile(a, cancel) })
+				time.Sleep(time.Second)
+				_ = l.Release(ctx)
+				near(t, "Release returned at", fakeNow(), c.ends, 0)
+			})
+		})
+	}
+}
