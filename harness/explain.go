@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -70,9 +71,14 @@ func Steps(r *Result) []Step {
 	}
 	from := slices.MinFunc(steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) }).At
 	for _, f := range r.Scenario.Plan {
-		lasts := f.End() >= from || f.Kind == fault.ClockJump || f.Kind == fault.ClockOffset
-		if involved[f.Target] && lasts && int64(f.Start) <= property.At {
-			steps = append(steps, Step{f.Start, f.Target, "fault: " + f.String()})
+		start, end := f.Start, f.End()
+		if i := slices.IndexFunc(r.strikes, func(s sim.Strike) bool { return s.Fault == f }); i >= 0 {
+			start, end = r.strikes[i].At, r.strikes[i].Until // it was only armed at its start
+		}
+		lasts := end >= from || f.Kind == fault.ClockJump || f.Kind == fault.ClockOffset
+		delays := slices.ContainsFunc(r.StoreOps, func(o StoreOp) bool { return o.Late && o.Client == f.Target && end >= o.From })
+		if (involved[f.Target] && lasts || delays) && int64(start) <= property.At {
+			steps = append(steps, Step{start, f.Target, "fault: " + f.String()})
 		}
 	}
 	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })

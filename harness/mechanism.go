@@ -29,7 +29,7 @@ const (
 	causeNoWrite      = "a client was granted the lock without a write to its record"
 	causeEarlyGrant   = "a client was granted the lock while the holder still believed in its lease"
 	causeOverwritten  = "the next holder wrote over the record of the holder, without a condition"
-	causeNextRemoved  = "the next holder removed the record of the holder"
+	causeLateRemoval  = "a late write of a third client removed the record of the holder"
 	causeStoreExpired = "the store expired the record of the holder"
 	causeOldRelease   = "the release of an earlier holder freed the lock of the holder"
 )
@@ -60,7 +60,9 @@ func cause(r *Result, writes []sim.Write) string {
 		a, b, held, took = b, a, took, held
 	}
 	for _, w := range writes[held+1 : took+1] {
-		if w.Key == p.Lock && w.Client != a.Client && w.At > time.Duration(a.At) && releasing(r.History, w) {
+		// A release before the holder was told may be what let it in, from a queue. One that removes the record is not.
+		ends := w.At > time.Duration(a.At) || w.Kind == sim.Removal
+		if w.Key == p.Lock && w.Client != a.Client && ends && releasing(r.History, w) {
 			return causeOldRelease
 		}
 		// A conditional write need not end the holder's lease: it may add a reader, or one who waits.

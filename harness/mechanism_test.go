@@ -1,6 +1,8 @@
 package harness
 
 import (
+	"fmt"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -58,5 +60,28 @@ func TestASweepShrinksEachMechanism(t *testing.T) {
 		if m.Small == nil || m.Small.Cause != m.Cause || len(m.Small.Scenario.Plan) > len(m.Run.Scenario.Plan) {
 			t.Errorf("%s: its smallest run has another cause, or more faults", m.Cause)
 		}
+	}
+}
+
+// The release is applied after the write of the next holder, and before that has its answer.
+func TestAReleaseIsTheCauseBeforeTheHolderKnowsOfItsGrant(t *testing.T) {
+	s := sweep(t, Sweep{Base: scenario(t, "doclock", "clock-offset"), First: 238, Seeds: 1})
+	if len(s.Mechanisms) != 1 || s.Mechanisms[0].Cause != causeOldRelease {
+		t.Errorf("%+v", s.Mechanisms)
+	}
+}
+
+func TestAStoryHasALateWriteWhereItWasApplied(t *testing.T) {
+	race, err := FindRepro("natslock-late-release")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := race.Simulate(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := regexp.MustCompile(`aimed-delay.*acquired.*Remove lock-0 -> no answer, sent at \S+ applied now.*acquired`)
+	if story := fmt.Sprint(Steps(r)); !want.MatchString(story) {
+		t.Error(story)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ type StoreOp struct {
 	Repeated int
 	// Fate says what became of a write without an answer, if that is known.
 	Fate string
+	// Late: it was applied after its client had given up. To is then when it was applied.
+	Late bool
 }
 
 // longID is a random id in a record, of which the beginning is enough.
@@ -51,10 +54,16 @@ func tellFates(ops []StoreOp, writes []sim.Write) {
 			continue
 		}
 		o.Fate = "never applied"
-		for _, w := range writes {
-			if w.Client == o.Client && w.Key == o.Key && w.Sent >= o.From && w.Sent <= o.To {
-				o.Applied, o.Fate = true, fmt.Sprintf("applied at %vs", w.At.Round(time.Millisecond).Seconds())
-			}
+		at := slices.IndexFunc(writes, func(w sim.Write) bool {
+			return w.Client == o.Client && w.Key == o.Key && w.Sent >= o.From && w.Sent <= o.To
+		})
+		if at < 0 {
+			continue
+		}
+		w := writes[at]
+		o.Applied, o.Fate = true, fmt.Sprintf("applied at %vs", w.At.Round(time.Millisecond).Seconds())
+		if w.At > o.To {
+			o.Late, o.To, o.Fate = true, w.At, fmt.Sprintf("sent at %.3fs, applied now", w.Sent.Seconds())
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/sim"
 )
 
 // Result is the result of one run of a scenario.
@@ -26,6 +27,8 @@ type Result struct {
 	// StoreOps are the store operations that led to the violation, in the order of their ends;
 	// nil where they were not logged.
 	StoreOps []StoreOp
+	// strikes are the aimed faults that have struck.
+	strikes []sim.Strike
 	// Stuck describes how the subject got stuck, with the stacks of its goroutines; "" if it
 	// did not.
 	Stuck string
