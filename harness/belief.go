@@ -279,7 +279,7 @@ func (a *asking) begin(e linearizability.Event, lease subjects.Lease) *grant {
 	c := a.t.c
 	e.Phase, e.Token, e.Grant = linearizability.Ok, lease.Token(), c.run.rec.newGrant()
 	g := &grant{c: c, lease: lease, event: e, lock: a.lock, final: c.run.promises.EndIsFinal, requests: a.requests}
-	g.event.Renews, g.event.Requests = false, 0
+	g.event.Renews, g.event.Requests, g.event.Value = false, 0, 0
 	c.mu.Lock()
 	a.ended = true
 	if !c.dead {

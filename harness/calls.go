@@ -13,15 +13,16 @@ import (
 
 // asking is an acquire in progress.
 type asking struct {
-	t        *task
-	lock     int
-	event    linearizability.Event // of its invoke
-	locker   subjects.Locker
-	closed   int // client.closed at the invoke
-	tasks    *lockTasks
-	renews   bool
-	ctx      context.Context // the call's
-	requests *counter
+	t          *task
+	lock       int
+	event      linearizability.Event // of its invoke
+	locker     subjects.Locker
+	closed     int // client.closed at the invoke
+	tasks      *lockTasks
+	renews     bool
+	downgrades uint64          // the token of the grant that is exchanged for this one, or 0
+	ctx        context.Context // the call's
+	requests   *counter
 	// limit is the reading of the clock at which its wait limit is reached, if it has one.
 	limit   time.Duration
 	waits   time.Duration // the wait limit itself
@@ -140,7 +141,7 @@ func (a *asking) returned(lease subjects.Lease, err error) *grant {
 	e := a.event
 	e.Requests = a.requests.sent()
 	if err == nil {
-		e.Renews = a.renews
+		e.Renews, e.Value = a.renews, int64(a.downgrades)
 		return a.begin(e, lease)
 	}
 	e.Phase, e.Detail, e.Refused = linearizability.Info, err.Error(), a.requests.refused.Load()

@@ -31,6 +31,7 @@ var chances = [...]Chance{
 	{"shared", "half of the acquires of a run are in shared mode", func(w *Workload) *uint64 { return &w.Shared }},
 	{"data", "the holders of a run use the data that the lock keeps for them", func(w *Workload) *uint64 { return &w.Data }},
 	{"transfer", "a release names the client that is to have the lock next", func(w *Workload) *uint64 { return &w.Transfer }},
+	{"downgrade", "a writer goes on as a reader, if the lock lets it", func(w *Workload) *uint64 { return &w.Downgrade }},
 }
 
 // Chances returns the probabilities of a workload, always in the same order.

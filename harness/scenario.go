@@ -127,6 +127,8 @@ type Workload struct {
 	Data uint64 `json:"data_permille,omitempty"`
 	// Transfer: the holder names the client that is to have the lock next, when it releases it.
 	Transfer uint64 `json:"transfer_permille,omitempty"`
+	// Downgrade: a writer goes on as a reader before it releases the lock.
+	Downgrade uint64 `json:"downgrade_permille,omitempty"`
 	// EffectEvery is how often a holder reads and writes the resource.
 	EffectEvery Duration `json:"effect_every"`
 }
@@ -170,7 +172,7 @@ func (s Scenario) WithDefaults() Scenario {
 		s.Workload = Workload{
 			HoldMax: Duration(ttl), ThinkMax: Duration(ttl / 2), EffectEvery: Duration(ttl / 8),
 			Try: 150, GiveUp: 100, WaitLimit: 100, Abandon: 100, Ask: 1000, Renew: 30, Another: 50,
-			Do: 100, Inspect: 50, Close: 20, Parallel: 250, Spread: 500, Shared: 250, Data: 250, Transfer: 250,
+			Do: 100, Inspect: 50, Close: 20, Parallel: 250, Spread: 500, Shared: 250, Data: 250, Transfer: 250, Downgrade: 500,
 		}
 		if slices.Contains(s.Kinds, fault.Crash) {
 			s.Workload.Die = 50

@@ -135,7 +135,9 @@ func (t *task) turn(ctx context.Context) {
 		g.leave() // let it expire
 		return
 	}
-	t.release(ctx, g)
+	if !t.downgrade(ctx, g, o) {
+		t.release(ctx, g)
+	}
 }
 
 // believedOut reports whether the lease is over for its holder.

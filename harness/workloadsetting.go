@@ -39,6 +39,7 @@ func WorkloadSettings() []WorkloadSetting {
 		{"shared", "share of runs in which every other acquire is in shared mode", nil, func(w *Workload) *uint64 { return &w.Shared }},
 		{"data", "share of runs whose holders use the data that the lock keeps for them", nil, func(w *Workload) *uint64 { return &w.Data }},
 		{"transfer", "share of releases that name the client that is to have the lock next", nil, func(w *Workload) *uint64 { return &w.Transfer }},
+		{"downgrade", "share of writers that go on as readers, if the lock lets them", nil, func(w *Workload) *uint64 { return &w.Downgrade }},
 	}
 }
 

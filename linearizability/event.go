@@ -138,7 +138,8 @@ type Event struct {
 	Holder int
 	// Value is set for OpRead, OpWrite, OpAsk, OpLoad and OpStore. On an acquire that failed because another
 	// client holds the lock, it is the time, in ns of the client's clock, after which the
-	// lock said that it may be free unless it is renewed.
+	// lock said that it may be free unless it is renewed. On the ok of a shared acquire that is a
+	// downgrade, it is the token of the exclusive grant that was exchanged for it.
 	Value int64
 	// Detail is for people. Checkers may quote it, but do not depend on it.
 	Detail string

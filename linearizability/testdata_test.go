@@ -113,6 +113,8 @@ var badHistories = map[string]struct {
 		"c1 was told between 5s and 5.1s that c0 holds a, but c0 cannot have held it then"},
 	"bad-token-order-shared-by-concurrent-grants": {[]string{LockLinearizability, TokenOrder},
 		"c1 acquired a at 1.2s (grant 2) with token 7"},
+	"bad-token-order-writer-within-a-downgrade": {[]string{TokenOrder},
+		"c0 downgraded a from token 7 to 9 at 900ms (grant 3), but c1 held it in between, with token 8"},
 	"bad-token-order-falls": {[]string{LockLinearizability, TokenOrder},
 		"c1 acquired a at 2.1s (grant 2) with token 6, although token 7 had already been issued"},
 	"bad-token-order-duplicate": {[]string{LockLinearizability, TokenOrder},

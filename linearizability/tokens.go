@@ -10,7 +10,8 @@ import (
 )
 
 // tokenOrder checks that tokens increase in real time: a grant requested after another one
-// was answered has a greater token, and no two grants have the same one, except readers.
+// was answered has a greater token, and no two grants have the same one, except readers. No token
+// lies between the two of a downgrade.
 func (c *Checker) tokenOrder(_ context.Context, p *Params) Property {
 	if !p.Promises.Tokens {
 		return Property{Verdict: NotApplicable, Detail: "not promised: grants carry no tokens"}
@@ -33,6 +34,9 @@ func (c *Checker) tokenOrder(_ context.Context, p *Params) Property {
 			if a, b, found := find(x.locks[i].grants); found {
 				return x.tokenProperty(&x.grants[a], &x.grants[b])
 			}
+		}
+		if p, found := c.grantWithinDowngrade(x.locks[i].grants); found {
+			return p
 		}
 	}
 	detail := "tokens increased over " + humanize.Counted(known, "grant")
@@ -107,6 +111,25 @@ func (c *Checker) sharedToken(grants []int32) (a, b int32, found bool) {
 		return min(order[other], order[exclusive]), max(order[other], order[exclusive]), true
 	}
 	return 0, 0, false
+}
+
+// grantWithinDowngrade finds an exclusive grant that came between a writer and the reader that it became.
+func (c *Checker) grantWithinDowngrade(grants []int32) (_ Property, found bool) {
+	x := &c.index
+	var writer *grant // the last one, by tokens
+	for _, at := range c.tokensBy(grants, func(g *grant) int64 { return int64(g.token) }) {
+		g := &x.grants[at]
+		if g.mode == Exclusive {
+			writer = g
+		} else if from := uint64(x.h[g.okAt].Value); from != 0 && writer != nil && writer.token > from {
+			name := x.locks[g.lock].name
+			detail := fmt.Sprintf("c%d downgraded %s from token %d to %d at %s (grant %d), but c%d held it in between, with token %d (grant %d)",
+				g.client, name, from, g.token, humanize.Time(g.ok), g.id, writer.client, writer.token, writer.id)
+			return Property{Verdict: Violation, Detail: detail, Lock: name, At: max(g.ok, writer.ok),
+				Events: rising([]int{int(g.invokeAt), int(writer.okAt), int(g.okAt)})}, true
+		}
+	}
+	return Property{}, false
 }
 
 // sameLease reports whether g may be the lease of an older grant that the same client

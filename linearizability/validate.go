@@ -127,9 +127,9 @@ func (e *Event) checkBounds() error {
 		return fmt.Errorf("until %d is out of range", e.Until)
 	}
 	access := e.Op == OpRead || e.Op == OpWrite
-	valued := access || e.Op == OpAsk || e.Op == OpLoad || e.Op == OpStore || e.Op == OpAcquire && e.Phase == Fail
+	valued := access || e.Op == OpAsk || e.Op == OpLoad || e.Op == OpStore || e.Op == OpAcquire && (e.Phase == Fail || e.Phase == Ok && e.Mode == Shared)
 	if e.Fenced && !access || e.Value != 0 && !valued {
-		return fmt.Errorf("%v has fenced or a value: only accesses, asks, data and refusals can", e.Op)
+		return fmt.Errorf("%v has fenced or a value: only accesses, asks, data, refusals and downgrades can", e.Op)
 	}
 	call := e.Op == OpAcquire || e.Op == OpRenew || e.Op == OpRelease || e.Op == OpInspect || e.Op == OpClose
 	switch {

@@ -41,7 +41,7 @@ func mutants() []Subject {
 		return newReference(env, env.Store, mutate(env.Runtime, "session-not-ended"), plain, withSessions)
 	})
 	sessions.Promises = sessionPromises
-	return append(semaphores(), unsorted(),
+	return append(append(semaphores(), downgrades()...), unsorted(),
 		sessions, forgetful,
 		inside("lease-from-reply", "counts its lease from the reply instead of the request", "mutual-exclusion"),
 		inside("no-local-end", "believes in its lease until the store says otherwise", "mutual-exclusion"),
@@ -92,6 +92,34 @@ func semaphores() []Subject {
 		broken("place-forgotten", "a semaphore whose clients forget a second place that they were granted", "liveness",
 			func(s *semaphore) { s.forgets = true }),
 	}
+}
+
+// downgrades are those with a broken rule.
+func downgrades() []Subject {
+	inside := func(name, summary, breaks string) Subject {
+		return mutant(name, summary, breaks, func(env Env) (Locker, error) { return newDowngrade(env, mutate(env.Runtime, name)) })
+	}
+	return []Subject{
+		inside("downgrade-blind", "downgrades a lock that another client has taken over", "mutual-exclusion"),
+		inside("downgrade-same-token", "reads on with the token of its writes", "token-order"),
+		mutant("downgrade-lets-go", "downgrades by a release and an acquire", "token-order", func(env Env) (Locker, error) {
+			var r *refLocker
+			r, err := newReference(env, env.Store, env.Runtime, func(l refLease) Lease { return lettingGo{l, r} })
+			return r, err
+		}),
+	}
+}
+
+type lettingGo struct {
+	refLease
+	locker *refLocker
+}
+
+func (l lettingGo) Downgrade(ctx context.Context) (Lease, error) {
+	if err := l.Release(ctx); err != nil {
+		return nil, err
+	}
+	return l.locker.Acquire(ctx, l.l.Name(), Options{Shared: true})
 }
 
 // unsorted acquires two locks in the order in which it is asked for them.

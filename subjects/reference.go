@@ -107,6 +107,7 @@ func shownLost(err error) bool {
 type refLocker struct {
 	client *lock.Client
 	wrap   func(refLease) Lease
+	always []lock.AcquireOption // of each acquire
 }
 
 func options(o Options) []lock.AcquireOption {
@@ -128,7 +129,7 @@ func (r *refLocker) Acquire(ctx context.Context, name string, o Options) (Lease,
 	if o.Try {
 		acquire = r.client.TryAcquire
 	}
-	l, err := acquire(ctx, name, options(o)...)
+	l, err := acquire(ctx, name, append(options(o), r.always...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +140,7 @@ func (r *refLocker) Acquire(ctx context.Context, name string, o Options) (Lease,
 func (r *refLocker) Do(ctx context.Context, name string, o Options, f func(context.Context, Lease) error) error {
 	return r.client.Do(ctx, name, func(ctx context.Context, l *lock.Lease) error {
 		return f(ctx, r.wrap(refLease{l}))
-	}, options(o)...)
+	}, append(options(o), r.always...)...)
 }
 
 // Close implements Closer.

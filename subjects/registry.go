@@ -11,7 +11,7 @@ const ReferenceName = "reference"
 // All returns all subjects: the reference lock in its several uses, the published protocols and the mutants.
 func All() []Subject {
 	all := []Subject{
-		Reference(), Sessions(), Semaphore(), Several(), Election(),
+		Reference(), Sessions(), Semaphore(), Several(), Downgrade(), Election(),
 		NATSLock(), DocLock(), DocLockReused(), DynamoLock(), LockGate2020(), LockGate(),
 		LeaderElection(), LeaderElectionAlone(), EtcdMutex(), EtcdMutexAlone(),
 	}

@@ -232,6 +232,12 @@ type Transferrer interface {
 	ReleaseTo(ctx context.Context, owner string) error
 }
 
+// Downgrader is an exclusive Lease that can be exchanged for a shared one, with no other writer in between.
+type Downgrader interface {
+	// Downgrade ends the lease like Release. After an error, the client holds the lock in neither mode.
+	Downgrade(ctx context.Context) (Lease, error)
+}
+
 // Keeper is a Lease whose lock keeps data for whoever holds it next.
 type Keeper interface {
 	// Data returns the data as the holder found or last changed it.
