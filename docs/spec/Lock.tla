@@ -140,9 +140,9 @@ Apply(m) ==
     /\ Store(m.new, client)
     /\ UNCHANGED <<now, crashed>>
 
-Write(c, new) ==
-    LET clients == [client EXCEPT ![c].beat = @ + 1,
-                                  ![c].named = IF Broken = "unanswered-is-success" THEN now ELSE @]
+WriteAs(c, k, new) == \* k is what the client does and knows from then on
+    LET clients == [client EXCEPT ![c] = [k EXCEPT !.beat = @ + 1,
+                                                   !.named = IF Broken = "unanswered-is-success" THEN now ELSE @]]
     IN  /\ UNCHANGED <<now, crashed>>
         /\ IF Settled
            THEN Store(new, clients)
@@ -150,6 +150,8 @@ Write(c, new) ==
                 /\ net' = net \cup {[from |-> c, old |-> rec.rev, new |-> new]}
                 /\ client' = clients
                 /\ UNCHANGED <<rec, seen>>
+
+Write(c, new) == WriteAs(c, client[c], new)
 
 (***************************************************************************)
 (* The clients. Each attempt to acquire the lock has an id of its own, and *)
@@ -161,10 +163,11 @@ Set(c, new) == client' = [client EXCEPT ![c] = new] /\ UNCHANGED <<now, rec, net
 
 Believes(c) == client[c].does = "hold" /\ now < client[c].until
 
-Acquire(c, mode) ==
-    /\ client[c].does = "nothing"
-    /\ Set(c, [does |-> "wait", mode |-> mode, attempt |-> client[c].attempt + 1, beat |-> client[c].beat,
-               named |-> Never, given |-> FALSE, until |-> 0])
+NextAttempt(c, mode) ==
+    [does |-> "wait", mode |-> mode, attempt |-> client[c].attempt + 1, beat |-> client[c].beat,
+     named |-> Never, given |-> FALSE, until |-> 0]
+
+Acquire(c, mode) == client[c].does = "nothing" /\ Set(c, NextAttempt(c, mode))
 
 \* Whoever is not first leaves a free lock alone for a while. That is a courtesy: safety does not
 \* depend on it. Once the network has settled, those who are alive write within that time.
@@ -205,6 +208,16 @@ Renew(c) ==
     /\ Holds(c)
     /\ \E others \in Left : Write(c, [rec EXCEPT !.holders = {h \in others : h.id # Id(c)} \cup {Me(c)}])
 
+\* A writer stops believing, and puts a reader in its place, which is another attempt. The lock tries
+\* again after a conflict; here it is as if it had begun with the last try.
+Downgrade(c) ==
+    LET k == NextAttempt(c, "shared")
+        reader == [Me(c) EXCEPT !.id = <<c, k.attempt>>, !.mode = "shared"]
+    IN  /\ "shared" \in Modes /\ client[c].does = "hold" /\ client[c].mode = "exclusive"
+        /\ Holds(c) \/ Broken = "downgrade-blind"
+        /\ WriteAs(c, k, [rec EXCEPT !.holders = {reader}, !.mode = "shared",
+                                     !.token = IF Broken = "downgrade-same-token" THEN @ ELSE @ + 1])
+
 \* The belief ends before anything is written. Who gives up waiting does the same. Whether a release
 \* names a successor depends on how long that one has waited, which does not matter here. Once it has
 \* settled, that is the first in the queue: whoever is passed for ever, by the holders' choice, is forgotten.
@@ -229,7 +242,7 @@ Forget(c) ==
 \* The heartbeat goes on from the record that the release has written.
 RenewFreed(c) ==
     /\ Broken = "heartbeat-not-joined"
-    /\ client[c].does = "leave" /\ rec.holders = {}
+    /\ client[c].does = "leave" /\ client[c].until > now /\ rec.holders = {}
     /\ Write(c, [rec EXCEPT !.holders = {Me(c)}, !.mode = client[c].mode])
 
 \* What was sent is still on its way.
@@ -259,7 +272,7 @@ Next ==
     \/ \E m \in net : Apply(m)
     \/ \E c \in Client :
         \/ \E mode \in Modes : Acquire(c, mode)
-        \/ Take(c) \/ Queue(c) \/ Learn(c) \/ Renew(c)
+        \/ Take(c) \/ Queue(c) \/ Learn(c) \/ Renew(c) \/ Downgrade(c)
         \/ Release(c) \/ Leave(c) \/ Forget(c) \/ RenewFreed(c)
         \/ Crash(c)
 
@@ -321,6 +334,7 @@ Entries(r) == <<{Entry(h) : h \in r.holders}, [i \in 1..Len(r.queue) |-> Entry(r
 Matters(k) ==
     CASE k.does = "wait"                   -> <<k.mode, k.named = Never, Age(k.named), k.given>>
       [] k.does = "hold" /\ now < k.until -> <<k.mode, k.until - now, Age(k.named), k.given>>
+      [] Broken # "none"                  -> <<k.does, k.mode, now < k.until>>
       [] OTHER                             -> k.does
 
 View ==

@@ -5,7 +5,8 @@
 //	go run ./cmd/internal/spec -large    more clients and longer queues, too
 //	go run ./cmd/internal/spec -runs N   more simulated runs
 //
-// Each rule that is broken on purpose must break its property, and simulated runs of the lock must
+// Each rule that is broken on purpose must break its property, in the simulator too if the counterexample
+// is replayed there, and simulated runs of the lock must
 // be behaviours of the protocol. The outcome is written to results/spec.md and results/spec.json.
 //
 // Exit codes: 0 all is as it must be, or there is no Java, which it says; 1 it is not; 3 TLC could

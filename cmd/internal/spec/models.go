@@ -70,15 +70,21 @@ func broken() []model {
 	}
 	alone := []string{"MaxQueue = 0"}
 	add("MutualExclusion", alone, "lease-from-reply", "no-local-end", "no-drift-margin", "early-takeover", "beat-ignored", "equal-beats", "unanswered-is-success")
-	add("MutualExclusion", both("MaxQueue = 0"), "reader-joins-writer", "writer-joins-readers")
+	add("MutualExclusion", both("MaxQueue = 0"), "reader-joins-writer", "writer-joins-readers", "downgrade-blind")
 	add("TokensRise", alone, "token-not-raised", "heartbeat-not-joined")
-	add("TokensRise", both("MaxQueue = 0"), "reader-token-not-raised")
+	add("TokensRise", both("MaxQueue = 0"), "reader-token-not-raised", "downgrade-same-token")
 	add("MutualExclusion", nil, "successor-from-notice")
 	add("TokensRise", nil, "successor-token-not-raised")
 	// The network is not needed for this one, and three clients have too many states with it.
 	add("MutualExclusion", both("Client = {a, b, c}", "Settled = TRUE"), "successor-joins-readers")
 	add(forgotten, settled("MaxQueue = 2", "Successor = FALSE"), "queue-ignored")
 	return append(all, model{Name: "session-not-ended", Module: "Session", Breaks: "MutualExclusion", Set: []string{`Broken = "session-not-ended"`}})
+}
+
+// replayed reports whether the counterexample can happen to the lock's code: it has an end, is about one record,
+// and lock/mutant.go can break its rule.
+func (m *model) replayed() bool {
+	return m.Module == "Lock" && m.Breaks != "" && !m.Live && m.Name != "equal-beats"
 }
 
 func both(set ...string) []string { return append(set, `Modes = {"exclusive", "shared"}`) }
@@ -121,6 +127,9 @@ func (m *model) config(own string) (string, error) {
 		head = "SPECIFICATION Spec\nPROPERTY TokensRise\nVIEW View\nSYMMETRY Symmetry\n"
 	case m.Breaks != "":
 		head = "SPECIFICATION Spec\nINVARIANT " + m.Breaks + "\nVIEW View\nSYMMETRY Symmetry\n"
+	}
+	if m.replayed() {
+		head = strings.Replace(head, " Spec\n", " ToldSpec\n", 1)
 	}
 	return head + "CONSTANTS\n" + constants, nil
 }

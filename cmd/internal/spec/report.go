@@ -46,11 +46,13 @@ func markdown(results []*result) string {
 			fmt.Fprintf(&b, "| %s | %s | %d | %d | %s |\n", r.Name, constants(r), r.States, r.Depth, r.conclusion())
 		}
 	}
-	b.WriteString("\n## Rules that are broken on purpose\n\nThey have the names that they have in `lock/mutant.go`; `equal-beats` is a mistake that the lock once made. Steps is the length of the counterexample.\n\n" +
-		"| rule | steps | conclusion |\n| --- | --: | --- |\n")
+	b.WriteString("\n## Rules that are broken on purpose\n\nThey have the names that they have in `lock/mutant.go`; `equal-beats` is a mistake that the lock once made. Steps is the length of the counterexample.\n" +
+		"Where it is told, it was replayed in the simulator: it broke the same property in the lock's code with that rule broken, and none in the lock as it is.\n" +
+		"A write names who sent it, and the holders and the queue after it. A tick is half a lease.\n\n" +
+		"| rule | steps | conclusion | replayed |\n| --- | --: | --- | --- |\n")
 	for _, r := range results {
 		if r.Must != "" && r.Runs == 0 {
-			fmt.Fprintf(&b, "| %s | %d | %s |\n", r.Name, r.Steps, r.conclusion())
+			fmt.Fprintf(&b, "| %s | %d | %s | %s |\n", r.Name, r.Steps, r.conclusion(), tell(r.Replayed))
 		}
 	}
 	runs, writes, refused := 0, 0, 0

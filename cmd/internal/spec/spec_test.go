@@ -140,3 +140,18 @@ func TestTheRunsHaveSomethingOfEverything(t *testing.T) {
 		}
 	}
 }
+
+func TestACounterexampleIsConfirmedForItsOwnRuleOnly(t *testing.T) {
+	moves := movesOf(`/\ told = <<<<>>, {<<>>, <<"exclusive", a>>}, <<"write", a, {a}, {}>>>>
+/\ told = <<<<"tick">>, {<<"learn", a>>}, <<>>>>
+/\ told = <<<<>>, {<<"exclusive", b>>}, <<"write", b, {b}, {}>>>>
+/\ told = <<<<>>, {<<"learn", b>>}, <<>>>>`)
+	if got, want := tell(moves), "a exclusive, a write (a), tick, a learn, b exclusive, b write (b), b learn"; got != want {
+		t.Fatalf("%s, want %s", got, want)
+	}
+	for rule, shows := range map[string]bool{"early-takeover": true, "beat-ignored": false, "token-not-raised": false} {
+		if err := confirm(&result{Name: rule, Broken: "MutualExclusion", Replayed: moves}); (err == nil) != shows {
+			t.Errorf("%s: %v", rule, err)
+		}
+	}
+}

@@ -22,6 +22,8 @@ type result struct {
 	Broken string `json:"broken,omitempty"`
 	Must   string `json:"must_break,omitempty"`
 	Steps  int    `json:"steps,omitempty"`
+	// Replayed are those steps as they were made to happen to the lock's code, where they broke the same property.
+	Replayed []move `json:"replayed,omitempty"`
 	// Runs is how many simulated runs were compared with the module, and Writes how many writes they
 	// had.
 	Runs   int `json:"runs,omitempty"`
@@ -57,8 +59,15 @@ func (t *checker) check(ctx context.Context, m model) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	module := "---- MODULE Checked ----\nEXTENDS " + m.Module + "\n====\n"
-	return t.tlc(ctx, m, module, config, "-deadlock")
+	module := m.Module
+	if m.replayed() {
+		module = "Told"
+	}
+	r, err := t.tlc(ctx, m, "---- MODULE Checked ----\nEXTENDS "+module+"\n====\n", config, "-deadlock")
+	if err == nil && m.replayed() && r.asExpected() {
+		err = confirm(r)
+	}
+	return r, err
 }
 
 // tlc runs TLC on a module called Checked, which may extend those of docs/spec.
@@ -108,6 +117,7 @@ func parse(m model, out string) (*result, bool) {
 	r.States, _ = strconv.Atoi(counts[len(counts)-1][1])
 	if r.Broken != "" {
 		r.Steps = len(step.FindAllString(out, -1)) - 1
+		r.Replayed = movesOf(out)
 	} else if found := depth.FindStringSubmatch(out); found != nil {
 		r.Depth, _ = strconv.Atoi(found[1])
 	}

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// move is a step of a counterexample, in the words of docs/spec/Told.tla. Clients are letters from a on.
+type move struct {
+	What   string `json:"what"` // a mode in which the lock is asked for, write, learn, downgrade, release or tick
+	Client string `json:"client,omitempty"`
+	// Holders and Queue are the clients in the record after a write, sorted.
+	Holders string `json:"holders,omitempty"`
+	Queue   string `json:"queue,omitempty"`
+}
+
+var (
+	told  = regexp.MustCompile(`/\\ told = [^/:]*`)
+	words = regexp.MustCompile(`<<"(\w+)"(?:, (\w))?(?:, \{(.*?)\}, \{(.*?)\})?>>`)
+)
+
+// movesOf returns the moves in what TLC printed.
+func movesOf(out string) (moves []move) {
+	for _, state := range told.FindAllString(out, -1) {
+		for _, w := range words.FindAllStringSubmatch(state, -1) {
+			moves = append(moves, move{w[1], w[2], letters(strings.Split(w[3], ", ")), letters(strings.Split(w[4], ", "))})
+		}
+	}
+	return moves
+}
+
+func letters(clients []string) string { return strings.Join(slices.Sorted(slices.Values(clients)), "") }
+
+// owners returns who is in a part of a record, as a move does.
+func owners(entries []named) string {
+	var all []string
+	for _, e := range entries {
+		all = append(all, e.Owner)
+	}
+	return letters(all)
+}
+
+// tell returns moves as one line for people.
+func tell(moves []move) string {
+	var all []string
+	for _, m := range moves {
+		text := strings.TrimSpace(m.Client + " " + m.What)
+		if m.What == "write" {
+			text += fmt.Sprintf(" (%s)", strings.TrimSuffix(m.Holders+"; "+m.Queue, "; "))
+		}
+		all = append(all, text)
+	}
+	return strings.Join(all, ", ")
+}

@@ -1,0 +1,267 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/sim"
+)
+
+// A counterexample is replayed with nothing but what a store and a network may do. The store is unavailable for all writes
+// but the one that is next, and an answer that names its client as a holder is kept back until that is to learn of it.
+// The lock decides for itself what it writes and when, so each move waits for it.
+const (
+	replayTTL = 10 * time.Minute
+	tick      = replayTTL / 2    // TTL = 2 in Lock.cfg
+	moment    = replayTTL / 1000 // in which everybody has read the record again
+)
+
+// confirm returns an error unless a counterexample breaks the same property in the lock's code with the rule
+// broken, and none without.
+func confirm(r *result) error {
+	for rule, want := range map[string]string{r.Name: r.Broken, "": ""} {
+		broken, done, err := replayMoves(r.Replayed, rule)
+		if err != nil {
+			return fmt.Errorf("%s: %w", r.Name, err)
+		}
+		if broken != want {
+			return fmt.Errorf("%s: the code with the broken rule %q breaks %q, not %q, after %d of the moves %s: %w",
+				r.Name, rule, broken, want, done, tell(r.Replayed), errUnexpected)
+		}
+	}
+	return nil
+}
+
+// replay is a counterexample under way.
+type replay struct {
+	w      *sim.World
+	rule   string
+	actors map[string]*actor
+	next   *move // the write that may be applied
+	record stored
+	broken string // a property
+	err    error
+}
+
+// replayMoves returns the property that the moves break, if any, and how many of them the lock has made.
+func replayMoves(moves []move, rule string) (broken string, done int, err error) {
+	w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: runClients, Plan: worstClocks(moves)})
+	if err != nil {
+		return "", 0, err
+	}
+	defer w.Close()
+	r := &replay{w: w, rule: rule, actors: map[string]*actor{}}
+	w.OnWrite(r.wrote)
+	for _, m := range moves { // in Lock.tla everybody knows since when a heartbeat has been there
+		if m.Client != "" && r.actors[m.Client] == nil {
+			r.start(m)
+		}
+	}
+	for done < len(moves) && r.make(moves[done]) {
+		done++
+	}
+	return r.broken, done, r.err
+}
+
+// worstClocks lets the clock of who writes first run as slow as the lock allows, and the others as fast.
+func worstClocks(moves []move) (plan fault.Plan) {
+	for i := range runClients {
+		plan = append(plan, fault.Fault{Kind: fault.ClockRate, Target: i, Duration: 100 * replayTTL, Amount: 10_000})
+	}
+	if i := slices.IndexFunc(moves, func(m move) bool { return m.What == "write" }); i >= 0 {
+		plan[moves[i].Client[0]-'a'].Amount *= -1
+	}
+	return plan
+}
+
+// start lets a client ask for the lock.
+func (r *replay) start(m move) {
+	node := r.w.Node(int(m.Client[0] - 'a'))
+	a := &actor{Store: node.Store(), r: r, node: node, name: m.Client}
+	r.actors[m.Client] = a
+	rt := node.Runtime()
+	if r.rule != "" {
+		rt = brokenRuntime{rt, r.rule}
+	}
+	node.Go(func() {
+		c, err := lock.New(a, rt, lock.Config{Owner: a.name, TTL: replayTTL, RenewEvery: moment / 2, PollEvery: moment / 2})
+		if r.err = cmp.Or(r.err, err); err == nil {
+			a.lease, _ = c.Acquire(context.Background(), runLock, lock.InMode(lock.Mode(m.What)))
+		}
+	})
+}
+
+// make reports whether the lock has made the move.
+func (r *replay) make(m move) bool {
+	a := r.actors[m.Client]
+	switch m.What {
+	case "tick":
+		r.pass(tick)
+	case "write":
+		r.next = &m
+		if a.leaves != "" {
+			a.node.Go(a.leave)
+		}
+		for _, other := range r.actors {
+			if other == a || r.queues() {
+				other.answer()
+			}
+		}
+		return r.until(func() bool { return r.next == nil })
+	case "learn":
+		return r.learn(a)
+	case "release", "downgrade":
+		a.leaves = m.What
+		return r.learn(a)
+	default:
+		if a.asked {
+			r.start(m)
+		}
+		r.actors[m.Client].asked = true
+	}
+	return true
+}
+
+// learn lets a client have its answers. One that no record has named can only get none.
+func (r *replay) learn(a *actor) bool {
+	a.unanswered = !a.named
+	return r.until(func() bool {
+		a.answer()
+		return a.lease != nil
+	})
+}
+
+// until lets time pass until done reports true, for two leases at most.
+func (r *replay) until(done func() bool) bool {
+	for end := r.w.Now() + 2*replayTTL; !done(); r.pass(moment) {
+		if r.w.Now() > end || r.err != nil {
+			return false
+		}
+	}
+	r.pass(moment)
+	return true
+}
+
+// pass lets time pass, and then checks MutualExclusion.
+func (r *replay) pass(d time.Duration) {
+	r.err = cmp.Or(r.err, r.w.Run(r.w.Now()+d))
+	var modes []lock.Mode
+	for _, a := range r.actors {
+		if a.lease != nil && a.lease.Valid() {
+			modes = append(modes, a.lease.Mode())
+		}
+	}
+	if len(modes) > 1 && slices.Contains(modes, lock.Exclusive) {
+		r.broken = "MutualExclusion"
+	}
+}
+
+// wrote checks TokensRise.
+func (r *replay) wrote(sim.Write) {
+	rec, _ := r.w.Peek(runLock)
+	before := r.record
+	r.record = r.decode(rec.Value)
+	stayed := 0
+	for _, h := range r.record.Holders {
+		if slices.ContainsFunc(before.Holders, func(b named) bool { return b.ID == h.ID }) {
+			stayed++
+		}
+	}
+	joined := stayed > 0 && before.Mode == string(lock.Shared) && r.record.Mode == before.Mode
+	if stayed < len(r.record.Holders) && r.record.Token <= before.Token && !joined {
+		r.broken = cmp.Or(r.broken, "TokensRise")
+	}
+}
+
+func (r *replay) decode(value []byte) (s stored) {
+	r.err = cmp.Or(r.err, json.Unmarshal(value, &s))
+	return s
+}
+
+// actor is one attempt of a client, and the store as it sees it.
+type actor struct {
+	lock.Store
+	r     *replay
+	node  *sim.Node
+	name  string
+	lease *lock.Lease
+	// leaves is the move that ends the lease. It is made with the next write, which the lock sends at once.
+	leaves string
+
+	asked      bool // its move that asks for the lock has come
+	named      bool // an answer has named it as a holder
+	unanswered bool // its next write is lost
+	kept       bool // an answer is kept back
+}
+
+func (a *actor) leave() {
+	held, how := a.lease, a.leaves
+	a.lease, a.leaves = nil, ""
+	if how == "downgrade" {
+		a.lease, _ = held.Downgrade(context.Background())
+	} else {
+		_ = held.Release(context.Background())
+	}
+}
+
+func (a *actor) answer() { a.kept = false }
+
+// keepBack waits with the first answer that tells a client that it holds the lock.
+func (a *actor) keepBack(value []byte) {
+	if a.named || !strings.Contains(owners(a.r.decode(value).Holders), a.name) {
+		return
+	}
+	for a.named, a.kept = true, true; a.kept; {
+		_ = a.node.Runtime().Sleep(context.Background(), moment/2)
+	}
+}
+
+// Get implements lock.Store.
+func (a *actor) Get(ctx context.Context, key string) (lock.Record, error) {
+	rec, err := a.Store.Get(ctx, key)
+	if err == nil {
+		a.keepBack(rec.Value)
+	}
+	return rec, err
+}
+
+// CompareAndSwap implements lock.Store.
+func (a *actor) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	r := a.r
+	s := r.decode(value)
+	write := move{"write", a.name, owners(s.Holders), owners(s.Queue)}
+	isNext := r.next != nil && *r.next == write && r.actors[a.name] == a
+	cutOff := a.lease != nil && (r.next == nil || r.next.Client != a.name) // or it would learn of a loss
+	if current, _ := r.w.Peek(key); current.Revision != old && !cutOff {
+		return "", lock.ErrConflict
+	}
+	if a.unanswered {
+		a.unanswered = false
+		return "", errors.New("no answer")
+	}
+	if !isNext && !r.renewsMeanwhile(write) {
+		return "", lock.ErrUnavailable
+	}
+	rev, err := a.Store.CompareAndSwap(ctx, key, old, value)
+	if err == nil && isNext {
+		r.next = nil
+		a.keepBack(value)
+	}
+	return rev, err
+}
+
+// renewsMeanwhile reports whether a write is a renewal while a place in the queue is next. The lock waits for half a
+// lease before it writes one, which takes no time in Lock.tla.
+func (r *replay) renewsMeanwhile(write move) bool {
+	return r.queues() && write.Holders == r.next.Holders && write.Queue == owners(r.record.Queue)
+}
+
+func (r *replay) queues() bool { return r.next != nil && len(r.next.Queue) > len(r.record.Queue) }
