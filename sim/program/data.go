@@ -8,9 +8,6 @@ import (
 const (
 	sectionData      = 11
 	sectionDataCount = 12
-
-	opEnd   = 0x0b
-	opConst = 0x41 // of 32 bits
 )
 
 // segment is what one part of the memory contains when a program starts.

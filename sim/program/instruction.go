@@ -49,7 +49,7 @@ func (r *reader) signed() (v int64) {
 }
 
 func (r *reader) uints(n int) {
-	for range n {
+	for ; n > 0 && !r.failed; n-- {
 		r.uint()
 	}
 }
@@ -61,19 +61,33 @@ func (r *reader) limits() {
 	r.uint()
 }
 
-// opLoop is the instruction that begins a loop.
-const opLoop = 0x03
+// The instructions that are changed or looked for.
+const (
+	opBlock       = 0x02
+	opLoop        = 0x03
+	opIf          = 0x04
+	opEnd         = 0x0b
+	opBranch      = 0x0c
+	opBranchIf    = 0x0d
+	opBranchTable = 0x0e
+	opLocalGet    = 0x20
+	opLocalSet    = 0x21
+	opConst       = 0x41 // of 32 bits
+	opIsZero      = 0x45 // of 32 bits
+
+	noResult = 0x40 // the type of a block
+)
 
 // immediates skips what belongs to the instruction op. It returns false for one that it does not
 // know: those of WebAssembly 2.0 it knows.
 func (r *reader) immediates(op byte) bool {
 	switch {
-	case op == 0x02, op == opLoop, op == 0x04: // block, loop, if
+	case op == opBlock, op == opLoop, op == opIf:
 		r.signed()
 	case op <= 0x01, op == 0x05, op == 0x0b, op == 0x0f, op == 0x1a, op == 0x1b, 0x45 <= op && op <= 0xc4, op == 0xd1:
 	case op == 0x0c, op == 0x0d, op == 0x10, 0x20 <= op && op <= 0x26, op == 0xd2, op == 0x3f, op == 0x40:
 		r.uint() // a label, function, variable, table or memory
-	case op == 0x0e: // br_table
+	case op == opBranchTable:
 		r.uints(int(r.uint()) + 1)
 	case op == 0x11: // call_indirect
 		r.uints(2)

@@ -165,33 +165,43 @@ func meterCode(body, check []byte) ([]byte, error) {
 	out := slices.Grow(binary.AppendUvarint(nil, n), len(body)+len(body)/8)
 	var function []byte
 	for range n {
-		f := reader{b: r.take(r.uint())}
+		code := r.take(r.uint())
 		if r.failed {
 			return nil, errMalformed
 		}
-		function = function[:0]
-		whole := f.b
-		for range f.uint() { // the variables
-			f.uint()
-			f.byte()
+		var err error
+		if function, err = meterFunction(function[:0], code, check); err != nil {
+			return nil, err
 		}
-		from := len(whole) - len(f.b)
-		function = append(function, whole[:from]...)
-		for len(f.b) > 0 && !f.failed {
-			if op := f.byte(); !f.immediates(op) {
-				return nil, fmt.Errorf("the program uses the instruction %#x, which is not supported", op)
-			} else if op == opLoop {
-				to := len(whole) - len(f.b)
-				function = append(append(function, whole[from:to]...), check...)
-				from = to
-			}
-		}
-		if f.failed {
-			return nil, errMalformed
-		}
-		function = append(function, whole[from:]...)
 		out = binary.AppendUvarint(out, uint64(len(function)))
 		out = append(out, function...)
+	}
+	return out, nil
+}
+
+// meterFunction appends a function to out, with check at the beginning of each loop, and with shorter jumps.
+func meterFunction(out, code, check []byte) ([]byte, error) {
+	r := reader{b: code}
+	r.uints(2 * int(r.uint())) // the variables: how many, and of which type
+	out = append(out, code[:len(code)-len(r.b)]...)
+	var j jumps
+	for len(r.b) > 0 && !r.failed {
+		code = r.b
+		var replaced int
+		if out, replaced = j.next(out, code); replaced > 0 {
+			r.take(uint64(replaced))
+			continue
+		}
+		op := r.byte()
+		if !r.immediates(op) {
+			return nil, fmt.Errorf("the program uses the instruction %#x, which is not supported", op)
+		}
+		if out = append(out, code[:len(code)-len(r.b)]...); op == opLoop {
+			out = append(out, check...)
+		}
+	}
+	if r.failed {
+		return nil, errMalformed
 	}
 	return out, nil
 }

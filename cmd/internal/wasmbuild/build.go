@@ -62,7 +62,7 @@ func runGo(ctx context.Context, dir, file string, flags, env []string) (said []b
 	if err != nil {
 		return nil, errors.New("there is no go command in PATH; install Go (https://go.dev/dl)")
 	}
-	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", file}, flags...)
+	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", file}, flags...)
 	cmd := exec.CommandContext(ctx, tool, append(args, ".")...)
 	cmd.Dir, cmd.WaitDelay = dir, killGrace
 	cmd.Env = append(os.Environ(), env...)

@@ -42,7 +42,7 @@ func (n Node) Load(ctx context.Context, progress func(line string)) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	sum, err := sumOf(module, append([]string{"go.mod", "go.sum", "internal/" + n.name + "/*.go", "internal/wasmbuild/overlay.go", "internal/wasmbuild/*.txt"}, n.sources...)...)
+	sum, err := sumOf(module, append([]string{"go.mod", "go.sum", "internal/" + n.name + "/*.go", "internal/wasmbuild/build.go", "internal/wasmbuild/overlay.go", "internal/wasmbuild/*.txt"}, n.sources...)...)
 	if err != nil {
 		return nil, err
 	}
