@@ -1,6 +1,7 @@
 package dynamodb
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -10,7 +11,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/aws/smithy-go"
-	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
@@ -21,43 +21,32 @@ import (
 // the HTTP client.
 func sendOnce(o *dynamodb.Options) {
 	o.Retryer = aws.NopRetryer{}
-	o.APIOptions = append(o.APIOptions[:len(o.APIOptions):len(o.APIOptions)], func(stack *middleware.Stack) error {
-		return stack.Deserialize.Add(noteSent, middleware.After)
-	})
+	o.HTTPClient = sender{o.HTTPClient}
 }
 
-// noteSent runs last of all, right before the HTTP client.
-var noteSent = middleware.DeserializeMiddlewareFunc("LockproofNoteSent",
-	func(ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
-		if err := plainBody(&in); err != nil {
-			return middleware.DeserializeOutput{}, middleware.Metadata{}, err
-		}
-		if sent, ok := ctx.Value(sentKey{}).(*bool); ok {
-			*sent = true
-		}
-		return next.HandleDeserialize(ctx, in)
-	})
+// sender stands right before the HTTP client.
+type sender struct{ next dynamodb.HTTPClient }
 
-// plainBody takes from a request's body the method WriteTo. The SDK closes a
-// body once there is an answer, and its WriteTo then fails with io.EOF. Go's
+// Do notes that the request was sent, and gives it a body of its own, for two reasons.
+//
+// Go's transport sends the header in a packet by itself unless it can see that the body is in memory.
+//
+// And the SDK closes its body once there is an answer, after which its WriteTo fails. The
 // transport asks a body once more when all is written, to see whether there is
 // too much; on a loaded machine that comes after the answer, and upon an error
-// the transport closes the connection on which the answer is being read. Read
-// has no such flaw: there, io.EOF means the end.
-func plainBody(in *middleware.DeserializeInput) error {
-	request, ok := in.Request.(*smithyhttp.Request)
-	if !ok {
-		return nil
+// it closes the connection on which the answer is being read.
+func (s sender) Do(request *http.Request) (*http.Response, error) {
+	if request.ContentLength > 0 {
+		body := make([]byte, request.ContentLength)
+		if _, err := io.ReadFull(request.Body, body); err != nil {
+			return nil, err
+		}
+		request.Body = io.NopCloser(bytes.NewReader(body))
 	}
-	body, ok := request.GetStream().(io.ReadSeeker)
-	if !ok {
-		return nil
+	if sent, ok := request.Context().Value(sentKey{}).(*bool); ok {
+		*sent = true
 	}
-	request, err := request.SetStream(struct{ io.ReadSeeker }{body})
-	if err == nil {
-		in.Request = request
-	}
-	return err
+	return s.next.Do(request)
 }
 
 // sentKey is a context's key of a *bool: whether its request was sent.
