@@ -4,18 +4,26 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"os"
 
+	"github.com/aws/aws-sdk-go-v2/credentials"
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/lock"
 )
 
-// The client comes from the SDK: dynamodb.NewFromConfig, with the program's own
-// credentials and region.
+// connect returns a client of DynamoDB Local. A program has its own, from sdk.NewFromConfig.
+func connect() *sdk.Client {
+	return sdk.New(sdk.Options{
+		BaseEndpoint: new(os.Getenv("AWS_ENDPOINT_URL")), Region: "us-east-1",
+		Credentials: credentials.NewStaticCredentialsProvider("local", "local", ""),
+	})
+}
+
 func Example() {
 	ctx := context.Background()
-	var client *sdk.Client
+	client := connect()
 	if err := dynamodb.CreateTable(ctx, client, dynamodb.TableConfig{Table: "locks"}); err != nil {
 		log.Fatal(err)
 	}
@@ -34,21 +42,23 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	// On a server it prints: the lock is ours, with token 1
 }
 
 // A table with provisioned capacity and a partition key of its own name.
 func ExampleCreateTable() {
 	ctx := context.Background()
-	var client *sdk.Client // see the example of the package
+	client := connect()
 	err := dynamodb.CreateTable(ctx, client, dynamodb.TableConfig{
-		Table: "locks", PartitionKey: "name", ReadUnits: 5, WriteUnits: 5, Tags: map[string]string{"team": "billing"},
+		Table: "billing-locks", PartitionKey: "name", ReadUnits: 5, WriteUnits: 5, Tags: map[string]string{"team": "billing"},
 	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	store, err := dynamodb.Open(ctx, client, dynamodb.Config{Table: "locks", PartitionKey: "name"})
+	store, err := dynamodb.Open(ctx, client, dynamodb.Config{Table: "billing-locks", PartitionKey: "name"})
 	if err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println(store.Capabilities().ConflictReturnsCurrent)
+	// On a server it prints: true
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"os"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -16,7 +17,7 @@ import (
 // fallen silent.
 func ExampleOpen() {
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{"127.0.0.1:2379"}, DialTimeout: 2 * time.Second,
+		Endpoints: []string{os.Getenv("ETCD_ENDPOINT")}, DialTimeout: 2 * time.Second,
 		DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 2 * time.Second,
 	})
 	if err != nil {
@@ -31,6 +32,7 @@ func ExampleOpen() {
 	if err := work(context.Background(), store); err != nil {
 		log.Print(err)
 	}
+	// On a server it prints: the lock is ours, with token 1
 }
 
 func work(ctx context.Context, store lock.Store) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"os"
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/tools/clientcmd"
@@ -15,7 +16,7 @@ import (
 func Example() {
 	ctx := context.Background()
 	// Inside a pod this is rest.InClusterConfig().
-	config, err := clientcmd.BuildConfigFromFlags("", clientcmd.RecommendedHomeFile)
+	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -36,12 +37,13 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	// On a server it prints: the lock is ours, with token 1
 }
 
 // The locks of a deployment live in its own annotations, and go when it goes.
 func ExampleOpenAnnotations() {
 	ctx := context.Background()
-	config, err := clientcmd.BuildConfigFromFlags("", clientcmd.RecommendedHomeFile)
+	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -64,4 +66,5 @@ func ExampleOpenAnnotations() {
 		log.Fatal(err)
 	}
 	fmt.Println(lease.Release(ctx))
+	// On a server it prints: <nil>
 }

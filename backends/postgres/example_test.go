@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"os"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -14,7 +15,7 @@ import (
 // The pool is the program's own.
 func ExampleOpen() {
 	ctx := context.Background()
-	pool, err := pgxpool.New(ctx, "postgres://127.0.0.1/jobs")
+	pool, err := pgxpool.New(ctx, os.Getenv("DATABASE_URL"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -30,6 +31,7 @@ func ExampleOpen() {
 	if err := work(ctx, store); err != nil {
 		log.Print(err)
 	}
+	// On a server it prints: the lock is ours, with token 1
 }
 
 func work(ctx context.Context, store lock.Store) error {
@@ -46,7 +48,7 @@ func work(ctx context.Context, store lock.Store) error {
 // CreateTable may run each time that a program starts.
 func ExampleCreateTable() {
 	ctx := context.Background()
-	pool, err := pgxpool.New(ctx, "postgres://127.0.0.1/jobs")
+	pool, err := pgxpool.New(ctx, os.Getenv("DATABASE_URL"))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"os"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -14,7 +15,7 @@ import (
 // The client is the program's own.
 func ExampleOpen() {
 	ctx := context.Background()
-	client := goredis.NewClient(&goredis.Options{Addr: "127.0.0.1:6379", ContextTimeoutEnabled: true})
+	client := goredis.NewClient(&goredis.Options{Addr: os.Getenv("REDIS_ADDR"), ContextTimeoutEnabled: true})
 	defer client.Close()
 	store, err := redis.Open(ctx, client, redis.Config{})
 	if err != nil {
@@ -24,6 +25,7 @@ func ExampleOpen() {
 	if err := work(ctx, store); err != nil {
 		log.Print(err)
 	}
+	// On a server it prints: the lock is ours, with token 1
 }
 
 func work(ctx context.Context, store lock.Store) error {

@@ -2,6 +2,7 @@ package archtest
 
 import (
 	"fmt"
+	"go/ast"
 	"go/doc"
 	"path"
 	"regexp"
@@ -12,13 +13,11 @@ import (
 
 const features = "docs/features.md"
 
-// compiledOnly lists files whose examples may have no output, with the reason.
-var compiledOnly = map[string]string{
-	"backends/dynamodb/example_test.go":   "they need a server",
-	"backends/etcd/example_test.go":       "they need a server",
-	"backends/kubernetes/example_test.go": "they need a server",
-	"backends/postgres/example_test.go":   "they need a server",
-	"backends/redis/example_test.go":      "they need a server",
+// runsOnAServer reports whether cmd/internal/conformance/examples runs an example and compares its output.
+func runsOnAServer(example *doc.Example) bool {
+	return slices.ContainsFunc(example.Comments, func(c *ast.CommentGroup) bool {
+		return example.Code.Pos() < c.Pos() && c.End() < example.Code.End() && strings.HasPrefix(c.Text(), "On a server it prints:")
+	})
 }
 
 var exampleLink = regexp.MustCompile(`\[(Example\w*)\]\(([^)]+)\)`)
@@ -57,7 +56,7 @@ func checkExample(all []*source, file, name string) string {
 		if "Example"+example.Name != name {
 			continue
 		}
-		if example.Output == "" && compiledOnly[file] == "" {
+		if example.Output == "" && !runsOnAServer(example) {
 			return fmt.Sprintf("%s in %s has no output, so it does not run", name, file)
 		}
 		return ""
