@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -252,8 +253,7 @@ func keepWorthy(s *harness.Summary) *harness.Result {
 func (o *output) keep(r *harness.Result) (report.Folder, error) {
 	dir := o.flags.dir
 	if dir == "" {
-		s := r.Scenario
-		dir = filepath.Join("runs", s.Subject+"-"+s.Backend+"-"+strconv.FormatUint(s.Seed, 10)+o.suffix)
+		dir = filepath.Join("runs", folderName(r.Scenario)+o.suffix)
 	}
 	for n := 1; ; n++ {
 		name := dir
@@ -362,4 +362,12 @@ func (b *bar) done() {
 	}
 	b.bar.Abort(true)
 	b.progress.Wait()
+}
+
+var notInAName = regexp.MustCompile(`\W+`)
+
+// folderName returns the name of a run's folder. A subject may be a command of any length, with paths in it.
+func folderName(s harness.Scenario) string {
+	name := notInAName.ReplaceAllString(s.Subject+"-"+s.Backend, "-")
+	return name[max(0, len(name)-100):] + "-" + strconv.FormatUint(s.Seed, 10)
 }

@@ -24,4 +24,7 @@ func TestTheLockInPythonIsTested(t *testing.T) {
 			t.Errorf("%s: exit code %d, want %d\n%s%s", subject, code, want, stdout, stderr)
 		}
 	}
+	if pages, _ := filepath.Glob("runs/*/report.html"); len(pages) != 2 {
+		t.Errorf("the paths in a command are in the name of its folder: %q", files(t))
+	}
 }
