@@ -11,7 +11,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-all="acquire-nats acquire-memory acquire-file acquire-dynamodb acquire-kubernetes failover-nats failover-crash sweep-nats sweep-seeds compare compare-etcd scale"
+all="acquire-nats crowd-nats held-reference held-sessions acquire-memory acquire-file acquire-dynamodb acquire-kubernetes failover-nats failover-crash killed-job sweep-nats sweep-seeds compare compare-etcd scale"
 [ $# -gt 0 ] || set -- $all
 
 # What is built before anything changes is stamped with the commit alone.
@@ -40,14 +40,24 @@ seeds() {
 	done
 }
 
+# killed_job: from SIGKILL of a job under lockrun to the next grant.
+killed_job() {
+	go test ./cmd/lockrun -run '^$' -bench KilledJob -benchtime 100x >"$work/killed-job.log" 2>&1 || return
+	mkdir -p "$work/new/killed-job"
+	cp "$work/killed-job.log" "$work/new/killed-job/benchmark.txt"
+}
+
 make_one() {
 	case $1 in
 	acquire-nats) measure "$1" acquire --backend nats --clients 2,8,64 ;;
+	crowd-nats) measure "$1" acquire --backend nats --clients 512 --locks 1 --rate none --duration 30s ;;
+	held-*) measure "$1" acquire --backend nats --lock "${1#held-}" --clients none --held 10000 ;;
 	acquire-*) measure "$1" acquire --backend "${1#acquire-}" ;;
 	failover-nats) measure "$1" failover --backend nats ;;
 	failover-crash) measure "$1" failover --backend nats --failures crash --trials 400 --healthy 0s ;;
 	sweep-nats) measure "$1" sweep --backend nats --ttl 2s,5s,10s,20s,30s --live 2 --live-trials 40 ;;
 	sweep-seeds) seeds ;;
+	killed-job) killed_job ;;
 	compare) measure "$1" compare --rounds 9 ;;
 	compare-etcd) measure "$1" compare --rounds 9 --servers etcd --clients 2,8,64 ;;
 	scale) go run -tags lite ./cmd/internal/scale -out "$work/scale.json" >"$work/$1.log" 2>&1 ;;

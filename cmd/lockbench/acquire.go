@@ -17,6 +17,7 @@ type acquireFlags struct {
 	clients  string
 	locks    string
 	rates    string
+	held     int
 	rounds   int
 	samples  int
 	duration time.Duration
@@ -42,6 +43,7 @@ func acquireCommand() *cobra.Command {
 	fl.StringVar(&f.clients, "clients", "2,8", "numbers of contending clients, comma-separated, or none")
 	fl.StringVar(&f.locks, "locks", "1,8", "numbers of locks they contend for, comma-separated")
 	fl.StringVar(&f.rates, "rate", "100", "acquires per second of the open loop, comma-separated, or none")
+	fl.IntVar(&f.held, "held", 0, "also measure what it costs one client to hold so many locks")
 	fl.IntVar(&f.rounds, "rounds", 30, "rounds of each measurement without contention")
 	fl.IntVar(&f.samples, "samples", 100, "maximum number of acquires per round")
 	fl.DurationVar(&f.duration, "duration", 5*time.Second, "duration of each measurement")
@@ -55,7 +57,7 @@ func (f *acquireFlags) run(cmd *cobra.Command) error {
 	if err := f.lock.check(cmd); err != nil {
 		return err
 	}
-	c := bench.AcquireConfig{Rounds: f.rounds, Samples: f.samples, Duration: f.duration, Think: f.think, Hold: f.hold}
+	c := bench.AcquireConfig{Rounds: f.rounds, Samples: f.samples, Duration: f.duration, Think: f.think, Hold: f.hold, Held: f.held}
 	var err error
 	if c.Clients, err = numbers("--clients", f.clients, strconv.Atoi); err != nil {
 		return err

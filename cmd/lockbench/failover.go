@@ -46,7 +46,7 @@ func failoverCommand() *cobra.Command {
 	}
 	fl := cmd.Flags()
 	f.lock.register(fl, time.Second)
-	fl.StringVar(&f.failures, "failures", "all", "all, or a comma-separated list of crash, partition, partition-requests, partition-replies, restart")
+	fl.StringVar(&f.failures, "failures", "all", "all, or a comma-separated list of crash, partition, partition-requests, partition-replies, restart, pause, kill")
 	fl.IntVar(&f.trials, "trials", 60, "number of failures of each kind")
 	fl.IntVar(&f.parallel, "parallel", 20, "number of failures at a time")
 	fl.IntVar(&f.waiters, "waiters", 1, "number of clients waiting for each lock")

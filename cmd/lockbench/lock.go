@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -78,6 +79,11 @@ func (f *lockFlags) placeholder() bench.Candidate {
 
 // open replaces the placeholder.
 func (f *lockFlags) open(ctx context.Context, c *bench.Candidate) (closeAll func() error, err error) {
+	command, err := clientcmd.Line(f.backend, f.name)
+	if err != nil {
+		return nil, err
+	}
 	*c, closeAll, err = bench.OpenCandidate(ctx, f.backend, f.name, f.settings())
+	c.Command = command
 	return closeAll, err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 )
 
 // Exit codes.
@@ -56,7 +57,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(stderr)
-	root.AddCommand(acquireCommand(), failoverCommand(), sweepCommand(), machinesCommand(), agentCommand(), compareCommand(), showCommand())
+	root.AddCommand(acquireCommand(), failoverCommand(), sweepCommand(), machinesCommand(), agentCommand(), compareCommand(), showCommand(), clientcmd.New())
 	cli.Prepare(root)
 	code := exitCode(ctx, root.ExecuteContext(ctx), stderr)
 	if err := out.Err(); err != nil && code == exitOK {

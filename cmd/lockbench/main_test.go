@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
 	"github.com/lockproof/lockproof/cmd/internal/benchreport"
+	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -17,7 +18,7 @@ import (
 const commandVariable = "LOCKPROOF_TEST_COMMAND"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(commandVariable) != "" {
+	if os.Getenv(commandVariable) != "" || len(os.Args) > 1 && os.Args[1] == clientcmd.Name {
 		if wrong := os.Getenv(clockVariable); wrong != "" {
 			agentClock = wrongClock(wrong)
 		}
@@ -80,7 +81,7 @@ func TestWhatIsWrongIsSaidBeforeAnythingIsStarted(t *testing.T) {
 		{[]string{"acquire", "--out", filepath.Join(file, "x")}, "--out"},
 		{[]string{"failover", "--trials", "0"}, "--trials is 0"},
 		{[]string{"failover", "--failures", "quake"}, `unknown failure "quake"; there are crash`},
-		{[]string{"failover", "--failures", "kill"}, "goroutines of this process"},
+		{[]string{"failover", "--backend", "memory", "--failures", "kill"}, "a process of its own"},
 		{[]string{"failover", "--failures", "partition", "--backend", "memory"}, "no network before memory"},
 		{[]string{"failover", "--latency", "1ms", "--backend", "memory"}, "no network before memory"},
 		{[]string{"failover", "--loss", "200%"}, "not a share between"},

@@ -115,3 +115,11 @@ func checkInterrupted(t *testing.T, path, cell string) {
 	}
 	t.Logf("it was interrupted before %s", cell)
 }
+
+// A holder that got no signal would go on renewing, and no trial would end.
+func TestTheLockPassesFromAProcessThatIsStoppedOrKilled(t *testing.T) {
+	code, stdout, stderr := lockbench("failover", "--failures", "pause,kill", "--ttl", "3s", "--trials", "2", "--healthy", "0s")
+	if code != exitOK || !strings.Contains(stdout, " pause ") || !strings.Contains(stdout, " kill ") {
+		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
+	}
+}

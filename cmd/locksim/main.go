@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -56,7 +57,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(stderr)
-	root.AddCommand(runCommand(), sweepCommand(), gateCommand(), trendCommand(), buildCommand(), replayCommand(), checkCommand(), shrinkCommand(), matrixCommand(), exploreCommand(), huntCommand(), reproCommand(), listCommand(), doctorCommand(), serversCommand(), clientCommand())
+	root.AddCommand(runCommand(), sweepCommand(), gateCommand(), trendCommand(), buildCommand(), replayCommand(), checkCommand(), shrinkCommand(), matrixCommand(), exploreCommand(), huntCommand(), reproCommand(), listCommand(), doctorCommand(), serversCommand(), clientcmd.New())
 	cli.Prepare(root)
 	code := exitCode(ctx, root.ExecuteContext(ctx), stderr)
 	if err := out.Err(); err != nil && code == exitOK {

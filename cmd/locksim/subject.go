@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"unicode"
 
 	"github.com/spf13/pflag"
 
+	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/linearizability"
@@ -99,7 +99,7 @@ func inProcesses(s subjects.Subject, backend string) (subjects.Subject, error) {
 	if kind.Attach == nil {
 		return s, fmt.Errorf("--processes: backend %s has no server that other processes could connect to", backend)
 	}
-	self, err := os.Executable()
+	command, err := clientcmd.Line(backend, s.Name)
 	if err != nil {
 		return s, fmt.Errorf("--processes: %w", err)
 	}
@@ -114,7 +114,7 @@ func inProcesses(s subjects.Subject, backend string) (subjects.Subject, error) {
 	}
 	s.RealServer = true
 	s.Program = &subjects.Program{
-		Command: []string{self, clientCommandName, backend, s.Name},
+		Command: command,
 		Can:     []protocol.Ability{protocol.CanClose, protocol.CanRenew, protocol.CanSetClock},
 	}
 	return s, nil

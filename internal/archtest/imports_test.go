@@ -42,6 +42,7 @@ var rooms = []room{
 	{"internal", []string{"internal"}, true, "small helpers that know no room"},
 	{"cmd/internal/servers", []string{"internal/child", "internal/tempdir", "cmd/internal/etcdctl", "cmd/internal/require"}, true, "a server is started for any room, so it knows none"},
 	{"cmd/internal/targets", []string{"lock", "subjects", "backends", "fault", "harness/target", "harness/wasm", "sim", "cmd/internal/memdynamodb", "cmd/internal/memkubernetes", "cmd/internal/servers", "cmd/internal/stores", "cmd/internal/wasmbuild"}, true, "it opens stores; what is done on them is others' business"},
+	{"cmd/internal/clientcmd", []string{"subjects", "locktest/guest", "harness/target", "cmd/internal/targets"}, true, "one client of a lock; what happens to it is up to who starts it"},
 	{"cmd/internal/stores", []string{"lock", "backends", "cmd/internal/etcdctl"}, true, "what holds a lock for hours links no server and no harness"},
 	{"cmd/internal/bench", []string{"lock", "fault", "sim", "linearizability", "subjects", "backends", "harness", "internal", "cmd/internal/bench", "cmd/internal/targets", "cmd/internal/servers"}, true, "a measurement returns numbers, live or predicted in the simulator; how they are shown is not its business"},
 	{"cmd/internal/benchreport", []string{"internal/humanize", "cmd/internal/bench"}, true, "a report is made from results; it runs nothing"},

@@ -27,6 +27,7 @@ import (
 //	             and releases again (closed loop)
 //	open         the same, but a schedule says when an acquire is wanted, whatever
 //	             became of the ones before (open loop)
+//	held         one client holds so many locks, and does nothing else
 //
 // # What is timed
 //
@@ -66,6 +67,8 @@ type AcquireConfig struct {
 	// Rates are acquires wanted per second, by all clients together, at regular
 	// intervals: an open cell for each, with the most clients and locks.
 	Rates []float64
+	// Held is the number of locks in the cell "held", which lasts for three renewals. 0: no such cell.
+	Held int
 	// Progress is told how much of the time is over; nil: nobody is.
 	Progress func(done, total time.Duration)
 }
@@ -133,6 +136,8 @@ func (c AcquireConfig) Validate() error {
 		return fmt.Errorf("duration %s is not between 0 and %s", c.Duration, maxDuration)
 	case c.Think < 0 || c.Hold < 0 || c.Think > maxDuration || c.Hold > maxDuration:
 		return fmt.Errorf("think %s and hold %s are not between 0 and %s", c.Think, c.Hold, maxDuration)
+	case c.Held < 0 || c.Held > maxLocks:
+		return fmt.Errorf("held %d is not between 0 and %d", c.Held, maxLocks)
 	case len(c.Rates) > 0 && len(c.Clients) == 0:
 		return errors.New("a rate needs clients")
 	}
@@ -216,11 +221,14 @@ func (r *acquireRun) measure(ctx context.Context) error {
 			return err
 		}
 	}
+	if r.c.Held > 0 {
+		return step(r.held)
+	}
 	return nil
 }
 
 func (r *acquireRun) length() time.Duration {
-	cells := 3 + len(r.c.Clients)*len(r.c.Locks) + len(r.c.Rates)
+	cells := 3 + len(r.c.Clients)*len(r.c.Locks) + len(r.c.Rates) + min(r.c.Held, 1)
 	for _, clients := range r.c.Clients {
 		if clients > 1 {
 			cells++

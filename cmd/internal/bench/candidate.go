@@ -33,6 +33,10 @@ type Candidate struct {
 	Address func(client int) string
 	// Faults are what can be done to the server.
 	Faults target.Faults
+	// Command starts a client as a process of its own, which speaks the subject protocol. reach tells
+	// how that finds the server. Either is nil if there can be no such client.
+	Command []string
+	reach   func(ctx context.Context, client int) (subjects.Server, error)
 }
 
 // ClientOptions are what a measurement asks of one client.
@@ -71,6 +75,8 @@ type Client struct {
 	Counts func() Counts
 	// Kill ends the client as a crash ends a process. Nil if that cannot be done.
 	Kill func()
+	// Stop stops the client for good, with its connections open. Nil unless it is a process.
+	Stop func()
 	// Close hangs up and waits for what the client started.
 	Close func()
 }
@@ -132,7 +138,13 @@ func OpenCandidateIn(ctx context.Context, container, backend, name string, s sub
 	if err != nil {
 		return c, nil, fmt.Errorf("backend %s: %w", backend, err)
 	}
-	return NewCandidate(backend, t, subject, s), t.Close, nil
+	c = NewCandidate(backend, t, subject, s)
+	if kind.Attach != nil && c.networked() {
+		c.reach = func(ctx context.Context, client int) (subjects.Server, error) {
+			return reach(ctx, t, container, client)
+		}
+	}
+	return c, t.Close, nil
 }
 
 // Lease is how long the reference lock stays with a holder that has sent its last renewal: the ttl, and the clock

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // Failure is what happens to a holder.
@@ -24,11 +26,16 @@ const (
 	PartitionRequests Failure = "partition-requests"
 	PartitionReplies  Failure = "partition-replies"
 	Restart           Failure = "restart"
-	// Pause and Kill are of a process that is stopped or killed by a signal.
-	// They need holders in processes of their own, which are not there yet.
+	// Pause and Kill are of a process that is stopped or killed by a signal (SIGSTOP, SIGKILL).
 	Pause Failure = "pause"
 	Kill  Failure = "kill"
 )
+
+// bySignal reports whether the holder must be a process of its own.
+func (f Failure) bySignal() bool { return f == Pause || f == Kill }
+
+// halts reports whether the holder does nothing more after the failure.
+func (f Failure) halts() bool { return f == Crash || f.bySignal() }
 
 // Failures lists all kinds that can be asked for.
 func Failures() []Failure {
@@ -65,6 +72,8 @@ func AnyFailure() Candidate {
 		Open:    func(context.Context, ClientOptions) (*Client, error) { return nil, errors.New("not a candidate") },
 		Address: func(int) string { return "somewhere" },
 		Faults:  target.Faults{Stop: none, Start: none},
+		Command: []string{"something"},
+		reach:   func(context.Context, int) (subjects.Server, error) { return subjects.Server{}, nil },
 	}
 }
 
@@ -83,8 +92,10 @@ func possible(c Candidate) []Failure {
 // can says why a failure cannot be brought about.
 func (c Candidate) can(f Failure) error {
 	switch {
-	case f == Pause || f == Kill:
-		return fmt.Errorf("%s: holders are goroutines of this process, which cannot be stopped or killed one by one", f)
+	case f.bySignal() && (c.Command == nil || c.reach == nil):
+		return fmt.Errorf("%s: a holder on %s cannot be a process of its own", f, c.Backend)
+	case f == Pause && !live.CanStop:
+		return fmt.Errorf("%s: processes cannot be stopped on this system", f)
 	case f == Restart && (c.Faults.Stop == nil || c.Faults.Start == nil):
 		return fmt.Errorf("%s: the server of %s is not ours to stop, or would lose its data", f, c.Backend)
 	case f != Crash && f != Restart && !c.networked():

@@ -157,7 +157,7 @@ func TestAnInterruptedFailoverTellsWhatThereIs(t *testing.T) {
 func TestFailuresThatCannotBeBroughtAboutAreRefused(t *testing.T) {
 	c := candidate(t, "memory", "reference", subjects.Settings{})
 	for text, want := range map[string]string{
-		"partition": "no network", "restart": "not ours to stop", "pause": "goroutines of this process", "quake": "there are crash",
+		"partition": "no network", "restart": "not ours to stop", "pause": "a process of its own", "quake": "there are crash",
 	} {
 		if _, err := bench.ParseFailures(text, c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", text, err)

@@ -173,7 +173,9 @@ func (r *failoverRun) describe(f Failure, o *outcome, beside *interferenceMonito
 	part("resume", func(t times) time.Duration { return t.resume }, false)
 	part("outage", func(t times) time.Duration { return t.outage }, false)
 	part("failover", func(t times) time.Duration { return t.failover }, false)
-	part("phase", func(t times) time.Duration { return t.phase }, false)
+	if !f.bySignal() { // the renewals of another process are not seen
+		part("phase", func(t times) time.Duration { return t.phase }, false)
+	}
 	r.addLateness(&c, f, o)
 	c.Metrics = append(c.Metrics, Metric{Name: "trials", Unit: "trials", Value: float64(len(o.times))})
 	stale, doubled := int64(0), 0

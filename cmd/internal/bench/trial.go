@@ -84,8 +84,10 @@ func (r *resource) update(ctx context.Context, token uint64) (time.Time, error) 
 func (t *trial) arm(ctx context.Context) error {
 	who := t.c.Candidate
 	base := t.number * (t.c.Waiters + 1)
-	via := ""
-	if t.failure != Crash && t.failure != Restart {
+	via, open := "", who.Open
+	if t.failure.bySignal() {
+		open = who.openProcess
+	} else if t.failure != Crash && t.failure != Restart {
 		proxy, err := live.NewProxy(who.Address(base), live.ProxyConfig{Name: t.name, Choices: newChoices(uint64(t.number))})
 		if err != nil {
 			return err
@@ -93,7 +95,7 @@ func (t *trial) arm(ctx context.Context) error {
 		t.proxy, via = proxy, proxy.Addr()
 	}
 	var err error
-	if t.holder, err = who.Open(ctx, ClientOptions{Number: base, Via: via, Trace: t.holderCalled}); err != nil {
+	if t.holder, err = open(ctx, ClientOptions{Number: base, Via: via, Trace: t.holderCalled}); err != nil {
 		return err
 	}
 	if t.failure == Crash && t.holder.Kill == nil {
@@ -207,11 +209,11 @@ func (t *trial) perform(ctx context.Context, strike func(context.Context) error)
 	if err := strike(limited); err != nil {
 		return times{}, err
 	}
-	if t.failure == Crash {
+	if t.failure.halts() {
 		stopWriting()
 	}
 	won := firstOf(grants, len(t.waiters))
-	t.doubled = t.failure != Crash && t.believes()
+	t.doubled = !t.failure.halts() && t.believes()
 	if won.err != nil {
 		return times{}, fmt.Errorf("lock %s: %w", t.name, won.err)
 	}
@@ -303,8 +305,10 @@ func (t *trial) strikeAlone(ctx context.Context) error {
 	}
 	t.failNow()
 	switch t.failure {
-	case Crash:
+	case Crash, Kill:
 		t.holder.Kill()
+	case Pause:
+		t.holder.Stop()
 	case Partition:
 		t.proxy.Cut(live.Requests, live.Replies)
 	case PartitionRequests:

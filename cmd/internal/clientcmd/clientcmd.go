@@ -1,6 +1,10 @@
-package main
+// Package clientcmd is the hidden command by which locksim and lockbench start themselves as one client of a lock, so
+// that it can be stopped and killed. It speaks the subject protocol (docs/subject-protocol.md).
+package clientcmd
 
 import (
+	"os"
+
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/targets"
@@ -9,13 +13,20 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-const clientCommandName = "client"
+// Name is that of the command.
+const Name = "client"
 
-// clientCommand is one client of a run with --processes.
-func clientCommand() *cobra.Command {
+// Line returns the command line that starts this program as a client of a subject on a backend.
+func Line(backend, subject string) ([]string, error) {
+	self, err := os.Executable()
+	return []string{self, Name, backend, subject}, err
+}
+
+// New returns the command.
+func New() *cobra.Command {
 	return &cobra.Command{
-		Use: clientCommandName + " BACKEND SUBJECT", Hidden: true, Args: takes("BACKEND", "SUBJECT"),
-		Short: "Be one client of a run with --processes, which starts this command itself",
+		Use: Name + " BACKEND SUBJECT", Hidden: true, Args: cobra.ExactArgs(2),
+		Short: "Be one client of another command, which starts this one itself",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind, err := targets.Find(args[0])
 			if err != nil {
