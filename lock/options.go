@@ -70,7 +70,7 @@ func WithOwner(owner string) AcquireOption { return func(o *acquireOptions) { o.
 
 // MinHold makes Release, and so Do, wait until d has passed since the grant. It is for a short job that
 // several machines try to start at about the same time, and only one is to run. The lease stays valid
-// meanwhile. The wait ends early with the context of Release, with the lease, and with Client.Close.
+// meanwhile. The wait ends early with the context of Release or Do, with the lease, and with Client.Close.
 func MinHold(d time.Duration) AcquireOption { return func(o *acquireOptions) { o.minHold = d } }
 
 func (o *acquireOptions) validate() error {

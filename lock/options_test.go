@@ -69,3 +69,14 @@ func TestMinHoldPutsTheReleaseOff(t *testing.T) {
 		})
 	}
 }
+
+func TestMinHoldDoesNotOutlastTheContextOfDo(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := newParty(t, memory.New(), "a").Do(ctx, "k", func(context.Context, *lock.Lease) error { return nil }, lock.MinHold(time.Hour)); err != nil {
+			t.Error(err)
+		}
+		near(t, "Do returned at", fakeNow(), time.Second, 0)
+	})
+}

@@ -25,7 +25,7 @@ import (
 func (l *Lease) Release(ctx context.Context) error {
 	if l.o.minHold > 0 {
 		held, stop := limit(ctx, l.c.rt, max(0, l.keepUntil-l.c.rt.Now()), nil)
-		_ = latch{ctx: l.work}.waitFor(held, l.c.rt) // whichever ends first
+		_ = latch{ctx: l.ctx}.waitFor(held, l.c.rt) // whichever ends first
 		stop()
 	}
 	return l.releaseNow(ctx)
