@@ -266,7 +266,12 @@ func (r *acquireRun) client(ctx context.Context, client int) (*Client, target.Sw
 }
 
 func (r *acquireRun) close() {
+	ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
+	defer cancel()
 	for _, s := range r.clients {
+		if c, ok := s.Locker.(subjects.Closer); ok {
+			_ = c.Close(ctx) // a session outlives its locks
+		}
 		s.Close()
 	}
 }
