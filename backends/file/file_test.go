@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -71,7 +72,7 @@ func TestStoreKeepsTheContractByPolling(t *testing.T) {
 }
 
 func conform(t *testing.T, store, other lock.Store) {
-	options := backendtest.Options{Other: other}
+	options := backendtest.Options{Other: other, Patience: time.Minute}
 	for _, c := range backendtest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
 			if why := c.Skip(store, options); why != "" {

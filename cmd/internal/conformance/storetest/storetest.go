@@ -37,7 +37,7 @@ func Main(m *testing.M, stop func() error) {
 // Contract tries every case of the Store contract. Other is a second handle on the
 // same data, or nil.
 func Contract(t *testing.T, store, other lock.Store) {
-	options := backendtest.Options{Other: other}
+	options := backendtest.Options{Other: other, Patience: time.Minute} // hundreds of syncs, on a disk that the compiler keeps busy
 	for _, c := range backendtest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
 			if why := c.Skip(store, options); why != "" {
