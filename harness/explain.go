@@ -72,8 +72,8 @@ func Steps(r *Result) []Step {
 	from := slices.MinFunc(steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) }).At
 	for _, f := range r.Scenario.Plan {
 		start, end := f.Start, f.End()
-		if i := slices.IndexFunc(r.strikes, func(s sim.Strike) bool { return s.Fault == f }); i >= 0 {
-			start, end = r.strikes[i].At, r.strikes[i].Until // it was only armed at its start
+		if i := slices.IndexFunc(r.Strikes, func(s sim.Strike) bool { return s.Fault == f }); i >= 0 {
+			start, end = r.Strikes[i].At, r.Strikes[i].Until // it was only armed at its start
 		}
 		lasts := end >= from || f.Kind == fault.ClockJump || f.Kind == fault.ClockOffset
 		delays := slices.ContainsFunc(r.StoreOps, func(o StoreOp) bool { return o.Late && o.Client == f.Target && end >= o.From })

@@ -27,8 +27,8 @@ type Result struct {
 	// StoreOps are the store operations that led to the violation, in the order of their ends;
 	// nil where they were not logged.
 	StoreOps []StoreOp
-	// strikes are the aimed faults that have struck.
-	strikes []sim.Strike
+	// Strikes are the aimed faults that have struck in a simulated run.
+	Strikes []sim.Strike
 	// Stuck describes how the subject got stuck, with the stacks of its goroutines; "" if it
 	// did not.
 	Stuck string

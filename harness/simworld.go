@@ -181,8 +181,8 @@ func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s Scen
 	b.history = r.rec.history
 	result := &Result{Scenario: s, Server: r.server(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
 	s.World.allow(&result.Params, w)
-	result.strikes = w.Strikes()
-	r.disturbed(&result.Params, result.strikes)
+	result.Strikes = w.Strikes()
+	r.disturbed(&result.Params, result.Strikes)
 	counters := w.Counters()
 	if w.Now() < s.end() {
 		result.cutShort()
