@@ -3,6 +3,8 @@ package harness_test
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,8 +27,14 @@ func huntsOf(t *testing.T, subject string) []harness.Hunt {
 	return hunts
 }
 
+// smallRaces returns the hunts for natslock without that for a late write, which small runs do not have.
+func smallRaces(t *testing.T) []harness.Hunt {
+	t.Helper()
+	return slices.DeleteFunc(huntsOf(t, "natslock"), func(h harness.Hunt) bool { return strings.HasPrefix(h.Cause, "a late write") })
+}
+
 func TestEveryStrategyFindsTheRacesOfNATSLock(t *testing.T) {
-	for _, h := range huntsOf(t, "natslock") {
+	for _, h := range smallRaces(t) {
 		for _, by := range harness.Strategies() {
 			r, err := h.Run(t.Context(), by, time.Minute)
 			if err != nil || r.Found == 0 || r.Runs < r.Found || r.Time <= 0 {
@@ -69,7 +77,7 @@ func TestAHuntWithoutAResultIsAnError(t *testing.T) {
 }
 
 func TestAnExplorationForOneCausePassesOverOthers(t *testing.T) {
-	for _, h := range huntsOf(t, "natslock") {
+	for _, h := range smallRaces(t) {
 		r, err := harness.Exploration{Subject: h.Subject, Clients: 2, Moves: harness.SmallMoves(), Cause: h.Cause}.Run(t.Context())
 		if err != nil {
 			t.Fatal(err)

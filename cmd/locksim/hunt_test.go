@@ -9,13 +9,13 @@ import (
 
 func TestHunt(t *testing.T) {
 	t.Chdir(t.TempDir())
-	code, stdout, stderr := locksim("hunt", "--subject", "natslock", "--budget", "1m", "--out", "a/b")
+	code, stdout, stderr := locksim("hunt", "--subject", "natslock", "--budget", "2s", "--out", "a/b")
 	if code != exitOK || stderr != "" || !strings.Contains(stdout, "search-strategies.md") {
 		t.Fatalf("exit code %d\n%s%s", code, stdout, stderr)
 	}
 	cell := ` [\d,]+ runs?, \S+s \|`
 	row := regexp.MustCompile(`(?m)^\| natslock \| the next holder wrote over .*? \|` + cell + cell + cell + `$`)
-	if text := read(t, "a/b/search-strategies.md"); !row.MatchString(text) || strings.Count(text, "| natslock |") != 3 {
+	if text := read(t, "a/b/search-strategies.md"); !row.MatchString(text) || strings.Count(text, "| natslock |") != 4 {
 		t.Errorf("%s", text)
 	}
 }

@@ -1,4 +1,4 @@
-package kubepeer
+package kubepeer_test
 
 import (
 	"context"
