@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -70,19 +69,26 @@ func Steps(r *Result) []Step {
 		involved[e.Client] = true
 	}
 	from := slices.MinFunc(steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) }).At
-	for _, f := range r.Scenario.Plan {
-		start, end := f.Start, f.End()
-		if i := slices.IndexFunc(r.Strikes, func(s sim.Strike) bool { return s.Fault == f }); i >= 0 {
-			start, end = r.Strikes[i].At, r.Strikes[i].Until // it was only armed at its start
-		}
-		lasts := end >= from || f.Kind == fault.ClockJump || f.Kind == fault.ClockOffset
-		delays := slices.ContainsFunc(r.StoreOps, func(o StoreOp) bool { return o.Late && o.Client == f.Target && end >= o.From })
-		if (involved[f.Target] && lasts || delays) && int64(start) <= property.At {
-			steps = append(steps, Step{start, f.Target, "fault: " + f.String()})
+	for _, f := range r.Faults() {
+		lasts := f.End() >= from || f.Kind == fault.ClockJump || f.Kind == fault.ClockOffset
+		delays := slices.ContainsFunc(r.StoreOps, func(o StoreOp) bool { return o.Late && o.Client == f.Target && f.End() >= o.From })
+		if (involved[f.Target] && lasts || delays) && int64(f.Start) <= property.At {
+			steps = append(steps, Step{f.Start, f.Target, "fault: " + f.String()})
 		}
 	}
 	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
 	return steps
+}
+
+// Faults returns the plan as it happened: an aimed fault that has struck begins then, and not when it was armed.
+func (r *Result) Faults() fault.Plan {
+	plan := slices.Clone(r.Scenario.Plan)
+	for _, s := range r.Strikes {
+		if i := slices.Index(plan, s.Fault); i >= 0 {
+			plan[i].Start = s.At.Truncate(time.Microsecond)
+		}
+	}
+	return plan
 }
 
 // leadingTo returns the last operations of the clients involved in r's violation, until it

@@ -28,7 +28,7 @@ func (l *lane) bar() (y, h int) {
 // shades all.
 func (p *picture) faults(r *harness.Result) {
 	drawn := 0
-	for _, f := range r.Scenario.Plan {
+	for _, f := range r.Faults() {
 		from, to := int64(f.Start), int64(f.End())
 		if to < p.From || from > p.To {
 			continue

@@ -120,7 +120,7 @@ func rowsOf(r *harness.Result, t *track, events, chosen []int, f *focus) []event
 		rows = append(rows, rowOf(r, t, at, f, micro))
 	}
 	first, last := r.History[events[chosen[0]]].At, r.History[events[chosen[len(chosen)-1]]].At
-	rows = append(rows, faultRows(r.Scenario.Plan, first, last, f, micro)...)
+	rows = append(rows, faultRows(r.Faults(), first, last, f, micro)...)
 	rows = append(rows, storeRows(r.StoreOps, f, micro)...)
 	slices.SortStableFunc(rows, func(a, b eventRow) int {
 		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.order, b.order))

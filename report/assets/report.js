@@ -186,7 +186,8 @@
       const by = (f.drag.x - e.clientX) / unit / f.width * (f.drag.b - f.drag.a);
       look(f, f.drag.a + by, f.drag.b + by);
     });
-    // What does not fit on a phone is scrolled, and the names stay in sight.
+    // What does not fit on a phone is scrolled, and the names stay in sight, above the bars.
+    f.plot.append(...f.names);
     f.root.addEventListener("scroll", () => {
       const unit = f.plot.getBoundingClientRect().width / (f.width + f.gutter);
       for (const name of f.names) name.setAttribute("x", (10 + f.root.scrollLeft / unit).toFixed(1));
@@ -212,7 +213,9 @@
     const chooser = document.getElementById("lock");
     if (chooser) chooser.value = String(index);
     layout(shown);
-    shown.root.scrollLeft = (shown.root.scrollWidth - shown.root.clientWidth) / 2;
+    const root = shown.root, violation = shown.plot.querySelector(".region.outline:not(.informational)");
+    root.scrollLeft = (root.scrollWidth - root.clientWidth) / 2;
+    if (violation) root.scrollLeft += violation.getBoundingClientRect().left - root.getBoundingClientRect().left - root.clientWidth / 3;
   }
 
   function showTip(e) {
