@@ -3,7 +3,7 @@ package program
 import "encoding/binary"
 
 // WebAssembly has no goto. So the Go compiler makes each function a loop around a table of all places in it, and
-// each jump a turn of that loop. Machine code for this spends most of its time in jumps through the table. But a
+// each jump a turn of that loop. In machine code that is an indirect jump, which is slow. But a
 // jump forward can leave the blocks up to its place directly, which is the same to the program:
 //
 //	loop
