@@ -217,7 +217,7 @@ func TestTheKubernetesInMemoryAnswersLikeTheRealOne(t *testing.T) {
 		g := &generator{t, namespace}
 		resource := g.one("leases", "leases", "configmaps")
 		defer func() {
-			for _, name := range []string{"first", "last", "a", "b"} {
+			for _, name := range []string{"first", "last", "a", "b", "missing"} {
 				for _, s := range clients {
 					s.ask(t, request{method: http.MethodDelete, path: g.path(resource, name)})
 				}
