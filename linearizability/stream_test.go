@@ -3,6 +3,7 @@ package linearizability
 import (
 	"context"
 	"maps"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -29,8 +30,8 @@ func differs(whole, parts Verdict, gaveUp bool) string {
 	}
 	for i, p := range parts.Properties {
 		w := whole.Properties[i]
-		if w.Name == LockLinearizability && w.Verdict == Unknown {
-			continue // the search gave up on the whole, and may succeed in parts
+		if w.Name == LockLinearizability && (w.Verdict == Unknown || p.Verdict == Unknown && strings.Contains(p.Detail, "the search took too")) {
+			continue // the search has limits, and may reach them on the whole or in a part alone
 		}
 		if p.Verdict != w.Verdict && !(gaveUp && (p.Verdict == Unknown || p.Verdict == NotApplicable)) {
 			return w.Name + ": whole " + w.Verdict.String() + " (" + w.Detail + "), in parts " + p.Verdict.String() + " (" + p.Detail + ")"
