@@ -151,6 +151,10 @@ func (a *attempt) update(v *view) {
 	if a.open && v.rev != a.openRev && !contains(v.state, a.id) {
 		a.open = false
 	}
+	if !a.read {
+		// One that joined the queue at once went by what its client remembered, which a pause may have made old.
+		a.waitedFrom = v.state.token
+	}
 	a.queueing = a.queueing && v.rev == a.queueRev
 	a.placed = v.state.waits(a.place) || contains(v.state, a.place)
 	a.v, a.read, a.lastReply = v, true, v

@@ -14,6 +14,10 @@ const (
 	spreadQueue = 8
 )
 
+// shortPause is the number of round trips for which a silent watch means that the record has not changed. Later it
+// may just as well have ended, because nobody listened.
+const shortPause = 4
+
 // giveWay continues after a write that met another, as when many come at once. Each of them
 // waits for a random time before it tries again, up to two round trips, then four, eight and so on, but never more
 // than the given number of doublings. So the holder, whose renewal and release do not wait, gets through.
@@ -26,10 +30,11 @@ func (a *attempt) giveWay(ctx context.Context, v *view, doublings int) error {
 	}
 	a.crowd++
 	most := min(max(a.roundTrip, c.cfg.PollEvery>>12)<<min(a.crowd, doublings), c.cfg.PollEvery)
-	if err := c.rt.Sleep(ctx, most/8+time.Duration(c.rt.Uint64()%uint64(most))); err != nil {
+	pause := most/8 + time.Duration(c.rt.Uint64()%uint64(most))
+	if err := c.rt.Sleep(ctx, pause); err != nil {
 		return err
 	}
-	return a.catchUp(ctx, v != nil)
+	return a.catchUp(ctx, v != nil && pause <= shortPause*a.roundTrip)
 }
 
 // catchUp finds out what the record is now. Where a client releases the lock and takes it again all the time,

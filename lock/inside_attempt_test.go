@@ -349,3 +349,44 @@ func TestNobodyIsToldOfAHolderThatIsNot(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The reply to a release came after a long pause, so the client takes a record for new that is many grants old.
+func TestATicketIsNoOlderThanItsAcquire(t *testing.T) {
+	c, s, _ := stillClient(t)
+	crowded := func(token uint64) *view {
+		next := exclusive(token, stillHolder("b-1", 0))
+		for _, id := range []string{"c-1", "d-1", "e-1", "f-1"} {
+			next = next.withWaiter(waiter{stillHolder(id, 0), Exclusive, next.ticketFor(token - 1)})
+		}
+		return s.seen(c, next)
+	}
+	a := &attempt{c: c, name: "k", ctx: t.Context(), o: acquireOptions{mode: Exclusive}, v: crowded(9)}
+	a.v.roundTrip = time.Millisecond
+	crowded(16)
+	for range 3 {
+		if _, done, err := a.step(t.Context()); done || err != nil {
+			t.Fatal(done, err)
+		}
+	}
+	if turn := turnOf(a.v.state, a.place, Exclusive); !a.placed || turn != 4 {
+		t.Errorf("placed %t with %d turns before it, want a place behind all four", a.placed, turn)
+	}
+}
+
+// silentWatch has nothing to tell in time.
+type silentWatch struct{ Watcher }
+
+func (silentWatch) Wait(context.Context, string, Revision) (Record, error) {
+	return Record{}, errRequestTimeout
+}
+
+func TestAfterALongPauseTheSilenceOfAWatchProvesNothing(t *testing.T) {
+	for conflicts, reads := range map[int]bool{0: false, 4: false, 5: true} { // pauses of 1/4, 4 and 8 round trips
+		c, s, _ := stillClient(t)
+		c.watcher = silentWatch{}
+		a := &attempt{c: c, name: "k", roundTrip: time.Millisecond, crowd: conflicts}
+		if err := a.giveWay(t.Context(), s.seen(c, exclusive(3, stillHolder("b-1", 0))), spreadQueue); err != nil || (a.v == nil) != reads {
+			t.Errorf("after %d conflicts it reads the record: %t, want %t (%v)", conflicts, a.v == nil, reads, err)
+		}
+	}
+}

@@ -246,6 +246,8 @@ func (a *attempt) plan() (n next, until time.Duration) {
 // which others are before it.
 func (a *attempt) turnAt(at time.Duration, turns int) time.Duration {
 	c, s, v := a.c, a.v.state, a.v
+	// If the first has given up during its turn, that of the next begins only now.
+	movedUp := v.firstSince + c.holdBack(s, min(turns, 3))
 	if len(s.holders) > 0 {
 		// Those before it may have seen the holders only when they came, and must watch them for a lease.
 		// So it counts from when it came itself, whatever its client knew before.
@@ -254,10 +256,10 @@ func (a *attempt) turnAt(at time.Duration, turns int) time.Duration {
 			at = max(at, c.rules.takeoverAt(a.began, h.ttl, c.cfg.MaxClockDriftPPM))
 			slower = max(slower, driftOver(h.ttl, 2*c.cfg.MaxClockDriftPPM))
 		}
-		return max(at, v.since) + slower + c.holdBack(s, turns)
+		return max(movedUp, max(at, v.since)+slower+c.holdBack(s, turns))
 	}
 	// Whoever is first may have met what has changed since, and tries again: that takes a moment.
-	return max(v.since+c.holdBack(s, turns), v.readAt+time.Duration(min(turns, 3))*s.queue[0].ttl/40)
+	return max(movedUp, v.since+c.holdBack(s, turns), v.readAt+time.Duration(min(turns, 3))*s.queue[0].ttl/40)
 }
 
 // noteWait remembers when the attempt first had to wait, and with which token.

@@ -181,3 +181,22 @@ func TestWhoWasPassedComesBeforeThoseWhoQueuedLater(t *testing.T) {
 		t.Errorf("the queue is %q", got)
 	}
 }
+
+// A could have taken the lock, and gives up instead, just before B would have passed it.
+func TestWhoMovesUpHasAWholeTurn(t *testing.T) {
+	const ttl = 10 * time.Second
+	c := &Client{cfg: Config{TTL: ttl}, rules: soundRules()}
+	for at, holders := range map[time.Duration][]holder{0: nil, ttl: {{id: "dead", ttl: ttl}}} {
+		s := queueOf("A B C")
+		s.holders = holders
+		for i := range s.queue {
+			s.queue[i].ttl = ttl
+		}
+		left, rest := at+ttl/7-1, s.withoutWaiters(s.queue[0].id, 0)
+		v := c.rules.observe(c.rules.observe(nil, "1", s, 0), "2", rest, left)
+		v = c.rules.observe(v, "3", rest, left+time.Millisecond) // any other change does not count
+		if got := (&attempt{c: c, v: v}).turnAt(at, 1) - left; got != ttl/7 {
+			t.Errorf("%d holders: C leaves the lock to B for %s, want %s", len(holders), got, ttl/7)
+		}
+	}
+}

@@ -174,11 +174,11 @@ func successorOf(free *state) *state {
 	return next
 }
 
-// fresh reports whether the first place in the queue was certainly written less than a quarter of
-// its ttl ago. Then most of a lease is left that counts from there, and the waiter is hardly
+// fresh reports whether the first place in the queue was certainly written less than a third of
+// its ttl ago. Then as much is left of a lease that counts from there as of any before its renewal, and the waiter is hardly
 // dead: if it is, it blocks the lock as if it had died as the holder.
 func (v *view) fresh(now time.Duration) bool {
-	return len(v.absentAt) > 0 && now-v.absentAt[0] < v.state.queue[0].ttl/4
+	return len(v.absentAt) > 0 && now-v.absentAt[0] < v.state.queue[0].ttl/3
 }
 
 // observe returns the view after reading s at readAt, given the previous view or
@@ -203,7 +203,7 @@ func (r *rules) observe(before *view, rev Revision, s *state, readAt time.Durati
 			v.headSeenAt = before.headSeenAt
 		}
 	}
-	v.absentAt = absentAt(before, s)
+	v.absentAt, v.firstSince = absentAt(before, s), firstSince(before, s, readAt)
 	if len(s.holders) == 0 {
 		return v
 	}
@@ -223,6 +223,14 @@ func (r *rules) observe(before *view, rev Revision, s *state, readAt time.Durati
 		}
 	}
 	return v
+}
+
+// firstSince returns when the first waiter of s, which was read at readAt, was first seen in that place.
+func firstSince(before *view, s *state, readAt time.Duration) time.Duration {
+	if before != nil && len(before.state.queue) > 0 && len(s.queue) > 0 && before.state.queue[0].id == s.queue[0].id {
+		return before.firstSince
+	}
+	return readAt
 }
 
 // never is earlier than any time that matters.
@@ -301,5 +309,6 @@ type view struct {
 	pace       pace
 	absentAt   []time.Duration // for each place in the queue, when it was not yet there
 	ended      bool            // of a session's record: it was ended by this client
+	firstSince time.Duration   // when the first waiter was first seen as the first
 	headSeenAt time.Duration   // like seenAt, of the first waiter while no writer holds the lock
 }
