@@ -60,8 +60,8 @@ type PeersConfig struct {
 	Operations int
 	// Clients are the numbers of clients that contend. Default 2 and 8.
 	Clients []int
-	// HandOffs is how many hand-offs each peer has in a round, and HandOffTime how
-	// long it has for them. One is waited for whatever it takes. Default 8 and 1 s.
+	// HandOffs is how many hand-offs each peer has in a round, at least one for each client, and
+	// HandOffTime how long it has for them. One is waited for whatever it takes. Default 8 and 1 s.
 	HandOffs    int
 	HandOffTime time.Duration
 	// Failovers is how many holders of each peer are killed. Default 12.
@@ -237,7 +237,7 @@ func (r *peersRun) handOffs(ctx context.Context, n int) {
 		contests[i], r.results[i].err = run.newContest(ctx, turnsLoop, n, 1, 0)
 		if t := contests[i]; t != nil {
 			t.c.Hold = holdAmong(n)
-			t.wanted, t.patience = int64(max(1, r.c.HandOffs/2)), time.Minute+2*run.c.Candidate.Settings.TTL
+			t.wanted, t.patience = int64(max(1, r.c.HandOffs/2, n/2)), time.Minute+2*run.c.Candidate.Settings.TTL
 		}
 	}
 	rounds := make([][]float64, len(r.results))

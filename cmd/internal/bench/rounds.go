@@ -30,5 +30,8 @@ func (t *contest) settling() time.Duration {
 	if t.loop == openLoop || t.poll > 0 || each <= 2 {
 		return 0
 	}
+	if t.wanted > 0 { // so few hand-offs are measured that all of them would be at the end of a first turn that takes longer
+		return time.Duration(each) * t.c.Hold * 3
+	}
 	return time.Duration(each) * t.c.Hold * 5 / 4
 }
