@@ -167,6 +167,19 @@ func (d *Disk) lookup(file string) (dir *inode, name string, found *inode) {
 	}
 }
 
+// pathTo returns the path from n to a directory below it.
+func (n *inode) pathTo(dir *inode) (_ string, found bool) {
+	if n == dir {
+		return "", true
+	}
+	for _, e := range n.entries {
+		if rest, found := e.node.pathTo(dir); found {
+			return path.Join(e.name, rest), true
+		}
+	}
+	return "", false
+}
+
 func (n *inode) resize(size int) errno {
 	grown := size - len(n.data)
 	if n.disk.used+grown > diskSize {

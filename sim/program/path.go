@@ -2,13 +2,21 @@ package program
 
 import "path"
 
-// absolute returns the path that a program has given relative to a directory. It only knows the
-// root: programs open files by their whole path.
+// absolute returns the path that a program has given relative to a directory that it has opened.
 func (p *Process) absolute(dir, at, size uint32) (string, errno) {
-	if dir != rootFile {
-		return "", errUnsupported
+	d := p.descriptor(dir)
+	if d == nil {
+		return "", errBadFile
 	}
-	return path.Clean("/" + p.text(at, size)), 0
+	opened, onDisk := d.file.(diskFile)
+	if !onDisk || !opened.dir {
+		return "", errNotDir
+	}
+	base, found := p.options.Disk.root.pathTo(opened.inode)
+	if !found {
+		return "", errNoFile // it was removed
+	}
+	return path.Join("/", base, p.text(at, size)), 0
 }
 
 // Flags of path_open, as WASI numbers them.

@@ -118,7 +118,8 @@ var acts = map[string]func(){
 // files writes two files and says what it found before: one is synced with its directory, the other
 // is not.
 func files() {
-	must(os.MkdirAll("/data/kept", 0o700))
+	must(os.MkdirAll("/data/kept/gone/below", 0o700))
+	must(os.RemoveAll("/data/kept/gone")) // with paths that are relative to a directory
 	must(filepath.WalkDir("/data/kept", func(path string, f fs.DirEntry, err error) error {
 		must(err)
 		info, err := f.Info()
