@@ -244,6 +244,9 @@ func (t *terminal) throughput(v *view) {
 	if harness.Simulated(v.backend) {
 		words += fmt.Sprintf(" and %s x real time%s", humanize.Count(int64(perSecond(int64(c.Virtual), per)/float64(time.Second)+0.5)), on)
 	}
+	if c.StoreOps == 0 && !harness.Simulated(v.backend) {
+		words = "no store operations were counted " + took // the proxy could not read them
+	}
 	t.wrapped(indent, words)
 	if v.traceHash != 0 {
 		t.line(indent + "trace hash " + hexHash(v.traceHash))

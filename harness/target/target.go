@@ -27,8 +27,8 @@ type Kind struct {
 	Server string
 	// Faults are the faults that a run injects by default, in the syntax of --faults.
 	Faults string
-	// Protocol is the protocol of the server if a proxy can parse it: HTTP or NATS, without
-	// encryption. Then single requests and replies of a client library can be lost.
+	// Protocol is the protocol of the server: HTTP or NATS, which a proxy can parse, or
+	// TLS. Then single requests and replies of a client library can be lost.
 	Protocol live.Protocol
 	// Attach connects the client of a run from a process of its own, to a server that another process
 	// opened, with the Env.Server of that run. It is nil if that is not possible.
@@ -45,6 +45,7 @@ type Kind struct {
 const (
 	HTTP = live.HTTP1
 	NATS = live.NATS
+	TLS  = live.TLS
 )
 
 // InProcessFaults are the default faults of a store without a network, where faults can be injected only

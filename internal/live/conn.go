@@ -217,6 +217,9 @@ func (c *conn) arrive(dir Direction, due time.Time) bool {
 // deliver writes a chunk to its receiver, or closes the receiver's stream. It returns
 // false if the connection must be reset.
 func (c *conn) deliver(dir Direction, to *net.TCPConn, next chunk) bool {
+	if c.calls.tears(dir, next.bytes) {
+		return false
+	}
 	bytes, answer, err := c.calls.pass(dir, next.bytes)
 	c.proxy.misread(err)
 	if next.end != notEnded {

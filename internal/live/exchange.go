@@ -7,7 +7,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// Protocol is a protocol whose messages a Proxy can parse. The empty one stands for all
+// Protocol is a protocol of which a Proxy can lose single messages. The empty one stands for all
 // others.
 type Protocol string
 
@@ -15,6 +15,8 @@ type Protocol string
 const (
 	HTTP1 Protocol = "http/1.1"
 	NATS  Protocol = "nats"
+	// TLS is any protocol that is encrypted. What arrives at once counts as a message, and the connection is lost with it.
+	TLS Protocol = "tls"
 )
 
 // Injectable reports whether a fault of single calls can be injected into the protocol,
@@ -28,6 +30,9 @@ func (p Protocol) Injectable(k fault.Kind) (ok bool, reason string) {
 		}
 	default:
 		return true, ""
+	}
+	if p == TLS && k != fault.LoseRequest && k != fault.LoseReply {
+		return false, "a proxy can neither repeat nor answer a request that is encrypted"
 	}
 	if p == "" {
 		return false, "the server's protocol is not given; a proxy can find single requests in " + string(HTTP1) + " and " + string(NATS)
@@ -72,10 +77,22 @@ func newExchange(protocol Protocol, faults *StoreFaults) *exchange {
 	return x
 }
 
+// tears draws whether encrypted bytes are lost, after which nothing else could be decrypted.
+func (x *exchange) tears(dir Direction, b []byte) bool {
+	if x == nil || x.protocol != TLS || len(b) == 0 {
+		return false
+	}
+	f := x.faults
+	if dir == Requests {
+		return f.happens("lose-request", f.loseRequest.Load(), &f.lostRequests)
+	}
+	return f.happens("lose-reply", f.loseReply.Load(), &f.lostReplies)
+}
+
 // pass returns the bytes to forward, and a reply to send on behalf of the server, if any.
 // A nil exchange forwards everything.
 func (x *exchange) pass(dir Direction, b []byte) (passed, answer []byte, err error) {
-	if x == nil {
+	if x == nil || x.protocol == TLS {
 		return b, nil, nil
 	}
 	for _, p := range x.split[dir].split(b) {

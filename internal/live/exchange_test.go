@@ -148,3 +148,33 @@ func TestAProtocolSaysWhatCannotGoWrongInIt(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatIsEncryptedIsLostWithItsConnection(t *testing.T) {
+	calls := NewStoreFaults("c0", seeded())
+	var served atomic.Int64
+	server := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served.Add(1) }))
+	defer server.Close()
+	p, err := NewProxy(server.Listener.Addr().String(), ProxyConfig{Name: "c0", Choices: seeded(), Protocol: TLS, Calls: calls})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	post := func() error {
+		answer, err := server.Client().Post("https://"+p.Addr(), "", strings.NewReader("x"))
+		if err != nil {
+			return err
+		}
+		return answer.Body.Close()
+	}
+	for applied, lose := range []func(perMille int64){calls.AddLoseRequest, calls.AddLoseReply} {
+		if err := post(); err != nil {
+			t.Fatal(err)
+		}
+		served.Store(0)
+		lose(1000)
+		if err := post(); err == nil || served.Load() != int64(applied) {
+			t.Errorf("served %d times, want %d and an error: %v", served.Load(), applied, err)
+		}
+		lose(-1000)
+	}
+}

@@ -21,7 +21,7 @@ import (
 )
 
 var kubernetesKind = target.Kind{
-	Name: "kubernetes", Server: "kubernetes", Faults: wired,
+	Name: "kubernetes", Server: "kubernetes", Faults: wired, Protocol: target.TLS,
 	Summary: "Kubernetes, a Lease object for each lock: KUBECONFIG, or an API server built from source",
 	Open: func(ctx context.Context, o target.Options) (target.Target, error) {
 		return openKubernetes(ctx, o, openLeases)
@@ -30,7 +30,7 @@ var kubernetesKind = target.Kind{
 }
 
 var kubernetesAnnotationKind = target.Kind{
-	Name: "kubernetes-annotation", Server: "kubernetes", Faults: wired,
+	Name: "kubernetes-annotation", Server: "kubernetes", Faults: wired, Protocol: target.TLS,
 	Summary: "the same server, locks in the annotations of one ConfigMap",
 	Open: func(ctx context.Context, o target.Options) (target.Target, error) {
 		return openKubernetes(ctx, o, openAnnotations)
