@@ -12,22 +12,24 @@ import (
 
 func buildCommand() *cobra.Command {
 	out := "."
+	var tags []string
 	cmd := &cobra.Command{
 		Use:   "build DIR",
 		Short: "Build a program under test for the simulator and for real servers",
 		Long: "DIR contains the main package of a lock under test (package locktest/guest). build\n" +
 			"compiles it twice with the go command:\n\n" +
 			"  NAME        for --subject exec:./NAME, on real servers\n" +
-			"  NAME.wasm   for --subject wasm:NAME.wasm, in the simulator (--backend sim:nats, sim:dynamodb or sim:kubernetes)\n\n" +
+			"  NAME.wasm   for --subject wasm:NAME.wasm, in the simulator (--backend sim:...)\n\n" +
 			"If it cannot be compiled for the simulator, build says why.",
 		Args: takes("DIR"),
-		RunE: func(cmd *cobra.Command, args []string) error { return build(cmd, args[0], out) },
+		RunE: func(cmd *cobra.Command, args []string) error { return build(cmd, args[0], out, tags) },
 	}
 	cmd.Flags().StringVar(&out, "out", out, "directory for the two programs")
+	cmd.Flags().StringSliceVar(&tags, "wasm-tags", nil, "build tags of the program for the simulator, separated by commas")
 	return cmd
 }
 
-func build(cmd *cobra.Command, dir, out string) error {
+func build(cmd *cobra.Command, dir, out string, tags []string) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
@@ -42,7 +44,7 @@ func build(cmd *cobra.Command, dir, out string) error {
 		build         func(dir, file string) error
 	}{
 		{name, harness.CommandPrefix + command, func(dir, file string) error { return wasmbuild.BuildNative(cmd.Context(), dir, file) }},
-		{name + ".wasm", wasmPrefix + name + ".wasm", func(dir, file string) error { return buildForSimulator(cmd, dir, file) }},
+		{name + ".wasm", wasmPrefix + name + ".wasm", func(dir, file string) error { return buildForSimulator(cmd, dir, file, tags) }},
 	} {
 		file, err := filepath.Abs(program.file)
 		if err == nil {
@@ -56,8 +58,8 @@ func build(cmd *cobra.Command, dir, out string) error {
 	return nil
 }
 
-func buildForSimulator(cmd *cobra.Command, dir, file string) error {
-	connected, err := wasmbuild.Build(cmd.Context(), dir, file)
+func buildForSimulator(cmd *cobra.Command, dir, file string, tags []string) error {
+	connected, err := wasmbuild.Build(cmd.Context(), dir, file, tags...)
 	if err == nil && !connected {
 		fmt.Fprintln(cmd.ErrOrStderr(), "locksim: this version of Go is newer than locksim: connect with Env.Server.Dial, package net reaches nobody")
 	}

@@ -13,13 +13,17 @@ import (
 	"time"
 )
 
-// Build compiles the main package in dir for WASI into file. Settings of the user such as GOPROXY and
+// Build compiles the main package in dir for WASI into file, with the given build tags. Settings of the user such as GOPROXY and
 // GOFLAGS apply. The error says which packages do not compile, and why.
 //
 // Package net of the program reaches the simulated network, unless connected is false: the Go command is
 // then of a version that this package does not know, and the program needs sim/program/network.
-func Build(ctx context.Context, dir, file string) (connected bool, err error) {
-	return buildForWASI(ctx, dir, file, nil, nil)
+func Build(ctx context.Context, dir, file string, tags ...string) (connected bool, err error) {
+	var flags []string
+	if len(tags) > 0 {
+		flags = []string{"-tags=" + strings.Join(tags, ",")}
+	}
+	return buildForWASI(ctx, dir, file, flags, nil)
 }
 
 func buildForWASI(ctx context.Context, dir, file string, flags, env []string) (connected bool, err error) {
