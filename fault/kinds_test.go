@@ -73,7 +73,7 @@ func TestOnlyBrokenStoresBrokenClocksAndOperatorsLieBeyondThePromises(t *testing
 func TestEachWorldRefusesWhatItCannotInject(t *testing.T) {
 	refused := map[World][]Kind{
 		Sim:         nil,
-		SimPrograms: {DuplicateRequest, StoreFailover, Throttle, Refuse, StaleRead, ForeignRecord, RemoveRecord, RestoreRecord},
+		SimPrograms: {DuplicateRequest, Throttle, Refuse, StaleRead, ForeignRecord, RemoveRecord, RestoreRecord},
 		LiveOneProcess: append([]Kind{ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
 			ForeignRecord, RemoveRecord, RestoreRecord}, aimed()...),
 		LiveLibrary: append([]Kind{ClockOffset, ClockRate, ClockJump, ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,

@@ -74,8 +74,6 @@ func injectableIntoPrograms(k Kind) (ok bool, reason string) {
 	switch k {
 	case DuplicateRequest:
 		return false, "a connection delivers every byte once"
-	case StoreFailover:
-		return false, "there is one server, and none to fail over to"
 	case Throttle, Refuse, StaleRead:
 		return false, "what the server answers is its own affair"
 	case ForeignRecord, RemoveRecord, RestoreRecord:

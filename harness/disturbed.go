@@ -18,7 +18,7 @@ func (r *run) disturbed(p *linearizability.Params, strikes []sim.Strike) {
 	add := func(f fault.Fault, from, to time.Duration) {
 		i := linearizability.Interval{Client: f.Target, From: from, To: min(to, p.HealAt) + after}
 		if f.Target == fault.Store {
-			i.Client = -1
+			i.Client, i.To = -1, i.To+r.recovery()
 		}
 		if f.Kind == fault.Latency || f.Kind == fault.Jitter {
 			i.To += time.Duration(f.Amount)

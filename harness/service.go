@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -36,7 +37,7 @@ func (s Scenario) service(ctx context.Context, stores []target.Kind) (*target.Se
 // serviceContainer is the name of the container of every run: each has a server of its own.
 const serviceContainer = "lockproof"
 
-// mostWarmUp is how long a server may take until clients can connect.
+// mostWarmUp is how long a server may take until clients can connect, once no fault keeps it from that.
 const mostWarmUp = 30 * time.Second
 
 // serve starts the run's server, if that is a program, and waits until clients can connect.
@@ -48,28 +49,31 @@ func (r *run) serve(w *sim.World) error {
 	if r.subject.BucketTTL {
 		o.Expiry = r.scenario.TTL.D()
 	}
-	ready := r.service.Start(w.Server(0), o, func(err error) {
-		r.fail(fmt.Errorf("backend %s: %w", r.scenario.Backend, err))
-		w.Stop()
-	})
-	for !ready() {
+	var servers []func() (ready bool)
+	for _, n := range w.Servers() {
+		servers = append(servers, r.service.Start(n, o, func(err error) {
+			r.fail(fmt.Errorf("backend %s: %w", r.scenario.Backend, err))
+			w.Stop()
+		}))
+	}
+	for !slices.ContainsFunc(servers, func(ready func() bool) bool { return ready() }) {
 		if err := errors.Join(w.Run(w.Now()+time.Millisecond), r.failure()); err != nil {
 			return err
 		}
-		if w.Now() > mostWarmUp {
-			return fmt.Errorf("backend %s is not ready after %s", r.scenario.Backend, mostWarmUp)
+		if w.Now() > r.scenario.healAt()+mostWarmUp {
+			return fmt.Errorf("backend %s is not ready after %s without faults", r.scenario.Backend, mostWarmUp)
 		}
 	}
 	return nil
 }
 
-// address returns how the programs of the clients reach the server.
-func (r *run) address() subjects.Server {
+// address returns how the program of a client reaches its server.
+func (r *run) address(client int) subjects.Server {
 	if r.service == nil {
 		return subjects.Server{}
 	}
 	return subjects.Server{
-		Address: net.JoinHostPort(r.service.Host, strconv.Itoa(r.service.Port)), Container: serviceContainer,
+		Address: net.JoinHostPort(r.service.Hosts[client%len(r.service.Hosts)], strconv.Itoa(r.service.Port)), Container: serviceContainer,
 		Access: r.service.Access,
 	}
 }
@@ -80,4 +84,12 @@ func (r *run) server() string {
 		return "simulated"
 	}
 	return r.service.Describe + ", simulated network"
+}
+
+// recovery returns how long the server may need after a fault of the store.
+func (r *run) recovery() time.Duration {
+	if r.service == nil {
+		return 0
+	}
+	return r.service.Recovery
 }

@@ -130,7 +130,7 @@ func (b *scratch) world(ctx context.Context, subject subjects.Subject, s Scenari
 		return nil, nil, err
 	}
 	if service != nil {
-		cfg.Servers = 1
+		cfg.Servers = len(service.Hosts)
 	}
 	if w, err = sim.New(cfg); err != nil {
 		return nil, nil, err
@@ -168,7 +168,7 @@ func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s Scen
 	}
 	if err = r.runTo(ctx, w, s.healAt()); err == nil {
 		w.Heal()
-		err = r.runTo(ctx, w, s.end())
+		err = r.runTo(ctx, w, s.end()+r.recovery())
 	}
 	if errors.Is(err, sim.ErrStuck) {
 		b.history = nil
@@ -184,7 +184,7 @@ func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s Scen
 	result.Strikes = w.Strikes()
 	r.disturbed(&result.Params, result.Strikes)
 	counters := w.Counters()
-	if w.Now() < s.end() {
+	if w.Now() < s.end()+r.recovery() {
 		result.cutShort()
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -236,7 +236,7 @@ func (r *run) populate(w *sim.World) error {
 			}
 		})
 		n.OnStart(func() {
-			c, err := r.start(i, &simMachine{w: w, n: n, index: i, setting: r.scenario.settings(i), server: r.address()})
+			c, err := r.start(i, &simMachine{w: w, n: n, index: i, setting: r.scenario.settings(i), server: r.address(i)})
 			if err != nil {
 				r.fail(err)
 				w.Stop()
@@ -256,7 +256,7 @@ func (r *run) populate(w *sim.World) error {
 func (r *run) params(end time.Duration) linearizability.Params {
 	s := r.scenario
 	p := linearizability.Params{
-		TTL: s.TTL.D(), MaxClockDriftPPM: s.MaxClockDriftPPM, HealAt: s.healAt(), End: end,
+		TTL: s.TTL.D(), MaxClockDriftPPM: s.MaxClockDriftPPM, HealAt: s.healAt() + r.recovery(), End: end,
 		LivenessTTLs: s.LivenessTTLs - 2, PollEvery: s.PollEvery.D(), NoticeSlack: time.Millisecond,
 		Promises: r.promises, Clients: s.Clients,
 	}

@@ -200,7 +200,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 	c.unread += n
 	m := &message{kind: messageData, data: slices.Clone(b[:n]), call: call{kind: c.kindOf(b[:n])}}
 	c.node.w.counters.Messages++
-	if c.request && c.ops != nil && m.call.kind != opWait {
+	if c.request && !c.node.serves() && c.ops != nil && m.call.kind != opWait {
 		c.node.w.counters.StoreOps++
 	}
 	c.node.w.Mix(m.data)

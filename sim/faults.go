@@ -16,6 +16,7 @@ type activeFault struct {
 	reached    int    // how often the moment of an aimed fault has occurred
 	key        *entry // where a foreign record was written
 	instead    lock.Record
+	restore    func() // ends the failover of a cluster
 }
 
 // lasting reports whether a kind has an end.
@@ -113,7 +114,7 @@ func (w *World) apply(p *activeFault, sign int64) {
 	}
 	if f.Target == fault.Store {
 		w.store.applyFault(f, sign)
-		w.applyToServers(f, sign)
+		w.applyToServers(p, sign)
 		return
 	}
 	n := w.nodes[f.Target]
@@ -127,8 +128,15 @@ func (w *World) apply(p *activeFault, sign int64) {
 
 // applyToServers lets a fault of the store happen to the nodes that programs serve on. A
 // restart is that of their processes. When the store forgets writes, their machines lose power.
-func (w *World) applyToServers(f fault.Fault, sign int64) {
-	for _, n := range w.nodes[w.config.Clients:] {
+func (w *World) applyToServers(f *activeFault, sign int64) {
+	if f.Kind == fault.StoreFailover && w.config.Servers > 0 {
+		if sign > 0 {
+			f.restore = w.failOver()
+		} else {
+			f.restore()
+		}
+	}
+	for _, n := range w.Servers() {
 		switch {
 		case f.Kind == fault.StoreRestart && sign > 0:
 			n.crash()

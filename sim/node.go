@@ -15,6 +15,7 @@ type Node struct {
 	index       int
 	incarnation uint64 // of the process; the machine stays
 	crashed     int    // active crash faults
+	isolated    int    // faults that cut a server off from the others
 	outages     uint64 // of the machine's power
 	suspended   int
 	stopped     int // pauses and suspends: no task runs while it is not 0

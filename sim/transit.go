@@ -79,6 +79,9 @@ func (c *Conn) breakDown() {
 
 // cut reports whether a fault keeps messages of this end from arriving.
 func (c *Conn) cut() bool {
+	if c.node.serves() && c.peer.node.serves() {
+		return c.node.isolated > 0 || c.peer.node.isolated > 0
+	}
 	l := c.link
 	return l.holds > 0 || c.node.w.store.down > 0 || c.request && l.cutRequests > 0 || !c.request && l.cutReplies > 0
 }

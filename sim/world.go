@@ -124,6 +124,9 @@ func (c *Config) validate() error {
 	if err := validatePlan(c.Plan, c.Clients); err != nil || c.Servers == 0 {
 		return err
 	}
+	if c.Servers == 1 && slices.Contains(c.Plan.Kinds(), fault.StoreFailover) {
+		return fmt.Errorf("sim: fault %s cannot be injected: there is one server, and none to fail over to", fault.StoreFailover)
+	}
 	return fault.CheckInjectable(c.Plan.Kinds(), fault.SimPrograms)
 }
 
@@ -132,6 +135,7 @@ func (c *Config) validate() error {
 // another goroutine.
 type World struct {
 	config  Config
+	leader  int // of the servers
 	chooser Chooser
 
 	now     time.Duration

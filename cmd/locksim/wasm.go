@@ -19,9 +19,10 @@ const wasmPrefix = "wasm:"
 
 // references are the programs that the reference lock is on the servers in the simulator.
 var references = map[string]wasmbuild.Node{
-	target.SimulatedPrefix + "nats":       wasmbuild.Reference,
-	target.SimulatedPrefix + "dynamodb":   wasmbuild.ReferenceOnDynamoDB,
-	target.SimulatedPrefix + "kubernetes": wasmbuild.ReferenceOnKubernetes,
+	target.SimulatedPrefix + "nats":         wasmbuild.Reference,
+	target.SimulatedPrefix + "nats-cluster": wasmbuild.Reference,
+	target.SimulatedPrefix + "dynamodb":     wasmbuild.ReferenceOnDynamoDB,
+	target.SimulatedPrefix + "kubernetes":   wasmbuild.ReferenceOnKubernetes,
 }
 
 // wasmSubject returns the subject that a program for the simulator is: wasm:FILE, and if the backend is a

@@ -2,6 +2,7 @@ package target
 
 import (
 	"context"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/sim"
@@ -17,13 +18,17 @@ const SimulatedPrefix = "sim:"
 type Service struct {
 	// Describe is the name and version of the server.
 	Describe string
-	// Host and Port are where programs reach it. Host should be an IP address: there is no name server.
-	Host string
-	Port int
+	// Hosts and Port are where programs reach it: one host, or one for each server of a cluster, over which the clients
+	// are spread. They should be IP addresses: there is no name server.
+	Hosts []string
+	Port  int
+	// Recovery is how long it may take to serve again after a fault of the store has ended, as when a cluster elects a
+	// leader. That time is not held against a lock.
+	Recovery time.Duration
 	// Access is what the server takes for credentials.
 	Access subjects.Access
 	// Start starts the server on n, and again whenever its process has died. ready reports whether
-	// clients can connect. failed is called if the server ends by itself.
+	// clients can connect; of a cluster, one server must say so. failed is called if the server ends by itself.
 	Start func(n *sim.Node, o Options, failed func(error)) (ready func() bool)
 }
 
@@ -33,11 +38,11 @@ func Simulated(name, summary string, load func(ctx context.Context) (*Service, e
 	return Kind{Name: SimulatedPrefix + name, Summary: summary, Faults: simulatedFaults(), Load: load}
 }
 
-// simulatedFaults are all that a lock's promises cover and that programs in the simulator can have.
+// simulatedFaults are all that a lock's promises cover and that programs in the simulator can have with one server.
 func simulatedFaults() string {
 	list := ""
 	for _, k := range fault.Kinds() {
-		if ok, _ := fault.Injectable(k, fault.SimPrograms); ok && fault.Describe(k).Covered {
+		if ok, _ := fault.Injectable(k, fault.SimPrograms); ok && fault.Describe(k).Covered && k != fault.StoreFailover {
 			list += "," + string(k)
 		}
 	}

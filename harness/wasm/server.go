@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -13,15 +14,17 @@ import (
 )
 
 // Server is a program that serves in the simulator. It listens on a port when it is ready, and keeps its
-// data in /data.
+// data in /data. A server of a cluster writes the line "leads" to standard output whenever it has become the leader;
+// the cluster is ready when one has.
 type Server struct {
 	Module *runner.Module
-	// Describe is the name and version of the server, Host and Port where programs reach it.
+	// Describe, Hosts, Port and Recovery are those of the target.Service.
 	Describe string
-	Host     string
+	Hosts    []string
 	Port     int
-	// Args returns its arguments.
-	Args func(o target.Options) []string
+	Recovery time.Duration
+	// Args returns the arguments of the server on one of the hosts.
+	Args func(o target.Options, host string) []string
 	// Requests tells which kind of request some bytes from a client are.
 	Requests func(request []byte) fault.Ops
 }
@@ -31,7 +34,7 @@ const writeBack = 5 * time.Second
 
 // Service returns the server as a backend.
 func (s Server) Service() *target.Service {
-	return &target.Service{Describe: s.Describe, Host: s.Host, Port: s.Port, Start: s.start}
+	return &target.Service{Describe: s.Describe, Hosts: s.Hosts, Port: s.Port, Recovery: s.Recovery, Start: s.start}
 }
 
 // start runs the server on n. It finds its data again after a restart, and what it had synced after a loss
@@ -45,7 +48,11 @@ func (s Server) start(n *sim.Node, o target.Options, failed func(error)) (ready 
 		w.At(w.Now()+writeBack, keep)
 	}
 	w.At(writeBack, keep)
-	outages := n.Outages()
+	hosts := map[string]*sim.Node{}
+	for i, host := range s.Hosts {
+		hosts[host] = w.Server(i)
+	}
+	outages, hasLed := n.Outages(), len(s.Hosts) == 1
 	n.OnStart(func() {
 		if n.Outages() != outages {
 			outages = n.Outages()
@@ -53,11 +60,17 @@ func (s Server) start(n *sim.Node, o target.Options, failed func(error)) (ready 
 		}
 		var p *runner.Process
 		p = runner.Start(n, s.Module, runner.Options{
-			Args: s.Args(o), Env: environment(), Disk: disk, Requests: s.Requests,
+			Args: s.Args(o, s.Hosts[slices.Index(w.Servers(), n)]), Env: environment(), Hosts: hosts, Disk: disk, Requests: s.Requests,
+			Output: func(line []byte) {
+				if string(line) == "leads" {
+					hasLed = true
+					n.Lead()
+				}
+			},
 			Ended: func() { failed(fmt.Errorf("the server %w", cmp.Or(p.Error(), errEnded))) },
 		})
 	})
-	return func() bool { return n.Listens(s.Port) }
+	return func() bool { return hasLed && n.Listens(s.Port) }
 }
 
 var errEnded = errors.New("ended by itself")

@@ -41,7 +41,8 @@ func Lock(ctx context.Context, name string, m *runner.Module) (subjects.Subject,
 			if err != nil {
 				return nil, err
 			}
-			l := newLink(n, m, map[string]*sim.Node{host: n.World().Server(0)})
+			servers := n.World().Servers()
+			l := newLink(n, m, map[string]*sim.Node{host: servers[env.Client%len(servers)]})
 			// Programs that look for it read a clock that counts through suspends (protocol.Monotonic).
 			env.Monotonic = n.Local
 			return program.Start(env, l, first.Can).Locker(), nil

@@ -46,7 +46,7 @@ func TestAProgramIsJudgedLikeAnyLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	service := wasm.Server{Module: m, Describe: "pad", Host: "pad", Port: 7, Args: func(target.Options) []string { return []string{"serve"} }}.Service()
+	service := wasm.Server{Module: m, Describe: "pad", Hosts: []string{"pad"}, Port: 7, Args: func(target.Options, string) []string { return []string{"serve"} }}.Service()
 	store := target.Simulated("pad", "", func(context.Context) (*target.Service, error) { return service, nil })
 	base := harness.Scenario{
 		Subject: lock.Name, Backend: store.Name, Clients: 3, TTL: harness.Duration(time.Second), Duration: harness.Duration(10 * time.Second),

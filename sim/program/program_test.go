@@ -327,7 +327,7 @@ func TestTheSameSeedTheSameCourse(t *testing.T) {
 	}
 	var injectable []fault.Kind
 	for _, k := range kinds {
-		if ok, _ := fault.Injectable(k, fault.SimPrograms); ok {
+		if ok, _ := fault.Injectable(k, fault.SimPrograms); ok && k != fault.StoreFailover { // there is one server
 			injectable = append(injectable, k)
 		}
 	}

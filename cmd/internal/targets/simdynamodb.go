@@ -16,7 +16,7 @@ import (
 var simDynamoDBKind = target.Simulated("dynamodb", "a DynamoDB in the simulator, for locks that are programs for WASI",
 	func(context.Context) (*target.Service, error) {
 		return &target.Service{
-			Describe: "DynamoDB in memory", Host: simulatedHost, Port: simDynamoDBPort, Start: startSimDynamoDB,
+			Describe: "DynamoDB in memory", Hosts: simulatedHosts(1), Port: simDynamoDBPort, Start: startSimDynamoDB,
 			Access: subjects.Access{User: "lockproof", Password: "lockproof"},
 		}, nil
 	})

@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime/debug"
 	"sync"
+	"time"
 
 	"github.com/lockproof/lockproof/cmd/internal/wasmbuild"
 	"github.com/lockproof/lockproof/fault"
@@ -15,40 +16,66 @@ import (
 	"github.com/lockproof/lockproof/sim/program"
 )
 
-var simNATSKind = target.Simulated("nats", "the NATS server as a program in the simulator, for locks that are programs for WASI", simNATS.load)
+var simNATSKind = target.Simulated("nats", "the NATS server as a program in the simulator, for locks that are programs for WASI", simNATS(1, 0))
 
-var simNATS loaded
+var simNATSClusterKind = func() target.Kind {
+	k := target.Simulated("nats-cluster", "three NATS servers in the simulator, with a bucket that all of them keep", simNATS(clusterSize, natsRecovery))
+	k.Faults += "," + string(fault.StoreFailover)
+	return k
+}()
+
+// natsRecovery is time for two elections, each of which begins after up to 9 s, and for servers to find each other.
+const natsRecovery = 20 * time.Second
+
+// simNATS returns the function that loads so many NATS servers.
+func simNATS(servers int, recovery time.Duration) func(context.Context) (*target.Service, error) {
+	hosts := simulatedHosts(servers)
+	describe := "nats-server " + versionOf("github.com/nats-io/nats-server/v2")
+	if servers > 1 {
+		describe += fmt.Sprintf(", a cluster of %d", servers)
+	}
+	return func(ctx context.Context) (*target.Service, error) {
+		m, err := natsProgram.load(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return wasm.Server{
+			Module: m, Describe: describe, Hosts: hosts, Port: 4222, Recovery: recovery, Requests: natsRequests,
+			Args: func(o target.Options, host string) []string {
+				return append([]string{o.Container, o.Expiry.String(), host}, hosts...)
+			},
+		}.Service(), nil
+	}
+}
+
+var natsProgram loaded
 
 // loaded is a server that is loaded once in the life of this process.
 type loaded struct {
-	mu      sync.Mutex
-	service *target.Service
+	mu     sync.Mutex
+	module *program.Module
 }
 
-func (l *loaded) load(ctx context.Context) (*target.Service, error) {
+func (l *loaded) load(ctx context.Context) (*program.Module, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.service != nil {
-		return l.service, nil
+	if l.module != nil {
+		return l.module, nil
 	}
 	code, err := wasmbuild.NATS.Load(ctx, func(line string) { fmt.Fprintln(os.Stderr, line) })
-	if err != nil {
-		return nil, err
+	if err == nil {
+		l.module, err = program.Compile(ctx, "nats-server", code, program.Config{})
 	}
-	m, err := program.Compile(ctx, "nats-server", code, program.Config{})
-	if err != nil {
-		return nil, err
-	}
-	l.service = wasm.Server{
-		Module: m, Describe: "nats-server " + versionOf("github.com/nats-io/nats-server/v2"), Host: simulatedHost, Port: 4222,
-		Args:     func(o target.Options) []string { return []string{o.Container, o.Expiry.String()} },
-		Requests: natsRequests,
-	}.Service()
-	return l.service, nil
+	return l.module, err
 }
 
-// simulatedHost is the server's address. It is no name, so that no program has to look it up.
-const simulatedHost = "10.0.0.1"
+// simulatedHosts returns the addresses of so many servers. They are no names, so that no program has to look them up.
+func simulatedHosts(servers int) (hosts []string) {
+	for i := range servers {
+		hosts = append(hosts, fmt.Sprint("10.0.0.", i+1))
+	}
+	return hosts
+}
 
 // versionOf returns the version of a module that this program is built from.
 func versionOf(path string) string {

@@ -23,7 +23,9 @@ func All() []target.Kind {
 }
 
 // Simulated lists the servers that run in the simulator.
-func Simulated() []target.Kind { return []target.Kind{simNATSKind, simDynamoDBKind, simKubernetesKind} }
+func Simulated() []target.Kind {
+	return []target.Kind{simNATSKind, simNATSClusterKind, simDynamoDBKind, simKubernetesKind}
+}
 
 // Find returns the kind of that name.
 func Find(name string) (target.Kind, error) {
