@@ -68,6 +68,7 @@ var modules = []requirements{
 		"it stands for a repository of somebody else's"},
 	{"examples/leaderelection", []string{module, "k8s.io/", "github.com/go-logr/logr"}, nil, "a lock on a client library as it is",
 		"it stands for a repository of somebody else's"},
+	{"examples/vaultlock", []string{module, "github.com/hashicorp/"}, nil, "a lock as it is", "it stands for a repository of somebody else's"},
 	{"examples/redislocks", []string{module, "github.com/bsm/redislock", "github.com/go-redsync/", "github.com/redis/"}, nil, "two lock libraries as they are",
 		"it stands for a repository of somebody else's"},
 	{"docker/kubernetes", []string{"k8s.io/", "go.etcd.io/", "github.com/spf13/pflag"}, nil, "what a Kubernetes API server is built from, and nothing of ours: its program is kept by the hash of this folder",
