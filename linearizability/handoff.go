@@ -41,7 +41,7 @@ func (c *Checker) handOff(_ context.Context, p *Params) Property {
 	}
 	switch {
 	case f.judged == 0:
-		return Property{Verdict: NotApplicable, Detail: "no acquire waited"}
+		return Property{Verdict: NotApplicable, Detail: "no acquire waited whose requests were counted"}
 	case f.count == 0:
 		return Property{Verdict: OK, Detail: fmt.Sprintf("%s, none undisturbed for more than %s while the lock was free",
 			humanize.Counted(f.judged, "waiting acquire"), humanize.Time(f.limit))}
