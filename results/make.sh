@@ -59,7 +59,7 @@ make_one() {
 	sweep-seeds) seeds ;;
 	killed-job) killed_job ;;
 	compare) measure "$1" compare --rounds 9 ;;
-	compare-etcd) measure "$1" compare --rounds 9 --servers etcd --clients 2,8,64 ;;
+	compare-etcd) measure "$1" compare --rounds 15 --servers etcd --clients 8,64 ;;
 	scale) go run -tags lite ./cmd/internal/scale -out "$work/scale.json" >"$work/$1.log" 2>&1 ;;
 	*) echo "there is no $1; there are $all" >&2; exit 3 ;;
 	esac

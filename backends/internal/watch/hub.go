@@ -37,7 +37,7 @@ const (
 	linger = 5 * time.Second
 	// unheard is how many changes a Session then delivers at most. It would be told of
 	// more than that for nothing where a lock changes hands all the time.
-	unheard = 8
+	unheard = 4
 	// idleKeys is how many keys without a wait a Session remembers.
 	idleKeys = 1024
 	// everyKey is the key of a Session that is about all keys.
