@@ -326,27 +326,6 @@ func (a *attempt) withoutPlace(now time.Duration) time.Duration {
 	return ttl / 2
 }
 
-// overdue reports whether a holder has not renewed for longer than it should, which is a
-// third of its lease. Then nobody writes to the queue for a while, so that its renewal does
-// not meet one write after another:
-//
-//	lease    0    1/12  ...  4/12   5/12   7/12   9/12  11/12
-//	queue    |-------writes---------|      |-writes-|      |-writes-
-//
-// It writes in between because the holder may have died.
-func (v *view) overdue(now time.Duration) bool {
-	for i, h := range v.state.holders {
-		if h.session != "" {
-			continue
-		}
-		switch (now - v.seenAt[i]) * 12 / h.ttl {
-		case 5, 6, 9, 10:
-			return true
-		}
-	}
-	return false
-}
-
 // queue writes the attempt's place in the queue, or renews it.
 func (a *attempt) queue(ctx context.Context) error {
 	c := a.c
