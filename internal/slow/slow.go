@@ -1,0 +1,35 @@
+// Package slow is the switch for tests that take long or need more than Go.
+//
+// "go test work" skips them; "LOCKPROOF_FULL=1 go test work" runs them too.
+package slow
+
+import (
+	"os"
+	"testing"
+)
+
+// Variable is the name of the environment variable that enables slow tests.
+const Variable = "LOCKPROOF_FULL"
+
+// Enabled reports whether slow tests run: LOCKPROOF_FULL is neither empty nor 0.
+func Enabled() bool {
+	v := os.Getenv(Variable)
+	return v != "" && v != "0"
+}
+
+// Test skips the calling test unless slow tests are enabled.
+func Test(t testing.TB) {
+	t.Helper()
+	if !Enabled() {
+		t.Skip("slow, or needs more than Go; set " + Variable + "=1 to run it")
+	}
+}
+
+// Size returns full if slow tests are enabled, and quick otherwise. It scales a
+// number of seeds or iterations.
+func Size[T any](quick, full T) T {
+	if Enabled() {
+		return full
+	}
+	return quick
+}
