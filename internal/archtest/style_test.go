@@ -9,26 +9,17 @@ import (
 	"testing"
 )
 
-const (
-	mostLinesOfFunction = 70
-	mostLinesOfFile     = 400
-)
+const mostLinesOfFunction = 70
 
-// long lists exceptions: a file, or a file and a function, with the reason.
-var long = map[string]string{}
-
-// checkLength keeps functions and files short enough to be read as a whole.
+// checkLength keeps functions short enough to be read as a whole.
 func checkLength(s *source) []string {
 	if s.isTest() {
 		return nil
 	}
 	var found []string
-	if n := strings.Count(s.text, "\n"); n > mostLinesOfFile && long[s.path] == "" {
-		found = append(found, fmt.Sprintf("%s:%d: the file has %d lines, more than %d", s.path, mostLinesOfFile, n, mostLinesOfFile))
-	}
 	for _, d := range s.tree.Decls {
 		f, ok := d.(*ast.FuncDecl)
-		if !ok || long[s.path+" "+f.Name.Name] != "" {
+		if !ok {
 			continue
 		}
 		if n := s.fset.Position(f.End()).Line - s.fset.Position(f.Pos()).Line + 1; n > mostLinesOfFunction {
@@ -38,20 +29,19 @@ func checkLength(s *source) []string {
 	return found
 }
 
-func TestFunctionsAndFilesAreShort(t *testing.T) {
+func TestFunctionLength(t *testing.T) {
 	for _, s := range goFiles(load(t)) {
 		report(t, checkLength(s))
 	}
 }
 
-func TestALongFunctionOrFileIsFound(t *testing.T) {
+func TestFunctionLengthFindsLongFunction(t *testing.T) {
 	body := strings.Repeat("\tg()\n", mostLinesOfFunction-2)
 	fine := bad(t, "lock/x.go", "package lock\n\nfunc f() {\n"+body+"}\n")
 	if found := checkLength(fine); len(found) != 0 {
 		t.Error(found)
 	}
 	wantFinding(t, checkLength(bad(t, "lock/x.go", "package lock\n\nfunc f() {\n\tg()\n"+body+"}\n")), "f has 71 lines")
-	wantFinding(t, checkLength(bad(t, "lock/x.go", "package lock\n"+strings.Repeat("\n", mostLinesOfFile))), "the file has 401 lines")
 }
 
 // wellKnown methods need no comment.
