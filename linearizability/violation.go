@@ -61,7 +61,7 @@ func (g *grant) heldUntil(p *Params) string {
 	switch {
 	case g.releasePhase == Ok && g.proof(&p.Promises) != ReleaseProvesNothing:
 		return "it was not released until " + humanize.Time(g.release)
-	case g.releasePhase != PhaseInvalid && g.releasePhase != Fail:
+	case g.releasePhase != PhaseInvalid && g.releasePhase != Fail && g.releaseUntil >= 0:
 		return "it was released at " + humanize.Time(g.release) + " at the earliest"
 	}
 	if g.expiry >= never {

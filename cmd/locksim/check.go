@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +27,7 @@ func checkCommand() *cobra.Command {
 		Use:   "check HISTORY|DIR",
 		Short: "Judge a recorded history",
 		Long: "HISTORY is a history.jsonl, written by a program in any language, or - for\n" +
-			"standard input; docs/histories.md describes the format. Jepsen's history.edn of\n" +
+			"standard input; docs/histories.md describes the format. Jepsen's EDN or JSON of\n" +
 			"a mutex workload works too, and either may be compressed with gzip. For a run\n" +
 			"folder, its history is judged again.\n\n" +
 			"A history.jsonl of more than 1,000,000 events is judged in parts while it is\n" +
@@ -133,21 +132,6 @@ func inFile(ctx context.Context, path string, err error) error {
 		return err
 	}
 	return fmt.Errorf("%s: %w", path, err)
-}
-
-// isEDN reports whether a file that begins like this is one of Jepsen's.
-func isEDN(begin []byte) bool {
-	begin = bytes.TrimLeft(begin, " \t\r\n,")
-	switch {
-	case len(begin) == 0:
-		return false
-	case begin[0] == '[', begin[0] == ';', begin[0] == '#':
-		return true
-	case begin[0] == '{':
-		inside := bytes.TrimLeft(begin[1:], " \t\r\n,")
-		return len(inside) > 0 && inside[0] == ':'
-	}
-	return false
 }
 
 // eventNumber matches how validation names an event: by its position, counted from 0.

@@ -23,8 +23,7 @@ type historyFile struct {
 }
 
 // readHistoryFile reads up to most events of a history in any of its forms: compressed or not,
-// Jepsen's or ours. Ours begins with {" because it is JSON; Jepsen's never does, because its
-// keys are keywords. Jepsen's is always read completely.
+// Jepsen's or ours. Jepsen's is always read completely.
 func readHistoryFile(r io.Reader, most int) (*historyFile, error) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	if magic, err := in.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
@@ -40,7 +39,7 @@ func readHistoryFile(r io.Reader, most int) (*historyFile, error) {
 		return nil, err
 	}
 	f := &historyFile{}
-	if isEDN(begin) {
+	if jepsen.Detect(begin) {
 		f.params, f.history, err = jepsen.Read(in)
 		return f, err
 	}

@@ -1,23 +1,47 @@
 package jepsen
 
 import (
-	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 )
 
-// The values of EDN that a history is made of: nil, bool, int64, float64, string,
-// keyword, symbol, list (also for vectors and sets) and table. What a tag stands
-// before is read as if the tag were not there.
-type (
-	keyword string
-	symbol  string
-	list    []any
-	table   map[any]any
-)
+// parseEDN calls add for each operation of a history in EDN.
+func parseEDN(text []byte, add func(table) error) error {
+	r := &reader{in: bytes.NewReader(text), line: 1}
+	for {
+		v, err := r.value(0)
+		if errors.Is(err, errEnd) {
+			return nil
+		}
+		if err == nil {
+			err = r.operations(v, add)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// operations calls add for a map, or for each map of a vector.
+func (r *reader) operations(v any, add func(table) error) error {
+	switch v := v.(type) {
+	case table:
+		return add(v)
+	case []any:
+		for _, element := range v {
+			if err := r.operations(element, add); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return r.errorf("%T where an operation was to come", v)
+}
 
 // deepest bounds how far values may lie within each other.
 const deepest = 100
@@ -29,12 +53,13 @@ var errEnd = errors.New("the file ends")
 type closing byte
 
 // reader reads one value after the other. See https://github.com/edn-format/edn.
+//
+// A value is nil, a bool, an int64, a float64, a string (also for keywords and symbols), a
+// []any (for lists, vectors and sets) or a table. Tags are ignored.
 type reader struct {
-	in   *bufio.Reader
+	in   *bytes.Reader
 	line int // of the next character, from 1
 }
-
-func newReader(in io.Reader) *reader { return &reader{in: bufio.NewReaderSize(in, 64<<10), line: 1} }
 
 // errorf says where.
 func (r *reader) errorf(format string, args ...any) error {
@@ -149,8 +174,8 @@ func (r *reader) inner(depth int) (any, error) {
 	return v, err
 }
 
-func (r *reader) list(end byte, depth int) (list, error) {
-	l := list{}
+func (r *reader) list(end byte, depth int) ([]any, error) {
+	l := []any{}
 	for {
 		v, err := r.any(depth)
 		switch b, closes := v.(closing); {
@@ -168,20 +193,16 @@ func (r *reader) list(end byte, depth int) (list, error) {
 }
 
 func (r *reader) table(depth int) (table, error) {
+	t := table{line: r.line, fields: map[string]any{}}
 	l, err := r.list('}', depth)
 	if err != nil {
-		return nil, err
+		return t, err
 	}
 	if len(l)%2 != 0 {
-		return nil, r.errorf("a map with a key and no value")
+		return t, r.errorf("a map with a key and no value")
 	}
-	t := table{}
 	for i := 0; i < len(l); i += 2 {
-		switch l[i].(type) {
-		case list, table:
-			continue // no key of an operation
-		}
-		t[l[i]] = l[i+1]
+		t.fields[fmt.Sprint(l[i])] = l[i+1]
 	}
 	return t, nil
 }
@@ -236,6 +257,10 @@ func (r *reader) word() (string, error) {
 	return b.String(), nil
 }
 
+// hexOrRatio matches numbers that Clojure prints although EDN lacks them, as in the
+// #object[Class 0x1f "text"] of an exception.
+var hexOrRatio = regexp.MustCompile(`^(0x[[:xdigit:]]+|\d+/\d+)$`)
+
 func (r *reader) atom(word string) (any, error) {
 	switch word {
 	case "nil":
@@ -244,7 +269,7 @@ func (r *reader) atom(word string) (any, error) {
 		return word == "true", nil
 	}
 	if word[0] == ':' {
-		return keyword(word[1:]), nil
+		return word[1:], nil
 	}
 	if n, err := strconv.ParseInt(strings.TrimSuffix(word, "N"), 10, 64); err == nil {
 		return n, nil
@@ -252,8 +277,8 @@ func (r *reader) atom(word string) (any, error) {
 	if f, err := strconv.ParseFloat(strings.TrimSuffix(word, "M"), 64); err == nil {
 		return f, nil
 	}
-	if c := word[0]; c >= '0' && c <= '9' {
+	if c := word[0]; c >= '0' && c <= '9' && !hexOrRatio.MatchString(word) {
 		return nil, r.errorf("%q is no number", word)
 	}
-	return symbol(word), nil
+	return word, nil
 }

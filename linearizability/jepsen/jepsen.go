@@ -1,28 +1,36 @@
-// Package jepsen reads the histories that Jepsen writes of a mutex workload
-// (history.edn), so that they can be judged as those of Lockproof are.
+// Package jepsen reads the history of a Jepsen mutex workload, in EDN or JSON, so that
+// package linearizability can check it.
 //
 // A history is a sequence of maps, or one vector of them, with
 //
 //	:type     :invoke, :ok, :fail or :info
 //	:f        :acquire or :lock, :release or :unlock
-//	:process  a number; what another process does, as :nemesis, is left out
-//	:time     nanoseconds since the start; if no operation has one, their order counts
-//	:value    of an :ok acquire its fencing token, if that is a whole number; [k v]
-//	          is a value v of the lock k, as package jepsen.independent writes it
+//	:process  a number; operations of a named process, such as :nemesis, are ignored
+//	:time     nanoseconds since the start, on all operations or on none
+//	:value    of an :ok acquire, its fencing token if it is an integer; [k v] is the
+//	          value v of the lock k, as jepsen.independent writes it
 //
-// A process is a client: Jepsen gives a worker whose operation ended :info a new
-// number. A grant ends when its process invokes its release. A release by a process that
-// holds nothing cannot be told as a release of anything: it is left out if it failed or
-// ended :info, and is an error if it was :ok.
+// In JSON, keywords are strings.
 //
-// Jepsen's models of a mutex know of no leases. A lock whose grants end by themselves has
-// to be given its lease (linearizability.Params), or its takeovers are called wrong.
+// As in Jepsen, the order of the operations in the file is their real-time order. Workers
+// read the clock before they append to the history, so times can be slightly out of order.
+// Such an operation is moved to 1 ns after the previous one.
+//
+// Each process is a client, and can release only its own grant. A release that ends with
+// :fail did not take effect: the grant still holds the lock, and may be released again. A
+// release by a process that holds nothing is ignored, or is an error if it ends with :ok.
+//
+// Jepsen's mutex models have no leases. For a lock whose grants expire, set the lease in
+// linearizability.Params.
 package jepsen
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/linearizability"
@@ -34,8 +42,22 @@ const TheLock = "mutex"
 // latest bounds a time, in nanoseconds: some 36 years.
 const latest = int64(1) << 60
 
+var (
+	ednStart  = regexp.MustCompile(`^[\s,]*([\[(;#]|\{[\s,]*:)`)
+	jsonStart = regexp.MustCompile(`^\s*\[?\s*\{\s*"`)
+	jsonKeyF  = regexp.MustCompile(`"f"\s*:`)
+)
+
+// Detect reports whether a file that begins with prefix is a Jepsen history rather than one
+// in Lockproof's format. The prefix should contain the first operation.
+func Detect(prefix []byte) bool {
+	first, _, _ := bytes.Cut(prefix, []byte("\n"))
+	return ednStart.Match(prefix) || jsonKeyF.Match(prefix) && !bytes.Contains(first, []byte(linearizability.Schema))
+}
+
 // Read reads a history, with the parameters of a lock without leases: grants end with
-// their release, and carry fencing tokens if one of them does. An error names the line.
+// their release, and carry fencing tokens if one of them does. Errors and the Detail of
+// each event name the line, counted from 1.
 func Read(in io.Reader) (linearizability.Params, linearizability.History, error) {
 	h, err := read(in)
 	if err != nil {
@@ -52,184 +74,217 @@ func Read(in io.Reader) (linearizability.Params, linearizability.History, error)
 }
 
 func read(in io.Reader) (linearizability.History, error) {
-	c := &converter{r: newReader(in), clients: map[int64]int{}, open: map[place]opened{}, held: map[place]int64{}}
-	for {
-		v, err := c.r.value(0)
-		if errors.Is(err, errEnd) {
-			break
-		}
-		if err == nil {
-			err = c.take(v)
-		}
-		if err != nil {
-			return nil, err
-		}
+	text, err := io.ReadAll(in)
+	if err != nil {
+		return nil, err
 	}
-	if len(c.h) == 0 {
+	parse := parseEDN
+	if jsonStart.Match(text) {
+		parse = parseJSON
+	}
+	c := &converter{clients: map[int64]*client{}, locks: map[string]bool{}, last: -1}
+	if err := parse(text, c.add); err != nil {
+		return nil, err
+	}
+	h := c.history()
+	if len(h) == 0 {
 		return nil, errors.New("no operation of a mutex is in it")
 	}
-	return c.h, nil
+	return h, nil
 }
 
-// place is where at most one operation is open: a process has one at a time, and
-// holds a lock once.
-type place struct {
-	process int64
-	lock    string
+// table is a map in either format, with the line on which it begins.
+type table struct {
+	line   int
+	fields map[string]any
 }
 
-// opened is an operation that was invoked; one that is left out is a release by a
-// process that holds nothing.
-type opened struct {
-	op      linearizability.Op
-	lock    string
-	grant   int64
-	leftOut bool
-}
+// String omits the line, so that equal maps name the same lock.
+func (t table) String() string { return fmt.Sprint(t.fields) }
 
+// converter turns operations into events.
 type converter struct {
-	r       *reader
-	h       linearizability.History
-	clients map[int64]int
-	open    map[place]opened // by process alone
-	held    map[place]int64  // the grant
-	grants  int64
-	ops     int64 // so many were read
-	timed   int64 // so many of them had a time
+	h         linearizability.History
+	calls     []*call           // of each event
+	clients   map[int64]*client // by Jepsen's process number
+	locks     map[string]bool   // names that were validated
+	processes int
+	grants    int64
+	last      int64 // time of the previous operation, -1 before the first
+	timed     bool
 }
 
-func (c *converter) take(v any) error {
-	switch v := v.(type) {
-	case list:
-		for _, one := range v {
-			if err := c.take(one); err != nil {
-				return err
-			}
-		}
-		return nil
-	case table:
-		return c.operation(v)
+// client is the state of one Jepsen process.
+type client struct {
+	index, process int
+	open           *call
+	held           map[string]int64 // grants by lock
+}
+
+// call is an invoked operation.
+type call struct {
+	op     linearizability.Op
+	lock   string
+	grant  int64 // that it releases, or 0
+	failed bool
+}
+
+var phases = map[string]linearizability.Phase{
+	"invoke": linearizability.Invoke, "ok": linearizability.Ok, "fail": linearizability.Fail, "info": linearizability.Info,
+}
+
+var functions = map[string]linearizability.Op{
+	"acquire": linearizability.OpAcquire, "lock": linearizability.OpAcquire,
+	"release": linearizability.OpRelease, "unlock": linearizability.OpRelease,
+}
+
+// name returns a keyword or string without its colon, which some JSON exports keep.
+func name(v any) string {
+	s, _ := v.(string)
+	return strings.TrimPrefix(s, ":")
+}
+
+// add converts one operation.
+func (c *converter) add(t table) error {
+	if err := c.convert(t); err != nil {
+		return fmt.Errorf("line %d: %w", t.line, err)
 	}
-	return c.r.errorf("%T where an operation was to come", v)
+	return nil
 }
 
-// operation takes in one map.
-func (c *converter) operation(t table) error {
-	process, ok := t[keyword("process")].(int64)
+func (c *converter) convert(t table) error {
+	process, ok := t.fields["process"].(int64)
 	if !ok {
-		if _, named := t[keyword("process")].(keyword); named {
-			return nil // the nemesis
+		// A number in quotes is not the nemesis: ignoring it could hide a violation.
+		if strings.Trim(name(t.fields["process"]), "0123456789") != "" {
+			return nil
 		}
-		return c.r.errorf("an operation without a :process")
+		return errors.New("an operation without a :process number")
 	}
 	at, err := c.time(t)
 	if err != nil {
 		return err
 	}
-	phase, ok := phases[t[keyword("type")]]
+	phase, ok := phases[name(t.fields["type"])]
 	if !ok {
-		return c.r.errorf("the :type of an operation is %v: there are :invoke, :ok, :fail and :info", t[keyword("type")])
+		return fmt.Errorf("the :type of an operation is %v: there are :invoke, :ok, :fail and :info", t.fields["type"])
 	}
-	op, ok := functions[t[keyword("f")]]
+	op, ok := functions[name(t.fields["f"])]
 	if !ok {
-		return c.r.errorf("the :f of an operation is %v: those of a mutex are :acquire and :release", t[keyword("f")])
+		return fmt.Errorf("the :f of an operation is %v: those of a mutex are :acquire and :release", t.fields["f"])
 	}
-	lock, value := TheLock, t[keyword("value")]
-	if pair, ok := value.(list); ok && len(pair) == 2 {
+	lock, value := TheLock, t.fields["value"]
+	if pair, ok := value.([]any); ok && len(pair) == 2 {
 		lock, value = fmt.Sprint(pair[0]), pair[1]
 	}
-	e := linearizability.Event{At: at, Client: c.client(process), Process: c.client(process), Lock: lock, Op: op, Phase: phase}
-	if text, ok := t[keyword("error")].(string); ok {
-		e.Detail = text
+	cl := c.client(process)
+	e := linearizability.Event{At: at, Client: cl.index, Process: cl.process, Lock: lock, Op: op, Phase: phase,
+		Detail: fmt.Sprintf("line %d", t.line)}
+	if cause := t.fields["error"]; cause != nil {
+		e.Detail += fmt.Sprintf(", %v", cause)
 	}
 	if phase == linearizability.Invoke {
-		return c.invoke(process, e)
+		err = c.invoke(cl, e)
+	} else {
+		err = c.complete(cl, e, value)
 	}
-	return c.end(process, e, value)
-}
-
-var phases = map[any]linearizability.Phase{
-	keyword("invoke"): linearizability.Invoke, keyword("ok"): linearizability.Ok,
-	keyword("fail"): linearizability.Fail, keyword("info"): linearizability.Info,
-}
-
-var functions = map[any]linearizability.Op{
-	keyword("acquire"): linearizability.OpAcquire, keyword("lock"): linearizability.OpAcquire,
-	keyword("release"): linearizability.OpRelease, keyword("unlock"): linearizability.OpRelease,
-}
-
-// time is that of an operation, or its place where no operation has any.
-func (c *converter) time(t table) (int64, error) {
-	at, ok := t[keyword("time")].(int64)
-	if ok {
-		c.timed++
+	if err != nil {
+		return fmt.Errorf("process %d %w", process, err)
 	}
-	c.ops++
-	switch {
-	case ok != (c.timed == c.ops) || c.timed != 0 && c.timed != c.ops:
-		return 0, c.r.errorf("some operations have a :time and this has none, or the other way round")
-	case at < 0 || at > latest:
-		return 0, c.r.errorf("the time %d is out of range", at)
-	case !ok:
-		at = c.ops
-	}
-	return at, nil
-}
-
-// client numbers processes in the order in which they appear.
-func (c *converter) client(process int64) int {
-	n, ok := c.clients[process]
-	if !ok {
-		n = len(c.clients)
-		c.clients[process] = n
-	}
-	return n
-}
-
-func (c *converter) invoke(process int64, e linearizability.Event) error {
-	key := place{process: process}
-	if _, busy := c.open[key]; busy {
-		return c.r.errorf("process %d has not finished what it invoked before", process)
-	}
-	o := opened{op: e.Op, lock: e.Lock}
-	if e.Op == linearizability.OpRelease {
-		mine := place{process, e.Lock}
-		if o.grant, e.Grant = c.held[mine], c.held[mine]; o.grant == 0 {
-			o.leftOut = true
-			c.open[key] = o
-			return nil
-		}
-		delete(c.held, mine)
-	}
-	c.open[key] = o
-	c.h = append(c.h, e)
 	return nil
 }
 
-func (c *converter) end(process int64, e linearizability.Event, value any) error {
-	key := place{process: process}
-	o, ok := c.open[key]
+// time returns the time of an operation, which is later than that of the previous one.
+func (c *converter) time(t table) (int64, error) {
+	at, timed := t.fields["time"].(int64)
+	if c.last >= 0 && timed != c.timed {
+		return 0, errors.New("some operations have a :time and this has none, or the other way round")
+	}
+	c.last, c.timed = max(at, c.last+1), timed
+	if at < 0 || c.last >= latest {
+		return 0, fmt.Errorf("the time %d is out of range", at)
+	}
+	return c.last, nil
+}
+
+// client numbers processes in the order in which they appear.
+func (c *converter) client(process int64) *client {
+	if c.clients[process] == nil {
+		c.clients[process] = &client{index: len(c.clients), process: c.newProcess(), held: map[string]int64{}}
+	}
+	return c.clients[process]
+}
+
+func (c *converter) newProcess() int {
+	c.processes++
+	return c.processes - 1
+}
+
+func (c *converter) invoke(cl *client, e linearizability.Event) error {
+	if cl.open != nil {
+		return errors.New("has not finished what it invoked before")
+	}
+	if !c.locks[e.Lock] {
+		if linearizability.Validate(linearizability.History{{Op: linearizability.OpAcquire, Phase: e.Phase, Lock: e.Lock}}) != nil {
+			return errors.New("uses a key that is empty, too long or not UTF-8")
+		}
+		c.locks[e.Lock] = true
+	}
+	if e.Op == linearizability.OpRelease {
+		e.Grant = cl.held[e.Lock]
+	}
+	cl.open = &call{op: e.Op, lock: e.Lock, grant: e.Grant}
+	c.h, c.calls = append(c.h, e), append(c.calls, cl.open)
+	return nil
+}
+
+func (c *converter) complete(cl *client, e linearizability.Event, value any) error {
+	k := cl.open
+	release := e.Op == linearizability.OpRelease
 	switch {
-	case !ok:
-		return c.r.errorf("process %d ends what it has not invoked", process)
-	case o.op != e.Op:
-		return c.r.errorf("process %d invoked %v and ends %v", process, o.op, e.Op)
-	case o.leftOut && e.Phase == linearizability.Ok:
-		return c.r.errorf("process %d released the lock, :ok, without having been granted it", process)
+	case k == nil:
+		return errors.New("ends what it has not invoked")
+	case k.op != e.Op:
+		return fmt.Errorf("invoked %v and ends %v", k.op, e.Op)
+	case release && k.grant == 0 && e.Phase == linearizability.Ok:
+		return errors.New("released the lock, :ok, without having been granted it")
 	}
-	delete(c.open, key)
-	if o.leftOut {
-		return nil
-	}
-	e.Lock, e.Grant = o.lock, o.grant
-	if e.Op == linearizability.OpAcquire && e.Phase == linearizability.Ok {
+	cl.open, e.Lock, e.Grant = nil, k.lock, k.grant
+	switch {
+	case release && e.Phase == linearizability.Fail:
+		// In Lockproof's format a failed release says that the grant is gone. One that did
+		// not take effect is an info that is never applied.
+		k.failed, e.Phase, e.Until = true, linearizability.Info, -1
+	case release:
+		delete(cl.held, e.Lock)
+	case e.Phase == linearizability.Ok:
 		c.grants++
-		e.Grant = c.grants
-		c.held[place{process, e.Lock}] = e.Grant
+		e.Grant, cl.held[e.Lock] = c.grants, c.grants
 		if token, ok := value.(int64); ok && token > 0 {
 			e.Token = uint64(token)
 		}
 	}
-	c.h = append(c.h, e)
+	if e.Phase == linearizability.Info {
+		cl.process = c.newProcess()
+	}
+	c.h, c.calls = append(c.h, e), append(c.calls, k)
 	return nil
+}
+
+// history returns the events, with at most one release for each grant: the one that may have
+// taken effect or, if all failed, the first.
+func (c *converter) history() linearizability.History {
+	releases := map[int64]*call{}
+	for _, k := range c.calls {
+		if k.grant != 0 && (releases[k.grant] == nil || !k.failed) {
+			releases[k.grant] = k
+		}
+	}
+	h := c.h[:0]
+	for i, k := range c.calls {
+		if k.op == linearizability.OpAcquire || releases[k.grant] == k {
+			h = append(h, c.h[i])
+		}
+	}
+	return h
 }

@@ -1,6 +1,7 @@
 package jepsen_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -53,7 +54,7 @@ func TestOperationsAreTakenAsTheyAreMeant(t *testing.T) {
 ; a comment, and what is read over
 #_{:type :invoke} #jepsen.history.Op{:process 7, :type :invoke, :f :lock, :value ["a" nil], :time 5, :tags #{:x (1 2)}}
 {:process :nemesis, :type :info, :f :start-partition, :value [:majority {"n1" #{"n2"}}], :time 6}
-{:process 7, :type :ok, :f :lock, :value ["a" 33], :time 7, :error nil, :ratio 1.5e3, :c \a}
+{:process 7, :type :ok, :f :lock, :value ["a" 33], :time 7, :error nil, :ratio 1.5e3, :c \a, :o #object[T 0x1f "t"]}
 {:process 7, :type :invoke, :f :unlock, :value ["b" nil], :time 8}
 {:process 7, :type :fail, :f :unlock, :value ["b" nil], :time 9, :error "not \"ours\"\n"}
 {:process 7, :type :invoke, :f :unlock, :value ["a" nil], :time 10}
@@ -63,11 +64,11 @@ func TestOperationsAreTakenAsTheyAreMeant(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := lin.History{
-		{At: 5, Lock: "a", Op: lin.OpAcquire, Phase: lin.Invoke},
-		{At: 7, Lock: "a", Op: lin.OpAcquire, Phase: lin.Ok, Grant: 1, Token: 33},
-		{At: 10, Lock: "a", Op: lin.OpRelease, Phase: lin.Invoke, Grant: 1},
-		{At: 11, Lock: "a", Op: lin.OpRelease, Phase: lin.Info, Grant: 1, Detail: "timeout"},
-		{At: 12, Lock: "a", Op: lin.OpAcquire, Phase: lin.Invoke, Client: 1, Process: 1},
+		{At: 5, Lock: "a", Op: lin.OpAcquire, Phase: lin.Invoke, Detail: "line 3"},
+		{At: 7, Lock: "a", Op: lin.OpAcquire, Phase: lin.Ok, Grant: 1, Token: 33, Detail: "line 5"},
+		{At: 10, Process: 1, Detail: "line 8", Lock: "a", Op: lin.OpRelease, Phase: lin.Invoke, Grant: 1},
+		{At: 11, Process: 1, Lock: "a", Op: lin.OpRelease, Phase: lin.Info, Grant: 1, Detail: "line 9, timeout"},
+		{At: 12, Lock: "a", Op: lin.OpAcquire, Phase: lin.Invoke, Client: 1, Process: 3, Detail: "line 10"},
 	}
 	if len(h) != len(want) {
 		t.Fatalf("got %d events, want %d: %+v", len(h), len(want), h)
@@ -120,6 +121,92 @@ func TestWhatIsNoHistoryOfAMutexIsRefusedByLine(t *testing.T) {
 	}
 }
 
+// formats writes operations such as "0 invoke acquire 17" (process, type, f, optional time)
+// in every form of a history, one on each line.
+func formats(ops string) map[string]string {
+	var edn, json []string
+	for op := range strings.SplitSeq(ops, ",") {
+		f := strings.Fields(op)
+		e := fmt.Sprintf("{:process %s :type :%s :f :%s :value nil", f[0], f[1], f[2])
+		j := fmt.Sprintf(`{"process":%s,"type":%q,"f":%q,"value":null`, f[0], f[1], f[2])
+		if len(f) > 3 {
+			e, j = e+" :time "+f[3], j+`,"time":`+f[3]
+		}
+		edn, json = append(edn, e+"}"), append(json, j+"}")
+	}
+	return map[string]string{
+		"EDN lines": strings.Join(edn, "\n"), "EDN vector": "[" + strings.Join(edn, "\n") + "]", "EDN list": "(" + strings.Join(edn, "\n") + ")",
+		"JSON lines": strings.Join(json, "\n"), "JSON array": "[" + strings.Join(json, ",\n") + "]\n",
+	}
+}
+
+func TestVerdictInEveryFormat(t *testing.T) {
+	const failed, next = "0 invoke acquire, 0 ok acquire, 0 invoke release, 0 fail release, ", "1 invoke acquire, 1 ok acquire"
+	for ops, want := range map[string]lin.Status{
+		failed + next: lin.Violation,
+		failed + "0 invoke acquire, 0 ok acquire":                                        lin.Violation,
+		failed + "0 invoke release, 0 fail release, " + next:                             lin.Violation,
+		failed + next + ", 0 invoke release, 0 ok release":                               lin.Violation,
+		failed + "1 invoke acquire, 1 fail acquire":                                      lin.OK,
+		failed + "0 invoke release, 0 ok release, " + next:                               lin.OK,
+		failed + "0 invoke release, 0 info release, " + next:                             lin.OK,
+		failed + "0 invoke release, " + next:                                             lin.OK,
+		"1 invoke acquire, 1 info acquire, " + next:                                      lin.OK,
+		"0 invoke acquire, 0 ok acquire, 0 invoke release, " + next + ", 0 fail release": lin.Violation,
+
+		// The order of lines counts, whatever the times say.
+		"0 invoke acquire 2, 1 invoke acquire 1, 0 ok acquire 10, 0 invoke release 30, 1 ok acquire 20": lin.OK,
+		"0 invoke acquire 2, 1 invoke acquire 1, 0 ok acquire 10, 1 ok acquire 30, 0 invoke release 20": lin.Violation,
+		"0 invoke acquire 5, 1 invoke acquire 5, 0 ok acquire 5, 1 ok acquire 5, 0 invoke release 5":    lin.Violation,
+	} {
+		for format, text := range formats(ops) {
+			if v := judged(t, text); v.Verdict != want || !jepsen.Detect([]byte(text)) {
+				t.Errorf("%s as %s: %v %s, want %v; detected: %v", ops, format, v.Verdict, v.Malformed, want, jepsen.Detect([]byte(text)))
+			}
+		}
+	}
+}
+
+func TestFailedReleaseHoldsUntilLeaseExpires(t *testing.T) {
+	text := formats("0 invoke acquire 0, 0 ok acquire 1, 0 invoke release 2, 0 fail release 3, 1 invoke acquire 4, 1 ok acquire 100")["EDN lines"]
+	p, h, err := jepsen.Read(strings.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for ttl, want := range map[string]lin.Status{"100ns": lin.OK, "101ns": lin.Violation} {
+		if err := p.Set("ttl", ttl); err != nil {
+			t.Fatal(err)
+		}
+		if v := lin.Check(t.Context(), p, h); v.Verdict != want {
+			t.Errorf("ttl %s: %v, want %v", ttl, v.Verdict, want)
+		}
+	}
+}
+
+func TestErrorNamesLineOfOperation(t *testing.T) {
+	texts := formats("0 invoke acquire, 1 ok acquire, 0 ok acquire")
+	const first = `{"process":"nemesis","type":"info","f":"start"}`
+	texts["JSON syntax"] = "[" + first + ",\n{\"process\" 1},\n" + first + "]"
+	texts["JSON truncated"] = "[" + first + ",\n" + first
+	texts["JSON stray bracket"] = first + "\n]" + first
+	texts["JSON quoted process"] = first + "\n" + `{"process":"1","type":"invoke","f":"acquire"}`
+	texts["vector as type"] = "\n{:process 0 :type [] :f :acquire}\n"
+	texts["empty key"] = "\n{:process 0 :type :invoke :f :acquire\n:value [\"\" nil]}"
+	for name, text := range texts {
+		if _, _, err := jepsen.Read(strings.NewReader(text)); err == nil || !strings.HasPrefix(err.Error(), "line 2: ") {
+			t.Errorf("%s: error %v, want one in line 2", name, err)
+		}
+	}
+}
+
+func TestJSONKeysAndTokens(t *testing.T) {
+	_, h, err := jepsen.Read(strings.NewReader(`[{"process":0,"type":":invoke","f":":lock","value":[7,null]},
+		{"process":0,"type":":ok","f":":lock","value":[7,9007199254740993]}]`))
+	if err != nil || len(h) != 2 || h[1].Lock != "7" || h[1].Token != 9007199254740993 {
+		t.Errorf("got %+v, error %v", h, err)
+	}
+}
+
 func FuzzRead(f *testing.F) {
 	files, err := filepath.Glob("testdata/*.edn")
 	if err != nil {
@@ -132,13 +219,14 @@ func FuzzRead(f *testing.F) {
 		}
 		f.Add(string(text))
 	}
+	f.Add(formats("0 invoke acquire 1, 0 ok acquire 2")["JSON array"])
 	f.Fuzz(func(t *testing.T, text string) {
 		p, h, err := jepsen.Read(strings.NewReader(text))
 		if err == nil && len(h) == 0 {
 			t.Error("nothing was read, and that is no error")
 		}
-		if v := lin.Check(t.Context(), p, h); err == nil && v.Malformed == "" && len(v.Properties) == 0 {
-			t.Error("nothing was judged")
+		if v := lin.Check(t.Context(), p, h); err == nil && v.Malformed != "" {
+			t.Errorf("Read returned a malformed history: %s", v.Malformed)
 		}
 	})
 }
