@@ -29,14 +29,15 @@ type Coverage struct {
 	Rejected int `json:"rejected"`
 
 	// Uncontended and ContendedWait are the durations of granted acquires. An uncontended one
-	// found nobody who held the lock or waited for it.
+	// found nobody who held the lock or waited for it, but may have been delayed by faults or
+	// by the record of a dead holder.
 	Uncontended []time.Duration `json:"-"`
 	// Calm are those of Uncontended that were invoked after all faults were over.
 	Calm          []time.Duration `json:"-"`
 	ContendedWait []time.Duration `json:"-"`
 	// Failover are the times from the end of service of a grant that was not released (the
-	// crash of its holder or, without one, its last renewal) to the next conflicting grant
-	// of another client.
+	// crash of its holder or, without one, its last renewal or else the grant itself) to the
+	// next conflicting grant of another client.
 	Failover []time.Duration `json:"-"`
 	// Handoff are the times from a release to the next grant, if that client was waiting.
 	Handoff []time.Duration `json:"-"`
@@ -227,7 +228,7 @@ func (v *Coverage) succession(before, next *grant) {
 		return
 	}
 	v.Takeovers++
-	served := max(before.sent, before.renewSent)
+	served := max(before.ok, before.renewSent) // not its invoke: it may have waited for long
 	if before.crash != unset {
 		served = before.crash
 	}

@@ -48,7 +48,7 @@ func TestCoverageCountsWhatHappened(t *testing.T) {
 	p, h = readTestdata(t, "testdata/good-paused-holder-unfenced-loses.jsonl")
 	got = CoverageOf(p, h)
 	if got.Expired != 1 || got.Lost != 1 || got.Rejected != 1 || got.Takeovers != 1 ||
-		len(got.Failover) != 1 || got.Failover[0] != 10500*time.Millisecond {
+		len(got.Failover) != 1 || got.Failover[0] != 10400*time.Millisecond {
 		t.Errorf("%+v", got)
 	}
 }
@@ -129,5 +129,18 @@ func TestALockThatOthersWaitForIsContended(t *testing.T) {
 	}
 	if got := CoverageOf(Params{End: 10, Clients: 3}, h); len(got.Uncontended) != 1 || len(got.ContendedWait) != 1 {
 		t.Errorf("uncontended %v, contended %v", got.Uncontended, got.ContendedWait)
+	}
+}
+
+func TestFailoverExcludesWaitOfOldHolder(t *testing.T) {
+	h := History{
+		{At: 1, Op: OpAcquire, Phase: Invoke, Lock: "a"},
+		{At: 50, Op: OpAcquire, Phase: Ok, Lock: "a", Grant: 1},
+		{At: 51, Client: 1, Process: 1, Op: OpAcquire, Phase: Invoke, Lock: "a"},
+		{At: 59, Op: OpExpire, Phase: Info, Lock: "a", Grant: 1},
+		{At: 60, Client: 1, Process: 1, Op: OpAcquire, Phase: Ok, Lock: "a", Grant: 2},
+	}
+	if diff := cmp.Diff([]time.Duration{10}, CoverageOf(Params{}, h).Failover); diff != "" {
+		t.Error(diff)
 	}
 }

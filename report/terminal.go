@@ -212,7 +212,8 @@ func (t *terminal) latency(rows []quantileRow) {
 		return
 	}
 	t.line("")
-	name := 0
+	const title = "latency incl. faults"
+	name := len(title)
 	for _, r := range rows {
 		name = max(name, len(r.Name))
 	}
@@ -223,7 +224,7 @@ func (t *terminal) latency(rows []quantileRow) {
 		}
 		t.line(line)
 	}
-	row("latency", name, []string{"count", "p50", "p90", "p99", "max"})
+	row(title, name, []string{"count", "p50", "p90", "p99", "max"})
 	for _, r := range rows {
 		row(r.Name, name, r.Values)
 	}
