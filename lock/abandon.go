@@ -15,15 +15,22 @@ import (
 func (a *attempt) finalError(err error, patient bool) error {
 	limited := patient && errors.Is(err, ErrWaitLimit)
 	open := a.open || a.queueing || a.placed || a.noSession
+	storeErr := a.storeErr
+	if limited && storeErr == nil && a.lastReply == nil {
+		storeErr = &unreachableError{errRequestTimeout}
+	}
 	switch {
 	case a.held != nil:
 		return a.held
-	case limited && !open && a.provenHeld():
+	case limited && !open && storeErr == nil && a.provenHeld():
 		return a.heldError(true)
 	case open && limited:
-		return fmt.Errorf("acquire lock %q: not known to have failed: %w", a.name, ErrWaitLimit)
+		err = fmt.Errorf("not known to have failed: %w", ErrWaitLimit)
 	case open && (Definite(err) || errors.Is(err, ErrHeld)):
-		return fmt.Errorf("acquire lock %q: not known to have failed: %v", a.name, err)
+		err = fmt.Errorf("not known to have failed: %w", &indefiniteError{err})
+	}
+	if storeErr != nil && !errors.Is(err, ErrUnreachable) {
+		err = fmt.Errorf("%w: %w", err, withoutClass(storeErr))
 	}
 	return fmt.Errorf("acquire lock %q: %w", a.name, err)
 }

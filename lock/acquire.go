@@ -18,6 +18,9 @@ import (
 // request that the store refused), or is the cause of ctx. If it is a *HeldError or
 // Definite, the lock was not acquired. After any other error a request in flight
 // may still win the lock; the client then releases it in the background.
+//
+// If the store was failing when the wait ended, the error is not a *HeldError. It
+// then also matches ErrUnreachable and wraps the store's last error.
 func (c *Client) Acquire(ctx context.Context, name string, options ...AcquireOption) (*Lease, error) {
 	return c.acquireWith(ctx, name, acquireOptions{}, options)
 }

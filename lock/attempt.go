@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 )
@@ -34,6 +35,8 @@ type attempt struct {
 	roundTrip time.Duration // of the last read, or write to the queue
 	session   *Lease        // whose heartbeat counts for the grant, or nil
 	sessions  map[string]sessionWatch
+	// storeErr is the error of the last failed request, until there is progress again.
+	storeErr *unreachableError
 	// noSession: the last try to begin or renew a session failed; a write of it may be open.
 	noSession bool
 	// conflicts is the number of writes since the last wait that met somebody else's.
@@ -157,6 +160,9 @@ func (a *attempt) update(v *view) {
 	}
 	a.queueing = a.queueing && v.rev == a.queueRev
 	a.placed = v.state.waits(a.place) || contains(v.state, a.place)
+	if !a.open && !a.queueing {
+		a.storeErr = nil
+	}
 	a.v, a.read, a.lastReply = v, true, v
 	a.c.remember(a.name, v)
 }
@@ -201,7 +207,7 @@ func (a *attempt) refresh(ctx context.Context) error {
 	if !a.open && !a.queueing {
 		// While a write is open, a read alone is no progress: a store that serves reads
 		// but no writes must not be polled at full speed.
-		a.failures = 0
+		a.failures, a.storeErr = 0, nil
 	}
 	return nil
 }
@@ -297,7 +303,7 @@ func (a *attempt) writeGrant(ctx context.Context, next *state, sentAt time.Durat
 	case errors.Is(err, ErrConflict), errors.Is(err, ErrNotFound):
 		return nil, a.conflicted(ctx, v) // still open: the conflicting write may be our own
 	case errors.Is(err, ErrRefused):
-		a.open = wasOpen
+		a.open, a.storeErr = wasOpen, nil
 		return nil, err
 	case errors.Is(err, ErrUnavailable):
 		// This request was not applied, but a duplicate made by the network may still
@@ -343,6 +349,7 @@ func (a *attempt) conflicted(ctx context.Context, v *view) error {
 // retryOrFail returns an error if err ends the attempt, as a refusal always does.
 // Otherwise it backs off and returns nil.
 func (a *attempt) retryOrFail(ctx context.Context, err error) error {
+	a.noteFailure(ctx, err)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -351,10 +358,32 @@ func (a *attempt) retryOrFail(ctx context.Context, err error) error {
 	}
 	a.failures++
 	if a.o.try && a.failures > 3 {
-		return err
+		if errors.Is(err, ErrUnreachable) {
+			return err
+		}
+		return a.storeErr
 	}
-	a.c.log.Debug("acquire: retrying", "lock", a.name, "failures", a.failures, "error", err)
+	a.c.log.Log(ctx, retryLevel(a.failures), "acquire: retrying", "lock", a.name, "failures", a.failures, "error", err)
 	return a.backOff(ctx, a.failures)
+}
+
+// noteFailure keeps the error of a request, unless the caller has cut that request short.
+func (a *attempt) noteFailure(ctx context.Context, err error) {
+	switch {
+	case errors.Is(err, ErrRefused):
+		a.storeErr = nil // a refusal is a reply
+	case errors.As(err, &a.storeErr): // from the Acquire that opens the session
+	case ctx.Err() == nil, a.storeErr == nil && errors.Is(context.Cause(ctx), errRequestTimeout):
+		a.storeErr = &unreachableError{err}
+	}
+}
+
+// retryLevel returns the log level of the nth consecutive failure: one warning for each outage.
+func retryLevel(n int) slog.Level {
+	if n == 1 {
+		return slog.LevelWarn
+	}
+	return slog.LevelDebug
 }
 
 func (a *attempt) sessionName() string {

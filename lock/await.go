@@ -46,7 +46,7 @@ func (a *attempt) listen(ctx context.Context, d time.Duration) (heard bool, err 
 	if err != nil {
 		return false, err
 	}
-	a.failures = 0
+	a.failures, a.storeErr = 0, nil
 	a.updateFromWatch(v)
 	return true, nil
 }

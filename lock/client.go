@@ -46,8 +46,8 @@ type Config struct {
 	// of a lock must use the same value. Default 10,000 (1 %); a clock disciplined
 	// by NTP stays below 500.
 	MaxClockDriftPPM int64
-	// Logger receives grants, takeovers, lost leases and unknown outcomes. Default:
-	// no logging.
+	// Logger receives grants, takeovers, lost leases and failed requests; the first
+	// of consecutive failures is a warning. Default: no logging.
 	Logger *slog.Logger
 	// Hooks are callbacks for renewals.
 	Hooks Hooks

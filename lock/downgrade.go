@@ -67,9 +67,9 @@ func (a *attempt) stepDown(ctx context.Context) (_ *Lease, done bool, err error)
 		l, err := a.writeGrant(ctx, next, c.rt.Now())
 		return l, l != nil, err
 	case standingOf(a.v.state, w.id, w.token) == standingFreed:
-		return nil, true, &LostError{w.name, w.token, LostFreed}
+		return nil, true, &LostError{Name: w.name, Token: w.token, Reason: LostFreed}
 	}
-	return nil, true, &LostError{w.name, w.token, LostTaken}
+	return nil, true, &LostError{Name: w.name, Token: w.token, Reason: LostTaken}
 }
 
 // readerKey is the key under which the context of a shared lease has that lease.

@@ -3,6 +3,7 @@ package lock
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -17,6 +18,9 @@ var (
 	ErrHeld = errors.New("lock is held")
 	// ErrWaitLimit: the lock was not granted within the wait limit.
 	ErrWaitLimit = errors.New("wait limit reached")
+	// ErrUnreachable: the call ended while its requests to the store were failing or
+	// getting no reply. The error also wraps that of the last failed request.
+	ErrUnreachable = errors.New("store unreachable")
 	// ErrUnconfirmed: the lock is no longer ours, but it is unknown whether the
 	// release freed it or the lease had expired before.
 	ErrUnconfirmed = errors.New("release not confirmed, somebody else holds the lock by now")
@@ -89,11 +93,21 @@ type LostError struct {
 	Name   string
 	Token  uint64
 	Reason LostReason
+	// Err is why the last renewal failed, if the lease expired after that; see
+	// Lease.RenewErr. Otherwise it is nil.
+	Err error
 }
 
 func (e *LostError) Error() string {
-	return fmt.Sprintf("lease of lock %q with token %d lost: %s", e.Name, e.Token, e.Reason)
+	s := fmt.Sprintf("lease of lock %q with token %d lost: %s", e.Name, e.Token, e.Reason)
+	if e.Err != nil {
+		s += ": " + e.Err.Error()
+	}
+	return s
 }
+
+// Unwrap returns e.Err.
+func (e *LostError) Unwrap() error { return e.Err }
 
 // Is makes a LostError match ErrLost.
 func (e *LostError) Is(target error) bool { return target == ErrLost }
@@ -112,3 +126,37 @@ func (e *FormatError) Error() string {
 
 // Is makes a FormatError match ErrRefused.
 func (e *FormatError) Is(target error) bool { return target == ErrRefused }
+
+// unreachableError marks the error of a failed request as ErrUnreachable.
+type unreachableError struct{ err error }
+
+func (e *unreachableError) Error() string   { return ErrUnreachable.Error() + ": " + e.err.Error() }
+func (e *unreachableError) Unwrap() []error { return []error{ErrUnreachable, e.err} }
+
+// indefiniteError wraps an error that explains a failed call but does not prove its
+// outcome, because another request may still be applied. errors.Is and errors.As
+// find everything in it except the errors that claim an outcome.
+type indefiniteError struct{ err error }
+
+func (e *indefiniteError) Error() string { return e.err.Error() }
+
+func (e *indefiniteError) Is(target error) bool {
+	outcomes := []error{ErrConflict, ErrNotFound, ErrUnavailable, ErrRefused, ErrHeld, ErrWaitLimit}
+	return !slices.Contains(outcomes, target) && errors.Is(e.err, target)
+}
+
+func (e *indefiniteError) As(target any) bool {
+	switch target.(type) {
+	case **HeldError, **ConflictError, **FormatError:
+		return false
+	}
+	return errors.As(e.err, target)
+}
+
+// withoutClass returns err as an error that is not Definite.
+func withoutClass(err error) error {
+	if Definite(err) {
+		return &indefiniteError{err}
+	}
+	return err
+}

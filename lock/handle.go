@@ -57,6 +57,7 @@ func (c *Client) Adopt(ctx context.Context, h Handle) (*Lease, error) {
 		return nil, fmt.Errorf("adopt lock %q: %w", h.Name, err)
 	}
 	defer leave()
+	var storeErr error
 	for failures := 1; ; failures++ {
 		l, err := c.adopt(entered, ctx, serial, h)
 		switch {
@@ -68,7 +69,11 @@ func (c *Client) Adopt(ctx context.Context, h Handle) (*Lease, error) {
 		case errors.Is(err, ErrLost), errors.Is(err, ErrRefused):
 			return nil, fmt.Errorf("adopt lock %q: %w", h.Name, err)
 		case entered.Err() != nil:
-			return nil, fmt.Errorf("adopt lock %q: %w", h.Name, context.Cause(entered))
+			return nil, fmt.Errorf("adopt lock %q: %w", h.Name, errors.Join(context.Cause(entered), storeErr))
+		case errors.Is(err, ErrConflict):
+			storeErr = nil
+		default:
+			storeErr = withoutClass(&unreachableError{err})
 		}
 		_ = c.rt.Sleep(entered, between(c.cfg.PollEvery>>max(0, 5-failures), c.rt.Uint64()))
 	}
@@ -82,9 +87,9 @@ func (c *Client) adopt(ctx, caller context.Context, serial uint64, h Handle) (*L
 	}
 	switch standingOf(v.state, h.ID, h.Token) {
 	case standingFreed:
-		return nil, &LostError{h.Name, h.Token, LostFreed}
+		return nil, &LostError{Name: h.Name, Token: h.Token, Reason: LostFreed}
 	case standingReplaced, standingOld: // a smaller token: the record was removed in between
-		return nil, &LostError{h.Name, h.Token, LostTaken}
+		return nil, &LostError{Name: h.Name, Token: h.Token, Reason: LostTaken}
 	}
 	known, _ := v.state.find(h.ID)
 	known.beat++

@@ -70,7 +70,7 @@ func TestAMemberIsOverWithItsSession(t *testing.T) {
 	}
 	session.lost = &LostError{Reason: LostTaken} // l was not told yet
 	var lost *LostError
-	if err := l.over(); !errors.As(err, &lost) || *lost != (LostError{"k", 3, LostExpired}) {
+	if err := l.over(); !errors.As(err, &lost) || *lost != (LostError{Name: "k", Token: 3, Reason: LostExpired}) {
 		t.Errorf("after the session: %v", err)
 	}
 }

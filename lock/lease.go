@@ -34,6 +34,7 @@ type Lease struct {
 	end      time.Duration
 	sentAt   time.Duration // when the write that earned end was sent
 	open     []sentBeat    // renewals with an unknown outcome
+	renewErr error         // see RenewErr
 	lost     *LostError
 	release  *release // nil until Release is called
 	edit     *edit    // what is to be stored with the next write, or nil
@@ -144,6 +145,18 @@ func (l *Lease) ValidUntil() time.Duration {
 	return l.end
 }
 
+// RenewErr returns why the last renewal failed, or nil if it succeeded or there was
+// none. It explains a lease that is about to expire. The error wraps the store's, and
+// is never Definite.
+func (l *Lease) RenewErr() error {
+	if l.session != nil {
+		return l.session.RenewErr()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.renewErr
+}
+
 func (l *Lease) lostErr() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -174,7 +187,7 @@ func (l *Lease) over() error {
 	case l.lost != nil:
 		return l.lost
 	case l.session != nil && l.session.over() != nil: // l is about to be told
-		return &LostError{l.name, l.token, LostExpired}
+		return &LostError{Name: l.name, Token: l.token, Reason: LostExpired, Err: l.session.RenewErr()}
 	}
 	return nil
 }
@@ -183,10 +196,14 @@ func (l *Lease) over() error {
 // consider the lease valid again. The first reason is kept, except that
 // LostExpired is replaced by what the store shows later.
 func (l *Lease) lose(reason LostReason) *LostError {
+	var cause error
+	if reason == LostExpired {
+		cause = l.RenewErr()
+	}
 	l.mu.Lock()
 	first := l.lost == nil
 	if first || l.lost.Reason == LostExpired {
-		l.lost = &LostError{Name: l.name, Token: l.token, Reason: reason}
+		l.lost = &LostError{Name: l.name, Token: l.token, Reason: reason, Err: cause}
 	}
 	lost, released := l.lost, l.release != nil
 	l.mu.Unlock()
@@ -203,7 +220,11 @@ func (l *Lease) lose(reason LostReason) *LostError {
 		if hook := l.c.cfg.Hooks.Lost; hook != nil && !l.o.isSession {
 			hook(l, lost)
 		}
-		l.c.log.Warn("lease lost", "lock", l.name, "token", l.token, "reason", reason)
+		attrs := []any{"lock", l.name, "token", l.token, "reason", reason}
+		if cause != nil {
+			attrs = append(attrs, "error", cause)
+		}
+		l.c.log.Warn("lease lost", attrs...)
 	}
 	return lost
 }

@@ -384,7 +384,7 @@ func TestWhatIsLogged(t *testing.T) {
 		a.store.once(breakReply, "cas")
 		mustAcquire(t, a.Client, "other")
 		want("lost reply", said(), `level=DEBUG msg="acquire: no reply to a write" owner=a lock=other error="connection reset"`,
-			`level=DEBUG msg="acquire: retrying" owner=a lock=other failures=1 error="connection reset"`,
+			`level=WARN msg="acquire: retrying" owner=a lock=other failures=1 error="connection reset"`,
 			`msg="lock granted" owner=a lock=other token=1`)
 	})
 }

@@ -367,7 +367,7 @@ func (a *attempt) rewrite(ctx context.Context, next *state) error {
 	switch {
 	case err == nil:
 		a.update(v)
-		a.failures = 0
+		a.failures, a.storeErr = 0, nil
 		return nil
 	case errors.Is(err, ErrConflict), errors.Is(err, ErrNotFound):
 		return a.giveWay(ctx, v, spreadQueue)

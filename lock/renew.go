@@ -34,6 +34,9 @@ func (l *Lease) heartbeat() {
 			return
 		default:
 			failures++
+			if l.work.Err() == nil {
+				l.c.log.Log(l.work, retryLevel(failures), "renew: retrying", "lock", l.name, "failures", failures, "error", err)
+			}
 		}
 	}
 }
@@ -91,6 +94,7 @@ func (l *Lease) renew(ctx context.Context) error {
 		}
 		live := l.c.rules.withoutDead(base, l.id, l.c.cfg.MaxClockDriftPPM, l.c.rt.Now())
 		v, err := l.c.write(ctx, l.name, base, l.edited(live).withBeat(l.id, beat))
+		l.noteFailure(ctx, err)
 		switch {
 		case err == nil:
 			return l.applyRenewal(v)
@@ -110,6 +114,7 @@ func (l *Lease) renew(ctx context.Context) error {
 		}
 		if v == nil {
 			if v, err = l.c.read(ctx, l.name, base); err != nil {
+				l.noteFailure(ctx, err)
 				// The class of a read's error says nothing about the write.
 				return fmt.Errorf("renew lock %q: %w", l.name, withoutClass(err))
 			}
@@ -118,6 +123,16 @@ func (l *Lease) renew(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// noteFailure keeps the error of a renewal's request, unless that request was canceled.
+func (l *Lease) noteFailure(ctx context.Context, err error) {
+	if err == nil || ctx.Err() != nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.renewErr = withoutClass(err)
 }
 
 // assumeOutcome applies to mutants only, which take a renewal without a reply for a
@@ -183,7 +198,11 @@ func (l *Lease) resolveRenewal(v, base *view, first uint64) (renewed bool, err e
 	}
 	renewed = h.beat >= first
 	if !renewed && v.rev == base.rev {
-		return false, fmt.Errorf("renew lock %q: beat %d is not confirmed yet", l.name, h.beat+1)
+		err := fmt.Errorf("renew lock %q: beat %d is not confirmed yet", l.name, h.beat+1)
+		if cause := l.RenewErr(); cause != nil {
+			err = fmt.Errorf("%w: %w", err, cause)
+		}
+		return false, err
 	}
 	return renewed, nil
 }
@@ -209,7 +228,7 @@ func (l *Lease) applyRenewal(v *view) error {
 	if now < l.end && l.session == nil {
 		for _, s := range l.open {
 			if s.beat == h.beat {
-				l.sentAt = s.at
+				l.sentAt, l.renewErr = s.at, nil
 				l.end = max(l.end, l.c.leaseEnd(s.at, now, h))
 				end = l.end
 			}

@@ -187,7 +187,7 @@ func (a *attempt) readSession(ctx context.Context, name string) error {
 	if err != nil {
 		return a.retryOrFail(ctx, err)
 	}
-	a.failures = 0
+	a.failures, a.storeErr = 0, nil
 	c.remember(name, v)
 	a.watchSession(name, sessionWatch{v: v, readAt: sentAt})
 	return nil
@@ -202,7 +202,7 @@ func (a *attempt) endSession(ctx context.Context, name string, v *view) error {
 	now, err := c.write(ctx, name, v, v.state.heldBy("", v.state.token))
 	switch {
 	case err == nil:
-		a.failures = 0
+		a.failures, a.storeErr = 0, nil
 		ended := &view{state: &state{}, ended: true}
 		c.remember(name, ended)
 		a.watchSession(name, sessionWatch{v: ended, over: true})

@@ -46,7 +46,7 @@ func (c *Client) releaseAll(ctx context.Context, leases []*Lease) []error {
 	var errs []error
 	for _, err := range c.releaseEach(context.WithoutCancel(ctx), acquired) {
 		if err != nil && !errors.Is(err, ErrLost) && !errors.Is(err, ErrUnconfirmed) {
-			errs = append(errs, errors.New(err.Error())) // a release that was refused is no acquire that was
+			errs = append(errs, &indefiniteError{err}) // a release that was refused is no acquire that was
 		}
 	}
 	return errs
@@ -63,7 +63,7 @@ func failures(errs []error) error {
 		case errors.Is(err, ErrWaitLimit):
 			errs[i] = fmt.Errorf("not known to have failed: %w", ErrWaitLimit)
 		default:
-			errs[i] = errors.New(err.Error())
+			errs[i] = &indefiniteError{err}
 		}
 	}
 	return errors.Join(errs...)

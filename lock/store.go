@@ -143,10 +143,8 @@ func Definite(err error) bool {
 // itself the error of another request, such as the first error of an errgroup, is
 // reduced to its text. Otherwise a write that was canceled because another write
 // was refused would look as if it had been refused itself.
-func CauseOf(ctx context.Context) error { return withoutClass(context.Cause(ctx)) }
-
-// withoutClass reduces an error that is Definite to its text.
-func withoutClass(err error) error {
+func CauseOf(ctx context.Context) error {
+	err := context.Cause(ctx)
 	if Definite(err) {
 		return errors.New(err.Error())
 	}

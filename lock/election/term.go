@@ -54,7 +54,11 @@ func (t *Term) watch() {
 	for held.Err() == nil {
 		left := t.lease.Remaining() - t.grace
 		if left <= 0 && held.Err() == nil {
-			t.lose(errExpiring)
+			cause := errExpiring
+			if err := t.lease.RenewErr(); err != nil {
+				cause = fmt.Errorf("%w: %w", cause, err)
+			}
+			t.lose(cause)
 			return
 		}
 		_ = t.rt.Sleep(held, left)
