@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
+	slowtest "github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -71,6 +72,7 @@ func grants(t *testing.T, store lock.Store, n int, hold, during time.Duration, h
 
 // Each change of the record could be told to everybody who waits, which would cost far more than the change.
 func TestWhoIsFarFromItsTurnDoesNotListen(t *testing.T) {
+	slowtest.Test(t)
 	inBubble(t, func(t *testing.T) {
 		var requests, told atomic.Int64
 		store := countingStore{farStore{memory.New(), time.Millisecond / 2}, &requests, &told}
@@ -93,6 +95,7 @@ func TestWhoIsFarFromItsTurnDoesNotListen(t *testing.T) {
 
 // A client that has just released the lock is the first to know that it is free.
 func TestWhoAsksAgainAtOnceStarvesNobody(t *testing.T) {
+	slowtest.Test(t)
 	for _, n := range []int{2, 3, 8} {
 		inBubble(t, func(t *testing.T) {
 			times := grants(t, farStore{memory.New(), time.Millisecond}, n, 0, 20*time.Second, func() {})

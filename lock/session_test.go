@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
+	slowtest "github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -316,6 +317,7 @@ func TestARecordThatWasCreatedAgainExpires(t *testing.T) {
 // The client remembers a limited number of records, and a lock that others wait for must not
 // depend on them.
 func TestADeadSessionIsNoticedByAClientWithManyLocks(t *testing.T) {
+	slowtest.Test(t)
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
 	"github.com/lockproof/lockproof/sim"
@@ -250,7 +251,7 @@ func seeds() uint64 {
 	if testing.Short() || underRace {
 		return 20
 	}
-	return 400
+	return slow.Size[uint64](20, 400)
 }
 
 func TestLeadersNeverOverlapUnderFaults(t *testing.T) {
@@ -292,6 +293,7 @@ func TestALeaderThatStopsSlowlyKeepsOthersOut(t *testing.T) {
 
 // The same check finds each way in which leaders can overlap.
 func TestOverlappingLeadersAreFound(t *testing.T) {
+	slow.Test(t)
 	if underRace {
 		t.Skip("takes hundreds of simulations, in which there can be no data race; run it without -race")
 	}
