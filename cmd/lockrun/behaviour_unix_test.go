@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -16,10 +15,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
 func TestLockrunEndsAsItsJobDoes(t *testing.T) {
+	t.Parallel()
 	s := natsSite(t)
 	for _, c := range []struct {
 		command []string
@@ -44,6 +45,7 @@ func TestLockrunEndsAsItsJobDoes(t *testing.T) {
 }
 
 func TestAJobGetsWhatLockrunGets(t *testing.T) {
+	t.Parallel()
 	s := natsSite(t)
 	input := make([]byte, 300_000)
 	for i := range input {
@@ -74,6 +76,8 @@ func TestAJobGetsWhatLockrunGets(t *testing.T) {
 
 // Who shares a lock, or has a place of a semaphore, runs beside others, and no more than may.
 func TestSeveralJobsRunAtOnceIfTheyMay(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
 	for _, c := range []struct {
 		how  []string
 		most int
@@ -105,6 +109,7 @@ func TestSeveralJobsRunAtOnceIfTheyMay(t *testing.T) {
 }
 
 func TestSignalsReachTheJob(t *testing.T) {
+	t.Parallel()
 	s := natsSite(t)
 	for _, c := range []struct {
 		name, script string
@@ -114,6 +119,7 @@ func TestSignalsReachTheJob(t *testing.T) {
 	}{
 		{"a job that ends in order", `trap 'echo told; exit 9' TERM; echo ready; while :; do sleep 1; done`, syscall.SIGTERM, 9, "told"},
 		{"a job without a trap", `echo ready; sleep 1000`, syscall.SIGTERM, 143, ""},
+		{"a signal to the parent", `trap 'kill -TERM $PPID' USR2; echo ready; while :; do sleep 0.1; done`, syscall.SIGUSR2, 143, ""},
 		{"a signal for the job alone", `trap 'kill -0 $c && echo child lives; exit 3' USR1; sleep 1000 & c=$!; echo ready; wait`, syscall.SIGUSR1, 3, "child lives"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -129,8 +135,9 @@ func TestSignalsReachTheJob(t *testing.T) {
 
 // systemd, for one, sends SIGTERM to the job and to lockrun.
 func TestASignalThatComesWithTheEndOfTheJobDoesNotStopTheRelease(t *testing.T) {
+	t.Parallel()
 	s := natsSite(t)
-	for range 20 {
+	for range slow.Size(5, 20) {
 		p := start(t, s.flags("", endless, "--try", "--", "sh", "-c", "kill -TERM $PPID; kill -WINCH $PPID; kill -KILL $$")...)
 		if code, _ := p.wait(t); code != 137 && code != 143 || p.stderr.Len() > 0 {
 			t.Fatalf("exit code %d: %s", code, &p.stderr)
@@ -162,6 +169,7 @@ func TestUnderNohupAJobIgnoresTheEndOfItsTerminal(t *testing.T) {
 }
 
 func TestASignalEndsTheWaitForALock(t *testing.T) {
+	t.Parallel()
 	s, dir := natsSite(t), t.TempDir()
 	holder := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "obey"))...)...)
 	await(t, dir, "work")
@@ -181,6 +189,8 @@ func TestASignalEndsTheWaitForALock(t *testing.T) {
 
 // A job that is over at once must not run again where a clock is a little late.
 func TestALockIsHeldForAtLeastAsLongAsAsked(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
 	s, out := natsSite(t), filepath.Join(t.TempDir(), "out")
 	first := start(t, s.flags("", endless, "--at-least=1h", "--", "sh", "-c", "echo over >"+out)...)
 	awaitText(t, out, "over")
@@ -192,9 +202,8 @@ func TestALockIsHeldForAtLeastAsLongAsAsked(t *testing.T) {
 
 // Who comes and goes within a lease must take over from the dead, and not from the living.
 func TestTheImpatientTellTheDeadFromTheLiving(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some lease lengths of real time")
-	}
+	slow.Test(t)
+	t.Parallel()
 	s := natsSite(t)
 	for _, impatience := range []string{"--try", "--wait=100ms"} {
 		dir := t.TempDir()
@@ -217,9 +226,8 @@ func TestTheImpatientTellTheDeadFromTheLiving(t *testing.T) {
 // Those who wait for more than half a lease stand in the lock's record, too, and must not pass
 // for a holder.
 func TestACrowdOfTheImpatientTakesOverFromTheDead(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some lease lengths of real time")
-	}
+	slow.Test(t)
+	t.Parallel()
 	s, dir := natsSite(t), t.TempDir()
 	holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "work"))...)...)
 	await(t, dir, "work")
@@ -251,34 +259,15 @@ func TestACrowdOfTheImpatientTakesOverFromTheDead(t *testing.T) {
 }
 
 func TestWhatAJobLeavesBehindEndsBeforeTheRelease(t *testing.T) {
-	dir := t.TempDir()
-	t.Setenv("LOCKPROOF_TOKEN", "1")
-	w, err := startWatcher()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd, err := findCommand([]string{os.Args[0], jobArgument, dir, "family"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	j, err := startJob(cmd, w.group)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Parallel()
+	s, dir := natsSite(t), t.TempDir()
+	holder := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "family"))...)...)
 	await(t, dir, "work")
-	if err := j.process.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	if status := <-j.changed; !status.Signaled() {
-		t.Errorf("%v", status)
-	}
-	if !j.clear(patience) {
-		t.Error("something is left")
-	}
-	if isWorking(t, dir) {
-		t.Error("the job's child works on")
-	}
-	runtime.KeepAlive(w) // or its pipe is closed, which ends the job
+	next := start(t, s.flags("", work(dir, "once")...)...)
+	kill(t, await(t, dir, "parent").pid, syscall.SIGKILL)
+	holder.want(t, exitSignal+int(syscall.SIGKILL))
+	next.want(t, exitOK)
+	wantTurns(t, dir, 2)
 }
 
 // isWorking reports whether a job in dir works.
@@ -304,6 +293,7 @@ func awaitIdle(t *testing.T, dir string) {
 }
 
 func TestAJobEndsWithItsLockrun(t *testing.T) {
+	t.Parallel()
 	s, dir := natsSite(t), t.TempDir()
 	p := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "family"))...)...)
 	await(t, dir, "work")

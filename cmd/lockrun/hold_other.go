@@ -13,8 +13,6 @@ func hold(context.Context, options, func(format string, args ...any)) (ending, e
 	return ending{}, errors.New("lockrun needs process groups and signals, which this system does not have; use package lock in a program")
 }
 
-func leadsGroup() bool { return false }
-
-func killOwnGroup() { os.Exit(exitCannotHold) }
+func runInternal([]string) bool { return false }
 
 func (e ending) exit() { os.Exit(e.code) }

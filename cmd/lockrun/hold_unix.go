@@ -19,6 +19,9 @@ import (
 // openTimeout bounds how long it may take to connect to the store.
 const openTimeout = 15 * time.Second
 
+// signalBuffer has room for a burst of every signal that is passed on.
+const signalBuffer = 16
+
 // holder holds one lock for one job.
 type holder struct {
 	options
@@ -29,6 +32,8 @@ type holder struct {
 	renewed chan struct{} // has an element if a renewal was confirmed since it was last read
 	notice  *notice       // nil if there is none
 	asked   bool          // the job was told to end by a signal to us
+
+	interrupted bool // that signal was SIGINT or SIGQUIT
 }
 
 // interruption is a signal that ended what was under way.
@@ -44,7 +49,7 @@ func hold(ctx context.Context, o options, say func(format string, args ...any)) 
 	}
 	h := &holder{
 		options: o, plan: schedule{ttl: o.ttl, grace: o.grace}, say: say,
-		signals: make(chan os.Signal, 16), renewed: make(chan struct{}, 1),
+		signals: make(chan os.Signal, signalBuffer), renewed: make(chan struct{}, 1),
 	}
 	listen(h.signals, endings()...)
 	defer signal.Stop(h.signals)
@@ -52,12 +57,13 @@ func hold(ctx context.Context, o options, say func(format string, args ...any)) 
 	if h.watcher, err = startWatcher(); err != nil {
 		return ending{}, err
 	}
+	defer h.watcher.stop()
 	end, err := h.work(ctx, cmd)
 	var by *interruption
 	switch {
 	case errors.As(err, &by):
 		return ending{code: exitSignal + int(by.signal), interrupted: by.signal == syscall.SIGINT}, nil
-	case errors.Is(err, lock.ErrHeld), errors.Is(err, lock.ErrWaitLimit):
+	case errors.Is(err, lock.ErrHeld):
 		err = &exitError{o.conflict, err}
 	}
 	return end, err
@@ -117,14 +123,8 @@ func endings() []os.Signal {
 // often comes to us, too, and may be late.
 const releaseTakes = 3 * time.Second
 
-// work does everything that needs the watcher, and leaves none behind.
+// work does everything that needs the watcher.
 func (h *holder) work(parent context.Context, cmd *exec.Cmd) (end ending, err error) {
-	running := false
-	defer func() {
-		if !running {
-			h.watcher.stop()
-		}
-	}()
 	ctx, stop := h.untilSignal(parent, 0)
 	defer stop()
 	opening, cancel := context.WithTimeout(ctx, openTimeout)
@@ -143,7 +143,7 @@ func (h *holder) work(parent context.Context, cmd *exec.Cmd) (end ending, err er
 		defer stop()
 		_ = client.Close(ctx) // it only cleans up: the release has been reported
 	}()
-	lease, err := acquire(ctx, client, h.options)
+	lease, err := acquire(ctx, lock.SystemRuntime{}, client, h.options)
 	least := lock.SystemRuntime{}.Now() + h.atLeast
 	stop()
 	if err != nil {
@@ -159,7 +159,6 @@ func (h *holder) work(parent context.Context, cmd *exec.Cmd) (end ending, err er
 	if err != nil {
 		return end, err
 	}
-	running = true
 	end = h.supervise(j, lease)
 	h.holdUntil(least, lease)
 	h.release(parent, lease)
@@ -187,7 +186,6 @@ func (h *holder) noteRenewal(_ *lock.Lease, err error) {
 // start starts the job with what it should know of its lock.
 func (h *holder) start(cmd *exec.Cmd, lease *lock.Lease) (*job, error) {
 	end := lease.ValidUntil()
-	h.watcher.killAt(h.plan.watcherAt(end))
 	cmd.Env = append(os.Environ(), "LOCKPROOF_LOCK="+lease.Name(), "LOCKPROOF_TOKEN="+strconv.FormatUint(lease.Token(), 10))
 	if clockIsShared {
 		path := "" // rather than that of a lockrun around this one
@@ -198,7 +196,7 @@ func (h *holder) start(cmd *exec.Cmd, lease *lock.Lease) (*job, error) {
 	}
 	// The job may tell others its parent's number at once.
 	listen(h.signals, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGTSTP)
-	return startJob(cmd, h.watcher.group)
+	return startJob(h.watcher, cmd, h.plan.watcherAt(end))
 }
 
 // holdUntil keeps the lock of a job that was over early. A signal ends that, and so does the end
@@ -231,21 +229,20 @@ func (h *holder) supervise(j *job, lease *lock.Lease) ending {
 	cut := make(chan bool, 1)
 	go func() { cut <- h.guard(ctx, j, lease) }()
 	status := h.attend(j, lease)
-	// The watcher killed it if we stood still, and guard may not have noticed yet.
-	late := status.Signal() == syscall.SIGKILL && lock.SystemRuntime{}.Now() >= h.plan.watcherAt(lease.ValidUntil())
+	h.drain(j, lease, status)
 	ended(errJobEnded)
-	end := ending{code: status.ExitStatus(), hadTerminal: j.hadTerminal}
+	end := ending{code: status.ExitStatus(), hadTerminal: j.terminalGroup != 0}
 	if status.Signaled() {
 		end.code = exitSignal + int(status.Signal())
 		end.interrupted = status.Signal() == syscall.SIGINT
 	}
-	if <-cut || late {
+	if <-cut || j.expired.Load() {
 		end = ending{code: exitLost}
 	}
-	if !j.clear(max(h.grace, time.Second)) {
-		h.say("a process that the command left behind could not be killed; lock %q is released all the same", lease.Name())
+	if j.unwatched.Load() {
+		h.say("the watcher process was killed, so the command was killed too")
 	}
-	<-announced // after clear, for the watcher may have been stopped and not have read
+	<-announced
 	j.takeTerminal()
 	return end
 }
@@ -259,15 +256,75 @@ func (h *holder) attend(j *job, lease *lock.Lease) syscall.WaitStatus {
 				return status
 			}
 			h.stopped(j, lease, status.StopSignal())
-		case <-j.unwatched:
-			h.say("the watcher process was killed; if lockrun is killed too, the command may go on without the lock")
 		case s := <-h.signals:
-			h.asked = h.asked || slices.Contains(endings(), s)
-			switch s {
-			case syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP:
-				j.signal(s.(syscall.Signal))
-			default: // the others have a meaning of its own to the program that expects them
-				_ = j.process.Signal(s)
+			if !h.forward(j, s) {
+				j.signalFirst(s.(syscall.Signal))
+			}
+		}
+	}
+}
+
+// forward sends s to all processes if it is meant for all, and reports whether it
+// is. The other signals have a meaning only to a program that expects them.
+func (h *holder) forward(j *job, s os.Signal) bool {
+	h.asked = h.asked || slices.Contains(endings(), s)
+	switch s {
+	case syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP:
+		h.interrupted = h.interrupted || isInterrupt(s)
+		j.signal(s.(syscall.Signal))
+		return true
+	}
+	return false
+}
+
+func isInterrupt(s os.Signal) bool { return s == syscall.SIGINT || s == syscall.SIGQUIT }
+
+// drain ends the processes that are left when the first has ended with status. They
+// get the grace period, unless the first was itself killed with SIGKILL. The lease
+// is renewed and guarded meanwhile.
+func (h *holder) drain(j *job, lease *lock.Lease, status syscall.WaitStatus) {
+	if status.Signal() != syscall.SIGKILL {
+		// After an interrupt some are cleaning up already, while those that a shell put in
+		// the background have ignored it. Each kind gets half of the time.
+		var delay time.Duration
+		if h.interrupted || isInterrupt(status.Signal()) {
+			delay = h.grace / 2
+		}
+		if h.awaitGone(j, delay) {
+			return
+		}
+		j.terminate()
+		if h.awaitGone(j, h.grace-delay) {
+			return
+		}
+	}
+	j.kill()
+	if h.awaitGone(j, max(h.grace, dyingTakes)) {
+		return
+	}
+	h.say("a process of the command cannot be killed; lock %q is held until it ends", lease.Name())
+	ctx, stop := h.untilSignal(lease.Context(), 0)
+	defer stop()
+	select {
+	case <-j.gone:
+	case <-ctx.Done():
+		h.asked = true
+		h.say("%v; that process goes on without the lock", context.Cause(ctx))
+	}
+}
+
+// awaitGone reports whether the job's last process ends within d.
+func (h *holder) awaitGone(j *job, d time.Duration) bool {
+	timeout := time.After(d)
+	for {
+		select {
+		case <-j.gone:
+			return true
+		case <-timeout:
+			return false
+		case s := <-h.signals:
+			if s != syscall.SIGTSTP { // nothing would continue them
+				h.forward(j, s)
 			}
 		}
 	}
@@ -289,7 +346,8 @@ func (h *holder) stopped(j *job, lease *lock.Lease, by syscall.Signal) {
 	had := j.takeTerminal()
 	suspend(h.signals)
 	if now := (lock.SystemRuntime{}).Now(); !lease.Valid() || now >= h.plan.killAt(lease.ValidUntil()) {
-		j.signal(syscall.SIGKILL) // it must not wake up without a lease
+		j.expired.Store(true)
+		j.kill() // it must not wake up without a lease
 		return
 	}
 	if had {
@@ -336,7 +394,7 @@ func (h *holder) guard(ctx context.Context, j *job, lease *lock.Lease) bool {
 		return true
 	}
 	h.say("the command has not ended; it is killed")
-	j.signal(syscall.SIGKILL)
+	j.kill()
 	return true
 }
 
@@ -346,7 +404,7 @@ func (h *holder) killIfLost(ctx context.Context, j *job) bool {
 	if errors.Is(why, errJobEnded) {
 		return false
 	}
-	j.signal(syscall.SIGKILL)
+	j.kill()
 	h.say("%v; the command was killed", why)
 	return true
 }

@@ -4,24 +4,36 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
-	"os"
 	"os/exec"
-	"runtime"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
 
-// job is a running command with all processes of its group.
+// tree identifies the processes of a job. Its methods depend on the system.
+type tree struct {
+	watcher      int // its process ID, which is also the ID of the job's initial group
+	first        int // the ID of the job's first process; 0 if unknown
+	lockrunGroup int // never signaled as a whole, even if a process of the job joins it
+}
+
+// exists reports whether there is such a process, or such a group if pid is negative.
+func exists(pid int) bool { return !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) }
+
+// job is a running command with all its descendants.
 type job struct {
-	process *os.Process
-	group   int
-	changed chan syscall.WaitStatus // it was stopped, or has ended
+	watcher   *watcher
+	processes tree
+	changed   chan syscall.WaitStatus // the first process was stopped, or has ended
+	gone      chan struct{}           // closed when no process is left
 
-	unwatched chan struct{} // the watcher has ended
-	alone     chan struct{} // closed when no process of the group is our child any more
+	terminated atomic.Bool // all processes were sent SIGTERM
+	expired    atomic.Bool // it was killed because lockrun was stopped for too long
+	unwatched  atomic.Bool // it was killed because the watcher died
 
-	hadTerminal bool // at some time
+	terminalGroup int // the group to which the terminal was last lent, or 0
 }
 
 // findCommand looks for the program before a lock is acquired for it.
@@ -41,80 +53,81 @@ func commandError(err error) error {
 	return &exitError{exitCannotRun, err}
 }
 
-// startJob starts cmd in an existing group, with our standard streams.
-func startJob(cmd *exec.Cmd, group int) (*job, error) {
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: group}
-	dieWithParent(cmd.SysProcAttr)
+// startJob has the watcher start cmd, and kill it at the deadline unless that is moved.
+func startJob(w *watcher, cmd *exec.Cmd, deadline time.Duration) (*job, error) {
+	var reply startReply
+	err := w.out.Encode(startRequest{Path: cmd.Path, Args: cmd.Args, Env: cmd.Environ(), Deadline: deadline + w.ahead})
+	if err != nil {
+		return nil, fmt.Errorf("the watcher process was killed: %w", err)
+	}
+	// Without a reply the job may have started all the same; follow cleans up.
+	if w.in.Decode(&reply) == nil && reply.PID == 0 {
+		return nil, &exitError{reply.Code, errors.New(reply.Error)}
+	}
 	j := &job{
-		group: group, changed: make(chan syscall.WaitStatus, 1),
-		unwatched: make(chan struct{}, 1), alone: make(chan struct{}),
+		watcher:   w,
+		processes: tree{watcher: w.process.Pid, first: reply.PID, lockrunGroup: syscall.Getpgrp()},
+		changed:   make(chan syscall.WaitStatus), gone: make(chan struct{}),
 	}
-	started := make(chan error)
-	go func() { // ends when the watcher and the job have, or with the process
-		// Linux sends the signal of a parent's death when the thread that forked ends.
-		runtime.LockOSThread()
-		err := cmd.Start()
-		j.process = cmd.Process
-		started <- err
-		if err == nil {
-			j.wait()
-		}
-	}()
-	if err := <-started; err != nil {
-		return nil, commandError(err)
-	}
+	go j.follow()
 	return j, nil
 }
 
-// wait reports what becomes of the job's first process. It waits for the whole group,
-// because as process 1 of a container we inherit what the job leaves behind.
-func (j *job) wait() {
-	defer close(j.alone)
+// follow reads the watcher's reports until no process is left. If the watcher
+// dies first, follow kills the job.
+func (j *job) follow() {
+	defer close(j.gone)
+	running := true // the first process
 	for {
-		var status syscall.WaitStatus
-		pid, err := syscall.Wait4(-j.group, &status, syscall.WUNTRACED, nil)
-		if errors.Is(err, syscall.EINTR) {
-			continue
+		var r report
+		if j.watcher.in.Decode(&r) != nil {
+			break
 		}
-		if err != nil {
+		if r.Gone {
+			j.expired.CompareAndSwap(false, r.Expired)
 			return
 		}
-		switch {
-		case pid == j.process.Pid:
-			j.changed <- status
-		case pid == j.group && !status.Stopped():
-			j.unwatched <- struct{}{}
-		}
+		running = r.Status.Stopped()
+		j.changed <- r.Status
+	}
+	j.unwatched.Store(true)
+	j.processes.signal(syscall.SIGKILL)
+	if running {
+		j.changed <- syscall.WaitStatus(syscall.SIGKILL)
+	}
+	<-j.watcher.exited
+	j.watcher.killOrphans()
+	repeat(nil, j.processes.orphansGone)
+}
+
+// signal sends s to all processes.
+func (j *job) signal(s syscall.Signal) {
+	if s == syscall.SIGTERM {
+		j.terminated.Store(true)
+	}
+	if j.watcher.alive() {
+		j.processes.signal(s)
 	}
 }
 
-// signal sends s to the group. The watcher ignores all but SIGKILL.
-func (j *job) signal(s syscall.Signal) { _ = syscall.Kill(-j.group, s) }
+// signalFirst sends s to the first process.
+func (j *job) signalFirst(s syscall.Signal) {
+	if j.processes.first > 0 {
+		_ = syscall.Kill(j.processes.first, s)
+	}
+}
 
-// lookEvery is how often clear looks whether the group is gone.
-const lookEvery = time.Millisecond
+// terminate asks all processes to end, unless they have been asked: many programs
+// abandon their cleanup at a second SIGTERM.
+func (j *job) terminate() {
+	if !j.terminated.Load() {
+		j.signal(syscall.SIGTERM)
+	}
+	j.signal(syscall.SIGCONT) // or one that is stopped would not see it
+}
 
-// clear kills what is left of the group after the job's first process has ended, and waits
-// until it is gone, for patience at most, since a process that hangs in the kernel cannot be
-// killed. It reports whether all are gone.
-func (j *job) clear(patience time.Duration) bool {
+// kill kills all processes. The watcher keeps at it until none is left.
+func (j *job) kill() {
+	j.watcher.killNow()
 	j.signal(syscall.SIGKILL)
-	late := time.NewTimer(patience)
-	defer late.Stop()
-	select {
-	case <-j.alone:
-	case <-late.C:
-		return false
-	}
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
-	for !errors.Is(syscall.Kill(-j.group, 0), syscall.ESRCH) && !onlyZombies(j.group) {
-		select {
-		case <-look.C:
-		case <-late.C:
-			return false
-		}
-	}
-	return true
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/servers"
 	"github.com/lockproof/lockproof/cmd/internal/stores"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -65,9 +66,7 @@ func natsSite(t testing.TB) site {
 }
 
 func eachSite(t *testing.T, f func(t *testing.T, s site)) {
-	if testing.Short() {
-		t.Skip("takes some lease lengths of real time")
-	}
+	slow.Test(t)
 	t.Run("nats", func(t *testing.T) { f(t, natsSite(t)) })
 	t.Run("dynamodb", func(t *testing.T) { f(t, dynamodbSite(t)) })
 }

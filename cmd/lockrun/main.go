@@ -55,9 +55,16 @@ type exitError struct {
 func (e *exitError) Error() string { return e.err.Error() }
 func (e *exitError) Unwrap() error { return e.err }
 
+// exitCode returns the exit code for an error.
+func exitCode(err error) int {
+	if coded := (*exitError)(nil); errors.As(err, &coded) {
+		return coded.code
+	}
+	return exitCannotHold
+}
+
 func main() {
-	if len(os.Args) == 2 && os.Args[1] == watchArgument {
-		watch(os.Stdin, os.Stdout)
+	if runInternal(os.Args[1:]) {
 		return
 	}
 	run(os.Args[1:], os.Stdout, os.Stderr).exit()
@@ -81,10 +88,7 @@ func run(args []string, stdout, stderr io.Writer) ending {
 	if err == nil {
 		return end
 	}
-	end.code = exitCannotHold
-	if coded := (*exitError)(nil); errors.As(err, &coded) {
-		end.code = coded.code
-	}
+	end.code = exitCode(err)
 	if end.code != exitOK { // with --conflict-exit-code 0 a held lock is nothing to tell
 		fmt.Fprintln(stderr, "lockrun:", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}

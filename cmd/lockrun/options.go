@@ -61,7 +61,7 @@ func (o *options) register(cmd *cobra.Command) {
 	fl.DurationVar(&o.wait, "wait", 0, "wait for so long at most (default without end)")
 	fl.IntVarP(&o.conflict, "conflict-exit-code", "E", exitNotGranted, "exit code if the lock was not granted")
 	fl.DurationVar(&o.ttl, "ttl", defaultTTL, "length of the lease: how long others wait if this machine dies")
-	fl.DurationVar(&o.grace, "grace", 0, "time between SIGTERM and SIGKILL if the lease cannot be renewed (default ttl/4)")
+	fl.DurationVar(&o.grace, "grace", 0, "time between SIGTERM and SIGKILL, if the lease cannot be renewed or the command leaves processes behind (default ttl/4)")
 	fl.DurationVar(&o.atLeast, "at-least", 0, "hold the lock for at least so long, even if the command is over sooner")
 	fl.StringVar(&o.owner, "owner", "", "name to show to others (default HOST/PID)")
 	_ = cmd.RegisterFlagCompletionFunc("backend", cobra.FixedCompletions(describedBackends(), cobra.ShellCompDirectiveNoFileComp))

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // commandVariable makes the test binary the command itself.
@@ -25,7 +27,7 @@ func TestMain(m *testing.M) {
 	switch {
 	case len(os.Args) > 2 && os.Args[1] == jobArgument:
 		testJob(os.Args[2], os.Args[3:])
-	case os.Getenv(commandVariable) != "", len(os.Args) == 2 && os.Args[1] == watchArgument:
+	case os.Getenv(commandVariable) != "":
 		main()
 	default:
 		os.Exit(m.Run())
@@ -64,7 +66,7 @@ func testJob(dir string, how []string) {
 	}
 	var load []byte
 	if how[0] == "heavy" {
-		load = bytes.Repeat([]byte("x"), 256<<20)
+		load = bytes.Repeat([]byte("x"), slow.Size(32, 256)<<20)
 	}
 	alone, err := os.OpenFile(filepath.Join(dir, "alone"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -108,6 +110,7 @@ func prepare(t testing.TB, args ...string) *process {
 	t.Cleanup(cancel)
 	p.cmd = exec.CommandContext(ctx, os.Args[0], args...)
 	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
+	p.cmd.WaitDelay = patience // a process that survives keeps the pipes open
 	p.cmd.Env = append(os.Environ(), commandVariable+"=1")
 	return p
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli/clitest"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // typist sits at a terminal.
@@ -94,6 +95,7 @@ func (y *typist) awaitOther(t *testing.T, group int) {
 const ctrlC, ctrlZ = "\x03", "\x1a"
 
 func TestCtrlC(t *testing.T) {
+	t.Parallel()
 	s := natsSite(t)
 	for _, how := range []string{"read", "work"} {
 		t.Run(how, func(t *testing.T) {
@@ -127,6 +129,7 @@ func shell(t *testing.T, s site) (*process, *typist) {
 }
 
 func TestAShellStopsAndContinuesLockrun(t *testing.T) {
+	t.Parallel()
 	s := natsSite(t)
 	for _, how := range []string{"read", "work"} { // with the terminal, and without it
 		t.Run(how, func(t *testing.T) {
@@ -151,6 +154,7 @@ func TestAShellStopsAndContinuesLockrun(t *testing.T) {
 }
 
 func TestAPagerGetsTheTerminal(t *testing.T) {
+	t.Parallel()
 	_, y := shell(t, natsSite(t))
 	y.write(t, `$L echo from the job | sh -c 'cat; read x </dev/tty; echo pager got $x'`+"\n")
 	y.read(t, "\n")
@@ -160,6 +164,7 @@ func TestAPagerGetsTheTerminal(t *testing.T) {
 }
 
 func TestAScriptGetsItsTerminalBack(t *testing.T) {
+	t.Parallel()
 	_, y := shell(t, natsSite(t))
 	y.write(t, `bash -c "$L sh -c 'read x; echo job got \$x'; read x; echo script got \$x"`+"\n")
 	y.read(t, "\n")
@@ -169,11 +174,24 @@ func TestAScriptGetsItsTerminalBack(t *testing.T) {
 	y.read(t, "script got two")
 }
 
+// An interactive shell moves itself and the terminal to other groups.
+func TestTerminalReturnsFromInteractiveJob(t *testing.T) {
+	t.Parallel()
+	for last, code := range map[string]string{"exit 7": "7", "kill -KILL $$": "137"} {
+		_, y := shell(t, natsSite(t))
+		y.write(t, `sh -c '$L env PS1=inner$((1+1)) sh -i; echo code $?; read x; echo script got $x'`+"\n")
+		y.read(t, "inner2")
+		y.write(t, last+"\n")
+		y.read(t, "code "+code)
+		y.write(t, "it\n")
+		y.read(t, "script got it")
+	}
+}
+
 // A job must not sleep through the end of its lease and then go on.
 func TestAJobThatIsStoppedForTooLongIsKilled(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some lease lengths of real time")
-	}
+	slow.Test(t)
+	t.Parallel()
 	s, dir := natsSite(t), t.TempDir()
 	_, y := shell(t, s)
 	y.write(t, "$L "+strings.Join(work(dir, "family")[1:], " ")+"\n")
@@ -187,14 +205,15 @@ func TestAJobThatIsStoppedForTooLongIsKilled(t *testing.T) {
 	wantTurns(t, dir, 2)
 }
 
-// killall -9 lockrun kills the watcher too.
 func TestTheKernelKillsTheJobOfALockrunWithoutAWatcher(t *testing.T) {
+	t.Parallel()
 	s, dir := natsSite(t), t.TempDir()
 	p := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "work"))...)...)
 	group, err := syscall.Getpgid(await(t, dir, "work").pid)
 	if err != nil {
 		t.Fatal(err)
 	}
+	kill(t, p.cmd.Process.Pid, syscall.SIGSTOP) // or it would kill the job itself
 	kill(t, group, syscall.SIGKILL)
 	kill(t, p.cmd.Process.Pid, syscall.SIGKILL)
 	awaitIdle(t, dir)
@@ -202,9 +221,8 @@ func TestTheKernelKillsTheJobOfALockrunWithoutAWatcher(t *testing.T) {
 }
 
 func TestAJobCanReadTheEndOfItsLease(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some time between renewals")
-	}
+	slow.Test(t)
+	t.Parallel()
 	script := `first=$(cat $LOCKPROOF_LEASE_END_FILE); test $first = $LOCKPROOF_LEASE_END || exit 2
 		while test $(cat $LOCKPROOF_LEASE_END_FILE) = $first; do sleep 0.1; done
 		cat $LOCKPROOF_LEASE_END_FILE; cut -d' ' -f1 /proc/uptime`

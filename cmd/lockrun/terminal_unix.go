@@ -18,8 +18,8 @@ import (
 //
 // it is less that needs it. A shell treats its jobs in the same way.
 
-// passTerminal makes the group to the foreground group of our terminal if from is now. It
-// reports whether it did.
+// passTerminal makes the group to the foreground group of our terminal if from is now, or a
+// group that has no process left. It reports whether it did.
 func passTerminal(from, to int) bool {
 	fd, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -27,24 +27,27 @@ func passTerminal(from, to int) bool {
 	}
 	defer func() { _ = unix.Close(fd) }()
 	now, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
-	if err != nil || now != from {
+	if err != nil || now != from && exists(-now) {
 		return false
 	}
 	return unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, to) == nil
 }
 
-// lendTerminal lends the terminal to the job if it is ours.
+// lendTerminal lends the terminal to the group of the job's first process if it is ours.
 func (j *job) lendTerminal() bool {
 	signal.Ignore(syscall.SIGTTOU) // or taking it back would stop us
-	if !passTerminal(syscall.Getpgrp(), j.group) {
+	group, err := syscall.Getpgid(j.processes.first)
+	if err != nil || !passTerminal(syscall.Getpgrp(), group) {
 		return false
 	}
-	j.hadTerminal = true
+	j.terminalGroup = group
 	return true
 }
 
 // takeTerminal takes it back, and reports whether the job had it.
-func (j *job) takeTerminal() bool { return j.hadTerminal && passTerminal(j.group, syscall.Getpgrp()) }
+func (j *job) takeTerminal() bool {
+	return j.terminalGroup != 0 && passTerminal(j.terminalGroup, syscall.Getpgrp())
+}
 
 // suspend stops our own group, as the terminal would have done if the job had been in it,
 // and returns when a shell continues it. If no shell started our group it returns soon.

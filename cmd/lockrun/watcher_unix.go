@@ -3,89 +3,130 @@
 package main
 
 import (
-	"bufio"
+	"encoding/gob"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
-	"os/signal"
 	"runtime"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
 )
 
-// leadsGroup reports whether this process leads a process group, and makes it deaf to all
-// signals that the group gets.
-func leadsGroup() bool {
-	signal.Ignore()
-	return syscall.Getpgrp() == os.Getpid()
-}
-
-// killOwnGroup does not return.
-func killOwnGroup() {
-	_ = syscall.Kill(0, syscall.SIGKILL)
-	select {}
-}
-
-// watcher is the process that leads the group of the job. As long as it lives, no other
-// group can get the number of this one.
+// watcher is lockrun's handle on the process that watch_unix.go describes.
 type watcher struct {
-	group   int
-	process *os.Process
-	stdin   io.WriteCloser
-	ahead   time.Duration // its clock less ours, or a little less than that
+	process     *os.Process
+	exited      chan struct{} // closed when the process has been reaped
+	killOrphans func()        // kills what lockrun inherited from a watcher that died
+	conn        *os.File
+	in          *gob.Decoder
+	out         *gob.Encoder
+	ahead       time.Duration // its clock less ours, or a little less than that
 }
 
-// startWatcher starts it as the same program, even if another version has been installed in
-// its place.
-func startWatcher() (*watcher, error) {
-	program := "/proc/self/exe"
+// watcherName is what ps shows. It does not contain "lockrun", so that
+// "pkill -9 -f lockrun" leaves the watcher to kill the job.
+const watcherName = "lease-watcher"
+
+// selfCommand returns a command that runs this program in a process group, or in
+// a new one if group is 0.
+func selfCommand(group int, args ...string) *exec.Cmd {
+	cmd := &exec.Cmd{
+		Path:        "/proc/self/exe", // this version, even if another has been installed since
+		Args:        append([]string{watcherName}, args...),
+		SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pgid: group},
+	}
 	if runtime.GOOS != "linux" {
-		var err error
-		if program, err = os.Executable(); err != nil {
-			return nil, err
-		}
+		cmd.Path, cmd.Err = os.Executable()
+		cmd.Args[0] = cmd.Path // some systems find the executable by it
 	}
-	cmd := exec.Command(program, watchArgument)
-	cmd.Args[0] = os.Args[0]
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	stdin, err := cmd.StdinPipe()
-	if err != nil {
+	return cmd
+}
+
+// startWatcher starts a watcher, which the caller must stop. No other process may
+// be started meanwhile: it would inherit the socket.
+func startWatcher() (*watcher, error) {
+	if err := adoptOrphans(); err != nil {
 		return nil, err
 	}
-	stdout, err := cmd.StdoutPipe()
+	// ExtraFiles would replace descriptor 3, which may be meant for the job.
+	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 	if err != nil {
-		return nil, err
-	}
-	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start the watcher: %w", err)
 	}
-	w := &watcher{group: cmd.Process.Pid, process: cmd.Process, stdin: stdin}
-	said, err := bufio.NewReader(stdout).ReadString('\n')
-	_ = stdout.Close()
-	now, notNumber := strconv.ParseInt(strings.TrimSpace(said), 10, 64)
-	if err = errors.Join(err, notNumber); err != nil {
+	syscall.CloseOnExec(pair[0])
+	conn := os.NewFile(uintptr(pair[0]), "watcher")
+	w := &watcher{
+		exited: make(chan struct{}), killOrphans: orphanKiller(),
+		conn: conn, in: gob.NewDecoder(conn), out: gob.NewEncoder(conn),
+	}
+	cmd := selfCommand(0, watchArgument, strconv.Itoa(pair[1]))
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	err = cmd.Start()
+	_ = syscall.Close(pair[1])
+	if err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("start the watcher: %w", err)
+	}
+	w.process = cmd.Process
+	go w.keepRunning()
+	var now time.Duration
+	if err := w.in.Decode(&now); err != nil {
 		w.stop()
-		return nil, fmt.Errorf("the watcher did not start: %w: %q", err, said)
+		return nil, fmt.Errorf("the watcher did not start: %w", err)
 	}
 	// It read its clock before we read ours, so ahead is too small, and it will kill a
 	// little too early rather than too late.
-	w.ahead = time.Duration(now) - lock.SystemRuntime{}.Now()
+	w.ahead = now - lock.SystemRuntime{}.Now()
 	return w, nil
 }
 
-// killAt tells the watcher when to kill the group, by our clock.
-func (w *watcher) killAt(at time.Duration) {
-	fmt.Fprintln(w.stdin, int64(at+w.ahead)) // fails if it was killed, which is told elsewhere
+// keepRunning continues the watcher whenever it is stopped, until it exits.
+func (w *watcher) keepRunning() {
+	defer close(w.exited)
+	for {
+		if _, status, err := waitChild(w.process.Pid); err != nil || !status.Stopped() {
+			return
+		}
+		_ = w.process.Signal(syscall.SIGCONT)
+	}
 }
 
-// stop ends a watcher whose group has no job.
+// waitChild waits until a child, or any child if which is -1, stops or exits.
+func waitChild(which int) (pid int, status syscall.WaitStatus, err error) {
+	for {
+		if pid, err = syscall.Wait4(which, &status, syscall.WUNTRACED, nil); !errors.Is(err, syscall.EINTR) {
+			return pid, status, err
+		}
+	}
+}
+
+// killAt moves the job's deadline to a later time, by our clock.
+func (w *watcher) killAt(at time.Duration) {
+	_ = w.out.Encode(at + w.ahead) // fails only if the job is being killed anyway
+}
+
+// killNow has the watcher kill the job. Its reports can still be read.
+func (w *watcher) killNow() { _ = syscall.Shutdown(int(w.conn.Fd()), syscall.SHUT_WR) }
+
+// alive reports whether the watcher's process ID is still its own.
+func (w *watcher) alive() bool {
+	select {
+	case <-w.exited:
+		return false
+	default:
+		return true
+	}
+}
+
+// stop ends a watcher that has nothing left to do.
 func (w *watcher) stop() {
-	_ = w.stdin.Close()
-	_, _ = w.process.Wait()
+	if w.alive() {
+		_ = w.process.Kill()
+	}
+	<-w.exited
+	_ = w.conn.Close()
 }
