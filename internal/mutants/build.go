@@ -26,7 +26,7 @@ type binaries struct {
 	Of      string
 	Judge   string
 	Plan    string
-	Units   []unit
+	Unit    unit
 	Reached map[int]int // for each mutant, the seeds in which it changes something
 }
 
@@ -74,32 +74,13 @@ func build(ctx context.Context, o options, p part, s *schemata.Schemata) (*binar
 		return nil, err
 	}
 	b := &binaries{Judge: filepath.Join(dir, "judge"), Plan: filepath.Join(dir, "plan.json")}
-	tests := p.tests()
-	if o.quick {
-		tests = p.simulated
-	} else if err := goTool(ctx, "build", "-overlay", file, "-o", b.Judge, judgePackage); err != nil {
-		return nil, err
-	}
-	for _, t := range tests {
-		u := unit{Pkg: t.pkg, Path: filepath.Join(dir, filepath.Base(t.pkg)+t.name+".test"), Only: t.name}
-		if u.Dir, err = filepath.Abs(t.pkg); err != nil {
+	if p.seeds > 0 {
+		if err := goTool(ctx, "build", "-overlay", file, "-o", b.Judge, judgePackage); err != nil {
 			return nil, err
 		}
-		if err := goTool(ctx, "test", "-c", "-overlay", file, "-o", u.Path, t.pkg); err != nil {
-			return nil, err
-		}
-		b.Units = append(b.Units, u)
 	}
-	return b, nil
-}
-
-// tests are those that compare runs, and then the unit tests, which have no name.
-func (p *part) tests() []simulatedTest {
-	all := slices.Clone(p.simulated)
-	for _, pkg := range p.units {
-		all = append(all, simulatedTest{pkg: pkg})
-	}
-	return all
+	b.Unit = unit{Pkg: p.pkg, Path: filepath.Join(dir, p.name+".test")}
+	return b, goTool(ctx, "test", "-c", "-vet=off", "-overlay", file, "-o", b.Unit.Path, p.pkg)
 }
 
 func goTool(ctx context.Context, args ...string) error {

@@ -11,15 +11,11 @@ import (
 type kept struct {
 	Reached int        `json:"reached,omitempty"`
 	Sweep   *simulated `json:"sweep,omitempty"`
-	// Recorded is the test that found a recorded run to go otherwise, or empty; Asked is how
-	// many of those tests were asked.
-	Recorded string  `json:"recorded,omitempty"`
-	Asked    int     `json:"asked,omitempty"`
-	Tests    *string `json:"tests,omitempty"`
+	Tests   *string    `json:"tests,omitempty"`
 }
 
 func (k *kept) caught() bool {
-	return k.Recorded != "" || k.Sweep != nil && k.Sweep.Caught != "" || k.Tests != nil && *k.Tests != ""
+	return k.Sweep != nil && k.Sweep.Caught != "" || k.Tests != nil && *k.Tests != ""
 }
 
 // line is one line of the cache. What was found counts as long as the source
@@ -63,7 +59,7 @@ func openCache(path, sweep, tests string) (*cache, error) {
 			k.Sweep, k.Reached = l.Sweep, l.Reached
 		}
 		if l.OfTests == tests {
-			k.Recorded, k.Asked, k.Tests = l.Recorded, l.Asked, l.Tests
+			k.Tests = l.Tests
 		}
 		c.known[l.Key] = k
 	}

@@ -57,8 +57,11 @@ func askWith(ctx context.Context, env []string, judge string, id int, args ...st
 	return s, json.Unmarshal(out.Bytes(), &s)
 }
 
+// asMutant returns the environment of a process that is mutant id. Property-based tests get the
+// same input for every mutant, and neither shrink a failure nor save it for the next one.
 func asMutant(id int) []string {
-	return append(os.Environ(), fmt.Sprintf("%s=%d", mutant.Variable, id))
+	return append(os.Environ(), fmt.Sprintf("%s=%d", mutant.Variable, id),
+		"RAPID_SEED=1", "RAPID_SHRINKTIME=0s", "RAPID_NOFAILFILE=true")
 }
 
 func firstLine(text string) string {

@@ -3,7 +3,7 @@
 // why the others were not.
 //
 //	go run ./internal/mutants [-pkg lock] [-jobs 2] [-out results]
-//	go run ./internal/mutants -pkg lock -match lock/queue.go -quick    a file, in a minute
+//	go run ./internal/mutants -pkg lock -match lock/queue.go           one file
 //	go run ./internal/mutants -pkg lock -again                         what survived last time
 //
 // It exits with 1 if a mutant survived that explained.txt does not explain. Results
@@ -40,7 +40,6 @@ type options struct {
 	match string
 	// oneIn, if it is not 0, takes the place of each part's own.
 	oneIn int
-	quick bool
 	again bool
 	seeds int // in place of each part's own
 }
@@ -53,7 +52,6 @@ func main() {
 	flag.StringVar(&o.out, "out", "results", "where mutation.md and mutation.json are written")
 	flag.StringVar(&o.work, "work", ".mutants", "where binaries and what was found are kept")
 	flag.IntVar(&o.oneIn, "one-in", 0, "run one mutant in N, in place of each part's own sample; 1 is all of them; writes no result")
-	flag.BoolVar(&o.quick, "quick", false, "only compare recorded runs; writes no result")
 	flag.BoolVar(&o.again, "again", false, "only mutants that survived when they were last run; writes no result")
 	flag.IntVar(&o.seeds, "seeds", 0, "number of seeds to sweep (default: that of each part); writes no result")
 	flag.Parse()
@@ -76,34 +74,22 @@ type part struct {
 	name  string
 	pkg   string
 	files func(name string) bool
-	// simulated are tests that compare simulated runs with what was recorded of
-	// them. They count as the simulator's.
-	simulated []simulatedTest
-	// units are the packages whose tests are run, but for those that skip names.
-	units []string
-	skip  *regexp.Regexp
-	// sweepFirst: a sweep is asked before the tests. The other way round where it is the
-	// slower of the two.
-	sweepFirst bool
-	// sweepOneIn is how many mutants there are for each one that is swept even if a recorded
-	// run has shown it.
+	// skip names tests of the package that are not run, besides the golden ones.
+	skip *regexp.Regexp
+	// seeds is the size of the sweep of a mutant that the tests miss; 0 means no sweep.
+	seeds int
+	// sweepOneIn is how many mutants there are for each one that is swept even if a test
+	// has caught it.
 	sweepOneIn int
-	seeds      int
 	// known: the locks that are known to be broken are swept too.
 	known bool
 	// oneIn is how many mutants there are for each one that is run.
 	oneIn int
 }
 
-// simulatedTest is one test of a package.
-type simulatedTest struct{ pkg, name string }
-
-var (
-	scripts    = simulatedTest{"./sim", "TestScripts"}
-	runs       = simulatedTest{"./harness", "TestRunsAreAsRecorded"}
-	findings   = simulatedTest{"./harness", "TestFindingsStayFixed"}
-	brokenRuns = simulatedTest{"./harness", "TestBrokenRunsAreAsRecorded"}
-)
+// golden matches the tests that compare with recorded output or a trace hash. They fail for
+// any change, right or wrong, so they never count as catching a mutant.
+var golden = regexp.MustCompile("^(TestScripts|Test(Broken)?RunsAreAsRecorded|TestVerdictsAreWordForWord|TestHashIsTheSameOnEveryMachine)$")
 
 func parts() []part {
 	all := func(string) bool { return true }
@@ -114,21 +100,21 @@ func parts() []part {
 	}
 	return []part{
 		{
-			name: "lock", pkg: "./lock", simulated: []simulatedTest{scripts, runs, findings}, units: []string{"./lock"}, seeds: 150, sweepFirst: true, sweepOneIn: 6, oneIn: 3,
+			name: "lock", pkg: "./lock", seeds: 150, sweepOneIn: 6, oneIn: 3,
 			// mutant.go breaks rules on purpose; it is no part of the lock.
 			files: func(name string) bool { return name != "lock/mutant.go" },
 		},
-		{name: "linearizability", pkg: "./linearizability", files: all, simulated: []simulatedTest{runs, brokenRuns}, units: []string{"./linearizability"}, seeds: 50, known: true, oneIn: 32},
+		// The checkers are pure functions: their own tests have to catch everything.
+		{name: "linearizability", pkg: "./linearizability", files: all, oneIn: 8},
 		{
-			name: "harness", pkg: "./harness", units: []string{"./harness"}, seeds: 50, known: true, oneIn: 16,
-			simulated: []simulatedTest{runs, brokenRuns},
+			name: "harness", pkg: "./harness", seeds: 50, known: true, oneIn: 16,
 			// What a run is recorded by.
 			files: begins("harness/belief", "harness/calls", "harness/client", "harness/recorder", "harness/requests", "harness/workload"),
 			// On a real machine two runs differ, and what they show of a mutant with them.
 			skip: regexp.MustCompile("Hardship|Child|NATS|TheReferenceOn|ALiveRun|Stalls|Interrupted|OneScenarioIsOneRun|ExampleRun|ClientLibrary"),
 		},
 		{
-			name: "sim", pkg: "./sim", simulated: []simulatedTest{runs, brokenRuns}, units: []string{"./sim"}, seeds: 50, known: true, oneIn: 8,
+			name: "sim", pkg: "./sim", seeds: 50, known: true, oneIn: 8,
 			files: begins("sim/store"),
 		},
 	}
@@ -188,7 +174,7 @@ func run(ctx context.Context, o options) error {
 	}
 	rep.explain(explained)
 	rep.print(os.Stdout)
-	if o.match == "" && !o.quick && !o.again && o.seeds == 0 && o.oneIn == 0 {
+	if o.match == "" && !o.again && o.seeds == 0 && o.oneIn == 0 {
 		if err := rep.write(o.out); err != nil {
 			return err
 		}

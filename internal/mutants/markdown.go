@@ -8,15 +8,11 @@ import (
 // markdown is results/mutation.md.
 func (r *report) markdown() string {
 	var b strings.Builder
-	b.WriteString("# Mutation testing\n\nMade by `make mutants`. A mutant is the source with one small mistake in it. It is caught\n\n" +
-		"- by a sweep of the simulator, if that finds a broken property, or a run that does not end or cannot be judged;\n" +
-		"- by a recorded run, if one of those in `sim/testdata` and `harness/testdata/runs` goes otherwise: that something changed, and\n" +
-		"  not whether it is wrong;\n" +
-		"- by a unit test of its package.\n\n" +
-		"`simulator` counts the first two together. `reached` are those that made a difference to some value in some seed of the sweep:\n" +
-		"what is not reached, no sweep can catch. Recorded runs are asked first, because that is fast, and what they show is not always swept:\n" +
-		"`sweep` is the share that broke a property in a sample that was. Statements on a mutex are not mutated, which the race detector is for.\n" +
-		"How it is done: `internal/mutants`.\n")
+	b.WriteString("# Mutation testing\n\nMade by `make mutants` (`internal/mutants`). A mutant is the source with one small bug in it. It is caught if a\n" +
+		"test of its package fails, or if a simulated sweep finds a violation, fails or hangs. A changed golden run or trace hash does not\n" +
+		"count: it shows that something changed, not that it is wrong. Statements on a mutex are not mutated.\n\n" +
+		"Percentages leave out the mutants listed as equivalent, and count the accepted ones as not caught. Tests are written with the\n" +
+		"survivors of earlier runs in view, so a score describes these kinds of mutants, not unseen bugs.\n")
 	r.handMade(&b)
 	for _, p := range r.Parts {
 		p.markdown(&b)
@@ -47,16 +43,18 @@ func (p *partReport) markdown(b *strings.Builder) {
 	if p.Run < p.Made {
 		fmt.Fprintf(b, " (one in %d, chosen by a hash of its name)", p.OneIn)
 	}
-	if p.Swept {
-		fmt.Fprintf(b, ". The sweep has %d seeds: of the default run, of sessions with three locks, and of nine clients with two.\n", p.Seeds)
-	} else {
-		fmt.Fprintf(b, ". The unit tests were asked first, then %d seeds of the reference and the locks that are broken on purpose.\n", p.Seeds)
+	b.WriteString(".\n")
+	if p.Seeds > 0 {
+		fmt.Fprintf(b, "Those that no test caught were swept with %d seeds.\n", p.Seeds)
 	}
-	b.WriteString("\n| file | run | equivalent | reached | sweep | simulator | caught | accepted | survived |\n" +
-		"| --- | --: | --: | --: | --: | --: | --: | --: | --: |\n")
+	if t := p.Total; t.Sampled > 0 {
+		fmt.Fprintf(b, "\nThe simulator alone: of a sample of %d, **%d (%s) violated a property**, and %d more made the sweep fail, hang or end without a verdict.\n",
+			t.Sampled, t.Violated, percent(t.Violated, t.Sampled), t.Aborted)
+	}
+	b.WriteString("\n| file | run | equivalent | caught | accepted | unexplained |\n| --- | --: | --: | --: | --: | --: |\n")
 	for _, s := range append(p.Files, p.Total) {
-		fmt.Fprintf(b, "| %s | %d | %d | %d | %d of %d (%s) | %d (%s) | %d (%s) | %d | %d |\n", s.File, s.Run, s.Equivalent, s.Reached,
-			s.Sweep, s.Sampled, percent(s.Sweep, s.Sampled), s.Simulator, percent(s.Simulator, s.real()), s.Caught, percent(s.Caught, s.real()), s.Accepted, s.real()-s.Caught-s.Accepted)
+		fmt.Fprintf(b, "| %s | %d | %d | %d (%s) | %d | %d |\n", s.File, s.Run, s.Equivalent,
+			s.Caught, percent(s.Caught, s.real()), s.Accepted, s.real()-s.Caught-s.Accepted)
 	}
 	p.survivors(b)
 }

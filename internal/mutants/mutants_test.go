@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -61,7 +62,7 @@ func TestPatterns(t *testing.T) {
 
 func reported(all []*explanation, outcomes ...*outcome) *report {
 	r := &report{}
-	r.add(part{name: "p", sweepFirst: true, oneIn: 1}, &found{outcomes: outcomes, made: len(outcomes), names: []string{"a.go f: 7 => 14"}})
+	r.add(part{name: "p", seeds: 9, oneIn: 1}, &found{outcomes: outcomes, made: len(outcomes), names: []string{"a.go f: 7 => 14"}})
 	r.explain(all)
 	return r
 }
@@ -76,17 +77,17 @@ func TestASurvivorWithoutAWordIsCounted(t *testing.T) {
 		&outcome{Key: "a.go f: 3 => 6", File: "a.go"},
 		&outcome{Key: "a.go f: 4 => 8", File: "a.go", Reached: 2},
 		&outcome{Key: "b.go f: 5 => 10", File: "b.go"},
-		&outcome{Key: "b.go f: 6 => 12", File: "b.go", Simulator: otherwise + "TestScripts/close", Sampled: true},
+		&outcome{Key: "b.go f: 6 => 12", File: "b.go", Simulator: "hang: no answer", Sampled: true},
 	)
 	if r.Unexplained != 1 || len(r.Stale) != 0 {
 		t.Errorf("%d unexplained, stale %q", r.Unexplained, r.Stale)
 	}
-	if got, want := r.Parts[0].Total, (score{File: "all", Run: 6, Equivalent: 1, Reached: 3, Sampled: 2, Sweep: 1, Simulator: 2, Caught: 3, Accepted: 1}); got != want {
+	if got, want := r.Parts[0].Total, (score{File: "all", Run: 6, Equivalent: 1, Reached: 3, Sampled: 2, Violated: 1, Aborted: 1, Caught: 3, Accepted: 1}); got != want {
 		t.Errorf("the total is %+v, want %+v", got, want)
 	}
 	text := r.markdown()
 	for _, want := range []string{
-		"| a.go | 4 | 1 | 3 | 1 of 1 (100 %) | 1 (33 %) | 2 (66 %) | 1 | 0 |", "| b.go | 2 | 0 | 0 | 0 of 1 (0 %) | 1 (50 %) | 1 (50 %) | 0 | 1 |",
+		"| a.go | 4 | 1 | 2 (66 %) | 1 | 0 |", "| b.go | 2 | 0 | 1 (50 %) | 0 | 1 |", "1 (50 %) violated a property",
 		"not promised", "[never reached]", "[reached in 2 seeds, same traces]",
 	} {
 		if !strings.Contains(text, want) {
@@ -155,10 +156,7 @@ func TestWhatWasFoundIsKeptUntilTheSourceChanges(t *testing.T) {
 
 // The order in which the simulator and the tests are asked, until something catches the mutant.
 func TestWhatIsAskedNext(t *testing.T) {
-	first := &runner{p: part{simulated: []simulatedTest{scripts, runs}, sweepFirst: true}}
-	last := &runner{p: part{simulated: []simulatedTest{scripts, runs}}}
-	sampled := &runner{p: part{simulated: []simulatedTest{scripts}, sweepFirst: true, sweepOneIn: 1}}
-	quick := &runner{p: first.p, o: options{quick: true}}
+	swept, sampled, unswept := &runner{p: part{seeds: 1}}, &runner{p: part{seeds: 1, sweepOneIn: 1}}, &runner{}
 	by, none, nothing := "TestF", "", &simulated{}
 	for _, c := range []struct {
 		name string
@@ -166,24 +164,48 @@ func TestWhatIsAskedNext(t *testing.T) {
 		k    kept
 		want witness
 	}{
-		{"at first", first, kept{}, recordedRun},
-		{"scripts show it", first, kept{Asked: 1, Recorded: by}, nobody},
-		{"scripts do not show it", first, kept{Asked: 1}, recordedRun},
-		{"no recorded run shows it", first, kept{Asked: 2}, sweep},
-		{"no simulated run shows it", first, kept{Asked: 2, Sweep: nothing}, unitTests},
-		{"nothing shows it", first, kept{Asked: 2, Sweep: nothing, Tests: &none}, nobody},
-		{"it is in the sample", sampled, kept{Asked: 1, Recorded: by}, sweep},
-		{"it was swept", sampled, kept{Asked: 1, Recorded: by, Sweep: nothing}, nobody},
-		{"sweeps are slow: scripts do not show it", last, kept{Asked: 1}, recordedRun},
-		{"sweeps are slow: recorded runs do not show it", last, kept{Asked: 2}, unitTests},
-		{"sweeps are slow: a test shows it", last, kept{Asked: 2, Tests: &by}, nobody},
-		{"sweeps are slow: no test shows it", last, kept{Asked: 2, Tests: &none}, sweep},
-		{"quick: scripts do not show it", quick, kept{Asked: 1}, recordedRun},
-		{"quick: no recorded run shows it", quick, kept{Asked: 2}, nobody},
+		{"at first", swept, kept{}, unitTests},
+		{"a test fails", swept, kept{Tests: &by}, nobody},
+		{"no test fails", swept, kept{Tests: &none}, sweep},
+		{"the part has no sweep", unswept, kept{Tests: &none}, nobody},
+		{"only the trace hash differs", swept, kept{Sweep: &simulated{Differs: true}}, unitTests},
+		{"it survived", swept, kept{Sweep: nothing, Tests: &none}, nobody},
+		{"it is in the sample", sampled, kept{Tests: &by}, sweep},
+		{"it was swept", sampled, kept{Tests: &by, Sweep: nothing}, nobody},
 	} {
 		if got := c.r.next("a.go f: 1 => 0", &c.k); got != c.want {
 			t.Errorf("%s: next is %q, want %q", c.name, got, c.want)
 		}
+	}
+}
+
+// TestGoldenTestsAreExcluded finds the golden tests by their use of datadriven, so that a new or
+// renamed one does not raise the score unnoticed.
+func TestGoldenTestsAreExcluded(t *testing.T) {
+	testName := regexp.MustCompile(`(?m)^func (Test\w+)`)
+	found := 0
+	for _, p := range parts() {
+		files, err := filepath.Glob(filepath.Join("..", "..", p.pkg, "*_test.go"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !strings.Contains(string(text), "datadriven.RunTest") {
+				continue
+			}
+			for _, m := range testName.FindAllSubmatch(text, -1) {
+				if found++; !golden.Match(m[1]) {
+					t.Errorf("%s: %s compares with a golden file, but would count as catching a mutant", file, m[1])
+				}
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("no golden test was found")
 	}
 }
 
@@ -192,11 +214,11 @@ func TestBinariesServeUntilWhatTheyWereMadeOfChanges(t *testing.T) {
 	if loadBinaries(path, "x") != nil {
 		t.Error("there are none yet")
 	}
-	b := &binaries{Of: "x", Judge: "judge", Units: []unit{{Pkg: "./p", Tests: []test{{Name: "TestF", Reaches: map[int]bool{3: true}}}}}, Reached: map[int]int{3: 7}}
+	b := &binaries{Of: "x", Judge: "judge", Unit: unit{Pkg: "./p", Tests: []test{{Name: "TestF", Reaches: map[int]bool{3: true}}}}, Reached: map[int]int{3: 7}}
 	if err := b.save(path); err != nil {
 		t.Fatal(err)
 	}
-	if got := loadBinaries(path, "x"); got == nil || got.Reached[3] != 7 || !got.Units[0].Tests[0].Reaches[3] {
+	if got := loadBinaries(path, "x"); got == nil || got.Reached[3] != 7 || !got.Unit.Tests[0].Reaches[3] {
 		t.Errorf("got %+v", got)
 	}
 	if loadBinaries(path, "y") != nil {

@@ -106,11 +106,7 @@ func newRunner(ctx context.Context, o options, p part, budgets map[string]int) (
 	if err != nil {
 		return nil, err
 	}
-	var pkgs []string
-	for _, t := range p.tests() {
-		pkgs = append(pkgs, t.pkg)
-	}
-	tests, err := fingerprint(ctx, true, pkgs...)
+	tests, err := fingerprint(ctx, true, p.pkg)
 	if err != nil {
 		return nil, err
 	}
@@ -140,47 +136,32 @@ func (r *runner) missing(picked []*schemata.Mutant) bool {
 type witness string
 
 const (
-	nobody      witness = ""
-	recordedRun witness = "recorded run"
-	sweep       witness = "sweep"
-	unitTests   witness = "unit tests"
+	nobody    witness = ""
+	sweep     witness = "sweep"
+	unitTests witness = "unit tests"
 )
 
-// next returns who is to be asked next about a mutant. The scripts are asked first, as
-// they take a twentieth of a second. A sample is swept even if something else has caught it:
-// only a sweep tells whether the mistake breaks a property.
+// next returns who is to be asked next about a mutant. The tests come first, because they are
+// faster. A sample is swept even if a test has caught it: only a sweep tells whether the bug
+// violates a property.
 func (r *runner) next(key string, k *kept) witness {
-	caught, recorded := k.caught(), k.Asked == len(r.p.simulated)
 	switch {
-	case k.Asked == 0 && !recorded, r.o.quick && !caught && !recorded:
-		return recordedRun
-	case r.o.quick:
-		return nobody
-	case k.Sweep == nil && one(r.p.sweepOneIn, "swept "+key):
-		return sweep
-	case caught:
-		return nobody
-	case !recorded:
-		return recordedRun
-	case k.Sweep == nil && r.p.sweepFirst:
-		return sweep
-	case k.Tests == nil:
+	case k.Tests == nil && !k.caught():
 		return unitTests
-	case k.Sweep == nil:
+	case k.Sweep == nil && r.p.seeds > 0 && (!k.caught() || one(r.p.sweepOneIn, "swept "+key)):
 		return sweep
 	}
 	return nobody
 }
 
 func (r *runner) ask(ctx context.Context, w witness, m *schemata.Mutant, k *kept) error {
-	switch w {
-	case recordedRun:
-		return r.record(ctx, m, k)
-	case sweep:
+	k.Reached = r.bins.Reached[m.ID]
+	if w == sweep {
 		return r.sweep(ctx, m, k)
-	default:
-		return r.test(ctx, m, k)
 	}
+	failed, err := r.bins.Unit.check(ctx, m.ID)
+	k.Tests = &failed
+	return err
 }
 
 // one reports whether a name is in a sample of one in n, which does not change with the source.
@@ -196,7 +177,7 @@ func (r *runner) prepare(ctx context.Context, s *schemata.Schemata) error {
 	for _, m := range s.Mutants {
 		h.Write([]byte(m.Key() + "\n"))
 	}
-	of := fmt.Sprintf("%s %s %x %t", r.cache.sweep, r.cache.tests, h.Sum64(), r.o.quick)
+	of := fmt.Sprintf("%s %s %x", r.cache.sweep, r.cache.tests, h.Sum64())
 	path := filepath.Join(r.o.work, r.p.name, "binaries.json")
 	if r.bins = loadBinaries(path, of); r.bins != nil {
 		return nil
@@ -207,12 +188,12 @@ func (r *runner) prepare(ctx context.Context, s *schemata.Schemata) error {
 		return err
 	}
 	say("%s: running the original", r.p.name)
-	if !r.o.quick {
+	if r.p.seeds > 0 {
 		if err := r.trace(ctx); err != nil {
 			return err
 		}
 	}
-	if r.budgets != "" && !r.o.quick {
+	if r.budgets != "" {
 		a, err := ask(ctx, r.bins.Judge, 0, r.judgeArgs()...)
 		if err != nil {
 			return err
@@ -221,10 +202,8 @@ func (r *runner) prepare(ctx context.Context, s *schemata.Schemata) error {
 			return fmt.Errorf("the original does not pass: %s", a.Caught)
 		}
 	}
-	for i := range r.bins.Units {
-		if err := r.bins.Units[i].measure(ctx, r.p.skip); err != nil {
-			return err
-		}
+	if err := r.bins.Unit.measure(ctx, r.p.skip); err != nil {
+		return err
 	}
 	r.bins.Of = of
 	return r.bins.save(path)
@@ -300,9 +279,6 @@ func (r *runner) judge(ctx context.Context, m *schemata.Mutant) (*outcome, error
 		out.Simulator, out.Seed, out.Differs = k.Sweep.Caught, k.Sweep.Seed, k.Sweep.Differs
 		out.Sampled = one(r.p.sweepOneIn, "swept "+key)
 	}
-	if k.Recorded != "" && out.Simulator == "" {
-		out.Simulator = otherwise + k.Recorded
-	}
 	if k.Tests != nil {
 		out.Test = *k.Tests
 	}
@@ -318,7 +294,6 @@ func (r *runner) reached(m *schemata.Mutant, k *kept) int {
 }
 
 func (r *runner) sweep(ctx context.Context, m *schemata.Mutant, k *kept) error {
-	k.Reached = r.bins.Reached[m.ID]
 	if k.Reached == 0 && r.budgets == "" {
 		k.Sweep = &simulated{} // it would be the original's sweep
 		return nil
@@ -329,31 +304,6 @@ func (r *runner) sweep(ctx context.Context, m *schemata.Mutant, k *kept) error {
 	}
 	return err
 }
-
-// record asks the next of the tests that compare simulated runs with what was recorded of them.
-func (r *runner) record(ctx context.Context, m *schemata.Mutant, k *kept) (err error) {
-	k.Reached = r.bins.Reached[m.ID]
-	k.Recorded, err = r.bins.Units[k.Asked].check(ctx, m.ID)
-	k.Asked++
-	return err
-}
-
-func (r *runner) test(ctx context.Context, m *schemata.Mutant, k *kept) error {
-	for i := range r.bins.Units[len(r.p.simulated):] {
-		failed, err := r.bins.Units[len(r.p.simulated)+i].check(ctx, m.ID)
-		if err != nil {
-			return err
-		}
-		k.Tests = &failed
-		if failed != "" {
-			return nil
-		}
-	}
-	return nil
-}
-
-// What a recorded run caught is the simulator's.
-const otherwise = "goes otherwise: "
 
 func say(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "%s "+format+"\n", append([]any{time.Now().Format(time.TimeOnly)}, args...)...)

@@ -35,8 +35,6 @@ type partReport struct {
 	Total   score      `json:"total"`
 	Files   []score    `json:"files"`
 	Mutants []*outcome `json:"mutants"`
-	// Swept: the simulator was asked first, so that its score says something.
-	Swept bool `json:"swept"`
 
 	names []string // of all mutants, also of those that were not run
 }
@@ -49,22 +47,22 @@ type score struct {
 	// Reached are those of the others that made a difference to some value in a
 	// sweep; only they can be caught by it.
 	Reached int `json:"reached"`
-	// Sampled are those that were swept whatever else had caught them, and Sweep those of them
-	// that broke a property. Simulator are all that a sweep or a recorded run shows.
-	Sampled   int `json:"sampled"`
-	Sweep     int `json:"sweep"`
-	Simulator int `json:"simulator"`
-	Caught    int `json:"caught"`
-	Accepted  int `json:"accepted"`
+	// Sampled are those that were swept whatever else had caught them. Of these, Violated
+	// violated a property, and Aborted made the sweep fail, hang or end without a verdict.
+	Sampled  int `json:"sampled"`
+	Violated int `json:"violated"`
+	Aborted  int `json:"aborted"`
+	Caught   int `json:"caught"`
+	Accepted int `json:"accepted"`
 }
 
 func (s *score) real() int { return s.Run - s.Equivalent }
 
 func (r *report) add(p part, f *found) {
-	r.Schema = "lockproof.mutation/v1"
+	r.Schema = "lockproof.mutation/v2"
 	r.Parts = append(r.Parts, &partReport{
 		Name: p.name, Commit: r.Commit, Seeds: p.seeds, Made: f.made, Dropped: f.dropped, Run: len(f.outcomes), OneIn: p.oneIn,
-		Mutants: f.outcomes, Swept: p.sweepFirst, names: f.names,
+		Mutants: f.outcomes, names: f.names,
 	})
 }
 
@@ -137,14 +135,13 @@ func (s *score) count(o *outcome) {
 	if o.Reached > 0 {
 		s.Reached++
 	}
-	if o.Simulator != "" {
-		s.Simulator++
-	}
 	if o.Sampled {
 		s.Sampled++
-	}
-	if o.Sampled && o.Simulator != "" && !strings.HasPrefix(o.Simulator, otherwise) {
-		s.Sweep++
+		if strings.HasPrefix(o.Simulator, "violation:") {
+			s.Violated++
+		} else if o.Simulator != "" {
+			s.Aborted++
+		}
 	}
 	switch {
 	case o.caught():
@@ -166,9 +163,8 @@ func (r *report) print(w io.Writer) {
 	for _, p := range r.Parts {
 		t := p.Total
 		fmt.Fprintf(w, "%s: %d of %d mutants run, %d equivalent; caught %s", p.Name, p.Run, p.Made, t.Equivalent, percent(t.Caught, t.real()))
-		if p.Swept {
-			fmt.Fprintf(w, ", by the simulator %s, by a property of a sweep %s of a sample",
-				percent(t.Simulator, t.real()), percent(t.Sweep, t.Sampled))
+		if t.Sampled > 0 {
+			fmt.Fprintf(w, "; %d of %d swept violate a property", t.Violated, t.Sampled)
 		}
 		fmt.Fprintln(w)
 		for _, o := range p.Mutants {
@@ -192,6 +188,8 @@ func orDeleted(now string) string {
 // course says how far a survivor came in the sweep.
 func (p *partReport) course(o *outcome) string {
 	switch {
+	case p.Seeds == 0:
+		return ""
 	case o.Reached == 0:
 		return " [never reached]"
 	case o.Differs:
@@ -212,6 +210,9 @@ func (r *report) keep(dir string) error {
 	var last report
 	if err := json.Unmarshal(text, &last); err != nil {
 		return fmt.Errorf("%s of an earlier run: %w", resultFile, err)
+	}
+	if last.Schema != r.Schema {
+		return nil // its scores mean something else
 	}
 	for _, p := range last.Parts {
 		if !slices.ContainsFunc(r.Parts, func(now *partReport) bool { return now.Name == p.Name }) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -60,6 +61,7 @@ func TestTheOriginalIsKeptAndItsHashesAreThoseOfASweep(t *testing.T) {
 }
 
 func TestABrokenLockIsCaughtWithinItsBudgetOrMissed(t *testing.T) {
+	slow.Test(t)
 	j := &job{first: 1, seeds: 0, known: true}
 	a, err := j.judge()
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/mutants/mutant"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // sample mutates the sample.
@@ -29,6 +30,7 @@ func sample(t *testing.T) *Schemata {
 // compile builds the sample with all mutants in it.
 func compile(t *testing.T, s *Schemata) (path string) {
 	t.Helper()
+	slow.Test(t)
 	dir := t.TempDir()
 	overlay := struct{ Replace map[string]string }{map[string]string{}}
 	for file, text := range s.Texts {
