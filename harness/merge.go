@@ -49,6 +49,9 @@ func (p *partial) add(n int, r *Result) {
 			p.failures = append(p.failures, r.keep())
 		}
 	case linearizability.Unknown:
+		if r.Verdict.Vacuous != "" {
+			return // the evidence of all runs counts together
+		}
 		p.gaveUp++
 		if len(p.undecided) < keptFailures {
 			p.undecided = append(p.undecided, r.keep())
@@ -95,10 +98,11 @@ func worstOf(a, b []found) []found {
 		if first == nil || b[i].First != nil && b[i].First.N < first.N {
 			first = b[i].First
 		}
+		evidence := a[i].Plus(b[i].Evidence)
 		if preferred(b[i], a[i]) {
 			a[i] = b[i]
 		}
-		a[i].Count, a[i].Broken, a[i].First = count, broken, first
+		a[i].Count, a[i].Broken, a[i].First, a[i].Evidence = count, broken, first, evidence
 	}
 	return a
 }
@@ -196,23 +200,15 @@ func Summarize(r *Result) *Summary {
 // conclude sets the verdict from the properties. If the runs were vacuous or interrupted, it
 // is unknown instead of ok.
 func (s *Summary) conclude() {
-	s.Verdict = linearizability.NotApplicable
-	for _, p := range s.Properties {
-		if !p.Informational {
-			s.Verdict = linearizability.Worst(s.Verdict, p.Verdict)
-		}
-	}
-	if s.Verdict == linearizability.NotApplicable {
-		s.Verdict = linearizability.Unknown
-	}
-	if s.Verdict != linearizability.OK {
+	verdict, unchecked := linearizability.Conclude(s.Properties)
+	if s.Verdict = verdict; verdict != linearizability.OK && unchecked == "" {
 		return
 	}
 	if s.Interrupted {
 		s.Verdict = linearizability.Unknown
 		return
 	}
-	if s.Vacuous = vacuous(s); s.Vacuous != "" {
+	if s.Vacuous = cmp.Or(vacuous(s), unchecked); s.Vacuous != "" {
 		s.Verdict = linearizability.Unknown
 	}
 }

@@ -79,7 +79,8 @@ type Summary struct {
 	Wanted int
 	// Groups are the groups of faults among which a sweep divided its seeds, if it did.
 	Groups [][]fault.Kind
-	// Verdict is the worst of all runs, and Properties the worst result for each property.
+	// Verdict is the worst of all runs, and Properties the worst result for each property, with
+	// the sum of its evidence.
 	Verdict    linearizability.Status
 	Properties []linearizability.Property
 	// Broken are the properties that a sweep found violated, without informational ones.

@@ -49,6 +49,7 @@ func (c *Checker) validAnswers(_ context.Context, p *Params) Property {
 		}
 		count++
 	}
+	x.tally[notExempt] = asked - x.tally[exemptRunEnded] - x.tally[exemptStalled]
 	switch {
 	case asked == 0:
 		return Property{Verdict: NotApplicable, Detail: "no lease was asked whether it is valid"}
@@ -104,7 +105,16 @@ func endWords(o Op) string {
 func (x *index) invalidWithin(i int, at int32, g *grant, since, slack int64) Property {
 	e := &x.h[i]
 	within := func(from, to int64) bool {
-		return from <= since && e.At < to && x.due(g.client, e.At, slack) < min(to, x.end)
+		switch {
+		case from > since || to <= e.At+slack:
+		case x.end <= e.At+slack:
+			x.tally.count(exemptRunEnded)
+		case min(to, x.end) <= x.due(g.client, e.At, slack):
+			x.tally.count(exemptStalled)
+		default:
+			return true
+		}
+		return false
 	}
 	believed := within(g.believes, g.beliefEnd) ||
 		slices.ContainsFunc(x.beliefs, func(b belief) bool { return b.grant == at && within(b.from, b.to) })

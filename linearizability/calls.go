@@ -22,21 +22,84 @@ type openCalls struct {
 
 func (o *openCalls) reset() { o.events, o.clients = o.events[:0], o.clients[:0] }
 
-// crash removes the calls of a crashed client.
-func (o *openCalls) crash(client int) {
-	for k := len(o.clients) - 1; k >= 0; k-- {
-		if o.clients[k] == client {
-			o.remove(k)
-		}
-	}
-}
-
 func (o *openCalls) remove(k int) {
 	o.events, o.clients = slices.Delete(o.events, k, k+1), slices.Delete(o.clients, k, k+1)
 }
 
 func (x *index) returned(at, ret, gaveUp int32) {
 	x.calls = append(x.calls, call{at: at, ret: ret, gaveUp: gaveUp})
+}
+
+// neverReturned adds a call that a crash ended or that is open at the end of the history.
+func (x *index) neverReturned(at, gaveUp int32) {
+	if crash := x.crashAfter(at); crash >= 0 {
+		x.aborted = append(x.aborted, call{at: at, ret: crash, gaveUp: gaveUp})
+		return
+	}
+	x.returned(at, -1, gaveUp)
+}
+
+// crashAfter returns the first crash of an event's client after that event, or -1.
+func (x *index) crashAfter(at int32) int32 {
+	if client := x.h[at].Client; client < len(x.crashed) {
+		if k, _ := slices.BinarySearch(x.crashed[client], at); k < len(x.crashed[client]) {
+			return x.crashed[client][k]
+		}
+	}
+	return -1
+}
+
+// allCalls yields every call, including those that a crash ended.
+func (x *index) allCalls(yield func(*call) bool) {
+	for _, calls := range [][]call{x.calls, x.aborted} {
+		for i := range calls {
+			if !yield(&calls[i]) {
+				return
+			}
+		}
+	}
+}
+
+// timeOrEnd returns the time of an event or, for -1, the end of the recording.
+func (x *index) timeOrEnd(event int32) int64 {
+	if event < 0 {
+		return x.end
+	}
+	return x.h[event].At
+}
+
+// waitEnd returns the time at which the caller of an acquire stopped waiting for the lock.
+func (x *index) waitEnd(k *call) int64 { return min(x.timeOrEnd(k.ret), x.timeOrEnd(k.gaveUp)) }
+
+// unmeasured says why the duration of a wait proves nothing. If the server was slow without a
+// fault, the return of the call has no count of requests.
+func (x *index) unmeasured(k *call) exemption {
+	if x.cutShort(k.ret) == notExempt && x.h[k.ret].Requests == 0 {
+		return exemptNotMeasured
+	}
+	return notExempt
+}
+
+// waits yields the acquires that wait for their lock, with their invokes. In a part of a
+// history it leaves the open ones to the next part.
+func (x *index) waits(yield func(*call, *Event) bool) {
+	for k := range x.allCalls {
+		if e := &x.h[k.at]; e.Op == OpAcquire && !e.Try && (k.ret >= 0 || !x.partial) && !yield(k, e) {
+			return
+		}
+	}
+}
+
+// cutShort says why there is no answer if something ended with the given event, which is -1
+// for the end of the recording.
+func (x *index) cutShort(event int32) exemption {
+	switch {
+	case event < 0:
+		return exemptRunEnded
+	case x.h[event].Op == OpCrash:
+		return exemptClientLeft
+	}
+	return notExempt
 }
 
 // giveUp notes that the caller of an acquire gave up. It has no effect if the acquire has

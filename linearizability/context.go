@@ -119,7 +119,7 @@ func (s *selection) holders() {
 			if g.mode == Exclusive && g.ok < since {
 				taken = max(taken, g.sent)
 			}
-			if g.ok >= since {
+			if g.ok >= since || x.locks[lock].tamperedFrom(g.sent) != unset {
 				continue
 			}
 			if top < 0 || g.token >= x.grants[top].token {
@@ -132,7 +132,7 @@ func (s *selection) holders() {
 		for _, at := range grants {
 			g := &x.grants[at]
 			free := g.releasePhase == Ok && g.released < since && g.proof(&s.p.Promises) >= ReleaseProvesGone
-			if latest[at] >= since || g.beliefEnd == never || !free && taken <= g.ok {
+			if max(latest[at], g.releaseSettled) >= since || g.beliefEnd == never || !free && taken <= g.ok {
 				s.grants[at] = allEvents
 			}
 		}
@@ -234,6 +234,9 @@ func (s *selection) accesses() {
 // returned, and acquires that may still take the lock.
 func (s *selection) calls() {
 	x := s.x
+	for _, at := range x.reconnects {
+		s.grants[at] = max(s.grants[at], itsCalls)
+	}
 	for i := range x.grants {
 		if s.grants[i] != nothing {
 			s.keep[x.grants[i].invokeAt] = true
@@ -241,12 +244,17 @@ func (s *selection) calls() {
 	}
 	for lock := range x.locks {
 		for _, t := range x.locks[lock].tries {
-			if !t.failed && (t.until == 0 || t.until >= s.since[lock]) {
+			if !t.failed && (t.until == 0 || t.settled >= s.since[lock]) {
 				s.keep[t.callAt] = true
 				if t.retAt >= 0 {
 					s.keep[t.retAt] = true
 				}
 			}
+		}
+	}
+	for _, c := range x.aborted {
+		if s.keep[c.at] && c.gaveUp >= 0 {
+			s.keep[c.gaveUp] = true
 		}
 	}
 	for i := range x.calls {

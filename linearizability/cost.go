@@ -21,12 +21,12 @@ func (c *Checker) requestBudget(_ context.Context, p *Params) Property {
 	property, met := Property{}, int32(-1)
 	for i := range x.calls {
 		k := &x.calls[i]
-		if k.ret < 0 || x.h[k.ret].Requests == 0 {
+		if k.ret < 0 || x.h[k.at].Op == OpClose || x.h[k.at].Op == OpInspect {
 			continue
 		}
 		e, ret := &x.h[k.at], &x.h[k.ret]
-		// Requests in progress when the faults were healed may still disturb later calls.
-		if e.At < int64(p.HealAt+p.TTL) || !x.undisturbed(int32(e.Client), e.At, ret.At) || e.Lock == "" || x.tamperedBy(e.Lock, ret.At) {
+		if why := x.costExcused(e, ret, p); why != notExempt {
+			x.tally.count(why)
 			continue
 		}
 		if lock := x.byName[e.Lock]; lock != met {
@@ -38,11 +38,12 @@ func (c *Checker) requestBudget(_ context.Context, p *Params) Property {
 			from -= int64(p.TTL) // since the lease's last write, which its next one replaces
 			ended = c.way.ended(e.At, ret.At)
 		}
-		budget := p.budget(e.Op, ret, ret.At-e.At, c.way.during(from, ret.At)-1+ended)
+		budget := p.budget(e.Op, ret.At-e.At, c.way.during(from, ret.At)-1+ended)
 		if budget == 0 {
 			continue
 		}
 		judged++
+		x.tally.count(notExempt)
 		over := int(ret.Requests) - budget
 		if over <= 0 {
 			continue
@@ -66,17 +67,34 @@ func (c *Checker) requestBudget(_ context.Context, p *Params) Property {
 	return property
 }
 
+// costExcused says why a call may have sent any number of requests.
+func (x *index) costExcused(e, ret *Event, p *Params) exemption {
+	switch {
+	case e.At < int64(p.HealAt+p.TTL):
+		// Requests in progress when the faults were healed may still disturb later calls.
+		return exemptDisturbed
+	case ret.Requests == 0:
+		return exemptNotMeasured
+	case !x.undisturbed(int32(e.Client), e.At, ret.At):
+		return exemptStalled
+	case x.damagedDuring(e.Lock, e.At, ret.At):
+		return exemptTampered
+	case e.Op == OpAcquire && ret.Phase == Info:
+		return exemptUnknownOutcome // as after a close: there was a write to check
+	}
+	return notExempt
+}
+
 // budget returns the budget of a call that took the given time and overlapped with others,
 // or 0 if it has none.
-func (p *Params) budget(op Op, ret *Event, took int64, others int) int {
+func (p *Params) budget(op Op, took int64, others int) int {
 	b := p.Promises.Requests
 	switch {
 	case op == OpRenew && b.Renew > 0:
 		return b.Renew + b.Contention*others
 	case op == OpRelease && b.Release > 0:
 		return b.Release + b.Contention*others
-	case op == OpAcquire && b.Acquire > 0 && ret.Phase != Info:
-		// If the outcome is unknown, as after a close, there was a write to check.
+	case op == OpAcquire && b.Acquire > 0:
 		return p.acquireBudget(took, others)
 	}
 	return 0

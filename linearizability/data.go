@@ -36,9 +36,21 @@ func (c *Checker) dataKept(_ context.Context, _ *Params) Property {
 	looked := 0
 	for lock, uses := range x.dataUses() {
 		var may []stored // nothing is known of what was stored before the first look
+		l, epoch := &x.locks[lock], 0
 		for _, use := range uses {
+			g := &x.grants[use.grant]
+			if x.damagedDuring(l.name, g.sent, g.ok) {
+				x.tally.count(exemptTampered)
+				may = may[:0]
+				continue
+			}
+			if now := l.epoch(g.ok); now != epoch {
+				may, epoch = may[:0], now
+			}
 			if use.foundAt >= 0 {
-				looked++
+				if looked++; len(may) > 0 {
+					x.tally.count(notExempt)
+				}
 				if len(may) > 0 && !slices.ContainsFunc(may, func(s stored) bool { return s.value == use.found }) {
 					return x.dataProperty(lock, &use, may[0])
 				}
@@ -58,8 +70,7 @@ func (c *Checker) dataKept(_ context.Context, _ *Params) Property {
 	return Property{Verdict: OK, Detail: fmt.Sprintf("%s found the data that was stored before", humanize.Counted(looked, "holder"))}
 }
 
-// dataUses returns the grants of each lock that used its data, in their order. Locks whose record
-// was changed from outside are left out.
+// dataUses returns the grants of each lock that used its data, in their order.
 func (x *index) dataUses() [][]dataUse {
 	var uses [][]dataUse
 	position := map[int32]int{} // of a grant among those of its lock
@@ -70,9 +81,6 @@ func (x *index) dataUses() [][]dataUse {
 		}
 		at, _ := x.byGrant.get(e.Grant)
 		lock := x.grants[at].lock
-		if len(x.locks[lock].tampered) > 0 {
-			continue
-		}
 		if uses == nil {
 			uses = make([][]dataUse, len(x.locks))
 		}
@@ -83,10 +91,11 @@ func (x *index) dataUses() [][]dataUse {
 		}
 		uses[lock][n].add(i, e)
 	}
-	for _, of := range uses {
+	for lock, of := range uses {
+		l := &x.locks[lock]
 		slices.SortStableFunc(of, func(a, b dataUse) int {
 			g, h := &x.grants[a.grant], &x.grants[b.grant]
-			return cmp.Or(cmp.Compare(g.token, h.token), cmp.Compare(g.ok, h.ok))
+			return cmp.Or(cmp.Compare(l.epoch(g.ok), l.epoch(h.ok)), cmp.Compare(g.token, h.token), cmp.Compare(g.ok, h.ok))
 		})
 	}
 	return uses

@@ -63,7 +63,11 @@
 // the history cannot answer the question. A malformed history is refused with the reason
 // (Validate), and every property is unknown.
 //
+// A property is ok only if it had the chance to fail: see Evidence and Conclude.
+//
 // # What excuses a lock
+//
+// docs/evidence.md lists every exemption with its bound.
 //
 // Some answers prove less than they seem to. While a client has an acquire in progress, it
 // may have held the lock without knowing it, so an answer that names this client as the

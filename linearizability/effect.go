@@ -93,6 +93,9 @@ func (x *index) access(f *effects, r *resource, g *grant, i int, e *Event, token
 	if g.mode == Shared {
 		rival, rivalAt = r.newestExclusive, r.newestExclusiveAt
 	}
+	if rival != nil && rival != g {
+		x.tally.count(notExempt)
+	}
 	stale := rival != nil && rival.newerThan(g, tokens)
 	if stale {
 		f.witness(x, i, rivalAt, "c%d's %v with grant %d of %s was accepted at %s, after c%d's access with grant %d at %s",

@@ -121,7 +121,8 @@ type Event struct {
 	Since int64
 	// Until is optional, on the info of an acquire or a release: the true time by which the
 	// write was applied, if ever. 0 means unknown: it may be applied up to the end of the
-	// history. Negative means that it will never be applied.
+	// history, but excuses the end of other grants for a limited time only (docs/evidence.md).
+	// Negative means that it will never be applied.
 	Until int64
 	// Client is the index of the client. Process gets a new number after each unknown
 	// outcome and each crash: a process does nothing after an info.

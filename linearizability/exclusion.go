@@ -13,9 +13,9 @@ import (
 // mutualExclusion checks that the belief intervals of conflicting grants do not overlap.
 //
 // A belief begins when the acquire or resume returns ok, and ends with the first of:
-// release invoked, end of validity, loss reported, crash, record changed from outside, end
-// of recording. The intervals are sorted by start, so the longest overlap of one with an
-// earlier one is with the one that ends last:
+// release invoked, end of validity, loss reported, crash, record changed from outside. Without
+// these it outlasts the recording. The intervals are sorted by start, so the longest overlap of
+// one with an earlier one is with the one that ends last:
 //
 //	c1 |=======================|          <- furthest end so far
 //	c2      |====|
@@ -25,13 +25,14 @@ func (c *Checker) mutualExclusion(_ context.Context, p *Params) Property {
 		return c.fewHolders(p)
 	}
 	x := &c.index
-	worst := overlap{}
+	worst := noOverlap
 	count, grants := 0, 0
 	for i := range x.locks {
 		grants += len(x.locks[i].grants)
 		c.stretches = x.stretchesOf(c.stretches[:0], int32(i))
-		o := worstOverlap(c.stretches, p.Promises.NoRetake)
-		if o.size == 0 {
+		x.countContenders(&x.locks[i], c.stretches, p.Promises.NoRetake)
+		o := x.worstOverlap(c.stretches, p.Promises.NoRetake)
+		if o == noOverlap {
 			continue
 		}
 		count += c.countOverlaps(c.stretches, p.Promises.NoRetake)
@@ -39,13 +40,14 @@ func (c *Checker) mutualExclusion(_ context.Context, p *Params) Property {
 			worst = o
 		}
 	}
-	if worst.size == 0 {
+	if worst == noOverlap {
 		return Property{Verdict: OK, Detail: "no overlap in " + humanize.Counted(grants, "grant")}
 	}
 	return x.overlapProperty(worst, count)
 }
 
-// stretch is the interval of one belief; to is excluded.
+// stretch is the interval of one belief; to is excluded. If from equals to, it is an instant,
+// and overlaps with the beliefs that begin before it and end after it.
 type stretch struct {
 	from, to int64
 	grant    int32
@@ -59,29 +61,31 @@ type overlap struct {
 	size          int64
 }
 
-// believed returns the interval of the last belief in a grant; to is excluded.
-func (x *index) believed(g *grant) (from, to int64) {
-	to = min(g.beliefEnd, x.end)
-	if g.tampered != unset {
-		to = min(to, g.tampered)
-	}
-	return g.believes, to
-}
+// noOverlap is smaller than every overlap, even one of an instant.
+var noOverlap = overlap{size: -1}
 
-// stretchesOf appends the beliefs of a lock, sorted by start.
+// stretchesOf appends the beliefs of a lock, sorted by start, instants first.
 func (x *index) stretchesOf(stretches []stretch, lock int32) []stretch {
 	for _, at := range x.locks[lock].grants {
 		g := &x.grants[at]
-		if from, to := x.believed(g); to > from {
-			stretches = append(stretches, stretch{from, to, at, g.client, g.mode})
+		from, to := g.believes, min(g.beliefEnd, orNever(g.tampered))
+		switch {
+		case to < g.beliefEnd:
+			if x.tally.count(exemptTampered); to <= from {
+				continue
+			}
+		case to == from && (g.endOp == OpExpire || g.endOp == OpLost):
+			x.tally.count(exemptNeverValid)
+			continue
 		}
+		stretches = append(stretches, stretch{from, to, at, g.client, g.mode})
 	}
 	for _, b := range x.beliefs {
 		if g := &x.grants[b.grant]; g.lock == lock && b.to > b.from {
 			stretches = append(stretches, stretch{b.from, b.to, b.grant, g.client, g.mode})
 		}
 	}
-	byStart := func(a, b stretch) int { return cmp.Compare(a.from, b.from) }
+	byStart := func(a, b stretch) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to)) }
 	if !slices.IsSortedFunc(stretches, byStart) {
 		slices.SortStableFunc(stretches, byStart)
 	}
@@ -114,22 +118,62 @@ func (f *furthest) rival(s stretch, noRetake bool) stretch {
 	return f.first
 }
 
-func worstOverlap(stretches []stretch, noRetake bool) overlap {
-	worst := overlap{}
-	var all, exclusive furthest
+// rivals finds, among the beliefs seen, the one that conflicts with another for longest.
+type rivals struct{ all, exclusive furthest }
+
+func (r *rivals) add(s stretch) {
+	r.all.add(s)
+	if s.mode == Exclusive {
+		r.exclusive.add(s)
+	}
+}
+
+func (r *rivals) of(s stretch, noRetake bool) stretch {
+	if s.mode == Shared {
+		return r.exclusive.rival(s, noRetake)
+	}
+	return r.all.rival(s, noRetake)
+}
+
+// countContenders counts as checked the acquires that the lock could have granted wrongly:
+// those in progress during one of held, which are sorted by start, that conflicts with them.
+func (x *index) countContenders(l *lockIndex, held []stretch, noRetake bool) {
+	seen, rest := rivals{}, held
+	count := func(call stretch) {
+		for ; len(rest) > 0 && rest[0].from < call.to; rest = rest[1:] {
+			seen.add(rest[0])
+		}
+		if seen.of(call, noRetake).to > call.from {
+			x.tally.count(notExempt)
+		}
+	}
+	for _, at := range l.grants {
+		g := &x.grants[at]
+		count(stretch{from: g.invoke, to: g.ok, client: g.client, mode: g.mode})
+	}
+	seen, rest = rivals{}, held
+	for i := range l.tries {
+		if t := &l.tries[i]; !t.inspect {
+			count(stretch{from: t.call, to: t.answered, client: t.client, mode: t.mode})
+		}
+	}
+}
+
+func (x *index) worstOverlap(stretches []stretch, noRetake bool) overlap {
+	worst := noOverlap
+	var seen rivals
 	for _, s := range stretches {
-		among := &all
-		if s.mode == Shared {
-			among = &exclusive
+		switch rival := seen.of(s, noRetake); {
+		case rival.to > s.from:
+			if size := min(s.to, rival.to, x.end) - s.from; size > worst.size {
+				worst = overlap{first: rival, second: s, size: size}
+			}
+		case seen.of(s, true).to > s.from:
+			x.tally.count(exemptOwnLease)
+		case rival.to == s.from && rival != stretch{}:
+			x.tally.count(exemptSameTime)
 		}
-		rival := among.rival(s, noRetake)
-		if size := min(s.to, rival.to) - s.from; size > worst.size {
-			worst = overlap{first: rival, second: s, size: size}
-		}
-		all.add(s)
-		if s.mode == Exclusive {
-			exclusive.add(s)
-		}
+		seen.add(s)
 	}
 	return worst
 }
@@ -164,7 +208,7 @@ func (c *Checker) countConflicts(stretches []stretch) int {
 func (c *Checker) countPairs(stretches []stretch, counts func(Mode) bool) int {
 	c.ends = c.ends[:0]
 	for _, s := range stretches {
-		if counts(s.mode) {
+		if counts(s.mode) && s.to > s.from {
 			c.ends = append(c.ends, s.to)
 		}
 	}
@@ -174,7 +218,9 @@ func (c *Checker) countPairs(stretches []stretch, counts func(Mode) bool) int {
 		if counts(s.mode) {
 			ended := sort.Search(len(c.ends), func(i int) bool { return c.ends[i] > s.from })
 			pairs += started - ended
-			started++
+			if s.to > s.from {
+				started++
+			}
 		}
 	}
 	return pairs
@@ -183,16 +229,20 @@ func (c *Checker) countPairs(stretches []stretch, counts func(Mode) bool) int {
 func (x *index) overlapProperty(o overlap, count int) Property {
 	a, b := &x.grants[o.first.grant], &x.grants[o.second.grant]
 	until := "-" + humanize.Time(o.first.to)
-	if a.beliefEnd > x.end && o.first.to == x.end {
+	if o.first.to == never {
 		until = " to the end of the run"
 	}
 	event, acquired := b.okAt, "acquired it"
 	if o.second.from != b.ok {
 		event, acquired = x.resumedAt(o.second), "considered it valid again"
 	}
+	size := humanize.Time(o.size)
+	if o.size == 0 {
+		size = "at that instant"
+	}
 	detail := fmt.Sprintf("c%d held %s%s %s%s (grant %d); c%d %s%s at %s (grant %d): overlap %s",
 		a.client, x.locks[a.lock].name, modeNote(a.mode), humanize.Time(o.first.from), until, a.id,
-		b.client, acquired, modeNote(b.mode), humanize.Time(o.second.from), b.id, humanize.Time(o.size))
+		b.client, acquired, modeNote(b.mode), humanize.Time(o.second.from), b.id, size)
 	if count > 1 {
 		detail += fmt.Sprintf(" (the largest of %d)", count)
 	}

@@ -26,17 +26,19 @@ func (c *Checker) fairness(_ context.Context, p *Params) Property {
 	lost := x.disturbances(p)
 	judged, count := 0, 0
 	property := Property{}
-	for i := range x.calls {
-		k := &x.calls[i]
-		e := &x.h[k.at]
-		if e.Op != OpAcquire || e.Try || k.ret < 0 || x.h[k.ret].Requests == 0 || x.tamperedBy(e.Lock, x.h[k.ret].At) {
+	for k, e := range x.waits {
+		until := x.waitEnd(k)
+		if until <= e.At+after {
 			continue
 		}
-		until := x.h[k.ret].At
-		if k.gaveUp >= 0 {
-			until = min(until, x.h[k.gaveUp].At)
+		why := x.unmeasured(k)
+		switch {
+		case x.damagedDuring(e.Lock, e.At, until):
+			why = exemptTampered
+		case !calm(lost, int32(e.Client), e.At, until) || disturbed(lost, e.At, until) > 1:
+			why = exemptDisturbed
 		}
-		if until <= e.At+after || !calm(lost, int32(e.Client), e.At, until) || disturbed(lost, e.At, until) > 1 {
+		if !x.tally.count(why) {
 			continue
 		}
 		judged++
@@ -48,7 +50,7 @@ func (c *Checker) fairness(_ context.Context, p *Params) Property {
 			continue
 		}
 		property = Property{Verdict: Violation, Lock: e.Lock, At: g.ok, Size: until - e.At,
-			Events: rising([]int{int(k.at), int(g.invokeAt), int(g.okAt), int(k.ret)}),
+			Events: rising([]int{int(k.at), int(g.invokeAt), int(g.okAt), int(max(k.at, k.ret))}),
 			Detail: fmt.Sprintf("c%d waited for %s from %s to %s, but c%d, which asked for it at %s, was granted it at %s (grant %d)",
 				e.Client, e.Lock, humanize.Time(e.At), humanize.Time(until), g.client, humanize.Time(g.invoke), humanize.Time(g.ok), g.id)}
 	}

@@ -13,6 +13,11 @@ func (c *Checker) endIsFinal(_ context.Context, p *Params) Property {
 	if !p.Promises.EndIsFinal {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a lease may become valid again after its end"}
 	}
+	for i := range x.grants {
+		if g := &x.grants[i]; g.expire != unset || g.lost != unset {
+			x.tally.count(notExempt)
+		}
+	}
 	if len(x.beliefs) == 0 {
 		return Property{Verdict: OK, Detail: "no lease became valid again after its end"}
 	}

@@ -57,18 +57,19 @@ func (c *Checker) freeGranted(_ context.Context, p *Params) Property {
 	property := Property{}
 	for lock := range x.locks {
 		l := &x.locks[lock]
-		if !slices.ContainsFunc(l.tries, func(t try) bool { return t.held }) {
-			continue
-		}
 		x.gather(&c.way, l, &p.Promises)
+		for _, at := range l.grants {
+			if g := &x.grants[at]; c.way.during(g.invoke, g.ok) == 1 {
+				x.tally.count(notExempt) // it was free, and was granted
+			}
+		}
 		for i := range l.tries {
 			t := &l.tries[i]
 			if !t.held {
 				continue
 			}
 			refused++
-			// The refused acquire itself counts too.
-			if c.way.during(t.call, t.ret) > 1 || x.tamperedBy(l.name, t.ret) {
+			if !x.tally.count(x.refusalExcused(&c.way, l, t)) {
 				continue
 			}
 			if count == 0 {
@@ -77,16 +78,24 @@ func (c *Checker) freeGranted(_ context.Context, p *Params) Property {
 			count++
 		}
 	}
-	switch {
-	case refused == 0:
-		return Property{Verdict: NotApplicable, Detail: "no acquire was refused as held"}
-	case count == 0:
+	if count == 0 {
 		return Property{Verdict: OK, Detail: humanize.Counted(refused, "refused acquire") + ", none of a lock known to be free"}
 	}
 	if property.Count = count; count > 1 {
 		property.Detail += fmt.Sprintf(" (the first of %d)", count)
 	}
 	return property
+}
+
+// refusalExcused says why a lock may not have been free when it refused an acquire.
+func (x *index) refusalExcused(w *inTheWay, l *lockIndex, t *try) exemption {
+	switch {
+	case w.during(t.call, t.ret) > 1: // the refused acquire counts too
+		return exemptMayBeHeld
+	case x.damagedDuring(l.name, t.call, t.ret):
+		return exemptTampered
+	}
+	return notExempt
 }
 
 // gather collects the intervals in which a lock may have been held or was requested.
@@ -107,10 +116,8 @@ func (x *index) gather(w *inTheWay, l *lockIndex, p *Promises) {
 		case t.inspect:
 		case t.failed:
 			w.add(t.call, t.ret)
-		case t.until > 0:
-			w.add(t.call, max(gone(t.until), t.answered))
 		default:
-			w.add(t.call, never)
+			w.add(t.call, max(gone(t.appliedBy()), t.answered))
 		}
 	}
 	w.sort()

@@ -28,23 +28,16 @@ func (c *Checker) handOff(_ context.Context, p *Params) Property {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a release proves too little, so a lock is never known to be free"}
 	}
 	f := handOffs{x: x, p: p, limit: int64(p.Promises.HandOff), lost: x.disturbances(p)}
-	f.free = make([][]freeTime, len(x.locks))
+	f.free = make([][]period, len(x.locks))
 	for lock := range x.locks {
 		f.free[lock] = f.freeTimes(&x.locks[lock])
 	}
-	for i := range x.calls {
-		k := &x.calls[i]
-		// If the server was slow without a fault, no requests are counted.
-		if e := &x.h[k.at]; e.Op == OpAcquire && !e.Try && k.ret >= 0 && x.h[k.ret].Requests > 0 {
-			f.judge(k, e)
-		}
+	for k, e := range x.waits {
+		x.tally.count(f.judge(k, e))
 	}
-	switch {
-	case f.judged == 0:
-		return Property{Verdict: NotApplicable, Detail: "no acquire waited whose requests were counted"}
-	case f.count == 0:
+	if f.count == 0 {
 		return Property{Verdict: OK, Detail: fmt.Sprintf("%s, none undisturbed for more than %s while the lock was free",
-			humanize.Counted(f.judged, "waiting acquire"), humanize.Time(f.limit))}
+			humanize.Counted(x.tally[notExempt], "waiting acquire"), humanize.Time(f.limit))}
 	}
 	if f.worst.Count = f.count; f.count > 1 {
 		f.worst.Detail += fmt.Sprintf(" (the worst of %d)", f.count)
@@ -63,61 +56,60 @@ func (x *index) disturbances(p *Params) []Interval {
 	return lost
 }
 
-// freeTime is an interval in which nobody can have held a lock.
-type freeTime struct{ from, to int64 }
-
 // handOffs finds clients that wait for a free lock.
 type handOffs struct {
-	x      *index
-	p      *Params
-	limit  int64
-	lost   []Interval
-	free   [][]freeTime // of each lock
-	judged int
-	count  int
-	worst  Property
+	x     *index
+	p     *Params
+	limit int64
+	lost  []Interval
+	free  [][]period // of each lock
+	count int
+	worst Property
 }
 
-// judge compares one wait with the intervals in which its lock was free.
-func (f *handOffs) judge(k *call, e *Event) {
+// judge compares one wait with the intervals in which its lock was free. If it cannot tell
+// whether the wait was too long, it says why.
+func (f *handOffs) judge(k *call, e *Event) exemption {
 	x := f.x
-	f.judged++
-	until := x.h[k.ret].At
-	if k.gaveUp >= 0 {
-		until = min(until, x.h[k.gaveUp].At)
+	if why := x.unmeasured(k); why != notExempt {
+		return why
+	}
+	until, why := x.waitEnd(k), x.cutShort(k.ret)
+	switch {
+	case x.damagedDuring(e.Lock, e.At, until):
+		why = exemptTampered
+	case !f.calm(int32(e.Client), e.At, until):
+		why = exemptDisturbed
 	}
 	times := f.free[x.byName[e.Lock]]
-	first, _ := slices.BinarySearchFunc(times, e.At, func(f freeTime, at int64) int { return cmp.Compare(f.to, at) })
+	first, _ := slices.BinarySearchFunc(times, e.At, func(f period, at int64) int { return cmp.Compare(f.to, at) })
 	for _, free := range times[first:] {
 		if free.from >= until {
-			return
+			break
 		}
 		since, to := max(e.At, free.from), min(until, free.to)
 		due := running(f.lost, e.Client, since, f.limit+x.late)
 		if to <= due {
 			continue
 		}
+		why = notExempt
 		if f.count++; to-due <= f.worst.Size {
 			continue
 		}
-		f.worst = Property{Verdict: Violation, Lock: e.Lock, At: due, Size: to - due, Events: rising([]int{int(k.at), int(k.ret)}),
+		f.worst = Property{Verdict: Violation, Lock: e.Lock, At: due, Size: to - due, Events: rising([]int{int(k.at), int(max(k.at, k.ret))}),
 			Detail: fmt.Sprintf("c%d waited for %s from %s to %s although nobody held it, limit %s%s", e.Client, e.Lock,
 				humanize.Time(since), humanize.Time(to), humanize.Time(f.limit), x.stalledNote(since, to))}
 	}
+	return why
 }
 
 // freeTimes returns, in order, the intervals longer than HandOff in which a lock was
 // certainly free.
-func (f *handOffs) freeTimes(l *lockIndex) []freeTime {
+func (f *handOffs) freeTimes(l *lockIndex) []period {
 	x := f.x
-	if len(l.tampered) > 0 {
-		return nil
-	}
-	taken := make([]freeTime, 0, len(l.grants)+len(l.tries)+1) // when it may have been held
-	for k, at := range l.grants {
-		if x.grants[at].mode == Shared {
-			return nil
-		}
+	taken := make([]period, 0, len(l.grants)+len(l.tries)+1) // when it may have been held
+	taken = append(taken, l.damaged...)
+	for k := range l.grants {
 		taken = append(taken, f.held(l, k))
 	}
 	for i := range l.tries {
@@ -125,16 +117,16 @@ func (f *handOffs) freeTimes(l *lockIndex) []freeTime {
 			taken = append(taken, f.mayHold(l, t))
 		}
 	}
-	taken = append(taken, freeTime{x.end, x.end})
-	slices.SortFunc(taken, func(a, b freeTime) int { return cmp.Compare(a.from, b.from) })
-	var free []freeTime
+	taken = append(taken, period{x.end, x.end})
+	slices.SortFunc(taken, func(a, b period) int { return cmp.Compare(a.from, b.from) })
+	var free []period
 	since := int64(0)
 	if len(f.p.Disturbed) == 0 {
 		since = int64(f.p.HealAt + 2*f.p.TTL)
 	}
 	for _, t := range taken {
 		if t.from-since > f.limit {
-			free = append(free, freeTime{since, t.from})
+			free = append(free, period{since, t.from})
 		}
 		since = max(since, t.to)
 	}
@@ -144,30 +136,33 @@ func (f *handOffs) freeTimes(l *lockIndex) []freeTime {
 // held returns the interval in which grant k may have held the lock, apart from the moment
 // before its client learned of it. A grant that was not released counts until the next
 // one, because a client that waits for it to expire may have only just begun to count.
-func (f *handOffs) held(l *lockIndex, k int) freeTime {
+func (f *handOffs) held(l *lockIndex, k int) period {
 	g := &f.x.grants[l.grants[k]]
 	from := g.sent // it may have acquired and lost the lock before without knowing it
 	if f.heard(g.client, g.sent, g.okAt) {
 		from = g.ok
 	}
 	if g.releasePhase == Ok {
-		return freeTime{from, g.released}
+		return period{from, g.released}
 	}
 	if k+1 < len(l.grants) && f.p.Promises.Tokens {
 		// A grant with a greater token came later.
-		if next := &f.x.grants[l.grants[k+1]]; next.token > g.token {
-			return freeTime{from, next.ok}
+		if next := &f.x.grants[l.grants[k+1]]; next.token > g.token && next.mode == Exclusive {
+			return period{from, next.ok}
 		}
 	}
-	return freeTime{from, f.takenAfter(l, g.ok)}
+	return period{from, f.takenAfter(l, g.ok)}
 }
 
-// takenAfter returns the time of the first grant that certainly took the lock after the
-// given time.
+// takenAfter returns the time of the first exclusive grant that certainly took the lock after
+// the given time.
 func (f *handOffs) takenAfter(l *lockIndex, at int64) int64 {
 	k, _ := slices.BinarySearchFunc(l.grants, at, func(g int32, at int64) int { return cmp.Compare(f.x.grants[g].ok, at) })
 	for _, g := range l.grants[k:] {
 		g := &f.x.grants[g]
+		if g.mode == Shared {
+			continue
+		}
 		if from := g.ok - f.limit; g.sent > at || from > at && f.heard(g.client, from, g.okAt) {
 			return g.ok
 		}
@@ -178,18 +173,21 @@ func (f *handOffs) takenAfter(l *lockIndex, at int64) int64 {
 // mayHold returns the interval in which an acquire that was not granted may have held the
 // lock. A failed one may have acquired and lost it without ever knowing. Whatever it wrote
 // reaches the store before the disturbance is over.
-func (f *handOffs) mayHold(l *lockIndex, t *try) freeTime {
+func (f *handOffs) mayHold(l *lockIndex, t *try) period {
 	switch {
 	case t.failed && f.heard(t.client, t.call, t.retAt):
-		return freeTime{t.answered, t.answered}
+		return period{t.answered, t.answered}
 	case t.failed:
-		return freeTime{t.call, t.answered}
+		return period{t.call, t.answered}
+	case t.retAt < 0 && (t.answered < f.x.end || !f.x.partial) && f.calm(t.client, t.call, t.answered):
+		// It never returned, but would have if it had taken the lock earlier.
+		return period{max(t.call, t.answered-f.limit), f.takenAfter(l, running(f.lost, int(t.client), t.answered, f.limit))}
 	case t.retAt < 0 || !f.heard(t.client, t.answered, t.retAt) || !f.calm(t.client, t.answered, t.answered+f.limit):
-		return freeTime{t.call, f.takenAfter(l, running(f.lost, int(t.client), t.answered, f.limit))}
+		return period{t.call, f.takenAfter(l, running(f.lost, int(t.client), t.answered, f.limit))}
 	case !f.calm(t.client, t.call, t.answered):
-		return freeTime{t.call, t.answered + f.limit}
+		return period{t.call, t.answered + f.limit}
 	}
-	return freeTime{max(t.call, t.answered-f.limit), t.answered + f.limit}
+	return period{max(t.call, t.answered-f.limit), t.answered + f.limit}
 }
 
 // heard reports whether a client was undisturbed during a call that began at from and

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -22,20 +21,30 @@ func (c *Checker) holderAnswers(_ context.Context, p *Params) Property {
 	judged, count := 0, 0
 	property := Property{}
 	for i := range x.calls {
-		// Tokens begin anew once a record was removed, so that an answer from before
-		// would be compared with grants after it.
 		k := &x.calls[i]
 		if k.ret < 0 {
 			continue
 		}
 		e, ret := &x.h[k.at], &x.h[k.ret]
-		if e.Op != OpInspect && (e.Op != OpAcquire || ret.Phase == Ok) || x.tamperedBy(e.Lock, math.MaxInt64) {
+		if e.Op != OpInspect && (e.Op != OpAcquire || ret.Phase == Ok) {
+			continue
+		}
+		if x.damagedDuring(e.Lock, e.At, ret.At) {
+			x.tally.count(exemptTampered)
 			continue
 		}
 		judged++
 		wrong := x.wrongOfLimit(k, lost, p)
 		if wrong == "" && (e.Op == OpInspect || ret.Phase == Fail) {
 			wrong = x.wrongOfHolder(k, lost, p)
+		}
+		switch {
+		case wrong != "" || ret.Phase == Ok || ret.Held:
+			x.tally.count(notExempt)
+		case !calm(lost, int32(e.Client), e.At, ret.At):
+			x.tally.count(exemptDisturbed)
+		case ret.Requests == 0:
+			x.tally.count(exemptNotMeasured)
 		}
 		if wrong == "" {
 			continue
@@ -140,7 +149,7 @@ func (x *index) wrongToken(l *lockIndex, known int, ret *Event) string {
 	}
 	// A holder that never learned of its grant has a token that is not in the history.
 	for _, at := range l.grants[max(0, known-4):min(len(l.grants), known+16)] {
-		if g := &x.grants[at]; g.token == ret.Token && g.mode == Exclusive && int(g.client) != ret.Holder-1 {
+		if g := &x.grants[at]; g.token == ret.Token && g.mode == Exclusive && int(g.client) != ret.Holder-1 && l.inEpoch(g, l.epoch(ret.At)) {
 			return fmt.Sprintf("reported that c%d holds it with token %d, which belongs to c%d (grant %d)", ret.Holder-1, ret.Token, g.client, g.id)
 		}
 	}

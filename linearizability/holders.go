@@ -19,21 +19,31 @@ import (
 //	c4              |===============|    two holders: too many until c1 ends
 func (c *Checker) fewHolders(p *Params) Property {
 	x := &c.index
-	worst, most, count := []stretch(nil), int64(0), 0
+	worst, most, count := []stretch(nil), noOverlap.size, 0
+	allButOne, distinct := p.Promises, p.Promises
+	allButOne.Holders--
+	distinct.NoRetake = true
 	for lock := range x.locks {
 		c.stretches = x.stretchesOf(c.stretches[:0], int32(lock))
 		var held []stretch // the last to end is first
+		var full []stretch // when no place was left
 		for _, s := range c.stretches {
 			held = slices.DeleteFunc(held, func(h stretch) bool { return h.to <= s.from })
 			if others := beside(held, s, &p.Promises); others != nil {
 				count++
-				if size := min(s.to, others[len(others)-1].to) - s.from; size > most {
+				if size := min(s.to, others[len(others)-1].to, x.end) - s.from; size > most {
 					worst, most = slices.Concat(others, []stretch{s}), size
 				}
+			} else if !p.Promises.NoRetake && beside(held, s, &distinct) != nil {
+				x.tally.count(exemptOwnLease)
+			}
+			if others := beside(held, s, &allButOne); others != nil {
+				full = append(full, stretch{from: s.from, to: min(s.to, others[len(others)-1].to)})
 			}
 			at, _ := slices.BinarySearchFunc(held, s, func(a, b stretch) int { return cmp.Compare(b.to, a.to) })
 			held = slices.Insert(held, at, s)
 		}
+		x.countContenders(&x.locks[lock], full, true)
 	}
 	if count == 0 {
 		return Property{Verdict: OK, Detail: fmt.Sprintf("never more than %d holders in %s", p.Promises.Holders, humanize.Counted(len(x.grants), "grant"))}

@@ -56,7 +56,13 @@ func TestTheHoldersOfASemaphoreAreCounted(t *testing.T) {
 		}
 		beliefs, want := plainBeliefs(h), OK
 		for _, b := range beliefs {
-			if b.to > b.from && plainlyTooMany(beliefs, b.from, p.Promises.Holders, retakes) {
+			among := beliefs
+			if b.to == b.from { // an instant meets only the beliefs that began before it
+				among = slices.DeleteFunc(slices.Clone(beliefs), func(o plainBelief) bool { return o.from >= b.from })
+				b.to++
+				among = append(among, b)
+			}
+			if plainlyTooMany(among, b.from, p.Promises.Holders, retakes) {
 				want = Violation
 			}
 		}
@@ -83,7 +89,7 @@ func TestASemaphoreIsNotJudgedAsALockWithOneHolder(t *testing.T) {
 			t.Errorf("%s: %v: %s", name, property.Verdict, property.Detail)
 		}
 	}
-	if property, _ := v.Property(MutualExclusion); property.Verdict != OK {
+	if property, _ := v.Property(MutualExclusion); property.Verdict == Violation {
 		t.Errorf("two holders of two: %s", property.Detail)
 	}
 	p.Promises.Tokens = false

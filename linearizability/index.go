@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -40,7 +41,9 @@ type grant struct {
 	renewFailCall, renewFail int64
 	// release is the invoke, released the return, releaseUntil its Until.
 	release, released, releaseUntil int64
-	expire, lost, crash             int64
+	// releaseSettled is the last time at which the release may take effect.
+	releaseSettled      int64
+	expire, lost, crash int64
 	// closed is when the client was closed after the lease had ended by its own clock.
 	closed int64
 
@@ -51,11 +54,12 @@ type grant struct {
 	renewOpenAt, renewFailedAt int32
 	releaseAt                  int32
 	mode                       Mode
-	endOp                      Op    // what ended the belief, OpInvalid if nothing did
-	releasePhase               Phase // PhaseInvalid: not released; Invoke: still open
-	again                      bool  // it may be a lease that its client already had
-	loose                      bool  // something other than its own release may have ended it
-	renews                     bool  // the lock renews it automatically
+	endOp                      Op        // what ended the belief, OpInvalid if nothing did
+	releasePhase               Phase     // PhaseInvalid: not released; Invoke: still open
+	again                      bool      // it may be a lease that its client already had
+	loose                      bool      // something other than its own release may have ended it
+	doubt                      exemption // why it may have ended before its lease did and before its release
+	renews                     bool      // the lock renews it automatically
 }
 
 // try is an acquire that failed or is indeterminate, or an inspect.
@@ -63,6 +67,7 @@ type try struct {
 	call, ret int64 // ret is never if the outcome is unknown
 	answered  int64 // when the client got an answer or stopped waiting for one
 	until     int64
+	settled   int64 // if the outcome is unknown: when it can no longer affect other calls
 	client    int32
 	holder    int32 // client, -1 if none
 	callAt    int32
@@ -73,6 +78,9 @@ type try struct {
 	inspect   bool // it is an inspect
 }
 
+// appliedBy returns the time by which an indeterminate acquire took the lock, if it did.
+func (t *try) appliedBy() int64 { return cmp.Or(t.until, t.settled) }
+
 // lockIndex is the part of the history that concerns one lock, in the order of returns.
 type lockIndex struct {
 	name   string
@@ -80,6 +88,8 @@ type lockIndex struct {
 	tries  []try
 	// tampered are the times at which its record was changed from outside.
 	tampered []int64
+	// damaged has the period that each of these changes may affect.
+	damaged []period
 }
 
 type openAcquire struct {
@@ -152,6 +162,8 @@ type index struct {
 	crashes   []crashEffect
 	// end is when recording stopped.
 	end int64
+	// partial: the history continues after end, so open calls may still return.
+	partial bool
 
 	byGrant   table
 	byProcess table
@@ -168,8 +180,8 @@ type index struct {
 	shortestBelief int64
 	// keeps is how long after an extension a lease can certainly not be lost.
 	keeps int64
-	// crashed is the time of each client's last crash.
-	crashed []int64
+	// crashed lists the crash events of each client.
+	crashed [][]int32
 	// early are the losses reported before the lease can have ended.
 	early []earlyLoss
 	// lost are the intervals in which clients were stopped or the host was stalled, sorted by
@@ -178,6 +190,12 @@ type index struct {
 	late int64
 	// calls are all calls that returned, followed by those that did not.
 	calls []call
+	// aborted are the calls that a crash ended. Their ret is the crash.
+	aborted []call
+	// reconnects are the grants by which a call with an unknown outcome is settled.
+	reconnects []int32
+	// tally is that of the property that is being checked.
+	tally tally
 	// beliefs are those that ended and were resumed later.
 	beliefs []belief
 	// closing is each client's last close.
@@ -202,7 +220,8 @@ func (x *index) reset() {
 	x.beliefs = x.beliefs[:0]
 	x.closing = x.closing[:0]
 	x.early = x.early[:0]
-	x.crashed = x.crashed[:0]
+	x.crashed = resetLists(x.crashed)
+	x.aborted, x.reconnects = x.aborted[:0], x.reconnects[:0]
 	x.open.reset()
 	x.believing, x.living = resetLists(x.believing), resetLists(x.living)
 	for i := range x.untold {
@@ -239,7 +258,7 @@ func (x *index) build(p *Params, h History) error {
 	}
 	x.end = max(last, int64(p.End))
 	x.finish()
-	x.leases(&p.Promises)
+	x.leases(p)
 	return nil
 }
 

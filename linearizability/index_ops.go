@@ -186,16 +186,20 @@ func (x *index) crash(i int, e *Event) {
 		x.crashes = append(x.crashes, crashEffect{event: int32(i), lock: g.lock, belief: true})
 	}
 	x.believing[e.Client] = x.believing[e.Client][:0]
-	x.open.crash(e.Client)
-	for len(x.crashed) <= e.Client {
-		x.crashed = append(x.crashed, unset)
+	x.crashed = listOf(x.crashed, e.Client)
+	x.crashed[e.Client] = append(x.crashed[e.Client], int32(i))
+	for k := len(x.open.clients) - 1; k >= 0; k-- {
+		if x.open.clients[k] == e.Client {
+			x.neverReturned(x.open.events[k], -1)
+			x.open.remove(k)
+		}
 	}
-	x.crashed[e.Client] = e.At
 	for _, at := range x.living[e.Client] {
 		p := &x.processes[at]
 		p.crashed = true
 		for _, o := range p.open {
 			x.crashes = append(x.crashes, crashEffect{event: int32(i), lock: o.lock})
+			x.neverReturned(o.at, x.gaveUpBy(&o, &x.h[o.at]))
 		}
 		x.abandon(p, e.At)
 	}
@@ -214,21 +218,16 @@ func (x *index) finish() {
 	for i := range x.grants {
 		g := &x.grants[i]
 		// After a release, a renewal of the grant need not return any more.
-		if g.renewOpen != unset && g.releasePhase == PhaseInvalid && !x.died(&x.h[g.renewOpenAt]) {
-			x.returned(g.renewOpenAt, -1, -1)
+		if g.renewOpen != unset && g.releasePhase == PhaseInvalid {
+			x.neverReturned(g.renewOpenAt, -1)
 		}
-		if g.releasePhase == Invoke && !x.died(&x.h[g.releaseAt]) {
-			x.returned(g.releaseAt, -1, -1)
+		if g.releasePhase == Invoke {
+			x.neverReturned(g.releaseAt, -1)
 		}
 	}
 	for _, at := range x.open.events {
 		x.returned(at, -1, -1)
 	}
-}
-
-// died reports whether the client of e crashed after it.
-func (x *index) died(e *Event) bool {
-	return e.Client < len(x.crashed) && x.crashed[e.Client] >= e.At
 }
 
 // abandon turns the open acquires of a process into indeterminate ones, at the time at which

@@ -68,11 +68,11 @@ func (r *renewals) gap(at int32, now int64, i int) {
 		return
 	}
 	r.judged++
-	if to-from <= r.every {
-		return
+	if to-from <= r.every && (i < 0 || to < now) {
+		return // the belief ended before a renewal was due
 	}
-	due := r.x.due(g.client, from, r.every)
-	if to <= due {
+	due, missed := r.x.overdue(g.client, from, to, r.every, notExempt)
+	if !missed {
 		return
 	}
 	if r.count++; r.count == 1 || to-due > r.to-r.due {

@@ -41,14 +41,19 @@ func (c *Checker) leaseKept(_ context.Context, p *Params) Property {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a lease may be lost at any time"}
 	}
 	count, first := 0, earlyLoss{}
+	excused := map[int32]exemption{}
 	for _, l := range x.early {
-		if x.lossExcused(l) {
+		if why := x.lossExcused(l, &p.Promises); why != notExempt {
+			excused[l.grant] = why
 			continue
 		}
 		if count == 0 {
 			first = l
 		}
 		count++
+	}
+	for i := range x.grants {
+		x.tally.count(excused[int32(i)])
 	}
 	if count == 0 {
 		return Property{Verdict: OK, Detail: "no valid lease was reported lost in " + humanize.Counted(len(x.grants), "grant")}
@@ -71,29 +76,29 @@ func (c *Checker) leaseKept(_ context.Context, p *Params) Property {
 	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: e.At, Count: count, Size: end - e.At, Events: rising(events)}
 }
 
-// lossExcused reports whether something else may have ended the lease: another grant, an
+// lossExcused says what else may have ended the lease: another grant, an
 // indeterminate acquire, or a change of the record from outside. Whether that was correct
 // is judged by other properties.
-func (x *index) lossExcused(loss earlyLoss) bool {
+func (x *index) lossExcused(loss earlyLoss, p *Promises) exemption {
 	g, at := &x.grants[loss.grant], x.h[loss.at].At
 	l := &x.locks[g.lock]
-	if g.loose || g.retaken != unset && g.retaken <= at {
-		return true // it may have ended with the client's other grant of the lock
+	switch {
+	case orNever(l.tamperedFrom(g.sent)) <= at:
+		return exemptTampered
+	case min(g.expiry, orNever(g.retaken)) <= at:
+		return exemptOwnLease
 	}
-	if t := l.tamperedFrom(g.sent); t != unset && t <= at {
-		return true
-	}
-	for _, k := range l.grants {
+	for _, k := range l.grants[x.answeredBefore(l, loss.extended):x.answeredBefore(l, at+1)] {
 		other := &x.grants[k]
-		if k != loss.grant && other.ok >= g.sent && other.ok <= at && (g.mode == Exclusive || other.mode == Exclusive) {
-			return true
+		earlier := p.Tokens && other.token != 0 && other.token < g.token && other.ok < g.ok
+		if k != loss.grant && !earlier && (g.mode == Exclusive || other.mode == Exclusive) {
+			return exemptOtherGrant
 		}
 	}
 	for i := range l.tries {
-		t := &l.tries[i]
-		if !t.failed && t.call <= at && (t.until == 0 || t.until >= g.sent) {
-			return true
+		if t := &l.tries[i]; !t.failed && t.call <= at && t.appliedBy() >= loss.extended {
+			return exemptUnknownOutcome
 		}
 	}
-	return false
+	return notExempt
 }

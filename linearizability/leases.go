@@ -33,34 +33,109 @@ func (x *index) endsBelief(i int, g *grant) bool {
 	return found && x.beliefs[k].endAt == int32(i)
 }
 
-// leases derives the earliest time at which each grant may have expired: after the shortest
-// lease promised, or when the record was changed from outside.
-func (x *index) leases(p *Promises) {
+// leases derives the earliest time at which each grant may have ended without its release:
+// after the shortest lease promised, when the record was changed from outside, or through
+// another call of its own client.
+func (x *index) leases(p *Params) {
 	slices.SortFunc(x.beliefs, func(a, b belief) int { return cmp.Compare(a.endAt, b.endAt) })
-	lease := p.shortestLease()
+	lease := p.Promises.shortestLease()
+	lost := slices.Concat(x.lost, p.Disturbed)
+	slices.SortFunc(lost, func(a, b Interval) int { return cmp.Compare(a.From, b.From) })
 	for i := range x.locks {
 		l := &x.locks[i]
+		x.findDamage(l)
+		x.settle(l, p, lost)
 		for _, at := range l.grants {
 			g := &x.grants[at]
 			g.expiry = min(never, g.extended+lease)
-			if g.tampered = l.tamperedFrom(g.extended); g.tampered != unset {
-				g.expiry, g.loose = min(g.expiry, g.tampered), true
+			if g.tampered = l.tamperedFrom(g.extended); g.tampered != unset && g.tampered <= x.lastAnswer(g) {
+				g.mayEnd(g.tampered, exemptTampered)
 			}
 		}
-		if !p.NoRetake {
-			x.retakes(l, p)
-			x.unanswered(l)
+		if !p.Promises.NoRetake {
+			x.retakes(l, &p.Promises)
 		}
 	}
 }
 
-// tamperedFrom returns the first time, at or after the given one, at which the lock's record
-// was changed from outside, or unset.
-func (l *lockIndex) tamperedFrom(at int64) int64 {
-	if k, _ := slices.BinarySearch(l.tampered, at); k < len(l.tampered) {
-		return l.tampered[k]
+// settle bounds the time in which the acquires and releases of a lock that have an unknown
+// outcome may affect other calls: for one TTL of undisturbed time after the caller stopped
+// waiting. If the history does not say who was disturbed, the client counts as disturbed until
+// its next grant or HealAt, whichever is first. Without a TTL the bound is its next grant.
+func (x *index) settle(l *lockIndex, p *Params, lost []Interval) {
+	settled := func(client int32, from int64) int64 {
+		switch {
+		case p.TTL == 0:
+			from = x.reconnected(l, client, from, x.end)
+		case len(p.Disturbed) == 0:
+			from = x.reconnected(l, client, from, int64(p.HealAt))
+		}
+		return running(lost, int(client), from, int64(p.TTL)+x.late)
 	}
-	return unset
+	for i := range l.tries {
+		if t := &l.tries[i]; !t.failed {
+			t.settled = settled(t.client, max(t.answered, t.until))
+		}
+	}
+	for _, at := range l.grants {
+		switch g := &x.grants[at]; {
+		case g.releasePhase == Invoke:
+			g.releaseSettled = settled(g.client, x.timeOrEnd(x.crashAfter(g.releaseAt)))
+		case g.releasePhase != Info:
+			g.releaseSettled = g.released
+		case g.releaseUntil == 0:
+			g.releaseSettled = settled(g.client, g.released)
+		default:
+			g.releaseSettled = g.releaseUntil
+		}
+	}
+}
+
+// reconnected returns when a client was first granted a lock that it requested at from or
+// later, but no time after limit or before from.
+func (x *index) reconnected(l *lockIndex, client int32, from, limit int64) int64 {
+	for _, at := range l.grants[x.answeredBefore(l, from):] {
+		g := &x.grants[at]
+		if g.ok >= limit {
+			break
+		}
+		if g.client == client && g.sent >= from {
+			x.reconnects = append(x.reconnects, at)
+			return g.ok
+		}
+	}
+	return max(from, limit)
+}
+
+// lastAnswer returns the time of the last answer about a grant that was released, after which
+// nothing can excuse it. For other grants it returns never.
+func (x *index) lastAnswer(g *grant) int64 {
+	if g.releasePhase != Ok {
+		return never
+	}
+	return max(g.released, x.confirmed(g))
+}
+
+// confirmed returns when the request sent at g.extended was answered.
+func (x *index) confirmed(g *grant) int64 { return x.h[max(g.okAt, g.renewedAt)].At }
+
+// mayEnd notes that something other than its release may have ended g from a given time on.
+func (g *grant) mayEnd(from int64, why exemption) {
+	g.doubted(from, why)
+	g.expiry, g.loose = min(g.expiry, from), true
+}
+
+// mayBeRetaken notes that g's client may have acquired the same lease again from a given time on.
+func (g *grant) mayBeRetaken(from int64, why exemption) {
+	g.doubted(from, why)
+	g.retaken = min(orNever(g.retaken), from)
+}
+
+// doubted records the reason for a doubt that begins while g would otherwise exclude others.
+func (g *grant) doubted(from int64, why exemption) {
+	if from < min(g.expiry, orNever(g.retaken), orNever(g.release)) {
+		g.doubt = why
+	}
 }
 
 // retakes finds the grants that may be a lease that their client already had. From then on
@@ -69,66 +144,54 @@ func (l *lockIndex) tamperedFrom(at int64) int64 {
 //	grant 1  |======= paused ... - - - - release|
 //	grant 2                |=====================?
 func (x *index) retakes(l *lockIndex, p *Promises) {
-	// For each client: its last grant, and the intervals in which older ones may have been
-	// released.
-	type time struct{ from, to int64 }
-	last, freed := map[int32]*grant{}, map[int32][]time{}
+	grants, unknown := map[int32][]*grant{}, map[int32][]*try{}
 	for _, at := range l.grants {
 		g := &x.grants[at]
-		before := last[g.client]
-		last[g.client] = g
-		if before == nil {
-			continue
-		}
-		if before.releasePhase == Ok && p.Release >= ReleaseProvesGone && before.released < g.sent {
-			delete(freed, g.client) // that lease was over, with all its grants
-			continue
-		}
-		before.retaken, g.again = g.sent, true
-		if from, to, released := before.releasing(); released {
-			freed[g.client] = append(freed[g.client], time{from, to})
-		}
-		for _, r := range freed[g.client] {
-			if r.to >= g.sent {
-				g.loose = true
-				g.expiry = min(g.expiry, max(r.from, g.sent))
-			}
-		}
+		grants[g.client] = append(grants[g.client], g)
 	}
-}
-
-// unanswered lets each grant of a client end at any time after an indeterminate acquire of
-// the same client began: that acquire may have taken the same lease, and may release it.
-func (x *index) unanswered(l *lockIndex) {
-	byClient := map[int32][]*try{}
 	for i := range l.tries {
 		if t := &l.tries[i]; !t.failed {
-			byClient[t.client] = append(byClient[t.client], t)
+			unknown[t.client] = append(unknown[t.client], t)
 		}
 	}
-	for _, at := range l.grants {
-		g := &x.grants[at]
-		for _, t := range byClient[g.client] {
-			from := max(t.call, g.sent)
-			if g.retaken == unset || from < g.retaken {
-				g.retaken = from
+	for client, own := range grants { // clients do not affect each other, so any order will do
+		first := 0 // the oldest grant that may be the same lease as g
+		for k, g := range own {
+			older := own[first:k]
+			switch {
+			case k+1 == len(own):
+			case g.releasePhase == Ok && p.Release >= ReleaseProvesGone && g.released < own[k+1].sent:
+				first = k + 1 // that lease was over, with all its grants
+			default:
+				g.mayBeRetaken(own[k+1].sent, exemptOwnLease)
+				own[k+1].again = true
 			}
-			g.again, g.loose = true, true
+			// A successful renewal clears the doubts before it, unless it may have renewed a
+			// lease that the client acquired since.
+			x.ownCalls(g, g.extended, older, unknown[client])
+			if orNever(g.retaken) <= x.confirmed(g) {
+				x.ownCalls(g, g.sent, older, unknown[client])
+			}
 		}
 	}
 }
 
-// releasing returns the interval in which a release of g, if any, was applied.
-func (g *grant) releasing() (from, to int64, released bool) {
-	switch {
-	case g.releasePhase == PhaseInvalid || g.releaseUntil < 0:
-		return 0, 0, false
-	case g.releasePhase == Ok || g.releasePhase == Fail:
-		return g.release, g.released, true
-	case g.releaseUntil > 0:
-		return g.release, g.releaseUntil, true
+// ownCalls lets g end early because of calls of its client that may take effect at since or
+// later: the release of an older grant, or an acquire with an unknown outcome, which may take
+// the same lease and release it in the background.
+func (x *index) ownCalls(g *grant, since int64, older []*grant, unknown []*try) {
+	last := x.lastAnswer(g)
+	for _, o := range older {
+		if o.releaseSettled >= since && o.release <= last {
+			g.mayEnd(max(o.release, g.sent), exemptOwnLease)
+		}
 	}
-	return g.release, never, true
+	for _, t := range unknown {
+		if t.settled >= since && t.call <= last {
+			g.mayBeRetaken(max(t.call, g.sent), exemptUnknownOutcome)
+			g.again, g.loose = g.again || t.call <= g.ok, true
+		}
+	}
 }
 
 // proof returns what a successful release of g proves.

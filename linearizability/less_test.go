@@ -34,9 +34,12 @@ func plainBeliefs(h History) []plainBelief {
 			if e.Op == OpAcquire {
 				modes[e.Grant] = e.Mode
 			}
-			all = append(all, plainBelief{from: e.At, to: h[len(h)-1].At, client: e.Client, mode: modes[e.Grant], grant: e.Grant})
+			all = append(all, plainBelief{from: e.At, to: never, client: e.Client, mode: modes[e.Grant], grant: e.Grant})
 			open[e.Grant] = len(all)
 		case e.Op == OpExpire, e.Op == OpLost, e.Op == OpRelease && e.Phase == Invoke:
+			if k := open[e.Grant]; k > 0 && e.Op != OpRelease && all[k-1].from == e.At {
+				all[k-1].from = never // it was never valid
+			}
 			end(e.Grant, e.At)
 		case e.Op == OpCrash:
 			for grant, k := range open {
@@ -46,7 +49,7 @@ func plainBeliefs(h History) []plainBelief {
 			}
 		}
 	}
-	return all
+	return slices.DeleteFunc(all, func(b plainBelief) bool { return b.from == never })
 }
 
 // withMore puts what genHistory leaves out into a history: whatever may happen beside

@@ -33,6 +33,7 @@ func (c *Checker) lockLinearizability(ctx context.Context, p *Params) Property {
 	for lock := range x.locks {
 		x.partOf(&c.lin.part, int32(lock), p)
 		answers += len(c.lin.part.holds) + len(x.locks[lock].tries)
+		c.countAnswers(&x.locks[lock], &p.Promises)
 		if c.lin.greedyOrder(&c.lin.part).why == noConflict {
 			continue
 		}
@@ -48,6 +49,35 @@ func (c *Checker) lockLinearizability(ctx context.Context, p *Params) Property {
 		return unknown
 	}
 	return Property{Verdict: OK, Detail: "the answers to " + humanize.Counted(answers, "acquire") + " are linearizable"}
+}
+
+// countAnswers counts the acquires of a lock whose answers had to fit an earlier grant. If
+// neither tokens nor releases prove anything, only those during a lease had to.
+func (c *Checker) countAnswers(l *lockIndex, p *Promises) {
+	x := &c.index
+	c.stretches = c.stretches[:0]
+	for _, at := range l.grants {
+		g := &x.grants[at]
+		switch {
+		case g.doubt != notExempt:
+			x.tally.count(g.doubt)
+		case g.releasePhase == Info || g.releasePhase == Invoke:
+			x.tally.count(exemptUnknownOutcome)
+		case g.releasePhase == Fail && !g.answeredByLock(p):
+			x.tally.count(exemptMayHaveExpired)
+		}
+		to := g.hold(at, p).endLo
+		if c.lin.part.tokens && g.token != 0 || g.doubt == notExempt && g.releasePhase == Ok && p.Release != ReleaseProvesNothing {
+			to = never
+		}
+		switch {
+		case to > g.ok:
+			c.stretches = append(c.stretches, stretch{g.ok, to, at, g.client, g.mode})
+		case g.doubt == notExempt && g.expiry <= g.ok:
+			x.tally.count(exemptMayHaveExpired)
+		}
+	}
+	x.countContenders(l, c.stretches, p.NoRetake)
 }
 
 // decide judges a lock for which greedyOrder found a conflict.

@@ -26,6 +26,7 @@ type stall struct {
 	granted bool // there was a grant after the healing
 	wanted  bool
 	idle    idlePlace
+	demands []int32 // positions in watch.demands
 }
 
 // demand is one client's demand for one lock: the number of open acquires, the time since
@@ -82,7 +83,11 @@ func (c *Checker) liveness(_ context.Context, p *Params) Property {
 				if crashes[0].belief {
 					s.disbelieve(i, e.At)
 				} else {
-					w.demand(crashes[0].lock, e.Client).stop(e.At)
+					d := w.demand(crashes[0].lock, e.Client)
+					if found := w.long(d, e.At); found != nil {
+						return w.property(found)
+					}
+					d.stop(e.At)
 					s.idle.open--
 				}
 				if found := w.idles(crashes[0].lock, i, e.At); found != nil {
@@ -112,7 +117,7 @@ func (w *watch) advance(i int, e *Event) *longStall {
 		at, _ := w.x.byGrant.get(e.Grant)
 		switch g := &w.x.grants[at]; {
 		case e.Op == OpResume:
-			s.believers++
+			return w.taken(lock, e.At)
 		case w.x.endsBelief(i, g):
 			s.disbelieve(i, e.At)
 		}
@@ -127,15 +132,37 @@ func (w *watch) advance(i int, e *Event) *longStall {
 	found := w.long(d, e.At)
 	if found != nil {
 		found.events = rising(append(found.events, i))
+		return found
 	}
 	s.wanted = s.wanted || e.At >= w.heal
 	d.stop(e.At)
 	s.idle.open--
-	if e.Phase == Ok {
-		s.believers++
-		s.granted = s.granted || e.At >= w.heal
+	switch {
+	case e.Phase != Ok:
+		return nil
+	case e.At < w.heal:
+		w.x.tally.count(exemptDisturbed)
+	default:
+		w.x.tally.count(notExempt)
+		s.granted = true
 	}
-	return found
+	return w.taken(lock, e.At)
+}
+
+// taken notes the start of a belief. That ends the stall of all who wait for the lock, and it
+// returns one that was longer than the bound.
+func (w *watch) taken(lock int32, now int64) *longStall {
+	s := &w.stalls[lock]
+	for _, at := range s.demands {
+		if now-s.free <= w.bound {
+			break
+		}
+		if found := w.long(&w.demands[at], now); found != nil {
+			return found
+		}
+	}
+	s.believers++
+	return nil
 }
 
 func (w *watch) demand(lock int32, client int) *demand {
@@ -144,6 +171,7 @@ func (w *watch) demand(lock int32, client int) *demand {
 	if !ok {
 		at = int32(len(w.demands))
 		w.byPair[pair] = at
+		w.stalls[lock].demands = append(w.stalls[lock].demands, at)
 		w.demands = append(w.demands, demand{from: unset, lock: lock})
 	}
 	return &w.demands[at]
@@ -195,7 +223,10 @@ func (w *watch) long(d *demand, now int64) *longStall {
 		from, at = s.free, s.freeAt
 	}
 	from = max(from, w.heal)
-	if now-from <= w.bound || now <= w.x.due(everyClient, from, w.bound) {
+	if now-from <= w.bound {
+		return nil
+	}
+	if _, missed := w.x.overdue(everyClient, from, now, w.bound, notExempt); !missed {
 		return nil
 	}
 	return &longStall{lock: d.lock, from: from, to: now, events: []int{at}}
@@ -211,6 +242,7 @@ func (w *watch) judge() Property {
 		}
 		s := &w.stalls[d.lock]
 		s.wanted = s.wanted || d.open > 0
+		x.tally[exemptRunEnded] += d.open
 	}
 	judged, short := 0, int32(-1)
 	for at := range w.stalls {

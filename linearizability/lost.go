@@ -34,6 +34,22 @@ func (x *index) due(client int32, from, d int64) int64 {
 	return running(x.lost, int(client), from, min(d, maxTime)+x.late)
 }
 
+// overdue counts one case of something that a client had the time d for, and that lasted from
+// one time to another. It returns the deadline and whether that was missed. If it took no more
+// than d, the case is counted as early says.
+func (x *index) overdue(client int32, from, to, d int64, early exemption) (due int64, missed bool) {
+	if to-from <= d {
+		x.tally.count(early)
+		return from + d, false
+	}
+	if due = x.due(client, from, d); to <= due {
+		x.tally.count(exemptStalled)
+		return due, false
+	}
+	x.tally.count(notExempt)
+	return due, true
+}
+
 // stalled returns for how long the host was stalled between two times.
 func (x *index) stalled(from, to int64) int64 {
 	sum := int64(0)

@@ -9,10 +9,10 @@ import (
 
 // notices summarizes the losses and when they were reported.
 type notices struct {
-	due, open, late int
-	worst, taker    *grant
-	worstSize       int64
-	worstDeadline   int64
+	late          int
+	worst, taker  *grant
+	worstSize     int64
+	worstDeadline int64
 }
 
 // lossNotice checks that a holder is told of its loss at most NoticeSlack after its lease
@@ -44,8 +44,8 @@ func (c *Checker) lossNotice(_ context.Context, p *Params) Property {
 			case g.mode == Shared:
 				rival = nextExclusive
 			}
-			if loss, taker := g.loss(rival); loss != unset {
-				n.judge(x, g, taker, x.due(g.client, loss, int64(p.NoticeSlack)))
+			if loss, taker := x.loss(g, rival); loss != unset {
+				n.judge(x, g, taker, loss, int64(p.NoticeSlack))
 			}
 			next = g
 			if g.mode == Exclusive {
@@ -54,9 +54,9 @@ func (c *Checker) lossNotice(_ context.Context, p *Params) Property {
 		}
 	}
 	if n.late == 0 {
-		detail := fmt.Sprintf("losses reported in time: %d", n.due)
-		if n.open > 0 {
-			detail += fmt.Sprintf("; the run ended before %d more were due", n.open)
+		detail := fmt.Sprintf("losses reported in time: %d", x.tally[notExempt]+x.tally[exemptStalled])
+		if open := x.tally[exemptRunEnded]; open > 0 {
+			detail += fmt.Sprintf("; the run ended before %d more were due", open)
 		}
 		return Property{Verdict: OK, Detail: detail}
 	}
@@ -65,39 +65,36 @@ func (c *Checker) lossNotice(_ context.Context, p *Params) Property {
 
 // loss returns when g was lost, or unset if its holder need not be told. That is the end of
 // its validity or, without one, the time of the next conflicting grant, its rival.
-func (g *grant) loss(rival *grant) (at int64, taker *grant) {
-	at = g.expire
-	if rival != nil && (rival.again && rival.client == g.client || g.tampered != unset && g.tampered <= rival.ok) {
-		// The client acquired its own lease again; or the rival was granted because the
-		// record was changed from outside, which the holder learns when it renews.
-		rival = nil
-	}
-	if at == unset && rival != nil {
+func (x *index) loss(g, rival *grant) (at int64, taker *grant) {
+	if at = g.expire; at == unset && rival != nil {
 		at, taker = rival.ok, rival
 	}
-	for _, over := range []int64{g.release, g.crash, g.lost} {
-		if over != unset && over <= at {
-			return unset, nil
-		}
+	switch {
+	case orNever(earliest(g.release, g.crash)) <= at:
+	case taker != nil && taker.again && taker.client == g.client:
+		x.tally.count(exemptOwnLease)
+	case taker != nil && orNever(g.tampered) <= at:
+		x.tally.count(exemptTampered) // the holder learns of that when it renews
+	default:
+		return at, taker
 	}
-	return at, taker
+	return unset, nil
 }
 
-func (n *notices) judge(x *index, g, taker *grant, deadline int64) {
-	told := earliest(g.lost, g.release, g.crash, g.closed)
-	switch {
-	case told != unset && told <= deadline:
-		n.due++
-		return
-	case told == unset && deadline >= x.end:
-		n.open++
+func (n *notices) judge(x *index, g, taker *grant, loss, slack int64) {
+	told, early := earliest(g.lost, g.release, g.crash, g.closed), exemptClientLeft
+	switch told {
+	case unset:
+		told, early = x.end, exemptRunEnded
+	case g.lost:
+		early = notExempt
+	}
+	deadline, missed := x.overdue(g.client, loss, told, slack, early)
+	if !missed {
 		return
 	}
 	n.late++
-	size := x.end - deadline
-	if told != unset {
-		size = told - deadline
-	}
+	size := told - deadline
 	if n.worst == nil || size > n.worstSize {
 		n.worst, n.taker, n.worstSize, n.worstDeadline = g, taker, size, deadline
 	}

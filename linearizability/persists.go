@@ -23,7 +23,16 @@ func (c *Checker) acquirePersists(_ context.Context, p *Params) Property {
 		if e.Op != OpAcquire || e.Try || k.ret < 0 {
 			continue
 		}
-		if x.h[k.ret].Phase == Ok || x.h[k.ret].Refused || k.gaveUp >= 0 || x.tamperedBy(e.Lock, x.h[k.ret].At) {
+		why, ret := notExempt, &x.h[k.ret]
+		persisted := ret.Phase == Ok || k.gaveUp >= 0
+		switch {
+		case persisted:
+		case ret.Refused:
+			why = exemptStoreRefused
+		case x.damagedDuring(e.Lock, e.At, ret.At):
+			why = exemptTampered // the lock may return an error for a foreign record
+		}
+		if !x.tally.count(why) || persisted {
 			judged++
 			continue
 		}
@@ -46,13 +55,6 @@ func (c *Checker) acquirePersists(_ context.Context, p *Params) Property {
 		return Property{Verdict: NotApplicable, Detail: "no acquire waited"}
 	}
 	return Property{Verdict: OK, Detail: humanize.Counted(judged, "waiting acquire") + " ended only when granted or given up"}
-}
-
-// tamperedBy reports whether a lock's record was changed from outside up to the given time:
-// the lock may return an error for a foreign record.
-func (x *index) tamperedBy(lock string, at int64) bool {
-	l := &x.locks[x.byName[lock]]
-	return len(l.tampered) > 0 && l.tampered[0] <= at
 }
 
 // quoted returns an event's detail as the end of a sentence.

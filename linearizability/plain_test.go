@@ -189,6 +189,7 @@ type plainState struct {
 // plainSearch tries everything.
 type plainSearch struct {
 	ops    []plainOp
+	lease  int64
 	tokens bool
 	retake bool // a client may be granted its own lease again
 	failed map[string]bool
@@ -198,7 +199,7 @@ type plainSearch struct {
 // plainVerdict says whether some order of the answers is that of a single lock.
 // Unknown: there were too many to try.
 func plainVerdict(p Params, h History) Status {
-	s := &plainSearch{ops: plainly(p, h), tokens: p.Promises.Tokens, retake: !p.Promises.NoRetake, failed: map[string]bool{}, budget: 60_000}
+	s := &plainSearch{ops: plainly(p, h), lease: int64(p.Promises.ShortestLease), tokens: p.Promises.Tokens, retake: !p.Promises.NoRetake, failed: map[string]bool{}, budget: 60_000}
 	if len(s.ops) > 64 {
 		return Unknown
 	}
@@ -231,6 +232,11 @@ func (s *plainSearch) from(st plainState) bool {
 	}
 	s.budget--
 	for i, op := range s.ops {
+		for _, t := range st.holders {
+			if op.kind == "expiry" && t.grant == op.grant {
+				op.lo = max(op.lo, t.lo+s.lease)
+			}
+		}
 		if st.done&(1<<i) != 0 || max(st.now, op.lo) > op.hi {
 			continue
 		}
@@ -265,6 +271,9 @@ func (s *plainSearch) outcomes(st plainState, op plainOp) []plainState {
 	without.holders = slices.DeleteFunc(slices.Clone(st.holders), func(t plainOp) bool { return t.client == op.client })
 	switch op.kind {
 	case "take", "indeterminate":
+		for _, t := range own {
+			op.lo = max(op.lo, t.lo) // a request that was overtaken does not shorten the lease
+		}
 		if next, ok := s.perform(without, op); ok {
 			all = append(all, next)
 		}

@@ -73,6 +73,8 @@ func TestOwnLeasesTakenAgainAreNeverWronglyAccused(t *testing.T) {
 	found := map[[2]Status]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genRetakes(t, rapid.IntRange(2, 20).Draw(t, "events"))
+		// The plain checker lets a call with an unknown outcome take effect at any time.
+		p.Disturbed = []Interval{{Client: everyClient, To: Forever}}
 		p.Promises.Release = genProof(t)
 		var c Checker
 		if err := c.load(&p, h); err != nil {
@@ -145,9 +147,9 @@ func TestSweepIsThatOfAllPairs(t *testing.T) {
 				if a.mode == Shared && b.mode == Shared || retakes && a.client == b.client {
 					continue
 				}
-				if size := min(a.to, b.to) - max(a.from, b.from); size > 0 {
+				if a.from < b.to && b.from < a.to {
 					count++
-					worst = max(worst, size)
+					worst = max(worst, min(a.to, b.to, h[len(h)-1].At)-max(a.from, b.from))
 				}
 			}
 		}

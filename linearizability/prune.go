@@ -50,6 +50,7 @@ func (part *lockPart) pruneUnderWay(x *index, l *lockIndex) {
 			kept = append(kept, n)
 		}
 	}
+	x.tally[exemptMayBeHeld] += len(part.named) - len(kept)
 	part.named = kept
 	slices.SortFunc(part.named, func(a, b naming) int { return cmp.Compare(a.at, b.at) })
 }

@@ -22,8 +22,10 @@ func (c *Checker) renewalOff(_ context.Context, p *Params) Property {
 	}
 	if judged == 0 || judged == len(x.grants) {
 		// Where no lease is said to renew itself, nobody may have written it down.
+		x.tally[exemptNotMeasured] = judged
 		return Property{Verdict: NotApplicable, Detail: "no lease was taken without renewal, beside others"}
 	}
+	x.tally[notExempt] = judged
 	property := Property{Verdict: OK, Detail: humanize.Counted(judged, "lease") + " without renewal, none renewed by the lock"}
 	for i := range x.h {
 		e := &x.h[i]

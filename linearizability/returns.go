@@ -20,43 +20,30 @@ func (c *Checker) callReturns(_ context.Context, p *Params) Property {
 	}
 	limit := int64(p.Promises.CallLimit)
 	w := worstCall{}
-	for i := range x.calls {
-		k := &x.calls[i]
+	for k := range x.allCalls {
 		from, bounded := x.keptUntil(k)
 		if !bounded {
 			continue
 		}
-		until := x.end
-		if k.ret >= 0 {
-			until = x.h[k.ret].At
-		}
-		switch late := until - from - limit; {
-		case late > 0:
-			if due := x.due(int32(x.h[k.at].Client), from, limit); until > due {
-				w.add(k, until-due, due)
-				continue
-			}
-			fallthrough
-		case k.ret >= 0:
-			w.judged++
-		default:
-			w.open++ // the run ended before it was due
+		until := x.timeOrEnd(k.ret)
+		if due, missed := x.overdue(int32(x.h[k.at].Client), from, until, limit, x.cutShort(k.ret)); missed {
+			w.add(k, until-due, due)
 		}
 	}
 	if w.count > 0 {
 		return x.callProperty(&w, p)
 	}
-	if w.judged == 0 {
+	if x.tally[notExempt] == 0 {
 		return Property{Verdict: NotApplicable, Detail: "no call was due before the run ended"}
 	}
-	return Property{Verdict: OK, Detail: fmt.Sprintf("%s returned within %s", humanize.Counted(w.judged, "call"), humanize.Time(limit))}
+	return Property{Verdict: OK, Detail: fmt.Sprintf("%s returned within %s", humanize.Counted(x.tally[notExempt], "call"), humanize.Time(limit))}
 }
 
 // worstCall collects the late calls and keeps the latest.
 type worstCall struct {
-	judged, open, count int
-	call                *call
-	late, due           int64
+	count     int
+	call      *call
+	late, due int64
 }
 
 func (w *worstCall) add(k *call, late, due int64) {
@@ -95,6 +82,9 @@ func (x *index) callProperty(w *worstCall, p *Params) Property {
 	if w.call.ret >= 0 {
 		until = x.h[w.call.ret].At
 		end = "returned at " + humanize.Time(until)
+		if x.h[w.call.ret].Op == OpCrash {
+			end = "had not returned when its client crashed at " + humanize.Time(until)
+		}
 		events = append(events, int(w.call.ret))
 	}
 	if w.call.gaveUp >= 0 && x.h[w.call.gaveUp].Lock == e.Lock {

@@ -18,24 +18,24 @@ func (c *Checker) starvation(_ context.Context, p *Params) Property {
 	}
 	judged, count, worst := 0, 0, 0
 	var worstCall *call
-	for i := range x.calls {
-		k := &x.calls[i]
+	for k := range x.allCalls {
 		e := &x.h[k.at]
 		if e.Op != OpAcquire || e.Try {
 			continue
 		}
-		from, to := max(e.At, int64(p.HealAt)), x.end
-		if k.ret >= 0 {
-			to = x.h[k.ret].At
-		}
-		if k.gaveUp >= 0 {
-			to = min(to, x.h[k.gaveUp].At)
+		from, to := max(e.At, int64(p.HealAt)), x.waitEnd(k)
+		if from > e.At {
+			x.tally.count(exemptDisturbed)
 		}
 		if to <= from {
 			continue
 		}
 		judged++
-		if n := x.grantsToOthers(e, from, to, most); n > most {
+		n := x.grantsToOthers(e, from, to, most)
+		if n > 0 {
+			x.tally.count(notExempt)
+		}
+		if n > most {
 			count++
 			if n > worst {
 				worst, worstCall = n, k

@@ -40,7 +40,10 @@ type Stream struct {
 	past           past
 	// properties are the worst results so far.
 	properties []Property
-	coverage   Coverage
+	// evidence is the sum of the parts so far, and repeated that of their contexts, which it
+	// contains twice.
+	evidence, repeated [propertyCount]Evidence
+	coverage           Coverage
 	// malformed and why say why the rest of the history is not judged, "" if it is.
 	malformed, why string
 	// sample is the part in which a property was first found violated.
@@ -103,9 +106,11 @@ func (s *Stream) Finish(ctx context.Context) (Verdict, Coverage) {
 		p := Property{Name: of.name, Class: of.class, Detail: "malformed history: " + s.malformed}
 		if s.malformed == "" {
 			p = s.whole(s.properties[i])
+			p.Evidence = s.evidence[i].minus(s.repeated[i])
 		}
 		v.add(p, &s.params.Promises)
 	}
+	v.conclude()
 	return v, s.coverage
 }
 
@@ -141,7 +146,9 @@ func (s *Stream) load(p *Params) bool {
 // judge judges the part and, if it is not the last, prepares the next one.
 func (s *Stream) judge(ctx context.Context, last bool) {
 	p := s.params
-	if !last || s.why != "" {
+	partial := !last || s.why != ""
+	s.checker.index.partial, s.other.index.partial = partial, true
+	if partial {
 		p.End = 0 // with the last event of the part
 	}
 	if !s.load(&p) {
@@ -169,6 +176,7 @@ func (s *Stream) merge(p *Params, found []Property, last bool) {
 	}
 	for i := range found {
 		now, before := &found[i], &s.properties[i]
+		s.evidence[i] = s.evidence[i].Plus(now.Evidence)
 		if now.Name == TokenOrder && now.Verdict == OK && !last && len(s.checker.index.grants) == 0 {
 			now.Verdict = Unknown // later grants may all be without a token
 		}
@@ -227,6 +235,9 @@ func (s *Stream) proceed(ctx context.Context, p *Params) {
 		v := Verdict{}
 		if s.other.judge(ctx, p, &v); s.accuses(v.Properties) && !whole {
 			continue
+		}
+		for i := range v.Properties {
+			s.repeated[i] = s.repeated[i].Plus(v.Properties[i].Evidence)
 		}
 		counted := s.other.covered(p)
 		s.coverage.uncount(&counted)

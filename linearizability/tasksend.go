@@ -18,12 +18,12 @@ func (c *Checker) tasksEnd(_ context.Context, p *Params) Property {
 	type left struct{ closed, at int }
 	var open []left
 	closes := map[int]int{} // the last of each client
-	count := 0
+	count, clean := 0, 0    // clean: closes that left no tasks
 	worst := Property{}
-	judge := func(l left, to int64) {
-		e := &x.h[l.at]
-		due := x.due(int32(e.Client), e.At, int64(p.Promises.TasksEnd))
-		if to <= due {
+	judge := func(l left, end int32) {
+		e, to := &x.h[l.at], x.timeOrEnd(end)
+		due, missed := x.overdue(int32(e.Client), e.At, to, int64(p.Promises.TasksEnd), x.cutShort(end))
+		if !missed {
 			return
 		}
 		if count++; to-due > worst.Size {
@@ -36,22 +36,25 @@ func (c *Checker) tasksEnd(_ context.Context, p *Params) Property {
 		switch e := &x.h[i]; {
 		case e.Op == OpClose && e.Phase != Invoke:
 			closes[e.Client] = i
+			clean++
 		case e.Op == OpTasks && e.Phase == Invoke:
 			open = append(open, left{closes[e.Client], i})
+			clean--
 		case e.Op == OpTasks, e.Op == OpCrash:
 			open = slices.DeleteFunc(open, func(l left) bool {
 				of := &x.h[l.at]
 				ends := of.Client == e.Client && (e.Op == OpCrash || of.Process == e.Process)
 				if ends {
-					judge(l, e.At)
+					judge(l, int32(i))
 				}
 				return ends
 			})
 		}
 	}
 	for _, l := range open {
-		judge(l, x.end)
+		judge(l, -1)
 	}
+	x.tally[notExempt] += max(0, clean)
 	switch {
 	case len(closes) == 0:
 		return Property{Verdict: NotApplicable, Detail: "no client was closed"}

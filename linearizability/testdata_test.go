@@ -65,7 +65,7 @@ func TestKnownGoodHistoriesPass(t *testing.T) {
 				t.Errorf("%s: %s is %v: %s", name, property.Name, property.Verdict, property.Detail)
 			}
 		}
-		if strings.HasPrefix(name, "good-liveness") && v.Verdict != OK {
+		if strings.HasPrefix(name, "good-liveness") && (v.Verdict != OK && v.Vacuous == "") {
 			t.Errorf("%s: verdict %v", name, v.Verdict)
 		}
 	}

@@ -23,20 +23,20 @@ func (c *Checker) tokenOrder(_ context.Context, p *Params) Property {
 			known++
 		}
 	}
+	x.tally[exemptNoToken] = len(x.grants) - known
 	if len(x.grants) > 0 && known == 0 {
 		return Property{Verdict: Unknown, Detail: "no grant in the history has a token"}
 	}
 	for i := range x.locks {
-		if len(x.locks[i].tampered) > 0 {
-			continue // removing a record resets its tokens
-		}
-		for _, find := range []func([]int32) (int32, int32, bool){c.fallingToken, c.sharedToken} {
-			if a, b, found := find(x.locks[i].grants); found {
-				return x.tokenProperty(&x.grants[a], &x.grants[b])
+		for _, grants := range x.comparableTokens(&x.locks[i]) {
+			for _, find := range []func([]int32) (int32, int32, bool){c.fallingToken, c.sharedToken} {
+				if a, b, found := find(grants); found {
+					return x.tokenProperty(&x.grants[a], &x.grants[b])
+				}
 			}
-		}
-		if p, found := c.grantWithinDowngrade(x.locks[i].grants); found {
-			return p
+			if p, found := c.grantWithinDowngrade(grants); found {
+				return p
+			}
 		}
 	}
 	detail := "tokens increased over " + humanize.Counted(known, "grant")
@@ -46,15 +46,34 @@ func (c *Checker) tokenOrder(_ context.Context, p *Params) Property {
 	return Property{Verdict: OK, Detail: detail}
 }
 
-// tokensBy returns the grants that have a token, sorted by key.
+// comparableTokens returns and counts the grants of a lock that have a token, by epoch: removing
+// a record resets its tokens.
+func (x *index) comparableTokens(l *lockIndex) [][]int32 {
+	epochs := make([][]int32, len(l.tampered)+1)
+	for _, at := range l.grants {
+		g := &x.grants[at]
+		epoch := l.epoch(g.ok)
+		switch before := epochs[epoch]; {
+		case g.token == 0:
+			continue
+		case !l.inEpoch(g, epoch):
+			x.tally.count(exemptTampered)
+			continue
+		case len(before) == 0:
+		case g.sameLease(&x.grants[before[len(before)-1]]):
+			x.tally.count(exemptOwnLease)
+		default:
+			x.tally.count(notExempt)
+		}
+		epochs[epoch] = append(epochs[epoch], at)
+	}
+	return epochs
+}
+
+// tokensBy returns the grants sorted by key.
 func (c *Checker) tokensBy(grants []int32, key func(*grant) int64) []int32 {
 	x := &c.index
-	c.order = c.order[:0]
-	for _, at := range grants {
-		if x.grants[at].token != 0 {
-			c.order = append(c.order, at)
-		}
-	}
+	c.order = append(c.order[:0], grants...)
 	by := func(a, b int32) int { return cmp.Compare(key(&x.grants[a]), key(&x.grants[b])) }
 	if !slices.IsSortedFunc(c.order, by) {
 		slices.SortStableFunc(c.order, by)

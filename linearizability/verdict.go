@@ -14,7 +14,7 @@ type Status uint8
 const (
 	// Unknown: the checker gave up, or the history does not contain the answer.
 	Unknown Status = iota
-	// OK: the property held in this history.
+	// OK: the property held in this history, and had the chance to fail.
 	OK
 	// Violation: the property did not hold; there is a witness.
 	Violation
@@ -152,6 +152,7 @@ type Property struct {
 	Informational bool `json:"informational,omitempty"`
 	// Detail is one sentence: who, when and by how much, or why not.
 	Detail string `json:"detail"`
+	Evidence
 	// Lock and At (true time, ns) locate the witness, the evidence of a violation.
 	Lock string `json:"lock,omitempty"`
 	At   int64  `json:"at,omitempty"`
@@ -163,12 +164,13 @@ type Property struct {
 	Events []int `json:"events,omitempty"`
 }
 
-// Verdict is the result for a history: the worst status of all properties that are not
-// informational.
+// Verdict is the result for a history. See Conclude for how it follows from the properties.
 type Verdict struct {
 	Verdict Status `json:"verdict"`
 	// Malformed says why the history could not be judged.
 	Malformed string `json:"malformed,omitempty"`
+	// Vacuous says why the verdict is Unknown although no property is.
+	Vacuous string `json:"vacuous,omitempty"`
 	// StoreContractBroken: faults made the store break its contract, so a violation may not
 	// be the lock's fault.
 	StoreContractBroken bool `json:"store_contract_broken,omitempty"`
@@ -214,6 +216,7 @@ func (c *Checker) Check(ctx context.Context, p Params, h History) Verdict {
 		return v
 	}
 	c.judge(ctx, &p, &v)
+	v.conclude()
 	return v
 }
 
@@ -225,7 +228,9 @@ func (c *Checker) judge(ctx context.Context, p *Params, v *Verdict) {
 		case p.Promises.Holders > 1 && ofOneHolder(of.name):
 			property = Property{Verdict: NotApplicable, Detail: fmt.Sprintf("not promised: %d clients can hold the lock at once", p.Promises.Holders)}
 		case ctx.Err() == nil:
+			c.index.tally = tally{}
 			property = of.check(c, ctx, p)
+			property.Evidence = c.index.tally.evidence()
 		}
 		property.Name, property.Class = of.name, of.class
 		v.add(property, &p.Promises)
@@ -258,11 +263,5 @@ const maxEvents = 1<<31 - 1
 
 func (v *Verdict) add(p Property, promised *Promises) {
 	p.Informational = p.Name == ProtectedEffectUnfenced || p.Name == MutualExclusion && promised.FencedOnly
-	if len(v.Properties) == 0 {
-		v.Verdict = NotApplicable
-	}
 	v.Properties = append(v.Properties, p)
-	if !p.Informational {
-		v.Verdict = Worst(v.Verdict, p.Verdict)
-	}
 }

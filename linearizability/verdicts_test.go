@@ -34,10 +34,10 @@ func verdictText(v Verdict, c Coverage) string {
 	var b strings.Builder
 	fmt.Fprintln(&b, v.Verdict, v.Malformed)
 	for _, p := range v.Properties {
-		if p.Verdict == NotApplicable || v.Malformed != "" {
+		if p.Verdict == NotApplicable && p.Exempted == nil || v.Malformed != "" {
 			continue
 		}
-		fmt.Fprintf(&b, "%s %v: %s", p.Name, p.Verdict, p.Detail)
+		fmt.Fprintf(&b, "%s %v: %s (%s)", p.Name, p.Verdict, p.Detail, p.Counts())
 		if len(p.Events) > 0 {
 			fmt.Fprintf(&b, " [lock %q, at %d, count %d, size %d, events %v]", p.Lock, p.At, p.Count, p.Size, p.Events)
 		}

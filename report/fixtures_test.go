@@ -128,6 +128,9 @@ func violating() *harness.Result {
 		if p.Class == "" {
 			p.Class = lin.Safety
 		}
+		if p.Verdict == lin.OK || p.Verdict == lin.Violation {
+			p.Checked = 4
+		}
 	}
 	return r
 }
@@ -154,6 +157,9 @@ func sound() *harness.Result {
 	r.Verdict.Verdict = lin.OK
 	for _, p := range violating().Verdict.Properties {
 		p = lin.Property{Name: p.Name, Class: p.Class, Informational: p.Informational, Verdict: lin.OK, Detail: "held throughout"}
+		if p.Checked = 1200; p.Name == lin.Liveness {
+			p.Exempted = map[string]int{"disturbed": 30, "stalled": 2}
+		}
 		r.Verdict.Properties = append(r.Verdict.Properties, p)
 	}
 	return r

@@ -226,9 +226,11 @@ next:
 			if a[i].Name != p.Name {
 				continue
 			}
+			evidence := a[i].Plus(p.Evidence)
 			if lin.Worst(a[i].Verdict, p.Verdict) != a[i].Verdict {
 				a[i] = p
 			}
+			a[i].Evidence = evidence
 			continue next
 		}
 		a = append(a, p)

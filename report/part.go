@@ -127,7 +127,7 @@ func (p Part) ofResult() view {
 		properties: r.Verdict.Properties, coverage: &r.Coverage, latencies: harness.LatenciesOf(&r.Coverage), counters: r.Counters, ttl: r.Params.TTL,
 		traceHash: r.TraceHash, interrupted: r.Interrupted, storeBroken: r.Verdict.StoreContractBroken, kept: r,
 	}
-	v.promised = r.Params.Promises.String()
+	v.promised, v.vacuous = r.Params.Promises.String(), r.Verdict.Vacuous
 	if f, found := p.failure(r); found {
 		v.failures = []Failure{f}
 		if f.Verdict == lin.Violation {

@@ -38,6 +38,8 @@ func resultHeadline(r *harness.Result) headline {
 		return headline{text, found}
 	case found != "":
 		return headline{found: found}
+	case r.Verdict.Vacuous != "":
+		return headline{lead: "no violation, but that proves nothing: " + r.Verdict.Vacuous}
 	case r.Verdict.Verdict == lin.OK:
 		return headline{lead: counted2(held(r.Verdict.Properties), "property", "properties") + " held"}
 	}

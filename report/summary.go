@@ -103,7 +103,7 @@ func (t *terminal) notJudged(properties []lin.Property) {
 	for _, p := range properties {
 		switch {
 		case p.Verdict != lin.NotApplicable || p.Informational:
-		case strings.HasPrefix(p.Detail, "not promised"):
+		case !p.Promised():
 			unpromised = append(unpromised, p.Name)
 		default:
 			unseen = append(unseen, p.Name)
@@ -113,7 +113,7 @@ func (t *terminal) notJudged(properties []lin.Property) {
 		t.list("not promised", unpromised)
 	}
 	if len(unseen) > 0 {
-		t.list("nothing to check", unseen)
+		t.list("not checked", unseen)
 	}
 }
 

@@ -185,6 +185,9 @@ func (t *terminal) property(p lin.Property, name int) {
 	padding := strings.Repeat(" ", max(0, status-len(p.Verdict.String())))
 	head := fmt.Sprintf("%s%-*s  %s%s  ", indent, name, p.Name, t.colored(shown, p.Verdict.String()), padding)
 	t.hanging(head, left, words)
+	if p.Promised() {
+		t.hanging(strings.Repeat(" ", left), left, p.Counts())
+	}
 }
 
 // grid writes facts in as many columns as fit.

@@ -141,18 +141,18 @@ func formats(ops string) map[string]string {
 }
 
 func TestVerdictInEveryFormat(t *testing.T) {
-	const failed, next = "0 invoke acquire, 0 ok acquire, 0 invoke release, 0 fail release, ", "1 invoke acquire, 1 ok acquire"
+	const failed, next = "0 invoke acquire, 0 ok acquire, 2 invoke acquire, 2 fail acquire, 0 invoke release, 0 fail release, ", "1 invoke acquire, 1 ok acquire"
 	for ops, want := range map[string]lin.Status{
 		failed + next: lin.Violation,
-		failed + "0 invoke acquire, 0 ok acquire":                                        lin.Violation,
-		failed + "0 invoke release, 0 fail release, " + next:                             lin.Violation,
-		failed + next + ", 0 invoke release, 0 ok release":                               lin.Violation,
-		failed + "1 invoke acquire, 1 fail acquire":                                      lin.OK,
-		failed + "0 invoke release, 0 ok release, " + next:                               lin.OK,
-		failed + "0 invoke release, 0 info release, " + next:                             lin.OK,
-		failed + "0 invoke release, " + next:                                             lin.OK,
-		"1 invoke acquire, 1 info acquire, " + next:                                      lin.OK,
-		"0 invoke acquire, 0 ok acquire, 0 invoke release, " + next + ", 0 fail release": lin.Violation,
+		failed + "0 invoke acquire, 0 ok acquire":                                          lin.Violation,
+		failed + "0 invoke release, 0 fail release, " + next:                               lin.Violation,
+		failed + next + ", 0 invoke release, 0 ok release":                                 lin.Violation,
+		failed + "1 invoke acquire, 1 fail acquire":                                        lin.OK,
+		failed + "0 invoke release, 0 ok release, " + next:                                 lin.OK,
+		failed + "0 invoke release, 0 info release, " + next:                               lin.OK,
+		failed + "0 invoke release, " + next:                                               lin.OK,
+		"1 invoke acquire, 1 info acquire, " + next + ", 0 invoke acquire, 0 fail acquire": lin.OK,
+		"0 invoke acquire, 0 ok acquire, 0 invoke release, " + next + ", 0 fail release":   lin.Violation,
 
 		// The order of lines counts, whatever the times say.
 		"0 invoke acquire 2, 1 invoke acquire 1, 0 ok acquire 10, 0 invoke release 30, 1 ok acquire 20": lin.OK,

@@ -1,0 +1,161 @@
+package linearizability
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/internal/humanize"
+)
+
+// Evidence says how much the result for a property rests on. Its unit is a case: a grant, a
+// call or an answer, depending on the property. docs/evidence.md lists the units, the reasons
+// for an exemption, and how far each reaches.
+type Evidence struct {
+	// Checked is the number of cases that could have violated the property, including those
+	// that did. A property is never OK if it is 0.
+	Checked int `json:"checked"`
+	// Exempted is the number of cases that got the benefit of the doubt, wholly or in part, by
+	// the name of the reason. It is nil if there were none.
+	Exempted map[string]int `json:"exempted,omitempty"`
+}
+
+// Plus returns the sum of e and o. It changes neither.
+func (e Evidence) Plus(o Evidence) Evidence {
+	sum := Evidence{Checked: e.Checked + o.Checked, Exempted: maps.Clone(e.Exempted)}
+	for reason, n := range o.Exempted {
+		sum.exempt(reason, n)
+	}
+	return sum
+}
+
+// minus returns what e has in excess of o.
+func (e Evidence) minus(o Evidence) Evidence {
+	rest := Evidence{Checked: max(0, e.Checked-o.Checked)}
+	for reason, n := range e.Exempted {
+		rest.exempt(reason, n-o.Exempted[reason])
+	}
+	return rest
+}
+
+func (e *Evidence) exempt(reason string, n int) {
+	if n <= 0 {
+		return
+	}
+	if e.Exempted == nil {
+		e.Exempted = map[string]int{}
+	}
+	e.Exempted[reason] += n
+}
+
+// Counts returns the counts as text, such as "checked 12; exempted 2 disturbed, 1 stalled".
+func (e Evidence) Counts() string {
+	text := "checked " + humanize.Count(int64(e.Checked))
+	var exempted []string
+	for _, reason := range slices.Sorted(maps.Keys(e.Exempted)) {
+		exempted = append(exempted, humanize.Count(int64(e.Exempted[reason]))+" "+reason)
+	}
+	if len(exempted) > 0 {
+		text += "; exempted " + strings.Join(exempted, ", ")
+	}
+	return text
+}
+
+// exemption is a reason to give a lock the benefit of the doubt. Each has a row in
+// docs/evidence.md.
+type exemption uint8
+
+const (
+	notExempt exemption = iota
+	exemptSameTime
+	exemptNeverValid
+	exemptOwnLease
+	exemptUnknownOutcome
+	exemptMayHaveExpired
+	exemptMayBeHeld
+	exemptOtherGrant
+	exemptNoToken
+	exemptTampered
+	exemptStalled
+	exemptDisturbed
+	exemptNotMeasured
+	exemptStoreRefused
+	exemptClientLeft
+	exemptRunEnded
+	exemptions // their number
+)
+
+var exemptionNames = [exemptions]string{
+	exemptSameTime:       "same-time",
+	exemptNeverValid:     "never-valid",
+	exemptOwnLease:       "own-lease",
+	exemptUnknownOutcome: "unknown-outcome",
+	exemptMayHaveExpired: "may-have-expired",
+	exemptMayBeHeld:      "may-be-held",
+	exemptOtherGrant:     "other-grant",
+	exemptNoToken:        "no-token",
+	exemptTampered:       "tampered",
+	exemptStalled:        "stalled",
+	exemptDisturbed:      "disturbed",
+	exemptNotMeasured:    "not-measured",
+	exemptStoreRefused:   "store-refused",
+	exemptClientLeft:     "client-left",
+	exemptRunEnded:       "run-ended",
+}
+
+// tally counts the cases of one property by their exemption. Those that are notExempt were
+// checked.
+type tally [exemptions]int
+
+// count counts one case, and reports whether it is to be checked.
+func (t *tally) count(why exemption) bool {
+	t[why]++
+	return why == notExempt
+}
+
+func (t *tally) evidence() Evidence {
+	e := Evidence{Checked: t[notExempt]}
+	for why := notExempt + 1; why < exemptions; why++ {
+		e.exempt(exemptionNames[why], t[why])
+	}
+	return e
+}
+
+// conclude withdraws each OK that rests on no checked case, and sets the verdict.
+func (v *Verdict) conclude() {
+	for i := range v.Properties {
+		switch p := &v.Properties[i]; {
+		case p.Verdict == Violation:
+			p.Checked = max(p.Checked, 1)
+		case p.Verdict == OK && p.Checked == 0:
+			p.Verdict, p.Detail = NotApplicable, "nothing happened that could have violated it"
+			if len(p.Exempted) > 0 {
+				p.Detail += ", apart from exempt cases"
+			}
+		}
+	}
+	v.Verdict, v.Vacuous = Conclude(v.Properties)
+}
+
+// Promised reports whether the lock promises the property. If it does and the verdict is
+// NotApplicable, the property was not checked.
+func (p Property) Promised() bool {
+	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
+}
+
+// Conclude returns the verdict on the properties of one history, or on the worst results of
+// many: the worst status of those that are not informational. If that is neither Violation nor
+// Unknown but no safety property among them is OK, the verdict is Unknown and vacuous says why.
+func Conclude(properties []Property) (verdict Status, vacuous string) {
+	verdict, safe := OK, false
+	for i := range properties {
+		if p := &properties[i]; !p.Informational {
+			verdict = Worst(verdict, p.Verdict)
+			safe = safe || p.Class == Safety && p.Verdict == OK
+		}
+	}
+	if verdict == OK && !safe {
+		return Unknown, "no safety property had the chance to fail"
+	}
+	return verdict, ""
+}

@@ -1,0 +1,249 @@
+package linearizability
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"pgregory.net/rapid"
+)
+
+// timeline builds a history of one lock. Times are in seconds.
+type timeline struct{ h History }
+
+func (l *timeline) add(at float64, e Event, op Op, phase Phase) *Event {
+	l.h = append(l.h, Event{At: int64(at * 1e9), Client: e.Client, Process: e.Process, Grant: e.Grant, Mode: e.Mode, Lock: "a", Op: op, Phase: phase})
+	return &l.h[len(l.h)-1]
+}
+
+func (l *timeline) invoke(client int, at float64) Event {
+	return *l.add(at, Event{Client: client, Process: len(l.h)}, OpAcquire, Invoke)
+}
+
+func (l *timeline) grant(client int, from, to float64, token uint64) Event {
+	e := l.add(to, l.invoke(client, from), OpAcquire, Ok)
+	e.Grant, e.Token, e.Requests = int64(len(l.h)), token, 1
+	return *e
+}
+
+func (l *timeline) call(g Event, op Op, at float64, outcome Phase) {
+	l.add(at, g, op, Invoke)
+	l.add(at+0.1, g, op, outcome)
+}
+
+// use acquires the lock and releases it half a second later.
+func (l *timeline) use(client int, at float64, token uint64) {
+	l.call(l.grant(client, at, at+0.1, token), OpRelease, at+0.5, Ok)
+}
+
+func (l *timeline) cancel(client int, at float64) { l.add(at+1, l.invoke(client, at), OpAcquire, Info) }
+func (l *timeline) tamper(at float64)             { l.add(at, Event{}, OpTamper, Info) }
+func (l *timeline) refuse(client int, at float64) {
+	l.add(at+0.1, l.invoke(client, at), OpAcquire, Fail).Held = true
+}
+
+// steal grants the lock to c0, and a second later to c1.
+func (l *timeline) steal(at float64) {
+	l.grant(0, at, at+0.1, 0)
+	l.grant(1, at+1, at+1.1, 0)
+}
+
+// boundCase is a history in which a property is violated or, if exempt is set, exempt for that reason.
+type boundCase struct {
+	name, header, property, exempt string
+	events                         func(*timeline)
+}
+
+func (c boundCase) history(t *testing.T) (Params, History) {
+	t.Helper()
+	var p Params
+	if err := p.UnmarshalJSON([]byte(`{"ttl":"10s",` + c.header + `}`)); err != nil {
+		t.Fatal(err)
+	}
+	var l timeline
+	c.events(&l)
+	slices.SortStableFunc(l.h, func(a, b Event) int { return time.Unix(0, a.At).Compare(time.Unix(0, b.At)) })
+	return p, l.h
+}
+
+const (
+	bareHeader   = `"promises":{}`
+	fencedHeader = `"promises":{"shortest_lease":"9s","fenced_only":true}`
+	strictHeader = `"end":"200s","liveness_ttls":2,"promises":{"shortest_lease":"9s","shortest_belief":"9s","release":"held","no_retake":true,
+		"tokens":true,"grants_free":true,"exact":true,"call_limit":"5s","wait_grants":1,"hand_off":"1s","fair_after":"1s"}`
+)
+
+var boundCases = []boundCase{
+	{"second grant is the last event", bareHeader, MutualExclusion, "", func(l *timeline) { l.steal(1) }},
+	{"all events at time 0", bareHeader, MutualExclusion, "", func(l *timeline) { l.grant(0, 0, 0, 0); l.grant(1, 0, 0, 0) }},
+	{"third of two permits is the last event", `"promises":{"holders":2}`, MutualExclusion, "", func(l *timeline) { l.steal(1); l.grant(2, 3, 4, 0) }},
+	{"second grant is released at once", bareHeader, MutualExclusion, "", func(l *timeline) {
+		l.grant(0, 1, 2, 0)
+		l.call(l.grant(1, 3, 4, 0), OpRelease, 4, Ok)
+	}},
+	{"second grant arrives expired", bareHeader, MutualExclusion, "never-valid", func(l *timeline) {
+		l.grant(0, 1, 2, 0)
+		l.add(4, l.grant(1, 0, 4, 0), OpExpire, Info)
+	}},
+	{"grant and release at one time", bareHeader, MutualExclusion, "same-time", func(l *timeline) {
+		l.grant(1, 3, 4, 0)
+		l.call(l.grant(0, 1, 2, 0), OpRelease, 4, Ok)
+	}},
+
+	{"steal as a cancel settles", fencedHeader, LockLinearizability, "unknown-outcome", func(l *timeline) { l.cancel(0, 1); l.steal(12) }},
+	{"steal after a cancel settled", fencedHeader, LockLinearizability, "", func(l *timeline) { l.cancel(0, 1); l.steal(12.001) }},
+	{"steal before a cancel", fencedHeader, LockLinearizability, "", func(l *timeline) { l.steal(1); l.cancel(0, 3) }},
+	{"steal after a cancel and a stall", `"stalls":[{"from":"3s","to":"95s"}],` + fencedHeader, LockLinearizability, "unknown-outcome",
+		func(l *timeline) { l.cancel(0, 1); l.steal(100) }},
+	{"steal after a cancel and a partition", `"disturbed":[{"client":0,"from":"0s","to":"95s"}],` + fencedHeader, LockLinearizability, "unknown-outcome",
+		func(l *timeline) { l.cancel(0, 1); l.steal(100) }},
+	{"steal of the first grant under unlisted faults", `"heal_at":"200s",` + fencedHeader, LockLinearizability, "unknown-outcome",
+		func(l *timeline) { l.cancel(0, 1); l.steal(100) }},
+	{"steal of a later grant under unlisted faults", `"heal_at":"200s",` + fencedHeader, LockLinearizability, "",
+		func(l *timeline) { l.cancel(0, 1); l.use(0, 5, 0); l.use(2, 7, 0); l.use(2, 70, 0); l.steal(100) }},
+	{"steal after a cancel and a renewal", fencedHeader, LockLinearizability, "", func(l *timeline) {
+		l.cancel(0, 1)
+		l.call(l.grant(0, 8, 9, 0), OpRenew, 13, Ok)
+		l.grant(1, 14, 15, 0)
+	}},
+	{"steal soon after an unknown release", fencedHeader, LockLinearizability, "own-lease",
+		func(l *timeline) { l.call(l.grant(0, 1, 2, 0), OpRelease, 3, Info); l.steal(13) }},
+	{"steal long after an unknown release", fencedHeader, LockLinearizability, "",
+		func(l *timeline) { l.call(l.grant(0, 1, 2, 0), OpRelease, 3, Info); l.steal(14) }},
+	{"loss long after a cancel", strictHeader, LeaseKept, "", func(l *timeline) { l.cancel(1, 1); l.add(52, l.grant(0, 50, 51, 1), OpLost, Info) }},
+	{"loss after waiting for another holder", strictHeader, LeaseKept, "", func(l *timeline) { l.use(1, 2, 1); l.add(5, l.grant(0, 1, 4, 2), OpLost, Info) }},
+	{"loss after another grant", strictHeader, LeaseKept, "other-grant", func(l *timeline) { l.use(1, 3, 2); l.add(5, l.grant(0, 1, 2, 1), OpLost, Info) }},
+	{"refusal long after a cancel", strictHeader, FreeGranted, "", func(l *timeline) { l.cancel(0, 1); l.use(1, 20, 1); l.refuse(2, 22) }},
+
+	{"token falls before a tamper", strictHeader, TokenOrder, "", func(l *timeline) { l.use(0, 1, 2); l.use(1, 2, 1); l.tamper(3) }},
+	{"token falls after a tamper", strictHeader, TokenOrder, "", func(l *timeline) { l.tamper(0); l.use(0, 1, 2); l.use(1, 2, 1) }},
+	{"token falls across a tamper", strictHeader, TokenOrder, "tampered", func(l *timeline) { l.use(0, 1, 5); l.tamper(2); l.use(1, 2, 1); l.use(1, 3, 2) }},
+	{"token is missing", strictHeader, TokenOrder, "no-token", func(l *timeline) { l.use(0, 1, 5); l.use(1, 2, 0) }},
+	{"refusal of a tampered lock", strictHeader, FreeGranted, "tampered", func(l *timeline) { l.tamper(1); l.refuse(0, 2) }},
+	{"refusal of a repaired lock", strictHeader, FreeGranted, "", func(l *timeline) { l.tamper(1); l.use(1, 2, 1); l.refuse(0, 3) }},
+	{"wrong answer before a tamper", strictHeader, HolderAnswers, "", func(l *timeline) { l.grant(1, 1, 2, 7); l.refuse(0, 3); l.tamper(4) }},
+	{"data changes after a tamper", strictHeader, DataKept, "", func(l *timeline) {
+		l.tamper(0)
+		l.use(0, 1, 1)
+		l.add(4, l.grant(0, 2, 3, 2), OpLoad, Ok).Value = 1
+		l.add(22, l.grant(1, 20, 21, 3), OpLoad, Ok).Value = 2
+	}},
+
+	{"stall ends with a crash", strictHeader, Liveness, "", func(l *timeline) { l.add(50, l.invoke(0, 1), OpCrash, Info) }},
+	{"stall ends with a grant to another", strictHeader, Liveness, "", func(l *timeline) { l.use(1, 50, 1); l.grant(0, 1, 52, 2) }},
+	{"starved waiter crashes", strictHeader, Starvation, "", func(l *timeline) { l.use(1, 2, 1); l.use(1, 3, 2); l.add(5, l.invoke(0, 1), OpCrash, Info) }},
+	{"overdue release crashes", strictHeader, CallReturns, "", func(l *timeline) { l.add(9, *l.add(3, l.grant(0, 1, 2, 1), OpRelease, Invoke), OpCrash, Info) }},
+	{"waiter is never handed the lock", strictHeader, HandOff, "", func(l *timeline) { l.invoke(0, 190) }},
+	{"passed waiter is never served", strictHeader, Fairness, "", func(l *timeline) { l.invoke(0, 50); l.use(1, 50, 1); l.use(1, 55, 2) }},
+	{"slow hand-off long after a reader", strictHeader, HandOff, "", func(l *timeline) {
+		l.use(1, 1, 1)
+		l.h[0].Mode, l.h[1].Mode = Shared, Shared
+		l.grant(0, 50, 55, 2)
+	}},
+}
+
+func TestExemptionBounds(t *testing.T) {
+	for _, c := range boundCases {
+		t.Run(c.name, func(t *testing.T) {
+			p, h := c.history(t)
+			v := Check(t.Context(), p, h)
+			got, _ := v.Property(c.property)
+			if (got.Verdict == Violation) != (c.exempt == "") || c.exempt != "" && got.Exempted[c.exempt] != 1 {
+				t.Errorf("got %+v, want a violation or one exemption %q", got, c.exempt)
+			}
+			for size := 1; size < len(h); size++ {
+				parts, _, s := streamed(p, h, size)
+				if diff := differs(v, parts, false); diff != "" && s.why == "" {
+					t.Errorf("in parts of %d: %s", size, diff)
+				}
+			}
+		})
+	}
+}
+
+func TestVerdictNeedsSafetyEvidence(t *testing.T) {
+	for want, cases := range map[Status][]boundCase{
+		Unknown: {
+			{name: "no events", header: `"promises":{"tokens":true}`, events: func(*timeline) {}},
+			{name: "only failed acquires", header: `"clients":2`, events: func(l *timeline) { l.refuse(0, 1); l.refuse(1, 2) }},
+			{name: "one grant", header: strictHeader, events: func(l *timeline) { l.use(0, 1, 1) }},
+			{name: "no contention", header: bareHeader, events: func(l *timeline) { l.use(0, 1, 0); l.use(1, 2, 0) }},
+			{name: "permits left", header: `"promises":{"holders":2}`, events: func(l *timeline) { l.steal(1) }},
+			{name: "only exempt leases", header: fencedHeader, events: func(l *timeline) { l.cancel(0, 1); l.grant(0, 3, 4, 0); l.refuse(1, 5) }},
+		},
+		OK: {
+			{name: "refused contender", header: bareHeader, events: func(l *timeline) { l.grant(0, 3, 4, 0); l.refuse(1, 5) }},
+			{name: "lease defended", header: fencedHeader, events: func(l *timeline) { l.grant(0, 3, 4, 0); l.refuse(1, 5) }},
+			{name: "no permit left", header: `"promises":{"holders":2}`, events: func(l *timeline) { l.steal(1); l.refuse(2, 5) }},
+		},
+	} {
+		for _, c := range cases {
+			p, h := c.history(t)
+			parts, _, _ := streamed(p, h, 3)
+			for _, v := range []Verdict{Check(t.Context(), p, h), parts} {
+				if v.Verdict != want || (v.Vacuous != "") != (want == Unknown) {
+					t.Errorf("%s: %v (%q), want %v", c.name, v.Verdict, v.Vacuous, want)
+				}
+			}
+		}
+	}
+}
+
+func TestEvidenceOfPartsAddsUp(t *testing.T) {
+	p, h := contended(5, 5000, 1)
+	parts, _, _ := streamed(p, h, 1000)
+	for i, whole := range Check(t.Context(), p, h).Properties {
+		if diff := cmp.Diff(whole.Evidence, parts.Properties[i].Evidence); diff != "" {
+			t.Errorf("%s: %s", whole.Name, diff)
+		}
+	}
+}
+
+func TestEvidenceIsDocumented(t *testing.T) {
+	page, err := os.ReadFile("../docs/evidence.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checked, exempt, _ := strings.Cut(string(page), "## What is exempt")
+	var reasons []string
+	appliesTo, seen := map[string]string{}, map[string]bool{}
+	for _, row := range strings.Split(exempt, "\n| `")[1:] {
+		cells := strings.Split(row, " | ")
+		reason := strings.TrimSuffix(cells[0], "`")
+		reasons, appliesTo[reason] = append(reasons, reason), cells[1]
+	}
+	if diff := cmp.Diff(exemptionNames[notExempt+1:], reasons); diff != "" {
+		t.Error(diff)
+	}
+	check := func(params Params, h History) {
+		for _, p := range Check(t.Context(), params, h).Properties {
+			name := "`" + p.Name + "`"
+			if !strings.Contains(checked, name) || p.Verdict == OK && p.Checked == 0 {
+				t.Errorf("%s has no documented unit, or is ok without evidence", name)
+			}
+			for reason := range p.Exempted {
+				if seen[reason] = true; !strings.Contains(appliesTo[reason], name) {
+					t.Errorf("the row of %s lacks %s", reason, name)
+				}
+			}
+		}
+	}
+	for _, file := range testdataNamed(t, "*") {
+		check(readTestdata(t, file))
+	}
+	for _, c := range boundCases {
+		check(c.history(t))
+	}
+	if len(seen) != len(reasons) {
+		t.Errorf("the known histories have only these exemptions: %v", seen)
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		p, h := genRetakes(t, 30)
+		p.NoticeSlack, p.LivenessTTLs, p.Lateness = time.Second, 1, time.Second
+		p.Promises, _ = genPromises(t, p.Promises)
+		check(p, withMore(t, h))
+	})
+}
