@@ -12,8 +12,8 @@ import (
 // crash can cut it off. The goroutines of a crashed client keep running in this process,
 // and could otherwise reconnect, keep their session alive and so keep the lock.
 type Door struct {
-	proxy   *Proxy
-	address string
+	proxy *Proxy
+	port  *port
 
 	// Guarded by proxy.mu.
 	listener net.Listener // nil while dials are refused, and after the proxy's Close
@@ -27,14 +27,14 @@ func (p *Proxy) Open() (*Door, error) {
 	if p.closed {
 		return nil, fmt.Errorf("live: proxy %q: %w", p.config.Name, net.ErrClosed)
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	port, listener, err := openPort()
 	if err != nil {
 		return nil, fmt.Errorf("live: proxy %q: %w", p.config.Name, err)
 	}
-	d := &Door{proxy: p, address: listener.Addr().String()}
+	d := &Door{proxy: p, port: port}
 	p.doors = append(p.doors, d)
 	if p.refusals > 0 {
-		_ = listener.Close()
+		port.refuse(listener)
 	} else {
 		d.serve(listener)
 	}
@@ -42,7 +42,7 @@ func (p *Proxy) Open() (*Door, error) {
 }
 
 // Addr returns the door's address, host:port, which never changes.
-func (d *Door) Addr() string { return d.address }
+func (d *Door) Addr() string { return d.port.address }
 
 // Dial connects to the door, whatever the address.
 func (d *Door) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -52,7 +52,7 @@ func (d *Door) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	if closed {
 		return nil, ErrKilled
 	}
-	return new(net.Dialer).DialContext(ctx, "tcp", d.address)
+	return new(net.Dialer).DialContext(ctx, "tcp", d.port.address)
 }
 
 // Close does to the door's connections what the crash of a process does: the client's end

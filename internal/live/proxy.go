@@ -2,7 +2,6 @@ package live
 
 import (
 	"fmt"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,8 +72,8 @@ type ProxyConfig struct {
 //
 // The kernel completes a handshake by itself, so a dial during a cut or hold succeeds, but
 // then nothing arrives until the caller gives up. Such a connection is reset when the cut
-// heals, and continues when the hold is released. RefuseDials closes the listener, so that
-// dials are refused. If the server refuses the proxy's connection, the client sees a
+// heals, and continues when the hold is released. RefuseDials stops listening but keeps
+// the port. If the server refuses the proxy's connection, the client sees a
 // connection that is reset at once.
 type Proxy struct {
 	config   ProxyConfig
@@ -142,7 +141,7 @@ func NewProxy(upstream string, config ProxyConfig) (*Proxy, error) {
 }
 
 // Addr returns the address that the client dials, host:port. It never changes.
-func (p *Proxy) Addr() string { return p.front.address }
+func (p *Proxy) Addr() string { return p.front.Addr() }
 
 // Whole reports whether no network fault is active.
 func (p *Proxy) Whole() bool {
@@ -263,14 +262,14 @@ func (p *Proxy) RefuseDials() {
 func (p *Proxy) shut() {
 	for _, d := range p.doors {
 		if d.listener != nil {
-			_ = d.listener.Close()
+			d.port.refuse(d.listener)
 			d.listener = nil
 		}
 	}
 }
 
-// AllowDials undoes one RefuseDials. It fails if another program has taken the port
-// meanwhile; connections are then still refused, and it may be called again.
+// AllowDials undoes one RefuseDials. If it fails, as without a free file descriptor,
+// it may be called again.
 func (p *Proxy) AllowDials() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -282,7 +281,7 @@ func (p *Proxy) AllowDials() error {
 		if d.listener != nil {
 			continue
 		}
-		listener, err := net.Listen("tcp", d.address)
+		listener, err := d.port.listen()
 		if err != nil {
 			return fmt.Errorf("live: proxy %q cannot listen again: %w", p.config.Name, err)
 		}
@@ -330,6 +329,9 @@ func (p *Proxy) Close() error {
 	p.mu.Lock()
 	p.closed = true
 	p.shut()
+	for _, d := range p.doors {
+		d.port.close()
+	}
 	for c := range p.conns {
 		c.reset()
 	}
