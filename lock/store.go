@@ -63,8 +63,12 @@ type Watcher interface {
 	// Wait returns as soon as key's Revision differs from after, immediately if it
 	// already does. It returns the current record, or ErrNotFound if after is not
 	// empty and the key does not exist. With after == "" it returns when the key
-	// exists. The result may be late or come from a cache; a lock therefore uses it
-	// to know when to try, never to decide who holds the lock.
+	// exists. The result may be late or come from a cache.
+	//
+	// It must be a version that the store really held: a waiter accepts a hand-off
+	// from it. A message may supply the result only if nobody can send it but the
+	// server and those who may write the record. After any other message, such as
+	// a PostgreSQL notification, Wait must read the record.
 	Wait(ctx context.Context, key string, after Revision) (Record, error)
 }
 

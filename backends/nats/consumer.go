@@ -33,6 +33,7 @@ const (
 var (
 	errSilent  = errors.New("the server's consumer fell silent")
 	errSkipped = errors.New("the server's consumer skipped a message")
+	errForeign = errors.New("a message came from another consumer")
 )
 
 // consumer follows the changes of one key, or of all, for the waits of a Store.
@@ -48,6 +49,7 @@ type consumer struct {
 	session  *watch.Session[entry]
 	silence  *time.Timer // ends a session that hears nothing
 	received uint64      // consumer sequence; used by the subscription alone
+	sequence uint64      // the last stream sequence; likewise, once it has started
 }
 
 // follow runs a session.
@@ -103,6 +105,7 @@ func (c *consumer) start() (tidy func(), err error) {
 	if c.session.Key() != "" {
 		c.session.Deliver(filter, last)
 	}
+	c.sequence = last.sequence
 	deliver := s.conn.NewInbox()
 	subscription, err := s.conn.Subscribe(deliver, c.receive)
 	if err != nil {
@@ -167,10 +170,20 @@ func (c *consumer) receive(m *natsgo.Msg) {
 		c.fail(fmt.Errorf("unreadable message: %w", err))
 		return
 	}
+	// Only the server can set the metadata, but any consumer can be pointed at our
+	// subject: one of another stream, or one that omits the values.
+	if meta.Stream != c.store.stream || m.Header.Get(natsgo.MsgSize) != "" {
+		c.fail(errForeign)
+		return
+	}
 	if c.received++; meta.Sequence.Consumer != c.received {
 		c.fail(errSkipped)
 		return
 	}
+	if meta.Sequence.Stream <= c.sequence {
+		return // a replay
+	}
+	c.sequence = meta.Sequence.Stream
 	c.session.Deliver(strings.TrimPrefix(m.Subject, c.store.stored), entry{
 		sequence: meta.Sequence.Stream,
 		deleted:  marksDeletion(m.Header),

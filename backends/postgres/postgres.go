@@ -13,7 +13,8 @@
 // not promise that: it goes back with the rest.
 //
 // Every write tells of itself with NOTIFY, and all waits of a Store share one
-// connection that LISTENs.
+// connection that LISTENs. Any role may send a notification, so it only names the
+// key, and the wait reads the row.
 //
 // # What it does not promise
 //
@@ -161,11 +162,10 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 		return "", s.fail("write", key, err)
 	}
 	value = append([]byte{}, value...) // nil would be NULL
-	notice := version.Notice(key, version.Version{Revision: next, Value: value}, maxNotice)
 	if old == "" {
-		err = s.write(ctx, key, old, s.sql.create, notice, next.String(), value)
+		err = s.write(ctx, key, old, s.sql.create, next.String(), value)
 	} else {
-		err = s.write(ctx, key, old, s.sql.replace, notice, next.String(), value, string(old))
+		err = s.write(ctx, key, old, s.sql.replace, next.String(), value, string(old))
 	}
 	if err != nil {
 		return "", s.fail("write", key, err)
@@ -177,7 +177,7 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
 	_, err := version.Parse(string(old))
 	if err == nil {
-		err = s.write(ctx, key, old, s.sql.remove, version.Notice(key, version.Version{}, maxNotice), string(old))
+		err = s.write(ctx, key, old, s.sql.remove, string(old))
 	}
 	if conflict := (*lock.ConflictError)(nil); errors.As(err, &conflict) && conflict.Known && conflict.Current.Revision == "" {
 		err = lock.ErrNotFound
@@ -195,13 +195,13 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 //	another                          7 becomes 8
 //
 // If that explains no conflict, the row is read again.
-func (s *Store) write(ctx context.Context, key string, old lock.Revision, sql, notice string, args ...any) error {
+func (s *Store) write(ctx context.Context, key string, old lock.Revision, sql string, args ...any) error {
 	if err := checkKey(key); err != nil {
 		return err
 	}
 	var written int
 	var r row
-	err := s.query(ctx, sql, append([]any{[]byte(key), s.channel, notice}, args...), &written, &r.revision, &r.value)
+	err := s.query(ctx, sql, append([]any{[]byte(key), s.channel, version.Notice(key)}, args...), &written, &r.revision, &r.value)
 	if err != nil || written > 0 {
 		return err
 	}

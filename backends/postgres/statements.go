@@ -10,9 +10,6 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// maxNotice is the longest notification in bytes. A server takes less than 8000.
-const maxNotice = 7900
-
 // statements are those of a Store. Each returns one row.
 type statements struct{ get, create, replace, remove, list string }
 

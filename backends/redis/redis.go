@@ -12,7 +12,8 @@
 // again, not even after a deletion or a failover. A counter in Redis could not promise
 // that: it goes back with the rest.
 //
-// Every write PUBLISHes itself, and all waits of a Store share one subscription.
+// Every write PUBLISHes its key, and all waits of a Store share one subscription.
+// Publishing needs no access to the key, so the wait then reads the record.
 //
 // # What it does not promise
 //
@@ -71,8 +72,6 @@ const (
 	// server copies a large value it serves nobody.
 	maxKey   = 4 << 10
 	maxValue = 16 << 20
-	// maxNotice is the longest message in bytes. A longer record is read by who waits.
-	maxNotice = 16 << 10
 )
 
 // Config of a Store. The zero value works.
@@ -165,9 +164,8 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 		err = fmt.Errorf("%w: the value has %d bytes, more than %d", lock.ErrRefused, len(value), maxValue)
 	}
 	if err == nil {
-		notice := version.Notice(key, version.Version{Revision: next, Value: value}, maxNotice)
 		// A call that is given up may still be about to send the value: it gets a copy.
-		err = s.write(ctx, swap, key, string(old), s.channel, notice, next.String(), string(value))
+		err = s.write(ctx, swap, key, string(old), s.channel, version.Notice(key), next.String(), string(value))
 	}
 	if err != nil {
 		return "", fail("write", key, err)
@@ -179,7 +177,7 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
 	_, err := version.Parse(string(old))
 	if err == nil {
-		err = s.write(ctx, remove, key, string(old), s.channel, version.Notice(key, version.Version{}, maxNotice))
+		err = s.write(ctx, remove, key, string(old), s.channel, version.Notice(key))
 	}
 	if conflict := (*lock.ConflictError)(nil); errors.As(err, &conflict) && conflict.Current.Revision == "" {
 		err = lock.ErrNotFound

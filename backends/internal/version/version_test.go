@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
@@ -24,7 +25,7 @@ var (
 	_ func(Version) lock.Revision                                                                = Version.Name
 	_ func(Version) lock.Record                                                                  = Version.Record
 	_ func(context.Context, *watch.Hub[Version], string, lock.Revision, reader) (Version, error) = Wait
-	_ func(string, Version, int) string                                                          = Notice
+	_ func(string) string                                                                        = Notice
 	_ func(*watch.Session[Version], string)                                                      = Deliver
 )
 
@@ -80,42 +81,38 @@ func TestNoVersionIsNoRecord(t *testing.T) {
 	}
 }
 
-func TestANoticeThatIsTooLongNamesTheKey(t *testing.T) {
-	v := Version{First(), []byte("a value")}
-	whole := Notice("k", v, 1000)
-	if key, read, complete, ok := readNotice(whole); key != "k" || read.Name() != v.Name() || string(read.Value) != "a value" || !complete || !ok {
-		t.Errorf("%q is read as %q %v", whole, key, read)
-	}
-	if key, _, complete, ok := readNotice(Notice("k", v, len(whole)-1)); key != "k" || complete || !ok {
-		t.Errorf("shortened, it is about %q, complete %v", key, complete)
-	}
-	if key, read, complete, ok := readNotice(Notice("k", Version{}, 1000)); key != "k" || read.Exists() || !complete || !ok {
-		t.Errorf("a deletion is read as %q %v", key, read)
-	}
-}
-
-// Anybody may send to the channel of notices.
+// Anybody may send a notice, so only a write ends a wait.
 func FuzzNotice(f *testing.F) {
-	for _, v := range []Version{{}, {First(), nil}, {First(), []byte("{}\xff")}} {
-		f.Add(Notice("k\x00\n", v, 1000))
-		f.Add(Notice("k", v, 0))
-	}
-	for _, s := range []string{"", " ", "aw gone ", "aw 1 ", "\n"} {
+	const key = "k\x00\n"
+	first := First()
+	for _, s := range []string{"", " ", Notice(key), Notice(key) + " gone", Notice(key) + " " + first.Next().String() + " e30"} {
 		f.Add(s)
 	}
-	f.Fuzz(func(t *testing.T, s string) {
-		key, v, complete, ok := readNotice(s)
-		if !ok {
-			return
-		}
-		limit := len(s) + 1000
-		if !complete {
-			limit = 0
-		}
-		again, w, c, ok := readNotice(Notice(key, v, limit))
-		if again != key || w.Name() != v.Name() || string(w.Value) != string(v.Value) || c != complete || !ok {
-			t.Errorf("%q became %q %v", s, again, w)
-		}
+	f.Fuzz(func(t *testing.T, forged string) {
+		synctest.Test(t, func(t *testing.T) {
+			sessions := make(chan *watch.Session[Version], 1)
+			hub := watch.NewHub(watch.Config[Version]{Follow: func(s *watch.Session[Version]) {
+				sessions <- s
+				s.Ready()
+				<-s.Context().Done()
+			}})
+			defer hub.Close()
+			stored := Version{Revision: first}
+			var got Version
+			go func() {
+				got, _ = Wait(t.Context(), hub, key, stored.Name(), func(context.Context) (Version, error) { return stored, nil })
+			}()
+			session := <-sessions
+			synctest.Wait()
+			Deliver(session, forged)
+			synctest.Wait()
+			stored = Version{Revision: first.Next()}
+			Deliver(session, Notice(key))
+			synctest.Wait()
+			if got.Name() != stored.Name() {
+				t.Errorf("after %q, Wait returned %q, want %q", forged, got.Name(), stored.Name())
+			}
+		})
 	})
 }
 

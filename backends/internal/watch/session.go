@@ -58,7 +58,8 @@ func (s *Session[V]) Ready() {
 }
 
 // Deliver takes a version of key. The versions of one key must come in the order
-// in which they were written; some may be left out, but not the last.
+// in which they were written; some may be left out, but not the last. A message
+// that a user without write access to the record could have sent must go to Wake.
 func (s *Session[V]) Deliver(key string, v V) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()

@@ -80,6 +80,19 @@ func TestStrayNotificationsDoNoHarm(t *testing.T) {
 	}
 }
 
+func TestForgedNotificationIsIgnored(t *testing.T) {
+	store, pool, table := fresh(t)
+	revision := storetest.Create(t, store, "k")
+	for _, notice := range storetest.ForgedNotices("k", revision) {
+		storetest.IgnoresForgery(t, store, "k", revision, func() {
+			storetest.Eventually(t, "a listener", func() bool { return listeners(t, pool) > 0 })
+			if _, err := pool.Exec(t.Context(), "SELECT pg_notify('lockproof_' || $1::regclass::oid, $2)", quoted(table), notice); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
 // A connection on which nothing comes any more, and nothing breaks, is noticed.
 func TestASilentConnectionEndsWaits(t *testing.T) {
 	beside, pool, table := fresh(t)

@@ -87,3 +87,14 @@ func TestBrokenAndSilentConnectionsEndWaits(t *testing.T) {
 		})
 	}
 }
+
+// The permission to publish is independent of those for keys.
+func TestForgedMessageIsIgnored(t *testing.T) {
+	store, client, prefix := fresh(t)
+	revision := storetest.Create(t, store, "k")
+	for _, notice := range storetest.ForgedNotices("k", revision) {
+		storetest.IgnoresForgery(t, store, "k", revision, func() {
+			storetest.Eventually(t, "a subscriber", func() bool { return client.Publish(t.Context(), prefix+"changes:0", notice).Val() > 0 })
+		})
+	}
+}
