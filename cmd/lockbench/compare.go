@@ -45,7 +45,7 @@ func compareCommand() *cobra.Command {
 			peersFolder + ", which is built from a checkout of this\nrepository. The server sim is the simulator, with models of published protocols.\n\n" +
 			"With two result files: shows what changed from the first to the second, and\n" +
 			"whether the change is statistically significant. With --gate, a regression is\n" +
-			"exit code 1.",
+			"exit code 1; an incomplete result, or no metric that can be compared, is 2.",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 || len(args) == 2 {
 				return nil
@@ -180,10 +180,19 @@ func (f *compareFlags) files(cmd *cobra.Command, oldPath, newPath string) error 
 	if f.gate == "" {
 		return nil
 	}
-	if worse := c.Gate(threshold); len(worse) > 0 {
-		fmt.Fprintf(cmd.OutOrStdout(), "\n%s got worse by more than %s\n", humanize.Counted(int64(len(worse)), "metric"), f.gate)
+	w := cmd.OutOrStdout()
+	switch worse := c.Gate(threshold); {
+	case len(worse) > 0:
+		fmt.Fprintf(w, "\n%s got worse by more than %s\n", humanize.Counted(len(worse), "metric"), f.gate)
 		return errRegression
+	case c.Gated() == 0:
+		fmt.Fprintln(w, "\nunknown: no metric could be compared")
+		return errIncomplete
+	case before.Incomplete || after.Incomplete:
+		fmt.Fprintln(w, "\nunknown: a result is incomplete")
+		return errIncomplete
 	}
+	fmt.Fprintf(w, "\n%s compared, none worse by more than %s\n", humanize.Counted(c.Gated(), "metric"), f.gate)
 	return nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 // resultWith writes a result whose one metric, lower being better, has samples
 // around value.
-func resultWith(t *testing.T, value float64) string {
+func resultWith(t *testing.T, value float64, changes ...func(*bench.Result)) string {
 	t.Helper()
 	m := bench.Metric{Name: "acquire", Unit: "ns", Value: value, Better: bench.LowerIsBetter}
 	for i := range 10 {
@@ -20,6 +20,9 @@ func resultWith(t *testing.T, value float64) string {
 	}
 	r := bench.Here(bench.Acquire)
 	r.Cells = []bench.Cell{{Name: "memory/reacquire", Metrics: []bench.Metric{m}}}
+	for _, change := range changes {
+		change(r)
+	}
 	path := filepath.Join(t.TempDir(), "result.json")
 	file, err := os.Create(path)
 	if err != nil {
@@ -48,6 +51,21 @@ func TestCompareTellsARegressionFromNone(t *testing.T) {
 		code, stdout, stderr := lockbench(append([]string{"compare"}, c.args...)...)
 		if code != c.code || !strings.Contains(stdout, c.says) {
 			t.Errorf("%v: exit code %d, want %d with %q\n%s%s", c.args[2:], code, c.code, c.says, stdout, stderr)
+		}
+	}
+}
+
+func TestCompareGateNeedsEvidence(t *testing.T) {
+	for name, change := range map[string]func(*bench.Result){
+		"other cell":   func(r *bench.Result) { r.Cells[0].Name = "nats/reacquire" },
+		"other unit":   func(r *bench.Result) { r.Cells[0].Metrics[0].Unit = "requests" },
+		"one sample":   func(r *bench.Result) { r.Cells[0].Metrics[0].Samples = []float64{9000} },
+		"no direction": func(r *bench.Result) { r.Cells[0].Metrics[0].Better = "" },
+		"incomplete":   func(r *bench.Result) { r.Incomplete = true },
+	} {
+		code, stdout, stderr := lockbench("compare", resultWith(t, 1000), resultWith(t, 1000, change), "--gate", "10%")
+		if code != exitIncomplete || !strings.Contains(stdout, "unknown: ") {
+			t.Errorf("%s: exit code %d\n%s%s", name, code, stdout, stderr)
 		}
 	}
 }

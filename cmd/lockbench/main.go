@@ -3,7 +3,7 @@
 // lease setting costs.
 //
 // Exit codes: 0 all was measured; 1 compare --gate found a regression; 2 it was
-// interrupted, or there are fewer samples than were asked for; 3 it could not run,
+// interrupted, or there are too few samples to report or compare; 3 it could not run,
 // or a result could not be written.
 package main
 
@@ -51,8 +51,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 			"lease setting costs, on real stores, beside a raw compare-and-swap on the same\n" +
 			"connection in the same run.\n\n" +
 			"Exit codes: 0 all was measured; 1 compare --gate found a regression; 2 it was\n" +
-			"interrupted, or there are fewer samples than were asked for; 3 it could not run,\n" +
-			"or a result could not be written.",
+			"interrupted, or there are too few samples to report or compare; 3 it could not\n" +
+			"run, or a result could not be written.",
 	}
 	root.SetArgs(args)
 	root.SetOut(out)

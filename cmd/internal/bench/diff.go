@@ -289,8 +289,8 @@ func (m Machine) String() string {
 // Gate returns the changes that should fail a build: significant, and worse by
 // more than threshold. A threshold of 0.1 lets a latency rise by a tenth, and a
 // rate fall to 1/1.1 of what it was. A metric whose better value was 0 fails by
-// any significant rise. What is Untold never fails; show Comparison's changes,
-// or a gate that can tell nothing looks like one that found nothing.
+// any significant rise. What is Untold never fails, so no changes are a pass only
+// if Gated is not 0.
 func (c *Comparison) Gate(threshold float64) []Change {
 	var found []Change
 	for _, change := range c.Changes {
@@ -299,6 +299,18 @@ func (c *Comparison) Gate(threshold float64) []Change {
 		}
 	}
 	return found
+}
+
+// Gated returns the number of metrics that Gate could have failed: those that have a
+// better direction, and enough samples in both results.
+func (c *Comparison) Gated() int {
+	n := 0
+	for _, change := range c.Changes {
+		if change.Verdict != Untold && (change.Better == LowerIsBetter || change.Better == HigherIsBetter) {
+			n++
+		}
+	}
+	return n
 }
 
 // times is how many times worse a regressed metric has become.
