@@ -29,6 +29,7 @@ func Explain(ctx context.Context, subject subjects.Subject, r *Result) *Result {
 	if err != nil || again.TraceHash != r.TraceHash {
 		return r
 	}
+	again.Seeded = r.Seeded
 	return again
 }
 
@@ -51,8 +52,7 @@ func (s Step) String() string {
 	return fmt.Sprintf("%12.6fs  %s  %s", s.At.Seconds(), s.Who(), s.Text)
 }
 
-// Steps returns the StoreOps and the events of r's violation, in true time, and the faults of that
-// time that concerned its clients or the store.
+// Steps returns the StoreOps, the events and the LeadingFaults of r's violation, in true time.
 func Steps(r *Result) []Step {
 	property := violated(r)
 	if property == nil {
@@ -62,22 +62,76 @@ func Steps(r *Result) []Step {
 	for _, op := range r.StoreOps {
 		steps = append(steps, Step{op.To, op.Client, op.String()})
 	}
-	involved := map[int]bool{fault.Store: true}
-	for _, i := range property.Events {
+	for _, i := range leadingEvents(r.History, property) {
 		e := &r.History[i]
 		steps = append(steps, Step{time.Duration(e.At), e.Client, e.Text()})
-		involved[e.Client] = true
 	}
-	from := slices.MinFunc(steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) }).At
-	for _, f := range r.Faults() {
-		lasts := f.End() >= from || f.Kind == fault.ClockJump || f.Kind == fault.ClockOffset
-		delays := slices.ContainsFunc(r.StoreOps, func(o StoreOp) bool { return o.Late && o.Client == f.Target && f.End() >= o.From })
-		if (involved[f.Target] && lasts || delays) && int64(f.Start) <= property.At {
-			steps = append(steps, Step{f.Start, f.Target, "fault: " + f.String()})
-		}
+	for _, f := range r.LeadingFaults() {
+		steps = append(steps, Step{f.Start, f.Target, "fault: " + f.String()})
 	}
 	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
 	return steps
+}
+
+// leadingEvents returns the events of a violation. If it is between two grants, it adds the last
+// event between them with which an earlier grant ended: that holder may have freed the lock.
+func leadingEvents(h linearizability.History, p *linearizability.Property) []int {
+	var grants []int
+	for _, i := range p.Events {
+		if h[i].Op == linearizability.OpAcquire && h[i].Phase == linearizability.Ok {
+			grants = append(grants, i)
+		}
+	}
+	if len(grants) != 2 {
+		return p.Events
+	}
+	for i := grants[1]; i > grants[0]; i-- {
+		e := &h[i]
+		if (e.Op == linearizability.OpRelease || e.Op == linearizability.OpLost) && e.Lock == p.Lock && e.Grant < h[grants[0]].Grant {
+			return append([]int{i}, p.Events...)
+		}
+	}
+	return p.Events
+}
+
+// LeadingFaults returns the faults that may have led to r's violation: those of the store and of
+// the clients in its Steps that were active during these, and their pauses and suspends up to a
+// ttl earlier.
+func (r *Result) LeadingFaults() fault.Plan {
+	p := violated(r)
+	if p == nil {
+		return nil
+	}
+	from := time.Duration(p.At)
+	involved := map[int]bool{fault.Store: true}
+	for _, i := range leadingEvents(r.History, p) {
+		involved[r.History[i].Client], from = true, min(from, time.Duration(r.History[i].At))
+	}
+	for _, op := range r.StoreOps {
+		involved[op.Client], from = true, min(from, op.From)
+	}
+	return slices.DeleteFunc(r.injected(), func(f fault.Fault) bool {
+		lasts := f.End() >= from || stops(f) && f.End()+r.Params.TTL >= from || f.Kind == fault.ClockJump || f.Kind == fault.ClockOffset
+		return !involved[f.Target] || !lasts || int64(f.Start) > p.At
+	})
+}
+
+// stops reports whether a fault stops a process for a while.
+func stops(f fault.Fault) bool {
+	return f.Kind == fault.Pause || f.Kind == fault.AimedPause || f.Kind == fault.Suspend
+}
+
+// injected is like Faults, but without the aimed faults of a simulation that never struck, and with
+// the faults that an exploration chose.
+func (r *Result) injected() fault.Plan {
+	plan := slices.DeleteFunc(slices.Clone(r.Scenario.Plan), func(f fault.Fault) bool {
+		return Simulated(r.Scenario.Backend) && len(fault.Describe(f.Kind).Moments) > 0
+	})
+	for _, s := range r.Strikes {
+		s.Fault.Start = s.At.Truncate(time.Microsecond)
+		plan = append(plan, s.Fault)
+	}
+	return plan
 }
 
 // Faults returns the plan as it happened: an aimed fault that has struck begins then, and not when it was armed.
@@ -146,12 +200,12 @@ func withoutPolls(ops []StoreOp) []StoreOp {
 	return kept
 }
 
-// violated returns the first violated property that is not informational and has events, or
-// nil.
+// violated returns the first violated property that is not informational and has events in r's
+// history, or nil.
 func violated(r *Result) *linearizability.Property {
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
-		if p.Verdict == linearizability.Violation && !p.Informational && len(p.Events) > 0 {
+		if p.Verdict == linearizability.Violation && !p.Informational && len(p.Events) > 0 && slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History) {
 			return p
 		}
 	}

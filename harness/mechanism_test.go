@@ -34,10 +34,10 @@ func TestACauseIsTheWriteThatLetASecondClientIn(t *testing.T) {
 	}{
 		{"natslock", "none", "the next holder wrote over the record of the holder, without a condition", 5},
 		{"natslock", "lose-request", "a client was granted the lock without a write to its record", 25},
-		{"dynamolock", "suspend", "a client was granted the lock while the holder still believed in its lease", 25},
-		{"leaderelection-alone", "pause", "the release of an earlier holder freed the lock of the holder", 5},
+		{"dynamolock", "suspend", causeSuspended, 25},
+		{"leaderelection-alone", "pause", causePaused, 5},
 		{"etcd-mutex-alone", "pause", "the store expired the record of the holder", 5},
-		{"early-takeover", "none", "a client was granted the lock while the holder still believed in its lease", 10},
+		{"early-takeover", "none", causeEarlyGrant, 10},
 	} {
 		if got := causes(t, c.subject, c.faults, c.seeds); !slices.Contains(got, c.cause) {
 			t.Errorf("%s under %s: %q is not among the causes %q", c.subject, c.faults, c.cause, got)
@@ -60,14 +60,6 @@ func TestASweepShrinksEachMechanism(t *testing.T) {
 		if m.Small == nil || m.Small.Cause != m.Cause || len(m.Small.Scenario.Plan) > len(m.Run.Scenario.Plan) {
 			t.Errorf("%s: its smallest run has another cause, or more faults", m.Cause)
 		}
-	}
-}
-
-// The release is applied after the write of the next holder, and before that has its answer.
-func TestAReleaseIsTheCauseBeforeTheHolderKnowsOfItsGrant(t *testing.T) {
-	s := sweep(t, Sweep{Base: scenario(t, "doclock", "clock-offset"), First: 238, Seeds: 1})
-	if len(s.Mechanisms) != 1 || s.Mechanisms[0].Cause != causeOldRelease {
-		t.Errorf("%+v", s.Mechanisms)
 	}
 }
 

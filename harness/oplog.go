@@ -106,6 +106,8 @@ func (s loggedStore) note(from time.Duration, what, key, outcome string, err err
 	switch {
 	case errors.Is(err, lock.ErrNotFound):
 		outcome = "not found"
+	case errors.Is(err, lock.ErrConflict):
+		outcome = "conflict"
 	case err != nil && lock.Definite(err):
 		outcome = "refused"
 	case err != nil:
@@ -119,7 +121,7 @@ func (s loggedStore) note(from time.Duration, what, key, outcome string, err err
 func (s loggedStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	from := s.log.now()
 	rec, err := s.RawStore.Get(ctx, key)
-	s.note(from, "Get", key, fmt.Sprintf("revision %s: %.60s", rec.Revision, rec.Value), err)
+	s.note(from, "Get", key, fmt.Sprintf("revision %s: %s", rec.Revision, rec.Value), err)
 	return rec, err
 }
 
@@ -154,7 +156,7 @@ func (s loggedStore) PutIf(ctx context.Context, key string, value []byte, holds 
 func (s loggedStore) Change(ctx context.Context, key string, change func(now time.Duration, current []byte) ([]byte, bool)) (lock.Record, error) {
 	from := s.log.now()
 	rec, err := subjects.Change(ctx, s.RawStore, key, change)
-	s.note(from, "Change", key, fmt.Sprintf("revision %s: %.120s", rec.Revision, rec.Value), err)
+	s.note(from, "Change", key, fmt.Sprintf("revision %s: %s", rec.Revision, rec.Value), err)
 	return rec, err
 }
 

@@ -19,7 +19,7 @@ type Repro struct {
 	Summary string
 	// Subject is the lock that has it.
 	Subject subjects.Subject
-	// Cause is what lets it happen, as in Result.Cause.
+	// Cause is what lets it happen, as in Result.Cause; "" if the writes do not show it.
 	Cause string
 	// Sim is simulated with seeds from its own on until it fails for that cause, with faults of its Kinds.
 	// Live is run a few times until it fails; it has no Backend if the race needs the simulator.
@@ -28,6 +28,9 @@ type Repro struct {
 	// Explain explains the race in a few lines.
 	Explain string
 }
+
+// ErrNotReproduced is returned if the simulator does not find a known race.
+var ErrNotReproduced = errors.New("the race did not occur in 500 seeds")
 
 // Repros returns all known races.
 func Repros() []Repro { return append([]Repro{natsGetPut()}, modelRaces()...) }
@@ -98,11 +101,11 @@ func (r Repro) Find(ctx context.Context) (*Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !result.Interrupted && result.Verdict.Verdict == linearizability.Violation && result.Cause == r.Cause {
+		if !result.Interrupted && safety(result.Verdict) == linearizability.Violation && result.Cause == r.Cause {
 			return result, nil
 		}
 	}
-	return nil, errors.New("the race did not occur in 500 seeds")
+	return nil, ErrNotReproduced
 }
 
 // RunLive searches for the race on the real server, which must be among stores. It returns nil

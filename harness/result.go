@@ -11,6 +11,9 @@ import (
 // Result is the result of one run of a scenario.
 type Result struct {
 	Scenario Scenario
+	// Seeded: the seed and the flags of "locksim run" describe the scenario. That is not so if it
+	// was shrunk, explored or edited. A sweep sets it only for runs that did not pass.
+	Seeded bool
 	// Server is the name and version of the server.
 	Server  string
 	Params  linearizability.Params
@@ -22,7 +25,7 @@ type Result struct {
 	TraceHash uint64
 	Counters  Counters
 	// Cause says in one clause what let a simulated run violate mutual exclusion. It is ""
-	// for other runs.
+	// for other runs, and if the store's writes do not establish a cause.
 	Cause string
 	// StoreOps are the store operations that led to the violation, in the order of their ends;
 	// nil where they were not logged.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -89,6 +90,10 @@ type Scenario struct {
 	// ClockRatePPM is the fixed rate of all clock-rate faults, or 0 if the rates were drawn.
 	ClockRatePPM int64      `json:"clock_rate_ppm,omitempty"`
 	Plan         fault.Plan `json:"plan"`
+
+	// ShrunkFrom is the seed of the run that this scenario was shrunk from, or nil. It has no
+	// effect on the run.
+	ShrunkFrom *uint64 `json:"shrunk_from_seed,omitempty"`
 }
 
 // Workload is what the clients do. Probabilities are per mille.
@@ -318,7 +323,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	s.Processes = subject.Program != nil && s.Backend != BackendSim
 	s.Readers = subject.SharedMode && s.Workload.Shared > 0 && sim.NewRandom(seed).Choose("shared", 1000) < s.Workload.Shared
 	s.Data = s.Workload.Data > 0 && sim.NewRandom(seed).Choose("data", 1000) < s.Workload.Data
-	s.World = nil
+	s.World, s.ShrunkFrom = nil, nil
 	s = s.withVariant(subject)
 	g := fault.GenerateConfig{
 		Kinds: s.Kinds, Clients: s.Clients, Until: s.Duration.D(), TTL: s.TTL.D(),
@@ -334,6 +339,23 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	}
 	s.Plan = fault.Generate(sim.NewRandom(seed), g)
 	return s, nil
+}
+
+// seeded reports whether s can be drawn again from its seed and the settings that have flags.
+func (s Scenario) seeded(subject subjects.Subject) bool {
+	drawn, err := Scenario{
+		Subject: s.Subject, Backend: s.Backend, Clients: s.Clients, Locks: s.Locks, TTL: s.TTL, RenewEvery: s.RenewEvery,
+		MaxClockDriftPPM: s.MaxClockDriftPPM, Duration: s.Duration, Workload: s.Workload, Kinds: s.Kinds,
+	}.WithDefaults().Draw(subject, s.Seed, s.ClockRatePPM)
+	return err == nil && reflect.DeepEqual(drawn, s)
+}
+
+// Label names the run: "seed 7", or "seed 7 (shrunk)" for what is left of that run.
+func (s Scenario) Label() string {
+	if s.ShrunkFrom != nil {
+		return fmt.Sprintf("seed %d (shrunk)", *s.ShrunkFrom)
+	}
+	return fmt.Sprintf("seed %d", s.Seed)
 }
 
 // Encode returns the contents of a scenario file.

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/lockproof/lockproof/fault"
@@ -17,7 +18,7 @@ const (
 )
 
 // Shrink searches for the smallest scenario that violates the same property as r, and for the
-// same cause if that is known: fewer and shorter faults, a shorter run, fewer clients, a simpler
+// same cause or lack of one: fewer and shorter faults, a shorter run, fewer clients, a simpler
 // world. It returns a run that failed, which may have another seed. subject must be that of r, and its
 // backend among stores unless that is BackendSim.
 func Shrink(ctx context.Context, subject subjects.Subject, r *Result, stores ...target.Kind) (*Result, error) {
@@ -49,6 +50,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *Result, how shrink
 			return false
 		}
 		tried++
+		s.ShrunkFrom = cmp.Or(r.Scenario.ShrunkFrom, new(r.Scenario.Seed))
 		again, err := simulate(ctx, subject, s, nil, how.stores)
 		if err != nil || again.Interrupted || again.Stuck != "" {
 			return false
@@ -56,7 +58,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *Result, how shrink
 		if p, ok := again.Verdict.Property(broken); !ok || p.Verdict != linearizability.Violation {
 			return false
 		}
-		if broken == linearizability.MutualExclusion && r.Cause != "" && again.Cause != r.Cause {
+		if broken == linearizability.MutualExclusion && again.Cause != r.Cause {
 			return false // it would be another bug
 		}
 		best = again

@@ -28,14 +28,18 @@ func Run(ctx context.Context, subject subjects.Subject, s Scenario, stores ...ta
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
+	var r *Result
+	var err error
 	if Simulated(s.Backend) {
-		r, err := simulate(ctx, subject, s, nil, stores)
-		if err != nil {
-			return nil, err
-		}
-		return Explain(ctx, subject, r), nil
+		r, err = simulate(ctx, subject, s, nil, stores)
+	} else {
+		r, err = runLive(ctx, subject, s, stores, false)
 	}
-	return runLive(ctx, subject, s, stores, false)
+	if err != nil {
+		return nil, err
+	}
+	r.Seeded = r.Scenario.seeded(subject)
+	return Explain(ctx, subject, r), nil
 }
 
 // Simulate is like Run in the simulator, but chooser makes every choice.
@@ -292,6 +296,7 @@ func (sw *Sweep) one(ctx context.Context, n int, b *scratch) (*Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
 	}
+	r.Seeded = r.Verdict.Verdict != linearizability.OK && r.Scenario.seeded(sw.Subject)
 	if r.Interrupted || r.Verdict.Verdict != linearizability.Violation || r.Stuck != "" {
 		return r, nil
 	}

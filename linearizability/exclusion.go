@@ -20,30 +20,32 @@ import (
 //	c1 |=======================|          <- furthest end so far
 //	c2      |====|
 //	c3                |================|  overlap with c1
+//
+// It reports the first overlap, because later ones may be its consequences.
 func (c *Checker) mutualExclusion(_ context.Context, p *Params) Property {
 	if p.Promises.Holders > 1 {
 		return c.fewHolders(p)
 	}
 	x := &c.index
-	worst := noOverlap
+	first := noOverlap
 	count, grants := 0, 0
 	for i := range x.locks {
 		grants += len(x.locks[i].grants)
 		c.stretches = x.stretchesOf(c.stretches[:0], int32(i))
 		x.countContenders(&x.locks[i], c.stretches, p.Promises.NoRetake)
-		o := x.worstOverlap(c.stretches, p.Promises.NoRetake)
+		o := x.firstOverlap(c.stretches, p.Promises.NoRetake)
 		if o == noOverlap {
 			continue
 		}
 		count += c.countOverlaps(c.stretches, p.Promises.NoRetake)
-		if o.size > worst.size {
-			worst = o
+		if first == noOverlap || o.second.from < first.second.from {
+			first = o
 		}
 	}
-	if worst == noOverlap {
+	if first == noOverlap {
 		return Property{Verdict: OK, Detail: "no overlap in " + humanize.Counted(grants, "grant")}
 	}
-	return x.overlapProperty(worst, count)
+	return x.overlapProperty(first, count)
 }
 
 // stretch is the interval of one belief; to is excluded. If from equals to, it is an instant,
@@ -61,7 +63,7 @@ type overlap struct {
 	size          int64
 }
 
-// noOverlap is smaller than every overlap, even one of an instant.
+// noOverlap differs from every overlap, even one of an instant.
 var noOverlap = overlap{size: -1}
 
 // stretchesOf appends the beliefs of a lock, sorted by start, instants first.
@@ -159,14 +161,14 @@ func (x *index) countContenders(l *lockIndex, held []stretch, noRetake bool) {
 	}
 }
 
-func (x *index) worstOverlap(stretches []stretch, noRetake bool) overlap {
-	worst := noOverlap
+func (x *index) firstOverlap(stretches []stretch, noRetake bool) overlap {
+	first := noOverlap
 	var seen rivals
 	for _, s := range stretches {
 		switch rival := seen.of(s, noRetake); {
 		case rival.to > s.from:
-			if size := min(s.to, rival.to, x.end) - s.from; size > worst.size {
-				worst = overlap{first: rival, second: s, size: size}
+			if first == noOverlap {
+				first = overlap{first: rival, second: s, size: min(s.to, rival.to, x.end) - s.from}
 			}
 		case seen.of(s, true).to > s.from:
 			x.tally.count(exemptOwnLease)
@@ -175,7 +177,7 @@ func (x *index) worstOverlap(stretches []stretch, noRetake bool) overlap {
 		}
 		seen.add(s)
 	}
-	return worst
+	return first
 }
 
 // countOverlaps counts the conflicting pairs: those that overlap, except two readers, and
@@ -244,7 +246,7 @@ func (x *index) overlapProperty(o overlap, count int) Property {
 		a.client, x.locks[a.lock].name, modeNote(a.mode), humanize.Time(o.first.from), until, a.id,
 		b.client, acquired, modeNote(b.mode), humanize.Time(o.second.from), b.id, size)
 	if count > 1 {
-		detail += fmt.Sprintf(" (the largest of %d)", count)
+		detail += fmt.Sprintf(" (the first of %d)", count)
 	}
 	events := []int{int(a.okAt), int(b.okAt), int(event)}
 	for _, end := range []int32{a.endAt, b.endAt} {

@@ -10,7 +10,7 @@ import (
 )
 
 // fewHolders is mutualExclusion for a semaphore: at no time do more than Holders clients believe
-// that they hold the lock. As with one holder, the longest such time begins with a belief, and ends
+// that they hold the lock. As with one holder, the first such time begins with a belief, and ends
 // with the first end among it and those others that end last:
 //
 //	c1 |======================|
@@ -19,7 +19,7 @@ import (
 //	c4              |===============|    two holders: too many until c1 ends
 func (c *Checker) fewHolders(p *Params) Property {
 	x := &c.index
-	worst, most, count := []stretch(nil), noOverlap.size, 0
+	first, length, count := []stretch(nil), noOverlap.size, 0
 	allButOne, distinct := p.Promises, p.Promises
 	allButOne.Holders--
 	distinct.NoRetake = true
@@ -31,8 +31,8 @@ func (c *Checker) fewHolders(p *Params) Property {
 			held = slices.DeleteFunc(held, func(h stretch) bool { return h.to <= s.from })
 			if others := beside(held, s, &p.Promises); others != nil {
 				count++
-				if size := min(s.to, others[len(others)-1].to, x.end) - s.from; size > most {
-					worst, most = slices.Concat(others, []stretch{s}), size
+				if size := min(s.to, others[len(others)-1].to, x.end) - s.from; first == nil || s.from < first[len(first)-1].from {
+					first, length = slices.Concat(others, []stretch{s}), size
 				}
 			} else if !p.Promises.NoRetake && beside(held, s, &distinct) != nil {
 				x.tally.count(exemptOwnLease)
@@ -48,7 +48,7 @@ func (c *Checker) fewHolders(p *Params) Property {
 	if count == 0 {
 		return Property{Verdict: OK, Detail: fmt.Sprintf("never more than %d holders in %s", p.Promises.Holders, humanize.Counted(len(x.grants), "grant"))}
 	}
-	return x.crowdProperty(worst, most, count, p.Promises.Holders)
+	return x.crowdProperty(first, length, count, p.Promises.Holders)
 }
 
 // beside returns the beliefs that leave no place for s, or nil if there is one. Of those held, it
@@ -96,7 +96,7 @@ func (x *index) crowdProperty(crowd []stretch, size int64, count, limit int) Pro
 	lock := x.locks[x.grants[last.grant].lock].name
 	detail := fmt.Sprintf("%d clients held %s for %s, limit %d: %s", len(crowd), lock, humanize.Time(size), limit, strings.Join(who, ", "))
 	if count > 1 {
-		detail += fmt.Sprintf(" (the longest of %d)", count)
+		detail += fmt.Sprintf(" (the first of %d)", count)
 	}
 	return Property{Verdict: Violation, Detail: detail, Lock: lock, At: last.from, Count: count, Size: size, Events: rising(events)}
 }

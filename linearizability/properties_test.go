@@ -140,7 +140,8 @@ func TestSweepIsThatOfAllPairs(t *testing.T) {
 		if err := c.load(&p, h); err != nil {
 			t.Fatalf("%v\n%s", err, text(p, h))
 		}
-		worst, count := int64(0), 0
+		first, count := int64(0), 0
+		overlaps := map[[2]int64]bool{} // by start and size
 		beliefs := plainBeliefs(h)
 		for i, a := range beliefs {
 			for _, b := range beliefs[:i] {
@@ -148,14 +149,17 @@ func TestSweepIsThatOfAllPairs(t *testing.T) {
 					continue
 				}
 				if a.from < b.to && b.from < a.to {
-					count++
-					worst = max(worst, min(a.to, b.to, h[len(h)-1].At)-max(a.from, b.from))
+					at := max(a.from, b.from)
+					overlaps[[2]int64{at, min(a.to, b.to, h[len(h)-1].At) - at}] = true
+					if count++; count == 1 || at < first {
+						first = at
+					}
 				}
 			}
 		}
 		got := c.mutualExclusion(context.Background(), &p)
-		if got.Size != worst || got.Count != count || (got.Verdict == Violation) != (count > 0) {
-			t.Fatalf("sweep: %d overlaps, largest %d (%v); pairs: %d, %d\n%s", got.Count, got.Size, got.Verdict, count, worst, text(p, h))
+		if got.At != first || count > 0 && !overlaps[[2]int64{got.At, got.Size}] || got.Count != count || (got.Verdict == Violation) != (count > 0) {
+			t.Fatalf("sweep: %d overlaps, first at %d (%v); pairs: %d, %d\n%s", got.Count, got.At, got.Verdict, count, first, text(p, h))
 		}
 	})
 }

@@ -19,6 +19,9 @@ func (x *index) violation(part *lockPart, lock int32, found conflict, c chosen, 
 	g := &x.grants[part.holds[found.at].grant]
 	property.At = g.ok
 	events := []int{int(g.invokeAt), int(g.okAt)}
+	if found.why == takenTooEarly && !part.tokens {
+		found.blocker = part.holderDuring(found)
+	}
 	var blocker *grant
 	if found.blocker >= 0 {
 		blocker = &x.grants[part.holds[found.blocker].grant]
@@ -54,6 +57,23 @@ func (x *index) violation(part *lockPart, lock int32, found conflict, c chosen, 
 	property.Detail += fmt.Sprintf(" (proved from %s)", humanize.Counted(len(c.holds)+len(c.named), "answer"))
 	property.Events = rising(events)
 	return property
+}
+
+// holderDuring returns the hold to name as the holder when another was taken too early, or -1. The
+// conflict's own blocker is only what one attempted order put first: it may be a waiter that was
+// granted the lock much later.
+func (part *lockPart) holderDuring(found conflict) int {
+	h := &part.holds[found.at]
+	for i := range part.holds {
+		o := &part.holds[i]
+		if i != found.at && (o.mode == Exclusive || h.mode == Exclusive) && o.endLo > h.takeHi && h.endLo > o.takeHi {
+			return i // neither can come before the other
+		}
+	}
+	if found.blocker >= 0 && part.holds[found.blocker].takeHi > h.takeHi {
+		return -1
+	}
+	return found.blocker
 }
 
 // heldUntil says why a grant still held the lock.

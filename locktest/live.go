@@ -142,14 +142,14 @@ func failLive(t *testing.T, r *harness.Result) {
 		}
 	}
 	fmt.Fprintf(&b, "\nagain:  %s\n        (with the same faults; the timing will differ)\n", again(t, r.Scenario.Seed))
-	writeReport(t, &b, r)
+	writeReport(t, &b, r, r.Scenario.Seed)
 	t.Errorf("seed %d: %s", r.Scenario.Seed, b.String())
 }
 
-// writeReport writes the run's folder and adds the path of its page to b.
-func writeReport(t *testing.T, b *strings.Builder, r *harness.Result) {
+// writeReport writes the folder of a run that was found with seed, and adds the path of its page to b.
+func writeReport(t *testing.T, b *strings.Builder, r *harness.Result, seed uint64) {
 	t.Helper()
-	folder, err := report.WriteFolder(filepath.Join(t.ArtifactDir(), fmt.Sprintf("seed-%d", r.Scenario.Seed)), r)
+	folder, err := report.WriteFolderWithReplay(filepath.Join(t.ArtifactDir(), fmt.Sprintf("seed-%d", seed)), r, again(t, seed))
 	switch {
 	case err != nil:
 		fmt.Fprintf(b, "report: %v\n", err)

@@ -28,7 +28,9 @@ package locktest
 import (
 	"flag"
 	"fmt"
+	"regexp"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -208,7 +210,7 @@ func fail(t *testing.T, subject subjects.Subject, r *harness.Result) {
 		}
 	}
 	fmt.Fprintf(&b, "\nagain:  %s\n", again(t, seed))
-	writeReport(t, &b, small)
+	writeReport(t, &b, small, seed)
 	t.Errorf("seed %d: %s", seed, b.String())
 }
 
@@ -226,11 +228,20 @@ func broken(r *harness.Result) string {
 	return r.Verdict.Properties[i].Name + ": " + r.Verdict.Properties[i].Detail
 }
 
-// again returns a command that repeats the run, for the package's directory.
+// again returns a command that repeats the run, with the package and build tags of this test
+// binary. The package comes first: go test passes on everything after a flag it does not know.
 func again(t *testing.T, seed uint64) string {
-	var parts []string
-	for _, part := range strings.Split(t.Name(), "/") {
-		parts = append(parts, "^"+part+"$")
+	pkg, tags := ".", ""
+	if info, ok := debug.ReadBuildInfo(); ok {
+		if path, ok := strings.CutSuffix(info.Path, ".test"); ok && path != "command-line-arguments" {
+			pkg = path
+		}
+		for _, s := range info.Settings {
+			if s.Key == "-tags" {
+				tags = " -tags " + s.Value
+			}
+		}
 	}
-	return fmt.Sprintf("go test -run '%s' -locktest.seed=%d .", strings.Join(parts, "/"), seed)
+	pattern := strings.NewReplacer("/", "$/^", "'", `'\''`).Replace(regexp.QuoteMeta(t.Name()))
+	return fmt.Sprintf("go test %s%s -run '^%s$' -locktest.seed=%d", pkg, tags, pattern, seed)
 }

@@ -70,7 +70,7 @@ func TestAFailureReadsLikeABugReport(t *testing.T) {
 	for _, want := range []string{
 		"--- FAIL: TestChild/none", "--- FAIL: TestChild/network",
 		"mutual-exclusion: c", "the smallest run that breaks the same promise: ",
-		"Put ", "Get ", " acquired ", "again:  go test -run '^TestChild$/^none$' -locktest.seed=", "report.html",
+		"Put ", "Get ", " acquired ", "again:  go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^none$' -locktest.seed=", "report.html",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing", want)

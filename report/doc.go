@@ -53,7 +53,8 @@
 //	latency       uncontended, contended, hand_off: count, p50_ns, p90_ns,
 //	              p99_ns, max_ns
 //	failover      the same, and over_ttl: p50, p90, p99, max in multiples of ttl
-//	failures[]    seed, verdict, class, property, message, replay: the first few runs
+//	failures[]    seed, verdict, class, property, message, shrunk (absent unless
+//	              true), replay ("" if no command repeats it): the first few runs
 //	              that failed ("violation"), then the first few that could not be
 //	              judged ("unknown")
 //

@@ -120,7 +120,7 @@ func rowsOf(r *harness.Result, t *track, events, chosen []int, f *focus) []event
 		rows = append(rows, rowOf(r, t, at, f, micro))
 	}
 	first, last := r.History[events[chosen[0]]].At, r.History[events[chosen[len(chosen)-1]]].At
-	rows = append(rows, faultRows(r.Faults(), first, last, f, micro)...)
+	rows = append(rows, faultRows(r, first, last, f, micro)...)
 	rows = append(rows, storeRows(r.StoreOps, f, micro)...)
 	slices.SortStableFunc(rows, func(a, b eventRow) int {
 		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.order, b.order))
@@ -193,8 +193,9 @@ func storeRows(ops []harness.StoreOp, f *focus, micro bool) []eventRow {
 }
 
 // faultRows lists the faults that begin or end among the events, and those that
-// are active already: of the store and of the clients involved.
-func faultRows(plan fault.Plan, first, last int64, f *focus, micro bool) []eventRow {
+// are active already: of the store and of the clients involved. Those that may have
+// led to the violation are listed whenever they began.
+func faultRows(r *harness.Result, first, last int64, f *focus, micro bool) []eventRow {
 	var rows []eventRow
 	add := func(at int64, who, words string) {
 		row := eventRow{At: at, order: -1, Time: clockTime(at, micro), Who: who, Words: words, Class: "fault"}
@@ -203,13 +204,16 @@ func faultRows(plan fault.Plan, first, last int64, f *focus, micro bool) []event
 		}
 		rows = append(rows, row)
 	}
-	for _, one := range plan {
-		if f != nil && len(f.clients) > 0 && one.Target != fault.Store && !slices.Contains(f.clients, one.Target) {
+	leading := r.LeadingFaults()
+	rest := slices.DeleteFunc(r.Faults(), func(one fault.Fault) bool { return slices.Contains(leading, one) })
+	for i, one := range slices.Concat(leading, rest) {
+		leads := i < len(leading)
+		if !leads && f != nil && len(f.clients) > 0 && one.Target != fault.Store && !slices.Contains(f.clients, one.Target) {
 			continue
 		}
 		from, to, who := int64(one.Start), int64(one.End()), targetName(one.Target)
 		switch {
-		case from >= first && from <= last:
+		case leads || from >= first && from <= last:
 			length := ""
 			if one.Duration > 0 {
 				length = " for " + humanize.Duration(one.Duration)

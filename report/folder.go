@@ -65,8 +65,14 @@ type verdictFile struct {
 // same trace hash, is replaced; anything else in dir gives ErrOtherRun. Several
 // processes may write the same folder at the same time.
 func WriteFolder(dir string, r *harness.Result) (Folder, error) {
+	return WriteFolderWithReplay(dir, r, "")
+}
+
+// WriteFolderWithReplay is like WriteFolder for a lock that locksim does not know. Unless
+// replay is "", the page shows that command instead of "locksim replay".
+func WriteFolderWithReplay(dir string, r *harness.Result, replay string) (Folder, error) {
 	dir = filepath.Clean(dir)
-	f := Folder{Dir: dir, Source: dir, Replay: replayFolderLine(dir, r.Scenario), lacks: map[string]bool{}}
+	f := Folder{Dir: dir, Source: dir, Replay: replay, lacks: map[string]bool{}}
 	if _, err := occupiedBy(dir, r); err != nil {
 		return Folder{}, err
 	}
@@ -224,6 +230,8 @@ func (f *Folder) fill(temp string, r *harness.Result) error {
 	if len(missing) > 0 {
 		// The recording is not whole, but the scenario is.
 		f.Source = filepath.Join(f.Dir, ScenarioFile)
+	}
+	if f.Replay == "" {
 		f.Replay = replayFolderLine(f.Source, r.Scenario)
 	}
 	o := HTMLOptions{Replay: f.Replay}

@@ -28,6 +28,7 @@ func TestARunFolderIsReadBackAsItWas(t *testing.T) {
 		t.Fatal(err)
 	}
 	want.Coverage = lin.CoverageOf(want.Params, want.History)
+	want.Seeded = false // that depends on the subject, which a folder only names
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

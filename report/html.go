@@ -21,7 +21,8 @@ var assets embed.FS
 
 // HTMLOptions hold what a page shows and the result does not contain.
 type HTMLOptions struct {
-	// Replay is the command that repeats the run; "" means that of ReplayLine.
+	// Replay is the command that repeats the run; "" means that of ReplayLine, if the
+	// run is seeded.
 	Replay string
 	// Visualization is the relative address of porcupine's picture, "" for none.
 	Visualization string
@@ -136,12 +137,12 @@ func newPage(r *harness.Result, o HTMLOptions) *page {
 	if len(foci) > 0 {
 		p.HasViolation, p.Look = !foci[0].informational, foci[0].name()
 	}
-	if p.Replay == "" && r.Scenario.Subject != "" {
+	if p.Replay == "" && r.Seeded {
 		p.Replay = ReplayLine(r.Scenario)
 	}
 	p.Title = p.Verdict + ": " + p.Subject
 	if p.Backend != "" {
-		p.Title += fmt.Sprintf(" on %s, seed %d", p.Backend, r.Scenario.Seed)
+		p.Title += fmt.Sprintf(" on %s, %s", p.Backend, r.Scenario.Label())
 	}
 	p.Pictures = p.draw(r, tracks, foci, end)
 	p.Properties = p.propertyGroups(r, foci)
@@ -232,7 +233,7 @@ func headerFacts(r *harness.Result) []fact {
 	s := &r.Scenario
 	var facts []fact
 	if s.Backend != "" {
-		facts = append(facts, fact{"seed", strconv.FormatUint(s.Seed, 10)})
+		facts = append(facts, fact{"seed", strings.TrimPrefix(s.Label(), "seed ")})
 	}
 	if r.Server != "" && s.Backend != harness.BackendSim {
 		facts = append(facts, fact{"server", r.Server})

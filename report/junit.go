@@ -159,7 +159,7 @@ func (v *view) replays(p lin.Property) string {
 	var b strings.Builder
 	for _, f := range v.failures {
 		if f.Property == p.Name || len(v.failures) == 1 {
-			fmt.Fprintf(&b, "seed %d: %s: %s\n%s\n", f.Seed, f.Property, f.Message, f.Replay)
+			fmt.Fprintf(&b, "%s: %s: %s\n%s\n", f.label, f.Property, f.Message, f.Replay)
 		}
 	}
 	if b.Len() == 0 {

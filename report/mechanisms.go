@@ -62,9 +62,9 @@ func (m Mechanism) String() string {
 	switch {
 	case m.Faults == nil:
 	case len(m.Faults) == 0:
-		text += ", without any fault"
+		text += ", shrunk to no faults"
 	default:
-		text += ", under " + kindsText(m.Faults)
+		text += ", shrunk to " + kindsText(m.Faults)
 	}
 	return text
 }
@@ -72,12 +72,16 @@ func (m Mechanism) String() string {
 // steps writes what happened in a run that failed: its store operations and the events of the
 // violation.
 func (t *terminal) steps(r *harness.Result) {
-	if r == nil || len(r.StoreOps) == 0 {
+	if r == nil || r.Scenario.Subject == "" {
+		return
+	}
+	steps := harness.Steps(r)
+	if len(steps) == 0 {
 		return
 	}
 	t.line("")
-	t.line(indent + "what happened with seed " + strconv.FormatUint(r.Scenario.Seed, 10))
-	for _, s := range harness.Steps(r) {
+	t.line(indent + "what happened with " + r.Scenario.Label())
+	for _, s := range steps {
 		head := fmt.Sprintf("%s%11.6fs  %-6s", indent, s.At.Seconds(), s.Who())
 		t.hanging(head, len(head), s.Text)
 	}

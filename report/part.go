@@ -1,6 +1,7 @@
 package report
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -77,8 +78,13 @@ type Failure struct {
 	Class    lin.Class  `json:"class,omitempty"`
 	Property string     `json:"property"`
 	Message  string     `json:"message"`
-	// Replay is the command that repeats the run.
+	// Shrunk: Message is about a smaller run than that of Seed.
+	Shrunk bool `json:"shrunk,omitempty"`
+	// Replay is the command that repeats the run or, if a shrunk run has no folder, the run
+	// that it was shrunk from. It is "" if no command does.
 	Replay string `json:"replay"`
+
+	label string
 }
 
 func (p Part) view() view {
@@ -158,11 +164,13 @@ func (p Part) ofSummary() view {
 		undecided: s.UndecidedCount, verdict: s.Verdict, properties: sweepProperties(s), coverage: &s.Coverage, latencies: s.Latencies, counters: s.Counters,
 		ttl: s.Base.TTL.D(), traceHash: s.HashOfHashes, vacuous: s.Vacuous, interrupted: s.Interrupted,
 	}
+	p.Folders = maps.Clone(p.Folders)
 	for _, r := range slices.Concat(s.Failures, s.Undecided) {
 		v.storeBroken = v.storeBroken || r.Verdict.StoreContractBroken
 		if f, found := p.failure(r); found {
 			v.failures = append(v.failures, f)
 		}
+		delete(p.Folders, r.Scenario.Seed) // a shrunk run may have the seed of a later one
 		if v.kept == nil {
 			v.kept = r
 		}
@@ -254,7 +262,7 @@ func byClass(properties []lin.Property) []classGroup {
 func seedOf(s *harness.Summary, p lin.Property) string {
 	for _, r := range slices.Concat(s.Failures, s.Undecided) {
 		if same, ok := r.Verdict.Property(p.Name); ok && same.Verdict == p.Verdict && same.Detail == p.Detail {
-			return "seed " + strconv.FormatUint(r.Scenario.Seed, 10) + ": "
+			return r.Scenario.Label() + ": "
 		}
 	}
 	return ""
@@ -270,15 +278,31 @@ func (p Part) failure(r *harness.Result) (Failure, bool) {
 			continue
 		}
 		f := Failure{Seed: r.Scenario.Seed, Verdict: property.Verdict, Class: property.Class, Property: property.Name, Message: property.Detail}
-		if r.Scenario.Subject != "" { // a history alone does not say how it came about
-			f.Replay = ReplayLine(r.Scenario)
-		}
-		if dir, ok := p.Folders[r.Scenario.Seed]; ok {
-			f.Replay = replayFolderLine(dir, r.Scenario)
+		f.Replay, f.label = p.replay(r), r.Scenario.Label()
+		if from := r.Scenario.ShrunkFrom; from != nil {
+			f.Seed, f.Shrunk = *from, true
 		}
 		return f, true
 	}
 	return Failure{}, false
+}
+
+// replay returns Failure.Replay for a run.
+func (p Part) replay(r *harness.Result) string {
+	if dir, ok := p.Folders[r.Scenario.Seed]; ok {
+		return replayFolderLine(dir, r.Scenario)
+	}
+	if from := r.Scenario.ShrunkFrom; from != nil && p.Summary != nil {
+		for _, m := range p.Summary.Mechanisms {
+			if m.Run.Scenario.Seed == *from {
+				r = m.Run
+			}
+		}
+	}
+	if !r.Seeded {
+		return ""
+	}
+	return ReplayLine(r.Scenario)
 }
 
 // replayFolderLine returns the command that repeats the run of a folder.
@@ -342,6 +366,8 @@ func (v *view) title() string {
 	switch {
 	case v.recorded:
 		return text
+	case v.seeds == 0 && v.kept != nil:
+		return text + ", " + v.kept.Scenario.Label()
 	case v.gaps || v.interrupted && v.seeds != 1 || v.wanted > 1 && v.seeds < v.wanted:
 		return text + ", seeds from " + first // which of them were run is chance
 	case v.seeds > 1:

@@ -122,9 +122,9 @@ func worldName(backend string) string {
 	return backend
 }
 
-// ReplayLine returns the command that repeats a scenario from its flags. That works
-// if the faults were drawn from the seed; a plan that was written by hand or shrunk
-// can only be replayed from its run folder.
+// ReplayLine returns the command that repeats a scenario from its flags. The scenario
+// must have been drawn from its seed (see harness.Result.Seeded); any other can only be
+// replayed from a file.
 func ReplayLine(s harness.Scenario) string {
 	d := harness.Scenario{}.WithDefaults()
 	words := []string{"locksim run --subject " + shellWord(s.Subject)}
@@ -134,13 +134,14 @@ func ReplayLine(s harness.Scenario) string {
 		}
 	}
 	words = append(words, "--backend "+shellWord(s.Backend))
-	if s.Processes && !s.StartsCommand() {
+	if s.Processes && !s.StartsCommand() && !harness.Simulated(s.Backend) {
 		words = append(words, "--processes")
 	}
 	add(s.Clients != d.Clients, "--clients", strconv.Itoa(s.Clients))
 	add(s.Locks != d.Locks, "--locks", strconv.Itoa(s.Locks))
-	add(s.TTL != d.TTL, "--ttl", s.TTL.String())
-	add(s.Duration != d.Duration, "--duration", s.Duration.String())
+	server := s.Backend != harness.BackendSim // servers have other defaults
+	add(server || s.TTL != d.TTL, "--ttl", s.TTL.String())
+	add(server || s.Duration != d.Duration, "--duration", s.Duration.String())
 	add(s.RenewEvery.D() != s.TTL.D()/3, "--renew", s.RenewEvery.String())
 	add(s.MaxClockDriftPPM != d.MaxClockDriftPPM, "--max-clock-drift", fmt.Sprintf("%dppm", s.MaxClockDriftPPM))
 	words = append(words, "--faults "+shellWord(faultsWord(s.Kinds)))

@@ -74,7 +74,7 @@ func summaryRows(v *view) []summaryRow {
 func (v *view) reason(p lin.Property) string {
 	if v.seeds > 0 && v.kept != nil {
 		if same, ok := v.kept.Verdict.Property(p.Name); ok && same.Verdict == p.Verdict {
-			return "seed " + strconv.FormatUint(v.kept.Scenario.Seed, 10) + ": " + same.Detail
+			return v.kept.Scenario.Label() + ": " + same.Detail
 		}
 	}
 	if v.seeds == 0 && v.kept != nil && p.Name == lin.MutualExclusion {

@@ -83,7 +83,7 @@ func TestAFailedSweepSaysHowItsRunsFailed(t *testing.T) {
 	want := `
   how they failed
   2 x  mutual-exclusion: the store expired the record of the holder; seed 42,
-       without any fault
+       shrunk to no faults
   1 x  token-order; seed 42
 `
 	if !strings.Contains(got, want) || strings.Contains(got, "also failed") {

@@ -289,7 +289,7 @@ func (t *terminal) listed(failures []Failure, recorded bool) {
 		}
 		name := f.Property
 		if !recorded {
-			name = fmt.Sprintf("seed %d: %s", f.Seed, f.Property)
+			name = f.label + ": " + f.Property
 		}
 		t.wrapped(indent, name)
 		t.wrapped(indent+indent, f.Message)

@@ -36,6 +36,7 @@ func (s *server) change(c *call, e *entry) (lock.Record, error) {
 	default:
 		e.record.Value = next
 		s.setExpiry(e)
+		s.wrote(c)
 	}
 	return e.read()
 }

@@ -76,6 +76,7 @@ type gate struct {
 type gateFailure struct {
 	scenario harness.Scenario
 	why      string
+	replay   string // the command, or a comment if there is none
 }
 
 func (f *gateFlags) run(cmd *cobra.Command) error {
@@ -200,7 +201,7 @@ func (g *gate) judge(ctx context.Context, out *output) ([]report.Part, error) {
 		if r, err := harness.Run(ctx, g.sweep.Subject, scenario, g.sweep.Stores...); err == nil && !r.Interrupted {
 			why = whyNotOK(r)
 		}
-		g.failed(scenario, why)
+		g.failed(scenario, why, true)
 	}
 	return append(parts, report.Part{Summary: s}), nil
 }
@@ -231,7 +232,7 @@ func (g *gate) retry(ctx context.Context) (worst *harness.Result, err error) {
 			g.progress.passed = append(g.progress.passed, s)
 			continue
 		}
-		g.failed(s, whyNotOK(r))
+		g.failed(s, whyNotOK(r), r.Seeded)
 		if worst == nil || verdict == linearizability.Violation && worst.Verdict.Verdict != verdict {
 			worst = r
 		}
@@ -244,8 +245,13 @@ func (g *gate) retry(ctx context.Context) (worst *harness.Result, err error) {
 	return worst, nil
 }
 
-func (g *gate) failed(s harness.Scenario, why string) {
-	g.failures = append(g.failures, gateFailure{s, why})
+// failed notes a failure. One that an older locksim has recorded may no longer be seeded.
+func (g *gate) failed(s harness.Scenario, why string, seeded bool) {
+	replay := "# " + s.Label() + " now gives another run; its scenario is in the state file"
+	if seeded {
+		replay = report.ReplayLine(s)
+	}
+	g.failures = append(g.failures, gateFailure{s, why, replay})
 	g.progress.failed = append(g.progress.failed, s)
 }
 
@@ -272,14 +278,14 @@ func (g *gate) sections(parts []report.Part) []gateSection {
 	for _, p := range parts {
 		if r := keepWorthy(p.Summary); r != nil && len(all) == 0 {
 			if picture := report.Overlap(r); picture != "" {
-				all = append(all, gateSection{fmt.Sprintf("the overlap with seed %d", r.Scenario.Seed), picture})
+				all = append(all, gateSection{"the overlap with " + r.Scenario.Label(), picture})
 			}
 		}
 	}
 	if len(g.failures) > 0 {
 		lines := ""
 		for _, f := range g.failures {
-			lines += report.ReplayLine(f.scenario) + "\n"
+			lines += f.replay + "\n"
 		}
 		all = append(all, gateSection{"what failed, to run it again; the next gate does that first", lines})
 	}

@@ -43,7 +43,7 @@ func (g *gate) annotate(w io.Writer, errs []string, parts []report.Part) {
 	}
 	for _, f := range g.failures {
 		title := fmt.Sprintf("%s failed with seed %d", f.scenario.Subject, f.scenario.Seed)
-		fmt.Fprintln(w, annotation("error", title, humanize.Line(f.why)+"\n"+report.ReplayLine(f.scenario)))
+		fmt.Fprintln(w, annotation("error", title, humanize.Line(f.why)+"\n"+f.replay))
 	}
 	if worst := report.Worst(parts...); worst != linearizability.OK && len(g.failures) == 0 {
 		fmt.Fprintln(w, annotation("error", gateTitle+": "+worst.String(), humanize.Line(report.Message(parts...))))

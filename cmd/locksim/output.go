@@ -57,7 +57,6 @@ type output struct {
 	stderr io.Writer
 	sinks  []*sink
 	files  resultfile.Set
-	suffix string
 	errs   []string // what could not be written; a command may add its own before finish
 }
 
@@ -253,7 +252,7 @@ func keepWorthy(s *harness.Summary) *harness.Result {
 func (o *output) keep(r *harness.Result) (report.Folder, error) {
 	dir := o.flags.dir
 	if dir == "" {
-		dir = filepath.Join("runs", folderName(r.Scenario)+o.suffix)
+		dir = filepath.Join("runs", folderName(r.Scenario))
 	}
 	for n := 1; ; n++ {
 		name := dir
@@ -369,5 +368,9 @@ var notInAName = regexp.MustCompile(`\W+`)
 // folderName returns the name of a run's folder. A subject may be a command of any length, with paths in it.
 func folderName(s harness.Scenario) string {
 	name := notInAName.ReplaceAllString(s.Subject+"-"+s.Backend, "-")
-	return name[max(0, len(name)-100):] + "-" + strconv.FormatUint(s.Seed, 10)
+	name = name[max(0, len(name)-100):]
+	if s.ShrunkFrom != nil {
+		return fmt.Sprintf("%s-%d-shrunk", name, *s.ShrunkFrom)
+	}
+	return fmt.Sprintf("%s-%d", name, s.Seed)
 }

@@ -12,7 +12,7 @@ import (
 func TestDocumentsQuoteTheCommands(t *testing.T) {
 	for _, c := range []struct{ document, begins, command string }{
 		{"README.md", "OK  reference on the simulator", "run --backend sim"},
-		{"README.md", "In the simulator (seed 8", "repro nats-get-put"},
+		{"README.md", "In the simulator (", "repro nats-get-put"},
 		{"docs/reading-a-report.md", "VIOLATION  natslock", "run --subject natslock --seeds 50"},
 	} {
 		text, err := os.ReadFile(filepath.Join("..", "..", c.document))

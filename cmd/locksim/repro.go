@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -11,7 +13,6 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -26,7 +27,9 @@ func reproCommand() *cobra.Command {
 		Short: "Show a known race in the simulator and on a real server",
 		Long: "Shows a known race: the smallest run that has it, step by step, and the same on\n" +
 			"a real server if it needs no fault. With --all, finds each of them again in the\n" +
-			"simulator and prints a line for each; it then exits with 0 if none is missing.",
+			"simulator and prints a line for each.\n\n" +
+			"Exit codes: 0 the simulator reproduced the race; 2 it did not, or was\n" +
+			"interrupted; 3 it could not run, or a run folder could not be written.",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if all {
 				return takes()(cmd, args)
@@ -77,57 +80,55 @@ func runWords(r *harness.Result) string {
 	if n := len(r.Scenario.Plan); n > 0 {
 		faults = humanize.Counted(int64(n), "fault")
 	}
-	return fmt.Sprintf("seed %d, %d clients, %s", r.Scenario.Seed, r.Scenario.Clients, faults)
+	return fmt.Sprintf("shrunk to %d clients, %s", r.Scenario.Clients, faults)
 }
 
-// showRace shows a race in the simulator and, if it needs no fault, on a real server. The exit
-// code is that of a violation once the first has shown it.
+// showRace shows a race in the simulator and, if it has a live scenario, on a real server.
 func showRace(cmd *cobra.Command, r harness.Repro, dir string) error {
 	w := cmd.OutOrStdout()
 	fmt.Fprintln(w, humanize.Wrap(r.Name+": "+r.Summary, textWidth))
 	simulated, err := r.Simulate(cmd.Context())
+	if errors.Is(err, harness.ErrNotReproduced) {
+		fmt.Fprintln(w, "NOT FOUND ", err)
+		return ended(exitUnknown)
+	}
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(w, "\nIn the simulator (%s; trace hash %016x)\n", runWords(simulated), simulated.TraceHash)
-	complain(cmd, "", printShown(w, simulated, filepath.Join(dir, r.Name+"-sim")))
+	err = printShown(w, simulated, filepath.Join(dir, r.Name+"-sim"))
 	if r.Live.Backend != "" {
-		showLive(cmd, r, dir)
+		err = cmp.Or(err, showLive(cmd, r, dir))
 	}
 	fmt.Fprintf(w, "\n%s\n", humanize.Wrap(r.Explain, textWidth))
-	return ended(exitViolation)
+	return err
 }
 
-// showLive shows a race on a real server.
-func showLive(cmd *cobra.Command, r harness.Repro, dir string) {
+// showLive shows a race on a real server. It depends on timing there, so a miss is not an error.
+func showLive(cmd *cobra.Command, r harness.Repro, dir string) error {
 	w := cmd.OutOrStdout()
 	live, err := r.RunLive(cmd.Context(), targets.All()...)
 	switch {
 	case err != nil && interrupted(cmd.Context(), err):
 		fmt.Fprintln(w, "\nInterrupted before the race showed on a real server.")
+		return ended(exitUnknown)
 	case err != nil:
-		complain(cmd, "on a real server: ", err)
+		return fmt.Errorf("on a real server: %w", err)
 	case live == nil:
 		fmt.Fprintln(w, "\nThe race did not show on a real server this time. Try again.")
-	default:
-		fmt.Fprintf(w, "\nOn %s (%d clients, 5 ms of latency each way)\n", live.Server, live.Scenario.Clients)
-		complain(cmd, "", printShown(w, live, filepath.Join(dir, r.Name+"-live")))
+		return nil
 	}
-}
-
-// complain writes an error that does not end the command.
-func complain(cmd *cobra.Command, what string, err error) {
-	if err != nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "locksim: %s%s\n", what, oneLine(err))
-	}
+	fmt.Fprintf(w, "\nOn %s (%d clients, 5 ms of latency each way)\n", live.Server, live.Scenario.Clients)
+	return printShown(w, live, filepath.Join(dir, r.Name+"-live"))
 }
 
 func printShown(w io.Writer, r *harness.Result, dir string) error {
-	p, _ := r.Verdict.Property(linearizability.MutualExclusion)
-	sentence := humanize.Wrap(p.Verdict.String()+": "+p.Detail, textWidth-2)
+	sentence := humanize.Wrap(whyNotOK(r), textWidth-2)
 	fmt.Fprintf(w, "  %s\n\n", strings.ReplaceAll(sentence, "\n", "\n  "))
 	for _, step := range harness.Steps(r) {
-		fmt.Fprintf(w, "  %s\n", step)
+		head := "  " + harness.Step{At: step.At, Client: step.Client}.String()
+		text := humanize.Wrap(humanize.Line(step.Text), textWidth-len(head))
+		fmt.Fprintln(w, head+strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(head))))
 	}
 	folder, err := (&output{flags: outputFlags{dir: dir}}).keep(r)
 	if err != nil {

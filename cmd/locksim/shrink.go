@@ -48,7 +48,6 @@ func shrinkCommand() *cobra.Command {
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "faults: %d -> %d, duration: %s -> %s, clients: %d -> %d\n", len(s.Plan), len(small.Scenario.Plan),
 				humanize.Duration(s.Duration.D()), humanize.Duration(small.Scenario.Duration.D()), s.Clients, small.Scenario.Clients)
-			out.suffix = "-shrunk"
 			return out.finish([]report.Part{{Summary: harness.Summarize(small)}})
 		},
 	}

@@ -155,7 +155,7 @@ func TestASignalInTheMiddle(t *testing.T) {
 	}{
 		{"of a live run", []string{"run", "--backend", "nats", "--duration", "1h", "--json", "result.json"}, []int{exitUnknown}, true, "mutual-exclusion"},
 		{"of the default run", []string{"run"}, []int{exitUnknown}, true, "mutual-exclusion"},
-		{"of a race", []string{"repro", "nats-get-put"}, []int{exitViolation}, true, "In the simulator"},
+		{"of a race", []string{"repro", "nats-get-put"}, []int{exitOK, exitUnknown}, true, "In the simulator"},
 		{"of a sweep", []string{"run", "--seeds", "100000000", "--out", "found"}, []int{exitUnknown}, false, "mutual-exclusion"},
 		{"of a failing sweep", []string{"run", "--seeds", "100000000", "--subject", "natslock"}, []int{exitViolation}, false, "VIOLATION"},
 		{"of one long seed", []string{"run", "--seed", "1", "--duration", "720h", "--ttl", "30ms", "--faults", "none"}, []int{exitUnknown}, false, ""},

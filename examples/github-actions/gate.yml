@@ -18,12 +18,16 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
+      # Lockproof is not published as a module. Here it is a submodule in ./lockproof,
+      # which go.mod names in a replace directive.
       - uses: actions/checkout@v4
+        with:
+          submodules: true
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
-      - run: go install -tags lite github.com/lockproof/lockproof/cmd/locksim@latest
-      - run: locksim build ./mylock
+      - run: go -C lockproof install -tags lite ./cmd/locksim
+      - run: locksim build ./mylock --out bin
       # The NATS server for the simulator, which takes minutes to compile.
       - uses: actions/cache@v4
         with:
@@ -38,7 +42,7 @@ jobs:
           restore-keys: lockproof-gate-
       # --out, because an artifact may have no colon in its name.
       - run: >
-          locksim gate --backend sim:nats --subject wasm:mylock.wasm --out run
+          locksim gate --backend sim:nats --subject wasm:bin/mylock.wasm --out run
           --budget ${{ github.event_name == 'schedule' && '30m' || '2m' }}
       # Above all after a failure: the next run begins with it.
       - uses: actions/cache/save@v4

@@ -9,12 +9,17 @@ jobs:
   lock:
     runs-on: ubuntu-latest
     steps:
+      # Lockproof is not published as a module. Here it is a submodule in ./lockproof,
+      # which go.mod names in a replace directive.
       - uses: actions/checkout@v4
+        with:
+          submodules: true
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
-      # Six sub-tests take fifty seconds each.
-      - run: go test -run '^TestMyLock$' -timeout 20m -artifacts -outputdir "$PWD" -locktest.budget=50s ./mylock
+      # Seven subtests take forty seconds each. The package must come before any
+      # -locktest flag, or go test tests the current directory instead.
+      - run: go test ./mylock -timeout 20m -artifacts -outputdir "$PWD" -locktest.budget=40s
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

@@ -1,0 +1,191 @@
+package harness
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/sim"
+)
+
+// Some causes, as Result.Cause has them.
+const (
+	causeNoWrite      = "a client was granted the lock without a write to its record"
+	causeEarlyGrant   = "the next holder took the record of the holder before its ttl had passed"
+	causeOverstayed   = "the holder still believed in a lease that it had not renewed for a ttl"
+	causePaused       = "the holder was paused when its lease ran out, and still believed in it"
+	causeSuspended    = "the holder was suspended when its lease ran out, and still believed in it"
+	causeOverwritten  = "the next holder wrote over the record of the holder, without a condition"
+	causeLateRemoval  = "a late write of a third client removed the record of the holder"
+	causeStoreExpired = "the store expired the record of the holder"
+	causeOldRelease   = "the release of an earlier holder freed the lock of the holder"
+)
+
+// cause says how a second client was let in while the first still believed that it held the lock.
+// writes are those that the store applied. It returns "" for other violations, and if the writes
+// allow more than one explanation.
+//
+//	holder   ── writes its record ── believes ───────────────────────
+//	anybody               └── the next write to the record: the cause
+//	next                              └── writes its record ── believes
+func cause(r *Result, writes []sim.Write) string {
+	p := violated(r)
+	// A store that breaks its contract changes records without a write.
+	if len(writes) == 0 || p == nil || p.Name != linearizability.MutualExclusion || r.Params.StoreContractBroken || r.Params.Promises.Holders > 1 {
+		return ""
+	}
+	first, second := grantsOf(r.History, p)
+	if second < 0 || r.History[second].At != p.At || r.History[first].Client == r.History[second].Client {
+		return "" // a belief was resumed, or the writes of the two cannot be told apart
+	}
+	if end := slices.IndexFunc(writes, func(w sim.Write) bool { return int64(w.At) > p.At }); end >= 0 {
+		writes = writes[:end]
+	}
+	var wrote []int
+	for _, grant := range []int{first, second} {
+		e, invoked := &r.History[grant], invokeOf(r.History, grant)
+		if !slices.ContainsFunc(writes, func(w sim.Write) bool { return w.Client == e.Client && int64(w.At) >= invoked }) {
+			return causeNoWrite
+		}
+		wrote = append(wrote, lastWrite(writes, p.Lock, e.Client, invoked, e.At))
+	}
+	// The client that wrote first is the holder, even if its reply came second.
+	held, took := slices.Min(wrote), slices.Max(wrote)
+	if held < 0 {
+		return ""
+	}
+	return causeAfter(r, writes[held:], writes[took])
+}
+
+// causeAfter follows the record from writes[0], with which the holder acquired the lock. With took,
+// the next holder did.
+//
+// Records are opaque: a conditional write may end a lease, or only add a waiter. So a write is
+// blamed only if no other client has changed the record since the holder wrote it.
+func causeAfter(r *Result, writes []sim.Write, took sim.Write) string {
+	holder, key := writes[0].Client, writes[0].Key
+	lease := linearizability.LeasePromises(r.Scenario.settings(holder).TTL, r.Scenario.MaxClockDriftPPM).ShortestLease
+	end := writes[0].Sent + lease
+	var others []sim.Write // conditional writes of other clients
+	found := ""
+	for i, w := range writes {
+		switch {
+		case w.Client == holder && w.Kind != sim.Removal:
+			if w.Sent < writes[0].Sent && w.Kind == sim.Conditional {
+				return "" // it may be an earlier release
+			}
+			end = max(end, w.Sent+lease) // a heartbeat may have a key of its own
+		case w.Key != key:
+		case w.Client == fault.Store && w.At >= end:
+			return causeStoreExpired
+		case w.Client != fault.Store && w.Kind != sim.Conditional:
+			if len(others) > 0 {
+				return found
+			}
+			if w.Client != holder && releasing(r.History, w) {
+				return causeOldRelease
+			}
+			return ended(w, holder, took.Client)
+		case w != took:
+			others, found = append(others, w), ""
+		case w.At >= end:
+			return overstayed(r, holder, end)
+		case len(others) == 0:
+			others, found = append(others, w), causeEarlyGrant
+		case len(others) == 1 && others[0] == writes[i-1] && releasing(r.History, others[0]) && grantedBy(r.History, writes[0], others[0].At):
+			found = causeOldRelease
+		}
+	}
+	return found
+}
+
+// overstayed returns the cause for a holder whose lease ran out at end.
+func overstayed(r *Result, holder int, end time.Duration) string {
+	found := causeOverstayed
+	for _, f := range r.injected() {
+		switch {
+		case f.Target != holder || f.Start > end || f.End() < end:
+		case f.Kind == fault.Suspend:
+			return causeSuspended
+		case stops(f):
+			found = causePaused
+		}
+	}
+	return found
+}
+
+// grantedBy reports whether the client of w was granted the lock between w and at. Until then, a
+// release may be what lets it in from a queue.
+func grantedBy(h linearizability.History, w sim.Write, at time.Duration) bool {
+	return slices.ContainsFunc(h, func(e linearizability.Event) bool {
+		return e.Op == linearizability.OpAcquire && e.Phase == linearizability.Ok && e.Client == w.Client && e.Lock == w.Key &&
+			e.At >= int64(w.At) && e.At < int64(at)
+	})
+}
+
+// releasing reports whether w was sent while its client was releasing the exclusive lock, and not
+// also acquiring it.
+func releasing(h linearizability.History, w sim.Write) bool {
+	release, acquires := false, 0
+	for i := range h {
+		switch e := &h[i]; {
+		case e.At > int64(w.Sent) || e.Client != w.Client:
+		case e.Op == linearizability.OpCrash:
+			release, acquires = false, 0
+		case e.Lock != w.Key || e.At == int64(w.Sent) && e.Phase != linearizability.Invoke:
+		case e.Op == linearizability.OpRelease:
+			release = e.Phase == linearizability.Invoke && e.Mode == linearizability.Exclusive
+		case e.Op == linearizability.OpAcquire && e.Phase == linearizability.Invoke:
+			acquires++
+		case e.Op == linearizability.OpAcquire:
+			acquires--
+		}
+	}
+	return release && acquires == 0 && !w.Late
+}
+
+// ended describes a removal or an unconditional write that ended the holder's record before the
+// second client acquired the lock.
+func ended(w sim.Write, holder, second int) string {
+	who := "a third client"
+	switch w.Client {
+	case holder:
+		who = "the holder itself"
+	case second:
+		who = "the next holder"
+	}
+	if w.Late {
+		who = "a late write of " + who
+	}
+	if w.Kind == sim.Removal {
+		return who + " removed the record of the holder"
+	}
+	return who + " wrote over the record of the holder, without a condition"
+}
+
+// grantsOf returns the events with which the two grants of an overlap were acquired, or -1.
+func grantsOf(h linearizability.History, p *linearizability.Property) (first, second int) {
+	first, second = -1, -1
+	for _, i := range p.Events {
+		if h[i].Op != linearizability.OpAcquire {
+			continue
+		}
+		if first < 0 {
+			first = i
+		} else {
+			second = i
+		}
+	}
+	return first, second
+}
+
+// lastWrite returns the last write of a client to key from one time to another, or -1.
+func lastWrite(writes []sim.Write, key string, client int, from, to int64) int {
+	for i, w := range slices.Backward(writes) {
+		if w.Key == key && w.Client == client && w.At >= time.Duration(from) && w.At <= time.Duration(to) {
+			return i
+		}
+	}
+	return -1
+}

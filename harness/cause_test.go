@@ -1,0 +1,94 @@
+package harness
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/sim"
+)
+
+// overlapAt returns a run with a ttl of 10 s in which c0 acquires the lock at 22 s, c2 releases an
+// older grant from 23 s to 25 s, and c1 acquires the lock at the given second.
+func overlapAt(second int64, plan ...fault.Fault) *Result {
+	r := &Result{Scenario: Scenario{Plan: plan}.WithDefaults(), Params: lin.Params{TTL: 10 * time.Second}}
+	add := func(at int64, client int, op lin.Op, phase lin.Phase, grant int64) {
+		r.History = append(r.History, lin.Event{At: at * 1e9, Client: client, Process: client, Lock: "k", Op: op, Phase: phase, Grant: grant})
+	}
+	add(20, 0, lin.OpAcquire, lin.Invoke, 0)
+	add(20, 1, lin.OpAcquire, lin.Invoke, 0)
+	add(22, 0, lin.OpAcquire, lin.Ok, 2)
+	add(23, 2, lin.OpRelease, lin.Invoke, 1)
+	add(25, 2, lin.OpRelease, lin.Ok, 1)
+	add(second, 1, lin.OpAcquire, lin.Ok, 3)
+	r.Verdict.Properties = []lin.Property{{Name: lin.MutualExclusion, Verdict: lin.Violation, At: second * 1e9, Lock: "k", Events: []int{2, 5}}}
+	return r
+}
+
+func TestCauseIsEstablished(t *testing.T) {
+	write := func(at time.Duration, client int, key string, kind sim.WriteKind) sim.Write {
+		return sim.Write{At: at * time.Second, Sent: at * time.Second, Client: client, Key: key, Kind: kind}
+	}
+	cas := func(at time.Duration, client int) sim.Write { return write(at, client, "k", sim.Conditional) }
+	suspend := func(d time.Duration) fault.Fault {
+		return fault.Fault{Kind: fault.Suspend, Start: 23 * time.Second, Duration: d * time.Second}
+	}
+	type writes = []sim.Write
+	for name, c := range map[string]struct {
+		run    *Result
+		writes writes
+		want   string
+	}{
+		"release":                  {overlapAt(28), writes{cas(21, 0), cas(24, 2), cas(27, 1)}, causeOldRelease},
+		"removal before the reply": {overlapAt(28), writes{cas(21, 0), write(22, 2, "k", sim.Removal), cas(27, 1)}, "a third client removed the record of the holder"},
+		"renewal after a release":  {overlapAt(28), writes{cas(21, 0), cas(24, 2), cas(26, 0), cas(27, 1)}, ""},
+		"two suspects":             {overlapAt(28), writes{cas(21, 0), cas(23, 3), cas(24, 2), cas(27, 1)}, ""},
+		"removal of another":       {overlapAt(28), writes{cas(21, 0), cas(23, 3), write(24, 2, "k", sim.Removal), cas(27, 1)}, ""},
+		"expiry of a waiter":       {overlapAt(28), writes{cas(21, 0), write(24, -1, "k", sim.Removal), cas(27, 1)}, ""},
+		"keys with a prefix":       {overlapAt(28), writes{write(21, 0, "x/k", sim.Conditional), write(27, 1, "x/k", sim.Conditional)}, ""},
+		"suspend":                  {overlapAt(40, suspend(20)), writes{cas(21, 0), cas(24, 2), cas(39, 1)}, causeSuspended},
+		"short suspend":            {overlapAt(40, suspend(1)), writes{cas(21, 0), cas(39, 1)}, causeOverstayed},
+		"suspend within the lease": {overlapAt(28, suspend(20)), writes{cas(21, 0), cas(27, 1)}, causeEarlyGrant},
+	} {
+		if got := cause(c.run, c.writes); got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// These locks release only their own record.
+func TestCauseSparesConditionalReleases(t *testing.T) {
+	for subject, faults := range map[string]string{"dynamolock": "suspend", "lockgate-2020": "process"} {
+		if got := causes(t, subject, faults, 30); len(got) == 0 || slices.Contains(got, causeOldRelease) {
+			t.Errorf("%s: %q", subject, got)
+		}
+	}
+}
+
+func TestStepsShowPauseOfEarlierHolder(t *testing.T) {
+	pause := fault.Fault{Kind: fault.Pause, Target: 2, Start: time.Second, Duration: 20 * time.Second}
+	bystander := fault.Fault{Kind: fault.Suspend, Target: 3, Duration: time.Minute}
+	missed := fault.Fault{Kind: fault.AimedCrash, Duration: time.Minute}
+	steps := fmt.Sprint(Steps(overlapAt(28, pause, bystander, missed)))
+	if !strings.Contains(steps, pause.String()) || strings.Count(steps, "fault:") != 1 || !strings.Contains(steps, "grant 1") {
+		t.Error(steps)
+	}
+}
+
+func TestStepsShowWholeValues(t *testing.T) {
+	race, err := FindRepro("lockgate-reader-joins-writer")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := race.Find(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if steps := fmt.Sprint(Steps(Explain(t.Context(), race.Subject, r))); !strings.Contains(steps, `"shared":true`) {
+		t.Error(steps)
+	}
+}
