@@ -1,6 +1,10 @@
 package linearizability
 
-import "time"
+import (
+	"cmp"
+	"slices"
+	"time"
+)
 
 // Coverage counts what a history exercised, so that an uneventful run is not mistaken for a
 // successful one.
@@ -187,6 +191,9 @@ func (v *Coverage) count(e *Event) {
 // samples measures the grants of each lock in order.
 func (v *Coverage) samples(x *index, contended map[int32]struct{}, p *Params) {
 	for i := range x.locks {
+		if p.Promises.Holders > 1 {
+			v.Takeovers += x.permitTakeovers(&x.locks[i], p.Promises.Holders)
+		}
 		var last, lastExclusive *grant
 		for _, at := range x.locks[i].grants {
 			g := &x.grants[at]
@@ -204,7 +211,7 @@ func (v *Coverage) samples(x *index, contended map[int32]struct{}, p *Params) {
 				before = lastExclusive
 			}
 			if before != nil && p.Promises.Holders <= 1 { // else it may have held another place
-				v.succession(before, g)
+				v.succession(before, g, &p.Promises)
 			}
 			last = g
 			if g.mode == Exclusive {
@@ -218,10 +225,33 @@ func (v *Coverage) samples(x *index, contended map[int32]struct{}, p *Params) {
 	}
 }
 
+// permitTakeovers counts the grants of a semaphore that were made while none of its permits had
+// been released. Each replaces the holder that stopped believing first.
+func (x *index) permitTakeovers(l *lockIndex, permits int) int {
+	var held []*grant
+	n := 0
+	for _, at := range l.grants {
+		g := &x.grants[at]
+		if g.mode == Shared {
+			continue
+		}
+		held = slices.DeleteFunc(held, func(h *grant) bool { return orNever(h.release) <= g.ok })
+		if len(held) == permits {
+			slices.SortFunc(held, func(a, b *grant) int { return cmp.Compare(a.beliefEnd, b.beliefEnd) })
+			held = held[1:]
+			n++
+		}
+		held = append(held, g)
+	}
+	return n
+}
+
 // succession measures the change from one grant to the next.
-func (v *Coverage) succession(before, next *grant) {
-	if before.releasePhase == Ok {
-		if next.invoke <= before.release && next.ok >= before.release {
+func (v *Coverage) succession(before, next *grant, p *Promises) {
+	// Some locks report every release as a success, even that of a lease that was lost.
+	lost := before.lost != unset && before.lost <= before.release && p.Release == ReleaseProvesNothing
+	if before.releasePhase == Ok && before.release <= next.ok && !lost {
+		if next.invoke <= before.release {
 			v.Handoffs++
 			v.Handoff = append(v.Handoff, time.Duration(next.ok-before.release))
 		}

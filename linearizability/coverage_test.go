@@ -144,3 +144,37 @@ func TestFailoverExcludesWaitOfOldHolder(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestCoverageTakeovers(t *testing.T) {
+	call := func(op Op, client int) History {
+		invoke := Event{Client: client, Process: client, Lock: "k", Op: op, Phase: Invoke, Grant: int64(client + 1)}
+		ok := invoke
+		if ok.Phase = Ok; op == OpAcquire {
+			invoke.Grant = 0
+		}
+		return History{invoke, ok}
+	}
+	a, b, c, release := call(OpAcquire, 0), call(OpAcquire, 1), call(OpAcquire, 2), call(OpRelease, 0)
+	lost := History{{Lock: "k", Op: OpLost, Phase: Info, Grant: 1}}
+	for name, test := range map[string]struct {
+		calls         []History
+		permits, want int
+	}{
+		"released":              {[]History{a, release, b}, 1, 0},
+		"released too late":     {[]History{a, b, release}, 1, 1},
+		"released after a loss": {[]History{a, lost, release, b}, 1, 1},
+		"permit released":       {[]History{a, b, release, c}, 2, 0},
+		"permit lost":           {[]History{a, b, lost, c}, 2, 1},
+	} {
+		var h History
+		for _, events := range test.calls {
+			for _, e := range events {
+				e.At = int64(len(h) + 1)
+				h = append(h, e)
+			}
+		}
+		if got := CoverageOf(Params{Promises: Promises{Holders: test.permits}}, h).Takeovers; got != test.want {
+			t.Errorf("%s: %d takeovers, want %d", name, got, test.want)
+		}
+	}
+}
