@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness/target"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -26,6 +27,8 @@ const liveNoticeSlack = 500 * time.Millisecond
 type liveRun struct {
 	*run
 	target target.Target
+	// secrets redacts what the server, its client library and the subject say.
+	secrets *redact.Redactor
 	// container names the data of the run.
 	container string
 	protocol  live.Protocol // in which single calls of a client library go wrong
@@ -42,7 +45,9 @@ type liveRun struct {
 }
 
 // runLive runs a scenario against a real server. logOps asks for Result.StoreOps.
-func runLive(ctx context.Context, subject subjects.Subject, s Scenario, stores []target.Kind, logOps bool) (*Result, error) {
+func runLive(ctx context.Context, subject subjects.Subject, s Scenario, stores []target.Kind, logOps bool) (_ *Result, err error) {
+	secrets := redact.FromProcess()
+	defer func() { err = secrets.Error(err) }()
 	kind, err := target.Find(stores, s.Backend)
 	if err != nil {
 		return nil, err
@@ -55,7 +60,7 @@ func runLive(ctx context.Context, subject subjects.Subject, s Scenario, stores [
 	if err != nil {
 		return nil, err
 	}
-	l := &liveRun{target: srv, container: container, protocol: protocol, started: time.Now(), choices: live.NewChoices(sim.NewRandom(s.Seed))}
+	l := &liveRun{target: srv, secrets: secrets, container: container, protocol: protocol, started: time.Now(), choices: live.NewChoices(sim.NewRandom(s.Seed))}
 	l.run = newRun(s, subject, l.now)
 	l.answers.now, l.answers.lease = l.now, s.TTL.D()
 	if logOps {
@@ -178,6 +183,11 @@ func (s *slot) admit(ctx context.Context) error {
 		return fmt.Errorf("client c%d: %w", s.index, err)
 	}
 	s.access = connection.Access
+	// These may come from a file, such as a kubeconfig. Throwaway servers use one word for user and password.
+	s.run.secrets.Add(s.access.Token)
+	if s.access.Password != s.access.User {
+		s.run.secrets.Add(s.access.Password)
+	}
 	connection.Close()
 	return nil
 }
@@ -215,7 +225,12 @@ func (l *liveRun) windDown() error {
 
 func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted bool) *Result {
 	r := &Result{
-		Scenario: l.scenario, Server: l.target.Describe(), Params: l.params(end), History: l.rec.history, Interrupted: interrupted,
+		Scenario: l.scenario, Server: l.secrets.String(l.target.Describe()), Params: l.params(end), History: l.rec.history, Interrupted: interrupted,
+	}
+	for i, e := range r.History { // before the checkers quote them
+		if e.Phase == linearizability.Fail || e.Phase == linearizability.Info {
+			r.History[i].Detail = l.secrets.String(e.Detail)
+		}
 	}
 	stalls, lateness := l.stalls.found()
 	r.Params.Stalls, r.Params.Lateness = stalls, lateness

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/redact"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -117,7 +118,7 @@ func (p Part) view() view {
 
 func (n *NotRun) view() view {
 	v := view{subject: n.Subject, backend: n.Backend, recorded: true, interrupted: n.Interrupted, cannotRun: !n.Interrupted}
-	v.headline.lead = "could not be run: " + n.Err.Error()
+	v.headline.lead = "could not be run: " + redact.String(n.Err.Error())
 	if n.Interrupted {
 		v.headline.lead = "interrupted before there was a result"
 	}

@@ -52,7 +52,7 @@ func agentCommand() *cobra.Command {
 			}
 			a := agents.Agent{
 				Conn: conn, Measurement: name, Name: host + "-" + strconv.Itoa(os.Getpid()), Build: build, Now: agentClock,
-				Log: func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), line) },
+				Log: func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), cli.Line(line)) },
 			}
 			return a.Run(cmd.Context())
 		},

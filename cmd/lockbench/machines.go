@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/agents"
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	userstores "github.com/lockproof/lockproof/cmd/internal/stores"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -70,7 +71,7 @@ func (f *machinesFlags) run(cmd *cobra.Command) error {
 	}
 	defer conn.Close()
 	c.Conn, c.Build, c.Container = conn, build, bench.NewContainer()
-	c.Tell = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), line) }
+	c.Tell = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), cli.Line(line)) }
 	var closeAll func() error
 	if c.Candidate, closeAll, err = bench.OpenCandidateIn(cmd.Context(), c.Container, f.lock.backend, f.lock.name, f.lock.settings()); err != nil {
 		return err

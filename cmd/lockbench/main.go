@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -87,6 +86,6 @@ func exitCode(ctx context.Context, err error, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "lockbench: interrupted before there was a result")
 		return exitIncomplete
 	}
-	fmt.Fprintln(stderr, "lockbench:", strings.ReplaceAll(err.Error(), "\n", "; "))
+	fmt.Fprintln(stderr, "lockbench:", cli.ErrorLine(err))
 	return exitCannotRun
 }

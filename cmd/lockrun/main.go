@@ -18,7 +18,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -75,7 +74,7 @@ func run(args []string, stdout, stderr io.Writer) ending {
 	out := cli.NewOutput(stdout)
 	var end ending
 	root := command(&end, func(format string, args ...any) {
-		fmt.Fprintln(stderr, "lockrun:", strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "; "))
+		fmt.Fprintln(stderr, "lockrun:", cli.Line(fmt.Sprintf(format, args...)))
 	})
 	root.SetArgs(args)
 	root.SetOut(out)
@@ -90,7 +89,7 @@ func run(args []string, stdout, stderr io.Writer) ending {
 	}
 	end.code = exitCode(err)
 	if end.code != exitOK { // with --conflict-exit-code 0 a held lock is nothing to tell
-		fmt.Fprintln(stderr, "lockrun:", strings.ReplaceAll(err.Error(), "\n", "; "))
+		fmt.Fprintln(stderr, "lockrun:", cli.ErrorLine(err))
 	}
 	return end
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/servers"
 	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -120,7 +121,7 @@ func (d diagnosis) failed(ctx context.Context, err error) diagnosis {
 		d.detail = missing.Detail + ": " + missing.Remedy
 		return d
 	}
-	d.detail = strings.TrimSpace(strings.ReplaceAll(err.Error(), "\n", "; "))
+	d.detail = strings.TrimSpace(oneLine(err))
 	return d
 }
 
@@ -153,7 +154,7 @@ func examine(ctx context.Context, k target.Kind) (described string, err error) {
 func printDiagnoses(w io.Writer, all []diagnosis) error {
 	t := columns{header: []string{"backend", "state", ""}, wrapped: 2}
 	for _, d := range all {
-		t.add(d.name, string(d.health), d.detail)
+		t.add(d.name, string(d.health), redact.String(d.detail))
 	}
 	return t.print(w)
 }

@@ -97,7 +97,7 @@ func exitCode(ctx context.Context, err error, stderr io.Writer) int {
 	return exitCannotRun
 }
 
-func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
+func oneLine(err error) string { return cli.ErrorLine(err) }
 
 // interrupted reports whether err is due to an interrupt.
 func interrupted(ctx context.Context, err error) bool {

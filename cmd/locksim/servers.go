@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -58,7 +57,7 @@ func getServers(cmd *cobra.Command, names []string) error {
 			return cmd.Context().Err()
 		}
 		if err != nil {
-			line("failed: " + strings.ReplaceAll(err.Error(), "\n", "; "))
+			line("failed: " + oneLine(err))
 			failures = append(failures, fmt.Errorf("%s: %w", k.Name, err))
 		}
 	}
@@ -80,7 +79,7 @@ func getServer(cmd *cobra.Command, k servers.Kind, byName bool, line func(string
 		if byName {
 			return err
 		}
-		line("cannot be downloaded: " + err.Error())
+		line("cannot be downloaded: " + oneLine(err))
 		return nil
 	}
 	if err := k.Get(cmd.Context(), line); err != nil {

@@ -275,7 +275,7 @@ func (f *sweepWorkerFlags) work(cmd *cobra.Command) error {
 	if !f.child {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s works on the sweep %s\n", name, on.Name)
 	}
-	w := fleet.Worker{Sweep: on, Name: name, Run: sweep, Log: func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "locksim:", line) }}
+	w := fleet.Worker{Sweep: on, Name: name, Run: sweep, Log: func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "locksim:", cli.Line(line)) }}
 	if err := w.Work(ctx, build); !errors.Is(err, errParentEnded) {
 		return err
 	}

@@ -46,7 +46,7 @@ var rooms = []room{
 	{"cmd/internal/stores", []string{"lock", "backends", "cmd/internal/etcdctl"}, true, "what holds a lock for hours links no server and no harness"},
 	{"cmd/internal/bench", []string{"lock", "fault", "sim", "linearizability", "subjects", "backends", "harness", "internal", "cmd/internal/bench", "cmd/internal/targets", "cmd/internal/servers"}, true, "a measurement returns numbers, live or predicted in the simulator; how they are shown is not its business"},
 	{"cmd/internal/benchreport", []string{"internal/humanize", "cmd/internal/bench"}, true, "a report is made from results; it runs nothing"},
-	{"cmd/internal/fleet", []string{"harness", "report", "internal/tempdir"}, true, "it divides a sweep on the connection that it is given; it starts no server and no process"},
+	{"cmd/internal/fleet", []string{"harness", "report", "internal/resultfile", "internal/tempdir"}, true, "it divides a sweep on the connection that it is given; it starts no server and no process"},
 	{"cmd/internal/agents", []string{"lock", "subjects", "harness/target", "cmd/internal/bench", "cmd/internal/stores"}, true, "it measures between machines on the connection that it is given; it starts no server and no process"},
 	{"cmd/internal/memdynamodb", nil, true, "a server knows nothing of what it is for"},
 	{"cmd/internal/natsnode", []string{"backends/nats"}, true, "a server as it is, with nothing else of ours"},
@@ -94,6 +94,7 @@ func checkImports(s *source) []string {
 		case s.inDirs("backends") && inModule && within(ours, "backends") && !s.isTest() && !within(ours, s.dir()) && !within(ours, "backends/internal"):
 			found = append(found, s.at(spec, "a backend imports another backend: %s", r.why))
 		case free || !strings.Contains(strings.Split(p, "/")[0], "."):
+		case ours == "internal/redact" && s.inDirs("cmd", "harness", "report"): // wherever a server's errors are printed or recorded
 		case inModule && !allowed(r.ours, ours) && !within(ours, s.dir()):
 			found = append(found, s.at(spec, "%s must not import %s: %s", r.dir, ours, r.why))
 		case !inModule && !r.other:

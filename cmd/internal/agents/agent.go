@@ -13,6 +13,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 const (
@@ -165,7 +166,7 @@ func obey(ctx context.Context, s *session, m *natsgo.Msg) error {
 	}
 	done, err := s.do(ctx, o)
 	if err != nil {
-		done = answer{Error: err.Error()}
+		done = answer{Error: redact.String(err.Error())}
 	}
 	return m.Respond(encode(done))
 }

@@ -12,6 +12,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -94,7 +95,7 @@ func Measure(ctx context.Context, c Config) (*bench.Result, error) {
 	}
 	why := ""
 	if err != nil {
-		why = err.Error()
+		why = redact.String(err.Error())
 		r.result.Incomplete = true
 	}
 	if ctx.Err() != nil {

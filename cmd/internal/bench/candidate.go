@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/harness/target"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -86,7 +87,7 @@ type Client struct {
 func NewCandidate(backend string, t target.Target, subject subjects.Subject, s subjects.Settings) Candidate {
 	s = withDefaults(s)
 	return Candidate{
-		Name: subject.Name, Backend: backend, Server: t.Describe(), Settings: s,
+		Name: subject.Name, Backend: backend, Server: redact.String(t.Describe()), Settings: s,
 		Open: func(ctx context.Context, o ClientOptions) (*Client, error) {
 			connection, err := t.Connect(ctx, o.Number, o.Via)
 			if err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // peerResult is what one measure gave of one peer. Its series have a sample for
@@ -58,7 +59,7 @@ func (r *peersRun) cells() []Cell {
 		}
 		if o.err != nil {
 			cell.Metrics = o.extra
-			cell.Notes = append(cell.Notes, "not measured: "+o.err.Error())
+			cell.Notes = append(cell.Notes, "not measured: "+redact.String(o.err.Error()))
 			cells = append(cells, cell)
 			continue
 		}

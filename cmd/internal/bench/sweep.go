@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -313,13 +314,13 @@ func (c SweepConfig) model(ctx context.Context, r *Result) (StoreModel, error) {
 		r.note("the store is simulated; without a profile's rtt it answers within 1 to 3 ms")
 		return c.Model, nil
 	}
-	c.Progress(0, 1, "measuring the latency of "+c.Target.Describe())
+	c.Progress(0, 1, "measuring the latency of "+redact.String(c.Target.Describe()))
 	calibration, err := Calibrate(ctx, c.Target, c.RoundTrips)
 	if err != nil {
 		return StoreModel{}, err
 	}
 	r.note("%s answered %d reads and %d compare-and-swaps in %s and %s (median), %s and %s (p99); the simulator draws from these",
-		c.Target.Describe(), len(calibration.Reads), len(calibration.Writes),
+		redact.String(c.Target.Describe()), len(calibration.Reads), len(calibration.Writes),
 		seconds(calibration.Reads[len(calibration.Reads)/2]), seconds(calibration.Writes[len(calibration.Writes)/2]),
 		seconds(calibration.Reads[len(calibration.Reads)*99/100]), seconds(calibration.Writes[len(calibration.Writes)*99/100]))
 	return calibration.Model(), nil

@@ -7,8 +7,10 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"os/signal"
 	"strings"
@@ -17,6 +19,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
+
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // Context ends with the first signal that asks the process to end: an interrupt,
@@ -30,6 +35,20 @@ func Context(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, stop = signal.NotifyContext(parent, signals...)
 	context.AfterFunc(ctx, stop)
 	return ctx, stop
+}
+
+// Line makes a diagnostic fit to print: one line, without secrets or control characters.
+func Line(text string) string {
+	return humanize.Line(strings.ReplaceAll(redact.String(text), "\n", "; "))
+}
+
+// ErrorLine is Line for an error.
+func ErrorLine(err error) string {
+	line := Line(err.Error())
+	if bad := (*url.Error)(nil); errors.As(err, &bad) && bad.Op == "parse" && strings.Contains(line, redact.Mask) {
+		line += "; special characters in a password must be percent-encoded" // the mask hides which
+	}
+	return line
 }
 
 // Output is standard output that remembers whether it could be written to.

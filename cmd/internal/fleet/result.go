@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // result is the message that a worker stores for a range.
@@ -111,7 +112,7 @@ func (s *Sweep) last(ctx context.Context, subject string) (m *jetstream.RawStrea
 
 // stop ends the sweep for everybody.
 func (s *Sweep) stop(ctx context.Context, worker, why string) error {
-	_, err := s.add(ctx, nil, endSubject(s.Name), end{worker, why})
+	_, err := s.add(ctx, nil, endSubject(s.Name), end{worker, redact.String(why)})
 	return err
 }
 

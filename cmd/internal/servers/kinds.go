@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // Kind is a kind of server that this package finds, fetches and starts.
@@ -43,7 +45,7 @@ func FindKind(name string) (Kind, error) {
 }
 
 // named says that a variable of the environment decides.
-func named(variable, value string) string { return variable + "=" + value }
+func named(variable, value string) string { return variable + "=" + redact.String(value) }
 
 func natsSource(context.Context) (string, error) {
 	if url := NATSURL(); url != "" {

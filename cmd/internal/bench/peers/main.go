@@ -27,6 +27,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/bench/peers/natspeer"
 	"github.com/lockproof/lockproof/cmd/internal/bench/peers/pgpeer"
 	"github.com/lockproof/lockproof/cmd/internal/bench/peers/redispeer"
+	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // Exit codes, those of lockbench.
@@ -186,19 +187,19 @@ func measure(ctx context.Context, s settings, chosen []kind, args string, show f
 		server, err := k.start(ctx, s.ttl)
 		var missing interface{ Missing() bool }
 		if errors.As(err, &missing) && missing.Missing() && !s.required {
-			result.Notes = append(result.Notes, fmt.Sprintf("not measured on %s: %v", k.name, err))
+			result.Notes = append(result.Notes, fmt.Sprintf("not measured on %s: %s", k.name, redact.String(err.Error())))
 			continue
 		}
 		if err != nil {
 			result.Incomplete = true
 			return result, err
 		}
-		result.Notes = append(append(result.Notes, k.name+": "+server.Describe), server.Notes...)
+		result.Notes = append(append(result.Notes, k.name+": "+redact.String(server.Describe)), server.Notes...)
 		cells, err := bench.MeasurePeers(ctx, server, o)
 		result.Cells = append(result.Cells, cells...)
 		if err := errors.Join(err, server.Stop()); err != nil {
 			result.Incomplete = true
-			result.Notes = append(result.Notes, "ended early: "+err.Error())
+			result.Notes = append(result.Notes, "ended early: "+redact.String(err.Error()))
 			return result, err
 		}
 	}

@@ -1,0 +1,201 @@
+// Package redact removes passwords and tokens from error messages and server
+// descriptions before they are printed or recorded.
+//
+// It masks text that has the form of a credential, such as the password in a URL.
+// That alone is not enough: a client library that fails to parse a URL quotes pieces
+// of it as a host, a port or a path. So it also masks the secrets that the process was
+// given, in whole and in pieces, wherever they appear.
+package redact
+
+import (
+	"net/url"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// Mask replaces a secret, as in url.URL.Redacted.
+const Mask = "xxxxx"
+
+// tokenSchemes are the URL schemes in which a user name without a password is a token.
+const tokenSchemes = `(?:nats|tls|wss?|https?)://`
+
+// secretKey matches the name of a parameter whose value is secret.
+const secretKey = `(?:password|passwd|secret|(?:access|auth|session)_token)`
+
+// In each of these, the first group is the secret.
+var (
+	urlPassword = regexp.MustCompile(`://[^\s:/@]*:([^\s@]+(?:@[^\s,@]*)*)@`)
+	urlToken    = regexp.MustCompile(`(?i)\b` + tokenSchemes + `([^\s:/@]+)@`)
+	parameter   = regexp.MustCompile(`(?i)(?:` + secretKey + `\s*=\s*|--` + secretKey + `\s+|AWS_SESSION_TOKEN:)('(?:\\.|[^'])*'?|"[^"]*"|(?:\\.|\S)+)`)
+	// net/url quotes the three bytes at a stray percent sign.
+	badEscape = regexp.MustCompile(`invalid URL escape "((?:\\.|[^"])+)"`)
+)
+
+var (
+	secretVariable  = regexp.MustCompile(`(PASSWORD|PASSWD|_SECRET|_SECRET_ACCESS_KEY|_TOKEN)$`)
+	addressVariable = regexp.MustCompile(`_(URL|URI|DSN|ENDPOINTS?)$`)
+	scheme          = regexp.MustCompile(`^\s*[A-Za-z][A-Za-z0-9+.-]*://`)
+	tokenScheme     = regexp.MustCompile(`(?i)` + tokenSchemes)
+	words           = regexp.MustCompile(`%[[:xdigit:]]{2}|([[:alnum:]]+)`)
+	nextURL         = regexp.MustCompile(`(?i),\s*` + tokenSchemes)
+)
+
+// Redactor masks secrets in text. The zero value masks only what has the form of a
+// credential.
+type Redactor struct{ secrets map[string]bool }
+
+// New returns a Redactor for the secrets in environment variables, given as
+// NAME=VALUE, and in the value of --server among command-line arguments.
+func New(environ, args []string) *Redactor {
+	r := new(Redactor)
+	env := map[string]string{}
+	for _, entry := range environ {
+		name, value, _ := strings.Cut(entry, "=")
+		env[name] = value
+		switch {
+		case name == "LOCKPROOF_TOKEN": // a fencing token
+		case secretVariable.MatchString(name):
+			r.Add(value)
+		case addressVariable.MatchString(name):
+			r.addAddress(value)
+		}
+	}
+	if env["NATS_PASSWORD"] == "" {
+		r.Add(env["NATS_USER"]) // a token
+	}
+	_, password, _ := strings.Cut(env["ETCDCTL_USER"], ":")
+	r.Add(password)
+	for i, arg := range args {
+		if address, ok := strings.CutPrefix(arg, "--server="); ok || i > 0 && args[i-1] == "--server" {
+			r.addAddress(address)
+		}
+	}
+	return r
+}
+
+// FromProcess returns a Redactor for the environment and arguments of this process.
+func FromProcess() *Redactor { return New(os.Environ(), os.Args) }
+
+// String is short for FromProcess().String(text).
+func String(text string) string { return FromProcess().String(text) }
+
+// HasCredential reports whether text contains something in the form of a credential.
+func HasCredential(text string) bool { return new(Redactor).String(text) != text }
+
+// Add adds a secret, along with its quoted and percent-encoded forms. It ignores "".
+func (r *Redactor) Add(secret string) {
+	if secret == "" {
+		return
+	}
+	if r.secrets == nil {
+		r.secrets = map[string]bool{}
+	}
+	quoted := strconv.Quote(secret)
+	for _, form := range []string{secret, quoted[1 : len(quoted)-1], url.QueryEscape(secret), url.User(secret).String()} {
+		r.secrets[form] = true
+	}
+}
+
+// addAddress adds the secrets in a URL, a list of URLs or a connection string. It
+// does not use net/url, because malformed addresses are the ones that get quoted.
+func (r *Redactor) addAddress(address string) {
+	for _, match := range parameter.FindAllStringSubmatch(address, -1) {
+		r.addPieces(match[1])
+	}
+	prefix := scheme.FindString(address)
+	takesToken := prefix == "" || tokenScheme.MatchString(prefix)
+	for _, rest := range nextURL.Split(address[len(prefix):], -1) {
+		userinfo := rest[:max(0, strings.LastIndexByte(rest, '@'))]
+		user, password, hasPassword := strings.Cut(userinfo, ":")
+		switch {
+		case takesToken && (!hasPassword || strings.Contains(user, "@")):
+			r.addPieces(userinfo)
+		case password != user: // masking the user name would give such a password away
+			r.addPieces(password)
+		}
+	}
+}
+
+// addPieces adds a secret from an address, and the pieces into which a parser may
+// split it.
+func (r *Redactor) addPieces(secret string) {
+	isDelimiter := func(c rune) bool { return c <= ' ' || strings.ContainsRune(`:/?#[]@,;&=+'"\`, c) }
+	for _, piece := range append(strings.FieldsFunc(secret, isDelimiter), secret) {
+		r.Add(piece)
+		r.Add(strings.ToLower(piece)) // as a scheme, host or option name
+		if decoded, err := url.PathUnescape(piece); err == nil {
+			r.Add(decoded)
+		}
+	}
+	// Letters and digits survive any other way of splitting and escaping.
+	for _, word := range words.FindAllStringSubmatch(secret, -1) {
+		if len(word[1]) >= minEmbedded {
+			r.Add(word[1])
+		}
+	}
+}
+
+// minEmbedded is the length from which a secret is masked even inside a longer word.
+// Shorter ones, such as "test" or "local", occur there by chance.
+const minEmbedded = 8
+
+// String returns text with each secret replaced by Mask.
+func (r *Redactor) String(text string) string {
+	// Secrets may overlap, so all are found before any is replaced.
+	hidden := make([]bool, len(text))
+	hide := func(from, to int) {
+		for i := from; i < to; i++ {
+			hidden[i] = true
+		}
+	}
+	for _, pattern := range []*regexp.Regexp{urlPassword, urlToken, parameter, badEscape} {
+		for _, match := range pattern.FindAllStringSubmatchIndex(text, -1) {
+			hide(match[2], match[3])
+		}
+	}
+	for secret := range r.secrets {
+		for from := range len(text) {
+			to := from + len(secret)
+			if strings.HasPrefix(text[from:], secret) && (len(secret) >= minEmbedded || !insideWord(text, from) && !insideWord(text, to)) {
+				hide(from, to)
+			}
+		}
+	}
+	var b strings.Builder
+	for i := range len(text) {
+		switch {
+		case !hidden[i]:
+			b.WriteByte(text[i])
+		case i == 0 || !hidden[i-1]:
+			b.WriteString(Mask)
+		}
+	}
+	return b.String()
+}
+
+// insideWord reports whether there is a letter or digit on both sides of offset i.
+func insideWord(text string, i int) bool {
+	return i > 0 && i < len(text) && isAlphanumeric(text[i-1]) && isAlphanumeric(text[i])
+}
+
+func isAlphanumeric(c byte) bool {
+	return '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+}
+
+// Error returns an error that wraps err and has a redacted message, or nil if err is nil.
+func (r *Redactor) Error(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &redactedError{r.String(err.Error()), err}
+}
+
+type redactedError struct {
+	message string
+	cause   error
+}
+
+func (e *redactedError) Error() string { return e.message }
+func (e *redactedError) Unwrap() error { return e.cause }

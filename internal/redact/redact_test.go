@@ -1,0 +1,89 @@
+package redact
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"testing"
+)
+
+func TestString(t *testing.T) {
+	for _, c := range []struct{ env, text, want string }{
+		{"", "at redis://ann:a/b@c@host:1/0", "at redis://ann:xxxxx@host:1/0"},
+		{"", "nats://a:one@h1,nats://two@h2", "nats://a:xxxxx@h1,nats://xxxxx@h2"},
+		{"", `host=h password = 'a \' b' user=ann`, "host=h password = xxxxx user=ann"},
+		{"", "./lock --password abc -v", "./lock --password xxxxx -v"},
+		{"", `invalid URL escape "%zz"`, `invalid URL escape "xxxxx"`},
+		{"NATS_URL=nats://u:ab/cd@h", `invalid port ":ab" after host`, `invalid port ":xxxxx" after host`},
+		{"NATS_URL=u:pw@h", "nats at u:pw@h", "nats at u:xxxxx@h"},
+		{"NATS_URL=one@h1:1,two@h2:1", "one two", "xxxxx xxxxx"},
+		{"NATS_URL=nats://a:one@h1, nats://b:two@h2", "h1 one h2 two", "h1 xxxxx h2 xxxxx"},
+		{"MONGODB_URI=mongodb://u:a%2Fb@h", "wrong: a/b", "wrong: xxxxx"},
+		{"LOCKPROOF_POSTGRES_URL=postgres://h/db?password=abc&x=y", "wrong: abc", "wrong: xxxxx"},
+		{`PGPASSWORD=a"b`, `"a\"b" a%22b`, `"xxxxx" xxxxx`},
+		{"NATS_USER=abc", "token abc", "token xxxxx"},
+		{"ETCDCTL_USER=root:abc", "root abc", "root xxxxx"},
+		{"AWS_SESSION_TOKEN=12345678", "a12345678b", "axxxxxb"},
+		{"AWS_SECRET_ACCESS_KEY=local", "local on localhost", "xxxxx on localhost"},
+		{"LOCKPROOF_POSTGRES_URL=postgres://postgres:postgres@h", "postgres://postgres:postgres@h", "postgres://postgres:xxxxx@h"},
+	} {
+		if got := New([]string{c.env}, nil).String(c.text); got != c.want {
+			t.Errorf("with %q: got %s, want %s", c.env, got, c.want)
+		}
+	}
+}
+
+func TestStringKeepsOtherText(t *testing.T) {
+	r := New([]string{"LOCKPROOF_TOKEN=7", "LOCKPROOF_POSTGRES_URL=postgres://ann@h", "NATS_USER=ann", "NATS_PASSWORD=abc", "PATH=/bin:/go@v1"}, nil)
+	const text = "token=7: password authentication failed for ann at postgres://ann@h, nats://h:1 in /go"
+	if got := r.String(text); got != text {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestErrorWrapsCause(t *testing.T) {
+	r := New(nil, []string{"--server=u:abc@h"})
+	if err := r.Error(fmt.Errorf("abc: %w", io.EOF)); err.Error() != "xxxxx: EOF" || !errors.Is(err, io.EOF) {
+		t.Errorf("got %v", err)
+	}
+	if err := r.Error(nil); err != nil {
+		t.Errorf("got %v for nil", err)
+	}
+}
+
+// FuzzPassword puts a marker into an arbitrary password, and looks for it in what a
+// client library might say about the address.
+func FuzzPassword(f *testing.F) {
+	const marker = "zq7marker"
+	for _, s := range []string{"", "/", "1/", "%zz", "%41", "@", "#", "?", ",", " ", "\n", `"`, "://", "é", "\xff", "@h/<"} {
+		f.Add(s, "")
+		f.Add("", s)
+		f.Add(s, s)
+	}
+	f.Fuzz(func(t *testing.T, before, after string) {
+		password := before + marker + after
+		if nextURL.MatchString(password) {
+			t.Skip("a list of URLs")
+		}
+		for _, prefix := range []string{"redis://u:", "redis://:", "nats://a:b@h,nats://u:"} {
+			address := prefix + password + "@host:1"
+			said := []string{address, fmt.Sprintf("%q", address), password}
+			for _, part := range append(strings.Split(address, ","), address) {
+				if u, err := url.Parse(part); err != nil {
+					said = append(said, err.Error())
+				} else {
+					decoded, _ := u.User.Password()
+					said = append(said, u.String(), decoded, u.Hostname(), u.Path, u.RawQuery, u.Fragment)
+				}
+			}
+			r := New(nil, []string{"--server", address})
+			for _, text := range said {
+				if got := r.String(text); strings.Contains(got, marker) {
+					t.Errorf("address %q: %q became %q", address, text, got)
+				}
+			}
+		}
+	})
+}
