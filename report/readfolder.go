@@ -57,7 +57,7 @@ func ReadScenario(path string) (harness.Scenario, error) {
 	if info.IsDir() {
 		path = filepath.Join(path, ScenarioFile)
 	}
-	b, err := readSmall(path)
+	b, err := resultfile.ReadFile(path, largest)
 	if err != nil {
 		return harness.Scenario{}, err
 	}
@@ -69,7 +69,7 @@ func ReadScenario(path string) (harness.Scenario, error) {
 }
 
 func readVerdict(path string) (verdictFile, error) {
-	b, err := readSmall(path)
+	b, err := resultfile.ReadFile(path, largest)
 	if err != nil {
 		return verdictFile{}, err
 	}
@@ -104,20 +104,4 @@ func parseHash(text string) (uint64, error) {
 		return 0, fmt.Errorf("trace hash %q is not a hexadecimal number of 64 bits", text)
 	}
 	return h, nil
-}
-
-func readSmall(path string) ([]byte, error) {
-	file, err := resultfile.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	b, err := io.ReadAll(io.LimitReader(file, largest+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(b) > largest {
-		return nil, fmt.Errorf("%s is larger than %d bytes", path, largest)
-	}
-	return b, nil
 }

@@ -208,13 +208,11 @@ func (f *compareFlags) threshold() (float64, error) {
 	return percent / 100, nil
 }
 
+// maxResultSize bounds a result file, in bytes. Ours are a few megabytes at most.
+const maxResultSize = 256 << 20
+
 func readResult(path string) (*bench.Result, error) {
-	f, err := resultfile.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(f)
+	b, err := resultfile.ReadFile(path, maxResultSize)
 	if err != nil {
 		return nil, err
 	}

@@ -65,6 +65,12 @@ func (f outputFlags) open(cmd *cobra.Command) (*output, error) {
 		o.json, o.stdout = o.stdout, o.stderr
 	default:
 		file, err := o.files.Create("--json", f.json)
+		if err == nil && f.dir != "" {
+			err = o.files.Protect("the result", benchreport.Paths(f.dir)...)
+		}
+		if err == nil {
+			err = o.files.ProtectStream("standard output", os.Stdout)
+		}
 		if err != nil {
 			o.close()
 			return nil, err

@@ -6,7 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/bench"
 	"github.com/lockproof/lockproof/cmd/internal/benchreport"
+	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
 func showCommand() *cobra.Command {
@@ -25,6 +27,10 @@ func showCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			write, err := writerFor(dir, args[0])
+			if err != nil {
+				return err
+			}
 			w := cmd.OutOrStdout()
 			if err := show(w, r); err != nil {
 				return err
@@ -32,7 +38,7 @@ func showCommand() *cobra.Command {
 			if dir == "" {
 				return nil
 			}
-			if err := benchreport.WriteFiles(dir, r); err != nil {
+			if err := write(dir, r); err != nil {
 				return err
 			}
 			fmt.Fprintln(w, "\n"+filepath.Join(dir, benchreport.HTMLFile))
@@ -41,4 +47,19 @@ func showCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&dir, "out", "", "folder for the result's files (default: none is written)")
 	return cmd
+}
+
+// writerFor returns a function that fills dir without overwriting input.
+func writerFor(dir, input string) (func(string, *bench.Result) error, error) {
+	write := benchreport.WriteFiles
+	for _, path := range benchreport.Paths(dir) {
+		switch {
+		case dir == "" || !resultfile.Same(path, input):
+		case filepath.Base(path) == benchreport.JSONFile:
+			write = benchreport.WriteViews
+		default:
+			return nil, fmt.Errorf("--out %s would overwrite the input %s", dir, input)
+		}
+	}
+	return write, nil
 }

@@ -46,7 +46,7 @@ func checkCommand() *cobra.Command {
 }
 
 func check(cmd *cobra.Command, path string, set []string, whole bool, o outputFlags) error {
-	out, err := o.open(cmd)
+	out, err := o.open(cmd, path)
 	if err != nil {
 		return err
 	}

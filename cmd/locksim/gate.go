@@ -84,7 +84,7 @@ func (f *gateFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd)
+	out, err := f.output.open(cmd, append(subjectFiles(f.subject), f.state)...)
 	if err != nil {
 		return err
 	}

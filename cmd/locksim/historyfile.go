@@ -2,12 +2,12 @@ package main
 
 import (
 	"bufio"
-	"compress/gzip"
 	"context"
 	"errors"
 	"io"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/jepsen"
 )
@@ -27,7 +27,7 @@ type historyFile struct {
 func readHistoryFile(r io.Reader, most int) (*historyFile, error) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	if magic, err := in.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
-		unpacked, err := gzip.NewReader(in)
+		unpacked, err := resultfile.Gunzip(in)
 		if err != nil {
 			return nil, err
 		}

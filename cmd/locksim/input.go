@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/report"
 )
 
 // standardInput is the path that stands for standard input.
@@ -27,6 +29,24 @@ func input(path string) (io.ReadCloser, error) {
 		return nil, err
 	}
 	return f, nil
+}
+
+// protectInputs keeps the results in files from overwriting inputs: files, run folders,
+// or "-" for standard input.
+func protectInputs(files *resultfile.Set, inputs ...string) error {
+	for _, path := range inputs {
+		var err error
+		if path == standardInput {
+			err = files.ProtectStream("standard input", os.Stdin)
+		} else {
+			err = files.Protect("the input", path,
+				filepath.Join(path, report.ScenarioFile), filepath.Join(path, report.HistoryFile), filepath.Join(path, report.VerdictFile))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // interruptible calls read and returns its result, or the context's error as soon as

@@ -70,12 +70,10 @@ type sink struct {
 	failed bool
 }
 
-func (f outputFlags) open(cmd *cobra.Command) (*output, error) {
+// open opens the result files. It refuses one that would overwrite one of the inputs.
+func (f outputFlags) open(cmd *cobra.Command, inputs ...string) (*output, error) {
 	o := &output{flags: f, stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr()}
 	if err := f.oneOnStdout(); err != nil {
-		return nil, err
-	}
-	if err := checkFolder(f.dir); err != nil {
 		return nil, err
 	}
 	for _, s := range []struct {
@@ -97,6 +95,10 @@ func (f outputFlags) open(cmd *cobra.Command) (*output, error) {
 			return nil, err
 		}
 		o.sinks = append(o.sinks, &s.sink)
+	}
+	if err := cmp.Or(checkFolder(f.dir), protectInputs(&o.files, inputs...), o.files.ProtectStream("standard output", os.Stdout)); err != nil {
+		o.close()
+		return nil, err
 	}
 	// What cannot be rewritten is written last.
 	slices.SortStableFunc(o.sinks, func(a, b *sink) int { return cmp.Compare(a.firmness(), b.firmness()) })
@@ -247,20 +249,23 @@ func keepWorthy(s *harness.Summary) *harness.Result {
 	return s.Sample
 }
 
-// keep writes a run folder. If the folder holds another run, it uses the next free
-// name.
+// keep writes a run folder. If the folder holds another run, or an input or another
+// result of this command, it uses the next free name.
 func (o *output) keep(r *harness.Result) (report.Folder, error) {
 	dir := o.flags.dir
 	if dir == "" {
 		dir = filepath.Join("runs", folderName(r.Scenario))
 	}
 	for n := 1; ; n++ {
-		name := dir
+		name := filepath.Clean(dir)
 		if n > 1 {
 			name += "-" + strconv.Itoa(n)
 		}
+		if o.files.Uses(name) {
+			continue
+		}
 		folder, err := report.WriteFolder(name, r)
-		if err == nil || !errors.Is(err, report.ErrOtherRun) || n == 1000 {
+		if err == nil || !errors.Is(err, report.ErrOtherRun) || n >= 1000 {
 			return folder, err
 		}
 	}

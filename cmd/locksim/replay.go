@@ -41,7 +41,7 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	out, err := o.open(cmd)
+	out, err := o.open(cmd, append(subjectFiles(s.Subject), path)...)
 	if err != nil {
 		return err
 	}

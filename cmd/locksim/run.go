@@ -108,7 +108,7 @@ func (f *runFlags) run(cmd *cobra.Command) error {
 	if err := f.check(cmd); err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd)
+	out, err := f.output.open(cmd, subjectFiles(f.subject)...)
 	if err != nil {
 		return err
 	}
@@ -126,6 +126,9 @@ func (f *runFlags) parts(cmd *cobra.Command, out *output) ([]report.Part, error)
 	if f.scenario != "" {
 		s, err := readScenario(cmd.Context(), f.scenario)
 		if err != nil {
+			return nil, err
+		}
+		if err := protectInputs(&out.files, append(subjectFiles(s.Subject), f.scenario)...); err != nil {
 			return nil, err
 		}
 		if err := mayExec(s, f.allowExec); err != nil {

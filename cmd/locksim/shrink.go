@@ -30,7 +30,7 @@ func shrinkCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
-			out, err := o.open(cmd)
+			out, err := o.open(cmd, append(subjectFiles(s.Subject), args[0])...)
 			if err != nil {
 				return err
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"strings"
 	"unicode"
 
@@ -52,6 +53,23 @@ func mayExec(s harness.Scenario, allowed bool) error {
 		return fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", strings.TrimPrefix(s.Subject, harness.CommandPrefix))
 	}
 	return nil
+}
+
+// subjectFiles returns the paths that a subject may be made of: its wasm file, or its
+// executable and the arguments, any of which may name a script or an archive.
+func subjectFiles(name string) []string {
+	if file, ok := strings.CutPrefix(name, wasmPrefix); ok {
+		return []string{file}
+	}
+	command, ok := strings.CutPrefix(name, harness.CommandPrefix)
+	words, err := splitWords(command)
+	if !ok || err != nil {
+		return nil
+	}
+	if path, err := exec.LookPath(words[0]); err == nil {
+		words[0] = path
+	}
+	return words
 }
 
 // splitWords splits a command at spaces. Single and double quotes keep a word together; nothing

@@ -125,7 +125,7 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd)
+	out, err := f.output.open(cmd, subjectFiles(f.subject)...)
 	if err != nil {
 		return err
 	}

@@ -2,9 +2,11 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 
@@ -63,6 +65,9 @@ func trend(cmd *cobra.Command, paths []string, page string) error {
 	default:
 		var files resultfile.Set
 		file, err := files.Create("--html", page)
+		if err == nil {
+			err = cmp.Or(protectInputs(&files, paths...), files.ProtectStream("standard output", os.Stdout))
+		}
 		if err == nil {
 			err = report.TrendHTML(file, runs)
 		}

@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/wasmbuild"
 	"github.com/lockproof/lockproof/harness/target"
 	"github.com/lockproof/lockproof/harness/wasm"
+	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/sim/program"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -33,7 +35,7 @@ func wasmSubject(ctx context.Context, name, backend string) (s subjects.Subject,
 	var code []byte
 	switch {
 	case isFile:
-		code, err = os.ReadFile(file)
+		code, err = resultfile.ReadFile(file, cli.MaxProgramSize)
 	case name == subjects.ReferenceName && known:
 		code, err = reference.Load(ctx, func(line string) { fmt.Fprintln(os.Stderr, line) })
 	default:

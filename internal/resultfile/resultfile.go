@@ -1,5 +1,6 @@
 // Package resultfile opens a command's result files before the work, so that a long
-// run does not end in "permission denied", and opens result files for reading.
+// run does not end in "permission denied", keeps them from overwriting its inputs or
+// each other, and reads input files within bounds.
 package resultfile
 
 import (
@@ -8,23 +9,86 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 	"syscall"
 )
 
 // Set is the files of one command. The zero value works.
-type Set struct{ files []*File }
+type Set struct {
+	files     []*File
+	protected []protected
+}
+
+// protected is a file that no result may overwrite.
+type protected struct {
+	what string // for messages
+	path string // "" for a stream
+	stat func() (fs.FileInfo, error)
+}
+
+// Protect keeps the results of the set from overwriting paths, under any name. The
+// paths need not exist yet. what describes them in an error, such as "the input".
+// Whichever of Protect and Create is called later reports the conflict.
+func (s *Set) Protect(what string, paths ...string) error {
+	for _, path := range paths {
+		s.protected = append(s.protected, protected{what + " " + path, path, func() (fs.FileInfo, error) { return os.Stat(path) }})
+	}
+	return s.conflict()
+}
+
+// ProtectStream is Protect for a standard stream, which may be redirected to a file.
+func (s *Set) ProtectStream(what string, stream *os.File) error {
+	s.protected = append(s.protected, protected{what: what, stat: stream.Stat})
+	return s.conflict()
+}
+
+// conflict returns an error if a result file is protected.
+func (s *Set) conflict() error {
+	for _, p := range s.protected {
+		if f := s.find(p.stat); f != nil {
+			return fmt.Errorf("%s %s would overwrite %s", f.flag, f.file.Name(), p.what)
+		}
+	}
+	return nil
+}
+
+// Uses reports whether a result or a protected path is in dir or below it, so that
+// replacing dir would destroy it.
+func (s *Set) Uses(dir string) bool {
+	return slices.ContainsFunc(s.files, func(f *File) bool { return inside(f.file.Name(), dir) }) ||
+		slices.ContainsFunc(s.protected, func(p protected) bool { return p.path != "" && inside(p.path, dir) })
+}
+
+// inside reports whether the file at path is in dir or below it.
+func inside(path, dir string) bool {
+	path, err := filepath.EvalSymlinks(path)
+	if err == nil {
+		path, err = filepath.Abs(path)
+	}
+	for ; err == nil && path != filepath.Dir(path); path = filepath.Dir(path) {
+		if Same(filepath.Dir(path), dir) {
+			return true
+		}
+	}
+	return false
+}
+
+// Same reports whether two paths name the same existing file or directory.
+func Same(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
 
 // Create opens a file and keeps its contents until the first Write, so that an older
 // result is not lost if there is no new one. Two flags cannot name the same file, and
 // a named pipe must have a reader, because opening it would block forever otherwise.
-// The error names the flag.
+// The error names the flag. The set must be closed even after an error.
 func (s *Set) Create(flag, path string) (*File, error) {
-	info, err := os.Lstat(path)
+	info, err := os.Stat(path)
 	created := errors.Is(err, fs.ErrNotExist)
 	mode := os.O_WRONLY | os.O_CREATE
-	if err == nil && info.Mode()&fs.ModeSymlink != 0 {
-		info, err = os.Stat(path)
-	}
 	if err == nil && info.Mode()&fs.ModeNamedPipe != 0 {
 		mode = os.O_WRONLY | syscall.O_NONBLOCK
 	}
@@ -33,27 +97,29 @@ func (s *Set) Create(flag, path string) (*File, error) {
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
 	f := &File{file: opened, flag: flag, created: created}
-	if other := s.same(f); other != "" {
+	if other := s.find(opened.Stat); other != nil {
 		_ = opened.Close()
-		return nil, fmt.Errorf("%s and %s are both %s; one result would replace the other", other, flag, path)
+		return nil, fmt.Errorf("%s and %s are both %s; one result would replace the other", other.flag, flag, path)
 	}
 	s.files = append(s.files, f)
+	if err := s.conflict(); err != nil {
+		return nil, err
+	}
 	return f, nil
 }
 
-// same returns the flag that already names the file f, or "". Devices may be named
-// twice.
-func (s *Set) same(f *File) (flag string) {
-	info, err := f.file.Stat()
+// find returns the result file that stat describes, or nil. Devices may be named twice.
+func (s *Set) find(stat func() (fs.FileInfo, error)) *File {
+	info, err := stat()
 	if err != nil || !info.Mode().IsRegular() {
-		return ""
+		return nil
 	}
-	for _, other := range s.files {
-		if there, err := other.file.Stat(); err == nil && os.SameFile(info, there) {
-			return other.flag
+	for _, f := range s.files {
+		if there, err := f.file.Stat(); err == nil && os.SameFile(info, there) {
+			return f
 		}
 	}
-	return ""
+	return nil
 }
 
 // Close closes the files and removes those that Create made and that were never
@@ -129,35 +195,11 @@ func (f *File) Close() error {
 		err = fmt.Errorf("%s: %w", f.flag, err)
 	}
 	if f.created && !f.written {
-		err = errors.Join(err, os.Remove(f.file.Name()))
+		path, failed := filepath.EvalSymlinks(f.file.Name()) // a link to it was there before
+		if failed == nil {
+			failed = os.Remove(path)
+		}
+		err = errors.Join(err, failed)
 	}
 	return err
-}
-
-// ErrNotRegular is the error of Open for anything but a regular file.
-var ErrNotRegular = errors.New("not a regular file")
-
-// Open opens a file for reading. It must be a regular file: opening a named pipe
-// without a writer would block forever.
-func Open(path string) (*os.File, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is %s, %w", path, kindOf(info.Mode()), ErrNotRegular)
-	}
-	return os.Open(path)
-}
-
-func kindOf(mode fs.FileMode) string {
-	switch {
-	case mode.IsDir():
-		return "a directory"
-	case mode&fs.ModeNamedPipe != 0:
-		return "a pipe"
-	case mode&fs.ModeSocket != 0:
-		return "a socket"
-	}
-	return "a device"
 }

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -34,39 +33,28 @@ func Update(path string, change func(old []byte) ([]byte, error)) (err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
+	// Opening a pipe would block, and a symbolic link would create a file elsewhere.
+	if info, err := os.Lstat(path + lockSuffix); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is %w; remove it", path+lockSuffix, resultfile.ErrNotRegular)
+	}
 	held := flock.New(path + lockSuffix)
 	if err := held.Lock(); err != nil {
 		return fmt.Errorf("lock %s: %w", path+lockSuffix, err)
 	}
 	defer func() { err = errors.Join(err, held.Unlock()) }()
-	old, err := read(path)
-	if err != nil {
+	old, err := resultfile.ReadFile(path, largest)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	fresh, err := change(old)
 	if err != nil || old != nil && bytes.Equal(old, fresh) {
 		return err
 	}
-	return replace(path, fresh)
+	return Replace(path, fresh, 0o644)
 }
 
-func read(path string) ([]byte, error) {
-	f, err := resultfile.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, largest+1))
-	if err == nil && len(b) > largest {
-		err = fmt.Errorf("%s is larger than %d bytes", path, largest)
-	}
-	return b, err
-}
-
-func replace(path string, b []byte) (err error) {
+// Replace replaces a file atomically, without the lock. At no time is it open to more users than perm allows.
+func Replace(path string, b []byte, perm fs.FileMode) (err error) {
 	temp, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
 		return err
@@ -83,7 +71,7 @@ func replace(path string, b []byte) (err error) {
 	if err := errors.Join(err, temp.Close()); err != nil {
 		return err
 	}
-	if err := os.Chmod(temp.Name(), 0o644); err != nil {
+	if err := os.Chmod(temp.Name(), perm); err != nil {
 		return err
 	}
 	return os.Rename(temp.Name(), path)

@@ -20,6 +20,18 @@ const (
 	HTMLFile  = "report.html"
 )
 
+// Paths returns every path in dir that WriteFiles may write or remove.
+func Paths(dir string) []string {
+	names := []string{JSONFile, TextFile, CSVFile, BenchFile, HTMLFile}
+	for _, p := range pictures() {
+		names = append(names, p.file())
+	}
+	for i, name := range names {
+		names[i] = filepath.Join(dir, name)
+	}
+	return names
+}
+
 // textWidth is how wide a text file is.
 const textWidth = 100
 
@@ -31,17 +43,25 @@ const textWidth = 100
 // is made before the first file is written, so a result that cannot be shown
 // leaves dir as it was. An error names the file.
 func WriteFiles(dir string, r *bench.Result) error {
-	type file struct {
-		name  string
-		write func(io.Writer) error
-	}
-	files := []file{
-		{JSONFile, r.Write},
+	return writeFiles(dir, r, file{JSONFile, r.Write})
+}
+
+// WriteViews is WriteFiles without result.json, for a result that was read from there.
+func WriteViews(dir string, r *bench.Result) error { return writeFiles(dir, r) }
+
+type file struct {
+	name  string
+	write func(io.Writer) error
+}
+
+// writeFiles writes the given files and then the views of r.
+func writeFiles(dir string, r *bench.Result, files ...file) error {
+	files = append(files, []file{
 		{TextFile, func(w io.Writer) error { return Terminal(w, r, textWidth) }},
 		{CSVFile, func(w io.Writer) error { return CSV(w, r) }},
 		{BenchFile, func(w io.Writer) error { return GoBench(w, r) }},
 		{HTMLFile, func(w io.Writer) error { return HTML(w, r) }},
-	}
+	}...)
 	drawn := make(map[Picture]bool)
 	for _, p := range SVGs(r) {
 		drawn[p] = true

@@ -5,6 +5,10 @@ import (
 	"runtime/debug"
 )
 
+// MaxProgramSize bounds a program that is read or hashed, in bytes. It is several times
+// the size of a Go program that links every SDK.
+const MaxProgramSize = 1 << 30
+
 // Version is the version of the module as the Go toolchain stamped it, with the
 // commit that it was built from.
 func Version() string {

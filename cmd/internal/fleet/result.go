@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 
 	natsgo "github.com/nats-io/nats.go"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
 // result is the message that a worker stores for a range.
@@ -42,15 +42,12 @@ func compress(v any) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// largestResult bounds what is decompressed.
-const largestResult = 1 << 30
-
 func decompress(b []byte, v any) error {
-	z, err := gzip.NewReader(bytes.NewReader(b))
+	z, err := resultfile.Gunzip(bytes.NewReader(b))
 	if err != nil {
 		return err
 	}
-	return json.NewDecoder(io.LimitReader(z, largestResult)).Decode(v)
+	return json.NewDecoder(z).Decode(v)
 }
 
 func decodeResult(m *jetstream.RawStreamMsg) (*result, error) {
