@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/cmd/internal/checkout"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/tempdir"
@@ -101,22 +102,14 @@ const peersFolder = "cmd/internal/bench/peers"
 
 // peersModule looks for the module in the working directory and above.
 func peersModule() (string, error) {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	for {
+	if dir, found := checkout.Find(peersFolder + "/go.mod"); found {
 		module := filepath.Join(dir, filepath.FromSlash(peersFolder))
 		b, err := os.ReadFile(filepath.Join(module, "go.mod"))
 		if err == nil && bytes.HasPrefix(b, []byte("module github.com/lockproof/lockproof/"+peersFolder)) {
 			return module, nil
 		}
-		above := filepath.Dir(dir)
-		if above == dir {
-			return "", errors.New("the peers are built from " + peersFolder + ", which is neither here nor in a folder above; run this in a checkout of github.com/lockproof/lockproof")
-		}
-		dir = above
 	}
+	return "", errors.New("the peers are built from " + peersFolder + ", which is neither here nor in a folder above; run this in a checkout of github.com/lockproof/lockproof")
 }
 
 // runPeers builds the module's command and runs it. What it could measure before

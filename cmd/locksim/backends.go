@@ -51,11 +51,11 @@ func checkBackend(name string) error {
 
 // known returns the subject that a scenario names, and checks that it can run on the
 // scenario's backend.
-func known(ctx context.Context, s harness.Scenario) (subjects.Subject, error) {
+func known(ctx context.Context, s harness.Scenario, t trust) (subjects.Subject, error) {
 	if err := checkBackend(s.Backend); err != nil {
 		return subjects.Subject{}, err
 	}
-	subject, err := findSubject(ctx, s.Subject, s.Backend, s.Processes)
+	subject, err := findSubject(ctx, s.Subject, s.Backend, s.Processes, t)
 	if err != nil {
 		return subject, err
 	}

@@ -83,6 +83,9 @@ func decodeGateState(b []byte) (s gateState, err error) {
 		if err := f.Validate(); err != nil {
 			return s, fmt.Errorf("failed seed %d: %w", f.Seed, err)
 		}
+		if !harness.Simulated(f.Backend) {
+			return s, fmt.Errorf("failed seed %d names the real server %q, and a gate only simulates", f.Seed, f.Backend)
+		}
 		if f.Subject != s.Subject {
 			return s, fmt.Errorf("failed seed %d is of subject %q, and the state of %q", f.Seed, f.Subject, s.Subject)
 		}

@@ -24,7 +24,7 @@ func (f *runFlags) live(cmd *cobra.Command, out *output, backend, faults string)
 		s.Duration = harness.Duration(liveDefaultDuration)
 	}
 	s.Processes = f.processes || s.StartsCommand()
-	subject, err := findSubject(cmd.Context(), s.Subject, backend, s.Processes)
+	subject, err := findSubject(cmd.Context(), s.Subject, backend, s.Processes, trusted)
 	if err != nil {
 		return nil, err
 	}

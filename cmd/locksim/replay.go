@@ -34,10 +34,7 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 	if err != nil {
 		return err
 	}
-	if err := mayExec(s, allowExec); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	subject, err := known(cmd.Context(), s)
+	subject, err := known(cmd.Context(), s, trust(allowExec))
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}

@@ -131,10 +131,7 @@ func (f *runFlags) parts(cmd *cobra.Command, out *output) ([]report.Part, error)
 		if err := protectInputs(&out.files, append(subjectFiles(s.Subject), f.scenario)...); err != nil {
 			return nil, err
 		}
-		if err := mayExec(s, f.allowExec); err != nil {
-			return nil, fmt.Errorf("%s: %w", f.scenario, err)
-		}
-		subject, err := known(cmd.Context(), s)
+		subject, err := known(cmd.Context(), s, trust(f.allowExec))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.scenario, err)
 		}
@@ -307,7 +304,7 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
 	if err != nil {
 		return sweep, err
 	}
-	subject, err := findSubject(cmd.Context(), f.subject, s.Backend, false)
+	subject, err := findSubject(cmd.Context(), f.subject, s.Backend, false, trusted)
 	if err != nil {
 		return sweep, err
 	}

@@ -26,7 +26,7 @@ func shrinkCommand() *cobra.Command {
 			if !harness.Simulated(s.Backend) {
 				return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
 			}
-			subject, err := known(cmd.Context(), s)
+			subject, err := known(cmd.Context(), s, untrusted)
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}

@@ -13,26 +13,30 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// findSubject returns the subject with a name, as it runs on a backend.
-func findSubject(ctx context.Context, name, backend string, processes bool) (subjects.Subject, error) {
+// trust says whether a subject may start a program on this machine.
+type trust bool
+
+const (
+	// untrusted is a subject that was read from a file, a folder or a server.
+	untrusted trust = false
+	// trusted is a subject that the user gave with --subject or allowed with --allow-exec.
+	trusted trust = true
+)
+
+// findSubject returns the subject with a name, as it runs on a backend. A wasm subject
+// needs no trust, because it can reach nothing outside the simulator.
+func findSubject(ctx context.Context, name, backend string, processes bool, t trust) (subjects.Subject, error) {
 	if s, found, err := wasmSubject(ctx, name, backend); found {
 		return s, err
 	}
-	command, isCommand := strings.CutPrefix(name, harness.CommandPrefix)
-	if isCommand {
-		words, err := splitWords(command)
-		if err != nil {
-			return subjects.Subject{}, fmt.Errorf("subject %q: %w", name, err)
-		}
-		if harness.Simulated(backend) {
-			return subjects.Subject{}, fmt.Errorf("subject %q is a program of this machine and needs a real server: give one with --backend", name)
-		}
-		return harness.Command(ctx, name, words...)
+	if strings.HasPrefix(name, harness.CommandPrefix) {
+		return commandSubject(ctx, name, backend, t)
 	}
 	s, err := subjects.Find(name)
 	if err != nil || !processes {
@@ -41,18 +45,27 @@ func findSubject(ctx context.Context, name, backend string, processes bool) (sub
 	return inProcesses(s, backend)
 }
 
+// commandSubject starts the program of the subject exec:COMMAND. It is the only place
+// where locksim turns text into a command, and so the one that decides whether it may.
+func commandSubject(ctx context.Context, name, backend string, t trust) (s subjects.Subject, err error) {
+	command := strings.TrimPrefix(name, harness.CommandPrefix)
+	words, err := splitWords(command)
+	switch {
+	case err != nil:
+		return s, fmt.Errorf("subject %q: %w", name, err)
+	case redact.HasCredential(command):
+		return s, errors.New("the subject's command has a password, which every report would show; pass it in the environment")
+	case harness.Simulated(backend):
+		return s, fmt.Errorf("subject %q is a program of this machine and needs a real server: give one with --backend", name)
+	case t == untrusted:
+		return s, fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", command)
+	}
+	return harness.Command(ctx, name, words...)
+}
+
 // registerAllowExec registers the flag without which a file cannot name a program to start.
 func registerAllowExec(fl *pflag.FlagSet, allow *bool) {
 	fl.BoolVar(allow, "allow-exec", false, "start the program that a scenario of a subject exec:COMMAND names")
-}
-
-// mayExec returns an error if a scenario from a file would start a program that the user has not
-// allowed.
-func mayExec(s harness.Scenario, allowed bool) error {
-	if s.StartsCommand() && !allowed {
-		return fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", strings.TrimPrefix(s.Subject, harness.CommandPrefix))
-	}
-	return nil
 }
 
 // subjectFiles returns the paths that a subject may be made of: its wasm file, or its

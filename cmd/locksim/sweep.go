@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime/debug"
 	"strconv"
@@ -125,7 +126,7 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd, subjectFiles(f.subject)...)
+	out, err := f.output.open(cmd, append(subjectFiles(f.subject), filepath.Join(f.at.dir, portFile), filepath.Join(f.at.dir, tokenFile))...)
 	if err != nil {
 		return err
 	}
@@ -169,7 +170,7 @@ func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep harnes
 	working, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	view := newSweepView(out, sweep)
-	workers, err := startSweepWorkers(working, f.local, f.workers, server.url, on.Name, view, cancel)
+	workers, err := startSweepWorkers(working, f.local, f.workers, server, on.Name, view, cancel)
 	if err != nil {
 		view.bar.done()
 		return nil, err
@@ -258,7 +259,7 @@ func (f *sweepWorkerFlags) work(cmd *cobra.Command) error {
 		return err
 	}
 	sweep := on.Spec.Sweep()
-	if sweep.Subject, err = findSubject(ctx, sweep.Base.Subject, sweep.Base.Backend, false); err != nil {
+	if sweep.Subject, err = findSubject(ctx, sweep.Base.Subject, sweep.Base.Backend, false, untrusted); err != nil {
 		return fmt.Errorf("the sweep %s: %w", on.Name, err)
 	}
 	sweep.Stores, sweep.Workers = stores(), f.workers

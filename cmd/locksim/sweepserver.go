@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/servers"
 	userstores "github.com/lockproof/lockproof/cmd/internal/stores"
 	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/statefile"
 )
 
@@ -39,7 +42,8 @@ func sweepConnection() []nats.Option {
 // sweepServer is a connection to the server of a sweep.
 type sweepServer struct {
 	conn *nats.Conn
-	url  string
+	url  string        // of a server that the user named
+	dir  string        // of an embedded server
 	own  *servers.NATS // nil: it is not of this process
 	// borrowed: another locksim runs it, for as long as its own sweep takes.
 	borrowed bool
@@ -78,13 +82,16 @@ func (f *sweepServerFlags) connect(ctx context.Context, use sweepUse) (*sweepSer
 // own connects to the server of the folder. Its port is in a file: it stays the same, so that workers find
 // the server again, and no second one can start in the same folder.
 func (f *sweepServerFlags) own(ctx context.Context, use sweepUse) (*sweepServer, error) {
-	s := &sweepServer{}
+	s := &sweepServer{dir: f.dir}
 	if f.dir != filepath.Join(".lockproof", "sweeps") {
 		s.flags = " --dir " + f.dir
 	}
-	path := filepath.Join(f.dir, "port")
+	path := filepath.Join(f.dir, portFile)
 	if _, err := os.Stat(path); err != nil && use != createServer {
 		return nil, errors.New("no NATS server is named, and none runs here; set NATS_URL, or give --server")
+	}
+	if err := checkServerDir(f.dir); err != nil {
+		return nil, err
 	}
 	err := statefile.Update(path, func(old []byte) ([]byte, error) {
 		port := 0
@@ -93,8 +100,7 @@ func (f *sweepServerFlags) own(ctx context.Context, use sweepUse) (*sweepServer,
 			if port, err = strconv.Atoi(strings.TrimSpace(string(old))); err != nil {
 				return nil, fmt.Errorf("%s does not have the port of a server; remove it", path)
 			}
-			s.url = "nats://127.0.0.1:" + strconv.Itoa(port)
-			if s.conn, err = nats.Connect(s.url, sweepConnection()...); err == nil {
+			if s.conn, err = connectEmbedded("nats://127.0.0.1:"+strconv.Itoa(port), f.dir); err == nil {
 				s.borrowed = true
 				return old, nil
 			}
@@ -102,20 +108,59 @@ func (f *sweepServerFlags) own(ctx context.Context, use sweepUse) (*sweepServer,
 		if use == joinServer {
 			return nil, fmt.Errorf("no NATS server is named, and that of %s does not run; set NATS_URL, or give --server", f.dir)
 		}
+		// The old token may be known to others: the folder may be a copy, or another user may
+		// have listened on the port. So the new one is written only once the port is ours.
+		token := rand.Text()
 		var err error
-		if s.own, err = servers.StartNATS(ctx, servers.NATSConfig{Port: port, StoreDir: f.dir}); err != nil {
+		if s.own, err = servers.StartNATS(ctx, servers.NATSConfig{Port: port, StoreDir: f.dir, Token: token}); err != nil {
 			return nil, err
 		}
-		s.url = s.own.URL()
-		return []byte(s.url[strings.LastIndexByte(s.url, ':')+1:] + "\n"), nil
+		if err := statefile.Replace(filepath.Join(f.dir, tokenFile), []byte(token), 0o600); err != nil {
+			return nil, err
+		}
+		url := s.own.URL()
+		return []byte(url[strings.LastIndexByte(url, ':')+1:] + "\n"), nil
 	})
 	if err == nil && s.conn == nil {
-		s.conn, err = nats.Connect(s.url, sweepConnection()...)
+		s.conn, err = connectEmbedded(s.own.URL(), f.dir)
 	}
 	if err != nil && s.own != nil {
 		err = errors.Join(err, s.own.Stop())
 	}
 	return s, err
+}
+
+// The entries in the folder of an embedded server.
+const (
+	portFile  = "port"
+	tokenFile = "token"
+	dataDir   = "jetstream" // named by the server
+)
+
+// checkServerDir refuses links and pipes in the folder of an embedded server, which may be a
+// copy. The server would write through a link, and a client would send any file as its token.
+func checkServerDir(dir string) error {
+	check := func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist): // not yet, or a running server removed it
+			return nil
+		case err == nil && !entry.IsDir() && !entry.Type().IsRegular():
+			return fmt.Errorf("%s is %w; remove it", path, resultfile.ErrNotRegular)
+		}
+		return err
+	}
+	return errors.Join(filepath.WalkDir(filepath.Join(dir, tokenFile), check), filepath.WalkDir(filepath.Join(dir, dataDir), check))
+}
+
+// connectEmbedded connects to the server of a folder. It reads the token again for each
+// reconnect, because a restarted server has a new one.
+func connectEmbedded(url, dir string) (*nats.Conn, error) {
+	const maxToken = 1 << 10
+	token := func() string {
+		b, _ := resultfile.ReadFile(filepath.Join(dir, tokenFile), maxToken) // the server refuses ""
+		return string(b)
+	}
+	return nats.Connect(url, append(sweepConnection(), nats.TokenHandler(token), nats.IgnoreAuthErrorAbort())...)
 }
 
 // errParentEnded ends a worker that was started by locksim sweep start.
@@ -139,8 +184,11 @@ type sweepWorkers struct {
 
 // startSweepWorkers starts processes that work on a sweep until ctx ends. One that is killed is replaced;
 // one that ends with an error is the end of the sweep here, with fail.
-func startSweepWorkers(ctx context.Context, n, parallel int, url, sweep string, stderr io.Writer, fail context.CancelCauseFunc) (*sweepWorkers, error) {
-	w := &sweepWorkers{ctx: ctx, args: []string{"sweep", "worker", "--child", "--name", sweep, "--workers", strconv.Itoa(parallel)}, url: url, stderr: stderr, fail: fail}
+func startSweepWorkers(ctx context.Context, n, parallel int, server *sweepServer, sweep string, stderr io.Writer, fail context.CancelCauseFunc) (*sweepWorkers, error) {
+	w := &sweepWorkers{ctx: ctx, args: []string{"sweep", "worker", "--child", "--name", sweep, "--workers", strconv.Itoa(parallel)}, url: server.url, stderr: stderr, fail: fail}
+	if server.dir != "" {
+		w.args = append(w.args, "--dir", server.dir)
+	}
 	for range n {
 		if err := w.start(); err != nil {
 			fail(err)

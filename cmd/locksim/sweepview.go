@@ -86,7 +86,7 @@ func (v *sweepView) failures(part *harness.Part) {
 			continue
 		}
 		v.mechanism[what] = true
-		fmt.Fprintf(v, "seed %d failed, %s\n", m.First, what)
+		fmt.Fprintf(v, "seed %d failed, %s\n", m.First, humanize.Line(what))
 	}
 }
 
@@ -106,7 +106,7 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 	fmt.Fprintf(w, "%s: %s of %s, %s failed, %s at work\n", name, humanize.Count(int64(p.Seeds)), humanize.Counted(int64(on.Spec.Seeds), "seed"),
 		humanize.Count(int64(p.Failed)), humanize.Counted(int64(p.Busy), "range"))
 	sweep := on.Spec.Sweep()
-	if sweep.Subject, err = findSubject(cmd.Context(), sweep.Base.Subject, sweep.Base.Backend, false); err != nil {
+	if sweep.Subject, err = findSubject(cmd.Context(), sweep.Base.Subject, sweep.Base.Backend, false, untrusted); err != nil {
 		return err
 	}
 	for _, seed := range failed[:min(len(failed), mostTold)] {
@@ -114,7 +114,7 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintln(w, " ", report.ReplayLine(s))
+		fmt.Fprintln(w, " ", humanize.Line(report.ReplayLine(s)))
 	}
 	return nil
 }

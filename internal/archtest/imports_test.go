@@ -56,7 +56,7 @@ var rooms = []room{
 	{"cmd/internal/spec", []string{"lock", "fault", "sim", "cmd/internal/servers", "cmd/internal/require"}, true, "it compares the lock with its protocol; a model checker judges, and no checker of ours"},
 	{"cmd/internal/scale", []string{"cmd/internal/bench"}, true, "it measures the command as users run it, and links no room that it measures"},
 	{"cmd/internal/conformance", []string{"lock", "backends/backendtest", "internal/live"}, true, "its tests try any store; what they share knows none"},
-	{"cmd/internal", []string{"internal"}, true, "small helpers of the commands that know no room"},
+	{"cmd/internal", []string{"internal", "cmd/internal/checkout"}, true, "small helpers of the commands that know no room"},
 	{"cmd", nil, true, "flags and printing; it may import every room"},
 	{"docker", nil, true, "starts servers and knows no room"},
 	{"docs", nil, true, "examples for the documents"},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"sync"
 	"time"
 
@@ -63,6 +64,9 @@ func (s *session) prepare(ctx context.Context, o order) (err error) {
 	if o.Spec == nil || len(o.Clients) == 0 {
 		return errors.New("the order to prepare names no store or no client")
 	}
+	if err := o.Spec.check(); err != nil {
+		return err
+	}
 	s.spec = *o.Spec
 	if s.subject, err = subjects.Find(s.spec.Lock); err != nil {
 		return err
@@ -78,6 +82,25 @@ func (s *session) prepare(ctx context.Context, o order) (err error) {
 		return nil // as it should be: the coordinator holds it
 	}
 	return errors.Join(fmt.Errorf("it reaches another %s than the coordinator", s.spec.Backend), l.Release(ctx))
+}
+
+// check refuses a spec that would use this machine's files or credentials for anything
+// but a benchmark on a server that its user named.
+func (s *spec) check() error {
+	kind, err := stores.Find(s.Backend)
+	switch {
+	case err != nil:
+		return err
+	case kind.Variable == "":
+		return fmt.Errorf("backend %s is local to this machine", s.Backend)
+	case os.Getenv(kind.Variable) == "":
+		return fmt.Errorf("no server of %s is named; set %s", s.Backend, kind.Variable)
+	case !bench.IsContainer(s.Container):
+		return fmt.Errorf("container %q does not belong to a benchmark", s.Container)
+	case s.Think < 0 || s.Hold < 0:
+		return fmt.Errorf("think time %s and hold time %s must not be negative", s.Think, s.Hold)
+	}
+	return nil
 }
 
 // connect opens a client on the store that the environment of this machine names.

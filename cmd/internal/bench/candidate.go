@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"sync"
 	"time"
 
@@ -116,6 +117,11 @@ func OpenCandidate(ctx context.Context, backend, name string, s subjects.Setting
 
 // NewContainer returns a name that no container has.
 func NewContainer() string { return fmt.Sprintf("lockbench-%016x", lock.SystemRuntime{}.Uint64()) }
+
+var containerName = regexp.MustCompile(`^lockbench-[0-9a-f]{16}$`)
+
+// IsContainer reports whether name has the form that NewContainer returns.
+func IsContainer(name string) bool { return containerName.MatchString(name) }
 
 // OpenCandidateIn is OpenCandidate with a container of that name, which must be new.
 func OpenCandidateIn(ctx context.Context, container, backend, name string, s subjects.Settings) (c Candidate, closeAll func() error, err error) {

@@ -78,6 +78,9 @@ func decodeSpec(text string) (s Spec, err error) {
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
 		return s, err
 	}
+	if !harness.Simulated(s.Base.Backend) {
+		return s, fmt.Errorf("it names %q on the real server %q, and a sweep only simulates", s.Base.Subject, s.Base.Backend)
+	}
 	if s.Seeds < 1 || s.Range < 1 {
 		return s, fmt.Errorf("it has %d seeds in ranges of %d", s.Seeds, s.Range)
 	}

@@ -8,6 +8,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -143,7 +144,8 @@ func extrapolate(p, short perSeed) billion {
 
 // measure runs a sweep on a server in this process, which does nothing else meanwhile.
 func (c *cell) measure(ctx context.Context, locksim, dir string, workers int, flags []string) error {
-	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: filepath.Join(dir, "nats"), NoSigs: true, NoLog: true})
+	token := rand.Text()
+	srv, err := server.NewServer(&server.Options{Authorization: token, Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: filepath.Join(dir, "nats"), NoSigs: true, NoLog: true})
 	if err != nil {
 		return err
 	}
@@ -161,7 +163,7 @@ func (c *cell) measure(ctx context.Context, locksim, dir string, workers int, fl
 	}
 	process := func(stderr io.Writer, args ...string) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, locksim, append([]string{"sweep"}, args...)...)
-		cmd.Dir, cmd.Stderr, cmd.Env = dir, stderr, append(os.Environ(), "NATS_URL="+srv.ClientURL())
+		cmd.Dir, cmd.Stderr, cmd.Env = dir, stderr, append(os.Environ(), "NATS_URL=nats://"+token+"@"+srv.Addr().String())
 		return cmd
 	}
 	said := &firstWords{ready: make(chan struct{})}

@@ -49,6 +49,9 @@ type NATSConfig struct {
 	// (sync_interval: always). The server's own default syncs every two
 	// minutes, and loses what came after the last sync if the machine dies.
 	SyncAlways bool
+	// Token, if not empty, is required of every client. Without one, every user of
+	// this machine can connect.
+	Token string
 }
 
 func (c NATSConfig) validate() error {
@@ -115,6 +118,7 @@ func (n *NATS) URL() string {
 func (n *NATS) Connect(name string, opts ...nats.Option) (*nats.Conn, error) {
 	defaults := []nats.Option{
 		nats.Name(name),
+		nats.Token(n.config.Token),
 		nats.MaxReconnects(-1),
 		nats.ReconnectWait(50 * time.Millisecond),
 		nats.ReconnectJitter(10*time.Millisecond, 10*time.Millisecond),
@@ -204,6 +208,7 @@ func (n *NATS) options() *server.Options {
 		ServerName:            "lockproof",
 		Host:                  natsHost,
 		Port:                  n.port,
+		Authorization:         n.config.Token,
 		JetStream:             true,
 		StoreDir:              n.dir,
 		SyncAlways:            n.config.SyncAlways,

@@ -12,6 +12,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/lockproof/lockproof/cmd/internal/checkout"
 )
 
 // Node is a program of this module that runs in the simulator.
@@ -88,14 +90,10 @@ func moduleDir() (string, error) {
 		return dir, nil
 	}
 	// It was compiled with -trimpath, or its source is gone.
-	for dir, _ = os.Getwd(); ; dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "cmd", "internal", "natsnode", "main.go")); err == nil {
-			return filepath.Join(dir, "cmd"), nil
-		}
-		if dir == filepath.Dir(dir) {
-			return "", errors.New("the programs of the simulator are compiled from the source of this program, which is no longer there; run this in a checkout of the repository")
-		}
+	if dir, found := checkout.Find("cmd/internal/natsnode/main.go"); found {
+		return filepath.Join(dir, "cmd"), nil
 	}
+	return "", errors.New("the programs of the simulator are compiled from the source of this program, which is no longer there; run this in a checkout of the repository")
 }
 
 // sumOf names the state of the files that match patterns below dir.
