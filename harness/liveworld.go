@@ -225,7 +225,8 @@ func (l *liveRun) windDown() error {
 
 func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted bool) *Result {
 	r := &Result{
-		Scenario: l.scenario, Server: l.secrets.String(l.target.Describe()), Params: l.params(end), History: l.rec.history, Interrupted: interrupted,
+		Scenario: l.scenario, SubjectDigest: l.subject.Digest,
+		Server: l.secrets.String(l.target.Describe()), Params: l.params(end), History: l.rec.history, Interrupted: interrupted,
 	}
 	for i, e := range r.History { // before the checkers quote them
 		if e.Phase == linearizability.Fail || e.Phase == linearizability.Info {

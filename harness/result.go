@@ -14,6 +14,8 @@ type Result struct {
 	// Seeded: the seed and the flags of "locksim run" describe the scenario. That is not so if it
 	// was shrunk, explored or edited. A sweep sets it only for runs that did not pass.
 	Seeded bool
+	// SubjectDigest is the Digest of the subject that was run.
+	SubjectDigest string
 	// Server is the name and version of the server.
 	Server  string
 	Params  linearizability.Params

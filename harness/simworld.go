@@ -179,7 +179,7 @@ func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s Scen
 	}
 	r.rec.close()
 	b.history = r.rec.history
-	result := &Result{Scenario: s, Server: r.server(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
+	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, Server: r.server(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
 	s.World.allow(&result.Params, w)
 	result.Strikes = w.Strikes()
 	r.disturbed(&result.Params, result.Strikes)

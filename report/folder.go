@@ -50,6 +50,7 @@ func (f *Folder) HasReport() bool { return !f.lacks[ReportFile] }
 // verdictFile is verdict.json.
 type verdictFile struct {
 	Schema      string           `json:"schema"`
+	Subject     string           `json:"subject_sha256,omitempty"`
 	Server      string           `json:"server,omitempty"`
 	TraceHash   string           `json:"trace_hash,omitempty"`
 	Interrupted bool             `json:"interrupted,omitempty"`
@@ -268,7 +269,7 @@ func visualize(temp string, r *harness.Result) error {
 }
 
 func writeVerdict(w io.Writer, r *harness.Result) error {
-	v := verdictFile{Schema: VerdictSchema, Server: r.Server, Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
+	v := verdictFile{Schema: VerdictSchema, Subject: r.SubjectDigest, Server: r.Server, Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
 	if r.TraceHash != 0 {
 		v.TraceHash = hexHash(r.TraceHash)
 	}

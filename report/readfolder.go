@@ -31,6 +31,7 @@ func ReadFolder(dir string) (*harness.Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.SubjectDigest = v.Subject
 	r.Server, r.Interrupted, r.Counters, r.Verdict = v.Server, v.Interrupted, v.Counters, v.Verdict
 	if r.TraceHash, err = parseHash(v.TraceHash); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, VerdictFile), err)

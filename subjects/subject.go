@@ -109,6 +109,9 @@ type Subject struct {
 	// Summary is one line. Source says where the protocol was published.
 	Summary string
 	Source  string
+	// Digest identifies the code of a subject that is loaded from files: a SHA-256 in hex.
+	// It is empty for a subject that is linked into this program.
+	Digest string
 	// Mutant marks a reference lock with one broken rule. Breaks names the property that
 	// the lock must be found to violate.
 	Mutant bool

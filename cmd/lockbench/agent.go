@@ -83,10 +83,13 @@ func joinNATS(ctx context.Context) (conn *natsgo.Conn, build string, err error) 
 	return conn, build, nil
 }
 
-// buildOf identifies this program as locksim sweep does: by its version, and by a hash of what the lock does in the
-// simulator, since two builds of changed files may have one version.
+// buildOf identifies this program as locksim sweep does: by its source, and by a hash of what the lock does in the simulator.
 func buildOf(ctx context.Context) (string, error) {
+	id, err := cli.Identify()
+	if err != nil {
+		return "", err
+	}
 	base := harness.Scenario{Subject: subjects.ReferenceName, Backend: harness.BackendSim, Kinds: fault.Kinds(), Duration: harness.Duration(10 * time.Second)}
-	b, err := fleet.BuildOf(ctx, harness.Sweep{Subject: subjects.Reference(), Base: base.WithDefaults(), First: 1, Seeds: 8}, cli.Version())
+	b, err := fleet.BuildOf(ctx, harness.Sweep{Subject: subjects.Reference(), Base: base.WithDefaults(), First: 1, Seeds: 8}, id.Source, id.Binary)
 	return b.String(), err
 }

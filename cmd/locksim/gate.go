@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/statefile"
@@ -141,7 +142,12 @@ func (f *gateFlags) prepare(cmd *cobra.Command) (*gate, error) {
 	if err != nil {
 		return nil, err
 	}
+	id, err := cli.Identify()
+	if err != nil {
+		return nil, err
+	}
 	g := &gate{path: f.state, sweep: sweep, settings: strings.TrimSuffix(report.ReplayLine(first), " --seed 1")}
+	g.progress.code = id.Binary + sweep.Subject.Digest
 	return g, g.update(func(s gateState, anew string) gateState {
 		if anew != "" {
 			g.notes = append(g.notes, "Starting anew: "+g.path+" is not of this gate; "+anew+". A --state of its own keeps each.")
@@ -297,6 +303,9 @@ func (g *gate) sections(parts []report.Part) []gateSection {
 		text = fmt.Sprintf("%s failed before and passed now\n", humanize.Counted(int64(n), "run"))
 	}
 	text += fmt.Sprintf("%s so far; the next gate goes on with seed %d\n", humanize.Counted(int64(g.state.Seeds), "seed"), g.state.Next)
+	if old := g.state.Seeds - g.state.CodeSeeds; old > 0 {
+		text += fmt.Sprintf("%s of them ran an earlier build of the subject or of locksim\n", humanize.Count(int64(old)))
+	}
 	return append(all, gateSection{"state: " + g.path, text})
 }
 

@@ -24,6 +24,10 @@ type gateState struct {
 	Next uint64 `json:"next_seed"`
 	// Seeds is how many were run so far.
 	Seeds int `json:"seeds"`
+	// Code identifies locksim and the subject of the last gate by their contents. CodeSeeds is how many of
+	// Seeds ran that code; the others say nothing about it.
+	Code      string `json:"code,omitempty"`
+	CodeSeeds int    `json:"code_seeds,omitempty"`
 	// Failed are the runs that failed and have not passed since, with their faults: another version of
 	// locksim may draw others from the same seed.
 	Failed []harness.Scenario `json:"failed"`
@@ -100,6 +104,7 @@ func (s gateState) encode() ([]byte, error) {
 
 // gateProgress is what one run of the gate adds to the state.
 type gateProgress struct {
+	code           string
 	next           uint64 // 0: no new seeds
 	seeds          int
 	passed, failed []harness.Scenario
@@ -110,6 +115,10 @@ type gateProgress struct {
 // begins with the first seed that none had run, so whichever came further has left none out.
 func (s gateState) after(p gateProgress) gateState {
 	s.Next, s.Seeds = max(s.Next, p.next), s.Seeds+p.seeds
+	if s.Code != p.code {
+		s.Code, s.CodeSeeds = p.code, 0
+	}
+	s.CodeSeeds += p.seeds
 	known := map[string]bool{}
 	for _, f := range p.passed {
 		known[report.ReplayLine(f)] = true

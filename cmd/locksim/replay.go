@@ -56,6 +56,9 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 	note, part.Differs = compared(recorded, r)
 	err = out.finish([]report.Part{part})
 	fmt.Fprintln(cmd.ErrOrStderr(), note)
+	if recorded != nil && recorded.SubjectDigest != "" && recorded.SubjectDigest != r.SubjectDigest {
+		fmt.Fprintln(cmd.ErrOrStderr(), "the subject's program has changed since this run was recorded")
+	}
 	return err
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -10,10 +11,12 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
@@ -60,7 +63,20 @@ func commandSubject(ctx context.Context, name, backend string, t trust) (s subje
 	case t == untrusted:
 		return s, fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", command)
 	}
-	return harness.Command(ctx, name, words...)
+	s, err = harness.Command(ctx, name, words...)
+	s.Digest = digestFiles(subjectFiles(name))
+	return s, err
+}
+
+// digestFiles returns a hash of the contents of those paths that are readable files.
+func digestFiles(paths []string) string {
+	h := sha256.New()
+	for _, path := range paths {
+		if digest, err := resultfile.Digest(path, cli.MaxProgramSize); err == nil {
+			_, _ = h.Write([]byte(digest))
+		}
+	}
+	return fmt.Sprintf("%x", h.Sum(nil))
 }
 
 // registerAllowExec registers the flag without which a file cannot name a program to start.

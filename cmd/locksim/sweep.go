@@ -131,7 +131,7 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 		return err
 	}
 	defer out.close()
-	build, err := fleet.BuildOf(ctx, sweep, cli.Version())
+	build, err := buildOf(ctx, sweep)
 	if err != nil {
 		return err
 	}
@@ -160,6 +160,15 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 		return err
 	}
 	return out.finish(parts)
+}
+
+// buildOf identifies the code that runs a sweep in this process.
+func buildOf(ctx context.Context, sweep harness.Sweep) (fleet.Build, error) {
+	id, err := cli.Identify()
+	if err != nil {
+		return fleet.Build{}, err
+	}
+	return fleet.BuildOf(ctx, sweep, id.Source, id.Binary)
 }
 
 // notInNames matches what the name of a sweep cannot have.
@@ -264,7 +273,7 @@ func (f *sweepWorkerFlags) work(cmd *cobra.Command) error {
 	}
 	sweep.Stores, sweep.Workers = stores(), f.workers
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // as for locksim run
-	build, err := fleet.BuildOf(ctx, sweep, cli.Version())
+	build, err := buildOf(ctx, sweep)
 	if err != nil {
 		return err
 	}

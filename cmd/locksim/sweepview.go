@@ -53,6 +53,9 @@ func (v *sweepView) tell(p fleet.Progress) {
 	now := time.Now()
 	if v.before < 0 {
 		v.before, v.began, v.told = p.Seeds, now, now
+		if p.Seeds > 0 {
+			fmt.Fprintf(v, "reusing stored results for %s of %s (same code and settings)\n", humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.sweep.Seeds), "seed"))
+		}
 	}
 	v.last = p
 	text := v.rate(now)
@@ -108,6 +111,9 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 	sweep := on.Spec.Sweep()
 	if sweep.Subject, err = findSubject(cmd.Context(), sweep.Base.Subject, sweep.Base.Backend, false, untrusted); err != nil {
 		return err
+	}
+	if sweep.Subject.Digest != on.Spec.Build.Subject {
+		fmt.Fprintln(w, "  the subject's program has changed since this sweep began")
 	}
 	for _, seed := range failed[:min(len(failed), mostTold)] {
 		s, err := sweep.Scenario(seed)

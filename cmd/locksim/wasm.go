@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -49,5 +50,6 @@ func wasmSubject(ctx context.Context, name, backend string) (s subjects.Subject,
 		return s, true, err
 	}
 	s, err = wasm.Lock(ctx, name, m) // the module is used until this process ends
+	s.Digest = fmt.Sprintf("%x", sha256.Sum256(code))
 	return s, true, err
 }

@@ -1,8 +1,14 @@
 package cli
 
 import (
+	"fmt"
+	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
+	"sync"
+
+	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
 // MaxProgramSize bounds a program that is read or hashed, in bytes. It is several times
@@ -35,4 +41,36 @@ func versionOf(info *debug.BuildInfo) string {
 		}
 	}
 	return version + " " + info.GoVersion
+}
+
+// Identity identifies this program by its contents.
+type Identity struct {
+	// Binary is the SHA-256 of the executable, in hex.
+	Binary string
+	// Source is equal for programs built from the same source, on any platform. It is
+	// Version, followed by the start of Binary unless Version pins the source.
+	Source string
+}
+
+// Identify returns the identity of this program. It fails if the executable is unreadable.
+func Identify() (Identity, error) { return identify() }
+
+var identify = sync.OnceValues(func() (id Identity, err error) {
+	self, err := os.Executable()
+	if err == nil {
+		id.Binary, err = resultfile.Digest(self, MaxProgramSize)
+	}
+	if err != nil {
+		return id, fmt.Errorf("identify this program: %w", err)
+	}
+	id.Source = Version()
+	if info, ok := debug.ReadBuildInfo(); !ok || !pinned(info) {
+		id.Source += fmt.Sprintf(" sha256:%.16s", id.Binary)
+	}
+	return id, nil
+})
+
+// pinned reports whether a build is of a downloaded module or an unmodified commit.
+func pinned(info *debug.BuildInfo) bool {
+	return info.Main.Sum != "" || slices.Contains(info.Settings, debug.BuildSetting{Key: "vcs.modified", Value: "false"})
 }

@@ -75,7 +75,7 @@ func begin(t *testing.T, conn *natsgo.Conn, run harness.Sweep, set Settings) *Sw
 
 func buildOf(t *testing.T, run harness.Sweep) Build {
 	t.Helper()
-	b, err := BuildOf(t.Context(), run, "v1")
+	b, err := BuildOf(t.Context(), run, "v1", "binary")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,13 +162,25 @@ func TestAnotherBuildIsRefused(t *testing.T) {
 	conn, run := connect(t), short(t, subjects.ReferenceName, 8)
 	s := begin(t, conn, run, Settings{})
 	same := buildOf(t, run)
-	for build, says := range map[Build]string{{"v2", same.Probe}: "v2", {"v1", "0"}: "another build of v1"} {
+	for build, says := range map[Build]string{
+		{Version: "v2", Probe: same.Probe}:                     "v2",
+		{Version: "v1", Probe: "0"}:                            "another build of v1",
+		{Version: "v1", Probe: same.Probe, Subject: "swapped"}: "program has changed",
+	} {
 		if err := (&Worker{Sweep: s, Run: run}).Work(t.Context(), build); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("a worker of %s: %v", build, err)
 		}
 		if _, err := Start(t.Context(), conn, "test", NewSpec(run, build, 4), Settings{}); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("a coordinator of %s: %v", build, err)
 		}
+	}
+	rebuilt := same
+	rebuilt.Binary = "rebuilt"
+	if _, err := Start(t.Context(), conn, "test", NewSpec(run, rebuilt, 4), Settings{}); !errors.Is(err, ErrForeign) {
+		t.Errorf("a coordinator with another binary: %v", err)
+	}
+	if err := same.refuse(rebuilt); err != nil {
+		t.Errorf("a worker with another binary of the same source: %v", err)
 	}
 	if _, err := Start(t.Context(), conn, "test", NewSpec(run, same, 5), Settings{}); err == nil || !strings.Contains(err.Error(), "other settings") {
 		t.Errorf("with other settings: %v", err)

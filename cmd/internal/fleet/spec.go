@@ -89,10 +89,13 @@ func decodeSpec(text string) (s Spec, err error) {
 
 // Build identifies the program that runs a sweep.
 type Build struct {
-	// Version is that of the module, with its commit.
+	// Version identifies the source of the program.
 	Version string `json:"version"`
-	// Probe is a hash of the first few runs of the sweep. Two builds from changed files may have the same
-	// Version, and what matters is whether they simulate the same.
+	// Binary is a hash of the executable. Only the same one may reuse results; that of a worker may differ.
+	Binary string `json:"binary"`
+	// Subject is the Digest of the subject.
+	Subject string `json:"subject,omitempty"`
+	// Probe is a hash of the first few runs of the sweep. It detects a platform that simulates differently.
 	Probe string `json:"probe"`
 }
 
@@ -105,8 +108,8 @@ const (
 	probedServer = 1
 )
 
-// BuildOf returns the build of this program, which has a version, as far as a sweep depends on it.
-func BuildOf(ctx context.Context, sweep harness.Sweep, version string) (Build, error) {
+// BuildOf returns the build of this program, given its Version and Binary.
+func BuildOf(ctx context.Context, sweep harness.Sweep, version, binary string) (Build, error) {
 	runs := probed
 	if sweep.Base.Backend != harness.BackendSim {
 		runs = probedServer
@@ -121,13 +124,15 @@ func BuildOf(ctx context.Context, sweep harness.Sweep, version string) (Build, e
 			fmt.Fprintf(h, "%016x", p.Hashes[n])
 		}
 	}
-	return Build{version, fmt.Sprintf("%016x", h.Sum64())}, nil
+	return Build{version, binary, sweep.Subject.Digest, fmt.Sprintf("%016x", h.Sum64())}, nil
 }
 
 // refuse returns an error if the two builds may simulate different things.
 func (b Build) refuse(o Build) error {
 	switch {
-	case b == o:
+	case b.Subject != o.Subject:
+		return fmt.Errorf("the subject's program has changed: its SHA-256 was %.12s and is %.12s", b.Subject, o.Subject)
+	case b.Version == o.Version && b.Probe == o.Probe:
 		return nil
 	case b.Version == o.Version:
 		return fmt.Errorf("it was begun by another build of %s: the first runs have the hash %s there and %s here", b.Version, b.Probe, o.Probe)

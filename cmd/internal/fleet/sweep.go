@@ -73,6 +73,9 @@ func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, set S
 	if err := s.Spec.Build.refuse(spec.Build); err != nil {
 		return nil, fmt.Errorf("the sweep %s %w: %w", name, ErrForeign, err)
 	}
+	if s.Spec.Build.Binary != spec.Build.Binary {
+		return nil, fmt.Errorf("the sweep %s %w: it was begun by another locksim binary", name, ErrForeign)
+	}
 	if !s.Spec.same(spec) {
 		return nil, fmt.Errorf("the sweep %s %w: it has other settings", name, ErrForeign)
 	}
