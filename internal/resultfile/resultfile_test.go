@@ -108,3 +108,32 @@ func TestAReplacedResultLeavesNothingOfTheFirst(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
+
+func TestReadFileLimit(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "input")
+	if err := os.WriteFile(path, []byte("abc"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if b, err := resultfile.ReadFile(path, 3); err != nil || string(b) != "abc" {
+		t.Errorf("at the limit: %q, %v", b, err)
+	}
+	if _, err := resultfile.ReadFile(path, 2); err == nil {
+		t.Error("no error beyond the limit")
+	}
+}
+
+func TestProtectStream(t *testing.T) {
+	stream, err := os.Create(filepath.Join(t.TempDir(), "redirected"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stream.Close()
+	var s resultfile.Set
+	defer func() { _ = s.Close() }()
+	if err := s.ProtectStream("standard input", stream); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Create("--json", stream.Name()); err == nil || !strings.Contains(err.Error(), "would overwrite standard input") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -171,3 +171,18 @@ func TestAFigureThatTheClocksDecideIsWithheld(t *testing.T) {
 		t.Error("a result without a figure is complete")
 	}
 }
+
+func TestPrepareRefusesForeignTargets(t *testing.T) {
+	t.Setenv("NATS_URL", "nats://127.0.0.1:1")
+	for says, s := range map[string]spec{
+		"local to this machine": {Backend: "file", Container: t.TempDir()},
+		"does not belong":       {Backend: "nats", Container: "locks"},
+		"negative":              {Backend: "nats", Container: bench.NewContainer(), Think: -time.Second},
+	} {
+		s.Lock = "reference"
+		err := newSession(lock.SystemRuntime{}.Now).prepare(t.Context(), order{Spec: &s, Clients: []int{0}})
+		if err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("got %v, want %q", err, says)
+		}
+	}
+}
