@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/internal/slow"
+	slowtest "github.com/lockproof/lockproof/internal/slow"
 )
 
 func TestGateCountsSeedsByCode(t *testing.T) {
@@ -34,7 +34,7 @@ func TestCommandDigestCoversScript(t *testing.T) {
 }
 
 func TestSweepReusesOnlySameProgram(t *testing.T) {
-	slow.Test(t)
+	slowtest.Test(t)
 	dir := t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", filepath.Join(dir, "lock.wasm"), "./testdata/grantall")
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
@@ -55,7 +55,7 @@ func TestSweepReusesOnlySameProgram(t *testing.T) {
 	sweep("first", false)
 	sweep("again", true)
 	// A custom section changes no trace, like a bug that the first seeds do not reach.
-	write(t, "lock.wasm", read(t, "lock.wasm")+"\x00\x02\x01x")
+	write(t, "lock.wasm", read(t, "lock.wasm")+"\x00\x03\x01xy")
 	sweep("swapped", false)
 	for _, args := range [][]string{{"replay", "first"}, {"sweep", "status"}} {
 		if _, stdout, stderr := locksim(args...); strings.Count(stdout+stderr, "program has changed") != 1 {

@@ -1,7 +1,8 @@
+//go:build unix
+
 package main
 
 import (
-	"bytes"
 	"strings"
 	"testing"
 
@@ -15,10 +16,9 @@ func TestSecretsStayOutOfErrors(t *testing.T) {
 		}
 		for _, password := range []string{"S3CRET%zz", "ab/S3CRET", "S3CRET/ab"} {
 			t.Setenv(kind.Variable, kind.Name+"://u:"+password+"@127.0.0.1:1")
-			var out bytes.Buffer
-			end := run([]string{"--backend", kind.Name, "--lock", "a", "--", "true"}, &out, &out)
-			if end.code != exitCannotHold || strings.Contains(out.String(), "S3CRET") {
-				t.Errorf("%s: exit code %d: %s", kind.Name, end.code, &out)
+			p := start(t, "--backend", kind.Name, "--lock", "a", "--", "true")
+			if code, _ := p.wait(t); code != exitCannotHold || strings.Contains(p.stderr.String(), "S3CRET") {
+				t.Errorf("%s: exit code %d: %s", kind.Name, code, &p.stderr)
 			}
 		}
 	}
