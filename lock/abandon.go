@@ -88,17 +88,23 @@ func (a *attempt) giveBack(ctx context.Context) {
 	c := a.c
 	until := c.rt.Now() + c.cfg.TTL
 	held := func(v *view) bool { return contains(v.state, a.id) || contains(v.state, a.place) }
+	c.withdraw(a.place)
+	present := a.placed // the last record seen names the attempt
+	var lastErr error
 	for ctx.Err() == nil && (c.rt.Now() < until || a.session != nil && a.session.over() == nil) {
 		v, err := c.read(ctx, a.name, c.remembered(a.name))
+		if lastErr = err; err == nil {
+			present = held(v) || v.state.waits(a.place)
+		}
 		switch {
 		case err != nil:
-		case !held(v) && v.state.waits(a.place) && v.overdue(c.rt.Now()): // look again
-		case held(v) || v.state.waits(a.place):
-			_, err := c.write(ctx, a.name, v, v.state.without(a.id).without(a.place).withoutWaiters(a.place, 0))
-			if err == nil {
+		case !held(v) && present && v.overdue(c.rt.Now()) && !c.isClosed(): // look again
+		case present:
+			_, lastErr = c.write(ctx, a.name, v, c.withoutWithdrawn(v.state.without(a.id), a.place))
+			if lastErr == nil {
 				return
 			}
-			if errors.Is(err, ErrConflict) {
+			if errors.Is(lastErr, ErrConflict) {
 				continue
 			}
 		case (!a.open || v.rev != a.openRev) && (!a.queueing || v.rev != a.queueRev):
@@ -113,7 +119,37 @@ func (a *attempt) giveBack(ctx context.Context) {
 			}
 		}
 		if c.rt.Sleep(ctx, between(c.cfg.PollEvery, c.rt.Uint64())) != nil {
-			return
+			break
 		}
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if present && c.closed {
+		cause := withoutClass(cmp.Or(lastErr, errRequestTimeout))
+		c.leftBehind = append(c.leftBehind, fmt.Errorf("lock %q: %w: %w", a.name, errLeftBehind, cause))
+	}
+}
+
+var errLeftBehind = errors.New("its record may still name this client")
+
+// withdraw lets any attempt of a closed client remove the given queue entry. They all
+// leave at once, and with one write each they would conflict until Close gives up.
+func (c *Client) withdraw(place string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed && place != "" {
+		c.withdrawn = append(c.withdrawn, place)
+	}
+}
+
+// withoutWithdrawn returns s without the given queue entry and the withdrawn ones,
+// even if the lock was handed to one of them.
+func (c *Client) withoutWithdrawn(s *state, place string) *state {
+	c.mu.Lock()
+	ids := append([]string{place}, c.withdrawn...)
+	c.mu.Unlock()
+	for _, id := range ids {
+		s = s.without(id).withoutWaiters(id, 0)
+	}
+	return s
 }

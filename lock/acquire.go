@@ -35,10 +35,13 @@ func (c *Client) TryAcquire(ctx context.Context, name string, options ...Acquire
 }
 
 // Do acquires the lock, calls f and releases the lock. The context passed to f is
-// canceled when ctx is done or when the lease is lost (context.Cause then matches
-// ErrLost). Do returns the errors of f and of the release, joined; the result
-// matches ErrLost if the lease was lost before f returned.
+// canceled when ctx is done, when the lease is lost (context.Cause then matches ErrLost)
+// or when the client is closed (ErrClosed). Unless it is lost, the lock is held until f
+// returns. Do returns the errors of f and of the release, joined; the result matches
+// ErrLost if the lease was lost before f returned.
 func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *Lease) error, options ...AcquireOption) (err error) {
+	c.enterDo()
+	defer c.leaveDo(ctx)
 	l, err := c.acquireWith(ctx, name, acquireOptions{tied: true}, options)
 	if err != nil {
 		return err

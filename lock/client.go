@@ -133,13 +133,13 @@ type Client struct {
 // holdings are what changes in a Client. The copies that acquire with other settings share them.
 type holdings struct {
 	mu         sync.Mutex // never held over a Store or Runtime call
-	closed     bool
 	attempts   uint64
 	views      viewCache
 	leases     map[*Lease]struct{}
 	session    *Lease                             // the last session, or nil
 	entered    map[uint64]context.CancelCauseFunc // Acquires in progress, by serial
 	background []backgroundTask
+	closing
 }
 
 // New returns a Client. It sends no request.
@@ -306,7 +306,7 @@ func (c *Client) observe(name string, before *view, rec Record) (*view, error) {
 // current record with a conflict, write returns it as a view beside the error.
 func (c *Client) write(ctx context.Context, name string, before *view, next *state) (now *view, err error) {
 	ctx, stop := limit(ctx, c.rt, c.cfg.RequestTimeout, errRequestTimeout)
-	rev, err := c.store.CompareAndSwap(ctx, name, before.rev, next.encode())
+	rev, err := c.store.CompareAndSwap(ctx, name, before.rev, withHeadroom(before.state, next))
 	stop()
 	if err == nil {
 		return c.rules.observe(before, rev, next, c.rt.Now()), nil

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"time"
 )
 
 // backgroundTask is a task of the client that belongs to no lease.
@@ -14,65 +16,200 @@ type backgroundTask struct {
 	done   *bool
 }
 
-// Close releases all leases of the client and waits for its background tasks and
-// for every Release in progress. Every Acquire in progress returns ErrClosed; one
-// with a request in flight may take up to RequestTimeout longer, to release the
-// lock if that request won it. Close returns the errors of the releases, joined,
-// except those of leases that were lost.
+// Close shuts the client down. It releases all leases, including those whose Release
+// was interrupted by its context, and makes every Acquire in progress leave the queue
+// and return ErrClosed. It waits for these calls and for the client's background tasks,
+// so the process may exit when it returns.
 //
-// While the store cannot be reached, Close takes little longer than one TTL, however many
-// leases there are. They expire.
+// Close never frees a lock under a running Do. It cancels the function's context with
+// cause ErrClosed and waits for Do to release the lock. If it has to stop waiting, as when
+// that function itself calls Close, it returns an error; the lease is then renewed until
+// the function returns.
+//
+// Close gives up when ctx ends, or when it has made no progress for one TTL, however many
+// leases there are; they expire. If ctx is done already, or is the Context of one of the
+// leases, Close still does its work, and gives up after twice RequestTimeout without
+// progress. It returns an error for each lock that may still be blocked, joined, except
+// for leases that were lost. It may be called again.
 func (c *Client) Close(ctx context.Context) error {
-	c.mu.Lock()
-	c.closed = true
-	entered := make([]uint64, 0, len(c.entered))
-	for serial := range c.entered {
-		entered = append(entered, serial)
-	}
-	slices.Sort(entered) // map order is random, and a simulated run must be reproducible
-	cancels := make([]context.CancelCauseFunc, 0, len(entered))
-	for _, serial := range entered {
-		cancels = append(cancels, c.entered[serial])
-	}
-	tasks := c.background
-	c.background = nil
-	c.mu.Unlock()
-
-	for _, cancel := range cancels {
-		cancel(ErrClosed)
-	}
-	isSession := func(l *Lease) bool { return l.o.isSession }
-	leases := c.sortedLeases(func(l *Lease) bool { return !isSession(l) })
-	leases = append(leases, c.sortedLeases(isSession)...)
-	var errs []error
-	for i, err := range c.releaseEach(ctx, leases) {
-		if leases[i].lostErr() == nil {
-			errs = append(errs, err)
+	leases, idle, tasks := c.beginClose(ctx)
+	var held, inDo []*Lease
+	for _, l := range leases {
+		if l.o.tied {
+			inDo = append(inDo, l)
+			l.cancel(ErrClosed)
+		} else if !l.o.isSession {
+			held = append(held, l)
+			l.cancel(ErrReleased)
 		}
 	}
-	c.waitForBackground(ctx, tasks)
+	b := c.newBatch(ctx)
+	errs := unlessLost(held, b.release(held))
+	if idle.ctx.Err() == nil {
+		limited, stop := b.limit()
+		if idle.waitFor(limited, c.rt) != nil {
+			errs = append(errs, errors.New("close lock client: a call of Do or Acquire has not returned"))
+		}
+		stop()
+	}
+	inDo = slices.DeleteFunc(inDo, func(l *Lease) bool { return l.lastRelease() == nil })
+	errs = append(errs, unlessLost(inDo, b.release(inDo))...)
+
+	c.mu.Lock()
+	c.doneWaiting = true
+	c.mu.Unlock()
+	b.until = max(b.until, c.rt.Now()+c.cfg.RequestTimeout) // waiting may have used up the time
+	errs = append(errs, b.endSessions()...)
+	c.waitForBackground(b.ctx, tasks)
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	errs, c.leftBehind = append(errs, c.leftBehind...), nil
 	return errors.Join(errs...)
 }
 
-// releaseEach releases leases one after another and returns the result of each. Once no release has succeeded for
-// one TTL, those that are left have most likely expired, and each is tried no longer than it takes to stop its tasks.
-func (c *Client) releaseEach(ctx context.Context, held []*Lease) []error {
-	errs := make([]error, len(held))
-	until := c.rt.Now() + c.cfg.TTL
-	for i, l := range held {
-		limited, stop := limit(ctx, c.rt, max(0, until-c.rt.Now()), errRequestTimeout)
-		errs[i] = l.releaseNow(limited)
-		stop()
-		if errs[i] == nil {
-			until = c.rt.Now() + c.cfg.TTL
+// closing is what a Client keeps for Close. The client's mutex guards it.
+type closing struct {
+	closed      bool
+	doneWaiting bool     // Close no longer waits for Do, which must end its session itself
+	doCalls     int      // calls of Do in progress
+	idle        latch    // once closed: opens when no Acquire or Do is in progress
+	withdrawn   []string // once closed: the queue entries of failed Acquires
+	leftBehind  []error  // once closed: why entries could not be removed
+	interrupted []interruptedRelease
+}
+
+// interruptedRelease is a release that Close tries again.
+type interruptedRelease struct {
+	lease   *Lease
+	expires time.Duration
+}
+
+// beginClose marks the client as closed and cancels its Acquires. It returns what Close
+// must release and wait for.
+func (c *Client) beginClose(ctx context.Context) (leases []*Lease, idle latch, tasks []backgroundTask) {
+	now := c.rt.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.closed, c.idle = true, newLatch(ctx)
+		c.signalIdle()
+	}
+	// Map order is random, and a simulated run must be reproducible.
+	for _, serial := range slices.Sorted(maps.Keys(c.entered)) {
+		c.entered[serial](ErrClosed)
+	}
+	for _, r := range c.interrupted {
+		if now < r.expires && errors.Is(r.lease.lastRelease().err, errNoReply) {
+			c.leases[r.lease] = struct{}{}
 		}
 	}
-	for i, l := range held {
-		if errs[i] != nil { // another call may have begun the release, and ends by itself
-			errs[i] = l.releaseNow(ctx)
+	tasks, c.background, c.interrupted = c.background, nil, nil
+	return slices.SortedFunc(maps.Keys(c.leases), bySerial), c.idle, tasks
+}
+
+// signalIdle tells Close when the last call has returned. c.mu must be held.
+func (c *Client) signalIdle() {
+	if c.closed && len(c.entered) == 0 && c.doCalls == 0 {
+		c.idle.open()
+	}
+}
+
+// retryOnClose makes Close release l, unless others can take the lock over by then.
+func (c *Client) retryOnClose(l *Lease) {
+	now, expires := c.rt.Now(), l.ValidUntil()+c.cfg.LockDelay
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for len(c.interrupted) > 0 && now >= c.interrupted[0].expires {
+		c.interrupted = c.interrupted[1:]
+	}
+	c.interrupted = append(c.interrupted, interruptedRelease{l, expires})
+}
+
+// enterDo makes Close wait until leaveDo is called.
+func (c *Client) enterDo() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.doCalls++
+}
+
+func (c *Client) leaveDo(ctx context.Context) {
+	c.mu.Lock()
+	c.doCalls--
+	c.signalIdle()
+	late := c.doneWaiting
+	c.mu.Unlock()
+	if late {
+		c.newBatch(ctx).endSessions() // a session that is not released expires
+	}
+}
+
+// unlessLost drops from the results of releasing leases those of the leases that were lost.
+func unlessLost(leases []*Lease, errs []error) []error {
+	for i, l := range leases {
+		if l.lostErr() != nil {
+			errs[i] = nil
 		}
 	}
 	return errs
+}
+
+// batch is a series of releases with one deadline, which each success extends. After
+// it, a release only stops the tasks of its lease.
+type batch struct {
+	c       *Client
+	caller  context.Context
+	ctx     context.Context // caller, without its cancellation if it was done from the start
+	timeout time.Duration
+	until   time.Duration
+}
+
+func (c *Client) newBatch(ctx context.Context) *batch {
+	b := &batch{c: c, caller: ctx, ctx: ctx, timeout: c.cfg.TTL}
+	if ctx.Err() != nil {
+		b.ctx, b.timeout = context.WithoutCancel(ctx), c.cleanupTimeout()
+	}
+	b.until = c.rt.Now() + b.timeout
+	return b
+}
+
+func (b *batch) limit() (_ context.Context, stop func()) {
+	return limit(b.ctx, b.c.rt, max(0, b.until-b.c.rt.Now()), errRequestTimeout)
+}
+
+// release releases leases one after another and returns the result of each.
+func (b *batch) release(leases []*Lease) []error {
+	errs := make([]error, len(leases))
+	for i, l := range leases {
+		limited, stop := b.limit()
+		errs[i] = l.releaseNow(limited)
+		stop()
+		if errs[i] == nil {
+			b.until = b.c.rt.Now() + b.timeout
+		}
+	}
+	for i, l := range leases {
+		if errs[i] != nil { // another call may have begun the release, and ends by itself
+			errs[i] = l.awaitRelease(b.caller, l.lastRelease())
+		}
+	}
+	return errs
+}
+
+// endSessions ends the sessions of a closed client. Releasing a session frees all its
+// locks, so one that a Do still uses goes on, and one with an abandoned lease is left to expire.
+func (b *batch) endSessions() []error {
+	var unused []*Lease
+	for _, s := range b.c.sortedLeases(func(l *Lease) bool { return l.o.isSession }) {
+		switch inDo := b.c.sortedLeases(func(l *Lease) bool { return l.session == s && l.o.tied }); {
+		case len(inDo) > 0:
+		case s.abandoned.Load() > 0:
+			s.Abandon()
+		default:
+			unused = append(unused, s)
+		}
+	}
+	return unlessLost(unused, b.release(unused))
 }
 
 // sortedLeases returns the leases for which keep is true, in the order in which they were
@@ -86,9 +223,11 @@ func (c *Client) sortedLeases(keep func(*Lease) bool) []*Lease {
 		}
 	}
 	c.mu.Unlock()
-	slices.SortFunc(leases, func(a, b *Lease) int { return cmp.Compare(a.serial, b.serial) })
+	slices.SortFunc(leases, bySerial)
 	return leases
 }
+
+func bySerial(a, b *Lease) int { return cmp.Compare(a.serial, b.serial) }
 
 // waitForBackground waits for tasks, and cancels those that take longer than
 // RequestTimeout. The task it starts has ended when it returns.
@@ -126,6 +265,7 @@ func (c *Client) enter(ctx context.Context, serial uint64) (entered context.Cont
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.entered, serial)
+		c.signalIdle()
 	}, nil
 }
 
@@ -166,8 +306,7 @@ func (c *Client) startBackground(ctx context.Context, f func(context.Context)) b
 	}
 	c.mu.Unlock()
 	if closed { // in the meantime: Close does not know this task
-		cancel()
-		join()
+		c.waitForBackground(ctx, []backgroundTask{{cancel, join, done}})
 	}
 	return true
 }

@@ -133,7 +133,7 @@ type wireWaiter struct {
 // decodeState decodes a record. It refuses anything it does not fully understand: a
 // client that guesses could take over from a live holder.
 func decodeState(value []byte) (*state, error) {
-	if s, ok := decodeFast(value); ok {
+	if s, ok := decodeFast(bytes.TrimRight(value, " ")); ok { // see withHeadroom
 		return s, nil
 	}
 	return decodeSlow(value)

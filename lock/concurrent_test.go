@@ -79,7 +79,11 @@ func TestEveryReleaseReturnsWhatTheFirstDid(t *testing.T) {
 			if !errors.Is(own, want) {
 				t.Errorf("effect %d: the first release: %v", e, own)
 			}
-			for _, err := range []error{<-second, <-third, l.Release(t.Context())} {
+			others := []error{<-second, <-third}
+			if e != breakRequest { // after which a later call tries again
+				others = append(others, l.Release(t.Context()))
+			}
+			for _, err := range others {
 				if err != own {
 					t.Errorf("effect %d: first %v, another %v", e, own, err)
 				}

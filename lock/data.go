@@ -1,6 +1,9 @@
 package lock
 
 import (
+	"bytes"
+	"encoding/base64"
+	"fmt"
 	"maps"
 	"slices"
 )
@@ -43,6 +46,9 @@ func (e *edit) applied(s *state) *state {
 // To store it now, call Renew, which returns an error that matches
 // ErrRefused if the store does not take data of that size. The lease goes on without it, and the
 // release tries once more: if Release returns nil, the data is stored. Data outlives the lease. A shared holder should not change it: the last one wins.
+//
+// The data is stored in base64, and is refused unless it leaves room in the record for
+// holders and waiters: about an eighth of its size, at most 16 KiB.
 func (l *Lease) SetData(data []byte) {
 	l.change(func(e *edit) { e.data, e.setData = slices.Clone(data), true })
 }
@@ -122,4 +128,43 @@ func (l *Lease) dropEdit() bool {
 	had := l.edit != nil
 	l.edit = nil
 	return had
+}
+
+// checkStored returns an error if s, a record after the release, lacks the data that was set.
+func (l *Lease) checkStored(s *state) error {
+	if l.o.deleteRecord || sameData(s, l.edited(s)) {
+		return nil
+	}
+	return fmt.Errorf("release lock %q: it was freed, but the record does not have its data", l.name)
+}
+
+func sameData(a, b *state) bool {
+	return bytes.Equal(a.data, b.data) && maps.Equal(a.attributes, b.attributes)
+}
+
+// The room that data must leave in a record, in bytes.
+const (
+	entryHeadroom = 256      // a holder with a session and a long owner
+	maxHeadroom   = 16 << 10 // a holder and a full queue
+)
+
+// withHeadroom encodes next, which replaces before. Data that only just fits the store's
+// limit would leave no room for a holder, and nobody could acquire the lock to shrink it.
+// The limit is unknown, so a write that grows the data is padded with spaces: if the store
+// accepts it, there is room. The padding grows with the data, so that small records stay small.
+func withHeadroom(before, next *state) []byte {
+	value := next.encode()
+	if sameData(before, next) {
+		return value
+	}
+	size := next.dataSize()
+	if size <= before.dataSize() {
+		return value
+	}
+	return append(value, bytes.Repeat([]byte{' '}, min(size, entryHeadroom+size/8, maxHeadroom))...)
+}
+
+// dataSize returns how many bytes data and attributes take in the record.
+func (s *state) dataSize() int {
+	return base64.StdEncoding.EncodedLen(len(s.data)) + len(appendAttributes(nil, s.attributes))
 }

@@ -1,6 +1,7 @@
 package lock_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -261,6 +262,73 @@ func TestARenewalThatSucceedsHasStoredTheData(t *testing.T) {
 		}
 		if info, err := a.Inspect(t.Context(), "k"); err != nil || string(info.Data) != "new" {
 			t.Errorf("stored is %q, %v", info.Data, err)
+		}
+	})
+}
+
+// smallStore refuses records of more than 4 KiB.
+type smallStore struct{ *memory.Store }
+
+func (s smallStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if len(value) > 4<<10 {
+		return "", lock.ErrRefused
+	}
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+func TestDataLeavesRoomForHolderAndWaiter(t *testing.T) {
+	ctx := context.Background()
+	for name, store := range map[string]func(l *lock.Lease, n int) error{
+		"release": func(l *lock.Lease, n int) error { l.SetData(make([]byte, n)); return nil },
+		"renew":   func(l *lock.Lease, n int) error { l.SetData(make([]byte, n)); return l.Renew(ctx) },
+		"attributes": func(l *lock.Lease, n int) error {
+			l.SetAttributes(map[string]string{"escaped": strings.Repeat(`"`, n)})
+			return nil
+		},
+		"downgrade": func(l *lock.Lease, n int) error {
+			l.SetData(make([]byte, n))
+			reader, err := l.Downgrade(ctx)
+			if err != nil {
+				return err
+			}
+			return reader.Release(ctx)
+		},
+	} {
+		withAndWithoutSessions(t, name, func(t *testing.T, cfg lock.Config) {
+			s := smallStore{memory.New()}
+			c := newClient(t, s, cfg)
+			const fits = 1500
+			n := fits
+			for ; ; n += 16 {
+				l := mustAcquire(t, c, "k")
+				if errors.Join(store(l, n), l.Release(ctx)) != nil {
+					break
+				}
+			}
+			if n == fits {
+				t.Errorf("%d bytes were refused", n)
+			}
+			l := mustAcquire(t, c, "k", lock.WithOwner(strings.Repeat("long", 50)))
+			waiter := acquire(ctx, c, "k")
+			time.Sleep(2 * ttl)
+			mustRelease(t, l)
+			if waiter.wait(t); waiter.err != nil {
+				t.Error(waiter.err)
+			}
+		})
+	}
+}
+
+func TestDataLostToForceReleaseIsReported(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k")
+		l.SetData([]byte("offset 7"))
+		if err := a.ForceRelease(t.Context(), "k", l.Token()); err != nil {
+			t.Fatal(err)
+		}
+		if l.Release(t.Context()) == nil {
+			t.Errorf("Release succeeded, and the data is %q", dataOf(t, a.Client))
 		}
 	})
 }

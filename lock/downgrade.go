@@ -2,6 +2,7 @@ package lock
 
 import (
 	"context"
+	"errors"
 	"fmt"
 )
 
@@ -9,7 +10,7 @@ import (
 // not even one that waits. The new lease has the next fencing token and the options of the old one, and what was set
 // with SetData is stored. Other readers can join it, unless a writer waits before them.
 //
-// The old lease ends as soon as Downgrade is called, as with Release, so ctx must not be its Context. After an
+// The old lease ends as soon as Downgrade is called, as with Release; ctx may be its Context. After an
 // error the caller holds nothing, and the lock is released as by Release. The error matches ErrLost if the lock was no
 // longer ours, and ErrReleased if it was released before. Downgrade tries for one TTL at most.
 //
@@ -18,12 +19,16 @@ func (l *Lease) Downgrade(ctx context.Context) (*Lease, error) {
 	if l.o.mode != Exclusive || l.o.tied {
 		return nil, fmt.Errorf("downgrade lock %q: the lease must be exclusive, and not one of Do: %w", l.name, ErrRefused)
 	}
-	r, first := l.beginRelease()
+	r, first := l.beginRelease(false)
 	if !first {
 		return nil, fmt.Errorf("downgrade lock %q: %w", l.name, ErrReleased)
 	}
 	l.stopTasks()
+	active := ctx.Err() == nil
 	l.cancel(ErrReleased)
+	if active && errors.Is(context.Cause(ctx), ErrReleased) { // it derives from the lease's
+		ctx = context.WithoutCancel(ctx)
+	}
 	l.retryEdit()
 
 	c, o := l.c, l.o
@@ -37,10 +42,15 @@ func (l *Lease) Downgrade(ctx context.Context) (*Lease, error) {
 	defer stop()
 	shared, err := a.acquire(limited)
 	if err != nil {
-		_ = l.endRelease(r, l.free(limited))                       // a lease that is not released expires
+		if ctx.Err() != nil {
+			limited, stop = c.cleanupContext(ctx)
+			defer stop()
+		}
+		_ = l.freeAndFinish(limited, r)                            // a lease that is not released expires
 		return nil, fmt.Errorf("downgrade: %w", withoutClass(err)) // ErrRefused would say that the lease goes on
 	}
-	return shared, l.endRelease(r, nil)
+	l.finishRelease(r, nil)
+	return shared, nil
 }
 
 // stepDown is the step of an attempt that downgrades a lease. It never waits for others.

@@ -77,3 +77,6 @@ func (l *Lease) Open() int {
 	defer l.mu.Unlock()
 	return len(l.open)
 }
+
+// ErrLeftBehind is the error of Close for an Acquire that could not leave the record.
+var ErrLeftBehind = errLeftBehind

@@ -23,10 +23,11 @@ func (l *Lease) Handle() Handle { return Handle{l.name, l.id, l.token} }
 // can adopt the lease; otherwise others take the lock over once it has expired. Abandon
 // returns after a renewal in progress has ended. A Release after it does nothing.
 func (l *Lease) Abandon() Handle {
-	if r, first := l.beginRelease(); first {
+	if r, first := l.beginRelease(false); first {
 		l.stopTasks()
 		l.cancel(ErrReleased)
 		if l.session != nil {
+			l.session.abandoned.Add(1)
 			ctx, stop := limit(context.WithoutCancel(l.ctx), l.c.rt, l.c.cfg.RequestTimeout, errRequestTimeout)
 			l.leaveSession(ctx)
 			if ctx.Err() != nil {
@@ -34,8 +35,7 @@ func (l *Lease) Abandon() Handle {
 			}
 			stop()
 		}
-		l.forget()
-		r.done.open()
+		l.finishRelease(r, nil)
 	}
 	return l.Handle()
 }

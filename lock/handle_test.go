@@ -101,14 +101,13 @@ func TestALeaseThatIsAdoptedWhileTheClientIsClosedIsNotReturned(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a b")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
-		p[1].store.set(func(c call) effect {
-			if c.op == "cas" {
-				if err := p[1].Close(context.Background()); err != nil {
-					t.Error(err)
-				}
+		p[1].store.always(slow, "cas")
+		time.AfterFunc(time.Millisecond, func() {
+			if err := p[1].Close(context.Background()); err != nil {
+				t.Error(err)
 			}
-			return pass
 		})
+		defer synctest.Wait()
 		if l, err := p[1].Adopt(t.Context(), h); l != nil || !errors.Is(err, lock.ErrClosed) {
 			t.Errorf("adopted: %t, %v", l != nil, err)
 		}

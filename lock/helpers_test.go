@@ -275,8 +275,14 @@ func newClientOn(t testing.TB, store lock.Store, rt lock.Runtime, cfg lock.Confi
 		if s, ok := store.(*testStore); ok {
 			s.set(nil)
 		}
-		if err := c.Close(context.Background()); err != nil {
-			t.Errorf("close: %v", err)
+		var joined interface{ Unwrap() []error }
+		if !errors.As(c.Close(context.Background()), &joined) {
+			return
+		}
+		for _, err := range joined.Unwrap() {
+			if !errors.Is(err, lock.ErrLeftBehind) { // a test may end while a waiter is cut off
+				t.Errorf("close: %v", err)
+			}
 		}
 	})
 	return c

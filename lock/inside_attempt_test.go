@@ -191,8 +191,8 @@ func TestCloseTellsAcquiresInTheirOrder(t *testing.T) {
 	for serial := range uint64(30) {
 		c.entered[serial] = func(error) { told = append(told, serial) }
 	}
-	if err := c.Close(t.Context()); err != nil || len(told) != 30 || !slices.IsSorted(told) {
-		t.Errorf("told %v; %v", told, err)
+	if c.beginClose(t.Context()); len(told) != 30 || !slices.IsSorted(told) {
+		t.Errorf("told %v", told)
 	}
 }
 

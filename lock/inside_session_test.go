@@ -62,8 +62,8 @@ func TestASessionThatIsGoneWhenItIsToBeEndedIsReadAgain(t *testing.T) {
 		if err := a.endSession(context.Background(), "s", v); err != nil {
 			t.Error(err)
 		}
-		if len(a.sessions) != 0 || a.failures != 0 || len(rt.slept) != 0 {
-			t.Errorf("%v: %d sessions are known, after %d failures and pauses %v", gone, len(a.sessions), a.failures, rt.slept)
+		if a.sessions["s"] != (sessionWatch{contested: true}) || a.failures != 0 || len(rt.slept) != 0 {
+			t.Errorf("%v: the session is %+v, after %d failures and pauses %v", gone, a.sessions["s"], a.failures, rt.slept)
 		}
 	}
 }

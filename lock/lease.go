@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,6 +19,11 @@ type Lease struct {
 	o      acquireOptions
 	// session is the lease on which this one depends, or nil.
 	session *Lease
+	// abandoned counts, for a session, the abandoned leases whose records may still name it.
+	abandoned atomic.Int32
+	// Only the release in progress uses these two. They outlast it for a retry.
+	releaseInDoubt bool  // an earlier try may have freed the lock
+	dataErr        error // the store refused the data, which the release has dropped
 	// keepUntil is the end of MinHold, if that was given.
 	keepUntil time.Duration
 
@@ -117,7 +123,7 @@ func (l *Lease) Token() uint64 { return l.token }
 // Context returns a context that is canceled when the lease is lost (with a
 // *LostError as its cause, which matches ErrLost) or released (ErrReleased). It
 // has the values of the context passed to Acquire, but is not canceled with it;
-// within Do it is.
+// within Do it is, and also by Client.Close (ErrClosed).
 func (l *Lease) Context() context.Context { return l.ctx }
 
 // Valid reports whether the lease is valid now. It may have ended by the time the
@@ -308,11 +314,4 @@ func (l *Lease) forgetIdle() {
 	if l.tasks == 0 && l.release == nil && l.lost != nil {
 		delete(l.c.leases, l)
 	}
-}
-
-// forget removes the lease from the client.
-func (l *Lease) forget() {
-	l.c.mu.Lock()
-	defer l.c.mu.Unlock()
-	delete(l.c.leases, l)
 }

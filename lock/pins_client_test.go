@@ -156,11 +156,12 @@ func TestAChoreThatMeetsCloseIsEndedWithTheAcquire(t *testing.T) {
 		rt.lag = time.Millisecond
 		s := newStore(memory.New())
 		var c *lock.Client
-		var once sync.Once
+		var closer sync.WaitGroup
 		var closing atomic.Bool
 		rt.onGo = func() {
-			if closing.Load() {
-				once.Do(func() { _ = c.Close(context.Background()) })
+			if closing.Swap(false) {
+				closer.Go(func() { _ = c.Close(context.Background()) })
+				time.Sleep(time.Millisecond)
 			}
 		}
 		c = newClientOn(t, s, rt, config("a"))
@@ -171,7 +172,8 @@ func TestAChoreThatMeetsCloseIsEndedWithTheAcquire(t *testing.T) {
 		closing.Store(true) // the next task that starts is the background task
 		cancel()
 		began := fakeNow()
-		near(t, "the acquire ended", under.wait(t)-began, 0, ttl/9)
+		near(t, "the acquire ended", under.wait(t)-began, ttl/6, ttl/9) // it cleans up for RequestTimeout
+		closer.Wait()
 		if n := rt.tasks.Load(); n != 0 {
 			t.Errorf("%d tasks are left", n)
 		}

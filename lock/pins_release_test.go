@@ -307,5 +307,6 @@ func TestAReleaseWhoseWritesWereAllTurnedDownIsDefinite(t *testing.T) {
 		if err := l.Release(ctx); !errors.Is(err, lock.ErrConflict) || !lock.Definite(err) {
 			t.Errorf("error %v, want a definite conflict", err)
 		}
+		s.set(nil) // Close tries again
 	})
 }

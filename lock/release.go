@@ -20,40 +20,84 @@ import (
 // they have seen no heartbeat for TTL, as after a crash. A renewal still in flight
 // counts as a heartbeat when it is applied.
 //
-// Only the first call has an effect. Other calls wait until it has finished or ctx
-// is done, and return its result.
+// If ctx is done already, or is the lease's own Context, Release still frees the lock,
+// and tries for twice RequestTimeout. So it can be deferred with any context.
+//
+// A call that overlaps another waits for its result, or until ctx is done. A later call
+// returns the same result, unless the store had not replied: then it tries again.
 func (l *Lease) Release(ctx context.Context) error {
 	if l.o.minHold > 0 {
 		held, stop := limit(ctx, l.c.rt, max(0, l.keepUntil-l.c.rt.Now()), nil)
 		_ = latch{ctx: l.ctx}.waitFor(held, l.c.rt) // whichever ends first
 		stop()
 	}
-	return l.releaseNow(ctx)
+	r, mine := l.stopHolding() // ends ctx too, if it derives from the lease's
+	ctx, stop := l.c.cleanupContext(ctx)
+	defer stop()
+	return l.runRelease(ctx, r, mine)
 }
 
-// releaseNow is Release without regard to MinHold.
-func (l *Lease) releaseNow(ctx context.Context) error {
-	r, first := l.beginRelease()
-	if !first {
-		return l.awaitRelease(ctx, r)
+// cleanupContext returns ctx or, if that is done, a context with its values that
+// lasts for cleanupTimeout. The caller must call stop.
+func (c *Client) cleanupContext(ctx context.Context) (_ context.Context, stop func()) {
+	if ctx.Err() == nil {
+		return ctx, func() {}
 	}
-	if l.c.rules.joinHeartbeat {
+	return limit(context.WithoutCancel(ctx), c.rt, c.cleanupTimeout(), errRequestTimeout)
+}
+
+// cleanupTimeout bounds a release whose context was done from the start. It leaves
+// time for a retry after one request has timed out.
+func (c *Client) cleanupTimeout() time.Duration { return 2 * c.cfg.RequestTimeout }
+
+// releaseNow is Release without MinHold, and without extra time if ctx is done.
+func (l *Lease) releaseNow(ctx context.Context) error {
+	r, mine := l.stopHolding()
+	return l.runRelease(ctx, r, mine)
+}
+
+// stopHolding begins a release as beginRelease does, and ends the lease's tasks and context.
+func (l *Lease) stopHolding() (r *release, mine bool) {
+	r, mine = l.beginRelease(true)
+	if mine && !r.retry && l.c.rules.joinHeartbeat {
 		l.stopTasks()
 	}
 	l.cancel(ErrReleased)
-	return l.endRelease(r, l.free(ctx))
+	return r, mine
 }
 
-// endRelease gives the release its result, and returns that.
-func (l *Lease) endRelease(r *release, err error) error {
-	r.err = err
-	if err != nil && l.session != nil && l.lostErr() == nil {
+// runRelease carries out r, or waits for it if it is another task's. If that task is
+// interrupted, it tries again.
+func (l *Lease) runRelease(ctx context.Context, r *release, mine bool) error {
+	for ; !mine; r, mine = l.beginRelease(true) {
+		if err := l.awaitRelease(ctx, r); ctx.Err() != nil || !r.interrupted {
+			return err
+		}
+	}
+	return l.freeAndFinish(ctx, r)
+}
+
+// freeAndFinish frees the lock, and makes the result that of r.
+func (l *Lease) freeAndFinish(ctx context.Context, r *release) error {
+	err := l.free(ctx)
+	if err != nil && !r.retry && l.session != nil && l.lostErr() == nil {
 		a := &attempt{c: l.c, name: l.name, id: l.id, session: l.session}
 		l.c.startBackground(l.ctx, a.giveBack)
 	}
-	l.forget()
-	r.done.open()
+	if r.interrupted = ctx.Err() != nil && errors.Is(err, errNoReply); r.interrupted {
+		l.c.retryOnClose(l)
+	}
+	l.finishRelease(r, err)
 	return err
+}
+
+// finishRelease gives r its result and removes the lease from the client.
+func (l *Lease) finishRelease(r *release, err error) {
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	delete(l.c.leases, l)
+	r.err = err
+	r.done.open()
 }
 
 // stopTasks ends the lease's background tasks and waits for them.
@@ -64,25 +108,39 @@ func (l *Lease) stopTasks() {
 	}
 }
 
-// release is the state of a lease's only release.
+// errNoReply marks the result of a release that can be tried again.
+var errNoReply = errors.New("not confirmed")
+
+// release is one try to release a lease. At most one is in progress.
 type release struct {
-	done latch
-	err  error // set before done is opened
+	retry bool // it is not the first
+	done  latch
+	// Set before done is opened:
+	err         error // guarded by the client's mutex until then
+	interrupted bool  // its context ended before the store replied
 }
 
-// beginRelease ends the lease. From now until the release has finished, Close waits
-// for it.
-func (l *Lease) beginRelease() (r *release, first bool) {
+// beginRelease ends the lease and returns its release; mine reports that the caller must
+// carry it out. With retry, a release that got no reply is replaced by a new one. Close
+// waits for the release.
+func (l *Lease) beginRelease(retry bool) (r *release, mine bool) {
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.release != nil {
+	if l.release != nil && (!retry || !errors.Is(l.release.err, errNoReply)) {
 		return l.release, false
 	}
-	l.release = &release{done: newLatch(l.ctx)}
+	l.release = &release{retry: l.release != nil, done: newLatch(l.ctx)}
 	l.c.leases[l] = struct{}{}
 	return l.release, true
+}
+
+// lastRelease returns the latest release, or nil.
+func (l *Lease) lastRelease() *release {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.release
 }
 
 // awaitRelease waits for a Release that another task has begun.
@@ -121,8 +179,7 @@ func (l *Lease) free(ctx context.Context) error {
 	if lost != nil && lost.Reason != LostExpired {
 		return lost
 	}
-	open := false // a write of ours has an unknown outcome
-	var dataErr error
+	open := l.releaseInDoubt // a write of ours has an unknown outcome
 	l.retryEdit()
 	for failures := 0; ; failures++ {
 		freed, err := l.writeFree(ctx, v)
@@ -130,11 +187,11 @@ func (l *Lease) free(ctx context.Context) error {
 		case err == nil:
 			c.remember(l.name, freed)
 			l.rebase(freed)
-			return dataErr
+			return l.dataErr
 		case !Definite(err) && c.rules.unansweredIs == success:
 			return nil
 		case errors.Is(err, ErrRefused) && l.dropEdit():
-			dataErr = fmt.Errorf("release lock %q: it is free, but its data was not stored: %w", l.name, err)
+			l.dataErr = fmt.Errorf("release lock %q: it is free, but its data was not stored: %w", l.name, err)
 			continue
 		case errors.Is(err, ErrRefused):
 			if open { // an earlier write may still be applied
@@ -152,15 +209,19 @@ func (l *Lease) free(ctx context.Context) error {
 			if standingOf(now.state, l.id, l.token) == standingMine {
 				v = now
 			} else if done, result := l.freed(now, open); done {
-				return cmp.Or(result, dataErr)
+				if !open || l.releaseInDoubt { // ForceRelease or giveBack may have freed it
+					result = cmp.Or(result, l.checkStored(now.state))
+				}
+				return cmp.Or(result, l.dataErr)
 			}
 		}
 		if ctx.Err() != nil || c.rt.Now() >= until && failures > 0 {
 			if open {
 				err = withoutClass(err)
 			}
-			return fmt.Errorf("release lock %q: not confirmed; others can take it over %s after its last heartbeat: %w",
-				l.name, c.cfg.announced(), errors.Join(err, withoutClass(readErr), CauseOf(ctx)))
+			l.releaseInDoubt = true
+			return fmt.Errorf("release lock %q: %w; others can take it over %s after its last heartbeat: %w",
+				l.name, errNoReply, c.cfg.announced(), errors.Join(err, withoutClass(readErr), CauseOf(ctx)))
 		}
 		if readErr != nil || failures > 2 {
 			steps := 5

@@ -104,11 +104,13 @@ func (l *Lease) leaveSession(ctx context.Context) {
 		if err == nil {
 			h, held := v.state.find(l.id)
 			if !held || h.session != l.session.name {
+				l.session.abandoned.Add(-1)
 				return // it was adopted or freed, or an earlier write of ours was applied
 			}
 			h.session = ""
 			h.beat++
 			if _, err = c.write(ctx, l.name, v, v.state.renewedBy(h)); err == nil {
+				l.session.abandoned.Add(-1)
 				return
 			}
 		}
@@ -121,6 +123,9 @@ type sessionWatch struct {
 	v      *view
 	readAt time.Duration // when the last read was sent
 	over   bool
+	// contested: a write to end the session has met a conflict. Reads may be stale, so
+	// from then on one that shows the session expired is not acted on at once.
+	contested bool
 }
 
 // withSessions returns v as if each holder whose session is not known to be over had just
@@ -137,20 +142,23 @@ func (a *attempt) withSessions(v *view, now time.Duration) (judged *view, name s
 			copied.seenAt = append([]time.Duration(nil), v.seenAt...)
 			judged = &copied
 		}
-		w, read := a.sessions[h.session]
+		w := a.sessions[h.session]
 		if w.over {
 			judged.seenAt[i] = now - 2*maxTTL
 			continue
 		}
 		judged.seenAt[i] = now
 		at := now
-		if read {
-			end, _ := a.c.rules.availableAt(w.v, Exclusive, a.c.cfg.MaxClockDriftPPM)
+		if w.v != nil {
+			end, free := a.c.rules.availableAt(w.v, Exclusive, a.c.cfg.MaxClockDriftPPM)
 			if now >= end && !a.c.rules.endSession {
 				judged.seenAt[i] = now - 2*maxTTL
 				continue
 			}
-			if at = w.readAt + h.ttl/4; w.readAt < end {
+			if free {
+				end = w.readAt
+			}
+			if at = w.readAt + h.ttl/4; w.readAt < end || !w.contested {
 				at = min(at, end)
 			}
 		}
@@ -189,7 +197,7 @@ func (a *attempt) readSession(ctx context.Context, name string) error {
 	}
 	a.failures, a.storeErr = 0, nil
 	c.remember(name, v)
-	a.watchSession(name, sessionWatch{v: v, readAt: sentAt})
+	a.watchSession(name, sessionWatch{v: v, readAt: sentAt, contested: w.contested})
 	return nil
 }
 
@@ -211,7 +219,7 @@ func (a *attempt) endSession(ctx context.Context, name string, v *view) error {
 		stop()
 		return nil
 	case errors.Is(err, ErrConflict), errors.Is(err, ErrNotFound):
-		delete(a.sessions, name) // read it again
+		a.watchSession(name, sessionWatch{contested: true}) // read it again
 		return nil
 	}
 	return a.retryOrFail(ctx, err)

@@ -538,3 +538,39 @@ func TestALeaseThatIsTakenDoesNotEndItsSession(t *testing.T) {
 		}
 	})
 }
+
+func TestSessionTakeoverWithoutWaiting(t *testing.T) {
+	brief := lock.WaitLimit(time.Second)
+	for name, call := range map[string]func(context.Context, *lock.Client) error{
+		"try":        func(ctx context.Context, c *lock.Client) error { return errOf(c.TryAcquire(ctx, "k")) },
+		"try shared": func(ctx context.Context, c *lock.Client) error { return errOf(c.TryAcquire(ctx, "k", shared())) },
+		"short wait": func(ctx context.Context, c *lock.Client) error { return errOf(c.Acquire(ctx, "k", brief)) },
+		"semaphore": func(ctx context.Context, c *lock.Client) error {
+			return errOf(c.AcquireAny(ctx, []string{"k", "l"}, brief))
+		},
+		"several": func(ctx context.Context, c *lock.Client) error {
+			return errOf(c.AcquireAll(ctx, []string{"k", "l"}, brief))
+		},
+	} {
+		withAndWithoutSessions(t, name, func(t *testing.T, cfg lock.Config) {
+			s := newStore(memory.New())
+			holder, c := newClient(t, s, lock.Config{TTL: ttl, Sessions: true}), newClient(t, s.Store, cfg)
+			for _, key := range []string{"k", "l", "m"} {
+				mustAcquire(t, holder, key)
+			}
+			for _, e := range []effect{pass, pass, loseRequest} {
+				s.always(e)
+				if err := call(t.Context(), c); !errors.Is(err, lock.ErrHeld) {
+					t.Fatalf("while the session lasts: %v", err)
+				}
+				time.Sleep(takenAfter)
+			}
+			if err := call(t.Context(), c); err != nil {
+				t.Errorf("a lease after the last heartbeat: %v", err)
+			}
+			if _, err := newClient(t, s.Store, cfg).TryAcquire(t.Context(), "m"); err != nil {
+				t.Errorf("a new client, after the session was ended: %v", err)
+			}
+		})
+	}
+}

@@ -44,7 +44,7 @@ func (c *Client) acquireEach(ctx context.Context, names []string, options []Acqu
 func (c *Client) releaseAll(ctx context.Context, leases []*Lease) []error {
 	acquired := slices.DeleteFunc(slices.Clone(leases), func(l *Lease) bool { return l == nil })
 	var errs []error
-	for _, err := range c.releaseEach(context.WithoutCancel(ctx), acquired) {
+	for _, err := range c.newBatch(context.WithoutCancel(ctx)).release(acquired) {
 		if err != nil && !errors.Is(err, ErrLost) && !errors.Is(err, ErrUnconfirmed) {
 			errs = append(errs, &indefiniteError{err}) // a release that was refused is no acquire that was
 		}

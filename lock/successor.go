@@ -88,7 +88,7 @@ func (l *Lease) handedOn(v *view, free *state) *state {
 		first.queue = slices.Concat(free.queue[named:named+1], free.queue[:named], free.queue[named+1:])
 		return l.c.rules.successor(&first)
 	}
-	if v.fresh(l.c.rt.Now()) {
+	if v.fresh(l.c.rt.Now()) && !l.c.isClosed() { // or the first may be an Acquire that Close has canceled
 		return l.c.rules.successor(free)
 	}
 	return free

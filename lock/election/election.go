@@ -13,7 +13,8 @@ import (
 // Config holds the settings of an Election. The zero value works.
 type Config struct {
 	// Lock configures the lock behind the election. Its Owner is the identity under
-	// which this process leads, and need not be unique.
+	// which this process leads, and need not be unique. Sessions is ignored: with one
+	// lock a session saves nothing.
 	Lock lock.Config
 	// Grace is how long before the end of its lease a leader's context ends, if no
 	// renewal was confirmed until then. It is the time in which the leader must stop its
@@ -48,7 +49,8 @@ func New(store lock.Store, rt lock.Runtime, name string, cfg Config) (*Election,
 		return nil, errors.New("election: New needs a Store, a Runtime and a name")
 	}
 	cfg.Lock = cfg.Lock.WithDefaults()
-	client, err := lock.New(sendingStore{store}, rt, cfg.Lock)
+	cfg.Lock.Sessions = false
+	client, err := lock.New(store, rt, cfg.Lock)
 	if err != nil {
 		return nil, fmt.Errorf("election %q: %w", name, err)
 	}
@@ -97,6 +99,7 @@ func (e *Election) acquire(ctx context.Context) (*lock.Lease, error) {
 // Close resigns the terms that Campaign returned, and waits until nothing of the
 // election is running any more. It does nothing and returns an error while Run is in
 // progress, because its callback may still be leading: end the context of Run first.
+// Like lock.Client.Close, it works even if ctx is done.
 func (e *Election) Close(ctx context.Context) error {
 	e.mu.Lock()
 	if e.runs > 0 {
@@ -105,6 +108,9 @@ func (e *Election) Close(ctx context.Context) error {
 	}
 	e.closed = true
 	e.mu.Unlock()
+	if t := FromContext(ctx); t != nil && t.election == e {
+		t.end(lock.ErrReleased) // now, or ctx would end during the release and interrupt it
+	}
 	return e.client.Close(ctx)
 }
 

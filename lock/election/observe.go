@@ -68,8 +68,8 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 // one that was read: a watch may lag behind, and would otherwise report the same old
 // revision again and again.
 func (e *Election) awaitChange(ctx context.Context, seen lock.Revision) lock.Revision {
-	store := sendingStore{e.store}
-	if !store.Capabilities().Watch {
+	store, watches := e.store.(lock.Watcher)
+	if !watches || !lock.CapabilitiesOf(e.store).Watch {
 		_ = e.rt.Sleep(ctx, e.pollPause())
 		return seen
 	}
@@ -93,14 +93,10 @@ func (e *Election) pollPause() time.Duration {
 	return d - d/4 + time.Duration(e.rt.Uint64()%uint64(d/2+1))
 }
 
-// limit returns a context that ends after d, or is done already if d is 0. The caller
-// must call stop, which waits for the timer's task.
+// limit returns a context that ends after d. The caller must call stop, which
+// waits for the timer's task.
 func (e *Election) limit(ctx context.Context, d time.Duration) (limited context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	if d <= 0 {
-		cancel()
-		return ctx, cancel
-	}
 	join := e.rt.Go(func() {
 		_ = e.rt.Sleep(ctx, d)
 		cancel()

@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -142,17 +143,15 @@ func (e *Election) giveUp(ctx context.Context, t *Term) error {
 	resigned, lost := t.ending()
 	leave := !e.cfg.ReleaseOnCancel && !resigned
 	patience := min(e.cfg.Grace, t.lease.Remaining())
-	if leave {
-		patience = 0
+	if leave || patience == 0 {
+		t.lease.Abandon()
+		t.join()
+		if leave {
+			return lost
+		}
+		return cmp.Or(lost, errExpiring)
 	}
 	ctx, stop := e.limit(context.WithoutCancel(ctx), patience)
-	err := t.release(ctx)
-	stop()
-	switch {
-	case lost != nil:
-		return lost
-	case leave:
-		return nil
-	}
-	return err
+	defer stop()
+	return cmp.Or(lost, t.release(ctx))
 }

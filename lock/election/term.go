@@ -14,13 +14,12 @@ var errExpiring = fmt.Errorf("no renewal was confirmed in time: %w", lock.ErrLos
 
 // Term is the time for which a process leads. It is safe for concurrent use.
 type Term struct {
-	lease *lock.Lease
-	grace time.Duration
-	rt    lock.Runtime
-	ctx   context.Context
-	end   context.CancelCauseFunc
-	join  func() // waits for watch
-	run   bool   // the term belongs to Run, which frees the lock
+	lease    *lock.Lease
+	election *Election
+	ctx      context.Context
+	end      context.CancelCauseFunc
+	join     func() // waits for watch
+	run      bool   // the term belongs to Run, which frees the lock
 
 	// Why the term has ended. The cause of ctx does not tell, because it may be that of the
 	// caller's context, which can be the context of another lease.
@@ -40,7 +39,7 @@ func FromContext(ctx context.Context) *Term {
 
 // begin starts a term whose context ends with parent at the latest.
 func (e *Election) begin(parent context.Context, lease *lock.Lease) *Term {
-	t := &Term{lease: lease, grace: e.cfg.Grace, rt: e.rt}
+	t := &Term{lease: lease, election: e}
 	t.ctx, t.end = context.WithCancelCause(context.WithValue(parent, termKey{}, t))
 	t.join = e.rt.Go(t.watch)
 	return t
@@ -52,7 +51,7 @@ func (e *Election) begin(parent context.Context, lease *lock.Lease) *Term {
 func (t *Term) watch() {
 	held := t.lease.Context()
 	for held.Err() == nil {
-		left := t.lease.Remaining() - t.grace
+		left := t.lease.Remaining() - t.election.cfg.Grace
 		if left <= 0 && held.Err() == nil {
 			cause := errExpiring
 			if err := t.lease.RenewErr(); err != nil {
@@ -61,7 +60,7 @@ func (t *Term) watch() {
 			t.lose(cause)
 			return
 		}
-		_ = t.rt.Sleep(held, left)
+		_ = t.election.rt.Sleep(held, left)
 	}
 	t.lose(context.Cause(held))
 }
@@ -100,7 +99,7 @@ func (t *Term) ValidUntil() time.Duration { return t.lease.ValidUntil() }
 // Resign ends the term. After Campaign it frees the lock, so all work as the leader must
 // have stopped before; its errors are those of lock.Lease.Release. Within Run it only
 // ends the context and returns nil: Run frees the lock, even without ReleaseOnCancel,
-// once OnStartedLeading has returned.
+// once OnStartedLeading has returned. ctx may be done, or be the term's own.
 func (t *Term) Resign(ctx context.Context) error {
 	t.mu.Lock()
 	t.resigned = true
