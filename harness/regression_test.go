@@ -9,9 +9,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// TestFindingsStayFixed runs the scenarios in which the harness once broke the
-// reference lock, or a checker once raised a false alarm. results/track-record.md
-// tells the story of each.
+// TestFindingsStayFixed runs scenarios in which a checker once raised a false alarm; see
+// results/track-record.md. Bugs of the lock have scripted tests instead (internal/reverts).
 func TestFindingsStayFixed(t *testing.T) {
 	files, err := filepath.Glob("testdata/regressions/*.json")
 	if err != nil || len(files) == 0 {
