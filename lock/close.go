@@ -145,8 +145,8 @@ func (c *Client) leaveDo(ctx context.Context) {
 }
 
 // unlessLost drops from the results of releasing leases those of the leases that were lost.
-func unlessLost(leases []*Lease, errs []error) []error {
-	for i, l := range leases {
+func unlessLost(held []*Lease, errs []error) []error {
+	for i, l := range held {
 		if l.lostErr() != nil {
 			errs[i] = nil
 		}
@@ -178,9 +178,9 @@ func (b *batch) limit() (_ context.Context, stop func()) {
 }
 
 // release releases leases one after another and returns the result of each.
-func (b *batch) release(leases []*Lease) []error {
-	errs := make([]error, len(leases))
-	for i, l := range leases {
+func (b *batch) release(held []*Lease) []error {
+	errs := make([]error, len(held))
+	for i, l := range held {
 		limited, stop := b.limit()
 		errs[i] = l.releaseNow(limited)
 		stop()
@@ -188,7 +188,7 @@ func (b *batch) release(leases []*Lease) []error {
 			b.until = b.c.rt.Now() + b.timeout
 		}
 	}
-	for i, l := range leases {
+	for i, l := range held {
 		if errs[i] != nil { // another call may have begun the release, and ends by itself
 			errs[i] = l.awaitRelease(b.caller, l.lastRelease())
 		}
