@@ -71,7 +71,7 @@ var modules = []requirements{
 	{"examples/vaultlock", []string{module, "github.com/hashicorp/"}, nil, "a lock as it is", "it stands for a repository of somebody else's"},
 	{"examples/redislocks", []string{module, "github.com/bsm/redislock", "github.com/go-redsync/", "github.com/redis/"}, nil, "two lock libraries as they are",
 		"it stands for a repository of somebody else's"},
-	{"docker/kubernetes", []string{"k8s.io/", "go.etcd.io/", "github.com/spf13/pflag"}, nil, "what a Kubernetes API server is built from, and nothing of ours: its program is kept by the hash of this folder",
+	{"docker/kubernetes", []string{"k8s.io/", "go.etcd.io/"}, nil, "what a Kubernetes API server is built from, and nothing of ours",
 		"what a Kubernetes server requires would move the versions of all other modules"},
 }
 

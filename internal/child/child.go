@@ -13,18 +13,12 @@ import (
 //
 // When the process is gone and its output was copied, ended is called with the result of
 // cmd.Wait, in the goroutine that Start has started for this.
-func Start(cmd *exec.Cmd, ended func(error)) error {
-	dieWithParent(cmd)
-	return StartTidy(cmd, ended)
-}
-
-// StartTidy is like Start for a process that must not be killed with this one, because it has
-// something to put in order first. It must end when its standard input does.
 //
 // The goroutine keeps its thread to itself until the process has ended: Linux sends the signal of
 // a parent's death when the thread that forked dies, and the Go runtime ends threads as it
 // likes.
-func StartTidy(cmd *exec.Cmd, ended func(error)) error {
+func Start(cmd *exec.Cmd, ended func(error)) error {
+	dieWithParent(cmd)
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread()

@@ -27,14 +27,7 @@ type process struct {
 
 // startChild starts cmd, whose standard streams it sets. The goroutine that it
 // starts ends when the process does.
-func startChild(cmd *exec.Cmd) (*process, error) { return startWith(cmd, child.Start) }
-
-// startTidyChild is startChild for a process that must not be killed with this
-// one, since it has something to put in order first. It ends by itself when its
-// standard input is closed.
-func startTidyChild(cmd *exec.Cmd) (*process, error) { return startWith(cmd, child.StartTidy) }
-
-func startWith(cmd *exec.Cmd, start func(*exec.Cmd, func(error)) error) (*process, error) {
+func startChild(cmd *exec.Cmd) (*process, error) {
 	c := &process{cmd: cmd, out: &child.Tail{}, done: make(chan struct{})}
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
@@ -42,7 +35,7 @@ func startWith(cmd *exec.Cmd, start func(*exec.Cmd, func(error)) error) (*proces
 	}
 	c.stdin = stdin
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = c.out, c.out, childGrace
-	if err := start(cmd, func(err error) {
+	if err := child.Start(cmd, func(err error) {
 		c.err = err
 		close(c.done)
 	}); err != nil {
@@ -59,22 +52,10 @@ func (c *process) stop() {
 	<-c.done
 }
 
-// leave says something to the process, closes its standard input and waits until
-// it is gone; one that takes longer than patience is killed.
-func (c *process) leave(say string, patience time.Duration) {
-	_, _ = io.WriteString(c.stdin, say) // it may be gone already
-	_ = c.stdin.Close()
-	c.goes(patience)
-}
-
 // quit sends the process a signal upon which it ends in order, and waits until it is
 // gone; one that takes longer than patience is killed.
 func (c *process) quit(signal os.Signal, patience time.Duration) {
 	_ = c.cmd.Process.Signal(signal) // it may be gone already
-	c.goes(patience)
-}
-
-func (c *process) goes(patience time.Duration) {
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	select {

@@ -4,6 +4,7 @@ package servers
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ func findConda() string {
 // of its own in the user's cache directory.
 type condaPackage struct {
 	server, title string // "mongodb", as in `locksim servers get`, and "MongoDB"
+	name          string // of the package, if it differs from server
 	version       string
 	program       string // "mongod"
 	size          string // of the download, for people
@@ -92,7 +94,7 @@ func (p condaPackage) install(ctx context.Context, conda string, find func() (st
 	// The programs find their libraries beside themselves, so that the environment may be
 	// renamed.
 	made := filepath.Join(work, "environment")
-	cmd := exec.CommandContext(ctx, conda, "create", "--yes", "--prefix", made, "--override-channels", "--channel", "conda-forge", p.server+"="+p.version)
+	cmd := exec.CommandContext(ctx, conda, "create", "--yes", "--prefix", made, "--override-channels", "--channel", "conda-forge", cmp.Or(p.name, p.server)+"="+p.version)
 	cmd.WaitDelay = childGrace
 	if out, err := cmd.CombinedOutput(); err != nil {
 		if ctx.Err() != nil {

@@ -98,9 +98,12 @@ func kubernetesSource(ctx context.Context) (string, error) {
 	if files := Kubeconfig(); files != "" {
 		return named(kubeconfigVariable, files), nil
 	}
-	_, err := kubernetesProgram()
+	programs, err := findKubernetes()
 	if err == nil {
-		return "kube-apiserver " + KubernetesVersion + " with etcd as a child process", nil
+		return programs.apiServer + " and etcd as child processes", nil
+	}
+	if !isMissing(err) {
+		return "", err
 	}
 	if command, noKind := findKind(ctx); noKind == nil {
 		return command + " creates a cluster in Docker", nil

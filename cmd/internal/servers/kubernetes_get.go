@@ -5,8 +5,6 @@ package servers
 import (
 	"bufio"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -14,15 +12,19 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/lockproof/lockproof/internal/child"
 )
 
-// KubernetesVersion is the release of Kubernetes that is built and started.
+// KubernetesVersion is the release of Kubernetes that GetKubernetes compiles.
 const KubernetesVersion = "v1.36.3"
+
+// kubebuilderVariable names a directory with kube-apiserver and etcd, as set up by
+// controller-runtime's setup-envtest.
+const kubebuilderVariable = "KUBEBUILDER_ASSETS"
+
+var kubernetesPackage = condaPackage{server: "kubernetes", name: "kubernetes-server", title: "Kubernetes", version: "1.34.3", program: "kube-apiserver", size: "100 MB"}
 
 const (
 	// kubernetesFolder is where a checkout has the module that is built.
@@ -30,59 +32,71 @@ const (
 	// kubernetesModule is that module's name.
 	kubernetesModule = "github.com/lockproof/lockproof/docker/kubernetes"
 
-	kubernetesRemedy   = "run `go run ./cmd/locksim servers get kubernetes` in a checkout of the repository (it needs Go and compiles for some minutes), or set " + kubeconfigVariable + " to the file of a running cluster"
-	kubernetesCheckout = "run this in a checkout of the repository, or set " + kubeconfigVariable + " to the file of a running cluster"
-	kubernetesGo       = "install Go (https://go.dev/dl), or set " + kubeconfigVariable + " to the file of a running cluster"
+	kubernetesOtherwise = ", put kube-apiserver and etcd in PATH, or set " + kubeconfigVariable + " to the file of a running cluster"
+	kubernetesRemedy    = "run `go run ./cmd/locksim servers get kubernetes`" + kubernetesOtherwise
+	kubernetesCheckout  = "run this in a checkout of the repository" + kubernetesOtherwise
+	kubernetesGo        = "install Go (https://go.dev/dl)" + kubernetesOtherwise
 )
 
-// KubernetesInstalled reports whether the Kubernetes API server was built.
+// kubernetesPrograms are the paths of a control plane's executables.
+type kubernetesPrograms struct{ apiServer, etcd string }
+
+// KubernetesInstalled reports whether kube-apiserver and etcd are available.
 func KubernetesInstalled() bool {
-	_, err := kubernetesProgram()
+	_, err := findKubernetes()
 	return err == nil
 }
 
-// kubernetesProgram returns the program, or a *MissingError. In a checkout it is
-// the one that was built from this very source; elsewhere the newest. Others are
-// left alone: they may belong to other checkouts.
-func kubernetesProgram() (string, error) {
-	missing := &MissingError{"kubernetes", "the API server of Kubernetes " + KubernetesVersion + " was not built", kubernetesRemedy}
-	cache, err := serverCache()
-	if err != nil {
-		return "", err
-	}
-	pattern := filepath.Join(cache, kubernetesName("*"), kubernetesFile())
-	if source, err := findKubernetesSource(); err == nil {
-		sum, err := sumKubernetesSource(source)
+// findKubernetes looks in the places that GetKubernetes lists. The error is a
+// *MissingError, unless KUBEBUILDER_ASSETS is set to a directory without them.
+func findKubernetes() (kubernetesPrograms, error) {
+	if dir := os.Getenv(kubebuilderVariable); dir != "" {
+		programs, err := kubernetesIn(dir)
 		if err != nil {
-			return "", fmt.Errorf("servers: Kubernetes: %w", err)
+			err = fmt.Errorf("servers: %s: %w", kubebuilderVariable, err)
 		}
-		pattern = filepath.Join(cache, kubernetesName(sum), kubernetesFile())
+		return programs, err
 	}
-	found, err := filepath.Glob(pattern)
-	if err != nil || len(found) == 0 {
-		return "", missing
+	apiServer, noAPIServer := apiServerProgram()
+	etcd, noEtcd := etcdProgram()
+	if noAPIServer == nil && noEtcd == nil {
+		return kubernetesPrograms{apiServer, etcd}, nil
 	}
-	return newest(found), nil
+	dir, err := compiledKubernetesDir()
+	if err != nil {
+		return kubernetesPrograms{}, err
+	}
+	programs, err := kubernetesIn(dir)
+	switch {
+	case err == nil:
+		return programs, nil
+	case noAPIServer == nil:
+		return programs, &MissingError{"kubernetes", "no etcd in PATH", kubernetesRemedy}
+	}
+	return programs, &MissingError{"kubernetes", "no kube-apiserver in PATH", kubernetesRemedy}
 }
 
-// newest returns the file that was written last.
-func newest(files []string) string {
-	best, written := files[0], time.Time{}
-	for _, file := range files {
-		if info, err := os.Stat(file); err == nil && info.ModTime().After(written) {
-			best, written = file, info.ModTime()
-		}
+func apiServerProgram() (string, error) {
+	if program, err := exec.LookPath(kubernetesPackage.program); err == nil {
+		return program, nil
 	}
-	return best
+	return kubernetesPackage.find("no kube-apiserver in PATH", "install it")
 }
 
-func kubernetesName(sum string) string { return "kubernetes-" + KubernetesVersion + "-" + sum }
-
-func kubernetesFile() string {
-	if runtime.GOOS == "windows" {
-		return "kubernetes.exe"
+func kubernetesIn(dir string) (programs kubernetesPrograms, err error) {
+	if dir, err = filepath.Abs(dir); err != nil {
+		return programs, err
 	}
-	return "kubernetes"
+	if programs.apiServer, err = exec.LookPath(filepath.Join(dir, "kube-apiserver")); err != nil {
+		return programs, err
+	}
+	programs.etcd, err = exec.LookPath(filepath.Join(dir, "etcd"))
+	return programs, err
+}
+
+func compiledKubernetesDir() (string, error) {
+	cache, err := serverCache()
+	return filepath.Join(cache, "kubernetes-compiled-"+KubernetesVersion), err
 }
 
 // serverCache is the folder of all that is fetched or built.
@@ -116,66 +130,51 @@ func findKubernetesSource() (string, error) {
 	}
 }
 
-// sumKubernetesSource names the state of the source, and the platform.
-func sumKubernetesSource(source string) (string, error) {
-	entries, err := os.ReadDir(source) // sorted
-	if err != nil {
-		return "", err
-	}
-	h := sha256.New()
-	fmt.Fprintf(h, "%s/%s %s\n", runtime.GOOS, runtime.GOARCH, strings.Join(kubernetesBuild, " "))
-	for _, entry := range entries {
-		name := entry.Name()
-		built := strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") || name == "go.mod" || name == "go.sum"
-		if !built || entry.IsDir() {
-			continue
-		}
-		sum, err := fileSum(filepath.Join(source, name))
-		if err != nil {
-			return "", err
-		}
-		fmt.Fprintf(h, "%s %s\n", sum, name)
-	}
-	return hex.EncodeToString(h.Sum(nil))[:12], nil
-}
-
-// kubernetesBuild is the command that builds, but for the file to write. The
-// version is what the server answers when it is asked for it.
-var kubernetesBuild = []string{"build", "-v", "-trimpath",
-	"-ldflags=-s -w -X k8s.io/component-base/version.gitVersion=" + KubernetesVersion}
-
-// GetKubernetes builds the API server of Kubernetes, with etcd inside, from the
-// module docker/kubernetes of a checkout, into the user's cache directory. It
-// does nothing if that was done before for the same source. The go command
-// fetches what is needed (some 100 MB) and checks it against the module's
-// go.sum; the first build takes some minutes. progress, which may be nil, is
-// told of each step, one line at a time.
+// GetKubernetes makes kube-apiserver and etcd available. It takes the first of:
 //
-// What is missing on the machine (a checkout, go) is a *MissingError. An
-// interrupted or failed build leaves nothing that counts as installed.
+//   - the directory that KUBEBUILDER_ASSETS names;
+//   - PATH;
+//   - conda-forge, if micromamba, mamba or conda is in PATH;
+//   - a build of the versions pinned in docker/kubernetes, which needs a checkout
+//     and takes some minutes.
+//
+// The last two go into the user's cache directory. progress, which may be nil,
+// receives one line for each step. A missing checkout or go command is a
+// *MissingError. A failed installation leaves nothing that counts as installed.
 func GetKubernetes(ctx context.Context, progress func(line string)) error {
 	if progress == nil {
 		progress = func(string) {}
 	}
+	if _, err := findKubernetes(); !isMissing(err) {
+		return err
+	}
+	if findConda() != "" {
+		err := kubernetesPackage.get(ctx, progress, apiServerProgram)
+		if err == nil {
+			err = GetEtcd(ctx, progress)
+		}
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		progress(err.Error()) // conda-forge lacks some platforms
+	}
+	return compileKubernetes(ctx, progress)
+}
+
+func compileKubernetes(ctx context.Context, progress func(line string)) error {
 	source, err := findKubernetesSource()
 	if err != nil {
 		return err
-	}
-	if KubernetesInstalled() {
-		return nil
 	}
 	tool, err := exec.LookPath("go")
 	if err != nil {
 		return &MissingError{"kubernetes", "its API server is built with Go, and there is no go in PATH", kubernetesGo}
 	}
-	sum, err := sumKubernetesSource(source)
-	if err != nil {
-		return fmt.Errorf("servers: Kubernetes: %w", err)
-	}
-	cache, err := serverCache()
+	dir, err := compiledKubernetesDir()
 	if err != nil {
 		return err
 	}
+	cache := filepath.Dir(dir)
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return fmt.Errorf("servers: Kubernetes: %w", err)
 	}
@@ -186,10 +185,18 @@ func GetKubernetes(ctx context.Context, progress func(line string)) error {
 	defer os.RemoveAll(work)
 	progress("building the API server of Kubernetes " + KubernetesVersion + "; the first time this takes some minutes")
 	whole := filepath.Join(work, "whole")
-	if err := buildKubernetes(ctx, tool, source, filepath.Join(whole, kubernetesFile()), progress); err != nil {
-		return err
+	for _, p := range []struct{ name, pkg string }{
+		{"kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"},
+		{"etcd", "go.etcd.io/etcd/server/v3"},
+	} {
+		if runtime.GOOS == "windows" {
+			p.name += ".exe"
+		}
+		if err := buildKubernetes(ctx, tool, source, p.pkg, filepath.Join(whole, p.name), progress); err != nil {
+			return err
+		}
 	}
-	if err := os.Rename(whole, filepath.Join(cache, kubernetesName(sum))); err != nil && !KubernetesInstalled() {
+	if err := os.Rename(whole, dir); err != nil && !KubernetesInstalled() {
 		return fmt.Errorf("servers: Kubernetes: %w", err)
 	}
 	return nil // or another process was quicker
@@ -197,9 +204,9 @@ func GetKubernetes(ctx context.Context, progress func(line string)) error {
 
 // buildKubernetes runs the go command. The user's settings (GOPROXY, GOCACHE)
 // are used, but for those that would change what is built.
-func buildKubernetes(ctx context.Context, tool, source, file string, progress func(string)) error {
-	args := append(slices.Clone(kubernetesBuild), "-o", file, ".")
-	cmd := exec.CommandContext(ctx, tool, args...)
+func buildKubernetes(ctx context.Context, tool, source, pkg, file string, progress func(string)) error {
+	cmd := exec.CommandContext(ctx, tool, "build", "-v", "-trimpath", "-gcflags=all=-dwarf=false",
+		"-ldflags=-s -w -X k8s.io/component-base/version.gitVersion="+KubernetesVersion, "-o", file, pkg)
 	cmd.Dir, cmd.WaitDelay = source, childGrace
 	cmd.Env = append(os.Environ(), "GOFLAGS=-mod=readonly -buildvcs=false", "GOWORK=off", "CGO_ENABLED=0", "GOOS=", "GOARCH=")
 	stderr, err := cmd.StderrPipe()

@@ -13,10 +13,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/client-go/rest"
@@ -28,9 +28,6 @@ import (
 // kubernetesHelper makes this test binary a program that starts a server and
 // waits to be killed.
 const kubernetesHelper = "LOCKPROOF_TEST_START_KUBERNETES"
-
-// kubernetesPatience is how long what must happen may take.
-const kubernetesPatience = 90 * time.Second
 
 // startKubernetes starts a server of our own, whatever the environment names.
 func startKubernetes(t *testing.T) *servers.Kubernetes {
@@ -73,7 +70,7 @@ const leasesOfDefault = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
 func TestKubernetesKeepsAddressAndDataAcrossRestart(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	srv := startKubernetes(t)
-	if !srv.Local() || !strings.Contains(srv.Describe(), servers.KubernetesVersion) || !strings.Contains(srv.Describe(), "etcd") {
+	if !srv.Local() || !strings.Contains(srv.Describe(), "kube-apiserver v1.") || !strings.Contains(srv.Describe(), "etcd") {
 		t.Errorf("it is described as %q", srv.Describe())
 	}
 	address := srv.Address()
@@ -144,6 +141,9 @@ func TestKubernetesKnowsItsUsers(t *testing.T) {
 }
 
 func TestKubernetesDiesWithItsParentAndTidiesUp(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux kills a child with its parent")
+	}
 	if os.Getenv(kubernetesHelper) != "" {
 		srv, err := servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
 		if err != nil {
@@ -178,10 +178,11 @@ func TestKubernetesDiesWithItsParentAndTidiesUp(t *testing.T) {
 		t.Fatal("the parent did not start a server:\n" + said)
 	}
 	refused(t, endpoint)
-	for end := time.Now().Add(kubernetesPatience); len(left(t)) > 0; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("left behind: %v", left(t))
-		}
+	if err := startKubernetes(t).Stop(); err != nil {
+		t.Fatal(err)
+	}
+	if left := left(t); len(left) != 0 {
+		t.Errorf("left behind after the next start: %v", left)
 	}
 }
 
@@ -273,9 +274,61 @@ func TestKubeconfigThatDoesNotWorkIsNamed(t *testing.T) {
 	}
 }
 
-func TestKubernetesNotInstalledIsMissing(t *testing.T) {
-	t.Setenv("KUBECONFIG", "")
+// emptyMachine hides installed servers, and every program but the named tools. It
+// returns the only directory in PATH.
+func emptyMachine(t *testing.T, tools ...string) string {
+	t.Helper()
+	bin := t.TempDir()
+	for _, tool := range tools {
+		path, err := exec.LookPath(tool)
+		if err != nil {
+			t.Skip(err)
+		}
+		if err := os.Symlink(path, filepath.Join(bin, tool)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("PATH", bin)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	t.Setenv("KUBECONFIG", "")
+	t.Setenv("KUBEBUILDER_ASSETS", "")
+	return bin
+}
+
+// There is no go command here, so any attempt to compile fails.
+func TestGetKubernetesPrefersReadyMadePrograms(t *testing.T) {
+	install := func(t *testing.T, dir string) {
+		program(t, dir, "kube-apiserver", "exit 0")
+		program(t, dir, "etcd", "exit 0")
+	}
+	for name, prepare := range map[string]func(t *testing.T, bin string){
+		"PATH": install,
+		"KUBEBUILDER_ASSETS": func(t *testing.T, _ string) {
+			assets := t.TempDir()
+			t.Setenv("KUBEBUILDER_ASSETS", assets)
+			if err := servers.GetKubernetes(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "KUBEBUILDER_ASSETS") {
+				t.Errorf("empty directory: got %v, want an error that names the variable", err)
+			}
+			install(t, assets)
+		},
+		"conda-forge": func(t *testing.T, bin string) {
+			program(t, bin, "micromamba", `
+case "$*" in *kubernetes-server=*) name=kube-apiserver ;; *etcd=*) name=etcd ;; *) exit 1 ;; esac
+while [ "$1" != --prefix ]; do shift; done
+mkdir -p "$2/bin" && cp "$0" "$2/bin/$name"`)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			prepare(t, emptyMachine(t, "mkdir", "cp"))
+			if err := servers.GetKubernetes(t.Context(), nil); err != nil || !servers.KubernetesInstalled() {
+				t.Errorf("not installed: %v", err)
+			}
+		})
+	}
+}
+
+func TestKubernetesNotInstalledIsMissing(t *testing.T) {
+	emptyMachine(t)
 	_, err := servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
 	var missing *servers.MissingError
 	if !errors.As(err, &missing) || !missing.Missing() || !strings.Contains(err.Error(), "servers get kubernetes") {
@@ -284,9 +337,7 @@ func TestKubernetesNotInstalledIsMissing(t *testing.T) {
 }
 
 func TestKubernetesToolsThatAreMissingAreNamed(t *testing.T) {
-	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	bin := t.TempDir()
-	t.Setenv("PATH", bin)
+	bin := emptyMachine(t)
 	fetch := func(says string) {
 		t.Helper()
 		var missing *servers.MissingError
@@ -312,14 +363,12 @@ func TestKubernetesToolsThatAreMissingAreNamed(t *testing.T) {
 }
 
 func TestGetKubernetesTellsOfEachStep(t *testing.T) {
-	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	bin := t.TempDir()
+	bin := emptyMachine(t, "seq", "mkdir", "dirname", "cp")
 	program(t, bin, "go", `
 echo 'go: downloading k8s.io/api v0.36.3' >&2
 for i in $(seq 250); do echo "k8s.io/package$i" >&2; done
 while [ "$1" != "-o" ]; do shift; done
-mkdir -p "$(dirname "$2")" && echo program > "$2"`)
-	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
+mkdir -p "$(dirname "$2")" && cp "$0" "$2"`)
 	old := filepath.Join(os.Getenv("XDG_CACHE_HOME"), "lockproof", "kubernetes-"+servers.KubernetesVersion+"-old")
 	if err := os.MkdirAll(old, 0o755); err != nil {
 		t.Fatal(err)
@@ -331,7 +380,7 @@ mkdir -p "$(dirname "$2")" && echo program > "$2"`)
 		}
 	}
 	said := strings.Join(steps, "\n")
-	if !servers.KubernetesInstalled() || len(steps) != 4 || !strings.Contains(said, "fetching k8s.io/api v0.36.3") || !strings.Contains(said, "compiled 200 packages") {
+	if !servers.KubernetesInstalled() || len(steps) != 7 || !strings.Contains(said, "fetching k8s.io/api v0.36.3") || !strings.Contains(said, "compiled 200 packages") {
 		t.Errorf("it said:\n%s", said)
 	}
 	if _, err := os.Stat(old); err != nil {
@@ -355,9 +404,11 @@ func TestGetKubernetesBuildsWhatStarts(t *testing.T) {
 	if os.Getenv("GOCACHE") == "" {
 		t.Setenv("GOCACHE", filepath.Join(cache, "go-build")) // what was compiled before stays
 	}
-	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	emptyMachine(t, "go")
 	if err := servers.GetKubernetes(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
-	startKubernetes(t)
+	if got := startKubernetes(t).Describe(); !strings.Contains(got, servers.KubernetesVersion) {
+		t.Errorf("started %q, want %s", got, servers.KubernetesVersion)
+	}
 }
