@@ -3,6 +3,7 @@ package harness
 import (
 	"testing"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
@@ -14,6 +15,7 @@ import (
 // It is the lock that is found, not the fault: the reference stands up to both
 // (TestTheReferencePassesAllFaults).
 func TestAnAimedPauseFallsWhereARandomOneDoesNot(t *testing.T) {
+	slow.Simulation(t)
 	first := firstSeed(t)
 	seeds := max(100, many(150, 10))
 	found := func(words string) int {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -22,14 +23,14 @@ const (
 )
 
 // many returns n, or factor times n where LOCKPROOF_LONG is set, or less under
-// -short and -race.
+// -race and without LOCKPROOF_FULL.
 func many(n, factor int) int {
 	switch {
 	case os.Getenv(longVariable) != "":
 		return n * factor
-	case underRace:
+	case slow.Race:
 		return max(1, n/20)
-	case testing.Short():
+	case !slow.Enabled():
 		return max(1, n/10)
 	}
 	return n

@@ -6,11 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
 
 func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
+	slow.Simulation(t)
 	m := Matrix{
 		Subjects: []subjects.Subject{subjects.Reference(), subjects.NATSLock()}, Faults: []string{"none", "clock"},
 		First: firstSeed(t), Seeds: 20, Workers: 2,
@@ -64,6 +66,7 @@ func TestFaultsBeyondThePromisesAreMarkedInAMatrix(t *testing.T) {
 }
 
 func TestAMatrixKeepsASmallScenarioOfEachFailure(t *testing.T) {
+	slow.Test(t)
 	m := Matrix{
 		Subjects: []subjects.Subject{subjects.Reference()}, Faults: []string{"network,lost-write"}, First: 1, Seeds: 2, Workers: 1, Shrink: 40,
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
@@ -46,6 +47,7 @@ func TestACauseIsTheWriteThatLetASecondClientIn(t *testing.T) {
 }
 
 func TestASweepShrinksEachMechanism(t *testing.T) {
+	slow.Simulation(t)
 	s := sweep(t, Sweep{Base: scenario(t, "natslock", "all"), First: 1, Seeds: 10, Workers: 2, Shrink: true})
 	if len(s.Mechanisms) < 2 {
 		t.Fatalf("%d mechanisms", len(s.Mechanisms))

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -41,6 +42,7 @@ func mergedOf(parts ...*Part) *Merged {
 }
 
 func TestASweepInPartsHasTheSummaryOfTheWhole(t *testing.T) {
+	slow.Test(t)
 	for _, name := range []string{subjects.ReferenceName, "natslock"} {
 		subject, err := subjects.Find(name)
 		if err != nil {

@@ -4,12 +4,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
 // Locks that promise something else than the reference lock are right where they
 // keep their word. Where they promise too much, or are broken, they are caught.
 func TestLocksAreHeldToTheirWord(t *testing.T) {
+	slow.Simulation(t)
 	const ttl = 10 * time.Second
 	lease := func(ttl time.Duration, change func(*linearizability.Promises)) linearizability.Promises {
 		p := linearizability.LeasePromises(ttl, 10_000)

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -237,6 +238,7 @@ func TestDefaultsFillWhatIsZeroAndNothingElse(t *testing.T) {
 }
 
 func TestExtremeScenariosRunToTheirEnd(t *testing.T) {
+	slow.Simulation(t)
 	for name, change := range map[string]func(*Scenario){
 		"as fast as it goes": func(s *Scenario) {
 			s.TTL = Duration(time.Second)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -30,8 +31,9 @@ func brokenIn(r *Result) string {
 }
 
 func TestAShrunkRunFailsInTheSameWayAndIsSmaller(t *testing.T) {
+	slow.Simulation(t)
 	broken := []string{"natslock", "no-drift-margin", "wall-clock"}
-	if underRace {
+	if slow.Race {
 		broken = broken[:1] // the others take hundreds of simulations
 	}
 	for _, subject := range broken {

@@ -6,11 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
 // TestLongRunsAreJudgedInPartsAsTheWhole simulates good and broken locks for so long that a run has several parts.
 func TestLongRunsAreJudgedInPartsAsTheWhole(t *testing.T) {
+	slow.Simulation(t)
 	first := firstSeed(t)
 	judged, undecided, broken := 0, 0, map[string]int{}
 	for _, subject := range []string{"reference", "natslock", "queue-ignored", "data-remembered"} {

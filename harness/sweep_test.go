@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -70,7 +71,8 @@ func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (aft
 }
 
 func TestEveryBrokenLockIsCaughtByTheChecker(t *testing.T) {
-	if underRace {
+	slow.Simulation(t)
+	if slow.Race {
 		t.Skip("takes hundreds of simulations, in which there can be no data race; run it without -race")
 	}
 	first := firstSeed(t)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
 	"github.com/lockproof/lockproof/subjects"
@@ -19,9 +20,7 @@ func briefly(s *harness.Scenario) {
 }
 
 func TestTheReferencePassesOnARealStore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds of real time")
-	}
+	slow.Test(t)
 	locktest.Run(t, subjects.Reference(), locktest.On(target.Memory()), locktest.Scenario(func(s *harness.Scenario) {
 		briefly(s)
 		s.Duration *= 4 // for a lease to run out

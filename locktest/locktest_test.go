@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
 	"github.com/lockproof/lockproof/subjects"
@@ -20,6 +21,7 @@ import (
 const childVariable = "LOCKPROOF_LOCKTEST_CHILD"
 
 func TestTheReferencePasses(t *testing.T) {
+	slow.Simulation(t)
 	locktest.Run(t, subjects.Reference(), locktest.Seeds(40))
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -110,10 +111,7 @@ func withTimeout(n *sim.Node, d time.Duration, f func(context.Context)) {
 
 func TestOneSeedGivesOneHashAThousandTimes(t *testing.T) {
 	hashes := make(map[uint64]uint64)
-	seeds := uint64(1000)
-	if testing.Short() {
-		seeds = 100
-	}
+	seeds := slow.Size[uint64](100, 1000)
 	for seed := range seeds {
 		a := storm(t, sim.NewRandom(seed), seed)
 		a.Close()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/backends/file"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -62,6 +63,7 @@ func (p pretending) Capabilities() lock.Capabilities {
 }
 
 func TestStoreKeepsTheContractByPolling(t *testing.T) {
+	slow.Test(t)
 	dir := t.TempDir()
 	config := file.Config{NoWatch: true, PollEvery: 1e6}
 	store := open(t, dir, config)

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/file"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -230,10 +231,7 @@ func moment(t *testing.T, kind int, random *rand.Rand, dir string, store *file.S
 // kill may leave one increment that was not acknowledged, and nothing else.
 func TestKilledWritersLoseNothing(t *testing.T) {
 	dir, store := newCounter(t)
-	kills := 40
-	if testing.Short() {
-		kills = 8
-	}
+	kills := slow.Size(8, 40)
 	seed := uint64(time.Now().UnixNano())
 	t.Log("seed", seed)
 	random := rand.New(rand.NewPCG(seed, 0))

@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/agents"
 	"github.com/lockproof/lockproof/cmd/internal/bench"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // machines is a NATS server, and the processes that measure on it.
@@ -38,9 +39,7 @@ type part struct {
 
 func newMachines(t *testing.T) *machines {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("takes seconds of real time")
-	}
+	slow.Test(t)
 	server, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)

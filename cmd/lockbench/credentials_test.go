@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 func TestAServerThatAsksForAPassword(t *testing.T) {
+	slow.Test(t)
 	guarded, err := server.NewServer(&server.Options{
 		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, JetStream: true, StoreDir: t.TempDir(), Username: "ann", Password: "secret",
 	})

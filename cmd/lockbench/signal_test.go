@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // pollPause lets the other process run.
@@ -27,9 +28,7 @@ func pollPause() {
 // A measurement that is interrupted tells what there is and leaves nothing
 // behind: no temporary folder, no process.
 func TestASignalInTheMiddle(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds of real time")
-	}
+	slow.Test(t)
 	for _, c := range []struct {
 		name   string
 		signal os.Signal
@@ -118,6 +117,7 @@ func checkInterrupted(t *testing.T, path, cell string) {
 
 // A holder that got no signal would go on renewing, and no trial would end.
 func TestTheLockPassesFromAProcessThatIsStoppedOrKilled(t *testing.T) {
+	slow.Test(t)
 	code, stdout, stderr := lockbench("failover", "--failures", "pause,kill", "--ttl", "3s", "--trials", "2", "--healthy", "0s")
 	if code != exitOK || !strings.Contains(stdout, " pause ") || !strings.Contains(stdout, " kill ") {
 		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // brief are flags that make a sweep take a moment.
@@ -52,6 +53,7 @@ func TestABadSweepIsRefusedBeforeAnythingIsStarted(t *testing.T) {
 }
 
 func TestASweepPrintsItsTableAndAdvice(t *testing.T) {
+	slow.Test(t)
 	file := filepath.Join(t.TempDir(), "sweep.json")
 	code, stdout, stderr := lockbench(brief("--backend", "sim-poll", "--profile", "calm rough,name=ours",
 		"--price-write", "2", "--price-read", "0.25", "--price-date", "2026-01-31", "--max-false-failovers", "3/hour", "--json", file)...)

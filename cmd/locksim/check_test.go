@@ -11,11 +11,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
 // The recorder that docs/histories.md shows is run as it stands there.
 func TestAHistoryFromPythonIsJudged(t *testing.T) {
+	slow.Test(t)
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		t.Skip("needs python3")

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // started lists the processes that p has started and that still run, by what they were started as.
@@ -44,7 +46,7 @@ func (p *process) wantNoneStarted(t *testing.T) {
 }
 
 func TestNoClientOutlivesTheCommand(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	for name, signal := range map[string]syscall.Signal{"an interrupt": syscall.SIGINT, "kill -9": syscall.SIGKILL} {
 		t.Run(name, func(t *testing.T) {
 			p := start(t, "run", "--backend", "nats", "--processes", "--faults", "pause", "--duration", "1h", "--clients", "3")
@@ -65,7 +67,7 @@ func TestNoClientOutlivesTheCommand(t *testing.T) {
 }
 
 func TestClientsInProcessesMeetEveryFault(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	t.Chdir(t.TempDir())
 	t.Setenv(commandVariable, "1") // the clients are this binary
 	code, stdout, stderr := locksim("run", "--backend", "nats", "--processes", "--faults", "all", "--duration", "15s", "--json", "-")

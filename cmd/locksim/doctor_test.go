@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/cmd/internal/targets"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // bare takes away what an earlier `servers get`, the environment's servers and
@@ -13,7 +14,7 @@ import (
 func bare(t *testing.T) {
 	t.Helper()
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	for _, v := range []string{"LOCKPROOF_REQUIRE", "LOCKPROOF_DYNAMODB_ENDPOINT", "KUBECONFIG", "FIRESTORE_EMULATOR_HOST", "MONGODB_URI", "ETCDCTL_ENDPOINTS", "NATS_URL", "LOCKPROOF_POSTGRES_URL", "LOCKPROOF_REDIS_URL"} {
+	for _, v := range []string{"LOCKPROOF_REQUIRE", "LOCKPROOF_DYNAMODB_ENDPOINT", "KUBECONFIG", "KUBEBUILDER_ASSETS", "FIRESTORE_EMULATOR_HOST", "MONGODB_URI", "ETCDCTL_ENDPOINTS", "NATS_URL", "LOCKPROOF_POSTGRES_URL", "LOCKPROOF_REDIS_URL"} {
 		t.Setenv(v, "")
 	}
 	t.Setenv("LOCKPROOF_DOCKER", "off")
@@ -52,6 +53,7 @@ func TestDoctorHasARowForEachBackend(t *testing.T) {
 }
 
 func TestDoctorStartsWhatNeedsNothing(t *testing.T) {
+	slow.Test(t)
 	bare(t)
 	code, stdout, stderr := locksim("doctor", "--start", "memory", "nats", "file")
 	if code != exitOK {
@@ -65,6 +67,7 @@ func TestDoctorStartsWhatNeedsNothing(t *testing.T) {
 }
 
 func TestDoctorTellsMissingFromBroken(t *testing.T) {
+	slow.Test(t)
 	bare(t)
 	t.Setenv("LOCKPROOF_REQUIRE", "dynamodb")
 	if code, _, stderr := locksim("doctor", "dynamodb"); code != exitCannotRun || !strings.Contains(stderr, "LOCKPROOF_REQUIRE") {

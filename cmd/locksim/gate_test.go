@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/report"
@@ -53,6 +54,7 @@ func seedsOf(all []harness.Scenario) []uint64 {
 }
 
 func TestAGateGoesOnWhereTheLastOneStopped(t *testing.T) {
+	slow.Test(t)
 	inGateFolder(t)
 	first, _ := runGate(t, exitOK, "--seeds", "3")
 	if first.Next != 4 || first.Seeds != 3 {
@@ -70,6 +72,7 @@ func TestAGateGoesOnWhereTheLastOneStopped(t *testing.T) {
 }
 
 func TestAGateDoesNotTurnGreenByMovingOn(t *testing.T) {
+	slow.Test(t)
 	inGateFolder(t)
 	broken := []string{"--subject", "natslock", "--duration", "2m", "--workers", "1"}
 	first, _ := runGate(t, exitViolation, append(broken, "--seeds", "4")...)
@@ -97,6 +100,7 @@ func TestAGateDoesNotTurnGreenByMovingOn(t *testing.T) {
 }
 
 func TestABrokenLockDoesNotFillTheState(t *testing.T) {
+	slow.Test(t)
 	inGateFolder(t)
 	args := []string{"--subject", "natslock", "--duration", "2m", "--workers", "1", "--seeds", "100"}
 	first, _ := runGate(t, exitViolation, args...)
@@ -109,6 +113,7 @@ func TestABrokenLockDoesNotFillTheState(t *testing.T) {
 }
 
 func TestWhatFailedIsForgottenOnceItPasses(t *testing.T) {
+	slow.Test(t)
 	inGateFolder(t)
 	s, _ := runGate(t, exitOK, "--seeds", "1")
 	// As if an earlier version of the lock had failed with this seed.
@@ -130,6 +135,7 @@ func TestWhatFailedIsForgottenOnceItPasses(t *testing.T) {
 }
 
 func TestAGateStartsAnewForAnotherLockOrOtherSettings(t *testing.T) {
+	slow.Test(t)
 	inGateFolder(t)
 	runGate(t, exitOK, "--seeds", "3")
 	for _, other := range [][]string{{"--subject", "sessions"}, {"--subject", "sessions", "--clients", "3"}} {
@@ -177,6 +183,7 @@ func TestAGateRefusesByName(t *testing.T) {
 }
 
 func TestGatesAtOnceLoseNothing(t *testing.T) {
+	slow.Test(t)
 	s := gateState{Schema: gateSchema, Subject: "a", Next: 50, Seeds: 49, Failed: []harness.Scenario{{Subject: "a", Seed: 3}, {Subject: "a", Seed: 7}}}
 	one := gateProgress{next: 70, seeds: 20, passed: []harness.Scenario{{Subject: "a", Seed: 3}}, failed: []harness.Scenario{{Subject: "a", Seed: 7}, {Subject: "a", Seed: 61}}}
 	two := gateProgress{next: 55, seeds: 5, passed: []harness.Scenario{{Subject: "a", Seed: 3}}, failed: []harness.Scenario{{Subject: "a", Seed: 7}, {Subject: "a", Seed: 52}}}
@@ -232,6 +239,7 @@ func TestAnInterruptedGateKeepsItsSeeds(t *testing.T) {
 
 // A harness that no longer sees a known race would pass any lock.
 func TestAGateThatFindsNoKnownRaceSaysSo(t *testing.T) {
+	slow.Test(t)
 	blind := harness.Repros()[0]
 	blind.Subject, blind.Sim.Subject = subjects.Reference(), subjects.ReferenceName
 	blind.Sim.Duration = harness.Duration(1e9)
@@ -254,6 +262,7 @@ func TestAnnotationsEscapeWhatWouldEndThem(t *testing.T) {
 }
 
 func TestOnGitHubAGateAnnotatesAndSummarizes(t *testing.T) {
+	slow.Test(t)
 	inGateFolder(t)
 	t.Setenv("GITHUB_ACTIONS", "true")
 	t.Setenv(summaryVariable, "summary.md")

@@ -5,9 +5,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 func TestHunt(t *testing.T) {
+	slow.Test(t)
 	t.Chdir(t.TempDir())
 	code, stdout, stderr := locksim("hunt", "--subject", "natslock", "--budget", "2s", "--out", "a/b")
 	if code != exitOK || stderr != "" || !strings.Contains(stdout, "search-strategies.md") {

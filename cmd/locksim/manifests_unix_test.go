@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // argsOf returns what the container of a manifest in examples/kubernetes runs.
@@ -39,7 +41,7 @@ func argsOf(t *testing.T, name string) []string {
 
 // The containers of the manifests find each other with what the Secret puts into their environment.
 func TestTheContainersOfTheManifestsMakeASweep(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	guarded, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, JetStream: true, StoreDir: t.TempDir(), Username: "ann", Password: "secret"})
 	if err != nil {
 		t.Fatal(err)

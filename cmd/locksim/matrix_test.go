@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
 )
@@ -82,7 +83,7 @@ func TestWhatIsGivenTwiceStandsOnceInTheMatrix(t *testing.T) {
 }
 
 func TestAnInterruptedMatrixLeavesTheOldOne(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	p := prepare(t, "matrix", "--seeds", "1000000", "--out", "old")
 	old := filepath.Join(p.work, "old", "safety-matrix.md")
 	if err := os.Mkdir(filepath.Dir(old), 0o755); err != nil {

@@ -15,10 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli/clitest"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 func TestASecondSignalKills(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	// A command that is stuck in writing takes no notice of the first one.
 	read, write, err := os.Pipe()
 	if err != nil {
@@ -208,7 +209,7 @@ func TestARunThatFillsTheDiskIsStillAVerdict(t *testing.T) {
 }
 
 func TestProcessesThatRunTheSameSideBySide(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	work := t.TempDir()
 	var all []*process
 	for range 6 {

@@ -4,10 +4,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 func TestTheLockInPythonIsTested(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		t.Skip("needs python3")

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // process is a locksim of its own, with a temporary folder of its own.
@@ -50,14 +52,6 @@ func (p *process) says(t *testing.T, text string) {
 		if time.Now().After(deadline) {
 			t.Fatalf("it did not say %q within a minute, but %s", text, &p.stderr)
 		}
-	}
-}
-
-// slow skips what takes seconds of real time.
-func slow(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("takes seconds of real time")
 	}
 }
 
@@ -145,7 +139,7 @@ func pollPause() {
 }
 
 func TestASignalInTheMiddle(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	for _, c := range []struct {
 		name  string
 		args  []string
@@ -205,7 +199,7 @@ func (p *process) wantInterrupted(t *testing.T, says string) {
 }
 
 func TestWhatIsInterruptedSaysSoInEveryOutput(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	for _, c := range []struct {
 		name string
 		args []string
@@ -234,7 +228,7 @@ func TestWhatIsInterruptedSaysSoInEveryOutput(t *testing.T) {
 }
 
 func TestAClosedTerminalEndsARunAsAnInterruptDoes(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	// A child of a process that ignores the signal, as under nohup, ignores it too.
 	heard := make(chan os.Signal, 1)
 	signal.Notify(heard, syscall.SIGHUP)
@@ -247,7 +241,7 @@ func TestAClosedTerminalEndsARunAsAnInterruptDoes(t *testing.T) {
 }
 
 func TestUnderNohupAClosedTerminalEndsNothing(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	signal.Ignore(syscall.SIGHUP) // what is ignored is ignored by children too
 	p := start(t, "run", "--backend", "nats", "--duration", "1h", "--json", "x.json", "--junit", "x.xml")
 	signal.Reset(syscall.SIGHUP)
@@ -262,7 +256,7 @@ func TestUnderNohupAClosedTerminalEndsNothing(t *testing.T) {
 
 // A command that reads standard input, to which nobody writes, ends at once.
 func TestASignalEndsTheReadingOfStandardInput(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	for _, args := range [][]string{{"check", "-"}, {"replay", "-"}, {"run", "--scenario", "-"}} {
 		read, write, err := os.Pipe()
 		if err != nil {
@@ -286,7 +280,7 @@ func TestASignalEndsTheReadingOfStandardInput(t *testing.T) {
 }
 
 func TestDoctorThatIsInterruptedCallsNothingBroken(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	p := start(t, "doctor", "--start", "nats", "nats", "nats", "nats", "nats", "nats", "nats", "nats", "nats", "nats")
 	p.ready(t)
 	p.send(t, os.Interrupt)

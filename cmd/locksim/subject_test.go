@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 func TestACommandIsSplitIntoWords(t *testing.T) {
@@ -51,7 +53,7 @@ func TestAProgramThatIsNoneIsReported(t *testing.T) {
 	} {
 		t.Run("a program "+c.name, func(t *testing.T) {
 			if c.slow {
-				slow(t)
+				slow.Test(t)
 			}
 			code, stdout, stderr := locksim("run", "--backend", "nats", "--clients", "2", "--faults", "none", "--subject", "exec:"+c.command)
 			if code != exitCannotRun || !strings.Contains(stderr, c.want) || strings.Contains(stdout, "VIOLATION") {

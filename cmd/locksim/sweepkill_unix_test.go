@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/fleet"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
 	userstores "github.com/lockproof/lockproof/cmd/internal/stores"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // sweepSeeds is for a long run by hand:
@@ -86,7 +87,7 @@ func kill(t *testing.T, p *process) {
 }
 
 func TestASweepWhoseProcessesAreKilledLosesNothing(t *testing.T) {
-	slow(t)
+	slow.Test(t)
 	seeds := *sweepSeeds
 	most := max(2*time.Minute, time.Duration(seeds)*250*time.Millisecond)
 	ctx, cancel := context.WithTimeout(t.Context(), most)

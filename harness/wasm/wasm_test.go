@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/target"
 	"github.com/lockproof/lockproof/harness/wasm"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim/program"
 )
@@ -41,6 +42,7 @@ func pad(t *testing.T) *program.Module {
 // A lock that looks before it writes is found out, though server and clients are programs of which nothing is
 // known, and the failure can be repeated.
 func TestAProgramIsJudgedLikeAnyLock(t *testing.T) {
+	slow.Test(t)
 	m := pad(t)
 	lock, err := wasm.Lock(t.Context(), "wasm:pad", m)
 	if err != nil {

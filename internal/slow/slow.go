@@ -25,6 +25,16 @@ func Test(t testing.TB) {
 	}
 }
 
+// Simulation is Test for a long simulation, which is also skipped under the race
+// detector: it runs one goroutine at a time, and would take many times as long.
+func Simulation(t testing.TB) {
+	t.Helper()
+	Test(t)
+	if Race {
+		t.Skip("a long simulation; run it without -race")
+	}
+}
+
 // Size returns full if slow tests are enabled, and quick otherwise. It scales a
 // number of seeds or iterations.
 func Size[T any](quick, full T) T {

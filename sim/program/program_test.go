@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/sim/program"
 )
@@ -38,6 +39,7 @@ var guest = sync.OnceValues(func() (*program.Module, error) {
 
 func compiled(tb testing.TB) *program.Module {
 	tb.Helper()
+	slow.Test(tb)
 	m, err := guest()
 	if err != nil {
 		tb.Fatal(err)
@@ -168,6 +170,9 @@ func TestHowAProgramEnds(t *testing.T) {
 		{"nonsense", "exited with code 2; it said:\nunknown act nonsense"},
 	} {
 		t.Run(c.act, func(t *testing.T) {
+			if c.act == "allocate" && slow.Race {
+				t.Skip("too slow for the simulator's watchdog under the race detector")
+			}
 			w := world(t, 1, nil)
 			p, o := start(t, w, c.act)
 			run(t, w, 3*time.Second)

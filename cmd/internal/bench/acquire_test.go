@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
 )
 
 func TestAcquireOnRealStores(t *testing.T) {
+	slow.Test(t)
 	for backend, requests := range map[string][3]float64{
 		// A conflict brings the current record from memory and file. NATS must be asked for
 		// it, and is asked first once others have written.
@@ -113,6 +115,7 @@ func TestOneLockIsHandedOffBetweenItsClients(t *testing.T) {
 // once has taken the lock by then, and that is no hand-off: counted as one it
 // made a poll of a second look like a request.
 func TestALockThatItsReleaserTakesAgainIsNotHandedOff(t *testing.T) {
+	slow.Test(t)
 	const poll = 150 * time.Millisecond
 	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
 		Candidate: polling(t, subjects.Settings{TTL: 10 * poll, RenewEvery: poll, PollEvery: poll}), Rounds: 6, Samples: 5,
@@ -147,6 +150,7 @@ func TestALockThatItsReleaserTakesAgainIsNotHandedOff(t *testing.T) {
 // A store that stalls once, for 150 ms: a loop that waits for its answers asks
 // nobody meanwhile, and has one slow acquire among thousands.
 func TestAnOpenLoopSeesAStall(t *testing.T) {
+	slow.Test(t)
 	const stall = 150 * time.Millisecond
 	var due atomic.Int64
 	c := slow(t, subjects.Settings{}, func(int) time.Duration { return time.Duration(due.Swap(0)) })
@@ -177,6 +181,7 @@ func TestAnOpenLoopSeesAStall(t *testing.T) {
 }
 
 func TestARateThatCannotBeReachedIsSaid(t *testing.T) {
+	slow.Test(t)
 	c := slow(t, subjects.Settings{}, func(int) time.Duration { return 5 * time.Millisecond })
 	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
 		Candidate: c, Rounds: 6, Samples: 5, Duration: 500 * time.Millisecond, Clients: []int{1}, Rates: []float64{1000},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -40,6 +41,7 @@ func checkFailover(t *testing.T, c bench.Cell, trials int, ttl time.Duration) {
 }
 
 func TestFailoverOnNATSOfEveryKind(t *testing.T) {
+	slow.Test(t)
 	// Long enough for a holder to keep its lock on a busy machine.
 	const ttl, trials = 1500 * time.Millisecond, 6
 	r, err := bench.MeasureFailover(t.Context(), bench.FailoverConfig{
@@ -85,6 +87,7 @@ func TestFailoverOnNATSOfEveryKind(t *testing.T) {
 }
 
 func TestWhatIsSlowShowsInItsPart(t *testing.T) {
+	slow.Test(t)
 	const ttl, trials, delay = 600 * time.Millisecond, 6, 40 * time.Millisecond
 	// Client 0 of each pair holds, client 1 waits.
 	store := slow(t, subjects.Settings{TTL: ttl}, func(client int) time.Duration {

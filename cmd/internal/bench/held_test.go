@@ -5,10 +5,12 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
 )
 
 func TestASessionHoldsManyLocksForLess(t *testing.T) {
+	slow.Test(t)
 	measure := func(name string) map[string]float64 {
 		c, closeAll, err := bench.OpenCandidate(t.Context(), "memory", name, subjects.Settings{TTL: time.Hour, RenewEvery: 700 * time.Millisecond})
 		if err != nil {

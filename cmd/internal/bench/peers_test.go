@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/cmd/internal/bench"
 	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -53,6 +54,7 @@ func measure(t *testing.T, s *bench.PeerServer, o bench.PeersConfig) map[string]
 }
 
 func TestEachPeerHasACellForEachMeasure(t *testing.T) {
+	slow.Test(t)
 	store := memory.New()
 	s := &bench.PeerServer{Name: "memory", Peers: []bench.Peer{
 		onMemory(store, bench.Ours, short()), onMemory(memory.New(), "twin", short()),

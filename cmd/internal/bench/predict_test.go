@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -35,6 +36,7 @@ func predict(t *testing.T, c PredictConfig) *Prediction {
 }
 
 func TestOneSeedGivesOnePrediction(t *testing.T) {
+	slow.Test(t)
 	rough, err := ParseProfile("rough,suspend=9h:1s-40s")
 	if err != nil {
 		t.Fatal(err)
@@ -153,6 +155,7 @@ func TestNothingIsLostWhereNothingGoesWrong(t *testing.T) {
 // is a false failover for each; with shorter ones that end before the lease does
 // there is none.
 func TestEachPauseThatOutlivesTheLeaseCostsIt(t *testing.T) {
+	slow.Test(t)
 	const ttl = 6 * time.Second
 	for _, c := range []struct {
 		kind, length string
@@ -183,6 +186,7 @@ func TestEachPauseThatOutlivesTheLeaseCostsIt(t *testing.T) {
 // TestABadSettingShows: a ttl that a slow and lossy network cannot renew in is
 // visible as such, and a sound one on the same network is not.
 func TestABadSettingShows(t *testing.T) {
+	slow.Test(t)
 	profile, err := ParseProfile("rtt=40ms-200ms,loss=0.5%")
 	if err != nil {
 		t.Fatal(err)
@@ -223,9 +227,7 @@ func wait(t *testing.T, c PredictConfig, clients, hours int) (lost int64) {
 // episodes is the one that is seen by waiting, within what chance allows; and who
 // waits for the lock changes nothing of it.
 func TestWhatComesOfEpisodesIsWhatTimeBrings(t *testing.T) {
-	if testing.Short() || underRace {
-		t.Skip("some seconds of simulation")
-	}
+	slow.Simulation(t)
 	for _, c := range []struct {
 		profile    string
 		ttl, renew time.Duration

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // modelCells measures the models with a lease of 3 s.
@@ -31,6 +32,7 @@ func value(t *testing.T, cells map[string]bench.Cell, measure, lock, settings, m
 }
 
 func TestModelsAreMeasuredByTheirProtocols(t *testing.T) {
+	slow.Test(t)
 	cells := modelCells(t)
 	if diff := cmp.Diff(cells, modelCells(t)); diff != "" {
 		t.Errorf("the second time is another: %s", diff)

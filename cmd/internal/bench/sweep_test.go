@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // tiny is a sweep of a moment on a simulated store.
@@ -35,6 +36,7 @@ func sweep(t *testing.T, c SweepConfig) *Result {
 }
 
 func TestASweepIsItsGrid(t *testing.T) {
+	slow.Test(t)
 	c := tiny()
 	c.Renewals = append(c.Renewals, Renewal{Every: time.Second}) // 3 s / 3, twice
 	c.Profiles = append(c.Profiles, Profiles()[3].Profile)
@@ -64,6 +66,7 @@ func TestASweepIsItsGrid(t *testing.T) {
 }
 
 func TestASweepCanBeMadeAgain(t *testing.T) {
+	slow.Test(t)
 	c := tiny()
 	c.Workers = 2
 	a := sweep(t, c)
@@ -77,6 +80,7 @@ func TestASweepCanBeMadeAgain(t *testing.T) {
 }
 
 func TestAStoreThatBillsRequestsHasAPrice(t *testing.T) {
+	slow.Test(t)
 	c := tiny()
 	c.Model.Watch = false
 	c.TTLs = c.TTLs[1:]
@@ -96,9 +100,7 @@ func TestAStoreThatBillsRequestsHasAPrice(t *testing.T) {
 // waiting for weekly cuts in 3,000 hours it was one of three settings, depending
 // on the seed.
 func TestTenSeedsGiveOneAdvice(t *testing.T) {
-	if testing.Short() || underRace {
-		t.Skip("some seconds of simulation")
-	}
+	slow.Simulation(t)
 	c := tiny()
 	c.TTLs = []time.Duration{20 * time.Second, 30 * time.Second}
 	c.Renewals = []Renewal{{Part: 1, Parts: 3}, {Part: 1, Parts: 6}}
@@ -161,6 +163,7 @@ func TestABadGridIsRefused(t *testing.T) {
 }
 
 func TestAnInterruptedSweepTellsWhatItHas(t *testing.T) {
+	slow.Test(t)
 	stop := errors.New("enough")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
@@ -204,6 +207,7 @@ func TestRenewalsAreFractionsOrTimes(t *testing.T) {
 
 // TestASweepBesideARealStore measures one cell live, on an embedded NATS server.
 func TestASweepBesideARealStore(t *testing.T) {
+	slow.Test(t)
 	kind, err := targets.Find("nats")
 	if err != nil {
 		t.Fatal(err)

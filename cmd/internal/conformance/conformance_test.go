@@ -18,6 +18,7 @@ import (
 func TestEveryStore(t *testing.T) {
 	for _, k := range targets.All() {
 		t.Run(k.Name, func(t *testing.T) {
+			require.Enabled(t, k.Server)
 			t.Parallel() // most of them wait for disks and clocks
 			opened, err := k.Open(t.Context(), target.Options{
 				Container: fmt.Sprintf("lockproof-conformance-%016x", lock.SystemRuntime{}.Uint64()),

@@ -5,6 +5,8 @@
 // ("nats,dynamodb"), as CI does; a test that cannot have one of them fails.
 // Without that, it is skipped and says what to start. A server that is there
 // and does not work fails a test in any case.
+//
+// Tests on external servers run only with LOCKPROOF_FULL=1; see package slow.
 package require
 
 import (
@@ -13,6 +15,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 const variable = "LOCKPROOF_REQUIRE"
@@ -27,12 +31,22 @@ func Required(server string) bool {
 	return false
 }
 
+// Enabled skips the test if the server is external and slow tests are off. Call it
+// before starting the server. NATS is embedded, and "" is a store without a server.
+func Enabled(t testing.TB, server string) {
+	t.Helper()
+	if server != "" && server != "nats" {
+		slow.Test(t)
+	}
+}
+
 // Server ends the test unless err, the outcome of starting the server, is nil.
 // If err says that the server is missing (it, or one that it wraps, has a
 // method Missing that returns true), the test is skipped, or fails where the
-// server is required; any other error fails it.
+// server is required; any other error fails it. It also skips as Enabled does.
 func Server(t testing.TB, server string, err error) {
 	t.Helper()
+	Enabled(t, server)
 	if err == nil {
 		return
 	}

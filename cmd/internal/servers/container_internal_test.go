@@ -20,6 +20,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 const (
@@ -33,6 +34,7 @@ const (
 // DynamoDB Local. Without them, the test is skipped in no time.
 func testEngine(t *testing.T) *dockerClient {
 	t.Helper()
+	slow.Test(t)
 	engine, err := dynamoDBImage.engine(t.Context())
 	require.Server(t, "docker", err)
 	t.Cleanup(func() { engine.Close() })

@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // helperVariable makes this test binary a program that starts a server and
@@ -32,6 +33,7 @@ const patience = 30 * time.Second
 // environment names.
 func startLocal(t *testing.T) *servers.DynamoDB {
 	t.Helper()
+	slow.Test(t)
 	t.Setenv("LOCKPROOF_DOCKER", "off")
 	t.Setenv("LOCKPROOF_DYNAMODB_ENDPOINT", "")
 	srv, err := servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{})
@@ -90,6 +92,7 @@ func TestDynamoDBLocalAnswersAndStops(t *testing.T) {
 }
 
 func TestDynamoDBInDockerAnswersAndStops(t *testing.T) {
+	slow.Test(t)
 	t.Setenv("LOCKPROOF_DYNAMODB_ENDPOINT", "")
 	t.Setenv("LOCKPROOF_DOCKER", "require")
 	srv, err := servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{})
@@ -125,6 +128,7 @@ func TestDynamoDBLocalListensOnLoopbackOnly(t *testing.T) {
 }
 
 func TestDynamoDBLocalDiesWithItsParent(t *testing.T) {
+	slow.Test(t)
 	if os.Getenv(helperVariable) != "" {
 		srv, err := servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{})
 		if err != nil {
@@ -165,6 +169,7 @@ func TestDynamoDBLocalDiesWithItsParent(t *testing.T) {
 }
 
 func TestDynamoDBPortInUseIsSaid(t *testing.T) {
+	slow.Test(t)
 	t.Setenv("LOCKPROOF_DOCKER", "off")
 	if !servers.DynamoDBInstalled() {
 		startLocal(t) // says why not
@@ -215,6 +220,7 @@ func TestDynamoDBEndpointIsUsedAndLeftAlone(t *testing.T) {
 }
 
 func TestDynamoDBEndpointThatDoesNotAnswerIsNamed(t *testing.T) {
+	slow.Test(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -277,6 +283,7 @@ func program(t *testing.T, dir, name, script string) {
 
 // The real thing takes Maven and the network, so it runs where CI asks for it.
 func TestGetDynamoDBFetchesWhatStarts(t *testing.T) {
+	slow.Test(t)
 	if !require.Required("dynamodb") {
 		t.Skip("set LOCKPROOF_REQUIRE=dynamodb to fetch DynamoDB Local with Maven")
 	}

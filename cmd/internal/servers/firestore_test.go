@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // firestoreHelperVariable makes this test binary a program that starts an
@@ -26,6 +27,7 @@ const firestoreHelperVariable = "LOCKPROOF_TEST_START_FIRESTORE"
 // startEmulator starts the Cloud SDK's emulator, whatever the environment names.
 func startEmulator(t *testing.T) *servers.Firestore {
 	t.Helper()
+	slow.Test(t)
 	t.Setenv("FIRESTORE_EMULATOR_HOST", "")
 	srv, err := servers.StartFirestore(t.Context(), servers.FirestoreConfig{})
 	require.Server(t, "firestore", err)
@@ -91,6 +93,7 @@ func TestFirestoreListensOnLoopbackOnly(t *testing.T) {
 }
 
 func TestFirestoreDiesWithItsParent(t *testing.T) {
+	slow.Test(t)
 	if os.Getenv(firestoreHelperVariable) != "" {
 		srv, err := servers.StartFirestore(t.Context(), servers.FirestoreConfig{})
 		if err != nil {
@@ -131,6 +134,7 @@ func TestFirestoreDiesWithItsParent(t *testing.T) {
 }
 
 func TestFirestorePortInUseIsSaid(t *testing.T) {
+	slow.Test(t)
 	if !servers.FirestoreInstalled() {
 		startEmulator(t) // says why not
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // installedHelperVariable makes this test binary a program that starts the server of
@@ -129,6 +130,7 @@ var packaged = map[string]struct {
 }
 
 func eachInstalled(t *testing.T, test func(t *testing.T, name string)) {
+	slow.Test(t)
 	for name := range packaged {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(packaged[name].variable, "")
@@ -277,6 +279,7 @@ func TestInstalledServersOfTheUsersOwnAreUsedAndLeftAlone(t *testing.T) {
 }
 
 func TestATemporaryFolderForRootAloneIsNamed(t *testing.T) {
+	slow.Test(t)
 	if os.Geteuid() != 0 {
 		t.Skip("only root starts PostgreSQL under another account")
 	}

@@ -23,6 +23,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // kubernetesHelper makes this test binary a program that starts a server and
@@ -32,6 +33,7 @@ const kubernetesHelper = "LOCKPROOF_TEST_START_KUBERNETES"
 // startKubernetes starts a server of our own, whatever the environment names.
 func startKubernetes(t *testing.T) *servers.Kubernetes {
 	t.Helper()
+	slow.Test(t)
 	t.Setenv("KUBECONFIG", "")
 	srv, err := servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
 	require.Server(t, "kubernetes", err)
@@ -141,6 +143,7 @@ func TestKubernetesKnowsItsUsers(t *testing.T) {
 }
 
 func TestKubernetesDiesWithItsParentAndTidiesUp(t *testing.T) {
+	slow.Test(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux kills a child with its parent")
 	}
@@ -187,6 +190,7 @@ func TestKubernetesDiesWithItsParentAndTidiesUp(t *testing.T) {
 }
 
 func TestKubernetesPortInUseIsSaid(t *testing.T) {
+	slow.Test(t)
 	if !servers.KubernetesInstalled() {
 		startKubernetes(t) // says why not
 	}
@@ -394,6 +398,7 @@ mkdir -p "$(dirname "$2")" && cp "$0" "$2"`)
 
 // The real thing compiles for minutes, so it runs where CI asks for it.
 func TestGetKubernetesBuildsWhatStarts(t *testing.T) {
+	slow.Test(t)
 	if !require.Required("kubernetes") {
 		t.Skip("set LOCKPROOF_REQUIRE=kubernetes to build the API server")
 	}

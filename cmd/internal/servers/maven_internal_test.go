@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // A file in the cache that is not what was fetched is not run.
@@ -60,6 +62,7 @@ func TestAnAlteredInstallationCountsAsMissing(t *testing.T) {
 }
 
 func TestTheInstallationOfThisMachineIsWhole(t *testing.T) {
+	slow.Test(t)
 	dir, err := dynamoDBRelease().dir()
 	if err != nil {
 		t.Skip(err)

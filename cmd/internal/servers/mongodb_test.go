@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // noMongoDB hides what is installed, and returns the only folder in PATH.
@@ -56,6 +57,7 @@ func TestAFailedInstallationOfMongoDBLeavesNothing(t *testing.T) {
 
 // The real thing takes the network, so it runs where CI asks for it.
 func TestGetMongoDBInstallsWhatStarts(t *testing.T) {
+	slow.Test(t)
 	conda, err := exec.LookPath("micromamba")
 	if err != nil || !require.Required("mongodb") {
 		t.Skip("set LOCKPROOF_REQUIRE=mongodb, with micromamba in PATH, to install MongoDB from conda-forge")

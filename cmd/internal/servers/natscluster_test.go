@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 func startCluster(t *testing.T) *servers.NATSCluster {
@@ -66,6 +67,7 @@ func eventually(t *testing.T, what string, f func(ctx context.Context) error) {
 
 // What three servers keep outlives the loss of the one that leads.
 func TestAClusterOutlivesItsLeader(t *testing.T) {
+	slow.Test(t)
 	c := startCluster(t)
 	js := connectCluster(t, c)
 	var kv jetstream.KeyValue
@@ -106,6 +108,7 @@ func TestAClusterOutlivesItsLeader(t *testing.T) {
 
 // Whoever starts a cluster can keep something on all of its servers at once.
 func TestAClusterThatStartedTakesAStreamOnAllServers(t *testing.T) {
+	slow.Test(t)
 	for range 5 {
 		c := startCluster(t)
 		js := connectCluster(t, c)

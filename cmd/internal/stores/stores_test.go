@@ -48,6 +48,7 @@ func TestWhatLocksAreTriedOnCanBeUsed(t *testing.T) {
 // serve starts a server as a user would have it, and returns its address.
 func serve(t *testing.T, name string) string {
 	t.Helper()
+	require.Enabled(t, name)
 	var address string
 	var stop func() error
 	var err error

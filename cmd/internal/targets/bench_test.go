@@ -19,6 +19,7 @@ var value = []byte(`{"v":1,"token":1000,"mode":"x","holders":[{"id":"0123456789a
 func eachTarget(b *testing.B, f func(b *testing.B, t target.Target)) {
 	for _, k := range targets.All() {
 		b.Run(k.Name, func(b *testing.B) {
+			require.Enabled(b, k.Server)
 			t, err := k.Open(b.Context(), target.Options{Container: "lockproof-bench"})
 			require.Server(b, k.Server, err)
 			b.Cleanup(func() {

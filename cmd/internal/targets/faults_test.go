@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/cmd/internal/targets"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -31,6 +32,7 @@ func get(t *testing.T, store lock.Store, key string) string {
 
 // A fault does what it says: the server is away, and then it is what it was.
 func TestAServerThatIsStoppedIsAwayAndComesBackAsItWas(t *testing.T) {
+	slow.Test(t)
 	for _, k := range targets.All() {
 		t.Run(k.Name, func(t *testing.T) {
 			opened := open(t, k)
@@ -67,6 +69,7 @@ func TestAServerThatIsStoppedIsAwayAndComesBackAsItWas(t *testing.T) {
 // A failover stops one server of the cluster: the client that knows that one
 // alone is cut off, the others go on with what was written.
 func TestAFailoverStopsOneServer(t *testing.T) {
+	slow.Test(t)
 	k, err := targets.Find("nats-cluster")
 	if err != nil {
 		t.Fatal(err)

@@ -4,16 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/sim"
 )
 
 // The server starts in the simulator, the same way each time, and finds its data after a restart.
 func TestNATSInTheSimulator(t *testing.T) {
-	if !require.Required("sim:nats") {
-		t.Skip("compiling the server takes a minute; set LOCKPROOF_REQUIRE=sim:nats")
-	}
+	slow.Test(t)
 	service, err := simNATSKind.Load(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -29,6 +29,7 @@ import (
 // open opens a target, or skips, and sees that nothing is left behind.
 func open(t *testing.T, k target.Kind) target.Target {
 	t.Helper()
+	require.Enabled(t, k.Server)
 	temp := t.TempDir()
 	// Root's PostgreSQL runs under another account, which must get there.
 	if err := os.Chmod(filepath.Dir(temp), 0o711); err != nil {

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 func write(t *testing.T, dir, name, text string) {
@@ -15,6 +17,7 @@ func write(t *testing.T, dir, name, text string) {
 }
 
 func TestWhatDoesNotCompileIsExplained(t *testing.T) {
+	slow.Test(t)
 	dir := t.TempDir()
 	write(t, dir, "go.mod", "module example.com/mylock\n\ngo 1.26.0\n")
 	write(t, dir, "main.go", "package main\n\nimport \"syscall\"\n\nfunc main() { _ = syscall.Flock(0, syscall.LOCK_EX) }\n")

@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/sim/program"
 )
 
 // Programs reach each other with package net alone, by name and by address.
 func TestPackageNetReachesOtherNodes(t *testing.T) {
+	slow.Test(t)
 	file := filepath.Join(t.TempDir(), "talk.wasm")
 	connected, err := Build(t.Context(), filepath.Join("testdata", "talk"), file)
 	if err != nil || !connected {

@@ -23,6 +23,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // The servers of all tests, and why there is none.
@@ -34,8 +35,10 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	dynamo, errDynamo = servers.StartDynamoDB(context.Background(), servers.DynamoDBConfig{})
-	firestore, errFirestore = servers.StartFirestore(context.Background(), servers.FirestoreConfig{})
+	if slow.Enabled() {
+		dynamo, errDynamo = servers.StartDynamoDB(context.Background(), servers.DynamoDBConfig{})
+		firestore, errFirestore = servers.StartFirestore(context.Background(), servers.FirestoreConfig{})
+	}
 	storetest.Main(m, func() (err error) {
 		if dynamo != nil {
 			err = dynamo.Stop()

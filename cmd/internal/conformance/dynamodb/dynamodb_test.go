@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -28,7 +29,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	shared, errShared = servers.StartDynamoDB(context.Background(), servers.DynamoDBConfig{})
+	if slow.Enabled() {
+		shared, errShared = servers.StartDynamoDB(context.Background(), servers.DynamoDBConfig{})
+	}
 	storetest.Main(m, func() error {
 		if shared == nil {
 			return nil

@@ -22,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/memdynamodb"
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // inMemory starts the DynamoDB of the simulator on this machine.
@@ -33,6 +34,7 @@ func inMemory(t *testing.T) (url string) {
 
 // The SDK and the lock's store find in the DynamoDB of the simulator what they need.
 func TestTheStoreKeepsItsContractInMemory(t *testing.T) {
+	slow.Test(t)
 	url := inMemory(t)
 	client, closeIdle := servers.ConnectDynamoDB(url, "us-east-1", credentials.NewStaticCredentialsProvider("lockproof", "lockproof", ""))
 	t.Cleanup(closeIdle)

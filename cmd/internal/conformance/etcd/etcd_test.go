@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -24,7 +25,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	shared, errShared = servers.StartEtcd(context.Background())
+	if slow.Enabled() {
+		shared, errShared = servers.StartEtcd(context.Background())
+	}
 	storetest.Main(m, func() error {
 		if shared == nil {
 			return nil
@@ -36,6 +39,7 @@ func TestMain(m *testing.M) {
 // start starts a server of the test's own, whatever the environment names.
 func start(t *testing.T, options ...string) *servers.Etcd {
 	t.Helper()
+	slow.Test(t)
 	t.Setenv("ETCDCTL_ENDPOINTS", "")
 	srv, err := servers.StartEtcd(t.Context(), options...)
 	require.Server(t, "etcd", err)

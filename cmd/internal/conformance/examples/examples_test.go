@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // onAServer stands in such an example where "Output:" would.
@@ -52,6 +53,7 @@ func runExamples(t *testing.T, backend, setting string) {
 // started returns a server that ends with the test. users is the address of the user's own, if there is one.
 func started[S interface{ Stop() error }](t *testing.T, name, users string, start func() (S, error)) S {
 	t.Helper()
+	slow.Test(t)
 	if users != "" {
 		t.Skip("the examples would leave their locks on your server")
 	}

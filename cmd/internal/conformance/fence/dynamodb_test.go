@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock/fence"
 )
 
@@ -67,6 +68,7 @@ func number(v types.AttributeValue) int64 {
 }
 
 func TestDynamoDB(t *testing.T) {
+	slow.Test(t)
 	server, err := servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{})
 	require.Server(t, "dynamodb", err)
 	t.Cleanup(func() { _ = server.Stop() })

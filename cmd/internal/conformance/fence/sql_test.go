@@ -16,11 +16,13 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock/fence"
 )
 
 func openPostgres(t *testing.T) *sql.DB {
 	t.Helper()
+	slow.Test(t)
 	srv, err := servers.StartPostgres(t.Context())
 	require.Server(t, "postgres", err)
 	t.Cleanup(func() {

@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // shared is the server of most tests, once one has asked for it.
@@ -44,6 +45,7 @@ func TestMain(m *testing.M) {
 // server is the shared server, or the end of the test.
 func server(t testing.TB) *servers.Kubernetes {
 	t.Helper()
+	slow.Test(t)
 	require.Server(t, "kubernetes", start())
 	return shared
 }

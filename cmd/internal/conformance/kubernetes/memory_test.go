@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/memkubernetes"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // inMemory starts the Kubernetes of the simulator on this machine.
@@ -32,6 +33,7 @@ func inMemory(t *testing.T) (server *memkubernetes.Server, config *rest.Config) 
 
 // The lock's stores find in the Kubernetes of the simulator what they need.
 func TestTheStoresKeepTheirContractInMemory(t *testing.T) {
+	slow.Test(t)
 	_, config := inMemory(t)
 	t.Run("leases", func(t *testing.T) {
 		storetest.Contract(t, openLeases(t, config, "locks"), openLeases(t, config, "locks"))

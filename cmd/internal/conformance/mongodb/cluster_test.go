@@ -16,12 +16,14 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
 // cluster starts a replica set of three, with a collection.
 func cluster(t *testing.T) (*servers.MongoDBCluster, *mongo.Collection) {
 	t.Helper()
+	slow.Test(t)
 	c, err := servers.StartMongoDBCluster(t.Context(), 3)
 	require.Server(t, "mongodb", err)
 	t.Cleanup(func() {

@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -29,7 +30,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	shared, errShared = servers.StartMongoDB(context.Background())
+	if slow.Enabled() {
+		shared, errShared = servers.StartMongoDB(context.Background())
+	}
 	storetest.Main(m, func() error {
 		if shared == nil {
 			return nil
@@ -122,6 +125,7 @@ func one(t *testing.T, collection *mongo.Collection, key string) bson.Raw {
 // A server without a replica set has no change streams and no linearizable reads, and needs
 // none: it has the only copy.
 func TestAStandaloneServerKeepsTheContract(t *testing.T) {
+	slow.Test(t)
 	srv, err := servers.StartStandaloneMongoDB(t.Context())
 	require.Server(t, "mongodb", err)
 	t.Cleanup(func() {

@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -113,6 +114,7 @@ func TestForeignWritesWake(t *testing.T) {
 
 // Waits go on over a restart, or end; none sleeps through a change after it.
 func TestNoWaitSleepsThroughARestart(t *testing.T) {
+	slow.Test(t)
 	srv, err := servers.StartMongoDB(t.Context())
 	require.Server(t, "mongodb", err)
 	t.Cleanup(func() {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -53,6 +54,7 @@ func cluster(t *testing.T) (*servers.NATSCluster, []lock.Store) {
 // A lock outlives any one server: what the holder wrote is known to the others,
 // and a token is not given out twice.
 func TestALockOutlivesAServerOfTheCluster(t *testing.T) {
+	slow.Test(t)
 	c, stores := cluster(t)
 	var clients []*lock.Client
 	for _, s := range stores {
@@ -108,6 +110,7 @@ func acquire(t *testing.T, c *lock.Client) *lock.Lease {
 // under way, and turns down what comes in between, though it names the right
 // revision. Nobody else writes here, so nothing may be called a conflict.
 func TestAWriterAloneMeetsNoConflictOnACluster(t *testing.T) {
+	slow.Test(t)
 	_, stores := cluster(t)
 	var writers sync.WaitGroup
 	for i := range 4 * len(stores) {

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -60,6 +61,7 @@ func TestAWaiterIsSentTheWritesOfItsKeyAlone(t *testing.T) {
 }
 
 func TestWaitsForManyKeysHaveABoundedNumberOfConsumers(t *testing.T) {
+	slow.Test(t)
 	const keys, most = 200, 64 + 1
 	store, js := fresh(t, shared)
 	revisions := make([]lock.Revision, keys)

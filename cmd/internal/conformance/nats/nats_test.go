@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -118,6 +119,7 @@ func fresh(t *testing.T, srv *servers.NATS) (*nats.Store, jetstream.JetStream) {
 // Buckets made by `nats kv add` allow direct gets and keep delete markers with
 // a history.
 func TestStoreKeepsTheContractOnAnOrdinaryBucket(t *testing.T) {
+	slow.Test(t)
 	js := connect(t, shared)
 	_, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: bucketName(t), History: 5, Storage: jetstream.MemoryStorage})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -66,6 +67,7 @@ func TestWaitersForAKeyShareOneConsumer(t *testing.T) {
 }
 
 func TestConsumerGoesAfterTheLastWaiter(t *testing.T) {
+	slow.Test(t)
 	store, js := fresh(t, shared)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := storetest.Waiting(ctx, store, "k", "")
@@ -118,6 +120,7 @@ func TestLostConsumerEndsWaits(t *testing.T) {
 // A paused consumer sends heartbeats and no messages. So looks, from here, one that
 // the server forgot to tell of a write.
 func TestAWriteThatTheConsumerIsNotSentIsFound(t *testing.T) {
+	slow.Test(t)
 	store, js := fresh(t, shared)
 	revision := storetest.Create(t, store, "k")
 	done := storetest.Waiting(t.Context(), store, "k", revision)
@@ -175,6 +178,7 @@ func TestRestartEndsWaitsAndLaterOnesWork(t *testing.T) {
 // must be true: what was acknowledged is there, what was definitely not written
 // never shows, and only indefinite writes may go either way.
 func TestWritesDuringRestartEndAndTellTheTruth(t *testing.T) {
+	slow.Test(t)
 	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{SyncAlways: true})
 	if err != nil {
 		t.Fatal(err)

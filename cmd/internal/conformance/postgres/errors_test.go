@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -136,6 +137,7 @@ func TestErrorsOfTheServerAreClassified(t *testing.T) {
 
 // Its answers may be from the past.
 func TestAStandbyIsNotRead(t *testing.T) {
+	slow.Test(t)
 	t.Setenv("LOCKPROOF_POSTGRES_URL", "")
 	srv, err := servers.StartPostgres(t.Context())
 	require.Server(t, "postgres", err)

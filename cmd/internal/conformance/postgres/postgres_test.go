@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -25,7 +26,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	shared, errShared = servers.StartPostgres(context.Background())
+	if slow.Enabled() {
+		shared, errShared = servers.StartPostgres(context.Background())
+	}
 	storetest.Main(m, func() error {
 		if shared == nil {
 			return nil

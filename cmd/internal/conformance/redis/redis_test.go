@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/conformance/storetest"
 	"github.com/lockproof/lockproof/cmd/internal/require"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -23,7 +24,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	shared, errShared = servers.StartRedis(context.Background())
+	if slow.Enabled() {
+		shared, errShared = servers.StartRedis(context.Background())
+	}
 	storetest.Main(m, func() error {
 		if shared == nil {
 			return nil
@@ -48,6 +51,7 @@ func connect(t testing.TB, via string) *goredis.Client {
 // start starts a server of the test's own, whatever the environment names.
 func start(t *testing.T, options ...string) *servers.Redis {
 	t.Helper()
+	slow.Test(t)
 	t.Setenv("LOCKPROOF_REDIS_URL", "")
 	srv, err := servers.StartRedis(t.Context(), options...)
 	require.Server(t, "redis", err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -37,9 +38,7 @@ func liveScenario(t testing.TB, backend, words string, ttl, duration time.Durati
 // behind: no goroutine and no temporary folder.
 func takesRealTime(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("takes seconds of real time")
-	}
+	slow.Test(t)
 	before := goleak.IgnoreCurrent()
 	temp := t.TempDir()
 	t.Setenv("TMPDIR", temp)
