@@ -10,7 +10,7 @@ test:
 	go test work
 
 race:
-	go test -race -timeout 30m work
+	.ci/run race
 
 lint:
 	.ci/run lint
