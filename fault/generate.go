@@ -28,6 +28,9 @@ type GenerateConfig struct {
 	// WholeLinks says that the world cannot tell reads from writes: every fault
 	// then applies to all requests.
 	WholeLinks bool
+	// EveryKind is for a world that can afford few plans: no kind is left out, and
+	// together they are drawn at least once for every two TTLs.
+	EveryKind bool
 	// MaxClockDriftPPM is what the lock allows for, in parts per million: clock
 	// rates are drawn from both sides of true time up to it.
 	MaxClockDriftPPM int64
@@ -107,13 +110,19 @@ const (
 //
 // Each kind draws from its own stream, so that adding a kind to g.Kinds leaves
 // the faults of all others as they were. The one exception is a plan whose only
-// kind had been kept as described.
+// kind had been kept as described. With g.EveryKind there are no swarms, and the
+// kinds share the number of faults.
 func Generate(c Chooser, g GenerateConfig) Plan {
 	candidates := g.candidates(c)
 	if len(candidates) == 0 {
 		return nil
 	}
 	gen := newGenerator(c, g)
+	if g.EveryKind {
+		gen.keepPercent = 100
+		gen.least = min(1+int64(g.Until/g.TTL)/2/int64(len(candidates)), mostOfKind)
+		gen.most = gen.least
+	}
 	var plan Plan
 	for _, cand := range swarm(candidates, gen.keepPercent) {
 		plan = append(plan, gen.kind(cand)...)
@@ -121,6 +130,9 @@ func Generate(c Chooser, g GenerateConfig) Plan {
 	Sort(plan)
 	return plan
 }
+
+// mostOfKind keeps the plan of a very long run at a size that can be stored and read.
+const mostOfKind = 1000
 
 // candidate is a kind that may be part of the plan, with its stream of choices
 // and the first of them: in a hundred, how far it is from being part of it.
@@ -181,15 +193,15 @@ type generator struct {
 	sizes
 	// keepPercent is how likely a kind is part of the plan.
 	keepPercent int64
-	// most is the largest number of times that a kind strikes.
-	most int64
+	// least and most bound the number of times that a kind strikes.
+	least, most int64
 	// moments are where faults of different kinds like to begin together.
 	moments []time.Duration
 }
 
 func newGenerator(c Chooser, g GenerateConfig) *generator {
 	draw := source{c, planStream}
-	gen := &generator{GenerateConfig: g, sizes: newSizes(g)}
+	gen := &generator{GenerateConfig: g, sizes: newSizes(g), least: 1}
 	gen.keepPercent = [...]int64{20, 50, 80}[draw.below(3)]
 	// A plan for a longer run has more faults, up to one for each two leases of
 	// each kind in the busiest plans.
@@ -207,7 +219,7 @@ func (gen *generator) kind(cand candidate) Plan {
 		return gen.lastingRates(cand.draw)
 	}
 	var plan Plan
-	for range 1 + cand.draw.below(gen.most) {
+	for range gen.least + cand.draw.below(gen.most-gen.least+1) {
 		plan = gen.strike(plan, cand)
 	}
 	return plan

@@ -287,3 +287,17 @@ func TestGenerateConfigSaysWhatItDoesNotSufficeFor(t *testing.T) {
 		}
 	}
 }
+
+func TestGenerateEveryKind(t *testing.T) {
+	g := GenerateConfig{Kinds: []Kind{Latency, Jitter}, Clients: 5, Until: time.Minute, TTL: time.Second, EveryKind: true}
+	for seed := range uint64(200) {
+		plan := Generate(newSeeded(seed), g)
+		if err := Validate(plan, Limits{Clients: g.Clients, End: g.Until}); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+		// More than 30 are drawn, and those that overlap are dropped.
+		if len(plan.Kinds()) != len(g.Kinds) || len(plan) < 20 {
+			t.Fatalf("seed %d: %d faults of kinds %v in 60 leases", seed, len(plan), plan.Kinds())
+		}
+	}
+}

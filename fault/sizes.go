@@ -116,8 +116,9 @@ func (z sizes) duration(draw source, info *Info) time.Duration {
 		}
 		return min(until, z.between(draw, z.grain, 2*z.config.TTL))
 	}
-	// What leaves the lock working may last as long as the run.
-	lives := info.Unit != NoUnit
+	// What leaves the lock working may last as long as the run, unless there are too
+	// few plans for that: it takes the place of all others of its kind and target.
+	lives := info.Unit != NoUnit && !z.config.EveryKind
 	if lives && draw.oneIn(5) {
 		return until
 	}
