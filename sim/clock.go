@@ -22,11 +22,10 @@ const never = time.Duration(math.MaxInt64)
 // of rate begins a new line where the old one ends, so the reading never jumps. The
 // remainder of the old line, less than a nanosecond, is dropped.
 type clock struct {
-	since time.Duration // true time
-	base  time.Duration // elapsed at since
-	rate  uint64        // ppm of true speed, 1,000,000 is correct; 0: stopped
-	ppm   int64         // sum of the active rate faults, ppm
-	stops int           // active stops
+	line
+	past  []line // the earlier lines, oldest first
+	ppm   int64  // sum of the active rate faults, ppm
+	stops int    // active stops
 
 	boot        time.Duration // Now at the start of the run
 	wall        time.Duration // Wall at the start, plus offsets and jumps
@@ -35,12 +34,19 @@ type clock struct {
 	suspendedAt time.Duration // elapsed when the current suspend began
 }
 
+// line is the oscillator between two changes.
+type line struct {
+	since time.Duration // true time
+	base  time.Duration // elapsed at since
+	rate  uint64        // ppm of true speed, 1,000,000 is correct; 0: stopped
+}
+
 func newClock(boot time.Duration) clock {
-	return clock{rate: million, boot: boot, wall: Epoch}
+	return clock{line: line{rate: million}, boot: boot, wall: Epoch}
 }
 
 // elapsed returns the oscillator's reading at true time t >= since.
-func (c *clock) elapsed(t time.Duration) time.Duration {
+func (c *line) elapsed(t time.Duration) time.Duration {
 	d := uint64(t - c.since)
 	if c.rate == million {
 		return c.base + time.Duration(d)
@@ -57,7 +63,7 @@ func (c *clock) elapsed(t time.Duration) time.Duration {
 }
 
 // first returns the first true time, since or later, at which elapsed is x or more.
-func (c *clock) first(x time.Duration) time.Duration {
+func (c *line) first(x time.Duration) time.Duration {
 	if x <= c.base {
 		return c.since
 	}
@@ -80,9 +86,19 @@ func (c *clock) first(x time.Duration) time.Duration {
 	return c.since + time.Duration(d)
 }
 
+// reached is like first, but x may lie before the last change.
+func (c *clock) reached(x time.Duration) time.Duration {
+	l := c.line
+	for i := len(c.past) - 1; i >= 0 && x <= l.base; i-- {
+		l = c.past[i]
+	}
+	return l.first(x)
+}
+
 // addRate changes the clock's error by ppm from true time t on. Errors add up;
 // a sum that would stop the clock leaves it running at a millionth.
 func (c *clock) addRate(t time.Duration, ppm int64) {
+	c.past = append(c.past, c.line)
 	c.base, c.since = c.elapsed(t), t
 	c.ppm += ppm
 	c.rate = uint64(max(1, million+c.ppm))
@@ -100,6 +116,7 @@ func (c *clock) stand(t time.Duration, by int) {
 // back sets the clock back by d, but not below zero, as a real one never reads less.
 func (c *clock) back(t, d time.Duration) {
 	e := c.elapsed(t)
+	c.past = append(c.past, c.line)
 	c.base, c.since = max(e-d, -c.boot), t
 	c.suspendedAt += c.base - e
 }

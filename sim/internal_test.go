@@ -140,3 +140,15 @@ func TestQueueKeepsOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestClockReachedBeforeRateChange(t *testing.T) {
+	c := newClock(0)
+	c.addRate(10, million) // twice as fast
+	c.stand(20, +1)
+	c.stand(50, -1)
+	for reading, want := range map[time.Duration]time.Duration{0: 0, 7: 7, 10: 10, 20: 15, 30: 20, 40: 55} {
+		if got := c.reached(reading); got != want {
+			t.Errorf("reached(%d) = %d, want %d", reading, got, want)
+		}
+	}
+}

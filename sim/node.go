@@ -114,6 +114,11 @@ func (n *Node) Wall() time.Duration { return n.clock.wallTime(n.w.now) }
 // interrupts a task.
 func (n *Node) Local() time.Duration { return n.clock.now(n.w.now) }
 
+// TrueAt returns the true time at which Local last reached a reading, or the current time if it has not yet.
+func (n *Node) TrueAt(local time.Duration) time.Duration {
+	return min(n.clock.reached(local-n.clock.boot), n.w.now)
+}
+
 // Monotonic returns the reading of a clock like Runtime.Now that stops while the machine
 // is suspended, as CLOCK_MONOTONIC and Go's time do on Linux.
 func (n *Node) Monotonic() time.Duration { return n.clock.monotonic(n.w.now) }
