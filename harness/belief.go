@@ -123,7 +123,7 @@ func (g *grant) reported(r subjects.Remote, v glimpse) glimpse {
 	if at, ok := g.c.m.passed(report.At, v.now); ok {
 		v.at = at
 	}
-	v.sure, _ = g.c.m.passed(report.Kept, v.at)
+	v.sure = min(g.c.m.trueAt(report.Kept), v.at)
 	if by, ok := g.c.m.passed(report.By, v.now); ok {
 		v.knew = by
 	}
@@ -315,11 +315,23 @@ func (c *client) crash() {
 	for _, g := range live { // nothing else settles them after this
 		v := g.look()
 		v.now, v.at = at, at
+		v = g.unconfirmed(v)
 		c.mu.Lock()
 		g.settle(v)
 		c.mu.Unlock()
 	}
 	c.run.rec.addAt(at, linearizability.Event{Client: c.index, Process: process, Op: linearizability.OpCrash, Phase: linearizability.Info})
+}
+
+// unconfirmed returns v for a holder that cannot be asked again, because it has crashed.
+// A program whose lease has no end may have known of a loss without having had the chance to say so. So if
+// there was a later grant, its belief is certain only up to its last answer.
+func (g *grant) unconfirmed(v glimpse) glimpse {
+	r := g.c.run
+	if v.remote && !v.bounded && !v.told && r.rec.grantedAfter(g.event.Grant) && v.now-v.sure >= r.promises.ShortestBelief {
+		v.told, v.knew = true, v.now
+	}
+	return v
 }
 
 // live returns the grants that were not released, the oldest first. It is called with c.mu

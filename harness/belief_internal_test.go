@@ -28,6 +28,8 @@ func (m stillMachine) passed(local, now time.Duration) (time.Duration, bool) {
 	return local + m.boot, local+m.boot <= now
 }
 
+func (m stillMachine) trueAt(local time.Duration) time.Duration { return local + m.boot }
+
 func (m stillMachine) surely(last, _ time.Duration) time.Duration { return last }
 
 // stillRuntime is not asked for the time by what is tested here.

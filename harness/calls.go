@@ -178,15 +178,21 @@ func (a *asking) returned(lease subjects.Lease, err error) *grant {
 
 // acquire acquires a lock and records the call.
 func (t *task) acquire(ctx context.Context, i int, o subjects.Options) *grant {
+	g, _ := t.acquireOrError(ctx, i, o)
+	return g
+}
+
+// acquireOrError is like acquire, and also returns why there is no grant.
+func (t *task) acquireOrError(ctx context.Context, i int, o subjects.Options) (*grant, error) {
 	a := t.ask(ctx, i, &o, true)
 	if a == nil {
-		return nil
+		return nil, lock.ErrClosed
 	}
 	lease, err := a.locker.Acquire(a.ctx, a.event.Lock, o)
 	g := a.returned(lease, err)
 	a.tasks.returned()
 	a.done()
-	return g
+	return g, err
 }
 
 // do runs a turn with the lock's Do method, and reports whether it has one. The caller does

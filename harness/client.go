@@ -73,6 +73,9 @@ func (c *client) loop(ctx context.Context) {
 		first.turns(ctx)
 		return
 	}
+	if !first.playOpening(ctx) {
+		return
+	}
 	if c.run.promises.NoRetake && c.chance("parallel", c.run.scenario.Workload.Parallel) {
 		for range 1 + c.m.choose("parallel/tasks", 2) {
 			c.rt.Go(func() { c.newTask().loop(ctx) })

@@ -161,7 +161,7 @@ func TestAClientLibraryMeetsTheNetworkAndDies(t *testing.T) {
 	takesRealTime(t)
 	kind := target.Server("locks", startLockServer(t))
 	s := liveScenario(t, "locks", "latency,partition,partition-replies,hold,crash,store-down", 300*time.Millisecond, 3*time.Second)
-	s.Subject = "library"
+	s.Subject, s.Opening = "library", nil
 	s.Plan = fault.Plan{
 		{Kind: fault.Crash, Target: 0, Start: 500 * time.Millisecond, Duration: 300 * time.Millisecond},
 		{Kind: fault.Crash, Target: 1, Start: 900 * time.Millisecond, Duration: 300 * time.Millisecond},

@@ -52,8 +52,8 @@ func (in *incarnation) follow(g *grant) {
 
 // lookEvery returns the interval between looks. At most this much of a belief is omitted
 // because the notice of its end was not seen at once.
-func (l *liveRun) lookEvery() time.Duration {
-	return min(max(l.scenario.TTL.D()/50, time.Millisecond), 20*time.Millisecond)
+func (r *run) lookEvery() time.Duration {
+	return min(max(r.scenario.TTL.D()/50, time.Millisecond), 20*time.Millisecond)
 }
 
 // passed implements machine with the clock's own arithmetic.
@@ -63,6 +63,12 @@ func (in *incarnation) passed(local, now time.Duration) (at time.Duration, ok bo
 		return 0, local <= clock.At(0) // from before the run, or never
 	}
 	return at, at <= now
+}
+
+// trueAt implements machine.
+func (in *incarnation) trueAt(local time.Duration) time.Duration {
+	at, _ := in.slot.clock.TrueAt(local)
+	return at
 }
 
 // surely implements machine.

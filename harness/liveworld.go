@@ -105,8 +105,9 @@ func (l *liveRun) perform(caller context.Context) (*Result, error) {
 			return nil, errors.Join(err, l.windDown())
 		}
 	}
-	err := l.inject(ctx)
-	l.healed = max(l.now(), l.scenario.healAt())
+	timed := l.awaitOpening(ctx)
+	err := l.inject(ctx, timed)
+	l.healed = max(l.now(), timed.healAt())
 	if err == nil {
 		l.awaitEnd(ctx)
 	}
@@ -119,6 +120,7 @@ func (l *liveRun) perform(caller context.Context) (*Result, error) {
 	if err := errors.Join(err, l.windDown(), l.failure(), l.misread()); err != nil && !interrupted {
 		return nil, err
 	}
+	l.scenario = timed // the clients, which read it, have ended
 	return l.result(caller, end, interrupted), nil
 }
 
@@ -241,6 +243,9 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 		ctx = context.WithoutCancel(ctx)
 	}
 	r.judge(ctx, new(linearizability.Checker))
+	if l.opening.missed.Load() && r.Verdict.Verdict == linearizability.OK {
+		r.overrule(linearizability.Liveness, linearizability.Unknown, "c0 was not granted the lock before the faults began, so no long hold was tested")
+	}
 	for _, s := range l.slots {
 		counts := s.faults.Counts()
 		r.Counters.StoreOps += int64(counts.Operations)
@@ -251,7 +256,7 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 }
 
 // inject applies the plan and returns when the safety phase is over.
-func (l *liveRun) inject(ctx context.Context) error {
+func (l *liveRun) inject(ctx context.Context, timed Scenario) error {
 	targets := live.Targets{}
 	can := l.target.Faults()
 	targets.Server = live.Server{Stop: can.Stop, Start: can.Start, Failover: can.Failover}
@@ -267,15 +272,15 @@ func (l *liveRun) inject(ctx context.Context) error {
 		}
 		targets.Clients = append(targets.Clients, c)
 	}
-	injector, err := live.NewInjector(l.scenario.Plan, targets)
+	injector, err := live.NewInjector(timed.Plan, targets)
 	if err != nil {
 		return err
 	}
-	phase, cancel := context.WithTimeout(ctx, max(0, l.scenario.healAt()-l.now()))
+	phase, cancel := context.WithTimeout(ctx, max(0, timed.healAt()-l.now()))
 	defer cancel()
 	if _, err := injector.Run(phase, l.now); err != nil && ctx.Err() == nil {
 		return err
 	}
-	waitUntil(ctx, l.scenario.healAt()-l.now())
+	waitUntil(ctx, timed.healAt()-l.now())
 	return nil
 }

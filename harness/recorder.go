@@ -55,6 +55,13 @@ func (r *recorder) newGrant() int64 {
 	return r.grants
 }
 
+// grantedAfter reports whether there is a later grant than the one with the given number.
+func (r *recorder) grantedAfter(grant int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.grants > grant
+}
+
 // newProcess returns a new process number.
 func (r *recorder) newProcess() int {
 	r.mu.Lock()

@@ -42,6 +42,19 @@ type Result struct {
 	Interrupted bool
 }
 
+// overrule replaces the result of a property by one that the history alone does not show.
+func (r *Result) overrule(name string, status linearizability.Status, detail string) {
+	for i := range r.Verdict.Properties {
+		if p := &r.Verdict.Properties[i]; p.Name == name {
+			*p = linearizability.Property{Name: name, Class: p.Class, Verdict: status, Detail: detail}
+			if status == linearizability.Violation {
+				p.At = int64(r.Params.End)
+			}
+		}
+	}
+	r.Verdict.Verdict = linearizability.Worst(r.Verdict.Verdict, status)
+}
+
 // Counters count what was done and how long it took.
 type Counters struct {
 	StoreOps   int64

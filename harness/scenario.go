@@ -72,8 +72,10 @@ type Scenario struct {
 	// Data: holders use the data that the lock keeps for them.
 	Data bool `json:"data,omitempty"`
 
-	// Duration is the length of the safety phase, with faults. The liveness phase after it,
-	// without faults, lasts LivenessTTLs leases.
+	// Opening, if set, precedes the random workload. Draw sets it for runs against a server.
+	Opening *Opening `json:"opening,omitempty"`
+	// Duration is the length of the safety phase, with faults, after the opening. The liveness
+	// phase after it, without faults, lasts LivenessTTLs leases.
 	Duration     Duration `json:"duration"`
 	LivenessTTLs int      `json:"liveness_ttls"`
 
@@ -185,6 +187,10 @@ func (s Scenario) WithDefaults() Scenario {
 		if s.Backend != BackendSim {
 			s.Workload.busy(ttl)
 		}
+		if !Simulated(s.Backend) {
+			// There may be only one seed, so it uses all that the lock has, with the ttl that was asked for.
+			s.Workload.Shared, s.Workload.Data, s.Workload.Spread = 1000, 1000, 0
+		}
 	}
 	return s
 }
@@ -232,6 +238,9 @@ func (s Scenario) Validate() error {
 	if err := s.checkVariant(); err != nil {
 		return err
 	}
+	if err := s.checkOpening(); err != nil {
+		return err
+	}
 	if err := s.checkMoves(); err != nil {
 		return err
 	}
@@ -244,7 +253,7 @@ func (s Scenario) Validate() error {
 	if err := fault.CheckInjectable(s.Kinds, s.world()); err != nil {
 		return err
 	}
-	if err := fault.Validate(s.Plan, fault.Limits{Clients: s.Clients, End: s.Duration.D()}); err != nil {
+	if err := fault.Validate(s.Plan, fault.Limits{Clients: s.Clients, End: s.healAt()}); err != nil {
 		return err
 	}
 	return fault.CheckInjectable(s.Plan.Kinds(), s.world())
@@ -287,9 +296,9 @@ func (s Scenario) world() fault.World {
 }
 
 // healAt and end are the ends of the two phases.
-func (s Scenario) healAt() time.Duration { return s.Duration.D() }
+func (s Scenario) healAt() time.Duration { return s.Opening.end() + s.Duration.D() }
 func (s Scenario) end() time.Duration {
-	return s.Duration.D() + time.Duration(s.LivenessTTLs)*s.TTL.D()
+	return s.healAt() + time.Duration(s.LivenessTTLs)*s.TTL.D()
 }
 
 // ValidateFor is like Validate, but for a run with the given subject, which must be the
@@ -316,10 +325,13 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 }
 
 // Draw returns s with the given seed and what is drawn from it: a world, the clients' settings
-// if they may differ, and a plan of the allowed kinds of faults. If ratePPM is not 0, it is the
-// rate of all clock-rate faults.
+// if they may differ, an opening, and a plan of the allowed kinds of faults. If ratePPM is not 0,
+// it is the rate of all clock-rate faults.
 func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Scenario, error) {
 	s.Seed, s.ClockRatePPM, s.Leases = seed, ratePPM, s.drawLeases(seed)
+	if s.Leases != nil && s.promisesFixedLease(subject) {
+		s.Leases = nil
+	}
 	s.Processes = subject.Program != nil && s.Backend != BackendSim
 	s.Readers = subject.SharedMode && s.Workload.Shared > 0 && sim.NewRandom(seed).Choose("shared", 1000) < s.Workload.Shared
 	s.Data = s.Workload.Data > 0 && sim.NewRandom(seed).Choose("data", 1000) < s.Workload.Data
@@ -327,18 +339,18 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	s = s.withVariant(subject)
 	g := fault.GenerateConfig{
 		Kinds: s.Kinds, Clients: s.Clients, Until: s.Duration.D(), TTL: s.TTL.D(),
-		RequestTimeout: s.RequestTimeout.D(), WholeLinks: !Simulated(s.Backend),
+		RequestTimeout: s.RequestTimeout.D(), WholeLinks: !Simulated(s.Backend), EveryKind: !Simulated(s.Backend),
 		MaxClockDriftPPM: s.MaxClockDriftPPM, ClockRatePPM: ratePPM,
 	}
 	if len(s.Kinds) == 0 {
 		s.Plan = nil
-		return s, nil
+		return s.withOpening(), nil
 	}
 	if err := g.Validate(); err != nil {
 		return s, err
 	}
 	s.Plan = fault.Generate(sim.NewRandom(seed), g)
-	return s, nil
+	return s.withOpening(), nil
 }
 
 // seeded reports whether s can be drawn again from its seed and the settings that have flags.

@@ -51,6 +51,25 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	return leases
 }
 
+// promisesFixedLease reports whether the lock promises the same lease or belief to the client with the
+// shortest ttl as with the scenario's. Such a constant was written for the scenario's ttl, and holds for no other.
+func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
+	client := 0
+	for i, l := range s.Leases {
+		if l.TTL < s.Leases[client].TTL {
+			client = i
+		}
+	}
+	if s.Leases[client].TTL == s.TTL {
+		return false
+	}
+	short := subject.Promised(s.settings(client))
+	s.Leases = nil
+	full := subject.Promised(s.settings(client))
+	fixed := func(a, b time.Duration) bool { return a == b && a > 0 && a < linearizability.Forever }
+	return fixed(short.ShortestLease, full.ShortestLease) || fixed(short.ShortestBelief, full.ShortestBelief)
+}
+
 func (s Scenario) validateLeases() error {
 	if len(s.Leases) != 0 && len(s.Leases) != s.Clients {
 		return fmt.Errorf("leases: %d given for %d clients; there must be one per client, or none", len(s.Leases), s.Clients)

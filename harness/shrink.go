@@ -64,10 +64,14 @@ func shrink(ctx context.Context, subject subjects.Subject, r *Result, how shrink
 		best = again
 		return true
 	}
-	s := r.Scenario
+	if s := r.Scenario; s.Opening != nil {
+		s.Opening, s.Duration = nil, Duration(s.healAt())
+		try(s)
+	}
+	s := best.Scenario
 	s.Plan = nil
 	if !tryFresh(s, try) {
-		s = r.Scenario
+		s = best.Scenario
 		s.Plan = fault.Shrink(s.Plan, how.budget, func(p fault.Plan) bool {
 			smaller := s
 			smaller.Plan = p

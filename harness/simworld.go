@@ -67,6 +67,9 @@ func (m *simMachine) passed(local, now time.Duration) (at time.Duration, ok bool
 	return now, m.n.Local() >= local
 }
 
+// trueAt implements machine.
+func (m *simMachine) trueAt(local time.Duration) time.Duration { return m.n.TrueAt(local) }
+
 // surely implements machine: everything is noticed when it happens.
 func (m *simMachine) surely(_, now time.Duration) time.Duration { return now }
 

@@ -26,20 +26,10 @@ func (r *run) stuck(ctx context.Context, cause error) *Result {
 	}
 	result.Params.HealAt = min(result.Params.HealAt, end)
 	result.judge(ctx, new(linearizability.Checker))
-	result.accuse(linearizability.CallReturns, "a call of the subject got stuck at "+end.String()+
+	result.overrule(linearizability.CallReturns, linearizability.Violation, "a call of the subject got stuck at "+end.String()+
 		": it loops forever or blocks outside of its Runtime and Store, "+innermost(result.Stuck))
 	result.Counters = Counters{Events: int64(len(result.History)), Virtual: end}
 	return result
-}
-
-// accuse marks a property as violated.
-func (r *Result) accuse(name, detail string) {
-	for i := range r.Verdict.Properties {
-		if p := &r.Verdict.Properties[i]; p.Name == name {
-			*p = linearizability.Property{Name: name, Verdict: linearizability.Violation, Detail: detail, At: int64(r.Params.End)}
-		}
-	}
-	r.Verdict.Verdict = linearizability.Violation
 }
 
 // innermost names the first function on a stack that is not part of the standard library.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,23 +24,32 @@ const stuckAtMost = 3
 const keptFailures = 5
 
 // Run runs one scenario with its subject on the scenario's backend. A real backend must be among
-// stores. If the run is interrupted, it returns a result with Interrupted set, and no error.
+// stores. If the run is interrupted, it returns a result with Interrupted set, and no error. If the
+// adapter or the settings do not fit the lock, the error wraps ErrSetup.
 func Run(ctx context.Context, subject subjects.Subject, s Scenario, stores ...target.Kind) (*Result, error) {
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
-	var r *Result
-	var err error
-	if Simulated(s.Backend) {
-		r, err = simulate(ctx, subject, s, nil, stores)
-	} else {
-		r, err = runLive(ctx, subject, s, stores, false)
-	}
+	r, err := runOnce(ctx, subject, s, stores)
 	if err != nil {
 		return nil, err
 	}
-	r.Seeded = r.Scenario.seeded(subject)
+	if err := checkSetup(ctx, subject, r, r.Verdict.Properties, stores); err != nil {
+		return nil, err
+	}
+	if Simulated(s.Backend) {
+		s = r.Scenario // with its world; that of a live run has delayed faults instead
+	}
+	r.Seeded = s.seeded(subject)
 	return Explain(ctx, subject, r), nil
+}
+
+// runOnce runs a valid scenario in the world of its backend.
+func runOnce(ctx context.Context, subject subjects.Subject, s Scenario, stores []target.Kind) (*Result, error) {
+	if Simulated(s.Backend) {
+		return simulate(ctx, subject, s, nil, stores)
+	}
+	return runLive(ctx, subject, s, stores, false)
 }
 
 // Simulate is like Run in the simulator, but chooser makes every choice.
@@ -50,7 +60,7 @@ func Simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser
 	return simulate(ctx, subject, s, chooser, stores)
 }
 
-// Sweep describes many runs of one scenario in the simulator, with seeds First, First+1 and so on,
+// Sweep describes many runs of one scenario, simulated or live, with seeds First, First+1 and so on,
 // each with its own plan.
 type Sweep struct {
 	// Subject is the lock under test.
@@ -105,6 +115,14 @@ func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
 	}
 	s := merge(first, parts)
 	s.Counters.Wall, s.Counters.CoreTime = watch.read(min(len(parts), s.Seeds))
+	if !Simulated(first.Backend) {
+		s.Counters.CoreTime = 0
+	}
+	if r := slices.Concat(s.Failures, s.Undecided, []*Result{s.Sample})[0]; r != nil {
+		if err := checkSetup(ctx, sw.Subject, r, s.Properties, sw.Stores); err != nil {
+			return nil, err
+		}
+	}
 	sw.complete(ctx, s, seeds.finished(s.Seeds))
 	return s, nil
 }
@@ -174,7 +192,7 @@ func (sw *Sweep) complete(ctx context.Context, s *Summary, finished bool) {
 
 // shrink sets Mechanism.Small of the first few mechanisms, until ctx ends.
 func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
-	if !sw.Shrink {
+	if !sw.Shrink || !Simulated(s.Base.Backend) {
 		return
 	}
 	if s.Seeds == 1 && len(s.Failures) > 0 { // this very run was asked for
@@ -286,11 +304,19 @@ func (sw *Sweep) draw(n int) (Scenario, error) {
 	return s, s.ValidateFor(sw.Subject)
 }
 
-// one runs the n-th seed. If it fails, it is run again, to make sure that it can be replayed.
+// one runs the n-th seed. If a simulated one fails, it is run again, to make sure that it can be replayed.
 func (sw *Sweep) one(ctx context.Context, n int, b *scratch) (*Result, error) {
 	s, err := sw.draw(n)
 	if err != nil {
 		return nil, err
+	}
+	if !Simulated(s.Backend) {
+		r, err := runLive(ctx, sw.Subject, s, sw.Stores, false)
+		if err != nil {
+			return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
+		}
+		r.Seeded = s.seeded(sw.Subject)
+		return r, nil
 	}
 	r, err := b.simulate(ctx, sw.Subject, s, nil, logNothing)
 	if err != nil {

@@ -24,6 +24,8 @@ type machine interface {
 	// passed returns the true time, rounded down, at which the runtime's clock reached local. ok is
 	// false if it had not by the true time now.
 	passed(local, now time.Duration) (at time.Duration, ok bool)
+	// trueAt returns the true time of a past reading of the runtime's clock that a program reports.
+	trueAt(local time.Duration) time.Duration
 	// surely returns the latest time until which a state certainly lasted that was seen at last and
 	// had changed at now.
 	surely(last, now time.Duration) time.Duration
@@ -44,6 +46,7 @@ type run struct {
 	ops      *opLog          // nil unless store operations are logged
 	service  *target.Service // nil unless the server is a program in the simulator
 	answers  answers
+	opening  openingState
 	calls    []int // that each client has made, with Scenario.Moves
 	tries    int   // acquires that did not wait, with Scenario.Moves
 
@@ -132,7 +135,7 @@ func (t *task) turn(ctx context.Context) {
 	}
 	t.hold(ctx, g, hold)
 	if o.NoRenewal && c.m.choose("leave", 2) == 0 && g.believedOut() {
-		g.leave() // let it expire
+		t.abandon(ctx, g)
 		return
 	}
 	if !t.downgrade(ctx, g, o) {
@@ -140,8 +143,36 @@ func (t *task) turn(ctx context.Context) {
 	}
 }
 
-// believedOut reports whether the lease is over for its holder.
+// external reports whether the lock is a client library or a program, whose requests and goroutines
+// the harness does not see.
+func (r *run) external() bool {
+	return r.subject.RealServer || r.subject.Program != nil || r.service != nil
+}
+
+// abandon lets others take over a lease that is over for its holder. A library may keep a local mutex or a
+// thread for the lease until it is released, so there it is released a lease later.
+func (t *task) abandon(ctx context.Context, g *grant) {
+	c := t.c
+	switch {
+	case !c.run.external():
+		g.leave()
+	case c.rt.Sleep(ctx, c.run.scenario.TTL.D()) == nil:
+		t.release(ctx, g)
+	}
+}
+
+// believedOut reports whether the lease is over for its holder. A program is asked before its lease
+// is taken to have expired: its clock may have stood still since it last answered.
 func (g *grant) believedOut() bool {
+	if r, ok := g.lease.(subjects.Remote); ok && r.Lost().Err() == nil && g.lapsed() {
+		_ = r.Check(context.Background()) // without an answer, the last one counts
+		g.follow()
+	}
+	return g.lapsed()
+}
+
+// lapsed reports whether the lease was lost or has expired, as far as the harness knows.
+func (g *grant) lapsed() bool {
 	if g.lease.Lost().Err() != nil {
 		return true
 	}
@@ -155,9 +186,13 @@ func (t *task) hold(ctx context.Context, g *grant, d time.Duration) {
 	c := t.c
 	w := c.run.scenario.Workload
 	every := w.EffectEvery.D()
-	until := c.rt.Now() + d
+	now := c.rt.Now
+	if _, remote := g.lease.(subjects.Remote); remote {
+		now = c.env.Monotonic // work continues after a suspend, which shows what the program then believes
+	}
+	until := now() + d
 	g.load()
-	for c.rt.Now() < until && !g.believedOut() {
+	for now() < until && !g.believedOut() {
 		g.ask()
 		g.store()
 		c.effect(g)
@@ -167,7 +202,7 @@ func (t *task) hold(ctx context.Context, g *grant, d time.Duration) {
 		if g.lock+1 < len(c.run.locks) && c.chance("another", w.Another) {
 			t.another(ctx, g)
 		}
-		pause := min(every/2+c.upTo("effect", every), max(0, until-c.rt.Now()))
+		pause := min(every/2+c.upTo("effect", every), max(0, until-now()))
 		if c.rt.Sleep(g.lease.Lost(), pause) != nil {
 			return
 		}
@@ -197,7 +232,7 @@ func (t *task) holdAndDie(ctx context.Context, g *grant) {
 	ttl := uint64(c.run.scenario.TTL)
 	t.hold(ctx, g, time.Duration(c.m.choose("die/after", ttl)))
 	if g.believedOut() {
-		g.leave()
+		t.abandon(ctx, g)
 		return
 	}
 	c.m.die(time.Duration(c.m.choose("die/for", 2*ttl)))

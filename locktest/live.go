@@ -18,7 +18,7 @@ import (
 // Defaults of a live run, which Scenario can change.
 const (
 	liveTTL      = 2 * time.Second
-	liveDuration = 15 * time.Second
+	liveDuration = 12 * time.Second
 	liveClients  = 3
 )
 
@@ -32,7 +32,8 @@ const mostFaultsShown = 20
 //
 // The subtests are then "none" and "all", which means all faults that can be injected into
 // such a lock; Faults selects others. A fault that cannot be injected fails the test with
-// the reason. Each subtest is one run of 15 s and some leases, or several in sequence with
+// the reason. Each subtest is one run of about 35 s, which begins with a
+// harness.Opening, or several in sequence with
 // Seeds or Budget. Live runs are not repeatable: the command printed after a failure
 // repeats the faults and choices, but not the timing.
 func On(kind target.Kind) Option { return func(s *settings) { s.kind = &kind } }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
@@ -242,10 +243,10 @@ func headerFacts(r *harness.Result) []fact {
 		facts = append(facts, fact{"clients", strconv.Itoa(s.Clients)}, fact{"locks", strconv.Itoa(s.Locks)})
 	}
 	if r.Params.TTL > 0 {
-		facts = append(facts, fact{"ttl", humanize.Duration(r.Params.TTL)})
+		facts = append(facts, fact{"ttl", leaseSetting(s, r.Params.TTL, func(l harness.LeaseSettings) harness.Duration { return l.TTL })})
 	}
 	if s.RenewEvery > 0 {
-		facts = append(facts, fact{"renewed every", humanize.Duration(s.RenewEvery.D())})
+		facts = append(facts, fact{"renewed every", leaseSetting(s, s.RenewEvery.D(), func(l harness.LeaseSettings) harness.Duration { return l.RenewEvery })})
 	}
 	if s.MaxClockDriftPPM > 0 {
 		facts = append(facts, fact{"clock drift allowed", humanize.Count(s.MaxClockDriftPPM) + " ppm"})
@@ -328,4 +329,16 @@ func named(name, otherwise string) string {
 		return otherwise
 	}
 	return name
+}
+
+// leaseSetting formats the range of a setting if each client has its own, and common otherwise.
+func leaseSetting(s *harness.Scenario, common time.Duration, of func(harness.LeaseSettings) harness.Duration) string {
+	if len(s.Leases) == 0 {
+		return humanize.Duration(common)
+	}
+	least, most := of(s.Leases[0]), of(s.Leases[0])
+	for _, l := range s.Leases {
+		least, most = min(least, of(l)), max(most, of(l))
+	}
+	return humanize.Duration(least.D()) + " to " + humanize.Duration(most.D()) + ", by client"
 }

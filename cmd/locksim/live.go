@@ -37,6 +37,14 @@ func (f *runFlags) live(cmd *cobra.Command, out *output, backend, faults string)
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
+	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
+		// One run at a time: they would disturb each other's timing.
+		sweep := harness.Sweep{Subject: subject, Base: s, Stores: targets.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
+		if f.budget == 0 {
+			sweep.Seeds = f.seeds
+		}
+		return simulate(cmd.Context(), sweep, out)
+	}
 	if s, err = s.Draw(subject, f.seed, rate); err != nil {
 		return nil, err
 	}

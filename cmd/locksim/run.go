@@ -45,10 +45,11 @@ type runFlags struct {
 
 // The default run: seeds of the simulated part, and how long the live one takes.
 const (
-	defaultSeeds        = 300
-	serverDefaultSeeds  = 20 // with a real server in the simulator
-	liveDefaultTTL      = time.Second
-	liveDefaultDuration = 12 * time.Second
+	defaultSeeds          = 300
+	serverDefaultSeeds    = 20 // with a real server in the simulator
+	liveDefaultTTL        = time.Second
+	liveDefaultDuration   = 10 * time.Second // after the opening
+	serverDefaultDuration = 12 * time.Second
 	// liveDefaultFaults can all be injected with the server in this process.
 	liveDefaultFaults = "clock-offset,clock-rate,clock-jump,partition,partition-requests,partition-replies,latency,jitter,crash"
 )
@@ -76,7 +77,7 @@ func runCommand() *cobra.Command {
 	fl.StringVar(&f.backend, "backend", "", "sim, or a real store (locksim list)")
 	f.registerSettings(fl)
 	fl.Uint64Var(&f.seed, "seed", 1, "first seed; without --seeds, the only one")
-	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed")
+	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed; on a real store 1 unless given")
 	fl.DurationVar(&f.budget, "budget", 0, "run as many seeds as fit into this time, spread evenly over groups of faults")
 	fl.StringVar(&f.scenario, "scenario", "", "run the scenario in this file, - for standard input")
 	fl.BoolVar(&f.processes, "processes", false, "with a real store: run each client as a process, which can be paused and killed")
@@ -94,7 +95,7 @@ func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
 	fl.IntVar(&f.locks, "locks", 1, "number of locks that they contend for")
 	fl.DurationVar(&f.ttl, "ttl", 0, "length of a lease (default 10s simulated, 1s live)")
 	fl.DurationVar(&f.renew, "renew", 0, "time between renewals (default ttl/3)")
-	fl.DurationVar(&f.duration, "duration", 0, "length of the phase with faults (default 2m simulated, 12s live)")
+	fl.DurationVar(&f.duration, "duration", 0, "length of the phase with random faults (default 2m simulated, 10s live)")
 	fl.StringVar(&f.drift, "max-clock-drift", "1%", "clock drift that the lock tolerates")
 	registerWorkers(fl, &f.workers)
 	f.workload = registerWorkload(fl)
@@ -219,11 +220,6 @@ func (f *runFlags) checkTogether(given func(flag string) bool) error {
 		if err := checkBackend(f.backend); err != nil {
 			return err
 		}
-		for _, flag := range []string{"seeds", "budget"} {
-			if given(flag) && !harness.Simulated(f.backend) {
-				return fmt.Errorf("--%s is only for the simulator; a live run has one --seed", flag)
-			}
-		}
 	}
 	if f.processes && (f.backend == "" || harness.Simulated(f.backend)) {
 		return errors.New("--processes needs a real store: give one with --backend")
@@ -285,7 +281,7 @@ func (f *runFlags) simulatedBase() (harness.Scenario, int64, error) {
 	}
 	s, rate, err := f.base(backend, faults)
 	s.TTL = cmp.Or(s.TTL, harness.Duration(liveDefaultTTL))
-	s.Duration = cmp.Or(s.Duration, harness.Duration(liveDefaultDuration))
+	s.Duration = cmp.Or(s.Duration, harness.Duration(serverDefaultDuration))
 	return s, rate, err
 }
 
@@ -327,13 +323,16 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
 
 // simulate runs a sweep and shows how far it is.
 func simulate(ctx context.Context, sweep harness.Sweep, out *output) (*harness.Summary, error) {
-	bar := &bar{}
+	bar, doing := &bar{}, "simulating"
+	if !harness.Simulated(sweep.Base.Backend) {
+		doing = "running on " + sweep.Base.Backend
+	}
 	if sweep.Budget > 0 {
-		bar = out.progress("simulating", int64(sweep.Budget/time.Second)+1)
+		bar = out.progress(doing, int64(sweep.Budget/time.Second)+1)
 		began := time.Now()
 		sweep.Progress = func(_, failed int) { bar.set(int64(time.Since(began)/time.Second), failed) }
 	} else {
-		bar = out.progress("simulating", int64(sweep.Seeds))
+		bar = out.progress(doing, int64(sweep.Seeds))
 		sweep.Progress = func(done, failed int) { bar.set(int64(done), failed) }
 	}
 	defer bar.done()

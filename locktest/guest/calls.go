@@ -24,7 +24,7 @@ func (s *server) acquire(ctx context.Context, r protocol.Request) {
 	select {
 	case <-s.opened:
 	case <-ctx.Done():
-		s.say(protocol.Answer{Type: protocol.Error, ID: r.ID, Message: "cancelled before the lock was opened", Definite: true})
+		s.say(protocol.Answer{Type: protocol.Error, ID: r.ID, Message: s.notOpened(), Definite: true})
 		return
 	}
 	lease, err := s.locker.Acquire(ctx, r.Lock, subjects.Options{

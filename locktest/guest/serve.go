@@ -30,9 +30,10 @@ type server struct {
 	opened chan struct{} // closed when locker is set
 	locker subjects.Locker
 
-	mu     sync.Mutex
-	calls  map[int64]context.CancelFunc // acquires in progress
-	leases map[int64]*held
+	mu      sync.Mutex
+	calls   map[int64]context.CancelFunc // acquires in progress
+	leases  map[int64]*held
+	openErr error // of the last attempt to open the lock
 }
 
 // serve answers requests until in ends. Its goroutines end with the process.
@@ -206,11 +207,24 @@ func (s *server) open() {
 			close(s.opened)
 			return
 		}
+		s.mu.Lock()
+		s.openErr = err
+		s.mu.Unlock()
 		if time.Since(began) > patience {
 			fail(fmt.Errorf("the lock could not be opened: %w", err))
 		}
 		time.Sleep(openAgain)
 	}
+}
+
+// notOpened says why an acquire did not reach the lock.
+func (s *server) notOpened() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.openErr == nil {
+		return "cancelled before the lock was opened"
+	}
+	return "the lock could not be opened: " + s.openErr.Error()
 }
 
 // setClock changes the clock of Env.Runtime and the wall clock.

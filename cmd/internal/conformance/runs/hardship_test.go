@@ -238,7 +238,7 @@ func farAway(s *harness.Scenario) {
 	if s.Backend != "nats" {
 		return
 	}
-	s.Clients, s.RequestTimeout, s.Leases, s.Workload.Abandon = 3, s.TTL, nil, 900
+	s.Clients, s.RequestTimeout, s.Opening, s.Workload.Abandon = 3, s.TTL, nil, 900
 	for i := range 2 {
 		s.Plan = append(s.Plan, fault.Fault{Kind: fault.Latency, Target: i, Duration: s.Duration.D(), Amount: int64(s.TTL.D() / 7)})
 	}

@@ -1,0 +1,193 @@
+package harness
+
+import (
+	"context"
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/program"
+	"github.com/lockproof/lockproof/subjects/protocol"
+)
+
+// expiring is a program in the simulator whose lock is one key that expires and is never renewed. It speaks
+// the subject protocol, but needs no compiler. The zero value is correct.
+type expiring struct {
+	promises linearizability.Promises
+	// lease returns the expiry of the key. nil: the ttl.
+	lease func(ttl time.Duration) time.Duration
+	// poll is the time between attempts. 0: that of the settings.
+	poll time.Duration
+	// monotonic: the holder times its lease by a clock that stops during suspend.
+	monotonic bool
+	// expiredOnly: the holder cannot tell how long its lease is valid, only whether it has expired.
+	expiredOnly bool
+	// endless: the holder never considers its lease over.
+	endless bool
+	// localMutex: a client cannot acquire again before it has released.
+	localMutex bool
+	// failure, if set, is the error of every attempt.
+	failure string
+}
+
+// expiringKey is the key of one world.
+type expiringKey struct {
+	holder *expiringClient
+	until  time.Duration
+}
+
+// sweep runs the lock with a ttl of 1s and the given faults.
+func (e expiring) sweep(t *testing.T, faults string, seeds int) (*Summary, error) {
+	t.Helper()
+	var key *expiringKey
+	store := target.Simulated("key", "", func(context.Context) (*target.Service, error) {
+		key = new(expiringKey)
+		return &target.Service{Hosts: []string{"key"}, Start: func(*sim.Node, target.Options, func(error)) func() bool {
+			return func() bool { return true }
+		}}, nil
+	})
+	subject := subjects.Subject{
+		Name: "expiring", Promises: func(subjects.Settings) linearizability.Promises { return e.promises },
+		New: func(env subjects.Env) (subjects.Locker, error) {
+			n := env.Node.(*sim.Node)
+			env.Monotonic = n.Local
+			return program.Start(env, &expiringClient{expiring: e, node: n, key: key, settings: env.Settings}, nil).Locker(), nil
+		},
+	}
+	base := Scenario{
+		Subject: subject.Name, Backend: store.Name, Kinds: scenario(t, "", faults).Kinds, TTL: Duration(time.Second), Duration: Duration(12 * time.Second),
+	}.WithDefaults()
+	base.Workload.Parallel = 0
+	return Sweep{Subject: subject, Base: base, Stores: []target.Kind{store}, First: 1, Seeds: seeds}.Run(t.Context())
+}
+
+// expiringClient is a program.Link to one client, which has one lease at a time.
+type expiringClient struct {
+	expiring
+	node     *sim.Node
+	key      *expiringKey
+	settings subjects.Settings
+	lines    [][]byte
+	wake     sim.Signal
+
+	cancel     context.CancelFunc
+	unreleased bool
+	until      time.Duration // by now
+	kept       int64         // when it last answered that the lease is valid
+}
+
+func (c *expiringClient) Close() {}
+
+func (c *expiringClient) Receive() ([]byte, error) {
+	for len(c.lines) == 0 {
+		c.node.Await(&c.wake, -1)
+	}
+	line := c.lines[0]
+	c.lines = c.lines[1:]
+	return line, nil
+}
+
+func (c *expiringClient) Send(line []byte) error {
+	r, err := protocol.DecodeRequest(line)
+	answer := func(a protocol.Answer) {
+		a.ID = r.ID
+		line, _ := json.Marshal(a)
+		c.lines = append(c.lines, line)
+		c.wake.Wake()
+	}
+	switch r.Type {
+	case protocol.Init:
+		answer(protocol.Answer{Type: protocol.Ok, Protocol: protocol.Version})
+	case protocol.Acquire:
+		var ctx context.Context
+		ctx, c.cancel = context.WithCancel(context.Background())
+		c.node.Go(func() { answer(c.acquire(ctx, r.Try)) })
+	case protocol.Cancel:
+		c.cancel()
+	case protocol.Check:
+		answer(c.state())
+	case protocol.Release:
+		if c.unreleased = false; c.key.holder == c {
+			c.key.until = 0
+		}
+		answer(protocol.Answer{Type: protocol.Ok})
+	}
+	return err
+}
+
+func (c *expiringClient) now() time.Duration {
+	if c.monotonic {
+		return c.node.Monotonic()
+	}
+	return c.node.Local()
+}
+
+func (c *expiringClient) acquire(ctx context.Context, try bool) protocol.Answer {
+	w := c.node.World()
+	for c.failure != "" || c.localMutex && c.unreleased || w.Now() < c.key.until {
+		if !try && c.node.Runtime().Sleep(ctx, max(c.poll, c.settings.PollEvery)) == nil {
+			continue
+		}
+		if c.failure != "" {
+			return protocol.Answer{Type: protocol.Error, Message: c.failure}
+		}
+		return protocol.Answer{Type: protocol.Held}
+	}
+	lease := c.settings.TTL
+	if c.lease != nil {
+		lease = c.lease(lease)
+	}
+	*c.key = expiringKey{c, w.Now() + lease}
+	c.unreleased, c.until = true, c.now()+lease*98/100
+	return c.state()
+}
+
+func (c *expiringClient) state() protocol.Answer {
+	a := protocol.Answer{Type: protocol.Ok, At: int64(c.node.Local())}
+	switch left := int64(c.until - c.now()); {
+	case c.endless:
+	case !c.expiredOnly:
+		a.Valid = &left
+	case left > 0:
+		c.kept = a.At
+	default:
+		a.Type, a.Since = protocol.Lost, c.kept
+	}
+	return a
+}
+
+func TestProgramVerdicts(t *testing.T) {
+	type promises = linearizability.Promises
+	for name, c := range map[string]struct {
+		lock   expiring
+		faults string
+		broken string // the property that must be violated, if any
+	}{
+		"correct":                {expiring{}, "suspend,pause,crash", ""},
+		"monotonic clock":        {expiring{monotonic: true}, "suspend", linearizability.MutualExclusion},
+		"never renews":           {expiring{endless: true}, "none", linearizability.MutualExclusion},
+		"expired on waking":      {expiring{expiredOnly: true}, "pause,clock-rate", ""},
+		"killed before waking":   {expiring{expiredOnly: true}, "pause,crash", ""},
+		"not expired on waking":  {expiring{expiredOnly: true, monotonic: true}, "suspend", linearizability.MutualExclusion},
+		"local mutex":            {expiring{localMutex: true, promises: promises{RenewalOff: true}}, "none", ""},
+		"constant lease promise": {expiring{promises: promises{ShortestLease: 990 * time.Millisecond, NoRetake: true}}, "crash", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, err := c.lock.sweep(t, c.faults, slow.Size(12, 40))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if c.broken == "" && s.Verdict != linearizability.OK {
+				t.Errorf("verdict %s %s: %+v", s.Verdict, s.Vacuous, s.Broken)
+			}
+			if c.broken != "" && s.property(t, c.broken).Verdict != linearizability.Violation {
+				t.Errorf("%s is not violated", c.broken)
+			}
+		})
+	}
+}

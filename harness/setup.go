@@ -1,0 +1,171 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// ErrSetup is wrapped by the error of a run or sweep whose adapter or settings do not fit the lock, for
+// example because a table does not exist. Such a run has no verdict.
+var ErrSetup = errors.New("set-up error")
+
+// longestFixedLease is how long a control run waits for a takeover. Libraries with a lease of their own
+// default to a minute or less.
+const longestFixedLease = 70 * time.Second
+
+// checkSetup returns an error that wraps ErrSetup if the verdict of r is due to its set-up. A symptom alone
+// could be a bug of the lock, so the cause is established by control runs. properties are those of r or of
+// its sweep: a set-up error never hides two holders.
+func checkSetup(ctx context.Context, subject subjects.Subject, r *Result, properties []linearizability.Property, stores []target.Kind) error {
+	s := r.Scenario
+	if r.Interrupted || r.Stuck != "" || s.Moves != nil {
+		return nil
+	}
+	if _, err := subjects.Find(s.Subject); err == nil {
+		return nil // a built-in subject has no adapter
+	}
+	var unsafe []string
+	for _, p := range properties {
+		if p.Class == linearizability.Safety && p.Verdict == linearizability.Violation && !p.Informational {
+			unsafe = append(unsafe, p.Name)
+		}
+	}
+	status := func(name string) linearizability.Status {
+		p, _ := r.Verdict.Property(name)
+		return p.Verdict
+	}
+	c := controls{subject, s, stores}
+	switch lease := r.Params.Promises.ShortestLease; {
+	case lease > s.TTL.D() && lease < linearizability.Forever && slices.Equal(unsafe, []string{linearizability.LockLinearizability}):
+		return fmt.Errorf("%w: the lock promises a shortest_lease of %s, but the ttl is %s; derive the promise from the settings, or raise the ttl",
+			ErrSetup, lease, s.TTL)
+	case len(unsafe) > 0:
+		return nil
+	case r.Coverage.Grants == 0 && (s.Opening == nil || Simulated(s.Backend)):
+		_, err := c.run(ctx, s.TTL, 0, s.TTL.D())
+		return err
+	case r.Coverage.Grants > 0 && (status(linearizability.Liveness) == linearizability.Violation || outlastedCut(r)):
+		if err := c.fixedLease(ctx, time.Duration(r.Params.LivenessTTLs)*s.TTL.D()); err != nil {
+			return err
+		}
+	}
+	if status(linearizability.RenewalInterval) == linearizability.Violation && !reportsRenewals(r.History) {
+		return c.unreportedRenewals(ctx)
+	}
+	return nil
+}
+
+// outlastedCut reports whether nobody took over from the holder that the opening cut off.
+func outlastedCut(r *Result) bool {
+	s := r.Scenario
+	if len(s.Plan) == 0 || s.Plan[0].Start >= s.Opening.end() {
+		return false
+	}
+	return !slices.ContainsFunc(r.History, func(e linearizability.Event) bool {
+		at := time.Duration(e.At)
+		return e.Op == linearizability.OpAcquire && e.Phase == linearizability.Ok && e.Client != 0 && at > s.Opening.HoldAt.D() && at < s.Opening.end()
+	})
+}
+
+func reportsRenewals(h linearizability.History) bool {
+	return slices.ContainsFunc(h, func(e linearizability.Event) bool { return e.Op == linearizability.OpRenew })
+}
+
+// controls makes control runs for a scenario.
+type controls struct {
+	subject  subjects.Subject
+	scenario Scenario
+	stores   []target.Kind
+}
+
+// fixedLease returns an error if a takeover takes longer than the liveness bound whatever the ttl is. If it
+// grows with the ttl or never happens, the lock is to blame.
+func (c controls) fixedLease(ctx context.Context, bound time.Duration) error {
+	ttl := c.scenario.TTL
+	first, err := c.run(ctx, ttl, 0, longestFixedLease)
+	if err != nil || first.takeover <= bound {
+		return err
+	}
+	// With twice the ttl, wait until halfway between the same time and twice the time.
+	second, err := c.run(ctx, 2*ttl, 0, first.takeover*3/2)
+	if err != nil || second.takeover <= bound {
+		return err
+	}
+	return fmt.Errorf("%w: the lease does not follow the ttl: a crashed holder is replaced after %s with a ttl of %s, and after %s with %s; "+
+		"pass the ttl to the library, or set it to the library's lease",
+		ErrSetup, humanize.Duration(first.takeover), ttl, humanize.Duration(second.takeover), 2*ttl)
+}
+
+// unreportedRenewals returns an error if a lease outlasts several ttl without a reported renewal.
+func (c controls) unreportedRenewals(ctx context.Context) error {
+	ttl := c.scenario.TTL
+	hold := openingLeases * ttl
+	found, err := c.run(ctx, ttl, hold, (hold + ttl).D())
+	if err != nil || !found.kept || found.stolen || found.renewed {
+		return err
+	}
+	return fmt.Errorf("%w: the lock promises renew_every and kept a lease of %s for %s, but reported no renewal; "+
+		`report renewals (Env.Observe, or "renewing" and "renewed"), or drop the promise`, ErrSetup, ttl, hold)
+}
+
+// run makes a control run in which c0 holds the lock for hold, and c1 waits for at most wait. It returns only
+// errors that wrap ErrSetup: a control run that fails otherwise has no findings, and the verdict stands.
+func (c controls) run(ctx context.Context, ttl, hold Duration, wait time.Duration) (*control, error) {
+	found := &control{wait: wait}
+	s := c.scenario
+	s.Clients, s.Locks, s.TTL, s.Leases, s.Kinds, s.Plan = 2, 1, ttl, nil, nil, nil
+	s.Opening, s.Duration = &Opening{HoldFor: hold, control: found}, Duration(wait+mostWarmUp)
+	s.Workload.Renew = 0
+	r, err := runOnce(ctx, c.subject, s, c.stores)
+	switch {
+	case errors.Is(err, ErrSetup):
+		return nil, err
+	case err == nil && !r.Interrupted && r.Stuck == "":
+		found.renewed = reportsRenewals(r.History)
+		return found, nil
+	}
+	return &control{}, nil
+}
+
+// control is a run of the opening alone, without faults: c0 crashes at the end of its hold, and the run ends
+// when c1 has taken over.
+type control struct {
+	wait    time.Duration // how long c1 waits
+	crashed atomic.Int64  // true time; 0 before the crash
+
+	// The findings are read after the run.
+	kept     bool          // c0 considered its lease valid until it crashed
+	stolen   bool          // c1 was granted the lock before that
+	renewed  bool          // a renewal was reported
+	takeover time.Duration // from the crash to c1's grant; 0 if there was none
+}
+
+func (k *control) crashHolder(c *client, kept bool) {
+	k.kept = kept
+	k.crashed.Store(int64(c.run.rec.now()))
+	c.m.die(c.run.scenario.end())
+	_ = c.rt.Sleep(context.Background(), forever)
+}
+
+func (k *control) takeOver(ctx context.Context, t *task) {
+	r := t.c.run
+	if g, _ := t.acquireWithin(ctx, subjects.Options{WaitLimit: k.wait}); g != nil {
+		crashed := time.Duration(k.crashed.Load())
+		if k.stolen = crashed == 0; !k.stolen {
+			k.takeover = r.rec.now() - crashed
+		}
+		t.release(ctx, g)
+	}
+	if r.over != nil {
+		r.over()
+	}
+}
