@@ -174,6 +174,9 @@ func TestProgramVerdicts(t *testing.T) {
 		"expired on waking":      {expiring{expiredOnly: true}, "pause,clock-rate", ""},
 		"killed before waking":   {expiring{expiredOnly: true}, "pause,crash", ""},
 		"not expired on waking":  {expiring{expiredOnly: true, monotonic: true}, "suspend", linearizability.MutualExclusion},
+		"prompt hand-off":        {expiring{promises: promises{HandOff: 110 * time.Millisecond}}, "pause,crash", ""},
+		"slow hand-off":          {expiring{poll: 2 * time.Second, promises: promises{HandOff: 110 * time.Millisecond}}, "none", linearizability.HandOff},
+		"unfair":                 {expiring{promises: promises{FairAfter: 200 * time.Millisecond}}, "none", linearizability.Fairness},
 		"local mutex":            {expiring{localMutex: true, promises: promises{RenewalOff: true}}, "none", ""},
 		"constant lease promise": {expiring{promises: promises{ShortestLease: 990 * time.Millisecond, NoRetake: true}}, "crash", ""},
 	} {
@@ -189,5 +192,23 @@ func TestProgramVerdicts(t *testing.T) {
 				t.Errorf("%s is not violated", c.broken)
 			}
 		})
+	}
+}
+
+func TestProgramUncheckedPromises(t *testing.T) {
+	promises := linearizability.Promises{
+		TasksEnd: time.Second, Requests: linearizability.RequestBudget{Acquire: 1}, GrantsFree: true, ShortestBelief: time.Millisecond,
+	}
+	names := []string{linearizability.TasksEnd, linearizability.RequestsBudget, linearizability.FreeGranted, linearizability.LeaseKept}
+	for _, promises.Holders = range []int{1, 2} {
+		s, err := expiring{promises: promises}.sweep(t, "none", 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range names {
+			if p := s.property(t, name); p.Verdict != linearizability.NotApplicable || !p.Promised() {
+				t.Errorf("%d holders: %s is %s: %s", promises.Holders, name, p.Verdict, p.Detail)
+			}
+		}
 	}
 }

@@ -39,6 +39,7 @@ type liveRun struct {
 	background tasks
 	stalls     stallWatch
 	healed     time.Duration // when the last fault was over
+	injected   []sim.Strike  // when each fault really began and ended
 
 	ctx  context.Context // ends with the run
 	stop context.CancelCauseFunc
@@ -242,7 +243,10 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 	if interrupted {
 		ctx = context.WithoutCancel(ctx)
 	}
-	r.judge(ctx, new(linearizability.Checker))
+	if l.external() { // for other locks, the counts of requests show which calls were undisturbed
+		l.disturbed(&r.Params, nil, l.injected)
+	}
+	l.check(ctx, r, new(linearizability.Checker))
 	if l.opening.missed.Load() && r.Verdict.Verdict == linearizability.OK {
 		r.overrule(linearizability.Liveness, linearizability.Unknown, "c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
@@ -278,8 +282,12 @@ func (l *liveRun) inject(ctx context.Context, timed Scenario) error {
 	}
 	phase, cancel := context.WithTimeout(ctx, max(0, timed.healAt()-l.now()))
 	defer cancel()
-	if _, err := injector.Run(phase, l.now); err != nil && ctx.Err() == nil {
+	applied, err := injector.Run(phase, l.now)
+	if err != nil && ctx.Err() == nil {
 		return err
+	}
+	for _, a := range applied {
+		l.injected = append(l.injected, sim.Strike(a))
 	}
 	waitUntil(ctx, timed.healAt()-l.now())
 	return nil

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"context"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -132,3 +133,34 @@ type Summary struct {
 
 // Gaps reports whether a sweep left out seeds before the last that it ran. Which ones is chance.
 func (s *Summary) Gaps() bool { return s.Next-s.Base.Seed < uint64(s.Seeds) }
+
+// check sets the verdict and coverage of the run's result. A promise that cannot be checked in this run is
+// taken out of the parameters, and reported with the reason.
+func (r *run) check(ctx context.Context, result *Result, c *linearizability.Checker) {
+	p := &result.Params.Promises
+	var unchecked [][2]string
+	skip := func(property, why string) { unchecked = append(unchecked, [2]string{property, why}) }
+	late := r.scenario.World != nil && (r.scenario.World.WatchLag > 0 || r.scenario.World.PreemptEvery > 0)
+	if r.service != nil && r.service.WatchLag > 0 {
+		late = true
+		if p.HandOff > 0 {
+			p.HandOff += 2 * r.service.WatchLag // as in Variant.allow
+		}
+	}
+	if p.FairAfter > 0 && late {
+		p.FairAfter = 0
+		skip(linearizability.Fairness, "in this world a waiter may be passed because it learns late of a free lock")
+	}
+	if p.TasksEnd > 0 && r.external() {
+		p.TasksEnd = 0
+		skip(linearizability.TasksEnd, "the tasks of a library or program are not visible")
+	}
+	if p.Requests != (linearizability.RequestBudget{}) && r.external() {
+		p.Requests = linearizability.RequestBudget{}
+		skip(linearizability.RequestsBudget, "the requests of a library or program are not visible")
+	}
+	result.judge(ctx, c)
+	for _, u := range unchecked {
+		result.overrule(u[0], linearizability.NotApplicable, "cannot be checked: "+u[1])
+	}
+}

@@ -94,9 +94,6 @@ func (s Scenario) promised(subject subjects.Subject) linearizability.Promises {
 	for i := 1; i < len(s.Leases); i++ {
 		p = common(p, subject.Promised(s.settings(i)))
 	}
-	if s.World != nil && (s.World.WatchLag > 0 || s.World.PreemptEvery > 0) {
-		p.FairAfter = 0 // whoever hears late of a free lock, or is slow to try, may be passed
-	}
 	if s.Moves != nil {
 		p = onlySafety(p)
 	}

@@ -185,13 +185,13 @@ func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s Scen
 	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, Server: r.server(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
 	s.World.allow(&result.Params, w)
 	result.Strikes = w.Strikes()
-	r.disturbed(&result.Params, result.Strikes)
+	r.disturbed(&result.Params, s.Plan, result.Strikes)
 	counters := w.Counters()
 	if w.Now() < s.end()+r.recovery() {
 		result.cutShort()
 		ctx = context.WithoutCancel(ctx)
 	}
-	result.judge(ctx, &b.checker)
+	r.check(ctx, result, &b.checker)
 	result.Counters = Counters{
 		StoreOps: int64(counters.StoreOps), Events: int64(counters.Events), Indefinite: int64(counters.Indefinite),
 		Virtual: w.Now(),

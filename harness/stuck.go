@@ -25,7 +25,7 @@ func (r *run) stuck(ctx context.Context, cause error) *Result {
 		Server: r.server(), Params: r.params(end), History: r.rec.history, Stuck: cause.Error(),
 	}
 	result.Params.HealAt = min(result.Params.HealAt, end)
-	result.judge(ctx, new(linearizability.Checker))
+	r.check(ctx, result, new(linearizability.Checker))
 	result.overrule(linearizability.CallReturns, linearizability.Violation, "a call of the subject got stuck at "+end.String()+
 		": it loops forever or blocks outside of its Runtime and Store, "+innermost(result.Stuck))
 	result.Counters = Counters{Events: int64(len(result.History)), Virtual: end}

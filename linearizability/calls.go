@@ -74,11 +74,16 @@ func (x *index) waitEnd(k *call) int64 { return min(x.timeOrEnd(k.ret), x.timeOr
 // unmeasured says why the duration of a wait proves nothing. If the server was slow without a
 // fault, the return of the call has no count of requests.
 func (x *index) unmeasured(k *call) exemption {
-	if x.cutShort(k.ret) == notExempt && x.h[k.ret].Requests == 0 {
+	if x.cutShort(k.ret) == notExempt && !x.measured(k.ret) {
 		return exemptNotMeasured
 	}
 	return notExempt
 }
+
+// measured reports whether the store may be taken to have answered the call that returned with
+// event ret in time. A history without any request counts, such as that of a program, has only
+// Params.Disturbed to say otherwise.
+func (x *index) measured(ret int32) bool { return !x.counted || x.h[ret].Requests > 0 }
 
 // waits yields the acquires that wait for their lock, with their invokes. In a part of a
 // history it leaves the open ones to the next part.

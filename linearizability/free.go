@@ -51,7 +51,7 @@ func (c *Checker) freeGranted(_ context.Context, p *Params) Property {
 	case !p.Promises.GrantsFree:
 		return Property{Verdict: NotApplicable, Detail: "not promised: a free lock may be refused"}
 	case p.Promises.Release == ReleaseProvesNothing:
-		return Property{Verdict: NotApplicable, Detail: "not promised: a release proves nothing, so a lock is never known to be free"}
+		return Property{Verdict: NotApplicable, Detail: "cannot be checked: a release proves nothing, so a lock is never known to be free"}
 	}
 	refused, count := 0, 0
 	property := Property{}

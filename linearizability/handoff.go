@@ -21,13 +21,15 @@ import (
 //	c1       |-----waits------------------ - - - - - - HandOff|    due by here
 func (c *Checker) handOff(_ context.Context, p *Params) Property {
 	x := &c.index
-	switch {
-	case p.Promises.HandOff == 0:
+	if p.Promises.HandOff == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a free lock may be granted late"}
-	case p.Promises.Release == ReleaseProvesNothing || !p.Promises.NoRetake:
-		return Property{Verdict: NotApplicable, Detail: "not promised: a release proves too little, so a lock is never known to be free"}
 	}
 	f := handOffs{x: x, p: p, limit: int64(p.Promises.HandOff), lost: x.disturbances(p)}
+	f.faults = f.lost
+	if !x.counted && len(p.Disturbed) > 0 {
+		// Stalls extend the deadline. Those long enough to make a request fail are in Disturbed too.
+		f.faults = slices.Concat(p.Faulty, p.Disturbed)
+	}
 	f.free = make([][]period, len(x.locks))
 	for lock := range x.locks {
 		f.free[lock] = f.freeTimes(&x.locks[lock])
@@ -58,13 +60,14 @@ func (x *index) disturbances(p *Params) []Interval {
 
 // handOffs finds clients that wait for a free lock.
 type handOffs struct {
-	x     *index
-	p     *Params
-	limit int64
-	lost  []Interval
-	free  [][]period // of each lock
-	count int
-	worst Property
+	x      *index
+	p      *Params
+	limit  int64
+	lost   []Interval // extend deadlines
+	faults []Interval // may have made requests fail
+	free   [][]period // of each lock
+	count  int
+	worst  Property
 }
 
 // judge compares one wait with the intervals in which its lock was free. If it cannot tell
@@ -142,7 +145,9 @@ func (f *handOffs) held(l *lockIndex, k int) period {
 	if f.heard(g.client, g.sent, g.okAt) {
 		from = g.ok
 	}
-	if g.releasePhase == Ok {
+	// Even a release that proves nothing must free the lock if nothing kept it from the store.
+	// A client that may have retaken its own lease unknowingly may have to release it more than once.
+	if g.releasePhase == Ok && (!g.again || !g.loose) && (f.p.Promises.Release != ReleaseProvesNothing || f.calm(g.client, g.release, g.released)) {
 		return period{from, g.released}
 	}
 	if k+1 < len(l.grants) && f.p.Promises.Tokens {
@@ -193,10 +198,10 @@ func (f *handOffs) mayHold(l *lockIndex, t *try) period {
 // heard reports whether a client was undisturbed during a call that began at from and
 // returned with event at.
 func (f *handOffs) heard(client int32, from int64, at int32) bool {
-	return f.x.h[at].Requests > 0 && f.calm(client, from, f.x.h[at].At)
+	return f.x.measured(at) && f.calm(client, from, f.x.h[at].At)
 }
 
-func (f *handOffs) calm(client int32, from, to int64) bool { return calm(f.lost, client, from, to) }
+func (f *handOffs) calm(client int32, from, to int64) bool { return calm(f.faults, client, from, to) }
 
 // calm reports whether none of the disturbances affected the client between two times.
 func calm(lost []Interval, client int32, from, to int64) bool {

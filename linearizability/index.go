@@ -155,6 +155,8 @@ type crashEffect struct {
 // index is a history in the form that the checkers use. It is built and validated in one
 // pass, and its memory is reused.
 type index struct {
+	counted bool // some call has a count of its requests
+
 	h         History
 	grants    []grant
 	locks     []lockIndex
@@ -240,6 +242,7 @@ func (x *index) build(p *Params, h History) error {
 	x.clients = p.Clients
 	x.shortestBelief = p.Promises.shortestBelief()
 	x.keeps = min(x.shortestBelief, p.Promises.shortestLease())
+	x.counted = slices.ContainsFunc(h, func(e Event) bool { return e.Requests > 0 })
 	x.hostLost(p)
 	x.reserve(h)
 	last := int64(0)

@@ -37,6 +37,8 @@ func (c *Checker) leaseKept(_ context.Context, p *Params) Property {
 	switch {
 	case x.keeps == 0 && p.TTL == 0:
 		return Property{Verdict: NotApplicable, Detail: "ttl not given"}
+	case x.keeps == 0 && p.Promises.ShortestBelief > 0:
+		return Property{Verdict: NotApplicable, Detail: "cannot be checked without a shortest_lease"}
 	case x.keeps == 0:
 		return Property{Verdict: NotApplicable, Detail: "not promised: a lease may be lost at any time"}
 	}

@@ -226,7 +226,11 @@ func (c *Checker) judge(ctx context.Context, p *Params, v *Verdict) {
 		property := Property{Detail: "not judged: the checker was stopped"}
 		switch {
 		case p.Promises.Holders > 1 && ofOneHolder(of.name):
-			property = Property{Verdict: NotApplicable, Detail: fmt.Sprintf("not promised: %d clients can hold the lock at once", p.Promises.Holders)}
+			why := "not promised"
+			if p.Promises.names(of.name) {
+				why = "cannot be checked"
+			}
+			property = Property{Verdict: NotApplicable, Detail: fmt.Sprintf("%s: %d clients can hold the lock at once", why, p.Promises.Holders)}
 		case ctx.Err() == nil:
 			c.index.tally = tally{}
 			property = of.check(c, ctx, p)
@@ -246,6 +250,14 @@ func ofOneHolder(property string) bool {
 		return true
 	}
 	return false
+}
+
+// names reports whether a property that is ofOneHolder has a promise of its own, and p makes it.
+func (p *Promises) names(property string) bool {
+	return map[string]bool{
+		HolderAnswers: p.Exact, FreeGranted: p.GrantsFree, HandOff: p.HandOff > 0, Fairness: p.FairAfter > 0,
+		RequestsBudget: p.Requests != RequestBudget{},
+	}[property]
 }
 
 func (c *Checker) load(p *Params, h History) error {

@@ -17,7 +17,6 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/resultfile"
-	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
@@ -149,15 +148,6 @@ func inProcesses(s subjects.Subject, backend string) (subjects.Subject, error) {
 	command, err := clientcmd.Line(backend, s.Name)
 	if err != nil {
 		return s, fmt.Errorf("--processes: %w", err)
-	}
-	promised := s.Promises
-	s.Promises = func(set subjects.Settings) linearizability.Promises {
-		if promised == nil {
-			return linearizability.Promises{}
-		}
-		p := promised(set)
-		p.Requests, p.TasksEnd = linearizability.RequestBudget{}, 0 // they are not seen from here
-		return p
 	}
 	s.RealServer = true
 	s.Program = &subjects.Program{

@@ -25,6 +25,8 @@ type Service struct {
 	// Recovery is how long it may take to serve again after a fault of the store has ended, as when a cluster elects a
 	// leader. That time is not held against a lock.
 	Recovery time.Duration
+	// WatchLag is how late a watch may learn of a change without any fault.
+	WatchLag time.Duration
 	// Access is what the server takes for credentials.
 	Access subjects.Access
 	// Start starts the server on n, and again whenever its process has died. ready reports whether

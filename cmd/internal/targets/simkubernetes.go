@@ -15,7 +15,7 @@ import (
 var simKubernetesKind = target.Simulated("kubernetes", "a Kubernetes API server in the simulator, for locks that are programs for WASI",
 	func(context.Context) (*target.Service, error) {
 		return &target.Service{
-			Describe: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort, Start: startSimKubernetes,
+			Describe: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort, WatchLag: memkubernetes.MostLag, Start: startSimKubernetes,
 		}, nil
 	})
 
