@@ -124,8 +124,8 @@ func (in *incarnation) launch(env subjects.Env) (subjects.Locker, error) {
 	if err != nil {
 		return nil, err
 	}
-	in.slot.run.stalls.watchProcess(in.slot.run.ctx, in.slot.run.background.Go, process)
-	c := program.Start(env, process, described.Can)
+	link := in.slot.run.stalls.watchProcess(in.slot.run.ctx, in.slot.run.background.Go, process)
+	c := program.Start(env, link, described.Can)
 	p := &in.slot.programs
 	p.mu.Lock()
 	p.process, p.client = process, c

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/live"
@@ -39,15 +40,28 @@ func (w *stallWatch) watch(ctx context.Context, start func(func())) {
 	for range min(runtime.GOMAXPROCS(0), stallWatchers) {
 		start(func() { w.look(ctx) })
 	}
-	start(func() { w.lookAtThreads(ctx, 0, stallTick) })
+	start(func() { w.lookAtThreads(ctx, 0, stallTick, new(atomic.Bool)) })
 }
 
 // processTick is the interval at which the threads of another process are looked at. It matters only
 // for the length of a stall.
 const processTick = 4 * stallTick
 
+// watchedProcess is a client's process as a program.Link.
+type watchedProcess struct {
+	*live.Process
+	starved atomic.Bool // it has waited for a processor within starvedFor
+}
+
+// starvedFor is how long a process counts as starved after it had to wait for a processor. A wait is
+// seen only when it ends, so this must span the next one.
+const starvedFor = 500 * time.Millisecond
+
+// Stopped reports whether the process may be unable to answer through no fault of its own.
+func (p *watchedProcess) Stopped() bool { return p.Process.Stopped() || p.starved.Load() }
+
 // watchProcess measures how long a client's process waited for a processor, until it ends.
-func (w *stallWatch) watchProcess(ctx context.Context, start func(func()), p *live.Process) {
+func (w *stallWatch) watchProcess(ctx context.Context, start func(func()), p *live.Process) *watchedProcess {
 	ctx, cancel := context.WithCancel(ctx)
 	start(func() {
 		select {
@@ -56,7 +70,9 @@ func (w *stallWatch) watchProcess(ctx context.Context, start func(func()), p *li
 		}
 		cancel()
 	})
-	start(func() { w.lookAtThreads(ctx, p.ID(), processTick) })
+	watched := &watchedProcess{Process: p}
+	start(func() { w.lookAtThreads(ctx, p.ID(), processTick, &watched.starved) })
+	return watched
 }
 
 func (w *stallWatch) look(ctx context.Context) {
@@ -67,16 +83,21 @@ func (w *stallWatch) look(ctx context.Context) {
 	}
 }
 
-// lookAtThreads records when threads of a process waited for a processor.
-func (w *stallWatch) lookAtThreads(ctx context.Context, process int, every time.Duration) {
+// lookAtThreads records when threads of a process waited for a processor, and keeps starved up to date.
+func (w *stallWatch) lookAtThreads(ctx context.Context, process int, every time.Duration, starved *atomic.Bool) {
 	t := threadsOf(process)
 	defer t.close()
 	t.waited()
+	var starvedUntil time.Duration
 	for from := w.now(); ; {
 		waitUntil(ctx, every)
 		over := ctx.Err() != nil
 		longest, to := t.waited(), w.now()
 		w.starved(from, to, longest)
+		if longest >= stallFrom {
+			starvedUntil = to + starvedFor
+		}
+		starved.Store(to < starvedUntil)
 		if over {
 			return
 		}
