@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,12 @@ const (
 	absent  health = "missing" // cannot be started here; the remedy says why
 	broken  health = "broken"  // found, but does not start or breaks the contract
 	skipped health = "not run" // interrupted before or during the test
+	overdue health = "timeout" // the test did not finish in its share of --timeout
+)
+
+var (
+	errContract      = errors.New("the store contract failed")
+	errDoctorTimeout = errors.New("not finished in time; name it alone, or raise --timeout")
 )
 
 type diagnosis struct {
@@ -38,6 +45,7 @@ type diagnosis struct {
 
 func doctorCommand() *cobra.Command {
 	var start bool
+	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "doctor [BACKEND...]",
 		Short: "Show how each backend's server is started, and whether it works",
@@ -45,15 +53,19 @@ func doctorCommand() *cobra.Command {
 			"installs it. With --start: start each server, test the store contract on two\n" +
 			"connections, and stop it.\n\n" +
 			"Exit codes: 0 nothing is broken; 1 a store broke its contract or did not start;\n" +
-			"2 interrupted; 3 a server named in LOCKPROOF_REQUIRE is missing.",
-		RunE: func(cmd *cobra.Command, names []string) error { return doctor(cmd, names, start) },
+			"2 interrupted or timed out; 3 a server named in LOCKPROOF_REQUIRE is missing.",
+		RunE: func(cmd *cobra.Command, names []string) error { return doctor(cmd, names, start, timeout) },
 	}
 	cmd.ValidArgsFunction = oneOf(realBackends())
 	cmd.Flags().BoolVar(&start, "start", false, "start each server and test the store contract on it")
+	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "time for all backends together")
 	return cmd
 }
 
-func doctor(cmd *cobra.Command, names []string, start bool) error {
+func doctor(cmd *cobra.Command, names []string, start bool, timeout time.Duration) error {
+	if timeout <= 0 {
+		return fmt.Errorf("--timeout is %s and must be more than 0", timeout)
+	}
 	kinds := targets.All()
 	if len(names) > 0 {
 		kinds = nil
@@ -66,9 +78,19 @@ func doctor(cmd *cobra.Command, names []string, start bool) error {
 		}
 	}
 	var all []diagnosis
-	for _, k := range kinds {
+	deadline := time.Now().Add(timeout)
+	for i, k := range kinds {
 		begun := time.Now()
-		d := diagnose(cmd.Context(), k, start)
+		share := deadline.Sub(begun)
+		if i < len(kinds)-1 {
+			share /= 2 // a server that hangs leaves time for the others
+		}
+		// Not a deadline: a client could fail at it before ctx ends, and look broken.
+		ctx, cancel := context.WithCancelCause(cmd.Context())
+		limit := time.AfterFunc(share, func() { cancel(errDoctorTimeout) })
+		d := diagnose(ctx, k, start, cmd.ErrOrStderr())
+		limit.Stop()
+		cancel(nil)
 		all = append(all, d)
 		if start {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%-22s %-8s %s\n", d.name, d.health, time.Since(begun).Round(100*time.Millisecond))
@@ -81,7 +103,7 @@ func doctor(cmd *cobra.Command, names []string, start bool) error {
 }
 
 // diagnose examines one backend.
-func diagnose(ctx context.Context, k target.Kind, start bool) diagnosis {
+func diagnose(ctx context.Context, k target.Kind, start bool, progress io.Writer) diagnosis {
 	d := diagnosis{name: k.Name, health: ready, detail: k.Summary}
 	if ctx.Err() != nil {
 		return d.failed(ctx, ctx.Err())
@@ -98,7 +120,7 @@ func diagnose(ctx context.Context, k target.Kind, start bool) diagnosis {
 	if !start {
 		return d
 	}
-	described, err := examine(ctx, k)
+	described, err := examine(ctx, k, progress)
 	if described != "" {
 		d.detail = described
 	}
@@ -109,10 +131,13 @@ func diagnose(ctx context.Context, k target.Kind, start bool) diagnosis {
 	return d
 }
 
-// failed distinguishes a missing server from a broken one and from an interrupt.
+// failed distinguishes a missing server from a broken one, an interrupt and a timeout.
 func (d diagnosis) failed(ctx context.Context, err error) diagnosis {
-	if ctx.Err() != nil {
+	if ctx.Err() != nil && !errors.Is(err, errContract) {
 		d.health, d.detail = skipped, "interrupted"
+		if errors.Is(context.Cause(ctx), errDoctorTimeout) {
+			d.health, d.detail = overdue, errDoctorTimeout.Error()
+		}
 		return d
 	}
 	d.health = broken
@@ -126,7 +151,9 @@ func (d diagnosis) failed(ctx context.Context, err error) diagnosis {
 }
 
 // examine starts the server, tests the store contract and stops the server.
-func examine(ctx context.Context, k target.Kind) (described string, err error) {
+func examine(ctx context.Context, k target.Kind, progress io.Writer) (described string, err error) {
+	fmt.Fprintf(progress, "%-22s starting\n", k.Name)
+	printf := progressLines(progress)
 	t, err := k.Open(ctx, target.Options{Container: fmt.Sprintf("lockproof-doctor-%016x", lock.SystemRuntime{}.Uint64())})
 	if err != nil {
 		return "", err
@@ -141,14 +168,18 @@ func examine(ctx context.Context, k target.Kind) (described string, err error) {
 		defer c.Close()
 		stores = append(stores, c.Store)
 	}
-	cases := 0
-	for _, c := range backendtest.Cases() {
-		if c.Skip(stores[0], backendtest.Options{}) == "" {
-			cases++
+	options := backendtest.Options{Other: stores[1]}
+	cases := slices.DeleteFunc(backendtest.Cases(), func(c backendtest.Case) bool { return c.Skip(stores[0], options) != "" })
+	for i, c := range cases {
+		printf("%-22s testing  guarantee %d of %d", k.Name, i+1, len(cases))
+		switch err := c.Run(ctx, stores[0], options); {
+		case ctx.Err() != nil:
+			return t.Describe(), ctx.Err()
+		case err != nil: // the first failure is the most telling one
+			return t.Describe(), fmt.Errorf("%w: %w", errContract, err)
 		}
 	}
-	err = backendtest.Run(ctx, stores[0], backendtest.Options{Other: stores[1]})
-	return fmt.Sprintf("%s; %d guarantees of the contract tested", t.Describe(), cases), err
+	return fmt.Sprintf("%s; %d guarantees of the contract tested", t.Describe(), len(cases)), nil
 }
 
 func printDiagnoses(w io.Writer, all []diagnosis) error {
@@ -174,6 +205,9 @@ func conclusion(ctx context.Context, all []diagnosis) error {
 	}
 	if len(required) > 0 {
 		return fmt.Errorf("LOCKPROOF_REQUIRE names what is missing: %s", strings.Join(required, ", "))
+	}
+	if slices.ContainsFunc(all, func(d diagnosis) bool { return d.health == overdue }) {
+		return ended(exitUnknown)
 	}
 	return nil
 }

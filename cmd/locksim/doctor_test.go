@@ -111,3 +111,11 @@ func TestServersGet(t *testing.T) {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 }
+
+func TestDoctorTimeoutIsUnknown(t *testing.T) {
+	bare(t)
+	code, stdout, stderr := locksim("doctor", "--start", "--timeout", "1ns", "memory")
+	if code != exitUnknown || !strings.Contains(row(t, stdout, "memory"), "timeout") {
+		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
+	}
+}

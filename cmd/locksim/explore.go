@@ -117,15 +117,18 @@ func (f *exploreFlags) run(cmd *cobra.Command) error {
 
 // explore runs one exploration and shows how far it is.
 func (f *exploreFlags) explore(cmd *cobra.Command, out *output, s subjects.Subject) (*harness.Explored, error) {
-	bar := out.progress("exploring "+s.Name, 1)
+	bar := out.progress("exploring "+s.Name, 0) // a total other than 0 could not be changed
 	defer bar.done()
+	printf := progressLines(out.stderr)
 	return harness.Exploration{
 		Subject: s, Clients: f.clients, Moves: f.moves, Hold: f.hold, Most: f.most, Workers: f.workers,
 		Progress: func(done, left int) {
-			if bar.progress != nil {
-				bar.bar.SetTotal(int64(done+left), false)
-				bar.set(int64(done), 0)
+			if bar.progress == nil {
+				printf("exploring %s: %s run, at least %s left", s.Name, humanize.Counted(done, "schedule"), humanize.Count(int64(left)))
+				return
 			}
+			bar.bar.SetTotal(int64(done+left), false)
+			bar.set(int64(done), 0)
 		},
 	}.Run(cmd.Context())
 }

@@ -70,16 +70,6 @@ func TestJavaVersions(t *testing.T) {
 	}
 }
 
-func TestMavenProgressNamesTheFile(t *testing.T) {
-	name, found := downloaded("[INFO] Downloaded from central: https://host/a/b/c-1.jar (1.2 kB at 3 kB/s)")
-	if !found || name != "c-1.jar" {
-		t.Errorf("got %q, %v", name, found)
-	}
-	if _, found := downloaded("[INFO] Downloading from central: https://host/c.jar"); found {
-		t.Error("a file that is on its way was reported")
-	}
-}
-
 func TestChildOutputKeepsTheEnd(t *testing.T) {
 	var o child.Tail
 	for range 3000 {

@@ -264,8 +264,12 @@ func TestDynamoDBToolsThatAreMissingAreNamed(t *testing.T) {
 	fetch("is Java 11")
 	program(t, bin, "java", `echo '    java.specification.version = 21'`)
 	fetch("no mvn in PATH")
-	program(t, bin, "mvn", `echo 'the network is down'; exit 1`)
-	err := servers.GetDynamoDB(t.Context(), nil)
+	program(t, bin, "mvn", `echo '[INFO] Downloaded from central: https://host/a.jar'; echo 'the network is down'; exit 1`)
+	err := servers.GetDynamoDB(t.Context(), func(line string) {
+		if strings.Contains(line, "a.jar") {
+			t.Errorf("progress names one of hundreds of files: %s", line)
+		}
+	})
 	if err == nil || !strings.Contains(err.Error(), "the network is down") {
 		t.Errorf("want what Maven said, got %v", err)
 	}

@@ -3,7 +3,6 @@
 package servers
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"crypto/sha256"
@@ -237,44 +236,19 @@ func (r mavenRelease) fetch(ctx context.Context, work, lib string, progress func
 	if err := os.WriteFile(filepath.Join(work, "pom.xml"), []byte(r.pom()), 0o644); err != nil {
 		return r.fail(err)
 	}
-	progress("fetching " + r.title + " " + r.version + " (" + r.size + ") with Maven")
+	progress("fetching " + r.title + " " + r.version + " (" + r.size + ") with Maven; this can take minutes")
 	cmd := exec.CommandContext(ctx, mvn, "-B", "-f", filepath.Join(work, "pom.xml"), copyGoal,
 		"-DincludeScope=runtime", "-DoutputDirectory="+lib)
 	cmd.Dir, cmd.WaitDelay = work, childGrace
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		return fmt.Errorf("servers: mvn: %w", err)
-	}
 	kept := &child.Tail{}
-	cmd.Stderr = kept
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("servers: mvn: %w", err)
-	}
-	lines := bufio.NewScanner(io.TeeReader(stdout, kept))
-	for lines.Scan() {
-		if name, found := downloaded(lines.Text()); found {
-			progress("fetched " + name)
-		}
-	}
-	_, _ = io.Copy(kept, stdout) // what a line too long left
-	if err := cmd.Wait(); err != nil {
+	cmd.Stdout, cmd.Stderr = kept, kept
+	if err := cmd.Run(); err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
 		return fmt.Errorf("servers: Maven could not fetch %s %s: %w; it said:\n%s", r.title, r.version, err, kept)
 	}
 	return nil
-}
-
-// downloaded returns the file of a line such as
-// "[INFO] Downloaded from central: https://host/path/a.jar (12 kB at 3 kB/s)".
-func downloaded(line string) (name string, found bool) {
-	if !strings.Contains(line, "Downloaded from ") {
-		return "", false
-	}
-	_, rest, found := strings.Cut(line, "://")
-	path, _, _ := strings.Cut(rest, " ")
-	return path[strings.LastIndex(path, "/")+1:], found
 }
 
 // nothingElse is for verifySums.
