@@ -160,6 +160,9 @@ type scale struct {
 // parseScaled reads a decimal number with one of several units, exactly: it never
 // rounds and uses whole numbers only.
 func parseScaled(s string, scales []scale) (int64, error) {
+	if s == "0" { // the same in every unit
+		return 0, nil
+	}
 	var suffixes []string
 	for _, sc := range scales {
 		suffixes = append(suffixes, strconv.Quote(sc.suffix))

@@ -185,6 +185,7 @@ func TestParseRate(t *testing.T) {
 		given string
 		want  int64
 	}{
+		{"0", 0},
 		{"+5%", 50_000},
 		{"5%", 50_000},
 		{"-5%", -50_000},

@@ -79,6 +79,7 @@ func (s WorkloadSetting) Text(w *Workload) string {
 }
 
 // Set parses and sets the value: a duration greater than 0, or a percentage in steps of 0.1%.
+// Zero needs no percent sign.
 func (s WorkloadSetting) Set(w *Workload, text string) error {
 	if s.time != nil {
 		d, err := time.ParseDuration(text)
@@ -92,7 +93,7 @@ func (s WorkloadSetting) Set(w *Workload, text string) error {
 		return nil
 	}
 	share, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)
-	if !strings.HasSuffix(text, "%") || err != nil || !(share >= 0 && share <= 100) {
+	if share != 0 && !strings.HasSuffix(text, "%") || err != nil || !(share >= 0 && share <= 100) {
 		return fmt.Errorf("%q is not a percentage between 0%% and 100%%", text)
 	}
 	permille := math.Round(10 * share)

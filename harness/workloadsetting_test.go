@@ -63,3 +63,18 @@ func TestAWorkloadSettingRefusesWhatIsNone(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkloadSettingBareZero(t *testing.T) {
+	for _, s := range WorkloadSettings() {
+		if s.Kind() == "duration" {
+			continue
+		}
+		w := Scenario{Subject: subjects.ReferenceName}.WithDefaults().Workload
+		if err := s.Set(&w, "0"); err != nil || s.Text(&w) != "0%" {
+			t.Errorf("%s: 0 gives %s, %v", s.Name, s.Text(&w), err)
+		}
+		if s.Set(&w, "1") == nil {
+			t.Errorf("%s: accepts 1, which could mean 1%% or 100%%", s.Name)
+		}
+	}
+}

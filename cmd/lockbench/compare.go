@@ -195,7 +195,7 @@ func (f *compareFlags) threshold() (float64, error) {
 		return 0, nil
 	}
 	percent, err := strconv.ParseFloat(strings.TrimSuffix(f.gate, "%"), 64)
-	if !strings.HasSuffix(f.gate, "%") || err != nil || !(percent >= 0 && percent <= 1000) {
+	if percent != 0 && !strings.HasSuffix(f.gate, "%") || err != nil || !(percent >= 0 && percent <= 1000) {
 		return 0, fmt.Errorf("--gate %q is not a share such as 10%%", f.gate)
 	}
 	return percent / 100, nil

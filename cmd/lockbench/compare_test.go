@@ -47,6 +47,7 @@ func TestCompareTellsARegressionFromNone(t *testing.T) {
 		{[]string{fast, slow, "--gate", "50%"}, exitOK, "regressed"},
 		{[]string{slow, fast, "--gate", "10%"}, exitOK, "improved"},
 		{[]string{fast, fast, "--gate", "0%"}, exitOK, "same"},
+		{[]string{fast, slow, "--gate", "0"}, exitRegression, "got worse"},
 	} {
 		code, stdout, stderr := lockbench(append([]string{"compare"}, c.args...)...)
 		if code != c.code || !strings.Contains(stdout, c.says) {

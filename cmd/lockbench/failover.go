@@ -131,7 +131,7 @@ func (f *failoverFlags) check(cmd *cobra.Command) (lossPerMille int64, err error
 // perMille reads a share such as "0.5%".
 func perMille(text string) (int64, error) {
 	share, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)
-	if !strings.HasSuffix(text, "%") || err != nil || !(share >= 0 && share <= 100) {
+	if share != 0 && !strings.HasSuffix(text, "%") || err != nil || !(share >= 0 && share <= 100) {
 		return 0, fmt.Errorf("--loss %q is not a share between 0%% and 100%%", text)
 	}
 	if m := 10 * share; m != math.Trunc(m) {

@@ -280,7 +280,7 @@ func parseParts(text string) (int64, error) {
 		number, unit = strings.TrimSuffix(text, "ppm"), 1
 	}
 	f, err := strconv.ParseFloat(number, 64)
-	if err != nil || number == text {
+	if err != nil || number == text && f != 0 {
 		return 0, fmt.Errorf("%q is not of the form 0.1%% or 1000ppm", text)
 	}
 	if f = f*unit + 0.5; !(f >= 0.5 && f < maxPartsPerMillion) {
