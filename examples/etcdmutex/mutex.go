@@ -1,7 +1,9 @@
 // Package etcdmutex puts a lock library under test that exists already, as it is:
 // concurrency.Mutex of etcd's client, on a real etcd, under partitions, latency and
 // crashes. What is written here is what any user of that library writes: a client, a
-// session and the calls. mutex_test.go runs it.
+// session and the calls. mutex_test.go runs it:
+//
+//	GOWORK=off go test -C examples/etcdmutex
 package etcdmutex
 
 import (

@@ -14,4 +14,5 @@ require (
 	golang.org/x/sys v0.49.0 // indirect
 )
 
+// In a copy of this module, put the path of your clone of Lockproof here.
 replace github.com/lockproof/lockproof => ../..

@@ -1,6 +1,6 @@
 """Three threads take a lock that is kept in a file, and record what they do.
 
-    python3 example.py > history.jsonl
+    python3 examples/python/example.py > history.jsonl
     locksim check history.jsonl --html report.html
 
 With --broken the lock looks before it creates the file, in two steps.

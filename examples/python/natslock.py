@@ -1,6 +1,6 @@
 """A lease lock on a NATS key-value bucket, with nothing but the standard library.
 
-    locksim run --backend nats --subject 'exec:python3 natslock.py'
+    locksim run --backend nats --subject 'exec:python3 examples/python/natslock.py'
 
 A record names its holder. Whoever wants the lock replaces the revision that it has seen, once the
 record is free or has not changed for the holder's ttl. The revision of a grant is its fencing token.

@@ -1,6 +1,7 @@
 // Command redislocks is one of two lock libraries for Redis, as it is. Each client is a process, on a real server:
 //
-//	go build -o redislocks .
+//	cd examples/redislocks
+//	GOWORK=off go build -o redislocks .
 //	locksim run --backend redis --subject 'exec:./redislocks redsync'
 //	locksim run --backend redis --subject 'exec:./redislocks redislock'
 //
