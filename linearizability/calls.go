@@ -71,6 +71,15 @@ func (x *index) timeOrEnd(event int32) int64 {
 // waitEnd returns the time at which the caller of an acquire stopped waiting for the lock.
 func (x *index) waitEnd(k *call) int64 { return min(x.timeOrEnd(k.ret), x.timeOrEnd(k.gaveUp)) }
 
+// waitsBefore returns the time before which the caller of an acquire was certainly waiting. A
+// wait that is open at the end of the recording outlasts the last event.
+func (x *index) waitsBefore(k *call) int64 {
+	if k.ret < 0 && k.gaveUp < 0 {
+		return never
+	}
+	return x.waitEnd(k)
+}
+
 // unmeasured says why the duration of a wait proves nothing. If the server was slow without a
 // fault, the return of the call has no count of requests.
 func (x *index) unmeasured(k *call) exemption {
@@ -157,6 +166,9 @@ func (x *index) ask(i int, e *Event) error {
 		return malformed(i, e, "process %d already has an open %v", e.Process, e.Op)
 	}
 	x.open.events, x.open.clients = append(x.open.events, int32(i)), append(x.open.clients, e.Client)
+	if e.Lock != "" {
+		x.lockNamed(e.Lock) // it may never be acquired
+	}
 	if e.Op == OpClose {
 		for len(x.closing) <= e.Client {
 			x.closing = append(x.closing, closing{at: -1})

@@ -11,7 +11,7 @@
 //     between its call and its return, that a single lock could have given. A lease may
 //     expire once its shortest length has passed since the last request that certainly
 //     extended it was sent, but it need not. Whether that order is the one that happened
-//     cannot be known from outside.
+//     cannot be known from outside. Of a semaphore, only the unexpired leases are counted.
 //   - protected-effect-fenced: what a resource saw that compares tokens on every access. It
 //     accepted no stale access, and no update was lost.
 //   - protected-effect-unfenced: the same without tokens, for information only. No lease

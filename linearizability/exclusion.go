@@ -87,12 +87,13 @@ func (x *index) stretchesOf(stretches []stretch, lock int32) []stretch {
 			stretches = append(stretches, stretch{b.from, b.to, b.grant, g.client, g.mode})
 		}
 	}
-	byStart := func(a, b stretch) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to)) }
 	if !slices.IsSortedFunc(stretches, byStart) {
 		slices.SortStableFunc(stretches, byStart)
 	}
 	return stretches
 }
+
+func byStart(a, b stretch) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to)) }
 
 // furthest holds the two beliefs of different clients that end last among those seen.
 type furthest struct {

@@ -42,7 +42,7 @@ func (c *Checker) fairness(_ context.Context, p *Params) Property {
 			continue
 		}
 		judged++
-		g := x.passedBy(e, e.At+after, until)
+		g := x.passedBy(e, e.At+after, x.waitsBefore(k))
 		if g == nil {
 			continue
 		}

@@ -18,13 +18,45 @@ import (
 //	c3           |======|
 //	c4              |===============|    two holders: too many until c1 ends
 func (c *Checker) fewHolders(p *Params) Property {
+	return c.countHolders(p, "held", c.index.stretchesOf)
+}
+
+// fewLeases is lockLinearizability for a semaphore: at no time are more than Holders grants within
+// their promised leases, even if a holder has crashed or was told that it lost the lock.
+func (c *Checker) fewLeases(p *Params) Property {
+	if p.Promises.ShortestLease == 0 {
+		return Property{Verdict: NotApplicable, Detail: "not promised: a permit may expire at any time"}
+	}
+	x := &c.index
+	return c.countHolders(p, "had unexpired leases of", func(leases []stretch, lock int32) []stretch {
+		for _, at := range x.locks[lock].grants {
+			g := &x.grants[at]
+			to := min(g.expiry, g.hold(at, &p.Promises).endLo)
+			switch {
+			case g.doubt != notExempt:
+				x.tally.count(g.doubt)
+			case g.expiry < g.ok:
+				x.tally.count(exemptMayHaveExpired)
+			}
+			if to >= g.ok {
+				leases = append(leases, stretch{g.ok, to, at, g.client, g.mode})
+			}
+		}
+		slices.SortStableFunc(leases, byStart)
+		return leases
+	})
+}
+
+// countHolders checks that no more than Holders intervals of a lock overlap. intervals appends
+// them, sorted by start, and verb says what they are.
+func (c *Checker) countHolders(p *Params, verb string, intervals func([]stretch, int32) []stretch) Property {
 	x := &c.index
 	first, length, count := []stretch(nil), noOverlap.size, 0
 	allButOne, distinct := p.Promises, p.Promises
 	allButOne.Holders--
 	distinct.NoRetake = true
 	for lock := range x.locks {
-		c.stretches = x.stretchesOf(c.stretches[:0], int32(lock))
+		c.stretches = intervals(c.stretches[:0], int32(lock))
 		var held []stretch // the last to end is first
 		var full []stretch // when no place was left
 		for _, s := range c.stretches {
@@ -48,7 +80,7 @@ func (c *Checker) fewHolders(p *Params) Property {
 	if count == 0 {
 		return Property{Verdict: OK, Detail: fmt.Sprintf("never more than %d holders in %s", p.Promises.Holders, humanize.Counted(len(x.grants), "grant"))}
 	}
-	return x.crowdProperty(first, length, count, p.Promises.Holders)
+	return x.crowdProperty(first, verb, length, count, p.Promises.Holders)
 }
 
 // beside returns the beliefs that leave no place for s, or nil if there is one. Of those held, it
@@ -80,7 +112,7 @@ func inOrder(all []stretch) []stretch {
 	return all
 }
 
-func (x *index) crowdProperty(crowd []stretch, size int64, count, limit int) Property {
+func (x *index) crowdProperty(crowd []stretch, verb string, size int64, count, limit int) Property {
 	last := crowd[len(crowd)-1]
 	slices.SortStableFunc(crowd, func(a, b stretch) int { return cmp.Compare(a.from, b.from) })
 	var who []string
@@ -94,7 +126,7 @@ func (x *index) crowdProperty(crowd []stretch, size int64, count, limit int) Pro
 		}
 	}
 	lock := x.locks[x.grants[last.grant].lock].name
-	detail := fmt.Sprintf("%d clients held %s for %s, limit %d: %s", len(crowd), lock, humanize.Time(size), limit, strings.Join(who, ", "))
+	detail := fmt.Sprintf("%d clients %s %s for %s, limit %d: %s", len(crowd), verb, lock, humanize.Time(size), limit, strings.Join(who, ", "))
 	if count > 1 {
 		detail += fmt.Sprintf(" (the first of %d)", count)
 	}

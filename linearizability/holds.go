@@ -43,7 +43,7 @@ func (g *grant) hold(at int32, p *Promises) hold {
 	expiry := g.expiry
 	s := hold{takeLo: g.sent, takeHi: g.ok, endLo: expiry, endHi: never, gapLo: never, gapHi: never, over: never,
 		token: g.token, grant: at, at: -1, client: g.client, mode: g.mode, again: g.again}
-	if g.retaken != unset {
+	if g.merged {
 		// From here on its client holds the lock by another grant, and an answer about
 		// one may apply to both.
 		s.endLo = max(g.sent, min(expiry, g.retaken, orNever(g.release)))
@@ -94,7 +94,7 @@ type ending struct {
 // its answer. A renewal or release called at that same moment that failed may precede
 // the take in an order, and then says nothing about the end.
 func (g *grant) ties(h *hold, p *Promises) []ending {
-	if g.retaken != unset {
+	if g.merged {
 		return nil
 	}
 	renew := g.renewFail != unset && g.renewFailCall <= g.ok

@@ -57,6 +57,7 @@ type grant struct {
 	endOp                      Op        // what ended the belief, OpInvalid if nothing did
 	releasePhase               Phase     // PhaseInvalid: not released; Invoke: still open
 	again                      bool      // it may be a lease that its client already had
+	merged                     bool      // it may have been retaken before the last answer about it
 	loose                      bool      // something other than its own release may have ended it
 	doubt                      exemption // why it may have ended before its lease did and before its release
 	renews                     bool      // the lock renews it automatically

@@ -172,6 +172,10 @@ func (x *index) retakes(l *lockIndex, p *Promises) {
 			if orNever(g.retaken) <= x.confirmed(g) {
 				x.ownCalls(g, g.sent, older, unknown[client])
 			}
+			// A retake after the last answer about g may end it, but casts no doubt on the answers.
+			if g.merged = orNever(g.retaken) <= max(x.confirmed(g), g.renewFail, g.released); !g.merged {
+				g.expiry = min(g.expiry, orNever(g.retaken))
+			}
 		}
 	}
 }

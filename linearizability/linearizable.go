@@ -24,6 +24,9 @@ type linearizer struct {
 // lockLinearizability checks for each lock that a single lock could have given its
 // answers, in some order.
 func (c *Checker) lockLinearizability(ctx context.Context, p *Params) Property {
+	if p.Promises.Holders > 1 {
+		return c.fewLeases(p)
+	}
 	x := &c.index
 	if why := p.nothingToAnswerFor(); why != "" {
 		return Property{Verdict: NotApplicable, Detail: why}

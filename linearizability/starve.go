@@ -31,7 +31,7 @@ func (c *Checker) starvation(_ context.Context, p *Params) Property {
 			continue
 		}
 		judged++
-		n := x.grantsToOthers(e, from, to, most)
+		n := x.grantsToOthers(e, from, x.waitsBefore(k), most)
 		if n > 0 {
 			x.tally.count(notExempt)
 		}

@@ -112,7 +112,7 @@ func (x *index) grantSteps(steps []step, g *grant, id holderID, p *Params) []ste
 	}
 	base.again = g.again
 	add(stepTake, g.sent, g.ok, g.okAt)
-	if g.retaken != unset {
+	if g.merged {
 		add(stepEnd, max(g.sent, min(g.expiry, g.retaken, orNever(g.release))), never, -1)
 		return steps
 	}

@@ -245,7 +245,7 @@ func (c *Checker) judge(ctx context.Context, p *Params, v *Verdict) {
 // says nothing of a semaphore.
 func ofOneHolder(property string) bool {
 	switch property {
-	case LockLinearizability, ProtectedEffectFenced, ProtectedEffectUnfenced, DataKept, HolderAnswers,
+	case ProtectedEffectFenced, ProtectedEffectUnfenced, DataKept, HolderAnswers,
 		FreeGranted, HandOff, Fairness, RequestsBudget:
 		return true
 	}
