@@ -2,6 +2,8 @@ package linearizability
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -175,6 +177,51 @@ func TestCoverageTakeovers(t *testing.T) {
 		}
 		if got := CoverageOf(Params{Promises: Promises{Holders: test.permits}}, h).Takeovers; got != test.want {
 			t.Errorf("%s: %d takeovers, want %d", name, got, test.want)
+		}
+	}
+}
+
+func TestCoverageCases(t *testing.T) {
+	for _, c := range readCases(t, "coverage") {
+		one := CoverageOf(script(c.script))
+		var sum Coverage
+		sum.Add(one)
+		got := fmt.Sprintf("%+v", one)
+		for field := range strings.SplitSeq(c.want, ", ") {
+			if !strings.Contains(" "+strings.Trim(got, "{}")+" ", " "+field+" ") {
+				t.Errorf("%s: want %s in %s", c.where, field, got)
+			}
+		}
+		if fmt.Sprintf("%+v", sum) != got {
+			t.Errorf("%s: added to nothing it is %+v", c.where, sum)
+		}
+	}
+}
+
+func TestVisualizeShowsTheConflict(t *testing.T) {
+	var h History
+	for i := range int64(90) {
+		h = appendAt(h, events("acquire c0 0-1; release c0 2-3"), 1+4*i)
+	}
+	h = slices.Delete(h, 4*49+2, 4*50) // token 50 is never released
+	p, _ := script("ShortestLease=forever Release=held NoRetake Tokens")
+	for _, c := range []struct {
+		h           History
+		first, last int
+	}{{h, 31, 70}, {h[:4*45], 1, 40}, {h[4*11 : 4*50+2], 12, 51}} {
+		var page strings.Builder
+		if err := Visualize(&page, p, c.h, "a"); err != nil {
+			t.Fatal(err)
+		}
+		for _, token := range []int{c.first - 1, c.first, c.last, c.last + 1} {
+			if shown := strings.Contains(page.String(), fmt.Sprintf(`\u003e token %d"`, token)); shown != (c.first <= token && token <= c.last) {
+				t.Errorf("token %d shown: %v, want %d to %d", token, shown, c.first, c.last)
+			}
+		}
+	}
+	for text, want := range map[string]string{"acquire c0 1-2 fail": "never granted", "acquire c0 1-2; renew c0 3": "malformed"} {
+		if err := Visualize(new(strings.Builder), p, events("%s", text), "a"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error %v, want %q", text, err, want)
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // manyLocks makes a history in which each of many locks is acquired and released
@@ -64,10 +66,11 @@ func TestMemoryIsLinearInEvents(t *testing.T) {
 			}
 			return after.TotalAlloc - before.TotalAlloc
 		}
-		small, large := cost(2_000), cost(8_000)
+		locks := slow.Size(400, 2_000)
+		small, large := cost(locks), cost(4*locks)
 		t.Logf("%s: %d and %d bytes", name, small, large)
 		if large > 6*small {
-			t.Errorf("%s: 2,000 locks cost %d bytes, 8,000 cost %d", name, small, large)
+			t.Errorf("%s: %d locks cost %d bytes, four times as many cost %d", name, locks, small, large)
 		}
 	}
 }

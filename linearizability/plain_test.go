@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -226,7 +227,12 @@ func (s *plainSearch) from(st plainState) bool {
 	if !left {
 		return true
 	}
-	key := fmt.Sprint(st.done, st.now, st.holders, st.largest, st.largestOne)
+	state := []int64{int64(st.done), st.now, int64(st.largest), int64(st.largestOne)}
+	for _, h := range st.holders {
+		state = append(state, h.grant)
+	}
+	packed, _ := binary.Append(nil, binary.LittleEndian, state) // cannot fail for []int64
+	key := string(packed)
 	if s.failed[key] || s.budget <= 0 {
 		return false
 	}

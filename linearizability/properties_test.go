@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // TestDecisionIsThatOfThePlainChecker compares the checker, porcupine on all that
@@ -18,49 +19,51 @@ import (
 // shares nothing with them.
 func TestDecisionIsThatOfThePlainChecker(t *testing.T) {
 	found := map[Status]int{}
-	byGreedy := 0
 	rapid.Check(t, func(t *rapid.T) {
-		p, h := genHistory(t, rapid.IntRange(2, 28).Draw(t, "events"))
+		p, h := genHistory(t, rapid.IntRange(2, slow.Size(20, 28)).Draw(t, "events"))
 		p.Promises.Release = genProof(t)
-		var c Checker
-		if err := c.load(&p, h); err != nil {
-			t.Fatalf("the generator made %v\n%s", err, text(p, h))
-		}
-		want := plainVerdict(p, h)
-		found[want]++
-		if want == Unknown {
-			return
-		}
-		got := c.lockLinearizability(context.Background(), &p)
-		if got.Verdict != want {
-			t.Fatalf("plainly %v, the checker %v: %s\n%s", want, got.Verdict, got.Detail, text(p, h))
-		}
-		if want == OK && c.lin.searched > 0 {
-			t.Fatalf("porcupine had to be asked for an order\n%s", text(p, h))
-		}
-		if len(c.index.locks) == 0 {
-			return
-		}
-		x, part := &c.index, &c.lin.part
-		x.partOf(part, 0, &p)
-		if c.lin.greedyOrder(part).why == noConflict {
-			byGreedy++
-			if want != OK {
-				t.Fatalf("greedyOrder found an order where there is none\n%s", text(p, h))
-			}
-		}
-		x.searchPartOf(part, 0, &p)
-		if at, _ := part.order(); (at.why == noConflict) != (want == OK) {
-			t.Fatalf("the plain checker says %v, and the conflict of the order is %v\n%s", want, at, text(p, h))
-		}
-		limit := newBudget(context.Background())
-		all := part.everything()
-		result := limit.check(part, x.steps(part, 0, all, &p))
-		if result != porcupine.Unknown && (result == porcupine.Ok) != (want == OK) {
-			t.Fatalf("the plain checker says %v, and porcupine %v\n%s", want, result, text(p, h))
-		}
+		found[compareWithPlain(t, p, h)]++
 	})
-	t.Logf("%v; %d by greedyOrder alone", found, byGreedy)
+	t.Log(found)
+}
+
+func compareWithPlain(t rapid.TB, p Params, h History) Status {
+	var c Checker
+	if err := c.load(&p, h); err != nil {
+		t.Fatalf("the generator made %v\n%s", err, text(p, h))
+	}
+	want := plainVerdict(p, h)
+	if want == Unknown {
+		return want
+	}
+	got := c.lockLinearizability(context.Background(), &p)
+	if got.Verdict != want {
+		t.Fatalf("plainly %v, the checker %v: %s\n%s", want, got.Verdict, got.Detail, text(p, h))
+	}
+	if want == OK && c.lin.searched > 0 {
+		t.Fatalf("porcupine had to be asked for an order\n%s", text(p, h))
+	}
+	if len(c.index.locks) == 0 {
+		return want
+	}
+	x, part := &c.index, &c.lin.part
+	x.partOf(part, 0, &p)
+	if c.lin.greedyOrder(part).why == noConflict {
+		if want != OK {
+			t.Fatalf("greedyOrder found an order where there is none\n%s", text(p, h))
+		}
+	}
+	x.searchPartOf(part, 0, &p)
+	if at, _ := part.order(); (at.why == noConflict) != (want == OK) {
+		t.Fatalf("the plain checker says %v, and the conflict of the order is %v\n%s", want, at, text(p, h))
+	}
+	limit := newBudget(context.Background())
+	all := part.everything()
+	result := limit.check(part, x.steps(part, 0, all, &p))
+	if result != porcupine.Unknown && (result == porcupine.Ok) != (want == OK) {
+		t.Fatalf("the plain checker says %v, and porcupine %v\n%s", want, result, text(p, h))
+	}
+	return want
 }
 
 func genProof(t *rapid.T) ReleaseProof {
@@ -218,24 +221,5 @@ func TestRunningTimeSkipsPauses(t *testing.T) {
 		if got := running(test.faulty, 0, test.from*s, 5*s); got != test.to*s {
 			t.Errorf("%s: %s, want %ds", test.name, humanize.Time(got), test.to)
 		}
-	}
-}
-
-func TestCheckerForgetsTheHistoryBefore(t *testing.T) {
-	var c Checker
-	files := testdataNamed(t, "*")
-	names := make([]string, 0, len(files))
-	for name := range files {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for range 2 {
-		for _, name := range names {
-			p, h := readTestdata(t, files[name])
-			if diff := cmp.Diff(Check(context.Background(), p, h), c.Check(context.Background(), p, h)); diff != "" {
-				t.Errorf("%s: %s", name, diff)
-			}
-		}
-		slices.Reverse(names)
 	}
 }

@@ -2,18 +2,35 @@ package linearizability
 
 import (
 	"context"
+	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // streamed judges h in parts of the given size.
 func streamed(p Params, h History, size int) (Verdict, Coverage, *Stream) {
 	s := NewStream(p, size)
 	for _, e := range h {
+		if !s.Add(context.Background(), e) {
+			break
+		}
+	}
+	v, c := s.Finish(context.Background())
+	return v, c, s
+}
+
+// eventByEvent checks h in parts that end wherever the time advances.
+func eventByEvent(p Params, h History) (Verdict, Coverage, *Stream) {
+	s := NewStream(p, 100)
+	for _, e := range h {
+		s.size = 1
 		if !s.Add(context.Background(), e) {
 			break
 		}
@@ -62,7 +79,7 @@ func TestAHistoryInPartsIsJudgedAsTheWhole(t *testing.T) {
 }
 
 func TestALongContendedHistoryIsJudgedInParts(t *testing.T) {
-	p, h := contended(5, 20_000, 1)
+	p, h := contended(5, slow.Size(8_000, 20_000), 1)
 	v, c, s := streamed(p, h, 1000)
 	if diff := differs(Check(context.Background(), p, h), v, false); diff != "" || s.parts < 10 {
 		t.Errorf("%d parts: %s %s", s.parts, diff, s.why)
@@ -81,7 +98,7 @@ func TestViolationsAcrossABorderAreFound(t *testing.T) {
 	for name, file := range histories {
 		p, h := readTestdata(t, file)
 		whole := Check(context.Background(), p, h)
-		for size := 1; size < min(len(h), 100); size++ {
+		for size := 1; size < min(len(h), slow.Size(12, 100)); size++ {
 			s := NewStream(p, size)
 			s.most = 1000
 			for _, e := range h {
@@ -104,5 +121,80 @@ func TestViolationsAcrossABorderAreFound(t *testing.T) {
 	t.Logf("gave up %d times, violated %v", gaveUp, found)
 	if len(found) < propertyCount {
 		t.Errorf("only %d of %d properties were violated", len(found), propertyCount)
+	}
+}
+
+// TestContextKeeps checks which events a Stream carries into the next part. Too few hide a
+// violation, and too many exhaust its memory.
+func TestContextKeeps(t *testing.T) {
+	for _, c := range readCases(t, "context") {
+		p, h := script(c.script)
+		var checker Checker
+		if err := checker.load(&p, h); err != nil {
+			t.Fatalf("%s: %v", c.where, err)
+		}
+		var kept []string
+		for _, e := range checker.context(nil, &p, 10) {
+			at := fmt.Sprint(e.At)
+			if !slices.Contains(h, e) {
+				at += "'"
+			}
+			kept = append(kept, at)
+		}
+		got := fmt.Sprint(kept)
+		if !strings.HasSuffix(c.want, "exactly") {
+			got = strings.ReplaceAll(got, "'", "")
+		}
+		if got != strings.TrimSuffix(c.want, " exactly") {
+			t.Errorf("%s: %s\nkeeps %s, want %s", c.where, c.script, got, c.want)
+		}
+	}
+}
+
+func TestContextReach(t *testing.T) {
+	for fields, want := range map[string]int64{
+		"TTL=100 MaxClockDriftPPM=30000 NoticeSlack=7 RoundTrip=5": 2 * (100 + 6 + 7 + 10),
+		"TTL=100 LivenessTTLs=3 Lateness=5":                        2*300 + 20,
+		"TTL=100 CallLimit=400":                                    800,
+	} {
+		if p, _ := script(fields); p.reach() != want {
+			t.Errorf("%s: %d, want %d", fields, p.reach(), want)
+		}
+	}
+}
+
+func TestStreamResults(t *testing.T) {
+	for _, c := range readCases(t, "stream") {
+		v, _, s := eventByEvent(script(c.script))
+		_, sample := s.Sample()
+		name, want, _ := strings.Cut(c.want, ": ")
+		got, _ := v.Property(name)
+		if !describes(want, got, sample) || got.Class == "" {
+			t.Errorf("%s: want %s\n got %+v", c.where, want, got)
+		}
+	}
+}
+
+func TestStreamGivesUp(t *testing.T) {
+	for _, c := range []struct {
+		step  int64 // between acquires that never return
+		added int
+		why   string
+	}{
+		{0, 2 * mostParts, "undecided after 16 events: too many events have the same time"},
+		{1, mostParts, "undecided after 8 events: more than 4 events up to 7ns depend on each other"},
+	} {
+		s, n := NewStream(Params{TTL: 10, LivenessTTLs: 1, End: 900}, 1), 0
+		for n < 100 && s.Add(t.Context(), Event{At: c.step * int64(n), Process: n, Op: OpAcquire, Phase: Invoke, Lock: "a"}) {
+			n++
+		}
+		if v, _ := s.Finish(t.Context()); n != c.added || v.Verdict != Unknown || !strings.HasPrefix(v.Properties[0].Detail, c.why) {
+			t.Errorf("%v after %d events: %s", v.Verdict, n, v.Properties[0].Detail)
+		}
+	}
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	if s := NewStream(Params{}, 0); s.size != 262_144 || s.Add(cancelled, Event{Op: OpCrash, Phase: Info}) {
+		t.Errorf("parts of %d events, or it continues after the context ended", s.size)
 	}
 }

@@ -1,0 +1,173 @@
+package linearizability
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// tableCase is a history of testdata/cases, which has a README, and the result expected for it.
+type tableCase struct {
+	where, script, want string
+	// previous is the script of the alternative before this one, or else this script.
+	previous string
+}
+
+var alternatives = regexp.MustCompile(`\{[^}]*\}`)
+
+func readCases(t *testing.T, name string) []tableCase {
+	t.Helper()
+	file := filepath.Join("testdata", "cases", name+".txt")
+	content, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all []tableCase
+	given, row, n := "", "", 0
+	expand := func(n int) string {
+		return given + ";" + alternatives.ReplaceAllStringFunc(row, func(s string) string { return strings.Split(s[1:len(s)-1], "|")[n] })
+	}
+	for i, line := range strings.Split(string(content), "\n") {
+		switch {
+		case strings.TrimSpace(line) == "" || line[0] == '#':
+		case strings.HasPrefix(line, "given "):
+			given = strings.TrimPrefix(line, "given ")
+		case line[0] != '\t':
+			row, n = line, 0
+		default:
+			all = append(all, tableCase{fmt.Sprintf("%s:%d", file, i+1), expand(n), strings.TrimSpace(line), expand(max(0, n-1))})
+			n++
+		}
+	}
+	return all
+}
+
+// eachCase runs check on the cases of every property.
+func eachCase(t *testing.T, check func(t *testing.T, property int, c tableCase)) {
+	for i, of := range properties {
+		t.Run(of.name, func(t *testing.T) {
+			for _, c := range readCases(t, of.name) {
+				check(t, i, c)
+			}
+		})
+	}
+}
+
+// resultText returns the status with the evidence, and the witness, as the tables write them.
+func resultText(p Property, h History) (status, witness string) {
+	status = fmt.Sprint(p.Verdict, " ", p.Checked)
+	for _, reason := range slices.Sorted(maps.Keys(p.Exempted)) {
+		status += fmt.Sprintf(" %s=%d", reason, p.Exempted[reason])
+	}
+	var times []int64
+	for _, at := range p.Events {
+		times = append(times, h[at].At)
+	}
+	return status, fmt.Sprintf("@%d +%d x%d %v", p.At, p.Size, p.Count, times)
+}
+
+// describes reports whether a result in a table is that of p.
+func describes(result string, p Property, h History) bool {
+	status, witness := resultText(p, h)
+	want := strings.Split(result, " | ")
+	ok := p.Detail != "" && (want[0] == status || want[0] == p.Verdict.String())
+	for _, part := range want[1:] {
+		ok = ok && (part == witness || strings.Contains(p.Detail+"$", part))
+	}
+	return ok
+}
+
+var oneOfSeveral = regexp.MustCompile(`\(the \w+ of (\d+)\)$`)
+
+func TestCases(t *testing.T) {
+	eachCase(t, func(t *testing.T, property int, c tableCase) {
+		p, h := script(c.script)
+		v := Check(t.Context(), p, h)
+		got := v.Properties[property]
+		ok := v.Malformed == "" && describes(c.want, got, h)
+		if got.Verdict == Violation {
+			n := oneOfSeveral.FindStringSubmatch(got.Detail)
+			ok = ok && got.Lock == cmp.Or(h[got.Events[0]].Lock, h[got.Events[len(got.Events)-1]].Lock) &&
+				(n == nil || got.Count > 1 && n[1] == fmt.Sprint(got.Count))
+		}
+		if !ok {
+			status, witness := resultText(got, h)
+			t.Errorf("%s: %s\nwant %s\n got %s | %s | %s (lock %q)", c.where, c.script, c.want, status, witness, got.Detail, got.Lock)
+		}
+	})
+}
+
+// elsewhere returns h with other locks and clients.
+func elsewhere(h History) History {
+	const clients = 10
+	h = slices.Clone(h)
+	for i := range h {
+		e := &h[i]
+		if e.Client += clients; e.Holder > 0 {
+			e.Holder += clients
+		}
+		if e.Lock != "" {
+			e.Lock += "'"
+		}
+	}
+	return h
+}
+
+// TestLocksAreIndependent checks two cases in one history, on different locks: the results add up.
+func TestLocksAreIndependent(t *testing.T) {
+	eachCase(t, func(t *testing.T, property int, c tableCase) {
+		p, one := script(c.script)
+		_, other := script(c.previous)
+		p.End, p.Faulty, p.Disturbed = 900, nil, nil
+		a, b := Check(t.Context(), p, one).Properties[property], Check(t.Context(), p, other).Properties[property]
+		if a.Verdict == Unknown || b.Verdict == Unknown || a.Name == RenewalOff {
+			return // these depend on whether any lock in the history shows something
+		}
+		for _, h := range []History{appendAt(one, elsewhere(other), 0), appendAt(elsewhere(other), one, 0)} {
+			got := Check(t.Context(), p, h).Properties[property]
+			ok := got.Verdict == Worst(a.Verdict, b.Verdict) && got.Count == a.Count+b.Count
+			if got.Verdict != Violation { // else the checker may have stopped early
+				ok = ok && reflect.DeepEqual(got.Evidence, a.Plus(b.Evidence))
+			} else if a.Verdict != b.Verdict {
+				ok = ok && got.At == a.At+b.At && got.Size == a.Size+b.Size && strings.TrimSuffix(got.Lock, "'") == a.Lock+b.Lock
+			}
+			if !ok {
+				t.Errorf("%s: together %+v\napart %+v\n  and %+v", c.where, got, a, b)
+			}
+		}
+	})
+}
+
+func TestCheckerReuse(t *testing.T) {
+	var reused Checker
+	eachCase(t, func(t *testing.T, _ int, c tableCase) {
+		p, h := script(c.script)
+		if got, want := reused.Check(t.Context(), p, h), Check(t.Context(), p, h); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s:\n got %+v\nwant %+v", c.where, got, want)
+		}
+	})
+}
+
+// TestCasesInParts cuts each case after every event.
+func TestCasesInParts(t *testing.T) {
+	eachCase(t, func(t *testing.T, _ int, c tableCase) {
+		p, h := script(c.script)
+		if slices.ContainsFunc(h, func(e Event) bool { return e.Op == OpTamper || e.Op == OpLost && e.Since != 0 }) {
+			return // these excuse earlier events, but a Stream does not take a violation back
+		}
+		v, coverage, s := eventByEvent(p, h)
+		if diff := differs(Check(t.Context(), p, h), v, s.why != ""); diff != "" {
+			t.Errorf("%s: %s\n%s", c.where, c.script, diff)
+		}
+		if want := CoverageOf(p, h).counts(); s.why == "" && !reflect.DeepEqual(coverage, want) {
+			t.Errorf("%s: coverage %+v, want %+v", c.where, coverage, want)
+		}
+	})
+}

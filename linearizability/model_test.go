@@ -1,0 +1,35 @@
+package linearizability
+
+import "testing"
+
+func TestModelSteps(t *testing.T) {
+	const big = 0x01020304 // uses every byte of a reader's key
+	state := lockState{writer: -1}
+	for _, c := range []struct {
+		step        step
+		text, after string // after is "" if the step is impossible
+	}{
+		{step{kind: stepNamed}, "c0 is in the way", ""},
+		{step{kind: stepTake, client: 1, token: 1}, "c1 acquire -> token 1", "held by c1, token 1"},
+		{step{kind: stepTake, holder: 1, mode: Shared}, "c0 (shared) acquire", ""},
+		{step{kind: stepRelease, client: 1, token: 1}, "c1 release", "free, token 1"},
+		{step{kind: stepRelease, client: 1}, "c1 release", ""},
+		{step{kind: stepTake, holder: 1, token: 1}, "c0 acquire -> token 1", ""},
+		{step{kind: stepTake, holder: big, client: big, mode: Shared}, "c16909060 (shared) acquire", "read by c16909060, token 2"},
+		{step{kind: stepMaybeTake, holder: 2, client: 2, mode: Shared}, "c2 (shared) acquire?", "read by c2 c16909060, token 2"},
+		{step{kind: stepTake, holder: 3, client: 3, mode: Shared}, "c3 (shared) acquire", "read by c2 c3 c16909060, token 2"},
+		{step{kind: stepTake, holder: 4}, "c0 acquire", ""},
+		{step{kind: stepGone, holder: big}, "c0 is gone", ""},
+		{step{kind: stepEnd, holder: 3}, "c0 may end", "read by c2 c16909060, token 2"},
+		{step{kind: stepNamed, client: big}, "c16909060 is in the way", "read by c2 c16909060, token 2"},
+		{step{kind: stepHeld, holder: 3}, "c0 renew", ""},
+	} {
+		after := ""
+		if next, ok := state.apply(&c.step, true); ok {
+			state, after = next, next.String()
+		}
+		if c.step.String() != c.text || after != c.after {
+			t.Fatalf("%v leads to %q, want %s and %q", &c.step, after, c.text, c.after)
+		}
+	}
+}

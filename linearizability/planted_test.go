@@ -1,0 +1,228 @@
+package linearizability
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/internal/slow"
+)
+
+// A passing history is a row of slots. A violation is planted at the start of a slot, or after
+// the last one:
+//
+//	0            500             1000                  1890  2000
+//	| violation  |  a good round |  calls in doubt        |    | next slot
+//
+// The ttl is 100, so calls in doubt come as close to the next slot as they can without excusing
+// what happens in it.
+const slotLength = 2000
+
+// planting is a passing history, in pieces, and the violations to plant in it.
+type planting struct {
+	params Params
+	slots  []History
+	plants []plant
+}
+
+// plant is a violation, with times that count from the start of its slot.
+type plant struct {
+	name, property string
+	// bare ends with the event that violates the property. whole also frees the lock, and noisy
+	// adds unrelated calls.
+	bare, whole, noisy History
+}
+
+// safetyPromises returns every valid combination of the promises that safety depends on.
+func safetyPromises() []Promises {
+	var all []Promises
+	for bits := range 1 << 5 {
+		for _, lease := range []time.Duration{0, 100, Forever} {
+			for proof := range ReleaseProvesHeld + 1 {
+				p := Promises{ShortestLease: lease, Release: proof, Holders: 1 + bits&1, ShortestBelief: time.Duration(bits & 2 * 45),
+					NoRetake: bits&4 != 0, Tokens: bits&8 != 0, FencedOnly: bits&16 != 0}
+				if p.check() == nil {
+					all = append(all, p)
+				}
+			}
+		}
+	}
+	return all
+}
+
+func oneOf(t *rapid.T, choices ...string) string { return rapid.SampledFrom(choices).Draw(t, "choice") }
+
+func events(format string, args ...any) History {
+	_, h := script(fmt.Sprintf(format, args...))
+	return h
+}
+
+// genPlanting adds a random subset of the other promises to the given ones.
+func genPlanting(t *rapid.T, promises Promises) planting {
+	g := planting{params: Params{TTL: 100, LivenessTTLs: 3, NoticeSlack: 5, Promises: promises}}
+	for _, promise := range strings.Fields(`EndIsFinal LossNotice KeepsTrying GrantsFree RenewalOff Exact CallLimit=50
+		RenewEvery=50 WaitGrants=2 FairAfter=20 HandOff=50 TasksEnd=50 Requests.Acquire=2`) {
+		if rapid.Bool().Draw(t, promise) {
+			setField(promise, &g.params.Promises)
+		}
+	}
+	fill, drain := "", "" // all permits but one
+	if promises.Holders > 1 {
+		fill, drain = "acquire c2 0-1;", "; release c2 150-151"
+	}
+	for range rapid.IntRange(1, 3).Draw(t, "slots") {
+		a, b := oneOf(t, "c0", "c1"), oneOf(t, "c3", "c4")
+		round := events(fill+"acquire %[1]s 2-3; acquire %[2]s 4-14; renew %[1]s 5-6; release %[1]s 10-11; release %[2]s 20-21"+drain, a, b)
+		slot := appendAt(nil, round, 500)
+		for _, at := range []int64{1000, 1880} {
+			slot = appendAt(slot, genNoise(t, oneOf(t, "c0", "c1", "c3"), "a", true), at)
+		}
+		g.slots = append(g.slots, slot)
+	}
+	add := func(name, property, violation, cleanup string) {
+		p := plant{name: name, property: property, bare: events("%s", violation), whole: events("%s;%s", violation, cleanup)}
+		// During the violation: any client on another lock, and a bystander on the same lock.
+		p.noisy = appendAt(p.whole, genNoise(t, oneOf(t, "c0", "c1"), "b", false), rapid.Int64Range(6, 100).Draw(t, "at"))
+		p.noisy = appendAt(p.noisy, genNoise(t, "c5", "a", false), rapid.Int64Range(0, 100).Draw(t, "at"))
+		g.plants = append(g.plants, p)
+	}
+	intruder := "acquire c1 8-" + oneOf(t, "8", "50", "99") + oneOf(t, "", " shared", " Try")
+	leave := oneOf(t, "release c1 99-100", "release c1 120-121 info", "crash c1 120") + drain
+	add("second holder", MutualExclusion, fill+"acquire c0 0-2;"+intruder, oneOf(t, "release c0 100-101;", "expire c0 100;", "crash c0 130;")+leave)
+	if promises.ShortestLease > 0 {
+		unaware := oneOf(t, "", "lost c0 5;", "expire c0 5;", "crash c0 5;", "renew c0 4-5 info;", "release c0 4-5 info Until=-1;")
+		add("steal", LockLinearizability, fill+"acquire c0 0-2;"+unaware+intruder, "crash c0 130;"+leave)
+	}
+	if promises.Tokens {
+		add("falling token", TokenOrder, "acquire c0 0-2 Token=2; release c0 3-4;"+intruder+oneOf(t, " Token=1", " Token=2"), "release c1 99-100")
+	}
+	add("waiter never served", Liveness, oneOf(t, "acquire c0 0-301 fail; give-up c0 301", "acquire c0 0-301 info", "acquire c0 0-; crash c0 301",
+		"acquire c0 0-; acquire c1 300-301", "acquire c0 0-; inspect c1 301-", "acquire c0 0-1 fail Try; acquire c0 150-151 fail Try; acquire c0 300-301 fail Try"),
+		"crash c0 302; crash c1 302")
+	if g.params.Promises.WaitGrants > 0 {
+		add("waiter always passed", Starvation, "acquire c0 0-; acquire c1 1-2; release c1 3-4; acquire c1 5-6; release c1 7-8; acquire c1 9-10", "release c1 11-12; crash c0 130")
+	}
+	return g
+}
+
+// genNoise returns a call of 10 ns that is cancelled or has an unknown outcome. If the lock and
+// the client are idle, it may also crash, be granted, or be a change from outside.
+func genNoise(t *rapid.T, client, lock string, idle bool) History {
+	choices := []string{"acquire C 0-10 info L; give-up C 5", "acquire C 0-10 fail L; give-up C 5", "acquire C 0-10 info Try Until=10 L", "inspect C 0-10 info L", ""}
+	if idle || lock != "a" {
+		choices = append(choices, "acquire C 0-1 L; release C 2-10 info", "acquire C 0-1 L; renew C 2-3 info; release C 4-10", "tamper C 10 L")
+	}
+	if idle {
+		choices = append(choices, "acquire C 0- L; crash C 10", "acquire C 0-10 info L; close C 5-10")
+	}
+	return events("%s", strings.NewReplacer("C", client, "L", "Lock="+lock).Replace(oneOf(t, choices...)))
+}
+
+// appendAt returns h merged with more, which is delayed and gets new processes and grants and
+// greater tokens.
+func appendAt(h, more History, delay int64) History {
+	var top Event
+	for _, e := range h {
+		top.Process, top.Grant, top.Token = max(top.Process, e.Process+1), max(top.Grant, e.Grant), max(top.Token, e.Token)
+	}
+	raise := func(n *int64, by int64) {
+		if *n > 0 {
+			*n += by
+		}
+	}
+	all := slices.Concat(h, more)
+	for i := len(h); i < len(all); i++ {
+		e := &all[i]
+		e.At, e.Process = e.At+delay, e.Process+top.Process
+		raise(&e.Grant, top.Grant)
+		raise(&e.Since, delay)
+		raise(&e.Until, delay)
+		if e.Token > 0 && delay > 0 {
+			e.Token += top.Token
+		}
+	}
+	return byTime(all)
+}
+
+// with returns the history with a violation before the given slot.
+func (g planting) with(violation History, slot int) History {
+	var h History
+	for i := range len(g.slots) + 1 {
+		if i == slot {
+			h = appendAt(h, violation, int64(i)*slotLength)
+		}
+		if i < len(g.slots) {
+			h = appendAt(h, g.slots[i], int64(i)*slotLength+1)
+		}
+	}
+	return h
+}
+
+func (g planting) verify(t rapid.TB) {
+	var c Checker
+	p := g.params
+	if v := c.Check(context.Background(), p, g.with(nil, 0)); v.Verdict != OK {
+		t.Fatalf("without a violation: %v %v %s\n%s", v.Verdict, violations(v), v.Malformed, text(p, g.with(nil, 0)))
+	}
+	for _, plant := range g.plants {
+		for slot := range len(g.slots) + 1 {
+			quiet := plant.whole
+			if slot == len(g.slots) {
+				quiet = plant.bare
+			}
+			for _, violation := range []History{quiet, plant.noisy} {
+				h := g.with(violation, slot)
+				v := c.Check(context.Background(), p, h)
+				got, _ := v.Property(plant.property)
+				// Only such a lock permits a second holder at any time.
+				permitted := plant.property == MutualExclusion && p.Promises.FencedOnly && p.Promises.ShortestLease == 0
+				// A stall may begin with an unrelated request just before the slot.
+				if got.Verdict != Violation || (got.At+got.Size)/slotLength != int64(slot) && got.At/slotLength != int64(slot) || v.Verdict != Violation && !permitted {
+					t.Fatalf("%s before slot %d: verdict %v, %+v\n%s", plant.name, slot, v.Verdict, got, text(p, h))
+				}
+			}
+		}
+	}
+}
+
+func TestPlantedViolations(t *testing.T) {
+	promises := rapid.SampledFrom(safetyPromises())
+	rapid.Check(t, func(t *rapid.T) { genPlanting(t, promises.Draw(t, "promises")).verify(t) })
+}
+
+func TestPlantedViolationsUnderAllSafetyPromises(t *testing.T) {
+	all := safetyPromises()
+	for seed := range len(all) * slow.Size(1, 10) {
+		rapid.Custom(func(t *rapid.T) planting { return genPlanting(t, all[seed%len(all)]) }).Example(seed).verify(t)
+	}
+}
+
+// TestUnrelatedEventsKeepViolations adds to a random history calls on another lock at any time,
+// and calls on the same lock after it.
+func TestUnrelatedEventsKeepViolations(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		p, h := genRetakes(t, rapid.IntRange(2, 30).Draw(t, "events"))
+		h = withMore(t, h)
+		p.NoticeSlack, p.LivenessTTLs = time.Second, 1
+		p.Promises, _ = genPromises(t, p.Promises)
+		end, more := h[len(h)-1].At, h
+		for range 3 {
+			client := oneOf(t, "c0", "c1", "c2")
+			more = appendAt(more, genNoise(t, client, "b", false), 1+rapid.Int64Range(0, end/genTick).Draw(t, "at")*genTick)
+			// A change from outside is not unrelated: it may explain earlier answers.
+			later := slices.DeleteFunc(genNoise(t, client, "a", true), func(e Event) bool { return e.Op == OpTamper })
+			more = appendAt(more, later, more[len(more)-1].At+genTick)
+		}
+		before, after := Check(context.Background(), p, h), Check(context.Background(), p, more)
+		for i, was := range before.Properties {
+			if now := after.Properties[i]; was.Verdict == Violation && now.Verdict != Violation {
+				t.Fatalf("%s: %s\nbecame %v: %s\n%s", was.Name, was.Detail, now.Verdict, now.Detail, text(p, more))
+			}
+		}
+	})
+}
