@@ -44,6 +44,10 @@ func (r *run) disturbed(p *linearizability.Params, plan fault.Plan, strikes []si
 			p.Disturbed = append(p.Disturbed, linearizability.Interval{Client: -1, From: stall.From, To: stall.To})
 		}
 	}
+	if len(p.Disturbed) == 0 {
+		// An empty list would mean that all clients were disturbed until HealAt.
+		p.Disturbed = []linearizability.Interval{{Client: -1}}
+	}
 	slices.SortStableFunc(p.Disturbed, func(a, b linearizability.Interval) int { return int(a.From - b.From) })
 }
 
