@@ -145,7 +145,7 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 		if (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
-		s.Properties = []linearizability.Property{{Verdict: linearizability.OK}}
+		s.Properties = []linearizability.Property{{Class: linearizability.Safety, Verdict: linearizability.OK}}
 		s.conclude()
 		if (s.Verdict == linearizability.OK) != (c.want == "") {
 			t.Errorf("%s: verdict %s", name, s.Verdict)
@@ -155,7 +155,7 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 
 func TestTheVerdictOfASummary(t *testing.T) {
 	property := func(v linearizability.Status, informational bool) linearizability.Property {
-		return linearizability.Property{Verdict: v, Informational: informational}
+		return linearizability.Property{Class: linearizability.Safety, Verdict: v, Informational: informational}
 	}
 	for name, c := range map[string]struct {
 		properties []linearizability.Property

@@ -93,7 +93,7 @@ func TestHistoriesAreReadInEachOfTheirForms(t *testing.T) {
 		{[]string{"history.edn"}, exitViolation, "mutual-exclusion"},
 		{[]string{"history.edn.gz"}, exitViolation, "lock-linearizability"},
 		{[]string{"history.edn", "--set", "promises.shortest_lease=10s"}, exitViolation, "mutual-exclusion"},
-		{[]string{"ours.jsonl.gz"}, exitOK, "recorded history"},
+		{[]string{"ours.jsonl.gz"}, exitUnknown, "proves nothing"},
 		{[]string{"cut.edn.gz"}, exitCannotRun, "cut.edn.gz"},
 		{[]string{"history.edn", "--set", "ttl"}, exitCannotRun, "NAME=VALUE"},
 		{[]string{"history.edn", "--set", "ttl=soon"}, exitCannotRun, "--set ttl=soon"},
