@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
 	lin "github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -62,6 +63,7 @@ func TestCauseIsEstablished(t *testing.T) {
 
 // These locks release only their own record.
 func TestCauseSparesConditionalReleases(t *testing.T) {
+	slow.Test(t)
 	for subject, faults := range map[string]string{"dynamolock": "suspend", "lockgate-2020": "process"} {
 		if got := causes(t, subject, faults, 30); len(got) == 0 || slices.Contains(got, causeOldRelease) {
 			t.Errorf("%s: %q", subject, got)

@@ -61,8 +61,8 @@ func ExampleMatrix() {
 	}
 	for _, s := range sweeps {
 		for _, b := range s.Broken {
-			fmt.Printf("%s breaks %s, first with seed %d\n", s.Subject.Name, b.Name, b.First)
+			fmt.Printf("%s breaks %s\n", s.Subject.Name, b.Name)
 		}
 	}
-	// Output: doclock breaks mutual-exclusion, first with seed 2
+	// Output: doclock breaks mutual-exclusion
 }

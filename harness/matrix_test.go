@@ -68,7 +68,7 @@ func TestFaultsBeyondThePromisesAreMarkedInAMatrix(t *testing.T) {
 func TestAMatrixKeepsASmallScenarioOfEachFailure(t *testing.T) {
 	slow.Test(t)
 	m := Matrix{
-		Subjects: []subjects.Subject{subjects.Reference()}, Faults: []string{"network,lost-write"}, First: 1, Seeds: 2, Workers: 1, Shrink: 40,
+		Subjects: []subjects.Subject{lockOf(t, Scenario{Subject: "takeover-blind"})}, Faults: []string{"network"}, First: 1, Seeds: 2, Workers: 1, Shrink: 40,
 	}
 	var told []int
 	m.Shrunk = func(done, all int) { told = append(told, done, all) }
@@ -77,11 +77,11 @@ func TestAMatrixKeepsASmallScenarioOfEachFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := sweeps[0]
-	if n := len(s.Broken); n < 2 || len(s.Small) != n || len(told) != 2*n || told[2*n-2] != n {
-		t.Fatalf("%d properties are broken, %d scenarios, progress %v", len(s.Broken), len(s.Small), told)
+	if n := len(s.Broken); n < 2 || len(told) != 2*n || told[2*n-2] != n {
+		t.Fatalf("%d properties are broken, progress %v", len(s.Broken), told)
 	}
-	for i, b := range s.Broken {
-		first, small := draw(t, s.Base, b.First), s.Small[i]
+	for _, b := range s.Broken {
+		first, small := draw(t, s.Base, b.First), *b.Small
 		if p, _ := simulated(t, small).Verdict.Property(b.Name); p.Verdict != linearizability.Violation {
 			t.Errorf("the scenario for %s does not violate it: %s", b.Name, p.Verdict)
 		}
@@ -144,5 +144,45 @@ func TestAnInterruptedMatrixIsAnError(t *testing.T) {
 	m.Progress = func(int) { cancel() }
 	if sweeps, err := m.Run(ctx); !errors.Is(err, context.Canceled) || sweeps != nil {
 		t.Errorf("%d sweeps, %v", len(sweeps), err)
+	}
+}
+
+func matrixRow(t *testing.T, subject subjects.Subject, seeds int, faults ...string) []MatrixSweep {
+	t.Helper()
+	row, err := Matrix{Subjects: []subjects.Subject{subject}, Faults: faults, First: 1, Seeds: seeds}.Run(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return row
+}
+
+func TestMatrixProvokesTakeovers(t *testing.T) {
+	slow.Test(t)
+	for _, subject := range subjects.All() {
+		if subject.Mutant {
+			continue
+		}
+		if s := matrixRow(t, subject, 3, "clock-rate")[0]; s.Coverage.Takeovers == 0 || s.Vacuous != "" {
+			t.Errorf("%s: %d takeovers, vacuous %q", subject.Name, s.Coverage.Takeovers, s.Vacuous)
+		}
+	}
+}
+
+func TestMatrixRunsKnownRaces(t *testing.T) {
+	row := matrixRow(t, subjects.LeaderElection(), 2, "clock", "network")
+	if len(row[0].Broken) != 0 || len(row[1].Broken) != 1 || row[1].Broken[0].Race == "" {
+		t.Fatalf("clock breaks %d properties, network %d", len(row[0].Broken), len(row[1].Broken))
+	}
+	if r := simulated(t, row[1].Broken[0].Scenario); r.Verdict.Verdict != linearizability.Violation || !r.Seeded {
+		t.Errorf("its scenario is %s, seeded %v", r.Verdict.Verdict, r.Seeded)
+	}
+}
+
+// natslock reads no wall clock, but a pause lets its record expire.
+func TestMatrixMasksRaceWithoutFaults(t *testing.T) {
+	for _, s := range matrixRow(t, subjects.NATSLock(), 15, "clock-jump", "none", "pause") {
+		if len(s.Broken) != 1 || s.Broken[0].Masked != (s.Faults == "clock-jump") {
+			t.Errorf("%s: %+v", s.Faults, s.Broken)
+		}
 	}
 }

@@ -69,10 +69,11 @@ func natsGetPut() Repro {
 		Name:    "nats-get-put",
 		Subject: subjects.NATSLock(),
 		Cause:   causeOverwritten,
-		Summary: "natslock: two clients both Get no holder, and both Put themselves as the holder",
+		Summary: "natslock v0.1.1: two clients both Get no holder, and both Put themselves as the holder",
 		Sim:     sim, Live: live,
 		Explain: "Both clients read before either had written. Put names no revision, so the second overwrote the\n" +
-			"first, and each was told that it leads. Create and Update(revision) would have refused the second.",
+			"first, and each was told that it leads. Create and Update(revision) would have refused the second.\n" +
+			"The library's README warns of this race.",
 	}
 }
 

@@ -195,6 +195,13 @@ func (s Scenario) WithDefaults() Scenario {
 	return s
 }
 
+// WithLongHolds returns s with holds of up to three leases, so that a fault which outlasts a lease
+// is likely to hit a client that still holds the lock. Call it after WithDefaults.
+func (s Scenario) WithLongHolds() Scenario {
+	s.Workload.HoldMax = 3 * s.TTL
+	return s
+}
+
 // busy makes more happen in a run that takes real time: shorter turns, more crashes.
 func (w *Workload) busy(ttl time.Duration) {
 	w.HoldMax, w.ThinkMax = Duration(ttl/2), Duration(ttl/2)

@@ -2,48 +2,59 @@ package harness
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/linearizability"
 )
 
 // enoughSeeds is the number of simulated runs from which on a sweep must have covered everything.
-// Fewer need not, for example a single replayed seed.
+// Fewer need only contention and a takeover.
 const enoughSeeds = 50
 
 // vacuous says why a summary without a violation proves nothing, or returns "".
 func vacuous(s *Summary) string {
-	c := s.Coverage
+	c, simulated := s.Coverage, s.Base.Backend == BackendSim
 	if c.Grants == 0 {
 		return "the lock was never granted"
 	}
-	if s.Base.Backend == BackendSim && s.Seeds < enoughSeeds {
-		return ""
+	if simulated && s.Seeds == 1 {
+		return "" // a replay claims nothing about other runs
 	}
 	if s.Base.Clients > 1 && c.Contended == 0 {
 		return "no two clients ever requested the lock at the same time"
 	}
-	if s.Sample == nil || !s.Sample.Params.Promises.RenewalOff {
-		return ""
+	var promises linearizability.Promises
+	if s.Sample != nil {
+		promises = s.Sample.Params.Promises
 	}
-	told, taken := c.Lost, c.Takeovers
-	if !s.Sample.Params.Promises.LossNotice {
-		told = 1 // a lock that tells nobody has nothing to cover
-	}
-	if s.Sample.Params.Promises.Holders > 1 {
-		taken = 1 // they are not counted, as nobody knows which place a client has taken
-	}
+	abandons := promises.RenewalOff && s.Base.Workload.Abandon > 0
+	endsLeases := s.Seeds > 1 && (s.Base.Workload.Die > 0 || slices.ContainsFunc(s.Base.Kinds, stopsRenewals))
+	enough := !simulated || s.Seeds >= enoughSeeds
 	for _, need := range []struct {
-		what  string
-		count int
-	}{{"lease expired", c.Expired}, {"lock was taken over", taken}, {"holder was told of a loss", told}} {
-		if need.count == 0 && s.Base.Workload.Abandon > 0 {
+		what    string
+		missing bool
+	}{
+		{"lease expired", enough && abandons && c.Expired == 0},
+		{"lock was taken over", (abandons || endsLeases) && c.Takeovers == 0},
+		{"holder was told of a loss", enough && abandons && promises.LossNotice && c.Lost == 0},
+		{"request went unanswered", enough && simulated && losesReplies(s.Base.Kinds) && s.Counters.Indefinite == 0},
+	} {
+		if need.missing {
 			return fmt.Sprintf("no %s in %d runs", need.what, s.Seeds)
 		}
 	}
-	if s.Base.Backend == BackendSim && losesReplies(s.Base.Kinds) && s.Counters.Indefinite == 0 {
-		return fmt.Sprintf("no request went unanswered in %d runs", s.Seeds)
-	}
 	return ""
+}
+
+// stopsRenewals reports whether a kind of fault is meant to keep a holder from renewing its lease.
+func stopsRenewals(k fault.Kind) bool {
+	switch k {
+	case fault.Partition, fault.PartitionRequests, fault.Hold, fault.Pause, fault.Suspend, fault.Crash,
+		fault.StoreDown, fault.AimedPause, fault.AimedCrash, fault.AimedPartition:
+		return true
+	}
+	return false
 }
 
 // losesReplies reports whether one of kinds can cause unanswered requests.

@@ -127,7 +127,15 @@ func (s *settings) base(t *testing.T, subject subjects.Subject, word string) har
 	for _, change := range s.change {
 		change(&base)
 	}
-	return base.WithDefaults()
+	untouched := base.Workload == (harness.Workload{})
+	base = base.WithDefaults()
+	if untouched && !subject.Promised(subjects.Settings{TTL: base.TTL.D()}).RenewalOff {
+		base = base.WithLongHolds() // only faults can end its leases
+	}
+	if len(base.Plan) > 0 {
+		base.Kinds = base.Plan.Kinds()
+	}
+	return base
 }
 
 // amount returns how much a subtest runs: usual is the default number of seeds.

@@ -2,6 +2,7 @@ package report
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lockproof/lockproof/harness"
@@ -30,10 +31,12 @@ type MatrixFaults struct {
 
 // MatrixLock is a row. It has a cell for each column.
 type MatrixLock struct {
-	Name    string       `json:"name"`
-	Summary string       `json:"summary"`
-	Source  string       `json:"source"`
-	Cells   []MatrixCell `json:"cells"`
+	Name    string `json:"name"`
+	Summary string `json:"summary"`
+	Source  string `json:"source"`
+	// Documented is as in subjects.Subject.
+	Documented string       `json:"documented,omitempty"`
+	Cells      []MatrixCell `json:"cells"`
 }
 
 // MatrixCell is the result of one lock under some kinds of faults.
@@ -50,6 +53,11 @@ type MatrixProperty struct {
 	Name    string     `json:"name"`
 	Class   lin.Class  `json:"class"`
 	Verdict lin.Status `json:"verdict"`
+	// Checked is how often it had the chance to fail, in all seeds. If it never had, the verdict is n/a.
+	Checked int `json:"checked,omitempty"`
+	// Race and Masked are as in harness.MatrixFailure.
+	Race   string `json:"known_race,omitempty"`
+	Masked bool   `json:"masked,omitempty"`
 	// Failed is the number of seeds that violated it. The others are about the first of them.
 	Failed    int    `json:"failed,omitempty"`
 	FirstSeed uint64 `json:"first_failed_seed,omitempty"`
@@ -69,7 +77,7 @@ func NewMatrix(first uint64, dir string, sweeps []harness.MatrixSweep) *Matrix {
 			m.Faults = append(m.Faults, column)
 		}
 		if n := len(m.Locks); n == 0 || m.Locks[n-1].Name != s.Subject.Name {
-			m.Locks = append(m.Locks, MatrixLock{Name: s.Subject.Name, Summary: s.Subject.Summary, Source: s.Subject.Source})
+			m.Locks = append(m.Locks, MatrixLock{Name: s.Subject.Name, Summary: s.Subject.Summary, Source: s.Subject.Source, Documented: s.Subject.Documented})
 		}
 		l := &m.Locks[len(m.Locks)-1]
 		l.Cells = append(l.Cells, matrixCell(s, dir))
@@ -80,22 +88,21 @@ func NewMatrix(first uint64, dir string, sweeps []harness.MatrixSweep) *Matrix {
 func matrixCell(s harness.MatrixSweep, dir string) MatrixCell {
 	cell := MatrixCell{Vacuous: s.Vacuous, Coverage: &s.Coverage}
 	for _, p := range s.Properties {
-		if p.Informational || p.Verdict == lin.NotApplicable {
+		if p.Informational || !p.Promised() {
 			continue
 		}
-		shown := MatrixProperty{Name: p.Name, Class: p.Class, Verdict: p.Verdict}
+		shown := MatrixProperty{Name: p.Name, Class: p.Class, Verdict: p.Verdict, Checked: p.Checked}
 		if s.Vacuous != "" && p.Verdict == lin.OK {
 			shown.Verdict = lin.Unknown
 		}
-		for i, b := range s.Broken {
+		for _, b := range s.Broken {
 			if b.Name != p.Name {
 				continue
 			}
-			again := s.Base
-			again.Seed = b.First
-			shown.Failed, shown.FirstSeed, shown.Detail, shown.Replay = b.Seeds, b.First, b.Detail, ReplayLine(again)
-			if i < len(s.Small) {
-				shown.Small = newMatrixScenario(s, b.Name, s.Small[i], dir)
+			shown.Verdict, shown.Race, shown.Masked = lin.Violation, b.Race, b.Masked
+			shown.Failed, shown.FirstSeed, shown.Detail, shown.Replay = b.Seeds, b.First, b.Detail, ReplayLine(b.Scenario)
+			if b.Small != nil {
+				shown.Small = newMatrixScenario(s, b.Name, *b.Small, dir)
 			}
 		}
 		cell.Properties = append(cell.Properties, shown)
@@ -110,7 +117,7 @@ func (m *Matrix) Verdict(lock string, class lin.Class) lin.Status {
 	for _, l := range m.Locks {
 		for i, c := range l.Cells {
 			if l.Name == lock && !m.Faults[i].Beyond {
-				worst = lin.Worst(worst, c.of(class).Verdict)
+				worst = lin.Worst(worst, c.of(matrixPart{class: class}).Verdict)
 			}
 		}
 	}
@@ -118,12 +125,12 @@ func (m *Matrix) Verdict(lock string, class lin.Class) lin.Status {
 }
 
 // BrokenBy returns the faults, among those that locks promise to survive, under which a lock broke
-// a promise of the class.
+// a promise of the class, unless that is masked.
 func (m *Matrix) BrokenBy(lock string, class lin.Class) []string {
 	var faults []string
 	for _, l := range m.Locks {
 		for i, c := range l.Cells {
-			if l.Name == lock && c.of(class).Failed > 0 && !m.Faults[i].Beyond {
+			if p := c.of(matrixPart{class: class}); l.Name == lock && p.Verdict == lin.Violation && !p.Masked && !m.Faults[i].Beyond {
 				faults = append(faults, m.Faults[i].Faults)
 			}
 		}
@@ -131,18 +138,62 @@ func (m *Matrix) BrokenBy(lock string, class lin.Class) []string {
 	return faults
 }
 
-// of returns the worst property of a class, or of all if it is "": of several that are violated, that which most
-// seeds violated. Its verdict is n/a if the lock promises nothing of the class.
-func (c *MatrixCell) of(class lin.Class) MatrixProperty {
-	worst := MatrixProperty{Verdict: lin.NotApplicable}
+// of returns the worst property of a table. Of violated ones, it prefers those that are not masked, and
+// then that which most seeds violated. Checked is the sum. The verdict is n/a if nothing was checked.
+func (c *MatrixCell) of(part matrixPart) MatrixProperty {
+	worst, checked := MatrixProperty{Verdict: lin.NotApplicable}, 0
 	for _, p := range c.Properties {
-		worse := lin.Worst(worst.Verdict, p.Verdict) != worst.Verdict || p.Failed > worst.Failed
-		if (class == "" || p.Class == class) && worse {
+		if part.class != "" && p.Class != part.class || part.only != "" && p.Name != part.only || p.Name == part.except {
+			continue
+		}
+		checked += p.Checked
+		switch {
+		case p.Verdict != worst.Verdict:
+			if lin.Worst(worst.Verdict, p.Verdict) == p.Verdict {
+				worst = p
+			}
+		case worst.Name == "", worst.Masked && !p.Masked, worst.Masked == p.Masked && p.Failed > worst.Failed:
 			worst = p
 		}
 	}
+	worst.Checked = checked
 	return worst
 }
+
+// word is the verdict as a cell shows it.
+func (p MatrixProperty) word() string {
+	switch {
+	case p.Name == "":
+		return notPromised
+	case p.Verdict == lin.NotApplicable:
+		return "not checked"
+	case p.Masked:
+		return "masked"
+	}
+	return p.Verdict.String()
+}
+
+// failures says what a violation rests on.
+func (p MatrixProperty) failures() string {
+	if p.Race != "" {
+		return "known race"
+	}
+	return strconv.Itoa(p.Failed)
+}
+
+// origin says where a lock comes from and what its documentation promises.
+func (l *MatrixLock) origin() string {
+	if l.Documented == "" {
+		return l.Source
+	}
+	return l.Source + ". Documentation of " + l.Documented
+}
+
+// What both documents say of the workload, and of masked cells.
+const (
+	matrixWorkload = "In every column, holds last up to three leases and some holders exit without a release, so that locks are taken over."
+	maskedMeans    = "The lock breaks this promise without faults too, and no failure could be attributed to these faults."
+)
 
 // matrixPart is a table of the documents: the worst property of a class, for each lock and column.
 type matrixPart struct {
@@ -150,12 +201,16 @@ type matrixPart struct {
 	title, about string
 	// beyond: its columns are the faults that no lock promises to survive.
 	beyond bool
+	// only and except, if set, name the one property that it shows, or leaves out.
+	only, except string
 }
 
 // parts returns the tables of the documents.
 func (m *Matrix) parts() []matrixPart {
 	parts := []matrixPart{
-		{class: lin.Safety, title: "Safety", about: m.safety()},
+		{only: lin.MutualExclusion, title: "Mutual exclusion", about: "Two clients never believe at the same time that they hold the lock. " +
+			"The rows -alone ask this of libraries whose documentation does not promise it."},
+		{class: lin.Safety, except: lin.MutualExclusion, title: "Other safety promises", about: "A lease is not ended early, tokens increase, and data is kept."},
 		{class: lin.Notice, title: "Notice", about: "What a holder is told about its lease is true and in time."},
 		{class: lin.Progress, title: "Liveness", about: "Once the faults are over, the lock is granted again; and other promises about time."},
 		{class: lin.Cost, title: "Cost", about: "Requests to the store."},
@@ -165,28 +220,6 @@ func (m *Matrix) parts() []matrixPart {
 			about: "No lock can promise anything here: reads return old values, or acknowledged writes are forgotten."})
 	}
 	return parts
-}
-
-// safety says what the table of that title is about. Some locks promise safety without mutual exclusion, which is
-// then for information and in none of their cells; an ok of theirs means less.
-func (m *Matrix) safety() string {
-	about := "Two clients never hold the lock at the same time, and tokens increase."
-	var less []string
-	for _, l := range m.Locks {
-		safe, exclusive := false, false
-		for _, c := range l.Cells {
-			safe = safe || c.of(lin.Safety).Verdict != lin.NotApplicable
-			exclusive = exclusive || slices.ContainsFunc(c.Properties, func(p MatrixProperty) bool { return p.Name == lin.MutualExclusion })
-		}
-		if safe && !exclusive {
-			less = append(less, l.Name)
-		}
-	}
-	if len(less) == 0 {
-		return about
-	}
-	return about + " The first is not promised by " + strings.Join(less, ", ") +
-		": a holder that was cut off may learn of its loss after another client has acquired the lock."
 }
 
 // columns returns the indexes of the columns of a table.
@@ -202,7 +235,7 @@ func (m *Matrix) columns(p matrixPart) []int {
 
 // promises reports whether a lock promises anything of a table.
 func (l *MatrixLock) promises(p matrixPart, columns []int) bool {
-	return slices.ContainsFunc(columns, func(i int) bool { return l.Cells[i].of(p.class).Verdict != lin.NotApplicable })
+	return slices.ContainsFunc(columns, func(i int) bool { return l.Cells[i].of(p).Verdict != lin.NotApplicable })
 }
 
 // title is how a column is headed; a line may break after its commas.

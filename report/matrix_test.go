@@ -3,6 +3,7 @@ package report
 import (
 	"encoding/json"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,10 +22,9 @@ func swept(subject subjects.Subject, faults string, properties ...lin.Property) 
 	}
 	for _, p := range properties {
 		if p.Verdict == lin.Violation {
-			s.Broken = append(s.Broken, harness.Broken{Property: p, First: 7, Seeds: 3})
 			small := s.Base
 			small.Clients = 2
-			s.Small = append(s.Small, small)
+			s.Broken = append(s.Broken, harness.MatrixFailure{Broken: harness.Broken{Property: p, First: 7, Seeds: 3}, Scenario: s.Base, Small: &small})
 		}
 	}
 	return s
@@ -33,7 +33,7 @@ func swept(subject subjects.Subject, faults string, properties ...lin.Property) 
 // matrix has a cell of each sort.
 func matrix() *Matrix {
 	safe := func(v lin.Status) lin.Property {
-		return lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: v}
+		return lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: v, Evidence: lin.Evidence{Checked: 900}}
 	}
 	unfenced := lin.Property{Name: lin.ProtectedEffectUnfenced, Class: lin.Safety, Verdict: lin.Violation, Informational: true}
 	vacuous, beyond := swept(subjects.Reference(), "clock", safe(lin.OK)), swept(subjects.Reference(), "lost-write", safe(lin.Violation))
@@ -46,19 +46,27 @@ func matrix() *Matrix {
 	})
 }
 
-func TestAMatrixNamesTheLocksThatPromiseNoExclusion(t *testing.T) {
+func TestMatrixHoldsRowsToOneStandard(t *testing.T) {
 	overlap := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.Violation, Informational: true}
 	tokens := lin.Property{Name: lin.TokenOrder, Class: lin.Safety, Verdict: lin.OK}
-	const less = "The first is not promised by etcd-mutex: "
-	exclusive := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.OK}
-	m := NewMatrix(1, "results", []harness.MatrixSweep{
-		swept(subjects.Reference(), "none", exclusive, tokens), swept(subjects.EtcdMutex(), "none", overlap, tokens),
-	})
-	if text := m.Markdown(); !strings.Contains(text, less) {
+	text := NewMatrix(1, "results", []harness.MatrixSweep{swept(subjects.EtcdMutex(), "none", overlap, tokens)}).Markdown()
+	exclusion, rest, _ := strings.Cut(text, "## Other safety promises")
+	if ok := "| etcd-mutex | ok"; strings.Contains(exclusion, ok) || !strings.Contains(rest, ok) {
 		t.Error(text)
 	}
-	if text := matrix().Markdown(); strings.Contains(text, "The first is not promised") {
+}
+
+func TestMatrixShowsMaskedCellsAndKnownRaces(t *testing.T) {
+	overlap := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.Violation}
+	masked, known := swept(subjects.NATSLock(), "clock", overlap), swept(subjects.NATSLock(), "network", overlap)
+	masked.Broken[0].Masked = true
+	known.Properties[0].Verdict, known.Broken[0] = lin.OK, harness.MatrixFailure{Broken: harness.Broken{Property: overlap}, Race: "rare"}
+	m := NewMatrix(1, "results", []harness.MatrixSweep{masked, known})
+	if text := m.Markdown(); !strings.Contains(text, "| natslock | masked | **violation** (known race) |") || !strings.Contains(text, "README warns") {
 		t.Error(text)
+	}
+	if diff := cmp.Diff([]string{"network"}, m.BrokenBy("natslock", lin.Safety)); diff != "" {
+		t.Error(diff)
 	}
 }
 
@@ -66,12 +74,12 @@ func TestAMatrixTellsVerdictsApart(t *testing.T) {
 	m := matrix()
 	text := m.Markdown()
 	for _, want := range []string{
-		"| lock | none | clock |\n| --- | --- | --- |\n| reference | ok (9, 70) | unknown |\n" +
-			"| natslock | [**violation**](safety-matrix/natslock-none-mutual-exclusion.json) (3) | not promised |\n",
+		"| lock | none | clock |\n| --- | --- | --- |\n| reference | ok (900; 70) | unknown |\n" +
+			"| natslock | [**violation**](safety-matrix/natslock-none-mutual-exclusion.json) (3) | not checked |\n",
 		"| lock | lost-write |\n| --- | --- |\n| reference | [**violation**](safety-matrix/reference-lost-write-mutual-exclusion.json) (3) |\n| natslock | unknown |\n",
 		"| none | mutual-exclusion | 3 | [2 clients, no faults](safety-matrix/natslock-none-mutual-exclusion.json) | " +
 			"`locksim replay results/safety-matrix/natslock-none-mutual-exclusion.json` |\n",
-		"Not promised by reference, natslock.",
+		"Not promised, or nothing to check: reference, natslock.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("not in the document: %s", want)
@@ -106,24 +114,29 @@ func TestTheSafetyMatrixIsThatOfItsJSON(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := excerpt(&m); !strings.Contains(string(readme), want) {
-		t.Errorf("README.md must contain:\n%s", want)
+	table := regexp.MustCompile(`(?m)^\| lock \| no faults \|.*\n(\|.*\n)+`)
+	if !table.Match(readme) {
+		t.Fatal("README.md has no table of the matrix")
 	}
+	golden(t, "../../README.md", table.ReplaceAllLiteral(readme, []byte(excerpt(&m))))
 }
 
-// excerpt is the table in the README.
+// excerpt is the table in the README: mutual exclusion, for the locks that are checked for it.
 func excerpt(m *Matrix) string {
-	columns := []string{"none", "clock", "network", "process", "store"}
-	text := "| lock | no faults | " + strings.Join(columns[1:], " | ") + " |\n| ---" + strings.Repeat(" | ---", len(columns)) + " |\n"
+	columns, part := []string{"none", "clock", "network", "process", "store"}, m.parts()[0]
+	text := "| lock | no faults | " + strings.Join(columns[1:], " | ") + " | version, and what its documentation promises |\n" +
+		strings.Repeat("| --- ", len(columns)+2) + "|\n"
 	for _, l := range m.Locks {
+		if !l.promises(part, m.columns(part)) {
+			continue
+		}
 		text += "| " + l.Name
 		for i, c := range l.Cells {
-			if !slices.Contains(columns, m.Faults[i].Faults) {
-				continue
+			if slices.Contains(columns, m.Faults[i].Faults) {
+				text += " | " + strings.Replace(c.of(part).word(), "violation", "**overlap**", 1)
 			}
-			text += " | " + map[lin.Status]string{lin.OK: "ok", lin.Violation: "**breaks**", lin.Unknown: "unknown"}[c.of(lin.Safety).Verdict]
 		}
-		text += " |\n"
+		text += " | " + l.Documented + " |\n"
 	}
 	return text
 }

@@ -60,8 +60,9 @@ func (m *Matrix) HTML(w io.Writer) error {
 			{"seeds in each cell", humanize.Count(int64(m.Seeds))}, {"first seed", strconv.FormatUint(m.FirstSeed, 10)},
 		},
 		Key: []matrixWords{
-			{Class: "violation", Verdict: "violation", Notes: []string{"A promise was broken in so many seeds. The link is the smallest scenario found that still breaks it."}},
-			{Class: "ok", Verdict: "ok", Notes: []string{"No seed broke a promise. Takeovers are grants after a lease had run out: the moments at which locks break."}},
+			{Class: "violation", Verdict: "violation", Notes: []string{"A promise was broken in so many seeds, or only by a known race. The link is the smallest scenario found that still breaks it."}},
+			{Class: "ok", Verdict: "ok", Notes: []string{"No seed broke a promise. Checks are its chances to fail, takeovers are grants without a release before. " + matrixWorkload}},
+			{Class: "na", Verdict: "masked", Notes: []string{maskedMeans}},
 			{Class: "unknown", Verdict: "unknown", Notes: []string{"A checker gave up, or what matters did not happen."}},
 			{Class: "na", Verdict: notPromised, Notes: []string{"The lock does not claim it."}},
 		},
@@ -88,7 +89,7 @@ func (m *Matrix) pageTable(p matrixPart) matrixTable {
 	for _, l := range m.Locks {
 		row := matrixRow{Name: l.Name, Link: "#" + l.Name, Silent: !l.promises(p, columns)}
 		for _, i := range columns {
-			row.Cells = append(row.Cells, m.words(&l.Cells[i], l.Cells[i].of(p.class)))
+			row.Cells = append(row.Cells, m.words(&l.Cells[i], l.Cells[i].of(p)))
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -97,29 +98,33 @@ func (m *Matrix) pageTable(p matrixPart) matrixTable {
 
 // words returns what a cell says of one of its properties.
 func (m *Matrix) words(c *MatrixCell, p MatrixProperty) matrixWords {
-	shown := matrixWords{Class: statusClass(p.Verdict), Verdict: p.Verdict.String()}
+	shown := matrixWords{Class: statusClass(p.Verdict), Verdict: p.word()}
 	switch p.Verdict {
 	case lin.Violation:
 		shown.Notes = []string{humanize.Count(int64(p.Failed)) + " of " + humanize.Counted(m.Seeds, "seed")}
+		if p.Race != "" {
+			shown.Notes = []string{p.failures()}
+		}
+		if p.Masked {
+			shown.Class = "na"
+		}
 		if p.Small != nil {
 			shown.Link = p.Small.File
 		}
 	case lin.OK:
-		shown.Notes = []string{humanize.Counted(m.Seeds, "seed")}
+		shown.Notes = []string{humanize.Counted(p.Checked, "check")}
 		if c.Coverage != nil {
 			shown.Notes = append(shown.Notes, humanize.Counted(c.Coverage.Takeovers, "takeover"))
 		}
 	case lin.Unknown:
 		shown.Notes = []string{named(c.Vacuous, "a checker gave up")}
-	case lin.NotApplicable:
-		shown.Verdict = notPromised
 	}
 	return shown
 }
 
 // section lists what a lock broke, and has a table of each property that it promises.
 func (m *Matrix) section(l *MatrixLock) matrixSection {
-	s := matrixSection{ID: l.Name, Name: l.Name, Summary: l.Summary, Source: l.Source, Properties: matrixTable{Title: "Each property of " + l.Name, Corner: "property"}}
+	s := matrixSection{ID: l.Name, Name: l.Name, Summary: l.Summary, Source: l.origin(), Properties: matrixTable{Title: "Each property of " + l.Name, Corner: "property"}}
 	var names []string
 	for i, c := range l.Cells {
 		s.Properties.Faults = append(s.Properties.Faults, m.Faults[i].title())
@@ -127,7 +132,7 @@ func (m *Matrix) section(l *MatrixLock) matrixSection {
 			if !slices.Contains(names, p.Name) {
 				names = append(names, p.Name)
 			}
-			if p.Failed == 0 {
+			if p.Verdict != lin.Violation || p.Masked {
 				continue
 			}
 			f := matrixFailure{Faults: m.Faults[i].title(), Property: p.Name, Seeds: m.words(&c, p).Notes[0], Command: p.Replay}
@@ -145,8 +150,8 @@ func (m *Matrix) section(l *MatrixLock) matrixSection {
 				p = c.Properties[i]
 			}
 			cell := m.words(&c, p)
-			if p.Verdict != lin.Violation {
-				cell.Notes = nil // the same for each property
+			if p.Verdict == lin.OK {
+				cell.Notes = cell.Notes[:1] // the rest is the same for each property
 			}
 			row.Cells = append(row.Cells, cell)
 		}

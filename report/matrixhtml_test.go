@@ -44,8 +44,8 @@ func TestAMatrixPageHasEachLockUnderEachFault(t *testing.T) {
 		}
 	}
 	for lock, want := range map[string]string{
-		"reference": "reference ok 9 seeds 70 takeovers unknown nothing happened",
-		"natslock":  "natslock violation 3 of 9 seeds not promised",
+		"reference": "reference ok 900 checks 70 takeovers unknown nothing happened",
+		"natslock":  "natslock violation 3 of 9 seeds not checked",
 	} {
 		if got := row(t, page, lock); got != want {
 			t.Errorf("%q, want %q", got, want)

@@ -17,9 +17,10 @@ const docLockSource = "a model of the protocol of doclock at e207442, from its d
 // DocLock is a model of the protocol of doclock, with a new Lock object for each acquire.
 func DocLock() Subject {
 	return Subject{
-		Name: "doclock", Summary: "doclock: a document with an expiry time by the wall clock, deleted by Unlock",
+		Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
 		Source: docLockSource, Breaks: linearizability.MutualExclusion, Raw: true, Promises: docLockPromises,
-		New: func(env Env) (Locker, error) { return &docLocker{env: env}, nil },
+		Documented: "commit e207442: a mutex with a TTL, and a channel that closes on a loss; silent on clocks and pauses",
+		New:        func(env Env) (Locker, error) { return &docLocker{env: env}, nil },
 	}
 }
 
@@ -27,7 +28,8 @@ func DocLock() Subject {
 // Unlock.
 func DocLockReused() Subject {
 	s := DocLock()
-	s.Name, s.Summary = "doclock-reused", "doclock: one Lock object, locked again after Unlock"
+	s.Name, s.Summary = "doclock-reused", "doclock e207442: one Lock object, locked again after Unlock"
+	s.Documented = "commit e207442: does not say whether a Lock may be used again after Unlock"
 	s.New = func(env Env) (Locker, error) { return &docLocker{env: env, kept: map[string]*docLock{}}, nil }
 	return s
 }

@@ -16,8 +16,9 @@ import (
 // DynamoLock is a model of the protocol of dynamolock.
 func DynamoLock() Subject {
 	return Subject{
-		Name: "dynamolock", Summary: "dynamolock: a row in DynamoDB, taken over if its version has not changed for a lease",
+		Name: "dynamolock", Summary: "dynamolock v5: a row in DynamoDB, taken over if its version has not changed for a lease",
 		Source:          "a model of the protocol of dynamolock v5 at 6e19a15, from its description; not the library itself",
+		Documented:      "v5 at 6e19a15: one holder, even if wall clocks disagree; silent on suspends and clock rates",
 		Breaks:          linearizability.MutualExclusion, // if a holder is suspended
 		ValueConditions: true, Promises: dynamoLockPromises,
 		New: func(env Env) (Locker, error) { return newDynamoLocker(env), nil },

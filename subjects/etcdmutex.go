@@ -14,8 +14,9 @@ import (
 // EtcdMutex is a model of the Mutex of etcd's client.
 func EtcdMutex() Subject {
 	return Subject{
-		Name: "etcd-mutex", Summary: "etcd's concurrency.Mutex: keys with a lease, of which the oldest holds the lock",
+		Name: "etcd-mutex", Summary: "etcd v3.7.3's concurrency.Mutex: keys with a lease, of which the oldest holds the lock",
 		Source:          "a model of go.etcd.io/etcd/client/v3/concurrency v3.7.3, made from its source; not the library itself",
+		Documented:      `etcd v3.7.3: "the lease mechanism itself doesn't guarantee mutual exclusion"; compare revisions`,
 		ValueConditions: true, Expire: etcdExpire, Promises: etcdMutexPromises,
 		New: func(env Env) (Locker, error) {
 			return &etcdClient{env: env, rt: goTimers{env.Runtime, env.Monotonic}, sessions: map[string]*etcdSession{}}, nil
@@ -26,7 +27,7 @@ func EtcdMutex() Subject {
 // EtcdMutexAlone is EtcdMutex, held to what a mutex in one process promises.
 func EtcdMutexAlone() Subject {
 	s := EtcdMutex()
-	s.Name, s.Summary = "etcd-mutex-alone", "etcd's concurrency.Mutex, if nobody compares the revision of the grant; etcd promises no exclusion then"
+	s.Name, s.Summary = "etcd-mutex-alone", "etcd v3.7.3's concurrency.Mutex, if nobody compares the revision of the grant; etcd promises no exclusion then"
 	s.Breaks, s.Promises = linearizability.MutualExclusion, nil
 	return s
 }

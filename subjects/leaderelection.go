@@ -14,18 +14,19 @@ import (
 // LeaderElection is a model of client-go's leader election on a Lease of Kubernetes.
 func LeaderElection() Subject {
 	return Subject{
-		Name: "leaderelection", Summary: "client-go's leader election: a Lease, taken over once it has not changed for LeaseDuration",
-		Source:   "a model of k8s.io/client-go/tools/leaderelection v0.36.3, made from its source; not the library itself",
-		Breaks:   linearizability.LockLinearizability, // if a leader was paused
-		Promises: leaderElectionPromises,
-		New:      func(env Env) (Locker, error) { return newElectorLocker(env), nil },
+		Name: "leaderelection", Summary: "client-go v0.36.3's leader election: a Lease, taken over once it has not changed for LeaseDuration",
+		Source:     "a model of k8s.io/client-go/tools/leaderelection v0.36.3, made from its source; not the library itself",
+		Documented: `client-go v0.36.3, with ReleaseOnCancel: "does not guarantee that only one client is acting as a leader"`,
+		Breaks:     linearizability.LockLinearizability, // if a leader was paused or cut off
+		Promises:   leaderElectionPromises,
+		New:        func(env Env) (Locker, error) { return newElectorLocker(env), nil },
 	}
 }
 
 // LeaderElectionAlone is LeaderElection, held to what many of its users assume.
 func LeaderElectionAlone() Subject {
 	s := LeaderElection()
-	s.Name, s.Summary = "leaderelection-alone", "client-go's leader election, if a leader assumes that it is the only one; client-go does not promise that"
+	s.Name, s.Summary = "leaderelection-alone", "client-go v0.36.3's leader election, if a leader assumes that it is the only one; client-go does not promise that"
 	s.Breaks, s.Promises = linearizability.MutualExclusion, nil
 	return s
 }

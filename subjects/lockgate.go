@@ -15,21 +15,22 @@ import (
 
 // LockGate2020 is a model of the protocol of lockgate as it was first published.
 func LockGate2020() Subject {
-	return lockGate("lockgate-2020", "lockgate of 2020: an annotation with an expiry time by the wall clock",
-		"32bcf5a", gateTimes{poll: 1})
+	return lockGate("lockgate-2020", "lockgate 32bcf5a, of 2020: an annotation with an expiry time by the wall clock",
+		"32bcf5a", "silent on clocks and pauses", gateTimes{poll: 1})
 }
 
-// LockGate is a model of the current protocol of lockgate, with a queue.
+// LockGate is a model of lockgate at an untagged commit, for callers that set AcquirerId and so queue.
 func LockGate() Subject {
-	return lockGate("lockgate", "lockgate: an annotation with an expiry time by the wall clock and a queue",
-		"a030172", gateTimes{poll: 2, retry: 1, queue: true})
+	return lockGate("lockgate", "lockgate a030172: an annotation with a queue, for callers that set the optional AcquirerId",
+		"a030172", "modelled with the optional AcquirerId, which the last tag, v0.1.1, does not have", gateTimes{poll: 2, retry: 1, queue: true})
 }
 
-func lockGate(name, summary, revision string, times gateTimes) Subject {
+func lockGate(name, summary, revision, remark string, times gateTimes) Subject {
 	return Subject{
 		Name: name, Summary: summary,
-		Source: "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
-		Breaks: linearizability.MutualExclusion, SharedMode: true, Promises: lockGatePromises,
+		Source:     "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
+		Documented: "commit " + revision + ": shared and exclusive locks, and a callback for a lost lease; " + remark,
+		Breaks:     linearizability.MutualExclusion, SharedMode: true, Promises: lockGatePromises,
 		New: func(env Env) (Locker, error) { return &gateLocker{env: env, gateTimes: times}, nil },
 	}
 }

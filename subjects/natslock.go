@@ -12,14 +12,15 @@ import (
 // NATSLock is a model of the protocol of natslock.
 func NATSLock() Subject {
 	return Subject{
-		Name:      "natslock",
-		Summary:   "natslock: Get, then Put, in a NATS key-value bucket",
-		Source:    "a model of the protocol of natslock v0.1.1, from its description; not the library itself",
-		Breaks:    "mutual-exclusion",
-		BucketTTL: true,
-		Raw:       true,
-		Promises:  natslockPromises,
-		New:       func(env Env) (Locker, error) { return newNATSLock(env), nil },
+		Name:       "natslock",
+		Summary:    "natslock v0.1.1: Get, then Put, in a NATS key-value bucket",
+		Source:     "a model of the protocol of natslock v0.1.1, from its description; not the library itself",
+		Documented: "v0.1.1: one leader, but its README warns of the race between Get and Put",
+		Breaks:     "mutual-exclusion",
+		BucketTTL:  true,
+		Raw:        true,
+		Promises:   natslockPromises,
+		New:        func(env Env) (Locker, error) { return newNATSLock(env), nil },
 	}
 }
 

@@ -112,6 +112,9 @@ type Subject struct {
 	// Digest identifies the code of a subject that is loaded from files: a SHA-256 in hex.
 	// It is empty for a subject that is linked into this program.
 	Digest string
+	// Documented says, for somebody else's library, which version it is and what its own
+	// documentation promises.
+	Documented string
 	// Mutant marks a reference lock with one broken rule. Breaks names the property that
 	// the lock must be found to violate.
 	Mutant bool

@@ -28,8 +28,8 @@ import (
 const matrixName = "safety-matrix"
 
 // matrixShrink is the most runs in which a smaller scenario is looked for, for each property that a lock breaks under
-// some faults. More runs make few of them smaller.
-const matrixShrink = 150
+// some faults. locksim shrink tries harder.
+const matrixShrink = 90
 
 type matrixFlags struct {
 	subjects []string
