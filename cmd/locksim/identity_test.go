@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	slowtest "github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 func TestGateCountsSeedsByCode(t *testing.T) {
@@ -34,7 +34,7 @@ func TestCommandDigestCoversScript(t *testing.T) {
 }
 
 func TestSweepReusesOnlySameProgram(t *testing.T) {
-	slowtest.Test(t)
+	slow.Test(t)
 	dir := t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", filepath.Join(dir, "lock.wasm"), "./testdata/grantall")
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")

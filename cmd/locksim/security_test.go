@@ -16,7 +16,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/fleet"
 	"github.com/lockproof/lockproof/harness"
-	slowtest "github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // wantRefusal checks that a command ends with exit code 3 and one line that contains says.
@@ -191,7 +191,7 @@ func TestSecretsStayOutOfErrors(t *testing.T) {
 }
 
 func TestSecretsStayOutOfReports(t *testing.T) {
-	slowtest.Test(t)
+	slow.Test(t)
 	t.Chdir(t.TempDir())
 	s, err := server.NewServer(&server.Options{
 		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, JetStream: true, StoreDir: t.TempDir(), Username: "ann", Password: "S3CRET",

@@ -40,7 +40,7 @@ var rooms = []room{
 	{"internal/mutants/schemata", nil, false, "it makes mutants of source and knows none of what is done with them"},
 	{"internal/mutants", []string{"fault", "subjects", "linearizability", "harness", "internal"}, true, "it judges mutants as a user judges a lock: by a sweep"},
 	{"internal", []string{"internal"}, true, "small helpers that know no room"},
-	{"cmd/internal/servers", []string{"internal/child", "internal/tempdir", "cmd/internal/etcdctl", "cmd/internal/require"}, true, "a server is started for any room, so it knows none"},
+	{"cmd/internal/servers", []string{"internal/child", "internal/tempdir", "cmd/internal/checkout", "cmd/internal/etcdctl", "cmd/internal/require"}, true, "a server is started for any room, so it knows none"},
 	{"cmd/internal/targets", []string{"lock", "subjects", "backends", "fault", "harness/target", "harness/wasm", "sim", "cmd/internal/memdynamodb", "cmd/internal/memkubernetes", "cmd/internal/servers", "cmd/internal/stores", "cmd/internal/wasmbuild"}, true, "it opens stores; what is done on them is others' business"},
 	{"cmd/internal/clientcmd", []string{"subjects", "locktest/guest", "harness/target", "cmd/internal/targets"}, true, "one client of a lock; what happens to it is up to who starts it"},
 	{"cmd/internal/stores", []string{"lock", "backends", "cmd/internal/etcdctl"}, true, "what holds a lock for hours links no server and no harness"},

@@ -14,6 +14,7 @@ import (
 	"runtime"
 	"strings"
 
+	"github.com/lockproof/lockproof/cmd/internal/checkout"
 	"github.com/lockproof/lockproof/internal/child"
 )
 
@@ -112,22 +113,14 @@ func serverCache() (string, error) {
 // The module's source cannot be embedded here: it is a module of its own, so
 // that its hundreds of requirements do not become this module's.
 func findKubernetesSource() (string, error) {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "", fmt.Errorf("servers: Kubernetes: %w", err)
-	}
-	for {
+	if dir, found := checkout.Find(kubernetesFolder + "/go.mod"); found {
 		source := filepath.Join(dir, filepath.FromSlash(kubernetesFolder))
 		text, err := os.ReadFile(filepath.Join(source, "go.mod"))
 		if first, _, _ := strings.Cut(string(text), "\n"); err == nil && strings.TrimSpace(first) == "module "+kubernetesModule {
 			return source, nil
 		}
-		above := filepath.Dir(dir)
-		if above == dir {
-			return "", &MissingError{"kubernetes", "its API server is built from " + kubernetesFolder + ", which is neither here nor in a folder above", kubernetesCheckout}
-		}
-		dir = above
 	}
+	return "", &MissingError{"kubernetes", "its API server is built from " + kubernetesFolder + ", which is neither here nor in a folder above", kubernetesCheckout}
 }
 
 // GetKubernetes makes kube-apiserver and etcd available. It takes the first of:
