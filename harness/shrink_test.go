@@ -31,7 +31,7 @@ func brokenIn(r *Result) string {
 }
 
 func TestAShrunkRunFailsInTheSameWayAndIsSmaller(t *testing.T) {
-	slow.Simulation(t)
+	slow.Test(t)
 	broken := []string{"natslock", "no-drift-margin", "wall-clock"}
 	if slow.Race {
 		broken = broken[:1] // the others take hundreds of simulations

@@ -72,9 +72,6 @@ func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (aft
 
 func TestEveryBrokenLockIsCaughtByTheChecker(t *testing.T) {
 	slow.Simulation(t)
-	if slow.Race {
-		t.Skip("takes hundreds of simulations, in which there can be no data race; run it without -race")
-	}
 	first := firstSeed(t)
 	for _, subject := range subjects.All() {
 		if subject.Breaks == "" {

@@ -248,7 +248,7 @@ type mutant struct {
 func (m mutant) LockMutation() string { return m.mutation }
 
 func seeds() uint64 {
-	if testing.Short() || underRace {
+	if !slow.Enabled() || slow.Race {
 		return 20
 	}
 	return slow.Size[uint64](20, 400)
@@ -294,7 +294,7 @@ func TestALeaderThatStopsSlowlyKeepsOthersOut(t *testing.T) {
 // The same check finds each way in which leaders can overlap.
 func TestOverlappingLeadersAreFound(t *testing.T) {
 	slow.Test(t)
-	if underRace {
+	if slow.Race {
 		t.Skip("takes hundreds of simulations, in which there can be no data race; run it without -race")
 	}
 	for name, p := range map[string]play{

@@ -153,7 +153,7 @@ func TestAnOpenLoopSeesAStall(t *testing.T) {
 	slow.Test(t)
 	const stall = 150 * time.Millisecond
 	var due atomic.Int64
-	c := slow(t, subjects.Settings{}, func(int) time.Duration { return time.Duration(due.Swap(0)) })
+	c := slowCandidate(t, subjects.Settings{}, func(int) time.Duration { return time.Duration(due.Swap(0)) })
 	const length = 2 * time.Second
 	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
 		Candidate: c, Rounds: 6, Samples: 5, Duration: length, Clients: []int{1}, Rates: []float64{400},
@@ -182,7 +182,7 @@ func TestAnOpenLoopSeesAStall(t *testing.T) {
 
 func TestARateThatCannotBeReachedIsSaid(t *testing.T) {
 	slow.Test(t)
-	c := slow(t, subjects.Settings{}, func(int) time.Duration { return 5 * time.Millisecond })
+	c := slowCandidate(t, subjects.Settings{}, func(int) time.Duration { return 5 * time.Millisecond })
 	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
 		Candidate: c, Rounds: 6, Samples: 5, Duration: 500 * time.Millisecond, Clients: []int{1}, Rates: []float64{1000},
 	})

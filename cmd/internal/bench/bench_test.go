@@ -123,8 +123,8 @@ func (s slowStore) CompareAndSwap(ctx context.Context, key string, old lock.Revi
 	return s.watchable.CompareAndSwap(ctx, key, old, value)
 }
 
-// slow opens the reference lock on a slow memory store.
-func slow(t *testing.T, s subjects.Settings, delay func(client int) time.Duration) bench.Candidate {
+// slowCandidate opens the reference lock on a slow memory store.
+func slowCandidate(t *testing.T, s subjects.Settings, delay func(client int) time.Duration) bench.Candidate {
 	t.Helper()
 	kind, err := targets.Find("memory")
 	if err != nil {

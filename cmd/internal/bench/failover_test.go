@@ -90,7 +90,7 @@ func TestWhatIsSlowShowsInItsPart(t *testing.T) {
 	slow.Test(t)
 	const ttl, trials, delay = 600 * time.Millisecond, 6, 40 * time.Millisecond
 	// Client 0 of each pair holds, client 1 waits.
-	store := slow(t, subjects.Settings{TTL: ttl}, func(client int) time.Duration {
+	store := slowCandidate(t, subjects.Settings{TTL: ttl}, func(client int) time.Duration {
 		if client%2 == 1 {
 			return delay
 		}
