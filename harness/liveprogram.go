@@ -32,25 +32,33 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
 	var mu sync.Mutex
+	var failed error
 	known := map[subjects.Settings]linearizability.Promises{}
 	promises := func(s subjects.Settings) linearizability.Promises {
 		mu.Lock()
 		defer mu.Unlock()
 		p, ok := known[s]
 		if !ok {
-			// If the program does not answer this time, its clients will not either, and the
-			// run ends with that error.
-			d, _ := askProgram(context.WithoutCancel(ctx), command, s)
+			d, err := askProgram(context.WithoutCancel(ctx), command, s)
+			failed = cmp.Or(failed, err)
 			p, known[s] = d.Promises, d.Promises
 		}
 		return p
 	}
+	describeErr := func() error {
+		mu.Lock()
+		defer mu.Unlock()
+		return failed
+	}
 	return subjects.Subject{
 		Name: name, Summary: first.Name, Source: name, RealServer: true, SharedMode: slices.Contains(first.Can, protocol.CanShare),
 		BucketTTL: slices.Contains(first.Can, protocol.NeedsExpiry),
-		Promises:  promises, Program: &subjects.Program{Command: command, Can: first.Can},
+		Promises:  promises, Program: &subjects.Program{Command: command, Can: first.Can, DescribeErr: describeErr},
 	}, nil
 }
+
+// describeLimit ends the wait for a description even if the program is short of CPU time all along.
+const describeLimit = 2 * time.Minute
 
 func askProgram(ctx context.Context, command []string, s subjects.Settings) (program.Description, error) {
 	p, err := live.StartProcess(command)
@@ -58,8 +66,13 @@ func askProgram(ctx context.Context, command []string, s subjects.Settings) (pro
 		return program.Description{}, err
 	}
 	began := time.Now()
-	rt := live.NewRuntime(live.NewClock(func() time.Duration { return time.Since(began) }, live.ClockConfig{}))
-	return program.Ask(ctx, rt, p, s)
+	stalls := stallWatch{now: func() time.Duration { return time.Since(began) }}
+	var watchers sync.WaitGroup
+	defer watchers.Wait()
+	ctx, cancel := context.WithTimeoutCause(ctx, describeLimit, fmt.Errorf("the program did not answer %q within %s", protocol.Describe, describeLimit))
+	defer cancel()
+	rt := live.NewRuntime(live.NewClock(stalls.now, live.ClockConfig{}))
+	return program.Ask(ctx, rt, stalls.watchProcess(ctx, watchers.Go, p), s)
 }
 
 // ProgramKinds returns the kinds of faults of a store that can be injected into a lock that is a
@@ -189,6 +202,9 @@ func (p *programs) turn(by protocol.Skew) {
 // startPrograms prepares the clients whose lock is a program. Their clocks are the one that all
 // processes of this machine read, so that what a program says of its times can be compared.
 func (l *liveRun) startPrograms() error {
+	if failed := l.subject.Program.DescribeErr; failed != nil && failed() != nil {
+		return failed()
+	}
 	boot, ok := protocol.Monotonic()
 	if !ok {
 		boot = time.Duration(l.choices.Choose("boot", uint64(time.Hour)))

@@ -27,6 +27,12 @@ func TestMain(m *testing.M) {
 		lock := libraryLock()
 		lock.BucketTTL = true
 		guest.Run(lock)
+	case "picky": // its promises are invalid with a short ttl
+		lock := libraryLock()
+		lock.Promises = func(s subjects.Settings) linearizability.Promises {
+			return linearizability.Promises{ShortestLease: s.TTL - time.Second}
+		}
+		guest.Run(lock)
 	case "exits":
 		fmt.Fprintln(os.Stderr, "no licence found")
 		os.Exit(3)
@@ -88,5 +94,13 @@ func TestAProgramThatCannotBeAskedIsExplained(t *testing.T) {
 		if _, err := Command(t.Context(), "x", command); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", command, err, want)
 		}
+	}
+}
+
+func TestProgramDescribeErrorFailsRun(t *testing.T) {
+	subject := playedBy(t, "picky")
+	s := Scenario{Subject: subject.Name, Backend: "locks", TTL: Duration(100 * time.Millisecond), Duration: 1, Processes: true}.WithDefaults()
+	if _, err := Run(t.Context(), subject, s, target.Server("locks", startLockServer(t))); err == nil || !strings.Contains(err.Error(), "shortest_lease") {
+		t.Errorf("error %v, want that of the promises", err)
 	}
 }

@@ -153,6 +153,9 @@ type Program struct {
 	Command []string
 	// Can is what it says that it can do.
 	Can []protocol.Ability
+	// DescribeErr, if set, returns the first error with which Subject.Promises asked the program.
+	// A run fails with it, since it would otherwise check no promise.
+	DescribeErr func() error
 }
 
 // Promised returns what the lock promises with the given settings.

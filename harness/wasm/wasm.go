@@ -4,6 +4,7 @@
 package wasm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,9 @@ func Lock(ctx context.Context, name string, m *runner.Module) (subjects.Subject,
 		Name: name, Summary: first.Name, Source: name, SharedMode: slices.Contains(first.Can, protocol.CanShare),
 		BucketTTL: slices.Contains(first.Can, protocol.NeedsExpiry), Promises: known.with,
 		New: func(env subjects.Env) (subjects.Locker, error) {
+			if err := known.failure(); err != nil {
+				return nil, err
+			}
 			n, ok := env.Node.(*sim.Node)
 			if !ok || env.Server.Address == "" {
 				return nil, errors.New("a program for WASI needs a server in the simulator, such as --backend sim:nats")
@@ -52,9 +56,17 @@ func Lock(ctx context.Context, name string, m *runner.Module) (subjects.Subject,
 
 // promises remembers what a program promises with which settings.
 type promises struct {
-	m  *runner.Module
-	mu sync.Mutex
-	of map[subjects.Settings]linearizability.Promises
+	m   *runner.Module
+	mu  sync.Mutex
+	of  map[subjects.Settings]linearizability.Promises
+	err error // the first of asking the program
+}
+
+// failure returns why some promises are not known. A run without them would check too little.
+func (p *promises) failure() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.err
 }
 
 func (p *promises) with(s subjects.Settings) linearizability.Promises {
@@ -62,9 +74,8 @@ func (p *promises) with(s subjects.Settings) linearizability.Promises {
 	defer p.mu.Unlock()
 	known, ok := p.of[s]
 	if !ok {
-		// A program that does not answer this time will not do so as a client either, and the run ends
-		// with that error.
-		d, _ := ask(context.Background(), p.m, s)
+		d, err := ask(context.Background(), p.m, s)
+		p.err = cmp.Or(p.err, err)
 		known, p.of[s] = d.Promises, d.Promises
 	}
 	return known
