@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/target"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -44,6 +45,11 @@ type expiringKey struct {
 // sweep runs the lock with a ttl of 1s and the given faults.
 func (e expiring) sweep(t *testing.T, faults string, seeds int) (*Summary, error) {
 	t.Helper()
+	return e.newSweep(t, faults, seeds).Run(t.Context())
+}
+
+func (e expiring) newSweep(t *testing.T, faults string, seeds int) Sweep {
+	t.Helper()
 	var key *expiringKey
 	store := target.Simulated("key", "", func(context.Context) (*target.Service, error) {
 		key = new(expiringKey)
@@ -62,8 +68,8 @@ func (e expiring) sweep(t *testing.T, faults string, seeds int) (*Summary, error
 	base := Scenario{
 		Subject: subject.Name, Backend: store.Name, Kinds: scenario(t, "", faults).Kinds, TTL: Duration(time.Second), Duration: Duration(12 * time.Second),
 	}.WithDefaults()
-	base.Workload.Parallel = 0
-	return Sweep{Subject: subject, Base: base, Stores: []target.Kind{store}, First: 1, Seeds: seeds}.Run(t.Context())
+	base.Workload.Parallel, base.Workload.Abandon = 0, 1000
+	return Sweep{Subject: subject, Base: base, Stores: []target.Kind{store}, First: 1, Seeds: seeds}
 }
 
 // expiringClient is a program.Link to one client, which has one lease at a time.
@@ -169,7 +175,6 @@ func TestProgramVerdicts(t *testing.T) {
 		broken string // the property that must be violated, if any
 	}{
 		"correct":                {expiring{}, "suspend,pause,crash", ""},
-		"monotonic clock":        {expiring{monotonic: true}, "suspend", linearizability.MutualExclusion},
 		"never renews":           {expiring{endless: true}, "none", linearizability.MutualExclusion},
 		"expired on waking":      {expiring{expiredOnly: true}, "pause,clock-rate", ""},
 		"killed before waking":   {expiring{expiredOnly: true}, "pause,crash", ""},
@@ -210,5 +215,16 @@ func TestProgramUncheckedPromises(t *testing.T) {
 				t.Errorf("%d holders: %s is %s: %s", promises.Holders, name, p.Verdict, p.Detail)
 			}
 		}
+	}
+}
+
+// The holder sleeps past the end of validity that it last reported, but by its own clock time is left.
+func TestProgramAskedAfterSuspend(t *testing.T) {
+	sw := expiring{monotonic: true}.newSweep(t, "none", 5)
+	sw.FixedPlan, sw.Base.Opening, sw.Base.Duration = true, &Opening{HoldFor: sw.Base.TTL}, 2*sw.Base.TTL
+	sw.Base.Plan = fault.Plan{{Kind: fault.Suspend, Start: 600 * time.Millisecond, Duration: 2 * time.Second}}
+	s := sweep(t, sw)
+	if s.Failed != s.Seeds || s.property(t, linearizability.MutualExclusion).Size < int64(time.Millisecond) {
+		t.Errorf("%d of %d seeds failed, want two holders in each, for more than an instant: %+v", s.Failed, s.Seeds, s.Broken)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/target"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -102,7 +101,7 @@ func (c controls) fixedLease(ctx context.Context, bound time.Duration) error {
 	}
 	return fmt.Errorf("%w: the lease does not follow the ttl: a crashed holder is replaced after %s with a ttl of %s, and after %s with %s; "+
 		"pass the ttl to the library, or set it to the library's lease",
-		ErrSetup, humanize.Duration(first.takeover), ttl, humanize.Duration(second.takeover), 2*ttl)
+		ErrSetup, first.takeover.Round(time.Millisecond), ttl, second.takeover.Round(time.Millisecond), 2*ttl)
 }
 
 // unreportedRenewals returns an error if a lease outlasts several ttl without a reported renewal.
