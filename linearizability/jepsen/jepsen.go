@@ -5,7 +5,8 @@
 //
 //	:type     :invoke, :ok, :fail or :info
 //	:f        :acquire or :lock, :release or :unlock
-//	:process  a number; operations of a named process, such as :nemesis, are ignored
+//	:process  a number; a named process, such as :nemesis, is ignored, and must not
+//	          use the lock
 //	:time     nanoseconds since the start, on all operations or on none
 //	:value    of an :ok acquire, its fencing token if it is an integer; [k v] is the
 //	          value v of the lock k, as jepsen.independent writes it
@@ -82,7 +83,7 @@ func read(in io.Reader) (linearizability.History, error) {
 	if jsonStart.Match(text) {
 		parse = parseJSON
 	}
-	c := &converter{clients: map[int64]*client{}, locks: map[string]bool{}, last: -1}
+	c := &converter{clients: map[int64]*client{}, locks: map[string]bool{}, fenced: map[string]bool{}, last: -1}
 	if err := parse(text, c.add); err != nil {
 		return nil, err
 	}
@@ -108,6 +109,7 @@ type converter struct {
 	calls     []*call           // of each event
 	clients   map[int64]*client // by Jepsen's process number
 	locks     map[string]bool   // names that were validated
+	fenced    map[string]bool   // locks that have granted a positive token
 	processes int
 	grants    int64
 	last      int64 // time of the previous operation, -1 before the first
@@ -155,8 +157,11 @@ func (c *converter) add(t table) error {
 func (c *converter) convert(t table) error {
 	process, ok := t.fields["process"].(int64)
 	if !ok {
-		// A number in quotes is not the nemesis: ignoring it could hide a violation.
-		if strings.Trim(name(t.fields["process"]), "0123456789") != "" {
+		// Neither a user of the lock nor a number in quotes is the nemesis: ignoring them could
+		// hide a violation.
+		_, ofMutex := functions[name(t.fields["f"])]
+		usesLock := ofMutex && name(t.fields["type"]) != "info"
+		if !usesLock && strings.Trim(name(t.fields["process"]), "0123456789") != "" {
 			return nil
 		}
 		return errors.New("an operation without a :process number")
@@ -261,7 +266,10 @@ func (c *converter) complete(cl *client, e linearizability.Event, value any) err
 		c.grants++
 		e.Grant, cl.held[e.Lock] = c.grants, c.grants
 		if token, ok := value.(int64); ok && token > 0 {
-			e.Token = uint64(token)
+			e.Token, c.fenced[e.Lock] = uint64(token), true
+		} else if ok && c.fenced[e.Lock] {
+			// An Event cannot carry it, and dropping it would hide a reset or an overflow.
+			return fmt.Errorf("got the fencing token %d after a positive one", token)
 		}
 	}
 	if e.Phase == linearizability.Info {

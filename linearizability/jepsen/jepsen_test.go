@@ -121,6 +121,27 @@ func TestWhatIsNoHistoryOfAMutexIsRefusedByLine(t *testing.T) {
 	}
 }
 
+func TestReadDropsNoViolation(t *testing.T) {
+	grant := func(process, token string) string {
+		return "{:process " + process + " :type :invoke :f :acquire :value " + token + "}\n" +
+			"{:process " + process + " :type :ok :f :acquire :value " + token + "}\n"
+	}
+	for _, c := range []struct{ text, want string }{
+		{grant("0", "nil") + grant(":w1", "nil"), "line 3: an operation without a :process number"},
+		{grant("0", "nil") + grant(`"n2"`, "nil"), "line 3: an operation without a :process number"},
+		{grant("0", "5") + grant("1", "0"), "line 4: process 1 got the fencing token 0 after a positive one"},
+		{grant("0", "2147483647") + grant("1", "-2147483648"), "token -2147483648 after a positive one"},
+		{grant("0", "0") + grant("1", "1"), ""},
+		{grant("0", "[:a 5]") + grant("1", "[:b 0]"), ""},
+		{grant("0", "nil") + "{:process :nemesis :type :info :f :lock}", ""},
+	} {
+		_, _, err := jepsen.Read(strings.NewReader(c.text))
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%q: error %v, want %q", c.text, err, c.want)
+		}
+	}
+}
+
 // formats writes operations such as "0 invoke acquire 17" (process, type, f, optional time)
 // in every form of a history, one on each line.
 func formats(ops string) map[string]string {
