@@ -64,6 +64,9 @@ type Explored struct {
 	// Undecided is the number of runs for which a checker gave up, or in which a client could not
 	// make all its calls.
 	Undecided int
+	// Contended is the number of runs that passed and in which mutual exclusion had the chance to
+	// fail. If it is 0, the absence of a Failure proves nothing.
+	Contended int
 }
 
 // Run explores until all schedules were run, one of them is a violation, or ctx ends.
@@ -116,6 +119,7 @@ type ending struct {
 	merged   bool
 	// unfinished: the run ended before its clients had made all their calls.
 	unfinished bool
+	contended  bool // mutual exclusion had the chance to fail
 	verdict    linearizability.Status
 }
 
@@ -171,6 +175,8 @@ func (b *scratch) explore(subject subjects.Subject, s Scenario, from branch, f *
 	end.unfinished = slices.Min(r.calls) < s.Moves.Ops
 	verdict := b.checker.Check(context.Background(), r.params(w.Now()), r.rec.history)
 	end.verdict = safety(verdict)
+	exclusion, _ := verdict.Property(linearizability.MutualExclusion)
+	end.contended = exclusion.Checked > 0
 	if end.verdict == linearizability.Violation && f.cause != "" && cause(&Result{Verdict: verdict, History: r.rec.history}, writes) != f.cause {
 		end.verdict = linearizability.OK
 	}

@@ -45,6 +45,7 @@ type frontier struct {
 	stopped bool
 
 	merged, undecided int
+	contended         int
 	found             Schedule
 	err               error
 }
@@ -111,6 +112,8 @@ func (f *frontier) done(end ending, err error) {
 		f.found, f.stopped = append(Schedule{}, end.path...), true
 	case !end.merged && (end.unfinished || end.verdict == linearizability.Unknown):
 		f.undecided++
+	case end.contended && end.verdict == linearizability.OK:
+		f.contended++
 	}
 	if f.progress != nil && f.begun%256 == 0 {
 		f.progress(f.begun, f.left)
@@ -128,7 +131,7 @@ func (f *frontier) stop() {
 
 // result is called after the workers have ended.
 func (f *frontier) result() *Explored {
-	r := &Explored{Schedules: f.begun, Merged: f.merged, States: len(f.seen), Left: f.left, Faults: len(f.levels) - 1, Undecided: f.undecided}
+	r := &Explored{Schedules: f.begun, Merged: f.merged, States: len(f.seen), Left: f.left, Faults: len(f.levels) - 1, Undecided: f.undecided, Contended: f.contended}
 	for i, level := range f.levels {
 		if len(level) > 0 {
 			r.Faults = i - 1

@@ -143,7 +143,8 @@ func TestWorkloadFlagsAreInTheScenarioAndInTheReplayLine(t *testing.T) {
 
 func TestListAndDoctorFitATerminal(t *testing.T) {
 	bare(t)
-	for _, args := range [][]string{{"list"}, {"doctor"}, {"--help"}, {"doctor", "--help"}, {"replay", "--help"}, {"check", "--help"}, {"run", "--help"}, {"shrink", "--help"}, {"repro", "--help"}, {"servers", "get", "--help"}} {
+	for _, args := range [][]string{{"list"}, {"doctor"}, {"--help"}, {"doctor", "--help"}, {"replay", "--help"}, {"check", "--help"}, {"run", "--help"}, {"shrink", "--help"}, {"repro", "--help"}, {"servers", "get", "--help"},
+		{"explore", "--faults", "0"}, {"explore", "--help"}, {"sweep", "--help"}, {"sweep", "start", "--help"}, {"sweep", "worker", "--help"}} {
 		_, stdout, _ := locksim(args...)
 		for line := range strings.Lines(stdout) {
 			if line = strings.TrimSuffix(line, "\n"); humanize.Columns(line) > 80 {

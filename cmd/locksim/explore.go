@@ -39,10 +39,10 @@ func exploreCommand() *cobra.Command {
 			"the store can serve their requests and with every way in which a few faults can\n" +
 			"hit them. Runs that reach the same state are continued only once. Only safety is\n" +
 			"judged (docs/explore.md).\n\n" +
-			"The run folder of a violation can be replayed. With several locks, there is only a\n" +
-			"table.\n\n" +
+			"The run folder of a violation can be replayed. With several locks, there is only\n" +
+			"a table.\n\n" +
 			"Exit codes: 0 all schedules were run and none is a violation; 1 one is; 2 some\n" +
-			"were not run or could not be judged; 3 it could not run.",
+			"were not run or could not be judged, or none had contention; 3 it could not run.",
 		Args: takes(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
@@ -145,11 +145,14 @@ func (f *exploreFlags) tell(w io.Writer, name string, r *harness.Explored) {
 		if r.Faults >= 0 {
 			fmt.Fprintf(w, "all with up to %s were run\n", humanize.Counted(r.Faults, "fault"))
 		}
+	case r.Contended == 0 && r.Undecided == 0:
+		fmt.Fprintf(w, "%s: no violation in %s, but that proves nothing\n", name, n)
+		fmt.Fprintln(w, "no client had to be kept out: raise --clients or --ops")
 	default:
 		fmt.Fprintf(w, "%s: all %s, no violation\n", name, n)
 	}
 	m := f.moves
-	fmt.Fprintf(w, "%s with %s each; at most %s, and %s (crashes %d, drops %d, pauses %d)\n", humanize.Counted(f.clients, "client"),
+	fmt.Fprintf(w, "%s with %s each; at most %s,\nand %s (crashes %d, drops %d, pauses %d)\n", humanize.Counted(f.clients, "client"),
 		humanize.Counted(m.Ops, "call"), humanize.Counted(m.Tries, "acquire")+" without waiting", humanize.Counted(m.Faults, "fault"), m.Crashes, m.Drops, m.Pauses)
 	fmt.Fprintf(w, "%s states; %s schedules led to one that was known\n", humanize.Count(int64(r.States)), humanize.Count(int64(r.Merged)))
 	if r.Undecided > 0 {
@@ -161,7 +164,7 @@ func exploredCode(r *harness.Explored) int {
 	switch {
 	case r.Failure != nil:
 		return exitViolation
-	case r.Left > 0 || r.Undecided > 0:
+	case r.Left > 0 || r.Undecided > 0 || r.Contended == 0:
 		return exitUnknown
 	}
 	return exitOK
@@ -182,6 +185,9 @@ func (f *exploreFlags) compare(cmd *cobra.Command, out *output, locks []subjects
 			found, worst = violations(r.Failure), exitViolation
 		case code == exitUnknown:
 			found = "nothing so far"
+			if r.Contended == 0 {
+				found = "not checked"
+			}
 			if worst == exitOK {
 				worst = exitUnknown
 			}

@@ -30,8 +30,8 @@ func sweepCommand() *cobra.Command {
 			"you like. They share a NATS server with JetStream. Whatever is killed or\n" +
 			"restarted, each seed counts once, and the result is that of locksim run.\n\n" +
 			"  locksim sweep start --local 4     on this machine alone; needs no server\n\n" +
-			"The server is that of --server or NATS_URL, with the credentials that the command\n" +
-			"nats takes from the environment. Without one, start runs its own in this process.",
+			"The server is that of --server or NATS_URL, with the credentials that the nats\n" +
+			"command takes from the environment. Without one, start runs an embedded server.",
 		Args: takes(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -63,9 +63,9 @@ func sweepStartCommand() *cobra.Command {
 		Use:   "start",
 		Short: "Start a sweep, or go on with it, and wait for its result",
 		Long: "start puts the seeds into a queue, waits until the workers have run them, and\n" +
-			"reports like locksim run. If it is interrupted or killed, the same command goes on\n" +
-			"with the same sweep. A finished one is reported again; locksim sweep stop removes\n" +
-			"it.",
+			"reports like locksim run. If it is interrupted or killed, the same command goes\n" +
+			"on with the same sweep. A finished one is reported again; locksim sweep stop\n" +
+			"removes it.",
 		Args: takes(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.start(cmd) },
 	}
@@ -226,8 +226,8 @@ func sweepWorkerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "worker",
 		Short: "Run seeds of a sweep until it is over",
-		Long: "worker joins a sweep that locksim sweep start has begun. It needs the same build of\n" +
-			"locksim. It may be killed at any time: its seeds go to another worker.",
+		Long: "worker joins a sweep that locksim sweep start has begun. It needs the same build\n" +
+			"of locksim. It may be killed at any time: its seeds go to another worker.",
 		Args: takes(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := f.work(cmd)
