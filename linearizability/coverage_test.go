@@ -225,3 +225,10 @@ func TestVisualizeShowsTheConflict(t *testing.T) {
 		}
 	}
 }
+
+func TestVisualizeEndsOpenOperations(t *testing.T) {
+	steps := []step{{call: 1, ret: 2}, {call: 9, ret: never}, {call: 3, ret: never}}
+	if (&index{end: 5}).clampForever(steps); steps[0].ret != 2 || steps[1].ret != 10 || steps[2].ret != 10 {
+		t.Errorf("got %+v", steps)
+	}
+}

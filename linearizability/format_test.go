@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"bufio"
 	"encoding/json"
 	"errors"
 	"io"
@@ -46,7 +47,7 @@ func TestParamsJSON(t *testing.T) {
 
 // TestEventJSON reads every field with both decoders.
 func TestEventJSON(t *testing.T) {
-	const numbers = "At=109 Client=2 Process=3 Op=1 Phase=2 Lock=a Token=4 Grant=5 Holder=6 Value=-123456789012345678 "
+	const numbers = "At=109 Client=12 Process=13 Op=1 Phase=2 Lock=a Token=14 Grant=5 Holder=6 Value=-123456789012345678 "
 	for fields, fast := range map[string]bool{
 		numbers + "Requests=2147483647 Fenced Held Refused Unsure Limit Try Renews": true,
 		numbers + "Requests=-2147483648 Value=-1 Client=0 Lock=~":                   true,
@@ -84,7 +85,7 @@ func TestFastPathRefusesDamagedLines(t *testing.T) {
 	const line = `{"at":10,"client":2,"process":3,"op":"ask","phase":"ok","lock":"a","grant":4,"holder":5,"token":0,"value":-6,"requests":7,"try":true}`
 	damaged := []string{line + "x"}
 	for i := range len(line) {
-		damaged = append(damaged, line[:i], line[:i]+line[i+1:])
+		damaged = append(damaged, line[:i], line[:i]+line[i+1:], line[:i]+"x"+line[i+1:])
 		for _, insert := range []string{"0", "-", "\\", "\x1f", "\xff", "9999999999", "999999999999999999"} {
 			damaged = append(damaged, line[:i]+insert+line[i:])
 		}
@@ -139,6 +140,17 @@ func TestReadLimits(t *testing.T) {
 	}
 	if _, _, err := Read(io.MultiReader(strings.NewReader(goodHeader+"{"), iotest.ErrReader(io.ErrClosedPipe))); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("a failed read: %v", err)
+	}
+}
+
+func TestReadLongLine(t *testing.T) {
+	line := strings.Repeat("x", maxLine-1) + "\n"
+	if got, err := readLine(bufio.NewReader(strings.NewReader(line))); err != nil || string(got)+"\n" != line {
+		t.Errorf("read %d of %d bytes, error %v", len(got), len(line), err)
+	}
+	endless := strings.NewReader(strings.Repeat("x", 2*maxLine))
+	if _, err := readLine(bufio.NewReader(endless)); err == nil || endless.Len() == 0 {
+		t.Errorf("error %v with %d bytes left", err, endless.Len())
 	}
 }
 

@@ -2,6 +2,7 @@ package linearizability
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -39,6 +40,20 @@ func TestProcessWithManyOpenAcquires(t *testing.T) {
 		}
 		if open[lock] = !open[lock]; len(p.open) > fewOpen && len(p.many) != len(p.open) {
 			t.Fatalf("%d of %d open acquires are indexed", len(p.many), len(p.open))
+		}
+	}
+}
+
+// TestLongHistoryIsReservedAtOnce checks that the largest slices are not grown step by step.
+func TestLongHistoryIsReservedAtOnce(t *testing.T) {
+	const n = 512
+	x := index{}
+	x.reserve(slices.Repeat(events("acquire c0 1-2; release c0 3-4; acquire c1 5-6 fail; inspect c1 7-8"), n))
+	var part lockPart
+	part.reserve(slices.Repeat([]try{{holder: -1}, {failed: true}, {failed: true, holder: -1}}, n))
+	for i, got := range []int{cap(x.grants), cap(x.calls) / 4, cap(part.indeterminate), cap(part.named)} {
+		if got < n || got >= 2*n {
+			t.Errorf("slice %d has room for %d rounds, want %d", i, got, n)
 		}
 	}
 }

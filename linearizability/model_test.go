@@ -33,3 +33,24 @@ func TestModelSteps(t *testing.T) {
 		}
 	}
 }
+
+func TestNextToken(t *testing.T) {
+	before := tokens{any: 5, exclusive: 3}
+	for _, c := range []struct {
+		token uint64
+		mode  Mode
+		again bool
+		want  tokens // zero if the token cannot come next
+	}{
+		{6, Exclusive, false, tokens{6, 6}}, {5, Exclusive, false, tokens{}}, {0, Exclusive, false, tokens{6, 6}},
+		{6, Shared, false, tokens{6, 3}}, {5, Shared, false, before}, {4, Shared, false, tokens{}}, {0, Shared, false, before},
+		{5, Exclusive, true, before}, {4, Exclusive, true, tokens{}},
+	} {
+		if got, ok := before.next(c.token, c.mode, c.again); ok != (c.want != tokens{}) || ok && got != c.want {
+			t.Errorf("%+v: got %v, %v", c, got, ok)
+		}
+	}
+	if got := before.after([]hold{{token: 6}, {token: 7, mode: Shared}}); got != (tokens{7, 6}) {
+		t.Errorf("after a writer and a reader: %v", got)
+	}
+}

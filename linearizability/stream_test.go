@@ -198,3 +198,17 @@ func TestStreamGivesUp(t *testing.T) {
 		t.Errorf("parts of %d events, or it continues after the context ended", s.size)
 	}
 }
+
+func TestStreamRanksResults(t *testing.T) {
+	rising := []Property{{Verdict: NotApplicable}, {Name: Liveness}, {Verdict: OK}, {Name: LockLinearizability}, {Verdict: Violation}, {Events: []int{0}}}
+	var s Stream
+	for i := range rising[1:] {
+		if s.weight(&rising[i]) >= s.weight(&rising[i+1]) {
+			t.Errorf("%+v does not outweigh %+v", rising[i+1], rising[i])
+		}
+	}
+	s.properties = []Property{{Verdict: Violation}, {Verdict: OK}}
+	if s.accuses(s.properties) || !s.accuses([]Property{{Verdict: OK}, {Verdict: Violation}}) {
+		t.Error("only a new violation shows that a context is too short")
+	}
+}

@@ -105,7 +105,11 @@ func parts() []part {
 			files: func(name string) bool { return name != "lock/mutant.go" },
 		},
 		// The checkers are pure functions: their own tests have to catch everything.
-		{name: "linearizability", pkg: "./linearizability", files: all, oneIn: 8},
+		{
+			name: "linearizability", pkg: "./linearizability", files: all, oneIn: 32,
+			// Every survivor would pay for the slowest tests. Without them the score can only be lower.
+			skip: regexp.MustCompile("^Fuzz|Planted|Unrelated|MemoryIsLinear|AcrossABorder|FastLines|InPartsIsJudged|ALongContended|Picture|WriteThenRead"),
+		},
 		{
 			name: "harness", pkg: "./harness", seeds: 50, known: true, oneIn: 16,
 			// What a run is recorded by.
