@@ -119,6 +119,8 @@ func (s *Stream) whole(p Property) Property {
 	switch {
 	case s.why != "" && p.Verdict != Violation:
 		return Property{Name: p.Name, Class: p.Class, Detail: fmt.Sprintf("undecided after %s: %s", humanize.Counted(s.read, "event"), s.why)}
+	case p.Verdict == Unknown:
+		p.Events = nil // positions in a part that is not kept
 	case p.Verdict == OK && s.parts > 1:
 		p.Detail = fmt.Sprintf("held in %s, judged in %d parts", humanize.Counted(s.read, "event"), s.parts)
 	}
