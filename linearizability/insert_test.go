@@ -110,3 +110,18 @@ func TestManyReadersWithUnknownOutcomesAreJudged(t *testing.T) {
 		t.Errorf("%s: %s", got.Verdict, got.Detail)
 	}
 }
+
+// TestInsertionOutOfStepsProvesNothing has far more answers than its acquires can explain.
+func TestInsertionOutOfStepsProvesNothing(t *testing.T) {
+	const answers = 1 << 16
+	part := &lockPart{}
+	for client := range int32(answers) {
+		part.named = append(part.named, naming{client: client, lo: 1, hi: 2})
+		if client < 2*insertSteps/answers {
+			part.indeterminate = append(part.indeterminate, reader(client, 0, never))
+		}
+	}
+	if new(linearizer).orderWithIndeterminate(part) {
+		t.Error("an order was found")
+	}
+}

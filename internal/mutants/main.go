@@ -106,7 +106,7 @@ func parts() []part {
 		},
 		// The checkers are pure functions: their own tests have to catch everything.
 		{
-			name: "linearizability", pkg: "./linearizability", files: all, oneIn: 32,
+			name: "linearizability", pkg: "./linearizability", files: all, oneIn: 16,
 			// Every survivor would pay for the slowest tests. Without them the score can only be lower.
 			skip: regexp.MustCompile("^Fuzz|Planted|Unrelated|MemoryIsLinear|AcrossABorder|FastLines|InPartsIsJudged|ALongContended|Picture|WriteThenRead"),
 		},
