@@ -12,7 +12,8 @@ func (r *report) markdown() string {
 		"test of its package fails, or if a simulated sweep finds a violation, fails or hangs. A changed golden run or trace hash does not\n" +
 		"count: it shows that something changed, not that it is wrong. Statements on a mutex are not mutated.\n\n" +
 		"Percentages leave out the mutants listed as equivalent, and count the accepted ones as not caught. Tests are written with the\n" +
-		"survivors of earlier runs in view, so a score describes these kinds of mutants, not unseen bugs.\n")
+		"survivors of earlier runs in view, so a score describes these kinds of mutants, not unseen bugs.\n" +
+		"[README.md](README.md) says how the sample was used.\n")
 	r.handMade(&b)
 	for _, p := range r.Parts {
 		p.markdown(&b)
