@@ -74,11 +74,18 @@ func (p *paperRun) client(index int) *client {
 
 // grantAt lets c be granted the lock at a true time, valid until another.
 func (p *paperRun) grantAt(c *client, at, until time.Duration) (*grant, *paperLease) {
-	p.now = at
+	return p.grantAfterWait(c, at, at, until)
+}
+
+// grantAfterWait is grantAt for an acquire that was invoked earlier.
+func (p *paperRun) grantAfterWait(c *client, invoked, at, until time.Duration) (*grant, *paperLease) {
+	p.now = invoked
 	l := &paperLease{until: until + 100}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	o := subjects.Options{Try: true}
-	return c.tasks[0].ask(context.Background(), 0, &o, false).returned(l, nil), l
+	call := c.tasks[0].ask(context.Background(), 0, &o, false)
+	p.now = at
+	return call.returned(l, nil), l
 }
 
 // told is the history as "10 expire, 15 release".
@@ -246,7 +253,7 @@ func TestALateReleaseAccusesNobody(t *testing.T) {
 	first, second := p.client(0), p.client(1)
 	old, _ := p.grantAt(first, 1, 10)
 	old.follow()
-	late, _ := p.grantAt(second, 12, 22)
+	late, _ := p.grantAfterWait(second, 2, 12, 22)
 	p.now = 15
 	old.end(linearizability.OpRelease, linearizability.Invoke)
 	late.end(linearizability.OpRelease, linearizability.Invoke)
@@ -264,6 +271,9 @@ func TestALateNoticeAccusesNobody(t *testing.T) {
 	p.promises = linearizability.LeasePromises(10, 0)
 	first, second := p.client(0), p.client(1)
 	g, l := p.grantAt(first, 1, 11)
+	p.now = 2
+	try := subjects.Options{Try: true}
+	second.tasks[0].ask(t.Context(), 0, &try, false).returned(nil, lock.ErrHeld) // contention, so that exclusion is checked
 	p.now = 4
 	g.follow()
 	l.lose(errors.New("the clock says so"))

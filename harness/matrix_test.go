@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -121,7 +122,7 @@ type mute struct{ env subjects.Env }
 // Acquire implements subjects.Locker.
 func (m mute) Acquire(ctx context.Context, _ string, _ subjects.Options) (subjects.Lease, error) {
 	_ = m.env.Runtime.Sleep(ctx, time.Hour)
-	return nil, errors.New("may have been granted")
+	return nil, lock.ErrHeld
 }
 
 func TestAViolationDoesNotHideThatASweepIsVacuous(t *testing.T) {

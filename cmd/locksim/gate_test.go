@@ -326,7 +326,7 @@ func TestAStateThatCannotBeWrittenIsToldByEveryOutput(t *testing.T) {
 type grantsNothing struct{}
 
 func (grantsNothing) Acquire(context.Context, string, subjects.Options) (subjects.Lease, error) {
-	return nil, lock.ErrUnavailable
+	return nil, lock.ErrHeld
 }
 
 // Two clients never hold a lock that grants nothing, but that mends no failure.
