@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 )
 
@@ -228,7 +229,9 @@ func (l *Lease) free(ctx context.Context) error {
 			if readErr == nil && errors.Is(err, ErrConflict) {
 				steps = 40 // they join the queue, and give way to us
 			}
-			_ = c.rt.Sleep(ctx, between(c.cfg.PollEvery>>max(0, steps-failures), c.rt.Uint64()))
+			if c.rt.Sleep(ctx, between(c.cfg.PollEvery>>max(0, steps-failures), c.rt.Uint64())) != nil {
+				until = math.MinInt64 // without backoff the loop would spin
+			}
 		}
 	}
 }

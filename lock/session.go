@@ -114,7 +114,9 @@ func (l *Lease) leaveSession(ctx context.Context) {
 				return
 			}
 		}
-		_ = c.rt.Sleep(ctx, between(c.cfg.PollEvery>>max(0, 5-failures), c.rt.Uint64()))
+		if c.rt.Sleep(ctx, between(c.cfg.PollEvery>>max(0, 5-failures), c.rt.Uint64())) != nil {
+			return
+		}
 	}
 }
 
