@@ -168,6 +168,7 @@ func (c *expiringClient) state() protocol.Answer {
 }
 
 func TestProgramVerdicts(t *testing.T) {
+	slow.Simulation(t)
 	type promises = linearizability.Promises
 	for name, c := range map[string]struct {
 		lock   expiring

@@ -158,7 +158,7 @@ func matrixRow(t *testing.T, subject subjects.Subject, seeds int, faults ...stri
 }
 
 func TestMatrixProvokesTakeovers(t *testing.T) {
-	slow.Test(t)
+	slow.Simulation(t)
 	for _, subject := range subjects.All() {
 		if subject.Mutant {
 			continue

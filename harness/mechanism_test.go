@@ -29,6 +29,7 @@ func causes(t *testing.T, subject, faults string, seeds int) []string {
 }
 
 func TestACauseIsTheWriteThatLetASecondClientIn(t *testing.T) {
+	slow.Simulation(t)
 	for _, c := range []struct {
 		subject, faults, cause string
 		seeds                  int

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -473,6 +474,7 @@ func TestListNamesAllThereIs(t *testing.T) {
 }
 
 func TestTheReplayLineOfAFailureFindsItAgain(t *testing.T) {
+	slow.Test(t)
 	t.Chdir(t.TempDir())
 	_, stdout, _ := locksim("run", "--subject", "natslock", "--seeds", "20", "--faults", "network", "--clients", "3", "--json", "-")
 	var o struct {

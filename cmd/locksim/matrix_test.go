@@ -16,6 +16,7 @@ import (
 )
 
 func TestMatrix(t *testing.T) {
+	slow.Test(t)
 	t.Chdir(t.TempDir())
 	code, stdout, stderr := locksim("matrix", "--subject", "reference,natslock", "--faults", "none", "--faults", "clock-jump,latency", "--seeds", "10", "--out", "a/b")
 	if code != exitOK || !strings.Contains(stdout, filepath.Join("a", "b", "safety-matrix.md")) || stderr != "" {
@@ -36,6 +37,7 @@ func TestMatrix(t *testing.T) {
 }
 
 func TestARedCellIsReplayedFromItsScenario(t *testing.T) {
+	slow.Test(t)
 	t.Chdir(t.TempDir())
 	if code, _, stderr := locksim("matrix", "--subject", "wall-clock,natslock", "--faults", "clock-jump", "--seeds", "10", "--out", "out"); code != exitOK {
 		t.Fatalf("exit code %d\n%s", code, stderr)

@@ -89,6 +89,7 @@ func terminal(t *testing.T, env []string, args ...string) string {
 var colors = regexp.MustCompile(`\x1b\[[0-9;]*m`)
 
 func TestADumbTerminalGetsNoEscapes(t *testing.T) {
+	slow.Test(t)
 	args := []string{"run", "--seeds", "60"}
 	if got := terminal(t, []string{"TERM=xterm", "NO_COLOR="}, args...); !strings.Contains(got, "\x1b[1;32m") {
 		t.Fatalf("a good terminal gets no colours:\n%q", got)
@@ -239,6 +240,7 @@ func TestProcessesThatRunTheSameSideBySide(t *testing.T) {
 }
 
 func TestALivePartThatCannotBeRunIsInEveryOutput(t *testing.T) {
+	slow.Test(t)
 	t.Chdir(t.TempDir())
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

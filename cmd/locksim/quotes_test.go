@@ -5,11 +5,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // What the documents show of a simulated run is what the command prints. Copy it from there
 // when it changes.
 func TestDocumentsQuoteTheCommands(t *testing.T) {
+	slow.Test(t)
 	for _, c := range []struct{ document, begins, command string }{
 		{"README.md", "OK  reference on the simulator", "run --backend sim"},
 		{"README.md", "In the simulator (", "repro nats-get-put"},

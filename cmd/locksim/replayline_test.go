@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -20,6 +21,7 @@ func failuresOf(t *testing.T, command string) []report.Failure {
 }
 
 func TestReplayLinesReproduce(t *testing.T) {
+	slow.Test(t)
 	for _, writable := range []bool{true, false} {
 		t.Chdir(t.TempDir())
 		if !writable {

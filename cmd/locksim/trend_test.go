@@ -5,9 +5,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
 func TestATrendShowsGatesAndOtherRuns(t *testing.T) {
+	slow.Test(t)
 	inGateFolder(t)
 	if code, _, stderr := locksim("trend"); code != exitCannotRun || !strings.Contains(stderr, gateFile) {
 		t.Errorf("without a gate: exit code %d: %s", code, stderr)
