@@ -81,7 +81,7 @@ func (s Scenario) withOpening() Scenario {
 		cut = fault.Plan{f}
 		s.Opening.HoldFor += length
 	}
-	s.Plan = append(cut, delayed(s.Plan, s.Opening.end())...)
+	s.Plan = slices.Concat(cut, delayed(s.Plan, s.Opening.end()))
 	return s
 }
 

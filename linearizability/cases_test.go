@@ -95,7 +95,7 @@ func TestCases(t *testing.T) {
 		if got.Verdict == Violation {
 			n := oneOfSeveral.FindStringSubmatch(got.Detail)
 			ok = ok && got.Lock == cmp.Or(h[got.Events[0]].Lock, h[got.Events[len(got.Events)-1]].Lock) &&
-				(n == nil || got.Count > 1 && n[1] == fmt.Sprint(got.Count))
+				(len(n) == 0 || got.Count > 1 && n[1] == fmt.Sprint(got.Count))
 		}
 		if !ok {
 			status, witness := resultText(got, h)

@@ -63,7 +63,7 @@ func (c *Checker) countHolders(p *Params, verb string, intervals func([]stretch,
 			held = slices.DeleteFunc(held, func(h stretch) bool { return h.to <= s.from })
 			if others := beside(held, s, &p.Promises); others != nil {
 				count++
-				if size := min(s.to, others[len(others)-1].to, x.end) - s.from; first == nil || s.from < first[len(first)-1].from {
+				if size := min(s.to, others[len(others)-1].to, x.end) - s.from; len(first) == 0 || s.from < first[len(first)-1].from {
 					first, length = slices.Concat(others, []stretch{s}), size
 				}
 			} else if !p.Promises.NoRetake && beside(held, s, &distinct) != nil {
