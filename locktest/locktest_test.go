@@ -68,6 +68,7 @@ func child(t *testing.T, role string, args ...string) string {
 }
 
 func TestAFailureReadsLikeABugReport(t *testing.T) {
+	slow.Simulation(t)
 	out := child(t, "broken", "-test.artifacts", "-test.outputdir="+t.TempDir())
 	for _, want := range []string{
 		"--- FAIL: TestChild/none", "--- FAIL: TestChild/network",
