@@ -2,6 +2,7 @@ package nats
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"strconv"
@@ -115,14 +116,20 @@ func (c *consumer) start() (tidy func(), err error) {
 	if err := subscription.SetPendingLimits(-1, -1); err != nil {
 		return nil, errors.Join(err, subscription.Unsubscribe())
 	}
-	created, err := s.js.CreatePushConsumer(ctx, s.stream, consumerConfig(s.stored+filter, deliver, last.sequence+1))
-	if err != nil {
-		// The consumer may exist all the same; without its subscription the
-		// server removes it.
-		return nil, errors.Join(outcome.WithCause(ctx, err), subscription.Unsubscribe())
+	config := consumerConfig(s.stored+filter, deliver, last.sequence+1)
+	config.Name = rand.Text() // so that it can be removed even if the reply is not awaited
+	tidy = func() { s.tidy(subscription, config.Name) }
+	_, err = s.js.CreatePushConsumer(ctx, s.stream, config)
+	switch {
+	case err == nil:
+		return tidy, nil
+	case c.session.Context().Err() != nil:
+		tidy()
+		return nil, outcome.WithCause(ctx, err)
 	}
-	name := created.CachedInfo().Name
-	return func() { s.tidy(subscription, name) }, nil
+	// The consumer may exist all the same; without its subscription the
+	// server removes it.
+	return nil, errors.Join(outcome.WithCause(ctx, err), subscription.Unsubscribe())
 }
 
 // consumerConfig is an ephemeral push consumer of the writes of subject from a
