@@ -326,6 +326,7 @@ func TestAProgramForgetsClosedConnections(t *testing.T) {
 
 // Two programs with every fault that can happen to them take the same course with the same seed.
 func TestTheSameSeedTheSameCourse(t *testing.T) {
+	slow.Test(t)
 	kinds, err := fault.ParseKinds("all")
 	if err != nil {
 		t.Fatal(err)
