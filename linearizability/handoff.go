@@ -35,16 +35,32 @@ func (c *Checker) handOff(_ context.Context, p *Params) Property {
 		f.free[lock] = f.freeTimes(&x.locks[lock])
 	}
 	for k, e := range x.waits {
-		x.tally.count(f.judge(k, e))
+		// A prompt grant of a lock that was free all along says nothing about hand-offs.
+		before := f.count
+		if why := f.judge(k, e); why != notExempt || f.count > before || x.handedOver(k, e) {
+			x.tally.count(why)
+		}
 	}
 	if f.count == 0 {
-		return Property{Verdict: OK, Detail: fmt.Sprintf("%s, none undisturbed for more than %s while the lock was free",
-			humanize.Counted(x.tally[notExempt], "waiting acquire"), humanize.Time(f.limit))}
+		return Property{Verdict: OK, Detail: fmt.Sprintf("%s; no undisturbed client waited more than %s for a free lock",
+			humanize.Counted(x.tally[notExempt], "hand-off"), humanize.Time(f.limit))}
 	}
 	if f.worst.Count = f.count; f.count > 1 {
 		f.worst.Detail += fmt.Sprintf(" (the worst of %d)", f.count)
 	}
 	return f.worst
+}
+
+// handedOver reports whether a wait, invoked by e, ended with the next grant after a conflicting
+// one that was released during the wait.
+func (x *index) handedOver(k *call, e *Event) bool {
+	grants := x.locks[x.byName[e.Lock]].grants
+	i, granted := slices.BinarySearchFunc(grants, k.ret, func(g, ret int32) int { return cmp.Compare(x.grants[g].okAt, ret) })
+	if !granted || i == 0 {
+		return false
+	}
+	previous := &x.grants[grants[i-1]]
+	return previous.releasePhase == Ok && previous.release >= e.At && (previous.mode == Exclusive || e.Mode == Exclusive)
 }
 
 // disturbances returns the intervals that do not count for a client, sorted by start.
