@@ -256,6 +256,9 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 		r.Counters.Indefinite += int64(counts.Indefinite)
 	}
 	r.Counters.Events, r.Counters.Virtual, r.Counters.Wall = int64(len(r.History)), end, end
+	for _, s := range r.Params.Stalls {
+		r.Counters.Stalled += max(0, min(s.To, end)-s.From)
+	}
 	return r
 }
 

@@ -63,6 +63,9 @@ type Counters struct {
 	Indefinite int64
 	// Virtual is the sum of the true time of all runs.
 	Virtual time.Duration
+	// Stalled is the part of Virtual in which the host did not run the harness or a client. It is 0 in
+	// the simulator.
+	Stalled time.Duration `json:",omitempty"`
 	// Wall is the time from the start of the first run to the end of the last one.
 	Wall time.Duration
 	// CoreTime is what Wall would have been on a single dedicated core. It is the processor
@@ -77,6 +80,7 @@ func (c *Counters) add(o Counters) {
 	c.Events += o.Events
 	c.Indefinite += o.Indefinite
 	c.Virtual += o.Virtual
+	c.Stalled += o.Stalled
 	c.Wall += o.Wall
 	c.CoreTime += o.CoreTime
 }

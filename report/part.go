@@ -180,6 +180,7 @@ func (p Part) ofSummary() view {
 	if v.storeBroken {
 		v.warnings = append(v.warnings, storeBrokenText)
 	}
+	v.warnings = append(v.warnings, overloadWarning(s.Counters)...)
 	if s.Sample != nil {
 		v.promised = s.Sample.Params.Promises.String()
 	}

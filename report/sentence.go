@@ -96,7 +96,16 @@ func resultWarnings(r *harness.Result) []string {
 		all = append(all, "Beyond the promise: no lock promises anything under "+kindsText(beyond.Kinds())+
 			" as strong as this.")
 	}
-	return all
+	return append(all, overloadWarning(r.Counters)...)
+}
+
+// overloadWarning returns a warning if the host was stalled for most of the time.
+func overloadWarning(c harness.Counters) []string {
+	if 2*c.Stalled <= c.Virtual {
+		return nil
+	}
+	return []string{fmt.Sprintf("Host overloaded: it was stalled for %s of %s. Stalls do not count against a lock, "+
+		"so a slow one can pass. Repeat the run on an idle machine.", humanize.Duration(c.Stalled), humanize.Duration(c.Virtual))}
 }
 
 func kindsText(kinds []fault.Kind) string {

@@ -90,3 +90,16 @@ func TestAFailedSweepSaysHowItsRunsFailed(t *testing.T) {
 		t.Errorf("it says\n%s\nand not\n%s", got, want)
 	}
 }
+
+func TestOverloadWarning(t *testing.T) {
+	for stalled, want := range map[time.Duration]bool{0: false, 5 * time.Second: false, 6 * time.Second: true} {
+		one, many := sound(), sweep()
+		one.Counters = harness.Counters{Virtual: 10 * time.Second, Stalled: stalled}
+		many.Counters = one.Counters
+		for _, p := range []Part{{Result: one}, {Summary: many}} {
+			if got := summarized(t, p); strings.Contains(got, "Host overloaded: it was stalled for 6s of 10s") != want {
+				t.Errorf("stalled for %v, want a warning: %v\n%s", stalled, want, got)
+			}
+		}
+	}
+}
