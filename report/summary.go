@@ -14,7 +14,7 @@ import (
 // did not and why, whether enough happened for that to mean something, and where
 // to look next.
 func (t *terminal) summary(v *view) {
-	t.line(t.status(v.verdict) + "  " + t.bold(humanize.Line(v.title())))
+	t.title(v)
 	if v.verdict != lin.OK && v.headline.lead != "" {
 		t.wrapped(indent, v.headline.lead)
 	}

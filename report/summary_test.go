@@ -103,3 +103,13 @@ func TestOverloadWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestLongTitleIsWrapped(t *testing.T) {
+	r := sound()
+	r.Scenario.Subject = "exec:python3 " + strings.Repeat("--flag ", 12)
+	for line := range strings.Lines(summarized(t, Part{Result: r})) {
+		if len(line) > 81 {
+			t.Errorf("more than 80 columns: %s", line)
+		}
+	}
+}

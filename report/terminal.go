@@ -75,7 +75,7 @@ func (t *terminal) write(w io.Writer) error {
 }
 
 func (t *terminal) part(v *view) {
-	t.line(t.status(v.verdict) + "  " + t.bold(humanize.Line(v.title())))
+	t.title(v)
 	t.wrapped(indent, v.headline.String())
 	t.remarks(v)
 	if text := v.promise(); text != "" {
@@ -101,6 +101,15 @@ func (t *terminal) part(v *view) {
 	if v.page != "" {
 		t.line("")
 		t.pasted("report", v.page)
+	}
+}
+
+// title writes the verdict and what was run.
+func (t *terminal) title(v *view) {
+	head, columns := t.status(v.verdict)+"  ", len(v.verdict.String())+2
+	for line := range strings.SplitSeq(humanize.Wrap(humanize.Line(v.title()), t.Width-columns), "\n") {
+		t.line(head + t.bold(line))
+		head = strings.Repeat(" ", columns)
 	}
 }
 

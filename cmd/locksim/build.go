@@ -16,8 +16,8 @@ func buildCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "build DIR",
 		Short: "Build a program under test for the simulator and for real servers",
-		Long: "DIR contains the main package of a lock under test (package locktest/guest). build\n" +
-			"compiles it twice with the go command:\n\n" +
+		Long: "DIR contains the main package of a lock under test (package locktest/guest).\n" +
+			"build compiles it twice with the go command:\n\n" +
 			"  NAME        for --subject exec:./NAME, on real servers\n" +
 			"  NAME.wasm   for --subject wasm:NAME.wasm, in the simulator (--backend sim:...)\n\n" +
 			"If it cannot be compiled for the simulator, build says why.",

@@ -141,10 +141,16 @@ func TestWorkloadFlagsAreInTheScenarioAndInTheReplayLine(t *testing.T) {
 	}
 }
 
-func TestListAndDoctorFitATerminal(t *testing.T) {
+func TestOutputFits80Columns(t *testing.T) {
 	bare(t)
-	for _, args := range [][]string{{"list"}, {"doctor"}, {"--help"}, {"doctor", "--help"}, {"replay", "--help"}, {"check", "--help"}, {"run", "--help"}, {"shrink", "--help"}, {"repro", "--help"}, {"servers", "get", "--help"},
-		{"explore", "--faults", "0"}, {"explore", "--help"}, {"sweep", "--help"}, {"sweep", "start", "--help"}, {"sweep", "worker", "--help"}} {
+	all := [][]string{{"list"}, {"doctor"}, {"explore", "--faults", "0"}, {"--help"}}
+	for _, command := range []string{
+		"run", "gate", "trend", "build", "replay", "check", "shrink", "matrix", "explore", "hunt", "repro", "list", "doctor",
+		"servers", "servers get", "sweep", "sweep start", "sweep worker", "sweep status", "sweep stop",
+	} {
+		all = append(all, append(strings.Fields(command), "--help"))
+	}
+	for _, args := range all {
 		_, stdout, _ := locksim(args...)
 		for line := range strings.Lines(stdout) {
 			if line = strings.TrimSuffix(line, "\n"); humanize.Columns(line) > 80 {

@@ -56,6 +56,7 @@ func matrixCommand() *cobra.Command {
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.subjects, "subject", nil, "locks, separated by commas (default all but the mutants)")
 	fl.StringArrayVar(&f.faults, "faults", f.faults, "one column, as in locksim run; may be given several times")
+	fl.Lookup("faults").DefValue = strings.Join(f.faults, "; ") // with spaces, so that help can wrap it
 	fl.Uint64Var(&f.seed, "seed", 1, "first seed")
 	fl.IntVar(&f.seeds, "seeds", 200, "number of seeds for each lock and choice of faults")
 	fl.IntVar(&f.workers, "workers", min(runtime.GOMAXPROCS(0), mostWorkers), "number of parallel simulations")
