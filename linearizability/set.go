@@ -4,13 +4,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Set sets one field by its name in the header of a history file, as in ttl=10s,
 // notice_slack=500ms, promises.tokens=true or promises.requests.acquire=3.
 //
-// Setting ttl or max_clock_drift_ppm resets the promises that depend on them to those of
-// LeasePromises; set promises that differ afterwards.
+// ShortestLease and ShortestBelief follow a change of ttl or max_clock_drift_ppm if they were
+// those of LeasePromises, or Forever for a lock that now has a ttl. Other promises are kept.
 func (p *Params) Set(name, value string) error {
 	fields, err := toMap(p.toJSON())
 	if err != nil {
@@ -36,9 +37,14 @@ func (p *Params) Set(name, value string) error {
 	}
 	changed := j.params()
 	if name == "ttl" || name == "max_clock_drift_ppm" {
-		was := changed.Promises
-		changed.Promises = LeasePromises(changed.TTL, changed.MaxClockDriftPPM)
-		changed.Promises.LossNotice, changed.Promises.Tokens = was.LossNotice, was.Tokens
+		was, now := LeasePromises(p.TTL, p.MaxClockDriftPPM), LeasePromises(changed.TTL, changed.MaxClockDriftPPM)
+		follow := func(promise *time.Duration, was, now time.Duration) {
+			if *promise == was || *promise == Forever && changed.TTL > 0 {
+				*promise = now
+			}
+		}
+		follow(&changed.Promises.ShortestLease, was.ShortestLease, now.ShortestLease)
+		follow(&changed.Promises.ShortestBelief, was.ShortestBelief, now.ShortestBelief)
 	}
 	if err := changed.check(); err != nil {
 		return fmt.Errorf("%s=%s: %w", name, value, err)

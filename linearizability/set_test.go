@@ -27,6 +27,25 @@ func TestParamsAreSetByTheirNames(t *testing.T) {
 	}
 }
 
+func TestSetKeepsOtherPromises(t *testing.T) {
+	const others = " Holders=2 HandOff=7 Release=gone"
+	for _, c := range []struct{ before, set, want string }{
+		{"TTL=100 ShortestLease=100 ShortestBelief=100", "ttl=50ns", "ShortestLease=50 ShortestBelief=50"},
+		{"TTL=100 ShortestLease=100", "max_clock_drift_ppm=100000", "ShortestLease=90"},
+		{"TTL=100 ShortestLease=70 ShortestBelief=60", "ttl=200ns", "ShortestLease=70 ShortestBelief=60"},
+		{"ShortestLease=forever ShortestBelief=forever", "ttl=50ns", "ShortestLease=50 ShortestBelief=50"},
+		{"ShortestLease=forever", "ttl=0s", "ShortestLease=forever"},
+		{"ShortestLease=forever", "max_clock_drift_ppm=100000", "ShortestLease=forever"},
+	} {
+		p, _ := script(c.before + others)
+		want, _ := script(c.want + others)
+		name, value, _ := strings.Cut(c.set, "=")
+		if err := p.Set(name, value); err != nil || p.Promises != want.Promises {
+			t.Errorf("%s, then %s: %v, error %v; want %v", c.before, c.set, p.Promises, err, want.Promises)
+		}
+	}
+}
+
 func TestParamsThatCannotBeAreRefusedByName(t *testing.T) {
 	for _, c := range []struct{ name, value, want string }{
 		{"tt", "10s", `unknown field "tt"`},
