@@ -27,6 +27,7 @@ package jepsen
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -202,6 +203,9 @@ func (c *converter) convert(t table) error {
 // time returns the time of an operation, which is later than that of the previous one.
 func (c *converter) time(t table) (int64, error) {
 	at, timed := t.fields["time"].(int64)
+	if v := t.fields["time"]; v != nil && !timed {
+		return 0, fmt.Errorf("the :time %v is not an integer", v)
+	}
 	if c.last >= 0 && timed != c.timed {
 		return 0, errors.New("some operations have a :time and this has none, or the other way round")
 	}
@@ -251,6 +255,8 @@ func (c *converter) complete(cl *client, e linearizability.Event, value any) err
 		return errors.New("ends what it has not invoked")
 	case k.op != e.Op:
 		return fmt.Errorf("invoked %v and ends %v", k.op, e.Op)
+	case e.Lock != k.lock && e.Lock != TheLock && e.Phase == linearizability.Ok && !release:
+		return fmt.Errorf("names the key %s only when its acquire ends", e.Lock)
 	case release && k.grant == 0 && e.Phase == linearizability.Ok:
 		return errors.New("released the lock, :ok, without having been granted it")
 	}
@@ -265,17 +271,30 @@ func (c *converter) complete(cl *client, e linearizability.Event, value any) err
 	case e.Phase == linearizability.Ok:
 		c.grants++
 		e.Grant, cl.held[e.Lock] = c.grants, c.grants
-		if token, ok := value.(int64); ok && token > 0 {
-			e.Token, c.fenced[e.Lock] = uint64(token), true
-		} else if ok && c.fenced[e.Lock] {
-			// An Event cannot carry it, and dropping it would hide a reset or an overflow.
-			return fmt.Errorf("got the fencing token %d after a positive one", token)
+		if err := c.setToken(&e, value); err != nil {
+			return err
 		}
 	}
 	if e.Phase == linearizability.Info {
 		cl.process = c.newProcess()
 	}
 	c.h, c.calls = append(c.h, e), append(c.calls, k)
+	return nil
+}
+
+// setToken sets the fencing token of a grant if value is a number. It refuses a number that an
+// Event cannot carry: dropping it would hide a reset, an overflow or a token that falls.
+func (c *converter) setToken(e *linearizability.Event, value any) error {
+	switch token := value.(type) {
+	case float64, json.Number:
+		return fmt.Errorf("got the fencing token %v, which is not a 64-bit integer", token)
+	case int64:
+		if token > 0 {
+			e.Token, c.fenced[e.Lock] = uint64(token), true
+		} else if c.fenced[e.Lock] {
+			return fmt.Errorf("got the fencing token %d after a positive one", token)
+		}
+	}
 	return nil
 }
 
