@@ -3,6 +3,7 @@ package linearizability
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/lockproof/lockproof/internal/humanize"
 )
@@ -34,22 +35,22 @@ func (c *Checker) lossNotice(_ context.Context, p *Params) Property {
 	n := notices{}
 	for i := range x.locks {
 		grants := x.locks[i].grants
-		var next, nextExclusive *grant
+		var later, laterExclusive []*grant // the next one is last
 		for k := len(grants) - 1; k >= 0; k-- {
 			g := &x.grants[grants[k]]
-			rival := next
+			rivals := later
 			switch {
 			case p.Promises.Holders > 1:
-				rival = nil // it may hold another place
+				rivals = nil // they may hold other permits
 			case g.mode == Shared:
-				rival = nextExclusive
+				rivals = laterExclusive
 			}
-			if loss, taker := x.loss(g, rival); loss != unset {
+			if loss, taker := x.loss(g, g.successor(rivals, p.Promises.Tokens)); loss != unset {
 				n.judge(x, g, taker, loss, int64(p.NoticeSlack))
 			}
-			next = g
+			later = append(later, g)
 			if g.mode == Exclusive {
-				nextExclusive = g
+				laterExclusive = append(laterExclusive, g)
 			}
 		}
 	}
@@ -61,6 +62,17 @@ func (c *Checker) lossNotice(_ context.Context, p *Params) Property {
 		return Property{Verdict: OK, Detail: detail}
 	}
 	return n.property(x)
+}
+
+// successor returns the last of rivals, which were answered after g, or nil. It skips those that
+// held the lock before g and whose reply was late, as their token and lease show.
+func (g *grant) successor(rivals []*grant, tokens bool) *grant {
+	for _, r := range slices.Backward(rivals) {
+		if earlier := tokens && r.token != 0 && r.token < g.token && r.expiry <= g.ok; !earlier {
+			return r
+		}
+	}
+	return nil
 }
 
 // loss returns when g was lost, or unset if its holder need not be told. That is the end of
