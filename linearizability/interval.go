@@ -23,6 +23,10 @@ func (c *Checker) renewalInterval(_ context.Context, p *Params) Property {
 	for i := range x.grants {
 		r.last = append(r.last, x.grants[i].ok)
 	}
+	r.resumed = map[int32][]belief{}
+	for _, b := range x.beliefs {
+		r.resumed[b.grant] = append(r.resumed[b.grant], b)
+	}
 	for i := range x.h {
 		if e := &x.h[i]; e.Op == OpRenew {
 			at, _ := x.byGrant.get(e.Grant)
@@ -52,7 +56,8 @@ func (c *Checker) renewalInterval(_ context.Context, p *Params) Property {
 type renewals struct {
 	x             *index
 	every         int64
-	last          []int64 // of each grant: the last renewal request or reply
+	last          []int64            // of each grant: the last renewal request or reply
+	resumed       map[int32][]belief // of each grant: those before its last
 	judged, count int
 	grant         int32
 	from, to, due int64
@@ -62,8 +67,17 @@ type renewals struct {
 // gap judges the time from a grant's last renewal to the next one, which event i invokes,
 // or to the end of the belief.
 func (r *renewals) gap(at int32, now int64, i int) {
+	for _, b := range r.resumed[at] {
+		r.gapWithin(b, now, i)
+	}
 	g := &r.x.grants[at]
-	from, to := max(r.last[at], g.believes), min(now, g.beliefEnd)
+	r.gapWithin(belief{from: g.believes, to: g.beliefEnd, grant: at}, now, i)
+}
+
+// gapWithin is gap for the part of that time that lies within one belief.
+func (r *renewals) gapWithin(b belief, now int64, i int) {
+	at, g := b.grant, &r.x.grants[b.grant]
+	from, to := max(r.last[at], b.from), min(now, b.to)
 	if !g.renews || to-from <= 0 {
 		return
 	}
