@@ -132,7 +132,9 @@ func (s *selection) holders() {
 		for _, at := range grants {
 			g := &x.grants[at]
 			free := g.releasePhase == Ok && g.released < since && g.proof(&s.p.Promises) >= ReleaseProvesGone
-			if max(latest[at], g.releaseSettled) >= since || g.beliefEnd == never || !free && taken <= g.ok {
+			// A later grant of a semaphore may be that of another permit.
+			permit := s.p.Promises.Holders > 1 && g.hold(at, &s.p.Promises).endLo >= since
+			if max(latest[at], g.releaseSettled) >= since || g.beliefEnd == never || !free && taken <= g.ok || permit {
 				s.grants[at] = allEvents
 			}
 		}
@@ -339,6 +341,9 @@ func (s *selection) judged(e *Event) Event {
 		of.Requests, of.Holder, of.Held, of.Unsure = 0, 0, false, false
 		if e.Op == OpAcquire {
 			of.Limit, of.Value = false, 0
+		}
+		if e.Op == OpAcquire && e.Phase == Info {
+			of.Requests = e.Requests // without them, hand-off assumes that it may still hold the lock
 		}
 	}
 	return of
