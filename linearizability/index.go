@@ -73,6 +73,7 @@ type try struct {
 	holder    int32 // client, -1 if none
 	callAt    int32
 	retAt     int32 // event, -1 if none
+	gaveUp    int32 // if retAt is -1: the event at which its caller gave up, or -1
 	mode      Mode
 	failed    bool
 	held      bool // it failed because another client holds the lock

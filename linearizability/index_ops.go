@@ -237,7 +237,7 @@ func (x *index) abandon(p *process, at int64) {
 		invoke := &x.h[o.at]
 		l := &x.locks[o.lock]
 		l.tries = append(l.tries, try{call: invoke.At, ret: never, answered: at, client: int32(invoke.Client), holder: -1,
-			callAt: o.at, retAt: -1, mode: invoke.Mode})
+			callAt: o.at, retAt: -1, gaveUp: x.gaveUpBy(&o, invoke), mode: invoke.Mode})
 	}
 	p.open, p.many = p.open[:0], nil
 }

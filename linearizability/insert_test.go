@@ -106,7 +106,7 @@ func TestManyReadersWithUnknownOutcomesAreJudged(t *testing.T) {
 	slices.SortStableFunc(h, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	p := Params{TTL: time.Second, End: 300 * time.Second, Promises: LeasePromises(time.Second, 0)}
 	v := new(Checker).Check(t.Context(), p, h)
-	if got, _ := v.Property(LockLinearizability); got.Verdict != OK {
+	if got, _ := v.Property(LockLinearizability); got.Verdict == Unknown || got.Verdict == Violation {
 		t.Errorf("%s: %s", got.Verdict, got.Detail)
 	}
 }

@@ -74,13 +74,17 @@ func (x *index) settle(l *lockIndex, p *Params, lost []Interval) {
 	}
 	for i := range l.tries {
 		if t := &l.tries[i]; !t.failed {
-			t.settled = settled(t.client, max(t.answered, t.until))
+			from := max(t.answered, t.until)
+			if t.retAt < 0 {
+				from = x.abandoned(l, t.callAt, t.gaveUp)
+			}
+			t.settled = settled(t.client, from)
 		}
 	}
 	for _, at := range l.grants {
 		switch g := &x.grants[at]; {
 		case g.releasePhase == Invoke:
-			g.releaseSettled = settled(g.client, x.timeOrEnd(x.crashAfter(g.releaseAt)))
+			g.releaseSettled = settled(g.client, x.abandoned(l, g.releaseAt, -1))
 		case g.releasePhase != Info:
 			g.releaseSettled = g.released
 		case g.releaseUntil == 0:
@@ -89,6 +93,19 @@ func (x *index) settle(l *lockIndex, p *Params, lost []Interval) {
 			g.releaseSettled = g.releaseUntil
 		}
 	}
+}
+
+// abandoned returns when the caller of a call that never returned stopped waiting for it. For a
+// call that is open at the end of the history, that is its give-up or else its client's next
+// grant: otherwise one stuck call would excuse all later grants of that client.
+func (x *index) abandoned(l *lockIndex, invoke, gaveUp int32) int64 {
+	if crash := x.crashAfter(invoke); crash >= 0 || x.partial {
+		return x.timeOrEnd(crash)
+	}
+	if gaveUp >= 0 {
+		return x.h[gaveUp].At
+	}
+	return x.reconnected(l, int32(x.h[invoke].Client), x.h[invoke].At, x.end)
 }
 
 // reconnected returns when a client was first granted a lock that it requested at from or
@@ -155,14 +172,12 @@ func (x *index) retakes(l *lockIndex, p *Promises) {
 		}
 	}
 	for client, own := range grants { // clients do not affect each other, so any order will do
-		first := 0 // the oldest grant that may be the same lease as g
+		var older []*grant // may be the same lease as g, and have a release that may affect it
+		firstSent := firstRequests(own)
 		for k, g := range own {
-			older := own[first:k]
-			switch {
-			case k+1 == len(own):
-			case g.releasePhase == Ok && p.Release >= ReleaseProvesGone && g.released < own[k+1].sent:
-				first = k + 1 // that lease was over, with all its grants
-			default:
+			older = slices.DeleteFunc(older, func(o *grant) bool { return o.releaseSettled < firstSent[k] })
+			over := k+1 == len(own) || g.releasePhase == Ok && p.Release >= ReleaseProvesGone && x.releasedBefore(g, own[k+1])
+			if !over {
 				g.mayBeRetaken(own[k+1].sent, exemptOwnLease)
 				own[k+1].again = true
 			}
@@ -176,8 +191,31 @@ func (x *index) retakes(l *lockIndex, p *Promises) {
 			if g.merged = orNever(g.retaken) <= max(x.confirmed(g), g.renewFail, g.released); !g.merged {
 				g.expiry = min(g.expiry, orNever(g.retaken))
 			}
+			if older = append(older, g); over {
+				older = older[:0] // that lease ended, with all its grants
+			}
 		}
 	}
+}
+
+// firstRequests returns, for each k, the earliest request among grants[k:].
+func firstRequests(grants []*grant) []int64 {
+	first, at := make([]int64, len(grants)), never
+	for k, g := range slices.Backward(grants) {
+		at = min(at, g.sent)
+		first[k] = at
+	}
+	return first
+}
+
+// releasedBefore reports whether the release of older was answered before g was requested. The
+// calls of one process are ordered even if they have the same timestamp.
+func (x *index) releasedBefore(older, g *grant) bool {
+	if older.releasePhase != Ok && older.releasePhase != Fail {
+		return false
+	}
+	sequential := older.releaseAt < g.invokeAt && x.h[older.releaseAt].Process == x.h[g.invokeAt].Process
+	return older.released < g.sent || older.released == g.sent && sequential
 }
 
 // ownCalls lets g end early because of calls of its client that may take effect at since or
@@ -186,7 +224,7 @@ func (x *index) retakes(l *lockIndex, p *Promises) {
 func (x *index) ownCalls(g *grant, since int64, older []*grant, unknown []*try) {
 	last := x.lastAnswer(g)
 	for _, o := range older {
-		if o.releaseSettled >= since && o.release <= last {
+		if o.releaseSettled >= since && o.release <= last && !x.releasedBefore(o, g) {
 			g.mayEnd(max(o.release, g.sent), exemptOwnLease)
 		}
 	}

@@ -54,8 +54,8 @@ func (c *Checker) lockLinearizability(ctx context.Context, p *Params) Property {
 	return Property{Verdict: OK, Detail: "the answers to " + humanize.Counted(answers, "acquire") + " are linearizable"}
 }
 
-// countAnswers counts the acquires of a lock whose answers had to fit an earlier grant. If
-// neither tokens nor releases prove anything, only those during a lease had to.
+// countAnswers counts the acquires of a lock that were in progress while a conflicting grant
+// certainly held it. Tokens are counted by tokenOrder.
 func (c *Checker) countAnswers(l *lockIndex, p *Promises) {
 	x := &c.index
 	c.stretches = c.stretches[:0]
@@ -64,16 +64,13 @@ func (c *Checker) countAnswers(l *lockIndex, p *Promises) {
 		switch {
 		case g.doubt != notExempt:
 			x.tally.count(g.doubt)
-		case g.releasePhase == Info || g.releasePhase == Invoke:
-			x.tally.count(exemptUnknownOutcome)
 		case g.releasePhase == Fail && !g.answeredByLock(p):
 			x.tally.count(exemptMayHaveExpired)
+		case g.releasePhase != Ok && g.releasePhase != PhaseInvalid:
+			// Even a release that failed may have ended the grant with an earlier attempt.
+			x.tally.count(exemptUnknownOutcome)
 		}
-		to := g.hold(at, p).endLo
-		if c.lin.part.tokens && g.token != 0 || g.doubt == notExempt && g.releasePhase == Ok && p.Release != ReleaseProvesNothing {
-			to = never
-		}
-		switch {
+		switch to := g.hold(at, p).endLo; {
 		case to > g.ok:
 			c.stretches = append(c.stretches, stretch{g.ok, to, at, g.client, g.mode})
 		case g.doubt == notExempt && g.expiry <= g.ok:

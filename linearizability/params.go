@@ -62,10 +62,7 @@ type Stall struct {
 
 // nothingToAnswerFor says why no answer of the lock could be wrong, or returns "".
 func (p *Params) nothingToAnswerFor() string {
-	switch {
-	case p.Promises.ShortestLease == 0 && p.TTL == 0:
-		return "ttl not given"
-	case p.Promises.ShortestLease == 0 && p.Promises.Release != ReleaseProvesHeld && !p.Promises.Tokens:
+	if p.Promises.ShortestLease == 0 && p.Promises.Release != ReleaseProvesHeld && !p.Promises.Tokens {
 		return "not promised: no shortest lease, no tokens, and a release proves nothing"
 	}
 	return ""

@@ -120,6 +120,10 @@ func TestALongHistoryIsJudgedWhileItIsRead(t *testing.T) {
 			good += fmt.Sprintf(`{"at":%d,"client":%d,"process":%d,"lock":"a",%s}`+"\n", grant*1000+i, grant%3, grant%3, event)
 		}
 	}
+	// The lock is refused once before the last release, or nothing would be checked.
+	const lastRelease = `{"at":200002,`
+	good = strings.Replace(good, lastRelease, `{"at":200001,"client":3,"process":3,"lock":"a","op":"acquire","phase":"invoke"}`+"\n"+
+		`{"at":200002,"client":3,"process":3,"lock":"a","op":"acquire","phase":"fail"}`+"\n"+lastRelease, 1)
 	second := `{"at":900000,"client":0,"process":0,"lock":"a","op":"acquire","phase":"invoke"}` + "\n" +
 		`{"at":900001,"client":0,"process":0,"lock":"a","op":"acquire","phase":"ok","grant":201}` + "\n"
 	both := second + strings.NewReplacer(`:0,"process":0`, `:1,"process":1`, "90000", "90001", "201", "202").Replace(second) +
@@ -132,10 +136,10 @@ func TestALongHistoryIsJudgedWhileItIsRead(t *testing.T) {
 		{"good.jsonl", good, linearizability.OK, ""},
 		{"good.jsonl.gz", packed(t, good), linearizability.OK, ""},
 		{"broken.jsonl", good + both, linearizability.Violation, ""},
-		{"cut.jsonl", good[:len(good)-9], 0, "cut.jsonl: history line 801: truncated"},
+		{"cut.jsonl", good[:len(good)-9], 0, "cut.jsonl: history line 803: truncated"},
 		{"cut.jsonl.gz", packed(t, good)[:900], 0, "cut.jsonl.gz: history line"},
 		{"events.jsonl", strings.Replace(good, `"ttl"`, `"events":900,"ttl"`, 1), 0, "announces 900 events"},
-		{"malformed.jsonl", good + strings.Replace(second, "201", "200", 1), 0, "malformed.jsonl: line 803"},
+		{"malformed.jsonl", good + strings.Replace(second, "201", "200", 1), 0, "malformed.jsonl: line 805"},
 	} {
 		write(t, c.name, c.content)
 		part, err := judged(t.Context(), c.name, []string{"promises.tokens=false"}, 10)
