@@ -28,6 +28,8 @@ type planting struct {
 	params Params
 	slots  []History
 	plants []plant
+	// partSize is the size of the parts in which the noisy histories are also checked.
+	partSize int
 }
 
 // plant is a violation, with times that count from the start of its slot.
@@ -71,6 +73,7 @@ func genPlanting(t *rapid.T, promises Promises) planting {
 			setField(promise, &g.params.Promises)
 		}
 	}
+	g.partSize = rapid.IntRange(8, 40).Draw(t, "part size")
 	fill, drain := "", "" // all permits but one
 	if promises.Holders > 1 {
 		fill, drain = "acquire c2 0-1;", "; release c2 150-151"
@@ -91,12 +94,14 @@ func genPlanting(t *rapid.T, promises Promises) planting {
 		p.noisy = appendAt(p.noisy, genNoise(t, "c5", "a", false), rapid.Int64Range(0, 100).Draw(t, "at"))
 		g.plants = append(g.plants, p)
 	}
-	intruder := "acquire c1 8-" + oneOf(t, "8", "50", "99") + oneOf(t, "", " shared", " Try")
+	victimMode, intruderMode, _ := strings.Cut(oneOf(t, ",", ",shared", ",Try", "shared,", "shared,Try"), ",")
+	victim := fill + "acquire c0 0-2 " + victimMode + ";"
+	intruder := "acquire c1 8-" + oneOf(t, "8", "50", "99") + " " + intruderMode
 	leave := oneOf(t, "release c1 99-100", "release c1 120-121 info", "crash c1 120") + drain
-	add("second holder", MutualExclusion, fill+"acquire c0 0-2;"+intruder, oneOf(t, "release c0 100-101;", "expire c0 100;", "crash c0 130;")+leave)
+	add("second holder", MutualExclusion, victim+intruder, oneOf(t, "release c0 100-101;", "expire c0 100;", "crash c0 130;")+leave)
 	if promises.ShortestLease > 0 {
 		unaware := oneOf(t, "", "lost c0 5;", "expire c0 5;", "crash c0 5;", "renew c0 4-5 info;", "release c0 4-5 info Until=-1;")
-		add("steal", LockLinearizability, fill+"acquire c0 0-2;"+unaware+intruder, "crash c0 130;"+leave)
+		add("steal", LockLinearizability, victim+unaware+intruder, "crash c0 130;"+leave)
 	}
 	if promises.Tokens {
 		add("falling token", TokenOrder, "acquire c0 0-2 Token=2; release c0 3-4;"+intruder+oneOf(t, " Token=1", " Token=2"), "release c1 99-100")
@@ -185,6 +190,11 @@ func (g planting) verify(t rapid.TB) {
 				if got.Verdict != Violation || (got.At+got.Size)/slotLength != int64(slot) && got.At/slotLength != int64(slot) || v.Verdict != Violation && !permitted {
 					t.Fatalf("%s before slot %d: verdict %v, %+v\n%s", plant.name, slot, v.Verdict, got, text(p, h))
 				}
+			}
+			h := g.with(plant.noisy, slot)
+			parts, _, s := streamed(p, h, g.partSize)
+			if got, _ := parts.Property(plant.property); got.Verdict != Violation && s.why == "" {
+				t.Fatalf("%s before slot %d, in parts of %d: %+v\n%s", plant.name, slot, g.partSize, got, text(p, h))
 			}
 		}
 	}
