@@ -26,7 +26,8 @@ const (
 	OpCrash
 	// OpRead and OpWrite (ok or fail) are accesses to the protected resource, at the instant
 	// at which the resource performed or rejected them. Fenced tells whether the resource
-	// compared tokens. Value is what was read or written.
+	// compared tokens. The resource is a counter: Value is what was read or written, and a
+	// write of v follows a read of v-1.
 	OpRead
 	OpWrite
 	// OpResume (info): the client considers Grant valid again after its OpExpire, because
