@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -119,6 +118,7 @@ func TestSignalsReachTheJob(t *testing.T) {
 	}{
 		{"a job that ends in order", `trap 'echo told; exit 9' TERM; echo ready; while :; do sleep 1; done`, syscall.SIGTERM, 9, "told"},
 		{"a job without a trap", `echo ready; sleep 1000`, syscall.SIGTERM, 143, ""},
+		{"a stopped job", `(kill -STOP $$; echo ready) & sleep 1000`, syscall.SIGTERM, 143, ""},
 		{"a signal to the parent", `trap 'kill -TERM $PPID' USR2; echo ready; while :; do sleep 0.1; done`, syscall.SIGUSR2, 143, ""},
 		{"a signal for the job alone", `trap 'kill -0 $c && echo child lives; exit 3' USR1; sleep 1000 & c=$!; echo ready; wait`, syscall.SIGUSR1, 3, "child lives"},
 	} {
@@ -157,11 +157,12 @@ func awaitText(t *testing.T, file, text string) {
 
 func TestUnderNohupAJobIgnoresTheEndOfItsTerminal(t *testing.T) {
 	s := natsSite(t)
-	signal.Ignore(syscall.SIGHUP) // what is ignored is ignored by children too
-	p := start(t, s.flags("", "--", "sh", "-c", "kill -HUP $$; kill -HUP $PPID; echo alive")...)
-	heard := make(chan os.Signal, 1) // Reset would leave it ignored
-	signal.Notify(heard, syscall.SIGHUP)
-	signal.Stop(heard)
+	p := prepare(t, s.flags("", "--", "sh", "-c", "kill -HUP $$; kill -HUP $PPID; echo alive")...)
+	// A shell ignores it: signal.Ignore could not be undone for later tests.
+	p.cmd.Path, p.cmd.Args = "/bin/sh", append([]string{"sh", "-c", `trap '' HUP; exec "$@"`, "sh"}, p.cmd.Args...)
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
 	p.want(t, exitOK)
 	if p.stdout.String() != "alive\n" {
 		t.Errorf("%q", &p.stdout)

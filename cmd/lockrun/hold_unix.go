@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -260,6 +261,9 @@ func (h *holder) attend(j *job, lease *lock.Lease) syscall.WaitStatus {
 			if !h.forward(j, s) {
 				j.signalFirst(s.(syscall.Signal))
 			}
+			if slices.Contains(endings(), s) {
+				j.signal(syscall.SIGCONT) // or one that is stopped would not see it
+			}
 		}
 	}
 }
@@ -385,17 +389,27 @@ func (h *holder) guard(ctx context.Context, j *job, lease *lock.Lease) bool {
 			return h.killIfLost(ctx, j)
 		}
 	}
-	h.say("lock %q could not be renewed in time; the command is told to end", lease.Name())
-	end := lease.ValidUntil()
+	end, why := lease.ValidUntil(), notRenewed(lease)
 	j.signal(syscall.SIGTERM)
 	j.signal(syscall.SIGCONT) // or one that is stopped would not see it
+	// Only now: writing blocks if the job has filled a pipe that nobody reads.
+	h.say("%s", why)
 	if rt.Sleep(ctx, h.plan.killAt(end)-rt.Now()) != nil {
 		_ = h.killIfLost(ctx, j)
 		return true
 	}
-	h.say("the command has not ended; it is killed")
 	j.kill()
+	h.say("the command has not ended; it is killed")
 	return true
+}
+
+// notRenewed says why a job is told to end, with the store's error if there was one.
+func notRenewed(lease *lock.Lease) string {
+	text := fmt.Sprintf("lock %q could not be renewed in time, so the command is told to end", lease.Name())
+	if err := lease.RenewErr(); err != nil {
+		text += ": " + err.Error()
+	}
+	return text
 }
 
 // killIfLost kills the job unless it is its end that ended ctx.

@@ -9,11 +9,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/cmd/internal/servers"
 	"github.com/lockproof/lockproof/cmd/internal/stores"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -163,4 +166,22 @@ func TestAJobEndsWhenTheServerDoes(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestOutageIsNamedWhenJobIsToldToEnd(t *testing.T) {
+	life, fail := context.WithCancel(t.Context())
+	client, err := lock.New(mortalStore{memory.New(), life}, lock.SystemRuntime{}, lock.Config{TTL: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	lease, err := client.Acquire(t.Context(), "a")
+	fail()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lease.Abandon()
+	_ = lease.Renew(t.Context())
+	if got := notRenewed(lease); !strings.Contains(got, errOutage.Error()) {
+		t.Errorf("got %q, want the store's error", got)
+	}
 }
