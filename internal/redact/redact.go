@@ -19,7 +19,7 @@ import (
 const Mask = "xxxxx"
 
 // tokenSchemes are the URL schemes in which a user name without a password is a token.
-const tokenSchemes = `(?:nats|tls|wss?|https?)://`
+const tokenSchemes = `(?:nats|tls|wss?|https?|rediss?)://`
 
 // secretKey matches the name of a parameter whose value is secret.
 const secretKey = `(?:password|passwd|secret|(?:access|auth|session)_token)`
@@ -31,6 +31,9 @@ var (
 	parameter   = regexp.MustCompile(`(?i)(?:` + secretKey + `\s*=\s*|--` + secretKey + `\s+|AWS_SESSION_TOKEN:)('(?:\\.|[^'])*'?|"[^"]*"|(?:\\.|\S)+)`)
 	// net/url quotes the three bytes at a stray percent sign.
 	badEscape = regexp.MustCompile(`invalid URL escape "((?:\\.|[^"])+)"`)
+	// A key that was given in place of the name of its file.
+	armored  = regexp.MustCompile(`(?s)-----BEGIN [A-Z ]+-----(.+)-----END`)
+	nkeySeed = regexp.MustCompile(`\b(S[OAU][A-Z2-7]{56})\b`)
 )
 
 var (
@@ -39,7 +42,11 @@ var (
 	scheme          = regexp.MustCompile(`^\s*[A-Za-z][A-Za-z0-9+.-]*://`)
 	tokenScheme     = regexp.MustCompile(`(?i)` + tokenSchemes)
 	words           = regexp.MustCompile(`%[[:xdigit:]]{2}|([[:alnum:]]+)`)
-	nextURL         = regexp.MustCompile(`(?i),\s*` + tokenSchemes)
+	// badPort matches a host and a colon, followed by something other than a port.
+	badPort = regexp.MustCompile(`^[^:/?#\[]*:(\d*[^\d,/?#\s].*)`)
+	// strayWords matches the words after a secret parameter that are not parameters.
+	strayWords = regexp.MustCompile(`(?i)` + secretKey + `\s*=\s*\S+\s([^=]*?)(?:\S+\s*=|$)`)
+	nextURL    = regexp.MustCompile(`(?i),\s*` + tokenSchemes)
 )
 
 // Redactor masks secrets in text. The zero value masks only what has the form of a
@@ -104,12 +111,17 @@ func (r *Redactor) addAddress(address string) {
 	for _, match := range parameter.FindAllStringSubmatch(address, -1) {
 		r.addPieces(match[1])
 	}
+	for _, match := range strayWords.FindAllStringSubmatch(address, -1) {
+		r.addPieces(strings.TrimSpace(match[1])) // the rest of a password that lacks quotes
+	}
 	prefix := scheme.FindString(address)
 	takesToken := prefix == "" || tokenScheme.MatchString(prefix)
 	for _, rest := range nextURL.Split(address[len(prefix):], -1) {
 		userinfo := rest[:max(0, strings.LastIndexByte(rest, '@'))]
 		user, password, hasPassword := strings.Cut(userinfo, ":")
-		switch {
+		switch port := badPort.FindStringSubmatch(rest); {
+		case prefix != "" && userinfo == "" && port != nil: // user:password, and the @ is missing
+			r.addPieces(port[1])
 		case takesToken && (!hasPassword || strings.Contains(user, "@")):
 			r.addPieces(userinfo)
 		case password != user: // masking the user name would give such a password away
@@ -150,7 +162,7 @@ func (r *Redactor) String(text string) string {
 			hidden[i] = true
 		}
 	}
-	for _, pattern := range []*regexp.Regexp{urlPassword, urlToken, parameter, badEscape} {
+	for _, pattern := range []*regexp.Regexp{urlPassword, urlToken, parameter, badEscape, armored, nkeySeed} {
 		for _, match := range pattern.FindAllStringSubmatchIndex(text, -1) {
 			hide(match[2], match[3])
 		}

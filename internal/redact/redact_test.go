@@ -17,6 +17,12 @@ func TestString(t *testing.T) {
 		{"", "./lock --password abc -v", "./lock --password xxxxx -v"},
 		{"", `invalid URL escape "%zz"`, `invalid URL escape "xxxxx"`},
 		{"NATS_URL=nats://u:ab/cd@h", `invalid port ":ab" after host`, `invalid port ":xxxxx" after host`},
+		{"NATS_URL=nats://u:abc", `invalid port ":abc" after host`, `invalid port ":xxxxx" after host`},
+		{"MONGODB_URI=mongodb://u:abc%40h:1", "address u:abc@h:1", "address u:xxxxx"},
+		{"LOCKPROOF_REDIS_URL=redis://abc@h/%", "redis://abc@h/%", "redis://xxxxx@h/%"},
+		{"LOCKPROOF_POSTGRES_URL=password=ab cd ef port = 1", "password=ab cd ef port = 1", "password=xxxxx xxxxx port = 1"},
+		{"", "open SU" + strings.Repeat("A", 56) + ": no such file", "open xxxxx: no such file"},
+		{"", "open -----BEGIN NATS USER JWT-----\nabc\n------END NATS USER JWT------", "open -----BEGIN NATS USER JWT-----xxxxx-----END NATS USER JWT------"},
 		{"NATS_URL=u:pw@h", "nats at u:pw@h", "nats at u:xxxxx@h"},
 		{"NATS_URL=one@h1:1,two@h2:1", "one two", "xxxxx xxxxx"},
 		{"NATS_URL=nats://a:one@h1, nats://b:two@h2", "h1 one h2 two", "h1 xxxxx h2 xxxxx"},
@@ -40,6 +46,14 @@ func TestStringKeepsOtherText(t *testing.T) {
 	const text = "token=7: password authentication failed for ann at postgres://ann@h, nats://h:1 in /go"
 	if got := r.String(text); got != text {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestStringKeepsHostsAndPorts(t *testing.T) {
+	for _, address := range []string{"mongodb://a:1,b:2/db?w=x:y", "redis://[::1]:6379", "http://a:1,http://b:2", "unix:///run/a:b"} {
+		if got := New(nil, []string{"--server", address}).String(address); got != address {
+			t.Errorf("got %s, want %s", got, address)
+		}
 	}
 }
 
