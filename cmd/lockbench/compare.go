@@ -218,7 +218,7 @@ func readResult(path string) (*bench.Result, error) {
 
 func showComparison(w io.Writer, c *bench.Comparison) {
 	for _, warning := range c.Warnings {
-		fmt.Fprintln(w, "warning:", warning)
+		fmt.Fprintln(w, "warning:", humanize.Line(warning))
 	}
 	t := table.NewWriter()
 	t.SetStyle(table.StyleLight)
@@ -238,7 +238,9 @@ func showComparison(w io.Writer, c *bench.Comparison) {
 		} else {
 			p = fmt.Sprintf("%.3f", x.P)
 		}
-		t.AppendRow(table.Row{x.Cell, x.Metric, figure(x.Old, x.Unit), figure(x.New, x.Unit), ratio, p, humanize.Line(verdict)})
+		t.AppendRow(table.Row{
+			humanize.Line(x.Cell), humanize.Line(x.Metric), figure(x.Old, x.Unit), figure(x.New, x.Unit), ratio, p, humanize.Line(verdict),
+		})
 	}
 	fmt.Fprintln(w, t.Render())
 	for _, only := range []struct {
@@ -256,5 +258,5 @@ func figure(v float64, unit string) string {
 	if unit == "ns" {
 		return humanize.Duration(time.Duration(v))
 	}
-	return strings.TrimSpace(humanize.Number(v) + " " + unit)
+	return strings.TrimSpace(humanize.Number(v) + " " + humanize.Line(unit))
 }

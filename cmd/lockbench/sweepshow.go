@@ -14,7 +14,7 @@ import (
 // showSweep prints a sweep as a table, with the advice at its end.
 func showSweep(w io.Writer, r *bench.Result) error {
 	for _, note := range r.Notes {
-		fmt.Fprintln(w, note)
+		fmt.Fprintln(w, humanize.Line(note))
 	}
 	fmt.Fprintln(w)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -33,9 +33,10 @@ func showSweep(w io.Writer, r *bench.Result) error {
 		if valueOf(c, bench.OnFrontName) > 0 {
 			front = "*"
 		}
+		label := func(key string) string { return humanize.Line(c.Label(key)) }
 		p99 := valueOf(c, bench.FailoverP99Name)
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.0f\t%s\n",
-			c.Label("profile"), c.Label("clients"), c.Label("ttl"), period(c.Label("renew")), c.Label("source"),
+			label("profile"), label("clients"), label("ttl"), period(label("renew")), label("source"),
 			median(c), short(int64(p99)), strings.Repeat("█", int(12*p99/slowest)),
 			falses, most, oftener, longer, valueOf(c, bench.RequestsName), front)
 	}
@@ -44,7 +45,11 @@ func showSweep(w io.Writer, r *bench.Result) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(w, r.Advice)
+	advice := strings.Split(r.Advice, "\n")
+	for i := range advice {
+		advice[i] = humanize.Line(advice[i])
+	}
+	_, err := fmt.Fprintln(w, strings.Join(advice, "\n"))
 	return err
 }
 
@@ -74,9 +79,9 @@ func showCosts(w io.Writer, r *bench.Result) {
 		}
 		cost := "no price was given"
 		if m, ok := c.Metric(bench.CostName); ok {
-			cost = fmt.Sprintf("%.4f %s", m.Value, m.Unit)
+			cost = fmt.Sprintf("%.4f %s", m.Value, humanize.Line(m.Unit))
 		}
-		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%s\n", c.Name, write.Value, valueOf(c, bench.ReadUnitsName), cost)
+		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%s\n", humanize.Line(c.Name), write.Value, valueOf(c, bench.ReadUnitsName), cost)
 	}
 	if head {
 		fmt.Fprintln(w)

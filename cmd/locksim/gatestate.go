@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -59,7 +60,7 @@ func gateStateFrom(b []byte, subject, settings string) (s gateState, anew string
 	if n := len(s.Failed); n > 0 {
 		anew += fmt.Sprintf(", with %d that failed", n)
 	}
-	return fresh, anew, nil
+	return fresh, humanize.Line(anew), nil
 }
 
 func decodeGateState(b []byte) (s gateState, err error) {

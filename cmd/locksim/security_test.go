@@ -67,6 +67,13 @@ func TestTamperedGateStartsNoServer(t *testing.T) {
 	wantRefusal(t, "real server", "gate", "--state", "gate.json", "--seeds", "1")
 }
 
+func TestTamperedGateTextIsEscaped(t *testing.T) {
+	_, note, err := gateStateFrom([]byte(`{"schema":"`+gateSchema+`","subject":"a\u001b[2J","next_seed":1}`), "reference", "")
+	if err != nil || note == "" || strings.Contains(note, "\x1b") {
+		t.Errorf("got %q, %v", note, err)
+	}
+}
+
 func TestSweepServerRequiresToken(t *testing.T) {
 	t.Chdir(t.TempDir())
 	first := embeddedServer(t)
