@@ -186,3 +186,13 @@ func TestPrepareRefusesForeignTargets(t *testing.T) {
 		}
 	}
 }
+
+// An order to hold would use the spec with no subject, and panic.
+func TestPrepareKeepsNoSpecOfUnknownLock(t *testing.T) {
+	t.Setenv("NATS_URL", "nats://127.0.0.1:1")
+	s := newSession(lock.SystemRuntime{}.Now)
+	err := s.prepare(t.Context(), order{Spec: &spec{Backend: "nats", Container: bench.NewContainer(), Lock: "exec:true"}, Clients: []int{0}})
+	if err == nil || s.spec.Backend != "" {
+		t.Errorf("got %v, and the spec %+v", err, s.spec)
+	}
+}

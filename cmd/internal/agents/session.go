@@ -67,10 +67,11 @@ func (s *session) prepare(ctx context.Context, o order) (err error) {
 	if err := o.Spec.check(); err != nil {
 		return err
 	}
-	s.spec = *o.Spec
-	if s.subject, err = subjects.Find(s.spec.Lock); err != nil {
+	subject, err := subjects.Find(o.Spec.Lock)
+	if err != nil {
 		return err
 	}
+	s.spec, s.subject = *o.Spec, subject
 	for _, n := range o.Clients {
 		if s.clients[n], err = s.connect(ctx, n, nil); err != nil {
 			delete(s.clients, n)
