@@ -24,7 +24,7 @@ type backgroundTask struct {
 // Close never frees a lock under a running Do. It cancels the function's context with
 // cause ErrClosed and waits for Do to release the lock. If it has to stop waiting, as when
 // that function itself calls Close, it returns an error; the lease is then renewed until
-// the function returns.
+// the function returns. Likewise, it waits for the Unlock of a Locker.
 //
 // Close gives up when ctx ends, or when it has made no progress for one TTL, however many
 // leases there are; they expire. If ctx is done already, or is the Context of one of the
@@ -48,7 +48,7 @@ func (c *Client) Close(ctx context.Context) error {
 	if idle.ctx.Err() == nil {
 		limited, stop := b.limit()
 		if idle.waitFor(limited, c.rt) != nil {
-			errs = append(errs, errors.New("close lock client: a call of Do or Acquire has not returned"))
+			errs = append(errs, errors.New("close lock client: a call of Do or Acquire has not returned, or a Locker is locked"))
 		}
 		stop()
 	}
@@ -72,7 +72,7 @@ func (c *Client) Close(ctx context.Context) error {
 type closing struct {
 	closed      bool
 	doneWaiting bool     // Close no longer waits for Do, which must end its session itself
-	doCalls     int      // calls of Do in progress
+	doCalls     int      // calls of Do in progress, and Lockers that are locked
 	idle        latch    // once closed: opens when no Acquire or Do is in progress
 	withdrawn   []string // once closed: the queue entries of failed Acquires
 	leftBehind  []error  // once closed: why entries could not be removed

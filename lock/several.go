@@ -131,7 +131,7 @@ var errOtherGranted = errors.New("another of the locks was granted")
 // Locker returns the named lock as a sync.Locker, for code that expects one. Lock waits for
 // as long as it takes, and panics if the client is closed or the store refuses the request.
 // Unlock panics if the lock is not held. Neither reports that the lease was lost in
-// between; code that must know uses Acquire.
+// between; code that must know uses Acquire. Close waits for Unlock as it waits for Do.
 func (c *Client) Locker(name string) sync.Locker { return &locker{c: c, name: name} }
 
 type locker struct {
@@ -142,13 +142,20 @@ type locker struct {
 }
 
 func (l *locker) Lock() {
-	lease, err := l.c.Acquire(context.Background(), l.name)
+	ctx := context.Background()
+	l.c.enterDo()
+	lease, err := l.c.acquireWith(ctx, l.name, acquireOptions{tied: true}, nil)
 	if err != nil {
+		l.c.leaveDo(ctx)
 		panic(err)
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
+	lost := l.held
 	l.held = lease
+	l.mu.Unlock()
+	if lost != nil { // no Unlock will find it
+		l.c.leaveDo(ctx)
+	}
 }
 
 func (l *locker) Unlock() {
@@ -160,4 +167,5 @@ func (l *locker) Unlock() {
 		panic(fmt.Sprintf("lock: Unlock of lock %q, which is not held", l.name))
 	}
 	_ = lease.Release(context.Background()) // if it fails, the lease expires
+	l.c.leaveDo(context.Background())
 }

@@ -266,3 +266,20 @@ func TestCloseKeepsSessionOfAbandonedLease(t *testing.T) {
 		}
 	})
 }
+
+func TestCloseKeepsLockUntilUnlock(t *testing.T) {
+	withAndWithoutSessions(t, "Locker", func(t *testing.T, cfg lock.Config) {
+		mem := memory.New()
+		c := newClient(t, mem, cfg)
+		m := c.Locker("k")
+		m.Lock()
+		next := acquire(t.Context(), newClient(t, mem, config("b")), "k")
+		unlockAt := fakeNow() + time.Second
+		time.AfterFunc(time.Second, m.Unlock)
+		if err := c.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		near(t, "next grant", next.wait(t), unlockAt, 0)
+		wantNoTrace(t, mem, "")
+	})
+}
