@@ -250,10 +250,15 @@ func (a *attempt) turnAt(at time.Duration, turns int) time.Duration {
 	movedUp := v.firstSince + c.holdBack(s, min(turns, 3))
 	if len(s.holders) > 0 {
 		// Those before it may have seen the holders only when they came, and must watch them for a lease.
-		// So it counts from when it came itself, whatever its client knew before.
+		// They came before this attempt did, and before its client saw them. Without the second
+		// bound, waits shorter than a lease would never get past waiters that have died.
+		came := a.began
+		if a.read {
+			came = min(came, v.aheadSince(a.place))
+		}
 		var slower time.Duration // their clocks may run slow, and its own fast
 		for _, h := range s.holders {
-			at = max(at, c.rules.takeoverAt(a.began, h.ttl, c.cfg.MaxClockDriftPPM))
+			at = max(at, c.rules.takeoverAt(came, h.ttl, c.cfg.MaxClockDriftPPM))
 			slower = max(slower, driftOver(h.ttl, 2*c.cfg.MaxClockDriftPPM))
 		}
 		return max(movedUp, max(at, v.since)+slower+c.holdBack(s, turns))

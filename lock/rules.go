@@ -178,7 +178,7 @@ func successorOf(free *state) *state {
 // its ttl ago. Then as much is left of a lease that counts from there as of any before its renewal, and the waiter is hardly
 // dead: if it is, it blocks the lock as if it had died as the holder.
 func (v *view) fresh(now time.Duration) bool {
-	return len(v.absentAt) > 0 && now-v.absentAt[0] < v.state.queue[0].ttl/3
+	return len(v.queued) > 0 && now-v.queued[0].absentAt < v.state.queue[0].ttl/3
 }
 
 // observe returns the view after reading s at readAt, given the previous view or
@@ -203,7 +203,7 @@ func (r *rules) observe(before *view, rev Revision, s *state, readAt time.Durati
 			v.headSeenAt = before.headSeenAt
 		}
 	}
-	v.absentAt, v.firstSince = absentAt(before, s), firstSince(before, s, readAt)
+	v.queued, v.firstSince = sightings(before, s, readAt), firstSince(before, s, readAt)
 	if len(s.holders) == 0 {
 		return v
 	}
@@ -236,26 +236,46 @@ func firstSince(before *view, s *state, readAt time.Duration) time.Duration {
 // never is earlier than any time that matters.
 const never = -2 * maxTTL
 
-// absentAt returns when each place in the queue of s was not there yet. Places keep their order.
-func absentAt(before *view, s *state) []time.Duration {
+// sighting bounds when a queue entry was written.
+type sighting struct {
+	absentAt time.Duration // it was not there yet
+	seenAt   time.Duration // it was first seen
+}
+
+// sightings returns one sighting for each queue entry of s, which was read at readAt.
+// Entries keep their order.
+func sightings(before *view, s *state, readAt time.Duration) []sighting {
 	if len(s.queue) == 0 {
 		return nil
 	}
-	times, next := make([]time.Duration, len(s.queue)), 0
+	times, next := make([]sighting, len(s.queue)), 0
 	for i, w := range s.queue {
 		if before == nil {
-			times[i] = never
+			times[i] = sighting{never, readAt}
 			continue
 		}
-		times[i] = before.readAt
-		for j := next; j < len(before.absentAt); j++ {
+		times[i] = sighting{before.readAt, readAt}
+		for j := next; j < len(before.queued); j++ {
 			if known := before.state.queue[j]; known.id == w.id && known.beat == w.beat {
-				times[i], next = before.absentAt[j], j+1
+				times[i], next = before.queued[j], j+1
 				break
 			}
 		}
 	}
 	return times
+}
+
+// aheadSince returns since when all queue entries before the given one have been seen,
+// or all entries if that one is not in the queue.
+func (v *view) aheadSince(place string) time.Duration {
+	since := never
+	for i, w := range v.state.queue {
+		if w.id == place {
+			break
+		}
+		since = max(since, v.queued[i].seenAt)
+	}
+	return since
 }
 
 // standing is the status of a grant according to a record.
@@ -307,8 +327,8 @@ type view struct {
 	readAt     time.Duration
 	roundTrip  time.Duration // of this client's last grant, if it has had one
 	pace       pace
-	absentAt   []time.Duration // for each place in the queue, when it was not yet there
-	ended      bool            // of a session's record: it was ended by this client
-	firstSince time.Duration   // when the first waiter was first seen as the first
-	headSeenAt time.Duration   // like seenAt, of the first waiter while no writer holds the lock
+	queued     []sighting    // of each queue entry
+	ended      bool          // of a session's record: it was ended by this client
+	firstSince time.Duration // when the first waiter was first seen as the first
+	headSeenAt time.Duration // like seenAt, of the first waiter while no writer holds the lock
 }

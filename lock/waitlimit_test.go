@@ -91,3 +91,29 @@ func TestTheCauseOfAnEndIsNoAnswerAboutTheLock(t *testing.T) {
 		})
 	}
 }
+
+// A process dies with one goroutine holding the lock and two in the queue.
+func TestWaitLimitTakesOverPastDeadWaiters(t *testing.T) {
+	for name, caps := range allCaps {
+		withAndWithoutSessions(t, name, func(t *testing.T, cfg lock.Config) {
+			dead := newRemote()
+			a := newClient(t, dead, cfg)
+			mustAcquire(t, a, "k")
+			acquire(t.Context(), a, "k")
+			acquire(t.Context(), a, "k")
+			time.Sleep(ttl)
+			dead.down.Store(true)
+			defer dead.down.Store(false)
+			s := newStore(dead.Store)
+			s.caps = caps
+			b := newClient(t, s, config("b"))
+			var err error
+			for range 4 { // two leases
+				if _, err = b.Acquire(t.Context(), "k", lock.WaitLimit(ttl/2)); err == nil {
+					return
+				}
+			}
+			t.Error(err)
+		})
+	}
+}
