@@ -63,7 +63,7 @@ func New(environ, args []string) *Redactor {
 		env[name] = value
 		switch {
 		case name == "LOCKPROOF_TOKEN": // a fencing token
-		case secretVariable.MatchString(name):
+		case secretVariable.MatchString(name), name == "KUBECONFIG" && strings.Contains(value, "\n"): // the file, not its name
 			r.Add(value)
 		case addressVariable.MatchString(name):
 			r.addAddress(value)

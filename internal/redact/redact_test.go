@@ -29,6 +29,7 @@ func TestString(t *testing.T) {
 		{"MONGODB_URI=mongodb://u:a%2Fb@h", "wrong: a/b", "wrong: xxxxx"},
 		{"LOCKPROOF_POSTGRES_URL=postgres://h/db?password=abc&x=y", "wrong: abc", "wrong: xxxxx"},
 		{`PGPASSWORD=a"b`, `"a\"b" a%22b`, `"xxxxx" xxxxx`},
+		{"KUBECONFIG=user:\n  token: abc", "no file user:\n  token: abc", "no file xxxxx"},
 		{"NATS_USER=abc", "token abc", "token xxxxx"},
 		{"ETCDCTL_USER=root:abc", "root abc", "root xxxxx"},
 		{"AWS_SESSION_TOKEN=12345678", "a12345678b", "axxxxxb"},
