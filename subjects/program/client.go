@@ -56,7 +56,7 @@ var answers = map[protocol.Ask][]protocol.Reply{
 	protocol.Describe: {protocol.Ok, protocol.Error},
 	protocol.Init:     {protocol.Ok, protocol.Error},
 	protocol.Acquire:  {protocol.Ok, protocol.Held, protocol.Error},
-	protocol.Check:    {protocol.Ok, protocol.Lost, protocol.Error},
+	protocol.Check:    {protocol.Ok, protocol.Lost},
 	protocol.Renew:    {protocol.Ok, protocol.Lost, protocol.Error},
 	protocol.Release:  {protocol.Ok, protocol.Lost, protocol.Error},
 	protocol.Close:    {protocol.Ok, protocol.Error},

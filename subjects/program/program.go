@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
@@ -50,6 +51,9 @@ type Description struct {
 	Can      []protocol.Ability
 }
 
+// abilities are the valid elements of Description.Can.
+var abilities = []protocol.Ability{protocol.CanShare, protocol.CanRenew, protocol.CanClose, protocol.CanSetClock, protocol.NeedsExpiry}
+
 // Ask asks a program to describe itself, and closes the link.
 func Ask(ctx context.Context, rt lock.Runtime, link Link, s subjects.Settings) (Description, error) {
 	c := newClient(subjects.Env{Runtime: rt, Monotonic: rt.Now, Settings: s}, link)
@@ -65,6 +69,11 @@ func Ask(ctx context.Context, rt lock.Runtime, link Link, s subjects.Settings) (
 	}
 	a := k.answer
 	d := Description{Name: a.Name, Can: a.Can}
+	for _, can := range a.Can {
+		if !slices.Contains(abilities, can) {
+			return Description{}, &Error{fmt.Errorf("has the unknown ability %q; there are %v", can, abilities)}
+		}
+	}
 	if len(a.Promises) > 0 {
 		if err := d.Promises.UnmarshalJSON(a.Promises); err != nil {
 			return Description{}, &Error{fmt.Errorf("promises what cannot be judged: %w", err)}

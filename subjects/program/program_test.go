@@ -227,6 +227,26 @@ func TestAMistakeOfTheProgramEndsTheRun(t *testing.T) {
 	}
 }
 
+// Otherwise the lease would count as ending when it was last reported to.
+func TestCheckMustNotFail(t *testing.T) {
+	failed := play(t, func(r protocol.Request) []string {
+		if r.Type == protocol.Check {
+			return []string{`{"type":"error","id":ID,"message":"KeyError"}`}
+		}
+		return with(`{"type":"ok","id":ID}`)(r)
+	}, func(t *testing.T, c *program.Client, _ *script) {
+		l, err := c.Acquire(t.Context(), "a", subjects.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = l.(subjects.Remote).Check(t.Context())
+		synctest.Wait()
+	})
+	if failed == nil || !strings.Contains(failed.Error(), "KeyError") {
+		t.Errorf("the run ended with %v, want the program's message", failed)
+	}
+}
+
 func TestPromisesAreThoseOfAHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		started := time.Now()
@@ -247,6 +267,9 @@ func TestPromisesAreThoseOfAHistory(t *testing.T) {
 		}
 		if _, err := describe(`{"fenced_only":true}`); err == nil || !strings.Contains(err.Error(), "needs tokens") {
 			t.Error(err)
+		}
+		if _, err := describe(`{},"can":["share"]`); err == nil || !strings.Contains(err.Error(), `unknown ability "share"`) {
+			t.Errorf("a misspelled ability: %v", err)
 		}
 	})
 }
