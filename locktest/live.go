@@ -32,7 +32,7 @@ const mostFaultsShown = 20
 //
 // The subtests are then "none" and "all", which means all faults that can be injected into
 // such a lock; Faults selects others. A fault that cannot be injected fails the test with
-// the reason. Each subtest is one run of about 35 s, which begins with a
+// the reason. Each subtest is one run of about 40 s, which begins with a
 // harness.Opening, or several in sequence with
 // Seeds or Budget. Live runs are not repeatable: the command printed after a failure
 // repeats the faults and choices, but not the timing.
@@ -59,7 +59,7 @@ func (s *settings) live(t *testing.T, subject subjects.Subject, word string) {
 		t.Fatal(err)
 	}
 	base := harness.Scenario{
-		Subject: subject.Name, Backend: s.kind.Name, Kinds: kinds, Clients: liveClients,
+		Subject: subject.Name, Backend: s.kind.Name, Kinds: kinds, Clients: liveClients, Processes: subject.Program != nil,
 		TTL: harness.Duration(liveTTL), Duration: harness.Duration(liveDuration),
 	}
 	for _, change := range s.change {
@@ -107,19 +107,27 @@ func (s *settings) liveRun(t *testing.T, subject subjects.Subject, base harness.
 		t.Errorf("seed %d could not be judged: %s\nagain: %s", seed, undecided(r), again(t, seed))
 	default:
 		t.Logf("seed %d on %s: %d grants, %d takeovers, %d faults in %s: no promise was broken%s", seed, r.Server,
-			r.Coverage.Grants, r.Coverage.Takeovers, len(r.Scenario.Plan), r.Counters.Virtual.Round(time.Second), aside(r))
+			r.Coverage.Grants, r.Coverage.Takeovers, len(r.Scenario.Plan), r.Counters.Virtual.Round(time.Second), aside(r.Verdict.Properties))
 		return true
 	}
 	return false
 }
 
-// aside describes violations of what the lock does not promise.
-func aside(r *harness.Result) string {
+// aside describes what a pass does not cover: violations of what the lock does not promise, and
+// properties that were not checked.
+func aside(properties []linearizability.Property) string {
 	var b strings.Builder
-	for _, p := range r.Verdict.Properties {
-		if p.Informational && p.Verdict == linearizability.Violation {
+	var unchecked []string
+	for _, p := range properties {
+		switch {
+		case p.Informational && p.Verdict == linearizability.Violation:
 			fmt.Fprintf(&b, "\nfor information, as it is not promised: %s: %s", p.Name, p.Detail)
+		case !p.Informational && p.Verdict == linearizability.NotApplicable && p.Promised():
+			unchecked = append(unchecked, p.Name)
 		}
+	}
+	if len(unchecked) > 0 {
+		b.WriteString("\nnot checked: " + strings.Join(unchecked, ", "))
 	}
 	return b.String()
 }

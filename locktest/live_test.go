@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/target"
 	"github.com/lockproof/lockproof/internal/slow"
@@ -52,6 +53,11 @@ func runLiveChild(t *testing.T, role string) {
 	case "library-simulated":
 		subject.RealServer = true
 		locktest.Run(t, subject, locktest.Faults("none"))
+	case "live-program":
+		subject.Program = &subjects.Program{Command: []string{"./no-such-program"}}
+		locktest.Run(t, subject, locktest.On(target.Server("nowhere", "localhost")), locktest.Scenario(func(s *harness.Scenario) {
+			s.Plan = fault.Plan{{Kind: fault.Partition, Duration: time.Second}}
+		}))
 	case "live-idle":
 		subject.New = func(subjects.Env) (subjects.Locker, error) { return nobodys{}, nil }
 		locktest.Run(t, subject, on, locktest.Scenario(briefly), locktest.Faults("none"))
@@ -77,6 +83,13 @@ func TestAFailureOnARealStoreReadsLikeABugReport(t *testing.T) {
 	}
 	if t.Failed() {
 		t.Log(out)
+	}
+}
+
+// The scenario must be accepted, so the run gets as far as the invalid address.
+func TestProgramWithFixedPlan(t *testing.T) {
+	if out := child(t, "live-program"); strings.Count(out, "it must be host:port") != 2 {
+		t.Error(out)
 	}
 }
 

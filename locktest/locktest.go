@@ -178,8 +178,8 @@ func (s *settings) sweep(t *testing.T, subject subjects.Subject, word string) {
 	case sum.Interrupted:
 		t.Errorf("interrupted after %d seeds", sum.Seeds)
 	default:
-		t.Logf("%d seeds, %s of virtual time, %d grants, %d takeovers: no promise was broken",
-			sum.Seeds, sum.Counters.Virtual.Round(time.Second), sum.Coverage.Grants, sum.Coverage.Takeovers)
+		t.Logf("%d seeds, %s of virtual time, %d grants, %d takeovers: no promise was broken%s",
+			sum.Seeds, sum.Counters.Virtual.Round(time.Second), sum.Coverage.Grants, sum.Coverage.Takeovers, aside(sum.Properties))
 	}
 }
 

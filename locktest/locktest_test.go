@@ -47,6 +47,12 @@ func TestChild(t *testing.T) {
 			*s = s.WithDefaults()
 			s.Workload.Abandon, s.Workload.Die = 1, 0
 		}))
+	case "unchecked":
+		locktest.Run(t, subjects.Reference(), locktest.Seeds(1), locktest.Faults("none"), locktest.Scenario(func(s *harness.Scenario) {
+			*s = s.WithDefaults()
+			s.Workload.Abandon = 0
+		}))
+		t.Fail() // to show the log
 	case "word":
 		locktest.Run(t, subjects.Reference(), locktest.Faults("clocks"))
 	}
@@ -96,6 +102,12 @@ func TestAFailureReadsLikeABugReport(t *testing.T) {
 	}
 	if again := child(t, "broken", line[1], "-test.run=^TestChild$/^none$"); !strings.Contains(again, ": mutual-exclusion: c") {
 		t.Errorf("with %s:\n%s", line[1], again)
+	}
+}
+
+func TestPassListsUncheckedPromises(t *testing.T) {
+	if out := child(t, "unchecked", "-test.v"); !regexp.MustCompile(`no promise was broken\s+not checked: .*renewal-off`).MatchString(out) {
+		t.Error(out)
 	}
 }
 
