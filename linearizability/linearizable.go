@@ -29,6 +29,9 @@ func (c *Checker) lockLinearizability(ctx context.Context, p *Params) Property {
 	}
 	x := &c.index
 	if why := p.nothingToAnswerFor(); why != "" {
+		if p.Promises.Release == ReleaseProvesGone && p.TTL > 0 {
+			why = "cannot be checked without a shortest_lease or tokens"
+		}
 		return Property{Verdict: NotApplicable, Detail: why}
 	}
 	limit := newBudget(ctx)
