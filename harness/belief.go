@@ -293,7 +293,7 @@ func (a *asking) begin(e linearizability.Event, lease subjects.Lease) *grant {
 	c.mu.Unlock()
 	if closed && g.end(linearizability.OpRelease, linearizability.Invoke) {
 		// A close since the grant has released it.
-		g.returned(linearizability.Info, "by close", 0)
+		g.returned(linearizability.Info, byClose, 0)
 		return g
 	}
 	c.m.follow(g)

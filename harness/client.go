@@ -122,6 +122,9 @@ func (c *client) locked() subjects.Locker {
 	return c.locker
 }
 
+// byClose is the detail of a release that was part of a close.
+const byClose = "by close"
+
 // close closes the lock while other goroutines may use it, and opens another. The close
 // releases the client's grants, but does not report the results.
 func (t *task) close(ctx context.Context) {
@@ -148,7 +151,7 @@ func (t *task) close(ctx context.Context) {
 	asked, requests := t.c.run.counted(ctx)
 	err := closer.Close(asked)
 	for _, g := range given {
-		g.returned(linearizability.Info, "by close", 0)
+		g.returned(linearizability.Info, byClose, 0)
 	}
 	e.Phase, e.Requests = linearizability.Ok, requests.sent()
 	if err != nil {

@@ -34,6 +34,8 @@ type expiring struct {
 	localMutex bool
 	// failure, if set, is the error of every attempt.
 	failure string
+	// releaseFailure, if set, is the error of every release.
+	releaseFailure string
 }
 
 // expiringKey is the key of one world.
@@ -118,6 +120,10 @@ func (c *expiringClient) Send(line []byte) error {
 	case protocol.Check:
 		answer(c.state())
 	case protocol.Release:
+		if c.releaseFailure != "" {
+			answer(protocol.Answer{Type: protocol.Error, Message: c.releaseFailure})
+			break
+		}
 		if c.unreleased = false; c.key.holder == c {
 			c.key.until = 0
 		}
@@ -215,6 +221,19 @@ func TestProgramUncheckedPromises(t *testing.T) {
 			if p := s.property(t, name); p.Verdict != linearizability.NotApplicable || !p.Promised() {
 				t.Errorf("%d holders: %s is %s: %s", promises.Holders, name, p.Verdict, p.Detail)
 			}
+		}
+	}
+}
+
+func TestProgramPromisesWithoutEvidence(t *testing.T) {
+	for name, promises := range map[string]linearizability.Promises{
+		linearizability.RenewalOff:          {RenewalOff: true},
+		linearizability.LockLinearizability: {Release: linearizability.ReleaseProvesGone},
+	} {
+		sw := expiring{promises: promises}.newSweep(t, "none", 1)
+		sw.Base.Workload.Abandon = 500
+		if p := sweep(t, sw).property(t, name); p.Verdict != linearizability.NotApplicable || !p.Promised() {
+			t.Errorf("%s is %s: %s", name, p.Verdict, p.Detail)
 		}
 	}
 }

@@ -44,6 +44,26 @@ func (l *library) cutOff() {
 	}
 }
 
+// sent implements machine.
+func (in *incarnation) sent() (n uint64, ok bool) {
+	if in.library == nil {
+		return 0, false
+	}
+	return in.slot.proxy.Counts().Sent, true
+}
+
+// bypassed reports whether the subject granted locks without the proxies that were to inject faults of the plan.
+func (l *liveRun) bypassed(grants int) bool {
+	needsProxy := func(f fault.Fault) bool {
+		group := fault.Describe(f.Kind).Group
+		return group == fault.Network || group == fault.StoreSide
+	}
+	if !l.subject.RealServer || grants == 0 || !slices.ContainsFunc(l.scenario.Plan, needsProxy) {
+		return false
+	}
+	return l.opening.bypass.Load() || !slices.ContainsFunc(l.slots, func(s *slot) bool { return s.proxy.Counts().Sent > 0 })
+}
+
 // LibraryKinds returns the default kinds of faults of a store that can be injected into an
 // unmodified client library.
 func LibraryKinds(k target.Kind) ([]fault.Kind, error) {

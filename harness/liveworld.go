@@ -250,6 +250,7 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 	if l.opening.missed.Load() && r.Verdict.Verdict == linearizability.OK {
 		r.overrule(linearizability.Liveness, linearizability.Unknown, "c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
+	r.Bypassed = l.bypassed(r.Coverage.Grants)
 	for _, s := range l.slots {
 		counts := s.faults.Counts()
 		r.Counters.StoreOps += int64(counts.Operations)

@@ -21,7 +21,9 @@ func TestSweepSumsEvidence(t *testing.T) {
 		var shards []*partial
 		for n, h := range histories {
 			shard := &partial{hashes: map[int]uint64{}}
-			shard.add(n, &Result{Verdict: lin.Check(t.Context(), lin.Params{}, h), Coverage: lin.CoverageOf(lin.Params{}, h)})
+			coverage := lin.CoverageOf(lin.Params{}, h)
+			coverage.Accesses = coverage.Grants // as in a run
+			shard.add(n, &Result{Verdict: lin.Check(t.Context(), lin.Params{}, h), Coverage: coverage})
 			text, err := json.Marshal(shard.properties)
 			if shard.properties = nil; err == nil {
 				err = json.Unmarshal(text, &shard.properties)

@@ -16,12 +16,12 @@ import (
 
 // Opening is a script that precedes the random workload and faults. A run against a server is too short
 // to leave the basic cases to chance: a hand-off, a lock that is held for several leases while a contender
-// waits, and a holder that is cut off until the contender has taken over.
+// waits, a holder that is cut off until the contender has taken over, and a release that comes too late.
 //
 //	                    HoldAt                     HoldAt+HoldFor
-//	c0      |=|    |----|=============[ cut off ]==|
+//	c0      |=|    |----|=============[ cut off ]==|    release
 //	c1          |=====|  |---------------------|====
-//	others               random workload ...
+//	others               random workload ...          |=========|
 type Opening struct {
 	// HoldAt is when c0 is expected to begin its long hold, in true time since the start of the run. If
 	// it begins later in a live run, for example because programs are slow to start, the faults are
@@ -29,6 +29,9 @@ type Opening struct {
 	HoldAt Duration `json:"hold_at"`
 	// HoldFor is how long c0 keeps the lock, unless its lease ends. The cut is a fault of the plan.
 	HoldFor Duration `json:"hold_for"`
+	// ReleaseFor is the time without faults after that. If c0's lease has ended, c0 releases it in this
+	// time, while another client holds the lock. 0: c0 releases it as soon as it has ended.
+	ReleaseFor Duration `json:"release_for,omitzero"`
 
 	// control is set in a control run, which receives its results.
 	control *control
@@ -38,6 +41,8 @@ const (
 	// openingLeases is the length of the undisturbed hold and of the cut, in leases. A contender that
 	// polls once per lease needs two of them to take over, and an overlap shows in the third.
 	openingLeases = 3
+	// releaseLeases is Opening.ReleaseFor in leases: for c0 to reconnect, and for a successor to hold the lock.
+	releaseLeases = 2
 	// openingOneIn is the share of seeds that have an opening if the server is simulated. Such runs
 	// come in sweeps, and the other seeds have faults while the clients start.
 	openingOneIn = 4
@@ -50,8 +55,10 @@ func (o *Opening) end() time.Duration {
 	if o == nil {
 		return 0
 	}
-	return (o.HoldAt + o.HoldFor).D()
+	return o.holdEnd() + o.ReleaseFor.D()
 }
+
+func (o *Opening) holdEnd() time.Duration { return (o.HoldAt + o.HoldFor).D() }
 
 func (s Scenario) checkOpening() error {
 	switch o := s.Opening; {
@@ -59,8 +66,8 @@ func (s Scenario) checkOpening() error {
 		return nil
 	case s.Clients < 2:
 		return errors.New("opening: it needs at least 2 clients")
-	case min(o.HoldAt, o.HoldFor) < 0 || max(o.HoldAt, o.HoldFor).D() > longest:
-		return fmt.Errorf("opening: hold_at %s and hold_for %s must be between 0 and 720h", o.HoldAt, o.HoldFor)
+	case min(o.HoldAt, o.HoldFor, o.ReleaseFor) < 0 || max(o.HoldAt, o.HoldFor, o.ReleaseFor).D() > longest:
+		return fmt.Errorf("opening: hold_at %s, hold_for %s and release_for %s must be between 0 and 720h", o.HoldAt, o.HoldFor, o.ReleaseFor)
 	}
 	return nil
 }
@@ -80,6 +87,9 @@ func (s Scenario) withOpening() Scenario {
 		f.Start, f.Duration = s.Opening.end(), length.D()
 		cut = fault.Plan{f}
 		s.Opening.HoldFor += length
+	}
+	if !Simulated(s.Backend) { // a sweep has enough random pauses for late releases
+		s.Opening.ReleaseFor = releaseLeases * s.TTL
 	}
 	s.Plan = slices.Concat(cut, delayed(s.Plan, s.Opening.end()))
 	return s
@@ -115,6 +125,8 @@ const (
 	stageFirstDone // c0 has acquired and released the lock
 	stageHandOff   // c1 holds it
 	stageLongHold  // c0 holds it again, or has given up
+	stageOverdue   // c0 is ready to release a lease that has ended
+	stageSuccessor // another client has been granted the lock since
 )
 
 // openingState is the progress of a run's opening.
@@ -122,6 +134,7 @@ type openingState struct {
 	stage   atomic.Int32
 	entered [2]atomic.Bool // a client that restarts does not play its part again
 	missed  atomic.Bool    // c0 was not granted the lock for its long hold
+	bypass  atomic.Bool    // c0 got the lock back from c1 without using its proxy
 }
 
 // playOpening plays the client's part of the opening, and reports whether the random workload follows.
@@ -165,26 +178,61 @@ func (t *task) playHolder(ctx context.Context, o *Opening) {
 	c, r := t.c, t.c.run
 	g := t.acquireFirst(ctx)
 	if g != nil {
+		before, proxied := c.m.sent()
 		t.release(ctx, g)
 		r.opening.stage.CompareAndSwap(stageStart, stageFirstDone)
 		c.awaitStage(ctx, stageHandOff)
 		g, _ = t.acquireWithin(ctx, subjects.Options{WaitLimit: r.patience()})
+		after, _ := c.m.sent()
+		r.opening.bypass.Store(proxied && g != nil && after == before)
 	}
 	r.opening.missed.Store(g == nil)
 	r.opening.stage.Store(stageLongHold)
 	if g == nil {
 		return
 	}
-	t.hold(ctx, g, max(o.HoldFor.D(), o.end()-r.rec.now()))
+	hold := max(o.HoldFor.D(), o.holdEnd()-r.rec.now())
+	until := r.rec.now() + hold
+	t.hold(ctx, g, hold)
 	kept := !g.believedOut()
 	if o.control != nil {
 		o.control.crashHolder(c, kept)
+		return
+	}
+	if !kept && o.ReleaseFor > 0 {
+		t.releaseLate(ctx, g, until, until+o.ReleaseFor.D())
 		return
 	}
 	t.release(ctx, g)
 	if kept && r.promises.RenewalOff && r.scenario.Workload.Abandon > 0 {
 		t.letExpire(ctx) // since no fault has made a lease expire
 	}
+}
+
+// releaseLate releases a lease that has ended, between two true times and if possible just after another
+// client was granted the lock. It then tries the lock, which must still be held. The delay also gives a
+// loss notice the time to become overdue.
+func (t *task) releaseLate(ctx context.Context, g *grant, from, to time.Duration) {
+	c, r := t.c, t.c.run
+	if c.rt.Sleep(ctx, max(0, from-r.rec.now())+r.scenario.TTL.D()/2) != nil { // to reconnect
+		return
+	}
+	r.opening.stage.Store(stageOverdue)
+	for r.opening.stage.Load() < stageSuccessor && r.rec.now() < to {
+		if c.rt.Sleep(ctx, r.lookEvery()) != nil {
+			return
+		}
+	}
+	t.release(ctx, g)
+	if next := t.acquire(ctx, 0, subjects.Options{Try: true}); next != nil {
+		t.hold(ctx, next, r.scenario.TTL.D()/4)
+		t.release(ctx, next)
+	}
+}
+
+// succeeds reports whether g is the grant that releaseLate waits for. Its holder then keeps it for a lease.
+func (o *openingState) succeeds(g *grant) bool {
+	return g.lock == 0 && o.stage.CompareAndSwap(stageOverdue, stageSuccessor)
 }
 
 // letExpire acquires the first lock without renewal, and abandons it once it has expired.

@@ -2,13 +2,16 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -30,10 +33,15 @@ func plainLive(p plain) subjects.Subject {
 
 // sweepLive makes live runs on the memory store in virtual time, with a ttl of 100ms. The phase
 // with random faults is too short to matter.
-func sweepLive(t *testing.T, subject subjects.Subject, faults string, seeds int) (s *Summary, err error) {
+func sweepLive(t *testing.T, subject subjects.Subject, faults string, seeds int) (*Summary, error) {
+	t.Helper()
+	return sweepLiveWithTTL(t, subject, faults, seeds, 100*time.Millisecond)
+}
+
+func sweepLiveWithTTL(t *testing.T, subject subjects.Subject, faults string, seeds int, ttl time.Duration) (s *Summary, err error) {
 	t.Helper()
 	base := Scenario{
-		Subject: subject.Name, Backend: "memory", Kinds: scenario(t, "", faults).Kinds, TTL: Duration(100 * time.Millisecond), Duration: Duration(time.Millisecond),
+		Subject: subject.Name, Backend: "memory", Kinds: scenario(t, "", faults).Kinds, TTL: Duration(ttl), Duration: Duration(time.Millisecond),
 	}.WithDefaults()
 	synctest.Test(t, func(t *testing.T) {
 		s, err = Sweep{Subject: subject, Base: base, Stores: []target.Kind{target.Memory()}, First: 1, Seeds: seeds}.Run(t.Context())
@@ -80,6 +88,80 @@ func TestOpeningFindsBugsInEverySeed(t *testing.T) {
 		}
 		if err := s.Sample.Scenario.Validate(); err != nil {
 			t.Errorf("%s: the scenario as it was run: %v", name, err)
+		}
+	}
+}
+
+// unconditional is a lock whose release removes the record, whoever owns it.
+type unconditional struct {
+	subjects.Locker
+	env subjects.Env
+}
+
+func (l unconditional) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+	lease, err := l.Locker.Acquire(ctx, name, o)
+	if err != nil {
+		return nil, err
+	}
+	return &changedLease{Lease: lease, lost: lease.Lost(), release: func(ctx context.Context) error {
+		if err := lease.Release(ctx); !errors.Is(err, lock.ErrLost) {
+			return err
+		}
+		record, err := l.env.Store.Get(ctx, name)
+		if err != nil {
+			return err
+		}
+		return l.env.Store.Delete(ctx, name, record.Revision)
+	}}, nil
+}
+
+// noticeless is a lock that never tells a holder of its loss.
+type noticeless struct{ subjects.Locker }
+
+func (l noticeless) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+	lease, err := l.Locker.Acquire(ctx, name, o)
+	if err != nil {
+		return nil, err
+	}
+	return &changedLease{Lease: lease, lost: context.Background(), release: lease.Release}, nil
+}
+
+type changedLease struct {
+	subjects.Lease
+	lost    context.Context
+	release func(context.Context) error
+}
+
+func (l *changedLease) Lost() context.Context             { return l.lost }
+func (l *changedLease) Release(ctx context.Context) error { return l.release(ctx) }
+
+// wrapped returns subject with each client's lock passed through wrap.
+func wrapped(subject subjects.Subject, wrap func(subjects.Locker, subjects.Env) subjects.Locker) subjects.Subject {
+	open := subject.New
+	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+		l, err := open(env)
+		return wrap(l, env), err
+	}
+	return subject
+}
+
+func TestOpeningReleasesLate(t *testing.T) {
+	seeds := slow.Size(1, 3)
+	correct := plainLive(plain{})
+	correct.Promises = func(subjects.Settings) linearizability.Promises { return linearizability.Promises{LossNotice: true} }
+	for broken, subject := range map[string]subjects.Subject{
+		"":                              correct,
+		linearizability.MutualExclusion: wrapped(correct, func(l subjects.Locker, env subjects.Env) subjects.Locker { return unconditional{l, env} }),
+		linearizability.LossNotice:      wrapped(correct, func(l subjects.Locker, _ subjects.Env) subjects.Locker { return noticeless{l} }),
+	} {
+		s, err := sweepLiveWithTTL(t, subject, "lose-request", seeds, time.Second)
+		switch {
+		case err != nil:
+			t.Fatal(err)
+		case broken == "" && s.Verdict != linearizability.OK:
+			t.Errorf("correct lock: %s %s: %+v", s.Verdict, s.Vacuous, s.Broken)
+		case broken != "" && (s.Failed != seeds || s.property(t, broken).Verdict != linearizability.Violation):
+			t.Errorf("%d of %d seeds failed, want a violation of %s in each: %+v", s.Failed, seeds, broken, s.Broken)
 		}
 	}
 }

@@ -131,6 +131,9 @@ func (sw Sweep) Merge(ctx context.Context, parts *Merged) (*Summary, error) {
 	if err := again.fill(context.WithoutCancel(ctx), s); err != nil {
 		return nil, err
 	}
+	if err := sw.checkSetup(ctx, s); err != nil {
+		return nil, err
+	}
 	sw.complete(ctx, s, s.Seeds == sw.Seeds)
 	return s, nil
 }

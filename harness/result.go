@@ -41,6 +41,8 @@ type Result struct {
 	// Interrupted: the run ended early. The verdict applies to the part that was run, and is
 	// never ok.
 	Interrupted bool
+	// Bypassed: the subject of a live run did not use its proxy, so no network fault reached it.
+	Bypassed bool
 }
 
 // overrule replaces the result of a property by one that the history alone does not show.
@@ -164,6 +166,9 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 		skip(linearizability.RequestsBudget, "the requests of a library or program are not visible")
 	}
 	result.judge(ctx, c)
+	if off, _ := result.Verdict.Property(linearizability.RenewalOff); off.Verdict == linearizability.OK && r.external() && !reportsRenewals(result.History) {
+		skip(linearizability.RenewalOff, "the lock reports no renewals")
+	}
 	for _, u := range unchecked {
 		result.overrule(u[0], linearizability.NotApplicable, "cannot be checked: "+u[1])
 	}

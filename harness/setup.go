@@ -49,10 +49,18 @@ func checkSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 			ErrSetup, lease, s.TTL)
 	case len(unsafe) > 0:
 		return nil
+	case r.Bypassed:
+		return fmt.Errorf("%w: the lock was granted without a request to the client's proxy, so no network fault reaches it; "+
+			"connect only to the server address that the harness gives, or limit the faults to pause and crash", ErrSetup)
 	case r.Coverage.Grants == 0 && (s.Opening == nil || Simulated(s.Backend)):
 		_, err := c.run(ctx, s.TTL, 0, s.TTL.D())
 		return err
-	case r.Coverage.Grants > 0 && (status(linearizability.Liveness) == linearizability.Violation || outlastedCut(r)):
+	case releaseError(r.History) != "":
+		if err := c.failingReleases(ctx); err != nil {
+			return err
+		}
+	}
+	if r.Coverage.Grants > 0 && (status(linearizability.Liveness) == linearizability.Violation || outlastedCut(r)) {
 		if err := c.fixedLease(ctx, time.Duration(r.Params.LivenessTTLs)*s.TTL.D()); err != nil {
 			return err
 		}
@@ -71,12 +79,26 @@ func outlastedCut(r *Result) bool {
 	}
 	return !slices.ContainsFunc(r.History, func(e linearizability.Event) bool {
 		at := time.Duration(e.At)
-		return e.Op == linearizability.OpAcquire && e.Phase == linearizability.Ok && e.Client != 0 && at > s.Opening.HoldAt.D() && at < s.Opening.end()
+		return e.Op == linearizability.OpAcquire && e.Phase == linearizability.Ok && e.Client != 0 && at > s.Opening.HoldAt.D() && at < s.Opening.holdEnd()
 	})
 }
 
 func reportsRenewals(h linearizability.History) bool {
 	return slices.ContainsFunc(h, func(e linearizability.Event) bool { return e.Op == linearizability.OpRenew })
+}
+
+// releaseError returns the error of the last release that failed, or "" if any succeeded.
+func releaseError(h linearizability.History) (last string) {
+	for _, e := range h {
+		switch {
+		case e.Op != linearizability.OpRelease || e.Phase == linearizability.Invoke || e.Detail == byClose:
+		case e.Phase == linearizability.Ok:
+			return ""
+		default:
+			last = e.Detail
+		}
+	}
+	return last
 }
 
 // controls makes control runs for a scenario.
@@ -104,6 +126,15 @@ func (c controls) fixedLease(ctx context.Context, bound time.Duration) error {
 		ErrSetup, first.takeover.Round(time.Millisecond), ttl, second.takeover.Round(time.Millisecond), 2*ttl)
 }
 
+// failingReleases returns an error if no release succeeds even without faults.
+func (c controls) failingReleases(ctx context.Context) error {
+	found, err := c.run(ctx, c.scenario.TTL, 0, c.scenario.TTL.D())
+	if err != nil || found.releaseError == "" {
+		return err
+	}
+	return fmt.Errorf("%w: every release fails, even without faults: %s", ErrSetup, found.releaseError)
+}
+
 // unreportedRenewals returns an error if a lease outlasts several ttl without a reported renewal.
 func (c controls) unreportedRenewals(ctx context.Context) error {
 	ttl := c.scenario.TTL
@@ -129,7 +160,7 @@ func (c controls) run(ctx context.Context, ttl, hold Duration, wait time.Duratio
 	case errors.Is(err, ErrSetup):
 		return nil, err
 	case err == nil && !r.Interrupted && r.Stuck == "":
-		found.renewed = reportsRenewals(r.History)
+		found.renewed, found.releaseError = reportsRenewals(r.History), releaseError(r.History)
 		return found, nil
 	}
 	return &control{}, nil
@@ -146,6 +177,8 @@ type control struct {
 	stolen   bool          // c1 was granted the lock before that
 	renewed  bool          // a renewal was reported
 	takeover time.Duration // from the crash to c1's grant; 0 if there was none
+
+	releaseError string // if no release succeeded
 }
 
 func (k *control) crashHolder(c *client, kept bool) {

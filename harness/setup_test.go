@@ -1,11 +1,16 @@
 package harness
 
 import (
+	"context"
 	"errors"
+	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -21,10 +26,67 @@ func TestSetupErrors(t *testing.T) {
 	for cause, lock := range map[string]expiring{
 		"no such table":           {failure: "no such table"},
 		"does not follow the ttl": {lease: func(time.Duration) time.Duration { return 10 * time.Second }},
-		"shortest_lease of 5s":    {promises: linearizability.Promises{ShortestLease: 5 * time.Second, NoRetake: true}},
+		"every release fails, even without faults: access denied": {releaseFailure: "access denied"},
+		"shortest_lease of 5s": {promises: linearizability.Promises{ShortestLease: 5 * time.Second, NoRetake: true}},
 	} {
 		_, err := lock.sweep(t, "crash", 10)
 		wantSetupError(t, err, cause)
+	}
+}
+
+func TestSetupErrorOfSweepInParts(t *testing.T) {
+	sw := expiring{failure: "no such table"}.newSweep(t, "crash", 2)
+	_, err := sw.Merge(t.Context(), mergedOf(partsOf(t, sw, 1)...))
+	wantSetupError(t, err, "no such table")
+}
+
+func TestSetupBypassedProxy(t *testing.T) {
+	slow.Test(t)
+	address := startLockServer(t)
+	always := func(env *subjects.Env) {
+		env.Server.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			if err == nil {
+				context.AfterFunc(env.Server.Life, func() { _ = conn.Close() })
+			}
+			return conn, err
+		}
+	}
+	afterDiscovery := func(env *subjects.Env) {
+		var once sync.Once
+		proxy := env.Server.Dial
+		always(env)
+		direct := env.Server.Dial
+		env.Server.Dial = func(ctx context.Context, network, to string) (net.Conn, error) {
+			dial := direct
+			once.Do(func() { dial = proxy })
+			return dial(ctx, network, to)
+		}
+	}
+	for name, c := range map[string]struct {
+		adapt  func(*subjects.Env)
+		faults string
+		hold   time.Duration // below half the ttl there is no opening
+		want   error
+	}{
+		"through the proxy":  {func(*subjects.Env) {}, "partition", time.Second, nil},
+		"after discovery":    {afterDiscovery, "partition", time.Second, ErrSetup},
+		"without an opening": {always, "partition", time.Millisecond, ErrSetup},
+		"no network fault":   {always, "crash", time.Millisecond, nil},
+	} {
+		subject := adapted(libraryLock(), c.adapt)
+		s := Scenario{
+			Subject: subject.Name, Backend: "locks", Clients: 2, Kinds: scenario(t, "", c.faults).Kinds,
+			TTL: Duration(100 * time.Millisecond), Duration: Duration(time.Second),
+		}.WithDefaults()
+		s.Workload.HoldMax = Duration(c.hold)
+		s, err := s.Draw(subject, 1, 0)
+		if err == nil {
+			_, err = Run(t.Context(), subject, s, target.Server("locks", address))
+		}
+		if !errors.Is(err, c.want) {
+			t.Errorf("%s: error %v, want %v", name, err, c.want)
+		}
 	}
 }
 

@@ -73,6 +73,9 @@ func (m *simMachine) trueAt(local time.Duration) time.Duration { return m.n.True
 // surely implements machine: everything is noticed when it happens.
 func (m *simMachine) surely(_, now time.Duration) time.Duration { return now }
 
+// sent implements machine: the simulator has no proxies.
+func (m *simMachine) sent() (n uint64, ok bool) { return 0, false }
+
 func (m *simMachine) die(d time.Duration) { m.n.Die(d) }
 
 // launch implements machine. Scenario.ValidateFor refuses such a subject.

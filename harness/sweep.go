@@ -118,13 +118,20 @@ func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
 	if !Simulated(first.Backend) {
 		s.Counters.CoreTime = 0
 	}
-	if r := slices.Concat(s.Failures, s.Undecided, []*Result{s.Sample})[0]; r != nil {
-		if err := checkSetup(ctx, sw.Subject, r, s.Properties, sw.Stores); err != nil {
-			return nil, err
-		}
+	if err := sw.checkSetup(ctx, s); err != nil {
+		return nil, err
 	}
 	sw.complete(ctx, s, seeds.finished(s.Seeds))
 	return s, nil
+}
+
+// checkSetup checks the set-up with the first run of s that did not pass, or else with its sample.
+func (sw *Sweep) checkSetup(ctx context.Context, s *Summary) error {
+	r := slices.Concat(s.Failures, s.Undecided, []*Result{s.Sample})[0]
+	if r == nil {
+		return nil
+	}
+	return checkSetup(ctx, sw.Subject, r, s.Properties, sw.Stores)
 }
 
 // run runs the seeds of a queue, until it is empty, ctx ends, or enough have failed.

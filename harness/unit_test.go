@@ -114,7 +114,7 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 	good := func() *Summary {
 		return &Summary{
 			Base: Scenario{Kinds: kinds("all")}.WithDefaults(), Seeds: enoughSeeds,
-			Coverage: linearizability.Coverage{Grants: 9, Contended: 1, Expired: 1, Takeovers: 1, Lost: 1},
+			Coverage: linearizability.Coverage{Grants: 9, Contended: 1, Expired: 1, Takeovers: 1, Lost: 1, Accesses: 1},
 			Counters: Counters{Indefinite: 1},
 			Sample:   &Result{Params: linearizability.Params{Promises: linearizability.Promises{RenewalOff: true, LossNotice: true}}},
 		}
@@ -126,6 +126,7 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 		"all of it":                  {func(*Summary) {}, ""},
 		"no grant":                   {func(s *Summary) { s.Coverage.Grants = 0 }, "never granted"},
 		"no grant in one seed":       {func(s *Summary) { s.Coverage.Grants, s.Seeds = 0, 1 }, "never granted"},
+		"no lease was used":          {func(s *Summary) { s.Coverage.Accesses = 0 }, "before its holder could use it"},
 		"no contention":              {func(s *Summary) { s.Coverage.Contended = 0 }, "no two clients"},
 		"one client alone":           {func(s *Summary) { s.Coverage.Contended, s.Base.Clients = 0, 1 }, ""},
 		"no lease expired":           {func(s *Summary) { s.Coverage.Expired = 0 }, "no lease expired"},

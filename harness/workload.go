@@ -29,6 +29,9 @@ type machine interface {
 	// surely returns the latest time until which a state certainly lasted that was seen at last and
 	// had changed at now.
 	surely(last, now time.Duration) time.Duration
+	// sent returns how many bytes the client has sent to its proxy. ok is false unless the subject is to
+	// connect to one by itself.
+	sent() (n uint64, ok bool)
 	// die crashes the process and restarts it after d. The caller must then block.
 	die(d time.Duration)
 	// launch starts the client's program, for a subject that is one. It ends with the process.
@@ -126,7 +129,9 @@ func (t *task) turn(ctx context.Context) {
 		return
 	}
 	hold := c.upTo("hold", w.HoldMax.D())
-	if !o.NoRenewal && c.chance("die", w.Die) {
+	if c.run.opening.succeeds(g) {
+		hold = c.run.scenario.TTL.D()
+	} else if !o.NoRenewal && c.chance("die", w.Die) {
 		t.holdAndDie(ctx, g)
 		return
 	}

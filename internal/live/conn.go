@@ -120,6 +120,9 @@ func (c *conn) read(dir Direction, from *net.TCPConn, queue chan<- chunk) {
 	var last time.Time
 	for {
 		n, err := from.Read(buffer)
+		if dir == Requests {
+			c.proxy.counts.sent.Add(uint64(n))
+		}
 		due := time.Now().Add(c.proxy.delay(dir))
 		if due.Before(last) {
 			due = last

@@ -104,13 +104,14 @@ type lane struct {
 }
 
 type proxyCounts struct {
-	accepted, reset, lost, held atomic.Uint64
+	accepted, reset, sent, lost, held atomic.Uint64
 }
 
 // ProxyCounts counts what a proxy has done so far.
 type ProxyCounts struct {
 	Accepted uint64 // connections
 	Reset    uint64 // connections that the proxy reset
+	Sent     uint64 // bytes that the client sent
 	Lost     uint64 // chunks dropped by a cut
 	Held     uint64 // chunks kept by a hold
 }
@@ -174,6 +175,7 @@ func (p *Proxy) Counts() ProxyCounts {
 	return ProxyCounts{
 		Accepted: p.counts.accepted.Load(),
 		Reset:    p.counts.reset.Load(),
+		Sent:     p.counts.sent.Load(),
 		Lost:     p.counts.lost.Load(),
 		Held:     p.counts.held.Load(),
 	}
