@@ -257,7 +257,13 @@ func (t *task) playContender(ctx context.Context, o *Opening) {
 	if !c.awaitStage(ctx, stageFirstDone) || r.opening.missed.Load() {
 		return
 	}
-	g, _ := t.acquireWithin(ctx, subjects.Options{WaitLimit: r.patience()})
+	var g *grant
+	if r.promises.GrantsFree && !Simulated(r.scenario.Backend) {
+		g = t.tryAlone(ctx)
+	}
+	if g == nil {
+		g, _ = t.acquireWithin(ctx, subjects.Options{WaitLimit: r.patience()})
+	}
 	r.opening.stage.CompareAndSwap(stageFirstDone, stageHandOff)
 	if g != nil {
 		t.hold(ctx, g, ttl/4)
@@ -277,6 +283,20 @@ func (t *task) playContender(ctx context.Context, o *Opening) {
 	}
 	t.hold(ctx, g, hold)
 	t.release(ctx, g)
+}
+
+// tryAlone tries the first lock, and keeps a refusal apart from the calls before and after it. Any
+// other call in progress would excuse the refusal, even one at the same timestamp.
+func (t *task) tryAlone(ctx context.Context) *grant {
+	c, gap := t.c, t.c.run.lookEvery()
+	if c.rt.Sleep(ctx, gap) != nil {
+		return nil
+	}
+	g := t.acquire(ctx, 0, subjects.Options{Try: true})
+	if g == nil {
+		_ = c.rt.Sleep(ctx, gap) // if ctx has ended, the next call fails too
+	}
+	return g
 }
 
 // patience returns how long the opening waits for a lock that is free, or soon will be.

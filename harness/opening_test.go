@@ -166,6 +166,38 @@ func TestOpeningReleasesLate(t *testing.T) {
 	}
 }
 
+// leaking is a lock whose release reports success, but leaves the lease to expire.
+type leaking struct{ subjects.Locker }
+
+func (l leaking) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+	o.NoRenewal = true
+	lease, err := l.Locker.Acquire(ctx, name, o)
+	if err != nil {
+		return nil, err
+	}
+	return &changedLease{Lease: lease, lost: lease.Lost(), release: func(context.Context) error { return nil }}, nil
+}
+
+func TestOpeningTriesReleasedLock(t *testing.T) {
+	const seeds = 3
+	correct := plainLive(plain{})
+	correct.Promises = func(subjects.Settings) linearizability.Promises {
+		return linearizability.Promises{GrantsFree: true, Release: linearizability.ReleaseProvesGone}
+	}
+	for failed, subject := range map[int]subjects.Subject{
+		0:     correct,
+		seeds: wrapped(correct, func(l subjects.Locker, _ subjects.Env) subjects.Locker { return leaking{l} }),
+	} {
+		s, err := sweepLive(t, subject, "none", seeds)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p := s.property(t, linearizability.FreeGranted); s.Failed != failed || (p.Verdict == linearizability.Violation) != (failed > 0) {
+			t.Errorf("%d of %d seeds failed, want %d; %s is %s", s.Failed, seeds, failed, p.Name, p.Verdict)
+		}
+	}
+}
+
 func TestOpeningHasReader(t *testing.T) {
 	s, err := sweepLive(t, subjects.Reference(), "none", 1)
 	if err != nil {
