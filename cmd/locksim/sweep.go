@@ -230,10 +230,16 @@ func sweepWorkerCommand() *cobra.Command {
 			"of locksim. It may be killed at any time: its seeds go to another worker.",
 		Args: takes(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			err := f.work(cmd)
+			if !f.child {
+				return f.work(cmd.Context(), cmd)
+			}
+			ctx, cancel := context.WithCancel(cmd.Context())
+			defer cancel()
+			go untilEOF(os.Stdin, cancel) // ends with the parent, or this process
+			err := f.work(ctx, cmd)
 			var told *fleet.EndedError
-			if f.child && (cmd.Context().Err() != nil || errors.As(err, &told)) {
-				return nil // its parent was interrupted too, or reads from the server why the sweep ended
+			if ctx.Err() != nil || errors.As(err, &told) {
+				return nil // its parent has ended or was interrupted too, or reads from the server why the sweep ended
 			}
 			return err
 		},
@@ -247,16 +253,9 @@ func sweepWorkerCommand() *cobra.Command {
 	return cmd
 }
 
-func (f *sweepWorkerFlags) work(cmd *cobra.Command) error {
-	ctx := cmd.Context()
+func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 	if f.workers < 1 || f.workers > mostWorkers {
 		return fmt.Errorf("--workers is %d and must be between 1 and %d", f.workers, mostWorkers)
-	}
-	if f.child {
-		var cancel context.CancelCauseFunc
-		ctx, cancel = context.WithCancelCause(ctx)
-		defer cancel(nil)
-		go untilEOF(os.Stdin, cancel) // ends with the parent, or this process
 	}
 	server, err := f.at.connect(ctx, joinServer)
 	if err != nil {
@@ -286,10 +285,7 @@ func (f *sweepWorkerFlags) work(cmd *cobra.Command) error {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s works on the sweep %s\n", name, on.Name)
 	}
 	w := fleet.Worker{Sweep: on, Name: name, Run: sweep, Log: func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "locksim:", cli.Line(line)) }}
-	if err := w.Work(ctx, build); !errors.Is(err, errParentEnded) {
-		return err
-	}
-	return nil
+	return w.Work(ctx, build)
 }
 
 func sweepStatusCommand() *cobra.Command {

@@ -163,13 +163,10 @@ func connectEmbedded(url, dir string) (*nats.Conn, error) {
 	return nats.Connect(url, append(sweepConnection(), nats.TokenHandler(token), nats.IgnoreAuthErrorAbort())...)
 }
 
-// errParentEnded ends a worker that was started by locksim sweep start.
-var errParentEnded = errors.New("the sweep is no longer run from here")
-
 // untilEOF waits until r ends, and then cancels.
-func untilEOF(r io.Reader, cancel context.CancelCauseFunc) {
+func untilEOF(r io.Reader, cancel context.CancelFunc) {
 	_, _ = io.Copy(io.Discard, r)
-	cancel(errParentEnded)
+	cancel()
 }
 
 // sweepWorkers are the workers of locksim sweep start --local.
