@@ -73,6 +73,8 @@ var reverts = []struct {
 		"attempt.go", edits{`for _, s := range a.sent {`: `$0 if UNDONE && a.id == a.place { s.at = now };`}},
 	{"close-under-do", "TestCloseKeepsLockUntilDoReturns",
 		"close.go", edits{`if l.o.tied`: `$0 && !UNDONE`}},
+	{"close-under-locker", "TestCloseKeepsLockUntilUnlock",
+		"several.go", edits{`acquireOptions{tied: true}`: `acquireOptions{tied: !UNDONE}`}},
 	{"close-frees-abandoned", "TestCloseKeepsSessionOfAbandonedLease",
 		"close.go", edits{`s.abandoned.Load() > 0`: `$0 && !UNDONE`}},
 	{"election-frees-early", "TestGraceWithoutReleaseOnCancel",
