@@ -78,15 +78,20 @@ func (r userRepo) run(t *testing.T, command string, want int) string {
 	return string(out)
 }
 
-// replay runs the command that pattern finds in out. It must show an overlap.
+// violation matches the first line of a violation. The examples have races, and the lock of
+// natslock also never expires.
+var violation = regexp.MustCompile(`(?:mutual-exclusion|liveness): (.+)`)
+
+// replay runs the command that pattern finds in out. It must show a violation that out reports.
 func (r userRepo) replay(t *testing.T, out, pattern string) {
 	t.Helper()
 	command := regexp.MustCompile(pattern).FindString(out)
 	if command == "" {
 		t.Fatalf("no match for %s in\n%s", pattern, out)
 	}
-	if out := r.run(t, command, 1); !strings.Contains(out, "mutual-exclusion: c") {
-		t.Errorf("%s shows no overlap:\n%s", command, out)
+	again := r.run(t, command, 1)
+	if found := violation.FindStringSubmatch(again); found == nil || !strings.Contains(strings.Join(strings.Fields(out), " "), found[1]) {
+		t.Errorf("%s shows\n%s\nwant a violation of\n%s", command, again, out)
 	}
 }
 
