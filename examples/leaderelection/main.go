@@ -2,7 +2,7 @@
 // Kubernetes. As a program under test it runs in the simulator, where every run can be repeated:
 //
 //	go run ./cmd/locksim build ./examples/leaderelection
-//	go run ./cmd/locksim run --backend sim:kubernetes --subject wasm:leaderelection.wasm --ttl 15s --duration 3m --faults pause --seed 12
+//	go run ./cmd/locksim run --backend sim:kubernetes --subject wasm:leaderelection.wasm --ttl 15s --duration 3m --faults pause --seed 14
 //
 // It finds that a leader which was paused gives up the Lease of the next leader when it stops (ReleaseOnCancel), so that
 // a third one leads beside that.
