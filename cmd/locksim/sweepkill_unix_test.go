@@ -120,8 +120,13 @@ func TestASweepWhoseProcessesAreKilledLosesNothing(t *testing.T) {
 	kill(t, server)
 	server = s.serve(t)
 	s.reached(t, "fire", seeds*3/5)
+	// The workers must not finish the sweep while the coordinator starts.
+	second.send(t, syscall.SIGSTOP)
+	third.send(t, syscall.SIGSTOP)
 	coordinator = s.start(t, begin...)
 	coordinator.says(t, "sweep fire") // it has joined, and outlives its server from here on
+	second.send(t, syscall.SIGCONT)
+	third.send(t, syscall.SIGCONT)
 	s.reached(t, "fire", seeds*3/4)
 	kill(t, server)
 	kill(t, second)
