@@ -90,7 +90,7 @@ func (r userRepo) replay(t *testing.T, out, pattern string) {
 		t.Fatalf("no match for %s in\n%s", pattern, out)
 	}
 	again := r.run(t, command, 1)
-	if found := violation.FindStringSubmatch(again); found == nil || !strings.Contains(strings.Join(strings.Fields(out), " "), found[1]) {
+	if found := violation.FindStringSubmatch(again); len(found) < 2 || !strings.Contains(strings.Join(strings.Fields(out), " "), found[1]) {
 		t.Errorf("%s shows\n%s\nwant a violation of\n%s", command, again, out)
 	}
 }
