@@ -34,6 +34,7 @@ func TestSetKeepsOtherPromises(t *testing.T) {
 		{"TTL=100 ShortestLease=100", "max_clock_drift_ppm=100000", "ShortestLease=90"},
 		{"TTL=100 ShortestLease=70 ShortestBelief=60", "ttl=200ns", "ShortestLease=70 ShortestBelief=60"},
 		{"ShortestLease=forever ShortestBelief=forever", "ttl=50ns", "ShortestLease=50 ShortestBelief=50"},
+		{"TTL=100 ShortestLease=forever", "heal_at=5ns", "ShortestLease=forever"},
 		{"ShortestLease=forever", "ttl=0s", "ShortestLease=forever"},
 		{"ShortestLease=forever", "max_clock_drift_ppm=100000", "ShortestLease=forever"},
 	} {
