@@ -21,11 +21,11 @@ fuzz-short:
 # PKG=lock for a part: lock, linearizability, harness or sim. Goes on where it was
 # interrupted; the whole takes some twenty minutes on two cores.
 mutants:
-	go run ./internal/mutants $(if $(PKG),-pkg $(PKG))
+	go run ./tools/mutate $(if $(PKG),-pkg $(PKG))
 
 # The protocol in docs/spec, checked by TLC with more clients than in CI. Needs Java.
 spec:
-	go run ./cmd/internal/spec -large -runs 1000
+	go run ./tools/tlacheck -large -runs 1000
 
 ci:
 	.ci/run
@@ -33,7 +33,7 @@ ci:
 # go mod tidy in every module: they require each other, and cannot be tidied one by
 # one before a release.
 tidy:
-	go run ./cmd/internal/release tidy
+	go run ./tools/release tidy
 
 # Releases the modules to a folder, and uses them from outside.
 release:

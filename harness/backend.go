@@ -5,14 +5,14 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
 
 // openTarget opens the scenario's backend and returns the name of the run's container on it.
-func openTarget(ctx context.Context, subject subjects.Subject, s Scenario, k target.Kind) (t target.Target, container string, err error) {
-	o := target.Options{Container: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()), PingEvery: s.TTL.D() / 2}
+func openTarget(ctx context.Context, subject subjects.Subject, s Scenario, k backend.Kind) (t backend.Target, container string, err error) {
+	o := backend.Options{Container: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()), PingEvery: s.TTL.D() / 2}
 	if subject.BucketTTL {
 		o.Expiry = s.TTL.D()
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -44,7 +44,7 @@ func ExampleRun() {
 	s := harness.Scenario{
 		Backend: "memory", Clients: 2, TTL: harness.Duration(200 * time.Millisecond), Duration: harness.Duration(time.Second), LivenessTTLs: 3,
 	}.WithDefaults()
-	r, err := harness.Run(context.Background(), subjects.Reference(), s, target.Memory())
+	r, err := harness.Run(context.Background(), subjects.Reference(), s, backend.Memory())
 	if err != nil {
 		log.Fatal(err)
 	}

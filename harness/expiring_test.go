@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
@@ -53,9 +53,9 @@ func (e expiring) sweep(t *testing.T, faults string, seeds int) (*Summary, error
 func (e expiring) newSweep(t *testing.T, faults string, seeds int) Sweep {
 	t.Helper()
 	var key *expiringKey
-	store := target.Simulated("key", "", func(context.Context) (*target.Service, error) {
+	store := backend.Simulated("key", "", func(context.Context) (*backend.Service, error) {
 		key = new(expiringKey)
-		return &target.Service{Hosts: []string{"key"}, Start: func(*sim.Node, target.Options, func(error)) func() bool {
+		return &backend.Service{Hosts: []string{"key"}, Start: func(*sim.Node, backend.Options, func(error)) func() bool {
 			return func() bool { return true }
 		}}, nil
 	})
@@ -71,7 +71,7 @@ func (e expiring) newSweep(t *testing.T, faults string, seeds int) Sweep {
 		Subject: subject.Name, Backend: store.Name, Kinds: scenario(t, "", faults).Kinds, TTL: Duration(time.Second), Duration: Duration(12 * time.Second),
 	}.WithDefaults()
 	base.Workload.Parallel, base.Workload.Abandon = 0, 1000
-	return Sweep{Subject: subject, Base: base, Stores: []target.Kind{store}, First: 1, Seeds: seeds}
+	return Sweep{Subject: subject, Base: base, Stores: []backend.Kind{store}, First: 1, Seeds: seeds}
 }
 
 // expiringClient is a program.Link to one client, which has one lease at a time.

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
-	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -66,8 +66,8 @@ func (l *liveRun) bypassed(grants int) bool {
 
 // LibraryKinds returns the default kinds of faults of a store that can be injected into an
 // unmodified client library.
-func LibraryKinds(k target.Kind) ([]fault.Kind, error) {
-	kinds, err := fault.ParseKinds(cmp.Or(k.Faults, target.LibraryFaults))
+func LibraryKinds(k backend.Kind) ([]fault.Kind, error) {
+	kinds, err := fault.ParseKinds(cmp.Or(k.Faults, backend.LibraryFaults))
 	if k.Protocol != "" {
 		kinds = append(kinds, singleCalls...)
 	}
@@ -95,7 +95,7 @@ func (s Scenario) checkLibrary() error {
 
 // spoken returns the protocol for injecting faults of single calls into a client library, or an
 // error if that is not possible. For other subjects these faults are injected into the Store.
-func spoken(subject subjects.Subject, s Scenario, k target.Kind) (live.Protocol, error) {
+func spoken(subject subjects.Subject, s Scenario, k backend.Kind) (live.Protocol, error) {
 	if !subject.RealServer {
 		return "", nil
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -159,7 +159,7 @@ func (s *lockSession) Release(context.Context) error     { return s.conn.Close()
 
 func TestAClientLibraryMeetsTheNetworkAndDies(t *testing.T) {
 	takesRealTime(t)
-	kind := target.Server("locks", startLockServer(t))
+	kind := backend.Server("locks", startLockServer(t))
 	s := liveScenario(t, "locks", "latency,partition,partition-replies,hold,crash,store-down", 300*time.Millisecond, 3*time.Second)
 	s.Subject, s.Opening = "library", nil
 	s.Plan = fault.Plan{
@@ -199,7 +199,7 @@ func TestAClientLibraryMeetsTheNetworkAndDies(t *testing.T) {
 func TestWhereAClientLibraryCannotRunIsSaid(t *testing.T) {
 	takesRealTime(t)
 	address := startLockServer(t)
-	kinds := []target.Kind{target.Memory(), target.Server("locks", address), target.Server("nowhere", "localhost")}
+	kinds := []backend.Kind{backend.Memory(), backend.Server("locks", address), backend.Server("nowhere", "localhost")}
 	reference := subjects.Reference()
 	for _, c := range []struct {
 		subject         subjects.Subject

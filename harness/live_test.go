@@ -11,7 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -64,7 +64,7 @@ func wantNoViolation(t *testing.T, r *Result) {
 
 func TestTheReferenceOnMemory(t *testing.T) {
 	takesRealTime(t)
-	r, err := Run(t.Context(), subjects.Reference(), liveScenario(t, "memory", "clock", 300*time.Millisecond, 2*time.Second), target.Memory())
+	r, err := Run(t.Context(), subjects.Reference(), liveScenario(t, "memory", "clock", 300*time.Millisecond, 2*time.Second), backend.Memory())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestALiveRunThatIsInterruptedIsCleanedUp(t *testing.T) {
 	takesRealTime(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
 	defer cancel()
-	r, err := Run(ctx, subjects.Reference(), liveScenario(t, "memory", "clock,crash", 300*time.Millisecond, time.Minute), target.Memory())
+	r, err := Run(ctx, subjects.Reference(), liveScenario(t, "memory", "clock,crash", 300*time.Millisecond, time.Minute), backend.Memory())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestAPlanThatNeedsWhatTheWorldLacksIsRefused(t *testing.T) {
 		}
 		refused := s
 		refused.Plan = fault.Plan{f}
-		_, err := Run(t.Context(), subjects.Reference(), refused, target.Memory())
+		_, err := Run(t.Context(), subjects.Reference(), refused, backend.Memory())
 		if err == nil || !strings.Contains(err.Error(), string(kind)) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want one with %q", kind, err, want)
 		}
@@ -124,7 +124,7 @@ func TestASubjectThatNeedsWhatTheStoreLacksIsRefused(t *testing.T) {
 	takesRealTime(t)
 	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
 	s.Subject = "natslock"
-	if _, err := Run(t.Context(), subjects.NATSLock(), s, target.Memory()); err == nil || !strings.Contains(err.Error(), "expire keys") {
+	if _, err := Run(t.Context(), subjects.NATSLock(), s, backend.Memory()); err == nil || !strings.Contains(err.Error(), "expire keys") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -195,7 +195,7 @@ func TestWhatWasNotHandedOverIsRefused(t *testing.T) {
 	for want, run := range map[string]func() (*Result, error){
 		`backend "nats": no real store`: func() (*Result, error) { return Run(t.Context(), subjects.Reference(), s) },
 		`"nats"; there are memory, file`: func() (*Result, error) {
-			return Run(t.Context(), subjects.Reference(), s, target.Memory(), target.File())
+			return Run(t.Context(), subjects.Reference(), s, backend.Memory(), backend.File())
 		},
 		`for subject "reference", not for "natslock"`: func() (*Result, error) { return Run(t.Context(), subjects.NATSLock(), s) },
 		"no New function": func() (*Result, error) { return Run(t.Context(), subjects.Subject{Name: s.Subject}, s) },

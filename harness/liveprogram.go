@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
-	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/program"
 	"github.com/lockproof/lockproof/subjects/protocol"
@@ -77,8 +77,8 @@ func askProgram(ctx context.Context, command []string, s subjects.Settings) (pro
 
 // ProgramKinds returns the kinds of faults of a store that can be injected into a lock that is a
 // program.
-func ProgramKinds(k target.Kind, p *subjects.Program) ([]fault.Kind, error) {
-	kinds, err := fault.ParseKinds(cmp.Or(k.Faults, target.LibraryFaults))
+func ProgramKinds(k backend.Kind, p *subjects.Program) ([]fault.Kind, error) {
+	kinds, err := fault.ParseKinds(cmp.Or(k.Faults, backend.LibraryFaults))
 	if k.Protocol != "" {
 		kinds = append(kinds, singleCalls...)
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/subjects"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/target"
-	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -15,12 +15,12 @@ import (
 // gatedTarget is a target whose connections take until they are let in, as in
 // the middle of a partition.
 type gatedTarget struct {
-	target.Target
+	backend.Target
 	asked chan struct{}
 	gate  chan struct{}
 }
 
-func (g gatedTarget) Connect(ctx context.Context, client int, via string) (*target.Connection, error) {
+func (g gatedTarget) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
 	g.asked <- struct{}{}
 	<-g.gate
 	return g.Target.Connect(ctx, client, via)
@@ -29,7 +29,7 @@ func (g gatedTarget) Connect(ctx context.Context, client int, via string) (*targ
 // slotUnderTest returns a slot that is down once, and its gate.
 func slotUnderTest(t *testing.T) (*slot, gatedTarget) {
 	t.Helper()
-	memory, err := target.Memory().Open(t.Context(), target.Options{Container: "slots"})
+	memory, err := backend.Memory().Open(t.Context(), backend.Options{Container: "slots"})
 	if err != nil {
 		t.Fatal(err)
 	}

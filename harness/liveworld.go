@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/target"
-	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -26,7 +26,7 @@ const liveNoticeSlack = 500 * time.Millisecond
 // liveRun is one run against a real server.
 type liveRun struct {
 	*run
-	target target.Target
+	target backend.Target
 	// secrets redacts what the server, its client library and the subject say.
 	secrets *redact.Redactor
 	// container names the data of the run.
@@ -46,10 +46,10 @@ type liveRun struct {
 }
 
 // runLive runs a scenario against a real server. logOps asks for Result.StoreOps.
-func runLive(ctx context.Context, subject subjects.Subject, s Scenario, stores []target.Kind, logOps bool) (_ *Result, err error) {
+func runLive(ctx context.Context, subject subjects.Subject, s Scenario, stores []backend.Kind, logOps bool) (_ *Result, err error) {
 	secrets := redact.FromProcess()
 	defer func() { err = secrets.Error(err) }()
-	kind, err := target.Find(stores, s.Backend)
+	kind, err := backend.Find(stores, s.Backend)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects"
@@ -53,7 +53,7 @@ func playedBy(t *testing.T, program string) subjects.Subject {
 // The processes of a lock are stopped, killed and cut off, and the lock keeps its promises.
 func TestTheClientsOfAProgramAreProcesses(t *testing.T) {
 	takesRealTime(t)
-	kind := target.Server("locks", startLockServer(t))
+	kind := backend.Server("locks", startLockServer(t))
 	subject := playedBy(t, "library")
 	s := Scenario{Subject: subject.Name, Backend: "locks", Clients: 3, TTL: Duration(300 * time.Millisecond), Duration: Duration(3 * time.Second), Processes: true}.WithDefaults()
 	s.Plan = fault.Plan{
@@ -100,7 +100,7 @@ func TestAProgramThatCannotBeAskedIsExplained(t *testing.T) {
 func TestProgramDescribeErrorFailsRun(t *testing.T) {
 	subject := playedBy(t, "picky")
 	s := Scenario{Subject: subject.Name, Backend: "locks", TTL: Duration(100 * time.Millisecond), Duration: 1, Processes: true}.WithDefaults()
-	if _, err := Run(t.Context(), subject, s, target.Server("locks", startLockServer(t))); err == nil || !strings.Contains(err.Error(), "shortest_lease") {
+	if _, err := Run(t.Context(), subject, s, backend.Server("locks", startLockServer(t))); err == nil || !strings.Contains(err.Error(), "shortest_lease") {
 		t.Errorf("error %v, want that of the promises", err)
 	}
 }

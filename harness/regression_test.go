@@ -10,7 +10,7 @@ import (
 )
 
 // TestFindingsStayFixed runs scenarios in which a checker once raised a false alarm; see
-// results/track-record.md. Bugs of the lock have scripted tests instead (internal/reverts).
+// results/track-record.md. Bugs of the lock have scripted tests instead (tools/reverts).
 func TestFindingsStayFixed(t *testing.T) {
 	files, err := filepath.Glob("testdata/regressions/*.json")
 	if err != nil || len(files) == 0 {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -111,7 +111,7 @@ func (r Repro) Find(ctx context.Context) (*Result, error) {
 
 // RunLive searches for the race on the real server, which must be among stores. It returns nil
 // if the race did not occur in a few runs.
-func (r Repro) RunLive(ctx context.Context, stores ...target.Kind) (*Result, error) {
+func (r Repro) RunLive(ctx context.Context, stores ...backend.Kind) (*Result, error) {
 	for seed := uint64(1); seed <= 3 && ctx.Err() == nil; seed++ {
 		s := r.Live
 		s.Seed = seed

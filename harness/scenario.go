@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -26,8 +26,8 @@ const BackendSim = "sim"
 
 // Simulated reports whether runs on a backend are simulated: the store, or a real server as a program
 // (target.Simulated). All others take real time.
-func Simulated(backend string) bool {
-	return backend == BackendSim || strings.HasPrefix(backend, target.SimulatedPrefix)
+func Simulated(backendName string) bool {
+	return backendName == BackendSim || strings.HasPrefix(backendName, backend.SimulatedPrefix)
 }
 
 // Duration is a time.Duration that is written as "10s" in JSON.

@@ -9,18 +9,18 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
 
 // service loads the server of a scenario whose backend is a program in the simulator, and returns nil for
 // any other.
-func (s Scenario) service(ctx context.Context, stores []target.Kind) (*target.Service, error) {
+func (s Scenario) service(ctx context.Context, stores []backend.Kind) (*backend.Service, error) {
 	if s.Backend == BackendSim {
 		return nil, nil
 	}
-	k, err := target.Find(stores, s.Backend)
+	k, err := backend.Find(stores, s.Backend)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (r *run) serve(w *sim.World) error {
 	if r.service == nil {
 		return nil
 	}
-	o := target.Options{Container: serviceContainer, PingEvery: r.scenario.TTL.D() / 2}
+	o := backend.Options{Container: serviceContainer, PingEvery: r.scenario.TTL.D() / 2}
 	if r.subject.BucketTTL {
 		o.Expiry = r.scenario.TTL.D()
 	}

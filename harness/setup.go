@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -24,7 +24,7 @@ const longestFixedLease = 70 * time.Second
 // checkSetup returns an error that wraps ErrSetup if the verdict of r is due to its set-up. A symptom alone
 // could be a bug of the lock, so the cause is established by control runs. properties are those of r or of
 // its sweep: a set-up error never hides two holders.
-func checkSetup(ctx context.Context, subject subjects.Subject, r *Result, properties []linearizability.Property, stores []target.Kind) error {
+func checkSetup(ctx context.Context, subject subjects.Subject, r *Result, properties []linearizability.Property, stores []backend.Kind) error {
 	s := r.Scenario
 	if r.Interrupted || r.Stuck != "" || s.Moves != nil {
 		return nil
@@ -105,7 +105,7 @@ func releaseError(h linearizability.History) (last string) {
 type controls struct {
 	subject  subjects.Subject
 	scenario Scenario
-	stores   []target.Kind
+	stores   []backend.Kind
 }
 
 // fixedLease returns an error if a takeover takes longer than the liveness bound whatever the ttl is. If it

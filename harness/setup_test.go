@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -82,7 +82,7 @@ func TestSetupBypassedProxy(t *testing.T) {
 		s.Workload.HoldMax = Duration(c.hold)
 		s, err := s.Draw(subject, 1, 0)
 		if err == nil {
-			_, err = Run(t.Context(), subject, s, target.Server("locks", address))
+			_, err = Run(t.Context(), subject, s, backend.Server("locks", address))
 		}
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: error %v, want %v", name, err, c.want)

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -21,7 +21,7 @@ const (
 // same cause or lack of one: fewer and shorter faults, a shorter run, fewer clients, a simpler
 // world. It returns a run that failed, which may have another seed. subject must be that of r, and its
 // backend among stores unless that is BackendSim.
-func Shrink(ctx context.Context, subject subjects.Subject, r *Result, stores ...target.Kind) (*Result, error) {
+func Shrink(ctx context.Context, subject subjects.Subject, r *Result, stores ...backend.Kind) (*Result, error) {
 	return shrink(ctx, subject, r, shrinking{budget: shrinkBudget, stores: stores})
 }
 
@@ -33,7 +33,7 @@ type shrinking struct {
 	property string
 	// keepFault keeps at least one fault: what fails without any would be something else.
 	keepFault bool
-	stores    []target.Kind
+	stores    []backend.Kind
 }
 
 func shrink(ctx context.Context, subject subjects.Subject, r *Result, how shrinking) (*Result, error) {

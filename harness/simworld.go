@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -85,7 +85,7 @@ func (m *simMachine) launch(subjects.Env) (subjects.Locker, error) {
 
 // simulate runs a scenario in the simulator. chooser makes every choice; nil: the scenario's seed
 // does.
-func simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser sim.Chooser, stores []target.Kind) (*Result, error) {
+func simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser sim.Chooser, stores []backend.Kind) (*Result, error) {
 	watch := startStopwatch()
 	r, err := (&scratch{stores: stores}).simulate(ctx, subject, s, chooser, logWrites)
 	if err == nil {
@@ -101,7 +101,7 @@ type scratch struct {
 	// stuckAfter is sim.Config.StuckAfter, for tests.
 	stuckAfter time.Duration
 	// stores contains the server of a run, if it is a program.
-	stores []target.Kind
+	stores []backend.Kind
 }
 
 // logging is what a simulation logs of the store.
@@ -114,7 +114,7 @@ const (
 )
 
 // world makes the world of a scenario. chooser may be nil. service is the server that runs in it, if any.
-func (b *scratch) world(ctx context.Context, subject subjects.Subject, s Scenario, chooser sim.Chooser) (w *sim.World, service *target.Service, err error) {
+func (b *scratch) world(ctx context.Context, subject subjects.Subject, s Scenario, chooser sim.Chooser) (w *sim.World, service *backend.Service, err error) {
 	switch {
 	case chooser != nil:
 	case s.Moves != nil:

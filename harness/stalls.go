@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/live"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -26,7 +26,7 @@ const keptFailures = 5
 // Run runs one scenario with its subject on the scenario's backend. A real backend must be among
 // stores. If the run is interrupted, it returns a result with Interrupted set, and no error. If the
 // adapter or the settings do not fit the lock, the error wraps ErrSetup.
-func Run(ctx context.Context, subject subjects.Subject, s Scenario, stores ...target.Kind) (*Result, error) {
+func Run(ctx context.Context, subject subjects.Subject, s Scenario, stores ...backend.Kind) (*Result, error) {
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func Run(ctx context.Context, subject subjects.Subject, s Scenario, stores ...ta
 }
 
 // runOnce runs a valid scenario in the world of its backend.
-func runOnce(ctx context.Context, subject subjects.Subject, s Scenario, stores []target.Kind) (*Result, error) {
+func runOnce(ctx context.Context, subject subjects.Subject, s Scenario, stores []backend.Kind) (*Result, error) {
 	if Simulated(s.Backend) {
 		return simulate(ctx, subject, s, nil, stores)
 	}
@@ -53,7 +53,7 @@ func runOnce(ctx context.Context, subject subjects.Subject, s Scenario, stores [
 }
 
 // Simulate is like Run in the simulator, but chooser makes every choice.
-func Simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser sim.Chooser, stores ...target.Kind) (*Result, error) {
+func Simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser sim.Chooser, stores ...backend.Kind) (*Result, error) {
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ type Sweep struct {
 	Subject subjects.Subject
 	Base    Scenario
 	// Stores must contain the backend of Base, unless that is BackendSim.
-	Stores []target.Kind
+	Stores []backend.Kind
 	First  uint64
 	// Seeds is the number of seeds. 0 with a Budget: as many as fit into it.
 	Seeds int

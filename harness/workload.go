@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -46,8 +46,8 @@ type run struct {
 	rec      *recorder
 	resource *resource
 	locks    []string
-	ops      *opLog          // nil unless store operations are logged
-	service  *target.Service // nil unless the server is a program in the simulator
+	ops      *opLog           // nil unless store operations are logged
+	service  *backend.Service // nil unless the server is a program in the simulator
 	answers  answers
 	opening  openingState
 	calls    []int // that each client has made, with Scenario.Moves

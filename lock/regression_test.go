@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// The interleavings of past bugs; see results/track-record.md. Package internal/reverts
+// The interleavings of past bugs; see results/track-record.md. Package tools/reverts
 // checks that each test fails with its fix undone.
 
 // throttledStore reports every write of the first five seconds as not applied, but

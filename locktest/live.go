@@ -9,7 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
@@ -36,7 +36,7 @@ const mostFaultsShown = 20
 // harness.Opening, or several in sequence with
 // Seeds or Budget. Live runs are not repeatable: the command printed after a failure
 // repeats the faults and choices, but not the timing.
-func On(kind target.Kind) Option { return func(s *settings) { s.kind = &kind } }
+func On(kind backend.Kind) Option { return func(s *settings) { s.kind = &kind } }
 
 // liveKinds returns the kinds of faults for a word of Faults.
 func (s *settings) liveKinds(subject subjects.Subject, word string) ([]fault.Kind, error) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
@@ -22,7 +22,7 @@ func briefly(s *harness.Scenario) {
 
 func TestTheReferencePassesOnARealStore(t *testing.T) {
 	slow.Test(t)
-	locktest.Run(t, subjects.Reference(), locktest.On(target.Memory()), locktest.Scenario(func(s *harness.Scenario) {
+	locktest.Run(t, subjects.Reference(), locktest.On(backend.Memory()), locktest.Scenario(func(s *harness.Scenario) {
 		briefly(s)
 		s.Duration *= 4 // for a lease to run out
 	}))
@@ -44,7 +44,7 @@ func (*granted) Release(context.Context) error     { return nil }
 
 func runLiveChild(t *testing.T, role string) {
 	subject := subjects.Subject{Name: "everybodys", New: func(subjects.Env) (subjects.Locker, error) { return everybodys{}, nil }}
-	on := locktest.On(target.Memory())
+	on := locktest.On(backend.Memory())
 	switch role {
 	case "live-broken":
 		locktest.Run(t, subject, on, locktest.Scenario(briefly))
@@ -55,7 +55,7 @@ func runLiveChild(t *testing.T, role string) {
 		locktest.Run(t, subject, locktest.Faults("none"))
 	case "live-program":
 		subject.Program = &subjects.Program{Command: []string{"./no-such-program"}}
-		locktest.Run(t, subject, locktest.On(target.Server("nowhere", "localhost")), locktest.Scenario(func(s *harness.Scenario) {
+		locktest.Run(t, subject, locktest.On(backend.Server("nowhere", "localhost")), locktest.Scenario(func(s *harness.Scenario) {
 			s.Plan = fault.Plan{{Kind: fault.Partition, Duration: time.Second}}
 		}))
 	case "live-idle":

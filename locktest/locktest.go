@@ -38,7 +38,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -61,7 +61,7 @@ type settings struct {
 	budget time.Duration
 	words  []string
 	change []func(*harness.Scenario)
-	kind   *target.Kind // nil: the simulator
+	kind   *backend.Kind // nil: the simulator
 }
 
 // Seeds sets the number of seeds of each subtest. The default is 200. With -short, a tenth

@@ -60,7 +60,7 @@ make_one() {
 	killed-job) killed_job ;;
 	compare) measure "$1" compare --rounds 9 ;;
 	compare-etcd) measure "$1" compare --rounds 15 --servers etcd --clients 8,64 ;;
-	scale) go run -tags lite ./cmd/internal/scale -out "$work/scale.json" >"$work/$1.log" 2>&1 ;;
+	scale) go run -tags lite ./tools/scale -out "$work/scale.json" >"$work/$1.log" 2>&1 ;;
 	*) echo "there is no $1; there are $all" >&2; exit 3 ;;
 	esac
 }
@@ -82,7 +82,7 @@ for made in "$work"/new/*; do
 	cp -R "$made" results/lockbench/
 done
 [ ! -f "$work/scale.json" ] || cp "$work/scale.json" results/
-go test ./internal/figures -run TestFiguresAreThoseOfTheirFiles -update
+go test ./tools/figures -run TestFiguresAreThoseOfTheirFiles -update
 if [ -n "$missing" ]; then
 	echo "not made:$missing" >&2
 	exit 2

@@ -12,15 +12,15 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/lockproof/lockproof/cmd/internal/agents"
+	userstores "github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/bench/remote"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/cmd/internal/fleet"
-	"github.com/lockproof/lockproof/cmd/internal/servers"
-	userstores "github.com/lockproof/lockproof/cmd/internal/stores"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed/fleet"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // agentClock is the clock of lockbench agent. Tests give it one that is wrong.
@@ -38,7 +38,7 @@ func agentCommand() *cobra.Command {
 			"(locksim doctor).",
 		Args: takesNothing,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := agents.CheckName(name); err != nil {
+			if err := remote.CheckName(name); err != nil {
 				return fmt.Errorf("--name: %w", err)
 			}
 			conn, build, err := joinNATS(cmd.Context())
@@ -50,7 +50,7 @@ func agentCommand() *cobra.Command {
 			if err != nil {
 				host = "agent"
 			}
-			a := agents.Agent{
+			a := remote.Agent{
 				Conn: conn, Measurement: name, Name: host + "-" + strconv.Itoa(os.Getpid()), Build: build, Now: agentClock,
 				Log: func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), cli.Line(line)) },
 			}

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/lockproof/lockproof/cmd/internal/require"
-	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 func TestTheStoreMayBeAnotherThanTheServerOfTheAgents(t *testing.T) {

@@ -16,10 +16,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/lockproof/lockproof/cmd/internal/agents"
-	"github.com/lockproof/lockproof/cmd/internal/bench"
-	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/remote"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // machines is a NATS server, and the processes that measure on it.
@@ -155,7 +155,7 @@ func TestClocksThatAreHoursApartAreCompared(t *testing.T) {
 	_, cells := result(t, path)
 	found := map[time.Duration]bool{}
 	for n := range ahead {
-		offset, _ := cells["nats/agent="+strconv.Itoa(n+1)].Metric(agents.OffsetName)
+		offset, _ := cells["nats/agent="+strconv.Itoa(n+1)].Metric(remote.OffsetName)
 		for _, d := range ahead {
 			if offset.Low <= float64(d) && float64(d) <= offset.High && offset.High-offset.Low < float64(time.Second) {
 				found[d] = true

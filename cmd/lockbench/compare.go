@@ -17,8 +17,8 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/bench"
-	"github.com/lockproof/lockproof/cmd/internal/checkout"
+	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/internal/checkout"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/tempdir"
@@ -98,7 +98,7 @@ func (f *compareFlags) peers(cmd *cobra.Command) error {
 
 // peersFolder is where a checkout has the module of the peers. It is no part of the
 // workspace, for its requirements would move the versions of all other modules.
-const peersFolder = "cmd/internal/bench/peers"
+const peersFolder = "bench/peers"
 
 // peersModule looks for the module in the working directory and above.
 func peersModule() (string, error) {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/cmd/internal/bench"
-	"github.com/lockproof/lockproof/cmd/internal/benchreport"
+	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/report"
 )
 
 // resultWith writes a result whose one metric, lower being better, has samples
@@ -109,7 +109,7 @@ func TestShowMakesTheFilesOfAResult(t *testing.T) {
 	if code != exitOK || !strings.Contains(stdout, "acquire") {
 		t.Fatalf("exit code %d\n%s%s", code, stdout, stderr)
 	}
-	for _, name := range []string{benchreport.JSONFile, benchreport.TextFile, benchreport.CSVFile, benchreport.BenchFile, benchreport.HTMLFile} {
+	for _, name := range []string{report.JSONFile, report.TextFile, report.CSVFile, report.BenchFile, report.HTMLFile} {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Size() == 0 {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -12,7 +12,7 @@ import (
 func TestResultTextIsEscaped(t *testing.T) {
 	text := regexp.MustCompile(`("(?:name|unit|value|cpu|advice)": ?"|"notes": ?\[\s*")`)
 	for _, name := range []string{"acquire.json", "sweep.json"} {
-		original := filepath.Join("..", "internal", "benchreport", "testdata", name)
+		original := filepath.Join("..", "..", "bench", "report", "testdata", name)
 		b, err := os.ReadFile(original)
 		if err != nil {
 			t.Fatal(err)

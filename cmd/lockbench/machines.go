@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/agents"
-	"github.com/lockproof/lockproof/cmd/internal/bench"
+	userstores "github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/remote"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	userstores "github.com/lockproof/lockproof/cmd/internal/stores"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -78,17 +78,17 @@ func (f *machinesFlags) run(cmd *cobra.Command) error {
 	}
 	bar := out.progress("measuring on " + c.Candidate.Backend)
 	c.Progress = bar.set
-	result, err := agents.Measure(cmd.Context(), c)
+	result, err := remote.Measure(cmd.Context(), c)
 	bar.done()
 	return out.finish(result, err, closeAll())
 }
 
 // config refuses what can be told to be wrong without a server.
-func (f *machinesFlags) config(cmd *cobra.Command) (agents.Config, error) {
+func (f *machinesFlags) config(cmd *cobra.Command) (remote.Config, error) {
 	if f.clients == 0 && !cmd.Flags().Changed("clients") {
 		f.clients = 2 * f.agents
 	}
-	c := agents.Config{Name: f.name, Agents: f.agents, Clients: f.clients, Duration: f.duration, Think: f.think, Hold: f.hold, Trials: f.trials}
+	c := remote.Config{Name: f.name, Agents: f.agents, Clients: f.clients, Duration: f.duration, Think: f.think, Hold: f.hold, Trials: f.trials}
 	if err := f.lock.check(cmd); err != nil {
 		return c, err
 	}

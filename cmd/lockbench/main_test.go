@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/cmd/internal/bench"
-	"github.com/lockproof/lockproof/cmd/internal/benchreport"
+	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/report"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
@@ -156,7 +156,7 @@ func TestAcquireWritesItsResult(t *testing.T) {
 		!strings.HasPrefix(r.Command, "lockbench acquire --backend memory --clients 2") {
 		t.Errorf("%d cells by %s", len(r.Cells), r.Command)
 	}
-	kept, err := os.ReadFile(filepath.Join(out, benchreport.JSONFile))
+	kept, err := os.ReadFile(filepath.Join(out, report.JSONFile))
 	if err != nil || string(kept) != stdout {
 		t.Errorf("the file and the standard output differ (%v)", err)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 	"golang.org/x/term"
 
-	"github.com/lockproof/lockproof/cmd/internal/bench"
-	"github.com/lockproof/lockproof/cmd/internal/benchreport"
+	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/report"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
@@ -66,7 +66,7 @@ func (f outputFlags) open(cmd *cobra.Command) (*output, error) {
 	default:
 		file, err := o.files.Create("--json", f.json)
 		if err == nil && f.dir != "" {
-			err = o.files.Protect("the result", benchreport.Paths(f.dir)...)
+			err = o.files.Protect("the result", report.Paths(f.dir)...)
 		}
 		if err == nil {
 			err = o.files.ProtectStream("standard output", os.Stdout)
@@ -125,8 +125,8 @@ func (o *output) finish(r *bench.Result, errs ...error) error {
 			errs = append(errs, r.Write(o.json))
 		}
 		if o.dir != "" {
-			errs = append(errs, benchreport.WriteFiles(o.dir, r))
-			fmt.Fprintln(o.stdout, "\n"+filepath.Join(o.dir, benchreport.HTMLFile))
+			errs = append(errs, report.WriteFiles(o.dir, r))
+			fmt.Fprintln(o.stdout, "\n"+filepath.Join(o.dir, report.HTMLFile))
 		}
 	}
 	if err := errors.Join(append(errs, o.files.Close())...); err != nil {
@@ -146,7 +146,7 @@ func show(w io.Writer, r *bench.Result) error {
 	if r.Kind == bench.Sweep {
 		return showSweep(w, r)
 	}
-	return benchreport.Terminal(w, r, width(w))
+	return report.Terminal(w, r, width(w))
 }
 
 // width is that of a terminal, within what can be read.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/bench"
-	"github.com/lockproof/lockproof/cmd/internal/benchreport"
+	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/report"
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
@@ -41,7 +41,7 @@ func showCommand() *cobra.Command {
 			if err := write(dir, r); err != nil {
 				return err
 			}
-			fmt.Fprintln(w, "\n"+filepath.Join(dir, benchreport.HTMLFile))
+			fmt.Fprintln(w, "\n"+filepath.Join(dir, report.HTMLFile))
 			return nil
 		},
 	}
@@ -51,12 +51,12 @@ func showCommand() *cobra.Command {
 
 // writerFor returns a function that fills dir without overwriting input.
 func writerFor(dir, input string) (func(string, *bench.Result) error, error) {
-	write := benchreport.WriteFiles
-	for _, path := range benchreport.Paths(dir) {
+	write := report.WriteFiles
+	for _, path := range report.Paths(dir) {
 		switch {
 		case dir == "" || !resultfile.Same(path, input):
-		case filepath.Base(path) == benchreport.JSONFile:
-			write = benchreport.WriteViews
+		case filepath.Base(path) == report.JSONFile:
+			write = report.WriteViews
 		default:
 			return nil, fmt.Errorf("--out %s would overwrite the input %s", dir, input)
 		}

@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/cmd/internal/targets"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed"
 )
 
 // sweepFlags are the flags of lockbench sweep, as given.
@@ -165,7 +165,7 @@ func (f *sweepFlags) config(cmd *cobra.Command) (c bench.SweepConfig, err error)
 			return c, fmt.Errorf("--live %d: nothing can be measured live on a simulated store", f.live)
 		}
 		c.Live = 0
-	} else if _, err := targets.Find(f.backend); err != nil {
+	} else if _, err := testbed.Find(f.backend); err != nil {
 		return c, fmt.Errorf("%w, %s, %s", err, backendSim, backendSimPoll)
 	}
 	if c.TTLs, err = listOf("--ttl", f.ttl, time.ParseDuration); err != nil {
@@ -210,14 +210,14 @@ func listOf[T any](flag, text string, parse func(string) (T, error)) ([]T, error
 }
 
 // openTarget finds or starts a real store with a container of a random name.
-func openTarget(ctx context.Context, backend string) (target.Target, func() error, error) {
-	kind, err := targets.Find(backend)
+func openTarget(ctx context.Context, backendName string) (backend.Target, func() error, error) {
+	kind, err := testbed.Find(backendName)
 	if err != nil {
 		return nil, nil, err
 	}
-	t, err := kind.Open(ctx, target.Options{Container: fmt.Sprintf("lockbench-%016x", lock.SystemRuntime{}.Uint64())})
+	t, err := kind.Open(ctx, backend.Options{Container: fmt.Sprintf("lockbench-%016x", lock.SystemRuntime{}.Uint64())})
 	if err != nil {
-		return nil, nil, fmt.Errorf("backend %s: %w", backend, err)
+		return nil, nil, fmt.Errorf("backend %s: %w", backendName, err)
 	}
 	return t, t.Close, nil
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 

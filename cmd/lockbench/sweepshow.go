@@ -7,7 +7,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/lockproof/lockproof/cmd/internal/bench"
+	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 

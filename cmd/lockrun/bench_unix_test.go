@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/cmd/internal/stores"
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -17,7 +17,7 @@ import (
 // killed keeps its lock for the rest of its lease.
 func BenchmarkKilledJobToNextGrant(b *testing.B) {
 	s := natsSite(b)
-	store, hangUp, err := s.kind(b).Open(b.Context(), stores.Options{Server: s.scheme + "://" + s.address})
+	store, hangUp, err := s.kind(b).Open(b.Context(), connect.Options{Server: s.scheme + "://" + s.address})
 	if err != nil {
 		b.Fatal(err)
 	}

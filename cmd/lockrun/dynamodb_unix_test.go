@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/lockproof/lockproof/cmd/internal/require"
-	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 func dynamodbSite(t *testing.T) site {

@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/memory"
-	"github.com/lockproof/lockproof/cmd/internal/servers"
-	"github.com/lockproof/lockproof/cmd/internal/stores"
-	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // site is a real server, and how to reach it.
@@ -37,9 +37,9 @@ func (s site) flags(via string, more ...string) []string {
 	return append([]string{"--backend", s.backend, "--server", s.scheme + "://" + via, "--lock", "nightly"}, more...)
 }
 
-func (s site) kind(t testing.TB) stores.Kind {
+func (s site) kind(t testing.TB) connect.Kind {
 	t.Helper()
-	k, err := stores.Find(s.backend)
+	k, err := connect.Find(s.backend)
 	if err != nil {
 		t.Fatal(err)
 	}

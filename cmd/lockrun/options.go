@@ -9,13 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/stores"
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/lock"
 )
 
 // options are what the command line says.
 type options struct {
-	kind      stores.Kind
+	kind      connect.Kind
 	backend   string
 	server    string
 	container string
@@ -87,8 +87,8 @@ func (o *options) places() []string {
 
 // storeOptions has a connection checked often enough to notice within a renewal that it is
 // dead.
-func (o *options) storeOptions() stores.Options {
-	return stores.Options{Server: o.server, Container: o.container, PingEvery: o.ttl / 20}
+func (o *options) storeOptions() connect.Options {
+	return connect.Options{Server: o.server, Container: o.container, PingEvery: o.ttl / 20}
 }
 
 func (o *options) config(hooks lock.Hooks) lock.Config {
@@ -99,7 +99,7 @@ func (o *options) config(hooks lock.Hooks) lock.Config {
 
 func backends() []string {
 	var names []string
-	for _, k := range stores.All() {
+	for _, k := range connect.All() {
 		names = append(names, k.Name)
 	}
 	return names
@@ -108,7 +108,7 @@ func backends() []string {
 // describedBackends are the backends with what a shell shows beside them.
 func describedBackends() []cobra.Completion {
 	var all []cobra.Completion
-	for _, k := range stores.All() {
+	for _, k := range connect.All() {
 		all = append(all, cobra.CompletionWithDesc(k.Name, "--server: "+k.Server+"; --container: "+k.Container))
 	}
 	return all
@@ -136,7 +136,7 @@ func (o *options) check(given func(flag string) bool) (err error) {
 			return fmt.Errorf("--%s is missing", f.name)
 		}
 	}
-	if o.kind, err = stores.Find(o.backend); err != nil {
+	if o.kind, err = connect.Find(o.backend); err != nil {
 		return err
 	}
 	if !given("grace") {

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/cmd/internal/stores"
+	"github.com/lockproof/lockproof/backends/connect"
 )
 
 func TestSecretsStayOutOfErrors(t *testing.T) {
-	for _, kind := range stores.All() {
+	for _, kind := range connect.All() {
 		if !strings.HasSuffix(kind.Variable, "_URL") && !strings.HasSuffix(kind.Variable, "_URI") {
 			continue
 		}

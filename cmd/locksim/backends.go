@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed"
 )
 
 // stores lists the real servers, on this machine and in the simulator.
-func stores() []target.Kind { return append(targets.All(), targets.Simulated()...) }
+func stores() []backend.Kind { return append(testbed.All(), testbed.Simulated()...) }
 
 // backends lists what a lock can run on.
 func backends() []string {
@@ -34,7 +34,7 @@ func describeBackend(name string) string {
 	if name == harness.BackendSim {
 		return "the deterministic simulator"
 	}
-	k, err := target.Find(stores(), name)
+	k, err := backend.Find(stores(), name)
 	if err != nil {
 		return ""
 	}
@@ -44,7 +44,7 @@ func describeBackend(name string) string {
 // checkBackend returns an error that lists the backends if name is none of them.
 func checkBackend(name string) error {
 	if !slices.Contains(backends(), name) {
-		return fmt.Errorf("unknown backend %q; there are %s%s", name, strings.Join(backends(), ", "), targets.LeftOut)
+		return fmt.Errorf("unknown backend %q; there are %s%s", name, strings.Join(backends(), ", "), testbed.LeftOut)
 	}
 	return nil
 }

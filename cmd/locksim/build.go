@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/wasmbuild"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
 func buildCommand() *cobra.Command {
@@ -43,7 +43,7 @@ func build(cmd *cobra.Command, dir, out string, tags []string) error {
 		file, subject string
 		build         func(dir, file string) error
 	}{
-		{name, harness.CommandPrefix + command, func(dir, file string) error { return wasmbuild.BuildNative(cmd.Context(), dir, file) }},
+		{name, harness.CommandPrefix + command, func(dir, file string) error { return wasm.BuildNative(cmd.Context(), dir, file) }},
 		{name + ".wasm", wasmPrefix + name + ".wasm", func(dir, file string) error { return buildForSimulator(cmd, dir, file, tags) }},
 	} {
 		file, err := filepath.Abs(program.file)
@@ -59,7 +59,7 @@ func build(cmd *cobra.Command, dir, out string, tags []string) error {
 }
 
 func buildForSimulator(cmd *cobra.Command, dir, file string, tags []string) error {
-	connected, err := wasmbuild.Build(cmd.Context(), dir, file, tags...)
+	connected, err := wasm.Build(cmd.Context(), dir, file, tags...)
 	if err == nil && !connected {
 		fmt.Fprintln(cmd.ErrOrStderr(), "locksim: this version of Go is newer than locksim: connect with Env.Server.Dial, package net reaches nobody")
 	}

@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/backends/backendtest"
-	"github.com/lockproof/lockproof/cmd/internal/require"
-	"github.com/lockproof/lockproof/cmd/internal/servers"
-	"github.com/lockproof/lockproof/cmd/internal/targets"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // The states of a backend.
@@ -66,11 +66,11 @@ func doctor(cmd *cobra.Command, names []string, start bool, timeout time.Duratio
 	if timeout <= 0 {
 		return fmt.Errorf("--timeout is %s and must be more than 0", timeout)
 	}
-	kinds := targets.All()
+	kinds := testbed.All()
 	if len(names) > 0 {
 		kinds = nil
 		for _, name := range names {
-			k, err := targets.Find(name)
+			k, err := testbed.Find(name)
 			if err != nil {
 				return err
 			}
@@ -103,7 +103,7 @@ func doctor(cmd *cobra.Command, names []string, start bool, timeout time.Duratio
 }
 
 // diagnose examines one backend.
-func diagnose(ctx context.Context, k target.Kind, start bool, progress io.Writer) diagnosis {
+func diagnose(ctx context.Context, k backend.Kind, start bool, progress io.Writer) diagnosis {
 	d := diagnosis{name: k.Name, health: ready, detail: k.Summary}
 	if ctx.Err() != nil {
 		return d.failed(ctx, ctx.Err())
@@ -151,10 +151,10 @@ func (d diagnosis) failed(ctx context.Context, err error) diagnosis {
 }
 
 // examine starts the server, tests the store contract and stops the server.
-func examine(ctx context.Context, k target.Kind, progress io.Writer) (described string, err error) {
+func examine(ctx context.Context, k backend.Kind, progress io.Writer) (described string, err error) {
 	fmt.Fprintf(progress, "%-22s starting\n", k.Name)
 	printf := progressLines(progress)
-	t, err := k.Open(ctx, target.Options{Container: fmt.Sprintf("lockproof-doctor-%016x", lock.SystemRuntime{}.Uint64())})
+	t, err := k.Open(ctx, backend.Options{Container: fmt.Sprintf("lockproof-doctor-%016x", lock.SystemRuntime{}.Uint64())})
 	if err != nil {
 		return "", err
 	}
@@ -214,6 +214,6 @@ func conclusion(ctx context.Context, all []diagnosis) error {
 
 // requires: a backend is required by its own name or by that of its server.
 func requires(backend string) bool {
-	k, err := targets.Find(backend)
+	k, err := testbed.Find(backend)
 	return err == nil && (require.Required(backend) || k.Server != "" && require.Required(k.Server))
 }

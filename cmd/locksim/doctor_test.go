@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed"
 )
 
 // bare takes away what an earlier `servers get`, the environment's servers and
@@ -41,7 +41,7 @@ func TestDoctorHasARowForEachBackend(t *testing.T) {
 	if code != exitOK {
 		t.Fatalf("exit code %d\n%s", code, stderr)
 	}
-	for _, k := range targets.All() {
+	for _, k := range testbed.All() {
 		row(t, stdout, k.Name)
 	}
 	if got := row(t, stdout, "nats"); !strings.Contains(got, "ready") {

@@ -7,9 +7,9 @@ import (
 	"io"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history/jepsen"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/linearizability/jepsen"
 )
 
 // mostInMemory is the number of events up to which a history is judged as a whole.

@@ -5,10 +5,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed"
 )
 
 // live runs on a real store.
@@ -39,7 +39,7 @@ func (f *runFlags) live(cmd *cobra.Command, out *output, backend, faults string)
 	}
 	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
 		// One run at a time: they would disturb each other's timing.
-		sweep := harness.Sweep{Subject: subject, Base: s, Stores: targets.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
+		sweep := harness.Sweep{Subject: subject, Base: s, Stores: testbed.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
 		if f.budget == 0 {
 			sweep.Seeds = f.seeds
 		}
@@ -50,7 +50,7 @@ func (f *runFlags) live(cmd *cobra.Command, out *output, backend, faults string)
 	}
 	bar := out.progress("running on "+backend, int64(s.Length()/time.Second)+1)
 	stop := bar.tick(cmd.Context())
-	r, err := harness.Run(cmd.Context(), subject, s, targets.All()...)
+	r, err := harness.Run(cmd.Context(), subject, s, testbed.All()...)
 	stop()
 	bar.done()
 	if err != nil {
@@ -62,7 +62,7 @@ func (f *runFlags) live(cmd *cobra.Command, out *output, backend, faults string)
 // injectableKinds returns what "all" means on a real store: the faults that can be injected there into
 // this subject.
 func injectableKinds(backend string, subject subjects.Subject) ([]fault.Kind, error) {
-	kind, err := targets.Find(backend)
+	kind, err := testbed.Find(backend)
 	switch {
 	case err != nil:
 		return nil, err

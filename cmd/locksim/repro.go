@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/testbed"
 )
 
 // textWidth is the usual width of a terminal.
@@ -107,7 +107,7 @@ func showRace(cmd *cobra.Command, r harness.Repro, dir string) error {
 // showLive shows a race on a real server. It depends on timing there, so a miss is not an error.
 func showLive(cmd *cobra.Command, r harness.Repro, dir string) error {
 	w := cmd.OutOrStdout()
-	live, err := r.RunLive(cmd.Context(), targets.All()...)
+	live, err := r.RunLive(cmd.Context(), testbed.All()...)
 	switch {
 	case err != nil && interrupted(cmd.Context(), err):
 		fmt.Fprintln(w, "\nInterrupted before the race showed on a real server.")

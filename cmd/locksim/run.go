@@ -16,7 +16,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -268,18 +268,18 @@ func (f *runFlags) base(backend, faults string) (harness.Scenario, int64, error)
 // simulatedBase is the scenario of a simulated run. With a real server in the simulator, by default it is as
 // short as a live one.
 func (f *runFlags) simulatedBase() (harness.Scenario, int64, error) {
-	backend, faults := cmp.Or(f.backend, harness.BackendSim), f.faults
-	if backend == harness.BackendSim {
-		return f.base(backend, faults)
+	backendName, faults := cmp.Or(f.backend, harness.BackendSim), f.faults
+	if backendName == harness.BackendSim {
+		return f.base(backendName, faults)
 	}
-	k, err := target.Find(stores(), backend)
+	k, err := backend.Find(stores(), backendName)
 	if err != nil {
 		return harness.Scenario{}, 0, err
 	}
 	if faults == "all" {
 		faults = k.Faults
 	}
-	s, rate, err := f.base(backend, faults)
+	s, rate, err := f.base(backendName, faults)
 	s.TTL = cmp.Or(s.TTL, harness.Duration(liveDefaultTTL))
 	s.Duration = cmp.Or(s.Duration, harness.Duration(serverDefaultDuration))
 	return s, rate, err

@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/lockproof/lockproof/cmd/internal/fleet"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/fleet"
 )
 
 // wantRefusal checks that a command ends with exit code 3 and one line that contains says.

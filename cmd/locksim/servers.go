@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 func serversCommand() *cobra.Command {

@@ -13,12 +13,12 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
-	"github.com/lockproof/lockproof/cmd/internal/targets"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
+	"github.com/lockproof/lockproof/testbed"
 )
 
 // trust says whether a subject may start a program on this machine.
@@ -138,7 +138,7 @@ func splitWords(command string) ([]string, error) {
 // inProcesses returns a subject of this program whose clients are processes: this program again, with
 // the command client.
 func inProcesses(s subjects.Subject, backend string) (subjects.Subject, error) {
-	kind, err := targets.Find(backend)
+	kind, err := testbed.Find(backend)
 	if err != nil {
 		return s, err
 	}

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/cmd/internal/fleet"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/testbed/fleet"
 )
 
 func sweepCommand() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/lockproof/lockproof/cmd/internal/servers"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // serverVariable makes the test binary a NATS server with its data in that folder, for tests that kill it.

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/cmd/internal/fleet"
-	"github.com/lockproof/lockproof/cmd/internal/servers"
-	userstores "github.com/lockproof/lockproof/cmd/internal/stores"
+	userstores "github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/fleet"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // sweepSeeds is for a long run by hand:

@@ -18,11 +18,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/pflag"
 
-	"github.com/lockproof/lockproof/cmd/internal/servers"
-	userstores "github.com/lockproof/lockproof/cmd/internal/stores"
+	userstores "github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/statefile"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // sweepServerFlags say which server a sweep is on.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/fleet"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
+	"github.com/lockproof/lockproof/testbed/fleet"
 )
 
 // sweepView shows how far a sweep is: a bar on a terminal, and a line now and then elsewhere.

@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/cmd/internal/wasmbuild"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/wasm"
 	"github.com/lockproof/lockproof/internal/resultfile"
-	"github.com/lockproof/lockproof/sim/program"
+	"github.com/lockproof/lockproof/sim/wasi"
 	"github.com/lockproof/lockproof/subjects"
+	wasmbuild "github.com/lockproof/lockproof/testbed/wasm"
 )
 
 // wasmPrefix begins the name of a subject that is a program for the simulator.
@@ -22,10 +22,10 @@ const wasmPrefix = "wasm:"
 
 // references are the programs that the reference lock is on the servers in the simulator.
 var references = map[string]wasmbuild.Node{
-	target.SimulatedPrefix + "nats":         wasmbuild.Reference,
-	target.SimulatedPrefix + "nats-cluster": wasmbuild.Reference,
-	target.SimulatedPrefix + "dynamodb":     wasmbuild.ReferenceOnDynamoDB,
-	target.SimulatedPrefix + "kubernetes":   wasmbuild.ReferenceOnKubernetes,
+	backend.SimulatedPrefix + "nats":         wasmbuild.Reference,
+	backend.SimulatedPrefix + "nats-cluster": wasmbuild.Reference,
+	backend.SimulatedPrefix + "dynamodb":     wasmbuild.ReferenceOnDynamoDB,
+	backend.SimulatedPrefix + "kubernetes":   wasmbuild.ReferenceOnKubernetes,
 }
 
 // wasmSubject returns the subject that a program for the simulator is: wasm:FILE, and if the backend is a
@@ -45,7 +45,7 @@ func wasmSubject(ctx context.Context, name, backend string) (s subjects.Subject,
 	if err != nil {
 		return s, true, err
 	}
-	m, err := program.Compile(ctx, filepath.Base(file), code, program.Config{})
+	m, err := wasi.Compile(ctx, filepath.Base(file), code, wasi.Config{})
 	if err != nil {
 		return s, true, err
 	}

@@ -1,7 +1,7 @@
 -------------------------------- MODULE Told --------------------------------
 (***************************************************************************)
 (* Lock.tla with one more variable, which tells each step in a few words.  *)
-(* From those of a counterexample, cmd/internal/spec makes the same happen *)
+(* From those of a counterexample, tools/tlacheck makes the same happen *)
 (* to the lock's code in the simulator.                                    *)
 (***************************************************************************)
 EXTENDS Lock

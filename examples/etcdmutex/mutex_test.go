@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/locktest"
 	"github.com/lockproof/lockproof/locktest/guest"
 )
@@ -27,11 +27,11 @@ func TestMain(m *testing.M) {
 // Each client is a process, which is stopped and killed.
 func TestMutexInProcesses(t *testing.T) {
 	t.Setenv(clientVariable, "1")
-	locktest.Run(t, locktest.Program(t, os.Args[0]), locktest.On(target.Server("etcd", startEtcd(t))))
+	locktest.Run(t, locktest.Program(t, os.Args[0]), locktest.On(backend.Server("etcd", startEtcd(t))))
 }
 
 func TestMutex(t *testing.T) {
-	locktest.Run(t, Subject(), locktest.On(target.Server("etcd", startEtcd(t))))
+	locktest.Run(t, Subject(), locktest.On(backend.Server("etcd", startEtcd(t))))
 }
 
 // startEtcd starts an etcd of one member, and returns its address.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/locktest"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestNaive(t *testing.T) {
 	subject := Subject()
 	subject.Promises = nil // mutual exclusion and no more
-	locktest.Run(t, subject, locktest.On(target.Server("etcd", startEtcd(t))),
+	locktest.Run(t, subject, locktest.On(backend.Server("etcd", startEtcd(t))),
 		locktest.Faults("latency,partition-requests"), locktest.Scenario(cutOffByTurns), locktest.Seeds(5))
 }
 

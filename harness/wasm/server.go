@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/sim"
-	runner "github.com/lockproof/lockproof/sim/program"
+	runner "github.com/lockproof/lockproof/sim/wasi"
 )
 
 // Server is a program that serves in the simulator. It listens on a port when it is ready, and keeps its
@@ -24,7 +24,7 @@ type Server struct {
 	Port     int
 	Recovery time.Duration
 	// Args returns the arguments of the server on one of the hosts.
-	Args func(o target.Options, host string) []string
+	Args func(o backend.Options, host string) []string
 	// Requests tells which kind of request some bytes from a client are.
 	Requests func(request []byte) fault.Ops
 }
@@ -33,13 +33,13 @@ type Server struct {
 const writeBack = 5 * time.Second
 
 // Service returns the server as a backend.
-func (s Server) Service() *target.Service {
-	return &target.Service{Describe: s.Describe, Hosts: s.Hosts, Port: s.Port, Recovery: s.Recovery, Start: s.start}
+func (s Server) Service() *backend.Service {
+	return &backend.Service{Describe: s.Describe, Hosts: s.Hosts, Port: s.Port, Recovery: s.Recovery, Start: s.start}
 }
 
 // start runs the server on n. It finds its data again after a restart, and what it had synced after a loss
 // of power.
-func (s Server) start(n *sim.Node, o target.Options, failed func(error)) (ready func() bool) {
+func (s Server) start(n *sim.Node, o backend.Options, failed func(error)) (ready func() bool) {
 	w := n.World()
 	disk := runner.NewDisk(n.Wall)
 	var keep func()

@@ -1,5 +1,5 @@
 // Package wasm makes locks and servers of programs that were built for WASI, for runs in the simulator
-// that are as deterministic as any (package sim/program). A lock speaks the subject protocol
+// that are as deterministic as any (package sim/wasi). A lock speaks the subject protocol
 // (docs/subject-protocol.md); one in Go is written with locktest/guest.
 package wasm
 
@@ -15,7 +15,7 @@ import (
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
-	runner "github.com/lockproof/lockproof/sim/program"
+	runner "github.com/lockproof/lockproof/sim/wasi"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/program"
 	"github.com/lockproof/lockproof/subjects/protocol"

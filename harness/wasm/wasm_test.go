@@ -10,15 +10,15 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/wasm"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/sim/program"
+	"github.com/lockproof/lockproof/sim/wasi"
 )
 
 // pad compiles testdata/pad.
-func pad(t *testing.T) *program.Module {
+func pad(t *testing.T) *wasi.Module {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "pad.wasm")
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", file, ".")
@@ -31,7 +31,7 @@ func pad(t *testing.T) *program.Module {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := program.Compile(t.Context(), "pad", code, program.Config{})
+	m, err := wasi.Compile(t.Context(), "pad", code, wasi.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,12 +48,12 @@ func TestAProgramIsJudgedLikeAnyLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	service := wasm.Server{Module: m, Describe: "pad", Hosts: []string{"pad"}, Port: 7, Args: func(target.Options, string) []string { return []string{"serve"} }}.Service()
-	store := target.Simulated("pad", "", func(context.Context) (*target.Service, error) { return service, nil })
+	service := wasm.Server{Module: m, Describe: "pad", Hosts: []string{"pad"}, Port: 7, Args: func(backend.Options, string) []string { return []string{"serve"} }}.Service()
+	store := backend.Simulated("pad", "", func(context.Context) (*backend.Service, error) { return service, nil })
 	base := harness.Scenario{
 		Subject: lock.Name, Backend: store.Name, Clients: 3, TTL: harness.Duration(time.Second), Duration: harness.Duration(10 * time.Second),
 	}.WithDefaults()
-	sum, err := harness.Sweep{Subject: lock, Base: base, Stores: []target.Kind{store}, First: 1, Seeds: 20, StopAfter: 1}.Run(t.Context())
+	sum, err := harness.Sweep{Subject: lock, Base: base, Stores: []backend.Kind{store}, First: 1, Seeds: 20, StopAfter: 1}.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

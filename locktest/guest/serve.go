@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/live"
-	"github.com/lockproof/lockproof/sim/program/network"
+	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/sim/wasi/network"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )

@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/cmd/internal/targets"
-	"github.com/lockproof/lockproof/harness/target"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed"
 )
 
 // Name is that of the command.
@@ -28,7 +28,7 @@ func New() *cobra.Command {
 		Use: Name + " BACKEND SUBJECT", Hidden: true, Args: cobra.ExactArgs(2),
 		Short: "Be one client of another command, which starts this one itself",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			kind, err := targets.Find(args[0])
+			kind, err := testbed.Find(args[0])
 			if err != nil {
 				return err
 			}
@@ -38,7 +38,7 @@ func New() *cobra.Command {
 			}
 			open := s.New
 			s.New = func(env subjects.Env) (subjects.Locker, error) {
-				o := target.Options{PingEvery: env.Settings.TTL / 2}
+				o := backend.Options{PingEvery: env.Settings.TTL / 2}
 				if s.BucketTTL {
 					o.Expiry = env.Settings.TTL
 				}

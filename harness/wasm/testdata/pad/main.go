@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest/guest"
-	"github.com/lockproof/lockproof/sim/program/network"
+	"github.com/lockproof/lockproof/sim/wasi/network"
 )
 
 func main() {

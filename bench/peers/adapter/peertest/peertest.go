@@ -1,0 +1,170 @@
+// Package peertest has what every peer of a comparison must do, as a test:
+// an adapter that misuses a library would make its figures worthless.
+package peertest
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// patience is how long something that must happen may take beyond the lease.
+const patience = 60 * time.Second
+
+// Options of Run.
+type Options struct {
+	// Unsafe: the protocol lets two in, so nothing is counted.
+	Unsafe bool
+	// NoLossNotice: a holder is never told that its lease ran out.
+	NoLossNotice bool
+}
+
+// Run tests one peer. It takes about a lease's length.
+func Run(t *testing.T, c bench.Peer, o Options) {
+	t.Helper()
+	t.Run("a held lock is refused to a try, and given back", func(t *testing.T) { tryAndRelease(t, c) })
+	t.Run("waiting ends with its context", func(t *testing.T) { waitingEnds(t, c) })
+	t.Run("renewal outlives the lease", func(t *testing.T) { renewal(t, c) })
+	t.Run("a crashed holder is followed", func(t *testing.T) { crash(t, c, o) })
+	if !o.Unsafe {
+		t.Run("one at a time", func(t *testing.T) { exclusion(t, c) })
+	}
+}
+
+// open opens a client and closes it after the test.
+func open(t *testing.T, c bench.Peer, number int) *bench.Client {
+	t.Helper()
+	client, err := c.Open(t.Context(), bench.ClientOptions{Number: number, Trace: func(bench.Call) {}}) // with a trace, ours can be killed
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	return client
+}
+
+// limited is a context for everything that must happen once l.TTL has passed.
+func limited(t *testing.T, c bench.Peer) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), patience+2*c.Settings.TTL)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func take(t *testing.T, ctx context.Context, client *bench.Client, name string) subjects.Lease {
+	t.Helper()
+	l, err := client.Locker.Acquire(ctx, name, subjects.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+func tryAndRelease(t *testing.T, c bench.Peer) {
+	ctx := limited(t, c)
+	a, b := open(t, c, 0), open(t, c, 1)
+	l := take(t, ctx, a, "try")
+	if _, err := b.Locker.Acquire(ctx, "try", subjects.Options{Try: true}); !errors.Is(err, lock.ErrHeld) {
+		t.Fatalf("want ErrHeld, got %v", err)
+	}
+	if err := l.Release(ctx); err != nil {
+		t.Fatal(err)
+	}
+	second := take(t, ctx, b, "try")
+	if second.Token() != 0 && second.Token() <= l.Token() {
+		t.Errorf("token %d after %d", second.Token(), l.Token())
+	}
+	if err := second.Release(ctx); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func waitingEnds(t *testing.T, c bench.Peer) {
+	ctx := limited(t, c)
+	a, b := open(t, c, 0), open(t, c, 1)
+	l := take(t, ctx, a, "wait")
+	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+	defer cancel()
+	if _, err := b.Locker.Acquire(short, "wait", subjects.Options{}); err == nil {
+		t.Fatal("a held lock was granted")
+	}
+	if err := l.Release(ctx); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func renewal(t *testing.T, c bench.Peer) {
+	ctx := limited(t, c)
+	a, b := open(t, c, 0), open(t, c, 1)
+	l := take(t, ctx, a, "renew")
+	for until := time.Now().Add(c.Settings.TTL + c.Settings.TTL/2); time.Now().Before(until); {
+		if _, err := b.Locker.Acquire(ctx, "renew", subjects.Options{Try: true}); !errors.Is(err, lock.ErrHeld) {
+			t.Fatalf("want ErrHeld, got %v", err)
+		}
+		time.Sleep(c.Settings.TTL / 10)
+	}
+	if err := l.Lost().Err(); err != nil {
+		t.Fatal(context.Cause(l.Lost()))
+	}
+	if err := l.Release(ctx); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func crash(t *testing.T, c bench.Peer, o Options) {
+	ctx := limited(t, c)
+	a, b := open(t, c, 0), open(t, c, 1)
+	l := take(t, ctx, a, "crash")
+	a.Kill()
+	next := take(t, ctx, b, "crash")
+	if err := next.Release(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if o.NoLossNotice || c.Name == bench.Ours { // ours is killed whole, and nobody is left to be told
+		return
+	}
+	select {
+	case <-l.Lost().Done():
+	case <-ctx.Done():
+		t.Error("the crashed holder was never told")
+	}
+}
+
+// exclusion counts without any protection but the lock, whose name no server allows as it is.
+func exclusion(t *testing.T, c bench.Peer) {
+	const clients, rounds = 3, 4
+	ctx := limited(t, c)
+	counter := 0
+	var mu sync.Mutex // for the race detector, held over single accesses only
+	var all sync.WaitGroup
+	for i := range clients {
+		client := open(t, c, i)
+		all.Go(func() {
+			for range rounds {
+				l, err := client.Locker.Acquire(ctx, "handoff/clients=3, Counter", subjects.Options{})
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				mu.Lock()
+				seen := counter
+				mu.Unlock()
+				time.Sleep(time.Millisecond)
+				mu.Lock()
+				counter = seen + 1
+				mu.Unlock()
+				if err := l.Release(ctx); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	all.Wait()
+	if counter != clients*rounds && !t.Failed() {
+		t.Errorf("%d updates of %d are left: two held the lock at once", counter, clients*rounds)
+	}
+}

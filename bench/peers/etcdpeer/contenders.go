@@ -1,0 +1,74 @@
+package etcdpeer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/version"
+
+	"github.com/lockproof/lockproof/backends/etcd"
+	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/peers/adapter"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// Peers starts a server and names the locks on it. ttl is the lease of those
+// with the same settings: whole seconds, at least 2, which is the least that an
+// etcd with its default election timeout grants.
+func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
+	if ttl < 2*time.Second || ttl%time.Second != 0 {
+		return nil, fmt.Errorf("etcd: a lease of %s: it must be whole seconds, at least 2 (a shorter one is granted as 2 s)", ttl)
+	}
+	s, err := Start(ctx)
+	if err != nil {
+		return nil, err
+	}
+	same := adapter.Watching(bench.DefaultSettings(ttl))
+	published := adapter.Watching(bench.DefaultSettings(defaultTTL)) // renewed at a third, too
+	return &bench.PeerServer{
+		Name: "etcd", Describe: s.Describe(), Stop: s.Stop,
+		Peers: []bench.Peer{
+			ours(s, bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
+			mutex(s, bench.PublishedSettings, published),
+			ours(s, bench.SameSettings, same),
+			mutex(s, bench.SameSettings, same),
+		},
+	}, nil
+}
+
+func ours(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
+	open := func(_ context.Context, o bench.ClientOptions) (*bench.Client, error) {
+		line := &adapter.Line{}
+		client, err := s.Client(line)
+		if err != nil {
+			return nil, err
+		}
+		store, err := etcd.Open(client, etcd.Config{})
+		if err != nil {
+			return nil, errors.Join(err, client.Close())
+		}
+		hangUp := func() {
+			store.Close()
+			_ = client.Close()
+		}
+		return adapter.Subject(subjects.ReferenceName, store, line, hangUp, settings, o)
+	}
+	return bench.Peer{Candidate: bench.Candidate{Name: bench.Ours, Settings: settings, Open: open}, Preset: preset}
+}
+
+func mutex(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
+	open := func(context.Context, bench.ClientOptions) (*bench.Client, error) {
+		client, err := newMutexClient(s, settings)
+		if err != nil {
+			return nil, err
+		}
+		return adapter.Client(client, settings), nil
+	}
+	return bench.Peer{
+		Candidate: bench.Candidate{Name: "etcd-mutex", Settings: settings, Open: open}, Preset: preset,
+		Module: "go.etcd.io/etcd/client/v3/concurrency " + version.Version,
+		Notes:  []string{"one Session per client, opened before anything is timed; its length is in whole seconds"},
+	}
+}

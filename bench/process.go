@@ -1,0 +1,52 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/program"
+	"github.com/lockproof/lockproof/subjects/protocol"
+)
+
+// reach returns what another process needs to know of a target.
+func reach(ctx context.Context, t backend.Target, container string, client int) (subjects.Server, error) {
+	connection, err := t.Connect(ctx, client, "")
+	if err != nil {
+		return subjects.Server{}, fmt.Errorf("client c%d: %w", client, err)
+	}
+	defer connection.Close()
+	return subjects.Server{Address: t.Address(client), Container: container, Access: connection.Access}, nil
+}
+
+// openProcess is Open for a client that is a process of its own. Its requests cannot be seen.
+func (c Candidate) openProcess(ctx context.Context, o ClientOptions) (*Client, error) {
+	server, err := c.reach(ctx, o.Number)
+	if err != nil {
+		return nil, err
+	}
+	process, err := live.StartProcess(c.Command)
+	if err != nil {
+		return nil, fmt.Errorf("client c%d: %w", o.Number, err)
+	}
+	boot, _ := protocol.Monotonic() // the process tells times by this clock, if there is one
+	began := time.Now()
+	runtime := live.NewRuntime(live.NewClock(func() time.Duration { return time.Since(began) }, live.ClockConfig{Now: boot}))
+	env := subjects.Env{
+		Client: o.Number, Owner: fmt.Sprintf("c%d", o.Number), Server: server, Settings: c.Settings,
+		Runtime: runtime, Monotonic: runtime.Now, Observe: unobserved{},
+	}
+	return &Client{
+		Locker: program.Start(env, process, nil).Locker(), Now: runtime.Now, Kill: process.Kill, Stop: process.Stop,
+		Close: func() {
+			process.Kill()
+			runtime.Kill(live.ErrKilled)
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), goodbye)
+			defer cancel()
+			_ = runtime.Wait(ctx)
+		},
+	}, nil
+}

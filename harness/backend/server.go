@@ -1,0 +1,38 @@
+package backend
+
+import (
+	"context"
+	"fmt"
+	"net"
+)
+
+// LibraryFaults are the faults that can be injected into an unmodified client library on a server
+// that is known only by its address: those of a proxy that does not parse the protocol, and crashes.
+const LibraryFaults = "latency,jitter,partition,partition-requests,partition-replies,hold,crash,store-down"
+
+// Server is a running server that is known only by its address, host:port. A run puts a proxy in front
+// of it for each client. It has no Store, so it is for locks that use their own client library
+// (subjects.Subject.RealServer). Their data remains on the server, under names that are unique to the
+// run.
+func Server(name, address string) Kind {
+	return Kind{
+		Name: name, Summary: "a server at " + address, Faults: LibraryFaults,
+		Open: func(context.Context, Options) (Target, error) {
+			if host, port, err := net.SplitHostPort(address); err != nil || host == "" || port == "" {
+				return nil, fmt.Errorf("the address of %s is %q; it must be host:port", name, address)
+			}
+			return serverTarget{name, address}, nil
+		},
+	}
+}
+
+type serverTarget struct{ name, address string }
+
+func (s serverTarget) Describe() string   { return s.name + " at " + s.address }
+func (s serverTarget) Address(int) string { return s.address }
+func (s serverTarget) Faults() Faults     { return Faults{} }
+func (s serverTarget) Close() error       { return nil }
+
+func (s serverTarget) Connect(context.Context, int, string) (*Connection, error) {
+	return &Connection{Close: func() {}}, nil
+}

@@ -1,0 +1,214 @@
+package wasi
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"time"
+)
+
+// diskSize is how much a Disk holds.
+const diskSize = 1 << 30
+
+// Disk is a file system in memory. It outlives the processes that use it. Like a real one, it
+// keeps what was written when a process dies, but when the machine loses power it keeps only what
+// was synced: the data of a file when the file was, a new name when its directory was.
+type Disk struct {
+	root  *inode
+	last  uint64 // number of an inode
+	used  int
+	dirty []*inode // changed since they were last kept
+	now   func() time.Duration
+}
+
+type inode struct {
+	disk    *Disk
+	number  uint64
+	dir     bool
+	links   int // names
+	data    []byte
+	entries []entry // sorted by name
+	changed time.Duration
+
+	// What a loss of power leaves.
+	kept        []byte
+	keptEntries []entry
+	clean       int  // this many bytes of data are as in kept
+	dirty       bool // it is in disk.dirty
+	dirtySince  time.Duration
+}
+
+type entry struct {
+	name string
+	node *inode
+}
+
+// NewDisk returns an empty disk. now is the clock that it takes the times of its files from.
+func NewDisk(now func() time.Duration) *Disk {
+	d := &Disk{now: now}
+	d.root = d.create(true)
+	return d
+}
+
+func (d *Disk) create(dir bool) *inode {
+	d.last++
+	return &inode{disk: d, number: d.last, dir: dir, changed: d.now()}
+}
+
+// LosePower takes away what no one has asked the disk to keep.
+func (d *Disk) LosePower() {
+	d.used = 0
+	d.root.restore()
+	d.dirty = nil
+}
+
+func (n *inode) restore() {
+	n.data, n.clean, n.dirty = slices.Clone(n.kept), len(n.kept), false
+	n.disk.used += len(n.data)
+	n.entries = slices.Clone(n.keptEntries)
+	for _, e := range n.entries {
+		e.node.restore()
+		e.node.links = 1
+	}
+}
+
+// How long an operating system leaves changes in memory that nobody syncs.
+const (
+	keepNamesAfter = 5 * time.Second
+	keepDataAfter  = 30 * time.Second
+)
+
+// WriteBack keeps what was changed long ago, as an operating system does by itself.
+func (d *Disk) WriteBack() {
+	now := d.now()
+	for _, n := range slices.Clone(d.dirty) {
+		after := keepDataAfter
+		if n.dir {
+			after = keepNamesAfter
+		}
+		if now-n.dirtySince >= after {
+			n.sync()
+		}
+	}
+}
+
+// touch notes a change of n: of its data from byte from on, or of its entries.
+func (n *inode) touch(from int) {
+	n.changed = n.disk.now()
+	n.clean = min(n.clean, from)
+	if !n.dirty {
+		n.dirty, n.dirtySince = true, n.changed
+		n.disk.dirty = append(n.disk.dirty, n)
+	}
+}
+
+func (n *inode) sync() {
+	if !n.dirty {
+		return
+	}
+	n.kept = append(n.kept[:n.clean], n.data[n.clean:]...)
+	n.clean = len(n.kept)
+	n.keptEntries = slices.Clone(n.entries)
+	n.dirty = false
+	n.disk.dirty = slices.DeleteFunc(n.disk.dirty, func(other *inode) bool { return other == n })
+}
+
+func (n *inode) find(name string) (int, bool) {
+	return slices.BinarySearchFunc(n.entries, name, func(e entry, name string) int { return strings.Compare(e.name, name) })
+}
+
+func (n *inode) link(name string, to *inode) {
+	i, found := n.find(name)
+	to.links++
+	if found {
+		n.entries[i].node.dropped()
+		n.entries[i].node = to
+	} else {
+		n.entries = slices.Insert(n.entries, i, entry{name, to})
+	}
+	n.touch(0)
+}
+
+func (n *inode) unlink(name string) {
+	if i, found := n.find(name); found {
+		n.entries[i].node.dropped()
+		n.entries = slices.Delete(n.entries, i, i+1)
+		n.touch(0)
+	}
+}
+
+// dropped frees the space of n when its last name is gone.
+func (n *inode) dropped() {
+	if n.links--; n.links == 0 {
+		n.disk.used -= len(n.data)
+	}
+}
+
+// lookup returns the file with an absolute path, and its directory and name. The file is nil if
+// there is none, the directory too if there is no such directory.
+func (d *Disk) lookup(file string) (dir *inode, name string, found *inode) {
+	file = path.Clean("/" + file)
+	if file == "/" {
+		return nil, "", d.root
+	}
+	dir = d.root
+	for rest := file[1:]; ; {
+		name, next, more := strings.Cut(rest, "/")
+		i, ok := dir.find(name)
+		switch {
+		case !more && ok:
+			return dir, name, dir.entries[i].node
+		case !more:
+			return dir, name, nil
+		case !ok || !dir.entries[i].node.dir:
+			return nil, "", nil
+		}
+		dir, rest = dir.entries[i].node, next
+	}
+}
+
+// pathTo returns the path from n to a directory below it.
+func (n *inode) pathTo(dir *inode) (_ string, found bool) {
+	if n == dir {
+		return "", true
+	}
+	for _, e := range n.entries {
+		if rest, found := e.node.pathTo(dir); found {
+			return path.Join(e.name, rest), true
+		}
+	}
+	return "", false
+}
+
+func (n *inode) resize(size int) errno {
+	grown := size - len(n.data)
+	if n.disk.used+grown > diskSize {
+		return errNoSpace
+	}
+	n.disk.used += grown
+	n.touch(min(size, len(n.data)))
+	if grown <= 0 {
+		n.data = n.data[:size]
+		return 0
+	}
+	n.data = append(n.data, make([]byte, grown)...)
+	return 0
+}
+
+func (n *inode) writeAt(b []byte, at int) errno {
+	if end := at + len(b); end > len(n.data) {
+		if e := n.resize(end); e != 0 {
+			return e
+		}
+	}
+	n.touch(at)
+	copy(n.data[at:], b)
+	return 0
+}
+
+func (n *inode) readAt(b []byte, at int) int {
+	if at >= len(n.data) {
+		return 0
+	}
+	return copy(b, n.data[at:])
+}

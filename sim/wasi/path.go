@@ -1,0 +1,184 @@
+package wasi
+
+import "path"
+
+// absolute returns the path that a program has given relative to a directory that it has opened.
+func (p *Process) absolute(dir, at, size uint32) (string, errno) {
+	d := p.descriptor(dir)
+	if d == nil {
+		return "", errBadFile
+	}
+	opened, onDisk := d.file.(diskFile)
+	if !onDisk || !opened.dir {
+		return "", errNotDir
+	}
+	base, found := p.options.Disk.root.pathTo(opened.inode)
+	if !found {
+		return "", errNoFile // it was removed
+	}
+	return path.Join("/", base, p.text(at, size)), 0
+}
+
+// Flags of path_open, as WASI numbers them.
+const (
+	openCreate    = 1
+	openDirectory = 2
+	openExclusive = 4
+	openTruncate  = 8
+)
+
+func (p *Process) pathOpen(a args) errno {
+	name, e := p.absolute(a.u32(0), a.u32(2), a.u32(3))
+	if e != 0 {
+		return e
+	}
+	f, found, e := p.device(name)
+	if !found {
+		f, e = p.openOnDisk(name, a.u32(4))
+	}
+	if e != 0 {
+		return e
+	}
+	p.put32(a.u32(8), p.open(f, uint16(a.u32(7))))
+	return 0
+}
+
+func (p *Process) openOnDisk(name string, how uint32) (file, errno) {
+	dir, base, n := p.options.Disk.lookup(name)
+	switch {
+	case n == nil && (dir == nil || how&openCreate == 0):
+		return nil, errNoFile
+	case n == nil:
+		n = p.options.Disk.create(false)
+		dir.link(base, n)
+	case how&openCreate != 0 && how&openExclusive != 0:
+		return nil, errExists
+	case how&openDirectory != 0 && !n.dir:
+		return nil, errNotDir
+	case how&openTruncate != 0:
+		if e := n.resize(0); e != 0 {
+			return nil, e
+		}
+	}
+	return diskFile{n}, 0
+}
+
+func (p *Process) pathCreateDirectory(a args) errno {
+	name, e := p.absolute(a.u32(0), a.u32(1), a.u32(2))
+	if e != 0 {
+		return e
+	}
+	dir, base, n := p.options.Disk.lookup(name)
+	switch {
+	case n != nil:
+		return errExists
+	case dir == nil:
+		return errNoFile
+	}
+	dir.link(base, p.options.Disk.create(true))
+	return 0
+}
+
+func (p *Process) pathFileStatGet(a args) errno {
+	name, e := p.absolute(a.u32(0), a.u32(2), a.u32(3))
+	if e != 0 {
+		return e
+	}
+	_, _, n := p.options.Disk.lookup(name)
+	if n == nil {
+		return errNoFile
+	}
+	p.putFileStat(a.u32(4), n, diskFile{n}.kind())
+	return 0
+}
+
+func (p *Process) pathUnlinkFile(a args) errno {
+	return p.remove(a, func(n *inode) errno {
+		if n.dir {
+			return errIsDir
+		}
+		return 0
+	})
+}
+
+func (p *Process) pathRemoveDirectory(a args) errno {
+	return p.remove(a, func(n *inode) errno {
+		switch {
+		case !n.dir:
+			return errNotDir
+		case len(n.entries) > 0:
+			return errNotEmpty
+		}
+		return 0
+	})
+}
+
+func (p *Process) remove(a args, check func(*inode) errno) errno {
+	name, e := p.absolute(a.u32(0), a.u32(1), a.u32(2))
+	if e != 0 {
+		return e
+	}
+	dir, base, n := p.options.Disk.lookup(name)
+	switch {
+	case n == nil:
+		return errNoFile
+	case dir == nil:
+		return errInvalid
+	}
+	if e := check(n); e != 0 {
+		return e
+	}
+	dir.unlink(base)
+	return 0
+}
+
+func (p *Process) pathRename(a args) errno {
+	from, e := p.absolute(a.u32(0), a.u32(1), a.u32(2))
+	if e != 0 {
+		return e
+	}
+	to, e := p.absolute(a.u32(3), a.u32(4), a.u32(5))
+	if e != 0 {
+		return e
+	}
+	dir, base, n := p.options.Disk.lookup(from)
+	newDir, newBase, old := p.options.Disk.lookup(to)
+	switch {
+	case n == nil || newDir == nil:
+		return errNoFile
+	case dir == nil:
+		return errInvalid
+	case old == n:
+		return 0
+	case old != nil && old.dir != n.dir:
+		return errNotDir
+	case old != nil && len(old.entries) > 0:
+		return errNotEmpty
+	}
+	dir.unlink(base)
+	newDir.link(newBase, n)
+	return 0
+}
+
+func (p *Process) pathLink(a args) errno {
+	from, e := p.absolute(a.u32(0), a.u32(2), a.u32(3))
+	if e != 0 {
+		return e
+	}
+	to, e := p.absolute(a.u32(4), a.u32(5), a.u32(6))
+	if e != 0 {
+		return e
+	}
+	_, _, n := p.options.Disk.lookup(from)
+	dir, base, old := p.options.Disk.lookup(to)
+	switch {
+	case old != nil:
+		return errExists
+	case n == nil || dir == nil:
+		return errNoFile
+	case n.dir:
+		return errNotAllowed
+	}
+	dir.link(base, n)
+	return 0
+}

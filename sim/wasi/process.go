@@ -1,0 +1,226 @@
+package wasi
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/api"
+	"github.com/tetratelabs/wazero/experimental"
+	"github.com/tetratelabs/wazero/sys"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/sim"
+)
+
+// Options say what a process finds on its node.
+type Options struct {
+	Args []string // after the program's name
+	Env  []string // NAME=value
+	// Hosts are the nodes that it can connect to, by name or address.
+	Hosts map[string]*sim.Node
+	// Disk is its file system. nil: an empty one, which ends with the process.
+	Disk *Disk
+	// Requests tells faults what the requests are that a server gets (sim.Node.Listen).
+	Requests func(request []byte) fault.Ops
+	// Output is called with each line of standard output, without its end. It must not block.
+	Output func(line []byte)
+	// Ended is called when the process has ended by itself, but not when the node has crashed.
+	Ended func()
+}
+
+// Process is a running program. Its methods may be called from tasks and observers of its world.
+type Process struct {
+	module  *Module
+	node    *sim.Node
+	options Options
+	args    []string
+	env     []string
+	random  string               // name of its stream
+	hosts   map[string]*sim.Node // by name and by address
+
+	memory api.Memory
+	fuel   api.MutableGlobal
+	files  []*descriptor
+	stdin  pipe
+	line   []byte // of standard output, not yet complete
+	stderr []byte // the last of it
+
+	wake    sim.Signal
+	clock   clock
+	budget  budget
+	killed  bool
+	ended   bool
+	failure error
+}
+
+// Start runs the program as a task of n, until it ends or the node's process crashes. To run it
+// again after a crash, call Start in sim.Node.OnStart.
+func Start(n *sim.Node, m *Module, o Options) *Process {
+	p := &Process{module: m, node: n, options: o, random: fmt.Sprint("program/", n.Index())}
+	p.args = append([]string{m.name}, o.Args...)
+	p.env = o.Env
+	if o.Disk == nil {
+		p.options.Disk = NewDisk(n.Wall)
+	}
+	p.nameHosts()
+	input := uint16(0)
+	if m.nonblock {
+		input = flagNonblock
+	}
+	p.open(&p.stdin, input)
+	p.open(sink{p.output}, 0)
+	p.open(sink{p.complain}, 0)
+	p.open(diskFile{p.options.Disk.root}, 0)
+	n.Go(p.run)
+	return p
+}
+
+func (p *Process) run() {
+	ctx := experimental.WithMemoryAllocator(context.WithValue(context.Background(), processKey{}, p), &p.module.memories)
+	m, err := p.module.runtime.InstantiateModule(ctx, p.module.compiled, wazero.NewModuleConfig().WithName("").WithStartFunctions())
+	if err != nil {
+		p.end(err)
+		return
+	}
+	p.fuel = m.ExportedGlobal(fuelName).(api.MutableGlobal)
+	p.fuel.Set(api.EncodeI64(mostTurns))
+	p.budget.calls = mostCalls
+	_, err = m.ExportedFunction("_start").Call(ctx)
+	if err != nil && !sim.Unwound(err) && p.out() {
+		err = &SpinError{Stack: stackOf(err)}
+	}
+	_ = m.Close(ctx)
+	p.memory, p.fuel = nil, nil
+	if !sim.Unwound(err) {
+		p.end(err)
+	}
+}
+
+// errKilled ends a program that was killed.
+var errKilled = errors.New("killed")
+
+// Kill ends the program, as SIGKILL would. Options.Ended is not called.
+func (p *Process) Kill() {
+	p.killed, p.options.Ended = true, nil
+	p.wake.Wake()
+}
+
+// end notes why the program has ended, and closes its files.
+func (p *Process) end(err error) {
+	var exit *sys.ExitError
+	switch {
+	case errors.As(err, &exit) && exit.ExitCode() == 0, errors.Is(err, errKilled):
+		err = nil
+	case errors.As(err, &exit):
+		err = fmt.Errorf("exited with code %d", exit.ExitCode())
+	case err != nil && !errors.As(err, new(*SpinError)):
+		err = fmt.Errorf("died of %w", err)
+	}
+	p.ended, p.failure = true, err
+	for _, d := range p.files {
+		if d != nil {
+			d.file.close()
+		}
+	}
+	p.files = nil
+	if p.options.Ended != nil {
+		p.options.Ended()
+	}
+}
+
+// Ended reports whether the program has ended by itself.
+func (p *Process) Ended() bool { return p.ended }
+
+// Error says what the program died of, in words that follow "the program ", with the end of what it
+// wrote to standard error. It is nil if the program runs, or has ended with code 0.
+func (p *Process) Error() error {
+	if p.failure == nil {
+		return nil
+	}
+	said := strings.TrimSpace(string(p.stderr))
+	if said != "" {
+		said = "; it said:\n" + said
+	}
+	return fmt.Errorf("%w%s", p.failure, said)
+}
+
+// Input writes b to the program's standard input.
+func (p *Process) Input(b []byte) {
+	if p.stdin.ended {
+		return
+	}
+	p.stdin.data = append(p.stdin.data, b...)
+	p.node.World().Mix(b)
+	p.wake.Wake()
+}
+
+// EndInput ends the program's standard input.
+func (p *Process) EndInput() {
+	p.stdin.ended = true
+	p.wake.Wake()
+}
+
+// Stderr returns the end of what the program wrote to standard error.
+func (p *Process) Stderr() string { return string(p.stderr) }
+
+// longestLine bounds a line of standard output that is kept.
+const longestLine = 1 << 20
+
+func (p *Process) output(b []byte) {
+	p.node.World().Mix(b)
+	if p.options.Output == nil {
+		return
+	}
+	for {
+		head, rest, ended := bytes.Cut(b, []byte("\n"))
+		p.line = append(p.line, head...)
+		if len(p.line) > longestLine {
+			panic(fmt.Errorf("it wrote a line of more than %d bytes to standard output", longestLine))
+		}
+		if !ended {
+			return
+		}
+		line := p.line
+		p.line = nil
+		p.options.Output(line)
+		b = rest
+	}
+}
+
+// keptStderr is how much of standard error is kept.
+const keptStderr = 16 << 10
+
+func (p *Process) complain(b []byte) {
+	p.stderr = append(p.stderr, b...)
+	if over := len(p.stderr) - 2*keptStderr; over > 0 {
+		p.stderr = append(p.stderr[:0], p.stderr[over+keptStderr:]...)
+	}
+}
+
+func (p *Process) procExit(a args) errno { panic(sys.NewExitError(a.u32(0))) }
+
+func (p *Process) randomGet(a args) errno {
+	w := p.node.World()
+	b := p.bytes(a.u32(0), a.u32(1))
+	for i := 0; i < len(b); i += 4 {
+		v := w.Choose(p.random, 1<<32)
+		for k := i; k < min(i+4, len(b)); k++ {
+			b[k] = byte(v)
+			v >>= 8
+		}
+	}
+	return 0
+}
+
+// enter is called at the start of each system call.
+func (p *Process) enter(m api.Module, c *systemCall) {
+	p.memory = m.Memory()
+	p.budget.spend()
+	if c.name != "sched_yield" && c.name != "clock_time_get" {
+		p.budget.yields = 0
+	}
+}

@@ -1,0 +1,244 @@
+package dynamodb
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// kind is the type of a value, by its name in JSON.
+type kind string
+
+const (
+	kindString   kind = "S"
+	kindNumber   kind = "N"
+	kindBinary   kind = "B"
+	kindBool     kind = "BOOL"
+	kindNull     kind = "NULL"
+	kindList     kind = "L"
+	kindMap      kind = "M"
+	kindStrings  kind = "SS"
+	kindNumbers  kind = "NS"
+	kindBinaries kind = "BS"
+)
+
+// The text of a kindBool or kindNull.
+const (
+	yes = "true"
+	no  = "false"
+)
+
+// elements are the kinds of what is in a set.
+func (k kind) elements() (of kind, isSet bool) {
+	switch k {
+	case kindStrings:
+		return kindString, true
+	case kindNumbers:
+		return kindNumber, true
+	case kindBinaries:
+		return kindBinary, true
+	}
+	return "", false
+}
+
+// value is the value of an attribute. It does not change once it is made.
+type value struct {
+	kind   kind
+	text   string           // of a string or number, the bytes of a binary, yes or no of the others
+	list   []value          // of a list or set
+	fields map[string]value // of a map
+}
+
+// item is a row: its attributes by name.
+type item = map[string]value
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (v *value) UnmarshalJSON(b []byte) error {
+	var typed map[kind]json.RawMessage
+	if err := json.Unmarshal(b, &typed); err != nil {
+		return err
+	}
+	if len(typed) != 1 {
+		return invalid("Supplied AttributeValue must contain exactly one of the supported datatypes")
+	}
+	for v.kind = range typed { // there is one
+	}
+	return v.decode(typed[v.kind])
+}
+
+func (v *value) decode(b json.RawMessage) error {
+	if of, isSet := v.kind.elements(); isSet {
+		return v.decodeSet(of, b)
+	}
+	switch v.kind {
+	case kindString:
+		return json.Unmarshal(b, &v.text)
+	case kindNumber, kindBinary:
+		var text string
+		if err := json.Unmarshal(b, &text); err != nil {
+			return err
+		}
+		var err error
+		v.text, err = normal(v.kind, text)
+		return err
+	case kindBool, kindNull:
+		var is bool
+		if err := json.Unmarshal(b, &is); err != nil {
+			return err
+		}
+		if v.kind == kindNull && !is {
+			return invalid("One or more parameter values were invalid: Null attribute value types must have the value of true")
+		}
+		*v = truth(v.kind, is)
+		return nil
+	case kindList:
+		return json.Unmarshal(b, &v.list)
+	case kindMap:
+		return json.Unmarshal(b, &v.fields)
+	}
+	return invalid("Supplied AttributeValue has an unknown datatype: %s", v.kind)
+}
+
+func (v *value) decodeSet(of kind, b json.RawMessage) error {
+	var texts []string
+	if err := json.Unmarshal(b, &texts); err != nil {
+		return err
+	}
+	if len(texts) == 0 {
+		return invalid("One or more parameter values were invalid: An attribute value of type %s may not be empty", v.kind)
+	}
+	for _, text := range texts {
+		text, err := normal(of, text)
+		if err != nil {
+			return err
+		}
+		e := value{kind: of, text: text}
+		if v.has(e) {
+			return invalid("One or more parameter values were invalid: Input collection contains duplicates")
+		}
+		v.list = append(v.list, e)
+	}
+	return nil
+}
+
+// normal returns the text of a value from what stands in JSON. Equal values have equal texts.
+func normal(k kind, text string) (string, error) {
+	switch k {
+	case kindNumber:
+		return parseNumber(text)
+	case kindBinary:
+		b, err := base64.StdEncoding.DecodeString(text)
+		if err != nil {
+			return "", &failure{kind: serialization, message: err.Error()}
+		}
+		return string(b), nil
+	}
+	return text, nil
+}
+
+// MarshalJSON implements json.Marshaler.
+func (v value) MarshalJSON() ([]byte, error) {
+	var content any
+	switch v.kind {
+	case kindString, kindNumber, kindBinary:
+		content = v.json()
+	case kindBool, kindNull:
+		content = v.text == yes
+	case kindList:
+		content = append([]value{}, v.list...) // never null
+	case kindMap:
+		content = v.fields
+	default:
+		texts := make([]string, len(v.list))
+		for i, e := range v.list {
+			texts[i] = e.json()
+		}
+		content = texts
+	}
+	return json.Marshal(map[kind]any{v.kind: content})
+}
+
+func (v value) json() string {
+	if v.kind == kindBinary {
+		return base64.StdEncoding.EncodeToString([]byte(v.text))
+	}
+	return v.text
+}
+
+func truth(k kind, is bool) value {
+	if is {
+		return value{kind: k, text: yes}
+	}
+	return value{kind: k, text: no}
+}
+
+// has reports whether a list or set has an element.
+func (v value) has(e value) bool {
+	return slices.ContainsFunc(v.list, func(other value) bool { return equal(e, other) })
+}
+
+func equal(a, b value) bool {
+	if a.kind != b.kind || a.text != b.text || len(a.list) != len(b.list) {
+		return false
+	}
+	if _, isSet := a.kind.elements(); isSet {
+		return !slices.ContainsFunc(a.list, func(e value) bool { return !b.has(e) })
+	}
+	return slices.EqualFunc(a.list, b.list, equal) && maps.EqualFunc(a.fields, b.fields, equal)
+}
+
+// ordered reports whether there is an order among the values of a kind.
+func (k kind) ordered() bool { return k == kindString || k == kindNumber || k == kindBinary }
+
+// compare is for two values of one ordered kind.
+func compare(a, b value) int {
+	if a.kind == kindNumber {
+		return compareNumbers(a.text, b.text)
+	}
+	return strings.Compare(a.text, b.text)
+}
+
+// size returns how much of the limit of a row a value takes.
+func (v value) size() int {
+	switch v.kind {
+	case kindString, kindBinary:
+		return len(v.text)
+	case kindNumber:
+		return sizeOfNumber(v.text)
+	case kindBool, kindNull:
+		return 1
+	}
+	n := 0
+	if _, isSet := v.kind.elements(); !isSet {
+		n = 3 + len(v.list) + len(v.fields)
+	}
+	for _, e := range v.list {
+		n += e.size()
+	}
+	return n + sizeOf(v.fields)
+}
+
+func sizeOf(i item) int {
+	n := 0
+	for name, v := range i {
+		n += len(name) + v.size()
+	}
+	return n
+}
+
+// depth returns how many lists and maps are around the innermost value.
+func (v value) depth() int {
+	deepest := 0
+	for _, e := range v.list {
+		deepest = max(deepest, e.depth())
+	}
+	for _, e := range v.fields {
+		deepest = max(deepest, e.depth())
+	}
+	if v.kind == kindList || v.kind == kindMap {
+		return deepest + 1
+	}
+	return 0
+}

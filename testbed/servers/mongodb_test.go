@@ -1,0 +1,87 @@
+package servers_test
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
+)
+
+// noMongoDB hides what is installed, and returns the only folder in PATH.
+func noMongoDB(t *testing.T) (bin string) {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skip("here MongoDB is also looked for where packages put it")
+	}
+	t.Setenv("MONGODB_URI", "")
+	t.Setenv("LOCKPROOF_DOCKER", "off")
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	bin = t.TempDir()
+	t.Setenv("PATH", bin)
+	return bin
+}
+
+func TestMongoDBThatIsNotInstalledIsMissing(t *testing.T) {
+	bin := noMongoDB(t)
+	for _, says := range []string{"; install MongoDB (https://", "servers get mongodb`, or install MongoDB"} {
+		_, err := servers.StartMongoDB(t.Context())
+		var missing *servers.MissingError
+		if !errors.As(err, &missing) || missing.Server != "mongodb" || !strings.Contains(err.Error(), says) {
+			t.Errorf("want a MissingError with %q, got %v", says, err)
+		}
+		program(t, bin, "conda", "exit 0")
+	}
+}
+
+func TestAFailedInstallationOfMongoDBLeavesNothing(t *testing.T) {
+	bin := noMongoDB(t)
+	var missing *servers.MissingError
+	if err := servers.GetMongoDB(t.Context(), nil); !errors.As(err, &missing) {
+		t.Errorf("want a MissingError, got %v", err)
+	}
+	program(t, bin, "mamba", "echo 'the network is down'; exit 1")
+	if err := servers.GetMongoDB(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "the network is down") {
+		t.Errorf("want what mamba said, got %v", err)
+	}
+	if entries, err := os.ReadDir(filepath.Join(os.Getenv("XDG_CACHE_HOME"), "lockproof")); err != nil || len(entries) != 0 {
+		t.Errorf("it left %v, %v", entries, err)
+	}
+}
+
+// The real thing takes the network, so it runs where CI asks for it.
+func TestGetMongoDBInstallsWhatStarts(t *testing.T) {
+	slow.Test(t)
+	conda, err := exec.LookPath("micromamba")
+	if err != nil || !require.Required("mongodb") {
+		t.Skip("set LOCKPROOF_REQUIRE=mongodb, with micromamba in PATH, to install MongoDB from conda-forge")
+	}
+	if err := os.Symlink(conda, filepath.Join(noMongoDB(t), "micromamba")); err != nil {
+		t.Fatal(err)
+	}
+	steps := 0
+	for range 2 {
+		if err := servers.GetMongoDB(t.Context(), func(string) { steps++ }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if steps != 1 {
+		t.Errorf("%d installations", steps)
+	}
+	srv, err := servers.StartMongoDB(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "MongoDB " + servers.MongoDBVersion + ", replica set rs0"; srv.Describe() != want {
+		t.Errorf("it is described as %q", srv.Describe())
+	}
+	if err := srv.Stop(); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,72 @@
+package testbed
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/sim/httpserver"
+	fakekubernetes "github.com/lockproof/lockproof/testbed/fake/kubernetes"
+)
+
+var simKubernetesKind = backend.Simulated("kubernetes", "a Kubernetes API server in the simulator, for locks that are programs for WASI",
+	func(context.Context) (*backend.Service, error) {
+		return &backend.Service{
+			Describe: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort, WatchLag: fakekubernetes.MostLag, Start: startSimKubernetes,
+		}, nil
+	})
+
+// simKubernetesPort is that of `kubectl proxy`, for an API without encryption.
+const simKubernetesPort = 8001
+
+// startSimKubernetes starts a server with one namespace. Its storage outlasts every restart, and what it remembers
+// for watches does not.
+func startSimKubernetes(n *sim.Node, o backend.Options, failed func(error)) (ready func() bool) {
+	if err := o.RefuseExpiry("kubernetes"); err != nil {
+		failed(err)
+	}
+	w := n.World()
+	server := fakekubernetes.New(fakekubernetes.Config{
+		Now: n.Monotonic, Unsupported: failed,
+		Wall:      func() time.Time { return time.Unix(0, int64(n.Wall())) },
+		NewWaiter: func() fakekubernetes.Waiter { return &taskWaiter{node: n} },
+		Lag: func() time.Duration {
+			// Mostly the cache learns of a change before the client does.
+			if w.Choose("kubernetes/late", 8) != 0 {
+				return 0
+			}
+			return time.Duration(w.Choose("kubernetes/lag", uint64(fakekubernetes.MostLag)+1))
+		},
+	})
+	server.CreateNamespace(o.Container)
+	n.OnStart(server.Restart)
+	httpserver.Start(n, simKubernetesPort, server, kubernetesRequests)
+	return func() bool { return n.Listens(simKubernetesPort) }
+}
+
+// taskWaiter is what a watch waits with in a task.
+type taskWaiter struct {
+	node *sim.Node
+	wake sim.Signal
+}
+
+// Wait implements memkubernetes.Waiter. A watch whose client has gone learns of it with the next event.
+func (t *taskWaiter) Wait(_ context.Context, d time.Duration) { t.node.Await(&t.wake, d) }
+
+// Wake implements memkubernetes.Waiter.
+func (t *taskWaiter) Wake() { t.wake.Wake() }
+
+// kubernetesRequests tells what a client asks for.
+func kubernetesRequests(b []byte) fault.Ops {
+	line, _, _ := bytes.Cut(b, []byte("\r\n"))
+	switch {
+	case !bytes.HasPrefix(line, []byte("GET ")):
+		return fault.Writes
+	case bytes.Contains(line, []byte("watch=")):
+		return fault.Waits
+	}
+	return fault.Reads
+}

@@ -1,0 +1,310 @@
+package testbed_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/require"
+)
+
+// open opens a target, or skips, and sees that nothing is left behind.
+func open(t *testing.T, k backend.Kind) backend.Target {
+	t.Helper()
+	require.Enabled(t, k.Server)
+	temp := t.TempDir()
+	// Root's PostgreSQL runs under another account, which must get there.
+	if err := os.Chmod(filepath.Dir(temp), 0o711); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("TMPDIR", temp)
+	opened, err := k.Open(t.Context(), backend.Options{Container: "lockproof-target-test"})
+	require.Server(t, k.Server, err)
+	t.Cleanup(func() {
+		if err := opened.Close(); err != nil {
+			t.Error(err)
+		}
+		left, err := os.ReadDir(os.Getenv("TMPDIR"))
+		if err != nil || len(left) > 0 {
+			t.Errorf("left behind: %v %v", left, err)
+		}
+	})
+	return opened
+}
+
+// A lock goes from one client to another, each on a connection of its own and
+// through a proxy where there is a network, and from there to one that attaches as another
+// process would.
+func TestALockWorksOnEachTarget(t *testing.T) {
+	for _, k := range testbed.All() {
+		t.Run(k.Name, func(t *testing.T) {
+			opened := open(t, k)
+			if opened.Describe() == "" {
+				t.Error("it does not say what it is")
+			}
+			var stores []lock.Store
+			var access subjects.Access
+			for i := range 2 {
+				c, err := opened.Connect(t.Context(), i, proxied(t, opened.Address(i)))
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(c.Close)
+				stores, access = append(stores, c.Store), c.Access
+			}
+			if k.Attach != nil {
+				server := subjects.Server{Address: proxied(t, opened.Address(2)), Container: "lockproof-target-test", Access: access}
+				store, hangUp, err := k.Attach(t.Context(), server, backend.Options{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(hangUp)
+				stores = append(stores, store)
+			}
+			var before *lock.Client
+			for _, store := range stores {
+				client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{TTL: 30 * time.Second, PollEvery: 50 * time.Millisecond})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if before != nil {
+					handOver(t, before, client)
+				}
+				before = client
+			}
+		})
+	}
+}
+
+// proxied returns the address of a proxy in front of address, if there is one.
+func proxied(t *testing.T, address string) string {
+	t.Helper()
+	if address == "" {
+		return ""
+	}
+	p, err := live.NewProxy(address, live.ProxyConfig{Name: "p", Choices: live.NewChoices(sim.NewRandom(1))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = p.Close() })
+	return p.Addr()
+}
+
+func handOver(t *testing.T, first, second *lock.Client) {
+	t.Helper()
+	held, err := first.Acquire(t.Context(), "l")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := second.TryAcquire(t.Context(), "l"); !errors.As(err, new(*lock.HeldError)) {
+		t.Fatalf("a second client got %v", err)
+	}
+	if err := held.Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	next, err := second.Acquire(t.Context(), "l")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if next.Token() <= held.Token() {
+		t.Errorf("token %d after %d", next.Token(), held.Token())
+	}
+	if err := next.Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The floor of a measurement is a real conditional write: it goes on from what
+// it wrote itself, also if that is the same value, and a key that is there already is refused.
+func TestTheFloorIsAConditionalWrite(t *testing.T) {
+	for _, k := range testbed.All() {
+		t.Run(k.Name, func(t *testing.T) {
+			opened := open(t, k)
+			c, err := opened.Connect(t.Context(), 0, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(c.Close)
+			swap, err := c.Floor(t.Context(), "floor")
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range 3 {
+				if err := swap(t.Context(), []byte(`{"a":1}`)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if _, err := c.Floor(t.Context(), "floor"); err == nil {
+				t.Error("a key that is there was made anew")
+			}
+		})
+	}
+}
+
+// What waits for a lock watches the place that the locks are in. A floor there
+// would be told to all who wait, and rise with their number.
+func TestTheFloorLiesWhereNobodyWatches(t *testing.T) {
+	for _, name := range []string{"memory", "file", "nats", "nats-cluster", "etcd", "mongodb", "postgres", "redis"} {
+		t.Run(name, func(t *testing.T) {
+			k, err := testbed.Find(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c, err := open(t, k).Connect(t.Context(), 0, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(c.Close)
+			if _, err := c.Floor(t.Context(), "floor"); err != nil {
+				t.Fatal(err)
+			}
+			if r, err := c.Store.Get(t.Context(), "floor"); !errors.Is(err, lock.ErrNotFound) {
+				t.Errorf("the floor's record lies among the locks: %v, %v", r, err)
+			}
+		})
+	}
+}
+
+func TestTargetsRefuse(t *testing.T) {
+	if _, err := testbed.Find("mysql"); err == nil {
+		t.Error("an unknown kind was found")
+	}
+	for _, name := range []string{"memory", "file", "dynamodb", "etcd", "mongodb", "postgres", "redis"} {
+		k, err := testbed.Find(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := k.Open(t.Context(), backend.Options{Container: "x", Expiry: time.Second}); err == nil {
+			t.Errorf("%s promises an expiry that it has not", name)
+		}
+	}
+}
+
+// A client library that connects by itself is let in with what the connection says, and
+// finds the data of the run.
+func TestAClientLibraryIsLetIn(t *testing.T) {
+	for name, look := range map[string]func(t *testing.T, address, container string, a subjects.Access) error{
+		"nats": lookIntoNATS, "dynamodb": lookIntoDynamoDB, "kubernetes": lookIntoKubernetes,
+	} {
+		t.Run(name, func(t *testing.T) {
+			k, err := testbed.Find(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			opened := open(t, k)
+			via := proxied(t, opened.Address(0))
+			c, err := opened.Connect(t.Context(), 0, via)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(c.Close)
+			if err := look(t, via, "lockproof-target-test", c.Access); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// A user's server may ask who comes, also those who come by a proxy.
+func TestAUsersNATSServerKnowsItsClients(t *testing.T) {
+	own, err := server.NewServer(&server.Options{
+		Host: "127.0.0.1", Port: -1, Username: "ann", Password: "a b/c", JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	own.Start()
+	t.Cleanup(func() {
+		own.Shutdown()
+		own.WaitForShutdown()
+	})
+	if !own.ReadyForConnections(30 * time.Second) {
+		t.Fatal("the server did not start")
+	}
+	address := own.Addr().String()
+	t.Setenv("NATS_URL", (&url.URL{Scheme: "nats", User: url.UserPassword("ann", "a b/c"), Host: address}).String())
+	k, err := testbed.Find("nats")
+	if err != nil {
+		t.Fatal(err)
+	}
+	opened := open(t, k)
+	if opened.Address(0) != address {
+		t.Fatalf("a proxy would go to %s, and the server is at %s", opened.Address(0), address)
+	}
+	via := proxied(t, address)
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	c, err := opened.Connect(ctx, 0, via)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	if err := lookIntoNATS(t, via, "lockproof-target-test", c.Access); err != nil {
+		t.Error(err)
+	}
+	if err := lookIntoNATS(t, via, "lockproof-target-test", subjects.Access{}); err == nil {
+		t.Error("the server lets anybody in, so that this shows nothing")
+	}
+}
+
+func lookIntoNATS(t *testing.T, address, bucket string, a subjects.Access) error {
+	conn, err := nats.Connect("nats://"+address, nats.UserInfo(a.User, a.Password))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	js, err := jetstream.New(conn)
+	if err != nil {
+		return err
+	}
+	_, err = js.KeyValue(t.Context(), bucket)
+	return err
+}
+
+func lookIntoDynamoDB(t *testing.T, address, table string, a subjects.Access) error {
+	api := dynamodb.New(dynamodb.Options{
+		BaseEndpoint: aws.String("http://" + address), Region: "us-east-1",
+		Credentials: credentials.NewStaticCredentialsProvider(a.User, a.Password, a.Token),
+	})
+	_, err := api.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: &table})
+	return err
+}
+
+func lookIntoKubernetes(t *testing.T, address, namespace string, a subjects.Access) error {
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+address+"/api/v1/namespaces/"+namespace, nil)
+	if err != nil {
+		return err
+	}
+	if a.Token != "" {
+		request.Header.Set("Authorization", "Bearer "+a.Token)
+	}
+	transport := &http.Transport{TLSClientConfig: a.TLS}
+	defer transport.CloseIdleConnections()
+	answer, err := transport.RoundTrip(request)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		return errors.New(answer.Status)
+	}
+	return nil
+}

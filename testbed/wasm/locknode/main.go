@@ -1,0 +1,61 @@
+//go:build wasip1
+
+// Command locknode is the reference lock on a NATS key-value bucket, with the whole of backends/nats and
+// nats.go, as a program under test in the simulator.
+package main
+
+import (
+	"context"
+	"net"
+
+	natsgo "github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/backends/nats"
+	"github.com/lockproof/lockproof/locktest/guest"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+func main() {
+	reference := subjects.Reference()
+	open := reference.New
+	reference.New = func(env guest.Env) (guest.Locker, error) {
+		store, err := dial(env)
+		if err != nil {
+			return nil, err
+		}
+		env.Store = store
+		return open(env)
+	}
+	guest.Run(reference)
+}
+
+type dialer struct{ env guest.Env }
+
+// Dial implements nats.CustomDialer.
+func (d dialer) Dial(network, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), d.env.Settings.TTL/2)
+	defer cancel()
+	return d.env.Server.Dial(ctx, network, address)
+}
+
+func dial(env guest.Env) (*nats.Store, error) {
+	ttl := env.Settings.TTL
+	conn, err := natsgo.Connect("nats://"+env.Server.Address, append(connect.NATSOptions(ttl/2),
+		natsgo.SetCustomDialer(dialer{env}), natsgo.Name(env.Owner), natsgo.IgnoreDiscoveredServers())...)
+	if err != nil {
+		return nil, err
+	}
+	js, err := jetstream.New(conn)
+	if err == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), ttl)
+		defer cancel()
+		var store *nats.Store
+		if store, err = nats.Open(ctx, js, nats.Config{Bucket: env.Server.Container}); err == nil {
+			return store, nil
+		}
+	}
+	conn.Close()
+	return nil, err
+}

@@ -1,0 +1,150 @@
+package conformance_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
+)
+
+// Every store that can be had here, and all that is asked of each. The server is
+// started once, for that takes longer than the rest; each test has a lock of its own.
+func TestEveryStore(t *testing.T) {
+	for _, k := range testbed.All() {
+		t.Run(k.Name, func(t *testing.T) {
+			require.Enabled(t, k.Server)
+			t.Parallel() // most of them wait for disks and clocks
+			opened, err := k.Open(t.Context(), backend.Options{
+				Container: fmt.Sprintf("lockproof-conformance-%016x", lock.SystemRuntime{}.Uint64()),
+			})
+			require.Server(t, k.Server, err)
+			t.Cleanup(func() {
+				if err := opened.Close(); err != nil {
+					t.Error(err)
+				}
+			})
+			for _, c := range []struct {
+				name string
+				test func(*testing.T, backend.Target)
+			}{
+				{"keeps the contract", keepsTheContract},
+				{"hands the lock on", handsTheLockOn},
+				{"lets no contenders hold together", letsNoContendersHoldTogether},
+				{"has an expired lease taken over", hasAnExpiredLeaseTakenOver},
+				{"survives a lost reply", survivesALostReply},
+			} {
+				t.Run(c.name, func(t *testing.T) { c.test(t, opened) })
+			}
+		})
+	}
+}
+
+// connect opens the store for one more client, by way of an address if there is one.
+func connect(t *testing.T, opened backend.Target, client int, via string) lock.Store {
+	t.Helper()
+	c, err := opened.Connect(t.Context(), client, via)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c.Store
+}
+
+func newClient(t *testing.T, store lock.Store, owner string, ttl time.Duration) *lock.Client {
+	t.Helper()
+	return storetest.Client(t, store, owner, lock.Config{TTL: ttl, PollEvery: 10 * time.Millisecond})
+}
+
+// patience is a lease that no busy machine outlasts.
+const patience = 20 * time.Second
+
+func keepsTheContract(t *testing.T, opened backend.Target) {
+	storetest.Contract(t, connect(t, opened, 0, ""), connect(t, opened, 1, ""))
+}
+
+func handsTheLockOn(t *testing.T, opened backend.Target) {
+	first := newClient(t, connect(t, opened, 0, ""), "first", patience)
+	second := newClient(t, connect(t, opened, 1, ""), "second", patience)
+	held, err := first.Acquire(t.Context(), "handed-on")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var refusal *lock.HeldError
+	if _, err := second.TryAcquire(t.Context(), "handed-on"); !errors.As(err, &refusal) || refusal.Owner != "first" {
+		t.Fatalf("want a refusal that names the holder, got %v", err)
+	}
+	granted := make(chan error, 1)
+	var next *lock.Lease
+	go func() {
+		var err error
+		next, err = second.Acquire(t.Context(), "handed-on")
+		granted <- err
+	}()
+	if err := held.Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-granted; err != nil {
+		t.Fatal(err)
+	}
+	if next.Token() != held.Token()+1 {
+		t.Errorf("token %d came after %d", next.Token(), held.Token())
+	}
+	if err := next.Release(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
+func letsNoContendersHoldTogether(t *testing.T, opened backend.Target) {
+	config := lock.Config{TTL: patience, PollEvery: 10 * time.Millisecond}
+	storetest.Contend(t, config, func(i int) lock.Store { return connect(t, opened, i, "") })
+}
+
+func hasAnExpiredLeaseTakenOver(t *testing.T, opened backend.Target) {
+	dead, err := newClient(t, connect(t, opened, 0, ""), "dead", 300*time.Millisecond).Acquire(t.Context(), "expired", lock.ManualRenewal())
+	if err != nil {
+		t.Fatal(err)
+	}
+	next, err := newClient(t, connect(t, opened, 1, ""), "next", patience).Acquire(t.Context(), "expired")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if dead.Valid() || next.Token() != dead.Token()+1 {
+		t.Errorf("taken over with token %d from %d, which is valid: %v", next.Token(), dead.Token(), dead.Valid())
+	}
+	if err := next.Release(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
+func survivesALostReply(t *testing.T, opened backend.Target) {
+	if opened.Address(0) == "" {
+		t.Skip("it has no connection that could be cut")
+	}
+	proxy := storetest.Proxy(t, opened.Address(0))
+	c := newClient(t, connect(t, opened, 0, proxy.Addr()), "c", patience)
+	first, err := c.Acquire(t.Context(), "lost-reply", lock.ManualRenewal())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := first.Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	done := proxy.CutReplyAfter(0)
+	second, err := c.Acquire(t.Context(), "lost-reply", lock.ManualRenewal()) // its first request is the write
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-done
+	if second.Token() != first.Token()+1 {
+		t.Errorf("token %d came after %d", second.Token(), first.Token())
+	}
+	if err := second.Release(t.Context()); err != nil {
+		t.Error(err)
+	}
+}

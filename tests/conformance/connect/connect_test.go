@@ -1,0 +1,150 @@
+//go:build !lite
+
+package connect_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
+)
+
+// notForUsers are kinds of package targets that have no counterpart here.
+var notForUsers = map[string]string{
+	"memory":                "it ends with the process",
+	"docstore-mem":          "it ends with the process",
+	"nats-cluster":          "it is the same store as nats",
+	"mongodb-cluster":       "it is the same store as mongodb",
+	"docstore-dynamodb":     "dynamodb is the better way to the same server",
+	"docstore-firestore":    "lockrun does not know it yet",
+	"kubernetes-annotation": "it needs an object to annotate",
+}
+
+func TestWhatLocksAreTriedOnCanBeUsed(t *testing.T) {
+	var names []string
+	for _, k := range connect.All() {
+		names = append(names, k.Name)
+	}
+	for _, k := range testbed.All() {
+		if slices.Contains(names, k.Name) == (notForUsers[k.Name] != "") {
+			t.Errorf("%s: add a file for it to this package, or the reason why not to this test", k.Name)
+		}
+	}
+	for _, s := range servers.Kinds() {
+		k, err := connect.Find(s.Name)
+		if err == nil && k.Variable != s.Variable {
+			t.Errorf("%s: the server of tests is named by %s, that of users by %s", s.Name, s.Variable, k.Variable)
+		}
+	}
+}
+
+// serve starts a server as a user would have it, and returns its address.
+func serve(t *testing.T, name string) string {
+	t.Helper()
+	require.Enabled(t, name)
+	var address string
+	var stop func() error
+	var err error
+	switch name {
+	case "nats":
+		var s *servers.NATS
+		if s, err = servers.StartNATS(t.Context(), servers.NATSConfig{}); err == nil {
+			address, stop = s.URL(), s.Stop
+		}
+	case "dynamodb":
+		t.Setenv("AWS_ACCESS_KEY_ID", "lockproof")
+		t.Setenv("AWS_SECRET_ACCESS_KEY", "lockproof")
+		t.Setenv("AWS_REGION", "us-east-1")
+		var s *servers.DynamoDB
+		if s, err = servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{}); err == nil {
+			address, stop = s.Endpoint(), s.Stop
+		}
+	case "etcd":
+		var s *servers.Etcd
+		if s, err = servers.StartEtcd(t.Context()); err == nil {
+			address, stop = s.Address(), s.Stop
+		}
+	case "mongodb":
+		var s *servers.MongoDB
+		if s, err = servers.StartMongoDB(t.Context()); err == nil {
+			address, stop = s.URI(), s.Stop
+		}
+	case "postgres":
+		var s *servers.Postgres
+		if s, err = servers.StartPostgres(t.Context()); err == nil {
+			address, stop = s.URL(), s.Stop
+		}
+	case "redis":
+		var s *servers.Redis
+		if s, err = servers.StartRedis(t.Context()); err == nil {
+			address, stop = "redis://"+s.Address(), s.Stop
+		}
+	}
+	require.Server(t, name, err)
+	t.Cleanup(func() { _ = stop() })
+	return address
+}
+
+// The first who comes creates the container, and the second finds what the first wrote.
+func TestAStoreIsOpenedAsTheEnvironmentSays(t *testing.T) {
+	for _, name := range []string{"nats", "dynamodb", "etcd", "mongodb", "postgres", "redis"} {
+		t.Run(name, func(t *testing.T) {
+			k, err := connect.Find(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Setenv(k.Variable, "")
+			address := serve(t, name)
+			t.Setenv(k.Variable, address)
+			first := openStore(t, k, connect.Options{Container: "of-a-test"})
+			revision, err := first.CompareAndSwap(t.Context(), "k", "", []byte("{}"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Setenv(k.Variable, "")
+			second := openStore(t, k, connect.Options{Container: "of-a-test", Server: address})
+			if r, err := second.Get(t.Context(), "k"); err != nil || r.Revision != revision {
+				t.Errorf("%v, %v; want revision %s", r, err, revision)
+			}
+			other := openStore(t, k, connect.Options{Server: address})
+			if r, err := other.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
+				t.Errorf("another container has the same record: %v, %v", r, err)
+			}
+		})
+	}
+}
+
+func openStore(t *testing.T, k connect.Kind, o connect.Options) lock.Store {
+	t.Helper()
+	store, hangUp, err := k.Open(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(hangUp)
+	return store
+}
+
+func TestWhatIsMissingIsNamed(t *testing.T) {
+	for name, want := range map[string]string{"nats": "set NATS_URL", "etcd": "set ETCDCTL_ENDPOINTS", "mongodb": "set MONGODB_URI", "redis": "set LOCKPROOF_REDIS_URL", "file": "--container"} {
+		k, err := connect.Find(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if k.Variable != "" {
+			t.Setenv(k.Variable, "")
+		}
+		if _, _, err := k.Open(context.Background(), connect.Options{}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v; want %q", name, err, want)
+		}
+	}
+	if _, err := connect.Find("oracle"); err == nil || !strings.Contains(err.Error(), "there are file, nats") {
+		t.Error(err)
+	}
+}

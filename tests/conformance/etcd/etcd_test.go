@@ -1,0 +1,118 @@
+package etcd_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/lockproof/lockproof/backends/etcd"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
+)
+
+// shared is the server of all tests, and why there is none.
+var (
+	shared    *servers.Etcd
+	errShared error
+)
+
+func TestMain(m *testing.M) {
+	if slow.Enabled() {
+		shared, errShared = servers.StartEtcd(context.Background())
+	}
+	storetest.Main(m, func() error {
+		if shared == nil {
+			return nil
+		}
+		return shared.Stop()
+	})
+}
+
+// start starts a server of the test's own, whatever the environment names.
+func start(t *testing.T, options ...string) *servers.Etcd {
+	t.Helper()
+	slow.Test(t)
+	t.Setenv("ETCDCTL_ENDPOINTS", "")
+	srv, err := servers.StartEtcd(t.Context(), options...)
+	require.Server(t, "etcd", err)
+	t.Cleanup(func() {
+		if err := srv.Stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	return srv
+}
+
+// connect gives the test a client of its own, through the address via if that is not
+// empty.
+func connect(t testing.TB, srv *servers.Etcd, via string) *clientv3.Client {
+	t.Helper()
+	client, err := srv.Connect(via, time.Second)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+func open(t testing.TB, client *clientv3.Client, prefix string) *etcd.Store {
+	t.Helper()
+	store, err := etcd.Open(client, etcd.Config{Prefix: prefix})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(store.Close)
+	return store
+}
+
+// fresh opens a store with a prefix of the test's own, whose keys are removed afterwards.
+func fresh(t testing.TB) (store *etcd.Store, client *clientv3.Client, prefix string) {
+	t.Helper()
+	require.Server(t, "etcd", errShared)
+	client, prefix = connect(t, shared, ""), "lockproof-test-"+rand.Text()[:10]+"/"
+	t.Cleanup(func() {
+		if _, err := client.Delete(context.WithoutCancel(t.Context()), prefix, clientv3.WithPrefix()); err != nil {
+			t.Error(err)
+		}
+	})
+	return open(t, client, prefix), client, prefix
+}
+
+func TestRecordsAreReadable(t *testing.T) {
+	store, client, prefix := fresh(t)
+	if _, err := store.CompareAndSwap(t.Context(), "my report", "", []byte(`{"a":1}`)); err != nil {
+		t.Fatal(err)
+	}
+	answer, err := client.Get(t.Context(), prefix+"my report")
+	if err != nil || len(answer.Kvs) != 1 || string(answer.Kvs[0].Value) != `{"a":1}` {
+		t.Errorf("%v, %v", answer, err)
+	}
+}
+
+func TestWhatTheStoreCannotTakeIsRefused(t *testing.T) {
+	store, _, _ := fresh(t)
+	_, keyErr := store.CompareAndSwap(t.Context(), strings.Repeat("k", 4<<10+1), "", nil)
+	_, valueErr := store.CompareAndSwap(t.Context(), "k", "", make([]byte, 1<<20+1))
+	_, foreignErr := store.CompareAndSwap(t.Context(), "k", "x", nil)
+	_, zeroErr := store.CompareAndSwap(t.Context(), "k", "0", nil) // to etcd: no such key
+	for _, err := range []error{keyErr, valueErr, foreignErr, zeroErr, store.Delete(t.Context(), "k", "")} {
+		if !errors.Is(err, lock.ErrRefused) {
+			t.Error(err)
+		}
+	}
+	storetest.Create(t, store, strings.Repeat("k", 4<<10))
+	if _, err := store.CompareAndSwap(t.Context(), "k", "", make([]byte, 1<<20)); err != nil {
+		t.Error(err)
+	}
+	if _, err := etcd.Open(nil, etcd.Config{}); !errors.Is(err, lock.ErrRefused) {
+		t.Error(err)
+	}
+}

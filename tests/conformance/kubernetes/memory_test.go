@@ -1,0 +1,240 @@
+package kubernetes_test
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"k8s.io/client-go/rest"
+	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/internal/slow"
+	fakekubernetes "github.com/lockproof/lockproof/testbed/fake/kubernetes"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
+)
+
+// inMemory starts the Kubernetes of the simulator on this machine.
+func inMemory(t *testing.T) (server *fakekubernetes.Server, config *rest.Config) {
+	server = fakekubernetes.New(fakekubernetes.Config{Unsupported: func(err error) { t.Error(err) }})
+	listener := httptest.NewServer(server)
+	t.Cleanup(listener.Close)
+	server.CreateNamespace("locks")
+	return server, &rest.Config{Host: listener.URL}
+}
+
+// The lock's stores find in the Kubernetes of the simulator what they need.
+func TestTheStoresKeepTheirContractInMemory(t *testing.T) {
+	slow.Test(t)
+	_, config := inMemory(t)
+	t.Run("leases", func(t *testing.T) {
+		storetest.Contract(t, openLeases(t, config, "locks"), openLeases(t, config, "locks"))
+	})
+	t.Run("annotations", func(t *testing.T) {
+		makeConfigMap(t, rawClient(t, rest.CopyConfig(config)), "locks", "guarded")
+		options := configMaps("locks", "guarded")
+		storetest.Contract(t, openAnnotations(t, config, options), openAnnotations(t, config, options))
+	})
+}
+
+// side is one of two servers that get the same requests. Versions and uids differ between them; the answers have
+// their numbers instead, in the order in which they were first seen.
+type side struct {
+	url      string
+	client   *http.Client
+	versions []string
+	uids     []string
+}
+
+func newSide(t *testing.T, config *rest.Config) *side {
+	client, err := rest.HTTPClientFor(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.CloseIdleConnections)
+	return &side{url: config.Host, client: client}
+}
+
+var placeholder = regexp.MustCompile(`(version|uid):\d+`)
+
+// do sends a request, in which version:N and uid:N stand for those of that number.
+func (s *side) do(t *rapid.T, r request) *http.Response {
+	fill := func(text string) string {
+		return placeholder.ReplaceAllStringFunc(text, func(found string) string {
+			kind, number, _ := strings.Cut(found, ":")
+			seen := map[string][]string{"version": s.versions, "uid": s.uids}[kind]
+			n, err := strconv.Atoi(number)
+			if err != nil || len(seen) == 0 {
+				t.Fatal(found, "was not seen yet")
+			}
+			return seen[n%len(seen)]
+		})
+	}
+	sent, err := http.NewRequest(r.method, s.url+fill(r.path), strings.NewReader(fill(r.body)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sent.Header.Set("Content-Type", r.contentType)
+	sent.Header.Set("Accept", r.accept)
+	got, err := s.client.Do(sent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return got
+}
+
+func (s *side) ask(t *rapid.T, r request) (code int, answer any) {
+	got := s.do(t, r)
+	defer got.Body.Close()
+	text, err := io.ReadAll(got.Body)
+	if err == nil {
+		err = json.Unmarshal(text, &answer)
+	}
+	if err != nil {
+		t.Fatal(r, got.Status, string(text), err)
+	}
+	return got.StatusCode, s.plain(answer)
+}
+
+// plain leaves out of an answer what may differ.
+func (s *side) plain(v any) any {
+	switch v := v.(type) {
+	case []any:
+		for i := range v {
+			v[i] = s.plain(v[i])
+		}
+	case map[string]any:
+		_, isList := v["items"]
+		if m, ok := v["metadata"].(map[string]any); ok && isList {
+			delete(m, "resourceVersion") // of the whole storage
+			m["continue"] = m["continue"] != nil
+		}
+		// What is wrong with a field is said in other words.
+		if v["code"] == 400.0 || v["code"] == 422.0 {
+			delete(v, "message")
+		}
+		if causes, ok := v["causes"].([]any); ok {
+			v["causes"] = whichFields(causes)
+		}
+		delete(v, "managedFields")
+		if v["creationTimestamp"] != nil {
+			v["creationTimestamp"] = "set"
+		} else {
+			delete(v, "creationTimestamp")
+		}
+		if text, ok := v["uid"].(string); ok {
+			v["uid"] = number("uid", &s.uids, text)
+		}
+		if text, ok := v["resourceVersion"].(string); ok {
+			v["resourceVersion"] = number("version", &s.versions, text)
+		}
+		for name := range v {
+			v[name] = s.plain(v[name])
+		}
+		if text, ok := v["message"].(string); ok {
+			// The real server calls the storage by another name when it only tries.
+			v["message"] = s.numbers(strings.Replace(text, "Key: /registry/", "Key: /", 1))
+		}
+	}
+	return v
+}
+
+func number(kind string, seen *[]string, text string) string {
+	i := slices.Index(*seen, text)
+	if i < 0 {
+		i, *seen = len(*seen), append(*seen, text)
+	}
+	return fmt.Sprint(kind, ":", i)
+}
+
+var word = regexp.MustCompile(`[0-9a-f-]+`)
+
+// numbers replaces all that was seen in a text.
+func (s *side) numbers(text string) string {
+	return word.ReplaceAllStringFunc(text, func(found string) string {
+		if i := slices.Index(s.versions, found); i >= 0 {
+			return fmt.Sprint("version:", i)
+		}
+		if i := slices.Index(s.uids, found); i >= 0 {
+			return fmt.Sprint("uid:", i)
+		}
+		return found
+	})
+}
+
+func whichFields(causes []any) any {
+	var fields []string
+	for _, c := range causes {
+		cause := c.(map[string]any)
+		fields = append(fields, fmt.Sprint(cause["reason"], " ", cause["field"]))
+	}
+	slices.Sort(fields)
+	return strings.Join(slices.Compact(fields), ", ")
+}
+
+// events watches a collection from a version until the object "last" is there.
+func (s *side) events(t *rapid.T, path string) (events []any) {
+	got := s.do(t, request{method: http.MethodGet, path: path})
+	defer got.Body.Close()
+	for lines := bufio.NewScanner(got.Body); lines.Scan(); {
+		var e map[string]any
+		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
+			t.Fatal(err)
+		}
+		events = append(events, s.plain(e))
+		if strings.Contains(lines.Text(), `"name":"last"`) {
+			return events
+		}
+	}
+	t.Fatalf("the watch ended after %v", events)
+	return nil
+}
+
+// The Kubernetes of the simulator answers every request as the real server does, and tells watches the same.
+func TestTheKubernetesInMemoryAnswersLikeTheRealOne(t *testing.T) {
+	srv := server(t)
+	memory, config := inMemory(t)
+	clients := []*side{newSide(t, srv.RESTConfig("")), newSide(t, config)}
+	namespace := freshNamespace(t, srv)
+	memory.CreateNamespace(namespace)
+	rapid.Check(t, func(t *rapid.T) {
+		for _, s := range clients {
+			s.versions, s.uids = nil, nil
+		}
+		both := func(r request) {
+			wantCode, want := clients[0].ask(t, r)
+			gotCode, got := clients[1].ask(t, r)
+			if diff := cmp.Diff(want, got); diff != "" || wantCode != gotCode {
+				t.Fatalf("%+v\nstatus %d and %d; -API server +in memory:\n%s", r, wantCode, gotCode, diff)
+			}
+		}
+		g := &generator{t, namespace}
+		resource := g.one("leases", "leases", "configmaps")
+		defer func() {
+			for _, name := range []string{"first", "last", "a", "b", "missing"} {
+				for _, s := range clients {
+					s.ask(t, request{method: http.MethodDelete, path: g.path(resource, name)})
+				}
+			}
+		}()
+		both(g.create(resource, "first")) // which has version:0
+		for range rapid.IntRange(1, 12).Draw(t, "requests") {
+			both(g.request(resource))
+		}
+		both(g.create(resource, "last"))
+		for _, selector := range []string{"", "&labelSelector=team%3Da"} {
+			path := g.path(resource, "") + "?watch=1&resourceVersion=version:0" + selector
+			if diff := cmp.Diff(clients[0].events(t, path), clients[1].events(t, path)); diff != "" {
+				t.Fatalf("%s\n-API server +in memory:\n%s", path, diff)
+			}
+		}
+	})
+}

@@ -1,0 +1,184 @@
+package postgres_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/lockproof/lockproof/backends/postgres"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
+)
+
+func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
+	beside, _, table := fresh(t)
+	proxy := storetest.Proxy(t, shared.Address())
+	behind := open(t, connect(t, shared, proxy.Addr()), postgres.Config{Table: table, NoWatch: true})
+	revision := storetest.Create(t, behind, "k")
+	if _, err := behind.CompareAndSwap(t.Context(), "k", revision, nil); err != nil { // the statement is prepared
+		t.Fatal(err)
+	}
+	record, err := beside.Get(t.Context(), "k")
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := proxy.CutReplyAfter(0)
+	_, err = behind.CompareAndSwap(t.Context(), "k", record.Revision, []byte("sent"))
+	<-done
+	if err == nil || lock.Definite(err) {
+		t.Errorf("a write whose reply was lost: %v", err)
+	}
+	if record, err := beside.Get(t.Context(), "k"); err != nil || string(record.Value) != "sent" {
+		t.Errorf("it was not applied: %q, %v", record.Value, err)
+	}
+}
+
+// blocked starts a write of a row that another transaction has locked, and returns
+// once it waits.
+func blocked(t *testing.T, store *postgres.Store, pool *pgxpool.Pool, holder *pgx.Conn, table string, old lock.Revision) (backend int, done <-chan error) {
+	t.Helper()
+	if _, err := holder.Exec(t.Context(), "BEGIN"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := holder.Exec(t.Context(), "SELECT FROM "+quoted(table)+" FOR UPDATE"); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() {
+		_, err := store.CompareAndSwap(t.Context(), "k", old, []byte("late"))
+		ended <- err
+	}()
+	storetest.Eventually(t, "a write that waits", func() bool {
+		// The holder would see the same activity until its transaction ends.
+		return pool.QueryRow(t.Context(), "SELECT pid FROM pg_stat_activity WHERE $1 = ANY (pg_blocking_pids(pid))", holder.PgConn().PID()).Scan(&backend) == nil
+	})
+	return backend, ended
+}
+
+// What ends a statement may also come when it has just been committed.
+func TestStatementsThatSomebodyEndsAreIndefinite(t *testing.T) {
+	store, pool, table := fresh(t)
+	revision := storetest.Create(t, store, "k")
+	holder, err := pool.Acquire(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer holder.Release()
+	for _, end := range []string{"pg_cancel_backend", "pg_terminate_backend"} {
+		backend, done := blocked(t, store, pool, holder.Conn(), table, revision)
+		if _, err := holder.Exec(t.Context(), "SELECT "+end+"($1)", backend); err != nil {
+			t.Fatal(err)
+		}
+		if err := storetest.Ends(t, done); err == nil || lock.Definite(err) {
+			t.Errorf("%s: %v", end, err)
+		}
+		if _, err := holder.Exec(t.Context(), "ROLLBACK"); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// It reads 1 when it begins, and finds 2 when it is let go on.
+func TestAConflictCarriesWhatStoodInTheWay(t *testing.T) {
+	store, pool, table := fresh(t)
+	revision := storetest.Create(t, store, "k")
+	holder, err := pool.Acquire(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer holder.Release()
+	_, done := blocked(t, store, pool, holder.Conn(), table, revision)
+	next := "ABCDEFGHIJKLM-2-ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	if _, err := holder.Exec(t.Context(), "UPDATE "+quoted(table)+" SET revision = $1, value = 'theirs'", next); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := holder.Exec(t.Context(), "COMMIT"); err != nil {
+		t.Fatal(err)
+	}
+	var conflict *lock.ConflictError
+	if err := storetest.Ends(t, done); !errors.As(err, &conflict) || string(conflict.Current.Revision) != next || string(conflict.Current.Value) != "theirs" {
+		t.Errorf("%v carries %+v", err, conflict)
+	}
+}
+
+func TestErrorsOfTheServerAreClassified(t *testing.T) {
+	store, pool, table := fresh(t)
+	revision := storetest.Create(t, store, "k")
+	readOnly := open(t, with(t, "default_transaction_read_only", "on"), postgres.Config{Table: table, NoWatch: true})
+	if _, err := readOnly.CompareAndSwap(t.Context(), "k", revision, nil); !errors.Is(err, lock.ErrUnavailable) {
+		t.Errorf("a read-only transaction: %v", err)
+	}
+	nobody := "nobody" + table
+	if _, err := pool.Exec(t.Context(), "CREATE ROLE "+quoted(nobody)+"; GRANT SELECT ON "+quoted(table)+" TO "+quoted(nobody)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if _, err := pool.Exec(context.WithoutCancel(t.Context()), "DROP OWNED BY "+quoted(nobody)+"; DROP ROLE "+quoted(nobody)); err != nil {
+			t.Error(err)
+		}
+	})
+	reader := open(t, with(t, "role", nobody), postgres.Config{Table: table, NoWatch: true})
+	if _, err := reader.CompareAndSwap(t.Context(), "k", revision, nil); !errors.Is(err, lock.ErrRefused) {
+		t.Errorf("no permission: %v", err)
+	}
+	for _, name := range []string{"", "a.b.c", "jobs."} {
+		if err := postgres.CreateTable(t.Context(), pool, name); !errors.Is(err, lock.ErrRefused) {
+			t.Errorf("%q, which is no name: %v", name, err)
+		}
+	}
+}
+
+// Its answers may be from the past.
+func TestAStandbyIsNotRead(t *testing.T) {
+	slow.Test(t)
+	t.Setenv("LOCKPROOF_POSTGRES_URL", "")
+	srv, err := servers.StartPostgres(t.Context())
+	require.Server(t, "postgres", err)
+	t.Cleanup(func() {
+		if err := srv.Stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	pool := connect(t, srv, "")
+	if err := postgres.CreateTable(t.Context(), pool, "locks"); err != nil {
+		t.Fatal(err)
+	}
+	store := open(t, pool, postgres.Config{Table: "locks"})
+	revision := storetest.Create(t, store, "k")
+	if err := srv.Demote(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	storetest.Eventually(t, "a new connection", func() bool { return pool.Ping(t.Context()) == nil })
+	_, getErr := store.Get(t.Context(), "k")
+	_, writeErr := store.CompareAndSwap(t.Context(), "k", revision, nil)
+	_, openErr := postgres.Open(t.Context(), pool, postgres.Config{Table: "locks"})
+	for what, err := range map[string]error{"get": getErr, "write": writeErr, "open": openErr} {
+		if !errors.Is(err, lock.ErrUnavailable) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+}
+
+func TestNobodyThereIsDefinite(t *testing.T) {
+	_, _, table := fresh(t)
+	proxy := storetest.Proxy(t, shared.Address())
+	store := open(t, connect(t, shared, proxy.Addr()), postgres.Config{Table: table, NoWatch: true})
+	proxy.RefuseDials()
+	proxy.ResetAll()
+	storetest.Eventually(t, "a refused connection", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_, err := store.CompareAndSwap(ctx, "k", "", nil)
+		if err == nil {
+			t.Fatal("it was written")
+		}
+		return errors.Is(err, lock.ErrUnavailable)
+	})
+}

@@ -1,0 +1,235 @@
+package postgres_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/lockproof/lockproof/backends/postgres"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
+)
+
+// shared is the server of all tests, and why there is none.
+var (
+	shared    *servers.Postgres
+	errShared error
+)
+
+func TestMain(m *testing.M) {
+	if slow.Enabled() {
+		shared, errShared = servers.StartPostgres(context.Background())
+	}
+	storetest.Main(m, func() error {
+		if shared == nil {
+			return nil
+		}
+		return shared.Stop()
+	})
+}
+
+// connect gives the test a pool of its own, through the address via if that is not
+// empty.
+func connect(t testing.TB, srv *servers.Postgres, via string) *pgxpool.Pool {
+	t.Helper()
+	pool, closeAll, err := srv.Connect(t.Context(), via, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(closeAll)
+	return pool
+}
+
+// with is a pool whose connections have a setting.
+func with(t testing.TB, setting, value string) *pgxpool.Pool {
+	t.Helper()
+	require.Server(t, "postgres", errShared)
+	config := connect(t, shared, "").Config()
+	config.ConnConfig.RuntimeParams[setting] = value
+	pool, err := pgxpool.NewWithConfig(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(pool.Close)
+	return pool
+}
+
+// freshTable makes a table of the test's own, dropped afterwards.
+func freshTable(t testing.TB, pool *pgxpool.Pool) string {
+	t.Helper()
+	table := "lockproof Test " + rand.Text()[:10]
+	if err := postgres.CreateTable(t.Context(), pool, table); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if _, err := pool.Exec(context.WithoutCancel(t.Context()), "DROP TABLE "+quoted(table)); err != nil {
+			t.Error(err)
+		}
+	})
+	return table
+}
+
+func quoted(table string) string { return pgx.Identifier{table}.Sanitize() }
+
+func open(t testing.TB, pool *pgxpool.Pool, config postgres.Config) *postgres.Store {
+	t.Helper()
+	store, err := postgres.Open(t.Context(), pool, config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(store.Close)
+	return store
+}
+
+// fresh makes a table for the test and opens it.
+func fresh(t testing.TB) (*postgres.Store, *pgxpool.Pool, string) {
+	t.Helper()
+	require.Server(t, "postgres", errShared)
+	pool := connect(t, shared, "")
+	table := freshTable(t, pool)
+	return open(t, pool, postgres.Config{Table: table}), pool, table
+}
+
+func TestStoreKeepsTheContractWithoutListening(t *testing.T) {
+	_, pool, table := fresh(t)
+	store := open(t, pool, postgres.Config{Table: table, NoWatch: true})
+	if store.Capabilities().Watch {
+		t.Error("it declares that it can watch")
+	}
+	storetest.Contract(t, store, nil)
+}
+
+// Such a server rolls back who meets another transaction, which is no conflict yet.
+func TestStoreKeepsTheContractAmongSerializableTransactions(t *testing.T) {
+	_, _, table := fresh(t)
+	storetest.Contract(t, open(t, with(t, "default_transaction_isolation", "serializable"), postgres.Config{Table: table}), nil)
+}
+
+// A pooler between may need it.
+func TestStoreKeepsTheContractWithoutPreparedStatements(t *testing.T) {
+	_, pool, table := fresh(t)
+	config := pool.Config()
+	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
+	plain, err := pgxpool.NewWithConfig(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(plain.Close)
+	storetest.Contract(t, open(t, plain, postgres.Config{Table: table}), nil)
+}
+
+func TestRowsAreReadableInPsql(t *testing.T) {
+	store, pool, table := fresh(t)
+	revision, err := store.CompareAndSwap(t.Context(), "my report", "", []byte(`{"a":1}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var key, value, r string
+	row := pool.QueryRow(t.Context(), "SELECT encode(key, 'escape'), revision, encode(value, 'escape') FROM "+quoted(table))
+	if err := row.Scan(&key, &r, &value); err != nil || key != "my report" || value != `{"a":1}` || r != string(revision) {
+		t.Errorf("%s, %s, %s, %v", key, r, value, err)
+	}
+}
+
+func TestRowsOfSomethingElseAreRefused(t *testing.T) {
+	store, pool, table := fresh(t)
+	if _, err := pool.Exec(t.Context(), "INSERT INTO "+quoted(table)+" VALUES ('k', '1', 'theirs')"); err != nil {
+		t.Fatal(err)
+	}
+	_, getErr := store.Get(t.Context(), "k")
+	_, writeErr := store.CompareAndSwap(t.Context(), "k", "", nil)
+	for _, err := range []error{getErr, writeErr} {
+		if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "something else") {
+			t.Error(err)
+		}
+	}
+	var value string
+	if err := pool.QueryRow(t.Context(), "SELECT encode(value, 'escape') FROM "+quoted(table)).Scan(&value); err != nil || value != "theirs" {
+		t.Errorf("it became %q, %v", value, err)
+	}
+}
+
+func TestKeysThatTheStoreCannotTakeAreRefused(t *testing.T) {
+	store, _, _ := fresh(t)
+	if _, err := store.CompareAndSwap(t.Context(), strings.Repeat("k", 1025), "", nil); !errors.Is(err, lock.ErrRefused) {
+		t.Error(err)
+	}
+	storetest.Create(t, store, rand.Text()+strings.Repeat("k", 1024-26))
+	for _, r := range []lock.Revision{"1", "a-b-c"} {
+		if _, err := store.CompareAndSwap(t.Context(), "k", r, nil); !errors.Is(err, lock.ErrRefused) {
+			t.Errorf("write at %q: %v", r, err)
+		}
+	}
+}
+
+func TestTablesThatDoNotFitAreRefused(t *testing.T) {
+	_, pool, _ := fresh(t)
+	for says, create := range map[string]string{
+		"no such table":         "",
+		"not a table":           "CREATE VIEW %s AS SELECT ''::bytea AS key, '' AS revision, ''::bytea AS value",
+		`no column "key bytea"`: "CREATE TABLE %s (key text PRIMARY KEY, revision text, value bytea)",
+		"not unique":            "CREATE TABLE %s (key bytea, revision text, value bytea)",
+		"unlogged":              "CREATE UNLOGGED TABLE %s (key bytea PRIMARY KEY, revision text, value bytea)",
+	} {
+		table := "unfit" + rand.Text()[:10]
+		if create != "" {
+			if _, err := pool.Exec(t.Context(), strings.Replace(create, "%s", quoted(table), 1)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := postgres.Open(t.Context(), pool, postgres.Config{Table: table}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), says) {
+			t.Errorf("want %q, got %v", says, err)
+		}
+		if err := postgres.CreateTable(t.Context(), pool, table); (err == nil) != (create == "" || says == "unlogged") {
+			t.Errorf("%s: create: %v", says, err)
+		}
+		kind := "TABLE "
+		if says == "not a table" {
+			kind = "VIEW "
+		}
+		if _, err := pool.Exec(t.Context(), "DROP "+kind+quoted(table)); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestAServerThatAcknowledgesFirstIsRefused(t *testing.T) {
+	_, _, table := fresh(t)
+	hasty := with(t, "synchronous_commit", "off")
+	if _, err := postgres.Open(t.Context(), hasty, postgres.Config{Table: table}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "synchronous_commit") {
+		t.Error(err)
+	}
+	storetest.Create(t, open(t, hasty, postgres.Config{Table: table, AllowUnsafe: true}), "k")
+}
+
+func TestManyMayCreateOneTableAtOnce(t *testing.T) {
+	_, pool, _ := fresh(t)
+	for range 50 { // the server contradicts itself about once in 750
+		table := "jobs." + rand.Text()[:10]
+		if _, err := pool.Exec(t.Context(), "CREATE SCHEMA IF NOT EXISTS jobs"); err != nil {
+			t.Fatal(err)
+		}
+		var all sync.WaitGroup
+		for range 8 {
+			all.Go(func() {
+				if err := postgres.CreateTable(t.Context(), pool, table); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+		storetest.Create(t, open(t, pool, postgres.Config{Table: table}), "k")
+	}
+	if _, err := pool.Exec(t.Context(), "DROP SCHEMA jobs CASCADE"); err != nil {
+		t.Error(err)
+	}
+}

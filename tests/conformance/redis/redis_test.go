@@ -1,0 +1,183 @@
+package redis_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"strings"
+	"testing"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/lockproof/lockproof/backends/redis"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
+)
+
+// shared is the server of all tests, and why there is none.
+var (
+	shared    *servers.Redis
+	errShared error
+)
+
+func TestMain(m *testing.M) {
+	if slow.Enabled() {
+		shared, errShared = servers.StartRedis(context.Background())
+	}
+	storetest.Main(m, func() error {
+		if shared == nil {
+			return nil
+		}
+		return shared.Stop()
+	})
+}
+
+// connect gives the test a client of its own, through the address via if that is not
+// empty.
+func connect(t testing.TB, via string) *goredis.Client {
+	t.Helper()
+	require.Server(t, "redis", errShared)
+	client, err := shared.Connect(via, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+// start starts a server of the test's own, whatever the environment names.
+func start(t *testing.T, options ...string) *servers.Redis {
+	t.Helper()
+	slow.Test(t)
+	t.Setenv("LOCKPROOF_REDIS_URL", "")
+	srv, err := servers.StartRedis(t.Context(), options...)
+	require.Server(t, "redis", err)
+	t.Cleanup(func() {
+		if err := srv.Stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	return srv
+}
+
+func open(t testing.TB, client goredis.UniversalClient, config redis.Config) *redis.Store {
+	t.Helper()
+	store, err := redis.Open(t.Context(), client, config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(store.Close)
+	return store
+}
+
+// fresh opens a store with a prefix of the test's own, whose keys are removed
+// afterwards.
+func fresh(t testing.TB) (store *redis.Store, client *goredis.Client, prefix string) {
+	t.Helper()
+	client, prefix = connect(t, ""), "lockproof-test-"+rand.Text()[:10]+":"
+	t.Cleanup(func() {
+		ctx := context.WithoutCancel(t.Context())
+		for keys := client.Scan(ctx, 0, prefix+"*", 1000).Iterator(); keys.Next(ctx); {
+			if err := client.Del(ctx, keys.Val()).Err(); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	return open(t, client, redis.Config{Prefix: prefix}), client, prefix
+}
+
+func TestStoreKeepsTheContractOnACluster(t *testing.T) {
+	srv := start(t, "--cluster-enabled", "yes")
+	cluster := goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: []string{srv.Address()}, ContextTimeoutEnabled: true})
+	t.Cleanup(func() { _ = cluster.Close() })
+	client, err := srv.Connect("", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = client.Close() })
+	if err := client.ClusterAddSlotsRange(t.Context(), 0, 16383).Err(); err != nil {
+		t.Fatal(err)
+	}
+	storetest.Eventually(t, "a cluster", func() bool {
+		cluster.ReloadState(t.Context())
+		return cluster.Set(t.Context(), "k", "v", 0).Err() == nil
+	})
+	storetest.Contract(t, open(t, cluster, redis.Config{}), open(t, cluster, redis.Config{}))
+}
+
+func TestRecordsAreReadable(t *testing.T) {
+	store, client, prefix := fresh(t)
+	revision, err := store.CompareAndSwap(t.Context(), "my report", "", []byte(`{"a":1}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	fields, err := client.HGetAll(t.Context(), prefix+"my report").Result()
+	if err != nil || fields["value"] != `{"a":1}` || fields["revision"] != string(revision) {
+		t.Errorf("%v, %v", fields, err)
+	}
+}
+
+func TestKeysOfSomethingElseAreRefused(t *testing.T) {
+	store, client, prefix := fresh(t)
+	for key, write := range map[string]error{
+		"string":   client.Set(t.Context(), prefix+"string", "theirs", 0).Err(),
+		"hash":     client.HSet(t.Context(), prefix+"hash", "owner", "they").Err(),
+		"revision": client.HSet(t.Context(), prefix+"revision", "revision", "1").Err(),
+	} {
+		if write != nil {
+			t.Fatal(write)
+		}
+		_, getErr := store.Get(t.Context(), key)
+		_, writeErr := store.CompareAndSwap(t.Context(), key, "", nil)
+		for _, err := range []error{getErr, writeErr} {
+			if !errors.Is(err, lock.ErrRefused) {
+				t.Errorf("%s: %v", key, err)
+			}
+		}
+	}
+	if n, err := client.HLen(t.Context(), prefix+"hash").Result(); err != nil || n != 1 {
+		t.Errorf("it was written over: %d fields, %v", n, err)
+	}
+}
+
+func TestWhatTheStoreCannotTakeIsRefused(t *testing.T) {
+	store, _, _ := fresh(t)
+	_, keyErr := store.CompareAndSwap(t.Context(), strings.Repeat("k", 4<<10+1), "", nil)
+	_, valueErr := store.CompareAndSwap(t.Context(), "k", "", make([]byte, 16<<20+1))
+	_, revisionErr := store.CompareAndSwap(t.Context(), "k", "1", nil)
+	for _, err := range []error{keyErr, valueErr, revisionErr} {
+		if !errors.Is(err, lock.ErrRefused) {
+			t.Error(err)
+		}
+	}
+	storetest.Create(t, store, strings.Repeat("k", 4<<10))
+	if _, err := store.CompareAndSwap(t.Context(), "k", "", make([]byte, 16<<20)); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestClientsThatDoNotFitAreRefused(t *testing.T) {
+	ring := goredis.NewRing(&goredis.RingOptions{})
+	t.Cleanup(func() { _ = ring.Close() })
+	for _, client := range []goredis.UniversalClient{ring, nil, (*goredis.Client)(nil)} {
+		if _, err := redis.Open(t.Context(), client, redis.Config{}); !errors.Is(err, lock.ErrRefused) {
+			t.Errorf("%T: %v", client, err)
+		}
+	}
+}
+
+func TestAServerThatRemovesLocksIsRefused(t *testing.T) {
+	srv := start(t, "--maxmemory-policy", "allkeys-lru")
+	client, err := srv.Connect("", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = client.Close() })
+	if _, err := redis.Open(t.Context(), client, redis.Config{}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "allkeys-lru") {
+		t.Error(err)
+	}
+	storetest.Create(t, open(t, client, redis.Config{Unchecked: true}), "k")
+}

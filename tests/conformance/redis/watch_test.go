@@ -1,0 +1,100 @@
+package redis_test
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"testing"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/lockproof/lockproof/backends/redis"
+	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
+)
+
+// subscribers counts the connections that are told of the writes under a prefix.
+func subscribers(t *testing.T, client *goredis.Client, prefix string) (n int64) {
+	t.Helper()
+	channel := prefix + "changes:0"
+	found, err := client.PubSubNumSub(t.Context(), channel).Result()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found[channel]
+}
+
+func TestWaitsShareOneSubscription(t *testing.T) {
+	store, client, prefix := fresh(t)
+	var waits []<-chan error
+	for i := range 20 {
+		waits = append(waits, storetest.Waiting(t.Context(), store, "k"+strconv.Itoa(i%5), ""))
+	}
+	storetest.Eventually(t, "a subscriber", func() bool { return subscribers(t, client, prefix) > 0 })
+	if n := subscribers(t, client, prefix); n != 1 {
+		t.Errorf("%d connections for 20 waits", n)
+	}
+	for i := range 5 {
+		storetest.Create(t, store, "k"+strconv.Itoa(i))
+	}
+	for i, done := range waits {
+		if err := storetest.Ends(t, done); err != nil {
+			t.Errorf("wait %d: %v", i, err)
+		}
+	}
+	storetest.CloseEndsWaits(t, store, storetest.Waiting(t.Context(), store, "other", ""))
+	storetest.Eventually(t, "no subscriber", func() bool { return subscribers(t, client, prefix) == 0 })
+}
+
+func TestRecordsThatFitIntoNoMessageWake(t *testing.T) {
+	store, _, _ := fresh(t)
+	revision := storetest.Create(t, store, "k")
+	done := storetest.Waiting(t.Context(), store, "k", revision)
+	if _, err := store.CompareAndSwap(t.Context(), "k", revision, []byte(strings.Repeat("v", 100_000))); err != nil {
+		t.Fatal(err)
+	}
+	if err := storetest.Ends(t, done); err != nil {
+		t.Error(err)
+	}
+}
+
+// A subscription that breaks would be made again by the client, without a word on what
+// it missed.
+func TestBrokenAndSilentConnectionsEndWaits(t *testing.T) {
+	beside, client, prefix := fresh(t)
+	proxy := storetest.Proxy(t, shared.Address())
+	store := open(t, connect(t, proxy.Addr()), redis.Config{Prefix: prefix})
+	revision := storetest.Create(t, beside, "k")
+	for name, fault := range map[string]func(){
+		"broken": proxy.ResetAll,
+		"silent": func() { proxy.Cut(live.Requests, live.Replies) },
+	} {
+		var err error
+		done := storetest.Waiting(t.Context(), store, "k", revision)
+		storetest.Eventually(t, "a subscriber", func() bool { return subscribers(t, client, prefix) > 0 })
+		fault()
+		if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrUnavailable) {
+			t.Errorf("a wait on a %s connection: %v", name, err)
+		}
+		if revision, err = beside.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
+			t.Fatal(err)
+		}
+		proxy.Heal(live.Requests, live.Replies)
+		storetest.Eventually(t, "a wait that works again", func() bool {
+			record, err := store.Wait(t.Context(), "k", "")
+			return err == nil && record.Revision == revision
+		})
+	}
+}
+
+// The permission to publish is independent of those for keys.
+func TestForgedMessageIsIgnored(t *testing.T) {
+	store, client, prefix := fresh(t)
+	revision := storetest.Create(t, store, "k")
+	for _, notice := range storetest.ForgedNotices("k", revision) {
+		storetest.IgnoresForgery(t, store, "k", revision, func() {
+			storetest.Eventually(t, "a subscriber", func() bool { return client.Publish(t.Context(), prefix+"changes:0", notice).Val() > 0 })
+		})
+	}
+}

@@ -1,0 +1,119 @@
+// Package examples_test runs the examples of the backends that need a server. Their own modules cannot start one.
+package examples_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/client-go/tools/clientcmd/api"
+
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
+)
+
+// onAServer stands in such an example where "Output:" would.
+const onAServer = "// On a server it prints:"
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// runExamples lets go test run the examples of a backend and compare what they print. setting is NAME=value.
+func runExamples(t *testing.T, backend, setting string) {
+	t.Helper()
+	file, err := filepath.Abs(filepath.Join("..", "..", "..", "backends", backend, "example_test.go"))
+	must(t, err)
+	text, err := os.ReadFile(file)
+	must(t, err)
+	runnable := strings.ReplaceAll(string(text), onAServer, "// Output:")
+	changed, overlay := filepath.Join(t.TempDir(), "example_test.go"), filepath.Join(t.TempDir(), "overlay.json")
+	list, err := json.Marshal(map[string]any{"Replace": map[string]string{file: changed}})
+	must(t, err)
+	must(t, os.WriteFile(changed, []byte(runnable), 0o600))
+	must(t, os.WriteFile(overlay, list, 0o600))
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-v", "-run", "^Example", ".")
+	cmd.Dir, cmd.Env = filepath.Dir(file), append(os.Environ(), setting)
+	out, err := cmd.CombinedOutput()
+	if want := strings.Count(runnable, "// Output:"); err != nil || strings.Count(string(out), "--- PASS: Example") != want {
+		t.Errorf("%d examples should pass: %v\n%s", want, err, out)
+	}
+}
+
+// started returns a server that ends with the test. users is the address of the user's own, if there is one.
+func started[S interface{ Stop() error }](t *testing.T, name, users string, start func() (S, error)) S {
+	t.Helper()
+	slow.Test(t)
+	if users != "" {
+		t.Skip("the examples would leave their locks on your server")
+	}
+	server, err := start()
+	require.Server(t, name, err)
+	t.Cleanup(func() { must(t, server.Stop()) })
+	return server
+}
+
+func TestTheExamplesRunOnDynamoDB(t *testing.T) {
+	server := started(t, "dynamodb", servers.DynamoDBEndpoint(), func() (*servers.DynamoDB, error) {
+		return servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{})
+	})
+	runExamples(t, "dynamodb", "AWS_ENDPOINT_URL="+server.Endpoint())
+}
+
+func TestTheExamplesRunOnPostgres(t *testing.T) {
+	server := started(t, "postgres", servers.PostgresURL(), func() (*servers.Postgres, error) { return servers.StartPostgres(t.Context()) })
+	runExamples(t, "postgres", "DATABASE_URL="+server.URL())
+}
+
+func TestTheExamplesRunOnRedis(t *testing.T) {
+	server := started(t, "redis", servers.RedisURL(), func() (*servers.Redis, error) { return servers.StartRedis(t.Context()) })
+	runExamples(t, "redis", "REDIS_ADDR="+server.Address())
+}
+
+func TestTheExamplesRunOnEtcd(t *testing.T) {
+	server := started(t, "etcd", servers.EtcdEndpoints(), func() (*servers.Etcd, error) { return servers.StartEtcd(t.Context()) })
+	runExamples(t, "etcd", "ETCD_ENDPOINT="+server.Address())
+}
+
+func TestTheExamplesRunOnKubernetes(t *testing.T) {
+	config := started(t, "kubernetes", servers.Kubeconfig(), func() (*servers.Kubernetes, error) {
+		return servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
+	}).RESTConfig("")
+	create(t, config, "/api/v1/namespaces", `{"metadata": {"name": "jobs"}}`)
+	create(t, config, "/api/v1/namespaces", `{"metadata": {"name": "shop"}}`)
+	create(t, config, "/apis/apps/v1/namespaces/shop/deployments", `{"metadata": {"name": "frontend"}, "spec": {"replicas": 0,
+		"selector": {"matchLabels": {"app": "x"}},
+		"template": {"metadata": {"labels": {"app": "x"}}, "spec": {"containers": [{"name": "x", "image": "x"}]}}}}`)
+	must(t, rest.LoadTLSFiles(config))
+	file := filepath.Join(t.TempDir(), "kubeconfig")
+	must(t, clientcmd.WriteToFile(api.Config{
+		Clusters:  map[string]*api.Cluster{"x": {Server: config.Host, TLSServerName: config.ServerName, CertificateAuthorityData: config.CAData}},
+		AuthInfos: map[string]*api.AuthInfo{"x": {Token: config.BearerToken, ClientCertificateData: config.CertData, ClientKeyData: config.KeyData}},
+		Contexts:  map[string]*api.Context{"x": {Cluster: "x", AuthInfo: "x"}}, CurrentContext: "x",
+	}, file))
+	runExamples(t, "kubernetes", "KUBECONFIG="+file)
+}
+
+func create(t *testing.T, config *rest.Config, path, object string) {
+	t.Helper()
+	client, err := rest.HTTPClientFor(config)
+	must(t, err)
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, config.Host+path, strings.NewReader(object))
+	must(t, err)
+	answer, err := client.Do(request)
+	must(t, err)
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusCreated {
+		t.Fatalf("%s: %s", path, answer.Status)
+	}
+}

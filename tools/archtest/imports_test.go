@@ -1,0 +1,146 @@
+package archtest
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// A layer is a directory tree and the rules for its imports.
+type layer struct {
+	dir      string
+	only     []string // if not nil, the only other trees that it may import
+	external bool     // whether it may import third-party packages
+}
+
+// layers lists the source tree from the bottom up. A package may import its own layer
+// and those listed before it. It belongs to the layer with the longest matching dir.
+var layers = []layer{
+	{dir: "internal", external: true},
+	{dir: "lock", only: []string{}},
+	{dir: "lockotel", only: []string{"lock"}, external: true},
+	{dir: "backends/internal", only: []string{"lock"}},
+	{dir: "backends", only: []string{"lock", "backends/internal"}, external: true},
+	{dir: "backends/connect", only: []string{"lock", "backends", "internal"}, external: true},
+	{dir: "fault", only: []string{}},
+	{dir: "history", only: []string{"internal", "linearizability"}},
+	{dir: "linearizability", only: []string{"internal", "history"}, external: true},
+	{dir: "subjects", only: []string{"lock", "history", "linearizability"}, external: true},
+	{dir: "sim", only: []string{"lock", "fault"}},
+	{dir: "sim/wasi/network", only: []string{}}, // linked into the programs under test
+	{dir: "sim/wasi", only: []string{"fault", "sim"}, external: true},
+	{dir: "live", only: []string{"internal", "lock", "fault", "history", "subjects"}},
+	{dir: "locktest/guest", only: []string{"lock", "history", "linearizability", "subjects", "live", "sim/wasi/network"}},
+	{dir: "harness"},
+	{dir: "report", only: []string{"internal", "lock", "fault", "history", "linearizability", "harness"}, external: true},
+	{dir: "locktest"},
+	{dir: "testbed/fake", only: []string{}, external: true},
+	{dir: "testbed", external: true},
+	{dir: "bench", external: true},
+	{dir: "cmd", external: true},
+	{dir: "tools", external: true},
+	{dir: "tests", external: true},
+	{dir: "examples", external: true},
+	{dir: "docker", only: []string{}, external: true},
+}
+
+// layerOf returns the index in layers of the layer that contains dir, or -1.
+func layerOf(dir string) int {
+	best := -1
+	for i, l := range layers {
+		if within(dir, l.dir) && (best < 0 || len(l.dir) > len(layers[best].dir)) {
+			best = i
+		}
+	}
+	return best
+}
+
+// checkImports reports the imports of s that break a rule. Test files are exempt from
+// the layers; the go.mod rules in modules_test.go still keep SDKs out of them.
+func checkImports(s *source) []string {
+	if layerOf(s.dir()) < 0 {
+		return []string{fmt.Sprintf("%s: directory %s is in no layer; add it to layers", s.path, s.dir())}
+	}
+	var found []string
+	for _, spec := range s.tree.Imports {
+		if problem := importProblem(s, strings.Trim(spec.Path.Value, `"`)); problem != "" {
+			found = append(found, s.at(spec, "%s", problem))
+		}
+	}
+	return found
+}
+
+const porcupine = "github.com/anishathalye/porcupine"
+
+// importProblem returns why s must not import the package imported, or "".
+func importProblem(s *source, imported string) string {
+	from := layerOf(s.dir())
+	l := layers[from]
+	dir, ours := strings.CutPrefix(imported, module+"/")
+	standard := !strings.Contains(strings.Split(imported, "/")[0], ".")
+	switch {
+	case imported == porcupine && l.dir != "linearizability":
+		return "only linearizability may import porcupine: a history must be validated before the search"
+	case ours && within(dir, "cmd") && (l.dir != "cmd" || !within(dir, "cmd/internal")):
+		return "commands must not be imported"
+	case standard || s.isTest():
+	case !ours:
+		if !l.external {
+			return fmt.Sprintf("%s must not import the third-party package %s", l.dir, imported)
+		}
+	case layerOf(dir) == from:
+		if l.dir == "backends" && !within(dir, s.dir()) {
+			return "a backend must not import another backend"
+		}
+	case layerOf(dir) > from && l.dir != "history":
+		return fmt.Sprintf("%s imports upward: %s", l.dir, dir)
+	case l.only != nil && !slices.ContainsFunc(l.only, func(tree string) bool { return within(dir, tree) }):
+		return fmt.Sprintf("%s must not import %s, only %v", l.dir, dir, l.only)
+	}
+	return ""
+}
+
+func TestImports(t *testing.T) {
+	for _, s := range goFiles(load(t), true) {
+		report(t, checkImports(s))
+	}
+}
+
+func TestImportsFindsViolations(t *testing.T) {
+	for _, c := range []struct{ file, imported, want string }{
+		{"lock/x.go", "golang.org/x/sync/errgroup", "third-party"},
+		{"lock/x.go", module + "/fault", "upward"},
+		{"lock/x.go", module + "/internal/humanize", "lock must not import"},
+		{"lock/election/x.go", module + "/sim", "upward"},
+		{"backends/nats/x.go", module + "/backends/memory", "another backend"},
+		{"backends/nats/x.go", module + "/sim", "upward"},
+		{"backends/internal/watch/x.go", "github.com/nats-io/nats.go", "third-party"},
+		{"backends/internal/watch/x.go", module + "/backends/memory", "upward"},
+		{"backends/connect/x.go", module + "/testbed/servers", "upward"},
+		{"fault/x.go", module + "/lock", "fault must not import"},
+		{"sim/x.go", module + "/harness", "upward"},
+		{"sim/x.go", "golang.org/x/exp/rand", "third-party"},
+		{"linearizability/x.go", module + "/harness", "upward"},
+		{"subjects/x.go", module + "/sim", "upward"},
+		{"live/x.go", module + "/sim", "live must not import"},
+		{"harness/x.go", "github.com/nats-io/nats.go", "third-party"},
+		{"harness/x.go", module + "/report", "upward"},
+		{"harness/x.go", porcupine, "only linearizability"},
+		{"harness/x_test.go", porcupine, "only linearizability"},
+		{"report/x.go", module + "/sim", "report must not import"},
+		{"report/x_test.go", module + "/cmd/locksim", "commands"},
+		{"testbed/x.go", module + "/bench", "upward"},
+		{"bench/x.go", module + "/cmd/internal/cli", "commands"},
+		{"cmd/lockbench/x.go", module + "/cmd/locksim", "commands"},
+		{"attic/x.go", "fmt", "no layer"},
+	} {
+		text := fmt.Sprintf("package %s\n\nimport _ %q\n", path.Base(path.Dir(c.file)), c.imported)
+		wantFinding(t, checkImports(bad(t, c.file, text)), c.file, c.want)
+	}
+	good := bad(t, "backends/nats/x.go", "package nats\n\nimport (\n\"fmt\"\n\"github.com/nats-io/nats.go\"\n\""+module+"/lock\"\n\""+module+"/backends/internal/watch\"\n)\n")
+	if found := checkImports(good); len(found) != 0 {
+		t.Error(found)
+	}
+}

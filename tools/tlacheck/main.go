@@ -1,0 +1,126 @@
+// Command tlacheck checks the protocol of the lock as it is written in docs/spec with TLC, the model
+// checker of TLA+. It runs from the root of the repository:
+//
+//	go run ./tools/tlacheck           what CI checks: some two minutes on two cores
+//	go run ./tools/tlacheck -large    more clients and longer queues, too
+//	go run ./tools/tlacheck -runs N   more simulated runs
+//
+// Each rule that is broken on purpose must break its property, in the simulator too if the counterexample
+// is replayed there, and simulated runs of the lock must
+// be behaviours of the protocol. The outcome is written to results/spec.md and results/spec.json.
+//
+// Exit codes: 0 all is as it must be, or there is no Java, which it says; 1 it is not; 3 TLC could
+// not run.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
+)
+
+// errUnexpected: TLC came to another conclusion than it must.
+var errUnexpected = errors.New("the protocol does not keep what it promises, or a broken rule was not noticed")
+
+type options struct {
+	large bool
+	runs  uint64
+	jobs  int
+	out   string
+}
+
+func main() {
+	var o options
+	flag.BoolVar(&o.large, "large", false, "check the large models, too, which takes an hour")
+	flag.Uint64Var(&o.runs, "runs", 100, "how many simulated runs are compared with the protocol")
+	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "how many models are checked at a time")
+	flag.StringVar(&o.out, "out", "results", "where spec.md and spec.json are written; empty for nowhere")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, o)
+	stop()
+	missing := (*servers.MissingError)(nil)
+	switch {
+	case err == nil:
+	case errors.As(err, &missing) && !require.Required(missing.Server):
+		fmt.Println("NOT CHECKED: the protocol in docs/spec:", missing.Detail+"; "+missing.Remedy)
+	case errors.Is(err, errUnexpected):
+		fmt.Fprintln(os.Stderr, "spec:", err)
+		os.Exit(1)
+	default:
+		fmt.Fprintln(os.Stderr, "spec:", err)
+		os.Exit(3)
+	}
+}
+
+// checker runs TLC in the directory of the modules.
+type checker struct{ java, jar, dir string }
+
+func run(ctx context.Context, o options) error {
+	java, jar, err := servers.TLC(ctx)
+	if err != nil {
+		return err
+	}
+	models := append(small(), simulatedRuns(o.runs)...)
+	if o.large {
+		models = append(large(), models...)
+	}
+	dir, err := filepath.Abs(filepath.Join("docs", "spec"))
+	if err != nil {
+		return err
+	}
+	results, err := checkAll(ctx, &checker{java, jar, dir}, models, o.jobs)
+	if err != nil {
+		return err
+	}
+	if o.out != "" {
+		if err := writeResults(o.out, results); err != nil {
+			return err
+		}
+	}
+	for _, r := range results {
+		if !r.asExpected() {
+			return errUnexpected
+		}
+	}
+	return nil
+}
+
+// checkAll returns the results in the order of the models, and the first error.
+func checkAll(ctx context.Context, t *checker, models []model, jobs int) ([]*result, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	results := make([]*result, len(models))
+	slots := make(chan struct{}, max(1, jobs))
+	var wg sync.WaitGroup
+	for i, m := range models {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
+			break
+		}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			begun := time.Now()
+			r, err := t.check(ctx, m)
+			if err != nil {
+				cancel(err)
+				return
+			}
+			results[i] = r
+			fmt.Printf("%-40s %-28s %9d states %6s\n", r.Name, r.conclusion(), r.States, time.Since(begun).Round(time.Second))
+		})
+	}
+	wg.Wait()
+	return results, context.Cause(ctx)
+}

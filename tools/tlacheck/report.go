@@ -1,0 +1,81 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// conclusion is for people.
+func (r *result) conclusion() string {
+	switch {
+	case r.Broken == "" && r.Must == "":
+		return "holds"
+	case r.Broken == "":
+		return "NOT NOTICED"
+	case r.Broken != r.Must:
+		return "BREAKS " + r.Broken
+	}
+	return "breaks " + r.Broken
+}
+
+func writeResults(dir string, results []*result) error {
+	data, err := json.MarshalIndent(struct {
+		Schema string    `json:"schema"`
+		Models []*result `json:"models"`
+	}{"lockproof.spec/v1", results}, "", " ")
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(dir, "spec.json"), append(data, '\n'), 0o644); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "spec.md"), []byte(markdown(results)), 0o644)
+}
+
+func markdown(results []*result) string {
+	var b strings.Builder
+	b.WriteString("# The protocol, checked by TLC\n\n" +
+		"Made by `go run ./tools/tlacheck` from [docs/spec](../docs/spec). All states of these models were visited, and in none was a\n" +
+		"property broken. The number of writes, grants and crashes is not limited. Depth is the number of steps to the furthest state.\n\n" +
+		"| model | constants | distinct states | depth | conclusion |\n| --- | --- | --: | --: | --- |\n")
+	for _, r := range results {
+		if r.Must == "" && r.Runs == 0 {
+			fmt.Fprintf(&b, "| %s | %s | %d | %d | %s |\n", r.Name, constants(r), r.States, r.Depth, r.conclusion())
+		}
+	}
+	b.WriteString("\n## Rules that are broken on purpose\n\nThey have the names that they have in `lock/mutant.go`; `equal-beats` is a mistake that the lock once made. Steps is the length of the counterexample.\n" +
+		"Where it is told, it was replayed in the simulator: it broke the same property in the lock's code with that rule broken, and none in the lock as it is.\n" +
+		"A write names who sent it, and the holders and the queue after it. A tick is half a lease.\n\n" +
+		"| rule | steps | conclusion | replayed |\n| --- | --: | --- | --- |\n")
+	for _, r := range results {
+		if r.Must != "" && r.Runs == 0 {
+			fmt.Fprintf(&b, "| %s | %d | %s | %s |\n", r.Name, r.Steps, r.conclusion(), tell(r.Replayed))
+		}
+	}
+	runs, writes, refused := 0, 0, 0
+	for _, r := range results {
+		if r.Runs > 0 && r.Must == "" {
+			runs, writes = runs+r.Runs, writes+r.Writes
+			if r.Broken != "" {
+				refused++
+			}
+		}
+	}
+	fmt.Fprintf(&b, "\n## The lock's code\n\n%d simulated runs with %d writes, under all faults that the lock's promises cover but `refuse`, were compared with `Lock.tla`. ", runs, writes)
+	if refused > 0 {
+		b.WriteString("**Not all are behaviours of it.**\n")
+	} else {
+		b.WriteString("All are\nbehaviours of it. Runs of a lock that takes over too early are not, and were refused.\n")
+	}
+	return b.String()
+}
+
+func constants(r *result) string {
+	if len(r.Constants) == 0 {
+		return "as in " + r.Module + ".cfg"
+	}
+	return "`" + strings.Join(r.Constants, "`, `") + "`"
+}
