@@ -12,6 +12,8 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed"
 )
 
@@ -134,7 +136,7 @@ func slowCandidate(t *testing.T, s subjects.Settings, delay func(client int) tim
 	if err != nil {
 		t.Fatal(err)
 	}
-	subject, err := subjects.Find(subjects.ReferenceName)
+	subject, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +169,7 @@ func polling(t *testing.T, s subjects.Settings) bench.Candidate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	subject, err := subjects.Find(subjects.ReferenceName)
+	subject, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}

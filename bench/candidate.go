@@ -13,6 +13,8 @@ import (
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed"
 )
 
@@ -129,7 +131,7 @@ func OpenCandidateIn(ctx context.Context, container, backendName, name string, s
 	if err != nil {
 		return c, nil, err
 	}
-	subject, err := subjects.Find(name)
+	subject, err := registry.Find(name)
 	if err != nil {
 		return c, nil, err
 	}
@@ -192,7 +194,7 @@ func (c Candidate) validate() error {
 // lock's if it is not the reference, then the rest.
 func (c Candidate) cell(name string, labels ...Label) Cell {
 	prefix := c.Backend
-	if c.Name != subjects.ReferenceName {
+	if c.Name != reference.Name {
 		if prefix != "" {
 			prefix += "/"
 		}

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // outcome is what the trials of a cell came to.
@@ -222,7 +222,7 @@ const LatenessName = "beyond the lease"
 // on top is the lock's and the machine's. It is of the failures after which no
 // renewal arrives.
 func (r *failoverRun) addLateness(c *Cell, f Failure, o *outcome) {
-	if r.c.Candidate.Name != subjects.ReferenceName || f != Crash && f != Partition && f != PartitionRequests {
+	if r.c.Candidate.Name != reference.Name || f != Crash && f != Partition && f != PartitionRequests {
 		return
 	}
 	lease := r.c.Candidate.Lease()

@@ -12,11 +12,13 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // onMemory is the reference lock under another name.
 func onMemory(store *memory.Store, name string, settings subjects.Settings) bench.Peer {
-	subject, err := subjects.Find(subjects.ReferenceName)
+	subject, err := registry.Find(reference.Name)
 	open := func(_ context.Context, o bench.ClientOptions) (*bench.Client, error) {
 		if err != nil {
 			return nil, err

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // oursPolling is the reference lock on a simulated store that does not tell of a release.
@@ -40,12 +42,12 @@ type published struct {
 func publishedProtocols() []published {
 	const second = time.Second
 	return []published{
-		{subjects.DocLock(), 30 * second, 9 * second, second / 2},
-		{subjects.DynamoLock(), 20 * second, 5 * second, second},
-		{subjects.LockGate2020(), 10 * second, 3 * second, second},
-		{subjects.LockGate(), 10 * second, 6 * second, 2 * second},
-		{subjects.LeaderElection(), 15 * second, 2 * second, 4400 * time.Millisecond},
-		{subjects.EtcdMutex(), 60 * second, 20 * second, 0},
+		{models.DocLock(), 30 * second, 9 * second, second / 2},
+		{models.DynamoLock(), 20 * second, 5 * second, second},
+		{models.LockGate2020(), 10 * second, 3 * second, second},
+		{models.LockGate(), 10 * second, 6 * second, 2 * second},
+		{models.LeaderElection(), 15 * second, 2 * second, 4400 * time.Millisecond},
+		{models.EtcdMutex(), 60 * second, 20 * second, 0},
 	}
 }
 
@@ -91,9 +93,9 @@ func simPeers(preset Preset, ttl time.Duration) []Peer {
 		return peer(subject.Name+"-model", subject.Source, subject, s)
 	}
 	all := []Peer{
-		peer(Ours, "", subjects.Reference(), watching),
-		peer(oursPolling, "", subjects.Reference(), polling),
-		model(subjects.NATSLock(), natslock),
+		peer(Ours, "", reference.Subject(), watching),
+		peer(oursPolling, "", reference.Subject(), polling),
+		model(models.NATSLock(), natslock),
 	}
 	for _, p := range publishedProtocols() {
 		lease := ttl

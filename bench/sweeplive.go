@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // liveCells are the settings that are measured live: those of the grid with the
@@ -64,7 +64,7 @@ const ratioSuffix = ", predicted/measured"
 
 // live measures one cell, beside the prediction of the same.
 func (c SweepConfig) live(ctx context.Context, s setting, predicted Cell) (_ Cell, err error) {
-	who, closeAll, err := OpenCandidate(ctx, c.Backend, subjects.ReferenceName, s.settings())
+	who, closeAll, err := OpenCandidate(ctx, c.Backend, reference.Name, s.settings())
 	if err != nil {
 		return Cell{}, err
 	}

@@ -4,14 +4,15 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // BenchmarkSimulate is the reference lock under all faults, five clients, a lease
 // of 10 s, with its verdict, on one core; an operation is one seed.
 func BenchmarkSimulate(b *testing.B) {
 	b.ReportAllocs()
-	s := sweep(b, Sweep{Subject: subjects.Reference(), Base: scenario(b, subjects.ReferenceName, "all"), First: 1, Seeds: b.N})
+	s := sweep(b, Sweep{Subject: reference.Subject(), Base: scenario(b, reference.Name, "all"), First: 1, Seeds: b.N})
 	if s.Verdict == linearizability.Violation {
 		b.Fatal(s.Properties)
 	}
@@ -24,7 +25,7 @@ func BenchmarkSimulate(b *testing.B) {
 // BenchmarkMutantsCaught is how many seeds it takes until each broken lock is
 // seen to break what it is said to break.
 func BenchmarkMutantsCaught(b *testing.B) {
-	for _, subject := range subjects.All() {
+	for _, subject := range registry.All() {
 		if subject.Breaks == "" {
 			continue
 		}

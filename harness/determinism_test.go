@@ -12,13 +12,15 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // varied draws scenarios that differ in more than their seeds.
 func varied(t testing.TB, seed uint64) Scenario {
-	all := subjects.All()
+	all := registry.All()
 	r := sim.NewRandom(seed)
-	subject := subjects.ReferenceName
+	subject := reference.Name
 	if r.Choose("subject/other", 3) == 0 {
 		subject = all[r.Choose("subject", uint64(len(all)))].Name
 	}
@@ -49,7 +51,7 @@ func twice(t testing.TB, s Scenario) string {
 // recordOnly is a simulation whose history is not judged.
 func recordOnly(t testing.TB, s Scenario) *Result {
 	t.Helper()
-	subject, err := subjects.Find(s.Subject)
+	subject, err := registry.Find(s.Subject)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +142,7 @@ func TestRecordedChoicesGiveTheSameRun(t *testing.T) {
 }
 
 func TestChoicesOfAnotherRunAreRefused(t *testing.T) {
-	s := draw(t, quick(t, subjects.ReferenceName, "all"), 1)
+	s := draw(t, quick(t, reference.Name, "all"), 1)
 	recorder := sim.NewRecorder(sim.NewRandom(s.Seed))
 	if _, err := Simulate(t.Context(), lockOf(t, s), s, recorder); err != nil {
 		t.Fatal(err)
@@ -156,7 +158,7 @@ func TestChoicesOfAnotherRunAreRefused(t *testing.T) {
 func TestSeedsDiffer(t *testing.T) {
 	hashes := map[uint64]uint64{}
 	for seed := range uint64(50) {
-		h := recordOnly(t, draw(t, quick(t, subjects.ReferenceName, "all"), seed)).TraceHash
+		h := recordOnly(t, draw(t, quick(t, reference.Name, "all"), seed)).TraceHash
 		if other, ok := hashes[h]; ok {
 			t.Errorf("seeds %d and %d have one trace hash", seed, other)
 		}

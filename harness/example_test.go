@@ -10,6 +10,8 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // noLock grants to everybody.
@@ -44,7 +46,7 @@ func ExampleRun() {
 	s := harness.Scenario{
 		Backend: "memory", Clients: 2, TTL: harness.Duration(200 * time.Millisecond), Duration: harness.Duration(time.Second), LivenessTTLs: 3,
 	}.WithDefaults()
-	r, err := harness.Run(context.Background(), subjects.Reference(), s, backend.Memory())
+	r, err := harness.Run(context.Background(), reference.Subject(), s, backend.Memory())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -54,7 +56,7 @@ func ExampleRun() {
 
 func ExampleMatrix() {
 	sweeps, err := harness.Matrix{
-		Subjects: []subjects.Subject{subjects.Reference(), subjects.DocLock()}, Faults: []string{"none"}, First: 1, Seeds: 10,
+		Subjects: []subjects.Subject{reference.Subject(), models.DocLock()}, Faults: []string{"none"}, First: 1, Seeds: 10,
 	}.Run(context.Background())
 	if err != nil {
 		log.Fatal(err)

@@ -3,12 +3,13 @@ package harness
 import (
 	"testing"
 
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 func TestRunsThatEndInAKnownStateHideNoViolation(t *testing.T) {
-	for _, name := range []string{subjects.ReferenceName, "successor-token-not-raised", "release-blind", "unanswered-is-success", "takeover-blind", "lockgate-2020"} {
-		s, err := subjects.Find(name)
+	for _, name := range []string{reference.Name, "successor-token-not-raised", "release-blind", "unanswered-is-success", "takeover-blind", "lockgate-2020"} {
+		s, err := registry.Find(name)
 		if err != nil {
 			t.Fatal(err)
 		}

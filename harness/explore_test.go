@@ -7,7 +7,8 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // explore explores a lock with two clients. The size is small, so that it takes about a second.
@@ -19,7 +20,7 @@ func explore(t *testing.T, name string, m harness.Moves, most int) *harness.Expl
 // exploreHolding is explore with clients that hold the lock for so long.
 func exploreHolding(t *testing.T, name string, hold time.Duration, m harness.Moves, most int) *harness.Explored {
 	t.Helper()
-	s, err := subjects.Find(name)
+	s, err := registry.Find(name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +32,7 @@ func exploreHolding(t *testing.T, name string, hold time.Duration, m harness.Mov
 }
 
 func TestTheReferencePassesEverySmallSchedule(t *testing.T) {
-	r := explore(t, subjects.ReferenceName, harness.Moves{Ops: 2, Tries: 1, Faults: 1, Crashes: 1, Drops: 1, Pauses: 1}, 0)
+	r := explore(t, reference.Name, harness.Moves{Ops: 2, Tries: 1, Faults: 1, Crashes: 1, Drops: 1, Pauses: 1}, 0)
 	if r.Failure != nil || r.Left != 0 || r.Undecided != 0 || r.Faults != 1 || r.Schedules < 500 {
 		t.Errorf("explored %+v", r)
 	}
@@ -104,7 +105,7 @@ func TestAFoundScheduleIsAScenario(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, file)
 	}
-	subject, _ := subjects.Find("no-local-end")
+	subject, _ := registry.Find("no-local-end")
 	again, err := harness.Run(t.Context(), subject, s)
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +120,7 @@ func TestAFoundScheduleIsAScenario(t *testing.T) {
 }
 
 func TestTheNumberOfSchedulesDoesNotDependOnTheWorkers(t *testing.T) {
-	s := subjects.Reference()
+	s := reference.Subject()
 	x := harness.Exploration{Subject: s, Clients: 2, Moves: harness.Moves{Ops: 3, Faults: 1, Drops: 1}}
 	one, err := x.Run(t.Context())
 	if err != nil {
@@ -136,13 +137,13 @@ func TestTheNumberOfSchedulesDoesNotDependOnTheWorkers(t *testing.T) {
 }
 
 func TestAnExplorationThatIsCutShortSaysHowFarItCame(t *testing.T) {
-	r := explore(t, subjects.ReferenceName, harness.Moves{Ops: 2, Faults: 1, Drops: 1}, 20)
+	r := explore(t, reference.Name, harness.Moves{Ops: 2, Faults: 1, Drops: 1}, 20)
 	if r.Schedules != 20 || r.Left == 0 || r.Faults != 0 {
 		t.Errorf("explored %+v", r)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	r, err := harness.Exploration{Subject: subjects.Reference(), Clients: 2, Moves: harness.Moves{Ops: 2}}.Run(ctx)
+	r, err := harness.Exploration{Subject: reference.Subject(), Clients: 2, Moves: harness.Moves{Ops: 2}}.Run(ctx)
 	if err != nil || r.Left == 0 {
 		t.Errorf("after an interrupt: %+v, %v", r, err)
 	}

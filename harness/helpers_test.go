@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // The environment variables of the long sweeps: how much more is run, and from
@@ -69,7 +70,7 @@ func scenario(t testing.TB, subject, words string) Scenario {
 // lockOf is the lock that a scenario names; one that there is not cannot be run.
 func lockOf(t testing.TB, s Scenario) subjects.Subject {
 	t.Helper()
-	for _, subject := range subjects.All() {
+	for _, subject := range registry.All() {
 		if subject.Name == s.Subject {
 			return subject
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // Hunt is a mistake that a lock is known to have, and that can be looked for with several strategies.
@@ -23,7 +24,7 @@ type Hunt struct {
 // other locks are known to break (Repros).
 func Hunts() []Hunt {
 	var all []Hunt
-	for _, s := range subjects.All() {
+	for _, s := range registry.All() {
 		if s.Mutant && s.Breaks != linearizability.Fairness {
 			all = append(all, Hunt{Subject: s})
 		}

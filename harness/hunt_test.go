@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // huntsOf returns the hunts for the mistakes of one lock.
@@ -53,7 +53,7 @@ func TestLongRunsHaveFaults(t *testing.T) {
 }
 
 func TestAHuntThatFindsNothingEndsWithItsBudget(t *testing.T) {
-	h := harness.Hunt{Subject: subjects.Reference()}
+	h := harness.Hunt{Subject: reference.Subject()}
 	for _, by := range harness.Strategies() {
 		r, err := h.Run(t.Context(), by, 20*time.Millisecond)
 		if err != nil || r.Found != 0 || r.Runs == 0 {
@@ -63,7 +63,7 @@ func TestAHuntThatFindsNothingEndsWithItsBudget(t *testing.T) {
 }
 
 func TestAHuntWithoutAResultIsAnError(t *testing.T) {
-	h := harness.Hunt{Subject: subjects.Reference()}
+	h := harness.Hunt{Subject: reference.Subject()}
 	if _, err := h.Run(t.Context(), "luck", time.Second); err == nil {
 		t.Error("an unknown strategy was accepted")
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // lockServer is a small lock service with a protocol of its own. A connection is a
@@ -200,7 +201,7 @@ func TestWhereAClientLibraryCannotRunIsSaid(t *testing.T) {
 	takesRealTime(t)
 	address := startLockServer(t)
 	kinds := []backend.Kind{backend.Memory(), backend.Server("locks", address), backend.Server("nowhere", "localhost")}
-	reference := subjects.Reference()
+	reference := reference.Subject()
 	for _, c := range []struct {
 		subject         subjects.Subject
 		backend, faults string

@@ -15,6 +15,8 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // liveScenario is a scenario that takes real time.
@@ -64,7 +66,7 @@ func wantNoViolation(t *testing.T, r *Result) {
 
 func TestTheReferenceOnMemory(t *testing.T) {
 	takesRealTime(t)
-	r, err := Run(t.Context(), subjects.Reference(), liveScenario(t, "memory", "clock", 300*time.Millisecond, 2*time.Second), backend.Memory())
+	r, err := Run(t.Context(), reference.Subject(), liveScenario(t, "memory", "clock", 300*time.Millisecond, 2*time.Second), backend.Memory())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +80,7 @@ func TestALiveRunThatIsInterruptedIsCleanedUp(t *testing.T) {
 	takesRealTime(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
 	defer cancel()
-	r, err := Run(ctx, subjects.Reference(), liveScenario(t, "memory", "clock,crash", 300*time.Millisecond, time.Minute), backend.Memory())
+	r, err := Run(ctx, reference.Subject(), liveScenario(t, "memory", "clock,crash", 300*time.Millisecond, time.Minute), backend.Memory())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +115,7 @@ func TestAPlanThatNeedsWhatTheWorldLacksIsRefused(t *testing.T) {
 		}
 		refused := s
 		refused.Plan = fault.Plan{f}
-		_, err := Run(t.Context(), subjects.Reference(), refused, backend.Memory())
+		_, err := Run(t.Context(), reference.Subject(), refused, backend.Memory())
 		if err == nil || !strings.Contains(err.Error(), string(kind)) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want one with %q", kind, err, want)
 		}
@@ -124,7 +126,7 @@ func TestASubjectThatNeedsWhatTheStoreLacksIsRefused(t *testing.T) {
 	takesRealTime(t)
 	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
 	s.Subject = "natslock"
-	if _, err := Run(t.Context(), subjects.NATSLock(), s, backend.Memory()); err == nil || !strings.Contains(err.Error(), "expire keys") {
+	if _, err := Run(t.Context(), models.NATSLock(), s, backend.Memory()); err == nil || !strings.Contains(err.Error(), "expire keys") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -193,11 +195,11 @@ func TestTheCorpusIsRunnable(t *testing.T) {
 func TestWhatWasNotHandedOverIsRefused(t *testing.T) {
 	s := liveScenario(t, "nats", "none", 300*time.Millisecond, time.Second)
 	for want, run := range map[string]func() (*Result, error){
-		`backend "nats": no real store`: func() (*Result, error) { return Run(t.Context(), subjects.Reference(), s) },
+		`backend "nats": no real store`: func() (*Result, error) { return Run(t.Context(), reference.Subject(), s) },
 		`"nats"; there are memory, file`: func() (*Result, error) {
-			return Run(t.Context(), subjects.Reference(), s, backend.Memory(), backend.File())
+			return Run(t.Context(), reference.Subject(), s, backend.Memory(), backend.File())
 		},
-		`for subject "reference", not for "natslock"`: func() (*Result, error) { return Run(t.Context(), subjects.NATSLock(), s) },
+		`for subject "reference", not for "natslock"`: func() (*Result, error) { return Run(t.Context(), models.NATSLock(), s) },
 		"no New function": func() (*Result, error) { return Run(t.Context(), subjects.Subject{Name: s.Subject}, s) },
 	} {
 		if _, err := run(); err == nil || !strings.Contains(err.Error(), want) {

@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // gatedTarget is a target whose connections take until they are let in, as in
@@ -36,7 +36,7 @@ func slotUnderTest(t *testing.T) (*slot, gatedTarget) {
 	g := gatedTarget{memory, make(chan struct{}, 8), make(chan struct{})}
 	s := Scenario{Backend: "memory", TTL: Duration(time.Second)}.WithDefaults()
 	l := &liveRun{target: g, started: time.Now(), choices: live.NewChoices(sim.NewRandom(1))}
-	l.run = newRun(s, subjects.Reference(), l.now)
+	l.run = newRun(s, reference.Subject(), l.now)
 	l.ctx, l.stop = context.WithCancelCause(t.Context())
 	slot := &slot{run: l, down: 1, faults: live.NewStoreFaults("c0", l.choices)}
 	slot.clock = live.NewClock(l.now, live.ClockConfig{Wall: sim.Epoch})

@@ -10,12 +10,15 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
 	slow.Simulation(t)
 	m := Matrix{
-		Subjects: []subjects.Subject{subjects.Reference(), subjects.NATSLock()}, Faults: []string{"none", "clock"},
+		Subjects: []subjects.Subject{reference.Subject(), models.NATSLock()}, Faults: []string{"none", "clock"},
 		First: firstSeed(t), Seeds: 20, Workers: 2,
 	}
 	runs := 0
@@ -29,7 +32,7 @@ func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
 		if s.Subject.Name != m.Subjects[i/2].Name || s.Faults != m.Faults[i%2] || s.Beyond {
 			t.Errorf("sweep %d is %s under %s, beyond %v", i, s.Subject.Name, s.Faults, s.Beyond)
 		}
-		if s.Subject.Name == subjects.ReferenceName {
+		if s.Subject.Name == reference.Name {
 			if len(s.Broken) > 0 {
 				t.Errorf("the reference under %s: %+v", s.Faults, s.Broken)
 			}
@@ -55,7 +58,7 @@ func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
 
 func TestFaultsBeyondThePromisesAreMarkedInAMatrix(t *testing.T) {
 	for _, words := range MatrixFaults() {
-		m := Matrix{Subjects: []subjects.Subject{subjects.Reference()}, Faults: []string{words}, First: 1, Seeds: 1}
+		m := Matrix{Subjects: []subjects.Subject{reference.Subject()}, Faults: []string{words}, First: 1, Seeds: 1}
 		sweeps, err := m.Run(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -127,7 +130,7 @@ func (m mute) Acquire(ctx context.Context, _ string, _ subjects.Options) (subjec
 
 func TestAViolationDoesNotHideThatASweepIsVacuous(t *testing.T) {
 	silent := subjects.Subject{
-		Name: "mute", Raw: true, Interruptible: true, Promises: subjects.Reference().Promises,
+		Name: "mute", Raw: true, Interruptible: true, Promises: reference.Subject().Promises,
 		New: func(env subjects.Env) (subjects.Locker, error) { return mute{env}, nil },
 	}
 	sweeps, err := Matrix{Subjects: []subjects.Subject{silent}, Faults: []string{"none"}, First: 1, Seeds: 2}.Run(t.Context())
@@ -141,7 +144,7 @@ func TestAViolationDoesNotHideThatASweepIsVacuous(t *testing.T) {
 
 func TestAnInterruptedMatrixIsAnError(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	m := Matrix{Subjects: []subjects.Subject{subjects.Reference()}, Faults: []string{"none"}, First: 1, Seeds: 1000}
+	m := Matrix{Subjects: []subjects.Subject{reference.Subject()}, Faults: []string{"none"}, First: 1, Seeds: 1000}
 	m.Progress = func(int) { cancel() }
 	if sweeps, err := m.Run(ctx); !errors.Is(err, context.Canceled) || sweeps != nil {
 		t.Errorf("%d sweeps, %v", len(sweeps), err)
@@ -159,7 +162,7 @@ func matrixRow(t *testing.T, subject subjects.Subject, seeds int, faults ...stri
 
 func TestMatrixProvokesTakeovers(t *testing.T) {
 	slow.Simulation(t)
-	for _, subject := range subjects.All() {
+	for _, subject := range registry.All() {
 		if subject.Mutant {
 			continue
 		}
@@ -170,7 +173,7 @@ func TestMatrixProvokesTakeovers(t *testing.T) {
 }
 
 func TestMatrixRunsKnownRaces(t *testing.T) {
-	row := matrixRow(t, subjects.LeaderElection(), 2, "clock", "network")
+	row := matrixRow(t, models.LeaderElection(), 2, "clock", "network")
 	if len(row[0].Broken) != 0 || len(row[1].Broken) != 1 || row[1].Broken[0].Race == "" {
 		t.Fatalf("clock breaks %d properties, network %d", len(row[0].Broken), len(row[1].Broken))
 	}
@@ -181,7 +184,7 @@ func TestMatrixRunsKnownRaces(t *testing.T) {
 
 // natslock reads no wall clock, but a pause lets its record expire.
 func TestMatrixMasksRaceWithoutFaults(t *testing.T) {
-	for _, s := range matrixRow(t, subjects.NATSLock(), 15, "clock-jump", "none", "pause") {
+	for _, s := range matrixRow(t, models.NATSLock(), 15, "clock-jump", "none", "pause") {
 		if len(s.Broken) != 1 || s.Broken[0].Masked != (s.Faults == "clock-jump") {
 			t.Errorf("%s: %+v", s.Faults, s.Broken)
 		}

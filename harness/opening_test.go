@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // adapted returns subject with a changed environment.
@@ -199,7 +200,7 @@ func TestOpeningTriesReleasedLock(t *testing.T) {
 }
 
 func TestOpeningHasReader(t *testing.T) {
-	s, err := sweepLive(t, subjects.Reference(), "none", 1)
+	s, err := sweepLive(t, reference.Subject(), "none", 1)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // partsOf runs a sweep in parts of so many seeds, and returns them in no particular order, after JSON.
@@ -43,8 +44,8 @@ func mergedOf(parts ...*Part) *Merged {
 
 func TestASweepInPartsHasTheSummaryOfTheWhole(t *testing.T) {
 	slow.Test(t)
-	for _, name := range []string{subjects.ReferenceName, "natslock"} {
-		subject, err := subjects.Find(name)
+	for _, name := range []string{reference.Name, "natslock"} {
+		subject, err := registry.Find(name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +65,7 @@ func TestASweepInPartsHasTheSummaryOfTheWhole(t *testing.T) {
 }
 
 func TestPartsOfDifferentLocksDiffer(t *testing.T) {
-	sw := Sweep{Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: 5, Seeds: 4}
+	sw := Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 5, Seeds: 4}
 	a, b := partsOf(t, sw, 4)[0], partsOf(t, sw, 4)[0]
 	if _, _, _, differs := a.Differs(b, sw.First); differs {
 		t.Error("two runs of the same seeds differ")

@@ -6,13 +6,15 @@ import (
 
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // A subject that can be made once and not again ends the run with its error; it
 // was swallowed once, and the run never came to its end.
 func TestASubjectThatCannotStartAgainEndsTheRun(t *testing.T) {
 	refused := errors.New("not twice")
-	subject, err := subjects.Find(subjects.ReferenceName)
+	subject, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}

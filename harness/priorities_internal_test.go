@@ -4,13 +4,13 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 func TestPrioritiesOfOneSeedMakeTheSameRun(t *testing.T) {
 	run := func(seed uint64) uint64 {
-		s := explored(subjects.ReferenceName, 2, ExploredHold, SmallMoves())
-		r, err := (&scratch{}).simulate(t.Context(), subjects.Reference(), s, newPriorities(seed, 2, 2, 50), logNothing)
+		s := explored(reference.Name, 2, ExploredHold, SmallMoves())
+		r, err := (&scratch{}).simulate(t.Context(), reference.Subject(), s, newPriorities(seed, 2, 2, 50), logNothing)
 		if err != nil {
 			t.Fatal(err)
 		}

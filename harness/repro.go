@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
 )
 
 // Repro is a known race that can be reproduced.
@@ -67,7 +68,7 @@ func natsGetPut() Repro {
 	}
 	return Repro{
 		Name:    "nats-get-put",
-		Subject: subjects.NATSLock(),
+		Subject: models.NATSLock(),
 		Cause:   causeOverwritten,
 		Summary: "natslock v0.1.1: two clients both Get no holder, and both Put themselves as the holder",
 		Sim:     sim, Live: live,

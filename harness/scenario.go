@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // ScenarioSchema names the format of a scenario file.
@@ -151,7 +152,7 @@ const (
 func (s Scenario) WithDefaults() Scenario {
 	s.Schema = ScenarioSchema
 	if s.Subject == "" {
-		s.Subject = subjects.ReferenceName
+		s.Subject = reference.Name
 	}
 	if s.Backend == "" {
 		s.Backend = BackendSim

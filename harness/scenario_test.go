@@ -14,12 +14,13 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // anyScenario draws a valid scenario.
 func anyScenario(t *rapid.T) Scenario {
-	all := subjects.All()
+	all := registry.All()
 	subject := all[rapid.IntRange(0, len(all)-1).Draw(t, "subject")]
 	ttl := time.Duration(rapid.Int64Range(30, 100_000).Draw(t, "ttl")) * time.Millisecond
 	between := func(name string, low, high time.Duration) Duration {
@@ -173,7 +174,7 @@ func TestWhatIsWrongWithAScenarioIsNamed(t *testing.T) {
 }
 
 func TestAFileThatIsNoScenarioIsRefused(t *testing.T) {
-	whole, err := draw(t, quick(t, subjects.ReferenceName, "all"), 3).Encode()
+	whole, err := draw(t, quick(t, reference.Name, "all"), 3).Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +209,7 @@ func TestAFileThatIsNoScenarioIsRefused(t *testing.T) {
 }
 
 func TestDrawingAPlanDependsOnTheSeedAlone(t *testing.T) {
-	b := scenario(t, subjects.ReferenceName, "all")
+	b := scenario(t, reference.Name, "all")
 	seen := map[string]bool{}
 	for seed := range uint64(100) {
 		a, c := draw(t, b, seed), draw(t, draw(t, b, seed+1), seed)
@@ -223,7 +224,7 @@ func TestDrawingAPlanDependsOnTheSeedAlone(t *testing.T) {
 	if len(seen) < 95 {
 		t.Errorf("100 seeds gave %d plans", len(seen))
 	}
-	if none := draw(t, scenario(t, subjects.ReferenceName, "none"), 1); none.Plan != nil {
+	if none := draw(t, scenario(t, reference.Name, "none"), 1); none.Plan != nil {
 		t.Errorf("without kinds there is a plan: %v", none.Plan)
 	}
 }
@@ -263,7 +264,7 @@ func TestExtremeScenariosRunToTheirEnd(t *testing.T) {
 			change(&s)
 			s.Kinds, _ = fault.ParseKinds("clock-offset,crash")
 			s.Duration = max(s.Duration, s.TTL/100)
-			s, err := s.Draw(subjects.Reference(), 1, 0)
+			s, err := s.Draw(reference.Subject(), 1, 0)
 			if err != nil {
 				t.Skip(err)
 			}
@@ -275,7 +276,7 @@ func TestExtremeScenariosRunToTheirEnd(t *testing.T) {
 }
 
 func TestARunThatIsInterruptedSaysSo(t *testing.T) {
-	s := quick(t, subjects.ReferenceName, "none")
+	s := quick(t, reference.Name, "none")
 	s.Duration = Duration(longest)
 	ctx, cancel := contextThatEndsAfter(t, 20)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // ErrSetup is wrapped by the error of a run or sweep whose adapter or settings do not fit the lock, for
@@ -29,7 +30,7 @@ func checkSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 	if r.Interrupted || r.Stuck != "" || s.Moves != nil {
 		return nil
 	}
-	if _, err := subjects.Find(s.Subject); err == nil {
+	if _, err := registry.Find(s.Subject); err == nil {
 		return nil // a built-in subject has no adapter
 	}
 	var unsafe []string

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // failing is a failing run of a subject.
@@ -79,7 +79,7 @@ func TestAShrunkRunFailsInTheSameWayAndIsSmaller(t *testing.T) {
 }
 
 func TestWhatDoesNotFailIsNotShrunk(t *testing.T) {
-	r := simulated(t, draw(t, quick(t, subjects.ReferenceName, "none"), 1))
+	r := simulated(t, draw(t, quick(t, reference.Name, "none"), 1))
 	small, err := Shrink(t.Context(), lockOf(t, r.Scenario), r)
 	if err != nil || small != r {
 		t.Errorf("%v, another result: %v", err, small != r)

@@ -8,13 +8,15 @@ import (
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // spinAfter is the reference until so many acquires were asked for, in all; from
 // then on it computes until over is closed.
 func spinAfter(t *testing.T, acquires int, over <-chan struct{}) subjects.Subject {
 	t.Helper()
-	subject, err := subjects.Find(subjects.ReferenceName)
+	subject, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +61,7 @@ func TestASubjectThatSpinsIsAFinding(t *testing.T) {
 	over := make(chan struct{})
 	t.Cleanup(func() { close(over) })
 	subject := spinAfter(t, 12, over)
-	base := quick(t, subjects.ReferenceName, "none")
+	base := quick(t, reference.Name, "none")
 	base.Clients = 2
 	s := sweep(t, Sweep{Base: base, First: 1, Seeds: 12, Subject: subject, stuckAfter: 100 * time.Millisecond})
 	if s.Failed == 0 || s.Failed > stuckAtMost || len(s.Failures) != s.Failed || s.Seeds <= s.Failed {
@@ -82,7 +84,7 @@ func TestASubjectThatSpinsIsAFinding(t *testing.T) {
 func TestASweepInPartsEndsWhenSubjectsGetStuck(t *testing.T) {
 	over := make(chan struct{})
 	t.Cleanup(func() { close(over) })
-	base := quick(t, subjects.ReferenceName, "none")
+	base := quick(t, reference.Name, "none")
 	base.Clients = 2
 	sw := Sweep{Base: base, First: 1, Seeds: 12, Subject: spinAfter(t, 0, over), stuckAfter: 100 * time.Millisecond}
 	p, err := sw.Part(t.Context(), 0, 12)

@@ -17,11 +17,13 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 func TestTheReferencePassesAllFaults(t *testing.T) {
 	first := firstSeed(t)
-	s := sweep(t, Sweep{Subject: subjects.Reference(), Base: scenario(t, subjects.ReferenceName, "all"), First: first, Seeds: max(enoughSeeds, many(800, 25)), Workers: 2})
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: scenario(t, reference.Name, "all"), First: first, Seeds: max(enoughSeeds, many(800, 25)), Workers: 2})
 	if s.Verdict != linearizability.OK {
 		for _, p := range s.Properties {
 			t.Logf("%s: %s: %s", p.Name, p.Verdict, p.Detail)
@@ -73,7 +75,7 @@ func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (aft
 func TestEveryBrokenLockIsCaughtByTheChecker(t *testing.T) {
 	slow.Simulation(t)
 	first := firstSeed(t)
-	for _, subject := range subjects.All() {
+	for _, subject := range registry.All() {
 		if subject.Breaks == "" {
 			continue
 		}
@@ -97,7 +99,7 @@ func TestEveryBrokenLockIsCaughtByTheChecker(t *testing.T) {
 func TestClocksBeyondTheAssumptionBreakBeliefsAndFencingHolds(t *testing.T) {
 	first := firstSeed(t)
 	s := sweep(t, Sweep{
-		Base: scenario(t, subjects.ReferenceName, "clock-rate"), First: first, Seeds: max(20, many(60, 50)), ClockRatePPM: 50_000, Workers: 2,
+		Base: scenario(t, reference.Name, "clock-rate"), First: first, Seeds: max(20, many(60, 50)), ClockRatePPM: 50_000, Workers: 2,
 	})
 	if p := s.property(t, linearizability.MutualExclusion); p.Verdict != linearizability.Violation {
 		t.Errorf("clocks that are wrong by 5%%: mutual-exclusion is %s: %s", p.Verdict, p.Detail)
@@ -121,7 +123,7 @@ func TestAStoreThatForgetsIsSaidToHaveBrokenItsContract(t *testing.T) {
 	if os.Getenv(longVariable) == "" {
 		first += 40
 	}
-	s := sweep(t, Sweep{Subject: subjects.Reference(), Base: scenario(t, subjects.ReferenceName, "lost-write"), First: first, Seeds: max(20, many(60, 10)), Workers: 2})
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: scenario(t, reference.Name, "lost-write"), First: first, Seeds: max(20, many(60, 10)), Workers: 2})
 	if s.Verdict != linearizability.Violation || len(s.Failures) == 0 {
 		t.Fatalf("the verdict is %s: a store that forgets writes breaks any lock", s.Verdict)
 	}
@@ -130,7 +132,7 @@ func TestAStoreThatForgetsIsSaidToHaveBrokenItsContract(t *testing.T) {
 			t.Errorf("seed %d accuses the lock, not the store", f.Scenario.Seed)
 		}
 	}
-	honest := sweep(t, Sweep{Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: first, Seeds: 10})
+	honest := sweep(t, Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: first, Seeds: 10})
 	if honest.Sample.Verdict.StoreContractBroken {
 		t.Error("the kinds of all do not break the store's contract, and it is said that they did")
 	}
@@ -138,7 +140,7 @@ func TestAStoreThatForgetsIsSaidToHaveBrokenItsContract(t *testing.T) {
 
 func TestASweepIsTheSameWhateverItsWorkers(t *testing.T) {
 	first := firstSeed(t)
-	for _, subject := range []string{subjects.ReferenceName, "natslock"} {
+	for _, subject := range []string{reference.Name, "natslock"} {
 		var sums []*Summary
 		// More workers than seeds: some find nothing left to do.
 		for _, workers := range []int{1, 2, 7, 50} {
@@ -178,7 +180,7 @@ func TestASweepThatIsInterruptedTellsWhatWasDone(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(t.Context())
 			var once sync.Once
 			s, err := Sweep{
-				Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: 1, Seeds: 1 << 30, Workers: workers,
+				Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Seeds: 1 << 30, Workers: workers,
 				Progress: func(done, _ int) {
 					if done >= 5 {
 						once.Do(func() { cancel(cause) })
@@ -205,7 +207,7 @@ func TestASweepThatIsInterruptedTellsWhatWasDone(t *testing.T) {
 func TestASweepThatIsInterruptedAtOnceIsUnknown(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	s, err := Sweep{Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: 1, Seeds: 10, Workers: 3}.Run(ctx)
+	s, err := Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Seeds: 10, Workers: 3}.Run(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,7 +233,7 @@ func TestASweepStopsAfterEnoughFailures(t *testing.T) {
 }
 
 func TestASweepWithAFixedPlanKeepsIt(t *testing.T) {
-	b := draw(t, quick(t, subjects.ReferenceName, "partition,crash"), 7)
+	b := draw(t, quick(t, reference.Name, "partition,crash"), 7)
 	s := sweep(t, Sweep{Base: b, First: 100, Seeds: 3, FixedPlan: true})
 	if diff := cmp.Diff(b.Plan, s.Sample.Scenario.Plan); diff != "" {
 		t.Errorf("the plan changed:\n%s", diff)
@@ -242,7 +244,7 @@ func TestASweepWithAFixedPlanKeepsIt(t *testing.T) {
 }
 
 func TestASweepRefusesWhatCannotRun(t *testing.T) {
-	b := quick(t, subjects.ReferenceName, "all")
+	b := quick(t, reference.Name, "all")
 	b.Clients = 0
 	for name, s := range map[string]Sweep{
 		"clients":     {Base: b, Seeds: 10, Workers: 2},

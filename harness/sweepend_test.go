@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // judged is a run of that seed with that verdict on lock-linearizability.
@@ -67,7 +67,7 @@ func TestTheNextSeedIsTheFirstThatWasNotRun(t *testing.T) {
 
 func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	s, err := Sweep{Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: 1, Seeds: 1000, Progress: func(done, _ int) {
+	s, err := Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Seeds: 1000, Progress: func(done, _ int) {
 		if done == enoughSeeds+1 {
 			cancel()
 		}
@@ -80,9 +80,9 @@ func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
 	}
 	ctx, cancel = contextThatEndsAfter(t, 3)
 	defer cancel()
-	long := scenario(t, subjects.ReferenceName, "all")
+	long := scenario(t, reference.Name, "all")
 	long.Duration = Duration(10 * time.Hour)
-	r, err := Run(ctx, subjects.Reference(), draw(t, long, 1))
+	r, err := Run(ctx, reference.Subject(), draw(t, long, 1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
 func TestWorkersThatWaitForEachOtherAreNotCountedTwice(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	began := time.Now()
-	s := sweep(t, Sweep{Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: 1, Seeds: many(100, 1), Workers: 4})
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Seeds: many(100, 1), Workers: 4})
 	passed := time.Since(began)
 	if s.Counters.Wall > passed || s.Counters.Wall <= 0 {
 		t.Errorf("it took %s, and %s are said to have passed", passed, s.Counters.Wall)
@@ -116,7 +116,7 @@ func TestWorkersThatWaitForEachOtherAreNotCountedTwice(t *testing.T) {
 func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
 	var turns []Scenario
 	for _, words := range []string{"all", "clock", "none"} {
-		turns = append(turns, quick(t, subjects.ReferenceName, words))
+		turns = append(turns, quick(t, reference.Name, words))
 	}
 	for _, workers := range []int{1, 4} {
 		asked := 0
@@ -133,7 +133,7 @@ func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
 			t.Errorf("nine seeds: %016x %s; until time was over: %016x %s", again.HashOfHashes, again.Verdict, s.HashOfHashes, s.Verdict)
 		}
 	}
-	sw := Sweep{Subject: subjects.Reference(), Base: turns[0], Turns: turns, First: 10}
+	sw := Sweep{Subject: reference.Subject(), Base: turns[0], Turns: turns, First: 10}
 	for n, words := range []string{"all", "clock", "none", "all"} {
 		s, err := sw.draw(n)
 		want, _ := fault.ParseKinds(words)
@@ -144,7 +144,7 @@ func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
 }
 
 func TestABudgetThatIsTooSmallRunsOneRound(t *testing.T) {
-	s := sweep(t, Sweep{Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: 1, Budget: time.Nanosecond, Workers: 2})
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Budget: time.Nanosecond, Workers: 2})
 	if s.Seeds < 1 || s.Seeds > 2 || s.Interrupted || s.Verdict != linearizability.OK {
 		t.Errorf("%d seeds, interrupted %v, verdict %s", s.Seeds, s.Interrupted, s.Verdict)
 	}
@@ -152,7 +152,7 @@ func TestABudgetThatIsTooSmallRunsOneRound(t *testing.T) {
 
 func TestABudgetThatIsInterruptedSaysSo(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	s, err := Sweep{Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: 1, Budget: time.Hour, Progress: func(done, _ int) {
+	s, err := Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Budget: time.Hour, Progress: func(done, _ int) {
 		if done == 5 {
 			cancel()
 		}
@@ -163,22 +163,22 @@ func TestABudgetThatIsInterruptedSaysSo(t *testing.T) {
 }
 
 func TestASweepRefusesBeforeItWorks(t *testing.T) {
-	many := scenario(t, subjects.ReferenceName, "all")
+	many := scenario(t, reference.Name, "all")
 	many.Clients, many.Duration = 1_000_000, Duration(720*time.Hour)
 	many.Plan = nil
 	for name, c := range map[string]struct {
 		sw   Sweep
 		want string
 	}{
-		"more clients than there may be": {Sweep{Subject: subjects.Reference(), Base: many, First: 1, Seeds: 1}, "clients 1000000"},
-		"seeds beyond the last one":      {Sweep{Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: math.MaxUint64 - 3, Seeds: 5}, "largest seed"},
-		"no seeds":                       {Sweep{Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: 1}, "seeds 0"},
+		"more clients than there may be": {Sweep{Subject: reference.Subject(), Base: many, First: 1, Seeds: 1}, "clients 1000000"},
+		"seeds beyond the last one":      {Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: math.MaxUint64 - 3, Seeds: 5}, "largest seed"},
+		"no seeds":                       {Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1}, "seeds 0"},
 	} {
 		if _, err := c.sw.Run(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	last := Sweep{Subject: subjects.Reference(), Base: quick(t, subjects.ReferenceName, "all"), First: math.MaxUint64 - 1, Seeds: 2}
+	last := Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: math.MaxUint64 - 1, Seeds: 2}
 	if s := sweep(t, last); s.Seeds != 2 {
 		t.Errorf("the last two seeds: %d were run", s.Seeds)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 func TestTheRecorderStandsInOrderOfTime(t *testing.T) {
@@ -217,7 +218,7 @@ func TestASubjectThatFailsIsAnErrorAndNoHang(t *testing.T) {
 		}, sim.ErrStuck},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := quick(t, subjects.ReferenceName, "none")
+			s := quick(t, reference.Name, "none")
 			s.Clients = 2
 			_, err := experiment(s, subjects.Subject{Name: name, New: c.make},
 				sim.Config{Chooser: sim.NewRandom(1), StuckAfter: 50 * time.Millisecond})
@@ -230,7 +231,7 @@ func TestASubjectThatFailsIsAnErrorAndNoHang(t *testing.T) {
 
 func TestAnAcquireThatIsRefusedIsRecordedAsWhatItWas(t *testing.T) {
 	refusal := errors.New("who knows")
-	s := quick(t, subjects.ReferenceName, "none")
+	s := quick(t, reference.Name, "none")
 	s.Clients = 1
 	r, err := experiment(s, subjects.Subject{New: func(e subjects.Env) (subjects.Locker, error) {
 		return scripted(func(ctx context.Context) (subjects.Lease, error) {

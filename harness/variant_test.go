@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // TestEverySeedNamesItsWorld: the world of a seed is written into its scenario,
@@ -24,12 +24,12 @@ func TestEverySeedNamesItsWorld(t *testing.T) {
 		}
 	}
 	for seed := range uint64(seeds) {
-		s := draw(t, scenario(t, subjects.ReferenceName, "none"), seed)
+		s := draw(t, scenario(t, reference.Name, "none"), seed)
 		v := s.World
 		if v == nil {
 			t.Fatalf("seed %d names no world", seed)
 		}
-		if again := draw(t, scenario(t, subjects.ReferenceName, "none"), seed); *again.World != *v {
+		if again := draw(t, scenario(t, reference.Name, "none"), seed); *again.World != *v {
 			t.Fatalf("seed %d: %+v and %+v", seed, *v, *again.World)
 		}
 		if err := s.Validate(); err != nil {
@@ -57,7 +57,7 @@ func TestEverySeedNamesItsWorld(t *testing.T) {
 }
 
 func TestAWorldThatIsNamedIsKept(t *testing.T) {
-	s := quick(t, subjects.ReferenceName, "all")
+	s := quick(t, reference.Name, "all")
 	s.World = &Variant{Watch: true, WatchLag: Duration(time.Second)}
 	for _, f := range []bool{false, true} {
 		sw := sweep(t, Sweep{Base: s, First: 1, Seeds: 3, FixedPlan: f})
@@ -66,7 +66,7 @@ func TestAWorldThatIsNamedIsKept(t *testing.T) {
 		}
 	}
 	// A scenario without one, as a person writes it, has that of its seed.
-	whole := draw(t, quick(t, subjects.ReferenceName, "all"), 3)
+	whole := draw(t, quick(t, reference.Name, "all"), 3)
 	short := whole
 	short.World = nil
 	a, b := simulated(t, whole), simulated(t, short)
@@ -88,7 +88,7 @@ func TestWorldsThatCannotBeAreRefused(t *testing.T) {
 		"preempt_every -1":                       func(s *Scenario) { s.World.PreemptEvery = -1 },
 		"may hold a mutex while it reads the cl": func(s *Scenario) { s.Subject, s.World.PreemptEvery = "natslock", 5 },
 	} {
-		s := scenario(t, subjects.ReferenceName, "none")
+		s := scenario(t, reference.Name, "none")
 		s.World = &Variant{Watch: true}
 		change(&s)
 		if err := s.ValidateFor(lockOf(t, s)); err == nil || !strings.Contains(err.Error(), want) {
@@ -107,7 +107,7 @@ func TestTheWorldReachesTheSimulator(t *testing.T) {
 }
 
 func TestAWorldIsMadePlainer(t *testing.T) {
-	s := scenario(t, subjects.ReferenceName, "none")
+	s := scenario(t, reference.Name, "none")
 	s.World = &Variant{Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2, PreemptEvery: 3}
 	before := *s.World
 	var best Variant
@@ -128,7 +128,7 @@ func TestAWorldIsMadePlainer(t *testing.T) {
 
 // TestAnAimedPauseExcusesWhoWasPausedWhenItStruck: the plan does not say when.
 func TestAnAimedPauseExcusesWhoWasPausedWhenItStruck(t *testing.T) {
-	s := quick(t, subjects.ReferenceName, "none")
+	s := quick(t, reference.Name, "none")
 	s.World = &Variant{}
 	s.Plan = fault.Plan{{Kind: fault.AimedPause, Target: 1, Start: 5 * time.Second, Duration: 12 * time.Second,
 		Aim: fault.Aim{Moment: fault.Before, Nth: 3}}}
@@ -155,7 +155,7 @@ func TestAnOperatorsEditIsPartOfTheHistory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, subject := range []string{subjects.ReferenceName, "natslock"} {
+		for _, subject := range []string{reference.Name, "natslock"} {
 			s := quick(t, subject, "none")
 			s.Seed, s.Plan = 3, fault.Plan{f}
 			r := simulated(t, s)

@@ -12,6 +12,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // What the workload can do, it does.
@@ -20,7 +22,7 @@ func TestTheWorkloadUsesTheWholeInterface(t *testing.T) {
 	ops := map[linearizability.Op]int{}
 	requests := map[linearizability.Op]int{}
 	tasks, several := 0, 0
-	s := scenario(t, subjects.ReferenceName, "all")
+	s := scenario(t, reference.Name, "all")
 	s.Locks = 3
 	for seed := first; seed < first+uint64(many(20, 10)); seed++ {
 		asking, holding := map[int]map[int]bool{}, map[int]int{}
@@ -107,7 +109,7 @@ func TestTheTableOfChancesIsWhole(t *testing.T) {
 
 // Files from before a probability was known leave out what it stands for.
 func TestAnOldScenarioDoesWhatItDid(t *testing.T) {
-	b, err := draw(t, scenario(t, subjects.ReferenceName, "all"), 7).Encode()
+	b, err := draw(t, scenario(t, reference.Name, "all"), 7).Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +142,7 @@ func TestAnOldScenarioDoesWhatItDid(t *testing.T) {
 // The settings of clients differ in some seeds, are part of the file, and bounded by
 // the scenario's own.
 func TestClientsHaveSettingsOfTheirOwn(t *testing.T) {
-	base := scenario(t, subjects.ReferenceName, "none")
+	base := scenario(t, reference.Name, "none")
 	same, differ := 0, 0
 	for seed := uint64(1); seed <= 40; seed++ {
 		s := draw(t, base, seed)
@@ -217,7 +219,7 @@ func (s ownTTL) Get(ctx context.Context, key string) (lock.Record, error) {
 // A contender that does not read how long the holder's lease is, is caught where
 // leases differ, and nowhere else.
 func TestAContenderWithItsOwnTTLIsCaught(t *testing.T) {
-	subject, err := subjects.Find(subjects.ReferenceName)
+	subject, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,7 +228,7 @@ func TestAContenderWithItsOwnTTLIsCaught(t *testing.T) {
 		env.Store = ownTTL{env.Store, env.Settings.TTL}
 		return make(env)
 	}
-	base := scenario(t, subjects.ReferenceName, "none")
+	base := scenario(t, reference.Name, "none")
 	for spread, want := range map[uint64]linearizability.Status{0: linearizability.OK, 1000: linearizability.Violation} {
 		base.Workload.Spread = spread
 		s := sweep(t, Sweep{Base: base, First: firstSeed(t), Seeds: many(30, 10), Subject: subject, StopAfter: 1})

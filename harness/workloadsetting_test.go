@@ -4,11 +4,11 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 func TestEveryFieldOfTheWorkloadCanBeSet(t *testing.T) {
-	zero := Scenario{Subject: subjects.ReferenceName}.WithDefaults().Workload
+	zero := Scenario{Subject: reference.Name}.WithDefaults().Workload
 	seen := map[string]string{}
 	for _, s := range WorkloadSettings() {
 		value := "17.3%"
@@ -69,7 +69,7 @@ func TestWorkloadSettingBareZero(t *testing.T) {
 		if s.Kind() == "duration" {
 			continue
 		}
-		w := Scenario{Subject: subjects.ReferenceName}.WithDefaults().Workload
+		w := Scenario{Subject: reference.Name}.WithDefaults().Workload
 		if err := s.Set(&w, "0"); err != nil || s.Text(&w) != "0%" {
 			t.Errorf("%s: 0 gives %s, %v", s.Name, s.Text(&w), err)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // briefly makes a live run of about a second.
@@ -22,7 +23,7 @@ func briefly(s *harness.Scenario) {
 
 func TestTheReferencePassesOnARealStore(t *testing.T) {
 	slow.Test(t)
-	locktest.Run(t, subjects.Reference(), locktest.On(backend.Memory()), locktest.Scenario(func(s *harness.Scenario) {
+	locktest.Run(t, reference.Subject(), locktest.On(backend.Memory()), locktest.Scenario(func(s *harness.Scenario) {
 		briefly(s)
 		s.Duration *= 4 // for a lease to run out
 	}))

@@ -14,7 +14,8 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // childVariable makes a process of this test binary run a test that is to fail.
@@ -22,7 +23,7 @@ const childVariable = "LOCKPROOF_LOCKTEST_CHILD"
 
 func TestTheReferencePasses(t *testing.T) {
 	slow.Simulation(t)
-	locktest.Run(t, subjects.Reference(), locktest.Seeds(40))
+	locktest.Run(t, reference.Subject(), locktest.Seeds(40))
 }
 
 func TestAStoreIsTried(t *testing.T) {
@@ -39,22 +40,22 @@ func TestChild(t *testing.T) {
 	case "":
 		t.Skip("is run by other tests")
 	case "broken":
-		locktest.Run(t, subjects.NATSLock(), locktest.Faults("none", "network"))
+		locktest.Run(t, models.NATSLock(), locktest.Faults("none", "network"))
 	case "vacuous":
 		// A client alone that crashes never, and abandons next to nothing, takes over from nobody.
-		locktest.Run(t, subjects.Reference(), locktest.Seeds(60), locktest.Faults("none"), locktest.Scenario(func(s *harness.Scenario) {
+		locktest.Run(t, reference.Subject(), locktest.Seeds(60), locktest.Faults("none"), locktest.Scenario(func(s *harness.Scenario) {
 			s.Clients, s.Duration = 1, harness.Duration(2*time.Second)
 			*s = s.WithDefaults()
 			s.Workload.Abandon, s.Workload.Die = 1, 0
 		}))
 	case "unchecked":
-		locktest.Run(t, subjects.Reference(), locktest.Seeds(1), locktest.Faults("none"), locktest.Scenario(func(s *harness.Scenario) {
+		locktest.Run(t, reference.Subject(), locktest.Seeds(1), locktest.Faults("none"), locktest.Scenario(func(s *harness.Scenario) {
 			*s = s.WithDefaults()
 			s.Workload.Abandon = 0
 		}))
 		t.Fail() // to show the log
 	case "word":
-		locktest.Run(t, subjects.Reference(), locktest.Faults("clocks"))
+		locktest.Run(t, reference.Subject(), locktest.Faults("clocks"))
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	lin "github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 func swept(subject subjects.Subject, faults string, properties ...lin.Property) harness.MatrixSweep {
@@ -36,20 +38,20 @@ func matrix() *Matrix {
 		return lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: v, Evidence: lin.Evidence{Checked: 900}}
 	}
 	unfenced := lin.Property{Name: lin.ProtectedEffectUnfenced, Class: lin.Safety, Verdict: lin.Violation, Informational: true}
-	vacuous, beyond := swept(subjects.Reference(), "clock", safe(lin.OK)), swept(subjects.Reference(), "lost-write", safe(lin.Violation))
+	vacuous, beyond := swept(reference.Subject(), "clock", safe(lin.OK)), swept(reference.Subject(), "lost-write", safe(lin.Violation))
 	vacuous.Vacuous, beyond.Beyond = "nothing happened", true
-	alsoBeyond := swept(subjects.NATSLock(), "lost-write", safe(lin.Unknown))
+	alsoBeyond := swept(models.NATSLock(), "lost-write", safe(lin.Unknown))
 	alsoBeyond.Beyond = true
 	return NewMatrix(1, "results", []harness.MatrixSweep{
-		swept(subjects.Reference(), "none", safe(lin.OK), unfenced), vacuous, beyond,
-		swept(subjects.NATSLock(), "none", safe(lin.Violation)), swept(subjects.NATSLock(), "clock", safe(lin.NotApplicable)), alsoBeyond,
+		swept(reference.Subject(), "none", safe(lin.OK), unfenced), vacuous, beyond,
+		swept(models.NATSLock(), "none", safe(lin.Violation)), swept(models.NATSLock(), "clock", safe(lin.NotApplicable)), alsoBeyond,
 	})
 }
 
 func TestMatrixHoldsRowsToOneStandard(t *testing.T) {
 	overlap := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.Violation, Informational: true}
 	tokens := lin.Property{Name: lin.TokenOrder, Class: lin.Safety, Verdict: lin.OK}
-	text := NewMatrix(1, "results", []harness.MatrixSweep{swept(subjects.EtcdMutex(), "none", overlap, tokens)}).Markdown()
+	text := NewMatrix(1, "results", []harness.MatrixSweep{swept(models.EtcdMutex(), "none", overlap, tokens)}).Markdown()
 	exclusion, rest, _ := strings.Cut(text, "## Other safety promises")
 	if ok := "| etcd-mutex | ok"; strings.Contains(exclusion, ok) || !strings.Contains(rest, ok) {
 		t.Error(text)
@@ -58,7 +60,7 @@ func TestMatrixHoldsRowsToOneStandard(t *testing.T) {
 
 func TestMatrixShowsMaskedCellsAndKnownRaces(t *testing.T) {
 	overlap := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.Violation}
-	masked, known := swept(subjects.NATSLock(), "clock", overlap), swept(subjects.NATSLock(), "network", overlap)
+	masked, known := swept(models.NATSLock(), "clock", overlap), swept(models.NATSLock(), "network", overlap)
 	masked.Broken[0].Masked = true
 	known.Properties[0].Verdict, known.Broken[0] = lin.OK, harness.MatrixFailure{Broken: harness.Broken{Property: overlap}, Race: "rare"}
 	m := NewMatrix(1, "results", []harness.MatrixSweep{masked, known})
@@ -88,7 +90,7 @@ func TestAMatrixTellsVerdictsApart(t *testing.T) {
 	if strings.Contains(text, lin.ProtectedEffectUnfenced) {
 		t.Error("what is for information counts as broken")
 	}
-	if v := m.Verdict(subjects.ReferenceName, lin.Safety); v != lin.Unknown {
+	if v := m.Verdict(reference.Name, lin.Safety); v != lin.Unknown {
 		t.Errorf("the reference is %s", v)
 	}
 	if diff := cmp.Diff([]string{"none"}, m.BrokenBy("natslock", lin.Safety)); diff != "" {
@@ -107,7 +109,7 @@ func TestTheSafetyMatrixIsThatOfItsJSON(t *testing.T) {
 	}
 	golden(t, "../../results/safety-matrix.md", []byte(m.Markdown()))
 	golden(t, "../../results/safety-matrix.html", matrixPageOf(t, &m))
-	if v := m.Verdict(subjects.ReferenceName, ""); v != lin.OK {
+	if v := m.Verdict(reference.Name, ""); v != lin.OK {
 		t.Errorf("the reference is %s", v)
 	}
 	readme, err := os.ReadFile("../README.md")

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
 )
 
 func matrixPageOf(t *testing.T, m *Matrix) []byte {
@@ -97,7 +97,7 @@ func TestTheScenariosOfAnOlderMatrixAreRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err := harness.DecodeScenario(text); err != nil || s.Subject != subjects.NATSLock().Name || s.Clients != 2 {
+	if s, err := harness.DecodeScenario(text); err != nil || s.Subject != models.NATSLock().Name || s.Clients != 2 {
 		t.Errorf("%s with %d clients, %v", s.Subject, s.Clients, err)
 	}
 }

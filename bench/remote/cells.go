@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // handOffs are what the grants of all agents come to.
@@ -126,7 +126,7 @@ func (r *run) handOffCell(h *handOffs) bench.Cell {
 func (r *run) failoverCell(f *failovers) bench.Cell {
 	c := r.cell("failover", bench.Label{Key: "failure", Value: string(bench.Crash)})
 	r.addSpans(&c, "failover", f.took)
-	if r.Candidate.Name == subjects.ReferenceName {
+	if r.Candidate.Name == reference.Name {
 		late := make([]Span, len(f.took))
 		for i, s := range f.took {
 			lease := r.Candidate.Lease() - f.phases[i]

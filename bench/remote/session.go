@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // rollCall is a lock that the coordinator holds while agents connect: who gets it is on another store.
@@ -67,7 +68,7 @@ func (s *session) prepare(ctx context.Context, o order) (err error) {
 	if err := o.Spec.check(); err != nil {
 		return err
 	}
-	subject, err := subjects.Find(o.Spec.Lock)
+	subject, err := registry.Find(o.Spec.Lock)
 	if err != nil {
 		return err
 	}

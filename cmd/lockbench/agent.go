@@ -18,7 +18,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed/fleet"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
@@ -89,7 +89,7 @@ func buildOf(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	base := harness.Scenario{Subject: subjects.ReferenceName, Backend: harness.BackendSim, Kinds: fault.Kinds(), Duration: harness.Duration(10 * time.Second)}
-	b, err := fleet.BuildOf(ctx, harness.Sweep{Subject: subjects.Reference(), Base: base.WithDefaults(), First: 1, Seeds: 8}, id.Source, id.Binary)
+	base := harness.Scenario{Subject: reference.Name, Backend: harness.BackendSim, Kinds: fault.Kinds(), Duration: harness.Duration(10 * time.Second)}
+	b, err := fleet.BuildOf(ctx, harness.Sweep{Subject: reference.Subject(), Base: base.WithDefaults(), First: 1, Seeds: 8}, id.Source, id.Binary)
 	return b.String(), err
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed"
 )
 
@@ -27,7 +29,7 @@ type lockFlags struct {
 }
 
 func (f *lockFlags) register(fl *pflag.FlagSet, ttl time.Duration) {
-	fl.StringVar(&f.name, "lock", subjects.ReferenceName, "lock to measure (locksim list)")
+	fl.StringVar(&f.name, "lock", reference.Name, "lock to measure (locksim list)")
 	fl.StringVar(&f.backend, "backend", "nats", "store to measure on (locksim list)")
 	fl.DurationVar(&f.ttl, "ttl", ttl, "lease length")
 	fl.DurationVar(&f.renew, "renew", 0, "renewal interval (default ttl/3)")
@@ -44,11 +46,11 @@ func (f *lockFlags) check(cmd *cobra.Command) error {
 	if _, err := testbed.Find(f.backend); err != nil {
 		return err
 	}
-	if _, err := subjects.Find(f.name); err != nil {
+	if _, err := registry.Find(f.name); err != nil {
 		return err
 	}
 	f.published = f.name == "natslock" && f.publishes && !cmd.Flags().Changed("ttl") && !cmd.Flags().Changed("renew")
-	if f.name != subjects.ReferenceName {
+	if f.name != reference.Name {
 		return nil
 	}
 	// The lock itself knows which settings it can be run with.

@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/remote"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // machinesFlags are the flags of lockbench machines, as given.
@@ -95,7 +95,7 @@ func (f *machinesFlags) config(cmd *cobra.Command) (remote.Config, error) {
 	if err := c.Validate(); err != nil {
 		return c, err
 	}
-	subject, err := subjects.Find(f.lock.name)
+	subject, err := registry.Find(f.lock.name)
 	if err != nil {
 		return c, err
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // oneOf completes names in a shell, and no files.
@@ -21,7 +21,7 @@ func oneOf(names []string) cobra.CompletionFunc {
 // for flags that do not exist.
 func completeRun(cmd *cobra.Command) {
 	var locks []string
-	for _, s := range subjects.All() {
+	for _, s := range registry.All() {
 		locks = append(locks, s.Name)
 	}
 	_ = cmd.RegisterFlagCompletionFunc("subject", oneOf(locks))

@@ -18,6 +18,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 type exploreFlags struct {
@@ -47,7 +49,7 @@ func exploreCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.subjects, "subject", []string{subjects.ReferenceName}, "locks, separated by commas (locksim list)")
+	fl.StringSliceVar(&f.subjects, "subject", []string{reference.Name}, "locks, separated by commas (locksim list)")
 	fl.IntVar(&f.clients, "clients", 2, "number of clients")
 	fl.IntVar(&f.moves.Ops, "ops", f.moves.Ops, "calls of each client: acquire, release, acquire and so on")
 	fl.IntVar(&f.moves.Tries, "tries", f.moves.Tries, "most acquires in a schedule that do not wait")
@@ -89,7 +91,7 @@ func (f *exploreFlags) run(cmd *cobra.Command) error {
 	}
 	var locks []subjects.Subject
 	for _, name := range f.subjects {
-		s, err := subjects.Find(name)
+		s, err := registry.Find(name)
 		if err != nil {
 			return err
 		}

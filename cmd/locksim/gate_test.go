@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 const gateFile = ".lockproof/gate.json"
@@ -117,8 +118,8 @@ func TestWhatFailedIsForgottenOnceItPasses(t *testing.T) {
 	inGateFolder(t)
 	s, _ := runGate(t, exitOK, "--seeds", "1")
 	// As if an earlier version of the lock had failed with this seed.
-	base := harness.Scenario{Subject: subjects.ReferenceName, Backend: harness.BackendSim, Duration: harness.Duration(30e9)}.WithDefaults()
-	mended, err := base.Draw(subjects.Reference(), 77, 0)
+	base := harness.Scenario{Subject: reference.Name, Backend: harness.BackendSim, Duration: harness.Duration(30e9)}.WithDefaults()
+	mended, err := base.Draw(reference.Subject(), 77, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +216,7 @@ func TestAnInterruptedGateKeepsItsSeeds(t *testing.T) {
 	inGateFolder(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	subject := subjects.Reference()
+	subject := reference.Subject()
 	began, newLock := 0, subject.New
 	subject.New = func(e subjects.Env) (subjects.Locker, error) {
 		if began++; began == 60 {
@@ -241,7 +242,7 @@ func TestAnInterruptedGateKeepsItsSeeds(t *testing.T) {
 func TestAGateThatFindsNoKnownRaceSaysSo(t *testing.T) {
 	slow.Test(t)
 	blind := harness.Repros()[0]
-	blind.Subject, blind.Sim.Subject = subjects.Reference(), subjects.ReferenceName
+	blind.Subject, blind.Sim.Subject = reference.Subject(), reference.Name
 	blind.Sim.Duration = harness.Duration(1e9)
 	err := findAgain(t.Context(), []harness.Repro{blind})
 	if err == nil || !strings.Contains(err.Error(), blind.Name) {
@@ -299,7 +300,7 @@ func TestOnGitHubAGateAnnotatesAndSummarizes(t *testing.T) {
 // A violation is not hidden by a state that cannot be written, and an ok is none.
 func TestAStateThatCannotBeWrittenIsToldByEveryOutput(t *testing.T) {
 	inGateFolder(t)
-	g := gate{path: "summary/of/another", sweep: harness.Sweep{Subject: subjects.Reference()}}
+	g := gate{path: "summary/of/another", sweep: harness.Sweep{Subject: reference.Subject()}}
 	write(t, "summary", "a file is in the way")
 	if err := g.save(); err == nil {
 		t.Fatal("it was written")
@@ -307,7 +308,7 @@ func TestAStateThatCannotBeWrittenIsToldByEveryOutput(t *testing.T) {
 	var o bytes.Buffer
 	out := &output{stdout: &o, stderr: &o, errs: []string{"--state: full"}, flags: outputFlags{dir: "run"}}
 	out.sinks = []*sink{{flag: "--json", render: report.JSON, stdout: &o}}
-	r, err := harness.Run(t.Context(), subjects.Reference(), harness.Scenario{Subject: subjects.ReferenceName, Backend: harness.BackendSim, Duration: harness.Duration(20e9), Seed: 1}.WithDefaults())
+	r, err := harness.Run(t.Context(), reference.Subject(), harness.Scenario{Subject: reference.Name, Backend: harness.BackendSim, Duration: harness.Duration(20e9), Seed: 1}.WithDefaults())
 	if err != nil {
 		t.Fatal(err)
 	}

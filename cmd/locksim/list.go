@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 func listCommand() *cobra.Command {
@@ -22,7 +22,7 @@ func listCommand() *cobra.Command {
 
 func list(w io.Writer) error {
 	locks := columns{header: []string{"name", "what it is"}, wrapped: 1}
-	for _, s := range subjects.All() {
+	for _, s := range registry.All() {
 		locks.add(s.Name, s.Summary)
 	}
 	stores := columns{header: []string{"name", "what it is"}, wrapped: 1}

@@ -22,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // matrixName is the name of the result files, without their endings.
@@ -81,7 +82,7 @@ func (f *matrixFlags) check() error {
 func (f *matrixFlags) locks() ([]subjects.Subject, error) {
 	var chosen []subjects.Subject
 	for i, name := range f.subjects {
-		s, err := subjects.Find(name)
+		s, err := registry.Find(name)
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +93,7 @@ func (f *matrixFlags) locks() ([]subjects.Subject, error) {
 	if len(f.subjects) > 0 {
 		return chosen, nil
 	}
-	for _, s := range subjects.All() {
+	for _, s := range registry.All() {
 		if !s.Mutant {
 			chosen = append(chosen, s)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
+	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed"
 )
 
@@ -40,7 +41,7 @@ func findSubject(ctx context.Context, name, backend string, processes bool, t tr
 	if strings.HasPrefix(name, harness.CommandPrefix) {
 		return commandSubject(ctx, name, backend, t)
 	}
-	s, err := subjects.Find(name)
+	s, err := registry.Find(name)
 	if err != nil || !processes {
 		return s, err
 	}

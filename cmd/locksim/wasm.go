@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/sim/wasi"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 	wasmbuild "github.com/lockproof/lockproof/testbed/wasm"
 )
 
@@ -32,13 +33,13 @@ var references = map[string]wasmbuild.Node{
 // server in the simulator, the reference lock. found is false for any other.
 func wasmSubject(ctx context.Context, name, backend string) (s subjects.Subject, found bool, err error) {
 	file, isFile := strings.CutPrefix(name, wasmPrefix)
-	reference, known := references[backend]
+	ref, known := references[backend]
 	var code []byte
 	switch {
 	case isFile:
 		code, err = resultfile.ReadFile(file, cli.MaxProgramSize)
-	case name == subjects.ReferenceName && known:
-		code, err = reference.Load(ctx, func(line string) { fmt.Fprintln(os.Stderr, line) })
+	case name == reference.Name && known:
+		code, err = ref.Load(ctx, func(line string) { fmt.Fprintln(os.Stderr, line) })
 	default:
 		return s, false, nil
 	}

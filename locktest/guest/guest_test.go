@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // conversation is a guest with the reference lock on a store in memory.
@@ -25,7 +26,7 @@ type conversation struct {
 
 func converse(t *testing.T) *conversation {
 	t.Helper()
-	s, store := subjects.Reference(), memory.New()
+	s, store := reference.Subject(), memory.New()
 	open := s.New
 	s.New = func(env subjects.Env) (subjects.Locker, error) {
 		env.Store = subjects.Conditional(store)
@@ -131,11 +132,11 @@ func TestAGuestsClockCanBeSet(t *testing.T) {
 }
 
 func TestAGuestEndsWithWhatItCannotRead(t *testing.T) {
-	err := serve(subjects.Reference(), strings.NewReader("hello\n"), io.Discard)
+	err := serve(reference.Subject(), strings.NewReader("hello\n"), io.Discard)
 	if err == nil || !strings.Contains(err.Error(), "not of the subject protocol") {
 		t.Error(err)
 	}
-	if err := serve(subjects.Reference(), strings.NewReader(""), io.Discard); err != nil || errors.Is(err, context.Canceled) {
+	if err := serve(reference.Subject(), strings.NewReader(""), io.Discard); err != nil || errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 }

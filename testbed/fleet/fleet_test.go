@@ -16,7 +16,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
@@ -51,7 +52,7 @@ func connect(t *testing.T) *natsgo.Conn {
 // short is a sweep of short runs.
 func short(t *testing.T, subject string, seeds int) harness.Sweep {
 	t.Helper()
-	lock, err := subjects.Find(subject)
+	lock, err := registry.Find(subject)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +110,7 @@ func wantOf(t *testing.T, run harness.Sweep, parts *harness.Merged) {
 }
 
 func TestARangeThatIsDoneTwiceCountsOnce(t *testing.T) {
-	run := short(t, subjects.ReferenceName, 10)
+	run := short(t, reference.Name, 10)
 	s := begin(t, connect(t), run, Settings{})
 	early := &Worker{Sweep: s, Name: "early", Run: run}
 	r, err := early.run(t.Context(), 1)
@@ -130,7 +131,7 @@ func TestARangeThatIsDoneTwiceCountsOnce(t *testing.T) {
 }
 
 func TestTwoHashesForOneSeedEndTheSweep(t *testing.T) {
-	run := short(t, subjects.ReferenceName, 8)
+	run := short(t, reference.Name, 8)
 	s := begin(t, connect(t), run, Settings{})
 	w := &Worker{Sweep: s, Name: "first", Run: run}
 	r, err := w.run(t.Context(), 1)
@@ -159,7 +160,7 @@ func TestTwoHashesForOneSeedEndTheSweep(t *testing.T) {
 }
 
 func TestAnotherBuildIsRefused(t *testing.T) {
-	conn, run := connect(t), short(t, subjects.ReferenceName, 8)
+	conn, run := connect(t), short(t, reference.Name, 8)
 	s := begin(t, conn, run, Settings{})
 	same := buildOf(t, run)
 	for build, says := range map[Build]string{
@@ -237,7 +238,7 @@ func TestAFullObjectStoreLosesOnlyRunFolders(t *testing.T) {
 }
 
 func TestAQueueThatLostItsMessagesIsFilledAgain(t *testing.T) {
-	run := short(t, subjects.ReferenceName, 12)
+	run := short(t, reference.Name, 12)
 	s := begin(t, connect(t), run, Settings{})
 	ctx, cancel := context.WithCancel(t.Context())
 	c := Collector{Sweep: s, Tell: func(Progress) { cancel() }}
@@ -266,7 +267,7 @@ func TestAQueueThatLostItsMessagesIsFilledAgain(t *testing.T) {
 }
 
 func TestARangeThatNobodyFinishesEndsTheSweep(t *testing.T) {
-	run := short(t, subjects.ReferenceName, 4)
+	run := short(t, reference.Name, 4)
 	s := begin(t, connect(t), run, Settings{})
 	queue, err := s.js.Consumer(t.Context(), queuePrefix+s.Name, consumerName)
 	if err != nil {
@@ -291,7 +292,7 @@ func TestARangeThatNobodyFinishesEndsTheSweep(t *testing.T) {
 }
 
 func TestARemovedSweepEndsItsWorkers(t *testing.T) {
-	conn, run := connect(t), short(t, subjects.ReferenceName, 4)
+	conn, run := connect(t), short(t, reference.Name, 4)
 	s := begin(t, conn, run, Settings{})
 	late := &Worker{Sweep: s, Name: "late", Run: run}
 	r, err := late.run(t.Context(), 0)
@@ -314,7 +315,7 @@ func TestARemovedSweepEndsItsWorkers(t *testing.T) {
 }
 
 func TestAWorkerDoesNotOutliveItsServerForEver(t *testing.T) {
-	conn, run := connect(t), short(t, subjects.ReferenceName, 4)
+	conn, run := connect(t), short(t, reference.Name, 4)
 	ended := work(t, begin(t, conn, run, Settings{}), run)
 	conn.Close() // as the client does when it has tried long enough
 	if err := <-ended; !errors.Is(err, natsgo.ErrConnectionClosed) {

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // handMadeRow is one of the locks that package subjects breaks on purpose.
@@ -78,7 +78,7 @@ func handMade(ctx context.Context, o options) (*handMadeLocks, error) {
 
 func (h *handMadeLocks) rows() []handMadeRow {
 	var rows []handMadeRow
-	for _, s := range subjects.All() {
+	for _, s := range registry.All() {
 		if s.Breaks != "" {
 			rows = append(rows, handMadeRow{s.Name, s.Summary, s.Breaks, h.after[s.Name]})
 		}

@@ -77,10 +77,10 @@ import (
 	"testing"
 
 	"` + ourPath + `/locktest"
-	"` + ourPath + `/subjects"
+	"` + ourPath + `/subjects/reference"
 )
 
-func TestLock(t *testing.T) { locktest.Run(t, subjects.Reference(), locktest.Seeds(20)) }
+func TestLock(t *testing.T) { locktest.Run(t, reference.Subject(), locktest.Seeds(20)) }
 `},
 	backend("nats", "nats", "nats keys"),
 	backend("dynamodb", "aws"),
@@ -102,11 +102,11 @@ import (
 	"` + ourPath + `/harness"
 	"` + ourPath + `/harness/backend"
 	"` + ourPath + `/linearizability"
-	"` + ourPath + `/subjects"
+	"` + ourPath + `/subjects/reference"
 )
 
 func TestOwnLock(t *testing.T) {
-	mine := subjects.Reference()
+	mine := reference.Subject()
 	mine.Name = "mine"
 	kinds, err := fault.ParseKinds("all")
 	if err != nil {

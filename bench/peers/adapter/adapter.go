@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // Library is one process's use of a library.
@@ -29,7 +30,7 @@ func Client(l Library, s subjects.Settings) *bench.Client {
 // Subject is a client of one of our subjects on a store whose connections are
 // line's. closed hangs up.
 func Subject(name string, store lock.Store, line *Line, closed func(), s subjects.Settings, o bench.ClientOptions) (*bench.Client, error) {
-	subject, err := subjects.Find(name)
+	subject, err := registry.Find(name)
 	if err != nil {
 		closed()
 		return nil, err

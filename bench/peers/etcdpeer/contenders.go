@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/peers/adapter"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // Peers starts a server and names the locks on it. ttl is the lease of those
@@ -53,7 +54,7 @@ func ours(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer
 			store.Close()
 			_ = client.Close()
 		}
-		return adapter.Subject(subjects.ReferenceName, store, line, hangUp, settings, o)
+		return adapter.Subject(reference.Name, store, line, hangUp, settings, o)
 	}
 	return bench.Peer{Candidate: bench.Candidate{Name: bench.Ours, Settings: settings, Open: open}, Preset: preset}
 }

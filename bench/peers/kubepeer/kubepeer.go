@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/peers/adapter"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
@@ -83,7 +84,7 @@ func ours(server *servers.Kubernetes, preset bench.Preset, settings subjects.Set
 		if err != nil {
 			return nil, err
 		}
-		return adapter.Subject(subjects.ReferenceName, store, line, store.Close, settings, o)
+		return adapter.Subject(reference.Name, store, line, store.Close, settings, o)
 	}
 	return bench.Peer{Candidate: bench.Candidate{Name: bench.Ours, Settings: settings, Open: open}, Preset: preset}
 }

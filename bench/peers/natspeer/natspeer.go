@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/bench/peers/adapter"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
@@ -103,7 +104,7 @@ func (s *site) ours(preset bench.Preset, settings subjects.Settings) bench.Peer 
 			conn.Close()
 			return nil, err
 		}
-		return adapter.Subject(subjects.ReferenceName, store, line, func() {
+		return adapter.Subject(reference.Name, store, line, func() {
 			store.Close()
 			conn.Close()
 		}, settings, o)

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/peers/adapter"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
@@ -63,7 +64,7 @@ func ours(url string, settings subjects.Settings) bench.Peer {
 			pool.Close()
 			return nil, err
 		}
-		return adapter.Subject(subjects.ReferenceName, store, line, func() {
+		return adapter.Subject(reference.Name, store, line, func() {
 			store.Close()
 			pool.Close()
 		}, settings, o)

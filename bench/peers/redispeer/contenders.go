@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/peers/adapter"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // Modules of the libraries, as go.mod pins them.
@@ -54,7 +55,7 @@ func ours(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer
 		if err != nil {
 			return nil, errors.Join(err, client.Close())
 		}
-		return adapter.Subject(subjects.ReferenceName, store, line, func() {
+		return adapter.Subject(reference.Name, store, line, func() {
 			store.Close()
 			_ = client.Close()
 		}, settings, o)

@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed"
 )
 
@@ -32,7 +33,7 @@ func New() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			s, err := subjects.Find(args[1])
+			s, err := registry.Find(args[1])
 			if err != nil {
 				return err
 			}

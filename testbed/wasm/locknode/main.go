@@ -14,11 +14,11 @@ import (
 	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/locktest/guest"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 func main() {
-	reference := subjects.Reference()
+	reference := reference.Subject()
 	open := reference.New
 	reference.New = func(env guest.Env) (guest.Locker, error) {
 		store, err := dial(env)

@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // seedVariable names the seed from which a test goes on.
@@ -89,7 +90,7 @@ func firstSeed(t testing.TB) uint64 {
 // lockOf is the lock that a scenario names; one that there is not cannot be run.
 func lockOf(t testing.TB, s harness.Scenario) subjects.Subject {
 	t.Helper()
-	for _, subject := range subjects.All() {
+	for _, subject := range registry.All() {
 		if subject.Name == s.Subject {
 			return subject
 		}

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed"
 )
 
 func TestTheReferenceOnEmbeddedNATS(t *testing.T) {
 	takesRealTime(t)
 	t.Setenv("NATS_URL", "")
-	r, err := harness.Run(t.Context(), subjects.Reference(), liveScenario(t, "nats", "clock,network,crash", 500*time.Millisecond, 3*time.Second), testbed.All()...)
+	r, err := harness.Run(t.Context(), reference.Subject(), liveScenario(t, "nats", "clock,network,crash", 500*time.Millisecond, 3*time.Second), testbed.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,8 +30,8 @@ func TestLeadersOnEmbeddedNATS(t *testing.T) {
 	takesRealTime(t)
 	t.Setenv("NATS_URL", "")
 	s := liveScenario(t, "nats", "clock,network,crash", 500*time.Millisecond, 3*time.Second)
-	s.Subject = subjects.Election().Name
-	r, err := harness.Run(t.Context(), subjects.Election(), s, testbed.All()...)
+	s.Subject = reference.Election().Name
+	r, err := harness.Run(t.Context(), reference.Election(), s, testbed.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestALiveRunThatIsInterruptedBeforeItBeganIsCleanedUp(t *testing.T) {
 	t.Setenv("NATS_URL", "")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	r, err := harness.Run(ctx, subjects.Reference(), liveScenario(t, "nats", "clock", 300*time.Millisecond, time.Minute), testbed.All()...)
+	r, err := harness.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock", 300*time.Millisecond, time.Minute), testbed.All()...)
 	if err == nil && !r.Interrupted {
 		t.Error("a run whose context had ended was carried out")
 	}
@@ -79,7 +79,7 @@ func TestALiveRunThatIsInterruptedIsCleanedUp(t *testing.T) {
 	t.Setenv("NATS_URL", "")
 	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
 	defer cancel()
-	r, err := harness.Run(ctx, subjects.Reference(), liveScenario(t, "nats", "clock,crash", 300*time.Millisecond, time.Minute), testbed.All()...)
+	r, err := harness.Run(ctx, reference.Subject(), liveScenario(t, "nats", "clock,crash", 300*time.Millisecond, time.Minute), testbed.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}

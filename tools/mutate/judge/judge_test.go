@@ -7,7 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 func TestAPlanIsThoseSeedsThatItNames(t *testing.T) {
@@ -67,7 +67,7 @@ func TestABrokenLockIsCaughtWithinItsBudgetOrMissed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range subjects.All() {
+	for _, s := range registry.All() {
 		if s.Breaks != "" && a.Budgets[s.Name] == 0 {
 			t.Errorf("%s was not caught", s.Name)
 		}

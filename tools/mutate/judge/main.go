@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/tools/mutate/mutant"
 )
 
@@ -106,7 +107,7 @@ func (j *job) judge() (answer, error) {
 	}
 	if j.known {
 		a.Budgets = map[string]int{}
-		for _, s := range subjects.All() {
+		for _, s := range registry.All() {
 			if s.Breaks == "" {
 				continue
 			}
@@ -126,7 +127,7 @@ func (j *job) judge() (answer, error) {
 	if err := json.Unmarshal([]byte(j.budget), &most); err != nil {
 		return a, err
 	}
-	for _, s := range subjects.All() {
+	for _, s := range registry.All() {
 		if most[s.Name] == 0 {
 			continue
 		}

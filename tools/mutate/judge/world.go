@@ -4,6 +4,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 // world is a kind of run of the lock under test.
@@ -22,11 +23,11 @@ const chunk = 50
 func worldOf(n int) (world, error) {
 	switch n / chunk % 3 {
 	case 0:
-		return newWorld(subjects.Reference(), harness.Scenario{})
+		return newWorld(reference.Subject(), harness.Scenario{})
 	case 1:
-		return newWorld(subjects.Sessions(), harness.Scenario{Locks: 3})
+		return newWorld(reference.Sessions(), harness.Scenario{Locks: 3})
 	default:
-		return newWorld(subjects.Reference(), harness.Scenario{Clients: 9, Locks: 2})
+		return newWorld(reference.Subject(), harness.Scenario{Clients: 9, Locks: 2})
 	}
 }
 

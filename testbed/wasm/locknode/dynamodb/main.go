@@ -13,11 +13,11 @@ import (
 
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/locktest/guest"
-	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 func main() {
-	reference := subjects.Reference()
+	reference := reference.Subject()
 	open := reference.New
 	reference.New = func(env guest.Env) (guest.Locker, error) {
 		store, err := connect(env)

@@ -1,4 +1,4 @@
-package subjects
+package reference
 
 import (
 	"context"
@@ -9,15 +9,16 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // Election returns package lock/election as a subject: a client holds the lock from when
 // its OnStartedLeading is called until that has returned.
-func Election() Subject {
-	return Subject{
+func Election() subjects.Subject {
+	return subjects.Subject{
 		Name: "election", Summary: "package lock/election: leader callbacks on the reference lock",
 		Source: "lock/election", Promises: electionPromises, Interruptible: true,
-		New: func(env Env) (Locker, error) {
+		New: func(env subjects.Env) (subjects.Locker, error) {
 			return &electionLocker{env: env, elections: map[string]*election.Election{}, terms: map[termID]*electionLease{}}, nil
 		},
 	}
@@ -25,7 +26,7 @@ func Election() Subject {
 
 // electionPromises are those of the lock that an election keeps. It has no way to try,
 // to renew by hand or to ask who leads without waiting for a leader.
-func electionPromises(s Settings) linearizability.Promises {
+func electionPromises(s subjects.Settings) linearizability.Promises {
 	p := linearizability.LeasePromises(s.TTL, s.MaxClockDriftPPM)
 	p.Release = linearizability.ReleaseProvesGone
 	p.LossNotice, p.Tokens, p.KeepsTrying = true, true, true
@@ -35,7 +36,7 @@ func electionPromises(s Settings) linearizability.Promises {
 }
 
 type electionLocker struct {
-	env Env
+	env subjects.Env
 
 	mu        sync.Mutex // never held over a call of the runtime or the store
 	elections map[string]*election.Election
@@ -105,14 +106,14 @@ type electionLease struct {
 }
 
 // Acquire implements Locker. With o.Try it gives up after a request or two.
-func (l *electionLocker) Acquire(ctx context.Context, name string, o Options) (Lease, error) {
+func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	e, err := l.election(name)
 	if err != nil {
 		return nil, err
 	}
 	if o.Try {
 		var stop func()
-		ctx, stop = WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+		ctx, stop = subjects.WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 		defer stop()
 	}
 	lease := &electionLease{l: l, name: name}

@@ -1,4 +1,4 @@
-package subjects
+package models
 
 import (
 	"cmp"
@@ -11,33 +11,34 @@ import (
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // LockGate2020 is a model of the protocol of lockgate as it was first published.
-func LockGate2020() Subject {
+func LockGate2020() subjects.Subject {
 	return lockGate("lockgate-2020", "lockgate 32bcf5a, of 2020: an annotation with an expiry time by the wall clock",
 		"32bcf5a", "silent on clocks and pauses", gateTimes{poll: 1})
 }
 
 // LockGate is a model of lockgate at an untagged commit, for callers that set AcquirerId and so queue.
-func LockGate() Subject {
+func LockGate() subjects.Subject {
 	return lockGate("lockgate", "lockgate a030172: an annotation with a queue, for callers that set the optional AcquirerId",
 		"a030172", "modelled with the optional AcquirerId, which the last tag, v0.1.1, does not have", gateTimes{poll: 2, retry: 1, queue: true})
 }
 
-func lockGate(name, summary, revision, remark string, times gateTimes) Subject {
-	return Subject{
+func lockGate(name, summary, revision, remark string, times gateTimes) subjects.Subject {
+	return subjects.Subject{
 		Name: name, Summary: summary,
 		Source:     "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
 		Documented: "commit " + revision + ": shared and exclusive locks, and a callback for a lost lease; " + remark,
 		Breaks:     linearizability.MutualExclusion, SharedMode: true, Promises: lockGatePromises,
-		New: func(env Env) (Locker, error) { return &gateLocker{env: env, gateTimes: times}, nil },
+		New: func(env subjects.Env) (subjects.Locker, error) { return &gateLocker{env: env, gateTimes: times}, nil },
 	}
 }
 
 // lockGatePromises is what the description of the library says and no more: shared and exclusive
 // locks, which Release ends. It does not mention that there are leases.
-func lockGatePromises(Settings) linearizability.Promises {
+func lockGatePromises(subjects.Settings) linearizability.Promises {
 	return linearizability.Promises{Release: linearizability.ReleaseProvesGone}
 }
 
@@ -65,7 +66,7 @@ const (
 //	               Get: no record, other id                                           "lost"
 //	Release        Get: my id                  one holder less; if none is left, no record
 type gateLocker struct {
-	env Env
+	env subjects.Env
 	gateTimes
 }
 
@@ -106,7 +107,7 @@ func (g *gateLocker) expiry() time.Duration { return g.now() + g.seconds(gateLea
 func (g *gateLocker) over(expireAt time.Duration) bool { return g.env.Wall() > expireAt }
 
 func (g *gateLocker) get(ctx context.Context, name string) (r gateRecord, at lock.Revision, err error) {
-	ctx, stop := WithLimit(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithLimit(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
 	defer stop()
 	stored, err := g.env.Store.Get(ctx, name)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -119,7 +120,7 @@ func (g *gateLocker) get(ctx context.Context, name string) (r gateRecord, at loc
 }
 
 func (g *gateLocker) put(ctx context.Context, name string, r gateRecord, at lock.Revision) error {
-	ctx, stop := WithLimit(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithLimit(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
 	defer stop()
 	value, err := json.Marshal(r)
 	if err == nil {
@@ -151,7 +152,7 @@ func (g *gateLocker) change(ctx context.Context, name, id string, f func(*gateRe
 }
 
 // Acquire is the library's. Its caller names itself in the queue if there is one.
-func (g *gateLocker) Acquire(ctx context.Context, name string, o Options) (Lease, error) {
+func (g *gateLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	me := randomID(g.env.Runtime)
 	for {
 		id, err := g.try(ctx, name, me, o.Shared)
@@ -241,7 +242,7 @@ func (g *gateLocker) enqueue(r *gateRecord, me string) {
 	r.Queue = append(r.Queue, gateMember{ID: me, EnqueuedAt: g.now(), ExpireAt: g.expiry()})
 }
 
-func (g *gateLocker) lease(name, id string) Lease {
+func (g *gateLocker) lease(name, id string) subjects.Lease {
 	l := &gateLeaseHeld{modelLease: newModelLease(g.env.Runtime), g: g, name: name, id: id}
 	l.renew(l.keep)
 	return l
@@ -256,7 +257,7 @@ type gateLeaseHeld struct {
 
 func (l *gateLeaseHeld) keep() {
 	every := l.g.seconds(gateRenew)
-	ticker := NewTicker(l.g.env.Runtime, every)
+	ticker := subjects.NewTicker(l.g.env.Runtime, every)
 	renewed := l.g.env.Monotonic() - every // when the last renewal finished
 	for ticker.Wait(l.work) == nil {
 		if l.g.queue && l.g.env.Monotonic()-renewed < every {

@@ -1,4 +1,4 @@
-package subjects
+package models
 
 import (
 	"context"
@@ -9,23 +9,24 @@ import (
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // EtcdMutex is a model of the Mutex of etcd's client.
-func EtcdMutex() Subject {
-	return Subject{
+func EtcdMutex() subjects.Subject {
+	return subjects.Subject{
 		Name: "etcd-mutex", Summary: "etcd v3.7.3's concurrency.Mutex: keys with a lease, of which the oldest holds the lock",
 		Source:          "a model of go.etcd.io/etcd/client/v3/concurrency v3.7.3, made from its source; not the library itself",
 		Documented:      `etcd v3.7.3: "the lease mechanism itself doesn't guarantee mutual exclusion"; compare revisions`,
 		ValueConditions: true, Expire: etcdExpire, Promises: etcdMutexPromises,
-		New: func(env Env) (Locker, error) {
+		New: func(env subjects.Env) (subjects.Locker, error) {
 			return &etcdClient{env: env, rt: goTimers{env.Runtime, env.Monotonic}, sessions: map[string]*etcdSession{}}, nil
 		},
 	}
 }
 
 // EtcdMutexAlone is EtcdMutex, held to what a mutex in one process promises.
-func EtcdMutexAlone() Subject {
+func EtcdMutexAlone() subjects.Subject {
 	s := EtcdMutex()
 	s.Name, s.Summary = "etcd-mutex-alone", "etcd v3.7.3's concurrency.Mutex, if nobody compares the revision of the grant; etcd promises no exclusion then"
 	s.Breaks, s.Promises = linearizability.MutualExclusion, nil
@@ -35,7 +36,7 @@ func EtcdMutexAlone() Subject {
 // etcdMutexPromises is what the library and its documentation say and no more. A holder is told by the
 // channel Done of its session, which may be late: "a lease-based lock service cannot provide mutual
 // exclusion to processes". The remedy is to compare the revision at which the lock was granted.
-func etcdMutexPromises(Settings) linearizability.Promises {
+func etcdMutexPromises(subjects.Settings) linearizability.Promises {
 	return linearizability.Promises{
 		Tokens: true, FencedOnly: true, EndIsFinal: true,
 		Release: linearizability.ReleaseProvesGone, // Unlock removes the key, whether or not it is there
@@ -45,7 +46,7 @@ func etcdMutexPromises(Settings) linearizability.Promises {
 // etcdClient is a client with one session for each lock. Its requests have the timeout of the run, as
 // a connection breaks at some time on which nothing arrives.
 type etcdClient struct {
-	env Env
+	env subjects.Env
 	rt  lock.Runtime // with the clock of Go's package time
 
 	mu       sync.Mutex // never held over a call of the runtime or the store
@@ -61,9 +62,9 @@ func (c *etcdClient) sendEvery() time.Duration     { return c.ttl() / 120 } // 5
 
 // change executes a transaction and returns the keys after it.
 func (c *etcdClient) change(ctx context.Context, name string, f func(s *etcdKeys, now time.Duration) (seen bool)) (etcdKeys, error) {
-	ctx, stop := WithLimit(ctx, c.env.Runtime, c.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithLimit(ctx, c.env.Runtime, c.env.Settings.RequestTimeout)
 	defer stop()
-	r, err := Change(ctx, c.env.Store, name, func(now time.Duration, current []byte) ([]byte, bool) {
+	r, err := subjects.Change(ctx, c.env.Store, name, func(now time.Duration, current []byte) ([]byte, bool) {
 		s := etcdKeysOf(current)
 		seen := f(&s, now)
 		return s.record(), seen
@@ -73,7 +74,7 @@ func (c *etcdClient) change(ctx context.Context, name string, f func(s *etcdKeys
 
 // get returns the keys of a mutex, with the revision of their record.
 func (c *etcdClient) get(ctx context.Context, name string) (etcdKeys, lock.Revision, error) {
-	ctx, stop := WithLimit(ctx, c.env.Runtime, c.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithLimit(ctx, c.env.Runtime, c.env.Settings.RequestTimeout)
 	defer stop()
 	r, err := c.env.Store.Get(ctx, name)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -188,7 +189,7 @@ var (
 )
 
 // Acquire is Lock or TryLock.
-func (c *etcdClient) Acquire(ctx context.Context, name string, o Options) (Lease, error) {
+func (c *etcdClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	s, err := c.session(ctx, name)
 	if err != nil {
 		return nil, err
@@ -219,7 +220,7 @@ func (c *etcdClient) Acquire(ctx context.Context, name string, o Options) (Lease
 	return m.granted(nil)
 }
 
-func (m *etcdLock) granted(err error) (Lease, error) {
+func (m *etcdLock) granted(err error) (subjects.Lease, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -270,7 +271,7 @@ func (m *etcdLock) waitDelete(ctx context.Context, key etcdKey, at lock.Revision
 		return fmt.Errorf("this store cannot watch: %w", lock.ErrRefused)
 	}
 	for {
-		limited, stop := WithLimit(ctx, m.c.env.Runtime, m.c.env.Settings.RequestTimeout)
+		limited, stop := subjects.WithLimit(ctx, m.c.env.Runtime, m.c.env.Settings.RequestTimeout)
 		r, err := watcher.Wait(limited, m.name, at)
 		stop()
 		switch {

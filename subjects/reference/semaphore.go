@@ -1,10 +1,11 @@
-package subjects
+package reference
 
 import (
 	"context"
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // semaphoreHolders is how many clients can hold the semaphore at once.
@@ -12,17 +13,17 @@ const semaphoreHolders = 2
 
 // Semaphore returns the semaphore of package lock as a subject: a client that acquires the lock
 // acquires any of several locks, its places.
-func Semaphore() Subject {
-	return Subject{
+func Semaphore() subjects.Subject {
+	return subjects.Subject{
 		Name: "semaphore", Summary: "package lock: a semaphore for two holders (AcquireAny)", Source: "lock/",
 		Promises: semaphorePromises, Interruptible: true,
-		New: func(env Env) (Locker, error) { return newSemaphore(env) },
+		New: func(env subjects.Env) (subjects.Locker, error) { return newSemaphore(env) },
 	}
 }
 
 // semaphorePromises are those of the reference that do not depend on the place. Each place has
 // tokens of its own.
-func semaphorePromises(s Settings) linearizability.Promises {
+func semaphorePromises(s subjects.Settings) linearizability.Promises {
 	p := referencePromises(s)
 	p.Holders, p.Tokens, p.Exact = semaphoreHolders, false, false
 	p.HandOff, p.FairAfter, p.Requests = 0, 0, linearizability.RequestBudget{}
@@ -32,7 +33,7 @@ func semaphorePromises(s Settings) linearizability.Promises {
 }
 
 type semaphore struct {
-	env    Env
+	env    subjects.Env
 	ref    *refLocker
 	places int
 	// forgets makes a mutant: a client that is granted a place tries to acquire another one, and
@@ -40,13 +41,13 @@ type semaphore struct {
 	forgets bool
 }
 
-func newSemaphore(env Env) (*semaphore, error) {
+func newSemaphore(env subjects.Env) (*semaphore, error) {
 	ref, err := newReference(env, env.Store, env.Runtime, place)
 	return &semaphore{env: env, ref: ref, places: semaphoreHolders}, err
 }
 
 // Acquire implements Locker.
-func (s *semaphore) Acquire(ctx context.Context, name string, o Options) (Lease, error) {
+func (s *semaphore) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	places := parts(name, s.places)
 	l, err := s.ref.client.AcquireAny(ctx, places, waiting(o, s.env.Settings)...)
 	if err != nil {
@@ -71,7 +72,7 @@ func parts(name string, n int) []string {
 }
 
 // waiting returns the options of a call that cannot try: it waits for as long as a request may take.
-func waiting(o Options, s Settings) []lock.AcquireOption {
+func waiting(o subjects.Options, s subjects.Settings) []lock.AcquireOption {
 	if o.Try {
 		o.WaitLimit = s.RequestTimeout
 	}
@@ -82,12 +83,12 @@ func waiting(o Options, s Settings) []lock.AcquireOption {
 // semaphore: the token and the data.
 type placeLease struct {
 	tokenless
-	Renewer
-	Asker
+	subjects.Renewer
+	subjects.Asker
 }
 
-type tokenless struct{ Lease }
+type tokenless struct{ subjects.Lease }
 
 func (tokenless) Token() uint64 { return 0 }
 
-func place(l refLease) Lease { return placeLease{tokenless{l}, l, l} }
+func place(l refLease) subjects.Lease { return placeLease{tokenless{l}, l, l} }

@@ -1,4 +1,7 @@
-package subjects
+// Package models reimplements the protocols of published lock libraries as subjects, so that
+// they can run in the simulator. A model sends the same requests as its library and promises
+// only what the library documents.
+package models
 
 import (
 	"context"
@@ -7,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // modelLease is what the leases of the models have in common: no fencing token, no end by the
@@ -19,12 +23,12 @@ type modelLease struct {
 	stop context.CancelFunc
 	join func() // waits for the task that renews, if there is one
 
-	releasing *Mutex // held during the requests of a release
+	releasing *subjects.Mutex // held during the requests of a release
 	released  bool
 }
 
 func newModelLease(rt lock.Runtime) modelLease {
-	l := modelLease{rt: rt, join: func() {}, releasing: NewMutex(rt)}
+	l := modelLease{rt: rt, join: func() {}, releasing: subjects.NewMutex(rt)}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	l.work, l.stop = context.WithCancel(context.Background())
 	return l

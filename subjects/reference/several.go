@@ -1,4 +1,4 @@
-package subjects
+package reference
 
 import (
 	"context"
@@ -9,22 +9,23 @@ import (
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // Several returns package lock as a subject in which a lock consists of two. Who writes acquires
 // both (AcquireAll), in any order; who reads acquires one of them. So a reader meets a writer that
 // does not hold both, and everybody one that keeps a lock after it has failed to acquire the other.
-func Several() Subject {
-	return Subject{
+func Several() subjects.Subject {
+	return subjects.Subject{
 		Name: "several", Summary: "package lock: two locks at once (AcquireAll)", Source: "lock/",
 		Promises: severalPromises, Interruptible: true, SharedMode: true,
-		New: func(env Env) (Locker, error) { return newSeveral(env, env.Runtime) },
+		New: func(env subjects.Env) (subjects.Locker, error) { return newSeveral(env, env.Runtime) },
 	}
 }
 
 // severalPromises are those of the reference, but for what belongs to each of the two locks: tokens,
 // renewals and a place in the queue. Everything that waits may wait twice.
-func severalPromises(s Settings) linearizability.Promises {
+func severalPromises(s subjects.Settings) linearizability.Promises {
 	p := referencePromises(s)
 	p.Tokens, p.Exact, p.RenewEvery, p.FairAfter, p.Requests = false, false, 0, 0, linearizability.RequestBudget{}
 	p.CallLimit, p.HandOff = 2*p.CallLimit, 2*p.HandOff
@@ -33,14 +34,14 @@ func severalPromises(s Settings) linearizability.Promises {
 }
 
 type several struct {
-	env Env
+	env subjects.Env
 	ref *refLocker
 
 	mu    sync.Mutex // never held over a call of the runtime or the store
 	joins []func()   // of the tasks that follow leases
 }
 
-func newSeveral(env Env, rt lock.Runtime) (Locker, error) {
+func newSeveral(env subjects.Env, rt lock.Runtime) (subjects.Locker, error) {
 	env.Observe = unobserved{} // a renewal of one lock extends nothing
 	ref, err := newReference(env, env.Store, rt, plain)
 	if err != nil {
@@ -51,11 +52,11 @@ func newSeveral(env Env, rt lock.Runtime) (Locker, error) {
 
 type unobserved struct{}
 
-func (unobserved) RenewInvoked(Lease)               {}
-func (unobserved) RenewReturned(Lease, error, bool) {}
+func (unobserved) RenewInvoked(subjects.Lease)               {}
+func (unobserved) RenewReturned(subjects.Lease, error, bool) {}
 
 // Acquire implements Locker.
-func (s *several) Acquire(ctx context.Context, name string, o Options) (Lease, error) {
+func (s *several) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	names := parts(name, 2)
 	if s.env.Client%2 == 1 {
 		slices.Reverse(names)
@@ -95,7 +96,7 @@ type leases struct {
 }
 
 // together returns one lease. When the first of its locks is lost, it releases the others.
-func (s *several) together(all []*lock.Lease) Lease {
+func (s *several) together(all []*lock.Lease) subjects.Lease {
 	l := &leases{all: all}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	for _, one := range all {

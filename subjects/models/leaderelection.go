@@ -1,4 +1,4 @@
-package subjects
+package models
 
 import (
 	"bytes"
@@ -9,22 +9,23 @@ import (
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // LeaderElection is a model of client-go's leader election on a Lease of Kubernetes.
-func LeaderElection() Subject {
-	return Subject{
+func LeaderElection() subjects.Subject {
+	return subjects.Subject{
 		Name: "leaderelection", Summary: "client-go v0.36.3's leader election: a Lease, taken over once it has not changed for LeaseDuration",
 		Source:     "a model of k8s.io/client-go/tools/leaderelection v0.36.3, made from its source; not the library itself",
 		Documented: `client-go v0.36.3, with ReleaseOnCancel: "does not guarantee that only one client is acting as a leader"`,
 		Breaks:     linearizability.LockLinearizability, // if a leader was paused or cut off
 		Promises:   leaderElectionPromises,
-		New:        func(env Env) (Locker, error) { return newElectorLocker(env), nil },
+		New:        func(env subjects.Env) (subjects.Locker, error) { return newElectorLocker(env), nil },
 	}
 }
 
 // LeaderElectionAlone is LeaderElection, held to what many of its users assume.
-func LeaderElectionAlone() Subject {
+func LeaderElectionAlone() subjects.Subject {
 	s := LeaderElection()
 	s.Name, s.Summary = "leaderelection-alone", "client-go v0.36.3's leader election, if a leader assumes that it is the only one; client-go does not promise that"
 	s.Breaks, s.Promises = linearizability.MutualExclusion, nil
@@ -35,8 +36,8 @@ func LeaderElectionAlone() Subject {
 // that only one client is acting as a leader". Others wait for LeaseDuration, by their own clocks, and
 // a leader tries for RenewDeadline to renew before it gives up. Whether the lock was released when its
 // context was cancelled is only logged.
-func leaderElectionPromises(s Settings) linearizability.Promises {
-	deadline := (&electorLocker{env: Env{Settings: s}}).renewDeadline()
+func leaderElectionPromises(s subjects.Settings) linearizability.Promises {
+	deadline := (&electorLocker{env: subjects.Env{Settings: s}}).renewDeadline()
 	return linearizability.Promises{
 		ShortestLease: linearizability.LeasePromises(deadline, s.MaxClockDriftPPM).ShortestLease, FencedOnly: true,
 	}
@@ -45,12 +46,12 @@ func leaderElectionPromises(s Settings) linearizability.Promises {
 // electorLocker is a process that runs for leader again and again, each time with a new LeaderElector.
 // ReleaseOnCancel is set, as in the library's example and in kube-scheduler.
 type electorLocker struct {
-	env      Env
+	env      subjects.Env
 	rt       lock.Runtime // with the clock of Go's package time
 	identity string
 }
 
-func newElectorLocker(env Env) *electorLocker {
+func newElectorLocker(env subjects.Env) *electorLocker {
 	return &electorLocker{env: env, rt: goTimers{env.Runtime, env.Monotonic}, identity: randomID(env.Runtime)}
 }
 
@@ -98,7 +99,7 @@ var errNoLease = errors.New("the Lease was neither read nor created")
 
 // limited gives a request the timeout that NewFromKubeconfig sets.
 func (e *elector) limited(ctx context.Context) (context.Context, func()) {
-	return WithLimit(ctx, e.rt, e.renewDeadline()/2)
+	return subjects.WithLimit(ctx, e.rt, e.renewDeadline()/2)
 }
 
 func (e *elector) get(ctx context.Context) (r electionRecord, raw []byte, err error) {
@@ -185,7 +186,7 @@ func (e *elector) tryAcquireOrRenew(ctx context.Context) error {
 
 // Acquire runs for leader until elected. The library has no way to try; with o.Try the caller cancels
 // after the first attempt.
-func (l *electorLocker) Acquire(ctx context.Context, name string, o Options) (Lease, error) {
+func (l *electorLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	e := &elector{electorLocker: l, name: name}
 	for {
 		err := e.tryAcquireOrRenew(ctx)
@@ -221,9 +222,9 @@ func (l *leadership) keep() {
 
 // renewed tries to renew until RenewDeadline is over.
 func (l *leadership) renewed() bool {
-	ctx, stop := WithLimit(l.work, l.e.rt, l.e.renewDeadline())
+	ctx, stop := subjects.WithLimit(l.work, l.e.rt, l.e.renewDeadline())
 	defer stop()
-	ticker := NewTicker(l.e.rt, l.e.retryPeriod())
+	ticker := subjects.NewTicker(l.e.rt, l.e.retryPeriod())
 	for ctx.Err() == nil {
 		l.e.env.Observe.RenewInvoked(l)
 		err := l.e.tryAcquireOrRenew(ctx)
@@ -245,7 +246,7 @@ func (l *leadership) renewed() bool {
 
 // release gives up the Lease. What it has read is not compared with what it knew.
 func (e *elector) release() {
-	ctx, stop := WithLimit(context.Background(), e.rt, e.renewDeadline())
+	ctx, stop := subjects.WithLimit(context.Background(), e.rt, e.renewDeadline())
 	defer stop()
 	old, _, err := e.get(ctx)
 	if err != nil || !e.leads() {

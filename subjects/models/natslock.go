@@ -1,4 +1,4 @@
-package subjects
+package models
 
 import (
 	"context"
@@ -7,11 +7,12 @@ import (
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // NATSLock is a model of the protocol of natslock.
-func NATSLock() Subject {
-	return Subject{
+func NATSLock() subjects.Subject {
+	return subjects.Subject{
 		Name:       "natslock",
 		Summary:    "natslock v0.1.1: Get, then Put, in a NATS key-value bucket",
 		Source:     "a model of the protocol of natslock v0.1.1, from its description; not the library itself",
@@ -20,7 +21,7 @@ func NATSLock() Subject {
 		BucketTTL:  true,
 		Raw:        true,
 		Promises:   natslockPromises,
-		New:        func(env Env) (Locker, error) { return newNATSLock(env), nil },
+		New:        func(env subjects.Env) (subjects.Locker, error) { return newNATSLock(env), nil },
 	}
 }
 
@@ -28,7 +29,7 @@ func NATSLock() Subject {
 // leader at a time. Leadership may end at any time, because another client's Put may
 // intervene. A lost leadership may come back, because the leader keeps asking for it.
 // After a Purge there is no leader.
-func natslockPromises(Settings) linearizability.Promises {
+func natslockPromises(subjects.Settings) linearizability.Promises {
 	return linearizability.Promises{Release: linearizability.ReleaseProvesGone}
 }
 
@@ -43,18 +44,18 @@ func natslockPromises(Settings) linearizability.Promises {
 // Anything may happen between Get and Put. If two clients find no leader, both Put, and
 // both lead until the one that was overwritten asks again.
 type natsLocker struct {
-	env Env
+	env subjects.Env
 	id  string
 }
 
-func newNATSLock(env Env) *natsLocker {
+func newNATSLock(env subjects.Env) *natsLocker {
 	return &natsLocker{env: env, id: randomID(env.Runtime)}
 }
 
 // acquireLead is AcquireLead. It has no timeout of its own, so each call gets one here, as
 // the client library does with its request timeout.
 func (n *natsLocker) acquireLead(ctx context.Context, key string) (bool, error) {
-	ctx, stop := WithLimit(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithLimit(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
 	defer stop()
 	rec, err := n.env.Store.Get(ctx, key)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -78,7 +79,7 @@ func (n *natsLocker) acquireLead(ctx context.Context, key string) (bool, error) 
 }
 
 func (n *natsLocker) releaseLead(ctx context.Context, key string) error {
-	ctx, stop := WithLimit(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithLimit(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
 	defer stop()
 	rec, err := n.env.Store.Get(ctx, key)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -100,7 +101,7 @@ func isID(s string) bool {
 }
 
 // Acquire is the user's loop around AcquireLead.
-func (n *natsLocker) Acquire(ctx context.Context, name string, o Options) (Lease, error) {
+func (n *natsLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	for {
 		lead, err := n.acquireLead(ctx, name)
 		switch {
@@ -120,7 +121,7 @@ func (n *natsLocker) Acquire(ctx context.Context, name string, o Options) (Lease
 }
 
 // lead returns a lease and starts the loop that keeps asking whether it still leads.
-func (n *natsLocker) lead(name string, o Options) *natsLease {
+func (n *natsLocker) lead(name string, o subjects.Options) *natsLease {
 	l := &natsLease{modelLease: newModelLease(n.env.Runtime), n: n, name: name}
 	if !o.NoRenewal {
 		l.renew(l.keep)

@@ -1,4 +1,4 @@
-package subjects
+package reference
 
 import (
 	"context"
@@ -7,37 +7,38 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
-// mutants returns variants of the reference lock with one broken rule each: some are
+// Mutants returns variants of the reference lock with one broken rule each: some are
 // broken inside the lock (lock/mutant.go), some by the clock or store that they get.
-func mutants() []Subject {
-	inside := func(name, summary, breaks string) Subject {
-		return mutant(name, summary, breaks, func(env Env) (Locker, error) {
+func Mutants() []subjects.Subject {
+	inside := func(name, summary, breaks string) subjects.Subject {
+		return mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) {
 			return newReference(env, env.Store, mutate(env.Runtime, name), plain)
 		})
 	}
-	clocked := func(name, summary string, now func(Env) func() time.Duration) Subject {
-		return mutant(name, summary, "mutual-exclusion", func(env Env) (Locker, error) {
+	clocked := func(name, summary string, now func(subjects.Env) func() time.Duration) subjects.Subject {
+		return mutant(name, summary, "mutual-exclusion", func(env subjects.Env) (subjects.Locker, error) {
 			clock := now(env)
 			rt := otherClock{env.Runtime, clock}
-			return newReference(env, env.Store, rt, func(l refLease) Lease {
+			return newReference(env, env.Store, rt, func(l refLease) subjects.Lease {
 				return clockedLease{l, env.Runtime, &clock}
 			})
 		})
 	}
-	stored := func(name, summary, breaks string, when func(next record) bool) Subject {
-		s := mutant(name, summary, breaks, func(env Env) (Locker, error) {
+	stored := func(name, summary, breaks string, when func(next record) bool) subjects.Subject {
+		s := mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) {
 			return newReference(env, blindStore(env.Store, when), env.Runtime, plain)
 		})
 		s.Raw = true
 		return s
 	}
-	forgetful := mutant("data-remembered", "tells a holder what its client stored last, and not what others have", "data-kept", func(env Env) (Locker, error) {
+	forgetful := mutant("data-remembered", "tells a holder what its client stored last, and not what others have", "data-kept", func(env subjects.Env) (subjects.Locker, error) {
 		memory := &remembered{data: map[string][]byte{}}
-		return newReference(env, env.Store, env.Runtime, func(l refLease) Lease { return rememberingLease{l, memory} })
+		return newReference(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return rememberingLease{l, memory} })
 	})
-	sessions := mutant("session-not-ended", "takes over from a session that it has not ended", "mutual-exclusion", func(env Env) (Locker, error) {
+	sessions := mutant("session-not-ended", "takes over from a session that it has not ended", "mutual-exclusion", func(env subjects.Env) (subjects.Locker, error) {
 		return newReference(env, env.Store, mutate(env.Runtime, "session-not-ended"), plain, withSessions)
 	})
 	sessions.Promises = sessionPromises
@@ -61,9 +62,9 @@ func mutants() []Subject {
 		inside("unanswered-is-success", "treats a lost reply as a success", "mutual-exclusion"),
 		inside("heartbeat-not-joined", "releases while its heartbeat is still running", "lock-linearizability"),
 		clocked("wall-clock", "measures leases with the wall clock",
-			func(env Env) func() time.Duration { return env.Wall }),
+			func(env subjects.Env) func() time.Duration { return env.Wall }),
 		clocked("clock-stops-in-suspend", "measures leases with a clock that stops during suspend",
-			func(env Env) func() time.Duration { return env.Monotonic }),
+			func(env subjects.Env) func() time.Duration { return env.Monotonic }),
 		stored("takeover-blind", "takes over even if the record has changed", "mutual-exclusion",
 			func(next record) bool { return len(next.Holders) > 0 && next.Holders[0].Beat == 0 }),
 		stored("renew-blind", "renews even if the record has changed", "mutual-exclusion",
@@ -74,9 +75,9 @@ func mutants() []Subject {
 }
 
 // semaphores are those with a broken rule.
-func semaphores() []Subject {
-	broken := func(name, summary, breaks string, change func(*semaphore)) Subject {
-		s := mutant(name, summary, breaks, func(env Env) (Locker, error) {
+func semaphores() []subjects.Subject {
+	broken := func(name, summary, breaks string, change func(*semaphore)) subjects.Subject {
+		s := mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) {
 			l, err := newSemaphore(env)
 			if err == nil {
 				change(l)
@@ -86,7 +87,7 @@ func semaphores() []Subject {
 		s.Promises, s.SharedMode = semaphorePromises, false
 		return s
 	}
-	return []Subject{
+	return []subjects.Subject{
 		broken("place-too-many", "a semaphore that lets in one client too many", "mutual-exclusion",
 			func(s *semaphore) { s.places++ }),
 		broken("place-forgotten", "a semaphore whose clients forget a second place that they were granted", "liveness",
@@ -95,16 +96,16 @@ func semaphores() []Subject {
 }
 
 // downgrades are those with a broken rule.
-func downgrades() []Subject {
-	inside := func(name, summary, breaks string) Subject {
-		return mutant(name, summary, breaks, func(env Env) (Locker, error) { return newDowngrade(env, mutate(env.Runtime, name)) })
+func downgrades() []subjects.Subject {
+	inside := func(name, summary, breaks string) subjects.Subject {
+		return mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) { return newDowngrade(env, mutate(env.Runtime, name)) })
 	}
-	return []Subject{
+	return []subjects.Subject{
 		inside("downgrade-blind", "downgrades a lock that another client has taken over", "mutual-exclusion"),
 		inside("downgrade-same-token", "reads on with the token of its writes", "token-order"),
-		mutant("downgrade-lets-go", "downgrades by a release and an acquire", "token-order", func(env Env) (Locker, error) {
+		mutant("downgrade-lets-go", "downgrades by a release and an acquire", "token-order", func(env subjects.Env) (subjects.Locker, error) {
 			var r *refLocker
-			r, err := newReference(env, env.Store, env.Runtime, func(l refLease) Lease { return lettingGo{l, r} })
+			r, err := newReference(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return lettingGo{l, r} })
 			return r, err
 		}),
 	}
@@ -115,24 +116,24 @@ type lettingGo struct {
 	locker *refLocker
 }
 
-func (l lettingGo) Downgrade(ctx context.Context) (Lease, error) {
+func (l lettingGo) Downgrade(ctx context.Context) (subjects.Lease, error) {
 	if err := l.Release(ctx); err != nil {
 		return nil, err
 	}
-	return l.locker.Acquire(ctx, l.l.Name(), Options{Shared: true})
+	return l.locker.Acquire(ctx, l.l.Name(), subjects.Options{Shared: true})
 }
 
 // unsorted acquires two locks in the order in which it is asked for them.
-func unsorted() Subject {
-	s := mutant("several-not-sorted", "acquires several locks in any order", "liveness", func(env Env) (Locker, error) {
+func unsorted() subjects.Subject {
+	s := mutant("several-not-sorted", "acquires several locks in any order", "liveness", func(env subjects.Env) (subjects.Locker, error) {
 		return newSeveral(env, mutate(env.Runtime, "several-not-sorted"))
 	})
 	s.Promises = severalPromises
 	return s
 }
 
-func mutant(name, summary, breaks string, build func(Env) (Locker, error)) Subject {
-	return Subject{
+func mutant(name, summary, breaks string, build func(subjects.Env) (subjects.Locker, error)) subjects.Subject {
+	return subjects.Subject{
 		Name: name, Summary: "mutant: " + summary, Source: "lock/, with one rule broken",
 		Mutant: true, Breaks: breaks, Promises: referencePromises, Interruptible: true, SharedMode: true, New: build,
 	}
@@ -224,7 +225,7 @@ type record struct {
 
 // blind turns a compare-and-swap into an unconditional write if when returns true.
 type blind struct {
-	RawStore
+	subjects.RawStore
 	when func(next record) bool
 }
 
@@ -233,7 +234,7 @@ type blindWatcher struct {
 	lock.Watcher
 }
 
-func blindStore(store RawStore, when func(next record) bool) lock.Store {
+func blindStore(store subjects.RawStore, when func(next record) bool) lock.Store {
 	b := blind{store, when}
 	if w, ok := store.(lock.Watcher); ok {
 		return blindWatcher{b, w}

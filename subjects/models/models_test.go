@@ -1,4 +1,4 @@
-package subjects_test
+package models_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
 )
 
 type quiet struct{}
@@ -155,15 +156,15 @@ func TestModelsMakeTheRequestsOfTheirProtocols(t *testing.T) {
 		subject subjects.Subject
 		sequence
 	}{
-		{subjects.NATSLock(), sequence{"get, put", "get, put", "get, remove", "", "get", polls(9, "get") + "put"}},
-		{subjects.DocLock(), sequence{"get, put", "get, cas", "remove", "get", "get", polls(49, "get") + "cas"}},
-		{subjects.DocLockReused(), sequence{"get, put", "get, cas", "remove", "get", "get", polls(49, "get") + "cas"}},
-		{subjects.DynamoLock(), sequence{"get, put-if", "put-if", "put-if", "", "get", polls(21, "get") + "put-if"}},
-		{subjects.LockGate2020(), sequence{"get, create", "get, cas", "get, cas", "", "get", polls(9, "get") + "cas"}},
-		{subjects.LockGate(), sequence{"get, create", "get, cas", "get, cas", "", "get, get, cas", polls(5, "get, get, cas") + "get, get, cas"}},
-		{subjects.LeaderElection(), sequence{"get, create", "cas, cas, cas", "get, cas", "", "get", polls(6, "get") + "cas"}},
+		{models.NATSLock(), sequence{"get, put", "get, put", "get, remove", "", "get", polls(9, "get") + "put"}},
+		{models.DocLock(), sequence{"get, put", "get, cas", "remove", "get", "get", polls(49, "get") + "cas"}},
+		{models.DocLockReused(), sequence{"get, put", "get, cas", "remove", "get", "get", polls(49, "get") + "cas"}},
+		{models.DynamoLock(), sequence{"get, put-if", "put-if", "put-if", "", "get", polls(21, "get") + "put-if"}},
+		{models.LockGate2020(), sequence{"get, create", "get, cas", "get, cas", "", "get", polls(9, "get") + "cas"}},
+		{models.LockGate(), sequence{"get, create", "get, cas", "get, cas", "", "get, get, cas", polls(5, "get, get, cas") + "get, get, cas"}},
+		{models.LeaderElection(), sequence{"get, create", "cas, cas, cas", "get, cas", "", "get", polls(6, "get") + "cas"}},
 		// A session begins a lease and keeps it alive at once. Who waits asks again for what a connection would deliver.
-		{subjects.EtcdMutex(), sequence{
+		{models.EtcdMutex(), sequence{
 			"change, change, change", "change", "change", "change", "change, change, change, change",
 			"change, get, " + polls(4, "wait") + "change, " + polls(3, "wait") + "change, get, get",
 		}},
@@ -178,10 +179,15 @@ func TestModelsMakeTheRequestsOfTheirProtocols(t *testing.T) {
 
 func TestTwoTasksMayReleaseOneLease(t *testing.T) {
 	for _, subject := range []subjects.Subject{
-		subjects.NATSLock(), subjects.DocLock(), subjects.DynamoLock(), subjects.LockGate2020(), subjects.LockGate(),
-		subjects.LeaderElection(), subjects.EtcdMutex(),
+		models.NATSLock(), models.DocLock(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
+		models.LeaderElection(), models.EtcdMutex(),
 	} {
-		n, run := newNode(t)
+		w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(w.Close)
+		n := w.Node(0)
 		done := 0
 		n.Go(func() {
 			l, _ := open(t, subject, n)
@@ -195,7 +201,9 @@ func TestTwoTasksMayReleaseOneLease(t *testing.T) {
 				})
 			}
 		})
-		run()
+		if err := w.Run(time.Minute); err != nil {
+			t.Fatal(err)
+		}
 		if done != 2 {
 			t.Errorf("%s: %d of 2 releases have returned", subject.Name, done)
 		}

@@ -1,4 +1,4 @@
-package subjects
+package models
 
 import (
 	"context"
@@ -10,27 +10,30 @@ import (
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 const docLockSource = "a model of the protocol of doclock at e207442, from its description; not the library itself"
 
 // DocLock is a model of the protocol of doclock, with a new Lock object for each acquire.
-func DocLock() Subject {
-	return Subject{
+func DocLock() subjects.Subject {
+	return subjects.Subject{
 		Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
 		Source: docLockSource, Breaks: linearizability.MutualExclusion, Raw: true, Promises: docLockPromises,
 		Documented: "commit e207442: a mutex with a TTL, and a channel that closes on a loss; silent on clocks and pauses",
-		New:        func(env Env) (Locker, error) { return &docLocker{env: env}, nil },
+		New:        func(env subjects.Env) (subjects.Locker, error) { return &docLocker{env: env}, nil },
 	}
 }
 
 // DocLockReused is DocLock, but each client has one Lock object per lock and uses it again after
 // Unlock.
-func DocLockReused() Subject {
+func DocLockReused() subjects.Subject {
 	s := DocLock()
 	s.Name, s.Summary = "doclock-reused", "doclock e207442: one Lock object, locked again after Unlock"
 	s.Documented = "commit e207442: does not say whether a Lock may be used again after Unlock"
-	s.New = func(env Env) (Locker, error) { return &docLocker{env: env, kept: map[string]*docLock{}}, nil }
+	s.New = func(env subjects.Env) (subjects.Locker, error) {
+		return &docLocker{env: env, kept: map[string]*docLock{}}, nil
+	}
 	return s
 }
 
@@ -38,13 +41,13 @@ func DocLockReused() Subject {
 // Unlock removes the lock. The channel that reports a loss is closed at some time after it, so
 // LossNotice, which has a deadline, is not promised. A TTL is mentioned, but not what it
 // guarantees.
-func docLockPromises(Settings) linearizability.Promises {
+func docLockPromises(subjects.Settings) linearizability.Promises {
 	return linearizability.Promises{Release: linearizability.ReleaseProvesGone}
 }
 
 // docLocker creates Lock objects, or keeps one per lock.
 type docLocker struct {
-	env  Env
+	env  subjects.Env
 	kept map[string]*docLock // nil: a new one for each acquire
 }
 
@@ -57,9 +60,9 @@ type docLocker struct {
 //	               anything else                                               "lost"
 //	Unlock         Delete, no revision
 type docLock struct {
-	env   Env
+	env   subjects.Env
 	name  string
-	mu    *Mutex
+	mu    *subjects.Mutex
 	actor uint64 // 0 after an Unlock
 	held  bool
 }
@@ -90,7 +93,7 @@ func (l *docLock) leased(d *docRecord, actor uint64) bool {
 
 // get reads the document into d. If there is none, d keeps the values that it had.
 func (l *docLock) get(ctx context.Context, d *docRecord) error {
-	ctx, stop := WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	r, err := l.env.Store.Get(ctx, l.name)
 	if err != nil {
@@ -102,7 +105,7 @@ func (l *docLock) get(ctx context.Context, d *docRecord) error {
 
 // put writes d: on its revision if it has one, and otherwise unconditionally.
 func (l *docLock) put(ctx context.Context, d *docRecord) error {
-	ctx, stop := WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	value, err := json.Marshal(d)
 	if err != nil {
@@ -121,10 +124,10 @@ func (l *docLock) put(ctx context.Context, d *docRecord) error {
 }
 
 // Acquire calls Lock. The library has no way to try; with o.Try it gives up instead of waiting.
-func (d *docLocker) Acquire(ctx context.Context, name string, o Options) (Lease, error) {
+func (d *docLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	l := d.kept[name]
 	if l == nil {
-		l = &docLock{env: d.env, name: name, mu: NewMutex(d.env.Runtime)}
+		l = &docLock{env: d.env, name: name, mu: subjects.NewMutex(d.env.Runtime)}
 		for l.actor == 0 {
 			l.actor = d.env.Runtime.Uint64()
 		}
@@ -135,7 +138,7 @@ func (d *docLocker) Acquire(ctx context.Context, name string, o Options) (Lease,
 	return l.lock(ctx, o)
 }
 
-func (l *docLock) lock(ctx context.Context, o Options) (Lease, error) {
+func (l *docLock) lock(ctx context.Context, o subjects.Options) (subjects.Lease, error) {
 	if err := l.mu.Lock(ctx); err != nil {
 		return nil, err
 	}
@@ -186,7 +189,7 @@ type docLease struct {
 
 func (l *docLease) keep(actor uint64) {
 	d := newDocRecord()
-	ticker := NewTicker(l.l.env.Runtime, l.l.renewEvery())
+	ticker := subjects.NewTicker(l.l.env.Runtime, l.l.renewEvery())
 	for ticker.Wait(context.Background()) == nil {
 		l.l.env.Observe.RenewInvoked(l)
 		err := l.l.extend(&d, actor)
@@ -222,7 +225,7 @@ func (l *docLock) unlock(ctx context.Context) error {
 		return err
 	}
 	defer l.mu.Unlock()
-	ctx, stop := WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	err := l.env.Store.Remove(ctx, l.name)
 	l.actor, l.held = 0, false

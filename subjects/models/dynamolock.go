@@ -1,4 +1,4 @@
-package subjects
+package models
 
 import (
 	"context"
@@ -11,17 +11,18 @@ import (
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
 // DynamoLock is a model of the protocol of dynamolock.
-func DynamoLock() Subject {
-	return Subject{
+func DynamoLock() subjects.Subject {
+	return subjects.Subject{
 		Name: "dynamolock", Summary: "dynamolock v5: a row in DynamoDB, taken over if its version has not changed for a lease",
 		Source:          "a model of the protocol of dynamolock v5 at 6e19a15, from its description; not the library itself",
 		Documented:      "v5 at 6e19a15: one holder, even if wall clocks disagree; silent on suspends and clock rates",
 		Breaks:          linearizability.MutualExclusion, // if a holder is suspended
 		ValueConditions: true, Promises: dynamoLockPromises,
-		New: func(env Env) (Locker, error) { return newDynamoLocker(env), nil },
+		New: func(env subjects.Env) (subjects.Locker, error) { return newDynamoLocker(env), nil },
 	}
 }
 
@@ -29,7 +30,7 @@ func DynamoLock() Subject {
 // changed for the duration of its lease, whatever the wall clocks say, and releasing a lock that
 // somebody else has taken over is an error. Rates of clocks are not mentioned, so the lease may
 // be shorter by the allowed drift.
-func dynamoLockPromises(s Settings) linearizability.Promises {
+func dynamoLockPromises(s subjects.Settings) linearizability.Promises {
 	return linearizability.Promises{
 		ShortestLease: linearizability.LeasePromises(s.TTL, s.MaxClockDriftPPM).ShortestLease,
 		Release:       linearizability.ReleaseProvesHeld,
@@ -48,7 +49,7 @@ func dynamoLockPromises(s Settings) linearizability.Promises {
 // monotonic clock, which on Linux stops while the machine is suspended. The session monitor,
 // which is an option, is left out: a holder asks its lock whether it is expired.
 type dynamoLocker struct {
-	env   Env
+	env   subjects.Env
 	owner string
 
 	mu   sync.Mutex // never held over a call of the runtime or the store
@@ -70,7 +71,7 @@ type dynamoRow struct {
 	Released bool          `json:"released,omitempty"`
 }
 
-func newDynamoLocker(env Env) *dynamoLocker {
+func newDynamoLocker(env subjects.Env) *dynamoLocker {
 	d := &dynamoLocker{env: env, owner: randomID(env.Runtime)}
 	env.Runtime.Go(d.heartbeats)
 	return d
@@ -99,7 +100,7 @@ func rowIsOf(owner string, version uint64) func(current []byte) bool {
 
 // read returns the row, or nil if there is none.
 func (d *dynamoLocker) read(ctx context.Context, name string) (*dynamoRow, error) {
-	ctx, stop := WithLimit(ctx, d.env.Runtime, d.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithLimit(ctx, d.env.Runtime, d.env.Settings.RequestTimeout)
 	defer stop()
 	r, err := d.env.Store.Get(ctx, name)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -113,18 +114,18 @@ func (d *dynamoLocker) read(ctx context.Context, name string) (*dynamoRow, error
 }
 
 func (d *dynamoLocker) write(ctx context.Context, limit time.Duration, name string, row dynamoRow, holds func([]byte) bool) error {
-	ctx, stop := WithLimit(ctx, d.env.Runtime, limit)
+	ctx, stop := subjects.WithLimit(ctx, d.env.Runtime, limit)
 	defer stop()
 	value, err := json.Marshal(row)
 	if err != nil {
 		return err
 	}
-	_, err = PutIf(ctx, d.env.Store, name, value, holds)
+	_, err = subjects.PutIf(ctx, d.env.Store, name, value, holds)
 	return err
 }
 
 // Acquire is AcquireLock; with o.Try it is called with FailIfLocked.
-func (d *dynamoLocker) Acquire(ctx context.Context, name string, o Options) (Lease, error) {
+func (d *dynamoLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	began, patience := d.env.Monotonic(), d.extraWait()+d.lease()
 	var seen *dynamoRow
 	var seenAt time.Duration
@@ -163,13 +164,13 @@ func (d *dynamoLocker) Acquire(ctx context.Context, name string, o Options) (Lea
 }
 
 // take writes a new row. The lease begins just before.
-func (d *dynamoLocker) take(ctx context.Context, name string, free func([]byte) bool) (Lease, error) {
+func (d *dynamoLocker) take(ctx context.Context, name string, free func([]byte) bool) (subjects.Lease, error) {
 	row := dynamoRow{Owner: d.owner, Lease: d.lease(), Version: d.env.Runtime.Uint64()}
 	from := d.env.Monotonic()
 	if err := d.write(ctx, d.env.Settings.RequestTimeout, name, row, free); err != nil {
 		return nil, err
 	}
-	l := &dynamoLease{modelLease: newModelLease(d.env.Runtime), d: d, name: name, row: row, busy: NewMutex(d.env.Runtime)}
+	l := &dynamoLease{modelLease: newModelLease(d.env.Runtime), d: d, name: name, row: row, busy: subjects.NewMutex(d.env.Runtime)}
 	l.from.Store(int64(from))
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -186,7 +187,7 @@ func (d *dynamoLocker) forget(l *dynamoLease) {
 
 // heartbeats is the loop for all locks of the client. It ends with the process.
 func (d *dynamoLocker) heartbeats() {
-	ticker := NewTicker(d.env.Runtime, d.heartbeat())
+	ticker := subjects.NewTicker(d.env.Runtime, d.heartbeat())
 	for ticker.Wait(context.Background()) == nil {
 		d.mu.Lock()
 		held := slices.Clone(d.held)
@@ -205,9 +206,9 @@ type dynamoLease struct {
 	modelLease
 	d    *dynamoLocker
 	name string
-	from atomic.Int64 // when the lease began, on Env.Monotonic
-	busy *Mutex       // held during a heartbeat and a release
-	row  dynamoRow    // guarded by busy
+	from atomic.Int64    // when the lease began, on Env.Monotonic
+	busy *subjects.Mutex // held during a heartbeat and a release
+	row  dynamoRow       // guarded by busy
 }
 
 func (l *dynamoLease) left() time.Duration {

@@ -1,4 +1,6 @@
-package subjects
+// Package reference provides package lock as a subject, in six variants, and the mutants of it
+// that the harness must catch.
+package reference
 
 import (
 	"context"
@@ -8,25 +10,31 @@ import (
 
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
 )
 
-// Reference returns package lock as a subject.
-func Reference() Subject {
-	return Subject{
-		Name:     ReferenceName,
+// Name is the name of this project's own lock.
+const Name = "reference"
+
+// Subject returns package lock as a subject.
+func Subject() subjects.Subject {
+	return subjects.Subject{
+		Name:     Name,
 		Summary:  "package lock: a lease lock with fencing tokens over compare-and-swap",
 		Source:   "lock/",
 		Promises: referencePromises, Interruptible: true, SharedMode: true,
-		New: func(env Env) (Locker, error) { return newReference(env, env.Store, env.Runtime, plain) },
+		New: func(env subjects.Env) (subjects.Locker, error) {
+			return newReference(env, env.Store, env.Runtime, plain)
+		},
 	}
 }
 
 // Sessions returns package lock with one session for all locks of a client.
-func Sessions() Subject {
-	s := Reference()
+func Sessions() subjects.Subject {
+	s := Subject()
 	s.Name, s.Summary = "sessions", "package lock: one session for all locks of a client"
 	s.Promises = sessionPromises
-	s.New = func(env Env) (Locker, error) {
+	s.New = func(env subjects.Env) (subjects.Locker, error) {
 		return newReference(env, env.Store, env.Runtime, plain, withSessions)
 	}
 	return s
@@ -36,7 +44,7 @@ func withSessions(cfg *lock.Config) { cfg.Sessions = true }
 
 // sessionPromises are those of the reference, but for a lease that begins with what is left
 // of the session, at least half of its length, and for the requests of the session.
-func sessionPromises(s Settings) linearizability.Promises {
+func sessionPromises(s subjects.Settings) linearizability.Promises {
 	p := referencePromises(s)
 	margin := p.ShortestLease - p.ShortestBelief
 	p.ShortestLease = s.TTL/2 - margin
@@ -49,7 +57,7 @@ func sessionPromises(s Settings) linearizability.Promises {
 
 // referencePromises are all that a lock can promise, but for a number of grants after
 // which a waiting client has its turn: others may be ahead of it.
-func referencePromises(s Settings) linearizability.Promises {
+func referencePromises(s subjects.Settings) linearizability.Promises {
 	p := linearizability.LeasePromises(s.TTL, s.MaxClockDriftPPM)
 	margin := 2 * (p.ShortestLease - p.ShortestBelief) // of a clock that runs slow
 	// A release and a renewal go on for as long as the lease may last, and then have a
@@ -72,11 +80,11 @@ func referencePromises(s Settings) linearizability.Promises {
 }
 
 // plain returns a lease unchanged.
-func plain(l refLease) Lease { return l }
+func plain(l refLease) subjects.Lease { return l }
 
 // newReference returns the reference lock on a store and a runtime. For a mutant they
 // differ from those of env.
-func newReference(env Env, store lock.Store, rt lock.Runtime, wrap func(refLease) Lease, settings ...func(*lock.Config)) (*refLocker, error) {
+func newReference(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func(refLease) subjects.Lease, settings ...func(*lock.Config)) (*refLocker, error) {
 	s := env.Settings
 	r := &refLocker{wrap: wrap}
 	cfg := lock.Config{
@@ -106,11 +114,11 @@ func shownLost(err error) bool {
 
 type refLocker struct {
 	client *lock.Client
-	wrap   func(refLease) Lease
+	wrap   func(refLease) subjects.Lease
 	always []lock.AcquireOption // of each acquire
 }
 
-func options(o Options) []lock.AcquireOption {
+func options(o subjects.Options) []lock.AcquireOption {
 	var options []lock.AcquireOption
 	if o.Shared {
 		options = append(options, lock.InMode(lock.Shared))
@@ -124,7 +132,7 @@ func options(o Options) []lock.AcquireOption {
 	return options
 }
 
-func (r *refLocker) Acquire(ctx context.Context, name string, o Options) (Lease, error) {
+func (r *refLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	acquire := r.client.Acquire
 	if o.Try {
 		acquire = r.client.TryAcquire
@@ -137,7 +145,7 @@ func (r *refLocker) Acquire(ctx context.Context, name string, o Options) (Lease,
 }
 
 // Do implements Doer.
-func (r *refLocker) Do(ctx context.Context, name string, o Options, f func(context.Context, Lease) error) error {
+func (r *refLocker) Do(ctx context.Context, name string, o subjects.Options, f func(context.Context, subjects.Lease) error) error {
 	return r.client.Do(ctx, name, func(ctx context.Context, l *lock.Lease) error {
 		return f(ctx, r.wrap(refLease{l}))
 	}, append(options(o), r.always...)...)
@@ -167,12 +175,12 @@ func (r *refLocker) Describe(ctx context.Context, name string) (owner string, to
 type refLease struct{ l *lock.Lease }
 
 var (
-	_ Doer      = (*refLocker)(nil)
-	_ Closer    = (*refLocker)(nil)
-	_ Describer = (*refLocker)(nil)
-	_ Renewer   = refLease{}
-	_ Asker     = refLease{}
-	_ Keeper    = refLease{}
+	_ subjects.Doer      = (*refLocker)(nil)
+	_ subjects.Closer    = (*refLocker)(nil)
+	_ subjects.Describer = (*refLocker)(nil)
+	_ subjects.Renewer   = refLease{}
+	_ subjects.Asker     = refLease{}
+	_ subjects.Keeper    = refLease{}
 )
 
 func (l refLease) Token() uint64                     { return l.l.Token() }
