@@ -208,14 +208,14 @@ type watchingStore struct {
 	lock.Watcher
 }
 
-// chance is a live.Chooser.
+// chance is a fault.Chooser.
 type chance struct{ random *rand.Rand }
 
 // newChoices makes what proxies and damaged stores draw from. Runs of a
 // benchmark need not repeat: one stream serves all.
-func newChoices(seed uint64) *live.Choices {
-	return live.NewChoices(chance{rand.New(rand.NewPCG(seed, 1))})
+func newChoices(seed uint64) *live.SyncChooser {
+	return live.NewSyncChooser(chance{rand.New(rand.NewPCG(seed, 1))})
 }
 
-// Choose implements live.Chooser.
+// Choose implements fault.Chooser.
 func (c chance) Choose(_ string, n uint64) uint64 { return c.random.Uint64N(n) }

@@ -57,7 +57,7 @@ func (h *healthy) holder(ctx context.Context, i int) error {
 	place.Faults.AddLoseRequest(c.Network.LossPerMille)
 	place.Faults.AddLoseReply(c.Network.LossPerMille)
 	if c.Network.Latency+c.Network.Jitter > 0 {
-		proxy, err := live.NewProxy(c.Candidate.Address(i), live.ProxyConfig{Name: fmt.Sprintf("c%d", i), Choices: newChoices(h.r.seed + uint64(i))})
+		proxy, err := live.NewProxy(c.Candidate.Address(i), live.ProxyConfig{Name: fmt.Sprintf("c%d", i), Chooser: newChoices(h.r.seed + uint64(i))})
 		if err != nil {
 			return err
 		}

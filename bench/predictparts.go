@@ -142,7 +142,7 @@ func (k *deaths) effect(client *predictClient, want int) {
 			return
 		}
 		k.dead, k.killedAt = true, k.w.Now()
-		client.node.Die(rebirth * s.TTL)
+		client.node.Crash(rebirth * s.TTL)
 	})
 }
 

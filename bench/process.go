@@ -19,7 +19,7 @@ func reach(ctx context.Context, t backend.Target, container string, client int) 
 		return subjects.Server{}, fmt.Errorf("client c%d: %w", client, err)
 	}
 	defer connection.Close()
-	return subjects.Server{Address: t.Address(client), Container: container, Access: connection.Access}, nil
+	return subjects.Server{Address: t.Address(client), Namespace: container, Credentials: connection.Access}, nil
 }
 
 // openProcess is Open for a client that is a process of its own. Its requests cannot be seen.

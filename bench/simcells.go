@@ -325,7 +325,7 @@ func (w *simWorld) failover(ctx context.Context, part, of time.Duration) (took t
 		})
 		w.sleep(0, renewal+(renewal*part+w.upTo(renewal))/of)
 		killed = w.Now()
-		w.Node(0).Die(forEver)
+		w.Node(0).Crash(forEver)
 		w.sleep(0, forEver)
 		return nil
 	})

@@ -88,7 +88,7 @@ func (t *trial) arm(ctx context.Context) error {
 	if t.failure.bySignal() {
 		open = who.openProcess
 	} else if t.failure != Crash && t.failure != Restart {
-		proxy, err := live.NewProxy(who.Address(base), live.ProxyConfig{Name: t.name, Choices: newChoices(uint64(t.number))})
+		proxy, err := live.NewProxy(who.Address(base), live.ProxyConfig{Name: t.name, Chooser: newChoices(uint64(t.number))})
 		if err != nil {
 			return err
 		}
@@ -310,11 +310,11 @@ func (t *trial) strikeAlone(ctx context.Context) error {
 	case Pause:
 		t.holder.Stop()
 	case Partition:
-		t.proxy.Cut(live.Requests, live.Replies)
+		t.proxy.Partition(live.Requests, live.Replies)
 	case PartitionRequests:
-		t.proxy.Cut(live.Requests)
+		t.proxy.Partition(live.Requests)
 	case PartitionReplies:
-		t.proxy.Cut(live.Replies)
+		t.proxy.Partition(live.Replies)
 	default:
 		return fmt.Errorf("%s is not a failure of one holder", t.failure)
 	}

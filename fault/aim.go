@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Aim limits a fault to one sort of requests, or to one moment of one request. Its
+// Selector limits a fault to one sort of requests, or to one moment of one request. Its
 // zero value means every request and no moment.
 //
 // A fault of an aimed kind ([Info.Moments]) is armed at its Start and strikes
@@ -19,7 +19,7 @@ import (
 //	Start                  #1          #2              strike       ends
 //	  |--------------------s-----------s---------------|============|
 //	                        Nth 1       no other since: Amount       Duration
-type Aim struct {
+type Selector struct {
 	// Ops are the requests that the fault applies to.
 	Ops Ops
 	// Moment and Nth, counted from 1, say where an aimed fault strikes.
@@ -72,7 +72,7 @@ func everyMoment() []Moment { return []Moment{Before, Sent, Applied, Answered} }
 func (o Ops) Has(one Ops) bool { return o == AllOps || o == one }
 
 // checkAim checks whether the kind can be aimed that way.
-func (i Info) checkAim(a Aim) *problem {
+func (i Info) checkAim(a Selector) *problem {
 	switch {
 	case a.Ops != AllOps && !i.ByOps:
 		return problemf("Ops", "%q is invalid; %s applies to every request", a.Ops, i.Kind)
@@ -92,13 +92,13 @@ func (i Info) checkAim(a Aim) *problem {
 	return nil
 }
 
-func (a Aim) moment() string { return string(a.Moment) + ":" + strconv.Itoa(a.Nth) }
+func (a Selector) moment() string { return string(a.Moment) + ":" + strconv.Itoa(a.Nth) }
 
 // String returns the aim as a fault's line has it, such as "writes sent:2", and
 // "" for a fault of every request.
-func (a Aim) String() string { return strings.TrimPrefix(a.words(), " ") }
+func (a Selector) String() string { return strings.TrimPrefix(a.words(), " ") }
 
-func (a Aim) words() string {
+func (a Selector) words() string {
 	var b strings.Builder
 	if a.Ops != AllOps {
 		b.WriteString(" " + string(a.Ops))
@@ -110,7 +110,7 @@ func (a Aim) words() string {
 }
 
 // parseAim removes the words of an aim from the end of a fault's words.
-func parseAim(words []string) (a Aim, rest []string, err error) {
+func parseAim(words []string) (a Selector, rest []string, err error) {
 	if n := len(words); n > 0 {
 		if moment, nth, ok := strings.Cut(words[n-1], ":"); ok {
 			if !isOneOf(Moment(moment), everyMoment()) {

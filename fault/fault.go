@@ -85,20 +85,20 @@ const (
 	RestoreRecord Kind = "restore-record"
 
 	// The aimed kinds strike once, at a chosen moment of a request rather than at
-	// a point in time: see [Aim]. AimedPause stops the target's process while its
+	// a point in time: see [Aim]. TargetedPause stops the target's process while its
 	// clocks run.
-	AimedPause Kind = "aimed-pause"
-	// AimedCrash kills the target's process; it restarts after Duration.
-	AimedCrash Kind = "aimed-crash"
-	// AimedPartition cuts both ways between target and store.
-	AimedPartition Kind = "aimed-partition"
-	// AimedDelay delays one message by Duration: the request if it strikes when
+	TargetedPause Kind = "aimed-pause"
+	// TargetedCrash kills the target's process; it restarts after Duration.
+	TargetedCrash Kind = "aimed-crash"
+	// TargetedPartition cuts both ways between target and store.
+	TargetedPartition Kind = "aimed-partition"
+	// TargetedDelay delays one message by Duration: the request if it strikes when
 	// the request is sent, the reply if it strikes when the request is applied.
-	AimedDelay Kind = "aimed-delay"
-	// AimedLoseRequest loses one request.
-	AimedLoseRequest Kind = "aimed-lose-request"
-	// AimedLoseReply loses the reply to one request, which was applied.
-	AimedLoseReply Kind = "aimed-lose-reply"
+	TargetedDelay Kind = "aimed-delay"
+	// TargetedLoseRequest loses one request.
+	TargetedLoseRequest Kind = "aimed-lose-request"
+	// TargetedLoseReply loses the reply to one request, which was applied.
+	TargetedLoseReply Kind = "aimed-lose-reply"
 )
 
 // Store is the Target of a fault of the store itself. Every other fault's
@@ -113,7 +113,7 @@ type Fault struct {
 	Start    time.Duration
 	Duration time.Duration
 	Amount   int64
-	Aim      Aim
+	Selector Selector
 }
 
 // End returns the instant at which the fault ends, in true time since the start

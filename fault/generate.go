@@ -25,9 +25,9 @@ type GenerateConfig struct {
 	// RequestTimeout is how long a client waits for an answer; latencies are scaled
 	// to it. 0: a sixth of the TTL.
 	RequestTimeout time.Duration
-	// WholeLinks says that the world cannot tell reads from writes: every fault
+	// AllOpsOnly says that the world cannot tell reads from writes: every fault
 	// then applies to all requests.
-	WholeLinks bool
+	AllOpsOnly bool
 	// EveryKind is for a world that can afford few plans: no kind is left out, and
 	// together they are drawn at least once for every two TTLs.
 	EveryKind bool
@@ -236,7 +236,7 @@ func (gen *generator) strike(plan Plan, cand candidate) Plan {
 	first.Duration = gen.duration(draw, info)
 	first.Start = gen.start(draw, first.Duration)
 	first.Amount = gen.amount(draw, info, first.Duration)
-	first.Aim = gen.aim(cand)
+	first.Selector = gen.aim(cand)
 	plan = place(plan, first)
 	if info.OnStore || gen.Clients < 2 || !draw.oneIn(4) {
 		return plan
@@ -265,9 +265,9 @@ func place(plan Plan, f Fault) Plan {
 }
 
 // aim draws which requests a fault concerns and at which moment it strikes.
-func (gen *generator) aim(cand candidate) Aim {
-	var a Aim
-	if cand.info.ByOps && !gen.WholeLinks {
+func (gen *generator) aim(cand candidate) Selector {
+	var a Selector
+	if cand.info.ByOps && !gen.AllOpsOnly {
 		ops := source{cand.draw.chooser, cand.draw.stream + streamOps}
 		if len(cand.info.Moments) > 0 {
 			// Nearly all that matters happens around a write.

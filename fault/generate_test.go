@@ -18,7 +18,7 @@ func TestGeneratedPlansAreValidAndNeverEmpty(t *testing.T) {
 			Clients:          rapid.IntRange(1, 7).Draw(t, "clients"),
 			Until:            time.Duration(rapid.Int64Range(1, maxShift).Draw(t, "until")),
 			RequestTimeout:   time.Duration(rapid.Int64Range(0, maxShift).Draw(t, "request timeout")),
-			WholeLinks:       rapid.Bool().Draw(t, "whole links"),
+			AllOpsOnly:       rapid.Bool().Draw(t, "whole links"),
 			TTL:              time.Duration(rapid.Int64Range(1, maxShift).Draw(t, "ttl")),
 			MaxClockDriftPPM: rapid.Int64Range(1, million-1).Draw(t, "drift"),
 		}
@@ -40,7 +40,7 @@ func TestGeneratedPlansAreValidAndNeverEmpty(t *testing.T) {
 			if !contains(g.Kinds, f.Kind) {
 				t.Fatalf("%s was not asked for", f)
 			}
-			if g.WholeLinks && f.Aim.Ops != AllOps {
+			if g.AllOpsOnly && f.Selector.Ops != AllOps {
 				t.Fatalf("%s concerns some requests only", f)
 			}
 			if f.Kind == ClockRate && Describe(ClockRate).Covered && !f.Covered(g.MaxClockDriftPPM) {
@@ -187,16 +187,16 @@ func TestTheSwarmMeetsWhatBreaksLocks(t *testing.T) {
 			note("answers just before the timeout", f.Kind == Latency && trip > timeout*95/100 && trip < timeout)
 			note("answers just after the timeout", f.Kind == Latency && trip > timeout && trip < timeout*105/100)
 			note("writes applied as they are given up", f.Kind == Latency && trip > timeout*19/10 && trip < timeout*21/10)
-			note("slow writes with fast reads", f.Kind == Latency && f.Aim.Ops == Writes)
-			note("slow reads with fast writes", f.Kind == Latency && f.Aim.Ops == Reads)
-			note("lost replies of writes only", f.Kind == LoseReply && f.Aim.Ops == Writes)
-			note("watches that miss what happens", f.Kind == LoseReply && f.Aim.Ops == Waits)
-			note("pause before a write", f.Kind == AimedPause && f.Aim.Ops == Writes && f.Aim.Moment == Before && f.Amount == 0)
-			note("pause between two requests", f.Kind == AimedPause && f.Aim.Moment == Answered && f.Amount == 0)
-			note("crash after a write was sent", f.Kind == AimedCrash && f.Aim.Ops == Writes && f.Aim.Moment == Sent)
-			note("pause just before the lease ends", f.Kind == AimedPause && f.Amount > int64(g.TTL)*96/100 && f.Amount < int64(g.TTL)*999/1000)
-			note("partition around a renewal", f.Kind == AimedPartition && f.Amount > int64(g.TTL)*32/100 && f.Amount < int64(g.TTL)*35/100)
-			note("write kept back for a TTL", f.Kind == AimedDelay && f.Aim.Ops == Writes && f.Aim.Moment == Sent && d > g.TTL*95/100 && d < g.TTL*105/100)
+			note("slow writes with fast reads", f.Kind == Latency && f.Selector.Ops == Writes)
+			note("slow reads with fast writes", f.Kind == Latency && f.Selector.Ops == Reads)
+			note("lost replies of writes only", f.Kind == LoseReply && f.Selector.Ops == Writes)
+			note("watches that miss what happens", f.Kind == LoseReply && f.Selector.Ops == Waits)
+			note("pause before a write", f.Kind == TargetedPause && f.Selector.Ops == Writes && f.Selector.Moment == Before && f.Amount == 0)
+			note("pause between two requests", f.Kind == TargetedPause && f.Selector.Moment == Answered && f.Amount == 0)
+			note("crash after a write was sent", f.Kind == TargetedCrash && f.Selector.Ops == Writes && f.Selector.Moment == Sent)
+			note("pause just before the lease ends", f.Kind == TargetedPause && f.Amount > int64(g.TTL)*96/100 && f.Amount < int64(g.TTL)*999/1000)
+			note("partition around a renewal", f.Kind == TargetedPartition && f.Amount > int64(g.TTL)*32/100 && f.Amount < int64(g.TTL)*35/100)
+			note("write kept back for a TTL", f.Kind == TargetedDelay && f.Selector.Ops == Writes && f.Selector.Moment == Sent && d > g.TTL*95/100 && d < g.TTL*105/100)
 			if i > 0 && f.Target >= 0 && plan[i-1].Target >= 0 && plan[i-1].Target != f.Target {
 				together = together || f.Start > 0 && f.Start-plan[i-1].Start < g.TTL/100 && plan[i-1].Kind != f.Kind
 			}

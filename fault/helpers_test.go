@@ -65,11 +65,11 @@ func drawFault(t *rapid.T) Fault {
 			Filter(func(n int64) bool { return n != 0 || info.MinAmount == 0 }).Draw(t, "amount")
 	}
 	if info.ByOps {
-		f.Aim.Ops = rapid.SampledFrom(append(someOps(), AllOps)).Draw(t, "ops")
+		f.Selector.Ops = rapid.SampledFrom(append(someOps(), AllOps)).Draw(t, "ops")
 	}
 	if len(info.Moments) > 0 {
-		f.Aim.Moment = rapid.SampledFrom(info.Moments).Draw(t, "moment")
-		f.Aim.Nth = rapid.IntRange(1, maxNth).Draw(t, "nth")
+		f.Selector.Moment = rapid.SampledFrom(info.Moments).Draw(t, "moment")
+		f.Selector.Nth = rapid.IntRange(1, maxNth).Draw(t, "nth")
 	}
 	return f
 }

@@ -11,11 +11,11 @@ const (
 	Network   Group = "network"
 	Process   Group = "process"
 	StoreSide Group = "store"
-	Aimed     Group = "aimed"
+	Targeted  Group = "aimed"
 )
 
 // Groups returns every group, always in the same order.
-func Groups() []Group { return []Group{Clock, Network, Process, StoreSide, Aimed} }
+func Groups() []Group { return []Group{Clock, Network, Process, StoreSide, Targeted} }
 
 // Unit is the unit of a fault's Amount, as it is printed.
 type Unit string
@@ -140,12 +140,12 @@ var table = [...]Info{
 	{RemoveRecord, StoreSide, "an operator deletes a record", NoUnit, 0, 0, Instant, store, beyond, whole, nil},
 	{RestoreRecord, StoreSide, "an operator restores an old version of a record", Nanoseconds, 1, maxDelay, Instant, store, beyond, whole, nil},
 
-	{AimedPause, Aimed, "the process is paused at a chosen moment of one request", Nanoseconds, 0, maxDelay, Lasting, client, covered, selective, []Moment{Before, Sent, Applied, Answered}},
-	{AimedCrash, Aimed, "the process dies at a chosen moment of one request", Nanoseconds, 0, maxDelay, Outage, client, covered, selective, []Moment{Before, Sent, Applied, Answered}},
-	{AimedPartition, Aimed, "no message arrives, starting at a chosen moment of one request", Nanoseconds, 0, maxDelay, Lasting, client, covered, selective, []Moment{Before, Sent, Applied, Answered}},
-	{AimedDelay, Aimed, "one request, or its reply, is delayed", NoUnit, 0, 0, Lasting, client, covered, selective, []Moment{Sent, Applied}},
-	{AimedLoseRequest, Aimed, "one request gets lost", NoUnit, 0, 0, Instant, client, covered, selective, []Moment{Sent}},
-	{AimedLoseReply, Aimed, "one reply gets lost, after its request was applied", NoUnit, 0, 0, Instant, client, covered, selective, []Moment{Applied}},
+	{TargetedPause, Targeted, "the process is paused at a chosen moment of one request", Nanoseconds, 0, maxDelay, Lasting, client, covered, selective, []Moment{Before, Sent, Applied, Answered}},
+	{TargetedCrash, Targeted, "the process dies at a chosen moment of one request", Nanoseconds, 0, maxDelay, Outage, client, covered, selective, []Moment{Before, Sent, Applied, Answered}},
+	{TargetedPartition, Targeted, "no message arrives, starting at a chosen moment of one request", Nanoseconds, 0, maxDelay, Lasting, client, covered, selective, []Moment{Before, Sent, Applied, Answered}},
+	{TargetedDelay, Targeted, "one request, or its reply, is delayed", NoUnit, 0, 0, Lasting, client, covered, selective, []Moment{Sent, Applied}},
+	{TargetedLoseRequest, Targeted, "one request gets lost", NoUnit, 0, 0, Instant, client, covered, selective, []Moment{Sent}},
+	{TargetedLoseReply, Targeted, "one reply gets lost, after its request was applied", NoUnit, 0, 0, Instant, client, covered, selective, []Moment{Applied}},
 }
 
 // Kinds returns every kind, always in the same order.

@@ -28,7 +28,7 @@ func TestTheTableOfKindsIsComplete(t *testing.T) {
 		if info.OnStore != (info.Group == StoreSide) {
 			t.Errorf("%s: OnStore %v in group %s", k, info.OnStore, info.Group)
 		}
-		if (info.Group == Aimed) != (len(info.Moments) > 0) {
+		if (info.Group == Targeted) != (len(info.Moments) > 0) {
 			t.Errorf("%s: moments %v in group %s", k, info.Moments, info.Group)
 		}
 		if len(info.Moments) > 0 && !info.ByOps {
@@ -132,7 +132,7 @@ func TestPlanKindsAreInTableOrder(t *testing.T) {
 }
 
 func aimed() []Kind {
-	return []Kind{AimedPause, AimedCrash, AimedPartition, AimedDelay, AimedLoseRequest, AimedLoseReply}
+	return []Kind{TargetedPause, TargetedCrash, TargetedPartition, TargetedDelay, TargetedLoseRequest, TargetedLoseReply}
 }
 
 func TestParseKinds(t *testing.T) {

@@ -59,7 +59,7 @@ func parseFields(words []string) (Fault, error) {
 		}
 		words = words[1:]
 	}
-	if f.Aim, words, err = parseAim(words); err != nil {
+	if f.Selector, words, err = parseAim(words); err != nil {
 		return f, err
 	}
 	if len(words) < 2 || len(words) > 3 {

@@ -34,7 +34,7 @@ func (f Fault) String() string {
 		b.WriteByte(' ')
 		b.WriteString(amount)
 	}
-	b.WriteString(f.Aim.words())
+	b.WriteString(f.Selector.words())
 	return b.String()
 }
 

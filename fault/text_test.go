@@ -29,21 +29,21 @@ const readable = `12.5s +3s clock-rate c2 +50000ppm
 `
 
 var readablePlan = Plan{
-	{ClockRate, 2, 12500 * time.Millisecond, 3 * time.Second, 50_000, Aim{}},
-	{Latency, 1, 20 * time.Second, 4 * time.Second, int64(80 * time.Millisecond), Aim{}},
-	{ClockJump, 0, 31 * time.Second, 0, -int64(time.Hour), Aim{}},
-	{StoreDown, Store, 40 * time.Second, 2 * time.Second, 0, Aim{}},
-	{LoseReply, 3, 41 * time.Second, 9 * time.Second, 300, Aim{}},
-	{Crash, 4, 90 * time.Second, 0, 0, Aim{}},
-	{Crash, 4, 2 * time.Minute, 1500 * time.Millisecond, 0, Aim{}},
-	{LostWrite, Store, 125 * time.Second, 0, int64(10 * time.Second), Aim{}},
-	{Latency, 0, 126 * time.Second, 9 * time.Second, int64(80 * time.Millisecond), Aim{Ops: Writes}},
-	{Throttle, Store, 127 * time.Second, time.Second, 300, Aim{Ops: Reads}},
-	{AimedPause, 3, 128 * time.Second, 12 * time.Second, 0, Aim{Writes, Before, 2}},
-	{AimedPartition, 3, 129 * time.Second, 5 * time.Second, int64(9890 * time.Millisecond), Aim{Writes, Answered, 1}},
-	{AimedCrash, 3, 130 * time.Second, 0, 0, Aim{AllOps, Sent, 10}},
-	{AimedLoseReply, 3, 131 * time.Second, 0, 0, Aim{Writes, Applied, 1}},
-	{AimedDelay, 1, 132 * time.Second, 2 * time.Second, 0, Aim{Waits, Sent, 3}},
+	{ClockRate, 2, 12500 * time.Millisecond, 3 * time.Second, 50_000, Selector{}},
+	{Latency, 1, 20 * time.Second, 4 * time.Second, int64(80 * time.Millisecond), Selector{}},
+	{ClockJump, 0, 31 * time.Second, 0, -int64(time.Hour), Selector{}},
+	{StoreDown, Store, 40 * time.Second, 2 * time.Second, 0, Selector{}},
+	{LoseReply, 3, 41 * time.Second, 9 * time.Second, 300, Selector{}},
+	{Crash, 4, 90 * time.Second, 0, 0, Selector{}},
+	{Crash, 4, 2 * time.Minute, 1500 * time.Millisecond, 0, Selector{}},
+	{LostWrite, Store, 125 * time.Second, 0, int64(10 * time.Second), Selector{}},
+	{Latency, 0, 126 * time.Second, 9 * time.Second, int64(80 * time.Millisecond), Selector{Ops: Writes}},
+	{Throttle, Store, 127 * time.Second, time.Second, 300, Selector{Ops: Reads}},
+	{TargetedPause, 3, 128 * time.Second, 12 * time.Second, 0, Selector{Writes, Before, 2}},
+	{TargetedPartition, 3, 129 * time.Second, 5 * time.Second, int64(9890 * time.Millisecond), Selector{Writes, Answered, 1}},
+	{TargetedCrash, 3, 130 * time.Second, 0, 0, Selector{AllOps, Sent, 10}},
+	{TargetedLoseReply, 3, 131 * time.Second, 0, 0, Selector{Writes, Applied, 1}},
+	{TargetedDelay, 1, 132 * time.Second, 2 * time.Second, 0, Selector{Waits, Sent, 3}},
 }
 
 func TestPlansAreWrittenAndReadAsText(t *testing.T) {
@@ -62,10 +62,10 @@ func TestPlansAreWrittenAndReadAsText(t *testing.T) {
 func TestParseTakesWhatPeopleWrite(t *testing.T) {
 	const text = "# a plan\r\n\n  20s\t+4s latency c1 0.08s # slow\n\n0 +1m clock-rate c0 -5%\n1us +1us throttle store 30%\n0s +0s crash c0"
 	want := Plan{
-		{Latency, 1, 20 * time.Second, 4 * time.Second, int64(80 * time.Millisecond), Aim{}},
-		{ClockRate, 0, 0, time.Minute, -50_000, Aim{}},
-		{Throttle, Store, time.Microsecond, time.Microsecond, 300, Aim{}},
-		{Crash, 0, 0, 0, 0, Aim{}},
+		{Latency, 1, 20 * time.Second, 4 * time.Second, int64(80 * time.Millisecond), Selector{}},
+		{ClockRate, 0, 0, time.Minute, -50_000, Selector{}},
+		{Throttle, Store, time.Microsecond, time.Microsecond, 300, Selector{}},
+		{Crash, 0, 0, 0, 0, Selector{}},
 	}
 	got, err := Parse(text)
 	if err != nil {
@@ -172,7 +172,7 @@ func TestInvalidFaultsCanBePrinted(t *testing.T) {
 		{Fault{}, "0s  c0"},
 		{Fault{Kind: "weather", Target: -7, Start: -1, Amount: 3}, "-1ns weather c-7 3"},
 		{Fault{Kind: Pause, Duration: 1, Amount: -3}, "0s +1ns pause c0 -3"},
-		{Fault{ClockJump, math.MinInt, math.MinInt64, math.MinInt64, math.MinInt64, Aim{}}, ""},
+		{Fault{ClockJump, math.MinInt, math.MinInt64, math.MinInt64, math.MinInt64, Selector{}}, ""},
 	} {
 		if got := c.fault.String(); c.want != "" && got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)

@@ -61,7 +61,7 @@ func (f Fault) check() *problem {
 	if p := info.checkAmount(f.Amount); p != nil {
 		return p
 	}
-	return info.checkAim(f.Aim)
+	return info.checkAim(f.Selector)
 }
 
 func (i Info) checkAmount(n int64) *problem {
@@ -169,9 +169,9 @@ func Sort(plan Plan) {
 			cmp.Compare(a.Target, b.Target),
 			cmp.Compare(a.Duration, b.Duration),
 			cmp.Compare(a.Amount, b.Amount),
-			cmp.Compare(a.Aim.Ops, b.Aim.Ops),
-			cmp.Compare(a.Aim.Moment, b.Aim.Moment),
-			cmp.Compare(a.Aim.Nth, b.Aim.Nth),
+			cmp.Compare(a.Selector.Ops, b.Selector.Ops),
+			cmp.Compare(a.Selector.Moment, b.Selector.Moment),
+			cmp.Compare(a.Selector.Nth, b.Selector.Nth),
 		)
 	})
 }

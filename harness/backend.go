@@ -45,7 +45,7 @@ func rawStore(s Scenario, subject subjects.Subject, store lock.Store) (subjects.
 	if subject.Raw {
 		return nil, fmt.Errorf("backend %s has no unconditional writes, which subject %s needs", s.Backend, s.Subject)
 	}
-	return subjects.Conditional(store), nil
+	return subjects.CASOnly(store), nil
 }
 
 // unknown is the store on a server that is known only by its address.

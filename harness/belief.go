@@ -123,7 +123,7 @@ func (g *grant) reported(r subjects.Remote, v glimpse) glimpse {
 	if at, ok := g.c.m.passed(report.At, v.now); ok {
 		v.at = at
 	}
-	v.sure = min(g.c.m.trueAt(report.Kept), v.at)
+	v.sure = min(g.c.m.trueAt(report.HeldUntil), v.at)
 	if by, ok := g.c.m.passed(report.By, v.now); ok {
 		v.knew = by
 	}

@@ -308,7 +308,7 @@ func (g *grant) renew(ctx context.Context) {
 
 // load looks at the data that the lock keeps, if it does.
 func (g *grant) load() {
-	if k, ok := g.lease.(subjects.Keeper); ok && g.c.run.scenario.Data {
+	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data {
 		value, _ := strconv.ParseInt(string(k.Data()), 10, 64) // of a new lock it is empty
 		g.data(linearizability.OpLoad, linearizability.Ok, value)
 	}
@@ -316,7 +316,7 @@ func (g *grant) load() {
 
 // store changes the data to a value that nobody has stored before. A shared holder only looks.
 func (g *grant) store() {
-	if k, ok := g.lease.(subjects.Keeper); ok && g.c.run.scenario.Data && g.event.Mode == linearizability.Exclusive {
+	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data && g.event.Mode == linearizability.Exclusive {
 		g.changes++
 		g.data(linearizability.OpStore, linearizability.Invoke, g.value())
 		k.SetData(strconv.AppendInt(nil, g.value(), 10))
@@ -335,7 +335,7 @@ func (g *grant) data(op linearizability.Op, phase linearizability.Phase, value i
 // ask asks the lease how long it is still valid. The answer applies to some moment between
 // the two recorded times.
 func (g *grant) ask() {
-	asker, ok := g.lease.(subjects.Asker)
+	asker, ok := g.lease.(subjects.ValidityChecker)
 	if !ok || !g.c.chance("ask", g.c.run.scenario.Workload.Ask) {
 		return
 	}

@@ -74,7 +74,7 @@ func TestCauseSparesConditionalReleases(t *testing.T) {
 func TestStepsShowPauseOfEarlierHolder(t *testing.T) {
 	pause := fault.Fault{Kind: fault.Pause, Target: 2, Start: time.Second, Duration: 20 * time.Second}
 	bystander := fault.Fault{Kind: fault.Suspend, Target: 3, Duration: time.Minute}
-	missed := fault.Fault{Kind: fault.AimedCrash, Duration: time.Minute}
+	missed := fault.Fault{Kind: fault.TargetedCrash, Duration: time.Minute}
 	steps := fmt.Sprint(Steps(overlapAt(28, pause, bystander, missed)))
 	if !strings.Contains(steps, pause.String()) || strings.Count(steps, "fault:") != 1 || !strings.Contains(steps, "grant 1") {
 		t.Error(steps)

@@ -129,8 +129,8 @@ func TestRecordedChoicesGiveTheSameRun(t *testing.T) {
 		}
 		replayer := sim.NewReplayer(recorder.Choices())
 		b, err := Simulate(t.Context(), lockOf(t, s), s, replayer)
-		if err != nil || replayer.Err() != nil || replayer.Rest() != 0 {
-			t.Fatalf("seed %d: %v, %v, %d choices left\n%s", seed, err, replayer.Err(), replayer.Rest(), pasteLine(s))
+		if err != nil || replayer.Err() != nil || replayer.Remaining() != 0 {
+			t.Fatalf("seed %d: %v, %v, %d choices left\n%s", seed, err, replayer.Err(), replayer.Remaining(), pasteLine(s))
 		}
 		if a.TraceHash != b.TraceHash || !slices.Equal(a.History, b.History) {
 			t.Fatalf("seed %d: %016x recorded, %016x replayed\n%s", seed, a.TraceHash, b.TraceHash, pasteLine(s))

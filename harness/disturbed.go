@@ -12,7 +12,7 @@ import (
 // disturbed sets p.Disturbed to the times in which faults may have kept a
 // client from the store. It includes their aftermath: a late message, a request that times
 // out, the pause before the next one. The faults are those of plan, at their planned times, and strikes.
-func (r *run) disturbed(p *linearizability.Params, plan fault.Plan, strikes []sim.Strike) {
+func (r *run) disturbed(p *linearizability.Params, plan fault.Plan, strikes []sim.Firing) {
 	s := r.scenario
 	after := s.RequestTimeout.D() + 2*s.PollEvery.D()
 	add := func(f fault.Fault, from, to time.Duration) {

@@ -74,7 +74,7 @@ func (e expiring) newSweep(t *testing.T, faults string, seeds int) Sweep {
 	return Sweep{Subject: subject, Base: base, Stores: []backend.Kind{store}, First: 1, Seeds: seeds}
 }
 
-// expiringClient is a program.Link to one client, which has one lease at a time.
+// expiringClient is a program.Transport to one client, which has one lease at a time.
 type expiringClient struct {
 	expiring
 	node     *sim.Node
@@ -102,7 +102,7 @@ func (c *expiringClient) Receive() ([]byte, error) {
 
 func (c *expiringClient) Send(line []byte) error {
 	r, err := protocol.DecodeRequest(line)
-	answer := func(a protocol.Answer) {
+	answer := func(a protocol.Response) {
 		a.ID = r.ID
 		line, _ := json.Marshal(a)
 		c.lines = append(c.lines, line)
@@ -110,7 +110,7 @@ func (c *expiringClient) Send(line []byte) error {
 	}
 	switch r.Type {
 	case protocol.Init:
-		answer(protocol.Answer{Type: protocol.Ok, Protocol: protocol.Version})
+		answer(protocol.Response{Type: protocol.OK, Protocol: protocol.Version})
 	case protocol.Acquire:
 		var ctx context.Context
 		ctx, c.cancel = context.WithCancel(context.Background())
@@ -121,13 +121,13 @@ func (c *expiringClient) Send(line []byte) error {
 		answer(c.state())
 	case protocol.Release:
 		if c.releaseFailure != "" {
-			answer(protocol.Answer{Type: protocol.Error, Message: c.releaseFailure})
+			answer(protocol.Response{Type: protocol.Error, Message: c.releaseFailure})
 			break
 		}
 		if c.unreleased = false; c.key.holder == c {
 			c.key.until = 0
 		}
-		answer(protocol.Answer{Type: protocol.Ok})
+		answer(protocol.Response{Type: protocol.OK})
 	}
 	return err
 }
@@ -139,16 +139,16 @@ func (c *expiringClient) now() time.Duration {
 	return c.node.Local()
 }
 
-func (c *expiringClient) acquire(ctx context.Context, try bool) protocol.Answer {
+func (c *expiringClient) acquire(ctx context.Context, try bool) protocol.Response {
 	w := c.node.World()
 	for c.failure != "" || c.localMutex && c.unreleased || w.Now() < c.key.until {
 		if !try && c.node.Runtime().Sleep(ctx, max(c.poll, c.settings.PollEvery)) == nil {
 			continue
 		}
 		if c.failure != "" {
-			return protocol.Answer{Type: protocol.Error, Message: c.failure}
+			return protocol.Response{Type: protocol.Error, Message: c.failure}
 		}
-		return protocol.Answer{Type: protocol.Held}
+		return protocol.Response{Type: protocol.Held}
 	}
 	lease := c.settings.TTL
 	if c.lease != nil {
@@ -159,8 +159,8 @@ func (c *expiringClient) acquire(ctx context.Context, try bool) protocol.Answer 
 	return c.state()
 }
 
-func (c *expiringClient) state() protocol.Answer {
-	a := protocol.Answer{Type: protocol.Ok, At: int64(c.node.Local())}
+func (c *expiringClient) state() protocol.Response {
+	a := protocol.Response{Type: protocol.OK, At: int64(c.node.Local())}
 	switch left := int64(c.until - c.now()); {
 	case c.endless:
 	case !c.expiredOnly:

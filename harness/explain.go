@@ -118,7 +118,7 @@ func (r *Result) LeadingFaults() fault.Plan {
 
 // stops reports whether a fault stops a process for a while.
 func stops(f fault.Fault) bool {
-	return f.Kind == fault.Pause || f.Kind == fault.AimedPause || f.Kind == fault.Suspend
+	return f.Kind == fault.Pause || f.Kind == fault.TargetedPause || f.Kind == fault.Suspend
 }
 
 // injected is like Faults, but without the aimed faults of a simulation that never struck, and with

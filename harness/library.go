@@ -16,13 +16,13 @@ import (
 // library is the connection to the server of a subject that uses its own client library, for
 // one incarnation of a client. It is nil for other subjects.
 type library struct {
-	door      *live.Door
+	door      *live.Endpoint
 	container string
-	access    subjects.Access
+	access    subjects.Credentials
 }
 
-func (s *slot) openLibrary(access subjects.Access) (*library, error) {
-	door, err := s.proxy.Open()
+func (s *slot) openLibrary(access subjects.Credentials) (*library, error) {
+	door, err := s.proxy.NewEndpoint()
 	if err != nil {
 		return nil, fmt.Errorf("client c%d: %w", s.index, err)
 	}
@@ -34,7 +34,7 @@ func (l *library) server(life context.Context) subjects.Server {
 	if l == nil {
 		return subjects.Server{}
 	}
-	return subjects.Server{Address: l.door.Addr(), Dial: l.door.Dial, Container: l.container, Life: life, Access: l.access}
+	return subjects.Server{Address: l.door.Addr(), Dial: l.door.Dial, Namespace: l.container, Lifetime: life, Credentials: l.access}
 }
 
 // cutOff closes the connections of the incarnation.
@@ -120,8 +120,8 @@ func spoken(subject subjects.Subject, s Scenario, k backend.Kind) (live.Protocol
 // faults of single calls were not injected.
 func (l *liveRun) misread() error {
 	for _, s := range l.slots {
-		if s.proxy != nil && s.proxy.Misread() != nil {
-			return fmt.Errorf("client c%d: %w", s.index, s.proxy.Misread())
+		if s.proxy != nil && s.proxy.ProtocolError() != nil {
+			return fmt.Errorf("client c%d: %w", s.index, s.proxy.ProtocolError())
 		}
 	}
 	return nil

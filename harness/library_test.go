@@ -126,7 +126,7 @@ func libraryLock() subjects.Subject {
 		},
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			dial := func(ctx context.Context) (net.Conn, error) { return env.Server.Dial(ctx, "tcp", "locks.example:1") }
-			return libraryLocker{env.Server.Container, lockLibrary{dial}}, nil
+			return libraryLocker{env.Server.Namespace, lockLibrary{dial}}, nil
 		},
 	}
 }

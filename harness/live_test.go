@@ -95,7 +95,7 @@ func TestAPlanThatNeedsWhatTheWorldLacksIsRefused(t *testing.T) {
 	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
 	for kind, want := range map[fault.Kind]string{
 		fault.Partition: "no proxy", fault.StoreDown: "store", fault.Pause: "cannot be paused one by one", fault.LostWrite: "only the simulator",
-		fault.AimedPause: "chosen moment of a request", fault.ClockStop: "cannot be stopped or set back", fault.RemoveRecord: "no connection of its own",
+		fault.TargetedPause: "chosen moment of a request", fault.ClockStop: "cannot be stopped or set back", fault.RemoveRecord: "no connection of its own",
 		fault.Throttle: "reads from writes",
 	} {
 		f := fault.Fault{Kind: kind, Target: 0, Start: time.Millisecond, Duration: 100 * time.Millisecond}
@@ -108,10 +108,10 @@ func TestAPlanThatNeedsWhatTheWorldLacksIsRefused(t *testing.T) {
 		switch kind {
 		case fault.RemoveRecord:
 			f.Duration = 0
-		case fault.AimedPause:
-			f.Aim = fault.Aim{Moment: fault.Sent, Nth: 1}
+		case fault.TargetedPause:
+			f.Selector = fault.Selector{Moment: fault.Sent, Nth: 1}
 		case fault.Throttle:
-			f.Amount, f.Aim.Ops = 500, fault.Reads
+			f.Amount, f.Selector.Ops = 500, fault.Reads
 		}
 		refused := s
 		refused.Plan = fault.Plan{f}

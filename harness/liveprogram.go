@@ -72,7 +72,7 @@ func askProgram(ctx context.Context, command []string, s subjects.Settings) (pro
 	ctx, cancel := context.WithTimeoutCause(ctx, describeLimit, fmt.Errorf("the program did not answer %q within %s", protocol.Describe, describeLimit))
 	defer cancel()
 	rt := live.NewRuntime(live.NewClock(stalls.now, live.ClockConfig{}))
-	return program.Ask(ctx, rt, stalls.watchProcess(ctx, watchers.Go, p), s)
+	return program.Describe(ctx, rt, stalls.watchProcess(ctx, watchers.Go, p), s)
 }
 
 // ProgramKinds returns the kinds of faults of a store that can be injected into a lock that is a
@@ -127,7 +127,7 @@ type programs struct {
 	process *live.Process // the current one, or the last
 	client  *program.Client
 	stops   int
-	skew    protocol.Skew
+	skew    protocol.ClockSkew
 }
 
 // launch implements machine.
@@ -181,15 +181,15 @@ func (p *programs) resume() {
 }
 
 // AddRate implements live.ClockFaults.
-func (p *programs) AddRate(ppm int64) { p.turn(protocol.Skew{RatePPM: ppm}) }
+func (p *programs) AddRate(ppm int64) { p.turn(protocol.ClockSkew{RatePPM: ppm}) }
 
 // AddOffset implements live.ClockFaults.
-func (p *programs) AddOffset(d time.Duration) { p.turn(protocol.Skew{Wall: int64(d)}) }
+func (p *programs) AddOffset(d time.Duration) { p.turn(protocol.ClockSkew{Wall: int64(d)}) }
 
 // Jump implements live.ClockFaults.
 func (p *programs) Jump(d time.Duration) { p.AddOffset(d) }
 
-func (p *programs) turn(by protocol.Skew) {
+func (p *programs) turn(by protocol.ClockSkew) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.skew.RatePPM += by.RatePPM
@@ -227,7 +227,7 @@ func (s *slot) prepareProgram() (*incarnation, error) {
 		return nil, err
 	}
 	return &incarnation{
-		slot: s, runtime: live.NewRuntime(s.clock), store: live.NewStore(subjects.Conditional(unknown{}), s.faults), library: library,
+		slot: s, runtime: live.NewRuntime(s.clock), store: live.NewStore(subjects.CASOnly(unknown{}), s.faults), library: library,
 		hangUp: func() {}, done: make(chan struct{}),
 	}, nil
 }

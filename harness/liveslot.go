@@ -18,7 +18,7 @@ type slot struct {
 	proxy  *live.Proxy // nil if there is no network
 	// Of a subject that is a program: its processes, and the credentials for the server.
 	programs programs
-	access   subjects.Access
+	access   subjects.Credentials
 
 	mu       sync.Mutex
 	down     int          // crashes without a restart so far

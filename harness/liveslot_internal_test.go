@@ -35,7 +35,7 @@ func slotUnderTest(t *testing.T) (*slot, gatedTarget) {
 	}
 	g := gatedTarget{memory, make(chan struct{}, 8), make(chan struct{})}
 	s := Scenario{Backend: "memory", TTL: Duration(time.Second)}.WithDefaults()
-	l := &liveRun{target: g, started: time.Now(), choices: live.NewChoices(sim.NewRandom(1))}
+	l := &liveRun{target: g, started: time.Now(), choices: live.NewSyncChooser(sim.NewRandom(1))}
 	l.run = newRun(s, reference.Subject(), l.now)
 	l.ctx, l.stop = context.WithCancelCause(t.Context())
 	slot := &slot{run: l, down: 1, faults: live.NewStoreFaults("c0", l.choices)}

@@ -32,14 +32,14 @@ type liveRun struct {
 	// container names the data of the run.
 	container string
 	protocol  live.Protocol // in which single calls of a client library go wrong
-	choices   *live.Choices
+	choices   *live.SyncChooser
 	started   time.Time
 	slots     []*slot
 	// background are the restarts in progress and the monitor for stalls.
 	background tasks
 	stalls     stallWatch
 	healed     time.Duration // when the last fault was over
-	injected   []sim.Strike  // when each fault really began and ended
+	injected   []sim.Firing  // when each fault really began and ended
 
 	ctx  context.Context // ends with the run
 	stop context.CancelCauseFunc
@@ -61,7 +61,7 @@ func runLive(ctx context.Context, subject subjects.Subject, s Scenario, stores [
 	if err != nil {
 		return nil, err
 	}
-	l := &liveRun{target: srv, secrets: secrets, container: container, protocol: protocol, started: time.Now(), choices: live.NewChoices(sim.NewRandom(s.Seed))}
+	l := &liveRun{target: srv, secrets: secrets, container: container, protocol: protocol, started: time.Now(), choices: live.NewSyncChooser(sim.NewRandom(s.Seed))}
 	l.run = newRun(s, subject, l.now)
 	l.answers.now, l.answers.lease = l.now, s.TTL.D()
 	if logOps {
@@ -157,7 +157,7 @@ func (l *liveRun) connect(ctx context.Context) error {
 			Now: time.Duration(l.choices.Choose("boot", uint64(time.Hour))), Wall: sim.Epoch,
 		})
 		if address := l.target.Address(i); address != "" {
-			p, err := live.NewProxy(address, live.ProxyConfig{Name: ownerName(i), Choices: l.choices, Protocol: l.protocol, Calls: s.faults})
+			p, err := live.NewProxy(address, live.ProxyConfig{Name: ownerName(i), Chooser: l.choices, Protocol: l.protocol, Faults: s.faults})
 			if err != nil {
 				return err
 			}
@@ -291,7 +291,7 @@ func (l *liveRun) inject(ctx context.Context, timed Scenario) error {
 		return err
 	}
 	for _, a := range applied {
-		l.injected = append(l.injected, sim.Strike(a))
+		l.injected = append(l.injected, sim.Firing(a))
 	}
 	waitUntil(ctx, timed.healAt()-l.now())
 	return nil

@@ -130,7 +130,7 @@ func (m mute) Acquire(ctx context.Context, _ string, _ subjects.Options) (subjec
 
 func TestAViolationDoesNotHideThatASweepIsVacuous(t *testing.T) {
 	silent := subjects.Subject{
-		Name: "mute", Raw: true, Interruptible: true, Promises: reference.Subject().Promises,
+		Name: "mute", Raw: true, Preemptible: true, Promises: reference.Subject().Promises,
 		New: func(env subjects.Env) (subjects.Locker, error) { return mute{env}, nil },
 	}
 	sweeps, err := Matrix{Subjects: []subjects.Subject{silent}, Faults: []string{"none"}, First: 1, Seeds: 2}.Run(t.Context())

@@ -35,7 +35,7 @@ func TestASubjectThatCannotStartAgainEndsTheRun(t *testing.T) {
 	if err := r.populate(w); err != nil {
 		t.Fatal(err)
 	}
-	w.Node(0).Die(0)
+	w.Node(0).Crash(0)
 	if err := r.runTo(t.Context(), w, s.end()); !errors.Is(err, refused) {
 		t.Errorf("the run ended with %v, want %v", err, refused)
 	}

@@ -21,7 +21,7 @@ func (l *distantLease) Report() subjects.Report     { return l.report }
 
 // says makes the holder report its lease, valid until a true time, as it was at another.
 func (l *distantLease) says(at, until time.Duration) {
-	l.report = subjects.Report{At: at + 100, By: at + 100, Kept: at + 100, Until: until + 100, Bounded: true}
+	l.report = subjects.Report{At: at + 100, By: at + 100, HeldUntil: at + 100, Until: until + 100, Bounded: true}
 }
 
 // The holder was granted the lock at 0 until 10, and said so.
@@ -65,7 +65,7 @@ func TestABeliefInAnotherProcessEndsWhenThatSaysSo(t *testing.T) {
 		}, "10 expire"},
 		"lost, heard of late": {func(p *paperRun, _ *client, g *grant, l *distantLease) {
 			p.now = 8
-			l.report.Kept, l.report.At, l.report.By = 103, 105, 105
+			l.report.HeldUntil, l.report.At, l.report.By = 103, 105, 105
 			l.lose(lock.ErrLost)
 			g.follow()
 		}, "3-5 lost"},

@@ -34,7 +34,7 @@ type Result struct {
 	// nil where they were not logged.
 	StoreOps []StoreOp
 	// Strikes are the aimed faults that have struck in a simulated run.
-	Strikes []sim.Strike
+	Strikes []sim.Firing
 	// Stuck describes how the subject got stuck, with the stacks of its goroutines; "" if it
 	// did not.
 	Stuck string

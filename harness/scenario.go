@@ -347,7 +347,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	s = s.withVariant(subject)
 	g := fault.GenerateConfig{
 		Kinds: s.Kinds, Clients: s.Clients, Until: s.Duration.D(), TTL: s.TTL.D(),
-		RequestTimeout: s.RequestTimeout.D(), WholeLinks: !Simulated(s.Backend), EveryKind: !Simulated(s.Backend),
+		RequestTimeout: s.RequestTimeout.D(), AllOpsOnly: !Simulated(s.Backend), EveryKind: !Simulated(s.Backend),
 		MaxClockDriftPPM: s.MaxClockDriftPPM, ClockRatePPM: ratePPM,
 	}
 	if len(s.Kinds) == 0 {

@@ -73,8 +73,8 @@ func (r *run) address(client int) subjects.Server {
 		return subjects.Server{}
 	}
 	return subjects.Server{
-		Address: net.JoinHostPort(r.service.Hosts[client%len(r.service.Hosts)], strconv.Itoa(r.service.Port)), Container: serviceContainer,
-		Access: r.service.Access,
+		Address: net.JoinHostPort(r.service.Hosts[client%len(r.service.Hosts)], strconv.Itoa(r.service.Port)), Namespace: serviceContainer,
+		Credentials: r.service.Access,
 	}
 }
 

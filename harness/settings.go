@@ -63,9 +63,9 @@ func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	if s.Leases[client].TTL == s.TTL {
 		return false
 	}
-	short := subject.Promised(s.settings(client))
+	short := subject.PromisesFor(s.settings(client))
 	s.Leases = nil
-	full := subject.Promised(s.settings(client))
+	full := subject.PromisesFor(s.settings(client))
 	fixed := func(a, b time.Duration) bool { return a == b && a > 0 && a < linearizability.Forever }
 	return fixed(short.ShortestLease, full.ShortestLease) || fixed(short.ShortestBelief, full.ShortestBelief)
 }
@@ -90,9 +90,9 @@ func (s Scenario) validateLeases() error {
 
 // promised returns what a lock promises to all clients, which may have different settings.
 func (s Scenario) promised(subject subjects.Subject) linearizability.Promises {
-	p := subject.Promised(s.settings(0))
+	p := subject.PromisesFor(s.settings(0))
 	for i := 1; i < len(s.Leases); i++ {
-		p = common(p, subject.Promised(s.settings(i)))
+		p = common(p, subject.PromisesFor(s.settings(i)))
 	}
 	if s.Moves != nil {
 		p = onlySafety(p)

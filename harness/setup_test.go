@@ -47,7 +47,7 @@ func TestSetupBypassedProxy(t *testing.T) {
 		env.Server.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err == nil {
-				context.AfterFunc(env.Server.Life, func() { _ = conn.Close() })
+				context.AfterFunc(env.Server.Lifetime, func() { _ = conn.Close() })
 			}
 			return conn, err
 		}
@@ -119,7 +119,7 @@ func TestSetupUnreportedRenewals(t *testing.T) {
 
 func TestSetupErrorsLive(t *testing.T) {
 	for cause, adapt := range map[string]func(*subjects.Env){
-		"cannot acquire the lock without faults": func(env *subjects.Env) { env.Store = subjects.Conditional(unknown{}) },
+		"cannot acquire the lock without faults": func(env *subjects.Env) { env.Store = subjects.CASOnly(unknown{}) },
 		"does not follow the ttl":                func(env *subjects.Env) { env.Settings.TTL = time.Second },
 	} {
 		_, err := sweepLive(t, adapted(plainLive(plain{}), adapt), "lose-request", 1)

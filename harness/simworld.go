@@ -76,7 +76,7 @@ func (m *simMachine) surely(_, now time.Duration) time.Duration { return now }
 // sent implements machine: the simulator has no proxies.
 func (m *simMachine) sent() (n uint64, ok bool) { return 0, false }
 
-func (m *simMachine) die(d time.Duration) { m.n.Die(d) }
+func (m *simMachine) die(d time.Duration) { m.n.Crash(d) }
 
 // launch implements machine. Scenario.ValidateFor refuses such a subject.
 func (m *simMachine) launch(subjects.Env) (subjects.Locker, error) {
@@ -187,7 +187,7 @@ func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s Scen
 	b.history = r.rec.history
 	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, Server: r.server(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
 	s.World.allow(&result.Params, w)
-	result.Strikes = w.Strikes()
+	result.Strikes = w.Firings()
 	r.disturbed(&result.Params, s.Plan, result.Strikes)
 	counters := w.Counters()
 	if w.Now() < s.end()+r.recovery() {

@@ -47,7 +47,7 @@ func (w *stallWatch) watch(ctx context.Context, start func(func())) {
 // for the length of a stall.
 const processTick = 4 * stallTick
 
-// watchedProcess is a client's process as a program.Link.
+// watchedProcess is a client's process as a program.Transport.
 type watchedProcess struct {
 	*live.Process
 	starved atomic.Bool // it has waited for a processor within starvedFor
@@ -65,13 +65,13 @@ func (w *stallWatch) watchProcess(ctx context.Context, start func(func()), p *li
 	ctx, cancel := context.WithCancel(ctx)
 	start(func() {
 		select {
-		case <-p.Gone():
+		case <-p.Done():
 		case <-ctx.Done():
 		}
 		cancel()
 	})
 	watched := &watchedProcess{Process: p}
-	start(func() { w.lookAtThreads(ctx, p.ID(), processTick, &watched.starved) })
+	start(func() { w.lookAtThreads(ctx, p.PID(), processTick, &watched.starved) })
 	return watched
 }
 

@@ -54,7 +54,7 @@ func vacuous(s *Summary) string {
 func stopsRenewals(k fault.Kind) bool {
 	switch k {
 	case fault.Partition, fault.PartitionRequests, fault.Hold, fault.Pause, fault.Suspend, fault.Crash,
-		fault.StoreDown, fault.AimedPause, fault.AimedCrash, fault.AimedPartition:
+		fault.StoreDown, fault.TargetedPause, fault.TargetedCrash, fault.TargetedPartition:
 		return true
 	}
 	return false
@@ -66,7 +66,7 @@ func losesReplies(kinds []fault.Kind) bool {
 		switch k {
 		case fault.Partition, fault.PartitionRequests, fault.PartitionReplies, fault.Hold,
 			fault.LoseRequest, fault.LoseReply, fault.StoreDown, fault.StoreRestart, fault.StoreFailover,
-			fault.AimedPartition, fault.AimedLoseRequest, fault.AimedLoseReply:
+			fault.TargetedPartition, fault.TargetedLoseRequest, fault.TargetedLoseReply:
 			return true
 		}
 	}

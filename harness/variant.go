@@ -45,7 +45,7 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	if v.Watch && r.Choose("world/lag", 4) == 0 {
 		v.WatchLag = 1 + Duration(r.Choose("world/lag", uint64(s.TTL/4)))
 	}
-	if subject.Interruptible && r.Choose("world/preempt", 3) == 0 {
+	if subject.Preemptible && r.Choose("world/preempt", 3) == 0 {
 		v.PreemptEvery = 20 + int(r.Choose("world/preempt", 200))
 	}
 	return v
@@ -103,7 +103,7 @@ func (s Scenario) checkVariant() error {
 }
 
 func (s Scenario) checkInterruptions(subject subjects.Subject) error {
-	if v := s.World; v != nil && v.PreemptEvery > 0 && !subject.Interruptible {
+	if v := s.World; v != nil && v.PreemptEvery > 0 && !subject.Preemptible {
 		return fmt.Errorf("world: preempt_every %d: %s may hold a mutex while it reads the clock, and would block forever",
 			v.PreemptEvery, s.Subject)
 	}
@@ -133,8 +133,8 @@ func (v *Variant) allow(p *linearizability.Params, w *sim.World) {
 	if v != nil && v.PreemptEvery > 0 {
 		p.NoticeSlack += 4 * sim.MaxPreempt
 	}
-	for _, x := range w.Strikes() {
-		if x.Fault.Kind == fault.AimedPause {
+	for _, x := range w.Firings() {
+		if x.Fault.Kind == fault.TargetedPause {
 			p.Faulty = append(p.Faulty, linearizability.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
 		}
 	}

@@ -130,8 +130,8 @@ func TestAWorldIsMadePlainer(t *testing.T) {
 func TestAnAimedPauseExcusesWhoWasPausedWhenItStruck(t *testing.T) {
 	s := quick(t, reference.Name, "none")
 	s.World = &Variant{}
-	s.Plan = fault.Plan{{Kind: fault.AimedPause, Target: 1, Start: 5 * time.Second, Duration: 12 * time.Second,
-		Aim: fault.Aim{Moment: fault.Before, Nth: 3}}}
+	s.Plan = fault.Plan{{Kind: fault.TargetedPause, Target: 1, Start: 5 * time.Second, Duration: 12 * time.Second,
+		Selector: fault.Selector{Moment: fault.Before, Nth: 3}}}
 	r := simulated(t, s)
 	if len(r.Params.Faulty) != 1 {
 		t.Fatalf("faulty: %v", r.Params.Faulty)

@@ -64,7 +64,7 @@ func (p *Proxy) cut(ends bool, dirs ...Direction) {
 	if ends {
 		p.Heal(dirs...)
 	} else {
-		p.Cut(dirs...)
+		p.Partition(dirs...)
 	}
 }
 

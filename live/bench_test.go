@@ -28,7 +28,7 @@ func BenchmarkRoundTrip(b *testing.B) {
 					_ = conn.Close()
 				}
 			})
-			p, err := NewProxy(listener.Addr().String(), ProxyConfig{Choices: seeded()})
+			p, err := NewProxy(listener.Addr().String(), ProxyConfig{Chooser: seeded()})
 			if err != nil {
 				b.Fatal(err)
 			}

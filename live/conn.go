@@ -22,7 +22,7 @@ const (
 // conn is one connection through a proxy.
 type conn struct {
 	proxy  *Proxy
-	door   *Door // that accepted it
+	door   *Endpoint // that accepted it
 	calls  *exchange
 	client *net.TCPConn
 	ctx    context.Context // ends with the connection
@@ -159,7 +159,7 @@ func (p *Proxy) delay(dir Direction) time.Duration {
 	p.mu.Unlock()
 	d := max(0, l.latency)
 	if l.jitter > 0 {
-		d += time.Duration(p.config.Choices.Choose(p.jitters[dir], uint64(l.jitter)+1))
+		d += time.Duration(p.config.Chooser.Choose(p.jitters[dir], uint64(l.jitter)+1))
 	}
 	return d
 }

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Door is an address of a proxy. Each incarnation of a client has its own, so that a
+// Endpoint is an address of a proxy. Each incarnation of a client has its own, so that a
 // crash can cut it off. The goroutines of a crashed client keep running in this process,
 // and could otherwise reconnect, keep their session alive and so keep the lock.
-type Door struct {
+type Endpoint struct {
 	proxy *Proxy
 	port  *port
 
@@ -20,8 +20,8 @@ type Door struct {
 	closed   bool
 }
 
-// Open opens another door, which exists as long as the proxy does.
-func (p *Proxy) Open() (*Door, error) {
+// NewEndpoint opens another door, which exists as long as the proxy does.
+func (p *Proxy) NewEndpoint() (*Endpoint, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -31,7 +31,7 @@ func (p *Proxy) Open() (*Door, error) {
 	if err != nil {
 		return nil, fmt.Errorf("live: proxy %q: %w", p.config.Name, err)
 	}
-	d := &Door{proxy: p, port: port}
+	d := &Endpoint{proxy: p, port: port}
 	p.doors = append(p.doors, d)
 	if p.refusals > 0 {
 		port.refuse(listener)
@@ -42,10 +42,10 @@ func (p *Proxy) Open() (*Door, error) {
 }
 
 // Addr returns the door's address, host:port, which never changes.
-func (d *Door) Addr() string { return d.port.address }
+func (d *Endpoint) Addr() string { return d.port.address }
 
 // Dial connects to the door, whatever the address.
-func (d *Door) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (d *Endpoint) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	d.proxy.mu.Lock()
 	closed := d.closed
 	d.proxy.mu.Unlock()
@@ -58,7 +58,7 @@ func (d *Door) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 // Close does to the door's connections what the crash of a process does: the client's end
 // is gone at once, and the server sees the end of the stream once the network delivers it,
 // after everything sent before. New connections are reset.
-func (d *Door) Close() {
+func (d *Endpoint) Close() {
 	p := d.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -73,7 +73,7 @@ func (d *Door) Close() {
 
 // serve starts the accept loop of a listener, which ends when the listener is closed. It
 // is called with proxy.mu held.
-func (d *Door) serve(listener net.Listener) {
+func (d *Endpoint) serve(listener net.Listener) {
 	p := d.proxy
 	d.listener = listener
 	p.wg.Add(1)
@@ -95,11 +95,11 @@ func (d *Door) serve(listener net.Listener) {
 
 // accept starts the goroutine of a connection, which ends after conn.reset or when both
 // streams have ended.
-func (d *Door) accept(client *net.TCPConn) {
+func (d *Endpoint) accept(client *net.TCPConn) {
 	p := d.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := &conn{proxy: p, door: d, client: client, calls: newExchange(p.config.Protocol, p.config.Calls)}
+	c := &conn{proxy: p, door: d, client: client, calls: newExchange(p.config.Protocol, p.config.Faults)}
 	c.ctx, c.end = context.WithCancel(context.Background())
 	if d.listener == nil || d.closed {
 		c.reset()

@@ -10,9 +10,9 @@ import (
 )
 
 // enter opens a door and talks through it.
-func enter(t *testing.T, p *Proxy) (*Door, *caller) {
+func enter(t *testing.T, p *Proxy) (*Endpoint, *caller) {
 	t.Helper()
-	d, err := p.Open()
+	d, err := p.NewEndpoint()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestNobodyHearsOfADoorThatClosesDuringACut(t *testing.T) {
 	c.says("alive")
 	s.hears(t, "alive")
 	c.hears("alive")
-	p.Cut(Requests, Replies)
+	p.Partition(Requests, Replies)
 	d.Close()
 	s.hearsNothing(t)
 	p.Heal(Requests, Replies)
@@ -83,11 +83,11 @@ func TestDialsAreRefusedAtEveryDoor(t *testing.T) {
 	s, p, _ := talk(t)
 	d, _ := enter(t, p)
 	p.RefuseDials()
-	late, err := p.Open()
+	late, err := p.NewEndpoint()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, door := range []*Door{d, late} {
+	for _, door := range []*Endpoint{d, late} {
 		if conn, err := door.Dial(t.Context(), "tcp", ""); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("dial: %v, %v", conn, err)
 		}
@@ -95,7 +95,7 @@ func TestDialsAreRefusedAtEveryDoor(t *testing.T) {
 	if err := p.AllowDials(); err != nil {
 		t.Fatal(err)
 	}
-	for _, door := range []*Door{d, late} {
+	for _, door := range []*Endpoint{d, late} {
 		conn, err := door.Dial(t.Context(), "tcp", "")
 		if err != nil {
 			t.Fatal(err)

@@ -34,7 +34,7 @@ func newWeb(t *testing.T) *web {
 		_, _ = answer.Write(body)
 	}))
 	t.Cleanup(server.Close)
-	p, err := NewProxy(server.Listener.Addr().String(), ProxyConfig{Name: "c0", Choices: seeded(), Protocol: HTTP1, Calls: w.calls})
+	p, err := NewProxy(server.Listener.Addr().String(), ProxyConfig{Name: "c0", Chooser: seeded(), Protocol: HTTP1, Faults: w.calls})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,14 +107,14 @@ func TestSingleRequestsOfHTTPGoWrong(t *testing.T) {
 		eventually(t, c.name+" is served as often as it arrives", func() bool { return w.served.Load() == before+c.served })
 		whole("after " + c.name)
 	}
-	if err := w.proxy.Misread(); err != nil {
+	if err := w.proxy.ProtocolError(); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestWhatIsNotOfTheProtocolPassesAndIsTold(t *testing.T) {
 	s := newLineServer(t)
-	p, err := NewProxy(s.addr, ProxyConfig{Name: "c0", Choices: seeded(), Protocol: NATS, Calls: NewStoreFaults("c0", seeded())})
+	p, err := NewProxy(s.addr, ProxyConfig{Name: "c0", Chooser: seeded(), Protocol: NATS, Faults: NewStoreFaults("c0", seeded())})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,13 +123,13 @@ func TestWhatIsNotOfTheProtocolPassesAndIsTold(t *testing.T) {
 	c.says("PING")
 	s.hears(t, "PING")
 	c.hears("PING")
-	if err := p.Misread(); err != nil {
+	if err := p.ProtocolError(); err != nil {
 		t.Error(err)
 	}
 	c.says("hello")
 	s.hears(t, "hello")
 	c.hears("hello")
-	if err := p.Misread(); err == nil || !strings.Contains(err.Error(), `requests do not follow the protocol nats, so no faults of single calls are injected: "hello`) {
+	if err := p.ProtocolError(); err == nil || !strings.Contains(err.Error(), `requests do not follow the protocol nats, so no faults of single calls are injected: "hello`) {
 		t.Error(err)
 	}
 }
@@ -154,7 +154,7 @@ func TestWhatIsEncryptedIsLostWithItsConnection(t *testing.T) {
 	var served atomic.Int64
 	server := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served.Add(1) }))
 	defer server.Close()
-	p, err := NewProxy(server.Listener.Addr().String(), ProxyConfig{Name: "c0", Choices: seeded(), Protocol: TLS, Calls: calls})
+	p, err := NewProxy(server.Listener.Addr().String(), ProxyConfig{Name: "c0", Chooser: seeded(), Protocol: TLS, Faults: calls})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,11 +10,11 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func seeded() *Choices { return NewChoices(sim.NewRandom(1)) }
+func seeded() *SyncChooser { return NewSyncChooser(sim.NewRandom(1)) }
 
 func newProxy(t *testing.T, upstream string) *Proxy {
 	t.Helper()
-	p, err := NewProxy(upstream, ProxyConfig{Name: "c0", Choices: seeded()})
+	p, err := NewProxy(upstream, ProxyConfig{Name: "c0", Chooser: seeded()})
 	if err != nil {
 		t.Fatal(err)
 	}

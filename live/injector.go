@@ -148,7 +148,7 @@ func (t Targets) world() fault.World {
 
 // missing says what a fault needs that its target does not have, or returns "".
 func (t Targets) missing(f fault.Fault) string {
-	if f.Aim.Ops != fault.AllOps {
+	if f.Selector.Ops != fault.AllOps {
 		return "the live world cannot distinguish reads from writes; only the simulator can"
 	}
 	if f.Target != fault.Store {

@@ -9,7 +9,7 @@ func TestRefuseDialsKeepsPort(t *testing.T) {
 	_, p, _ := talk(t)
 	for range 2 {
 		p.RefuseDials()
-		late, err := p.Open()
+		late, err := p.NewEndpoint()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,12 +15,12 @@ import (
 )
 
 // Process is the program of one client, a child process with its own group. It implements
-// program.Link.
+// program.Transport.
 type Process struct {
 	cmd    *exec.Cmd
 	stdin  *os.File
 	stdout *os.File
-	lines  *protocol.Lines
+	lines  *protocol.LineReader
 	stderr child.Tail
 	gone   chan struct{} // closed when the process has ended
 	result error         // how; valid once gone is closed
@@ -31,7 +31,7 @@ type Process struct {
 	closing sync.Once
 }
 
-var _ program.Link = (*Process)(nil)
+var _ program.Transport = (*Process)(nil)
 
 const (
 	// writeTimeout is how long a program may leave its input unread while the pipe is full.
@@ -56,7 +56,7 @@ func StartProcess(command []string) (*Process, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("live: %w", err), stdin.Close(), in.Close())
 	}
-	p.stdin, p.stdout, p.lines = in, out, protocol.NewLines(out)
+	p.stdin, p.stdout, p.lines = in, out, protocol.NewLineReader(out)
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = stdin, stdout, &p.stderr, leaveTimeout
 	ownGroup(p.cmd)
 	err = child.Start(p.cmd, func(err error) {
@@ -70,7 +70,7 @@ func StartProcess(command []string) (*Process, error) {
 	return p, nil
 }
 
-// Send implements program.Link.
+// Send implements program.Transport.
 func (p *Process) Send(line []byte) error {
 	if err := p.stdin.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (p *Process) Send(line []byte) error {
 	return err
 }
 
-// Receive implements program.Link.
+// Receive implements program.Transport.
 func (p *Process) Receive() ([]byte, error) {
 	line, err := p.lines.Next()
 	if err == nil {
@@ -114,7 +114,7 @@ func (p *Process) explained(err error) error {
 	return err
 }
 
-// Close implements program.Link: it ends the program's input and waits until it is gone. A program that
+// Close implements program.Transport: it ends the program's input and waits until it is gone. A program that
 // does not end by itself is killed.
 func (p *Process) Close() {
 	p.mu.Lock()
@@ -168,8 +168,8 @@ func (p *Process) Stopped() bool {
 	return p.stops > 0
 }
 
-// Gone returns a channel that is closed when the process has ended.
-func (p *Process) Gone() <-chan struct{} { return p.gone }
+// Done returns a channel that is closed when the process has ended.
+func (p *Process) Done() <-chan struct{} { return p.gone }
 
-// ID returns the number of the process.
-func (p *Process) ID() int { return p.cmd.Process.Pid }
+// PID returns the number of the process.
+func (p *Process) PID() int { return p.cmd.Process.Pid }

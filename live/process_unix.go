@@ -21,4 +21,4 @@ const (
 func ownGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
 
 // signal sends a signal to the group. Nothing happens if it is gone.
-func (p *Process) signal(s syscall.Signal) { _ = syscall.Kill(-p.ID(), s) }
+func (p *Process) signal(s syscall.Signal) { _ = syscall.Kill(-p.PID(), s) }

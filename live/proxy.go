@@ -29,13 +29,13 @@ func (d Direction) String() string {
 type ProxyConfig struct {
 	// Name ("c0") is part of the names of the random streams.
 	Name string
-	// Choices is the source of jitter.
-	Choices *Choices
+	// Chooser is the source of jitter.
+	Chooser *SyncChooser
 	// Protocol, if set, is the protocol of the connections, and Calls are the faults of
 	// single requests and replies. If a request or its reply is lost, the connection stays
 	// open and the client gets no reply until it gives up.
 	Protocol Protocol
-	Calls    *StoreFaults
+	Faults   *StoreFaults
 }
 
 // Proxy forwards the TCP connections between one client and the server on the loopback
@@ -78,11 +78,11 @@ type ProxyConfig struct {
 type Proxy struct {
 	config   ProxyConfig
 	upstream string
-	front    *Door
+	front    *Endpoint
 	jitters  [directions]string // streams
 
 	mu       sync.Mutex
-	doors    []*Door // the front first
+	doors    []*Endpoint // the front first
 	refusals int
 	lanes    [directions]lane
 	holds    int
@@ -119,11 +119,11 @@ type ProxyCounts struct {
 // NewProxy starts a proxy to the TCP address upstream ("127.0.0.1:4222") on a free port.
 // Close stops it.
 func NewProxy(upstream string, config ProxyConfig) (*Proxy, error) {
-	if config.Choices == nil {
-		return nil, fmt.Errorf("live: ProxyConfig.Choices is nil; the proxy %q draws jitter from it", config.Name)
+	if config.Chooser == nil {
+		return nil, fmt.Errorf("live: ProxyConfig.Chooser is nil; the proxy %q draws jitter from it", config.Name)
 	}
-	if config.Protocol != "" && config.Calls == nil {
-		return nil, fmt.Errorf("live: ProxyConfig.Calls is nil; the proxy %q needs it with Protocol %s", config.Name, config.Protocol)
+	if config.Protocol != "" && config.Faults == nil {
+		return nil, fmt.Errorf("live: ProxyConfig.Faults is nil; the proxy %q needs it with Protocol %s", config.Name, config.Protocol)
 	}
 	p := &Proxy{
 		config:   config,
@@ -135,7 +135,7 @@ func NewProxy(upstream string, config ProxyConfig) (*Proxy, error) {
 		p.jitters[d] = "jitter/" + d.String() + "/" + config.Name
 	}
 	var err error
-	if p.front, err = p.Open(); err != nil {
+	if p.front, err = p.NewEndpoint(); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -144,8 +144,8 @@ func NewProxy(upstream string, config ProxyConfig) (*Proxy, error) {
 // Addr returns the address that the client dials, host:port. It never changes.
 func (p *Proxy) Addr() string { return p.front.Addr() }
 
-// Whole reports whether no network fault is active.
-func (p *Proxy) Whole() bool {
+// Healthy reports whether no network fault is active.
+func (p *Proxy) Healthy() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.lanes == [directions]lane{} && p.holds == 0
@@ -162,9 +162,9 @@ func (p *Proxy) misread(err error) {
 	}
 }
 
-// Misread returns an error if a connection did not follow ProxyConfig.Protocol. From that
+// ProtocolError returns an error if a connection did not follow ProxyConfig.Protocol. From that
 // point on its bytes were forwarded unchanged.
-func (p *Proxy) Misread() error {
+func (p *Proxy) ProtocolError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.misreads
@@ -197,8 +197,8 @@ func (p *Proxy) AddJitter(dir Direction, d time.Duration) {
 	p.lanes[dir].jitter += d
 }
 
-// Cut cuts the given directions until Heal has been called as often as Cut: see Proxy.
-func (p *Proxy) Cut(dirs ...Direction) {
+// Partition cuts the given directions until Heal has been called as often as Cut: see Proxy.
+func (p *Proxy) Partition(dirs ...Direction) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, d := range dirs {
@@ -302,10 +302,10 @@ func (p *Proxy) ResetAll() {
 	}
 }
 
-// CutReplyAfter forwards n more bytes of replies, counted over all connections, and then
+// TruncateReplyAfter forwards n more bytes of replies, counted over all connections, and then
 // resets the connection of the next byte, so that a reply is truncated. done is closed
-// when that has happened, or when a later call of CutReplyAfter replaces this one.
-func (p *Proxy) CutReplyAfter(n int) (done <-chan struct{}) {
+// when that has happened, or when a later call of TruncateReplyAfter replaces this one.
+func (p *Proxy) TruncateReplyAfter(n int) (done <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.endCutter()

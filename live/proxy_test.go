@@ -41,7 +41,7 @@ func TestACutOfRequestsLosesThemAndResetsWhenItHeals(t *testing.T) {
 	s.hears(t, "b")
 	bystander.hears("b")
 
-	p.Cut(Requests)
+	p.Partition(Requests)
 	c.says("lost")
 	s.hearsNothing(t)
 	c.hearsNothing()
@@ -59,7 +59,7 @@ func TestACutOfRequestsLosesThemAndResetsWhenItHeals(t *testing.T) {
 
 func TestACutOfRepliesLetsRequestsPass(t *testing.T) {
 	s, p, c := talk(t)
-	p.Cut(Replies)
+	p.Partition(Replies)
 	c.says("one")
 	s.hears(t, "one")
 	c.hearsNothing()
@@ -75,7 +75,7 @@ func TestRepliesPassWhileRequestsAreCut(t *testing.T) {
 	p.AddLatency(Replies, 100*time.Millisecond)
 	c.says("sent before")
 	s.hears(t, "sent before")
-	p.Cut(Requests)
+	p.Partition(Requests)
 	c.hears("sent before")
 	p.Heal(Requests)
 	p.AddLatency(Replies, -100*time.Millisecond)
@@ -88,7 +88,7 @@ func TestWhatIsUnderWayWhenACutBeginsIsLost(t *testing.T) {
 	s, p, c := talk(t)
 	p.AddLatency(Requests, 200*time.Millisecond)
 	c.says("under way")
-	p.Cut(Requests)
+	p.Partition(Requests)
 	eventually(t, "it is lost", func() bool { return p.Counts().Lost > 0 })
 	p.Heal(Requests)
 	c.hears("end: reset")
@@ -97,8 +97,8 @@ func TestWhatIsUnderWayWhenACutBeginsIsLost(t *testing.T) {
 
 func TestCutsNestAndConnectionsAreResetWhenAllIsHealed(t *testing.T) {
 	s, p, c := talk(t)
-	p.Cut(Requests, Replies)
-	p.Cut(Requests)
+	p.Partition(Requests, Replies)
+	p.Partition(Requests)
 	c.says("lost")
 	c.hearsNothing()
 	p.Heal(Requests, Replies)
@@ -123,7 +123,7 @@ func TestNobodyHearsOfADeathDuringACut(t *testing.T) {
 	} {
 		t.Run(dying.how, func(t *testing.T) {
 			s, p, c := talk(t)
-			p.Cut(Requests)
+			p.Partition(Requests)
 			dying.end(c)
 			s.hearsNothing(t)
 			p.Heal(Requests)
@@ -139,7 +139,7 @@ func TestAServerDoesNotHearThatItsReplyCouldNotBeDelivered(t *testing.T) {
 	s.hears(t, "a")
 	c.says("b")
 	s.hears(t, "b")
-	p.Cut(Requests)
+	p.Partition(Requests)
 	abort(c.conn)
 	s.hearsNothing(t)
 	s.hearsNothing(t)
@@ -151,7 +151,7 @@ func TestAServerDoesNotHearThatItsReplyCouldNotBeDelivered(t *testing.T) {
 func TestADialDuringACutIsAnsweredByNothing(t *testing.T) {
 	s, p, _ := talk(t)
 	for _, dirs := range [][]Direction{{Requests}, {Replies}, {Requests, Replies}} {
-		p.Cut(dirs...)
+		p.Partition(dirs...)
 		c := dial(t, p)
 		c.says("lost")
 		c.hearsNothing()
@@ -285,7 +285,7 @@ func TestRefusedDialsAreRefusedAndTheRestGoesOn(t *testing.T) {
 
 func TestAReplyIsCutInTheMiddle(t *testing.T) {
 	s, p, c := talk(t)
-	done := p.CutReplyAfter(10)
+	done := p.TruncateReplyAfter(10)
 	c.says("four")
 	c.hears("four")
 	c.says("applied all the same")
@@ -300,14 +300,14 @@ func TestAReplyIsCutInTheMiddle(t *testing.T) {
 	again := dial(t, p)
 	again.says("once is enough")
 	again.hears("once is enough")
-	replaced := p.CutReplyAfter(1000)
-	p.CutReplyAfter(1000)
+	replaced := p.TruncateReplyAfter(1000)
+	p.TruncateReplyAfter(1000)
 	<-replaced
 }
 
 func TestResetAllResetsBothEnds(t *testing.T) {
 	s, p, c := talk(t)
-	p.Cut(Requests, Replies)
+	p.Partition(Requests, Replies)
 	p.ResetAll()
 	c.hears("end: reset")
 	s.hears(t, "end: reset")
@@ -335,10 +335,10 @@ func TestCloseEndsEverythingInWhateverState(t *testing.T) {
 	p.AddLatency(Requests, time.Hour)
 	c.says("under way")
 	p.Hold()
-	p.Cut(Replies)
+	p.Partition(Replies)
 	dial(t, p)
 	p.RefuseDials()
-	done := p.CutReplyAfter(0)
+	done := p.TruncateReplyAfter(0)
 	for range 2 {
 		if err := p.Close(); err != nil {
 			t.Fatal(err)
@@ -356,7 +356,7 @@ func TestCloseEndsEverythingInWhateverState(t *testing.T) {
 }
 
 func TestAProxyNeedsChoices(t *testing.T) {
-	if _, err := NewProxy("127.0.0.1:1", ProxyConfig{}); err == nil || !strings.Contains(err.Error(), "Choices") {
+	if _, err := NewProxy("127.0.0.1:1", ProxyConfig{}); err == nil || !strings.Contains(err.Error(), "Chooser") {
 		t.Errorf("got %v", err)
 	}
 }

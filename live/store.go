@@ -50,7 +50,7 @@ func (e *noAnswerError) Unwrap() error {
 // duplicated, reply lost.
 type StoreFaults struct {
 	name    string
-	choices *Choices
+	choices *SyncChooser
 
 	throttle    atomic.Int64
 	refuse      atomic.Int64
@@ -87,7 +87,7 @@ type StoreCounts struct {
 
 // NewStoreFaults returns the faults of one client, none of them active. The name ("c0")
 // is part of the names of the random streams.
-func NewStoreFaults(name string, choices *Choices) *StoreFaults {
+func NewStoreFaults(name string, choices *SyncChooser) *StoreFaults {
 	return &StoreFaults{name: name, choices: choices}
 }
 

@@ -67,7 +67,7 @@ func (s *settings) live(t *testing.T, subject subjects.Subject, word string) {
 	}
 	untouched := base.Workload == (harness.Workload{})
 	base = base.WithDefaults()
-	if untouched && !subject.Promised(subjects.Settings{TTL: base.TTL.D()}).RenewalOff {
+	if untouched && !subject.PromisesFor(subjects.Settings{TTL: base.TTL.D()}).RenewalOff {
 		// No lease is left to expire: only a holder cut off for longer than a lease loses it.
 		base.Workload.HoldMax = 4 * base.TTL
 	}

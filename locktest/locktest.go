@@ -129,7 +129,7 @@ func (s *settings) base(t *testing.T, subject subjects.Subject, word string) har
 	}
 	untouched := base.Workload == (harness.Workload{})
 	base = base.WithDefaults()
-	if untouched && !subject.Promised(subjects.Settings{TTL: base.TTL.D()}).RenewalOff {
+	if untouched && !subject.PromisesFor(subjects.Settings{TTL: base.TTL.D()}).RenewalOff {
 		base = base.WithLongHolds() // only faults can end its leases
 	}
 	if len(base.Plan) > 0 {

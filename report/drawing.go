@@ -72,7 +72,7 @@ func faultLabel(f fault.Fault) string {
 	if amount := faultAmount(f); amount != "" && f.Amount != 0 {
 		text += " " + amount
 	}
-	if aim := f.Aim.String(); aim != "" {
+	if aim := f.Selector.String(); aim != "" {
 		text += " " + aim
 	}
 	return text

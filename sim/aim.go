@@ -7,24 +7,24 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// Strike is an aimed fault that has struck, with the true times of its start and end.
-type Strike struct {
+// Firing is an aimed fault that has struck, with the true times of its start and end.
+type Firing struct {
 	Fault     fault.Fault
 	At, Until time.Duration
 }
 
-// Strikes returns the aimed faults that have struck so far, in order.
-func (w *World) Strikes() []Strike { return slices.Clone(w.strikes) }
+// Firings returns the aimed faults that have struck so far, in order.
+func (w *World) Firings() []Firing { return slices.Clone(w.strikes) }
 
 // aimedAt returns the kind of fault that an aimed fault becomes once it has struck, or ""
 // if it affects only a single message.
 func aimedAt(k fault.Kind) fault.Kind {
 	switch k {
-	case fault.AimedPause:
+	case fault.TargetedPause:
 		return fault.Pause
-	case fault.AimedCrash:
+	case fault.TargetedCrash:
 		return fault.Crash
-	case fault.AimedPartition:
+	case fault.TargetedPartition:
 		return fault.Partition
 	}
 	return ""
@@ -42,10 +42,10 @@ func (n *Node) reach(c *call, at fault.Moment) {
 	var few [8]int
 	for _, i := range append(few[:0], n.aims...) {
 		p := &n.w.plan[i]
-		if p.Aim.Moment != at || !p.Aim.Ops.Has(ops) {
+		if p.Selector.Moment != at || !p.Selector.Ops.Has(ops) {
 			continue
 		}
-		if p.reached++; p.reached < p.Aim.Nth {
+		if p.reached++; p.reached < p.Selector.Nth {
 			continue
 		}
 		switch {
@@ -85,12 +85,12 @@ func (w *World) strike(i int, c *call) {
 		w.tracef("strike %s", p.Fault)
 	}
 	until := w.now + p.Duration
-	w.strikes = append(w.strikes, Strike{p.Fault, w.now, until})
+	w.strikes = append(w.strikes, Firing{p.Fault, w.now, until})
 	switch p.Kind {
-	case fault.AimedDelay:
+	case fault.TargetedDelay:
 		c.kept += p.Duration
 		return
-	case fault.AimedLoseRequest, fault.AimedLoseReply:
+	case fault.TargetedLoseRequest, fault.TargetedLoseReply:
 		c.lost = true
 		return
 	}

@@ -84,7 +84,7 @@ func TestReplayerSaysHowARunDiverged(t *testing.T) {
 		}
 	}
 	r := sim.NewReplayer(rec.Choices())
-	if r.Choose("a", 10); r.Rest() != 1 || r.Err() != nil {
-		t.Errorf("Rest %d, Err %v", r.Rest(), r.Err())
+	if r.Choose("a", 10); r.Remaining() != 1 || r.Err() != nil {
+		t.Errorf("Rest %d, Err %v", r.Remaining(), r.Err())
 	}
 }

@@ -3,9 +3,9 @@ package sim
 // Servers returns the nodes that programs serve on.
 func (w *World) Servers() []*Node { return w.nodes[w.config.Clients:] }
 
-// Lead tells the world that this server has become the leader of its cluster, so that a failover is one away from it.
+// SetLeader tells the world that this server has become the leader of its cluster, so that a failover is one away from it.
 // Until one says so, that is the first server.
-func (n *Node) Lead() { n.w.leader = n.index - n.w.config.Clients }
+func (n *Node) SetLeader() { n.w.leader = n.index - n.w.config.Clients }
 
 func (n *Node) serves() bool { return n.index >= n.w.config.Clients }
 

@@ -22,7 +22,7 @@ func TestAFailoverKillsTheLeaderOrCutsItOff(t *testing.T) {
 			return c.Writable() && c.Err() == nil
 		}
 		client, follower, leader := w.Node(0), w.Server(0), w.Server(1)
-		leader.Lead()
+		leader.SetLeader()
 		run(t, w, 2*time.Second)
 		killed := leader.Incarnation() > 0
 		ways[killed]++

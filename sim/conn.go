@@ -99,7 +99,7 @@ type Listener struct {
 // first request in some bytes from a client is, for faults that affect only reads or only
 // writes. changed is called when there is a connection to accept.
 func (n *Node) Listen(port int, ops func(request []byte) fault.Ops, changed func()) (*Listener, error) {
-	if n.Listens(port) {
+	if n.Listening(port) {
 		return nil, fmt.Errorf("sim: somebody listens on port %d of %s", port, n)
 	}
 	l := &Listener{node: n, port: port, ops: ops, changed: changed}
@@ -107,8 +107,8 @@ func (n *Node) Listen(port int, ops func(request []byte) fault.Ops, changed func
 	return l, nil
 }
 
-// Listens reports whether the node's process accepts connections to port.
-func (n *Node) Listens(port int) bool {
+// Listening reports whether the node's process accepts connections to port.
+func (n *Node) Listening(port int) bool {
 	return slices.ContainsFunc(n.listeners, func(l *Listener) bool { return l.port == port })
 }
 
@@ -203,7 +203,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 	if c.request && !c.node.serves() && c.ops != nil && m.call.kind != opWait {
 		c.node.w.counters.StoreOps++
 	}
-	c.node.w.Mix(m.data)
+	c.node.w.AddToHash(m.data)
 	c.send(m)
 	return n, nil
 }

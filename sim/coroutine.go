@@ -46,9 +46,9 @@ type unwinding struct{}
 
 func (unwinding) Error() string { return "sim: this process has crashed" }
 
-// Unwound reports whether err is the panic value of a blocking call in a process that has crashed,
+// IsUnwinding reports whether err is the panic value of a blocking call in a process that has crashed,
 // or wraps it. Whoever recovers from panics of such calls must then let the task end.
-func Unwound(err error) bool {
+func IsUnwinding(err error) bool {
 	var u unwinding
 	return errors.As(err, &u)
 }

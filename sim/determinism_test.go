@@ -30,11 +30,11 @@ func everything(seed uint64) fault.Plan {
 			f.Amount = min(info.MaxAmount, 1+int64(r.Choose("amount", 2e8)))
 		}
 		if n := uint64(len(info.Moments)); n > 0 {
-			f.Aim = fault.Aim{Moment: info.Moments[r.Choose("moment", n)], Nth: 1 + int(r.Choose("nth", 3))}
+			f.Selector = fault.Selector{Moment: info.Moments[r.Choose("moment", n)], Nth: 1 + int(r.Choose("nth", 3))}
 			f.Amount *= int64(r.Choose("late", 2))
 		}
 		if info.ByOps {
-			f.Aim.Ops = [...]fault.Ops{fault.AllOps, fault.Reads, fault.Writes, fault.Waits}[r.Choose("ops", 4)]
+			f.Selector.Ops = [...]fault.Ops{fault.AllOps, fault.Reads, fault.Writes, fault.Waits}[r.Choose("ops", 4)]
 		}
 		p = append(p, f)
 	}
@@ -143,9 +143,9 @@ func TestARecordedRunIsReplayedToTheSameHash(t *testing.T) {
 		recorded := storm(t, rec, seed)
 		rep := sim.NewReplayer(rec.Choices())
 		replayed := storm(t, rep, seed)
-		if plain.Hash() != recorded.Hash() || plain.Hash() != replayed.Hash() || rep.Rest() != 0 {
+		if plain.Hash() != recorded.Hash() || plain.Hash() != replayed.Hash() || rep.Remaining() != 0 {
 			t.Fatalf("seed %d: hashes %x, recorded %x, replayed %x, %d choices left",
-				seed, plain.Hash(), recorded.Hash(), replayed.Hash(), rep.Rest())
+				seed, plain.Hash(), recorded.Hash(), replayed.Hash(), rep.Remaining())
 		}
 	}
 }

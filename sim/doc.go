@@ -43,7 +43,7 @@
 // A pause can begin only where a task blocks, or between call and departure. The code
 // between two blocking calls runs in one instant, unless Config.PreemptEvery causes
 // interruptions when the clock is read. Faults aimed at a moment of a request
-// (fault.Aim) begin at one of
+// (fault.Selector) begin at one of
 //
 //	task   call ---- before | sent ------> applied ------> answered | goes on
 //

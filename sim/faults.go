@@ -212,7 +212,7 @@ func (l *link) applyFault(f fault.Fault, sign int64) {
 	l.faulty = l.cutRequests|l.cutReplies|l.holds != 0
 	for class := range classes {
 		t := &l.by[class]
-		if f.Aim.Ops.Has(class.ops()) {
+		if f.Selector.Ops.Has(class.ops()) {
 			t.apply(f.Kind, sign*f.Amount)
 		}
 		l.faulty = l.faulty || *t != troubles{}
@@ -252,7 +252,7 @@ func (s *server) applyFault(f fault.Fault, sign int64) {
 	case fault.Throttle, fault.Refuse:
 		for class := range classes {
 			switch {
-			case !f.Aim.Ops.Has(class.ops()):
+			case !f.Selector.Ops.Has(class.ops()):
 			case f.Kind == fault.Throttle:
 				s.throttle[class] += sign * f.Amount
 			default:

@@ -296,8 +296,8 @@ func (m *mover) resume(w *World, client int, number uint64) {
 	if n.paused != number {
 		return
 	}
-	w.strikes = append(w.strikes, Strike{
-		Fault: fault.Fault{Kind: fault.AimedPause, Target: client, Start: n.since, Duration: w.now - n.since}, At: n.since, Until: w.now,
+	w.strikes = append(w.strikes, Firing{
+		Fault: fault.Fault{Kind: fault.TargetedPause, Target: client, Start: n.since, Duration: w.now - n.since}, At: n.since, Until: w.now,
 	})
 	n.paused = 0
 	n.seen = combine(n.seen, uint64(w.now))

@@ -70,9 +70,9 @@ func (n *Node) Index() int { return n.index }
 // Incarnation returns how often the process has crashed.
 func (n *Node) Incarnation() uint64 { return n.incarnation }
 
-// Outages returns how often the machine has lost power, and with it what no program had asked
+// PowerLosses returns how often the machine has lost power, and with it what no program had asked
 // it to keep.
-func (n *Node) Outages() uint64 { return n.outages }
+func (n *Node) PowerLosses() uint64 { return n.outages }
 
 // Go starts a task in the node's process. The returned function waits until f
 // has returned; it may be called from tasks only. If the process is down, f
@@ -142,9 +142,9 @@ func (n *Node) OnStart(f func()) {
 // process are unwound.
 func (n *Node) OnCrash(f func()) { n.crashes = append(n.crashes, f) }
 
-// Die crashes the process at this instant, once the calling task blocks, and restarts it
+// Crash crashes the process at this instant, once the calling task blocks, and restarts it
 // after d. The workload uses it to crash a holder at a chosen moment.
-func (n *Node) Die(d time.Duration) {
+func (n *Node) Crash(d time.Duration) {
 	n.w.At(n.w.now, n.crash)
 	n.w.At(n.w.now+max(0, d), n.restart)
 }

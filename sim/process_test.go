@@ -201,7 +201,7 @@ func TestHealEndsEverythingAtOnceAndNothingNewBegins(t *testing.T) {
 			f.Duration = 0
 		}
 		if len(info.Moments) > 0 {
-			f.Aim = fault.Aim{Moment: info.Moments[0], Nth: 1}
+			f.Selector = fault.Selector{Moment: info.Moments[0], Nth: 1}
 		}
 		later := f
 		later.Start = 2 * time.Minute

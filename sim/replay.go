@@ -71,8 +71,8 @@ func (r *Replayer) Choose(stream string, n uint64) uint64 {
 // Err returns the first mismatch, or nil.
 func (r *Replayer) Err() error { return r.err }
 
-// Rest returns the number of recorded choices that have not been used.
-func (r *Replayer) Rest() int { return len(r.choices) - r.next }
+// Remaining returns the number of recorded choices that have not been used.
+func (r *Replayer) Remaining() int { return len(r.choices) - r.next }
 
 var (
 	_ Chooser = (*Recorder)(nil)

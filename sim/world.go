@@ -157,7 +157,7 @@ type World struct {
 	trace                                    func(time.Duration, string)
 	onWrite                                  func(Write)
 	onTamper                                 func(Tamper)
-	strikes                                  []Strike
+	strikes                                  []Firing
 	blocked                                  []*Conn // whose messages wait for the end of a fault
 	untilPreempt                             uint64  // calls of Now
 	freeEvents                               []*event
@@ -253,8 +253,8 @@ func (w *World) choose(s *stream, n uint64) uint64 {
 	return v
 }
 
-// Mix adds b to Hash: what a program has written.
-func (w *World) Mix(b []byte) {
+// AddToHash adds b to Hash: what a program has written.
+func (w *World) AddToHash(b []byte) {
 	h := uint64(len(b))
 	for _, c := range b {
 		h = (h ^ uint64(c)) * 1099511628211

@@ -7,8 +7,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Conditional returns store as a RawStore whose unconditional writes always fail.
-func Conditional(store lock.Store) RawStore { return conditional{store} }
+// CASOnly returns store as a RawStore whose unconditional writes always fail.
+func CASOnly(store lock.Store) RawStore { return conditional{store} }
 
 // conditional is a store without unconditional writes.
 type conditional struct{ lock.Store }

@@ -7,11 +7,11 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// WithLimit returns a context that ends after d on rt's clock. Every request to a store
+// WithTimeout returns a context that ends after d on rt's clock. Every request to a store
 // needs such a timeout: when a request or reply is lost in the simulator, nothing happens
 // until the context ends. context.WithTimeout does not work there, as it uses the system's
 // clock. stop must be called; it waits until the task behind the timeout has ended.
-func WithLimit(ctx context.Context, rt lock.Runtime, d time.Duration) (limited context.Context, stop func()) {
+func WithTimeout(ctx context.Context, rt lock.Runtime, d time.Duration) (limited context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	join := rt.Go(func() {
 		if rt.Sleep(ctx, d) == nil {

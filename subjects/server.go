@@ -17,19 +17,19 @@ type Server struct {
 	// Dial connects to Address, whatever address it is given. So a library can use the
 	// server's real name, for which its certificate is issued.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Container is the name of the bucket, table, collection or namespace that was created
+	// Namespace is the name of the bucket, table, collection or namespace that was created
 	// for this run. On a server that is known only by its address nothing is created, and
 	// it is a unique name to use as a prefix of all keys.
-	Container string
-	// Life ends when the client's process crashes and when the run ends. By then its
+	Namespace string
+	// Lifetime ends when the client's process crashes and when the run ends. By then its
 	// connections are closed and new ones are refused. The library's client must then be
 	// closed, preferably in a task of Env.Runtime, because the run waits for those.
-	Life context.Context
-	Access
+	Lifetime context.Context
+	Credentials
 }
 
-// Access contains the credentials for a server. Those that it does not need are zero.
-type Access struct {
+// Credentials contains the credentials for a server. Those that it does not need are zero.
+type Credentials struct {
 	// User and Password are the user name and password; for AWS they are the access key
 	// and its secret.
 	User, Password string

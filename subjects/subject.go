@@ -76,14 +76,20 @@ type Env struct {
 	Settings  Settings
 	// Server is set for a subject with RealServer.
 	Server Server
-	// Node is the *sim.Node that the client runs on in the simulator, for a subject that is a program
-	// there. It is nil elsewhere.
-	Node any
+	// Node is the simulated node that the client runs on. It is nil in the live world.
+	Node Node
 	// Observe must be told of renewals. It is never nil.
 	Observe Observer
 	// Fail ends the run with an error, because the subject cannot be tested: for example, it is
 	// a program that ended by itself. That is no verdict on the lock.
 	Fail func(error)
+}
+
+// Node is a simulated host. Its dynamic type is *sim.Node, which this package does not import so
+// that a subject need not link the simulator.
+type Node interface {
+	// Local reads Env.Runtime's clock without the risk of being preempted.
+	Local() time.Duration
 }
 
 // Settings are the lease settings of a run.
@@ -128,9 +134,9 @@ type Subject struct {
 	// the record without what has expired at now, or nil, and when the next part will, or 0. The store
 	// must be a ConditionalStore that can watch.
 	Expire func(now time.Duration, record []byte) (next []byte, due time.Duration)
-	// Interruptible: the lock never holds a mutex while it reads the clock, so that the
+	// Preemptible: the lock never holds a mutex while it reads the clock, so that the
 	// simulator may interrupt it there. Otherwise it could block forever.
-	Interruptible bool
+	Preemptible bool
 	// Raw: the lock uses Put or Remove.
 	Raw bool
 	// ValueConditions: the lock uses PutIf or Change, for which it needs a ConditionalStore.
@@ -152,14 +158,14 @@ type Program struct {
 	// Command is the program with its arguments, which runs on this machine.
 	Command []string
 	// Can is what it says that it can do.
-	Can []protocol.Ability
+	Can []protocol.Capability
 	// DescribeErr, if set, returns the first error with which Subject.Promises asked the program.
 	// A run fails with it, since it would otherwise check no promise.
 	DescribeErr func() error
 }
 
-// Promised returns what the lock promises with the given settings.
-func (s Subject) Promised(set Settings) linearizability.Promises {
+// PromisesFor returns what the lock promises with the given settings.
+func (s Subject) PromisesFor(set Settings) linearizability.Promises {
 	if s.Promises == nil {
 		return linearizability.Promises{}
 	}
@@ -247,8 +253,8 @@ type Downgrader interface {
 	Downgrade(ctx context.Context) (Lease, error)
 }
 
-// Keeper is a Lease whose lock keeps data for whoever holds it next.
-type Keeper interface {
+// DataCarrier is a Lease whose lock keeps data for whoever holds it next.
+type DataCarrier interface {
 	// Data returns the data as the holder found or last changed it.
 	Data() []byte
 	// SetData changes the data, which is stored with a later renewal or with the release. A
@@ -256,8 +262,8 @@ type Keeper interface {
 	SetData(data []byte)
 }
 
-// Asker is a Lease that can tell how long it is still valid, on the clock of Env.Runtime.
-type Asker interface {
+// ValidityChecker is a Lease that can tell how long it is still valid, on the clock of Env.Runtime.
+type ValidityChecker interface {
 	Valid() bool
 	Remaining() time.Duration
 }
@@ -281,6 +287,6 @@ type Report struct {
 	// Until and Bounded are what ValidUntil returned then.
 	Until   time.Duration
 	Bounded bool
-	// Kept is the latest time at which the holder had certainly not been told of a loss.
-	Kept time.Duration
+	// HeldUntil is the latest time at which the holder had certainly not been told of a loss.
+	HeldUntil time.Duration
 }

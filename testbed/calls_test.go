@@ -27,7 +27,7 @@ type counter struct {
 // A proxy that knows the protocol loses and repeats single requests of a client library
 // that knows nothing of it, and its connection goes on.
 func TestSingleCallsOfClientLibrariesGoWrong(t *testing.T) {
-	for name, connect := range map[string]func(*testing.T, string, subjects.Access) counter{
+	for name, connect := range map[string]func(*testing.T, string, subjects.Credentials) counter{
 		"nats": natsCounter, "dynamodb": dynamodbCounter,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -36,9 +36,9 @@ func TestSingleCallsOfClientLibrariesGoWrong(t *testing.T) {
 				t.Fatal(err)
 			}
 			opened := open(t, k)
-			choices := live.NewChoices(sim.NewRandom(1))
+			choices := live.NewSyncChooser(sim.NewRandom(1))
 			calls := live.NewStoreFaults("c0", choices)
-			p, err := live.NewProxy(opened.Address(0), live.ProxyConfig{Name: "c0", Choices: choices, Protocol: k.Protocol, Calls: calls})
+			p, err := live.NewProxy(opened.Address(0), live.ProxyConfig{Name: "c0", Chooser: choices, Protocol: k.Protocol, Faults: calls})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -49,7 +49,7 @@ func TestSingleCallsOfClientLibrariesGoWrong(t *testing.T) {
 			}
 			t.Cleanup(c.Close)
 			loseAndRepeat(t, connect(t, p.Addr(), c.Access), calls)
-			if err := p.Misread(); err != nil {
+			if err := p.ProtocolError(); err != nil {
 				t.Error(err)
 			}
 		})
@@ -97,7 +97,7 @@ func loseAndRepeat(t *testing.T, c counter, calls *live.StoreFaults) {
 }
 
 // natsCounter counts by the revisions of a key.
-func natsCounter(t *testing.T, address string, _ subjects.Access) counter {
+func natsCounter(t *testing.T, address string, _ subjects.Credentials) counter {
 	t.Helper()
 	conn, err := nats.Connect("nats://" + address)
 	if err != nil {
@@ -128,7 +128,7 @@ func natsCounter(t *testing.T, address string, _ subjects.Access) counter {
 }
 
 // dynamodbCounter counts by an update that adds to a list.
-func dynamodbCounter(t *testing.T, address string, a subjects.Access) counter {
+func dynamodbCounter(t *testing.T, address string, a subjects.Credentials) counter {
 	t.Helper()
 	api := dynamodb.New(dynamodb.Options{
 		BaseEndpoint: aws.String("http://" + address), Region: "us-east-1", Retryer: aws.NopRetryer{},

@@ -56,7 +56,7 @@ var docstoreDynamoDBKind = backend.Kind{
 		login := credentials.NewStaticCredentialsProvider(s.User, s.Password, s.Token)
 		return attachDocstore(ctx, o, docstoreOnDynamoDB, func() (*gocloud.Collection, func(), error) {
 			api, hangUp := servers.ConnectDynamoDB("http://"+s.Address, servers.DynamoDBRegion(), login)
-			return tableCollection(api, hangUp, s.Container)
+			return tableCollection(api, hangUp, s.Namespace)
 		})
 	},
 }
@@ -67,7 +67,7 @@ var docstoreFirestoreKind = backend.Kind{
 	Open:    openDocstoreFirestore,
 	Attach: func(ctx context.Context, s subjects.Server, o backend.Options) (lock.Store, func(), error) {
 		return attachDocstore(ctx, o, docstore.Config{}, func() (*gocloud.Collection, func(), error) {
-			return firestoreCollection(s.Address, s.Container)
+			return firestoreCollection(s.Address, s.Namespace)
 		})
 	},
 }
@@ -91,7 +91,7 @@ type docstoreTarget struct {
 	config   docstore.Config
 	describe string
 	address  string
-	access   subjects.Access // of a client library that connects by itself
+	access   subjects.Credentials // of a client library that connects by itself
 	open     func(via string) (collection *gocloud.Collection, hangUp func(), err error)
 	stop     func() error
 }

@@ -32,7 +32,7 @@ func attachDynamoDB(ctx context.Context, s subjects.Server, o backend.Options) (
 	login := credentials.NewStaticCredentialsProvider(s.User, s.Password, s.Token)
 	api, hangUp := servers.ConnectDynamoDB("http://"+s.Address, servers.DynamoDBRegion(), login)
 	store, err := keepTrying(ctx, 2*pingEvery(o), func(ctx context.Context) (*dynamodb.Store, error) {
-		return dynamodb.Open(ctx, api, dynamodb.Config{Table: s.Container})
+		return dynamodb.Open(ctx, api, dynamodb.Config{Table: s.Namespace})
 	})
 	if err != nil {
 		hangUp()
@@ -102,9 +102,9 @@ func (d *dynamodbTarget) Connect(ctx context.Context, _ int, via string) (*backe
 }
 
 // dynamodbAccess are the credentials of a client.
-func dynamodbAccess(ctx context.Context, api *sdk.Client) (subjects.Access, error) {
+func dynamodbAccess(ctx context.Context, api *sdk.Client) (subjects.Credentials, error) {
 	c, err := api.Options().Credentials.Retrieve(ctx)
-	return subjects.Access{User: c.AccessKeyID, Password: c.SecretAccessKey, Token: c.SessionToken}, err
+	return subjects.Credentials{User: c.AccessKeyID, Password: c.SecretAccessKey, Token: c.SessionToken}, err
 }
 
 // dynamodbFloor is PutItem on the condition that a random attribute is as last

@@ -28,7 +28,7 @@ func attachEtcd(_ context.Context, s subjects.Server, o backend.Options) (lock.S
 	if err != nil {
 		return nil, nil, err
 	}
-	return openEtcdStore(client, s.Container)
+	return openEtcdStore(client, s.Namespace)
 }
 
 // openEtcdStore opens the keys of a run. What it returns closes the connection, too.

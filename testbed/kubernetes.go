@@ -57,7 +57,7 @@ func attachKubernetes(open openLayout) func(context.Context, subjects.Server, ba
 			}
 		}
 		store, err := keepTrying(ctx, 4*pingEvery(o), func(ctx context.Context) (*kubernetes.Store, error) {
-			return open(ctx, config, s.Container)
+			return open(ctx, config, s.Namespace)
 		})
 		if err != nil {
 			return nil, nil, err
@@ -139,7 +139,7 @@ func (k *kubernetesTarget) Connect(ctx context.Context, _ int, via string) (*bac
 	floor := func(ctx context.Context, key string) (backend.Swap, error) {
 		return kubernetesFloor(ctx, config, floorContainer(k.o), key)
 	}
-	access := subjects.Access{User: config.Username, Password: config.Password, Token: config.BearerToken, TLS: encrypted}
+	access := subjects.Credentials{User: config.Username, Password: config.Password, Token: config.BearerToken, TLS: encrypted}
 	if access.PEM, err = kubernetesPEM(config); err != nil {
 		store.Close()
 		return nil, err

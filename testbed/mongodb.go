@@ -32,7 +32,7 @@ func attachMongoDB(ctx context.Context, s subjects.Server, o backend.Options) (l
 	if err != nil {
 		return nil, nil, err
 	}
-	o.Container = s.Container
+	o.Container = s.Namespace
 	return openMongoStore(ctx, client, hangUp, o)
 }
 

@@ -26,7 +26,7 @@ func attachMongoDBCluster(ctx context.Context, s subjects.Server, o backend.Opti
 	if err != nil {
 		return nil, nil, err
 	}
-	o.Container = s.Container
+	o.Container = s.Namespace
 	return openMongoStore(ctx, client, hangUp, o)
 }
 

@@ -31,7 +31,7 @@ func attachNATS(ctx context.Context, s subjects.Server, o backend.Options) (lock
 	if s.User != "" {
 		u.User = url.UserPassword(s.User, s.Password)
 	}
-	o.Container = s.Container
+	o.Container = s.Namespace
 	c, err := (&natsBucket{o: o}).connect(ctx, 0, u.String())
 	if err != nil {
 		return nil, nil, err

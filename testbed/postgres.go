@@ -29,7 +29,7 @@ func attachPostgres(ctx context.Context, s subjects.Server, o backend.Options) (
 	if err != nil {
 		return nil, nil, err
 	}
-	o.Container = s.Container
+	o.Container = s.Namespace
 	return openPostgresStore(ctx, pool, hangUp, o)
 }
 

@@ -28,7 +28,7 @@ func attachRedis(ctx context.Context, s subjects.Server, o backend.Options) (loc
 		Addr: s.Address, Username: s.User, Password: s.Password, TLSConfig: s.TLS, DialTimeout: 2 * pingEvery(o),
 	})
 	store, err := keepTrying(ctx, 2*pingEvery(o), func(ctx context.Context) (*redis.Store, error) {
-		return redis.Open(ctx, client, redis.Config{Prefix: s.Container + ":"})
+		return redis.Open(ctx, client, redis.Config{Prefix: s.Namespace + ":"})
 	})
 	if err != nil {
 		_ = client.Close()

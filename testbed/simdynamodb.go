@@ -17,7 +17,7 @@ var simDynamoDBKind = backend.Simulated("dynamodb", "a DynamoDB in the simulator
 	func(context.Context) (*backend.Service, error) {
 		return &backend.Service{
 			Describe: "DynamoDB in memory", Hosts: simulatedHosts(1), Port: simDynamoDBPort, Start: startSimDynamoDB,
-			Access: subjects.Access{User: "lockproof", Password: "lockproof"},
+			Access: subjects.Credentials{User: "lockproof", Password: "lockproof"},
 		}, nil
 	})
 
@@ -47,7 +47,7 @@ func startSimDynamoDB(n *sim.Node, o backend.Options, failed func(error)) (ready
 		failed(err)
 	}
 	httpserver.Start(n, simDynamoDBPort, db, dynamoDBRequests)
-	return func() bool { return n.Listens(simDynamoDBPort) }
+	return func() bool { return n.Listening(simDynamoDBPort) }
 }
 
 // dynamoDBRequests tells what a client asks for.

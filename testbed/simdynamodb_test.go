@@ -55,7 +55,7 @@ func TestDynamoDBInTheSimulator(t *testing.T) {
 	var put, got string
 	client.Go(func() {
 		put = ask("PutItem", `{"TableName":"locks","Item":{"key":{"S":"l"}}}`)
-		w.Server(0).Die(time.Second)
+		w.Server(0).Crash(time.Second)
 		client.Await(new(sim.Signal), 2*time.Second)
 		got = ask("GetItem", `{"TableName":"locks","ConsistentRead":true,"Key":{"key":{"S":"l"}}}`)
 	})

@@ -44,7 +44,7 @@ func startSimKubernetes(n *sim.Node, o backend.Options, failed func(error)) (rea
 	server.CreateNamespace(o.Container)
 	n.OnStart(server.Restart)
 	httpserver.Start(n, simKubernetesPort, server, kubernetesRequests)
-	return func() bool { return n.Listens(simKubernetesPort) }
+	return func() bool { return n.Listening(simKubernetesPort) }
 }
 
 // taskWaiter is what a watch waits with in a task.

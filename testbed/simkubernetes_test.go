@@ -51,7 +51,7 @@ func TestKubernetesInTheSimulator(t *testing.T) {
 		client.Await(new(sim.Signal), time.Second)
 		ask("POST", "", `{"metadata":{"name":"l"}}`)
 		join()
-		w.Server(0).Die(time.Second)
+		w.Server(0).Crash(time.Second)
 		client.Await(new(sim.Signal), 2*time.Second)
 		got = ask("GET", "/l", "")
 		late = ask("GET", "?watch=1&timeoutSeconds=5&resourceVersion=1000", "")

@@ -31,7 +31,7 @@ func TestNATSInTheSimulator(t *testing.T) {
 			if !ready() {
 				t.Errorf("it is not ready at %s", end)
 			}
-			w.Server(0).Die(time.Second)
+			w.Server(0).Crash(time.Second)
 		}
 		t.Log(service.Describe, "twice in", time.Since(from))
 		return w.Hash()

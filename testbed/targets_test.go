@@ -61,7 +61,7 @@ func TestALockWorksOnEachTarget(t *testing.T) {
 				t.Error("it does not say what it is")
 			}
 			var stores []lock.Store
-			var access subjects.Access
+			var access subjects.Credentials
 			for i := range 2 {
 				c, err := opened.Connect(t.Context(), i, proxied(t, opened.Address(i)))
 				if err != nil {
@@ -71,7 +71,7 @@ func TestALockWorksOnEachTarget(t *testing.T) {
 				stores, access = append(stores, c.Store), c.Access
 			}
 			if k.Attach != nil {
-				server := subjects.Server{Address: proxied(t, opened.Address(2)), Container: "lockproof-target-test", Access: access}
+				server := subjects.Server{Address: proxied(t, opened.Address(2)), Namespace: "lockproof-target-test", Credentials: access}
 				store, hangUp, err := k.Attach(t.Context(), server, backend.Options{})
 				if err != nil {
 					t.Fatal(err)
@@ -100,7 +100,7 @@ func proxied(t *testing.T, address string) string {
 	if address == "" {
 		return ""
 	}
-	p, err := live.NewProxy(address, live.ProxyConfig{Name: "p", Choices: live.NewChoices(sim.NewRandom(1))})
+	p, err := live.NewProxy(address, live.ProxyConfig{Name: "p", Chooser: live.NewSyncChooser(sim.NewRandom(1))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +201,7 @@ func TestTargetsRefuse(t *testing.T) {
 // A client library that connects by itself is let in with what the connection says, and
 // finds the data of the run.
 func TestAClientLibraryIsLetIn(t *testing.T) {
-	for name, look := range map[string]func(t *testing.T, address, container string, a subjects.Access) error{
+	for name, look := range map[string]func(t *testing.T, address, container string, a subjects.Credentials) error{
 		"nats": lookIntoNATS, "dynamodb": lookIntoDynamoDB, "kubernetes": lookIntoKubernetes,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -260,12 +260,12 @@ func TestAUsersNATSServerKnowsItsClients(t *testing.T) {
 	if err := lookIntoNATS(t, via, "lockproof-target-test", c.Access); err != nil {
 		t.Error(err)
 	}
-	if err := lookIntoNATS(t, via, "lockproof-target-test", subjects.Access{}); err == nil {
+	if err := lookIntoNATS(t, via, "lockproof-target-test", subjects.Credentials{}); err == nil {
 		t.Error("the server lets anybody in, so that this shows nothing")
 	}
 }
 
-func lookIntoNATS(t *testing.T, address, bucket string, a subjects.Access) error {
+func lookIntoNATS(t *testing.T, address, bucket string, a subjects.Credentials) error {
 	conn, err := nats.Connect("nats://"+address, nats.UserInfo(a.User, a.Password))
 	if err != nil {
 		return err
@@ -279,7 +279,7 @@ func lookIntoNATS(t *testing.T, address, bucket string, a subjects.Access) error
 	return err
 }
 
-func lookIntoDynamoDB(t *testing.T, address, table string, a subjects.Access) error {
+func lookIntoDynamoDB(t *testing.T, address, table string, a subjects.Credentials) error {
 	api := dynamodb.New(dynamodb.Options{
 		BaseEndpoint: aws.String("http://" + address), Region: "us-east-1",
 		Credentials: credentials.NewStaticCredentialsProvider(a.User, a.Password, a.Token),
@@ -288,7 +288,7 @@ func lookIntoDynamoDB(t *testing.T, address, table string, a subjects.Access) er
 	return err
 }
 
-func lookIntoKubernetes(t *testing.T, address, namespace string, a subjects.Access) error {
+func lookIntoKubernetes(t *testing.T, address, namespace string, a subjects.Credentials) error {
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+address+"/api/v1/namespaces/"+namespace, nil)
 	if err != nil {
 		return err

@@ -99,7 +99,7 @@ func (f *machinesFlags) config(cmd *cobra.Command) (remote.Config, error) {
 	if err != nil {
 		return c, err
 	}
-	if !subject.Promised(f.lock.settings()).Tokens || subject.BucketTTL {
+	if !subject.PromisesFor(f.lock.settings()).Tokens || subject.BucketTTL {
 		return c, fmt.Errorf("--lock %s has no fencing tokens, which tell the order of grants on several machines", f.lock.name)
 	}
 	store, err := userstores.Find(f.lock.backend)

@@ -76,7 +76,7 @@ func eachSite(t *testing.T, f func(t *testing.T, s site)) {
 
 func proxied(t *testing.T, s site) *live.Proxy {
 	t.Helper()
-	p, err := live.NewProxy(s.address, live.ProxyConfig{Name: "p", Choices: live.NewChoices(sim.NewRandom(1))})
+	p, err := live.NewProxy(s.address, live.ProxyConfig{Name: "p", Chooser: live.NewSyncChooser(sim.NewRandom(1))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func TestAJobEndsBeforeALeaseThatTheNetworkKeepsFromRenewal(t *testing.T) {
 			dir, network := t.TempDir(), proxied(t, s)
 			holder := start(t, s.flags(network.Addr(), slices.Concat([]string{short}, work(dir, how))...)...)
 			await(t, dir, "work")
-			network.Cut(live.Requests, live.Replies)
+			network.Partition(live.Requests, live.Replies)
 			start(t, s.flags("", slices.Concat([]string{short}, work(dir, "once"))...)...).want(t, exitOK)
 			holder.want(t, exitLost)
 			wantTurns(t, dir, 2)

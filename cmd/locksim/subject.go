@@ -153,7 +153,7 @@ func inProcesses(s subjects.Subject, backend string) (subjects.Subject, error) {
 	s.RealServer = true
 	s.Program = &subjects.Program{
 		Command: command,
-		Can:     []protocol.Ability{protocol.CanClose, protocol.CanRenew, protocol.CanSetClock},
+		Can:     []protocol.Capability{protocol.CanClose, protocol.CanRenew, protocol.CanSetClock},
 	}
 	return s, nil
 }

@@ -41,7 +41,7 @@ func text(s string) types.AttributeValue { return &types.AttributeValueMemberS{V
 
 // Acquire waits until nobody holds the lock, and takes it. Between GetItem and PutItem, others may do the same.
 func (l *locker) Acquire(ctx context.Context, name string, o guest.Options) (guest.Lease, error) {
-	table := &l.env.Server.Container
+	table := &l.env.Server.Namespace
 	for {
 		found, err := l.client.GetItem(ctx, &dynamodb.GetItemInput{TableName: table, Key: row{"key": text(name)}, ConsistentRead: aws.Bool(true)})
 		if err != nil {
@@ -85,6 +85,6 @@ func (l *lease) Lost() context.Context { return l.held }
 // Release deletes the row, whoever holds the lock now.
 func (l *lease) Release(ctx context.Context) error {
 	l.end(lock.ErrReleased)
-	_, err := l.locker.client.DeleteItem(ctx, &dynamodb.DeleteItemInput{TableName: &l.locker.env.Server.Container, Key: row{"key": text(l.name)}})
+	_, err := l.locker.client.DeleteItem(ctx, &dynamodb.DeleteItemInput{TableName: &l.locker.env.Server.Namespace, Key: row{"key": text(l.name)}})
 	return err
 }

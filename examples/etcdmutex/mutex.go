@@ -64,14 +64,14 @@ func open(env subjects.Env) (*locker, error) {
 		return env.Server.Dial(ctx, "tcp", address)
 	}
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{env.Server.Address}, Context: env.Server.Life, Logger: zap.NewNop(),
+		Endpoints: []string{env.Server.Address}, Context: env.Server.Lifetime, Logger: zap.NewNop(),
 		DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial)},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("etcd client: %w", err)
 	}
 	env.Runtime.Go(func() { // ends with the process, dead or at the end of the run
-		<-env.Server.Life.Done()
+		<-env.Server.Lifetime.Done()
 		_ = client.Close()
 	})
 	return &locker{env: env, client: client}, nil
@@ -102,7 +102,7 @@ func (l *locker) Acquire(ctx context.Context, name string, o subjects.Options) (
 	if err != nil {
 		return nil, err
 	}
-	mutex := concurrency.NewMutex(session, l.env.Server.Container+"/"+name)
+	mutex := concurrency.NewMutex(session, l.env.Server.Namespace+"/"+name)
 	if !o.Try {
 		err = mutex.Lock(ctx)
 	} else if err = mutex.TryLock(ctx); errors.Is(err, concurrency.ErrLocked) {

@@ -76,7 +76,7 @@ func (l *locker) Acquire(ctx context.Context, name string, o guest.Options) (gue
 	leads := make(chan context.Context, 1)
 	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
 		Lock: &resourcelock.LeaseLock{
-			LeaseMeta:  metav1.ObjectMeta{Namespace: l.env.Server.Container, Name: name},
+			LeaseMeta:  metav1.ObjectMeta{Namespace: l.env.Server.Namespace, Name: name},
 			Client:     l.client,
 			LockConfig: resourcelock.ResourceLockConfig{Identity: l.env.Owner + "_" + rand.Text()},
 		},

@@ -31,7 +31,7 @@ func open(env guest.Env) (guest.Locker, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), env.Settings.TTL)
 		defer cancel()
 		var bucket jetstream.KeyValue
-		if bucket, err = js.KeyValue(ctx, env.Server.Container); err == nil {
+		if bucket, err = js.KeyValue(ctx, env.Server.Namespace); err == nil {
 			return &locker{env, bucket}, nil
 		}
 	}

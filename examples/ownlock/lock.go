@@ -63,7 +63,7 @@ func (l locker) Acquire(ctx context.Context, name string, o subjects.Options) (s
 }
 
 func (l locker) read(ctx context.Context, name string) (rev lock.Revision, free bool, err error) {
-	ctx, stop := subjects.WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	rec, err := l.env.Store.Get(ctx, name)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -91,7 +91,7 @@ func (l locker) take(ctx context.Context, name string, old lock.Revision) (*leas
 // write writes the record with a new time of expiry. The holder considers its lease
 // valid for a request timeout less, because the write may have taken that long.
 func (l locker) write(ctx context.Context, name string, old lock.Revision) (rev lock.Revision, end time.Duration, err error) {
-	ctx, stop := subjects.WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	end = l.env.Runtime.Now() + l.env.Settings.TTL - l.env.Settings.RequestTimeout
 	value, err := json.Marshal(record{l.env.Owner, l.env.Wall() + l.env.Settings.TTL})
@@ -165,7 +165,7 @@ func (h *lease) explain(err error) error {
 // Release removes the record, if it is still the one that was written.
 func (h *lease) Release(ctx context.Context) error {
 	h.lose(lock.ErrReleased)
-	ctx, stop := subjects.WithLimit(ctx, h.l.env.Runtime, h.l.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, h.l.env.Runtime, h.l.env.Settings.RequestTimeout)
 	defer stop()
 	if err := h.mu.Lock(ctx); err != nil {
 		return err

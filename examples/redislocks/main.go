@@ -69,7 +69,7 @@ type locker struct {
 
 func (l locker) Acquire(ctx context.Context, name string, o guest.Options) (guest.Lease, error) {
 	for {
-		until, unlock, err := l.try(ctx, l.client, l.env.Server.Container+":"+name, l.env.Settings.TTL)
+		until, unlock, err := l.try(ctx, l.client, l.env.Server.Namespace+":"+name, l.env.Settings.TTL)
 		if err == nil {
 			return &lease{l.env.Runtime.Now() + time.Until(until), unlock}, nil
 		}

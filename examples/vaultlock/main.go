@@ -42,7 +42,7 @@ func promises(s subjects.Settings) linearizability.Promises {
 // open lets the backend make a table of its own. It dials as it always does, and so reaches the simulated network.
 func open(env guest.Env) (guest.Locker, error) {
 	backend, err := dynamodb.NewDynamoDBBackend(map[string]string{
-		"endpoint": "http://" + env.Server.Address, "table": env.Server.Container + "-vault", "ha_enabled": "true",
+		"endpoint": "http://" + env.Server.Address, "table": env.Server.Namespace + "-vault", "ha_enabled": "true",
 		"access_key": env.Server.User, "secret_key": env.Server.Password,
 	}, hclog.NewNullLogger())
 	if err != nil {

@@ -28,7 +28,7 @@ type Service struct {
 	// WatchLag is how late a watch may learn of a change without any fault.
 	WatchLag time.Duration
 	// Access is what the server takes for credentials.
-	Access subjects.Access
+	Access subjects.Credentials
 	// Start starts the server on n, and again whenever its process has died. ready reports whether
 	// clients can connect; of a cluster, one server must say so. failed is called if the server ends by itself.
 	Start func(n *sim.Node, o Options, failed func(error)) (ready func() bool)

@@ -85,7 +85,7 @@ type Connection struct {
 	// Store is nil if the server is known only by its address.
 	Store lock.Store
 	// Access contains the credentials for a client library that connects by itself.
-	Access subjects.Access
+	Access subjects.Credentials
 	// Floor creates a record at key, which must be new, and returns a function that performs one
 	// conditional update of it, directly with the store's client library on the same connection. No lock
 	// on this store can be faster. On a store that can watch, the record is not in the container of the

@@ -52,25 +52,25 @@ func (s Server) start(n *sim.Node, o backend.Options, failed func(error)) (ready
 	for i, host := range s.Hosts {
 		hosts[host] = w.Server(i)
 	}
-	outages, hasLed := n.Outages(), len(s.Hosts) == 1
+	outages, hasLed := n.PowerLosses(), len(s.Hosts) == 1
 	n.OnStart(func() {
-		if n.Outages() != outages {
-			outages = n.Outages()
+		if n.PowerLosses() != outages {
+			outages = n.PowerLosses()
 			disk.LosePower()
 		}
 		var p *runner.Process
 		p = runner.Start(n, s.Module, runner.Options{
-			Args: s.Args(o, s.Hosts[slices.Index(w.Servers(), n)]), Env: environment(), Hosts: hosts, Disk: disk, Requests: s.Requests,
-			Output: func(line []byte) {
+			Args: s.Args(o, s.Hosts[slices.Index(w.Servers(), n)]), Env: environment(), Hosts: hosts, Disk: disk, Classify: s.Requests,
+			OnOutput: func(line []byte) {
 				if string(line) == "leads" {
 					hasLed = true
-					n.Lead()
+					n.SetLeader()
 				}
 			},
-			Ended: func() { failed(fmt.Errorf("the server %w", cmp.Or(p.Error(), errEnded))) },
+			OnExit: func() { failed(fmt.Errorf("the server %w", cmp.Or(p.Err(), errEnded))) },
 		})
 	})
-	return func() bool { return hasLed && n.Listens(s.Port) }
+	return func() bool { return hasLed && n.Listening(s.Port) }
 }
 
 var errEnded = errors.New("ended by itself")

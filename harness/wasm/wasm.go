@@ -94,7 +94,7 @@ func ask(ctx context.Context, m *runner.Module, s subjects.Settings) (d program.
 	n := w.Node(0)
 	err = errors.New("the program does not answer")
 	n.Go(func() {
-		d, err = program.Ask(context.WithoutCancel(ctx), n.Runtime(), newLink(n, m, nil), s)
+		d, err = program.Describe(context.WithoutCancel(ctx), n.Runtime(), newLink(n, m, nil), s)
 		w.Stop()
 	})
 	return d, errors.Join(w.Run(mostAsking), err)
@@ -113,35 +113,35 @@ type link struct {
 	closed  bool
 }
 
-var _ program.Link = (*link)(nil)
+var _ program.Transport = (*link)(nil)
 
 func newLink(n *sim.Node, m *runner.Module, hosts map[string]*sim.Node) *link {
 	l := &link{node: n}
-	l.process = runner.Start(n, m, runner.Options{Env: environment(), Hosts: hosts, Ended: l.wake.Wake, Output: func(line []byte) {
+	l.process = runner.Start(n, m, runner.Options{Env: environment(), Hosts: hosts, OnExit: l.wake.Wake, OnOutput: func(line []byte) {
 		l.lines = append(l.lines, line)
 		l.wake.Wake()
 	}})
 	return l
 }
 
-// Send implements program.Link.
+// Send implements program.Transport.
 func (l *link) Send(line []byte) error {
 	if l.closed {
 		return program.ErrStopped
 	}
-	l.process.Input(line)
+	l.process.WriteStdin(line)
 	return nil
 }
 
-// Receive implements program.Link.
+// Receive implements program.Transport.
 func (l *link) Receive() ([]byte, error) {
 	for len(l.lines) == 0 {
 		switch {
 		case l.closed:
 			return nil, program.ErrStopped
-		case l.process.Error() != nil:
-			return nil, l.process.Error()
-		case l.process.Ended():
+		case l.process.Err() != nil:
+			return nil, l.process.Err()
+		case l.process.Exited():
 			return nil, errors.New("ended by itself")
 		}
 		l.node.Await(&l.wake, -1)
@@ -151,7 +151,7 @@ func (l *link) Receive() ([]byte, error) {
 	return line, nil
 }
 
-// Close implements program.Link.
+// Close implements program.Transport.
 func (l *link) Close() {
 	l.closed = true
 	l.process.Kill()

@@ -88,7 +88,7 @@ func perform(t *testing.T, seed uint64, p play) *cast {
 	c := &cast{w: w, play: p, stops: make([]bool, players), working: make([]*work, players), leaders: map[uint64]string{}, heir: map[uint64]string{}}
 	for _, f := range plan {
 		switch f.Kind {
-		case fault.Pause, fault.Suspend, fault.AimedPause:
+		case fault.Pause, fault.Suspend, fault.TargetedPause:
 			c.stops[f.Target] = true
 		}
 	}

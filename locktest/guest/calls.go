@@ -24,7 +24,7 @@ func (s *server) acquire(ctx context.Context, r protocol.Request) {
 	select {
 	case <-s.opened:
 	case <-ctx.Done():
-		s.say(protocol.Answer{Type: protocol.Error, ID: r.ID, Message: s.notOpened(), Definite: true})
+		s.say(protocol.Response{Type: protocol.Error, ID: r.ID, Message: s.notOpened(), Definite: true})
 		return
 	}
 	lease, err := s.locker.Acquire(ctx, r.Lock, subjects.Options{
@@ -41,7 +41,7 @@ func (s *server) acquire(ctx context.Context, r protocol.Request) {
 	a := s.state(h)
 	a.ID, a.Token = r.ID, lease.Token()
 	if a.Type == protocol.Lost { // it was granted all the same
-		a.Type, a.Valid, a.Since = protocol.Ok, new(int64), 0
+		a.Type, a.Valid, a.Since = protocol.OK, new(int64), 0
 	}
 	s.say(a)
 	go s.watch(h)
@@ -65,18 +65,18 @@ func (s *server) watch(h *held) {
 }
 
 // state says how a lease stands.
-func (s *server) state(h *held) protocol.Answer {
+func (s *server) state(h *held) protocol.Response {
 	at := s.clock.True()
 	lost := h.Lost()
 	if lost.Err() != nil && !errors.Is(context.Cause(lost), lock.ErrReleased) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return s.dated(protocol.Answer{Type: protocol.Lost, Since: int64(h.kept)}, s.clock.True())
+		return s.dated(protocol.Response{Type: protocol.Lost, Since: int64(h.kept)}, s.clock.True())
 	}
 	s.mu.Lock()
 	h.kept = max(h.kept, at)
 	s.mu.Unlock()
-	a := protocol.Answer{Type: protocol.Ok}
+	a := protocol.Response{Type: protocol.OK}
 	if until, bounded := h.ValidUntil(); bounded {
 		left := int64(until - s.clock.At(at))
 		if end, ok := s.clock.TrueAt(until); ok {
@@ -88,7 +88,7 @@ func (s *server) state(h *held) protocol.Answer {
 }
 
 // dated adds the time to an answer if the harness reads the same clock.
-func (s *server) dated(a protocol.Answer, at time.Duration) protocol.Answer {
+func (s *server) dated(a protocol.Response, at time.Duration) protocol.Response {
 	if _, shared := protocol.Monotonic(); shared {
 		a.At = int64(at)
 	} else {
@@ -98,8 +98,8 @@ func (s *server) dated(a protocol.Answer, at time.Duration) protocol.Answer {
 }
 
 // failed answers a request with an error.
-func failed(id int64, err error) protocol.Answer {
-	a := protocol.Answer{
+func failed(id int64, err error) protocol.Response {
+	a := protocol.Response{
 		Type: protocol.Error, ID: id, Message: err.Error(), Definite: lock.Definite(err),
 		Refused: errors.Is(err, lock.ErrRefused), WaitLimit: errors.Is(err, lock.ErrWaitLimit),
 	}
@@ -123,24 +123,24 @@ func (s *server) lease(id int64) *held {
 	return s.leases[id]
 }
 
-func (s *server) check(r protocol.Request) protocol.Answer {
+func (s *server) check(r protocol.Request) protocol.Response {
 	h := s.lease(r.Lease)
 	if h == nil {
-		return s.dated(protocol.Answer{Type: protocol.Lost, ID: r.ID}, s.clock.True())
+		return s.dated(protocol.Response{Type: protocol.Lost, ID: r.ID}, s.clock.True())
 	}
 	a := s.state(h)
 	a.ID = r.ID
 	return a
 }
 
-func (s *server) renew(r protocol.Request) protocol.Answer {
+func (s *server) renew(r protocol.Request) protocol.Response {
 	h := s.lease(r.Lease)
 	if h == nil {
-		return s.dated(protocol.Answer{Type: protocol.Lost, ID: r.ID}, s.clock.True())
+		return s.dated(protocol.Response{Type: protocol.Lost, ID: r.ID}, s.clock.True())
 	}
 	renewer, ok := h.Lease.(subjects.Renewer)
 	if !ok {
-		return protocol.Answer{Type: protocol.Error, ID: r.ID, Message: "this lock has no explicit renewal", Definite: true}
+		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "this lock has no explicit renewal", Definite: true}
 	}
 	if err := renewer.Renew(context.Background()); err != nil {
 		return failed(r.ID, err)
@@ -148,10 +148,10 @@ func (s *server) renew(r protocol.Request) protocol.Answer {
 	return s.check(r)
 }
 
-func (s *server) release(r protocol.Request) protocol.Answer {
+func (s *server) release(r protocol.Request) protocol.Response {
 	h := s.lease(r.Lease)
 	if h == nil {
-		return s.dated(protocol.Answer{Type: protocol.Lost, ID: r.ID}, s.clock.True())
+		return s.dated(protocol.Response{Type: protocol.Lost, ID: r.ID}, s.clock.True())
 	}
 	err := h.Release(context.Background())
 	s.mu.Lock()
@@ -160,11 +160,11 @@ func (s *server) release(r protocol.Request) protocol.Answer {
 	if err != nil {
 		return failed(r.ID, err)
 	}
-	return protocol.Answer{Type: protocol.Ok, ID: r.ID}
+	return protocol.Response{Type: protocol.OK, ID: r.ID}
 }
 
 // close closes the lock, or releases its leases if it has no Close.
-func (s *server) close(r protocol.Request) protocol.Answer {
+func (s *server) close(r protocol.Request) protocol.Response {
 	s.mu.Lock()
 	var leases []*held
 	for _, h := range s.leases {
@@ -177,7 +177,7 @@ func (s *server) close(r protocol.Request) protocol.Answer {
 	select {
 	case <-s.opened:
 	default:
-		return protocol.Answer{Type: protocol.Ok, ID: r.ID}
+		return protocol.Response{Type: protocol.OK, ID: r.ID}
 	}
 	var err error
 	if closer, ok := s.locker.(subjects.Closer); ok {
@@ -190,7 +190,7 @@ func (s *server) close(r protocol.Request) protocol.Answer {
 	if err != nil {
 		return failed(r.ID, err)
 	}
-	return protocol.Answer{Type: protocol.Ok, ID: r.ID}
+	return protocol.Response{Type: protocol.OK, ID: r.ID}
 }
 
 // observer reports renewals to the harness.
@@ -211,7 +211,7 @@ func (s *server) named(l subjects.Lease) (h *held) {
 // RenewInvoked implements subjects.Observer.
 func (o observer) RenewInvoked(l subjects.Lease) {
 	if h := o.s.named(l); h != nil {
-		o.s.say(o.s.dated(protocol.Answer{Type: protocol.Renewing, Lease: h.id}, o.s.clock.True()))
+		o.s.say(o.s.dated(protocol.Response{Type: protocol.Renewing, Lease: h.id}, o.s.clock.True()))
 	}
 }
 
@@ -223,7 +223,7 @@ func (o observer) RenewReturned(l subjects.Lease, err error, lost bool) {
 	}
 	a := o.s.state(h)
 	if err != nil || a.Type == protocol.Lost {
-		a = o.s.dated(protocol.Answer{Message: "the lease was lost", Definite: lost}, o.s.clock.True())
+		a = o.s.dated(protocol.Response{Message: "the lease was lost", Definite: lost}, o.s.clock.True())
 	}
 	if err != nil {
 		a.Message = err.Error()

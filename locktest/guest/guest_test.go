@@ -29,7 +29,7 @@ func converse(t *testing.T) *conversation {
 	s, store := reference.Subject(), memory.New()
 	open := s.New
 	s.New = func(env subjects.Env) (subjects.Locker, error) {
-		env.Store = subjects.Conditional(store)
+		env.Store = subjects.CASOnly(store)
 		return open(env)
 	}
 	in, toGuest := io.Pipe()
@@ -55,10 +55,10 @@ func (c *conversation) ask(format string, args ...any) {
 }
 
 // answer returns the answer to a request. Renewals are not waited for.
-func (c *conversation) answer(id int64) protocol.Answer {
+func (c *conversation) answer(id int64) protocol.Response {
 	c.t.Helper()
 	for c.lines.Scan() {
-		a, err := protocol.DecodeAnswer(c.lines.Bytes())
+		a, err := protocol.DecodeResponse(c.lines.Bytes())
 		if err != nil {
 			c.t.Fatalf("%s: %v", c.lines.Bytes(), err)
 		}
@@ -67,7 +67,7 @@ func (c *conversation) answer(id int64) protocol.Answer {
 		}
 	}
 	c.t.Fatalf("request %d was not answered: %v", id, c.lines.Err())
-	return protocol.Answer{}
+	return protocol.Response{}
 }
 
 const initLine = `{"type":"init","id":1,"protocol":1,"owner":"c0","settings":{"ttl_ns":60000000000,"max_clock_drift_ppm":10000}}`
@@ -79,12 +79,12 @@ func TestAGuestAnswersForItsLock(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 	c.ask(initLine)
-	if a := c.answer(1); a.Type != protocol.Ok || a.Protocol != protocol.Version {
+	if a := c.answer(1); a.Type != protocol.OK || a.Protocol != protocol.Version {
 		t.Errorf("%+v", a)
 	}
 	c.ask(`{"type":"acquire","id":2,"lock":"a"}`)
 	a := c.answer(2)
-	if a.Type != protocol.Ok || a.Token != 1 || a.Valid == nil || *a.Valid <= 0 || time.Duration(*a.Valid) > time.Minute {
+	if a.Type != protocol.OK || a.Token != 1 || a.Valid == nil || *a.Valid <= 0 || time.Duration(*a.Valid) > time.Minute {
 		t.Errorf("%+v", a)
 	}
 	c.ask(`{"type":"acquire","id":3,"lock":"a","try":true}`)
@@ -97,11 +97,11 @@ func TestAGuestAnswersForItsLock(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 	c.ask(`{"type":"renew","id":5,"lease":2}`)
-	if a := c.answer(5); a.Type != protocol.Ok || a.Valid == nil {
+	if a := c.answer(5); a.Type != protocol.OK || a.Valid == nil {
 		t.Errorf("%+v", a)
 	}
 	c.ask(`{"type":"release","id":6,"lease":2}`)
-	if a := c.answer(6); a.Type != protocol.Ok {
+	if a := c.answer(6); a.Type != protocol.OK {
 		t.Errorf("%+v", a)
 	}
 	c.ask(`{"type":"check","id":7,"lease":2}`)
@@ -113,7 +113,7 @@ func TestAGuestAnswersForItsLock(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 	c.ask(`{"type":"close","id":9}`)
-	if a := c.answer(9); a.Type != protocol.Ok {
+	if a := c.answer(9); a.Type != protocol.OK {
 		t.Errorf("%+v", a)
 	}
 }

@@ -22,7 +22,7 @@ type server struct {
 	subject subjects.Subject
 	clock   *live.Clock
 	env     subjects.Env
-	skew    protocol.Skew // of clock
+	skew    protocol.ClockSkew // of clock
 
 	writing sync.Mutex
 	out     io.Writer
@@ -52,7 +52,7 @@ func serve(subject subjects.Subject, in io.Reader, out io.Writer) error {
 		return time.Since(began)
 	}
 	s.clock = live.NewClock(now, live.ClockConfig{Wall: time.Duration(began.UnixNano()) - reading})
-	lines := protocol.NewLines(in)
+	lines := protocol.NewLineReader(in)
 	for {
 		line, err := lines.Next()
 		if errors.Is(err, io.EOF) {
@@ -70,10 +70,10 @@ func serve(subject subjects.Subject, in io.Reader, out io.Writer) error {
 }
 
 // say writes an answer with one call.
-func (s *server) say(a protocol.Answer) {
+func (s *server) say(a protocol.Response) {
 	line, err := protocol.Encode(a)
 	if err != nil {
-		a = protocol.Answer{Type: protocol.Error, ID: a.ID, Message: err.Error()}
+		a = protocol.Response{Type: protocol.Error, ID: a.ID, Message: err.Error()}
 		line, _ = protocol.Encode(a)
 	}
 	s.writing.Lock()
@@ -93,7 +93,7 @@ func (s *server) handle(r protocol.Request) {
 		s.say(s.init(r))
 	case protocol.Clock:
 		s.setClock(r.Clock)
-		s.say(protocol.Answer{Type: protocol.Ok, ID: r.ID})
+		s.say(protocol.Response{Type: protocol.OK, ID: r.ID})
 	case protocol.Check:
 		s.say(s.check(r))
 	case protocol.Cancel:
@@ -116,19 +116,19 @@ func (s *server) handle(r protocol.Request) {
 	case protocol.Close:
 		go func() { s.say(s.close(r)) }()
 	default:
-		s.say(protocol.Answer{Type: protocol.Error, ID: r.ID, Message: fmt.Sprintf("unknown request %q", r.Type), Definite: true})
+		s.say(protocol.Response{Type: protocol.Error, ID: r.ID, Message: fmt.Sprintf("unknown request %q", r.Type), Definite: true})
 	}
 }
 
-func (s *server) describe(r protocol.Request) protocol.Answer {
+func (s *server) describe(r protocol.Request) protocol.Response {
 	if r.Settings == nil {
-		return protocol.Answer{Type: protocol.Error, ID: r.ID, Message: "there are no settings"}
+		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "there are no settings"}
 	}
-	promises, err := s.subject.Promised(settings(*r.Settings)).MarshalJSON()
+	promises, err := s.subject.PromisesFor(settings(*r.Settings)).MarshalJSON()
 	if err != nil {
-		return protocol.Answer{Type: protocol.Error, ID: r.ID, Message: err.Error()}
+		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: err.Error()}
 	}
-	can := []protocol.Ability{protocol.CanRenew, protocol.CanClose}
+	can := []protocol.Capability{protocol.CanRenew, protocol.CanClose}
 	if s.subject.SharedMode {
 		can = append(can, protocol.CanShare)
 	}
@@ -138,8 +138,8 @@ func (s *server) describe(r protocol.Request) protocol.Answer {
 	if s.subject.BucketTTL {
 		can = append(can, protocol.NeedsExpiry)
 	}
-	return protocol.Answer{
-		Type: protocol.Ok, ID: r.ID, Protocol: protocol.Version, Name: s.subject.Name, Promises: promises, Can: can,
+	return protocol.Response{
+		Type: protocol.OK, ID: r.ID, Protocol: protocol.Version, Name: s.subject.Name, Promises: promises, Can: can,
 	}
 }
 
@@ -151,10 +151,10 @@ func settings(s protocol.Settings) subjects.Settings {
 }
 
 // init opens the lock in the background.
-func (s *server) init(r protocol.Request) protocol.Answer {
-	a := protocol.Answer{Type: protocol.Ok, ID: r.ID, Protocol: protocol.Version}
+func (s *server) init(r protocol.Request) protocol.Response {
+	a := protocol.Response{Type: protocol.OK, ID: r.ID, Protocol: protocol.Version}
 	if r.Settings == nil || s.env.Runtime != nil {
-		return protocol.Answer{Type: protocol.Error, ID: r.ID, Message: "init comes once, with settings"}
+		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "init comes once, with settings"}
 	}
 	s.env = subjects.Env{
 		Client: r.Client, Owner: r.Owner, Runtime: live.NewRuntime(s.clock), Monotonic: s.clock.Monotonic, Wall: s.clock.Wall,
@@ -163,11 +163,11 @@ func (s *server) init(r protocol.Request) protocol.Answer {
 	if r.Server != nil {
 		config, err := tlsConfig(r.Server.TLS)
 		if err != nil {
-			return protocol.Answer{Type: protocol.Error, ID: r.ID, Message: err.Error()}
+			return protocol.Response{Type: protocol.Error, ID: r.ID, Message: err.Error()}
 		}
 		s.env.Server = subjects.Server{
-			Address: r.Server.Address, Container: r.Server.Container, Life: context.Background(), Dial: dialer(r.Server.Address),
-			Access: subjects.Access{User: r.Server.User, Password: r.Server.Password, Token: r.Server.Token, TLS: config, PEM: r.Server.TLS},
+			Address: r.Server.Address, Namespace: r.Server.Namespace, Lifetime: context.Background(), Dial: dialer(r.Server.Address),
+			Credentials: subjects.Credentials{User: r.Server.User, Password: r.Server.Password, Token: r.Server.Token, TLS: config, PEM: r.Server.TLS},
 		}
 	}
 	go s.open()
@@ -228,7 +228,7 @@ func (s *server) notOpened() string {
 }
 
 // setClock changes the clock of Env.Runtime and the wall clock.
-func (s *server) setClock(to *protocol.Skew) {
+func (s *server) setClock(to *protocol.ClockSkew) {
 	if to == nil {
 		return
 	}

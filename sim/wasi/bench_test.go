@@ -31,8 +31,8 @@ func BenchmarkRoundTrip(b *testing.B) {
 	for b.Loop() {
 		p := wasi.Start(w.Node(0), m, wasi.Options{Args: []string{"dial"}, Hosts: hosts})
 		run(b, w, w.Now()+12*time.Second)
-		if !p.Ended() || p.Error() != nil {
-			b.Fatal(p.Ended(), p.Error())
+		if !p.Exited() || p.Err() != nil {
+			b.Fatal(p.Exited(), p.Err())
 		}
 	}
 }

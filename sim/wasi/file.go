@@ -152,7 +152,7 @@ func (p *Process) device(name string) (f file, found bool, e errno) {
 		if err != nil {
 			return nil, true, errNoFile
 		}
-		l, err := p.node.Listen(int(number), p.options.Requests, p.wake.Wake)
+		l, err := p.node.Listen(int(number), p.options.Classify, p.wake.Wake)
 		if err != nil {
 			return nil, true, errExists
 		}

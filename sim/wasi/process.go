@@ -24,12 +24,12 @@ type Options struct {
 	Hosts map[string]*sim.Node
 	// Disk is its file system. nil: an empty one, which ends with the process.
 	Disk *Disk
-	// Requests tells faults what the requests are that a server gets (sim.Node.Listen).
-	Requests func(request []byte) fault.Ops
-	// Output is called with each line of standard output, without its end. It must not block.
-	Output func(line []byte)
-	// Ended is called when the process has ended by itself, but not when the node has crashed.
-	Ended func()
+	// Classify tells faults what the requests are that a server gets (sim.Node.Listen).
+	Classify func(request []byte) fault.Ops
+	// OnOutput is called with each line of standard output, without its end. It must not block.
+	OnOutput func(line []byte)
+	// OnExit is called when the process has ended by itself, but not when the node has crashed.
+	OnExit func()
 }
 
 // Process is a running program. Its methods may be called from tasks and observers of its world.
@@ -90,12 +90,12 @@ func (p *Process) run() {
 	p.fuel.Set(api.EncodeI64(mostTurns))
 	p.budget.calls = mostCalls
 	_, err = m.ExportedFunction("_start").Call(ctx)
-	if err != nil && !sim.Unwound(err) && p.out() {
+	if err != nil && !sim.IsUnwinding(err) && p.out() {
 		err = &SpinError{Stack: stackOf(err)}
 	}
 	_ = m.Close(ctx)
 	p.memory, p.fuel = nil, nil
-	if !sim.Unwound(err) {
+	if !sim.IsUnwinding(err) {
 		p.end(err)
 	}
 }
@@ -105,7 +105,7 @@ var errKilled = errors.New("killed")
 
 // Kill ends the program, as SIGKILL would. Options.Ended is not called.
 func (p *Process) Kill() {
-	p.killed, p.options.Ended = true, nil
+	p.killed, p.options.OnExit = true, nil
 	p.wake.Wake()
 }
 
@@ -127,17 +127,17 @@ func (p *Process) end(err error) {
 		}
 	}
 	p.files = nil
-	if p.options.Ended != nil {
-		p.options.Ended()
+	if p.options.OnExit != nil {
+		p.options.OnExit()
 	}
 }
 
-// Ended reports whether the program has ended by itself.
-func (p *Process) Ended() bool { return p.ended }
+// Exited reports whether the program has ended by itself.
+func (p *Process) Exited() bool { return p.ended }
 
-// Error says what the program died of, in words that follow "the program ", with the end of what it
+// Err says what the program died of, in words that follow "the program ", with the end of what it
 // wrote to standard error. It is nil if the program runs, or has ended with code 0.
-func (p *Process) Error() error {
+func (p *Process) Err() error {
 	if p.failure == nil {
 		return nil
 	}
@@ -148,18 +148,18 @@ func (p *Process) Error() error {
 	return fmt.Errorf("%w%s", p.failure, said)
 }
 
-// Input writes b to the program's standard input.
-func (p *Process) Input(b []byte) {
+// WriteStdin writes b to the program's standard input.
+func (p *Process) WriteStdin(b []byte) {
 	if p.stdin.ended {
 		return
 	}
 	p.stdin.data = append(p.stdin.data, b...)
-	p.node.World().Mix(b)
+	p.node.World().AddToHash(b)
 	p.wake.Wake()
 }
 
-// EndInput ends the program's standard input.
-func (p *Process) EndInput() {
+// CloseStdin ends the program's standard input.
+func (p *Process) CloseStdin() {
 	p.stdin.ended = true
 	p.wake.Wake()
 }
@@ -171,8 +171,8 @@ func (p *Process) Stderr() string { return string(p.stderr) }
 const longestLine = 1 << 20
 
 func (p *Process) output(b []byte) {
-	p.node.World().Mix(b)
-	if p.options.Output == nil {
+	p.node.World().AddToHash(b)
+	if p.options.OnOutput == nil {
 		return
 	}
 	for {
@@ -186,7 +186,7 @@ func (p *Process) output(b []byte) {
 		}
 		line := p.line
 		p.line = nil
-		p.options.Output(line)
+		p.options.OnOutput(line)
 		b = rest
 	}
 }

@@ -83,7 +83,7 @@ func (o *output) String() string { return strings.Join(o.lines, "\n") }
 func start(tb testing.TB, w *sim.World, act string) (*wasi.Process, *output) {
 	tb.Helper()
 	o := &output{w: w}
-	return wasi.Start(w.Node(0), compiled(tb), wasi.Options{Args: []string{act}, Output: o.add}), o
+	return wasi.Start(w.Node(0), compiled(tb), wasi.Options{Args: []string{act}, OnOutput: o.add}), o
 }
 
 func TestAProgramSleepsOnTheNodesClock(t *testing.T) {
@@ -95,8 +95,8 @@ func TestAProgramSleepsOnTheNodesClock(t *testing.T) {
 	})
 	p, o := start(t, w, "clock")
 	run(t, w, time.Minute)
-	if !p.Ended() || p.Error() != nil {
-		t.Fatal("ended:", p.Ended(), p.Error(), o)
+	if !p.Exited() || p.Err() != nil {
+		t.Fatal("ended:", p.Exited(), p.Err(), o)
 	}
 	// The wall clock jumps in the first sleep and counts through the suspend in the second. The
 	// monotonic clock stops while the machine is suspended, but not while the process is paused.
@@ -112,8 +112,8 @@ func TestChanceComesFromTheSeed(t *testing.T) {
 		w := world(t, seed, nil)
 		p, o := start(t, w, "disorder")
 		run(t, w, time.Second)
-		if err := p.Error(); err != nil || !p.Ended() {
-			t.Fatal(p.Ended(), err)
+		if err := p.Err(); err != nil || !p.Exited() {
+			t.Fatal(p.Exited(), err)
 		}
 		return o.String(), w.Hash()
 	}
@@ -137,12 +137,12 @@ func TestChanceComesFromTheSeed(t *testing.T) {
 func TestAProgramTalksToItsHost(t *testing.T) {
 	w := world(t, 1, nil)
 	p, o := start(t, w, "echo")
-	w.At(1500*time.Millisecond, func() { p.Input([]byte("one\ntw")) })
-	w.At(2500*time.Millisecond, func() { p.Input([]byte("o\n")) })
-	w.At(3500*time.Millisecond, p.EndInput)
+	w.At(1500*time.Millisecond, func() { p.WriteStdin([]byte("one\ntw")) })
+	w.At(2500*time.Millisecond, func() { p.WriteStdin([]byte("o\n")) })
+	w.At(3500*time.Millisecond, p.CloseStdin)
 	run(t, w, 10*time.Second)
-	if want := "tick\necho one\ntick\necho two\ntick"; o.String() != want || !p.Ended() || p.Error() != nil {
-		t.Errorf("got %s (%v, %v), want %s", o, p.Ended(), p.Error(), want)
+	if want := "tick\necho one\ntick\necho two\ntick"; o.String() != want || !p.Exited() || p.Err() != nil {
+		t.Errorf("got %s (%v, %v), want %s", o, p.Exited(), p.Err(), want)
 	}
 }
 
@@ -151,10 +151,10 @@ func TestAProgramTalksToItsHost(t *testing.T) {
 func TestAGoProgramThatWaitsForSignalsIsDeaf(t *testing.T) {
 	w := world(t, 1, nil)
 	p, o := start(t, w, "deaf")
-	w.At(time.Second, func() { p.Input([]byte("hello\n")) })
+	w.At(time.Second, func() { p.WriteStdin([]byte("hello\n")) })
 	run(t, w, 5*time.Second)
-	if p.Ended() || len(o.lines) > 0 {
-		t.Errorf("ended %v, %s", p.Ended(), o)
+	if p.Exited() || len(o.lines) > 0 {
+		t.Errorf("ended %v, %s", p.Exited(), o)
 	}
 }
 
@@ -176,8 +176,8 @@ func TestHowAProgramEnds(t *testing.T) {
 			w := world(t, 1, nil)
 			p, o := start(t, w, c.act)
 			run(t, w, 3*time.Second)
-			switch err := p.Error(); {
-			case !p.Ended():
+			switch err := p.Err(); {
+			case !p.Exited():
 				t.Error("it runs on:", o)
 			case c.err == "" && (err != nil || o.String() != "done"):
 				t.Errorf("got %s and %v", o, err)
@@ -210,7 +210,7 @@ func TestATrapEndsAProgram(t *testing.T) {
 	w := world(t, 1, nil)
 	p := wasi.Start(w.Node(0), m, wasi.Options{})
 	run(t, w, time.Second)
-	if err := p.Error(); err == nil || !strings.HasPrefix(err.Error(), "died of wasm error: unreachable") {
+	if err := p.Err(); err == nil || !strings.HasPrefix(err.Error(), "died of wasm error: unreachable") {
 		t.Error(err)
 	}
 }
@@ -220,8 +220,8 @@ func TestAKilledProgramIsGone(t *testing.T) {
 	p, o := start(t, w, "echo")
 	w.At(1500*time.Millisecond, p.Kill)
 	run(t, w, 10*time.Second)
-	if !p.Ended() || p.Error() != nil || o.String() != "tick" {
-		t.Errorf("ended %v with %v after %s", p.Ended(), p.Error(), o)
+	if !p.Exited() || p.Err() != nil || o.String() != "tick" {
+		t.Errorf("ended %v with %v after %s", p.Exited(), p.Err(), o)
 	}
 }
 
@@ -250,16 +250,16 @@ func TestAFailureOfPowerTakesWhatWasNotSynced(t *testing.T) {
 	var found []string
 	for range 3 {
 		o := &output{w: w}
-		p := wasi.Start(w.Node(0), compiled(t), wasi.Options{Args: []string{"files"}, Disk: disk, Output: o.add})
+		p := wasi.Start(w.Node(0), compiled(t), wasi.Options{Args: []string{"files"}, Disk: disk, OnOutput: o.add})
 		run(t, w, w.Now()+time.Second)
-		if p.Ended() {
-			t.Fatal(p.Error())
+		if p.Exited() {
+			t.Fatal(p.Err())
 		}
 		found = append(found, o.String())
 		if len(found) == 2 {
 			disk.LosePower()
 		}
-		w.Node(0).Die(0)
+		w.Node(0).Crash(0)
 		run(t, w, w.Now()+time.Second)
 	}
 	// The second process syncs the directory when it contains "renamed", but never that file.
@@ -292,11 +292,11 @@ func TestProgramsTalkThroughTheClientsLink(t *testing.T) {
 			w := world(t, 1, c.plan)
 			m, served := compiled(t), &output{w: w}
 			w.Server(0).OnStart(func() {
-				wasi.Start(w.Server(0), m, wasi.Options{Args: []string{"listen"}, Output: served.add})
+				wasi.Start(w.Server(0), m, wasi.Options{Args: []string{"listen"}, OnOutput: served.add})
 			})
 			o := &output{w: w}
 			w.At(time.Millisecond, func() {
-				wasi.Start(w.Node(0), m, wasi.Options{Args: []string{"dial"}, Output: o.add, Hosts: map[string]*sim.Node{"server": w.Server(0)}})
+				wasi.Start(w.Node(0), m, wasi.Options{Args: []string{"dial"}, OnOutput: o.add, Hosts: map[string]*sim.Node{"server": w.Server(0)}})
 			})
 			run(t, w, 300*time.Second)
 			if !strings.HasSuffix(o.String(), c.lines) || o.times[0] < c.from || o.times[0] > c.to {
@@ -316,11 +316,11 @@ func TestAProgramForgetsClosedConnections(t *testing.T) {
 	o := &output{w: w}
 	var p *wasi.Process
 	w.At(time.Millisecond, func() {
-		p = wasi.Start(w.Node(0), m, wasi.Options{Args: []string{"redial"}, Output: o.add, Hosts: map[string]*sim.Node{"server": w.Server(0)}})
+		p = wasi.Start(w.Node(0), m, wasi.Options{Args: []string{"redial"}, OnOutput: o.add, Hosts: map[string]*sim.Node{"server": w.Server(0)}})
 	})
 	run(t, w, 3*time.Second)
-	if p.Error() != nil || o.String() != "done" {
-		t.Errorf("%s (%v)", o, p.Error())
+	if p.Err() != nil || o.String() != "done" {
+		t.Errorf("%s (%v)", o, p.Err())
 	}
 }
 

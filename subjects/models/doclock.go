@@ -93,7 +93,7 @@ func (l *docLock) leased(d *docRecord, actor uint64) bool {
 
 // get reads the document into d. If there is none, d keeps the values that it had.
 func (l *docLock) get(ctx context.Context, d *docRecord) error {
-	ctx, stop := subjects.WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	r, err := l.env.Store.Get(ctx, l.name)
 	if err != nil {
@@ -105,7 +105,7 @@ func (l *docLock) get(ctx context.Context, d *docRecord) error {
 
 // put writes d: on its revision if it has one, and otherwise unconditionally.
 func (l *docLock) put(ctx context.Context, d *docRecord) error {
-	ctx, stop := subjects.WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	value, err := json.Marshal(d)
 	if err != nil {
@@ -225,7 +225,7 @@ func (l *docLock) unlock(ctx context.Context) error {
 		return err
 	}
 	defer l.mu.Unlock()
-	ctx, stop := subjects.WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	err := l.env.Store.Remove(ctx, l.name)
 	l.actor, l.held = 0, false

@@ -100,7 +100,7 @@ func rowIsOf(owner string, version uint64) func(current []byte) bool {
 
 // read returns the row, or nil if there is none.
 func (d *dynamoLocker) read(ctx context.Context, name string) (*dynamoRow, error) {
-	ctx, stop := subjects.WithLimit(ctx, d.env.Runtime, d.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, d.env.Runtime, d.env.Settings.RequestTimeout)
 	defer stop()
 	r, err := d.env.Store.Get(ctx, name)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -114,7 +114,7 @@ func (d *dynamoLocker) read(ctx context.Context, name string) (*dynamoRow, error
 }
 
 func (d *dynamoLocker) write(ctx context.Context, limit time.Duration, name string, row dynamoRow, holds func([]byte) bool) error {
-	ctx, stop := subjects.WithLimit(ctx, d.env.Runtime, limit)
+	ctx, stop := subjects.WithTimeout(ctx, d.env.Runtime, limit)
 	defer stop()
 	value, err := json.Marshal(row)
 	if err != nil {

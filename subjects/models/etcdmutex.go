@@ -62,7 +62,7 @@ func (c *etcdClient) sendEvery() time.Duration     { return c.ttl() / 120 } // 5
 
 // change executes a transaction and returns the keys after it.
 func (c *etcdClient) change(ctx context.Context, name string, f func(s *etcdKeys, now time.Duration) (seen bool)) (etcdKeys, error) {
-	ctx, stop := subjects.WithLimit(ctx, c.env.Runtime, c.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, c.env.Runtime, c.env.Settings.RequestTimeout)
 	defer stop()
 	r, err := subjects.Change(ctx, c.env.Store, name, func(now time.Duration, current []byte) ([]byte, bool) {
 		s := etcdKeysOf(current)
@@ -74,7 +74,7 @@ func (c *etcdClient) change(ctx context.Context, name string, f func(s *etcdKeys
 
 // get returns the keys of a mutex, with the revision of their record.
 func (c *etcdClient) get(ctx context.Context, name string) (etcdKeys, lock.Revision, error) {
-	ctx, stop := subjects.WithLimit(ctx, c.env.Runtime, c.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, c.env.Runtime, c.env.Settings.RequestTimeout)
 	defer stop()
 	r, err := c.env.Store.Get(ctx, name)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -271,7 +271,7 @@ func (m *etcdLock) waitDelete(ctx context.Context, key etcdKey, at lock.Revision
 		return fmt.Errorf("this store cannot watch: %w", lock.ErrRefused)
 	}
 	for {
-		limited, stop := subjects.WithLimit(ctx, m.c.env.Runtime, m.c.env.Settings.RequestTimeout)
+		limited, stop := subjects.WithTimeout(ctx, m.c.env.Runtime, m.c.env.Settings.RequestTimeout)
 		r, err := watcher.Wait(limited, m.name, at)
 		stop()
 		switch {

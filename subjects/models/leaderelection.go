@@ -99,7 +99,7 @@ var errNoLease = errors.New("the Lease was neither read nor created")
 
 // limited gives a request the timeout that NewFromKubeconfig sets.
 func (e *elector) limited(ctx context.Context) (context.Context, func()) {
-	return subjects.WithLimit(ctx, e.rt, e.renewDeadline()/2)
+	return subjects.WithTimeout(ctx, e.rt, e.renewDeadline()/2)
 }
 
 func (e *elector) get(ctx context.Context) (r electionRecord, raw []byte, err error) {
@@ -222,7 +222,7 @@ func (l *leadership) keep() {
 
 // renewed tries to renew until RenewDeadline is over.
 func (l *leadership) renewed() bool {
-	ctx, stop := subjects.WithLimit(l.work, l.e.rt, l.e.renewDeadline())
+	ctx, stop := subjects.WithTimeout(l.work, l.e.rt, l.e.renewDeadline())
 	defer stop()
 	ticker := subjects.NewTicker(l.e.rt, l.e.retryPeriod())
 	for ctx.Err() == nil {
@@ -246,7 +246,7 @@ func (l *leadership) renewed() bool {
 
 // release gives up the Lease. What it has read is not compared with what it knew.
 func (e *elector) release() {
-	ctx, stop := subjects.WithLimit(context.Background(), e.rt, e.renewDeadline())
+	ctx, stop := subjects.WithTimeout(context.Background(), e.rt, e.renewDeadline())
 	defer stop()
 	old, _, err := e.get(ctx)
 	if err != nil || !e.leads() {

@@ -107,7 +107,7 @@ func (g *gateLocker) expiry() time.Duration { return g.now() + g.seconds(gateLea
 func (g *gateLocker) over(expireAt time.Duration) bool { return g.env.Wall() > expireAt }
 
 func (g *gateLocker) get(ctx context.Context, name string) (r gateRecord, at lock.Revision, err error) {
-	ctx, stop := subjects.WithLimit(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
 	defer stop()
 	stored, err := g.env.Store.Get(ctx, name)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -120,7 +120,7 @@ func (g *gateLocker) get(ctx context.Context, name string) (r gateRecord, at loc
 }
 
 func (g *gateLocker) put(ctx context.Context, name string, r gateRecord, at lock.Revision) error {
-	ctx, stop := subjects.WithLimit(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
 	defer stop()
 	value, err := json.Marshal(r)
 	if err == nil {

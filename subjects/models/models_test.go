@@ -128,7 +128,7 @@ func sequenceOf(t *testing.T, subject subjects.Subject) (s sequence) {
 		_ = first.Runtime().Sleep(t.Context(), 4*time.Second)
 		s.After = made.take()
 		acquire(t, l, subjects.Options{})
-		first.Die(time.Hour)
+		first.Crash(time.Hour)
 		_ = first.Runtime().Sleep(t.Context(), time.Hour)
 	})
 	second.Go(func() {

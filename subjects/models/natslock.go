@@ -55,7 +55,7 @@ func newNATSLock(env subjects.Env) *natsLocker {
 // acquireLead is AcquireLead. It has no timeout of its own, so each call gets one here, as
 // the client library does with its request timeout.
 func (n *natsLocker) acquireLead(ctx context.Context, key string) (bool, error) {
-	ctx, stop := subjects.WithLimit(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
 	defer stop()
 	rec, err := n.env.Store.Get(ctx, key)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -79,7 +79,7 @@ func (n *natsLocker) acquireLead(ctx context.Context, key string) (bool, error) 
 }
 
 func (n *natsLocker) releaseLead(ctx context.Context, key string) error {
-	ctx, stop := subjects.WithLimit(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
+	ctx, stop := subjects.WithTimeout(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
 	defer stop()
 	rec, err := n.env.Store.Get(ctx, key)
 	if errors.Is(err, lock.ErrNotFound) {

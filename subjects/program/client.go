@@ -16,8 +16,8 @@ import (
 // Client is a client whose lock is a program.
 type Client struct {
 	env  subjects.Env
-	link Link
-	can  []protocol.Ability
+	link Transport
+	can  []protocol.Capability
 
 	mu     sync.Mutex // never held over a call of env or link
 	asked  int64      // the last ID
@@ -35,7 +35,7 @@ type call struct {
 	sent    instant
 
 	// Guarded by Client.mu:
-	answer *protocol.Answer
+	answer *protocol.Response
 	lease  *lease // granted by this Acquire
 	wake   context.CancelFunc
 }
@@ -52,22 +52,22 @@ const (
 const mostUnasked = 10_000
 
 // answers are the answers to each request.
-var answers = map[protocol.Ask][]protocol.Reply{
-	protocol.Describe: {protocol.Ok, protocol.Error},
-	protocol.Init:     {protocol.Ok, protocol.Error},
-	protocol.Acquire:  {protocol.Ok, protocol.Held, protocol.Error},
-	protocol.Check:    {protocol.Ok, protocol.Lost},
-	protocol.Renew:    {protocol.Ok, protocol.Lost, protocol.Error},
-	protocol.Release:  {protocol.Ok, protocol.Lost, protocol.Error},
-	protocol.Close:    {protocol.Ok, protocol.Error},
-	protocol.Clock:    {protocol.Ok},
+var answers = map[protocol.RequestType][]protocol.ResponseType{
+	protocol.Describe: {protocol.OK, protocol.Error},
+	protocol.Init:     {protocol.OK, protocol.Error},
+	protocol.Acquire:  {protocol.OK, protocol.Held, protocol.Error},
+	protocol.Check:    {protocol.OK, protocol.Lost},
+	protocol.Renew:    {protocol.OK, protocol.Lost, protocol.Error},
+	protocol.Release:  {protocol.OK, protocol.Lost, protocol.Error},
+	protocol.Close:    {protocol.OK, protocol.Error},
+	protocol.Clock:    {protocol.OK},
 }
 
-func newClient(env subjects.Env, link Link) *Client {
+func newClient(env subjects.Env, link Transport) *Client {
 	return &Client{env: env, link: link, calls: map[int64]*call{}, leases: map[int64]*lease{}}
 }
 
-func (c *Client) able(a protocol.Ability) bool { return slices.Contains(c.can, a) }
+func (c *Client) able(a protocol.Capability) bool { return slices.Contains(c.can, a) }
 
 // ask sends a request and returns the call with its answer. prompt: the program must answer
 // without waiting for anything. When ctx ends, an Acquire is cancelled and still answered; any
@@ -209,7 +209,7 @@ func shortened(line []byte) string {
 
 // take handles a message of the program.
 func (c *Client) take(line []byte) error {
-	a, err := protocol.DecodeAnswer(line)
+	a, err := protocol.DecodeResponse(line)
 	if err != nil {
 		return fmt.Errorf("wrote a line that is no message (%w)", err)
 	}
@@ -230,7 +230,7 @@ func (c *Client) take(line []byte) error {
 		return fmt.Errorf("answered %q with", k.request.Type)
 	}
 	delete(c.calls, a.ID)
-	if k.request.Type == protocol.Acquire && a.Type == protocol.Ok {
+	if k.request.Type == protocol.Acquire && a.Type == protocol.OK {
 		k.lease = c.grant(k, a, now)
 	} else if l := c.leases[k.request.Lease]; l != nil {
 		l.heard(a, k.sent, now)
@@ -246,7 +246,7 @@ func (c *Client) take(line []byte) error {
 }
 
 // takeUnasked handles news of a lease, which may just have been released.
-func (c *Client) takeUnasked(a protocol.Answer, now instant) error {
+func (c *Client) takeUnasked(a protocol.Response, now instant) error {
 	c.mu.Lock()
 	if now.local-c.since >= time.Second {
 		c.unasked, c.since = 0, now.local

@@ -32,7 +32,7 @@ var (
 type renewable struct{ *lease }
 
 // grant returns the lease that answers k. It is called with c.mu held.
-func (c *Client) grant(k *call, a protocol.Answer, now instant) *lease {
+func (c *Client) grant(k *call, a protocol.Response, now instant) *lease {
 	l := &lease{client: c, id: k.request.ID, token: a.Token, last: k.sent}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	l.heard(a, k.sent, now)
@@ -41,7 +41,7 @@ func (c *Client) grant(k *call, a protocol.Answer, now instant) *lease {
 }
 
 // heard takes note of what the program said between two moments.
-func (l *lease) heard(a protocol.Answer, from, now instant) {
+func (l *lease) heard(a protocol.Response, from, now instant) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	said := at(a.At, from, now)
@@ -54,16 +54,16 @@ func (l *lease) heard(a protocol.Answer, from, now instant) {
 	}
 	switch {
 	case a.Type == protocol.Renewing || a.Type == protocol.Renewed && a.Message != "":
-		l.report.At, l.report.By, l.report.Kept = said.local, by, said.local
-	case a.Type == protocol.Ok || a.Type == protocol.Renewed:
-		l.report = subjects.Report{At: said.local, By: by, Kept: said.local}
+		l.report.At, l.report.By, l.report.HeldUntil = said.local, by, said.local
+	case a.Type == protocol.OK || a.Type == protocol.Renewed:
+		l.report = subjects.Report{At: said.local, By: by, HeldUntil: said.local}
 		if a.Valid != nil {
 			l.report.Until, l.report.Bounded = said.local+time.Duration(*a.Valid), true
 		}
 	case a.Type == protocol.Lost:
 		if l.lost.Err() == nil {
 			// Until the earlier message it was not lost, or it would have said so.
-			l.report.At, l.report.By, l.report.Kept = said.local, by, max(l.report.Kept, at(a.Since, l.last, said).local)
+			l.report.At, l.report.By, l.report.HeldUntil = said.local, by, max(l.report.HeldUntil, at(a.Since, l.last, said).local)
 			l.lose(lock.ErrLost)
 		}
 	default:
@@ -149,7 +149,7 @@ func (c *Client) Acquire(ctx context.Context, name string, o subjects.Options) (
 }
 
 // renewal returns the error of a renewal in the background.
-func renewal(a protocol.Answer) error {
+func renewal(a protocol.Response) error {
 	if a.Message == "" {
 		return nil
 	}
@@ -157,9 +157,9 @@ func renewal(a protocol.Answer) error {
 }
 
 // outcome returns the error that an answer stands for.
-func outcome(a protocol.Answer) error {
+func outcome(a protocol.Response) error {
 	switch a.Type {
-	case protocol.Ok:
+	case protocol.OK:
 		return nil
 	case protocol.Lost:
 		return lock.ErrLost
@@ -170,7 +170,7 @@ func outcome(a protocol.Answer) error {
 }
 
 // failure is an error that the program reported.
-type failure struct{ protocol.Answer }
+type failure struct{ protocol.Response }
 
 func (f failure) Error() string {
 	if f.Message == "" {

@@ -18,8 +18,8 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// Link is the world's end of a program's standard input and output.
-type Link interface {
+// Transport is the world's end of a program's standard input and output.
+type Transport interface {
 	// Send writes a line, which includes its end, to the program. It does not wait until the
 	// program has read it.
 	Send(line []byte) error
@@ -48,14 +48,14 @@ func (e *Error) Unwrap() error { return e.Reason }
 type Description struct {
 	Name     string
 	Promises linearizability.Promises
-	Can      []protocol.Ability
+	Can      []protocol.Capability
 }
 
 // abilities are the valid elements of Description.Can.
-var abilities = []protocol.Ability{protocol.CanShare, protocol.CanRenew, protocol.CanClose, protocol.CanSetClock, protocol.NeedsExpiry}
+var abilities = []protocol.Capability{protocol.CanShare, protocol.CanRenew, protocol.CanClose, protocol.CanSetClock, protocol.NeedsExpiry}
 
-// Ask asks a program to describe itself, and closes the link.
-func Ask(ctx context.Context, rt lock.Runtime, link Link, s subjects.Settings) (Description, error) {
+// Describe asks a program to describe itself, and closes the link.
+func Describe(ctx context.Context, rt lock.Runtime, link Transport, s subjects.Settings) (Description, error) {
 	c := newClient(subjects.Env{Runtime: rt, Monotonic: rt.Now, Settings: s}, link)
 	join := rt.Go(c.read)
 	defer join()
@@ -83,9 +83,9 @@ func Ask(ctx context.Context, rt lock.Runtime, link Link, s subjects.Settings) (
 }
 
 // version checks the answer to Describe or Init.
-func version(a protocol.Answer) error {
+func version(a protocol.Response) error {
 	switch {
-	case a.Type != protocol.Ok:
+	case a.Type != protocol.OK:
 		return &Error{fmt.Errorf("refuses to start: %s", a.Message)}
 	case a.Protocol != protocol.Version:
 		return &Error{fmt.Errorf("speaks version %d of the subject protocol, not version %d", a.Protocol, protocol.Version)}
@@ -106,13 +106,13 @@ func server(s subjects.Server) *protocol.Server {
 		return nil
 	}
 	return &protocol.Server{
-		Address: s.Address, Container: s.Container, User: s.User, Password: s.Password, Token: s.Token, TLS: s.PEM,
+		Address: s.Address, Namespace: s.Namespace, User: s.User, Password: s.Password, Token: s.Token, TLS: s.PEM,
 	}
 }
 
 // Start makes the program at the other end of link the lock of the client in env. It does not
 // wait for the program: a mistake of the program is reported with env.Fail.
-func Start(env subjects.Env, link Link, can []protocol.Ability) *Client {
+func Start(env subjects.Env, link Transport, can []protocol.Capability) *Client {
 	c := newClient(env, link)
 	c.can = can
 	k, err := c.call(protocol.Request{
@@ -146,7 +146,7 @@ func (c *Client) Locker() subjects.Locker {
 
 // SetClock has the program change its clocks. It does not wait for the program, and does nothing for
 // one that cannot do this.
-func (c *Client) SetClock(s protocol.Skew) {
+func (c *Client) SetClock(s protocol.ClockSkew) {
 	if c.able(protocol.CanSetClock) {
 		_, _ = c.call(protocol.Request{Type: protocol.Clock, Clock: &s})
 	}

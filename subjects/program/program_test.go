@@ -70,7 +70,7 @@ func play(t *testing.T, answer func(protocol.Request) []string, f func(t *testin
 			Owner: "c0", Runtime: rt, Monotonic: clock.Monotonic, Settings: subjects.Settings{TTL: 10 * time.Second},
 			Fail: func(err error) { failed = err }, Observe: unobserved{},
 		}
-		c := program.Start(env, s, []protocol.Ability{protocol.CanRenew})
+		c := program.Start(env, s, []protocol.Capability{protocol.CanRenew})
 		f(t, c, s)
 		s.Close()
 		synctest.Wait()
@@ -187,8 +187,8 @@ func TestALossIsDatedByTheProgram(t *testing.T) {
 		time.Sleep(time.Second)
 		s.say(line, 0)
 		synctest.Wait()
-		if r := l.(subjects.Remote).Report(); !errors.Is(context.Cause(l.Lost()), lock.ErrLost) || r.Kept != since {
-			t.Errorf("cause %v, believed until %v, want %v", context.Cause(l.Lost()), r.Kept, since)
+		if r := l.(subjects.Remote).Report(); !errors.Is(context.Cause(l.Lost()), lock.ErrLost) || r.HeldUntil != since {
+			t.Errorf("cause %v, believed until %v, want %v", context.Cause(l.Lost()), r.HeldUntil, since)
 		}
 	})
 	if failed != nil {
@@ -259,7 +259,7 @@ func TestPromisesAreThoseOfAHistory(t *testing.T) {
 				}
 				return []string{`{"type":"ok","id":ID,"protocol":1,"name":"x 1.2","can":["close"],"promises":` + promises + `}`}
 			}
-			return program.Ask(t.Context(), rt, s, subjects.Settings{TTL: time.Second})
+			return program.Describe(t.Context(), rt, s, subjects.Settings{TTL: time.Second})
 		}
 		d, err := describe(`{"shortest_lease":"900ms","tokens":true}`)
 		if text, _ := json.Marshal(d); err != nil || d.Name != "x 1.2" || d.Promises.ShortestLease != 900*time.Millisecond || !d.Promises.Tokens {

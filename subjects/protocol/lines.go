@@ -9,23 +9,23 @@ import (
 	"io"
 )
 
-// ErrLongLine is returned for a line that is longer than MaxLine.
-var ErrLongLine = fmt.Errorf("a line is longer than %d bytes", MaxLine)
+// ErrLineTooLong is returned for a line that is longer than MaxLine.
+var ErrLineTooLong = fmt.Errorf("a line is longer than %d bytes", MaxLine)
 
-// Lines reads lines that end with a newline.
-type Lines struct{ r *bufio.Reader }
+// LineReader reads lines that end with a newline.
+type LineReader struct{ r *bufio.Reader }
 
-// NewLines returns a Lines that reads from r.
-func NewLines(r io.Reader) *Lines { return &Lines{bufio.NewReaderSize(r, 4096)} }
+// NewLineReader returns a Lines that reads from r.
+func NewLineReader(r io.Reader) *LineReader { return &LineReader{bufio.NewReaderSize(r, 4096)} }
 
 // Next returns the next line without its end, in memory of its own. Text after the last newline
 // is not a line, because its writer may have been killed while writing.
-func (l *Lines) Next() ([]byte, error) {
+func (l *LineReader) Next() ([]byte, error) {
 	var line []byte
 	for {
 		part, err := l.r.ReadSlice('\n')
 		if len(line)+len(part) > MaxLine {
-			return nil, ErrLongLine
+			return nil, ErrLineTooLong
 		}
 		line = append(line, part...)
 		if err == nil {
@@ -38,10 +38,10 @@ func (l *Lines) Next() ([]byte, error) {
 }
 
 // Encode returns v as a line, with its end.
-func Encode[M Request | Answer](m M) ([]byte, error) {
+func Encode[M Request | Response](m M) ([]byte, error) {
 	b, err := json.Marshal(m)
 	if err == nil && len(b) >= MaxLine {
-		err = ErrLongLine
+		err = ErrLineTooLong
 	}
 	return append(b, '\n'), err
 }
@@ -54,10 +54,10 @@ func DecodeRequest(line []byte) (Request, error) {
 	return r, err
 }
 
-// DecodeAnswer decodes a line of a program. Unknown fields are errors, because a field with a
+// DecodeResponse decodes a line of a program. Unknown fields are errors, because a field with a
 // wrong name would otherwise be missing without a word.
-func DecodeAnswer(line []byte) (Answer, error) {
-	var a Answer
+func DecodeResponse(line []byte) (Response, error) {
+	var a Response
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&a); err != nil {
@@ -70,9 +70,9 @@ func DecodeAnswer(line []byte) (Answer, error) {
 }
 
 // check returns an error if the answer can belong to no request.
-func (a Answer) check() error {
+func (a Response) check() error {
 	switch a.Type {
-	case Ok, Held, Error:
+	case OK, Held, Error:
 		if a.ID == 0 {
 			return fmt.Errorf("%q has no id", a.Type)
 		}

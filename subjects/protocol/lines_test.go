@@ -10,7 +10,7 @@ import (
 
 func TestLinesEndWithANewline(t *testing.T) {
 	long := strings.Repeat("x", MaxLine-1)
-	l := NewLines(strings.NewReader("a\n\n" + long + "\ncut off"))
+	l := NewLineReader(strings.NewReader("a\n\n" + long + "\ncut off"))
 	for _, want := range []string{"a", "", long} {
 		if got, err := l.Next(); err != nil || string(got) != want {
 			t.Fatalf("%.20q, %v, want %.20q", got, err, want)
@@ -19,12 +19,12 @@ func TestLinesEndWithANewline(t *testing.T) {
 	if got, err := l.Next(); !errors.Is(err, io.EOF) {
 		t.Errorf("%q, %v: what is left was cut off by the end of its writer", got, err)
 	}
-	if _, err := NewLines(strings.NewReader(long + "xx")).Next(); !errors.Is(err, ErrLongLine) {
+	if _, err := NewLineReader(strings.NewReader(long + "xx")).Next(); !errors.Is(err, ErrLineTooLong) {
 		t.Error(err)
 	}
 }
 
-// What DecodeAnswer accepts is written and read again as the same.
+// What DecodeResponse accepts is written and read again as the same.
 func FuzzDecodeAnswer(f *testing.F) {
 	for _, text := range []string{
 		`{"type":"ok","id":2,"token":33,"at_ns":812000100,"valid_ns":990000000}`, `{"type":"ok","id":1,"protocol":1,"promises":{"tokens":true},"can":["close"]}`,
@@ -34,7 +34,7 @@ func FuzzDecodeAnswer(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, line []byte) {
-		a, err := DecodeAnswer(line)
+		a, err := DecodeResponse(line)
 		if err != nil {
 			return
 		}
@@ -42,7 +42,7 @@ func FuzzDecodeAnswer(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := DecodeAnswer(text)
+		again, err := DecodeResponse(text)
 		if err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}

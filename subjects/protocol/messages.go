@@ -2,39 +2,39 @@ package protocol
 
 import "encoding/json"
 
-// Ask is the type of a Request.
-type Ask string
+// RequestType is the type of a Request.
+type RequestType string
 
 // The requests. Each is answered, except Cancel.
 const (
 	// Describe asks what the lock is and what it promises. It comes before Init, or in a
 	// process of its own that is not used for anything else.
-	Describe Ask = "describe"
+	Describe RequestType = "describe"
 	// Init says who the client is and where the server is. The client must be ready to
 	// acquire locks when it answers, or try to be.
-	Init Ask = "init"
+	Init RequestType = "init"
 	// Acquire acquires a lock. The ID of this request then names the lease.
-	Acquire Ask = "acquire"
+	Acquire RequestType = "acquire"
 	// Cancel gives up the acquire with the same ID. That is answered soon, one way or the
 	// other; Cancel itself is not.
-	Cancel Ask = "cancel"
+	Cancel RequestType = "cancel"
 	// Check asks for the state of a lease. The harness uses the resource that the lock protects
 	// when the answer arrives, whatever it says, as a holder would that was stopped between
 	// looking at its lease and writing.
-	Check Ask = "check"
+	Check RequestType = "check"
 	// Renew extends a lease, and Release ends it.
-	Renew   Ask = "renew"
-	Release Ask = "release"
+	Renew   RequestType = "renew"
+	Release RequestType = "release"
 	// Close releases all leases and ends the client. Acquires in progress fail.
-	Close Ask = "close"
+	Close RequestType = "close"
 	// Clock sets the rate and the wall clock's error of a client that can simulate them.
-	Clock Ask = "clock"
+	Clock RequestType = "clock"
 )
 
 // Request is a line from the harness to the program. Fields that do not apply are absent.
 type Request struct {
-	Type Ask   `json:"type"`
-	ID   int64 `json:"id"`
+	Type RequestType `json:"type"`
+	ID   int64       `json:"id"`
 
 	// Of Describe and Init:
 	Protocol int       `json:"protocol,omitempty"`
@@ -46,7 +46,7 @@ type Request struct {
 	Server *Server `json:"server,omitempty"`
 
 	// Of Clock:
-	Clock *Skew `json:"clock,omitempty"`
+	Clock *ClockSkew `json:"clock,omitempty"`
 
 	// Of Acquire, as in subjects.Options. WaitLimit is in nanoseconds.
 	Lock      string `json:"lock,omitempty"`
@@ -73,9 +73,9 @@ type Settings struct {
 type Server struct {
 	// Address is host:port of the proxy.
 	Address string `json:"address,omitempty"`
-	// Container is the name of the bucket, table, collection or namespace of this run, or a
+	// Namespace is the name of the bucket, table, collection or namespace of this run, or a
 	// unique prefix for keys.
-	Container string `json:"container,omitempty"`
+	Namespace string `json:"container,omitempty"`
 	User      string `json:"user,omitempty"`
 	Password  string `json:"password,omitempty"`
 	Token     string `json:"token,omitempty"`
@@ -93,39 +93,39 @@ type TLS struct {
 	Key         string `json:"key,omitempty"`
 }
 
-// Skew is how far the clocks of a client are wrong.
-type Skew struct {
+// ClockSkew is how far the clocks of a client are wrong.
+type ClockSkew struct {
 	// RatePPM is by how many parts per million the clock runs fast, or slow if negative.
 	RatePPM int64 `json:"rate_ppm"`
 	// Wall is what is added to the wall clock, in nanoseconds.
 	Wall int64 `json:"wall_ns"`
 }
 
-// Reply is the type of an Answer.
-type Reply string
+// ResponseType is the type of an Answer.
+type ResponseType string
 
 // The answers.
 const (
-	// Ok: the request was carried out. The Answer to Acquire, Check and Renew says for how long
+	// OK: the request was carried out. The Answer to Acquire, Check and Renew says for how long
 	// the lease is valid.
-	Ok Reply = "ok"
+	OK ResponseType = "ok"
 	// Held: another client holds the lock, and it was certainly not acquired.
-	Held Reply = "held"
+	Held ResponseType = "held"
 	// Lost: the lease is over without having been released. It answers Check, Renew and Release,
 	// and is sent unasked as soon as the holder is told of a loss.
-	Lost Reply = "lost"
+	Lost ResponseType = "lost"
 	// Error: the request failed. Unless Definite is set, it may have taken effect, or may do so
 	// later.
-	Error Reply = "error"
+	Error ResponseType = "error"
 	// Renewing and Renewed are sent unasked, before and after each attempt to renew a lease. If it
 	// failed, there is a Message; with Definite, the store has shown that the lease is lost.
-	Renewing Reply = "renewing"
-	Renewed  Reply = "renewed"
+	Renewing ResponseType = "renewing"
+	Renewed  ResponseType = "renewed"
 )
 
-// Answer is a line from the program to the harness. Fields that do not apply are absent.
-type Answer struct {
-	Type Reply `json:"type"`
+// Response is a line from the program to the harness. Fields that do not apply are absent.
+type Response struct {
+	Type ResponseType `json:"type"`
 	// ID is that of the request; 0 if nobody asked.
 	ID int64 `json:"id,omitempty"`
 	// Lease is the ID of the acquire that granted it. Of what nobody asked for.
@@ -160,18 +160,18 @@ type Answer struct {
 	// written as in the header of a history (docs/histories.md).
 	Name     string          `json:"name,omitempty"`
 	Promises json.RawMessage `json:"promises,omitempty"`
-	Can      []Ability       `json:"can,omitempty"`
+	Can      []Capability    `json:"can,omitempty"`
 }
 
-// Ability is something that not every lock can do.
-type Ability string
+// Capability is something that not every lock can do.
+type Capability string
 
 // The abilities.
 const (
-	CanShare    Ability = "shared" // acquire in shared mode
-	CanRenew    Ability = "renew"  // Renew
-	CanClose    Ability = "close"  // Close
-	CanSetClock Ability = "clock"  // Clock: the lock reads a clock that can be set
+	CanShare    Capability = "shared" // acquire in shared mode
+	CanRenew    Capability = "renew"  // Renew
+	CanClose    Capability = "close"  // Close
+	CanSetClock Capability = "clock"  // Clock: the lock reads a clock that can be set
 	// NeedsExpiry: the server must remove keys that have not been written for the length of a lease.
-	NeedsExpiry Ability = "expiry"
+	NeedsExpiry Capability = "expiry"
 )

@@ -17,7 +17,7 @@ import (
 func Election() subjects.Subject {
 	return subjects.Subject{
 		Name: "election", Summary: "package lock/election: leader callbacks on the reference lock",
-		Source: "lock/election", Promises: electionPromises, Interruptible: true,
+		Source: "lock/election", Promises: electionPromises, Preemptible: true,
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return &electionLocker{env: env, elections: map[string]*election.Election{}, terms: map[termID]*electionLease{}}, nil
 		},
@@ -113,7 +113,7 @@ func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Op
 	}
 	if o.Try {
 		var stop func()
-		ctx, stop = subjects.WithLimit(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+		ctx, stop = subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 		defer stop()
 	}
 	lease := &electionLease{l: l, name: name}

@@ -135,7 +135,7 @@ func unsorted() subjects.Subject {
 func mutant(name, summary, breaks string, build func(subjects.Env) (subjects.Locker, error)) subjects.Subject {
 	return subjects.Subject{
 		Name: name, Summary: "mutant: " + summary, Source: "lock/, with one rule broken",
-		Mutant: true, Breaks: breaks, Promises: referencePromises, Interruptible: true, SharedMode: true, New: build,
+		Mutant: true, Breaks: breaks, Promises: referencePromises, Preemptible: true, SharedMode: true, New: build,
 	}
 }
 

@@ -22,7 +22,7 @@ func Subject() subjects.Subject {
 		Name:     Name,
 		Summary:  "package lock: a lease lock with fencing tokens over compare-and-swap",
 		Source:   "lock/",
-		Promises: referencePromises, Interruptible: true, SharedMode: true,
+		Promises: referencePromises, Preemptible: true, SharedMode: true,
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return newReference(env, env.Store, env.Runtime, plain)
 		},
@@ -175,12 +175,12 @@ func (r *refLocker) Describe(ctx context.Context, name string) (owner string, to
 type refLease struct{ l *lock.Lease }
 
 var (
-	_ subjects.Doer      = (*refLocker)(nil)
-	_ subjects.Closer    = (*refLocker)(nil)
-	_ subjects.Describer = (*refLocker)(nil)
-	_ subjects.Renewer   = refLease{}
-	_ subjects.Asker     = refLease{}
-	_ subjects.Keeper    = refLease{}
+	_ subjects.Doer            = (*refLocker)(nil)
+	_ subjects.Closer          = (*refLocker)(nil)
+	_ subjects.Describer       = (*refLocker)(nil)
+	_ subjects.Renewer         = refLease{}
+	_ subjects.ValidityChecker = refLease{}
+	_ subjects.DataCarrier     = refLease{}
 )
 
 func (l refLease) Token() uint64                     { return l.l.Token() }

@@ -16,7 +16,7 @@ const semaphoreHolders = 2
 func Semaphore() subjects.Subject {
 	return subjects.Subject{
 		Name: "semaphore", Summary: "package lock: a semaphore for two holders (AcquireAny)", Source: "lock/",
-		Promises: semaphorePromises, Interruptible: true,
+		Promises: semaphorePromises, Preemptible: true,
 		New: func(env subjects.Env) (subjects.Locker, error) { return newSemaphore(env) },
 	}
 }
@@ -84,7 +84,7 @@ func waiting(o subjects.Options, s subjects.Settings) []lock.AcquireOption {
 type placeLease struct {
 	tokenless
 	subjects.Renewer
-	subjects.Asker
+	subjects.ValidityChecker
 }
 
 type tokenless struct{ subjects.Lease }

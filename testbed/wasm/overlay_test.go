@@ -44,10 +44,10 @@ func TestPackageNetReachesOtherNodes(t *testing.T) {
 		var said []string
 		p := wasi.Start(w.Node(0), m, wasi.Options{
 			Args: []string{server}, Hosts: map[string]*sim.Node{server: w.Server(0)},
-			Output: func(line []byte) { said = append(said, string(line)) },
+			OnOutput: func(line []byte) { said = append(said, string(line)) },
 		})
-		if err := w.Run(2 * time.Minute); err != nil || !p.Ended() || p.Error() != nil {
-			t.Error(err, p.Ended(), p.Error())
+		if err := w.Run(2 * time.Minute); err != nil || !p.Exited() || p.Err() != nil {
+			t.Error(err, p.Exited(), p.Err())
 		}
 		want := []string{"hello, you <nil>", "refused: true", "unknown: true", "inside: true", "silent: true 1s"}
 		if got := strings.Join(said, "\n"); got != strings.Join(want, "\n") {

@@ -135,7 +135,7 @@ func survivesALostReply(t *testing.T, opened backend.Target) {
 	if err := first.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	done := proxy.CutReplyAfter(0)
+	done := proxy.TruncateReplyAfter(0)
 	second, err := c.Acquire(t.Context(), "lost-reply", lock.ManualRenewal()) // its first request is the write
 	if err != nil {
 		t.Fatal(err)

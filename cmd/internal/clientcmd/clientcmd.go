@@ -49,7 +49,7 @@ func New() *cobra.Command {
 				}
 				raw, ok := store.(subjects.RawStore)
 				if !ok {
-					raw = subjects.Conditional(store)
+					raw = subjects.CASOnly(store)
 				}
 				env.Store = raw
 				return open(env)

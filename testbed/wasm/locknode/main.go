@@ -52,7 +52,7 @@ func dial(env guest.Env) (*nats.Store, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), ttl)
 		defer cancel()
 		var store *nats.Store
-		if store, err = nats.Open(ctx, js, nats.Config{Bucket: env.Server.Container}); err == nil {
+		if store, err = nats.Open(ctx, js, nats.Config{Bucket: env.Server.Namespace}); err == nil {
 			return store, nil
 		}
 	}

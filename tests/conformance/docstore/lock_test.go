@@ -47,7 +47,7 @@ func TestAWriteWhoseReplyWasLostIsNoConflict(t *testing.T) {
 			func() (lock.Revision, error) { return behind.CompareAndSwap(t.Context(), "k", revision, []byte("1")) },
 			func() (lock.Revision, error) { return "", behind.Delete(t.Context(), "k", revision) },
 		} {
-			done := proxy.CutReplyAfter(0)
+			done := proxy.TruncateReplyAfter(0)
 			got, err := write()
 			t.Logf("write %d: %v", round, err)
 			if err != nil && lock.Definite(err) {
@@ -77,7 +77,7 @@ func TestWithoutRetriesALostReplyIsIndefinite(t *testing.T) {
 	const overHTTP2 = true
 	lost := func(t *testing.T, coll *gocloud.Collection, config docstore.Config, proxy *live.Proxy, http2 bool) {
 		behind := open(t, coll, config)
-		done := proxy.CutReplyAfter(0)
+		done := proxy.TruncateReplyAfter(0)
 		_, err := behind.CompareAndSwap(t.Context(), "k", "", []byte("v"))
 		if err == nil || lock.Definite(err) {
 			t.Errorf("a write whose reply was lost: %v", err)

@@ -37,7 +37,7 @@ func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
 	needLocal(t)
 	beside, _, table := fresh(t)
 	behind, proxy := behindProxy(t, table)
-	done := proxy.CutReplyAfter(0)
+	done := proxy.TruncateReplyAfter(0)
 	_, err := behind.CompareAndSwap(t.Context(), "k", "", []byte("v"))
 	if err == nil || lock.Definite(err) {
 		t.Fatalf("a write whose reply was lost: %v", err)
@@ -53,7 +53,7 @@ func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
 	if !errors.As(err, &conflict) || conflict.Current.Revision != record.Revision {
 		t.Fatalf("the second try: %v", err)
 	}
-	done = proxy.CutReplyAfter(0)
+	done = proxy.TruncateReplyAfter(0)
 	if err := behind.Delete(t.Context(), "k", record.Revision); err == nil || lock.Definite(err) {
 		t.Fatalf("a delete whose reply was lost: %v", err)
 	}

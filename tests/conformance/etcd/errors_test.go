@@ -20,7 +20,7 @@ func TestALostReplyIsIndefiniteAndTheWriteSentOnce(t *testing.T) {
 	// HTTP/2 has frames of its own. If one of them is taken for the reply, either nothing is lost or the write is, too.
 	for try := range 50 {
 		value := strconv.Itoa(try)
-		done := proxy.CutReplyAfter(0)
+		done := proxy.TruncateReplyAfter(0)
 		next, err := store.CompareAndSwap(t.Context(), "k", revision, []byte(value))
 		<-done
 		if err == nil {

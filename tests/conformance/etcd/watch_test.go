@@ -105,7 +105,7 @@ func TestASilentConnectionEndsWaits(t *testing.T) {
 	before := watchers(t, shared)
 	done := storetest.Waiting(t.Context(), store, "k", revision)
 	storetest.Eventually(t, "a watch", func() bool { return watchers(t, shared) > before })
-	proxy.Cut(live.Requests, live.Replies)
+	proxy.Partition(live.Requests, live.Replies)
 	if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrUnavailable) {
 		t.Error(err)
 	}

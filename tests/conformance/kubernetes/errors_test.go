@@ -135,7 +135,7 @@ func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
 				t.Fatal(name, err)
 			}
 		}
-		done := proxy.CutReplyAfter(0)
+		done := proxy.TruncateReplyAfter(0)
 		_, err := c.behind.CompareAndSwap(t.Context(), "k", "", []byte("v"))
 		if err == nil || lock.Definite(err) {
 			t.Fatalf("%s: a write whose reply was lost: %v", name, err)

@@ -177,7 +177,7 @@ func TestConnectionsThatFallSilentAreGivenUp(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	proxy.Cut(live.Requests, live.Replies)
+	proxy.Partition(live.Requests, live.Replies)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	if _, err := store.CompareAndSwap(ctx, "k", revision, []byte("lost")); err == nil || lock.Definite(err) {

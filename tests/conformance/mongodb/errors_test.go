@@ -20,10 +20,10 @@ import (
 
 // losing makes one write whose reply is lost. The driver's own heartbeat may
 // take the cut for itself, so it is tried until a call fails.
-func losing(t *testing.T, proxy interface{ CutReplyAfter(int) <-chan struct{} }, write func() error) error {
+func losing(t *testing.T, proxy interface{ TruncateReplyAfter(int) <-chan struct{} }, write func() error) error {
 	t.Helper()
 	for range 20 {
-		done := proxy.CutReplyAfter(0)
+		done := proxy.TruncateReplyAfter(0)
 		if err := write(); err != nil && !errors.Is(err, lock.ErrUnavailable) {
 			<-done
 			return err

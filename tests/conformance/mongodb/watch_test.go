@@ -168,7 +168,7 @@ func TestASilentConnectionEndsWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	proxy.Cut(live.Requests, live.Replies)
+	proxy.Partition(live.Requests, live.Replies)
 	if _, err := beside.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
 		t.Fatal(err)
 	}

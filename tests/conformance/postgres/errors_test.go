@@ -29,7 +29,7 @@ func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	done := proxy.CutReplyAfter(0)
+	done := proxy.TruncateReplyAfter(0)
 	_, err = behind.CompareAndSwap(t.Context(), "k", record.Revision, []byte("sent"))
 	<-done
 	if err == nil || lock.Definite(err) {

@@ -101,7 +101,7 @@ func TestASilentConnectionEndsWaits(t *testing.T) {
 	revision := storetest.Create(t, beside, "k")
 	done := storetest.Waiting(t.Context(), store, "k", revision)
 	storetest.Eventually(t, "a listener", func() bool { return listeners(t, pool) > 0 })
-	proxy.Cut(live.Requests, live.Replies)
+	proxy.Partition(live.Requests, live.Replies)
 	if _, err := beside.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -116,7 +116,7 @@ func TestNATSUnderLatency(t *testing.T) {
 
 func TestNATSBehindACutOfRequests(t *testing.T) {
 	r := newNATSRig(t)
-	r.proxy.Cut(live.Requests)
+	r.proxy.Partition(live.Requests)
 	if err := r.put(t, "lost", 200*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
@@ -131,7 +131,7 @@ func TestNATSBehindACutOfRequests(t *testing.T) {
 
 func TestNATSBehindACutOfReplies(t *testing.T) {
 	r := newNATSRig(t)
-	r.proxy.Cut(live.Replies)
+	r.proxy.Partition(live.Replies)
 	if err := r.put(t, "applied", 200*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
@@ -166,7 +166,7 @@ func TestNATSReconnectsAfterAReset(t *testing.T) {
 
 func TestNATSLosesAReplyInTheMiddle(t *testing.T) {
 	r := newNATSRig(t)
-	done := r.proxy.CutReplyAfter(5)
+	done := r.proxy.TruncateReplyAfter(5)
 	if err := r.put(t, "applied", 200*time.Millisecond); err == nil {
 		t.Error("acknowledged by a reply that was cut")
 	}
@@ -223,7 +223,7 @@ func TestNATSUnderAPlan(t *testing.T) {
 	if failures := <-failed; failures == 0 {
 		t.Error("no write failed")
 	}
-	if !r.proxy.Whole() {
+	if !r.proxy.Healthy() {
 		t.Errorf("something of the plan is left in the network: %+v", r.proxy.Counts())
 	}
 	r.works(t, "after")
@@ -234,7 +234,7 @@ const patience = 20 * time.Second
 
 func newProxy(t *testing.T, upstream string) *live.Proxy {
 	t.Helper()
-	p, err := live.NewProxy(upstream, live.ProxyConfig{Name: "c0", Choices: live.NewChoices(sim.NewRandom(1))})
+	p, err := live.NewProxy(upstream, live.ProxyConfig{Name: "c0", Chooser: live.NewSyncChooser(sim.NewRandom(1))})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func TestALostReplyIsIndefiniteAndTheWriteSentOnce(t *testing.T) {
 	if err := beside.ConfigResetStat(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}
-	done := proxy.CutReplyAfter(0)
+	done := proxy.TruncateReplyAfter(0)
 	_, err = store.CompareAndSwap(t.Context(), "k", revision, []byte("sent"))
 	<-done
 	if err == nil || lock.Definite(err) {

@@ -68,7 +68,7 @@ func TestBrokenAndSilentConnectionsEndWaits(t *testing.T) {
 	revision := storetest.Create(t, beside, "k")
 	for name, fault := range map[string]func(){
 		"broken": proxy.ResetAll,
-		"silent": func() { proxy.Cut(live.Requests, live.Replies) },
+		"silent": func() { proxy.Partition(live.Requests, live.Replies) },
 	} {
 		var err error
 		done := storetest.Waiting(t.Context(), store, "k", revision)

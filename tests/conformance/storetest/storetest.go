@@ -123,7 +123,7 @@ func CloseEndsWaits(t *testing.T, store interface {
 // Proxy passes on what comes to it to address, until the test cuts or delays it.
 func Proxy(t testing.TB, address string) *live.Proxy {
 	t.Helper()
-	p, err := live.NewProxy(address, live.ProxyConfig{Choices: live.NewChoices(noJitter{})})
+	p, err := live.NewProxy(address, live.ProxyConfig{Chooser: live.NewSyncChooser(noJitter{})})
 	if err != nil {
 		t.Fatal(err)
 	}

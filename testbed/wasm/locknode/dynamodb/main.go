@@ -37,5 +37,5 @@ func connect(env guest.Env) (*dynamodb.Store, error) {
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), env.Settings.TTL)
 	defer cancel()
-	return dynamodb.Open(ctx, client, dynamodb.Config{Table: env.Server.Container})
+	return dynamodb.Open(ctx, client, dynamodb.Config{Table: env.Server.Namespace})
 }

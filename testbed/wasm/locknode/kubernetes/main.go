@@ -23,7 +23,7 @@ func main() {
 		if err != nil {
 			return nil, err
 		}
-		env.Store = subjects.Conditional(store)
+		env.Store = subjects.CASOnly(store)
 		return open(env)
 	}
 	guest.Run(reference)
@@ -33,5 +33,5 @@ func connect(env guest.Env) (*kubernetes.Store, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), env.Settings.TTL)
 	defer cancel()
 	config := &rest.Config{Host: "http://" + env.Server.Address, Dial: env.Server.Dial}
-	return kubernetes.Open(ctx, config, kubernetes.Config{Namespace: env.Server.Container})
+	return kubernetes.Open(ctx, config, kubernetes.Config{Namespace: env.Server.Namespace})
 }
