@@ -27,7 +27,7 @@ func TestASessionHoldsManyLocksForLess(t *testing.T) {
 		}
 		return values
 	}
-	alone, together := measure("reference"), measure("sessions")
+	alone, together := measure("reference"), measure("reference/sessions")
 	for _, name := range []string{"requests/s", "goroutines/lock", "bytes/lock"} {
 		if together[name] >= alone[name] {
 			t.Errorf("%s: %g with a session, %g without", name, together[name], alone[name])

@@ -29,7 +29,7 @@ type MatrixScenario struct {
 }
 
 func newMatrixScenario(s harness.MatrixSweep, property string, small harness.Scenario, dir string) *MatrixScenario {
-	file := path.Join(MatrixFolder, s.Subject.Name+"-"+strings.ReplaceAll(s.Faults, " ", "")+"-"+property+".json")
+	file := path.Join(MatrixFolder, strings.ReplaceAll(s.Subject.Name, "/", "-")+"-"+strings.ReplaceAll(s.Faults, " ", "")+"-"+property+".json")
 	m := &MatrixScenario{
 		File: file, Replay: "locksim replay " + shellWord(path.Join(filepath.ToSlash(dir), file)), Clients: small.Clients, scenario: small,
 	}

@@ -139,7 +139,7 @@ func TestAGateStartsAnewForAnotherLockOrOtherSettings(t *testing.T) {
 	slow.Test(t)
 	inGateFolder(t)
 	runGate(t, exitOK, "--seeds", "3")
-	for _, other := range [][]string{{"--subject", "sessions"}, {"--subject", "sessions", "--clients", "3"}} {
+	for _, other := range [][]string{{"--subject", "reference/sessions"}, {"--subject", "reference/sessions", "--clients", "3"}} {
 		s, stdout := runGate(t, exitOK, append(other, "--seeds", "2")...)
 		if s.Next != 3 || !strings.Contains(stdout, "Starting anew: "+gateFile) {
 			t.Errorf("%v: next %d\n%s", other, s.Next, stdout)

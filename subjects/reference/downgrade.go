@@ -11,7 +11,7 @@ import (
 // acquire brings its own ttl and owner, which are not those of the client.
 func Downgrade() subjects.Subject {
 	s := Subject()
-	s.Name, s.Summary = "downgrade", "package lock: writers go on as readers; each acquire has its own ttl and owner"
+	s.Name, s.Summary = "reference/downgrade", "package lock: writers go on as readers; each acquire has its own ttl and owner"
 	s.New = func(env subjects.Env) (subjects.Locker, error) { return newDowngrade(env, env.Runtime) }
 	return s
 }

@@ -16,7 +16,7 @@ import (
 // its OnStartedLeading is called until that has returned.
 func Election() subjects.Subject {
 	return subjects.Subject{
-		Name: "election", Summary: "package lock/election: leader callbacks on the reference lock",
+		Name: "reference/election", Summary: "package lock/election: leader callbacks on the reference lock",
 		Source: "lock/election", Promises: electionPromises, Preemptible: true,
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return &electionLocker{env: env, elections: map[string]*election.Election{}, terms: map[termID]*electionLease{}}, nil

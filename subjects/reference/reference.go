@@ -32,7 +32,7 @@ func Subject() subjects.Subject {
 // Sessions returns package lock with one session for all locks of a client.
 func Sessions() subjects.Subject {
 	s := Subject()
-	s.Name, s.Summary = "sessions", "package lock: one session for all locks of a client"
+	s.Name, s.Summary = "reference/sessions", "package lock: one session for all locks of a client"
 	s.Promises = sessionPromises
 	s.New = func(env subjects.Env) (subjects.Locker, error) {
 		return newReference(env, env.Store, env.Runtime, plain, withSessions)

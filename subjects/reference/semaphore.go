@@ -15,7 +15,7 @@ const semaphoreHolders = 2
 // acquires any of several locks, its places.
 func Semaphore() subjects.Subject {
 	return subjects.Subject{
-		Name: "semaphore", Summary: "package lock: a semaphore for two holders (AcquireAny)", Source: "lock/",
+		Name: "reference/semaphore", Summary: "package lock: a semaphore for two holders (AcquireAny)", Source: "lock/",
 		Promises: semaphorePromises, Preemptible: true,
 		New: func(env subjects.Env) (subjects.Locker, error) { return newSemaphore(env) },
 	}

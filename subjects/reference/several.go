@@ -17,7 +17,7 @@ import (
 // does not hold both, and everybody one that keeps a lock after it has failed to acquire the other.
 func Several() subjects.Subject {
 	return subjects.Subject{
-		Name: "several", Summary: "package lock: two locks at once (AcquireAll)", Source: "lock/",
+		Name: "reference/several", Summary: "package lock: two locks at once (AcquireAll)", Source: "lock/",
 		Promises: severalPromises, Preemptible: true, SharedMode: true,
 		New: func(env subjects.Env) (subjects.Locker, error) { return newSeveral(env, env.Runtime) },
 	}
