@@ -18,7 +18,7 @@ lint:
 fuzz-short:
 	.ci/run fuzz
 
-# PKG=lock for a part: lock, linearizability, harness or sim. Goes on where it was
+# PKG=lock for a part: lock, linearizability, history, harness or sim. Goes on where it was
 # interrupted; the whole takes some twenty minutes on two cores.
 mutants:
 	go run ./tools/mutate $(if $(PKG),-pkg $(PKG))

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -34,7 +34,7 @@ import (
 type grant struct {
 	c     *client
 	lease subjects.Lease
-	event linearizability.Event // client, process, lock, token and number
+	event history.Event // client, process, lock, token and number
 	lock  int
 	// final: the lock promises that a belief that ended never comes back.
 	final    bool
@@ -215,7 +215,7 @@ func (g *grant) validity(v glimpse) (resumed bool) {
 }
 
 func (g *grant) expire(at time.Duration) {
-	g.record(at, linearizability.OpExpire)
+	g.record(at, history.OpExpire)
 	g.expired = true
 }
 
@@ -224,14 +224,14 @@ func (g *grant) expire(at time.Duration) {
 func (g *grant) resume() {
 	g.expired = false
 	g.from = max(g.from, g.c.run.rec.now())
-	g.record(g.from, linearizability.OpResume)
+	g.record(g.from, history.OpResume)
 }
 
 // record adds an event of the belief, but not before its beginning: a lease that expired
 // before Acquire returned has an empty belief.
-func (g *grant) record(at time.Duration, op linearizability.Op) {
+func (g *grant) record(at time.Duration, op history.Op) {
 	e := g.event
-	e.Op, e.Phase = op, linearizability.Info
+	e.Op, e.Phase = op, history.Info
 	g.c.run.rec.addAt(max(at, g.from), e)
 }
 
@@ -240,7 +240,7 @@ func (g *grant) record(at time.Duration, op linearizability.Op) {
 func (g *grant) lose(since, at time.Duration) {
 	since, at = max(since, g.from), max(at, g.from)
 	e := g.event
-	e.Op, e.Phase = linearizability.OpLost, linearizability.Info
+	e.Op, e.Phase = history.OpLost, history.Info
 	if since < at {
 		e.Since = int64(since)
 	}
@@ -249,12 +249,12 @@ func (g *grant) lose(since, at time.Duration) {
 
 // end looks a last time and ends the belief with op, at the time of that look. It returns
 // false if the process has crashed or the lock was already released.
-func (g *grant) end(op linearizability.Op, phase linearizability.Phase) bool {
+func (g *grant) end(op history.Op, phase history.Phase) bool {
 	return g.endBy(g.event.Process, op, phase)
 }
 
 // endBy is like end for another process of the client, which closes it.
-func (g *grant) endBy(process int, op linearizability.Op, phase linearizability.Phase) bool {
+func (g *grant) endBy(process int, op history.Op, phase history.Phase) bool {
 	v := g.look().final()
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
@@ -275,9 +275,9 @@ func (g *grant) endBy(process int, op linearizability.Op, phase linearizability.
 }
 
 // begin records with e that an acquire was granted, and follows the grant from then on.
-func (a *asking) begin(e linearizability.Event, lease subjects.Lease) *grant {
+func (a *asking) begin(e history.Event, lease subjects.Lease) *grant {
 	c := a.t.c
-	e.Phase, e.Token, e.Grant = linearizability.Ok, lease.Token(), c.run.rec.newGrant()
+	e.Phase, e.Token, e.Grant = history.OK, lease.Token(), c.run.rec.newGrant()
 	g := &grant{c: c, lease: lease, event: e, lock: a.lock, final: c.run.promises.EndIsFinal, requests: a.requests}
 	g.event.Renews, g.event.Requests, g.event.Value = false, 0, 0
 	c.mu.Lock()
@@ -291,9 +291,9 @@ func (a *asking) begin(e linearizability.Event, lease subjects.Lease) *grant {
 	}
 	closed := c.closed != a.closed
 	c.mu.Unlock()
-	if closed && g.end(linearizability.OpRelease, linearizability.Invoke) {
+	if closed && g.end(history.OpRelease, history.Invoke) {
 		// A close since the grant has released it.
-		g.returned(linearizability.Info, byClose, 0)
+		g.returned(history.Info, byClose, 0)
 		return g
 	}
 	c.m.follow(g)
@@ -320,7 +320,7 @@ func (c *client) crash() {
 		g.settle(v)
 		c.mu.Unlock()
 	}
-	c.run.rec.addAt(at, linearizability.Event{Client: c.index, Process: process, Op: linearizability.OpCrash, Phase: linearizability.Info})
+	c.run.rec.addAt(at, history.Event{Client: c.index, Process: process, Op: history.OpCrash, Phase: history.Info})
 }
 
 // unconfirmed returns v for a holder that cannot be asked again, because it has crashed.

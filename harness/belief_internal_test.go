@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -93,7 +94,7 @@ func (p *paperRun) told(c *client) string {
 	p.rec.close()
 	var all []string
 	for _, e := range p.rec.history {
-		if e.Client == c.index && e.Op != linearizability.OpAcquire {
+		if e.Client == c.index && e.Op != history.OpAcquire {
 			when := strconv.FormatInt(e.At, 10)
 			if e.Since != 0 {
 				when = strconv.FormatInt(e.Since, 10) + "-" + when
@@ -112,17 +113,17 @@ func TestABeliefEndsWhenItDid(t *testing.T) {
 	}{
 		"released in time": {func(p *paperRun, _ *client, g *grant, _ *paperLease) {
 			p.now = 9
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, "9 release"},
 		"released late": {func(p *paperRun, _ *client, g *grant, _ *paperLease) {
 			p.now = 15
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, "10 expire, 15 release"},
 		"released late, seen before": {func(p *paperRun, _ *client, g *grant, _ *paperLease) {
 			p.now = 12
 			g.follow()
 			p.now = 15
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, "10 expire, 15 release"},
 		"crashed late": {func(p *paperRun, c *client, _ *grant, _ *paperLease) {
 			p.now = 15
@@ -136,7 +137,7 @@ func TestABeliefEndsWhenItDid(t *testing.T) {
 			p.now = 7
 			c.crash()
 			p.now = 8
-			if g.end(linearizability.OpRelease, linearizability.Invoke) {
+			if g.end(history.OpRelease, history.Invoke) {
 				t.Error("a dead process releases")
 			}
 			p.now = 15
@@ -147,12 +148,12 @@ func TestABeliefEndsWhenItDid(t *testing.T) {
 			l.until = 120
 			g.follow()
 			p.now = 15
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, "15 release"},
 		"renewed, then late": {func(p *paperRun, _ *client, g *grant, l *paperLease) {
 			l.until = 113
 			p.now = 15
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, "13 expire, 15 release"},
 		"told, and heard of it late": {func(p *paperRun, _ *client, g *grant, l *paperLease) {
 			p.now = 3
@@ -161,14 +162,14 @@ func TestABeliefEndsWhenItDid(t *testing.T) {
 			p.now = 7
 			g.follow()
 			p.now = 15
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, "3-7 lost, 15 release"},
 		"told, and released before anybody heard": {func(p *paperRun, _ *client, g *grant, l *paperLease) {
 			p.now = 3
 			g.follow()
 			l.lose(errors.New("taken"))
 			p.now = 7
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, "3-7 lost, 7 release"},
 		"released is no loss": {func(p *paperRun, _ *client, g *grant, l *paperLease) {
 			l.lose(lock.ErrReleased)
@@ -192,7 +193,7 @@ func TestABeliefEndsWhenItDid(t *testing.T) {
 			p.rec.cut()
 			p.now = 18
 			c.settleAll()
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -255,10 +256,10 @@ func TestALateReleaseAccusesNobody(t *testing.T) {
 	old.follow()
 	late, _ := p.grantAfterWait(second, 2, 12, 22)
 	p.now = 15
-	old.end(linearizability.OpRelease, linearizability.Invoke)
-	late.end(linearizability.OpRelease, linearizability.Invoke)
+	old.end(history.OpRelease, history.Invoke)
+	late.end(history.OpRelease, history.Invoke)
 	p.rec.close()
-	v := new(linearizability.Checker).Check(t.Context(), linearizability.Params{TTL: 10, End: 20}, p.rec.history)
+	v := new(linearizability.Checker).Check(t.Context(), history.Params{TTL: 10, End: 20}, p.rec.history)
 	if found, _ := v.Property(linearizability.MutualExclusion); found.Verdict != linearizability.OK {
 		t.Errorf("%s: %s", found.Verdict, found.Detail)
 	}
@@ -268,7 +269,7 @@ func TestALateReleaseAccusesNobody(t *testing.T) {
 // reported when it was heard: neither of the two accuses a correct lock.
 func TestALateNoticeAccusesNobody(t *testing.T) {
 	p := newPaperRun(true)
-	p.promises = linearizability.LeasePromises(10, 0)
+	p.promises = history.LeasePromises(10, 0)
 	first, second := p.client(0), p.client(1)
 	g, l := p.grantAt(first, 1, 11)
 	p.now = 2
@@ -280,10 +281,10 @@ func TestALateNoticeAccusesNobody(t *testing.T) {
 	h, _ := p.grantAt(second, 12, 22)
 	p.now = 14
 	g.follow()
-	h.end(linearizability.OpRelease, linearizability.Invoke)
+	h.end(history.OpRelease, history.Invoke)
 	p.rec.close()
 	v := new(linearizability.Checker).Check(t.Context(),
-		linearizability.Params{TTL: 10, End: 20, Promises: p.promises}, p.rec.history)
+		history.Params{TTL: 10, End: 20, Promises: p.promises}, p.rec.history)
 	for _, name := range []string{linearizability.MutualExclusion, linearizability.LeaseKept} {
 		if found, _ := v.Property(name); found.Verdict != linearizability.OK {
 			t.Errorf("%s is %s: %s%s", name, found.Verdict, found.Detail, v.Malformed)
@@ -301,7 +302,7 @@ func TestStallsAreMeasured(t *testing.T) {
 	w.tick(98*ms, 20098*ms) // another goroutine's
 	w.tick(30000*ms, 30050*ms)
 	stalls, lateness := w.found()
-	want := []linearizability.Stall{{From: 98 * ms, To: 20100 * ms}, {From: 30000 * ms, To: 30050 * ms}}
+	want := []history.Stall{{From: 98 * ms, To: 20100 * ms}, {From: 30000 * ms, To: 30050 * ms}}
 	if !slices.Equal(stalls, want) || lateness != 2*ms {
 		t.Errorf("stalls %v, lateness %s, want %v, 2ms", stalls, lateness, want)
 	}
@@ -309,7 +310,7 @@ func TestStallsAreMeasured(t *testing.T) {
 	w.starved(41000*ms, 41005*ms, 700*ms)
 	w.starved(2*ms, 7*ms, 30*ms) // it began before the run
 	stalls, lateness = w.found()
-	want = append(append([]linearizability.Stall{{From: 0, To: 7 * ms}}, want...), linearizability.Stall{From: 40300 * ms, To: 41005 * ms})
+	want = append(append([]history.Stall{{From: 0, To: 7 * ms}}, want...), history.Stall{From: 40300 * ms, To: 41005 * ms})
 	if !slices.Equal(stalls, want) || lateness != 3*ms {
 		t.Errorf("stalls %v, lateness %s, want %v, 3ms", stalls, lateness, want)
 	}

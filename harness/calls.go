@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -15,7 +15,7 @@ import (
 type asking struct {
 	t          *task
 	lock       int
-	event      linearizability.Event // of its invoke
+	event      history.Event // of its invoke
 	locker     subjects.Locker
 	closed     int // client.closed at the invoke
 	tasks      *lockTasks
@@ -50,11 +50,11 @@ func (t *task) ask(ctx context.Context, i int, o *subjects.Options, cancellable 
 		return nil
 	}
 	a.closed, a.tasks = c.closed, c.running.called()
-	a.event = linearizability.Event{
-		Client: c.index, Process: t.process, Lock: c.run.locks[i], Op: linearizability.OpAcquire, Phase: linearizability.Invoke, Try: o.Try,
+	a.event = history.Event{
+		Client: c.index, Process: t.process, Lock: c.run.locks[i], Op: history.OpAcquire, Phase: history.Invoke, Try: o.Try,
 	}
 	if o.Shared {
-		a.event.Mode = linearizability.Shared
+		a.event.Mode = history.Shared
 	}
 	if !c.dead {
 		c.run.rec.add(a.event)
@@ -105,9 +105,9 @@ func (a *asking) giveUp() {
 	}
 }
 
-func (a *asking) gone() linearizability.Event {
+func (a *asking) gone() history.Event {
 	e := a.event
-	e.Op, e.Phase, e.Limit = linearizability.OpGiveUp, linearizability.Info, a.limited
+	e.Op, e.Phase, e.Limit = history.OpGiveUp, history.Info, a.limited
 	return e
 }
 
@@ -144,20 +144,20 @@ func (a *asking) returned(lease subjects.Lease, err error) *grant {
 		e.Renews, e.Value = a.renews, int64(a.downgrades)
 		return a.begin(e, lease)
 	}
-	e.Phase, e.Detail, e.Refused = linearizability.Info, err.Error(), a.requests.refused.Load()
+	e.Phase, e.Detail, e.Refused = history.Info, err.Error(), a.requests.refused.Load()
 	if c.run.subject.Program != nil { // its requests are not seen here, only what it says of them
 		e.Refused = errors.Is(err, lock.ErrRefused)
 	}
 	var held *lock.HeldError
 	switch {
 	case errors.As(err, &held):
-		e.Phase, e.Held, e.Holder, e.Detail = linearizability.Fail, true, ownerIndex(held.Owner)+1, ""
+		e.Phase, e.Held, e.Holder, e.Detail = history.Fail, true, ownerIndex(held.Owner)+1, ""
 		e.Token, e.Value = held.Token, int64(held.FreeIn)
 	case lock.Definite(err):
-		e.Phase = linearizability.Fail
+		e.Phase = history.Fail
 	}
 	e.Limit = errors.Is(err, lock.ErrWaitLimit)
-	e.Unsure = e.Phase == linearizability.Fail && a.requests.unsure.Load()
+	e.Unsure = e.Phase == history.Fail && a.requests.unsure.Load()
 	now := c.run.rec.now()
 	c.mu.Lock()
 	a.overdue(now)
@@ -170,7 +170,7 @@ func (a *asking) returned(lease subjects.Lease, err error) *grant {
 		c.run.rec.add(e)
 	}
 	c.mu.Unlock()
-	if e.Phase == linearizability.Info {
+	if e.Phase == history.Info {
 		a.t.renewProcess()
 	}
 	return nil
@@ -211,7 +211,7 @@ func (t *task) do(ctx context.Context, i int) bool {
 	err := a.locker.(subjects.Doer).Do(a.ctx, a.event.Lock, o, func(_ context.Context, lease subjects.Lease) error {
 		g = a.returned(lease, nil)
 		t.hold(ctx, g, t.c.upTo("hold", t.c.run.scenario.Workload.HoldMax.D()))
-		given = g.end(linearizability.OpRelease, linearizability.Invoke)
+		given = g.end(history.OpRelease, history.Invoke)
 		return nil
 	})
 	a.tasks.returned()
@@ -219,9 +219,9 @@ func (t *task) do(ctx context.Context, i int) bool {
 	case g == nil:
 		a.returned(nil, err)
 	case given && err == nil:
-		g.returned(linearizability.Ok, "", 0)
+		g.returned(history.OK, "", 0)
 	case given: // Do may report an expiry by the clock although it released the lock
-		g.returned(linearizability.Info, err.Error(), 0)
+		g.returned(history.Info, err.Error(), 0)
 		t.renewProcess()
 	}
 	a.done()
@@ -234,7 +234,7 @@ func (t *task) release(ctx context.Context, g *grant) {
 	if r, ok := g.lease.(subjects.Remote); ok {
 		_ = r.Check(ctx) // a process that is stopped releases nothing
 	}
-	given := g.end(linearizability.OpRelease, linearizability.Invoke)
+	given := g.end(history.OpRelease, history.Invoke)
 	if !given && t.c.died() {
 		return
 	}
@@ -245,11 +245,11 @@ func (t *task) release(ctx context.Context, g *grant) {
 	}
 	switch {
 	case err == nil:
-		g.returned(linearizability.Ok, "", requests.sent())
+		g.returned(history.OK, "", requests.sent())
 	case errors.Is(err, lock.ErrLost):
-		g.returned(linearizability.Fail, err.Error(), requests.sent())
+		g.returned(history.Fail, err.Error(), requests.sent())
 	default:
-		g.returned(linearizability.Info, err.Error(), requests.sent())
+		g.returned(history.Info, err.Error(), requests.sent())
 		t.renewProcess()
 	}
 }
@@ -264,9 +264,9 @@ func (g *grant) free(ctx context.Context) error {
 }
 
 // returned records the end of a release that began with end.
-func (g *grant) returned(phase linearizability.Phase, detail string, requests int32) {
+func (g *grant) returned(phase history.Phase, detail string, requests int32) {
 	e := g.event
-	e.Op, e.Phase, e.Detail = linearizability.OpRelease, phase, detail
+	e.Op, e.Phase, e.Detail = history.OpRelease, phase, detail
 	g.c.mu.Lock()
 	if !g.untidy {
 		e.Requests = requests
@@ -301,7 +301,7 @@ func (g *grant) renew(ctx context.Context) {
 		err := r.Renew(g.requests.in(ctx))
 		g.byHand.Add(-1)
 		if err == nil && g.changes > 0 {
-			g.data(linearizability.OpStore, linearizability.Ok, g.value())
+			g.data(history.OpStore, history.OK, g.value())
 		}
 	}
 }
@@ -310,15 +310,15 @@ func (g *grant) renew(ctx context.Context) {
 func (g *grant) load() {
 	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data {
 		value, _ := strconv.ParseInt(string(k.Data()), 10, 64) // of a new lock it is empty
-		g.data(linearizability.OpLoad, linearizability.Ok, value)
+		g.data(history.OpLoad, history.OK, value)
 	}
 }
 
 // store changes the data to a value that nobody has stored before. A shared holder only looks.
 func (g *grant) store() {
-	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data && g.event.Mode == linearizability.Exclusive {
+	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data && g.event.Mode == history.Exclusive {
 		g.changes++
-		g.data(linearizability.OpStore, linearizability.Invoke, g.value())
+		g.data(history.OpStore, history.Invoke, g.value())
 		k.SetData(strconv.AppendInt(nil, g.value(), 10))
 	}
 }
@@ -326,7 +326,7 @@ func (g *grant) store() {
 // value is what the holder last changed the data to.
 func (g *grant) value() int64 { return g.event.Grant*1000 + g.changes }
 
-func (g *grant) data(op linearizability.Op, phase linearizability.Phase, value int64) {
+func (g *grant) data(op history.Op, phase history.Phase, value int64) {
 	e := g.event
 	e.Op, e.Phase, e.Value = op, phase, value
 	g.c.record(e)
@@ -340,7 +340,7 @@ func (g *grant) ask() {
 		return
 	}
 	e := g.event
-	e.Op, e.Phase = linearizability.OpAsk, linearizability.Ok
+	e.Op, e.Phase = history.OpAsk, history.OK
 	e.Since = int64(max(g.from, g.c.run.rec.now()))
 	left, valid := asker.Remaining(), asker.Valid()
 	switch {

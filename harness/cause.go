@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -65,7 +66,7 @@ func cause(r *Result, writes []sim.Write) string {
 // blamed only if no other client has changed the record since the holder wrote it.
 func causeAfter(r *Result, writes []sim.Write, took sim.Write) string {
 	holder, key := writes[0].Client, writes[0].Key
-	lease := linearizability.LeasePromises(r.Scenario.settings(holder).TTL, r.Scenario.MaxClockDriftPPM).ShortestLease
+	lease := history.LeasePromises(r.Scenario.settings(holder).TTL, r.Scenario.MaxClockDriftPPM).ShortestLease
 	end := writes[0].Sent + lease
 	var others []sim.Write // conditional writes of other clients
 	found := ""
@@ -117,28 +118,28 @@ func overstayed(r *Result, holder int, end time.Duration) string {
 
 // grantedBy reports whether the client of w was granted the lock between w and at. Until then, a
 // release may be what lets it in from a queue.
-func grantedBy(h linearizability.History, w sim.Write, at time.Duration) bool {
-	return slices.ContainsFunc(h, func(e linearizability.Event) bool {
-		return e.Op == linearizability.OpAcquire && e.Phase == linearizability.Ok && e.Client == w.Client && e.Lock == w.Key &&
+func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
+	return slices.ContainsFunc(h, func(e history.Event) bool {
+		return e.Op == history.OpAcquire && e.Phase == history.OK && e.Client == w.Client && e.Lock == w.Key &&
 			e.At >= int64(w.At) && e.At < int64(at)
 	})
 }
 
 // releasing reports whether w was sent while its client was releasing the exclusive lock, and not
 // also acquiring it.
-func releasing(h linearizability.History, w sim.Write) bool {
+func releasing(h history.Events, w sim.Write) bool {
 	release, acquires := false, 0
 	for i := range h {
 		switch e := &h[i]; {
 		case e.At > int64(w.Sent) || e.Client != w.Client:
-		case e.Op == linearizability.OpCrash:
+		case e.Op == history.OpCrash:
 			release, acquires = false, 0
-		case e.Lock != w.Key || e.At == int64(w.Sent) && e.Phase != linearizability.Invoke:
-		case e.Op == linearizability.OpRelease:
-			release = e.Phase == linearizability.Invoke && e.Mode == linearizability.Exclusive
-		case e.Op == linearizability.OpAcquire && e.Phase == linearizability.Invoke:
+		case e.Lock != w.Key || e.At == int64(w.Sent) && e.Phase != history.Invoke:
+		case e.Op == history.OpRelease:
+			release = e.Phase == history.Invoke && e.Mode == history.Exclusive
+		case e.Op == history.OpAcquire && e.Phase == history.Invoke:
 			acquires++
-		case e.Op == linearizability.OpAcquire:
+		case e.Op == history.OpAcquire:
 			acquires--
 		}
 	}
@@ -165,10 +166,10 @@ func ended(w sim.Write, holder, second int) string {
 }
 
 // grantsOf returns the events with which the two grants of an overlap were acquired, or -1.
-func grantsOf(h linearizability.History, p *linearizability.Property) (first, second int) {
+func grantsOf(h history.Events, p *linearizability.Property) (first, second int) {
 	first, second = -1, -1
 	for _, i := range p.Events {
-		if h[i].Op != linearizability.OpAcquire {
+		if h[i].Op != history.OpAcquire {
 			continue
 		}
 		if first < 0 {

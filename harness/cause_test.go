@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	lin "github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
@@ -16,16 +17,16 @@ import (
 // overlapAt returns a run with a ttl of 10 s in which c0 acquires the lock at 22 s, c2 releases an
 // older grant from 23 s to 25 s, and c1 acquires the lock at the given second.
 func overlapAt(second int64, plan ...fault.Fault) *Result {
-	r := &Result{Scenario: Scenario{Plan: plan}.WithDefaults(), Params: lin.Params{TTL: 10 * time.Second}}
-	add := func(at int64, client int, op lin.Op, phase lin.Phase, grant int64) {
-		r.History = append(r.History, lin.Event{At: at * 1e9, Client: client, Process: client, Lock: "k", Op: op, Phase: phase, Grant: grant})
+	r := &Result{Scenario: Scenario{Plan: plan}.WithDefaults(), Params: history.Params{TTL: 10 * time.Second}}
+	add := func(at int64, client int, op history.Op, phase history.Phase, grant int64) {
+		r.History = append(r.History, history.Event{At: at * 1e9, Client: client, Process: client, Lock: "k", Op: op, Phase: phase, Grant: grant})
 	}
-	add(20, 0, lin.OpAcquire, lin.Invoke, 0)
-	add(20, 1, lin.OpAcquire, lin.Invoke, 0)
-	add(22, 0, lin.OpAcquire, lin.Ok, 2)
-	add(23, 2, lin.OpRelease, lin.Invoke, 1)
-	add(25, 2, lin.OpRelease, lin.Ok, 1)
-	add(second, 1, lin.OpAcquire, lin.Ok, 3)
+	add(20, 0, history.OpAcquire, history.Invoke, 0)
+	add(20, 1, history.OpAcquire, history.Invoke, 0)
+	add(22, 0, history.OpAcquire, history.OK, 2)
+	add(23, 2, history.OpRelease, history.Invoke, 1)
+	add(25, 2, history.OpRelease, history.OK, 1)
+	add(second, 1, history.OpAcquire, history.OK, 3)
 	r.Verdict.Properties = []lin.Property{{Name: lin.MutualExclusion, Verdict: lin.Violation, At: second * 1e9, Lock: "k", Events: []int{2, 5}}}
 	return r
 }

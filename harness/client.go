@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -85,7 +85,7 @@ func (c *client) loop(ctx context.Context) {
 }
 
 // record adds an event, unless the client has crashed.
-func (c *client) record(e linearizability.Event) {
+func (c *client) record(e history.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.dead {
@@ -94,10 +94,10 @@ func (c *client) record(e linearizability.Event) {
 }
 
 // event returns an event of the task without details.
-func (t *task) event(op linearizability.Op, phase linearizability.Phase) linearizability.Event {
+func (t *task) event(op history.Op, phase history.Phase) history.Event {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()
-	return linearizability.Event{Client: t.c.index, Process: t.process, Op: op, Phase: phase}
+	return history.Event{Client: t.c.index, Process: t.process, Op: op, Phase: phase}
 }
 
 // renewProcess gives the task a new process number, because the last operation of the old one
@@ -137,13 +137,13 @@ func (t *task) close(ctx context.Context) {
 	}
 	c.locker = nil
 	c.closed++
-	e := linearizability.Event{Client: c.index, Process: t.process, Op: linearizability.OpClose, Phase: linearizability.Invoke}
+	e := history.Event{Client: c.index, Process: t.process, Op: history.OpClose, Phase: history.Invoke}
 	c.run.rec.add(e)
 	live := c.live()
 	c.mu.Unlock()
 	var given []*grant
 	for _, g := range live {
-		if g.endBy(e.Process, linearizability.OpRelease, linearizability.Invoke) {
+		if g.endBy(e.Process, history.OpRelease, history.Invoke) {
 			given = append(given, g)
 		}
 	}
@@ -151,11 +151,11 @@ func (t *task) close(ctx context.Context) {
 	asked, requests := t.c.run.counted(ctx)
 	err := closer.Close(asked)
 	for _, g := range given {
-		g.returned(linearizability.Info, byClose, 0)
+		g.returned(history.Info, byClose, 0)
 	}
-	e.Phase, e.Requests = linearizability.Ok, requests.sent()
+	e.Phase, e.Requests = history.OK, requests.sent()
 	if err != nil {
-		e.Phase, e.Detail = linearizability.Info, err.Error()
+		e.Phase, e.Detail = history.Info, err.Error()
 	}
 	c.record(e)
 	c.running.closed(e.Process)
@@ -183,15 +183,15 @@ func (t *task) inspect(ctx context.Context, i int) {
 	if !ok {
 		return
 	}
-	e := t.event(linearizability.OpInspect, linearizability.Invoke)
+	e := t.event(history.OpInspect, history.Invoke)
 	e.Lock = t.c.run.locks[i]
 	t.c.record(e)
 	asked, requests := t.c.run.counted(ctx)
 	owner, token, err := describe(asked, inspector, e.Lock)
-	e.Phase, e.Requests = linearizability.Ok, requests.sent()
+	e.Phase, e.Requests = history.OK, requests.sent()
 	switch {
 	case err != nil:
-		e.Phase, e.Detail = linearizability.Fail, err.Error()
+		e.Phase, e.Detail = history.Fail, err.Error()
 	default:
 		e.Holder, e.Token = ownerIndex(owner)+1, token
 	}
@@ -213,35 +213,35 @@ func ownerIndex(owner string) int {
 // observer records the renewals of a lock.
 type observer struct{ c *client }
 
-func (o observer) RenewInvoked(l subjects.Lease) { o.renew(l, linearizability.Invoke, "") }
+func (o observer) RenewInvoked(l subjects.Lease) { o.renew(l, history.Invoke, "") }
 
 func (o observer) RenewReturned(l subjects.Lease, err error, lost bool) {
 	switch {
 	case err == nil:
-		o.renew(l, linearizability.Ok, "")
+		o.renew(l, history.OK, "")
 	case lost:
-		o.renew(l, linearizability.Fail, err.Error())
+		o.renew(l, history.Fail, err.Error())
 	default:
-		o.renew(l, linearizability.Info, err.Error())
+		o.renew(l, history.Info, err.Error())
 	}
 }
 
 // renew records a renewal if its grant is known. A lock may begin one before Acquire has
 // returned. Missing renewals make the checks weaker, but never wrong.
-func (o observer) renew(l subjects.Lease, phase linearizability.Phase, detail string) {
+func (o observer) renew(l subjects.Lease, phase history.Phase, detail string) {
 	if g := o.c.renewed(l, phase, detail); g != nil {
 		g.follow()
 	}
 }
 
-func (c *client) renewed(l subjects.Lease, phase linearizability.Phase, detail string) *grant {
+func (c *client) renewed(l subjects.Lease, phase history.Phase, detail string) *grant {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := c.grants[l]
 	if g == nil || c.dead {
 		return nil
 	}
-	if phase == linearizability.Invoke {
+	if phase == history.Invoke {
 		g.renewInvoked()
 	} else {
 		g.renewReturned(phase, detail)
@@ -255,16 +255,16 @@ func (g *grant) renewInvoked() {
 	g.renewals++
 	if g.renewals > 1 {
 		g.overlap = true
-		g.recordRenew(linearizability.Info, "another one began", 0)
+		g.recordRenew(history.Info, "another one began", 0)
 	} else {
 		g.overlap, g.before, g.begun = false, g.requests.Load(), g.c.run.rec.now()
 	}
-	g.recordRenew(linearizability.Invoke, "", 0)
+	g.recordRenew(history.Invoke, "", 0)
 }
 
 // renewReturned records the end of a renewal, with its requests if there was no other at the
 // same time. It is called with c.mu held.
-func (g *grant) renewReturned(phase linearizability.Phase, detail string) {
+func (g *grant) renewReturned(phase history.Phase, detail string) {
 	if g.renewals == 0 {
 		return // it began before its grant was known
 	}
@@ -272,8 +272,8 @@ func (g *grant) renewReturned(phase linearizability.Phase, detail string) {
 	switch {
 	case g.overlap && g.renewals > 0: // another one is still in progress
 	case g.overlap:
-		g.recordRenew(linearizability.Info, "the last of several", 0)
-	case phase != linearizability.Ok: // interrupted, or it may have needed more requests
+		g.recordRenew(history.Info, "the last of several", 0)
+	case phase != history.OK: // interrupted, or it may have needed more requests
 		g.recordRenew(phase, detail, 0)
 	default:
 		g.recordRenew(phase, detail, g.requests.since(g.begun, g.before))
@@ -281,14 +281,14 @@ func (g *grant) renewReturned(phase linearizability.Phase, detail string) {
 	g.drop()
 }
 
-func (g *grant) recordRenew(phase linearizability.Phase, detail string, requests int32) {
-	if g.renewing == (phase == linearizability.Invoke) {
+func (g *grant) recordRenew(phase history.Phase, detail string, requests int32) {
+	if g.renewing == (phase == history.Invoke) {
 		return
 	}
-	g.renewing = phase == linearizability.Invoke
+	g.renewing = phase == history.Invoke
 	e := g.event
-	e.Op, e.Phase, e.Detail, e.Requests = linearizability.OpRenew, phase, detail, requests
-	e.Renews = phase == linearizability.Invoke && g.byHand.Load() == 0
+	e.Op, e.Phase, e.Detail, e.Requests = history.OpRenew, phase, detail, requests
+	e.Renews = phase == history.Invoke && g.byHand.Load() == 0
 	if r, ok := g.lease.(subjects.Remote); ok {
 		g.renewedAt = max(g.renewedAt, g.from, g.reportedRenewal(r.Report(), phase))
 		g.c.run.rec.addAt(g.renewedAt, e)
@@ -299,9 +299,9 @@ func (g *grant) recordRenew(phase linearizability.Phase, detail string, requests
 
 // reportedRenewal returns when a renewal began or ended that another process has just reported. That may
 // have been some time ago.
-func (g *grant) reportedRenewal(r subjects.Report, phase linearizability.Phase) time.Duration {
+func (g *grant) reportedRenewal(r subjects.Report, phase history.Phase) time.Duration {
 	now, at := g.c.run.rec.now(), r.By
-	if phase == linearizability.Invoke {
+	if phase == history.Invoke {
 		at = r.At
 	}
 	if t, ok := g.c.m.passed(at, now); ok {

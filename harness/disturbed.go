@@ -5,21 +5,21 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/sim"
 )
 
 // disturbed sets p.Disturbed to the times in which faults may have kept a
 // client from the store. It includes their aftermath: a late message, a request that times
 // out, the pause before the next one. The faults are those of plan, at their planned times, and strikes.
-func (r *run) disturbed(p *linearizability.Params, plan fault.Plan, strikes []sim.Firing) {
+func (r *run) disturbed(p *history.Params, plan fault.Plan, strikes []sim.Firing) {
 	s := r.scenario
 	after := s.RequestTimeout.D() + 2*s.PollEvery.D()
 	add := func(f fault.Fault, from, to time.Duration) {
 		if f.Kind == fault.ClockOffset || f.Kind == fault.ClockJump || f.Kind == fault.ClockRate && max(f.Amount, -f.Amount) <= s.MaxClockDriftPPM {
 			return
 		}
-		i := linearizability.Interval{Client: f.Target, From: from, To: max(from, min(to, p.HealAt)+after)}
+		i := history.Interval{Client: f.Target, From: from, To: max(from, min(to, p.HealAt)+after)}
 		if f.Target == fault.Store {
 			i.Client, i.To = -1, i.To+r.recovery()
 		}
@@ -41,33 +41,33 @@ func (r *run) disturbed(p *linearizability.Params, plan fault.Plan, strikes []si
 	}
 	for _, stall := range p.Stalls {
 		if stall.To-stall.From >= s.RequestTimeout.D() {
-			p.Disturbed = append(p.Disturbed, linearizability.Interval{Client: -1, From: stall.From, To: stall.To})
+			p.Disturbed = append(p.Disturbed, history.Interval{Client: -1, From: stall.From, To: stall.To})
 		}
 	}
 	if len(p.Disturbed) == 0 {
 		// An empty list would mean that all clients were disturbed until HealAt.
-		p.Disturbed = []linearizability.Interval{{Client: -1}}
+		p.Disturbed = []history.Interval{{Client: -1}}
 	}
-	slices.SortStableFunc(p.Disturbed, func(a, b linearizability.Interval) int { return int(a.From - b.From) })
+	slices.SortStableFunc(p.Disturbed, func(a, b history.Interval) int { return int(a.From - b.From) })
 }
 
 // untilConnected returns p.Disturbed for a library that makes its own connections. It has its own
 // timeouts and backoff, so after each start and each fault a client counts as disturbed until its
 // next grant, refusal or renewal shows that it reaches the store.
-func untilConnected(p *linearizability.Params, h linearizability.History) []linearizability.Interval {
-	causes := append([]linearizability.Interval{{Client: -1}}, p.Disturbed...)
+func untilConnected(p *history.Params, h history.Events) []history.Interval {
+	causes := append([]history.Interval{{Client: -1}}, p.Disturbed...)
 	answers := make([][]time.Duration, p.Clients)
 	for _, e := range h {
 		switch at := time.Duration(e.At); e.Op {
-		case linearizability.OpCrash, linearizability.OpClose:
-			causes = append(causes, linearizability.Interval{Client: e.Client, From: at, To: at})
-		case linearizability.OpAcquire, linearizability.OpRenew:
-			if e.Phase == linearizability.Ok || e.Held && !e.Limit {
+		case history.OpCrash, history.OpClose:
+			causes = append(causes, history.Interval{Client: e.Client, From: at, To: at})
+		case history.OpAcquire, history.OpRenew:
+			if e.Phase == history.OK || e.Held && !e.Limit {
 				answers[e.Client] = append(answers[e.Client], at)
 			}
 		}
 	}
-	var all []linearizability.Interval
+	var all []history.Interval
 	for _, cause := range causes {
 		for client, times := range answers {
 			if cause.Client >= 0 && cause.Client != client {
@@ -77,7 +77,7 @@ func untilConnected(p *linearizability.Params, h linearizability.History) []line
 			if next, _ := slices.BinarySearch(times, cause.To); next < len(times) {
 				to = times[next]
 			}
-			all = append(all, linearizability.Interval{Client: client, From: cause.From, To: to})
+			all = append(all, history.Interval{Client: client, From: cause.From, To: to})
 		}
 	}
 	return all

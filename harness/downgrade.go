@@ -3,7 +3,7 @@ package harness
 import (
 	"context"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -16,22 +16,22 @@ func (t *task) downgrade(ctx context.Context, g *grant, o subjects.Options) bool
 	if !ok || o.Shared || !c.chance("downgrade", w.Downgrade) || c.locked() == nil {
 		return false
 	}
-	if !g.end(linearizability.OpRelease, linearizability.Invoke) {
+	if !g.end(history.OpRelease, history.Invoke) {
 		return false // the close of its client has released it
 	}
 	t.renewProcess()
 	o = subjects.Options{Try: true, Shared: true, NoRenewal: o.NoRenewal}
 	a := t.ask(ctx, g.lock, &o, false)
 	if a == nil {
-		g.returned(linearizability.Info, "by close", 0)
+		g.returned(history.Info, "by close", 0)
 		return true
 	}
 	a.downgrades = g.event.Token
 	lease, err := writer.Downgrade(a.ctx)
 	if err == nil {
-		g.returned(linearizability.Ok, "by downgrade", 0)
+		g.returned(history.OK, "by downgrade", 0)
 	} else {
-		g.returned(linearizability.Info, err.Error(), 0)
+		g.returned(history.Info, err.Error(), 0)
 	}
 	reader := a.returned(lease, err)
 	a.tasks.returned()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
@@ -19,7 +20,7 @@ import (
 // expiring is a program in the simulator whose lock is one key that expires and is never renewed. It speaks
 // the subject protocol, but needs no compiler. The zero value is correct.
 type expiring struct {
-	promises linearizability.Promises
+	promises history.Promises
 	// lease returns the expiry of the key. nil: the ttl.
 	lease func(ttl time.Duration) time.Duration
 	// poll is the time between attempts. 0: that of the settings.
@@ -60,7 +61,7 @@ func (e expiring) newSweep(t *testing.T, faults string, seeds int) Sweep {
 		}}, nil
 	})
 	subject := subjects.Subject{
-		Name: "expiring", Promises: func(subjects.Settings) linearizability.Promises { return e.promises },
+		Name: "expiring", Promises: func(subjects.Settings) history.Promises { return e.promises },
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			n := env.Node.(*sim.Node)
 			env.Monotonic = n.Local
@@ -175,7 +176,7 @@ func (c *expiringClient) state() protocol.Response {
 
 func TestProgramVerdicts(t *testing.T) {
 	slow.Simulation(t)
-	type promises = linearizability.Promises
+	type promises = history.Promises
 	for name, c := range map[string]struct {
 		lock   expiring
 		faults string
@@ -208,8 +209,8 @@ func TestProgramVerdicts(t *testing.T) {
 }
 
 func TestProgramUncheckedPromises(t *testing.T) {
-	promises := linearizability.Promises{
-		TasksEnd: time.Second, Requests: linearizability.RequestBudget{Acquire: 1}, GrantsFree: true, ShortestBelief: time.Millisecond,
+	promises := history.Promises{
+		TasksEnd: time.Second, Requests: history.RequestBudget{Acquire: 1}, GrantsFree: true, ShortestBelief: time.Millisecond,
 	}
 	names := []string{linearizability.TasksEnd, linearizability.RequestsBudget, linearizability.FreeGranted, linearizability.LeaseKept}
 	for _, promises.Holders = range []int{1, 2} {
@@ -226,9 +227,9 @@ func TestProgramUncheckedPromises(t *testing.T) {
 }
 
 func TestProgramPromisesWithoutEvidence(t *testing.T) {
-	for name, promises := range map[string]linearizability.Promises{
+	for name, promises := range map[string]history.Promises{
 		linearizability.RenewalOff:          {RenewalOff: true},
-		linearizability.LockLinearizability: {Release: linearizability.ReleaseProvesGone},
+		linearizability.LockLinearizability: {Release: history.ReleaseProvesGone},
 	} {
 		sw := expiring{promises: promises}.newSweep(t, "none", 1)
 		sw.Base.Workload.Abandon = 500

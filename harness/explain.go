@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -75,10 +76,10 @@ func Steps(r *Result) []Step {
 
 // leadingEvents returns the events of a violation. If it is between two grants, it adds the last
 // event between them with which an earlier grant ended: that holder may have freed the lock.
-func leadingEvents(h linearizability.History, p *linearizability.Property) []int {
+func leadingEvents(h history.Events, p *linearizability.Property) []int {
 	var grants []int
 	for _, i := range p.Events {
-		if h[i].Op == linearizability.OpAcquire && h[i].Phase == linearizability.Ok {
+		if h[i].Op == history.OpAcquire && h[i].Phase == history.OK {
 			grants = append(grants, i)
 		}
 	}
@@ -87,7 +88,7 @@ func leadingEvents(h linearizability.History, p *linearizability.Property) []int
 	}
 	for i := grants[1]; i > grants[0]; i-- {
 		e := &h[i]
-		if (e.Op == linearizability.OpRelease || e.Op == linearizability.OpLost) && e.Lock == p.Lock && e.Grant < h[grants[0]].Grant {
+		if (e.Op == history.OpRelease || e.Op == history.OpLost) && e.Lock == p.Lock && e.Grant < h[grants[0]].Grant {
 			return append([]int{i}, p.Events...)
 		}
 	}
@@ -214,12 +215,12 @@ func violated(r *Result) *linearizability.Property {
 
 // invokeOf returns the time at which the acquire that ended with event i was invoked. For
 // other events it returns their own time.
-func invokeOf(h linearizability.History, i int) int64 {
-	if h[i].Op != linearizability.OpAcquire {
+func invokeOf(h history.Events, i int) int64 {
+	if h[i].Op != history.OpAcquire {
 		return h[i].At
 	}
 	for j := i; j >= 0; j-- {
-		if h[j].Process == h[i].Process && h[j].Op == linearizability.OpAcquire && h[j].Phase == linearizability.Invoke {
+		if h[j].Process == h[i].Process && h[j].Op == history.OpAcquire && h[j].Phase == history.Invoke {
 			return h[j].At
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
@@ -12,15 +13,15 @@ import (
 // is how it came to that.
 func TestAnExplanationEndsWhereTheHarmIsDone(t *testing.T) {
 	const s = int64(time.Second)
-	acquire := func(client int, at, grant int64) linearizability.Event {
-		e := linearizability.Event{At: at, Client: client, Process: client, Lock: "k", Op: linearizability.OpAcquire, Phase: linearizability.Invoke}
+	acquire := func(client int, at, grant int64) history.Event {
+		e := history.Event{At: at, Client: client, Process: client, Lock: "k", Op: history.OpAcquire, Phase: history.Invoke}
 		if grant > 0 {
-			e.Phase, e.Grant = linearizability.Ok, grant
+			e.Phase, e.Grant = history.OK, grant
 		}
 		return e
 	}
-	r := &Result{History: linearizability.History{acquire(0, s, 0), acquire(1, s, 0), acquire(0, 2*s, 1), acquire(1, 3*s, 2),
-		{At: 60 * s, Client: 0, Lock: "k", Grant: 1, Op: linearizability.OpRelease, Phase: linearizability.Invoke}}}
+	r := &Result{History: history.Events{acquire(0, s, 0), acquire(1, s, 0), acquire(0, 2*s, 1), acquire(1, 3*s, 2),
+		{At: 60 * s, Client: 0, Lock: "k", Grant: 1, Op: history.OpRelease, Phase: history.Invoke}}}
 	r.Verdict.Properties = []linearizability.Property{{
 		Name: linearizability.MutualExclusion, Verdict: linearizability.Violation, At: 3 * s, Lock: "k", Events: []int{2, 3, 4},
 	}}

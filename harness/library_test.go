@@ -12,7 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -121,8 +121,8 @@ func (l lockLibrary) lock(ctx context.Context, name string) (*lockSession, error
 func libraryLock() subjects.Subject {
 	return subjects.Subject{
 		Name: "library", RealServer: true,
-		Promises: func(subjects.Settings) linearizability.Promises {
-			return linearizability.Promises{Tokens: true, FencedOnly: true, EndIsFinal: true}
+		Promises: func(subjects.Settings) history.Promises {
+			return history.Promises{Tokens: true, FencedOnly: true, EndIsFinal: true}
 		},
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			dial := func(ctx context.Context) (net.Conn, error) { return env.Server.Dial(ctx, "tcp", "locks.example:1") }
@@ -180,7 +180,7 @@ func TestAClientLibraryMeetsTheNetworkAndDies(t *testing.T) {
 	late := 0
 	for _, e := range r.History {
 		at := time.Duration(e.At)
-		if e.Op != linearizability.OpAcquire || e.Phase != linearizability.Ok {
+		if e.Op != history.OpAcquire || e.Phase != history.OK {
 			continue
 		}
 		if at > 2100*time.Millisecond && at < 2900*time.Millisecond {

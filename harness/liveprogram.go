@@ -11,7 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/program"
@@ -33,8 +33,8 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 	}
 	var mu sync.Mutex
 	var failed error
-	known := map[subjects.Settings]linearizability.Promises{}
-	promises := func(s subjects.Settings) linearizability.Promises {
+	known := map[subjects.Settings]history.Promises{}
+	promises := func(s subjects.Settings) history.Promises {
 		mu.Lock()
 		defer mu.Unlock()
 		p, ok := known[s]

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/live"
@@ -232,7 +233,7 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 		Server: l.secrets.String(l.target.Describe()), Params: l.params(end), History: l.rec.history, Interrupted: interrupted,
 	}
 	for i, e := range r.History { // before the checkers quote them
-		if e.Phase == linearizability.Fail || e.Phase == linearizability.Info {
+		if e.Phase == history.Fail || e.Phase == history.Info {
 			r.History[i].Detail = l.secrets.String(e.Detail)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -53,9 +53,9 @@ func (n *lockTasks) change(f func()) {
 		return
 	}
 	n.left = left
-	e := linearizability.Event{Client: n.c.index, Process: n.process, Op: linearizability.OpTasks, Phase: linearizability.Ok}
+	e := history.Event{Client: n.c.index, Process: n.process, Op: history.OpTasks, Phase: history.OK}
 	if left {
-		e.Phase = linearizability.Invoke
+		e.Phase = history.Invoke
 	}
 	if !n.c.dead {
 		n.c.run.rec.add(e)

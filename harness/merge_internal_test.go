@@ -4,26 +4,27 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
 func TestSweepSumsEvidence(t *testing.T) {
-	contended := lin.History{
-		{At: 1, Lock: "a", Op: lin.OpAcquire, Phase: lin.Invoke},
-		{At: 2, Lock: "a", Op: lin.OpAcquire, Phase: lin.Ok, Grant: 1},
-		{At: 3, Lock: "a", Op: lin.OpAcquire, Phase: lin.Invoke, Client: 1, Process: 1},
-		{At: 4, Lock: "a", Op: lin.OpRelease, Phase: lin.Invoke, Grant: 1},
-		{At: 4, Lock: "a", Op: lin.OpAcquire, Phase: lin.Ok, Grant: 2, Client: 1, Process: 1},
+	contended := history.Events{
+		{At: 1, Lock: "a", Op: history.OpAcquire, Phase: history.Invoke},
+		{At: 2, Lock: "a", Op: history.OpAcquire, Phase: history.OK, Grant: 1},
+		{At: 3, Lock: "a", Op: history.OpAcquire, Phase: history.Invoke, Client: 1, Process: 1},
+		{At: 4, Lock: "a", Op: history.OpRelease, Phase: history.Invoke, Grant: 1},
+		{At: 4, Lock: "a", Op: history.OpAcquire, Phase: history.OK, Grant: 2, Client: 1, Process: 1},
 	}
 	alone := contended[:2]
 	// Each history is a shard, whose properties travel as JSON.
-	sweep := func(histories ...lin.History) *Summary {
+	sweep := func(histories ...history.Events) *Summary {
 		var shards []*partial
 		for n, h := range histories {
 			shard := &partial{hashes: map[int]uint64{}}
-			coverage := lin.CoverageOf(lin.Params{}, h)
+			coverage := lin.CoverageOf(history.Params{}, h)
 			coverage.Accesses = coverage.Grants // as in a run
-			shard.add(n, &Result{Verdict: lin.Check(t.Context(), lin.Params{}, h), Coverage: coverage})
+			shard.add(n, &Result{Verdict: lin.Check(t.Context(), history.Params{}, h), Coverage: coverage})
 			text, err := json.Marshal(shard.properties)
 			if shard.properties = nil; err == nil {
 				err = json.Unmarshal(text, &shard.properties)

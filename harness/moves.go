@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -70,8 +70,8 @@ func (m *Moves) config(ttl time.Duration) *sim.Moves {
 
 // onlySafety returns what p promises about safety. An exploration has too little time, and too
 // many faults for it, to judge anything else.
-func onlySafety(p linearizability.Promises) linearizability.Promises {
-	return linearizability.Promises{
+func onlySafety(p history.Promises) history.Promises {
+	return history.Promises{
 		Holders: p.Holders, ShortestLease: p.ShortestLease, ShortestBelief: p.ShortestBelief, Release: p.Release, NoRetake: p.NoRetake,
 		EndIsFinal: p.EndIsFinal, Tokens: p.Tokens, FencedOnly: p.FencedOnly,
 	}

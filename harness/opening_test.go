@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
@@ -27,7 +28,7 @@ func adapted(subject subjects.Subject, adapt func(*subjects.Env)) subjects.Subje
 }
 
 func plainLive(p plain) subjects.Subject {
-	subject := p.subject(linearizability.Promises{})
+	subject := p.subject(history.Promises{})
 	subject.Raw = false
 	return subject
 }
@@ -149,7 +150,7 @@ func wrapped(subject subjects.Subject, wrap func(subjects.Locker, subjects.Env) 
 func TestOpeningReleasesLate(t *testing.T) {
 	seeds := slow.Size(1, 3)
 	correct := plainLive(plain{})
-	correct.Promises = func(subjects.Settings) linearizability.Promises { return linearizability.Promises{LossNotice: true} }
+	correct.Promises = func(subjects.Settings) history.Promises { return history.Promises{LossNotice: true} }
 	for broken, subject := range map[string]subjects.Subject{
 		"":                              correct,
 		linearizability.MutualExclusion: wrapped(correct, func(l subjects.Locker, env subjects.Env) subjects.Locker { return unconditional{l, env} }),
@@ -182,8 +183,8 @@ func (l leaking) Acquire(ctx context.Context, name string, o subjects.Options) (
 func TestOpeningTriesReleasedLock(t *testing.T) {
 	const seeds = 3
 	correct := plainLive(plain{})
-	correct.Promises = func(subjects.Settings) linearizability.Promises {
-		return linearizability.Promises{GrantsFree: true, Release: linearizability.ReleaseProvesGone}
+	correct.Promises = func(subjects.Settings) history.Promises {
+		return history.Promises{GrantsFree: true, Release: history.ReleaseProvesGone}
 	}
 	for failed, subject := range map[int]subjects.Subject{
 		0:     correct,
@@ -205,8 +206,8 @@ func TestOpeningHasReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantNoViolation(t, s.Sample)
-	if !slices.ContainsFunc(s.Sample.History, func(e linearizability.Event) bool {
-		return e.Op == linearizability.OpRenew && e.Mode == linearizability.Shared
+	if !slices.ContainsFunc(s.Sample.History, func(e history.Event) bool {
+		return e.Op == history.OpRenew && e.Mode == history.Shared
 	}) {
 		t.Error("no reader held the lock until a renewal")
 	}

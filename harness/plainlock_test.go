@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -44,10 +44,10 @@ type plainRecord struct {
 }
 
 // subject is the lock with promises.
-func (p plain) subject(promised linearizability.Promises) subjects.Subject {
+func (p plain) subject(promised history.Promises) subjects.Subject {
 	return subjects.Subject{
 		Name: "plain", Raw: true, Preemptible: true,
-		Promises: func(subjects.Settings) linearizability.Promises { return promised },
+		Promises: func(subjects.Settings) history.Promises { return promised },
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return &plainLocker{plain: p, env: env, boot: env.Runtime.Uint64(), seen: map[string]seenRecord{}}, nil
 		},

@@ -9,7 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 		guest.Run(lock)
 	case "picky": // its promises are invalid with a short ttl
 		lock := libraryLock()
-		lock.Promises = func(s subjects.Settings) linearizability.Promises {
-			return linearizability.Promises{ShortestLease: s.TTL - time.Second}
+		lock.Promises = func(s subjects.Settings) history.Promises {
+			return history.Promises{ShortestLease: s.TTL - time.Second}
 		}
 		guest.Run(lock)
 	case "exits":
@@ -72,7 +72,7 @@ func TestTheClientsOfAProgramAreProcesses(t *testing.T) {
 		t.Errorf("%d crashes, %d grants", r.Coverage.Crashes, r.Coverage.Grants)
 	}
 	for _, e := range r.History {
-		if at := time.Duration(e.At); e.Client == 0 && e.Op == linearizability.OpWrite && at > 350*time.Millisecond && at < 750*time.Millisecond {
+		if at := time.Duration(e.At); e.Client == 0 && e.Op == history.OpWrite && at > 350*time.Millisecond && at < 750*time.Millisecond {
 			t.Errorf("c0 wrote at %s, while it was stopped", at)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
@@ -13,8 +14,8 @@ import (
 func TestLocksAreHeldToTheirWord(t *testing.T) {
 	slow.Simulation(t)
 	const ttl = 10 * time.Second
-	lease := func(ttl time.Duration, change func(*linearizability.Promises)) linearizability.Promises {
-		p := linearizability.LeasePromises(ttl, 10_000)
+	lease := func(ttl time.Duration, change func(*history.Promises)) history.Promises {
+		p := history.LeasePromises(ttl, 10_000)
 		p.NoRetake, p.RenewalOff = true, true
 		change(&p)
 		return p
@@ -22,49 +23,49 @@ func TestLocksAreHeldToTheirWord(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		lock     plain
-		promises linearizability.Promises
+		promises history.Promises
 		faults   string
 		broken   string // the property that is violated; "" for none
 	}{
-		{"a lease as ours", plain{}, lease(ttl, func(*linearizability.Promises) {}), "all", ""},
+		{"a lease as ours", plain{}, lease(ttl, func(*history.Promises) {}), "all", ""},
 
 		{"leases of whole seconds", plain{wholeSeconds: true},
-			lease(ttl-time.Second, func(*linearizability.Promises) {}), "all", ""},
+			lease(ttl-time.Second, func(*history.Promises) {}), "all", ""},
 		{"leases of whole seconds, promised whole", plain{wholeSeconds: true},
-			lease(ttl, func(p *linearizability.Promises) {}), "crash", linearizability.LockLinearizability},
+			lease(ttl, func(p *history.Promises) {}), "crash", linearizability.LockLinearizability},
 		{"leases of whole seconds, believed whole", plain{wholeSeconds: true, deaf: true},
-			lease(ttl-time.Second, func(*linearizability.Promises) {}), "all", linearizability.MutualExclusion},
+			lease(ttl-time.Second, func(*history.Promises) {}), "all", linearizability.MutualExclusion},
 
 		{"its own lease again", plain{stable: true},
-			lease(ttl, func(p *linearizability.Promises) { p.NoRetake, p.Release = false, linearizability.ReleaseProvesGone }), "all", ""},
+			lease(ttl, func(p *history.Promises) { p.NoRetake, p.Release = false, history.ReleaseProvesGone }), "all", ""},
 		{"its own lease again, promised never", plain{stable: true},
-			lease(ttl, func(p *linearizability.Promises) {}), "all", linearizability.LockLinearizability},
+			lease(ttl, func(p *history.Promises) {}), "all", linearizability.LockLinearizability},
 		{"somebody else's lease again", plain{stable: true, paired: true},
-			lease(ttl, func(p *linearizability.Promises) { p.NoRetake, p.Release = false, linearizability.ReleaseProvesGone }), "all", linearizability.MutualExclusion},
+			lease(ttl, func(p *history.Promises) { p.NoRetake, p.Release = false, history.ReleaseProvesGone }), "all", linearizability.MutualExclusion},
 
 		{"a silent release", plain{silent: true},
-			lease(ttl, func(p *linearizability.Promises) { p.Release = linearizability.ReleaseProvesNothing }), "all", ""},
+			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesNothing }), "all", ""},
 		{"a silent release, promised to prove", plain{silent: true},
-			lease(ttl, func(p *linearizability.Promises) { p.Release = linearizability.ReleaseProvesHeld }), "all", linearizability.LockLinearizability},
+			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesHeld }), "all", linearizability.LockLinearizability},
 		{"a release of whatever there is", plain{silent: true, blindRelease: true},
-			lease(ttl, func(p *linearizability.Promises) { p.Release = linearizability.ReleaseProvesNothing }), "all", linearizability.MutualExclusion},
+			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesNothing }), "all", linearizability.MutualExclusion},
 
 		{"goes on after a pause", plain{resumes: true},
-			lease(ttl, func(p *linearizability.Promises) { p.EndIsFinal = false }), "all", ""},
+			lease(ttl, func(p *history.Promises) { p.EndIsFinal = false }), "all", ""},
 		{"goes on after a pause, promised never", plain{resumes: true},
-			lease(ttl, func(p *linearizability.Promises) { p.EndIsFinal = true }), "all", linearizability.EndIsFinal},
+			lease(ttl, func(p *history.Promises) { p.EndIsFinal = true }), "all", linearizability.EndIsFinal},
 		{"goes on whatever there is", plain{resumes: true, blindRenewal: true},
-			lease(ttl, func(p *linearizability.Promises) { p.EndIsFinal = false }), "all", linearizability.MutualExclusion},
+			lease(ttl, func(p *history.Promises) { p.EndIsFinal = false }), "all", linearizability.MutualExclusion},
 
 		{"a lock for one, promised to two", plain{},
-			lease(ttl, func(p *linearizability.Promises) { p.Holders = 2 }), "all", linearizability.Liveness},
+			lease(ttl, func(p *history.Promises) { p.Holders = 2 }), "all", linearizability.Liveness},
 
 		{"cannot stop renewing", plain{endless: true},
-			lease(ttl, func(p *linearizability.Promises) { p.RenewalOff = false }), "none", ""},
+			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "none", ""},
 		{"cannot stop renewing, promised to", plain{endless: true},
-			lease(ttl, func(p *linearizability.Promises) { p.RenewalOff = true }), "none", linearizability.MutualExclusion},
+			lease(ttl, func(p *history.Promises) { p.RenewalOff = true }), "none", linearizability.MutualExclusion},
 		{"cannot stop believing", plain{endless: true},
-			lease(ttl, func(p *linearizability.Promises) { p.RenewalOff = false }), "pause", linearizability.MutualExclusion},
+			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "pause", linearizability.MutualExclusion},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			subject := c.lock.subject(c.promises)

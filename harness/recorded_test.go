@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
@@ -65,12 +66,12 @@ func compareRuns(t *testing.T, path string) {
 // recorded is what is compared of a run.
 func recorded(t *testing.T, r *Result) string {
 	t.Helper()
-	history := sha256.New()
-	if err := linearizability.Write(history, r.Params, r.History); err != nil {
+	events := sha256.New()
+	if err := history.Write(events, r.Params, r.History); err != nil {
 		t.Fatal(err)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "trace %016x, %d events %.8x, %d store operations\n", r.TraceHash, len(r.History), history.Sum(nil), r.Counters.StoreOps)
+	fmt.Fprintf(&b, "trace %016x, %d events %.8x, %d store operations\n", r.TraceHash, len(r.History), events.Sum(nil), r.Counters.StoreOps)
 	for _, p := range r.Verdict.Properties {
 		if p.Verdict == linearizability.NotApplicable {
 			continue

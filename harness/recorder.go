@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 )
 
 // recorder collects the history of a run. In the live world many goroutines use it. It reads
@@ -14,7 +14,7 @@ import (
 type recorder struct {
 	mu        sync.Mutex
 	now       func() time.Duration
-	history   linearizability.History
+	history   history.Events
 	grants    int64
 	processes int
 	closed    bool
@@ -24,7 +24,7 @@ type recorder struct {
 }
 
 // add records e with the current time, and returns that time.
-func (r *recorder) add(e linearizability.Event) time.Duration {
+func (r *recorder) add(e history.Event) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
@@ -37,7 +37,7 @@ func (r *recorder) add(e linearizability.Event) time.Duration {
 
 // addAt records e at a time that may already have passed. The history is sorted when the
 // recorder is closed.
-func (r *recorder) addAt(at time.Duration, e linearizability.Event) {
+func (r *recorder) addAt(at time.Duration, e history.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed || r.cutAt != 0 && at > r.cutAt {
@@ -99,10 +99,10 @@ type base struct {
 }
 
 // read performs a read of both counters by the grant in e.
-func (r *resource) read(lockIndex int, e linearizability.Event) base {
+func (r *resource) read(lockIndex int, e history.Event) base {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e.Op, e.Phase, e.Fenced, e.Value = linearizability.OpRead, linearizability.Ok, false, r.unfenced[lockIndex]
+	e.Op, e.Phase, e.Fenced, e.Value = history.OpRead, history.OK, false, r.unfenced[lockIndex]
 	r.rec.add(e)
 	b := base{unfenced: r.unfenced[lockIndex]}
 	if e.Token == 0 {
@@ -113,17 +113,17 @@ func (r *resource) read(lockIndex int, e linearizability.Event) base {
 	if b.admitted = e.Token >= g.token; b.admitted {
 		g.token, b.fenced = e.Token, g.value
 	} else {
-		e.Phase = linearizability.Fail
+		e.Phase = history.Fail
 	}
 	r.rec.add(e)
 	return b
 }
 
 // write performs a write of both counters, each with the value read plus one.
-func (r *resource) write(lockIndex int, e linearizability.Event, b base) {
+func (r *resource) write(lockIndex int, e history.Event, b base) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e.Op, e.Phase, e.Fenced, e.Value = linearizability.OpWrite, linearizability.Ok, false, b.unfenced+1
+	e.Op, e.Phase, e.Fenced, e.Value = history.OpWrite, history.OK, false, b.unfenced+1
 	r.unfenced[lockIndex] = e.Value
 	r.rec.add(e)
 	if e.Token == 0 || !b.admitted {
@@ -134,7 +134,7 @@ func (r *resource) write(lockIndex int, e linearizability.Event, b base) {
 	if e.Token >= g.token {
 		g.token, g.value = e.Token, e.Value
 	} else {
-		e.Phase = linearizability.Fail
+		e.Phase = history.Fail
 	}
 	r.rec.add(e)
 }
@@ -153,7 +153,7 @@ func (r *recorder) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.closed = true
-	inTime := func(a, b linearizability.Event) int { return cmp.Compare(a.At, b.At) }
+	inTime := func(a, b history.Event) int { return cmp.Compare(a.At, b.At) }
 	if !slices.IsSortedFunc(r.history, inTime) {
 		slices.SortStableFunc(r.history, inTime)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -36,18 +36,18 @@ func TestABeliefInAnotherProcessEndsWhenThatSaysSo(t *testing.T) {
 			l.says(9, 19)
 			g.follow()
 			p.now = 15
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, "15 release"},
 		"confirmed to be over": {func(p *paperRun, _ *client, g *grant, l *distantLease) {
 			p.now = 14
 			l.says(13, 10)
 			g.follow()
 			p.now = 15
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, "10 expire, 15 release"},
 		"released without news": {func(p *paperRun, _ *client, g *grant, _ *distantLease) {
 			p.now = 15
-			g.end(linearizability.OpRelease, linearizability.Invoke)
+			g.end(history.OpRelease, history.Invoke)
 		}, "10 expire, 15 release"},
 		"crashed without news": {func(p *paperRun, c *client, _ *grant, _ *distantLease) {
 			p.now = 15

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -19,8 +20,8 @@ type Result struct {
 	SubjectDigest string
 	// Server is the name and version of the server.
 	Server  string
-	Params  linearizability.Params
-	History linearizability.History
+	Params  history.Params
+	History history.Events
 	Verdict linearizability.Verdict
 	// Coverage counts what the history covered, and contains its latencies.
 	Coverage linearizability.Coverage
@@ -161,8 +162,8 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 		p.TasksEnd = 0
 		skip(linearizability.TasksEnd, "the tasks of a library or program are not visible")
 	}
-	if p.Requests != (linearizability.RequestBudget{}) && r.external() {
-		p.Requests = linearizability.RequestBudget{}
+	if p.Requests != (history.RequestBudget{}) && r.external() {
+		p.Requests = history.RequestBudget{}
 		skip(linearizability.RequestsBudget, "the requests of a library or program are not visible")
 	}
 	result.judge(ctx, c)

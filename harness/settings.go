@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -66,7 +66,7 @@ func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	short := subject.PromisesFor(s.settings(client))
 	s.Leases = nil
 	full := subject.PromisesFor(s.settings(client))
-	fixed := func(a, b time.Duration) bool { return a == b && a > 0 && a < linearizability.Forever }
+	fixed := func(a, b time.Duration) bool { return a == b && a > 0 && a < history.Forever }
 	return fixed(short.ShortestLease, full.ShortestLease) || fixed(short.ShortestBelief, full.ShortestBelief)
 }
 
@@ -89,7 +89,7 @@ func (s Scenario) validateLeases() error {
 }
 
 // promised returns what a lock promises to all clients, which may have different settings.
-func (s Scenario) promised(subject subjects.Subject) linearizability.Promises {
+func (s Scenario) promised(subject subjects.Subject) history.Promises {
 	p := subject.PromisesFor(s.settings(0))
 	for i := 1; i < len(s.Leases); i++ {
 		p = common(p, subject.PromisesFor(s.settings(i)))
@@ -101,7 +101,7 @@ func (s Scenario) promised(subject subjects.Subject) linearizability.Promises {
 }
 
 // common returns what both a and b promise.
-func common(a, b linearizability.Promises) linearizability.Promises {
+func common(a, b history.Promises) history.Promises {
 	// bound returns the larger of two limits, where 0 means no limit.
 	bound := func(a, b int64) int64 {
 		if a == 0 || b == 0 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -45,7 +46,7 @@ func checkSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 	}
 	c := controls{subject, s, stores}
 	switch lease := r.Params.Promises.ShortestLease; {
-	case lease > s.TTL.D() && lease < linearizability.Forever && slices.Equal(unsafe, []string{linearizability.LockLinearizability}):
+	case lease > s.TTL.D() && lease < history.Forever && slices.Equal(unsafe, []string{linearizability.LockLinearizability}):
 		return fmt.Errorf("%w: the lock promises a shortest_lease of %s, but the ttl is %s; derive the promise from the settings, or raise the ttl",
 			ErrSetup, lease, s.TTL)
 	case len(unsafe) > 0:
@@ -78,22 +79,22 @@ func outlastedCut(r *Result) bool {
 	if len(s.Plan) == 0 || s.Plan[0].Start >= s.Opening.end() {
 		return false
 	}
-	return !slices.ContainsFunc(r.History, func(e linearizability.Event) bool {
+	return !slices.ContainsFunc(r.History, func(e history.Event) bool {
 		at := time.Duration(e.At)
-		return e.Op == linearizability.OpAcquire && e.Phase == linearizability.Ok && e.Client != 0 && at > s.Opening.HoldAt.D() && at < s.Opening.holdEnd()
+		return e.Op == history.OpAcquire && e.Phase == history.OK && e.Client != 0 && at > s.Opening.HoldAt.D() && at < s.Opening.holdEnd()
 	})
 }
 
-func reportsRenewals(h linearizability.History) bool {
-	return slices.ContainsFunc(h, func(e linearizability.Event) bool { return e.Op == linearizability.OpRenew })
+func reportsRenewals(h history.Events) bool {
+	return slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpRenew })
 }
 
 // releaseError returns the error of the last release that failed, or "" if any succeeded.
-func releaseError(h linearizability.History) (last string) {
+func releaseError(h history.Events) (last string) {
 	for _, e := range h {
 		switch {
-		case e.Op != linearizability.OpRelease || e.Phase == linearizability.Invoke || e.Detail == byClose:
-		case e.Phase == linearizability.Ok:
+		case e.Op != history.OpRelease || e.Phase == history.Invoke || e.Detail == byClose:
+		case e.Phase == history.OK:
 			return ""
 		default:
 			last = e.Detail

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -27,7 +28,7 @@ func TestSetupErrors(t *testing.T) {
 		"no such table":           {failure: "no such table"},
 		"does not follow the ttl": {lease: func(time.Duration) time.Duration { return 10 * time.Second }},
 		"every release fails, even without faults: access denied": {releaseFailure: "access denied"},
-		"shortest_lease of 5s": {promises: linearizability.Promises{ShortestLease: 5 * time.Second, NoRetake: true}},
+		"shortest_lease of 5s": {promises: history.Promises{ShortestLease: 5 * time.Second, NoRetake: true}},
 	} {
 		_, err := lock.sweep(t, "crash", 10)
 		wantSetupError(t, err, cause)
@@ -98,7 +99,7 @@ func TestSetupCheckKeepsViolations(t *testing.T) {
 	}{
 		"lease of ten ttl": {expiring{lease: func(ttl time.Duration) time.Duration { return 10 * ttl }}, linearizability.Liveness},
 		"no expiry":        {expiring{lease: func(time.Duration) time.Duration { return time.Hour }}, linearizability.Liveness},
-		"no renewal":       {expiring{promises: linearizability.Promises{RenewEvery: 400 * time.Millisecond}}, linearizability.RenewalInterval},
+		"no renewal":       {expiring{promises: history.Promises{RenewEvery: 400 * time.Millisecond}}, linearizability.RenewalInterval},
 	} {
 		if s, err := c.lock.sweep(t, "crash", 10); err != nil || s.property(t, c.broken).Verdict != linearizability.Violation {
 			t.Errorf("%s: error %v, want a violation of %s", name, err, c.broken)
@@ -112,7 +113,7 @@ func (deafObserver) RenewInvoked(subjects.Lease)               {}
 func (deafObserver) RenewReturned(subjects.Lease, error, bool) {}
 
 func TestSetupUnreportedRenewals(t *testing.T) {
-	subject := adapted(plain{}.subject(linearizability.Promises{RenewEvery: 4 * time.Second}), func(env *subjects.Env) { env.Observe = deafObserver{} })
+	subject := adapted(plain{}.subject(history.Promises{RenewEvery: 4 * time.Second}), func(env *subjects.Env) { env.Observe = deafObserver{} })
 	_, err := Run(t.Context(), subject, scenario(t, subject.Name, "none"))
 	wantSetupError(t, err, "reported no renewal")
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -96,7 +97,7 @@ func simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser
 
 // scratch is memory that is reused for each run. A result's history is valid until the next run.
 type scratch struct {
-	history linearizability.History
+	history history.Events
 	checker linearizability.Checker
 	// stuckAfter is sim.Config.StuckAfter, for tests.
 	stuckAfter time.Duration
@@ -259,9 +260,9 @@ func (r *run) populate(w *sim.World) error {
 }
 
 // params returns the facts about the run that the checkers need.
-func (r *run) params(end time.Duration) linearizability.Params {
+func (r *run) params(end time.Duration) history.Params {
 	s := r.scenario
-	p := linearizability.Params{
+	p := history.Params{
 		TTL: s.TTL.D(), MaxClockDriftPPM: s.MaxClockDriftPPM, HealAt: s.healAt() + r.recovery(), End: end,
 		LivenessTTLs: s.LivenessTTLs - 2, PollEvery: s.PollEvery.D(), NoticeSlack: time.Millisecond,
 		Promises: r.promises, Clients: s.Clients,
@@ -269,10 +270,10 @@ func (r *run) params(end time.Duration) linearizability.Params {
 	for _, f := range s.Plan {
 		switch f.Kind {
 		case fault.Pause:
-			p.Faulty = append(p.Faulty, linearizability.Interval{Client: f.Target, From: f.Start, To: f.End()})
+			p.Faulty = append(p.Faulty, history.Interval{Client: f.Target, From: f.Start, To: f.End()})
 		case fault.Suspend:
 			// After a suspend, timers are late by up to this time.
-			p.Faulty = append(p.Faulty, linearizability.Interval{Client: f.Target, From: f.Start, To: f.End() + 250*time.Millisecond})
+			p.Faulty = append(p.Faulty, history.Interval{Client: f.Target, From: f.Start, To: f.End() + 250*time.Millisecond})
 		case fault.LostWrite, fault.StaleRead, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord:
 			p.StoreContractBroken = true
 		}

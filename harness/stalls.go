@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/live"
 )
 
@@ -31,8 +31,8 @@ type stallWatch struct {
 	now func() time.Duration
 
 	mu       sync.Mutex
-	stalls   []linearizability.Stall // in the order in which they were noticed
-	lateness time.Duration           // the longest delay that was not a stall
+	stalls   []history.Stall // in the order in which they were noticed
+	lateness time.Duration   // the longest delay that was not a stall
 }
 
 // watch starts the goroutines that measure; they end with ctx.
@@ -116,7 +116,7 @@ func (w *stallWatch) starved(first, second, longest time.Duration) {
 	defer w.mu.Unlock()
 	switch {
 	case longest >= stallFrom:
-		w.stalls = append(w.stalls, linearizability.Stall{From: max(0, first-longest), To: second})
+		w.stalls = append(w.stalls, history.Stall{From: max(0, first-longest), To: second})
 	case longest > w.lateness:
 		w.lateness = longest
 	}
@@ -130,18 +130,18 @@ func (w *stallWatch) tick(from, to time.Duration) {
 	late := to - from - stallTick
 	switch {
 	case late >= stallFrom:
-		w.stalls = append(w.stalls, linearizability.Stall{From: from, To: to})
+		w.stalls = append(w.stalls, history.Stall{From: from, To: to})
 	case late > w.lateness:
 		w.lateness = late
 	}
 }
 
 // found returns the stalls, sorted and merged, and the longest delay outside of them.
-func (w *stallWatch) found() (stalls []linearizability.Stall, lateness time.Duration) {
+func (w *stallWatch) found() (stalls []history.Stall, lateness time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := slices.Clone(w.stalls)
-	slices.SortFunc(all, func(a, b linearizability.Stall) int { return cmp.Compare(a.From, b.From) })
+	slices.SortFunc(all, func(a, b history.Stall) int { return cmp.Compare(a.From, b.From) })
 	for _, s := range all {
 		if last := len(stalls) - 1; last >= 0 && s.From <= stalls[last].To+stallTick {
 			stalls[last].To = max(stalls[last].To, s.To)

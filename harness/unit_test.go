@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -18,7 +19,7 @@ import (
 func TestTheRecorderStandsInOrderOfTime(t *testing.T) {
 	var now time.Duration
 	r := &recorder{now: func() time.Duration { return now }}
-	event := func(client int) linearizability.Event { return linearizability.Event{Client: client} }
+	event := func(client int) history.Event { return history.Event{Client: client} }
 	now = 10
 	r.add(event(0))
 	now = 30
@@ -69,7 +70,7 @@ func TestTheResourceGuardsItself(t *testing.T) {
 	} {
 		rec := &recorder{now: func() time.Duration { return 0 }}
 		r := newResource(1, rec)
-		grants := map[rune]linearizability.Event{'a': {Client: 0, Token: 1, Grant: 1}, 'b': {Client: 1, Token: 2, Grant: 2}}
+		grants := map[rune]history.Event{'a': {Client: 0, Token: 1, Grant: 1}, 'b': {Client: 1, Token: 2, Grant: 2}}
 		read := map[rune]base{}
 		for _, step := range c.steps {
 			who := step | ' ' // its small letter
@@ -81,7 +82,7 @@ func TestTheResourceGuardsItself(t *testing.T) {
 		}
 		refused := 0
 		for _, e := range rec.history {
-			if e.Phase == linearizability.Fail {
+			if e.Phase == history.Fail {
 				refused++
 				if !e.Fenced {
 					t.Errorf("%s: an access without a token was refused", c.steps)
@@ -98,7 +99,7 @@ func TestTheResourceGuardsItself(t *testing.T) {
 func TestAGrantWithoutATokenIsNotFenced(t *testing.T) {
 	rec := &recorder{now: func() time.Duration { return 0 }}
 	r := newResource(2, rec)
-	r.write(1, linearizability.Event{}, r.read(1, linearizability.Event{}))
+	r.write(1, history.Event{}, r.read(1, history.Event{}))
 	if len(rec.history) != 2 || rec.history[0].Fenced || rec.history[1].Fenced || r.unfenced[1] != 1 || r.unfenced[0] != 0 {
 		t.Errorf("history %v, counters %v", rec.history, r.unfenced)
 	}
@@ -117,7 +118,7 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 			Base: Scenario{Kinds: kinds("all")}.WithDefaults(), Seeds: enoughSeeds,
 			Coverage: linearizability.Coverage{Grants: 9, Contended: 1, Expired: 1, Takeovers: 1, Lost: 1, Accesses: 1},
 			Counters: Counters{Indefinite: 1},
-			Sample:   &Result{Params: linearizability.Params{Promises: linearizability.Promises{RenewalOff: true, LossNotice: true}}},
+			Sample:   &Result{Params: history.Params{Promises: history.Promises{RenewalOff: true, LossNotice: true}}},
 		}
 	}
 	for name, c := range map[string]struct {
@@ -244,7 +245,7 @@ func TestAnAcquireThatIsRefusedIsRecordedAsWhatItWas(t *testing.T) {
 	}
 	processes := map[int]bool{}
 	for _, e := range r.History {
-		if e.Phase != linearizability.Info {
+		if e.Phase != history.Info {
 			continue
 		}
 		if processes[e.Process] {

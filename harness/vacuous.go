@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 )
 
 // enoughSeeds is the number of simulated runs from which on a sweep must have covered everything.
@@ -27,7 +27,7 @@ func vacuous(s *Summary) string {
 	if s.Base.Clients > 1 && c.Contended == 0 {
 		return "no two clients ever requested the lock at the same time"
 	}
-	var promises linearizability.Promises
+	var promises history.Promises
 	if s.Sample != nil {
 		promises = s.Sample.Params.Promises
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -126,7 +126,7 @@ func (v *Variant) config() sim.Config {
 
 // allow adds to the parameters when aimed faults struck, and extends limits by the delays that the
 // variant causes.
-func (v *Variant) allow(p *linearizability.Params, w *sim.World) {
+func (v *Variant) allow(p *history.Params, w *sim.World) {
 	if v != nil && p.Promises.HandOff > 0 {
 		p.Promises.HandOff += 2 * v.WatchLag.D() // a late answer with an old record
 	}
@@ -135,7 +135,7 @@ func (v *Variant) allow(p *linearizability.Params, w *sim.World) {
 	}
 	for _, x := range w.Firings() {
 		if x.Fault.Kind == fault.TargetedPause {
-			p.Faulty = append(p.Faulty, linearizability.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
+			p.Faulty = append(p.Faulty, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
 		}
 	}
 }
@@ -143,7 +143,7 @@ func (v *Variant) allow(p *linearizability.Params, w *sim.World) {
 // tampered records that a record was changed from outside.
 func (r *run) tampered(x sim.Tamper) {
 	if name := r.lockUnder(x.Key); name != "" {
-		r.rec.addAt(x.At, linearizability.Event{Op: linearizability.OpTamper, Phase: linearizability.Info, Lock: name})
+		r.rec.addAt(x.At, history.Event{Op: history.OpTamper, Phase: history.Info, Lock: name})
 	}
 }
 

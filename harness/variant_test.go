@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -161,9 +161,9 @@ func TestAnOperatorsEditIsPartOfTheHistory(t *testing.T) {
 			r := simulated(t, s)
 			var at []time.Duration
 			for _, e := range r.History {
-				if e.Op == linearizability.OpTamper {
+				if e.Op == history.OpTamper {
 					at = append(at, time.Duration(e.At))
-					if e.Lock != "lock-0" || e.Phase != linearizability.Info {
+					if e.Lock != "lock-0" || e.Phase != history.Info {
 						t.Errorf("%s: %+v", c.fault, e)
 					}
 				}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -42,7 +42,7 @@ type machine interface {
 type run struct {
 	scenario Scenario
 	subject  subjects.Subject
-	promises linearizability.Promises
+	promises history.Promises
 	rec      *recorder
 	resource *resource
 	locks    []string
@@ -265,7 +265,7 @@ func (c *client) effect(g *grant) {
 		g.follow()
 		b = c.run.resource.read(g.lock, g.event)
 	})
-	if err != nil || g.event.Mode == linearizability.Shared {
+	if err != nil || g.event.Mode == history.Shared {
 		return
 	}
 	if c.rt.Sleep(g.lease.Lost(), c.upTo("park", c.run.scenario.Workload.EffectEvery.D()/4)) != nil || g.believedOut() {

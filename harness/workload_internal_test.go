@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -19,8 +20,8 @@ import (
 // What the workload can do, it does.
 func TestTheWorkloadUsesTheWholeInterface(t *testing.T) {
 	first := firstSeed(t)
-	ops := map[linearizability.Op]int{}
-	requests := map[linearizability.Op]int{}
+	ops := map[history.Op]int{}
+	requests := map[history.Op]int{}
 	tasks, several := 0, 0
 	s := scenario(t, reference.Name, "all")
 	s.Locks = 3
@@ -35,34 +36,34 @@ func TestTheWorkloadUsesTheWholeInterface(t *testing.T) {
 				asking[e.Client] = map[int]bool{}
 			}
 			switch {
-			case e.Op == linearizability.OpAcquire && e.Phase == linearizability.Invoke:
+			case e.Op == history.OpAcquire && e.Phase == history.Invoke:
 				asking[e.Client][e.Process] = true
 				tasks = max(tasks, len(asking[e.Client]))
-			case e.Op == linearizability.OpAcquire:
+			case e.Op == history.OpAcquire:
 				delete(asking[e.Client], e.Process)
-			case e.Op == linearizability.OpCrash:
+			case e.Op == history.OpCrash:
 				clear(asking[e.Client])
 				holding[e.Client] = 0
 			}
 			switch {
-			case e.Op == linearizability.OpAcquire && e.Phase == linearizability.Ok:
+			case e.Op == history.OpAcquire && e.Phase == history.OK:
 				if holding[e.Client]++; holding[e.Client] > 1 {
 					several++
 				}
-			case e.Op == linearizability.OpRelease && e.Phase == linearizability.Invoke:
+			case e.Op == history.OpRelease && e.Phase == history.Invoke:
 				holding[e.Client]--
 			}
 		}
 	}
-	for _, op := range []linearizability.Op{
-		linearizability.OpGiveUp, linearizability.OpAsk, linearizability.OpInspect, linearizability.OpClose, linearizability.OpRenew,
+	for _, op := range []history.Op{
+		history.OpGiveUp, history.OpAsk, history.OpInspect, history.OpClose, history.OpRenew,
 	} {
 		if ops[op] == 0 {
 			t.Errorf("nothing was recorded of %v", op)
 		}
 	}
-	for _, op := range []linearizability.Op{
-		linearizability.OpAcquire, linearizability.OpRenew, linearizability.OpRelease, linearizability.OpInspect,
+	for _, op := range []history.Op{
+		history.OpAcquire, history.OpRenew, history.OpRelease, history.OpInspect,
 	} {
 		if requests[op] == 0 {
 			t.Errorf("the requests of %v were not counted", op)
@@ -133,7 +134,7 @@ func TestAnOldScenarioDoesWhatItDid(t *testing.T) {
 	}
 	for _, e := range simulated(t, s).History {
 		switch e.Op {
-		case linearizability.OpAsk, linearizability.OpInspect, linearizability.OpClose:
+		case history.OpAsk, history.OpInspect, history.OpClose:
 			t.Fatalf("%v in the run of an old file", e.Op)
 		}
 	}
@@ -240,7 +241,7 @@ func TestAContenderWithItsOwnTTLIsCaught(t *testing.T) {
 
 // What is promised to all clients is what is promised to each.
 func TestPromisesOfDifferentSettings(t *testing.T) {
-	all := linearizability.Promises{}
+	all := history.Promises{}
 	v := reflect.ValueOf(&all).Elem()
 	var fill func(v reflect.Value)
 	fill = func(v reflect.Value) {
@@ -259,20 +260,20 @@ func TestPromisesOfDifferentSettings(t *testing.T) {
 	}
 	fill(v)
 	all.FencedOnly = false // which takes a promise back
-	if got := common(all, linearizability.Promises{FencedOnly: true}); !got.FencedOnly {
+	if got := common(all, history.Promises{FencedOnly: true}); !got.FencedOnly {
 		t.Error("one lock of two does not exclude, and both are said to")
 	}
 	all.Holders = 0 // more of them promise less
-	if got := common(linearizability.Promises{Holders: 2}, linearizability.Promises{Holders: 3}); got.Holders != 3 {
+	if got := common(history.Promises{Holders: 2}, history.Promises{Holders: 3}); got.Holders != 3 {
 		t.Errorf("two holders and three: %d", got.Holders)
 	}
 	if got := common(all, all); got != all {
 		t.Errorf("common to one promise and itself is %+v", got)
 	}
-	if got := common(all, linearizability.Promises{}); got != (linearizability.Promises{}) {
+	if got := common(all, history.Promises{}); got != (history.Promises{}) {
 		t.Errorf("common to all and none is %+v", got)
 	}
-	if got := common(linearizability.Promises{}, all); got != (linearizability.Promises{}) {
+	if got := common(history.Promises{}, all); got != (history.Promises{}) {
 		t.Errorf("common to none and all is %+v", got)
 	}
 	longer := all
@@ -330,7 +331,7 @@ func TestACloseGivesBackWhatWasLeft(t *testing.T) {
 	p.now = 11
 	g.leave()
 	p.now = 12
-	if live := c.live(); len(live) != 1 || !live[0].endBy(c.newTask().process, linearizability.OpRelease, linearizability.Invoke) {
+	if live := c.live(); len(live) != 1 || !live[0].endBy(c.newTask().process, history.OpRelease, history.Invoke) {
 		t.Error("a close finds nothing to give back")
 	}
 	if got := p.told(c); got != "10 expire, 12 release" {

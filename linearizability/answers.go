@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -14,7 +15,7 @@ import (
 //
 //	belief  |==================|
 //	ask          no (wrong)        yes (wrong)
-func (c *Checker) validAnswers(_ context.Context, p *Params) Property {
+func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	asked, count := 0, 0
 	property := Property{}
@@ -22,7 +23,7 @@ func (c *Checker) validAnswers(_ context.Context, p *Params) Property {
 	for i := range x.h {
 		e := &x.h[i]
 		stands.follow(e)
-		if e.Op != OpAsk {
+		if e.Op != history.OpAsk {
 			continue
 		}
 		asked++
@@ -66,8 +67,8 @@ func (c *Checker) validAnswers(_ context.Context, p *Params) Property {
 // valid. A released lease ends when the release returns.
 func (x *index) validAfterEnd(i int, at int32, g *grant, since int64) Property {
 	end, endAt := g.beliefEnd, g.endAt
-	if g.endOp == OpRelease {
-		if end = never; g.releasePhase != Invoke {
+	if g.endOp == history.OpRelease {
+		if end = never; g.releasePhase != history.Invoke {
 			end = g.released
 		}
 	}
@@ -88,13 +89,13 @@ func (x *index) validAfterEnd(i int, at int32, g *grant, since int64) Property {
 		Events: rising([]int{int(g.okAt), int(endAt), i})}
 }
 
-func endWords(o Op) string {
+func endWords(o history.Op) string {
 	switch o {
-	case OpExpire:
+	case history.OpExpire:
 		return "by its holder's clock"
-	case OpLost:
+	case history.OpLost:
 		return "reported lost"
-	case OpRelease:
+	case history.OpRelease:
 		return "released"
 	}
 	return o.String()

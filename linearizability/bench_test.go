@@ -2,95 +2,25 @@ package linearizability
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime"
 	"runtime/metrics"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-// contended makes the history of one lock that clients fight over: each waits for
-// it, renews it some times and releases it; sometimes one crashes or lets its
-// lease run out, an acquire stays without an answer, or a try is refused.
-func contended(clients, operations int, seed uint64) (Params, History) {
-	p := Params{TTL: 10 * time.Second, NoticeSlack: time.Second, LivenessTTLs: 5}
-	p.Promises = LeasePromises(p.TTL, 0)
-	p.Promises.Tokens, p.Promises.LossNotice = true, true
-	r := rand.New(rand.NewPCG(seed, 1))
-	h := make(History, 0, 2*operations+16)
-	now, grants, next := int64(0), int64(0), clients
-	process := make([]int, clients)
-	waiting := make([]bool, clients)
-	for c := range process {
-		process[c] = c
-	}
-	pass := func(most time.Duration) { now += 1 + r.Int64N(int64(most)) }
-	add := func(c int, op Op, phase Phase, grant int64) *Event {
-		h = append(h, Event{At: now, Client: c, Process: process[c], Lock: "a", Op: op, Phase: phase, Grant: grant})
-		return &h[len(h)-1]
-	}
-	for len(h) < 2*operations {
-		holder := r.IntN(clients)
-		for c := range clients {
-			if !waiting[c] && (c == holder || r.IntN(2) == 0) {
-				pass(time.Millisecond)
-				add(c, OpAcquire, Invoke, 0)
-				waiting[c] = true
-			}
-		}
-		pass(10 * time.Millisecond)
-		grants++
-		add(holder, OpAcquire, Ok, grants).Token = uint64(grants)
-		waiting[holder] = false
-		for range r.IntN(4) {
-			pass(3 * time.Second)
-			add(holder, OpRenew, Invoke, grants)
-			pass(5 * time.Millisecond)
-			add(holder, OpRenew, Ok, grants)
-		}
-		for c := range clients {
-			if c != holder && waiting[c] && r.IntN(4) == 0 {
-				add(c, OpAcquire, Fail, 0).Holder = holder + 1
-				waiting[c] = false
-			}
-		}
-		pass(time.Second)
-		switch r.IntN(20) {
-		case 0:
-			add(holder, OpCrash, Info, 0)
-			process[holder] = next
-			next++
-			now += int64(p.TTL)
-		case 1:
-			now += int64(p.TTL)
-			add(holder, OpExpire, Info, grants)
-			add(holder, OpLost, Info, grants)
-		case 2:
-			add(holder, OpRelease, Invoke, grants)
-			pass(time.Second)
-			add(holder, OpRelease, Info, grants)
-			process[holder] = next
-			next++
-			now += int64(p.TTL)
-		default:
-			add(holder, OpRelease, Invoke, grants)
-			pass(5 * time.Millisecond)
-			add(holder, OpRelease, Ok, grants)
-		}
-	}
-	p.End = time.Duration(now)
-	return p, h
-}
-
 func TestContendedHistoryIsJudgedByTheWitness(t *testing.T) {
-	p, h := contended(5, 20_000, 1)
+	p, h := historytest.Contended(5, 20_000, 1)
 	v := Check(context.Background(), p, h)
 	if v.Verdict != OK {
 		t.Fatalf("%+v", v)
@@ -99,7 +29,7 @@ func TestContendedHistoryIsJudgedByTheWitness(t *testing.T) {
 
 // BenchmarkCheckSmall is what every simulated seed pays.
 func BenchmarkCheckSmall(b *testing.B) {
-	p, h := contended(5, 300, 1)
+	p, h := historytest.Contended(5, 300, 1)
 	var c Checker
 	b.ReportAllocs()
 	for b.Loop() {
@@ -111,7 +41,7 @@ func BenchmarkCheckSmall(b *testing.B) {
 }
 
 func BenchmarkCoverageSmall(b *testing.B) {
-	p, h := contended(5, 300, 1)
+	p, h := historytest.Contended(5, 300, 1)
 	var c Checker
 	b.ReportAllocs()
 	for b.Loop() {
@@ -121,9 +51,9 @@ func BenchmarkCoverageSmall(b *testing.B) {
 
 // BenchmarkSearchSmall is a history for which porcupine has to be asked.
 func BenchmarkSearchSmall(b *testing.B) {
-	p, h := contended(5, 300, 1)
+	p, h := historytest.Contended(5, 300, 1)
 	for i := range h {
-		if h[i].Op == OpAcquire && h[i].Phase == Ok && h[i].Grant == 30 {
+		if h[i].Op == history.OpAcquire && h[i].Phase == history.OK && h[i].Grant == 30 {
 			h[i].Token = 28
 		}
 	}
@@ -140,7 +70,7 @@ func BenchmarkSearchSmall(b *testing.B) {
 // are of the live and not yet swept heap; the first has the history in it.
 func BenchmarkMillion(b *testing.B) {
 	const operations = 1_000_000
-	p, h := contended(5, operations, 1)
+	p, h := historytest.Contended(5, operations, 1)
 	runtime.GC()
 	before := heap()
 	peak := peakHeap(func() {
@@ -179,7 +109,7 @@ func peakHeap(f func()) uint64 {
 
 // repeated calls add with the events of a long history: h again and again, each time later and with
 // new processes, grants and tokens. In between, all clients crash and their leases end.
-func repeated(p Params, h History, times int, add func(*Event)) {
+func repeated(p history.Params, h history.Events, times int, add func(*history.Event)) {
 	clients, processes, grants := 0, 0, int64(0)
 	for i := range h {
 		e := &h[i]
@@ -199,7 +129,7 @@ func repeated(p Params, h History, times int, add func(*Event)) {
 			add(&e)
 		}
 		for client := range clients {
-			add(&Event{At: h[len(h)-1].At + since, Client: client, Process: first + processes + client, Op: OpCrash, Phase: Info})
+			add(&history.Event{At: h[len(h)-1].At + since, Client: client, Process: first + processes + client, Op: history.OpCrash, Phase: history.Info})
 		}
 	}
 }
@@ -208,7 +138,7 @@ func repeated(p Params, h History, times int, add func(*Event)) {
 // a file.
 func BenchmarkTenMillion(b *testing.B) {
 	const times = 100
-	p, h := contended(5, 10_000_000/times, 1)
+	p, h := historytest.Contended(5, 10_000_000/times, 1)
 	name := filepath.Join(b.TempDir(), "history.jsonl")
 	events := writeRepeated(b, name, p, h, times)
 	runtime.GC()
@@ -224,7 +154,7 @@ func BenchmarkTenMillion(b *testing.B) {
 	b.ReportMetric(float64(peak)/1e6, "peak-MB")
 }
 
-func writeRepeated(b *testing.B, name string, p Params, h History, times int) (events int) {
+func writeRepeated(b *testing.B, name string, p history.Params, h history.Events, times int) (events int) {
 	b.Helper()
 	f, err := os.Create(name)
 	if err != nil {
@@ -232,18 +162,24 @@ func writeRepeated(b *testing.B, name string, p Params, h History, times int) (e
 	}
 	defer f.Close()
 	p.End = 0
-	header, err := json.Marshal(headerJSON{Schema: Schema, paramsJSON: p.toJSON()})
+	params, err := json.Marshal(p)
 	if err != nil {
 		b.Fatal(err)
 	}
 	w := bufio.NewWriterSize(f, 1<<20)
-	w.Write(append(header, '\n'))
-	var line []byte
-	repeated(p, h, times, func(e *Event) {
-		line = append(appendEvent(line[:0], e), '\n')
-		w.Write(line)
-		events++
+	fmt.Fprintf(w, "{\"schema\":%q,%s\n", history.Schema, params[1:])
+	var batch history.Events
+	flush := func() {
+		_, lines, _ := strings.Cut(historytest.Encode(p, batch), "\n")
+		w.WriteString(lines)
+		events, batch = events+len(batch), batch[:0]
+	}
+	repeated(p, h, times, func(e *history.Event) {
+		if batch = append(batch, *e); len(batch) == len(h) {
+			flush()
+		}
 	})
+	flush()
 	if err := w.Flush(); err != nil { // also if an earlier write failed
 		b.Fatal(err)
 	}
@@ -257,7 +193,7 @@ func readInParts(b *testing.B, name string) (Verdict, Coverage) {
 		b.Fatal(err)
 	}
 	defer f.Close()
-	r, err := NewReader(f)
+	r, err := history.NewReader(f)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -284,10 +220,10 @@ func heap() uint64 {
 
 // BenchmarkMillionViolated is the same with a token that falls in the middle.
 func BenchmarkMillionViolated(b *testing.B) {
-	p, h := contended(5, 1_000_000, 1)
+	p, h := historytest.Contended(5, 1_000_000, 1)
 	wrong := false
 	for i := len(h) / 2; !wrong; i++ {
-		if h[i].Op == OpAcquire && h[i].Phase == Ok {
+		if h[i].Op == history.OpAcquire && h[i].Phase == history.OK {
 			h[i].Token -= 1000
 			wrong = true
 		}
@@ -298,28 +234,4 @@ func BenchmarkMillionViolated(b *testing.B) {
 			b.Fatal(property)
 		}
 	}
-}
-
-func BenchmarkWrite(b *testing.B) {
-	p, h := contended(5, 100_000, 1)
-	for b.Loop() {
-		if err := Write(io.Discard, p, h); err != nil {
-			b.Fatal(err)
-		}
-	}
-	b.ReportMetric(float64(len(h))*float64(b.N)/b.Elapsed().Seconds(), "events/s")
-}
-
-func BenchmarkRead(b *testing.B) {
-	p, h := contended(5, 100_000, 1)
-	var buf bytes.Buffer
-	if err := Write(&buf, p, h); err != nil {
-		b.Fatal(err)
-	}
-	for b.Loop() {
-		if _, _, err := Read(bytes.NewReader(buf.Bytes())); err != nil {
-			b.Fatal(err)
-		}
-	}
-	b.ReportMetric(float64(len(h))*float64(b.N)/b.Elapsed().Seconds(), "events/s")
 }

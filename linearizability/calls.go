@@ -1,6 +1,10 @@
 package linearizability
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lockproof/lockproof/history"
+)
 
 // call is one operation from its invoke to its return.
 type call struct {
@@ -96,9 +100,9 @@ func (x *index) measured(ret int32) bool { return !x.counted || x.h[ret].Request
 
 // waits yields the acquires that wait for their lock, with their invokes. In a part of a
 // history it leaves the open ones to the next part.
-func (x *index) waits(yield func(*call, *Event) bool) {
+func (x *index) waits(yield func(*call, *history.Event) bool) {
 	for k := range x.allCalls {
-		if e := &x.h[k.at]; e.Op == OpAcquire && !e.Try && (k.ret >= 0 || !x.partial) && !yield(k, e) {
+		if e := &x.h[k.at]; e.Op == history.OpAcquire && !e.Try && (k.ret >= 0 || !x.partial) && !yield(k, e) {
 			return
 		}
 	}
@@ -110,7 +114,7 @@ func (x *index) cutShort(event int32) exemption {
 	switch {
 	case event < 0:
 		return exemptRunEnded
-	case x.h[event].Op == OpCrash:
+	case x.h[event].Op == history.OpCrash:
 		return exemptClientLeft
 	}
 	return notExempt
@@ -118,7 +122,7 @@ func (x *index) cutShort(event int32) exemption {
 
 // giveUp notes that the caller of an acquire gave up. It has no effect if the acquire has
 // already returned.
-func (x *index) giveUp(i int, e *Event, p *process) {
+func (x *index) giveUp(i int, e *history.Event, p *process) {
 	lock := x.lockNamed(e.Lock)
 	at := p.openOf(lock)
 	if at >= 0 && p.open[at].gaveUp < 0 {
@@ -128,7 +132,7 @@ func (x *index) giveUp(i int, e *Event, p *process) {
 
 // gaveUpBy returns the event at which the caller of an acquire that ends with e gave it up,
 // or -1. That is a give-up or the close of the client.
-func (x *index) gaveUpBy(o *openAcquire, e *Event) int32 {
+func (x *index) gaveUpBy(o *openAcquire, e *history.Event) int32 {
 	if o.gaveUp >= 0 || e.Client >= len(x.closing) {
 		return o.gaveUp
 	}
@@ -142,12 +146,12 @@ func (x *index) gaveUpBy(o *openAcquire, e *Event) int32 {
 }
 
 // ask handles the events of an inspect or a close.
-func (x *index) ask(i int, e *Event) error {
+func (x *index) ask(i int, e *history.Event) error {
 	k := slices.IndexFunc(x.open.events, func(at int32) bool {
 		o := &x.h[at]
 		return o.Op == e.Op && o.Process == e.Process && o.Lock == e.Lock
 	})
-	if e.Phase != Invoke {
+	if e.Phase != history.Invoke {
 		if k < 0 {
 			return malformed(i, e, "process %d has no open %v", e.Process, e.Op)
 		}
@@ -169,7 +173,7 @@ func (x *index) ask(i int, e *Event) error {
 	if e.Lock != "" {
 		x.lockNamed(e.Lock) // it may never be acquired
 	}
-	if e.Op == OpClose {
+	if e.Op == history.OpClose {
 		for len(x.closing) <= e.Client {
 			x.closing = append(x.closing, closing{at: -1})
 		}
@@ -181,7 +185,7 @@ func (x *index) ask(i int, e *Event) error {
 
 // closeUntold marks the client's expired leases whose loss has not been reported yet: after
 // the close it need not be.
-func (x *index) closeUntold(e *Event) {
+func (x *index) closeUntold(e *history.Event) {
 	if e.Client >= len(x.untold) {
 		return
 	}

@@ -11,6 +11,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 )
 
 // tableCase is a history of testdata/cases, which has a README, and the result expected for it.
@@ -61,7 +64,7 @@ func eachCase(t *testing.T, check func(t *testing.T, property int, c tableCase))
 }
 
 // resultText returns the status with the evidence, and the witness, as the tables write them.
-func resultText(p Property, h History) (status, witness string) {
+func resultText(p Property, h history.Events) (status, witness string) {
 	status = fmt.Sprint(p.Verdict, " ", p.Checked)
 	for _, reason := range slices.Sorted(maps.Keys(p.Exempted)) {
 		status += fmt.Sprintf(" %s=%d", reason, p.Exempted[reason])
@@ -74,7 +77,7 @@ func resultText(p Property, h History) (status, witness string) {
 }
 
 // describes reports whether a result in a table is that of p.
-func describes(result string, p Property, h History) bool {
+func describes(result string, p Property, h history.Events) bool {
 	status, witness := resultText(p, h)
 	want := strings.Split(result, " | ")
 	ok := p.Detail != "" && (want[0] == status || want[0] == p.Verdict.String())
@@ -88,7 +91,7 @@ var oneOfSeveral = regexp.MustCompile(`\(the \w+ of (\d+)\)$`)
 
 func TestCases(t *testing.T) {
 	eachCase(t, func(t *testing.T, property int, c tableCase) {
-		p, h := script(c.script)
+		p, h := historytest.Parse(c.script)
 		v := Check(t.Context(), p, h)
 		got := v.Properties[property]
 		ok := v.Malformed == "" && describes(c.want, got, h)
@@ -105,7 +108,7 @@ func TestCases(t *testing.T) {
 }
 
 // elsewhere returns h with other locks and clients.
-func elsewhere(h History) History {
+func elsewhere(h history.Events) history.Events {
 	const clients = 10
 	h = slices.Clone(h)
 	for i := range h {
@@ -123,14 +126,14 @@ func elsewhere(h History) History {
 // TestLocksAreIndependent checks two cases in one history, on different locks: the results add up.
 func TestLocksAreIndependent(t *testing.T) {
 	eachCase(t, func(t *testing.T, property int, c tableCase) {
-		p, one := script(c.script)
-		_, other := script(c.previous)
+		p, one := historytest.Parse(c.script)
+		_, other := historytest.Parse(c.previous)
 		p.End, p.Faulty, p.Disturbed = 900, nil, nil
 		a, b := Check(t.Context(), p, one).Properties[property], Check(t.Context(), p, other).Properties[property]
 		if a.Verdict == Unknown || b.Verdict == Unknown || a.Name == RenewalOff {
 			return // these depend on whether any lock in the history shows something
 		}
-		for _, h := range []History{appendAt(one, elsewhere(other), 0), appendAt(elsewhere(other), one, 0)} {
+		for _, h := range []history.Events{appendAt(one, elsewhere(other), 0), appendAt(elsewhere(other), one, 0)} {
 			got := Check(t.Context(), p, h).Properties[property]
 			ok := got.Verdict == Worst(a.Verdict, b.Verdict) && got.Count == a.Count+b.Count
 			if got.Verdict != Violation { // else the checker may have stopped early
@@ -148,7 +151,7 @@ func TestLocksAreIndependent(t *testing.T) {
 func TestCheckerReuse(t *testing.T) {
 	var reused Checker
 	eachCase(t, func(t *testing.T, _ int, c tableCase) {
-		p, h := script(c.script)
+		p, h := historytest.Parse(c.script)
 		if got, want := reused.Check(t.Context(), p, h), Check(t.Context(), p, h); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s:\n got %+v\nwant %+v", c.where, got, want)
 		}
@@ -158,8 +161,8 @@ func TestCheckerReuse(t *testing.T) {
 // TestCasesInParts cuts each case after every event.
 func TestCasesInParts(t *testing.T) {
 	eachCase(t, func(t *testing.T, _ int, c tableCase) {
-		p, h := script(c.script)
-		if slices.ContainsFunc(h, func(e Event) bool { return e.Op == OpTamper || e.Op == OpLost && e.Since != 0 }) {
+		p, h := historytest.Parse(c.script)
+		if slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpTamper || e.Op == history.OpLost && e.Since != 0 }) {
 			return // these excuse earlier events, but a Stream does not take a violation back
 		}
 		v, coverage, s := eventByEvent(p, h)

@@ -1,20 +1,24 @@
 package linearizability
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lockproof/lockproof/history"
+)
 
 // reach returns how long before a call, or before now, an event can be that a checker looks at
 // when it judges them, apart from the grants and calls that last until then.
-func (p *Params) reach() int64 {
+func reach(p *history.Params) int64 {
 	ttl := int64(p.TTL)
-	lease := ttl + 2*scalePPM(ttl, p.MaxClockDriftPPM) + int64(p.NoticeSlack) + 2*int64(p.RoundTrip)
-	return 2*max(lease, p.livenessBound(), int64(p.Promises.HandOff), int64(p.Promises.FairAfter), int64(p.Promises.CallLimit),
+	lease := ttl + 2*int64(p.MaxDrift()) + int64(p.NoticeSlack) + 2*int64(p.RoundTrip)
+	return 2*max(lease, livenessBound(p), int64(p.Promises.HandOff), int64(p.Promises.FairAfter), int64(p.Promises.CallLimit),
 		int64(p.Promises.RenewEvery), int64(p.Promises.TasksEnd), int64(p.PollEvery)) + lateTimers*int64(p.Lateness)
 }
 
 // selection chooses the context of the part that follows the one in x.
 type selection struct {
 	x *index
-	p *Params
+	p *history.Params
 	// For each lock, and last for the calls without one: what follows may depend on all calls
 	// that return at near or later, and these on all events from since on.
 	near, since []int64
@@ -34,7 +38,7 @@ const (
 
 // context appends to h the events that what follows may depend on, in their order. All events of
 // the given time before the end are among them.
-func (c *Checker) context(h History, p *Params, back int64) History {
+func (c *Checker) context(h history.Events, p *history.Params, back int64) history.Events {
 	x := &c.index
 	s := selection{x: x, p: p, keep: make([]bool, len(x.h)), grants: make([]keeping, len(x.grants))}
 	s.times(back)
@@ -54,7 +58,7 @@ func (c *Checker) context(h History, p *Params, back int64) History {
 }
 
 // lockOf returns the position of an event's lock in near and since.
-func (s *selection) lockOf(e *Event) int32 {
+func (s *selection) lockOf(e *history.Event) int32 {
 	if e.Lock == "" {
 		return int32(len(s.x.locks))
 	}
@@ -105,7 +109,7 @@ func (s *selection) holders() {
 	x := s.x
 	latest := make([]int64, len(x.grants)) // time of the last event
 	for i := range x.h {
-		if e := &x.h[i]; e.Grant > 0 && e.Op != OpCrash {
+		if e := &x.h[i]; e.Grant > 0 && e.Op != history.OpCrash {
 			at, _ := x.byGrant.get(e.Grant)
 			latest[at] = e.At
 		}
@@ -116,7 +120,7 @@ func (s *selection) holders() {
 		top, topExclusive := int32(-1), int32(-1) // before since; later grants are kept anyway
 		for _, at := range grants {
 			g := &x.grants[at]
-			if g.mode == Exclusive && g.ok < since {
+			if g.mode == history.Exclusive && g.ok < since {
 				taken = max(taken, g.sent)
 			}
 			if g.ok >= since || x.locks[lock].tamperedFrom(g.sent) != unset {
@@ -125,13 +129,13 @@ func (s *selection) holders() {
 			if top < 0 || g.token >= x.grants[top].token {
 				top = at
 			}
-			if g.mode == Exclusive && (topExclusive < 0 || g.token >= x.grants[topExclusive].token) {
+			if g.mode == history.Exclusive && (topExclusive < 0 || g.token >= x.grants[topExclusive].token) {
 				topExclusive = at
 			}
 		}
 		for _, at := range grants {
 			g := &x.grants[at]
-			free := g.releasePhase == Ok && g.released < since && g.proof(&s.p.Promises) >= ReleaseProvesGone
+			free := g.releasePhase == history.OK && g.released < since && g.proof(&s.p.Promises) >= history.ReleaseProvesGone
 			// A later grant of a semaphore may be that of another permit.
 			permit := s.p.Promises.Holders > 1 && g.hold(at, &s.p.Promises).endLo >= since
 			if max(latest[at], g.releaseSettled) >= since || g.beliefEnd == never || !free && taken <= g.ok || permit {
@@ -165,7 +169,7 @@ func (s *selection) kinds() {
 	renewing := slices.IndexFunc(x.grants, func(g grant) bool { return g.renews })
 	other := slices.IndexFunc(x.grants, func(g grant) bool { return !g.renews })
 	for i := range x.h {
-		if e := &x.h[i]; e.Op == OpRenew && e.Renews {
+		if e := &x.h[i]; e.Op == history.OpRenew && e.Renews {
 			if at, _ := x.byGrant.get(e.Grant); !x.grants[at].renews {
 				other = int(at)
 				break
@@ -211,7 +215,7 @@ func (s *selection) accesses() {
 	last := map[resource]int{}
 	for i := range s.x.h {
 		e := &s.x.h[i]
-		if e.Op != OpRead && e.Op != OpWrite {
+		if e.Op != history.OpRead && e.Op != history.OpWrite {
 			continue
 		}
 		at, _ := s.x.byGrant.get(e.Grant)
@@ -219,9 +223,9 @@ func (s *selection) accesses() {
 		switch {
 		case e.At >= s.since[g.lock]:
 			s.keep[i] = true
-		case e.Phase == Ok:
+		case e.Phase == history.OK:
 			last[resource{g.lock, e.Fenced, false}] = i
-			if g.mode == Exclusive {
+			if g.mode == history.Exclusive {
 				last[resource{g.lock, e.Fenced, true}] = i
 			}
 		}
@@ -266,13 +270,13 @@ func (s *selection) calls() {
 		switch {
 		case e.Grant > 0:
 			continue
-		case keep || e.Op == OpAcquire && c.ret >= 0 && x.h[c.ret].Phase == Ok:
+		case keep || e.Op == history.OpAcquire && c.ret >= 0 && x.h[c.ret].Phase == history.OK:
 		case c.ret < 0:
 			keep = true
-		case e.Op == OpInspect: // it excuses nothing, so it is kept only to be judged
+		case e.Op == history.OpInspect: // it excuses nothing, so it is kept only to be judged
 			keep = x.h[c.ret].At >= s.near[s.lockOf(e)]
 		default:
-			keep = x.h[c.ret].At >= s.since[s.lockOf(e)] || e.Op == OpClose && x.closing[e.Client].at == c.at
+			keep = x.h[c.ret].At >= s.since[s.lockOf(e)] || e.Op == history.OpClose && x.closing[e.Client].at == c.at
 		}
 		if keep {
 			s.keep[c.at] = true
@@ -294,22 +298,22 @@ func (s *selection) others() {
 	for i := range x.h {
 		e := &x.h[i]
 		switch {
-		case e.Op == OpTamper:
+		case e.Op == history.OpTamper:
 			s.keep[i] = true
-		case e.Op == OpClose && e.Phase == Invoke:
+		case e.Op == history.OpClose && e.Phase == history.Invoke:
 			closing[e.Process] = s.keep[i]
-		case e.Op == OpClose: // an acquire may need the invoke alone
+		case e.Op == history.OpClose: // an acquire may need the invoke alone
 			s.keep[i] = closing[e.Process]
-		case e.Op == OpTasks:
-			if s.keep[i] = e.At >= s.since[noLock]; e.Phase == Invoke {
+		case e.Op == history.OpTasks:
+			if s.keep[i] = e.At >= s.since[noLock]; e.Phase == history.Invoke {
 				tasks[e.Process] = i
 			} else {
 				delete(tasks, e.Process)
 			}
-		case e.Grant == 0 || e.Op == OpRead || e.Op == OpWrite || e.Op == OpCrash:
+		case e.Grant == 0 || e.Op == history.OpRead || e.Op == history.OpWrite || e.Op == history.OpCrash:
 		default:
 			at, _ := x.byGrant.get(e.Grant)
-			data := e.Op == OpLoad || e.Op == OpStore
+			data := e.Op == history.OpLoad || e.Op == history.OpStore
 			s.keep[i] = s.grants[at] == allEvents || s.grants[at] == itsCalls && !data
 		}
 	}
@@ -323,7 +327,7 @@ func (s *selection) crashes() {
 	lives := map[int]bool{}
 	for i := range s.x.h {
 		switch e := &s.x.h[i]; {
-		case e.Op != OpCrash:
+		case e.Op != history.OpCrash:
 			if s.keep[i] {
 				lives[e.Client] = true
 			}
@@ -335,14 +339,14 @@ func (s *selection) crashes() {
 
 // judged returns an event as what follows needs it. What a call says about others, and how many
 // requests it sent, has been judged, and may depend on events that are not kept.
-func (s *selection) judged(e *Event) Event {
+func (s *selection) judged(e *history.Event) history.Event {
 	of := *e
-	if e.At < s.near[s.lockOf(e)] && e.Phase != Invoke {
+	if e.At < s.near[s.lockOf(e)] && e.Phase != history.Invoke {
 		of.Requests, of.Holder, of.Held, of.Unsure = 0, 0, false, false
-		if e.Op == OpAcquire {
+		if e.Op == history.OpAcquire {
 			of.Limit, of.Value = false, 0
 		}
-		if e.Op == OpAcquire && e.Phase == Info {
+		if e.Op == history.OpAcquire && e.Phase == history.Info {
 			of.Requests = e.Requests // without them, hand-off assumes that it may still hold the lock
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -12,16 +13,16 @@ import (
 // more for each overlapping grant or acquire of others, and for each poll interval; a
 // renewal or release may send Contention more for each, and again if that ended during the call: it
 // then changed the record before and in the middle of it.
-func (c *Checker) requestBudget(_ context.Context, p *Params) Property {
+func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 	x := &c.index
-	if p.Promises.Requests == (RequestBudget{}) {
+	if p.Promises.Requests == (history.RequestBudget{}) {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a call may send any number of requests"}
 	}
 	judged, count, worst := 0, 0, 0
 	property, met := Property{}, int32(-1)
 	for i := range x.calls {
 		k := &x.calls[i]
-		if k.ret < 0 || x.h[k.at].Op == OpClose || x.h[k.at].Op == OpInspect {
+		if k.ret < 0 || x.h[k.at].Op == history.OpClose || x.h[k.at].Op == history.OpInspect {
 			continue
 		}
 		e, ret := &x.h[k.at], &x.h[k.ret]
@@ -34,11 +35,11 @@ func (c *Checker) requestBudget(_ context.Context, p *Params) Property {
 			x.gather(&c.way, &x.locks[lock], &p.Promises)
 		}
 		from, ended := e.At, 0
-		if e.Op != OpAcquire {
+		if e.Op != history.OpAcquire {
 			from -= int64(p.TTL) // since the lease's last write, which its next one replaces
 			ended = c.way.ended(e.At, ret.At)
 		}
-		budget := p.budget(e.Op, ret.At-e.At, c.way.during(from, ret.At)-1+ended)
+		budget := callBudget(p, e.Op, ret.At-e.At, c.way.during(from, ret.At)-1+ended)
 		if budget == 0 {
 			continue
 		}
@@ -68,7 +69,7 @@ func (c *Checker) requestBudget(_ context.Context, p *Params) Property {
 }
 
 // costExcused says why a call may have sent any number of requests.
-func (x *index) costExcused(e, ret *Event, p *Params) exemption {
+func (x *index) costExcused(e, ret *history.Event, p *history.Params) exemption {
 	switch {
 	case e.At < int64(p.HealAt+p.TTL):
 		// Requests in progress when the faults were healed may still disturb later calls.
@@ -79,30 +80,30 @@ func (x *index) costExcused(e, ret *Event, p *Params) exemption {
 		return exemptStalled
 	case x.damagedDuring(e.Lock, e.At, ret.At):
 		return exemptTampered
-	case e.Op == OpAcquire && ret.Phase == Info:
+	case e.Op == history.OpAcquire && ret.Phase == history.Info:
 		return exemptUnknownOutcome // as after a close: there was a write to check
 	}
 	return notExempt
 }
 
-// budget returns the budget of a call that took the given time and overlapped with others,
+// callBudget returns the budget of a call that took the given time and overlapped with others,
 // or 0 if it has none.
-func (p *Params) budget(op Op, took int64, others int) int {
+func callBudget(p *history.Params, op history.Op, took int64, others int) int {
 	b := p.Promises.Requests
 	switch {
-	case op == OpRenew && b.Renew > 0:
+	case op == history.OpRenew && b.Renew > 0:
 		return b.Renew + b.Contention*others
-	case op == OpRelease && b.Release > 0:
+	case op == history.OpRelease && b.Release > 0:
 		return b.Release + b.Contention*others
-	case op == OpAcquire && b.Acquire > 0:
-		return p.acquireBudget(took, others)
+	case op == history.OpAcquire && b.Acquire > 0:
+		return acquireBudget(p, took, others)
 	}
 	return 0
 }
 
 // acquireBudget returns the budget of an acquire that took the given time and overlapped
 // with others.
-func (p *Params) acquireBudget(took int64, others int) int {
+func acquireBudget(p *history.Params, took int64, others int) int {
 	b := p.Promises.Requests
 	if b.Wait == 0 && others > 0 {
 		return 0 // it may have waited, so there is no limit

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // Coverage counts what a history exercised, so that an uneventful run is not mistaken for a
@@ -49,20 +51,20 @@ type Coverage struct {
 
 // CoverageOf returns the coverage of h. A malformed history is counted up to the first
 // malformed event.
-func CoverageOf(p Params, h History) Coverage {
+func CoverageOf(p history.Params, h history.Events) Coverage {
 	var c Checker
 	return c.Coverage(p, h)
 }
 
 // Coverage is like CoverageOf, but reuses the checker's memory.
-func (c *Checker) Coverage(p Params, h History) Coverage {
+func (c *Checker) Coverage(p history.Params, h history.Events) Coverage {
 	// Check reports the error; what was read until then still counts.
 	_ = c.index.build(&p, h)
 	return c.covered(&p)
 }
 
 // covered returns the coverage of the history that was loaded.
-func (c *Checker) covered(p *Params) Coverage {
+func (c *Checker) covered(p *history.Params) Coverage {
 	x := &c.index
 	h := x.h
 	var v Coverage
@@ -74,7 +76,7 @@ func (c *Checker) covered(p *Params) Coverage {
 		e := &h[i]
 		v.count(e)
 		switch e.Op {
-		case OpCrash:
+		case history.OpCrash:
 			waiting.crash(e.Client)
 			for ; len(crashes) > 0 && crashes[0].event == int32(i); crashes = crashes[1:] {
 				if crashes[0].belief {
@@ -82,7 +84,7 @@ func (c *Checker) covered(p *Params) Coverage {
 				}
 			}
 			continue
-		case OpRead, OpWrite, OpRenew, OpGiveUp, OpAsk, OpInspect, OpTamper, OpClose, OpTasks, OpLoad, OpStore:
+		case history.OpRead, history.OpWrite, history.OpRenew, history.OpGiveUp, history.OpAsk, history.OpInspect, history.OpTamper, history.OpClose, history.OpTasks, history.OpLoad, history.OpStore:
 			continue
 		}
 		lock, known := x.byName[e.Lock]
@@ -90,7 +92,7 @@ func (c *Checker) covered(p *Params) Coverage {
 			continue
 		}
 		switch {
-		case e.Op == OpAcquire && e.Phase == Invoke:
+		case e.Op == history.OpAcquire && e.Phase == history.Invoke:
 			if believers[lock] >= max(1, p.Promises.Holders) {
 				v.Contended++
 			}
@@ -98,12 +100,12 @@ func (c *Checker) covered(p *Params) Coverage {
 				contended[int32(i)] = struct{}{}
 			}
 			waiting.begin(e, lock)
-		case e.Op == OpAcquire:
+		case e.Op == history.OpAcquire:
 			waiting.end(e)
-			if e.Phase == Ok {
+			if e.Phase == history.OK {
 				believers[lock]++
 			}
-		case e.Op == OpResume:
+		case e.Op == history.OpResume:
 			believers[lock]++
 		default:
 			if at, ok := x.byGrant.get(e.Grant); ok && x.endsBelief(i, &x.grants[at]) {
@@ -130,12 +132,12 @@ func newWaiting(locks int) *waiting {
 	return &waiting{make([]int, locks), map[int]openAcquireOf{}}
 }
 
-func (w *waiting) begin(e *Event, lock int32) {
+func (w *waiting) begin(e *history.Event, lock int32) {
 	w.processes[e.Process] = openAcquireOf{e.Client, lock}
 	w.on[lock]++
 }
 
-func (w *waiting) end(e *Event) {
+func (w *waiting) end(e *history.Event) {
 	if a, open := w.processes[e.Process]; open {
 		delete(w.processes, e.Process)
 		w.on[a.lock]--
@@ -152,44 +154,44 @@ func (w *waiting) crash(client int) {
 }
 
 // count counts a single event.
-func (v *Coverage) count(e *Event) {
-	if e.Phase == Info && (e.Op == OpAcquire || e.Op == OpRenew || e.Op == OpRelease) {
+func (v *Coverage) count(e *history.Event) {
+	if e.Phase == history.Info && (e.Op == history.OpAcquire || e.Op == history.OpRenew || e.Op == history.OpRelease) {
 		v.Indefinite++
 	}
 	switch e.Op {
-	case OpAcquire:
+	case history.OpAcquire:
 		switch e.Phase {
-		case Invoke:
+		case history.Invoke:
 			v.Acquires++
-		case Ok:
+		case history.OK:
 			v.Grants++
-		case Fail:
+		case history.Fail:
 			v.Failed++
 		}
-	case OpRenew:
-		if e.Phase == Invoke {
+	case history.OpRenew:
+		if e.Phase == history.Invoke {
 			v.Renews++
 		}
-	case OpRelease:
-		if e.Phase == Invoke {
+	case history.OpRelease:
+		if e.Phase == history.Invoke {
 			v.Releases++
 		}
-	case OpExpire:
+	case history.OpExpire:
 		v.Expired++
-	case OpLost:
+	case history.OpLost:
 		v.Lost++
-	case OpCrash:
+	case history.OpCrash:
 		v.Crashes++
-	case OpRead, OpWrite:
+	case history.OpRead, history.OpWrite:
 		v.Accesses++
-		if e.Phase == Fail {
+		if e.Phase == history.Fail {
 			v.Rejected++
 		}
 	}
 }
 
 // samples measures the grants of each lock in order.
-func (v *Coverage) samples(x *index, contended map[int32]struct{}, p *Params) {
+func (v *Coverage) samples(x *index, contended map[int32]struct{}, p *history.Params) {
 	for i := range x.locks {
 		if p.Promises.Holders > 1 {
 			v.Takeovers += x.permitTakeovers(&x.locks[i], p.Promises.Holders)
@@ -207,17 +209,17 @@ func (v *Coverage) samples(x *index, contended map[int32]struct{}, p *Params) {
 				}
 			}
 			before := last
-			if g.mode == Shared {
+			if g.mode == history.Shared {
 				before = lastExclusive
 			}
 			if before != nil && p.Promises.Holders <= 1 { // else it may have held another place
 				v.succession(before, g, &p.Promises)
 			}
 			last = g
-			if g.mode == Exclusive {
+			if g.mode == history.Exclusive {
 				lastExclusive = g
 			}
-			if g.mode == Shared && before == lastExclusive {
+			if g.mode == history.Shared && before == lastExclusive {
 				// Only the first reader after a writer is measured from the writer.
 				lastExclusive = nil
 			}
@@ -232,7 +234,7 @@ func (x *index) permitTakeovers(l *lockIndex, permits int) int {
 	n := 0
 	for _, at := range l.grants {
 		g := &x.grants[at]
-		if g.mode == Shared {
+		if g.mode == history.Shared {
 			continue
 		}
 		held = slices.DeleteFunc(held, func(h *grant) bool { return orNever(h.release) <= g.ok })
@@ -247,10 +249,10 @@ func (x *index) permitTakeovers(l *lockIndex, permits int) int {
 }
 
 // succession measures the change from one grant to the next.
-func (v *Coverage) succession(before, next *grant, p *Promises) {
+func (v *Coverage) succession(before, next *grant, p *history.Promises) {
 	// Some locks report every release as a success, even that of a lease that was lost.
-	lost := before.lost != unset && before.lost <= before.release && p.Release == ReleaseProvesNothing
-	if before.releasePhase == Ok && before.release <= next.ok && !lost {
+	lost := before.lost != unset && before.lost <= before.release && p.Release == history.ReleaseProvesNothing
+	if before.releasePhase == history.OK && before.release <= next.ok && !lost {
 		if next.invoke <= before.release {
 			v.Handoffs++
 			v.Handoff = append(v.Handoff, time.Duration(next.ok-before.release))
@@ -262,7 +264,7 @@ func (v *Coverage) succession(before, next *grant, p *Promises) {
 	if before.crash != unset {
 		served = before.crash
 	}
-	if next.client != before.client && before.releasePhase == PhaseInvalid && next.ok >= served {
+	if next.client != before.client && before.releasePhase == history.PhaseInvalid && next.ok >= served {
 		v.Failover = append(v.Failover, time.Duration(next.ok-served))
 	}
 }

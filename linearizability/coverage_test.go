@@ -2,17 +2,23 @@ package linearizability
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 )
 
 // judge runs everything that takes a history, with little patience.
-func judge(t *testing.T, p Params, h History) {
+func judge(t *testing.T, p history.Params, h history.Events) {
 	t.Helper()
 	var c Checker
 	v := c.Check(context.Background(), p, h)
@@ -56,7 +62,7 @@ func TestCoverageCountsWhatHappened(t *testing.T) {
 }
 
 func TestCoverageAddIsTheSum(t *testing.T) {
-	p, h := contended(4, 500, 3)
+	p, h := historytest.Contended(4, 500, 3)
 	one := CoverageOf(p, h)
 	var sum Coverage
 	sum.Add(one)
@@ -120,62 +126,62 @@ func TestALockThatOthersWaitForIsContended(t *testing.T) {
 		t.Errorf("uncontended %v, contended %v", got.Uncontended, got.ContendedWait)
 	}
 	// c1 asks after the release, but c2 has waited.
-	h = History{
-		{At: 1, Client: 0, Process: 0, Op: OpAcquire, Phase: Invoke, Lock: "a"},
-		{At: 2, Client: 1, Process: 1, Op: OpAcquire, Phase: Invoke, Lock: "a"},
-		{At: 3, Client: 0, Process: 0, Op: OpAcquire, Phase: Ok, Lock: "a", Grant: 1},
-		{At: 4, Client: 0, Process: 0, Op: OpCrash, Phase: Info},
-		{At: 5, Client: 2, Process: 2, Op: OpAcquire, Phase: Invoke, Lock: "a"},
-		{At: 6, Client: 1, Process: 1, Op: OpCrash, Phase: Info},
-		{At: 7, Client: 2, Process: 2, Op: OpAcquire, Phase: Ok, Lock: "a", Grant: 2},
+	h = history.Events{
+		{At: 1, Client: 0, Process: 0, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"},
+		{At: 2, Client: 1, Process: 1, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"},
+		{At: 3, Client: 0, Process: 0, Op: history.OpAcquire, Phase: history.OK, Lock: "a", Grant: 1},
+		{At: 4, Client: 0, Process: 0, Op: history.OpCrash, Phase: history.Info},
+		{At: 5, Client: 2, Process: 2, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"},
+		{At: 6, Client: 1, Process: 1, Op: history.OpCrash, Phase: history.Info},
+		{At: 7, Client: 2, Process: 2, Op: history.OpAcquire, Phase: history.OK, Lock: "a", Grant: 2},
 	}
-	if got := CoverageOf(Params{End: 10, Clients: 3}, h); len(got.Uncontended) != 1 || len(got.ContendedWait) != 1 {
+	if got := CoverageOf(history.Params{End: 10, Clients: 3}, h); len(got.Uncontended) != 1 || len(got.ContendedWait) != 1 {
 		t.Errorf("uncontended %v, contended %v", got.Uncontended, got.ContendedWait)
 	}
 }
 
 func TestFailoverExcludesWaitOfOldHolder(t *testing.T) {
-	h := History{
-		{At: 1, Op: OpAcquire, Phase: Invoke, Lock: "a"},
-		{At: 50, Op: OpAcquire, Phase: Ok, Lock: "a", Grant: 1},
-		{At: 51, Client: 1, Process: 1, Op: OpAcquire, Phase: Invoke, Lock: "a"},
-		{At: 59, Op: OpExpire, Phase: Info, Lock: "a", Grant: 1},
-		{At: 60, Client: 1, Process: 1, Op: OpAcquire, Phase: Ok, Lock: "a", Grant: 2},
+	h := history.Events{
+		{At: 1, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"},
+		{At: 50, Op: history.OpAcquire, Phase: history.OK, Lock: "a", Grant: 1},
+		{At: 51, Client: 1, Process: 1, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"},
+		{At: 59, Op: history.OpExpire, Phase: history.Info, Lock: "a", Grant: 1},
+		{At: 60, Client: 1, Process: 1, Op: history.OpAcquire, Phase: history.OK, Lock: "a", Grant: 2},
 	}
-	if diff := cmp.Diff([]time.Duration{10}, CoverageOf(Params{}, h).Failover); diff != "" {
+	if diff := cmp.Diff([]time.Duration{10}, CoverageOf(history.Params{}, h).Failover); diff != "" {
 		t.Error(diff)
 	}
 }
 
 func TestCoverageTakeovers(t *testing.T) {
-	call := func(op Op, client int) History {
-		invoke := Event{Client: client, Process: client, Lock: "k", Op: op, Phase: Invoke, Grant: int64(client + 1)}
+	call := func(op history.Op, client int) history.Events {
+		invoke := history.Event{Client: client, Process: client, Lock: "k", Op: op, Phase: history.Invoke, Grant: int64(client + 1)}
 		ok := invoke
-		if ok.Phase = Ok; op == OpAcquire {
+		if ok.Phase = history.OK; op == history.OpAcquire {
 			invoke.Grant = 0
 		}
-		return History{invoke, ok}
+		return history.Events{invoke, ok}
 	}
-	a, b, c, release := call(OpAcquire, 0), call(OpAcquire, 1), call(OpAcquire, 2), call(OpRelease, 0)
-	lost := History{{Lock: "k", Op: OpLost, Phase: Info, Grant: 1}}
+	a, b, c, release := call(history.OpAcquire, 0), call(history.OpAcquire, 1), call(history.OpAcquire, 2), call(history.OpRelease, 0)
+	lost := history.Events{{Lock: "k", Op: history.OpLost, Phase: history.Info, Grant: 1}}
 	for name, test := range map[string]struct {
-		calls         []History
+		calls         []history.Events
 		permits, want int
 	}{
-		"released":              {[]History{a, release, b}, 1, 0},
-		"released too late":     {[]History{a, b, release}, 1, 1},
-		"released after a loss": {[]History{a, lost, release, b}, 1, 1},
-		"permit released":       {[]History{a, b, release, c}, 2, 0},
-		"permit lost":           {[]History{a, b, lost, c}, 2, 1},
+		"released":              {[]history.Events{a, release, b}, 1, 0},
+		"released too late":     {[]history.Events{a, b, release}, 1, 1},
+		"released after a loss": {[]history.Events{a, lost, release, b}, 1, 1},
+		"permit released":       {[]history.Events{a, b, release, c}, 2, 0},
+		"permit lost":           {[]history.Events{a, b, lost, c}, 2, 1},
 	} {
-		var h History
+		var h history.Events
 		for _, events := range test.calls {
 			for _, e := range events {
 				e.At = int64(len(h) + 1)
 				h = append(h, e)
 			}
 		}
-		if got := CoverageOf(Params{Promises: Promises{Holders: test.permits}}, h).Takeovers; got != test.want {
+		if got := CoverageOf(history.Params{Promises: history.Promises{Holders: test.permits}}, h).Takeovers; got != test.want {
 			t.Errorf("%s: %d takeovers, want %d", name, got, test.want)
 		}
 	}
@@ -183,7 +189,7 @@ func TestCoverageTakeovers(t *testing.T) {
 
 func TestCoverageCases(t *testing.T) {
 	for _, c := range readCases(t, "coverage") {
-		one := CoverageOf(script(c.script))
+		one := CoverageOf(historytest.Parse(c.script))
 		var sum Coverage
 		sum.Add(one)
 		got := fmt.Sprintf("%+v", one)
@@ -199,14 +205,14 @@ func TestCoverageCases(t *testing.T) {
 }
 
 func TestVisualizeShowsTheConflict(t *testing.T) {
-	var h History
+	var h history.Events
 	for i := range int64(90) {
 		h = appendAt(h, events("acquire c0 0-1; release c0 2-3"), 1+4*i)
 	}
 	h = slices.Delete(h, 4*49+2, 4*50) // token 50 is never released
-	p, _ := script("ShortestLease=forever Release=held NoRetake Tokens")
+	p, _ := historytest.Parse("ShortestLease=forever Release=held NoRetake Tokens")
 	for _, c := range []struct {
-		h           History
+		h           history.Events
 		first, last int
 	}{{h, 31, 70}, {h[:4*45], 1, 40}, {h[4*11 : 4*50+2], 12, 51}} {
 		var page strings.Builder
@@ -230,5 +236,34 @@ func TestVisualizeEndsOpenOperations(t *testing.T) {
 	steps := []step{{call: 1, ret: 2}, {call: 9, ret: never}, {call: 3, ret: never}}
 	if (&index{end: 5}).clampForever(steps); steps[0].ret != 2 || steps[1].ret != 10 || steps[2].ret != 10 {
 		t.Errorf("got %+v", steps)
+	}
+}
+
+func TestStatusText(t *testing.T) {
+	if got, want := fmt.Sprint(NotApplicable, NotApplicable+1), "n/a status(4)"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if json.Unmarshal([]byte(`"fine"`), new(Status)) == nil {
+		t.Error("accepted an unknown status")
+	}
+	if b, err := json.Marshal(Status(4)); err == nil {
+		t.Errorf("wrote %s", b)
+	}
+}
+
+func TestVisualizeWriteError(t *testing.T) {
+	r, closed := io.Pipe()
+	if err := r.Close(); err != nil {
+		t.Fatal(err)
+	}
+	p, h := historytest.Parse("acquire c0 1-2")
+	if err := Visualize(closed, p, h, "a"); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("got %v, want %v", err, io.ErrClosedPipe)
+	}
+}
+
+func TestCheckRejectsInvalidParams(t *testing.T) {
+	if v := Check(t.Context(), history.Params{TTL: -1}, nil); !strings.HasPrefix(v.Malformed, "params: ttl") {
+		t.Errorf("malformed: %q", v.Malformed)
 	}
 }

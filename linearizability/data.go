@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -31,7 +32,7 @@ type dataUse struct {
 //	c0 changes the data to 1, renews, changes it to 2 and crashes      c1 may find 1 or 2
 //
 // The order of the grants is that of their tokens or, without tokens, of their returns.
-func (c *Checker) dataKept(_ context.Context, _ *Params) Property {
+func (c *Checker) dataKept(_ context.Context, _ *history.Params) Property {
 	x := &c.index
 	looked := 0
 	for lock, uses := range x.dataUses() {
@@ -76,7 +77,7 @@ func (x *index) dataUses() [][]dataUse {
 	position := map[int32]int{} // of a grant among those of its lock
 	for i := range x.h {
 		e := &x.h[i]
-		if e.Op != OpLoad && e.Op != OpStore && (e.Op != OpRelease || e.Phase != Ok) {
+		if e.Op != history.OpLoad && e.Op != history.OpStore && (e.Op != history.OpRelease || e.Phase != history.OK) {
 			continue
 		}
 		at, _ := x.byGrant.get(e.Grant)
@@ -101,15 +102,15 @@ func (x *index) dataUses() [][]dataUse {
 	return uses
 }
 
-func (u *dataUse) add(i int, e *Event) {
+func (u *dataUse) add(i int, e *history.Event) {
 	switch {
-	case e.Op == OpLoad:
+	case e.Op == history.OpLoad:
 		u.found, u.foundAt = e.Value, i
-	case e.Op == OpRelease: // stores the last change, and there are no more
+	case e.Op == history.OpRelease: // stores the last change, and there are no more
 		if n := len(u.changes); n > 0 {
 			u.changes, u.sure = u.changes[n-1:], true
 		}
-	case e.Phase == Invoke:
+	case e.Phase == history.Invoke:
 		u.changes = append(u.changes, stored{e.Value, i})
 	default:
 		if n := slices.IndexFunc(u.changes, func(s stored) bool { return s.value == e.Value }); n >= 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -30,14 +31,14 @@ type resource struct {
 	newestAt, newestExclusiveAt int
 }
 
-func (c *Checker) fencedEffect(_ context.Context, p *Params) Property {
+func (c *Checker) fencedEffect(_ context.Context, p *history.Params) Property {
 	if !p.Promises.Tokens {
 		return Property{Verdict: NotApplicable, Detail: "not promised: grants carry no tokens"}
 	}
 	return c.effectProperty(true, p.Promises.Tokens)
 }
 
-func (c *Checker) unfencedEffect(_ context.Context, p *Params) Property {
+func (c *Checker) unfencedEffect(_ context.Context, p *history.Params) Property {
 	return c.effectProperty(false, p.Promises.Tokens)
 }
 
@@ -73,11 +74,11 @@ func (x *index) effects(fenced, tokens bool) effects {
 	resources := make([]resource, len(x.locks))
 	for i := range x.h {
 		e := &x.h[i]
-		if e.Op != OpRead && e.Op != OpWrite || e.Fenced != fenced {
+		if e.Op != history.OpRead && e.Op != history.OpWrite || e.Fenced != fenced {
 			continue
 		}
 		f.accesses++
-		if e.Phase == Fail {
+		if e.Phase == history.Fail {
 			f.rejected++
 			continue
 		}
@@ -88,9 +89,9 @@ func (x *index) effects(fenced, tokens bool) effects {
 	return f
 }
 
-func (x *index) access(f *effects, r *resource, g *grant, i int, e *Event, tokens bool) {
+func (x *index) access(f *effects, r *resource, g *grant, i int, e *history.Event, tokens bool) {
 	rival, rivalAt := r.newest, r.newestAt
-	if g.mode == Shared {
+	if g.mode == history.Shared {
 		rival, rivalAt = r.newestExclusive, r.newestExclusiveAt
 	}
 	if rival != nil && rival != g {
@@ -102,30 +103,30 @@ func (x *index) access(f *effects, r *resource, g *grant, i int, e *Event, token
 			g.client, e.Op, g.id, e.Lock, humanize.Time(e.At), rival.client, rival.id, humanize.Time(x.h[rivalAt].At))
 	}
 	switch {
-	case e.Op == OpRead && stale:
+	case e.Op == history.OpRead && stale:
 		f.staleReads++
-	case e.Op == OpWrite && stale:
+	case e.Op == history.OpWrite && stale:
 		f.staleWrites++
 	}
 	switch {
-	case e.Op == OpRead && r.touched && e.Value != r.value:
+	case e.Op == history.OpRead && r.touched && e.Value != r.value:
 		if !f.broken {
 			f.broken, f.brokenAt = true, i
 			f.brokenDetail = fmt.Sprintf("c%d read %d from the resource of %s at %s, but the last value written was %d",
 				g.client, e.Value, e.Lock, humanize.Time(e.At), r.value)
 		}
-	case e.Op == OpWrite && r.touched && e.Value-1 != r.value:
+	case e.Op == history.OpWrite && r.touched && e.Value-1 != r.value:
 		f.lost++
 		f.witness(x, i, r.valueAt, "c%d wrote %d to the resource of %s at %s, replacing %d: the updates in between are lost",
 			g.client, e.Value, e.Lock, humanize.Time(e.At), r.value)
 	}
-	if e.Op == OpWrite || !r.touched {
+	if e.Op == history.OpWrite || !r.touched {
 		r.touched, r.value, r.valueAt = true, e.Value, i
 	}
 	if r.newest == nil || !r.newest.newerThan(g, tokens) {
 		r.newest, r.newestAt = g, i
 	}
-	if g.mode == Exclusive && (r.newestExclusive == nil || !r.newestExclusive.newerThan(g, tokens)) {
+	if g.mode == history.Exclusive && (r.newestExclusive == nil || !r.newestExclusive.newerThan(g, tokens)) {
 		r.newestExclusive, r.newestExclusiveAt = g, i
 	}
 }

@@ -9,40 +9,47 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 )
 
 // timeline builds a history of one lock. Times are in seconds.
-type timeline struct{ h History }
+type timeline struct{ h history.Events }
 
-func (l *timeline) add(at float64, e Event, op Op, phase Phase) *Event {
-	l.h = append(l.h, Event{At: int64(at * 1e9), Client: e.Client, Process: e.Process, Grant: e.Grant, Mode: e.Mode, Lock: "a", Op: op, Phase: phase})
+func (l *timeline) add(at float64, e history.Event, op history.Op, phase history.Phase) *history.Event {
+	l.h = append(l.h, history.Event{At: int64(at * 1e9), Client: e.Client, Process: e.Process, Grant: e.Grant, Mode: e.Mode, Lock: "a", Op: op, Phase: phase})
 	return &l.h[len(l.h)-1]
 }
 
-func (l *timeline) invoke(client int, at float64) Event {
-	return *l.add(at, Event{Client: client, Process: len(l.h)}, OpAcquire, Invoke)
+func (l *timeline) invoke(client int, at float64) history.Event {
+	return *l.add(at, history.Event{Client: client, Process: len(l.h)}, history.OpAcquire, history.Invoke)
 }
 
-func (l *timeline) grant(client int, from, to float64, token uint64) Event {
-	e := l.add(to, l.invoke(client, from), OpAcquire, Ok)
+func (l *timeline) grant(client int, from, to float64, token uint64) history.Event {
+	e := l.add(to, l.invoke(client, from), history.OpAcquire, history.OK)
 	e.Grant, e.Token, e.Requests = int64(len(l.h)), token, 1
 	return *e
 }
 
-func (l *timeline) call(g Event, op Op, at float64, outcome Phase) {
-	l.add(at, g, op, Invoke)
+func (l *timeline) call(g history.Event, op history.Op, at float64, outcome history.Phase) {
+	l.add(at, g, op, history.Invoke)
 	l.add(at+0.1, g, op, outcome)
 }
 
 // use acquires the lock and releases it half a second later.
 func (l *timeline) use(client int, at float64, token uint64) {
-	l.call(l.grant(client, at, at+0.1, token), OpRelease, at+0.5, Ok)
+	l.call(l.grant(client, at, at+0.1, token), history.OpRelease, at+0.5, history.OK)
 }
 
-func (l *timeline) cancel(client int, at float64) { l.add(at+1, l.invoke(client, at), OpAcquire, Info) }
-func (l *timeline) tamper(at float64)             { l.add(at, Event{}, OpTamper, Info) }
+func (l *timeline) cancel(client int, at float64) {
+	l.add(at+1, l.invoke(client, at), history.OpAcquire, history.Info)
+}
+
+func (l *timeline) tamper(at float64) { l.add(at, history.Event{}, history.OpTamper, history.Info) }
+
 func (l *timeline) refuse(client int, at float64) {
-	l.add(at+0.1, l.invoke(client, at), OpAcquire, Fail).Held = true
+	l.add(at+0.1, l.invoke(client, at), history.OpAcquire, history.Fail).Held = true
 }
 
 // steal grants the lock to c0, and a second later to c1.
@@ -57,15 +64,15 @@ type boundCase struct {
 	events                         func(*timeline)
 }
 
-func (c boundCase) history(t *testing.T) (Params, History) {
+func (c boundCase) history(t *testing.T) (history.Params, history.Events) {
 	t.Helper()
-	var p Params
+	var p history.Params
 	if err := p.UnmarshalJSON([]byte(`{"ttl":"10s",` + c.header + `}`)); err != nil {
 		t.Fatal(err)
 	}
 	var l timeline
 	c.events(&l)
-	slices.SortStableFunc(l.h, func(a, b Event) int { return time.Unix(0, a.At).Compare(time.Unix(0, b.At)) })
+	slices.SortStableFunc(l.h, func(a, b history.Event) int { return time.Unix(0, a.At).Compare(time.Unix(0, b.At)) })
 	return p, l.h
 }
 
@@ -82,15 +89,15 @@ var boundCases = []boundCase{
 	{"third of two permits is the last event", `"promises":{"holders":2}`, MutualExclusion, "", func(l *timeline) { l.steal(1); l.grant(2, 3, 4, 0) }},
 	{"second grant is released at once", bareHeader, MutualExclusion, "", func(l *timeline) {
 		l.grant(0, 1, 2, 0)
-		l.call(l.grant(1, 3, 4, 0), OpRelease, 4, Ok)
+		l.call(l.grant(1, 3, 4, 0), history.OpRelease, 4, history.OK)
 	}},
 	{"second grant arrives expired", bareHeader, MutualExclusion, "never-valid", func(l *timeline) {
 		l.grant(0, 1, 2, 0)
-		l.add(4, l.grant(1, 0, 4, 0), OpExpire, Info)
+		l.add(4, l.grant(1, 0, 4, 0), history.OpExpire, history.Info)
 	}},
 	{"grant and release at one time", bareHeader, MutualExclusion, "same-time", func(l *timeline) {
 		l.grant(1, 3, 4, 0)
-		l.call(l.grant(0, 1, 2, 0), OpRelease, 4, Ok)
+		l.call(l.grant(0, 1, 2, 0), history.OpRelease, 4, history.OK)
 	}},
 
 	{"steal as a cancel settles", fencedHeader, LockLinearizability, "unknown-outcome", func(l *timeline) { l.cancel(0, 1); l.steal(12) }},
@@ -106,28 +113,32 @@ var boundCases = []boundCase{
 		func(l *timeline) { l.cancel(0, 1); l.use(0, 5, 0); l.use(2, 7, 0); l.use(2, 70, 0); l.steal(100) }},
 	{"steal after a cancel and a renewal", fencedHeader, LockLinearizability, "", func(l *timeline) {
 		l.cancel(0, 1)
-		l.call(l.grant(0, 8, 9, 0), OpRenew, 13, Ok)
+		l.call(l.grant(0, 8, 9, 0), history.OpRenew, 13, history.OK)
 		l.grant(1, 14, 15, 0)
 	}},
 	{"steal soon after an unknown release", fencedHeader, LockLinearizability, "own-lease",
-		func(l *timeline) { l.call(l.grant(0, 1, 2, 0), OpRelease, 3, Info); l.steal(13) }},
+		func(l *timeline) { l.call(l.grant(0, 1, 2, 0), history.OpRelease, 3, history.Info); l.steal(13) }},
 	{"steal long after an unknown release", fencedHeader, LockLinearizability, "",
-		func(l *timeline) { l.call(l.grant(0, 1, 2, 0), OpRelease, 3, Info); l.steal(14) }},
+		func(l *timeline) { l.call(l.grant(0, 1, 2, 0), history.OpRelease, 3, history.Info); l.steal(14) }},
 	{"steal long after a cancel that never returns", fencedHeader, LockLinearizability, "",
-		func(l *timeline) { l.add(2, l.invoke(0, 1), OpGiveUp, Info); l.steal(12.001) }},
+		func(l *timeline) { l.add(2, l.invoke(0, 1), history.OpGiveUp, history.Info); l.steal(12.001) }},
 	{"steal soon after a cancel that never returns", fencedHeader, LockLinearizability, "unknown-outcome",
-		func(l *timeline) { l.add(2, l.invoke(0, 1), OpGiveUp, Info); l.steal(12) }},
+		func(l *timeline) { l.add(2, l.invoke(0, 1), history.OpGiveUp, history.Info); l.steal(12) }},
 	{"steal of the first grant beside an open acquire", fencedHeader, LockLinearizability, "unknown-outcome",
 		func(l *timeline) { l.invoke(0, 1); l.steal(100) }},
 	{"steal of a later grant beside an open acquire", fencedHeader, LockLinearizability, "",
 		func(l *timeline) { l.invoke(0, 1); l.use(0, 5, 0); l.steal(100) }},
 	{"steal of the first grant beside an open release", fencedHeader, LockLinearizability, "own-lease",
-		func(l *timeline) { l.add(3, l.grant(0, 1, 2, 0), OpRelease, Invoke); l.steal(100) }},
+		func(l *timeline) { l.add(3, l.grant(0, 1, 2, 0), history.OpRelease, history.Invoke); l.steal(100) }},
 	{"steal of a later grant beside an open release", fencedHeader, LockLinearizability, "",
-		func(l *timeline) { l.add(3, l.grant(0, 1, 2, 0), OpRelease, Invoke); l.use(0, 5, 0); l.steal(100) }},
-	{"loss long after a cancel", strictHeader, LeaseKept, "", func(l *timeline) { l.cancel(1, 1); l.add(52, l.grant(0, 50, 51, 1), OpLost, Info) }},
-	{"loss after waiting for another holder", strictHeader, LeaseKept, "", func(l *timeline) { l.use(1, 2, 1); l.add(5, l.grant(0, 1, 4, 2), OpLost, Info) }},
-	{"loss after another grant", strictHeader, LeaseKept, "other-grant", func(l *timeline) { l.use(1, 3, 2); l.add(5, l.grant(0, 1, 2, 1), OpLost, Info) }},
+		func(l *timeline) {
+			l.add(3, l.grant(0, 1, 2, 0), history.OpRelease, history.Invoke)
+			l.use(0, 5, 0)
+			l.steal(100)
+		}},
+	{"loss long after a cancel", strictHeader, LeaseKept, "", func(l *timeline) { l.cancel(1, 1); l.add(52, l.grant(0, 50, 51, 1), history.OpLost, history.Info) }},
+	{"loss after waiting for another holder", strictHeader, LeaseKept, "", func(l *timeline) { l.use(1, 2, 1); l.add(5, l.grant(0, 1, 4, 2), history.OpLost, history.Info) }},
+	{"loss after another grant", strictHeader, LeaseKept, "other-grant", func(l *timeline) { l.use(1, 3, 2); l.add(5, l.grant(0, 1, 2, 1), history.OpLost, history.Info) }},
 	{"refusal long after a cancel", strictHeader, FreeGranted, "", func(l *timeline) { l.cancel(0, 1); l.use(1, 20, 1); l.refuse(2, 22) }},
 
 	{"token falls before a tamper", strictHeader, TokenOrder, "", func(l *timeline) { l.use(0, 1, 2); l.use(1, 2, 1); l.tamper(3) }},
@@ -140,19 +151,25 @@ var boundCases = []boundCase{
 	{"data changes after a tamper", strictHeader, DataKept, "", func(l *timeline) {
 		l.tamper(0)
 		l.use(0, 1, 1)
-		l.add(4, l.grant(0, 2, 3, 2), OpLoad, Ok).Value = 1
-		l.add(22, l.grant(1, 20, 21, 3), OpLoad, Ok).Value = 2
+		l.add(4, l.grant(0, 2, 3, 2), history.OpLoad, history.OK).Value = 1
+		l.add(22, l.grant(1, 20, 21, 3), history.OpLoad, history.OK).Value = 2
 	}},
 
-	{"stall ends with a crash", strictHeader, Liveness, "", func(l *timeline) { l.add(50, l.invoke(0, 1), OpCrash, Info) }},
+	{"stall ends with a crash", strictHeader, Liveness, "", func(l *timeline) { l.add(50, l.invoke(0, 1), history.OpCrash, history.Info) }},
 	{"stall ends with a grant to another", strictHeader, Liveness, "", func(l *timeline) { l.use(1, 50, 1); l.grant(0, 1, 52, 2) }},
-	{"starved waiter crashes", strictHeader, Starvation, "", func(l *timeline) { l.use(1, 2, 1); l.use(1, 3, 2); l.add(5, l.invoke(0, 1), OpCrash, Info) }},
-	{"overdue release crashes", strictHeader, CallReturns, "", func(l *timeline) { l.add(9, *l.add(3, l.grant(0, 1, 2, 1), OpRelease, Invoke), OpCrash, Info) }},
+	{"starved waiter crashes", strictHeader, Starvation, "", func(l *timeline) {
+		l.use(1, 2, 1)
+		l.use(1, 3, 2)
+		l.add(5, l.invoke(0, 1), history.OpCrash, history.Info)
+	}},
+	{"overdue release crashes", strictHeader, CallReturns, "", func(l *timeline) {
+		l.add(9, *l.add(3, l.grant(0, 1, 2, 1), history.OpRelease, history.Invoke), history.OpCrash, history.Info)
+	}},
 	{"waiter is never handed the lock", strictHeader, HandOff, "", func(l *timeline) { l.invoke(0, 190) }},
 	{"passed waiter is never served", strictHeader, Fairness, "", func(l *timeline) { l.invoke(0, 50); l.use(1, 50, 1); l.use(1, 55, 2) }},
 	{"slow hand-off long after a reader", strictHeader, HandOff, "", func(l *timeline) {
 		l.use(1, 1, 1)
-		l.h[0].Mode, l.h[1].Mode = Shared, Shared
+		l.h[0].Mode, l.h[1].Mode = history.Shared, history.Shared
 		l.grant(0, 50, 55, 2)
 	}},
 }
@@ -207,7 +224,7 @@ func TestVerdictNeedsSafetyEvidence(t *testing.T) {
 }
 
 func TestEvidenceOfPartsAddsUp(t *testing.T) {
-	p, h := contended(5, 5000, 1)
+	p, h := historytest.Contended(5, 5000, 1)
 	parts, _, _ := streamed(p, h, 1000)
 	for i, whole := range Check(t.Context(), p, h).Properties {
 		if diff := cmp.Diff(whole.Evidence, parts.Properties[i].Evidence); diff != "" {
@@ -232,7 +249,7 @@ func TestEvidenceIsDocumented(t *testing.T) {
 	if diff := cmp.Diff(exemptionNames[notExempt+1:], reasons); diff != "" {
 		t.Error(diff)
 	}
-	check := func(params Params, h History) {
+	check := func(params history.Params, h history.Events) {
 		for _, p := range Check(t.Context(), params, h).Properties {
 			name := "`" + p.Name + "`"
 			if !strings.Contains(checked, name) || p.Verdict == OK && p.Checked == 0 {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -16,7 +17,7 @@ func ExampleCheck() {
 		return
 	}
 	defer f.Close()
-	p, h, err := lin.Read(f)
+	p, h, err := history.Read(f)
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -33,22 +34,8 @@ func ExampleCheck() {
 	// mutual-exclusion: c0 held a 100ms-20s (grant 1); c1 acquired it at 10.5s (grant 2): overlap 1.5s
 }
 
-func ExampleWrite() {
-	h := lin.History{
-		{At: 0, Client: 0, Op: lin.OpAcquire, Phase: lin.Invoke, Lock: "orders"},
-		{At: 1_200_000, Client: 0, Op: lin.OpAcquire, Phase: lin.Ok, Lock: "orders", Token: 7, Grant: 1},
-	}
-	if err := lin.Write(os.Stdout, lin.Params{TTL: 10e9, Promises: lin.Promises{ShortestLease: 9e9, Tokens: true}}, h); err != nil {
-		fmt.Println(err)
-	}
-	// Output:
-	// {"schema":"lockproof.history/v1","events":2,"ttl":"10s","promises":{"shortest_lease":"9s","release":"nothing","tokens":true}}
-	// {"at":0,"client":0,"process":0,"op":"acquire","phase":"invoke","lock":"orders"}
-	// {"at":1200000,"client":0,"process":0,"op":"acquire","phase":"ok","lock":"orders","token":7,"grant":1}
-}
-
 func ExampleValidate() {
-	h := lin.History{{At: 5, Op: lin.OpAcquire, Phase: lin.Ok, Lock: "a", Grant: 1}}
+	h := history.Events{{At: 5, Op: history.OpAcquire, Phase: history.OK, Lock: "a", Grant: 1}}
 	fmt.Println(lin.Validate(h))
 	// Output: event 0 (line 2 of its file: 5ns c0 acquire ok): process 0 has no open acquire of lock a
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -22,7 +23,7 @@ import (
 //	c3                |================|  overlap with c1
 //
 // It reports the first overlap, because later ones may be its consequences.
-func (c *Checker) mutualExclusion(_ context.Context, p *Params) Property {
+func (c *Checker) mutualExclusion(_ context.Context, p *history.Params) Property {
 	if p.Promises.Holders > 1 {
 		return c.fewHolders(p)
 	}
@@ -54,7 +55,7 @@ type stretch struct {
 	from, to int64
 	grant    int32
 	client   int32
-	mode     Mode
+	mode     history.Mode
 }
 
 // overlap is the time for which two beliefs overlapped.
@@ -76,7 +77,7 @@ func (x *index) stretchesOf(stretches []stretch, lock int32) []stretch {
 			if x.tally.count(exemptTampered); to <= from {
 				continue
 			}
-		case to == from && (g.endOp == OpExpire || g.endOp == OpLost):
+		case to == from && (g.endOp == history.OpExpire || g.endOp == history.OpLost):
 			x.tally.count(exemptNeverValid)
 			continue
 		}
@@ -126,13 +127,13 @@ type rivals struct{ all, exclusive furthest }
 
 func (r *rivals) add(s stretch) {
 	r.all.add(s)
-	if s.mode == Exclusive {
+	if s.mode == history.Exclusive {
 		r.exclusive.add(s)
 	}
 }
 
 func (r *rivals) of(s stretch, noRetake bool) stretch {
-	if s.mode == Shared {
+	if s.mode == history.Shared {
 		return r.exclusive.rival(s, noRetake)
 	}
 	return r.all.rival(s, noRetake)
@@ -202,13 +203,13 @@ func (c *Checker) countOverlaps(stretches []stretch, noRetake bool) int {
 }
 
 func (c *Checker) countConflicts(stretches []stretch) int {
-	return c.countPairs(stretches, func(Mode) bool { return true }) -
-		c.countPairs(stretches, func(m Mode) bool { return m == Shared })
+	return c.countPairs(stretches, func(history.Mode) bool { return true }) -
+		c.countPairs(stretches, func(m history.Mode) bool { return m == history.Shared })
 }
 
 // countPairs counts the pairs of overlapping beliefs among those for which counts is true.
 // For each belief these are the ones that started earlier, minus those that had ended.
-func (c *Checker) countPairs(stretches []stretch, counts func(Mode) bool) int {
+func (c *Checker) countPairs(stretches []stretch, counts func(history.Mode) bool) int {
 	c.ends = c.ends[:0]
 	for _, s := range stretches {
 		if counts(s.mode) && s.to > s.from {
@@ -269,8 +270,8 @@ func (x *index) resumedAt(s stretch) int32 {
 	return x.grants[s.grant].okAt
 }
 
-func modeNote(m Mode) string {
-	if m == Shared {
+func modeNote(m history.Mode) string {
+	if m == history.Shared {
 		return " (shared)"
 	}
 	return ""

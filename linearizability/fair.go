@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -17,7 +18,7 @@ import (
 //	c0  |==== holds ====|
 //	c1     |------waits------------------ - -
 //	c2     FairAfter      |-acquire-|====        wrong
-func (c *Checker) fairness(_ context.Context, p *Params) Property {
+func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	after := int64(p.Promises.FairAfter)
 	if after == 0 {
@@ -67,7 +68,7 @@ func (c *Checker) fairness(_ context.Context, p *Params) Property {
 }
 
 // disturbed counts the clients that were disturbed between two times.
-func disturbed(lost []Interval, from, to int64) int {
+func disturbed(lost []history.Interval, from, to int64) int {
 	clients := map[int]bool{}
 	for _, l := range lost {
 		if int64(l.From) <= to && int64(l.To) >= from {
@@ -79,13 +80,13 @@ func disturbed(lost []Interval, from, to int64) int {
 
 // passedBy returns a grant of e's lock that was requested at from or later, by an acquire
 // that waits, and was answered before until; or nil.
-func (x *index) passedBy(e *Event, from, until int64) *grant {
+func (x *index) passedBy(e *history.Event, from, until int64) *grant {
 	lo, hi := x.grantsIn(e.Lock, from, until)
 	all := x.locks[x.byName[e.Lock]].grants
 	for i := max(lo, 1); i < hi; i++ {
 		g, before := &x.grants[all[i]], &x.grants[all[i-1]]
-		if g.invoke >= from && !x.h[g.invokeAt].Try && (g.mode == Exclusive || e.Mode == Exclusive) &&
-			(before.mode == Shared && g.mode == Shared || before.mode == Exclusive && before.releasePhase == Ok && before.released <= g.ok) {
+		if g.invoke >= from && !x.h[g.invokeAt].Try && (g.mode == history.Exclusive || e.Mode == history.Exclusive) &&
+			(before.mode == history.Shared && g.mode == history.Shared || before.mode == history.Exclusive && before.releasePhase == history.OK && before.released <= g.ok) {
 			return g
 		}
 	}

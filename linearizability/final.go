@@ -4,11 +4,12 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // endIsFinal checks that no lease becomes valid again for its holder after its end.
-func (c *Checker) endIsFinal(_ context.Context, p *Params) Property {
+func (c *Checker) endIsFinal(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if !p.Promises.EndIsFinal {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a lease may become valid again after its end"}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -45,12 +46,12 @@ func (w *inTheWay) ended(from, to int64) int {
 //
 //	c0  |--acquire--|=======|-release-|
 //	c1                                   |-try: held-|   wrong
-func (c *Checker) freeGranted(_ context.Context, p *Params) Property {
+func (c *Checker) freeGranted(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	switch {
 	case !p.Promises.GrantsFree:
 		return Property{Verdict: NotApplicable, Detail: "not promised: a free lock may be refused"}
-	case p.Promises.Release == ReleaseProvesNothing:
+	case p.Promises.Release == history.ReleaseProvesNothing:
 		return Property{Verdict: NotApplicable, Detail: "cannot be checked: a release proves nothing, so a lock is never known to be free"}
 	}
 	refused, count := 0, 0
@@ -99,13 +100,13 @@ func (x *index) refusalExcused(w *inTheWay, l *lockIndex, t *try) exemption {
 }
 
 // gather collects the intervals in which a lock may have been held or was requested.
-func (x *index) gather(w *inTheWay, l *lockIndex, p *Promises) {
+func (x *index) gather(w *inTheWay, l *lockIndex, p *history.Promises) {
 	w.reset()
 	gone := x.writersAfter(l)
 	for _, at := range l.grants {
 		g := &x.grants[at]
 		to := gone(g.ok)
-		if g.releasePhase == Ok && g.retaken == unset && g.proof(p) >= ReleaseProvesGone {
+		if g.releasePhase == history.OK && g.retaken == unset && g.proof(p) >= history.ReleaseProvesGone {
 			to = min(to, g.released)
 		}
 		w.add(g.invoke, max(to, g.ok))
@@ -128,7 +129,7 @@ func (x *index) gather(w *inTheWay, l *lockIndex, p *Promises) {
 func (x *index) writersAfter(l *lockIndex) func(int64) int64 {
 	var writers []*grant
 	for _, at := range l.grants {
-		if g := &x.grants[at]; g.mode == Exclusive {
+		if g := &x.grants[at]; g.mode == history.Exclusive {
 			writers = append(writers, g)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // world is a small lock service that answers mostly well, with clients that talk
@@ -12,10 +14,10 @@ import (
 // between what one lock can answer and what it cannot.
 type world struct {
 	t       *rapid.T
-	p       Params
+	p       history.Params
 	lies    int // per mille of the answers
 	now     int64
-	h       History
+	h       history.Events
 	grants  int64
 	tokens  uint64
 	holders []held
@@ -28,25 +30,25 @@ type held struct {
 	client  int
 	grant   int64
 	token   uint64
-	mode    Mode
+	mode    history.Mode
 	renewed int64
 }
 
 type genClient struct {
 	client  int
 	process int
-	op      Op // open, or OpInvalid
-	mode    Mode
+	op      history.Op // open, or OpInvalid
+	mode    history.Mode
 	invoked int64
 	sent    int64
 	// got is the effect of the open operation, if it has come.
 	applied bool
-	result  Phase
+	result  history.Phase
 	holder  int
 	token   uint64
 	grant   int64
 	has     bool
-	hasMode Mode
+	hasMode history.Mode
 }
 
 // Odd lengths, so that ends of leases rarely meet the times of events by chance
@@ -58,24 +60,24 @@ const (
 	genDriftPPM = 100_000
 )
 
-func genHistory(t *rapid.T, events int) (Params, History) {
+func genHistory(t *rapid.T, events int) (history.Params, history.Events) {
 	w := &world{t: t}
 	return w.history(events)
 }
 
 // genRetakes is genHistory of a lock that may grant a client its own lease again.
-func genRetakes(t *rapid.T, events int) (Params, History) {
+func genRetakes(t *rapid.T, events int) (history.Params, history.Events) {
 	w := &world{t: t, retakes: true}
 	p, h := w.history(events)
 	p.Promises.NoRetake = false
 	return p, h
 }
 
-func (w *world) history(events int) (Params, History) {
+func (w *world) history(events int) (history.Params, history.Events) {
 	t := w.t
 	w.lies = rapid.SampledFrom([]int{0, 30, 100, 300}).Draw(t, "lies")
 	drift := rapid.SampledFrom([]int64{0, genDriftPPM}).Draw(t, "drift")
-	w.p = Params{TTL: time.Duration(genTTL), Clients: 3, MaxClockDriftPPM: drift, Promises: LeasePromises(time.Duration(genTTL), drift)}
+	w.p = history.Params{TTL: time.Duration(genTTL), Clients: 3, MaxClockDriftPPM: drift, Promises: history.LeasePromises(time.Duration(genTTL), drift)}
 	w.p.Promises.Tokens = rapid.Bool().Draw(t, "tokens")
 	// Sometimes the last client makes two calls at a time.
 	callers := rapid.SampledFrom([]int{3, 3, 4}).Draw(t, "callers")
@@ -98,9 +100,9 @@ func (w *world) chance(what string, permille int) bool {
 
 func (w *world) lie() bool { return w.chance("lie", w.lies) }
 
-func (w *world) event(i int, c *genClient, op Op, phase Phase) *Event {
-	e := Event{At: w.now, Client: i, Process: c.process, Op: op, Phase: phase, Lock: "a"}
-	if op != OpAcquire {
+func (w *world) event(i int, c *genClient, op history.Op, phase history.Phase) *history.Event {
+	e := history.Event{At: w.now, Client: i, Process: c.process, Op: op, Phase: phase, Lock: "a"}
+	if op != history.OpAcquire {
 		e.Grant, e.Mode = c.grant, c.hasMode
 	} else {
 		e.Mode = c.mode
@@ -111,14 +113,14 @@ func (w *world) event(i int, c *genClient, op Op, phase Phase) *Event {
 
 func (w *world) act(i int, c *genClient, shared int) {
 	switch {
-	case c.op == OpInvalid && !c.has:
-		c.mode = Exclusive
+	case c.op == history.OpInvalid && !c.has:
+		c.mode = history.Exclusive
 		if shared > 0 && w.chance("reads", 300*shared) {
-			c.mode = Shared
+			c.mode = history.Shared
 		}
-		c.op, c.applied, c.invoked, c.sent = OpAcquire, false, w.now, w.now
-		w.event(i, c, OpAcquire, Invoke)
-	case c.op == OpInvalid:
+		c.op, c.applied, c.invoked, c.sent = history.OpAcquire, false, w.now, w.now
+		w.event(i, c, history.OpAcquire, history.Invoke)
+	case c.op == history.OpInvalid:
 		w.holder(i, c)
 	case !c.applied:
 		w.apply(i, c)
@@ -131,25 +133,25 @@ func (w *world) act(i int, c *genClient, shared int) {
 func (w *world) holder(i int, c *genClient) {
 	switch n := rapid.IntRange(0, 9).Draw(w.t, "holder"); {
 	case n < 4:
-		c.op = OpRenew
+		c.op = history.OpRenew
 	case n < 8:
-		c.op = OpRelease
+		c.op = history.OpRelease
 	case n == 8:
-		w.event(i, c, OpExpire, Info)
+		w.event(i, c, history.OpExpire, history.Info)
 		c.has = false
 		return
 	default:
-		w.event(i, c, OpCrash, Info)
+		w.event(i, c, history.OpCrash, history.Info)
 		for k := range w.clients {
 			if other := &w.clients[k]; other.client == i {
 				w.fresh(other)
-				other.has, other.op = false, OpInvalid
+				other.has, other.op = false, history.OpInvalid
 			}
 		}
 		return
 	}
 	c.applied, c.invoked, c.sent = false, w.now, w.now
-	w.event(i, c, c.op, Invoke)
+	w.event(i, c, c.op, history.Invoke)
 }
 
 func (w *world) fresh(c *genClient) {
@@ -168,20 +170,20 @@ func (w *world) apply(i int, c *genClient) {
 	})
 	at := slices.IndexFunc(w.holders, func(h held) bool { return h.grant == c.grant })
 	switch c.op {
-	case OpAcquire:
+	case history.OpAcquire:
 		if !w.tryGrant(i, c) && w.chance("waits", 500) {
 			c.sent = w.now
 			return // and tries again
 		}
-	case OpRenew, OpRelease:
-		c.result = Fail
+	case history.OpRenew, history.OpRelease:
+		c.result = history.Fail
 		if at >= 0 != w.lie() {
-			c.result = Ok
+			c.result = history.OK
 		}
-		if at >= 0 && c.op == OpRenew {
+		if at >= 0 && c.op == history.OpRenew {
 			w.holders[at].renewed = c.invoked
 		}
-		if at >= 0 && c.op == OpRelease && !w.lie() {
+		if at >= 0 && c.op == history.OpRelease && !w.lie() {
 			w.holders = slices.Delete(w.holders, at, at+1)
 		}
 	}
@@ -192,8 +194,8 @@ func (w *world) tryGrant(i int, c *genClient) bool {
 	own := func(h held) bool { return w.retakes && h.client == i }
 	kept := slices.ContainsFunc(w.holders, own)
 	w.holders = slices.DeleteFunc(w.holders, own)
-	free := !slices.ContainsFunc(w.holders, func(h held) bool { return h.mode == Exclusive || c.mode == Exclusive })
-	c.result, c.holder = Fail, 0
+	free := !slices.ContainsFunc(w.holders, func(h held) bool { return h.mode == history.Exclusive || c.mode == history.Exclusive })
+	c.result, c.holder = history.Fail, 0
 	if free == w.lie() {
 		if len(w.holders) > 0 {
 			c.holder = 1 + w.holders[0].client
@@ -209,7 +211,7 @@ func (w *world) tryGrant(i int, c *genClient) bool {
 	if w.lie() {
 		w.tokens -= min(w.tokens, 2)
 	}
-	c.result = Ok
+	c.result = history.OK
 	c.token, c.grant = max(w.tokens, 1), w.grants
 	if w.chance("no token", 20) {
 		c.token = 0
@@ -221,29 +223,29 @@ func (w *world) tryGrant(i int, c *genClient) bool {
 // vanish ends the open operation without an answer. Its effect may have come.
 func (w *world) vanish(i int, c *genClient) {
 	op := c.op
-	c.op = OpInvalid
+	c.op = history.OpInvalid
 	var until int64
 	switch {
-	case op == OpAcquire && w.chance("lands", 500):
+	case op == history.OpAcquire && w.chance("lands", 500):
 		w.tryGrant(i, c)
 		if w.chance("known", 500) {
 			until = max(w.now, 1)
 		}
-	case op == OpAcquire && w.chance("known never", 500):
+	case op == history.OpAcquire && w.chance("known never", 500):
 		until = -1
-	case op == OpRelease && w.chance("lands", 500):
+	case op == history.OpRelease && w.chance("lands", 500):
 		w.holders = slices.DeleteFunc(w.holders, func(h held) bool { return h.grant == c.grant })
 		if w.chance("known", 500) {
 			until = max(w.now, 1)
 		}
 	}
 	grant := c.grant
-	if op == OpAcquire {
+	if op == history.OpAcquire {
 		c.grant = 0
 	}
-	w.event(i, c, op, Info).Until = until
+	w.event(i, c, op, history.Info).Until = until
 	c.grant = grant
-	if op != OpRenew {
+	if op != history.OpRenew {
 		c.has = false
 		w.fresh(c)
 	}
@@ -252,10 +254,10 @@ func (w *world) vanish(i int, c *genClient) {
 // answer returns the open operation.
 func (w *world) answer(i int, c *genClient) {
 	op := c.op
-	c.op = OpInvalid
+	c.op = history.OpInvalid
 	e := w.event(i, c, op, c.result)
 	switch {
-	case op == OpAcquire && c.result == Ok:
+	case op == history.OpAcquire && c.result == history.OK:
 		e.Grant, e.Token = c.grant, 0
 		if w.p.Promises.Tokens {
 			e.Token = c.token
@@ -264,11 +266,11 @@ func (w *world) answer(i int, c *genClient) {
 			e.Since = c.sent
 		}
 		c.has, c.hasMode = true, c.mode
-	case op == OpAcquire:
+	case op == history.OpAcquire:
 		e.Grant, e.Holder = 0, c.holder
-	case op == OpRelease:
+	case op == history.OpRelease:
 		c.has = false
-	case c.result == Fail:
+	case c.result == history.Fail:
 		c.has = false
 	}
 }

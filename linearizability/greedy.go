@@ -1,6 +1,10 @@
 package linearizability
 
-import "sort"
+import (
+	"sort"
+
+	"github.com/lockproof/lockproof/history"
+)
 
 // conflict is where and why an order could not be completed. It proves nothing: it
 // tells porcupine where to look, and explains its answer.
@@ -62,7 +66,7 @@ func (part *lockPart) schedule() conflict {
 	for i := range part.holds {
 		s := &part.holds[i]
 		free, blocker := freeOfWriters, byWriters
-		if s.mode == Exclusive {
+		if s.mode == history.Exclusive {
 			free, blocker = freeOfAll, byAll
 		}
 		if lastTake > free {
@@ -89,7 +93,7 @@ func (part *lockPart) schedule() conflict {
 		if s.end > freeOfAll || byAll < 0 {
 			freeOfAll, byAll = s.end, i
 		}
-		if s.mode == Exclusive && (s.end > freeOfWriters || byWriters < 0) {
+		if s.mode == history.Exclusive && (s.end > freeOfWriters || byWriters < 0) {
 			freeOfWriters, byWriters = s.end, i
 		}
 	}
@@ -170,7 +174,7 @@ func (part *lockPart) mayLast(at int32, until int64) bool {
 	const most = 256
 	s := &part.holds[at]
 	for k := at + 1; int(k) < len(part.holds) && k <= at+most && part.holds[k].take <= until; k++ {
-		if next := &part.holds[k]; next.takeHi < until && (s.mode == Exclusive || next.mode == Exclusive) {
+		if next := &part.holds[k]; next.takeHi < until && (s.mode == history.Exclusive || next.mode == history.Exclusive) {
 			return false
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -19,7 +20,7 @@ import (
 //
 //	c0  |--acquire--given up| - - HandOff|
 //	c1       |-----waits------------------ - - - - - - HandOff|    due by here
-func (c *Checker) handOff(_ context.Context, p *Params) Property {
+func (c *Checker) handOff(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if p.Promises.HandOff == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a free lock may be granted late"}
@@ -53,42 +54,42 @@ func (c *Checker) handOff(_ context.Context, p *Params) Property {
 
 // handedOver reports whether a wait, invoked by e, ended with the next grant after a conflicting
 // one that was released during the wait.
-func (x *index) handedOver(k *call, e *Event) bool {
+func (x *index) handedOver(k *call, e *history.Event) bool {
 	grants := x.locks[x.byName[e.Lock]].grants
 	i, granted := slices.BinarySearchFunc(grants, k.ret, func(g, ret int32) int { return cmp.Compare(x.grants[g].okAt, ret) })
 	if !granted || i == 0 {
 		return false
 	}
 	previous := &x.grants[grants[i-1]]
-	return previous.releasePhase == Ok && previous.release >= e.At && (previous.mode == Exclusive || e.Mode == Exclusive)
+	return previous.releasePhase == history.OK && previous.release >= e.At && (previous.mode == history.Exclusive || e.Mode == history.Exclusive)
 }
 
 // disturbances returns the intervals that do not count for a client, sorted by start.
-func (x *index) disturbances(p *Params) []Interval {
+func (x *index) disturbances(p *history.Params) []history.Interval {
 	lost := slices.Clone(x.lost)
 	if len(p.Disturbed) == 0 {
-		lost = append(lost, Interval{Client: everyClient, To: p.HealAt + p.TTL})
+		lost = append(lost, history.Interval{Client: history.AllClients, To: p.HealAt + p.TTL})
 	}
 	lost = append(lost, p.Disturbed...)
-	slices.SortStableFunc(lost, func(a, b Interval) int { return cmp.Compare(a.From, b.From) })
+	slices.SortStableFunc(lost, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
 	return lost
 }
 
 // handOffs finds clients that wait for a free lock.
 type handOffs struct {
 	x      *index
-	p      *Params
+	p      *history.Params
 	limit  int64
-	lost   []Interval // extend deadlines
-	faults []Interval // may have made requests fail
-	free   [][]period // of each lock
+	lost   []history.Interval // extend deadlines
+	faults []history.Interval // may have made requests fail
+	free   [][]period         // of each lock
 	count  int
 	worst  Property
 }
 
 // judge compares one wait with the intervals in which its lock was free. If it cannot tell
 // whether the wait was too long, it says why.
-func (f *handOffs) judge(k *call, e *Event) exemption {
+func (f *handOffs) judge(k *call, e *history.Event) exemption {
 	x := f.x
 	if why := x.unmeasured(k); why != notExempt {
 		return why
@@ -163,12 +164,12 @@ func (f *handOffs) held(l *lockIndex, k int) period {
 	}
 	// Even a release that proves nothing must free the lock if nothing kept it from the store.
 	// A client that may have retaken its own lease unknowingly may have to release it more than once.
-	if g.releasePhase == Ok && (!g.again || !g.loose) && (f.p.Promises.Release != ReleaseProvesNothing || f.calm(g.client, g.release, g.released)) {
+	if g.releasePhase == history.OK && (!g.again || !g.loose) && (f.p.Promises.Release != history.ReleaseProvesNothing || f.calm(g.client, g.release, g.released)) {
 		return period{from, g.released}
 	}
 	if k+1 < len(l.grants) && f.p.Promises.Tokens {
 		// A grant with a greater token came later.
-		if next := &f.x.grants[l.grants[k+1]]; next.token > g.token && next.mode == Exclusive {
+		if next := &f.x.grants[l.grants[k+1]]; next.token > g.token && next.mode == history.Exclusive {
 			return period{from, next.ok}
 		}
 	}
@@ -181,7 +182,7 @@ func (f *handOffs) takenAfter(l *lockIndex, at int64) int64 {
 	k, _ := slices.BinarySearchFunc(l.grants, at, func(g int32, at int64) int { return cmp.Compare(f.x.grants[g].ok, at) })
 	for _, g := range l.grants[k:] {
 		g := &f.x.grants[g]
-		if g.mode == Shared {
+		if g.mode == history.Shared {
 			continue
 		}
 		if from := g.ok - f.limit; g.sent > at || from > at && f.heard(g.client, from, g.okAt) {
@@ -220,8 +221,8 @@ func (f *handOffs) heard(client int32, from int64, at int32) bool {
 func (f *handOffs) calm(client int32, from, to int64) bool { return calm(f.faults, client, from, to) }
 
 // calm reports whether none of the disturbances affected the client between two times.
-func calm(lost []Interval, client int32, from, to int64) bool {
-	return !slices.ContainsFunc(lost, func(l Interval) bool {
-		return (l.Client == everyClient || l.Client == int(client)) && int64(l.From) <= to && int64(l.To) >= from
+func calm(lost []history.Interval, client int32, from, to int64) bool {
+	return !slices.ContainsFunc(lost, func(l history.Interval) bool {
+		return (l.Client == history.AllClients || l.Client == int(client)) && int64(l.From) <= to && int64(l.To) >= from
 	})
 }

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // holderAnswers checks what failed acquires and inspects say about the holder of a lock:
 // whether there is one, its token, and how long it can hold the lock at most. Whether they
 // name the right client is part of lock-linearizability.
-func (c *Checker) holderAnswers(_ context.Context, p *Params) Property {
+func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if !p.Promises.Exact {
 		return Property{Verdict: NotApplicable, Detail: "not promised: answers about the holder may be wrong"}
@@ -26,7 +27,7 @@ func (c *Checker) holderAnswers(_ context.Context, p *Params) Property {
 			continue
 		}
 		e, ret := &x.h[k.at], &x.h[k.ret]
-		if e.Op != OpInspect && (e.Op != OpAcquire || ret.Phase == Ok) {
+		if e.Op != history.OpInspect && (e.Op != history.OpAcquire || ret.Phase == history.OK) {
 			continue
 		}
 		if x.damagedDuring(e.Lock, e.At, ret.At) {
@@ -35,11 +36,11 @@ func (c *Checker) holderAnswers(_ context.Context, p *Params) Property {
 		}
 		judged++
 		wrong := x.wrongOfLimit(k, lost, p)
-		if wrong == "" && (e.Op == OpInspect || ret.Phase == Fail) {
+		if wrong == "" && (e.Op == history.OpInspect || ret.Phase == history.Fail) {
 			wrong = x.wrongOfHolder(k, lost, p)
 		}
 		switch {
-		case wrong != "" || ret.Phase == Ok || ret.Held:
+		case wrong != "" || ret.Phase == history.OK || ret.Held:
 			x.tally.count(notExempt)
 		case !calm(lost, int32(e.Client), e.At, ret.At):
 			x.tally.count(exemptDisturbed)
@@ -69,7 +70,7 @@ func (c *Checker) holderAnswers(_ context.Context, p *Params) Property {
 // wrongOfLimit says what is wrong with the reason that an acquire gives for its end, or
 // returns "". The acquire may claim a wait limit that it did not reach, or it may have
 // reached its limit and not mention that another client held the lock all the time.
-func (x *index) wrongOfLimit(k *call, lost []Interval, p *Params) string {
+func (x *index) wrongOfLimit(k *call, lost []history.Interval, p *history.Params) string {
 	e, ret := &x.h[k.at], &x.h[k.ret]
 	limited := k.gaveUp >= 0 && x.h[k.gaveUp].Limit
 	switch {
@@ -103,12 +104,12 @@ func (x *index) heldFor(l *lockIndex, known int, from, to int64) *grant {
 }
 
 // wrongOfHolder says what is wrong with an answer, or "".
-func (x *index) wrongOfHolder(k *call, lost []Interval, p *Params) string {
+func (x *index) wrongOfHolder(k *call, lost []history.Interval, p *history.Params) string {
 	e, ret := &x.h[k.at], &x.h[k.ret]
-	refused := e.Op == OpAcquire
+	refused := e.Op == history.OpAcquire
 	l := &x.locks[x.byName[e.Lock]]
 	known := x.answeredBefore(l, e.At)
-	longest := int64(p.TTL) + 2*scalePPM(int64(p.TTL), p.MaxClockDriftPPM) + int64(p.NoticeSlack)
+	longest := int64(p.TTL) + 2*int64(p.MaxDrift()) + int64(p.NoticeSlack)
 	switch {
 	case refused && ret.Unsure:
 		return "reported a definite failure although one of its writes may still be applied" + quoted(ret.Detail)
@@ -116,12 +117,12 @@ func (x *index) wrongOfHolder(k *call, lost []Interval, p *Params) string {
 		return ""
 	case refused && ret.Value > longest:
 		return fmt.Sprintf("was told that the lock may be free in %s, but no lease is longer than %s", humanize.Time(ret.Value), humanize.Time(int64(p.TTL)))
-	case ret.Phase == Fail && !refused:
+	case ret.Phase == history.Fail && !refused:
 		if ret.Requests > 0 && calm(lost, int32(e.Client), e.At, ret.At) {
 			return "failed although it was undisturbed" + quoted(ret.Detail)
 		}
 		return ""
-	case ret.Phase != Ok && !refused:
+	case ret.Phase != history.OK && !refused:
 		return ""
 	case !refused && ret.Holder == 0:
 		if g := x.heldFor(l, known, e.At, ret.At); g != nil {
@@ -135,7 +136,7 @@ func (x *index) wrongOfHolder(k *call, lost []Interval, p *Params) string {
 }
 
 // wrongToken compares the token in an answer with those of the grants around it.
-func (x *index) wrongToken(l *lockIndex, known int, ret *Event) string {
+func (x *index) wrongToken(l *lockIndex, known int, ret *history.Event) string {
 	if known > 0 {
 		if g := &x.grants[l.grants[known-1]]; ret.Token < g.token {
 			return fmt.Sprintf("reported token %d, but c%d had acquired it with token %d at %s (grant %d)", ret.Token, g.client, g.token, humanize.Time(g.ok), g.id)
@@ -149,7 +150,7 @@ func (x *index) wrongToken(l *lockIndex, known int, ret *Event) string {
 	}
 	// A holder that never learned of its grant has a token that is not in the history.
 	for _, at := range l.grants[max(0, known-4):min(len(l.grants), known+16)] {
-		if g := &x.grants[at]; g.token == ret.Token && g.mode == Exclusive && int(g.client) != ret.Holder-1 && l.inEpoch(g, l.epoch(ret.At)) {
+		if g := &x.grants[at]; g.token == ret.Token && g.mode == history.Exclusive && int(g.client) != ret.Holder-1 && l.inEpoch(g, l.epoch(ret.At)) {
 			return fmt.Sprintf("reported that c%d holds it with token %d, which belongs to c%d (grant %d)", ret.Holder-1, ret.Token, g.client, g.id)
 		}
 	}

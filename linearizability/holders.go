@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -17,13 +18,13 @@ import (
 //	c2      |=================== - -
 //	c3           |======|
 //	c4              |===============|    two holders: too many until c1 ends
-func (c *Checker) fewHolders(p *Params) Property {
+func (c *Checker) fewHolders(p *history.Params) Property {
 	return c.countHolders(p, "held", c.index.stretchesOf)
 }
 
 // fewLeases is lockLinearizability for a semaphore: at no time are more than Holders grants within
 // their promised leases, even if a holder has crashed or was told that it lost the lock.
-func (c *Checker) fewLeases(p *Params) Property {
+func (c *Checker) fewLeases(p *history.Params) Property {
 	if p.Promises.ShortestLease == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a permit may expire at any time"}
 	}
@@ -49,7 +50,7 @@ func (c *Checker) fewLeases(p *Params) Property {
 
 // countHolders checks that no more than Holders intervals of a lock overlap. intervals appends
 // them, sorted by start, and verb says what they are.
-func (c *Checker) countHolders(p *Params, verb string, intervals func([]stretch, int32) []stretch) Property {
+func (c *Checker) countHolders(p *history.Params, verb string, intervals func([]stretch, int32) []stretch) Property {
 	x := &c.index
 	first, length, count := []stretch(nil), noOverlap.size, 0
 	allButOne, distinct := p.Promises, p.Promises
@@ -86,17 +87,17 @@ func (c *Checker) countHolders(p *Params, verb string, intervals func([]stretch,
 // beside returns the beliefs that leave no place for s, or nil if there is one. Of those held, it
 // chooses the last to end, which must be sorted in this way. All readers share one place, and so do
 // the beliefs of one client if it may be granted its own lease again.
-func beside(held []stretch, s stretch, p *Promises) []stretch {
+func beside(held []stretch, s stretch, p *history.Promises) []stretch {
 	var writers, readers []stretch
 	for _, h := range held {
 		same := func(o stretch) bool { return !p.NoRetake && o.client == h.client }
 		switch {
 		case same(s) || slices.ContainsFunc(writers, same):
 			continue
-		case h.mode == Exclusive:
+		case h.mode == history.Exclusive:
 			writers = append(writers, h)
 			readers = slices.DeleteFunc(readers, same)
-		case s.mode == Exclusive:
+		case s.mode == history.Exclusive:
 			readers = append(readers, h)
 		}
 		if len(writers)+min(1, len(readers)) == p.Holders {

@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 )
 
 // plainlyTooMany reports whether more beliefs conflict at one moment than there are places. All
@@ -22,7 +25,7 @@ func plainlyTooMany(beliefs []plainBelief, at int64, places int, retakes bool) b
 	for _, b := range beliefs {
 		switch {
 		case b.from > at || b.to <= at:
-		case b.mode == Exclusive:
+		case b.mode == history.Exclusive:
 			writers[who(b)] = true
 		default:
 			readers[who(b)] = true
@@ -48,11 +51,11 @@ func TestTheHoldersOfASemaphoreAreCounted(t *testing.T) {
 		}
 		p, h := gen(t, rapid.IntRange(2, 60).Draw(t, "events"))
 		h = withMore(t, h)
-		h = slices.DeleteFunc(h, func(e Event) bool { return e.Op == OpTamper })
+		h = slices.DeleteFunc(h, func(e history.Event) bool { return e.Op == history.OpTamper })
 		p.Promises.Holders = rapid.IntRange(1, 3).Draw(t, "holders")
 		var c Checker
 		if err := c.load(&p, h); err != nil {
-			t.Fatalf("%v\n%s", err, text(p, h))
+			t.Fatalf("%v\n%s", err, historytest.Encode(p, h))
 		}
 		beliefs, want := plainBeliefs(h), OK
 		for _, b := range beliefs {
@@ -68,13 +71,13 @@ func TestTheHoldersOfASemaphoreAreCounted(t *testing.T) {
 		}
 		found[want]++
 		if got := c.fewHolders(&p); got.Verdict != want {
-			t.Fatalf("%v (%s), counted: %v\n%s", got.Verdict, got.Detail, want, text(p, h))
+			t.Fatalf("%v (%s), counted: %v\n%s", got.Verdict, got.Detail, want, historytest.Encode(p, h))
 		}
 		if p.Promises.Holders > 1 {
 			return
 		}
 		if one, got := c.mutualExclusion(context.Background(), &p), c.fewHolders(&p); one.Verdict != got.Verdict || one.Size != got.Size {
-			t.Fatalf("one holder: %s; a semaphore for one: %s\n%s", one.Detail, got.Detail, text(p, h))
+			t.Fatalf("one holder: %s; a semaphore for one: %s\n%s", one.Detail, got.Detail, historytest.Encode(p, h))
 		}
 	})
 	t.Log(found)

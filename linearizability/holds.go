@@ -3,6 +3,8 @@ package linearizability
 import (
 	"cmp"
 	"slices"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // hold is one grant, or one acquire that may have been granted, as the search for an
@@ -30,7 +32,7 @@ type hold struct {
 	// grant is its position in the index; -1 for an indeterminate acquire, whose try is at.
 	grant, at int32
 	client    int32
-	mode      Mode
+	mode      history.Mode
 	again     bool // it may be the lease that its client already had
 
 	// Set by schedule.
@@ -39,7 +41,7 @@ type hold struct {
 
 // hold derives the intervals of a grant. Where something is unknown, the intervals of
 // operations become longer, never shorter.
-func (g *grant) hold(at int32, p *Promises) hold {
+func (g *grant) hold(at int32, p *history.Promises) hold {
 	expiry := g.expiry
 	s := hold{takeLo: g.sent, takeHi: g.ok, endLo: expiry, endHi: never, gapLo: never, gapHi: never, over: never,
 		token: g.token, grant: at, at: -1, client: g.client, mode: g.mode, again: g.again}
@@ -50,22 +52,22 @@ func (g *grant) hold(at int32, p *Promises) hold {
 		return s
 	}
 	switch g.releasePhase {
-	case Ok:
+	case history.OK:
 		switch g.proof(p) {
-		case ReleaseProvesHeld:
+		case history.ReleaseProvesHeld:
 			s.endLo, s.endHi = max(g.release, g.extended), g.released
-		case ReleaseProvesGone:
+		case history.ReleaseProvesGone:
 			s.endLo, s.endHi = max(g.extended, min(g.release, expiry)), g.released
 		default:
 			s.endLo = max(g.extended, min(g.release, expiry))
 		}
-	case Fail:
+	case history.Fail:
 		// An earlier attempt of the same release may have ended the grant.
 		s.endLo = max(g.extended, min(g.release, expiry))
 		if g.answeredByLock(p) {
 			s.endHi = g.released
 		}
-	case Info, Invoke:
+	case history.Info, history.Invoke:
 		if g.releaseUntil >= 0 {
 			s.endLo = max(g.extended, min(g.release, expiry))
 		}
@@ -73,7 +75,7 @@ func (g *grant) hold(at int32, p *Promises) hold {
 			s.gapLo, s.gapHi = g.releaseUntil, expiry
 		}
 	}
-	if g.releasePhase == Ok && s.endHi < never || g.release > g.ok {
+	if g.releasePhase == history.OK && s.endHi < never || g.release > g.ok {
 		s.over = s.endHi
 	}
 	if g.renewFail != unset {
@@ -93,12 +95,12 @@ type ending struct {
 // ties returns the alternative ends of a hold that took the lock at the very moment of
 // its answer. A renewal or release called at that same moment that failed may precede
 // the take in an order, and then says nothing about the end.
-func (g *grant) ties(h *hold, p *Promises) []ending {
+func (g *grant) ties(h *hold, p *history.Promises) []ending {
 	if g.merged {
 		return nil
 	}
 	renew := g.renewFail != unset && g.renewFailCall <= g.ok
-	release := g.releasePhase == Fail && g.release <= g.ok && g.answeredByLock(p)
+	release := g.releasePhase == history.Fail && g.release <= g.ok && g.answeredByLock(p)
 	if !renew && !release {
 		return nil
 	}
@@ -129,13 +131,13 @@ func (g *grant) ties(h *hold, p *Promises) []ending {
 
 // releasedBy returns the time by which the answer to a release proves that the grant
 // had ended, or never if it proves nothing.
-func (g *grant) releasedBy(p *Promises) int64 {
+func (g *grant) releasedBy(p *history.Promises) int64 {
 	switch {
-	case g.releasePhase == Fail && g.answeredByLock(p):
+	case g.releasePhase == history.Fail && g.answeredByLock(p):
 		return g.released
-	case g.releasePhase == Ok && g.proof(p) == ReleaseProvesHeld:
+	case g.releasePhase == history.OK && g.proof(p) == history.ReleaseProvesHeld:
 		return g.released
-	case g.releasePhase == Ok && g.proof(p) == ReleaseProvesGone:
+	case g.releasePhase == history.OK && g.proof(p) == history.ReleaseProvesGone:
 		return max(g.extended, g.released)
 	}
 	return never
@@ -143,8 +145,8 @@ func (g *grant) releasedBy(p *Promises) int64 {
 
 // answeredByLock reports whether a failed release must be the store's answer, because
 // the lease was not yet over by the client's own clock.
-func (g *grant) answeredByLock(p *Promises) bool {
-	return g.released < g.extended+p.shortestBelief() && (g.expire == unset || g.expire > g.released)
+func (g *grant) answeredByLock(p *history.Promises) bool {
+	return g.released < g.extended+orForever(p.ShortestBelief) && (g.expire == unset || g.expire > g.released)
 }
 
 // indeterminate returns the hold that an acquire with an unknown outcome may have led
@@ -188,19 +190,19 @@ type tokens struct {
 // after it. An unknown token of a lock that has tokens is taken as the smallest
 // possible one. A grant that may be a lease its client already had (again) may carry the
 // same token.
-func (t tokens) next(token uint64, mode Mode, again bool) (tokens, bool) {
+func (t tokens) next(token uint64, mode history.Mode, again bool) (tokens, bool) {
 	switch {
 	case again && token != 0 && token == t.any:
 		return t, true
-	case token == 0 && mode == Shared:
+	case token == 0 && mode == history.Shared:
 		token = max(t.any, t.exclusive+1)
 	case token == 0:
 		token = t.any + 1
-	case token < t.any, token <= t.exclusive, token == t.any && mode == Exclusive:
+	case token < t.any, token <= t.exclusive, token == t.any && mode == history.Exclusive:
 		return t, false
 	}
 	t.any = token
-	if mode == Exclusive {
+	if mode == history.Exclusive {
 		t.exclusive = token
 	}
 	return t, true
@@ -216,7 +218,7 @@ type naming struct {
 
 // partOf derives one lock's holds. If all tokens are known they allow only one order;
 // otherwise the order of the answers is tried.
-func (x *index) partOf(part *lockPart, lock int32, p *Params) {
+func (x *index) partOf(part *lockPart, lock int32, p *history.Params) {
 	l := &x.locks[lock]
 	part.holds, part.indeterminate, part.named = part.holds[:0], part.indeterminate[:0], part.named[:0]
 	part.tokens, part.before = p.Promises.Tokens && len(l.tampered) == 0, tokens{}
@@ -267,7 +269,7 @@ func (part *lockPart) reserve(tries []try) {
 // indeterminate acquires that explain nothing. greedyOrder does not need this: it
 // assumes that no indeterminate acquire took effect, and an answer too many can only
 // make it fail.
-func (x *index) searchPartOf(part *lockPart, lock int32, p *Params) {
+func (x *index) searchPartOf(part *lockPart, lock int32, p *history.Params) {
 	x.partOf(part, lock, p)
 	part.ties = nil
 	for i := range part.holds {

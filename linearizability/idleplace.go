@@ -1,5 +1,7 @@
 package linearizability
 
+import "github.com/lockproof/lockproof/history"
+
 // idlePlace tracks a place of a semaphore after the faults were healed: how long somebody has
 // requested it. A client that waits may be granted another place, so the demand of all clients
 // counts together. A correct lock grants the place soon, and then it is held or nobody requests it:
@@ -23,7 +25,7 @@ func (w *watch) idles(lock int32, i int, now int64) *longStall {
 	if w.holders <= 1 {
 		return nil
 	}
-	if from := max(p.since, w.heal); p.is && now-from > w.bound && now > w.x.due(everyClient, from, w.bound) {
+	if from := max(p.since, w.heal); p.is && now-from > w.bound && now > w.x.due(history.AllClients, from, w.bound) {
 		return &longStall{lock: lock, from: from, to: now, place: true, events: rising([]int{p.at, max(i, p.at)})}
 	}
 	idle := s.believers < w.holders && p.open > 0

@@ -2,8 +2,10 @@ package linearizability
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -53,14 +55,14 @@ type grant struct {
 	believingAt                int32 // position in index.believing of its client
 	renewOpenAt, renewFailedAt int32
 	releaseAt                  int32
-	mode                       Mode
-	endOp                      Op        // what ended the belief, OpInvalid if nothing did
-	releasePhase               Phase     // PhaseInvalid: not released; Invoke: still open
-	again                      bool      // it may be a lease that its client already had
-	merged                     bool      // it may have been retaken before the last answer about it
-	loose                      bool      // something other than its own release may have ended it
-	doubt                      exemption // why it may have ended before its lease did and before its release
-	renews                     bool      // the lock renews it automatically
+	mode                       history.Mode
+	endOp                      history.Op    // what ended the belief, OpInvalid if nothing did
+	releasePhase               history.Phase // PhaseInvalid: not released; Invoke: still open
+	again                      bool          // it may be a lease that its client already had
+	merged                     bool          // it may have been retaken before the last answer about it
+	loose                      bool          // something other than its own release may have ended it
+	doubt                      exemption     // why it may have ended before its lease did and before its release
+	renews                     bool          // the lock renews it automatically
 }
 
 // try is an acquire that failed or is indeterminate, or an inspect.
@@ -74,7 +76,7 @@ type try struct {
 	callAt    int32
 	retAt     int32 // event, -1 if none
 	gaveUp    int32 // if retAt is -1: the event at which its caller gave up, or -1
-	mode      Mode
+	mode      history.Mode
 	failed    bool
 	held      bool // it failed because another client holds the lock
 	inspect   bool // it is an inspect
@@ -159,7 +161,7 @@ type crashEffect struct {
 type index struct {
 	counted bool // some call has a count of its requests
 
-	h         History
+	h         history.Events
 	grants    []grant
 	locks     []lockIndex
 	processes []process
@@ -190,7 +192,7 @@ type index struct {
 	early []earlyLoss
 	// lost are the intervals in which clients were stopped or the host was stalled, sorted by
 	// start. late is the tolerance for late timers.
-	lost []Interval
+	lost []history.Interval
 	late int64
 	// calls are all calls that returned, followed by those that did not.
 	calls []call
@@ -238,19 +240,19 @@ func (x *index) reset() {
 }
 
 // build indexes h. It returns the error of Validate.
-func (x *index) build(p *Params, h History) error {
+func (x *index) build(p *history.Params, h history.Events) error {
 	x.reset()
 	x.h = h
 	x.clients = p.Clients
-	x.shortestBelief = p.Promises.shortestBelief()
-	x.keeps = min(x.shortestBelief, p.Promises.shortestLease())
-	x.counted = slices.ContainsFunc(h, func(e Event) bool { return e.Requests > 0 })
+	x.shortestBelief = orForever(p.Promises.ShortestBelief)
+	x.keeps = min(x.shortestBelief, orForever(p.Promises.ShortestLease))
+	x.counted = slices.ContainsFunc(h, func(e history.Event) bool { return e.Requests > 0 })
 	x.hostLost(p)
 	x.reserve(h)
 	last := int64(0)
 	for i := range h {
 		e := &h[i]
-		if err := e.check(); err != nil {
+		if err := e.Validate(); err != nil {
 			return malformed(i, e, "%v", err)
 		}
 		if e.At < last {
@@ -269,16 +271,16 @@ func (x *index) build(p *Params, h History) error {
 
 // reserve allocates the memory for the grants and calls of a long history at once. Growing
 // the slices would leave as much garbage as data.
-func (x *index) reserve(h History) {
+func (x *index) reserve(h history.Events) {
 	if len(h) < 1<<12 {
 		return
 	}
 	grants, calls := 0, 0
 	for i := range h {
-		if h[i].Op == OpAcquire && h[i].Phase == Ok {
+		if h[i].Op == history.OpAcquire && h[i].Phase == history.OK {
 			grants++
 		}
-		if h[i].Phase == Invoke {
+		if h[i].Phase == history.Invoke {
 			calls++ // each returns once, or is still open at the end
 		}
 	}
@@ -306,36 +308,36 @@ func listOf(lists [][]int32, client int) [][]int32 {
 	return lists
 }
 
-func (x *index) add(i int, e *Event) error {
+func (x *index) add(i int, e *history.Event) error {
 	if x.clients > 0 && (e.Client >= x.clients || e.Holder > x.clients) {
 		return malformed(i, e, "there are only %s", humanize.Counted(x.clients, "client"))
 	}
-	if e.Op == OpTamper {
+	if e.Op == history.OpTamper {
 		l := &x.locks[x.lockNamed(e.Lock)]
 		l.tampered = append(l.tampered, e.At)
 		return nil
 	}
-	if e.Op == OpTasks {
+	if e.Op == history.OpTasks {
 		return nil // judged from the events
 	}
 	p := x.process(e)
 	if int(p.client) != e.Client {
 		return malformed(i, e, "process %d belongs to c%d", e.Process, p.client)
 	}
-	access := e.Op == OpRead || e.Op == OpWrite
+	access := e.Op == history.OpRead || e.Op == history.OpWrite
 	if p.crashed && !access {
 		return malformed(i, e, "process %d has crashed", e.Process)
 	}
 	switch e.Op {
-	case OpAcquire:
+	case history.OpAcquire:
 		return x.acquire(i, e, p)
-	case OpCrash:
+	case history.OpCrash:
 		x.crash(i, e)
 		return nil
-	case OpGiveUp:
+	case history.OpGiveUp:
 		x.giveUp(i, e, p)
 		return nil
-	case OpInspect, OpClose:
+	case history.OpInspect, history.OpClose:
 		return x.ask(i, e)
 	}
 	at, ok := x.byGrant.get(e.Grant)
@@ -350,31 +352,31 @@ func (x *index) add(i int, e *Event) error {
 		return malformed(i, e, "grant %d is of lock %s", e.Grant, x.locks[g.lock].name)
 	}
 	switch e.Op {
-	case OpRenew:
+	case history.OpRenew:
 		return x.renew(i, e, g)
-	case OpRelease:
+	case history.OpRelease:
 		return x.release(i, e, g, p)
-	case OpExpire:
+	case history.OpExpire:
 		g.expired(e.At)
 		for len(x.untold) <= e.Client {
 			x.untold = append(x.untold, nil)
 		}
 		x.untold[e.Client] = append(x.untold[e.Client], at)
 		x.stopBelieving(i, e, g)
-	case OpResume:
+	case history.OpResume:
 		return x.resume(i, e, g, at)
-	case OpLost:
+	case history.OpLost:
 		x.reportedLost(i, e, g)
 		if g.lost == unset {
-			g.lost = e.toldSince()
+			g.lost = toldSince(e)
 		}
 		x.stopBelieving(i, e, g)
-		g.beliefEnd = min(g.beliefEnd, max(g.believes, e.toldSince()))
+		g.beliefEnd = min(g.beliefEnd, max(g.believes, toldSince(e)))
 	}
 	return nil
 }
 
-func (x *index) process(e *Event) *process {
+func (x *index) process(e *history.Event) *process {
 	at, ok := x.byProcess.get(int64(e.Process))
 	if !ok {
 		at = int32(len(x.processes))
@@ -414,4 +416,36 @@ func (x *index) lockNamed(name string) int32 {
 	}
 	x.lastLock = at
 	return at
+}
+
+// Validate returns an error if h is malformed. Checkers judge only valid histories, because
+// a malformed one would look like a broken lock.
+//
+//   - Times never decrease. Phases fit their operation.
+//   - Each ok, fail and info follows its invoke. A process has at most one open
+//     acquire per lock, and one open renew and release per grant; while an
+//     acquire of a lock is open it does not release that lock.
+//   - Grants have unique numbers. Events on a grant refer to an existing one, with the
+//     same client and lock.
+//   - A process belongs to one client. It invokes no acquire after an acquire or release
+//     that ended with info. After a crash it has no events at all, except accesses to the
+//     resource that were still in progress.
+func Validate(h history.Events) error {
+	var x index
+	return x.build(&history.Params{}, h)
+}
+
+// malformedError says what is wrong with an event of a history.
+type malformedError struct {
+	at   int // position of the event
+	what string
+}
+
+func (e *malformedError) Error() string {
+	return fmt.Sprintf("event %d (line %d of its file: %s", e.at, e.at+2, e.what)
+}
+
+// malformed returns an error about event i.
+func malformed(i int, e *history.Event, format string, args ...any) error {
+	return &malformedError{i, fmt.Sprintf("%s c%d %v %v): %s", humanize.Exact(e.At), e.Client, e.Op, e.Phase, fmt.Sprintf(format, args...))}
 }

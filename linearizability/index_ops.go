@@ -1,9 +1,11 @@
 package linearizability
 
-func (x *index) acquire(i int, e *Event, p *process) error {
+import "github.com/lockproof/lockproof/history"
+
+func (x *index) acquire(i int, e *history.Event, p *process) error {
 	lock := x.lockNamed(e.Lock)
 	at := p.openOf(lock)
-	if e.Phase == Invoke {
+	if e.Phase == history.Invoke {
 		switch {
 		case at >= 0:
 			return malformed(i, e, "process %d already has an open acquire of lock %s", e.Process, e.Lock)
@@ -29,12 +31,12 @@ func (x *index) acquire(i int, e *Event, p *process) error {
 	t := try{call: invoke.At, ret: e.At, answered: e.At, client: int32(e.Client), holder: int32(e.Holder) - 1,
 		callAt: call, retAt: int32(i), mode: e.Mode}
 	switch e.Phase {
-	case Ok:
+	case history.OK:
 		return x.granted(i, e, call, lock)
-	case Fail:
+	case history.Fail:
 		t.failed, t.held = true, e.Held || e.Holder > 0
 		l.tries = append(l.tries, t)
-	case Info:
+	case history.Info:
 		p.ended = true
 		if e.Until > 0 && e.Until < invoke.At {
 			return malformed(i, e, "until is before its invoke")
@@ -53,14 +55,14 @@ func (x *index) releasing(client int32, proc int, lock int32) bool {
 	gs := x.locks[lock].grants
 	for k := len(gs) - 1; k >= 0 && k >= len(gs)-8; k-- {
 		g := &x.grants[gs[k]]
-		if g.client == client && g.releasePhase == Invoke && x.h[g.releaseAt].Process == proc {
+		if g.client == client && g.releasePhase == history.Invoke && x.h[g.releaseAt].Process == proc {
 			return true
 		}
 	}
 	return false
 }
 
-func (x *index) granted(i int, e *Event, call, lock int32) error {
+func (x *index) granted(i int, e *history.Event, call, lock int32) error {
 	if _, known := x.byGrant.get(e.Grant); known {
 		return malformed(i, e, "grant %d already exists", e.Grant)
 	}
@@ -84,8 +86,8 @@ func (x *index) granted(i int, e *Event, call, lock int32) error {
 	return nil
 }
 
-func (x *index) renew(i int, e *Event, g *grant) error {
-	if e.Phase == Invoke {
+func (x *index) renew(i int, e *history.Event, g *grant) error {
+	if e.Phase == history.Invoke {
 		if g.renewOpen != unset {
 			return malformed(i, e, "a renew of grant %d is already open", g.id)
 		}
@@ -102,9 +104,9 @@ func (x *index) renew(i int, e *Event, g *grant) error {
 	g.renewOpen = unset
 	x.returned(g.renewOpenAt, int32(i), -1)
 	switch e.Phase {
-	case Ok:
+	case history.OK:
 		g.extended, g.renewedAt = max(g.extended, call, e.Since), int32(i)
-	case Fail:
+	case history.Fail:
 		x.reportedLost(i, e, g)
 		// If the lease may have ended by the client's own clock, this is no answer of the
 		// store. A later failure replaces one that was called no later than the grant, which
@@ -117,21 +119,21 @@ func (x *index) renew(i int, e *Event, g *grant) error {
 	return nil
 }
 
-func (x *index) release(i int, e *Event, g *grant, p *process) error {
-	if e.Phase == Invoke {
+func (x *index) release(i int, e *history.Event, g *grant, p *process) error {
+	if e.Phase == history.Invoke {
 		switch {
-		case g.releasePhase == Invoke:
+		case g.releasePhase == history.Invoke:
 			return malformed(i, e, "a release of grant %d is already open", g.id)
-		case g.releasePhase != PhaseInvalid:
+		case g.releasePhase != history.PhaseInvalid:
 			return malformed(i, e, "grant %d was already released", g.id)
 		case p.openOf(g.lock) >= 0:
 			return malformed(i, e, "process %d already has an open acquire of lock %s", e.Process, e.Lock)
 		}
-		g.release, g.releaseAt, g.releasePhase = e.At, int32(i), Invoke
+		g.release, g.releaseAt, g.releasePhase = e.At, int32(i), history.Invoke
 		x.stopBelieving(i, e, g)
 		return nil
 	}
-	if g.releasePhase != Invoke {
+	if g.releasePhase != history.Invoke {
 		return malformed(i, e, "no release of grant %d is open", g.id)
 	}
 	if e.Until > 0 && e.Until < g.release {
@@ -139,7 +141,7 @@ func (x *index) release(i int, e *Event, g *grant, p *process) error {
 	}
 	g.released, g.releasePhase, g.releaseUntil = e.At, e.Phase, e.Until
 	x.returned(g.releaseAt, int32(i), -1)
-	if e.Phase == Info {
+	if e.Phase == history.Info {
 		p.ended = true
 	}
 	return nil
@@ -156,7 +158,7 @@ func (g *grant) expired(at int64) {
 	}
 }
 
-func (x *index) stopBelieving(i int, e *Event, g *grant) {
+func (x *index) stopBelieving(i int, e *history.Event, g *grant) {
 	if g.beliefEnd != never {
 		return
 	}
@@ -171,7 +173,7 @@ func (x *index) stopBelieving(i int, e *Event, g *grant) {
 
 // crash ends every belief and process of the client. Their open acquires become
 // indeterminate, and losses need no longer be reported.
-func (x *index) crash(i int, e *Event) {
+func (x *index) crash(i int, e *history.Event) {
 	if e.Client < len(x.untold) {
 		for _, at := range x.untold[e.Client] {
 			if g := &x.grants[at]; g.lost == unset && g.release == unset {
@@ -182,7 +184,7 @@ func (x *index) crash(i int, e *Event) {
 	}
 	for _, at := range x.believing[e.Client] {
 		g := &x.grants[at]
-		g.beliefEnd, g.endAt, g.endOp, g.crash = e.At, int32(i), OpCrash, e.At
+		g.beliefEnd, g.endAt, g.endOp, g.crash = e.At, int32(i), history.OpCrash, e.At
 		x.crashes = append(x.crashes, crashEffect{event: int32(i), lock: g.lock, belief: true})
 	}
 	x.believing[e.Client] = x.believing[e.Client][:0]
@@ -218,10 +220,10 @@ func (x *index) finish() {
 	for i := range x.grants {
 		g := &x.grants[i]
 		// After a release, a renewal of the grant need not return any more.
-		if g.renewOpen != unset && g.releasePhase == PhaseInvalid {
+		if g.renewOpen != unset && g.releasePhase == history.PhaseInvalid {
 			x.neverReturned(g.renewOpenAt, -1)
 		}
-		if g.releasePhase == Invoke {
+		if g.releasePhase == history.Invoke {
 			x.neverReturned(g.releaseAt, -1)
 		}
 	}

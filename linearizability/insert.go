@@ -1,6 +1,10 @@
 package linearizability
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lockproof/lockproof/history"
+)
 
 // insertSteps limits how many holds and answers are looked at while indeterminate acquires
 // are inserted into one piece.
@@ -48,7 +52,7 @@ func (part *lockPart) insertFor(n *naming) bool {
 // -1. The holds that m excludes are not taken later for it, unless delay is set; then they
 // may be, as far as their answers allow.
 func (part *lockPart) roomFor(m *hold, delay bool) int {
-	excludes := func(s *hold) bool { return m.mode == Exclusive || s.mode == Exclusive }
+	excludes := func(s *hold) bool { return m.mode == history.Exclusive || s.mode == history.Exclusive }
 	earliest, next := m.takeLo, -1 // next is the first hold from a position on that m excludes
 	for at := 0; at <= len(part.holds) && earliest <= m.takeHi; at++ {
 		if next < at {

@@ -5,13 +5,15 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 const second = int64(1e9)
 
 // reader is a hold of a client whose acquire was answered, or is indeterminate, and that may end at any time.
 func reader(client int32, from, by int64) hold {
-	return hold{client: client, mode: Shared, takeLo: from, takeHi: by, endLo: from, endHi: never, gapLo: never, gapHi: never, over: never}
+	return hold{client: client, mode: history.Shared, takeLo: from, takeHi: by, endLo: from, endHi: never, gapLo: never, gapHi: never, over: never}
 }
 
 // TestManyReadersWithUnknownOutcomes: a store that refuses requests leaves many acquires
@@ -28,7 +30,7 @@ func TestManyReadersWithUnknownOutcomes(t *testing.T) {
 		}
 	}
 	writer := reader(16, 200*second, 201*second)
-	writer.mode = Exclusive
+	writer.mode = history.Exclusive
 	part.holds = append(part.holds, writer)
 	if found, steps := part.order(); found.why == noConflict {
 		t.Errorf("ordering needs only %d steps here: this test shows nothing", steps)
@@ -42,7 +44,7 @@ func TestManyReadersWithUnknownOutcomes(t *testing.T) {
 func TestAnIndeterminateAcquireIsInsertedWhereItFits(t *testing.T) {
 	writer := func(from, to int64) hold {
 		w := reader(1, from, from)
-		w.mode, w.endLo, w.endHi = Exclusive, to, to
+		w.mode, w.endLo, w.endHi = history.Exclusive, to, to
 		return w
 	}
 	late := writer(5*second, 6*second)
@@ -79,32 +81,32 @@ func TestAnIndeterminateAcquireIsInsertedWhereItFits(t *testing.T) {
 // answer.
 func TestManyReadersWithUnknownOutcomesAreJudged(t *testing.T) {
 	const clients, observer = 16, 16
-	var h History
-	add := func(at int64, client, process int, phase Phase, holder int) {
-		h = append(h, Event{At: at, Client: client, Process: process, Lock: "a", Op: OpAcquire, Phase: phase, Mode: Shared, Holder: holder, Held: holder > 0})
+	var h history.Events
+	add := func(at int64, client, process int, phase history.Phase, holder int) {
+		h = append(h, history.Event{At: at, Client: client, Process: process, Lock: "a", Op: history.OpAcquire, Phase: phase, Mode: history.Shared, Holder: holder, Held: holder > 0})
 	}
 	for c := range clients {
 		from := int64(c) * second
-		add(from, c, 100*c, Invoke, 0)
-		add(from+second/2, c, 100*c, Ok, 0)
+		add(from, c, 100*c, history.Invoke, 0)
+		add(from+second/2, c, 100*c, history.OK, 0)
 		h[len(h)-1].Grant = int64(c + 1)
-		for i, phase := range []Phase{Invoke, Ok} {
+		for i, phase := range []history.Phase{history.Invoke, history.OK} {
 			add(from+second*int64(6+i)/10, c, 100*c, phase, 0)
-			h[len(h)-1].Op, h[len(h)-1].Grant = OpRelease, int64(c+1)
+			h[len(h)-1].Op, h[len(h)-1].Grant = history.OpRelease, int64(c+1)
 		}
 		for k := range 12 {
 			asked, process := from+int64(2+5*k)*second, 100*c+k+1
-			add(asked, c, process, Invoke, 0)
-			add(asked+second/8, c, process, Info, 0)
-			add(asked+second/4, observer+c, 100*(observer+c), Invoke, 0)
-			add(asked+second, observer+c, 100*(observer+c), Fail, c+1)
+			add(asked, c, process, history.Invoke, 0)
+			add(asked+second/8, c, process, history.Info, 0)
+			add(asked+second/4, observer+c, 100*(observer+c), history.Invoke, 0)
+			add(asked+second, observer+c, 100*(observer+c), history.Fail, c+1)
 		}
 	}
-	add(290*second, 2*clients, 10_000, Invoke, 0)
-	add(291*second, 2*clients, 10_000, Ok, 0)
-	h[len(h)-2].Mode, h[len(h)-1].Mode, h[len(h)-1].Grant = Exclusive, Exclusive, clients+1
-	slices.SortStableFunc(h, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
-	p := Params{TTL: time.Second, End: 300 * time.Second, Promises: LeasePromises(time.Second, 0)}
+	add(290*second, 2*clients, 10_000, history.Invoke, 0)
+	add(291*second, 2*clients, 10_000, history.OK, 0)
+	h[len(h)-2].Mode, h[len(h)-1].Mode, h[len(h)-1].Grant = history.Exclusive, history.Exclusive, clients+1
+	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
+	p := history.Params{TTL: time.Second, End: 300 * time.Second, Promises: history.LeasePromises(time.Second, 0)}
 	v := new(Checker).Check(t.Context(), p, h)
 	if got, _ := v.Property(LockLinearizability); got.Verdict == Unknown || got.Verdict == Violation {
 		t.Errorf("%s: %s", got.Verdict, got.Detail)

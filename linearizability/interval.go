@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -14,7 +15,7 @@ import (
 //	ok   renew   renew
 //	|-----|-|-----|-|----------------- expire
 //	                 <-- too long --->
-func (c *Checker) renewalInterval(_ context.Context, p *Params) Property {
+func (c *Checker) renewalInterval(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if p.Promises.RenewEvery == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a lease may be renewed at any interval"}
@@ -28,9 +29,9 @@ func (c *Checker) renewalInterval(_ context.Context, p *Params) Property {
 		r.resumed[b.grant] = append(r.resumed[b.grant], b)
 	}
 	for i := range x.h {
-		if e := &x.h[i]; e.Op == OpRenew {
+		if e := &x.h[i]; e.Op == history.OpRenew {
 			at, _ := x.byGrant.get(e.Grant)
-			if e.Phase == Invoke {
+			if e.Phase == history.Invoke {
 				r.gap(at, e.At, i)
 			}
 			r.last[at] = e.At

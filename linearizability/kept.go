@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -16,7 +17,7 @@ type earlyLoss struct {
 }
 
 // reportedLost is called when the lock reports a lease lost.
-func (x *index) reportedLost(i int, e *Event, g *grant) {
+func (x *index) reportedLost(i int, e *history.Event, g *grant) {
 	over := g.lost != unset || g.expire != unset || g.release != unset || g.crash != unset
 	if over || x.keeps == 0 || e.At-g.extended >= x.keeps {
 		return
@@ -32,7 +33,7 @@ func (x *index) reportedLost(i int, e *Event, g *grant) {
 //	extended                        shortest lease and belief
 //	   |======================================|
 //	                 lost?
-func (c *Checker) leaseKept(_ context.Context, p *Params) Property {
+func (c *Checker) leaseKept(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	switch {
 	case x.keeps == 0 && p.TTL == 0:
@@ -63,7 +64,7 @@ func (c *Checker) leaseKept(_ context.Context, p *Params) Property {
 	g, e := &x.grants[first.grant], &x.h[first.at]
 	end := first.extended + x.keeps
 	what := "reported lost"
-	if e.Op == OpRenew {
+	if e.Op == history.OpRenew {
 		what = "refused a renewal"
 	}
 	detail := fmt.Sprintf("c%d's lease of %s (grant %d) was %s at %s although nobody else had acquired the lock: extended at %s, it was valid until at least %s",
@@ -81,7 +82,7 @@ func (c *Checker) leaseKept(_ context.Context, p *Params) Property {
 // lossExcused says what else may have ended the lease: another grant, an
 // indeterminate acquire, or a change of the record from outside. Whether that was correct
 // is judged by other properties.
-func (x *index) lossExcused(loss earlyLoss, p *Promises) exemption {
+func (x *index) lossExcused(loss earlyLoss, p *history.Promises) exemption {
 	g, at := &x.grants[loss.grant], x.h[loss.at].At
 	l := &x.locks[g.lock]
 	switch {
@@ -93,7 +94,7 @@ func (x *index) lossExcused(loss earlyLoss, p *Promises) exemption {
 	for _, k := range l.grants[x.answeredBefore(l, loss.extended):x.answeredBefore(l, at+1)] {
 		other := &x.grants[k]
 		earlier := p.Tokens && other.token != 0 && other.token < g.token && other.ok < g.ok
-		if k != loss.grant && !earlier && (g.mode == Exclusive || other.mode == Exclusive) {
+		if k != loss.grant && !earlier && (g.mode == history.Exclusive || other.mode == history.Exclusive) {
 			return exemptOtherGrant
 		}
 	}
@@ -103,4 +104,12 @@ func (x *index) lossExcused(loss earlyLoss, p *Promises) exemption {
 		}
 	}
 	return notExempt
+}
+
+// toldSince returns the earliest time at which a holder may have known of the loss e.
+func toldSince(e *history.Event) int64 {
+	if e.Since != 0 {
+		return e.Since
+	}
+	return e.At
 }

@@ -3,6 +3,9 @@ package linearizability
 import (
 	"cmp"
 	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // belief is a belief that ended by the holder's clock and was resumed later.
@@ -13,12 +16,12 @@ type belief struct {
 }
 
 // resume is called when a holder considers its lease valid again.
-func (x *index) resume(i int, e *Event, g *grant, at int32) error {
-	if g.endOp != OpExpire || g.lost != unset || g.release != unset || g.crash != unset {
+func (x *index) resume(i int, e *history.Event, g *grant, at int32) error {
+	if g.endOp != history.OpExpire || g.lost != unset || g.release != unset || g.crash != unset {
 		return malformed(i, e, "grant %d did not end by its holder's own clock", g.id)
 	}
 	x.beliefs = append(x.beliefs, belief{from: g.believes, to: g.beliefEnd, grant: at, endAt: g.endAt, resumeAt: int32(i)})
-	g.believes, g.beliefEnd, g.endAt, g.endOp, g.expire = e.At, never, -1, OpInvalid, unset
+	g.believes, g.beliefEnd, g.endAt, g.endOp, g.expire = e.At, never, -1, history.OpInvalid, unset
 	g.believingAt = int32(len(x.believing[e.Client]))
 	x.believing[e.Client] = append(x.believing[e.Client], at)
 	return nil
@@ -36,11 +39,11 @@ func (x *index) endsBelief(i int, g *grant) bool {
 // leases derives the earliest time at which each grant may have ended without its release:
 // after the shortest lease promised, when the record was changed from outside, or through
 // another call of its own client.
-func (x *index) leases(p *Params) {
+func (x *index) leases(p *history.Params) {
 	slices.SortFunc(x.beliefs, func(a, b belief) int { return cmp.Compare(a.endAt, b.endAt) })
-	lease := p.Promises.shortestLease()
+	lease := orForever(p.Promises.ShortestLease)
 	lost := slices.Concat(x.lost, p.Disturbed)
-	slices.SortFunc(lost, func(a, b Interval) int { return cmp.Compare(a.From, b.From) })
+	slices.SortFunc(lost, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
 	for i := range x.locks {
 		l := &x.locks[i]
 		x.findDamage(l)
@@ -62,7 +65,7 @@ func (x *index) leases(p *Params) {
 // outcome may affect other calls: for one TTL of undisturbed time after the caller stopped
 // waiting. If the history does not say who was disturbed, the client counts as disturbed until
 // its next grant or HealAt, whichever is first. Without a TTL the bound is its next grant.
-func (x *index) settle(l *lockIndex, p *Params, lost []Interval) {
+func (x *index) settle(l *lockIndex, p *history.Params, lost []history.Interval) {
 	settled := func(client int32, from int64) int64 {
 		switch {
 		case p.TTL == 0:
@@ -83,9 +86,9 @@ func (x *index) settle(l *lockIndex, p *Params, lost []Interval) {
 	}
 	for _, at := range l.grants {
 		switch g := &x.grants[at]; {
-		case g.releasePhase == Invoke:
+		case g.releasePhase == history.Invoke:
 			g.releaseSettled = settled(g.client, x.abandoned(l, g.releaseAt, -1))
-		case g.releasePhase != Info:
+		case g.releasePhase != history.Info:
 			g.releaseSettled = g.released
 		case g.releaseUntil == 0:
 			g.releaseSettled = settled(g.client, g.released)
@@ -127,7 +130,7 @@ func (x *index) reconnected(l *lockIndex, client int32, from, limit int64) int64
 // lastAnswer returns the time of the last answer about a grant that was released, after which
 // nothing can excuse it. For other grants it returns never.
 func (x *index) lastAnswer(g *grant) int64 {
-	if g.releasePhase != Ok {
+	if g.releasePhase != history.OK {
 		return never
 	}
 	return max(g.released, x.confirmed(g))
@@ -160,7 +163,7 @@ func (g *grant) doubted(from int64, why exemption) {
 //
 //	grant 1  |======= paused ... - - - - release|
 //	grant 2                |=====================?
-func (x *index) retakes(l *lockIndex, p *Promises) {
+func (x *index) retakes(l *lockIndex, p *history.Promises) {
 	grants, unknown := map[int32][]*grant{}, map[int32][]*try{}
 	for _, at := range l.grants {
 		g := &x.grants[at]
@@ -176,7 +179,7 @@ func (x *index) retakes(l *lockIndex, p *Promises) {
 		firstSent := firstRequests(own)
 		for k, g := range own {
 			older = slices.DeleteFunc(older, func(o *grant) bool { return o.releaseSettled < firstSent[k] })
-			over := k+1 == len(own) || g.releasePhase == Ok && p.Release >= ReleaseProvesGone && x.releasedBefore(g, own[k+1])
+			over := k+1 == len(own) || g.releasePhase == history.OK && p.Release >= history.ReleaseProvesGone && x.releasedBefore(g, own[k+1])
 			if !over {
 				g.mayBeRetaken(own[k+1].sent, exemptOwnLease)
 				own[k+1].again = true
@@ -211,7 +214,7 @@ func firstRequests(grants []*grant) []int64 {
 // releasedBefore reports whether the release of older was answered before g was requested. The
 // calls of one process are ordered even if they have the same timestamp.
 func (x *index) releasedBefore(older, g *grant) bool {
-	if older.releasePhase != Ok && older.releasePhase != Fail {
+	if older.releasePhase != history.OK && older.releasePhase != history.Fail {
 		return false
 	}
 	sequential := older.releaseAt < g.invokeAt && x.h[older.releaseAt].Process == x.h[g.invokeAt].Process
@@ -237,9 +240,9 @@ func (x *index) ownCalls(g *grant, since int64, older []*grant, unknown []*try) 
 }
 
 // proof returns what a successful release of g proves.
-func (g *grant) proof(p *Promises) ReleaseProof {
+func (g *grant) proof(p *history.Promises) history.ReleaseProof {
 	if g.loose {
-		return min(p.Release, ReleaseProvesGone)
+		return min(p.Release, history.ReleaseProvesGone)
 	}
 	return p.Release
 }
@@ -250,4 +253,12 @@ func orNever(t int64) int64 {
 		return never
 	}
 	return t
+}
+
+// orForever returns d in a form that can be added to a time: Forever becomes never.
+func orForever(d time.Duration) int64 {
+	if d >= history.Forever {
+		return never
+	}
+	return int64(d)
 }

@@ -7,16 +7,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // manyLocks makes a history in which each of many locks is acquired and released
 // some times. clientOf and processOf say by whom. All that acquire do so at once
 // before the first is granted.
-func manyLocks(locks, rounds int, clientOf, processOf func(lock int) int) (Params, History) {
-	p := Params{TTL: 10 * time.Second, LivenessTTLs: 5, Promises: LeasePromises(10*time.Second, 0)}
+func manyLocks(locks, rounds int, clientOf, processOf func(lock int) int) (history.Params, history.Events) {
+	p := history.Params{TTL: 10 * time.Second, LivenessTTLs: 5, Promises: history.LeasePromises(10*time.Second, 0)}
 	p.Promises.Tokens = true
-	h := make(History, 0, 4*locks*rounds)
+	h := make(history.Events, 0, 4*locks*rounds)
 	names := make([]string, locks)
 	for i := range names {
 		names[i] = fmt.Sprintf("lock-%d", i)
@@ -24,16 +25,16 @@ func manyLocks(locks, rounds int, clientOf, processOf func(lock int) int) (Param
 	now, grant := int64(0), int64(0)
 	for range rounds {
 		for _, do := range []struct {
-			op    Op
-			phase Phase
-		}{{OpAcquire, Invoke}, {OpAcquire, Ok}, {OpRelease, Invoke}, {OpRelease, Ok}} {
+			op    history.Op
+			phase history.Phase
+		}{{history.OpAcquire, history.Invoke}, {history.OpAcquire, history.OK}, {history.OpRelease, history.Invoke}, {history.OpRelease, history.OK}} {
 			for i, name := range names {
 				now++
-				e := Event{At: now, Client: clientOf(i), Process: processOf(i), Lock: name, Op: do.op, Phase: do.phase}
-				if do.op == OpRelease || do.phase == Ok {
+				e := history.Event{At: now, Client: clientOf(i), Process: processOf(i), Lock: name, Op: do.op, Phase: do.phase}
+				if do.op == history.OpRelease || do.phase == history.OK {
 					e.Grant = grant + 1 + int64(i)
 				}
-				if do.op == OpAcquire && do.phase == Ok {
+				if do.op == history.OpAcquire && do.phase == history.OK {
 					e.Token = uint64(e.Grant)
 				}
 				h = append(h, e)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -23,13 +24,13 @@ type linearizer struct {
 
 // lockLinearizability checks for each lock that a single lock could have given its
 // answers, in some order.
-func (c *Checker) lockLinearizability(ctx context.Context, p *Params) Property {
+func (c *Checker) lockLinearizability(ctx context.Context, p *history.Params) Property {
 	if p.Promises.Holders > 1 {
 		return c.fewLeases(p)
 	}
 	x := &c.index
-	if why := p.nothingToAnswerFor(); why != "" {
-		if p.Promises.Release == ReleaseProvesGone && p.TTL > 0 {
+	if why := nothingToAnswerFor(p); why != "" {
+		if p.Promises.Release == history.ReleaseProvesGone && p.TTL > 0 {
 			why = "cannot be checked without a shortest_lease or tokens"
 		}
 		return Property{Verdict: NotApplicable, Detail: why}
@@ -59,7 +60,7 @@ func (c *Checker) lockLinearizability(ctx context.Context, p *Params) Property {
 
 // countAnswers counts the acquires of a lock that were in progress while a conflicting grant
 // certainly held it. Tokens are counted by tokenOrder.
-func (c *Checker) countAnswers(l *lockIndex, p *Promises) {
+func (c *Checker) countAnswers(l *lockIndex, p *history.Promises) {
 	x := &c.index
 	c.stretches = c.stretches[:0]
 	for _, at := range l.grants {
@@ -67,9 +68,9 @@ func (c *Checker) countAnswers(l *lockIndex, p *Promises) {
 		switch {
 		case g.doubt != notExempt:
 			x.tally.count(g.doubt)
-		case g.releasePhase == Fail && !g.answeredByLock(p):
+		case g.releasePhase == history.Fail && !g.answeredByLock(p):
 			x.tally.count(exemptMayHaveExpired)
-		case g.releasePhase != Ok && g.releasePhase != PhaseInvalid:
+		case g.releasePhase != history.OK && g.releasePhase != history.PhaseInvalid:
 			// Even a release that failed may have ended the grant with an earlier attempt.
 			x.tally.count(exemptUnknownOutcome)
 		}
@@ -84,7 +85,7 @@ func (c *Checker) countAnswers(l *lockIndex, p *Promises) {
 }
 
 // decide judges a lock for which greedyOrder found a conflict.
-func (l *linearizer) decide(x *index, lock int32, p *Params, limit *budget) Property {
+func (l *linearizer) decide(x *index, lock int32, p *history.Params, limit *budget) Property {
 	x.searchPartOf(&l.part, lock, p)
 	unknown := Property{Verdict: OK}
 	for _, piece := range l.part.split() {
@@ -169,7 +170,7 @@ func (t tokens) after(holds []hold) tokens {
 	for i := range holds {
 		s := &holds[i]
 		t.any = max(t.any, s.token)
-		if s.mode == Exclusive {
+		if s.mode == history.Exclusive {
 			t.exclusive = max(t.exclusive, s.token)
 		}
 	}
@@ -189,15 +190,23 @@ func (part *lockPart) freeBy() func(*hold) int64 {
 	for k := len(byCall) - 1; k >= 0; k-- {
 		s := &part.holds[byCall[k]]
 		all[k], writers[k] = min(all[k+1], s.takeHi), writers[k+1]
-		if s.mode == Exclusive {
+		if s.mode == history.Exclusive {
 			writers[k] = min(writers[k], s.takeHi)
 		}
 	}
 	return func(s *hold) int64 {
 		k := sort.Search(len(byCall), func(k int) bool { return part.holds[byCall[k]].takeLo > s.takeHi })
-		if s.mode == Shared {
+		if s.mode == history.Shared {
 			return writers[k]
 		}
 		return all[k]
 	}
+}
+
+// nothingToAnswerFor says why no answer of the lock could be wrong, or returns "".
+func nothingToAnswerFor(p *history.Params) string {
+	if p.Promises.ShortestLease == 0 && p.Promises.Release != history.ReleaseProvesHeld && !p.Promises.Tokens {
+		return "not promised: no shortest lease, no tokens, and a release proves nothing"
+	}
+	return ""
 }

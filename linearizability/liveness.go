@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -60,8 +61,8 @@ type watch struct {
 
 // liveness checks that no lock stalls for longer than the bound after HealAt. Time in which
 // the host was stalled does not count.
-func (c *Checker) liveness(_ context.Context, p *Params) Property {
-	bound := p.livenessBound()
+func (c *Checker) liveness(_ context.Context, p *history.Params) Property {
+	bound := livenessBound(p)
 	if bound == 0 {
 		return Property{Verdict: NotApplicable, Detail: "ttl or liveness bound not given"}
 	}
@@ -72,12 +73,12 @@ func (c *Checker) liveness(_ context.Context, p *Params) Property {
 	for i := range x.h {
 		e := &x.h[i]
 		switch e.Op {
-		case OpRead, OpWrite, OpRenew, OpGiveUp, OpAsk, OpInspect, OpTamper, OpTasks, OpLoad, OpStore:
+		case history.OpRead, history.OpWrite, history.OpRenew, history.OpGiveUp, history.OpAsk, history.OpInspect, history.OpTamper, history.OpTasks, history.OpLoad, history.OpStore:
 			continue
-		case OpClose:
+		case history.OpClose:
 			w.forgets(e.Client)
 			continue
-		case OpCrash:
+		case history.OpCrash:
 			for ; len(crashes) > 0 && crashes[0].event == int32(i); crashes = crashes[1:] {
 				s := &w.stalls[crashes[0].lock]
 				if crashes[0].belief {
@@ -109,14 +110,14 @@ func (c *Checker) liveness(_ context.Context, p *Params) Property {
 }
 
 // advance updates the stalls with event i.
-func (w *watch) advance(i int, e *Event) *longStall {
+func (w *watch) advance(i int, e *history.Event) *longStall {
 	lock := w.x.byName[e.Lock]
 	s := &w.stalls[lock]
-	if e.Op != OpAcquire {
+	if e.Op != history.OpAcquire {
 		// Each belief ends only once, at the event noted in the index.
 		at, _ := w.x.byGrant.get(e.Grant)
 		switch g := &w.x.grants[at]; {
-		case e.Op == OpResume:
+		case e.Op == history.OpResume:
 			return w.taken(lock, e.At)
 		case w.x.endsBelief(i, g):
 			s.disbelieve(i, e.At)
@@ -124,7 +125,7 @@ func (w *watch) advance(i int, e *Event) *longStall {
 		return nil
 	}
 	d := w.demand(lock, e.Client)
-	if e.Phase == Invoke {
+	if e.Phase == history.Invoke {
 		d.start(i, e.At, w.bound, w.livesOf(e.Client))
 		s.idle.open++
 		return nil
@@ -138,7 +139,7 @@ func (w *watch) advance(i int, e *Event) *longStall {
 	d.stop(e.At)
 	s.idle.open--
 	switch {
-	case e.Phase != Ok:
+	case e.Phase != history.OK:
 		return nil
 	case e.At < w.heal:
 		w.x.tally.count(exemptDisturbed)
@@ -226,7 +227,7 @@ func (w *watch) long(d *demand, now int64) *longStall {
 	if now-from <= w.bound {
 		return nil
 	}
-	if _, missed := w.x.overdue(everyClient, from, now, w.bound, notExempt); !missed {
+	if _, missed := w.x.overdue(history.AllClients, from, now, w.bound, notExempt); !missed {
 		return nil
 	}
 	return &longStall{lock: d.lock, from: from, to: now, events: []int{at}}
@@ -308,4 +309,20 @@ func (x *index) errorNote(lock int32) string {
 		return ""
 	}
 	return fmt.Sprintf("; it was never granted: %d of %s ended with %q", most, humanize.Counted(all, "acquire"), text)
+}
+
+// livenessBound returns LivenessTTLs leases or, if only the round trip is known, the
+// protocol's bound on failover: ttl x (1 + 2 drift) + two round trips + one poll. 0 means
+// that there is no bound to check.
+func livenessBound(p *history.Params) int64 {
+	ttl := int64(p.TTL)
+	switch {
+	case ttl == 0:
+		return 0
+	case p.LivenessTTLs > 0:
+		return ttl * int64(p.LivenessTTLs)
+	case p.RoundTrip > 0:
+		return ttl + 2*int64(p.MaxDrift()) + 2*int64(p.RoundTrip) + int64(p.PollEvery)
+	}
+	return 0
 }

@@ -5,23 +5,21 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
-
-// everyClient is the Client of an interval that applies to all clients.
-const everyClient = -1
 
 // lateTimers is how many timers in sequence a bound may depend on: each may be late.
 const lateTimers = 4
 
 // hostLost collects the intervals by which every bound is extended.
-func (x *index) hostLost(p *Params) {
+func (x *index) hostLost(p *history.Params) {
 	x.lost = append(x.lost[:0], p.Faulty...)
 	for _, s := range p.Stalls {
-		x.lost = append(x.lost, Interval{Client: everyClient, From: s.From, To: s.To})
+		x.lost = append(x.lost, history.Interval{Client: history.AllClients, From: s.From, To: s.To})
 	}
-	slices.SortFunc(x.lost, func(a, b Interval) int { return cmp.Compare(a.From, b.From) })
-	x.late = min(lateTimers*int64(p.Lateness), maxTime)
+	slices.SortFunc(x.lost, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
+	x.late = min(lateTimers*int64(p.Lateness), int64(history.Forever))
 }
 
 // due returns the deadline of a client that has the time d from a given time on. Time in
@@ -31,7 +29,7 @@ func (x *index) hostLost(p *Params) {
 //	  |-----d-----|                         running
 //	  |--[ paused ]--[ host stalled ]---|   both in between
 func (x *index) due(client int32, from, d int64) int64 {
-	return running(x.lost, int(client), from, min(d, maxTime)+x.late)
+	return running(x.lost, int(client), from, min(d, int64(history.Forever))+x.late)
 }
 
 // overdue counts one case of something that a client had the time d for, and that lasted from
@@ -54,7 +52,7 @@ func (x *index) overdue(client int32, from, to, d int64, early exemption) (due i
 func (x *index) stalled(from, to int64) int64 {
 	sum := int64(0)
 	for _, s := range x.lost {
-		if s.Client != everyClient {
+		if s.Client != history.AllClients {
 			continue
 		}
 		if lo, hi := max(int64(s.From), from), min(int64(s.To), to); hi > lo {
@@ -75,7 +73,7 @@ func (x *index) stalledNote(from, to int64) string {
 // undisturbed reports whether neither the client was stopped nor the host stalled between
 // two times.
 func (x *index) undisturbed(client int32, from, to int64) bool {
-	return !slices.ContainsFunc(x.lost, func(l Interval) bool {
-		return (l.Client == everyClient || l.Client == int(client)) && int64(l.From) <= to && int64(l.To) >= from
+	return !slices.ContainsFunc(x.lost, func(l history.Interval) bool {
+		return (l.Client == history.AllClients || l.Client == int(client)) && int64(l.From) <= to && int64(l.To) >= from
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // stepKind is what an operation does to a lock in the model.
@@ -34,7 +36,7 @@ const (
 // step is one operation of the model, with the interval in which it took effect.
 type step struct {
 	kind      stepKind
-	mode      Mode
+	mode      history.Mode
 	client    int32
 	holder    holderID
 	token     uint64
@@ -113,7 +115,7 @@ func (s lockState) apply(in *step, checkTokens bool) (next lockState, ok bool) {
 }
 
 func (s lockState) taken(in *step, checkTokens bool) (lockState, bool) {
-	if s.writer >= 0 || in.mode == Exclusive && s.readers != "" {
+	if s.writer >= 0 || in.mode == history.Exclusive && s.readers != "" {
 		return s, false
 	}
 	if checkTokens {
@@ -122,7 +124,7 @@ func (s lockState) taken(in *step, checkTokens bool) (lockState, bool) {
 			return s, false
 		}
 	}
-	if in.mode == Exclusive {
+	if in.mode == history.Exclusive {
 		s.writer, s.writerClient = in.holder, in.client
 		return s, true
 	}

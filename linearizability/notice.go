@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -24,7 +25,7 @@ type notices struct {
 //	expire         deadline
 //	  |--slack-----|              running
 //	  |--[ paused ]--slack-----|  paused in between
-func (c *Checker) lossNotice(_ context.Context, p *Params) Property {
+func (c *Checker) lossNotice(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if !p.Promises.LossNotice {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a holder may learn of its loss late, or never"}
@@ -42,14 +43,14 @@ func (c *Checker) lossNotice(_ context.Context, p *Params) Property {
 			switch {
 			case p.Promises.Holders > 1:
 				rivals = nil // they may hold other permits
-			case g.mode == Shared:
+			case g.mode == history.Shared:
 				rivals = laterExclusive
 			}
 			if loss, taker := x.loss(g, g.successor(rivals, p.Promises.Tokens)); loss != unset {
 				n.judge(x, g, taker, loss, int64(p.NoticeSlack))
 			}
 			later = append(later, g)
-			if g.mode == Exclusive {
+			if g.mode == history.Exclusive {
 				laterExclusive = append(laterExclusive, g)
 			}
 		}
@@ -137,10 +138,10 @@ func (n *notices) property(x *index) Property {
 
 // running returns the time at which the client has run for d since from, given all intervals
 // in which clients were stopped or the host was stalled, sorted by start.
-func running(faulty []Interval, client int, from, d int64) int64 {
+func running(faulty []history.Interval, client int, from, d int64) int64 {
 	end := from + d
 	for _, f := range faulty {
-		if f.Client != client && f.Client != everyClient || int64(f.To) <= from {
+		if f.Client != client && f.Client != history.AllClients || int64(f.To) <= from {
 			continue
 		}
 		if int64(f.From) > end {

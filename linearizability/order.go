@@ -3,6 +3,8 @@ package linearizability
 import (
 	"cmp"
 	"slices"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // ordering looks for an order of a part's answers, one hold after the other. It keeps
@@ -118,7 +120,7 @@ func (o *ordering) prepare() {
 	for i := n - 1; i >= 0; i-- {
 		s := &part.holds[i]
 		o.firstTake[i], o.firstWrite[i] = min(o.firstTake[i+1], s.takeHi), o.firstWrite[i+1]
-		if s.mode == Exclusive {
+		if s.mode == history.Exclusive {
 			o.firstWrite[i] = min(o.firstWrite[i], s.takeHi)
 		}
 		o.nextCall[i] = min(o.nextCall[i+1], s.takeLo)
@@ -259,9 +261,9 @@ func (o *ordering) explain(n sketch, slot int32, h *hold, take, end, most int64,
 
 // latestEnd returns the time by which a hold of this mode that was just placed must have
 // ended so that the remaining holds can follow.
-func (o *ordering) latestEnd(s *sketch, mode Mode) int64 {
+func (o *ordering) latestEnd(s *sketch, mode history.Mode) int64 {
 	by := o.firstWrite
-	if mode == Exclusive {
+	if mode == history.Exclusive {
 		by = o.firstTake
 	}
 	if len(s.ahead) == 0 {
@@ -269,7 +271,7 @@ func (o *ordering) latestEnd(s *sketch, mode Mode) int64 {
 	}
 	// Some holds after the first are already placed: their times are no bound.
 	for i := s.first; int(i) < len(o.part.holds); i++ {
-		if !slices.Contains(s.ahead, i) && (mode == Exclusive || o.part.holds[i].mode == Exclusive) {
+		if !slices.Contains(s.ahead, i) && (mode == history.Exclusive || o.part.holds[i].mode == history.Exclusive) {
 			return o.part.holds[i].takeHi // answers are in order where ahead is in use
 		}
 	}

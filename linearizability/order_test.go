@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
@@ -58,7 +60,7 @@ func TestDenseHistoriesAgainstPlainChecker(t *testing.T) {
 	r, found := rand.New(rand.NewPCG(1, 1)), map[Status]int{}
 	n := slow.Size(2_000, 20_000)
 	for range n {
-		p, h := script(denseScript(r))
+		p, h := historytest.Parse(denseScript(r))
 		found[compareWithPlain(t, p, h)]++
 	}
 	if found[OK] < n/5 || found[Violation] < n/5 {
@@ -72,7 +74,7 @@ func densePart(r *rand.Rand, named int) *lockPart {
 	part.ordered = part.tokens && r.IntN(3) > 0
 	newHold := func(at int64) hold {
 		h := reader(r.Int32N(2), at, at+r.Int64N(5))
-		h.mode, h.grant = Mode(r.IntN(2)), -1
+		h.mode, h.grant = history.Mode(r.IntN(2)), -1
 		return h
 	}
 	token, holds := uint64(0), r.Int64N(5)
@@ -134,9 +136,9 @@ func (s exhaustive) complete(part *lockPart, all []hold) bool {
 		}
 		tried := -1
 		for end := max(take, h.endLo); end <= min(h.endHi, 16); end++ {
-			next := exhaustive{s.placed | 1<<i, s.explained, [2]int64{max(s.free[Exclusive], end), end}, after}
-			if h.mode == Shared {
-				next.free[Shared] = take
+			next := exhaustive{s.placed | 1<<i, s.explained, [2]int64{max(s.free[history.Exclusive], end), end}, after}
+			if h.mode == history.Shared {
+				next.free[history.Shared] = take
 			}
 			for k, n := range part.named {
 				if n.client == h.client && take <= n.hi && end >= n.lo {

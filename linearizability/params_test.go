@@ -3,6 +3,8 @@ package linearizability
 import (
 	"testing"
 	"time"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // TestLivenessBoundIsTheOneThatIsPromised pins the numbers: a bound ten times too
@@ -10,17 +12,17 @@ import (
 func TestLivenessBoundIsTheOneThatIsPromised(t *testing.T) {
 	for _, test := range []struct {
 		name string
-		p    Params
+		p    history.Params
 		want time.Duration
 	}{
-		{"no ttl", Params{LivenessTTLs: 5, RoundTrip: time.Second}, 0},
-		{"nothing to measure by", Params{TTL: 10 * time.Second}, 0},
-		{"leases", Params{TTL: 10 * time.Second, LivenessTTLs: 4, RoundTrip: time.Second}, 40 * time.Second},
+		{"no ttl", history.Params{LivenessTTLs: 5, RoundTrip: time.Second}, 0},
+		{"nothing to measure by", history.Params{TTL: 10 * time.Second}, 0},
+		{"leases", history.Params{TTL: 10 * time.Second, LivenessTTLs: 4, RoundTrip: time.Second}, 40 * time.Second},
 		{"failover: ttl x (1 + 2 drift) + two round trips + one poll",
-			Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, RoundTrip: 30 * time.Millisecond, PollEvery: time.Second},
+			history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, RoundTrip: 30 * time.Millisecond, PollEvery: time.Second},
 			10*time.Second + 200*time.Millisecond + 60*time.Millisecond + time.Second},
 	} {
-		if got := time.Duration(test.p.livenessBound()); got != test.want {
+		if got := time.Duration(livenessBound(&test.p)); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)
 		}
 	}

@@ -1,5 +1,7 @@
 package linearizability
 
+import "github.com/lockproof/lockproof/history"
+
 // past is what a Stream remembers of the events that it no longer has, so that it refuses the
 // same malformed histories as Validate.
 type past struct {
@@ -17,9 +19,9 @@ type pastProcess struct {
 
 // follow notes event i of the whole history. It returns an error if the event contradicts an
 // earlier one, and whether it concerns a grant that is over.
-func (s *past) follow(i int, e *Event) (over bool, err error) {
-	invalid := e.Process < 0 || e.Grant < 0 || e.Client < 0 || e.Client >= maxClients // reported with its part
-	if invalid || e.Op == OpTamper || e.Op == OpTasks {
+func (s *past) follow(i int, e *history.Event) (over bool, err error) {
+	invalid := e.Process < 0 || e.Grant < 0 || e.Client < 0 || e.Client >= history.MaxClients // reported with its part
+	if invalid || e.Op == history.OpTamper || e.Op == history.OpTasks {
 		return false, nil
 	}
 	for len(s.crashes) <= e.Client {
@@ -35,19 +37,19 @@ func (s *past) follow(i int, e *Event) (over bool, err error) {
 	switch {
 	case int(p.client) != e.Client:
 		return false, malformed(i, e, "process %d belongs to c%d", e.Process, p.client)
-	case p.crashes != s.crashes[e.Client] && e.Op != OpRead && e.Op != OpWrite:
+	case p.crashes != s.crashes[e.Client] && e.Op != history.OpRead && e.Op != history.OpWrite:
 		return false, malformed(i, e, "process %d has crashed", e.Process)
-	case p.ended && e.Op == OpAcquire && e.Phase == Invoke:
+	case p.ended && e.Op == history.OpAcquire && e.Phase == history.Invoke:
 		return false, malformed(i, e, "process %d ended with an info; the client must continue as a new process", e.Process)
-	case e.Op == OpCrash:
+	case e.Op == history.OpCrash:
 		s.crashes[e.Client]++
-	case e.Phase == Info && (e.Op == OpAcquire || e.Op == OpRelease):
+	case e.Phase == history.Info && (e.Op == history.OpAcquire || e.Op == history.OpRelease):
 		p.ended = true
 	}
-	if e.Op == OpCrash {
+	if e.Op == history.OpCrash {
 		return false, nil // it may name any grant
 	}
-	if _, over = s.over.get(e.Grant); over && e.Op == OpAcquire {
+	if _, over = s.over.get(e.Grant); over && e.Op == history.OpAcquire {
 		return false, malformed(i, e, "grant %d already exists", e.Grant)
 	}
 	return over, nil

@@ -4,13 +4,14 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // acquirePersists checks that a waiting acquire continues until it is granted or given up,
 // even if requests fail or replies are lost. It may end if the store refuses a request
 // permanently.
-func (c *Checker) acquirePersists(_ context.Context, p *Params) Property {
+func (c *Checker) acquirePersists(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if !p.Promises.KeepsTrying {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a waiting acquire may fail"}
@@ -20,11 +21,11 @@ func (c *Checker) acquirePersists(_ context.Context, p *Params) Property {
 	for i := range x.calls {
 		k := &x.calls[i]
 		e := &x.h[k.at]
-		if e.Op != OpAcquire || e.Try || k.ret < 0 {
+		if e.Op != history.OpAcquire || e.Try || k.ret < 0 {
 			continue
 		}
 		why, ret := notExempt, &x.h[k.ret]
-		persisted := ret.Phase == Ok || k.gaveUp >= 0
+		persisted := ret.Phase == history.OK || k.gaveUp >= 0
 		switch {
 		case persisted:
 		case ret.Refused:

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // This file judges the answers of one lock once more, slowly and straight from the
@@ -18,7 +20,7 @@ type plainOp struct {
 	lo, hi   int64
 	grant    int64 // negative for an indeterminate acquire
 	client   int
-	mode     Mode
+	mode     history.Mode
 	token    uint64
 	optional bool
 }
@@ -35,7 +37,7 @@ type plainGrant struct {
 	fails             []plainOp // renewals that said that it was gone
 	held              []plainOp
 	release, released int64
-	releasePhase      Phase
+	releasePhase      history.Phase
 	releaseUntil      int64
 	releaseWord       bool // the release failed while the client could not know that by itself
 }
@@ -44,14 +46,14 @@ type plainGrant struct {
 type plainAcquire struct {
 	client   int
 	from, to int64
-	ended    Phase
+	ended    history.Phase
 	until    int64
-	mode     Mode
+	mode     history.Mode
 	holder   int
 }
 
 // plainly reads the events of one lock.
-func plainly(p Params, h History) []plainOp {
+func plainly(p history.Params, h history.Events) []plainOp {
 	lease, belief := int64(p.Promises.ShortestLease), int64(p.Promises.ShortestBelief)
 	grants := map[int64]*plainGrant{}
 	var order []int64
@@ -62,49 +64,49 @@ func plainly(p Params, h History) []plainOp {
 		end = max(end, e.At)
 		g := grants[e.Grant]
 		switch {
-		case e.Op == OpAcquire && e.Phase == Invoke:
+		case e.Op == history.OpAcquire && e.Phase == history.Invoke:
 			open[e.Process] = &plainAcquire{client: e.Client, from: e.At, mode: e.Mode}
 			acquires = append(acquires, open[e.Process])
-		case e.Op == OpAcquire:
+		case e.Op == history.OpAcquire:
 			a := open[e.Process]
 			delete(open, e.Process)
 			a.to, a.ended, a.until, a.holder = e.At, e.Phase, e.Until, e.Holder
-			if e.Phase == Ok {
+			if e.Phase == history.OK {
 				sent := max(a.from, e.Since)
 				grants[e.Grant] = &plainGrant{extended: sent, expire: -1,
 					take: plainOp{kind: "take", lo: sent, hi: e.At, grant: e.Grant, client: e.Client, mode: e.Mode, token: e.Token}}
 				order = append(order, e.Grant)
 			}
-		case e.Op == OpCrash:
+		case e.Op == history.OpCrash:
 			for process, a := range open {
 				if a.client == e.Client {
-					a.to, a.ended = e.At, Info
+					a.to, a.ended = e.At, history.Info
 					delete(open, process)
 				}
 			}
-		case e.Op == OpExpire:
+		case e.Op == history.OpExpire:
 			if g.expire < 0 {
 				g.expire = e.At
 			}
-		case e.Op == OpRenew && e.Phase == Invoke:
+		case e.Op == history.OpRenew && e.Phase == history.Invoke:
 			g.renewCall = e.At
-		case e.Op == OpRenew && e.Phase == Ok:
+		case e.Op == history.OpRenew && e.Phase == history.OK:
 			sent := max(g.renewCall, e.Since)
 			g.extended = max(g.extended, sent)
 			g.held = append(g.held, plainOp{kind: "held", lo: sent, hi: e.At, grant: e.Grant, client: e.Client})
-		case e.Op == OpRenew && e.Phase == Fail:
+		case e.Op == history.OpRenew && e.Phase == history.Fail:
 			if e.At < g.extended+belief {
 				g.fails = append(g.fails, plainOp{kind: "gone", lo: g.renewCall, hi: e.At, grant: e.Grant, client: e.Client})
 			}
-		case e.Op == OpRelease && e.Phase == Invoke:
-			g.release, g.releasePhase = e.At, Invoke
-		case e.Op == OpRelease:
+		case e.Op == history.OpRelease && e.Phase == history.Invoke:
+			g.release, g.releasePhase = e.At, history.Invoke
+		case e.Op == history.OpRelease:
 			g.released, g.releasePhase, g.releaseUntil = e.At, e.Phase, e.Until
 			g.releaseWord = e.At < g.extended+belief
 		}
 	}
 	for _, a := range open {
-		a.to, a.ended = end, Info
+		a.to, a.ended = end, history.Info
 	}
 	var ops []plainOp
 	for _, id := range order {
@@ -114,7 +116,7 @@ func plainly(p Params, h History) []plainOp {
 }
 
 // ops are the moments of one grant.
-func (g *plainGrant) ops(lease int64, proof ReleaseProof) []plainOp {
+func (g *plainGrant) ops(lease int64, proof history.ReleaseProof) []plainOp {
 	ops := append([]plainOp{g.take}, g.held...)
 	for _, f := range g.fails {
 		if g.expire < 0 || f.hi < g.expire {
@@ -127,22 +129,22 @@ func (g *plainGrant) ops(lease int64, proof ReleaseProof) []plainOp {
 	ops = append(ops, expiry)
 	over.lo = g.release
 	switch g.releasePhase {
-	case Ok:
+	case history.OK:
 		switch proof {
-		case ReleaseProvesHeld:
+		case history.ReleaseProvesHeld:
 			over.kind, over.hi, over.optional = "release", g.released, false
-		case ReleaseProvesGone:
+		case history.ReleaseProvesGone:
 			over.hi, over.optional = g.released, false
 		}
 		return append(ops, over)
-	case Fail:
+	case history.Fail:
 		if g.releaseWord && (g.expire < 0 || g.expire > g.released) {
 			over.hi, over.optional = g.released, false
 		}
 		return append(ops, over)
-	case Invoke:
+	case history.Invoke:
 		return append(ops, over)
-	case Info:
+	case history.Info:
 		if g.releaseUntil > 0 {
 			over.hi = g.releaseUntil
 		}
@@ -158,7 +160,7 @@ func plainAnswers(acquires []*plainAcquire) []plainOp {
 	var ops []plainOp
 	for i, a := range acquires {
 		switch {
-		case a.ended == Info && a.until >= 0:
+		case a.ended == history.Info && a.until >= 0:
 			m := plainOp{kind: "indeterminate", lo: a.from, hi: plainForever, grant: -int64(i) - 1, client: a.client, mode: a.mode, optional: true}
 			if a.until > 0 {
 				m.hi = a.until
@@ -166,9 +168,9 @@ func plainAnswers(acquires []*plainAcquire) []plainOp {
 			back := m
 			back.kind, back.hi = "end", plainForever
 			ops = append(ops, m, back)
-		case a.ended == Fail && a.holder > 0:
+		case a.ended == history.Fail && a.holder > 0:
 			asking := slices.ContainsFunc(acquires, func(b *plainAcquire) bool {
-				never := b.ended == Info && b.until < 0
+				never := b.ended == history.Info && b.until < 0
 				return b.client == a.holder-1 && !never && b.from <= a.to && b.to >= a.from
 			})
 			if !asking {
@@ -199,7 +201,7 @@ type plainSearch struct {
 
 // plainVerdict says whether some order of the answers is that of a single lock.
 // Unknown: there were too many to try.
-func plainVerdict(p Params, h History) Status {
+func plainVerdict(p history.Params, h history.Events) Status {
 	s := &plainSearch{ops: plainly(p, h), lease: int64(p.Promises.ShortestLease), tokens: p.Promises.Tokens, retake: !p.Promises.NoRetake, failed: map[string]bool{}, budget: 60_000}
 	if len(s.ops) > 64 {
 		return Unknown
@@ -287,7 +289,7 @@ func (s *plainSearch) outcomes(st plainState, op plainOp) []plainState {
 			s := *s
 			s.tokens = false
 			if next, ok := s.perform(without, op); ok {
-				if op.mode == Exclusive { // a reader that became a writer: no reader after it has that token
+				if op.mode == history.Exclusive { // a reader that became a writer: no reader after it has that token
 					next.largestOne = op.token
 				}
 				all = append(all, next)
@@ -307,7 +309,7 @@ func (s *plainSearch) perform(st plainState, op plainOp) (plainState, bool) {
 	switch op.kind {
 	case "take", "indeterminate":
 		for _, t := range st.holders {
-			if t.mode == Exclusive || op.mode == Exclusive {
+			if t.mode == history.Exclusive || op.mode == history.Exclusive {
 				return st, false
 			}
 		}
@@ -318,7 +320,7 @@ func (s *plainSearch) perform(st plainState, op plainOp) (plainState, bool) {
 		}
 		// A reader's token may be that of other readers, never that of a writer.
 		least := st.largest + 1
-		if op.mode == Shared && st.largest > st.largestOne {
+		if op.mode == history.Shared && st.largest > st.largestOne {
 			least = st.largest
 		}
 		token := op.token
@@ -326,7 +328,7 @@ func (s *plainSearch) perform(st plainState, op plainOp) (plainState, bool) {
 			token = least
 		}
 		st.largest = max(st.largest, token)
-		if op.mode == Exclusive {
+		if op.mode == history.Exclusive {
 			st.largestOne = token
 		}
 		return st, token >= least

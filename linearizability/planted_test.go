@@ -10,6 +10,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
@@ -25,8 +27,8 @@ const slotLength = 2000
 
 // planting is a passing history, in pieces, and the violations to plant in it.
 type planting struct {
-	params Params
-	slots  []History
+	params history.Params
+	slots  []history.Events
 	plants []plant
 	// partSize is the size of the parts in which the noisy histories are also checked.
 	partSize int
@@ -37,18 +39,18 @@ type plant struct {
 	name, property string
 	// bare ends with the event that violates the property. whole also frees the lock, and noisy
 	// adds unrelated calls.
-	bare, whole, noisy History
+	bare, whole, noisy history.Events
 }
 
 // safetyPromises returns every valid combination of the promises that safety depends on.
-func safetyPromises() []Promises {
-	var all []Promises
+func safetyPromises() []history.Promises {
+	var all []history.Promises
 	for bits := range 1 << 5 {
-		for _, lease := range []time.Duration{0, 100, Forever} {
-			for proof := range ReleaseProvesHeld + 1 {
-				p := Promises{ShortestLease: lease, Release: proof, Holders: 1 + bits&1, ShortestBelief: time.Duration(bits & 2 * 45),
+		for _, lease := range []time.Duration{0, 100, history.Forever} {
+			for proof := range history.ReleaseProvesHeld + 1 {
+				p := history.Promises{ShortestLease: lease, Release: proof, Holders: 1 + bits&1, ShortestBelief: time.Duration(bits & 2 * 45),
 					NoRetake: bits&4 != 0, Tokens: bits&8 != 0, FencedOnly: bits&16 != 0}
-				if p.check() == nil {
+				if p.Validate() == nil {
 					all = append(all, p)
 				}
 			}
@@ -59,18 +61,18 @@ func safetyPromises() []Promises {
 
 func oneOf(t *rapid.T, choices ...string) string { return rapid.SampledFrom(choices).Draw(t, "choice") }
 
-func events(format string, args ...any) History {
-	_, h := script(fmt.Sprintf(format, args...))
+func events(format string, args ...any) history.Events {
+	_, h := historytest.Parse(fmt.Sprintf(format, args...))
 	return h
 }
 
 // genPlanting adds a random subset of the other promises to the given ones.
-func genPlanting(t *rapid.T, promises Promises) planting {
-	g := planting{params: Params{TTL: 100, LivenessTTLs: 3, NoticeSlack: 5, Promises: promises}}
+func genPlanting(t *rapid.T, promises history.Promises) planting {
+	g := planting{params: history.Params{TTL: 100, LivenessTTLs: 3, NoticeSlack: 5, Promises: promises}}
 	for _, promise := range strings.Fields(`EndIsFinal LossNotice KeepsTrying GrantsFree RenewalOff Exact CallLimit=50
 		RenewEvery=50 WaitGrants=2 FairAfter=20 HandOff=50 TasksEnd=50 Requests.Acquire=2`) {
 		if rapid.Bool().Draw(t, promise) {
-			setField(promise, &g.params.Promises)
+			historytest.SetField(promise, &g.params.Promises)
 		}
 	}
 	g.partSize = rapid.IntRange(8, 40).Draw(t, "part size")
@@ -117,7 +119,7 @@ func genPlanting(t *rapid.T, promises Promises) planting {
 
 // genNoise returns a call of 10 ns that is cancelled or has an unknown outcome. If the lock and
 // the client are idle, it may also crash, be granted, or be a change from outside.
-func genNoise(t *rapid.T, client, lock string, idle bool) History {
+func genNoise(t *rapid.T, client, lock string, idle bool) history.Events {
 	choices := []string{"acquire C 0-10 info L; give-up C 5", "acquire C 0-10 fail L; give-up C 5", "acquire C 0-10 info Try Until=10 L", "inspect C 0-10 info L", ""}
 	if idle || lock != "a" {
 		choices = append(choices, "acquire C 0-1 L; release C 2-10 info", "acquire C 0-1 L; renew C 2-3 info; release C 4-10", "tamper C 10 L")
@@ -130,8 +132,8 @@ func genNoise(t *rapid.T, client, lock string, idle bool) History {
 
 // appendAt returns h merged with more, which is delayed and gets new processes and grants and
 // greater tokens.
-func appendAt(h, more History, delay int64) History {
-	var top Event
+func appendAt(h, more history.Events, delay int64) history.Events {
+	var top history.Event
 	for _, e := range h {
 		top.Process, top.Grant, top.Token = max(top.Process, e.Process+1), max(top.Grant, e.Grant), max(top.Token, e.Token)
 	}
@@ -151,12 +153,12 @@ func appendAt(h, more History, delay int64) History {
 			e.Token += top.Token
 		}
 	}
-	return byTime(all)
+	return historytest.Sort(all)
 }
 
 // with returns the history with a violation before the given slot.
-func (g planting) with(violation History, slot int) History {
-	var h History
+func (g planting) with(violation history.Events, slot int) history.Events {
+	var h history.Events
 	for i := range len(g.slots) + 1 {
 		if i == slot {
 			h = appendAt(h, violation, int64(i)*slotLength)
@@ -172,7 +174,7 @@ func (g planting) verify(t rapid.TB) {
 	var c Checker
 	p := g.params
 	if v := c.Check(context.Background(), p, g.with(nil, 0)); v.Verdict != OK {
-		t.Fatalf("without a violation: %v %v %s\n%s", v.Verdict, violations(v), v.Malformed, text(p, g.with(nil, 0)))
+		t.Fatalf("without a violation: %v %v %s\n%s", v.Verdict, violations(v), v.Malformed, historytest.Encode(p, g.with(nil, 0)))
 	}
 	for _, plant := range g.plants {
 		for slot := range len(g.slots) + 1 {
@@ -180,7 +182,7 @@ func (g planting) verify(t rapid.TB) {
 			if slot == len(g.slots) {
 				quiet = plant.bare
 			}
-			for _, violation := range []History{quiet, plant.noisy} {
+			for _, violation := range []history.Events{quiet, plant.noisy} {
 				h := g.with(violation, slot)
 				v := c.Check(context.Background(), p, h)
 				got, _ := v.Property(plant.property)
@@ -188,13 +190,13 @@ func (g planting) verify(t rapid.TB) {
 				permitted := plant.property == MutualExclusion && p.Promises.FencedOnly && p.Promises.ShortestLease == 0
 				// A stall may begin with an unrelated request just before the slot.
 				if got.Verdict != Violation || (got.At+got.Size)/slotLength != int64(slot) && got.At/slotLength != int64(slot) || v.Verdict != Violation && !permitted {
-					t.Fatalf("%s before slot %d: verdict %v, %+v\n%s", plant.name, slot, v.Verdict, got, text(p, h))
+					t.Fatalf("%s before slot %d: verdict %v, %+v\n%s", plant.name, slot, v.Verdict, got, historytest.Encode(p, h))
 				}
 			}
 			h := g.with(plant.noisy, slot)
 			parts, _, s := streamed(p, h, g.partSize)
 			if got, _ := parts.Property(plant.property); got.Verdict != Violation && s.why == "" {
-				t.Fatalf("%s before slot %d, in parts of %d: %+v\n%s", plant.name, slot, g.partSize, got, text(p, h))
+				t.Fatalf("%s before slot %d, in parts of %d: %+v\n%s", plant.name, slot, g.partSize, got, historytest.Encode(p, h))
 			}
 		}
 	}
@@ -225,13 +227,13 @@ func TestUnrelatedEventsKeepViolations(t *testing.T) {
 			client := oneOf(t, "c0", "c1", "c2")
 			more = appendAt(more, genNoise(t, client, "b", false), 1+rapid.Int64Range(0, end/genTick).Draw(t, "at")*genTick)
 			// A change from outside is not unrelated: it may explain earlier answers.
-			later := slices.DeleteFunc(genNoise(t, client, "a", true), func(e Event) bool { return e.Op == OpTamper })
+			later := slices.DeleteFunc(genNoise(t, client, "a", true), func(e history.Event) bool { return e.Op == history.OpTamper })
 			more = appendAt(more, later, more[len(more)-1].At+genTick)
 		}
 		before, after := Check(context.Background(), p, h), Check(context.Background(), p, more)
 		for i, was := range before.Properties {
 			if now := after.Properties[i]; was.Verdict == Violation && now.Verdict != Violation {
-				t.Fatalf("%s: %s\nbecame %v: %s\n%s", was.Name, was.Detail, now.Verdict, now.Detail, text(p, more))
+				t.Fatalf("%s: %s\nbecame %v: %s\n%s", was.Name, was.Detail, now.Verdict, now.Detail, historytest.Encode(p, more))
 			}
 		}
 	})

@@ -3,6 +3,7 @@ package linearizability
 import (
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -10,7 +11,7 @@ import (
 // valid.
 type standings struct {
 	x      *index
-	p      *Params
+	p      *history.Params
 	leases []standing // nil where leases need not be exact
 }
 
@@ -21,7 +22,7 @@ type standing struct {
 	renewing bool
 }
 
-func (x *index) standings(p *Params) *standings {
+func (x *index) standings(p *history.Params) *standings {
 	s := &standings{x: x, p: p}
 	if p.Promises.Exact && p.TTL > 0 {
 		s.leases = make([]standing, len(x.grants))
@@ -32,13 +33,13 @@ func (x *index) standings(p *Params) *standings {
 	return s
 }
 
-func (s *standings) follow(e *Event) {
-	if s.leases == nil || e.Op != OpRenew {
+func (s *standings) follow(e *history.Event) {
+	if s.leases == nil || e.Op != history.OpRenew {
 		return
 	}
 	at, _ := s.x.byGrant.get(e.Grant)
 	l := &s.leases[at]
-	if l.renewing = e.Phase == Invoke; !l.renewing {
+	if l.renewing = e.Phase == history.Invoke; !l.renewing {
 		l.to = e.At
 	}
 }
@@ -52,7 +53,7 @@ func (s *standings) judge(i int, at int32, since int64) Property {
 	}
 	l, g := &s.leases[at], &s.x.grants[at]
 	ttl := int64(s.p.TTL)
-	margin := 3*scalePPM(ttl, s.p.MaxClockDriftPPM) + int64(s.p.NoticeSlack)
+	margin := 3*int64(s.p.MaxDrift()) + int64(s.p.NoticeSlack)
 	most := ttl + margin
 	if !l.renewing {
 		most -= since - l.to

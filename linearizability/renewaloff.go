@@ -4,12 +4,13 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // renewalOff checks that the lock does not renew a lease whose renewal was switched off.
 // Otherwise a program that relies on the lease to expire would wait forever.
-func (c *Checker) renewalOff(_ context.Context, p *Params) Property {
+func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if !p.Promises.RenewalOff {
 		return Property{Verdict: NotApplicable, Detail: "not promised: renewal cannot be switched off"}
@@ -29,7 +30,7 @@ func (c *Checker) renewalOff(_ context.Context, p *Params) Property {
 	property := Property{Verdict: OK, Detail: humanize.Counted(judged, "lease") + " without renewal, none renewed by the lock"}
 	for i := range x.h {
 		e := &x.h[i]
-		if e.Op != OpRenew || !e.Renews {
+		if e.Op != history.OpRenew || !e.Renews {
 			continue
 		}
 		at, _ := x.byGrant.get(e.Grant)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -13,7 +14,7 @@ import (
 //
 //	acquire |--------give-up - - - limit|          due by here
 //	release |- - - limit|                          due by here
-func (c *Checker) callReturns(_ context.Context, p *Params) Property {
+func (c *Checker) callReturns(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if p.Promises.CallLimit == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a call may take any time"}
@@ -56,25 +57,25 @@ func (w *worstCall) add(k *call, late, due int64) {
 // keptUntil returns the time from which the limit of a call counts, if it has one.
 func (x *index) keptUntil(k *call) (from int64, bounded bool) {
 	switch e := &x.h[k.at]; e.Op {
-	case OpAcquire:
+	case history.OpAcquire:
 		if k.gaveUp < 0 {
 			return 0, false
 		}
 		return max(e.At, x.h[k.gaveUp].At), true
-	case OpRelease, OpRenew, OpClose:
+	case history.OpRelease, history.OpRenew, history.OpClose:
 		return e.At, true
 	}
 	return 0, false
 }
 
-func (x *index) callProperty(w *worstCall, p *Params) Property {
+func (x *index) callProperty(w *worstCall, p *history.Params) Property {
 	e := &x.h[w.call.at]
 	from, _ := x.keptUntil(w.call)
 	what := fmt.Sprintf("c%d's %v at %s", e.Client, e.Op, humanize.Time(e.At))
 	if e.Lock != "" {
 		what = fmt.Sprintf("c%d's %v of %s at %s", e.Client, e.Op, e.Lock, humanize.Time(e.At))
 	}
-	if e.Op == OpAcquire {
+	if e.Op == history.OpAcquire {
 		what += ", given up at " + humanize.Time(from) + ","
 	}
 	events, until := []int{int(w.call.at)}, x.end
@@ -82,7 +83,7 @@ func (x *index) callProperty(w *worstCall, p *Params) Property {
 	if w.call.ret >= 0 {
 		until = x.h[w.call.ret].At
 		end = "returned at " + humanize.Time(until)
-		if x.h[w.call.ret].Op == OpCrash {
+		if x.h[w.call.ret].Op == history.OpCrash {
 			end = "had not returned when its client crashed at " + humanize.Time(until)
 		}
 		events = append(events, int(w.call.ret))

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // The limits of porcupine's search in one history, the same on every machine.
@@ -102,7 +104,7 @@ func statesIn(state any) int {
 // search lets porcupine search what surrounds the conflict, and then more and more. A
 // part without an order proves that the whole has none. Only the whole can prove that
 // it has one.
-func (x *index) search(part *lockPart, lock int32, found conflict, p *Params, limit *budget) (Status, chosen) {
+func (x *index) search(part *lockPart, lock int32, found conflict, p *history.Params, limit *budget) (Status, chosen) {
 	for width := 4; ; width *= 4 {
 		lo, hi := found.at-width, found.at+width/2+1
 		whole := lo <= 0 && hi >= len(part.holds)

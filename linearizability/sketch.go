@@ -1,6 +1,10 @@
 package linearizability
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lockproof/lockproof/history"
+)
 
 // sketch is a partial order: as much of it as the remaining holds depend on.
 type sketch struct {
@@ -52,9 +56,9 @@ func (o *ordering) covers(a, b *sketch) bool {
 
 // freeFor returns the time from which a hold of the given mode can take the lock, and the
 // hold that is in the way until then.
-func (s *sketch) freeFor(mode Mode) (int64, int32) {
+func (s *sketch) freeFor(mode history.Mode) (int64, int32) {
 	free, by := s.freeOfWriters, s.byWriters
-	if mode == Exclusive {
+	if mode == history.Exclusive {
 		free, by = s.freeOfAll, s.byAll
 	}
 	if s.last > free {
@@ -81,11 +85,11 @@ func (s *sketch) placed(i int32, holds int) {
 }
 
 // ended notes when the hold that was placed last ends.
-func (s *sketch) ended(mode Mode, end int64) {
+func (s *sketch) ended(mode history.Mode, end int64) {
 	if end > s.freeOfAll || s.byAll < 0 {
 		s.freeOfAll, s.byAll = max(s.freeOfAll, end), s.byLast
 	}
-	if mode == Exclusive && (end > s.freeOfWriters || s.byWriters < 0) {
+	if mode == history.Exclusive && (end > s.freeOfWriters || s.byWriters < 0) {
 		s.freeOfWriters, s.byWriters = max(s.freeOfWriters, end), s.byLast
 	}
 }

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 )
 
 // loaded returns a checker with the only lock of a script prepared for a search.
-func loaded(t *testing.T, text string) (*Checker, *Params) {
+func loaded(t *testing.T, text string) (*Checker, *history.Params) {
 	t.Helper()
-	p, h := script(text)
+	p, h := historytest.Parse(text)
 	c := &Checker{}
 	if err := c.load(&p, h); err != nil {
 		t.Fatalf("%s: %v", text, err)
@@ -21,23 +24,23 @@ func loaded(t *testing.T, text string) (*Checker, *Params) {
 
 // stages describe the intermediate results of the search for an order. A later stage hides most
 // bugs of an earlier one on a short history, but reaches its limits on a long one.
-var stages = map[string]func(c *Checker, part *lockPart, p *Params) []string{
+var stages = map[string]func(c *Checker, part *lockPart, p *history.Params) []string{
 	// When each hold can end, and by when an answer shows that it has.
-	"ends": func(_ *Checker, part *lockPart, _ *Params) (all []string) {
+	"ends": func(_ *Checker, part *lockPart, _ *history.Params) (all []string) {
 		for _, h := range part.holds {
 			all = append(all, fmt.Sprintf("%d-%d gap %d-%d over %d ties %v", h.endLo, h.endHi, h.gapLo, h.gapHi, h.over, part.ties[h.grant]))
 		}
 		return all
 	},
 	// The number of holds, indeterminate acquires and answers of each piece.
-	"pieces": func(_ *Checker, part *lockPart, _ *Params) (all []string) {
+	"pieces": func(_ *Checker, part *lockPart, _ *history.Params) (all []string) {
 		for _, p := range part.split() {
 			all = append(all, fmt.Sprintf("%d/%d/%d", len(p.holds), len(p.indeterminate), len(p.named)))
 		}
 		return all
 	},
 	// The operations for porcupine, other than acquires that were granted.
-	"steps": func(c *Checker, part *lockPart, p *Params) (all []string) {
+	"steps": func(c *Checker, part *lockPart, p *history.Params) (all []string) {
 		for _, op := range operations(c.index.steps(part, 0, part.everything(), p)) {
 			if s := op.Input.(*step); s.kind != stepTake && op.ClientId == int(s.client) {
 				all = append(all, fmt.Sprintf("%v %d-%d", s, op.Call, op.Return))
@@ -46,7 +49,7 @@ var stages = map[string]func(c *Checker, part *lockPart, p *Params) []string{
 		return all
 	},
 	// When the greedy search lets each hold begin and end.
-	"greedy": func(c *Checker, part *lockPart, p *Params) (all []string) {
+	"greedy": func(c *Checker, part *lockPart, p *history.Params) (all []string) {
 		c.index.partOf(part, 0, p)
 		if found := c.lin.greedyOrder(part); found.why != noConflict {
 			return []string{conflictText(found)}
@@ -57,7 +60,7 @@ var stages = map[string]func(c *Checker, part *lockPart, p *Params) []string{
 		return all
 	},
 	// The position of the indeterminate acquire that explains the first answer.
-	"insert": func(_ *Checker, part *lockPart, _ *Params) (all []string) {
+	"insert": func(_ *Checker, part *lockPart, _ *history.Params) (all []string) {
 		part.schedule()
 		part.insertFor(&part.named[0])
 		for _, h := range part.holds {
@@ -65,12 +68,12 @@ var stages = map[string]func(c *Checker, part *lockPart, p *Params) []string{
 		}
 		return all
 	},
-	"order": func(_ *Checker, part *lockPart, _ *Params) []string {
+	"order": func(_ *Checker, part *lockPart, _ *history.Params) []string {
 		found, _ := part.order()
 		return []string{conflictText(found)}
 	},
 	// The holds, indeterminate acquires and answers that are searched with the second hold.
-	"around": func(_ *Checker, part *lockPart, _ *Params) []string {
+	"around": func(_ *Checker, part *lockPart, _ *history.Params) []string {
 		found, _ := part.order()
 		if found.why == noConflict {
 			found.blocker = -1

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"sort"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // starvation checks that nobody waits while more than WaitGrants grants of the lock go to
 // other clients, once the faults are healed.
-func (c *Checker) starvation(_ context.Context, p *Params) Property {
+func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	most := p.Promises.WaitGrants
 	if most == 0 {
@@ -20,7 +21,7 @@ func (c *Checker) starvation(_ context.Context, p *Params) Property {
 	var worstCall *call
 	for k := range x.allCalls {
 		e := &x.h[k.at]
-		if e.Op != OpAcquire || e.Try {
+		if e.Op != history.OpAcquire || e.Try {
 			continue
 		}
 		from, to := max(e.At, int64(p.HealAt)), x.waitEnd(k)
@@ -66,7 +67,7 @@ func (c *Checker) starvation(_ context.Context, p *Params) Property {
 
 // grantsToOthers counts the grants of e's lock to other clients between two times. The
 // count is exact only if there are more than most grants in total.
-func (x *index) grantsToOthers(e *Event, from, to int64, most int) int {
+func (x *index) grantsToOthers(e *history.Event, from, to int64, most int) int {
 	lo, hi := x.grantsIn(e.Lock, from, to)
 	if hi-lo <= most {
 		return hi - lo

@@ -6,6 +6,8 @@ import (
 	"sort"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // chosen are the holds and answers of a part that are searched together.
@@ -81,7 +83,7 @@ func (h *hold) latestEnd() int64 { return max(h.endHi, h.endLo) }
 // steps returns the chosen holds and answers as operations of the model. They are built
 // from what was recorded and not from the intervals of holds, so that the search does
 // not depend on that derivation.
-func (x *index) steps(part *lockPart, lock int32, c chosen, p *Params) []step {
+func (x *index) steps(part *lockPart, lock int32, c chosen, p *history.Params) []step {
 	steps := make([]step, 0, 3*len(c.holds)+2*len(c.indeterminate)+len(c.named))
 	for _, i := range c.holds {
 		steps = x.grantSteps(steps, &x.grants[part.holds[i].grant], holderID(i), p)
@@ -103,7 +105,7 @@ func (x *index) steps(part *lockPart, lock int32, c chosen, p *Params) []step {
 	return boundEnds(steps)
 }
 
-func (x *index) grantSteps(steps []step, g *grant, id holderID, p *Params) []step {
+func (x *index) grantSteps(steps []step, g *grant, id holderID, p *history.Params) []step {
 	base := step{mode: g.mode, client: g.client, holder: id, token: g.token}
 	add := func(kind stepKind, call, ret int64, event int32) {
 		s := base
@@ -124,23 +126,23 @@ func (x *index) grantSteps(steps []step, g *grant, id holderID, p *Params) []ste
 	}
 	expiry := g.expiry
 	switch g.releasePhase {
-	case Ok:
+	case history.OK:
 		switch g.proof(&p.Promises) {
-		case ReleaseProvesHeld:
+		case history.ReleaseProvesHeld:
 			add(stepRelease, g.release, g.released, g.releaseAt)
 			return steps
-		case ReleaseProvesGone:
+		case history.ReleaseProvesGone:
 			add(stepEnd, min(expiry, g.release), g.released, g.releaseAt)
 			return steps
 		}
 		expiry = min(expiry, g.release)
-	case Fail:
+	case history.Fail:
 		if g.answeredByLock(&p.Promises) {
 			add(stepEnd, g.release, g.released, g.releaseAt)
 		} else {
 			expiry = min(expiry, g.release)
 		}
-	case Info, Invoke:
+	case history.Info, history.Invoke:
 		switch {
 		case g.releaseUntil > 0:
 			add(stepMaybeEnd, g.release, g.releaseUntil, g.releaseAt)
@@ -172,7 +174,7 @@ func boundEnds(steps []step) []step {
 	for k := len(takes) - 1; k >= 0; k-- {
 		s := &steps[takes[k]]
 		all[k], writers[k] = min(all[k+1], s.ret), writers[k+1]
-		if s.mode == Exclusive {
+		if s.mode == history.Exclusive {
 			writers[k] = min(writers[k], s.ret)
 		}
 	}
@@ -197,7 +199,7 @@ func boundEnds(steps []step) []step {
 	for _, s := range steps {
 		if s.kind == stepEnd || s.kind == stepMaybeEnd {
 			k := sort.Search(len(takes), func(k int) bool { return calls[k] > taken[s.holder] })
-			if s.mode == Exclusive {
+			if s.mode == history.Exclusive {
 				s.ret = min(s.ret, all[k])
 			} else {
 				s.ret = min(s.ret, writers[k])

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -31,10 +32,10 @@ const (
 //
 // Besides the parts, a Stream remembers 4 bytes for each grant and 16 for each process.
 type Stream struct {
-	params         Params
+	params         history.Params
 	size, most     int // of a part, in events
 	checker, other Checker
-	part, spare    History
+	part, spare    history.Events
 	read           int // events of the whole history
 	parts          int
 	past           past
@@ -47,14 +48,14 @@ type Stream struct {
 	// malformed and why say why the rest of the history is not judged, "" if it is.
 	malformed, why string
 	// sample is the part in which a property was first found violated.
-	sample       History
-	sampleParams Params
+	sample       history.Events
+	sampleParams history.Params
 	sampled      int // its number
 }
 
 // NewStream returns a Stream for a history with these parameters. It judges about size events at
 // a time; 0 means 262,144.
-func NewStream(p Params, size int) *Stream {
+func NewStream(p history.Params, size int) *Stream {
 	if size == 0 {
 		size = partSize
 	}
@@ -63,7 +64,7 @@ func NewStream(p Params, size int) *Stream {
 
 // Add adds the next event. It returns false if the events that follow cannot change the verdict
 // any more: the history is malformed or cannot be judged further, or ctx has ended.
-func (s *Stream) Add(ctx context.Context, e Event) bool {
+func (s *Stream) Add(ctx context.Context, e history.Event) bool {
 	if n := len(s.part); n >= s.size && s.part[n-1].At < e.At {
 		// Events with the same time belong together.
 		s.judge(ctx, false)
@@ -79,7 +80,7 @@ func (s *Stream) Add(ctx context.Context, e Event) bool {
 		}
 	case ended:
 		s.why = fmt.Sprintf("c%d's %v of %s at %s concerns grant %d, which had ended long before", e.Client, e.Op, e.Lock, humanize.Time(e.At), e.Grant)
-	case e.Op == OpTamper && s.parts > 0:
+	case e.Op == history.OpTamper && s.parts > 0:
 		s.why = fmt.Sprintf("the record of %s was changed from outside at %s, which may excuse what happened long before", e.Lock, humanize.Time(e.At))
 	case len(s.part) >= 2*s.most:
 		s.why = "too many events have the same time, " + humanize.Time(e.At)
@@ -130,10 +131,10 @@ func (s *Stream) whole(p Property) Property {
 // Sample returns the part of the history in which a property was first found violated, and its
 // parameters; nil if there was none. Only the witnesses found in this part have Events, which are
 // positions in it.
-func (s *Stream) Sample() (Params, History) { return s.sampleParams, s.sample }
+func (s *Stream) Sample() (history.Params, history.Events) { return s.sampleParams, s.sample }
 
 // load loads the part, and reports whether it is well formed.
-func (s *Stream) load(p *Params) bool {
+func (s *Stream) load(p *history.Params) bool {
 	err := s.checker.load(p, s.part)
 	if err == nil {
 		return true
@@ -171,7 +172,7 @@ func (s *Stream) judge(ctx context.Context, last bool) {
 var endOfPart = strings.NewReplacer("the end of the run", "the end of this part", "the run ended", "this part ended")
 
 // merge keeps the worse result for each property.
-func (s *Stream) merge(p *Params, found []Property, last bool) {
+func (s *Stream) merge(p *history.Params, found []Property, last bool) {
 	first := s.properties == nil
 	if first {
 		s.properties = make([]Property, len(found))
@@ -221,8 +222,8 @@ func (s *Stream) weight(p *Property) int {
 // proceed begins the next part with its context. If something is missing in a context, an
 // innocent lock may look guilty: then these events, judged by themselves, violate a property
 // that was not violated before, and more of them are taken.
-func (s *Stream) proceed(ctx context.Context, p *Params) {
-	for back := p.reach(); ; back = min(4*back, maxTime) {
+func (s *Stream) proceed(ctx context.Context, p *history.Params) {
+	for back := reach(p); ; back = min(4*back, int64(history.Forever)) {
 		next := s.checker.context(s.spare[:0], p, back)
 		s.spare = next
 		if len(next) > s.most/2 {

@@ -11,11 +11,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // streamed judges h in parts of the given size.
-func streamed(p Params, h History, size int) (Verdict, Coverage, *Stream) {
+func streamed(p history.Params, h history.Events, size int) (Verdict, Coverage, *Stream) {
 	s := NewStream(p, size)
 	for _, e := range h {
 		if !s.Add(context.Background(), e) {
@@ -27,7 +29,7 @@ func streamed(p Params, h History, size int) (Verdict, Coverage, *Stream) {
 }
 
 // eventByEvent checks h in parts that end wherever the time advances.
-func eventByEvent(p Params, h History) (Verdict, Coverage, *Stream) {
+func eventByEvent(p history.Params, h history.Events) (Verdict, Coverage, *Stream) {
 	s := NewStream(p, 100)
 	for _, e := range h {
 		s.size = 1
@@ -65,7 +67,7 @@ func TestAHistoryInPartsIsJudgedAsTheWhole(t *testing.T) {
 		whole := Check(context.Background(), p, h)
 		v, _, s := streamed(p, h, rapid.IntRange(5, 40).Draw(t, "size"))
 		if diff := differs(whole, v, s.why != ""); diff != "" {
-			t.Fatalf("%s\n%s", diff, text(p, h))
+			t.Fatalf("%s\n%s", diff, historytest.Encode(p, h))
 		}
 		parts[s.parts]++
 		if s.why != "" {
@@ -79,7 +81,7 @@ func TestAHistoryInPartsIsJudgedAsTheWhole(t *testing.T) {
 }
 
 func TestALongContendedHistoryIsJudgedInParts(t *testing.T) {
-	p, h := contended(5, slow.Size(8_000, 20_000), 1)
+	p, h := historytest.Contended(5, slow.Size(8_000, 20_000), 1)
 	v, c, s := streamed(p, h, 1000)
 	if diff := differs(Check(context.Background(), p, h), v, false); diff != "" || s.parts < 10 {
 		t.Errorf("%d parts: %s %s", s.parts, diff, s.why)
@@ -128,7 +130,7 @@ func TestViolationsAcrossABorderAreFound(t *testing.T) {
 // violation, and too many exhaust its memory.
 func TestContextKeeps(t *testing.T) {
 	for _, c := range readCases(t, "context") {
-		p, h := script(c.script)
+		p, h := historytest.Parse(c.script)
 		var checker Checker
 		if err := checker.load(&p, h); err != nil {
 			t.Fatalf("%s: %v", c.where, err)
@@ -157,15 +159,15 @@ func TestContextReach(t *testing.T) {
 		"TTL=100 LivenessTTLs=3 Lateness=5":                        2*300 + 20,
 		"TTL=100 CallLimit=400":                                    800,
 	} {
-		if p, _ := script(fields); p.reach() != want {
-			t.Errorf("%s: %d, want %d", fields, p.reach(), want)
+		if p, _ := historytest.Parse(fields); reach(&p) != want {
+			t.Errorf("%s: %d, want %d", fields, reach(&p), want)
 		}
 	}
 }
 
 func TestStreamResults(t *testing.T) {
 	for _, c := range readCases(t, "stream") {
-		v, _, s := eventByEvent(script(c.script))
+		v, _, s := eventByEvent(historytest.Parse(c.script))
 		_, sample := s.Sample()
 		name, want, _ := strings.Cut(c.want, ": ")
 		got, _ := v.Property(name)
@@ -184,8 +186,8 @@ func TestStreamGivesUp(t *testing.T) {
 		{0, 2 * mostParts, "undecided after 16 events: too many events have the same time"},
 		{1, mostParts, "undecided after 8 events: more than 4 events up to 7ns depend on each other"},
 	} {
-		s, n := NewStream(Params{TTL: 10, LivenessTTLs: 1, End: 900}, 1), 0
-		for n < 100 && s.Add(t.Context(), Event{At: c.step * int64(n), Process: n, Op: OpAcquire, Phase: Invoke, Lock: "a"}) {
+		s, n := NewStream(history.Params{TTL: 10, LivenessTTLs: 1, End: 900}, 1), 0
+		for n < 100 && s.Add(t.Context(), history.Event{At: c.step * int64(n), Process: n, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"}) {
 			n++
 		}
 		if v, _ := s.Finish(t.Context()); n != c.added || v.Verdict != Unknown || !strings.HasPrefix(v.Properties[0].Detail, c.why) {
@@ -194,7 +196,7 @@ func TestStreamGivesUp(t *testing.T) {
 	}
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if s := NewStream(Params{}, 0); s.size != 262_144 || s.Add(cancelled, Event{Op: OpCrash, Phase: Info}) {
+	if s := NewStream(history.Params{}, 0); s.size != 262_144 || s.Add(cancelled, history.Event{Op: history.OpCrash, Phase: history.Info}) {
 		t.Errorf("parts of %d events, or it continues after the context ended", s.size)
 	}
 }

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // tasksEnd checks that no task of a closed client is left TasksEnd after its last call has
 // returned. Such a task could still write to the store, and would be a leak.
-func (c *Checker) tasksEnd(_ context.Context, p *Params) Property {
+func (c *Checker) tasksEnd(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if p.Promises.TasksEnd == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: tasks of a closed client may keep running"}
@@ -34,16 +35,16 @@ func (c *Checker) tasksEnd(_ context.Context, p *Params) Property {
 	}
 	for i := range x.h {
 		switch e := &x.h[i]; {
-		case e.Op == OpClose && e.Phase != Invoke:
+		case e.Op == history.OpClose && e.Phase != history.Invoke:
 			closes[e.Client] = i
 			clean++
-		case e.Op == OpTasks && e.Phase == Invoke:
+		case e.Op == history.OpTasks && e.Phase == history.Invoke:
 			open = append(open, left{closes[e.Client], i})
 			clean--
-		case e.Op == OpTasks, e.Op == OpCrash:
+		case e.Op == history.OpTasks, e.Op == history.OpCrash:
 			open = slices.DeleteFunc(open, func(l left) bool {
 				of := &x.h[l.at]
-				ends := of.Client == e.Client && (e.Op == OpCrash || of.Process == e.Process)
+				ends := of.Client == e.Client && (e.Op == history.OpCrash || of.Process == e.Process)
 				if ends {
 					judge(l, int32(i))
 				}

@@ -9,16 +9,18 @@ import (
 	"testing"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/lockproof/lockproof/history"
 )
 
-func readTestdata(t testing.TB, file string) (Params, History) {
+func readTestdata(t testing.TB, file string) (history.Params, history.Events) {
 	t.Helper()
 	f, err := os.Open(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	p, h, err := Read(f)
+	p, h, err := history.Read(f)
 	if err != nil {
 		t.Fatalf("%s: %v", file, err)
 	}
@@ -260,13 +262,13 @@ func TestKnownBadHistoriesFailInTheirPropertyAlone(t *testing.T) {
 
 // checkWitness: events that exist, in order, on the lock that is named. A close alone
 // is of no lock.
-func checkWitness(t *testing.T, name string, p Property, h History) {
+func checkWitness(t *testing.T, name string, p Property, h history.Events) {
 	t.Helper()
-	if len(p.Events) == 0 || !slices.IsSorted(p.Events) || p.Lock == "" && h[p.Events[0]].Op != OpClose {
+	if len(p.Events) == 0 || !slices.IsSorted(p.Events) || p.Lock == "" && h[p.Events[0]].Op != history.OpClose {
 		t.Errorf("%s: witness %v on lock %q", name, p.Events, p.Lock)
 	}
 	for _, i := range p.Events {
-		if i < 0 || i >= len(h) || h[i].Lock != p.Lock && h[i].Op != OpCrash {
+		if i < 0 || i >= len(h) || h[i].Lock != p.Lock && h[i].Op != history.OpCrash {
 			t.Errorf("%s: witness %d is not an event of lock %s", name, i, p.Lock)
 		}
 	}
@@ -278,7 +280,7 @@ func TestSearchAloneJudgesEveryHistory(t *testing.T) {
 	for name, file := range testdataNamed(t, "*") {
 		p, h := readTestdata(t, file)
 		var c Checker
-		if c.load(&p, h) != nil || p.nothingToAnswerFor() != "" || p.Promises.Holders > 1 {
+		if c.load(&p, h) != nil || nothingToAnswerFor(&p) != "" || p.Promises.Holders > 1 {
 			continue
 		}
 		want := !slices.Contains(badHistories[name].violated, LockLinearizability)

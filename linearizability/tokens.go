@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // tokenOrder checks that tokens increase in real time: a grant requested after another one
 // was answered has a greater token, and no two grants have the same one, except readers. No token
 // lies between the two of a downgrade.
-func (c *Checker) tokenOrder(_ context.Context, p *Params) Property {
+func (c *Checker) tokenOrder(_ context.Context, p *history.Params) Property {
 	if !p.Promises.Tokens {
 		return Property{Verdict: NotApplicable, Detail: "not promised: grants carry no tokens"}
 	}
@@ -95,14 +96,14 @@ func (c *Checker) fallingToken(grants []int32) (before, after int32, found bool)
 			if top < 0 || a.token > x.grants[top].token {
 				top = grants[answered]
 			}
-			if a.mode == Exclusive && (topExclusive < 0 || a.token > x.grants[topExclusive].token) {
+			if a.mode == history.Exclusive && (topExclusive < 0 || a.token > x.grants[topExclusive].token) {
 				topExclusive = grants[answered]
 			}
 		}
 		if topExclusive >= 0 && g.token <= x.grants[topExclusive].token && !g.sameLease(&x.grants[topExclusive]) {
 			return topExclusive, at, true
 		}
-		if top >= 0 && !g.sameLease(&x.grants[top]) && (g.token < x.grants[top].token || g.mode == Exclusive && g.token == x.grants[top].token) {
+		if top >= 0 && !g.sameLease(&x.grants[top]) && (g.token < x.grants[top].token || g.mode == history.Exclusive && g.token == x.grants[top].token) {
 			return top, at, true
 		}
 	}
@@ -116,7 +117,7 @@ func (c *Checker) sharedToken(grants []int32) (a, b int32, found bool) {
 		first := i
 		exclusive := -1
 		for ; i < len(order) && x.grants[order[i]].token == x.grants[order[first]].token; i++ {
-			if x.grants[order[i]].mode == Exclusive {
+			if x.grants[order[i]].mode == history.Exclusive {
 				exclusive = i
 			}
 		}
@@ -138,7 +139,7 @@ func (c *Checker) grantWithinDowngrade(grants []int32) (_ Property, found bool) 
 	var writer *grant // the last one, by tokens
 	for _, at := range c.tokensBy(grants, func(g *grant) int64 { return int64(g.token) }) {
 		g := &x.grants[at]
-		if g.mode == Exclusive {
+		if g.mode == history.Exclusive {
 			writer = g
 		} else if from := uint64(x.h[g.okAt].Value); from != 0 && writer != nil && writer.token > from {
 			name := x.locks[g.lock].name

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // Status is the result of a checker. The zero value is Unknown, so that a missing result is
@@ -115,7 +117,7 @@ const (
 var properties = [...]struct {
 	name  string
 	class Class
-	check func(*Checker, context.Context, *Params) Property
+	check func(*Checker, context.Context, *history.Params) Property
 }{
 	{MutualExclusion, Safety, (*Checker).mutualExclusion},
 	{LockLinearizability, Safety, (*Checker).lockLinearizability},
@@ -200,13 +202,13 @@ type Checker struct {
 }
 
 // Check judges h. Properties that are not decided when ctx ends are Unknown.
-func Check(ctx context.Context, p Params, h History) Verdict {
+func Check(ctx context.Context, p history.Params, h history.Events) Verdict {
 	var c Checker
 	return c.Check(ctx, p, h)
 }
 
 // Check judges h. Properties that are not decided when ctx ends are Unknown.
-func (c *Checker) Check(ctx context.Context, p Params, h History) Verdict {
+func (c *Checker) Check(ctx context.Context, p history.Params, h history.Events) Verdict {
 	v := Verdict{StoreContractBroken: p.StoreContractBroken, Properties: make([]Property, 0, propertyCount)}
 	if err := c.load(&p, h); err != nil {
 		v.Malformed = err.Error()
@@ -221,13 +223,13 @@ func (c *Checker) Check(ctx context.Context, p Params, h History) Verdict {
 }
 
 // judge adds the properties of the history that was loaded to v.
-func (c *Checker) judge(ctx context.Context, p *Params, v *Verdict) {
+func (c *Checker) judge(ctx context.Context, p *history.Params, v *Verdict) {
 	for _, of := range properties {
 		property := Property{Detail: "not judged: the checker was stopped"}
 		switch {
 		case p.Promises.Holders > 1 && ofOneHolder(of.name):
 			why := "not promised"
-			if p.Promises.names(of.name) {
+			if explicitlyPromised(&p.Promises, of.name) {
 				why = "cannot be checked"
 			}
 			property = Property{Verdict: NotApplicable, Detail: fmt.Sprintf("%s: %d clients can hold the lock at once", why, p.Promises.Holders)}
@@ -252,16 +254,16 @@ func ofOneHolder(property string) bool {
 	return false
 }
 
-// names reports whether a property that is ofOneHolder has a promise of its own, and p makes it.
-func (p *Promises) names(property string) bool {
+// explicitlyPromised reports whether a property that is ofOneHolder has a promise of its own, and p makes it.
+func explicitlyPromised(p *history.Promises, property string) bool {
 	return map[string]bool{
 		HolderAnswers: p.Exact, FreeGranted: p.GrantsFree, HandOff: p.HandOff > 0, Fairness: p.FairAfter > 0,
-		RequestsBudget: p.Requests != RequestBudget{},
+		RequestsBudget: p.Requests != history.RequestBudget{},
 	}[property]
 }
 
-func (c *Checker) load(p *Params, h History) error {
-	if err := p.check(); err != nil {
+func (c *Checker) load(p *history.Params, h history.Events) error {
+	if err := p.Validate(); err != nil {
 		return fmt.Errorf("params: %w", err)
 	}
 	if len(h) > maxEvents {
@@ -273,7 +275,7 @@ func (c *Checker) load(p *Params, h History) error {
 // maxEvents is the number of events that an index can address.
 const maxEvents = 1<<31 - 1
 
-func (v *Verdict) add(p Property, promised *Promises) {
+func (v *Verdict) add(p Property, promised *history.Promises) {
 	p.Informational = p.Name == ProtectedEffectUnfenced || p.Name == MutualExclusion && promised.FencedOnly
 	v.Properties = append(v.Properties, p)
 }

@@ -3,11 +3,12 @@ package linearizability
 import (
 	"fmt"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // violation describes what porcupine found to be impossible.
-func (x *index) violation(part *lockPart, lock int32, found conflict, c chosen, p *Params) Property {
+func (x *index) violation(part *lockPart, lock int32, found conflict, c chosen, p *history.Params) Property {
 	property := Property{Verdict: Violation, Lock: x.locks[lock].name}
 	if found.why == namedWrongly {
 		return x.namedProperty(property, part, lock, found)
@@ -66,7 +67,7 @@ func (part *lockPart) holderDuring(found conflict) int {
 	h := &part.holds[found.at]
 	for i := range part.holds {
 		o := &part.holds[i]
-		if i != found.at && (o.mode == Exclusive || h.mode == Exclusive) && o.endLo > h.takeHi && h.endLo > o.takeHi {
+		if i != found.at && (o.mode == history.Exclusive || h.mode == history.Exclusive) && o.endLo > h.takeHi && h.endLo > o.takeHi {
 			return i // neither can come before the other
 		}
 	}
@@ -77,11 +78,11 @@ func (part *lockPart) holderDuring(found conflict) int {
 }
 
 // heldUntil says why a grant still held the lock.
-func (g *grant) heldUntil(p *Params) string {
+func (g *grant) heldUntil(p *history.Params) string {
 	switch {
-	case g.releasePhase == Ok && g.proof(&p.Promises) != ReleaseProvesNothing:
+	case g.releasePhase == history.OK && g.proof(&p.Promises) != history.ReleaseProvesNothing:
 		return "it was not released until " + humanize.Time(g.release)
-	case g.releasePhase != PhaseInvalid && g.releasePhase != Fail && g.releaseUntil >= 0:
+	case g.releasePhase != history.PhaseInvalid && g.releasePhase != history.Fail && g.releaseUntil >= 0:
 		return "it was released at " + humanize.Time(g.release) + " at the earliest"
 	}
 	if g.expiry >= never {
@@ -99,15 +100,15 @@ func (g *grant) contradiction(x *index) string {
 	switch {
 	case g.renewFail != unset && g.renewedAt >= 0 && x.h[g.renewedAt].At > g.renewFail:
 		return fmt.Sprintf("a renewal reported it lost at %s, but one succeeded at %s", humanize.Time(g.renewFail), humanize.Time(x.h[g.renewedAt].At))
-	case g.renewFail != unset && g.releasePhase == Ok:
+	case g.renewFail != unset && g.releasePhase == history.OK:
 		return fmt.Sprintf("a renewal reported it lost at %s, but its release succeeded at %s", humanize.Time(g.renewFail), humanize.Time(g.released))
 	case g.renewFail != unset:
 		return fmt.Sprintf("a renewal reported it lost at %s, before it can have ended", humanize.Time(g.renewFail))
-	case g.releasePhase == Ok && g.extended > g.released:
+	case g.releasePhase == history.OK && g.extended > g.released:
 		return fmt.Sprintf("it was released at %s, but renewed at %s", humanize.Time(g.released), humanize.Time(g.extended))
-	case g.releasePhase == Ok:
+	case g.releasePhase == history.OK:
 		return fmt.Sprintf("its release succeeded at %s, when it can no longer have held the lock", humanize.Time(g.released))
-	case g.releasePhase == Fail:
+	case g.releasePhase == history.Fail:
 		return fmt.Sprintf("its release reported it lost at %s, but a renewal sent at %s succeeded", humanize.Time(g.released), humanize.Time(g.extended))
 	}
 	return "an answer says that it held the lock when it no longer can have"

@@ -7,6 +7,8 @@ import (
 	"io"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // visualized is the maximum number of grants in a picture, so that it stays readable.
@@ -16,7 +18,7 @@ const visualized = 40
 // HTML page. A longer history is cut down to the surroundings of the place where no
 // order was found, or to its start. It returns an error if h is malformed or has no such
 // lock, or if w does.
-func Visualize(w io.Writer, p Params, h History, lock string) error {
+func Visualize(w io.Writer, p history.Params, h history.Events, lock string) error {
 	var c Checker
 	x := &c.index
 	if err := c.load(&p, h); err != nil {

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
 // Every property that there is fits into 80 columns, under the heading of its class.
 func TestTerminalKeepsTheClassesOfPropertiesApart(t *testing.T) {
-	r := &harness.Result{Scenario: scenario(nil), Params: lin.Params{TTL: 10 * time.Second, Promises: promises(0)}}
+	r := &harness.Result{Scenario: scenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
 	r.Verdict = lin.Check(context.Background(), r.Params, r.History)
 	var b strings.Builder
 	if err := Terminal(&b, TerminalOptions{Verbose: true}, Part{Result: r}); err != nil {

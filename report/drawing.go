@@ -7,8 +7,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
 )
 
 // A lane from top to bottom:
@@ -152,11 +152,11 @@ func (p *picture) track(r *harness.Result, t *track, mine []focus) {
 
 func waitClass(w *wait) string {
 	switch {
-	case w.crashed || w.end == lin.Invoke:
+	case w.crashed || w.end == history.Invoke:
 		return "open"
-	case w.end == lin.Fail:
+	case w.end == history.Fail:
 		return "refused"
-	case w.end == lin.Info:
+	case w.end == history.Info:
 		return "unclear"
 	}
 	return "granted"
@@ -176,7 +176,7 @@ func holdNumber(h *hold) string {
 	return strconv.FormatInt(h.grant, 10)
 }
 
-func (p *picture) mark(e *lin.Event, m mark, witness bool) {
+func (p *picture) mark(e *history.Event, m mark, witness bool) {
 	at, shown := p.laneOf[m.client]
 	if !shown || m.at < p.From || m.at > p.To {
 		return
@@ -199,25 +199,25 @@ func (p *picture) mark(e *lin.Event, m mark, witness bool) {
 }
 
 // markKind names the sign for an event; low ones are drawn under the bar.
-func markKind(e *lin.Event) (kind string, low bool) {
+func markKind(e *history.Event) (kind string, low bool) {
 	switch e.Op {
-	case lin.OpCrash:
+	case history.OpCrash:
 		return "crash", false
-	case lin.OpExpire:
+	case history.OpExpire:
 		return "expire", false
-	case lin.OpLost:
+	case history.OpLost:
 		return "lost", false
-	case lin.OpAcquire:
-		if e.Phase == lin.Fail {
+	case history.OpAcquire:
+		if e.Phase == history.Fail {
 			return "refused", false
 		}
 		return "unclear", false
-	case lin.OpRelease:
+	case history.OpRelease:
 		return phaseWords(e.Phase, "", "released", "failed", "unclear"), false
-	case lin.OpRenew:
+	case history.OpRenew:
 		return phaseWords(e.Phase, "", "renewed", "failed", "unclear"), true
-	case lin.OpRead, lin.OpWrite:
-		if e.Phase == lin.Fail {
+	case history.OpRead, history.OpWrite:
+		if e.Phase == history.Fail {
 			return "rejected", true
 		}
 		return e.Op.String(), true

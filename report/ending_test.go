@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -161,7 +162,7 @@ func TestClassesStayApart(t *testing.T) {
 // A run whose requests nobody sees must not say that all were answered.
 func TestUnansweredRequestsAreCountedWhereTheyAreSeen(t *testing.T) {
 	for backend, want := range map[string]bool{harness.BackendSim: true, "nats": true, "nats with processes": false, "sim:nats": false} {
-		r := &harness.Result{Scenario: scenario(nil), Params: lin.Params{TTL: 10 * time.Second, Promises: promises(0)}}
+		r := &harness.Result{Scenario: scenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
 		r.Scenario.Backend, r.Scenario.Processes = strings.CutSuffix(backend, " with processes")
 		r.Counters.StoreOps, r.Verdict.Verdict = 5, lin.OK
 		var b strings.Builder

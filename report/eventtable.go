@@ -8,8 +8,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
 )
 
 // How many events a table holds: before and after the start of a violation, or
@@ -70,12 +70,12 @@ func (p *page) table(r *harness.Result, tracks []*track, foci []focus) {
 }
 
 // relevant leaves accesses to the resource out unless the violation is about them.
-func relevant(h lin.History, events []int, f *focus, effect bool) (kept []int, left int) {
+func relevant(h history.Events, events []int, f *focus, effect bool) (kept []int, left int) {
 	if effect {
 		return events, 0
 	}
 	for _, at := range events {
-		if op := h[at].Op; (op == lin.OpRead || op == lin.OpWrite) && !(f != nil && slices.Contains(f.events, at)) {
+		if op := h[at].Op; (op == history.OpRead || op == history.OpWrite) && !(f != nil && slices.Contains(f.events, at)) {
 			left++
 			continue
 		}
@@ -167,7 +167,7 @@ func believers(t *track, at int) (names string, two bool) {
 			continue
 		}
 		name := clientName(h.client)
-		if h.mode == lin.Shared {
+		if h.mode == history.Shared {
 			name += " (shared)"
 		} else {
 			exclusive = true

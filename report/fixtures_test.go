@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -39,25 +40,27 @@ func golden(t *testing.T, name string, got []byte) {
 }
 
 // script builds histories by hand; times are in milliseconds.
-type script struct{ h lin.History }
+type script struct{ h history.Events }
 
-func (s *script) event(ms int64, client int, op lin.Op, phase lin.Phase, grant int64, token uint64) *lin.Event {
-	s.h = append(s.h, lin.Event{At: ms * 1e6, Client: client, Process: client, Lock: "orders", Op: op, Phase: phase,
+func (s *script) event(ms int64, client int, op history.Op, phase history.Phase, grant int64, token uint64) *history.Event {
+	s.h = append(s.h, history.Event{At: ms * 1e6, Client: client, Process: client, Lock: "orders", Op: op, Phase: phase,
 		Grant: grant, Token: token})
 	return &s.h[len(s.h)-1]
 }
 
-func (s *script) ask(ms int64, client int) { s.event(ms, client, lin.OpAcquire, lin.Invoke, 0, 0) }
+func (s *script) ask(ms int64, client int) {
+	s.event(ms, client, history.OpAcquire, history.Invoke, 0, 0)
+}
 func (s *script) grant(ms int64, client int, grant int64, token uint64) {
-	s.event(ms, client, lin.OpAcquire, lin.Ok, grant, token)
+	s.event(ms, client, history.OpAcquire, history.OK, grant, token)
 }
 func (s *script) renew(ms int64, client int, grant int64, token uint64) {
-	s.event(ms, client, lin.OpRenew, lin.Invoke, grant, token)
-	s.event(ms+8, client, lin.OpRenew, lin.Ok, grant, token)
+	s.event(ms, client, history.OpRenew, history.Invoke, grant, token)
+	s.event(ms+8, client, history.OpRenew, history.OK, grant, token)
 }
 func (s *script) release(ms int64, client int, grant int64, token uint64) {
-	s.event(ms, client, lin.OpRelease, lin.Invoke, grant, token)
-	s.event(ms+9, client, lin.OpRelease, lin.Ok, grant, token)
+	s.event(ms, client, history.OpRelease, history.Invoke, grant, token)
+	s.event(ms+9, client, history.OpRelease, history.OK, grant, token)
 }
 
 func scenario(plan fault.Plan) harness.Scenario {
@@ -72,33 +75,33 @@ func violating() *harness.Result {
 	s.ask(200, 0)
 	s.grant(212, 0, 1, 1)
 	s.ask(900, 1)
-	s.event(2600, 2, lin.OpAcquire, lin.Invoke, 0, 0)
-	s.event(2611, 2, lin.OpAcquire, lin.Fail, 0, 0).Holder = 1
-	e := s.event(3000, 0, lin.OpRead, lin.Ok, 1, 1)
+	s.event(2600, 2, history.OpAcquire, history.Invoke, 0, 0)
+	s.event(2611, 2, history.OpAcquire, history.Fail, 0, 0).Holder = 1
+	e := s.event(3000, 0, history.OpRead, history.OK, 1, 1)
 	e.Value, e.Fenced = 0, true
 	s.renew(3545, 0, 1, 1)
-	e = s.event(3900, 0, lin.OpWrite, lin.Ok, 1, 1)
+	e = s.event(3900, 0, history.OpWrite, history.OK, 1, 1)
 	e.Value, e.Fenced = 1, true
-	s.event(6878, 0, lin.OpRenew, lin.Invoke, 1, 1)
+	s.event(6878, 0, history.OpRenew, history.Invoke, 1, 1)
 	granted := len(s.h)
 	s.grant(17050, 1, 2, 2)
-	e = s.event(17300, 1, lin.OpRead, lin.Ok, 2, 2)
+	e = s.event(17300, 1, history.OpRead, history.OK, 2, 2)
 	e.Value, e.Fenced = 1, true
-	s.event(18512, 0, lin.OpRenew, lin.Fail, 1, 1)
+	s.event(18512, 0, history.OpRenew, history.Fail, 1, 1)
 	lost := len(s.h)
-	s.event(18512, 0, lin.OpLost, lin.Info, 1, 1).Detail = "the record names c1"
-	e = s.event(18700, 0, lin.OpWrite, lin.Fail, 1, 1)
+	s.event(18512, 0, history.OpLost, history.Info, 1, 1).Detail = "the record names c1"
+	e = s.event(18700, 0, history.OpWrite, history.Fail, 1, 1)
 	e.Value, e.Fenced = 2, true
 	s.release(20100, 1, 2, 2)
 	s.ask(21000, 2)
 	s.grant(21013, 2, 3, 3)
-	crash := s.event(23000, 2, lin.OpCrash, lin.Info, 0, 0)
+	crash := s.event(23000, 2, history.OpCrash, history.Info, 0, 0)
 	crash.Lock = ""
 	s.ask(23500, 0)
 	s.grant(33020, 0, 4, 4)
-	s.event(35000, 0, lin.OpExpire, lin.Info, 4, 4)
-	s.event(35000, 0, lin.OpRelease, lin.Invoke, 4, 4)
-	s.event(36000, 0, lin.OpRelease, lin.Info, 4, 4).Until = 41e9
+	s.event(35000, 0, history.OpExpire, history.Info, 4, 4)
+	s.event(35000, 0, history.OpRelease, history.Invoke, 4, 4)
+	s.event(36000, 0, history.OpRelease, history.Info, 4, 4).Until = 41e9
 	plan := fault.Plan{
 		{Kind: fault.ClockRate, Target: 1, Start: 0, Duration: 40 * time.Second, Amount: 9000},
 		{Kind: fault.Pause, Target: 0, Start: 6900 * time.Millisecond, Duration: 11600 * time.Millisecond},
@@ -108,7 +111,7 @@ func violating() *harness.Result {
 	}
 	overlap := int64(18512e6 - 17050e6)
 	r := &harness.Result{Scenario: scenario(plan), Seeded: true, History: s.h, TraceHash: 0x1f00ba9,
-		Params:   lin.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, HealAt: 40 * time.Second, End: 60 * time.Second, Promises: promises(10_000), Clients: 3},
+		Params:   history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, HealAt: 40 * time.Second, End: 60 * time.Second, Promises: promises(10_000), Clients: 3},
 		Counters: harness.Counters{StoreOps: 61, Events: 412, Indefinite: 2, Virtual: time.Minute, Wall: 1500 * time.Microsecond},
 	}
 	r.Verdict = lin.Verdict{Verdict: lin.Violation, Properties: []lin.Property{
@@ -150,7 +153,7 @@ func sound() *harness.Result {
 	}
 	plan := fault.Plan{{Kind: fault.Latency, Target: 1, Start: 2 * time.Second, Duration: 6 * time.Second, Amount: int64(40 * time.Millisecond)}}
 	r := &harness.Result{Scenario: scenario(plan), Seeded: true, History: s.h, Server: "nats-server 2.15.2",
-		Params:   lin.Params{TTL: 10 * time.Second, HealAt: 20 * time.Second, End: 24 * time.Second, Promises: promises(0), Clients: 3},
+		Params:   history.Params{TTL: 10 * time.Second, HealAt: 20 * time.Second, End: 24 * time.Second, Promises: promises(0), Clients: 3},
 		Counters: harness.Counters{StoreOps: 90, Events: 900, Virtual: 24 * time.Second, Wall: 24 * time.Second},
 	}
 	r.Scenario.Backend = "nats"
@@ -190,8 +193,8 @@ func sweep(failed ...*harness.Result) *harness.Summary {
 	return s
 }
 
-func promises(driftPPM int64) lin.Promises {
-	p := lin.LeasePromises(10*time.Second, driftPPM)
+func promises(driftPPM int64) history.Promises {
+	p := history.LeasePromises(10*time.Second, driftPPM)
 	p.Tokens = true
 	return p
 }

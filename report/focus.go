@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -27,7 +28,7 @@ type focus struct {
 
 // focusOf returns where p was violated; ok is false if it was not or does not say
 // where.
-func focusOf(p lin.Property, h lin.History) (f focus, ok bool) {
+func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
 	if p.Verdict != lin.Violation || p.Lock == "" && len(p.Events) == 0 && p.At == 0 {
 		return focus{}, false
 	}

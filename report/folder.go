@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -226,7 +227,7 @@ func (f *Folder) fill(temp string, r *harness.Result) error {
 			missing = append(missing, err)
 		}
 	}
-	add(HistoryFile, func(w io.Writer) error { return lin.Write(w, r.Params, r.History) })
+	add(HistoryFile, func(w io.Writer) error { return history.Write(w, r.Params, r.History) })
 	add(VerdictFile, func(w io.Writer) error { return writeVerdict(w, r) })
 	if len(missing) > 0 {
 		// The recording is not whole, but the scenario is.

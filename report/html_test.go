@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -66,11 +67,11 @@ func TestHTMLEscapesEverything(t *testing.T) {
 }
 
 func TestHTMLOfWhatIsNoHistory(t *testing.T) {
-	wild := []lin.Event{
-		{At: 5, Op: lin.OpRelease, Phase: lin.Ok, Grant: 9, Lock: "a"},
-		{At: 3, Client: 1 << 19, Op: lin.OpAcquire, Phase: lin.Ok, Grant: 9, Lock: "b"},
-		{At: 1 << 60, Client: 3, Op: lin.OpAcquire, Phase: lin.Invoke, Lock: "a"},
-		{At: -4, Op: lin.OpLost, Phase: lin.Info, Grant: 9, Lock: "b"},
+	wild := []history.Event{
+		{At: 5, Op: history.OpRelease, Phase: history.OK, Grant: 9, Lock: "a"},
+		{At: 3, Client: 1 << 19, Op: history.OpAcquire, Phase: history.OK, Grant: 9, Lock: "b"},
+		{At: 1 << 60, Client: 3, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"},
+		{At: -4, Op: history.OpLost, Phase: history.Info, Grant: 9, Lock: "b"},
 		{Op: 77, Phase: 88},
 	}
 	r := &harness.Result{History: wild}

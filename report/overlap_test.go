@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -40,7 +41,7 @@ c1  ────────────────────────┤ 
 func TestAnOverlapOfAHoldWithinAnother(t *testing.T) {
 	r := violating()
 	for i := range r.History {
-		if e := &r.History[i]; e.Op == lin.OpRelease && e.Grant == 2 {
+		if e := &r.History[i]; e.Op == history.OpRelease && e.Grant == 2 {
 			e.At = 18000e6
 		}
 	}

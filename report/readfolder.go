@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -42,7 +43,7 @@ func ReadFolder(dir string) (*harness.Result, error) {
 		return nil, err
 	}
 	defer file.Close()
-	if r.Params, r.History, err = lin.Read(file); err != nil {
+	if r.Params, r.History, err = history.Read(file); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	r.Coverage = lin.CoverageOf(r.Params, r.History)

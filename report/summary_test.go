@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -23,7 +24,7 @@ func summarized(t *testing.T, p Part) string {
 // everyProperty is a sweep in which each property that there is has that verdict.
 func everyProperty(verdict lin.Status) *harness.Summary {
 	s := sweep()
-	s.Properties = lin.Check(context.Background(), lin.Params{TTL: 10 * time.Second}, nil).Properties
+	s.Properties = lin.Check(context.Background(), history.Params{TTL: 10 * time.Second}, nil).Properties
 	for i := range s.Properties {
 		s.Properties[i].Verdict = verdict
 	}
@@ -44,7 +45,7 @@ func TestAGreenSweepFitsOnAScreen(t *testing.T) {
 }
 
 func TestWhatIsNotPromisedIsNamedOnce(t *testing.T) {
-	p := lin.Params{TTL: 10 * time.Second}
+	p := history.Params{TTL: 10 * time.Second}
 	r := &harness.Result{Scenario: scenario(nil), Params: p, Verdict: lin.Check(context.Background(), p, nil)}
 	got := strings.Join(strings.Fields(summarized(t, Part{Result: r})), " ")
 	_, after, found := strings.Cut(got, "not promised: ")

@@ -1,8 +1,6 @@
 package report
 
-import (
-	lin "github.com/lockproof/lockproof/linearizability"
-)
+import "github.com/lockproof/lockproof/history"
 
 // track is what happened to one lock, prepared for drawing. It can be made from any
 // history, even a malformed one, because a picture helps most when a history was
@@ -22,9 +20,9 @@ type hold struct {
 	from, to int64
 	grant    int64
 	token    uint64
-	mode     lin.Mode
+	mode     history.Mode
 	// ended is what ended the belief; OpInvalid if nothing did.
-	ended lin.Op
+	ended history.Op
 	// okAt and endAt are positions in the history, endAt -1 if there is none.
 	okAt, endAt int
 }
@@ -34,8 +32,8 @@ type wait struct {
 	client   int
 	from, to int64
 	// end is how it returned; Invoke if it never did.
-	end     lin.Phase
-	mode    lin.Mode
+	end     history.Phase
+	mode    history.Mode
 	holder  int   // 1 + client, as in Event
 	until   int64 // as in Event
 	crashed bool
@@ -71,7 +69,7 @@ type processLock struct {
 
 // tracksOf returns one track for each lock, in the order in which the history
 // names them, and the end of the run.
-func tracksOf(p lin.Params, h lin.History) ([]*track, int64) {
+func tracksOf(p history.Params, h history.Events) ([]*track, int64) {
 	b := tracker{byLock: map[string]*track{}, grants: map[int64]place{}, open: map[processLock]int{},
 		live: map[int][]int64{}}
 	end := sane(int64(p.End))
@@ -88,7 +86,7 @@ func tracksOf(p lin.Params, h lin.History) ([]*track, int64) {
 			}
 		}
 		for i := range t.waits {
-			if w := &t.waits[i]; w.end == lin.Invoke && !w.crashed {
+			if w := &t.waits[i]; w.end == history.Invoke && !w.crashed {
 				w.to = end
 			}
 		}
@@ -106,37 +104,37 @@ func (b *tracker) track(lock string) *track {
 	return t
 }
 
-func (b *tracker) add(i int, e *lin.Event) {
-	if e.Op == lin.OpCrash {
+func (b *tracker) add(i int, e *history.Event) {
+	if e.Op == history.OpCrash {
 		b.crash(i, e)
 		return
 	}
 	t := b.track(e.Lock)
 	t.events = append(t.events, i)
 	switch e.Op {
-	case lin.OpAcquire:
+	case history.OpAcquire:
 		b.acquire(t, i, e)
 		return
-	case lin.OpRenew:
-		if e.Phase == lin.Invoke {
+	case history.OpRenew:
+		if e.Phase == history.Invoke {
 			return
 		}
-	case lin.OpRelease:
-		if e.Phase == lin.Invoke {
+	case history.OpRelease:
+		if e.Phase == history.Invoke {
 			b.endBelief(i, e)
 			return
 		}
-	case lin.OpExpire, lin.OpLost:
+	case history.OpExpire, history.OpLost:
 		b.endBelief(i, e)
 	}
 	t.marks = append(t.marks, mark{client: e.Client, at: e.At, event: i})
 }
 
-func (b *tracker) acquire(t *track, i int, e *lin.Event) {
+func (b *tracker) acquire(t *track, i int, e *history.Event) {
 	key := processLock{e.Process, e.Lock}
-	if e.Phase == lin.Invoke {
+	if e.Phase == history.Invoke {
 		b.open[key] = len(t.waits)
-		t.waits = append(t.waits, wait{client: e.Client, from: e.At, to: e.At, end: lin.Invoke, mode: e.Mode})
+		t.waits = append(t.waits, wait{client: e.Client, from: e.At, to: e.At, end: history.Invoke, mode: e.Mode})
 		return
 	}
 	if at, ok := b.open[key]; ok {
@@ -144,7 +142,7 @@ func (b *tracker) acquire(t *track, i int, e *lin.Event) {
 		w := &t.waits[at]
 		w.to, w.end, w.holder, w.until = e.At, e.Phase, e.Holder, e.Until
 	}
-	if e.Phase != lin.Ok {
+	if e.Phase != history.OK {
 		t.marks = append(t.marks, mark{client: e.Client, at: e.At, event: i})
 		return
 	}
@@ -154,7 +152,7 @@ func (b *tracker) acquire(t *track, i int, e *lin.Event) {
 		mode: e.Mode, okAt: i, endAt: -1})
 }
 
-func (b *tracker) endBelief(i int, e *lin.Event) {
+func (b *tracker) endBelief(i int, e *history.Event) {
 	at, ok := b.grants[e.Grant]
 	if !ok {
 		return
@@ -162,14 +160,14 @@ func (b *tracker) endBelief(i int, e *lin.Event) {
 	at.t.holds[at.at].end(i, e)
 }
 
-func (h *hold) end(i int, e *lin.Event) {
+func (h *hold) end(i int, e *history.Event) {
 	if h.endAt < 0 && e.At >= h.from {
 		h.to, h.ended, h.endAt = e.At, e.Op, i
 	}
 }
 
 // crash ends every hold and wait of the client, on all locks.
-func (b *tracker) crash(i int, e *lin.Event) {
+func (b *tracker) crash(i int, e *history.Event) {
 	for _, g := range b.live[e.Client] {
 		at := b.grants[g]
 		at.t.holds[at.at].end(i, e)

@@ -5,18 +5,18 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	lin "github.com/lockproof/lockproof/linearizability"
 )
 
 // phaseWords chooses by the phase of an event.
-func phaseWords(p lin.Phase, invoke, ok, fail, info string) string {
+func phaseWords(p history.Phase, invoke, ok, fail, info string) string {
 	switch p {
-	case lin.Invoke:
+	case history.Invoke:
 		return invoke
-	case lin.Ok:
+	case history.OK:
 		return ok
-	case lin.Fail:
+	case history.Fail:
 		return fail
 	}
 	return info
@@ -41,18 +41,18 @@ func holdWords(h *hold) string {
 	if h.token != 0 {
 		text += ", token " + strconv.FormatUint(h.token, 10)
 	}
-	if h.mode == lin.Shared {
+	if h.mode == history.Shared {
 		text += ", shared"
 	}
 	text += span(h.from, h.to)
 	switch h.ended {
-	case lin.OpRelease:
+	case history.OpRelease:
 		return text + ", until it releases it"
-	case lin.OpExpire:
+	case history.OpExpire:
 		return text + ", until its lease is over by its own clock"
-	case lin.OpLost:
+	case history.OpLost:
 		return text + ", until it is told of the loss"
-	case lin.OpCrash:
+	case history.OpCrash:
 		return text + ", until it crashes"
 	}
 	return text + ", to the end of the run"
@@ -60,20 +60,20 @@ func holdWords(h *hold) string {
 
 func waitWords(w *wait) string {
 	text := clientName(w.client) + " waits for the lock"
-	if w.mode == lin.Shared {
+	if w.mode == history.Shared {
 		text += ", shared"
 	}
 	text += span(w.from, w.to)
 	switch {
 	case w.crashed:
 		return text + ", until it crashes"
-	case w.end == lin.Ok:
+	case w.end == history.OK:
 		return text + ", and gets it"
-	case w.end == lin.Fail && w.holder > 0:
+	case w.end == history.Fail && w.holder > 0:
 		return text + ", and is refused: " + clientName(w.holder-1) + " holds it"
-	case w.end == lin.Fail:
+	case w.end == history.Fail:
 		return text + ", and does not get it"
-	case w.end == lin.Info:
+	case w.end == history.Info:
 		return text + ", with an unknown outcome" + untilWords(w.until)
 	}
 	return text + ", to the end of the run"

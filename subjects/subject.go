@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
@@ -127,7 +127,7 @@ type Subject struct {
 	Breaks string
 	// Promises returns what the lock promises with the given settings. nil: only mutual
 	// exclusion.
-	Promises func(Settings) linearizability.Promises
+	Promises func(Settings) history.Promises
 	// BucketTTL: the store must remove a key that has not been written for TTL.
 	BucketTTL bool
 	// Expire, if set, says when a part of a record expires, as the keys of a lease do in etcd. It returns
@@ -165,9 +165,9 @@ type Program struct {
 }
 
 // PromisesFor returns what the lock promises with the given settings.
-func (s Subject) PromisesFor(set Settings) linearizability.Promises {
+func (s Subject) PromisesFor(set Settings) history.Promises {
 	if s.Promises == nil {
-		return linearizability.Promises{}
+		return history.Promises{}
 	}
 	return s.Promises(set)
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/history/jepsen"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
@@ -17,9 +18,9 @@ const mostInMemory = 1_000_000
 
 // historyFile is a history that was read completely or, if it is long, in part.
 type historyFile struct {
-	params  linearizability.Params
-	history linearizability.History
-	rest    *linearizability.Reader // nil if there is no more
+	params  history.Params
+	history history.Events
+	rest    *history.Reader // nil if there is no more
 }
 
 // readHistoryFile reads up to most events of a history in any of its forms: compressed or not,
@@ -43,7 +44,7 @@ func readHistoryFile(r io.Reader, most int) (*historyFile, error) {
 		f.params, f.history, err = jepsen.Read(in)
 		return f, err
 	}
-	if f.rest, err = linearizability.NewReader(in); err != nil {
+	if f.rest, err = history.NewReader(in); err != nil {
 		return nil, err
 	}
 	for len(f.history) < most {

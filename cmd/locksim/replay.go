@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/report"
 )
 
@@ -96,7 +96,7 @@ func compared(recorded, r *harness.Result) (note, differs string) {
 
 // sameRun compares the parts of a header that describe the run; the parts that
 // describe the checks may come from another version.
-func sameRun(a, b linearizability.Params) bool {
+func sameRun(a, b history.Params) bool {
 	return a.TTL == b.TTL && a.MaxClockDriftPPM == b.MaxClockDriftPPM && a.HealAt == b.HealAt && a.End == b.End && a.Clients == b.Clients
 }
 
@@ -114,7 +114,7 @@ func recording(ctx context.Context, path string) (harness.Scenario, *harness.Res
 }
 
 // difference explains why two trace hashes differ.
-func difference(recorded, now linearizability.History) string {
+func difference(recorded, now history.Events) string {
 	if where := parting(recorded, now); where != "" {
 		return where
 	}
@@ -123,7 +123,7 @@ func difference(recorded, now linearizability.History) string {
 
 // parting describes the first line at which two histories differ, and is "" if they
 // do not. The header is line 1.
-func parting(recorded, now linearizability.History) string {
+func parting(recorded, now history.Events) string {
 	for i := range min(len(recorded), len(now)) {
 		if a, b := recorded[i], now[i]; a != b {
 			return fmt.Sprintf("the histories part at line %d: recorded %q, now %q", i+2, a, b)

@@ -19,7 +19,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -42,10 +42,10 @@ func Subject() subjects.Subject {
 // lease-based lock service cannot provide mutual exclusion to processes"
 // (contrib/lock/README.md). The remedy that it names is a token, which the resource
 // compares: the revision at which the lock was granted.
-func promises(subjects.Settings) linearizability.Promises {
-	return linearizability.Promises{
+func promises(subjects.Settings) history.Promises {
+	return history.Promises{
 		Tokens: true, FencedOnly: true, EndIsFinal: true,
-		Release: linearizability.ReleaseProvesGone, // Unlock deletes the key, whether or not it is there
+		Release: history.ReleaseProvesGone, // Unlock deletes the key, whether or not it is there
 	}
 }
 

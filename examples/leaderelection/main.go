@@ -21,7 +21,7 @@ import (
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	"k8s.io/klog/v2"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects"
@@ -34,9 +34,9 @@ func main() {
 // promises is what the package's documentation says, and no more: it "does not guarantee that only one client is acting as a
 // leader". But others wait until a Lease has not changed for LeaseDuration, and a leader whose renewals
 // fail gives up after RenewDeadline.
-func promises(s subjects.Settings) linearizability.Promises {
-	return linearizability.Promises{
-		ShortestLease: linearizability.LeasePromises(renewDeadline(s), s.MaxClockDriftPPM).ShortestLease, FencedOnly: true,
+func promises(s subjects.Settings) history.Promises {
+	return history.Promises{
+		ShortestLease: history.LeasePromises(renewDeadline(s), s.MaxClockDriftPPM).ShortestLease, FencedOnly: true,
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -22,8 +22,8 @@ func Subject() subjects.Subject {
 		Name: "ownlock",
 		// A lease keeps others out for its ttl less what the wall clocks differ, which
 		// is nothing where there are no clock faults.
-		Promises: func(s subjects.Settings) linearizability.Promises {
-			return linearizability.Promises{ShortestLease: s.TTL - s.RequestTimeout, Release: linearizability.ReleaseProvesGone, EndIsFinal: true}
+		Promises: func(s subjects.Settings) history.Promises {
+			return history.Promises{ShortestLease: s.TTL - s.RequestTimeout, Release: history.ReleaseProvesGone, EndIsFinal: true}
 		},
 		New: func(env subjects.Env) (subjects.Locker, error) { return locker{env}, nil },
 	}

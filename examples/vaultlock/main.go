@@ -22,7 +22,7 @@ import (
 	"github.com/hashicorp/vault/physical/dynamodb"
 	"github.com/hashicorp/vault/sdk/physical"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects"
@@ -34,9 +34,9 @@ func main() {
 
 // promises allows a holder to learn of a loss late, as it does not count the time. A lease has a fixed length, and its
 // renewals cannot be seen from here.
-func promises(s subjects.Settings) linearizability.Promises {
-	lease := linearizability.LeasePromises(dynamodb.DynamoDBLockTTL, s.MaxClockDriftPPM)
-	return linearizability.Promises{ShortestLease: lease.ShortestLease, FencedOnly: true}
+func promises(s subjects.Settings) history.Promises {
+	lease := history.LeasePromises(dynamodb.DynamoDBLockTTL, s.MaxClockDriftPPM)
+	return history.Promises{ShortestLease: lease.ShortestLease, FencedOnly: true}
 }
 
 // open lets the backend make a table of its own. It dials as it always does, and so reaches the simulated network.

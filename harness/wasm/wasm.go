@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/sim"
 	runner "github.com/lockproof/lockproof/sim/wasi"
 	"github.com/lockproof/lockproof/subjects"
@@ -29,7 +29,7 @@ func Lock(ctx context.Context, name string, m *runner.Module) (subjects.Subject,
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
-	known := promises{m: m, of: map[subjects.Settings]linearizability.Promises{}}
+	known := promises{m: m, of: map[subjects.Settings]history.Promises{}}
 	return subjects.Subject{
 		Name: name, Summary: first.Name, Source: name, SharedMode: slices.Contains(first.Can, protocol.CanShare),
 		BucketTTL: slices.Contains(first.Can, protocol.NeedsExpiry), Promises: known.with,
@@ -58,7 +58,7 @@ func Lock(ctx context.Context, name string, m *runner.Module) (subjects.Subject,
 type promises struct {
 	m   *runner.Module
 	mu  sync.Mutex
-	of  map[subjects.Settings]linearizability.Promises
+	of  map[subjects.Settings]history.Promises
 	err error // the first of asking the program
 }
 
@@ -69,7 +69,7 @@ func (p *promises) failure() error {
 	return p.err
 }
 
-func (p *promises) with(s subjects.Settings) linearizability.Promises {
+func (p *promises) with(s subjects.Settings) history.Promises {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known, ok := p.of[s]

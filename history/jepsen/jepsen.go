@@ -22,7 +22,7 @@
 // release by a process that holds nothing is ignored, or is an error if it ends with :ok.
 //
 // Jepsen's mutex models have no leases. For a lock whose grants expire, set the lease in
-// linearizability.Params.
+// [history.Params].
 package jepsen
 
 import (
@@ -35,7 +35,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 )
 
 // TheLock is the name of the lock where the history names none.
@@ -54,19 +54,19 @@ var (
 // in Lockproof's format. The prefix should contain the first operation.
 func Detect(prefix []byte) bool {
 	first, _, _ := bytes.Cut(prefix, []byte("\n"))
-	return ednStart.Match(prefix) || jsonKeyF.Match(prefix) && !bytes.Contains(first, []byte(linearizability.Schema))
+	return ednStart.Match(prefix) || jsonKeyF.Match(prefix) && !bytes.Contains(first, []byte(history.Schema))
 }
 
 // Read reads a history, with the parameters of a lock without leases: grants end with
 // their release, and carry fencing tokens if one of them does. Errors and the Detail of
 // each event name the line, counted from 1.
-func Read(in io.Reader) (linearizability.Params, linearizability.History, error) {
+func Read(in io.Reader) (history.Params, history.Events, error) {
 	h, err := read(in)
 	if err != nil {
-		return linearizability.Params{}, nil, err
+		return history.Params{}, nil, err
 	}
-	p := linearizability.Params{Promises: linearizability.LeasePromises(0, 0)}
-	p.Promises.ShortestLease, p.Promises.ShortestBelief = linearizability.Forever, linearizability.Forever
+	p := history.Params{Promises: history.LeasePromises(0, 0)}
+	p.Promises.ShortestLease, p.Promises.ShortestBelief = history.Forever, history.Forever
 	for i := range h {
 		p.Promises.Tokens = p.Promises.Tokens || h[i].Token > 0
 	}
@@ -75,7 +75,7 @@ func Read(in io.Reader) (linearizability.Params, linearizability.History, error)
 	return p, h, nil
 }
 
-func read(in io.Reader) (linearizability.History, error) {
+func read(in io.Reader) (history.Events, error) {
 	text, err := io.ReadAll(in)
 	if err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (t table) String() string { return fmt.Sprint(t.fields) }
 
 // converter turns operations into events.
 type converter struct {
-	h         linearizability.History
+	h         history.Events
 	calls     []*call           // of each event
 	clients   map[int64]*client // by Jepsen's process number
 	locks     map[string]bool   // names that were validated
@@ -126,19 +126,19 @@ type client struct {
 
 // call is an invoked operation.
 type call struct {
-	op     linearizability.Op
+	op     history.Op
 	lock   string
 	grant  int64 // that it releases, or 0
 	failed bool
 }
 
-var phases = map[string]linearizability.Phase{
-	"invoke": linearizability.Invoke, "ok": linearizability.Ok, "fail": linearizability.Fail, "info": linearizability.Info,
+var phases = map[string]history.Phase{
+	"invoke": history.Invoke, "ok": history.OK, "fail": history.Fail, "info": history.Info,
 }
 
-var functions = map[string]linearizability.Op{
-	"acquire": linearizability.OpAcquire, "lock": linearizability.OpAcquire,
-	"release": linearizability.OpRelease, "unlock": linearizability.OpRelease,
+var functions = map[string]history.Op{
+	"acquire": history.OpAcquire, "lock": history.OpAcquire,
+	"release": history.OpRelease, "unlock": history.OpRelease,
 }
 
 // name returns a keyword or string without its colon, which some JSON exports keep.
@@ -184,12 +184,12 @@ func (c *converter) convert(t table) error {
 		lock, value = fmt.Sprint(pair[0]), pair[1]
 	}
 	cl := c.client(process)
-	e := linearizability.Event{At: at, Client: cl.index, Process: cl.process, Lock: lock, Op: op, Phase: phase,
+	e := history.Event{At: at, Client: cl.index, Process: cl.process, Lock: lock, Op: op, Phase: phase,
 		Detail: fmt.Sprintf("line %d", t.line)}
 	if cause := t.fields["error"]; cause != nil {
 		e.Detail += fmt.Sprintf(", %v", cause)
 	}
-	if phase == linearizability.Invoke {
+	if phase == history.Invoke {
 		err = c.invoke(cl, e)
 	} else {
 		err = c.complete(cl, e, value)
@@ -229,17 +229,17 @@ func (c *converter) newProcess() int {
 	return c.processes - 1
 }
 
-func (c *converter) invoke(cl *client, e linearizability.Event) error {
+func (c *converter) invoke(cl *client, e history.Event) error {
 	if cl.open != nil {
 		return errors.New("has not finished what it invoked before")
 	}
 	if !c.locks[e.Lock] {
-		if linearizability.Validate(linearizability.History{{Op: linearizability.OpAcquire, Phase: e.Phase, Lock: e.Lock}}) != nil {
+		if probe := (history.Event{Op: history.OpAcquire, Phase: e.Phase, Lock: e.Lock}); probe.Validate() != nil {
 			return errors.New("uses a key that is empty, too long or not UTF-8")
 		}
 		c.locks[e.Lock] = true
 	}
-	if e.Op == linearizability.OpRelease {
+	if e.Op == history.OpRelease {
 		e.Grant = cl.held[e.Lock]
 	}
 	cl.open = &call{op: e.Op, lock: e.Lock, grant: e.Grant}
@@ -247,35 +247,35 @@ func (c *converter) invoke(cl *client, e linearizability.Event) error {
 	return nil
 }
 
-func (c *converter) complete(cl *client, e linearizability.Event, value any) error {
+func (c *converter) complete(cl *client, e history.Event, value any) error {
 	k := cl.open
-	release := e.Op == linearizability.OpRelease
+	release := e.Op == history.OpRelease
 	switch {
 	case k == nil:
 		return errors.New("ends what it has not invoked")
 	case k.op != e.Op:
 		return fmt.Errorf("invoked %v and ends %v", k.op, e.Op)
-	case e.Lock != k.lock && e.Lock != TheLock && e.Phase == linearizability.Ok && !release:
+	case e.Lock != k.lock && e.Lock != TheLock && e.Phase == history.OK && !release:
 		return fmt.Errorf("names the key %s only when its acquire ends", e.Lock)
-	case release && k.grant == 0 && e.Phase == linearizability.Ok:
+	case release && k.grant == 0 && e.Phase == history.OK:
 		return errors.New("released the lock, :ok, without having been granted it")
 	}
 	cl.open, e.Lock, e.Grant = nil, k.lock, k.grant
 	switch {
-	case release && e.Phase == linearizability.Fail:
+	case release && e.Phase == history.Fail:
 		// In Lockproof's format a failed release says that the grant is gone. One that did
 		// not take effect is an info that is never applied.
-		k.failed, e.Phase, e.Until = true, linearizability.Info, -1
+		k.failed, e.Phase, e.Until = true, history.Info, -1
 	case release:
 		delete(cl.held, e.Lock)
-	case e.Phase == linearizability.Ok:
+	case e.Phase == history.OK:
 		c.grants++
 		e.Grant, cl.held[e.Lock] = c.grants, c.grants
 		if err := c.setToken(&e, value); err != nil {
 			return err
 		}
 	}
-	if e.Phase == linearizability.Info {
+	if e.Phase == history.Info {
 		cl.process = c.newProcess()
 	}
 	c.h, c.calls = append(c.h, e), append(c.calls, k)
@@ -284,7 +284,7 @@ func (c *converter) complete(cl *client, e linearizability.Event, value any) err
 
 // setToken sets the fencing token of a grant if value is a number. It refuses a number that an
 // Event cannot carry: dropping it would hide a reset, an overflow or a token that falls.
-func (c *converter) setToken(e *linearizability.Event, value any) error {
+func (c *converter) setToken(e *history.Event, value any) error {
 	switch token := value.(type) {
 	case float64, json.Number:
 		return fmt.Errorf("got the fencing token %v, which is not a 64-bit integer", token)
@@ -300,7 +300,7 @@ func (c *converter) setToken(e *linearizability.Event, value any) error {
 
 // history returns the events, with at most one release for each grant: the one that may have
 // taken effect or, if all failed, the first.
-func (c *converter) history() linearizability.History {
+func (c *converter) history() history.Events {
 	releases := map[int64]*call{}
 	for _, k := range c.calls {
 		if k.grant != 0 && (releases[k.grant] == nil || !k.failed) {
@@ -309,7 +309,7 @@ func (c *converter) history() linearizability.History {
 	}
 	h := c.h[:0]
 	for i, k := range c.calls {
-		if k.op == linearizability.OpAcquire || releases[k.grant] == k {
+		if k.op == history.OpAcquire || releases[k.grant] == k {
 			h = append(h, c.h[i])
 		}
 	}

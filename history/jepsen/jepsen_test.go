@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/history/jepsen"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -63,12 +64,12 @@ func TestOperationsAreTakenAsTheyAreMeant(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := lin.History{
-		{At: 5, Lock: "a", Op: lin.OpAcquire, Phase: lin.Invoke, Detail: "line 3"},
-		{At: 7, Lock: "a", Op: lin.OpAcquire, Phase: lin.Ok, Grant: 1, Token: 33, Detail: "line 5"},
-		{At: 10, Process: 1, Detail: "line 8", Lock: "a", Op: lin.OpRelease, Phase: lin.Invoke, Grant: 1},
-		{At: 11, Process: 1, Lock: "a", Op: lin.OpRelease, Phase: lin.Info, Grant: 1, Detail: "line 9, timeout"},
-		{At: 12, Lock: "a", Op: lin.OpAcquire, Phase: lin.Invoke, Client: 1, Process: 3, Detail: "line 10"},
+	want := history.Events{
+		{At: 5, Lock: "a", Op: history.OpAcquire, Phase: history.Invoke, Detail: "line 3"},
+		{At: 7, Lock: "a", Op: history.OpAcquire, Phase: history.OK, Grant: 1, Token: 33, Detail: "line 5"},
+		{At: 10, Process: 1, Detail: "line 8", Lock: "a", Op: history.OpRelease, Phase: history.Invoke, Grant: 1},
+		{At: 11, Process: 1, Lock: "a", Op: history.OpRelease, Phase: history.Info, Grant: 1, Detail: "line 9, timeout"},
+		{At: 12, Lock: "a", Op: history.OpAcquire, Phase: history.Invoke, Client: 1, Process: 3, Detail: "line 10"},
 	}
 	if len(h) != len(want) {
 		t.Fatalf("got %d events, want %d: %+v", len(h), len(want), h)

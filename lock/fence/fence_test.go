@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock/fence"
 )
@@ -69,7 +70,7 @@ type guarded struct {
 	g          fence.Guard
 	writesOnly bool
 	value      int64
-	h          linearizability.History
+	h          history.Events
 }
 
 type holder struct {
@@ -80,8 +81,8 @@ type holder struct {
 	out    bool
 }
 
-func (r *guarded) event(h *holder, op linearizability.Op, phase linearizability.Phase) *linearizability.Event {
-	r.h = append(r.h, linearizability.Event{
+func (r *guarded) event(h *holder, op history.Op, phase history.Phase) *history.Event {
+	r.h = append(r.h, history.Event{
 		At: int64(len(r.h)) * 1000, Client: h.client, Process: h.client, Op: op, Phase: phase, Lock: "a",
 	})
 	return &r.h[len(r.h)-1]
@@ -89,27 +90,27 @@ func (r *guarded) event(h *holder, op linearizability.Op, phase linearizability.
 
 // grant gives h the next token. Its holder before may go on, like one that was paused.
 func (r *guarded) grant(h *holder, token uint64) {
-	r.event(h, linearizability.OpAcquire, linearizability.Invoke)
-	e := r.event(h, linearizability.OpAcquire, linearizability.Ok)
+	r.event(h, history.OpAcquire, history.Invoke)
+	e := r.event(h, history.OpAcquire, history.OK)
 	e.Token, e.Grant = token, int64(token)
 	*h = holder{client: h.client, token: token, reads: true}
 }
 
 // access reads the counter, or writes what h has read plus one.
 func (r *guarded) access(h *holder) {
-	op, value := linearizability.OpWrite, h.read+1
+	op, value := history.OpWrite, h.read+1
 	if h.reads {
-		op, value = linearizability.OpRead, r.value
+		op, value = history.OpRead, r.value
 	}
 	var err error
 	if !h.reads || !r.writesOnly {
 		err = r.g.Do(h.token, func() error { return nil })
 	}
-	e := r.event(h, op, linearizability.Ok)
+	e := r.event(h, op, history.OK)
 	e.Token, e.Grant, e.Fenced, e.Value = h.token, int64(h.token), true, value
 	switch {
 	case err != nil:
-		e.Phase, h.out = linearizability.Fail, true
+		e.Phase, h.out = history.Fail, true
 	case h.reads:
 		h.read = value
 	default:
@@ -134,7 +135,7 @@ func play(t *testing.T, seed uint64, writesOnly bool) linearizability.Property {
 		}
 		r.access(h)
 	}
-	v := linearizability.Check(t.Context(), linearizability.Params{Promises: linearizability.Promises{Tokens: true}}, r.h)
+	v := linearizability.Check(t.Context(), history.Params{Promises: history.Promises{Tokens: true}}, r.h)
 	p, ok := v.Property(linearizability.ProtectedEffectFenced)
 	if !ok || v.Malformed != "" {
 		t.Fatalf("seed %d: not judged: %s", seed, v.Malformed)

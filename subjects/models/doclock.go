@@ -8,7 +8,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -19,7 +19,7 @@ const docLockSource = "a model of the protocol of doclock at e207442, from its d
 func DocLock() subjects.Subject {
 	return subjects.Subject{
 		Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
-		Source: docLockSource, Breaks: linearizability.MutualExclusion, Raw: true, Promises: docLockPromises,
+		Source: docLockSource, Breaks: "mutual-exclusion", Raw: true, Promises: docLockPromises,
 		Documented: "commit e207442: a mutex with a TTL, and a channel that closes on a loss; silent on clocks and pauses",
 		New:        func(env subjects.Env) (subjects.Locker, error) { return &docLocker{env: env}, nil },
 	}
@@ -41,8 +41,8 @@ func DocLockReused() subjects.Subject {
 // Unlock removes the lock. The channel that reports a loss is closed at some time after it, so
 // LossNotice, which has a deadline, is not promised. A TTL is mentioned, but not what it
 // guarantees.
-func docLockPromises(subjects.Settings) linearizability.Promises {
-	return linearizability.Promises{Release: linearizability.ReleaseProvesGone}
+func docLockPromises(subjects.Settings) history.Promises {
+	return history.Promises{Release: history.ReleaseProvesGone}
 }
 
 // docLocker creates Lock objects, or keeps one per lock.
@@ -69,10 +69,13 @@ type docLock struct {
 
 // The defaults of the library are a ttl of 30 s, a renewal every 9 s, a poll every 500 ms, and
 // 5 ms more than what is left of another's lease. All are scaled to the ttl of the run.
-func (l *docLock) ttl() time.Duration        { return l.env.Settings.TTL }
+func (l *docLock) ttl() time.Duration { return l.env.Settings.TTL }
+
 func (l *docLock) renewEvery() time.Duration { return l.ttl() * 9 / 30 }
-func (l *docLock) pollEvery() time.Duration  { return l.ttl() / 60 }
-func (l *docLock) extra() time.Duration      { return l.ttl() / 6000 }
+
+func (l *docLock) pollEvery() time.Duration { return l.ttl() / 60 }
+
+func (l *docLock) extra() time.Duration { return l.ttl() / 6000 }
 
 // docRecord is the document. The store keeps its revision beside it.
 type docRecord struct {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -20,7 +20,7 @@ func DynamoLock() subjects.Subject {
 		Name: "dynamolock", Summary: "dynamolock v5: a row in DynamoDB, taken over if its version has not changed for a lease",
 		Source:          "a model of the protocol of dynamolock v5 at 6e19a15, from its description; not the library itself",
 		Documented:      "v5 at 6e19a15: one holder, even if wall clocks disagree; silent on suspends and clock rates",
-		Breaks:          linearizability.MutualExclusion, // if a holder is suspended
+		Breaks:          "mutual-exclusion", // if a holder is suspended
 		ValueConditions: true, Promises: dynamoLockPromises,
 		New: func(env subjects.Env) (subjects.Locker, error) { return newDynamoLocker(env), nil },
 	}
@@ -30,10 +30,10 @@ func DynamoLock() subjects.Subject {
 // changed for the duration of its lease, whatever the wall clocks say, and releasing a lock that
 // somebody else has taken over is an error. Rates of clocks are not mentioned, so the lease may
 // be shorter by the allowed drift.
-func dynamoLockPromises(s subjects.Settings) linearizability.Promises {
-	return linearizability.Promises{
-		ShortestLease: linearizability.LeasePromises(s.TTL, s.MaxClockDriftPPM).ShortestLease,
-		Release:       linearizability.ReleaseProvesHeld,
+func dynamoLockPromises(s subjects.Settings) history.Promises {
+	return history.Promises{
+		ShortestLease: history.LeasePromises(s.TTL, s.MaxClockDriftPPM).ShortestLease,
+		Release:       history.ReleaseProvesHeld,
 	}
 }
 
@@ -58,9 +58,12 @@ type dynamoLocker struct {
 
 // The defaults of the library are a lease of 20 s, a heartbeat every 5 s, a refresh every 1 s, and
 // 1 s of additional time to wait. All are scaled to the ttl of the run.
-func (d *dynamoLocker) lease() time.Duration     { return d.env.Settings.TTL }
+func (d *dynamoLocker) lease() time.Duration { return d.env.Settings.TTL }
+
 func (d *dynamoLocker) heartbeat() time.Duration { return d.lease() / 4 }
-func (d *dynamoLocker) refresh() time.Duration   { return d.lease() / 20 }
+
+func (d *dynamoLocker) refresh() time.Duration { return d.lease() / 20 }
+
 func (d *dynamoLocker) extraWait() time.Duration { return d.lease() / 20 }
 
 // dynamoRow is the row of a lock.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -29,17 +29,17 @@ func EtcdMutex() subjects.Subject {
 func EtcdMutexAlone() subjects.Subject {
 	s := EtcdMutex()
 	s.Name, s.Summary = "etcd-mutex-alone", "etcd v3.7.3's concurrency.Mutex, if nobody compares the revision of the grant; etcd promises no exclusion then"
-	s.Breaks, s.Promises = linearizability.MutualExclusion, nil
+	s.Breaks, s.Promises = "mutual-exclusion", nil
 	return s
 }
 
 // etcdMutexPromises is what the library and its documentation say and no more. A holder is told by the
 // channel Done of its session, which may be late: "a lease-based lock service cannot provide mutual
 // exclusion to processes". The remedy is to compare the revision at which the lock was granted.
-func etcdMutexPromises(subjects.Settings) linearizability.Promises {
-	return linearizability.Promises{
+func etcdMutexPromises(subjects.Settings) history.Promises {
+	return history.Promises{
 		Tokens: true, FencedOnly: true, EndIsFinal: true,
-		Release: linearizability.ReleaseProvesGone, // Unlock removes the key, whether or not it is there
+		Release: history.ReleaseProvesGone, // Unlock removes the key, whether or not it is there
 	}
 }
 
@@ -55,10 +55,13 @@ type etcdClient struct {
 
 // The default of a session is a lease of 60 s. That and the intervals of the client, which has none
 // for other leases, are scaled to the ttl of the run.
-func (c *etcdClient) ttl() time.Duration           { return c.env.Settings.TTL }
-func (c *etcdClient) firstAnswer() time.Duration   { return c.ttl() / 12 }  // 5 s: defaultTTL
-func (c *etcdClient) deadlineEvery() time.Duration { return c.ttl() / 60 }  // 1 s: deadlineLoop
-func (c *etcdClient) sendEvery() time.Duration     { return c.ttl() / 120 } // 500 ms: retryConnWait
+func (c *etcdClient) ttl() time.Duration { return c.env.Settings.TTL }
+
+func (c *etcdClient) firstAnswer() time.Duration { return c.ttl() / 12 } // 5 s: defaultTTL
+
+func (c *etcdClient) deadlineEvery() time.Duration { return c.ttl() / 60 } // 1 s: deadlineLoop
+
+func (c *etcdClient) sendEvery() time.Duration { return c.ttl() / 120 } // 500 ms: retryConnWait
 
 // change executes a transaction and returns the keys after it.
 func (c *etcdClient) change(ctx context.Context, name string, f func(s *etcdKeys, now time.Duration) (seen bool)) (etcdKeys, error) {

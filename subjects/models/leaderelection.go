@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -18,7 +18,7 @@ func LeaderElection() subjects.Subject {
 		Name: "leaderelection", Summary: "client-go v0.36.3's leader election: a Lease, taken over once it has not changed for LeaseDuration",
 		Source:     "a model of k8s.io/client-go/tools/leaderelection v0.36.3, made from its source; not the library itself",
 		Documented: `client-go v0.36.3, with ReleaseOnCancel: "does not guarantee that only one client is acting as a leader"`,
-		Breaks:     linearizability.LockLinearizability, // if a leader was paused or cut off
+		Breaks:     "lock-linearizability", // if a leader was paused or cut off
 		Promises:   leaderElectionPromises,
 		New:        func(env subjects.Env) (subjects.Locker, error) { return newElectorLocker(env), nil },
 	}
@@ -28,7 +28,7 @@ func LeaderElection() subjects.Subject {
 func LeaderElectionAlone() subjects.Subject {
 	s := LeaderElection()
 	s.Name, s.Summary = "leaderelection-alone", "client-go v0.36.3's leader election, if a leader assumes that it is the only one; client-go does not promise that"
-	s.Breaks, s.Promises = linearizability.MutualExclusion, nil
+	s.Breaks, s.Promises = "mutual-exclusion", nil
 	return s
 }
 
@@ -36,10 +36,10 @@ func LeaderElectionAlone() subjects.Subject {
 // that only one client is acting as a leader". Others wait for LeaseDuration, by their own clocks, and
 // a leader tries for RenewDeadline to renew before it gives up. Whether the lock was released when its
 // context was cancelled is only logged.
-func leaderElectionPromises(s subjects.Settings) linearizability.Promises {
+func leaderElectionPromises(s subjects.Settings) history.Promises {
 	deadline := (&electorLocker{env: subjects.Env{Settings: s}}).renewDeadline()
-	return linearizability.Promises{
-		ShortestLease: linearizability.LeasePromises(deadline, s.MaxClockDriftPPM).ShortestLease, FencedOnly: true,
+	return history.Promises{
+		ShortestLease: history.LeasePromises(deadline, s.MaxClockDriftPPM).ShortestLease, FencedOnly: true,
 	}
 }
 
@@ -60,9 +60,12 @@ func newElectorLocker(env subjects.Env) *electorLocker {
 func (l *electorLocker) seconds(n int64) time.Duration {
 	return l.env.Settings.TTL * time.Duration(n) / 15
 }
+
 func (l *electorLocker) leaseDuration() time.Duration { return l.seconds(15) }
+
 func (l *electorLocker) renewDeadline() time.Duration { return l.seconds(10) }
-func (l *electorLocker) retryPeriod() time.Duration   { return l.seconds(2) }
+
+func (l *electorLocker) retryPeriod() time.Duration { return l.seconds(2) }
 
 // elector is a LeaderElector with its LeaseLock.
 //

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -31,15 +31,15 @@ func lockGate(name, summary, revision, remark string, times gateTimes) subjects.
 		Name: name, Summary: summary,
 		Source:     "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
 		Documented: "commit " + revision + ": shared and exclusive locks, and a callback for a lost lease; " + remark,
-		Breaks:     linearizability.MutualExclusion, SharedMode: true, Promises: lockGatePromises,
+		Breaks:     "mutual-exclusion", SharedMode: true, Promises: lockGatePromises,
 		New: func(env subjects.Env) (subjects.Locker, error) { return &gateLocker{env: env, gateTimes: times}, nil },
 	}
 }
 
 // lockGatePromises is what the description of the library says and no more: shared and exclusive
 // locks, which Release ends. It does not mention that there are leases.
-func lockGatePromises(subjects.Settings) linearizability.Promises {
-	return linearizability.Promises{Release: linearizability.ReleaseProvesGone}
+func lockGatePromises(subjects.Settings) history.Promises {
+	return history.Promises{Release: history.ReleaseProvesGone}
 }
 
 // gateTimes is what differs between the versions. Times are in seconds of the library, of which

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -29,8 +29,8 @@ func NATSLock() subjects.Subject {
 // leader at a time. Leadership may end at any time, because another client's Put may
 // intervene. A lost leadership may come back, because the leader keeps asking for it.
 // After a Purge there is no leader.
-func natslockPromises(subjects.Settings) linearizability.Promises {
-	return linearizability.Promises{Release: linearizability.ReleaseProvesGone}
+func natslockPromises(subjects.Settings) history.Promises {
+	return history.Promises{Release: history.ReleaseProvesGone}
 }
 
 // natsLocker performs AcquireLead and ReleaseLead step by step. A user calls

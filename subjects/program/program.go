@@ -12,7 +12,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
@@ -47,7 +47,7 @@ func (e *Error) Unwrap() error { return e.Reason }
 // Description is what a program says of itself.
 type Description struct {
 	Name     string
-	Promises linearizability.Promises
+	Promises history.Promises
 	Can      []protocol.Capability
 }
 

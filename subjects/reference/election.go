@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
 	"github.com/lockproof/lockproof/subjects"
@@ -26,9 +26,9 @@ func Election() subjects.Subject {
 
 // electionPromises are those of the lock that an election keeps. It has no way to try,
 // to renew by hand or to ask who leads without waiting for a leader.
-func electionPromises(s subjects.Settings) linearizability.Promises {
-	p := linearizability.LeasePromises(s.TTL, s.MaxClockDriftPPM)
-	p.Release = linearizability.ReleaseProvesGone
+func electionPromises(s subjects.Settings) history.Promises {
+	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
+	p.Release = history.ReleaseProvesGone
 	p.LossNotice, p.Tokens, p.KeepsTrying = true, true, true
 	// A leader that cannot renew stops before its lease has ended.
 	p.ShortestBelief = 0

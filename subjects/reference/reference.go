@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -44,12 +44,12 @@ func withSessions(cfg *lock.Config) { cfg.Sessions = true }
 
 // sessionPromises are those of the reference, but for a lease that begins with what is left
 // of the session, at least half of its length, and for the requests of the session.
-func sessionPromises(s subjects.Settings) linearizability.Promises {
+func sessionPromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
 	margin := p.ShortestLease - p.ShortestBelief
 	p.ShortestLease = s.TTL/2 - margin
 	p.ShortestBelief = p.ShortestLease - margin
-	p.Requests = linearizability.RequestBudget{}
+	p.Requests = history.RequestBudget{}
 	p.FairAfter = 0 // whoever is the first to find that a session is over may pass others
 	p.Exact = false // after a definite answer, a renewal of the session may still be under way
 	return p
@@ -57,8 +57,8 @@ func sessionPromises(s subjects.Settings) linearizability.Promises {
 
 // referencePromises are all that a lock can promise, but for a number of grants after
 // which a waiting client has its turn: others may be ahead of it.
-func referencePromises(s subjects.Settings) linearizability.Promises {
-	p := linearizability.LeasePromises(s.TTL, s.MaxClockDriftPPM)
+func referencePromises(s subjects.Settings) history.Promises {
+	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
 	margin := 2 * (p.ShortestLease - p.ShortestBelief) // of a clock that runs slow
 	// A release and a renewal go on for as long as the lease may last, and then have a
 	// request under way, and what a request that has no answer needs to be looked at.
@@ -67,7 +67,7 @@ func referencePromises(s subjects.Settings) linearizability.Promises {
 	p.RenewEvery = s.RenewEvery + margin + s.RequestTimeout
 	// The first write may name a revision that is old: then the record is read, and
 	// written once more.
-	p.Requests = linearizability.RequestBudget{Acquire: 3, Renew: 1, Release: 1, Wait: 16, Contention: 2}
+	p.Requests = history.RequestBudget{Acquire: 3, Renew: 1, Release: 1, Wait: 16, Contention: 2}
 	// Several clients that were ahead in the queue and have died, a poll, and a request that
 	// meets another's.
 	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout

@@ -3,7 +3,7 @@ package reference
 import (
 	"context"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -23,10 +23,10 @@ func Semaphore() subjects.Subject {
 
 // semaphorePromises are those of the reference that do not depend on the place. Each place has
 // tokens of its own.
-func semaphorePromises(s subjects.Settings) linearizability.Promises {
+func semaphorePromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
 	p.Holders, p.Tokens, p.Exact = semaphoreHolders, false, false
-	p.HandOff, p.FairAfter, p.Requests = 0, 0, linearizability.RequestBudget{}
+	p.HandOff, p.FairAfter, p.Requests = 0, 0, history.RequestBudget{}
 	// A place is renewed while AcquireAny still gives up the others, and such a renewal is not recorded.
 	p.RenewEvery *= 2
 	return p

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -25,9 +25,9 @@ func Several() subjects.Subject {
 
 // severalPromises are those of the reference, but for what belongs to each of the two locks: tokens,
 // renewals and a place in the queue. Everything that waits may wait twice.
-func severalPromises(s subjects.Settings) linearizability.Promises {
+func severalPromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
-	p.Tokens, p.Exact, p.RenewEvery, p.FairAfter, p.Requests = false, false, 0, 0, linearizability.RequestBudget{}
+	p.Tokens, p.Exact, p.RenewEvery, p.FairAfter, p.Requests = false, false, 0, 0, history.RequestBudget{}
 	p.CallLimit, p.HandOff = 2*p.CallLimit, 2*p.HandOff
 	p.ShortestLease = p.ShortestBelief // then the other lock is released
 	return p

@@ -30,7 +30,7 @@ var (
 	NATS = Node{"natsnode", "the NATS server", []string{"../backends/nats/*.go"}}
 	// Reference is the reference lock on NATS. The others are the same on other stores.
 	Reference = Node{"locknode", "the reference lock", []string{
-		"../sim/wasi/network/*.go", "../backends/*/*.go", "../backends/internal/*/*.go", "../lock/*.go", "../linearizability/*.go",
+		"../sim/wasi/network/*.go", "../backends/*/*.go", "../backends/internal/*/*.go", "../lock/*.go", "../history/*.go",
 		"../subjects/*.go", "../subjects/*/*.go", "../locktest/guest/*.go", "../live/*.go",
 	}}
 	ReferenceOnDynamoDB   = Node{"locknode/dynamodb", Reference.what, Reference.sources}

@@ -25,14 +25,15 @@ var layers = []layer{
 	{dir: "backends", only: []string{"lock", "backends/internal"}, external: true},
 	{dir: "backends/connect", only: []string{"lock", "backends", "internal"}, external: true},
 	{dir: "fault", only: []string{}},
-	{dir: "history", only: []string{"internal", "linearizability"}},
+	{dir: "history", only: []string{"internal"}},
+	{dir: "internal/historytest", only: []string{"history"}},
 	{dir: "linearizability", only: []string{"internal", "history"}, external: true},
-	{dir: "subjects", only: []string{"lock", "history", "linearizability"}, external: true},
+	{dir: "subjects", only: []string{"lock", "history"}, external: true},
 	{dir: "sim", only: []string{"lock", "fault"}},
 	{dir: "sim/wasi/network", only: []string{}}, // linked into the programs under test
 	{dir: "sim/wasi", only: []string{"fault", "sim"}, external: true},
 	{dir: "live", only: []string{"internal", "lock", "fault", "history", "subjects"}},
-	{dir: "locktest/guest", only: []string{"lock", "history", "linearizability", "subjects", "live", "sim/wasi/network"}},
+	{dir: "locktest/guest", only: []string{"lock", "history", "subjects", "live", "sim/wasi/network"}},
 	{dir: "harness"},
 	{dir: "report", only: []string{"internal", "lock", "fault", "history", "linearizability", "harness"}, external: true},
 	{dir: "locktest"},
@@ -94,7 +95,7 @@ func importProblem(s *source, imported string) string {
 		if l.dir == "backends" && !within(dir, s.dir()) {
 			return "a backend must not import another backend"
 		}
-	case layerOf(dir) > from && l.dir != "history":
+	case layerOf(dir) > from:
 		return fmt.Sprintf("%s imports upward: %s", l.dir, dir)
 	case l.only != nil && !slices.ContainsFunc(l.only, func(tree string) bool { return within(dir, tree) }):
 		return fmt.Sprintf("%s must not import %s, only %v", l.dir, dir, l.only)

@@ -108,8 +108,9 @@ func parts() []part {
 		{
 			name: "linearizability", pkg: "./linearizability", files: all, oneIn: 16,
 			// Every survivor would pay for the slowest tests. Without them the score can only be lower.
-			skip: regexp.MustCompile("Fuzz|Planted|Unrelated|MemoryIsLinear|AcrossABorder|FastLines|InPartsIsJudged|ALongContended|Picture|WriteThenRead"),
+			skip: regexp.MustCompile("Fuzz|Planted|Unrelated|MemoryIsLinear|AcrossABorder|InPartsIsJudged|ALongContended|Picture|WriteThenRead"),
 		},
+		{name: "history", pkg: "./history", files: all, oneIn: 16},
 		{
 			name: "harness", pkg: "./harness", seeds: 50, known: true, oneIn: 16,
 			// What a run is recorded by.

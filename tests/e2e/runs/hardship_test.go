@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/testbed"
 )
@@ -39,7 +40,7 @@ type outcome struct {
 	Malformed  string
 	Properties []linearizability.Property
 	Grants     int
-	Stalls     []linearizability.Stall
+	Stalls     []history.Stall
 	Lateness   time.Duration
 }
 

@@ -1,11 +1,15 @@
-package linearizability
+package history
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
+
+// AllClients is the Client of an interval that applies to all clients.
+const AllClients = -1
 
 // Params are the facts about a run, other than events, that a verdict depends on. With the
 // zero value, leases never expire, and properties that need a missing number are n/a.
@@ -60,28 +64,9 @@ type Stall struct {
 	From, To time.Duration
 }
 
-// nothingToAnswerFor says why no answer of the lock could be wrong, or returns "".
-func (p *Params) nothingToAnswerFor() string {
-	if p.Promises.ShortestLease == 0 && p.Promises.Release != ReleaseProvesHeld && !p.Promises.Tokens {
-		return "not promised: no shortest lease, no tokens, and a release proves nothing"
-	}
-	return ""
-}
-
-// livenessBound returns LivenessTTLs leases or, if only the round trip is known, the
-// protocol's bound on failover: ttl x (1 + 2 drift) + two round trips + one poll. 0 means
-// that there is no bound to check.
-func (p *Params) livenessBound() int64 {
-	ttl := int64(p.TTL)
-	switch {
-	case ttl == 0:
-		return 0
-	case p.LivenessTTLs > 0:
-		return ttl * int64(p.LivenessTTLs)
-	case p.RoundTrip > 0:
-		return ttl + 2*scalePPM(ttl, p.MaxClockDriftPPM) + 2*int64(p.RoundTrip) + int64(p.PollEvery)
-	}
-	return 0
+// MaxDrift returns the largest clock error that can accumulate during one TTL, rounded up.
+func (p *Params) MaxDrift() time.Duration {
+	return time.Duration(scalePPM(int64(p.TTL), p.MaxClockDriftPPM))
 }
 
 // scalePPM returns d x ppm / 1e6, rounded up, without overflow for realistic values.
@@ -93,7 +78,7 @@ func scalePPM(d, ppm int64) int64 {
 // few of them cannot overflow.
 const maxTime = int64(1) << 60
 
-func (p *Params) check() error {
+func (p *Params) Validate() error {
 	for _, d := range []struct {
 		name string
 		d    time.Duration
@@ -112,16 +97,16 @@ func (p *Params) check() error {
 		return fmt.Errorf("liveness_ttls %d is out of range", p.LivenessTTLs)
 	case p.LivenessTTLs > 0 && int64(p.TTL) > maxTime/int64(p.LivenessTTLs):
 		return fmt.Errorf("liveness_ttls %d x ttl %v is out of range", p.LivenessTTLs, p.TTL)
-	case p.Clients < 0 || p.Clients > maxClients:
+	case p.Clients < 0 || p.Clients > MaxClients:
 		return fmt.Errorf("clients %d is out of range", p.Clients)
 	}
 	for _, f := range p.Faulty {
-		if f.Client < 0 || f.Client >= maxClients || f.From < 0 || f.To < f.From || int64(f.To) > maxTime {
+		if f.Client < 0 || f.Client >= MaxClients || f.From < 0 || f.To < f.From || int64(f.To) > maxTime {
 			return fmt.Errorf("invalid faulty interval of client %d: %v to %v", f.Client, f.From, f.To)
 		}
 	}
 	for _, f := range p.Disturbed {
-		if f.Client < everyClient || f.Client >= maxClients || f.From < 0 || f.To < f.From || int64(f.To) > maxTime {
+		if f.Client < AllClients || f.Client >= MaxClients || f.From < 0 || f.To < f.From || int64(f.To) > maxTime {
 			return fmt.Errorf("invalid disturbed interval of client %d: %v to %v", f.Client, f.From, f.To)
 		}
 	}
@@ -130,7 +115,7 @@ func (p *Params) check() error {
 			return fmt.Errorf("invalid stall: %v to %v", s.From, s.To)
 		}
 	}
-	return p.Promises.check()
+	return p.Promises.Validate()
 }
 
 // span is a duration that is written as "10s" in JSON.
@@ -243,4 +228,73 @@ func (p *Params) UnmarshalJSON(b []byte) error {
 	}
 	*p = j.params()
 	return nil
+}
+
+// Set sets one field by its name in the header of a history file, as in ttl=10s,
+// notice_slack=500ms, promises.tokens=true or promises.requests.acquire=3.
+//
+// ShortestLease and ShortestBelief follow a change of ttl or max_clock_drift_ppm if they were
+// those of LeasePromises, or Forever for a lock that now has a ttl. Other promises are kept.
+func (p *Params) Set(name, value string) error {
+	fields, err := toMap(p.toJSON())
+	if err != nil {
+		return err
+	}
+	into, path := fields, strings.Split(name, ".")
+	for _, part := range path[:len(path)-1] {
+		inner, ok := into[part].(map[string]any)
+		if !ok {
+			inner = map[string]any{}
+			into[part] = inner
+		}
+		into = inner
+	}
+	into[path[len(path)-1]] = literal(value)
+	text, err := json.Marshal(fields)
+	if err != nil {
+		return err
+	}
+	var j paramsJSON
+	if err := strictJSON(text, &j); err != nil {
+		return fmt.Errorf("%s=%s: %w", name, value, err)
+	}
+	changed := j.params()
+	if name == "ttl" || name == "max_clock_drift_ppm" {
+		was, now := LeasePromises(p.TTL, p.MaxClockDriftPPM), LeasePromises(changed.TTL, changed.MaxClockDriftPPM)
+		follow := func(promise *time.Duration, was, now time.Duration) {
+			if *promise == was || *promise == Forever && changed.TTL > 0 {
+				*promise = now
+			}
+		}
+		follow(&changed.Promises.ShortestLease, was.ShortestLease, now.ShortestLease)
+		follow(&changed.Promises.ShortestBelief, was.ShortestBelief, now.ShortestBelief)
+	}
+	if err := changed.Validate(); err != nil {
+		return fmt.Errorf("%s=%s: %w", name, value, err)
+	}
+	*p = changed
+	return nil
+}
+
+func toMap(v any) (map[string]any, error) {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	var m map[string]any
+	return m, json.Unmarshal(text, &m)
+}
+
+// literal returns a number or boolean if text is one, and otherwise the text.
+func literal(text string) any {
+	var v any
+	if json.Unmarshal([]byte(text), &v) == nil {
+		switch v.(type) {
+		case float64:
+			return json.Number(text)
+		case bool:
+			return v
+		}
+	}
+	return text
 }

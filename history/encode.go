@@ -1,4 +1,4 @@
-package linearizability
+package history
 
 import (
 	"bufio"
@@ -22,7 +22,7 @@ type headerJSON struct {
 // Write writes a history as JSON lines: a header with p, then one event per line. Invalid
 // UTF-8 is replaced in a detail. In the name of a lock it is an error, because the name could
 // become that of another lock.
-func Write(w io.Writer, p Params, h History) error {
+func Write(w io.Writer, p Params, h Events) error {
 	n := len(h)
 	header, err := json.Marshal(headerJSON{Schema: Schema, Events: &n, paramsJSON: p.toJSON()})
 	if err != nil {

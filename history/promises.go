@@ -1,10 +1,13 @@
-package linearizability
+package history
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // ReleaseProof is what a successful release proves.
@@ -134,18 +137,7 @@ func (r *ReleaseProof) UnmarshalText(b []byte) error {
 	return fmt.Errorf("release proves %q: it must be nothing, gone or held", b)
 }
 
-// shortestLease and shortestBelief return the promises in a form that can be added to a time.
-func (p *Promises) shortestLease() int64  { return orForever(p.ShortestLease) }
-func (p *Promises) shortestBelief() int64 { return orForever(p.ShortestBelief) }
-
-func orForever(d time.Duration) int64 {
-	if d >= Forever {
-		return never
-	}
-	return int64(d)
-}
-
-func (p *Promises) check() error {
+func (p *Promises) Validate() error {
 	for _, d := range []struct {
 		name string
 		d    time.Duration
@@ -166,7 +158,7 @@ func (p *Promises) check() error {
 		{"holders", p.Holders}, {"wait_grants", p.WaitGrants}, {"acquire", p.Requests.Acquire}, {"renew", p.Requests.Renew},
 		{"release", p.Requests.Release}, {"wait", p.Requests.Wait}, {"contention", p.Requests.Contention},
 	} {
-		if n.n < 0 || n.n > maxClients {
+		if n.n < 0 || n.n > MaxClients {
 			return fmt.Errorf("promises: %s %d is out of range", n.name, n.n)
 		}
 	}
@@ -254,7 +246,7 @@ func (p *Promises) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	*p = j.promises()
-	return p.check()
+	return p.Validate()
 }
 
 // LeasePromises returns the promises of a simple lease lock on clocks whose rates are wrong
@@ -268,4 +260,46 @@ func LeasePromises(ttl time.Duration, driftPPM int64) Promises {
 	margin := time.Duration(scalePPM(int64(ttl), driftPPM))
 	return Promises{ShortestLease: ttl - margin, ShortestBelief: max(0, ttl-2*margin),
 		Release: ReleaseProvesHeld, NoRetake: true, EndIsFinal: true}
+}
+
+// String lists the promises for people.
+func (p Promises) String() string {
+	all := []string{"mutual exclusion"}
+	switch {
+	case p.Holders > 1:
+		all[0] = fmt.Sprintf("at most %d holders at once", p.Holders)
+	case p.FencedOnly && p.Tokens:
+		all[0] = "mutual exclusion where tokens are compared"
+	case p.FencedOnly:
+		all[0] = "no mutual exclusion of holders that learn late of their loss"
+	}
+	say := func(is bool, format string, args ...any) {
+		if is {
+			all = append(all, fmt.Sprintf(format, args...))
+		}
+	}
+	lasting := p.ShortestLease < Forever
+	say(p.ShortestLease > 0 && lasting, "leases of %s at the least", humanize.Time(int64(p.ShortestLease)))
+	say(!lasting, "grants that do not end by themselves")
+	say(p.ShortestBelief > 0 && p.ShortestBelief < Forever, "belief of %s at the least", humanize.Time(int64(p.ShortestBelief)))
+	say(p.Release == ReleaseProvesHeld, "a release that succeeds proves that the lock was held")
+	say(p.Release == ReleaseProvesGone, "a release that succeeds proves that the grant is over")
+	say(p.NoRetake, "no grant to a client that holds the lock")
+	say(p.EndIsFinal, "no belief that comes back")
+	say(p.LossNotice, "notice of every loss")
+	say(p.Tokens, "fencing tokens")
+	say(p.KeepsTrying, "waiting until granted or given up")
+	say(p.GrantsFree, "a free lock is not refused")
+	say(p.RenewalOff, "leases without renewal")
+	say(p.CallLimit > 0, "calls that end within %s", humanize.Time(int64(p.CallLimit)))
+	say(p.RenewEvery > 0, "a renewal every %s", humanize.Time(int64(p.RenewEvery)))
+	say(p.WaitGrants > 0, "at most %s to others while one waits", humanize.Counted(p.WaitGrants, "grant"))
+	say(p.FairAfter > 0, "no waiting client passed by one who came %s later", humanize.Time(int64(p.FairAfter)))
+	say(p.HandOff > 0, "a free lock granted to who waits within %s", humanize.Time(int64(p.HandOff)))
+	say(p.Exact, "exact answers about leases")
+	say(p.TasksEnd > 0, "no task left %s after a close", humanize.Time(int64(p.TasksEnd)))
+	if b := p.Requests; b != (RequestBudget{}) {
+		say(true, "requests within acquire %d, renew %d, release %d, wait %d, contention %d", b.Acquire, b.Renew, b.Release, b.Wait, b.Contention)
+	}
+	return strings.Join(all, ", ")
 }

@@ -1,0 +1,172 @@
+package history_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
+)
+
+const fullParams = `TTL=1 MaxClockDriftPPM=2 HealAt=3 End=4 LivenessTTLs=5 RoundTrip=6 PollEvery=7 NoticeSlack=8 Clients=9 Lateness=10
+	StoreContractBroken Holders=1 ShortestLease=11 ShortestBelief=12 Release=held NoRetake EndIsFinal LossNotice Tokens KeepsTrying
+	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 RenewalOff FencedOnly Acquire=17 Renew=18 Requests.Release=19
+	Wait=20 Contention=21 HandOff=22 Exact TasksEnd=23;
+	paused c1 1-2; paused c2 3-4; disturbed c3 5-6; disturbed c-1 7-8; stall c-1 9-10; stall c-1 11-12`
+
+func TestParamsJSON(t *testing.T) {
+	want, _ := historytest.Parse(fullParams)
+	var got history.Params
+	if b, err := json.Marshal(want); err != nil || json.Unmarshal(b, &got) != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%s became %+v, error %v", b, got, err)
+	}
+	var promises history.Promises
+	if b, err := json.Marshal(want.Promises); err != nil || json.Unmarshal(b, &promises) != nil || promises != want.Promises {
+		t.Errorf("%s became %+v, error %v", b, promises, err)
+	}
+	if b, _ := json.Marshal(history.Promises{}); string(b) != `{"release":"nothing"}` {
+		t.Errorf("no promises are %s", b)
+	}
+	for text, into := range map[string]any{
+		`{"ttl":"soon"}`: &got, `{"promises":{},"tokens":true}`: &got, `{"promises":{},"promises_notice":true}`: &got,
+		`{"release":"all"}`: &promises, `{"holders":-1}`: &promises, `{"all":1}`: &promises,
+	} {
+		if json.Unmarshal([]byte(text), into) == nil {
+			t.Errorf("accepted %s", text)
+		}
+	}
+	if b, err := json.Marshal(history.ReleaseProof(3)); err == nil {
+		t.Errorf("wrote %s", b)
+	}
+}
+
+func TestParamsAreSetByTheirNames(t *testing.T) {
+	p := history.Params{Promises: history.LeasePromises(0, 0)}
+	p.Promises.Tokens = true
+	for _, s := range []string{
+		"ttl=10s", "max_clock_drift_ppm=10000", "notice_slack=500ms", "clients=5",
+		"promises.shortest_belief=9s", "promises.release=gone", "promises.no_retake=false", "promises.requests.acquire=3",
+	} {
+		name, value, _ := strings.Cut(s, "=")
+		if err := p.Set(name, value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, NoticeSlack: 500 * time.Millisecond, Clients: 5,
+		Promises: history.LeasePromises(10*time.Second, 10_000)}
+	want.Promises.ShortestBelief, want.Promises.Release, want.Promises.NoRetake = 9*time.Second, history.ReleaseProvesGone, false
+	want.Promises.Tokens, want.Promises.Requests.Acquire = true, 3
+	if p.Promises != want.Promises || p.TTL != want.TTL || p.MaxClockDriftPPM != want.MaxClockDriftPPM || p.NoticeSlack != want.NoticeSlack || p.Clients != want.Clients {
+		t.Errorf("got  %+v\nwant %+v", p, want)
+	}
+}
+
+func TestSetKeepsOtherPromises(t *testing.T) {
+	const others = " Holders=2 HandOff=7 Release=gone"
+	for _, c := range []struct{ before, set, want string }{
+		{"TTL=100 ShortestLease=100 ShortestBelief=100", "ttl=50ns", "ShortestLease=50 ShortestBelief=50"},
+		{"TTL=100 ShortestLease=100", "max_clock_drift_ppm=100000", "ShortestLease=90"},
+		{"TTL=100 ShortestLease=70 ShortestBelief=60", "ttl=200ns", "ShortestLease=70 ShortestBelief=60"},
+		{"ShortestLease=forever ShortestBelief=forever", "ttl=50ns", "ShortestLease=50 ShortestBelief=50"},
+		{"TTL=100 ShortestLease=forever", "heal_at=5ns", "ShortestLease=forever"},
+		{"ShortestLease=forever", "ttl=0s", "ShortestLease=forever"},
+		{"ShortestLease=forever", "max_clock_drift_ppm=100000", "ShortestLease=forever"},
+	} {
+		p, _ := historytest.Parse(c.before + others)
+		want, _ := historytest.Parse(c.want + others)
+		name, value, _ := strings.Cut(c.set, "=")
+		if err := p.Set(name, value); err != nil || p.Promises != want.Promises {
+			t.Errorf("%s, then %s: %v, error %v; want %v", c.before, c.set, p.Promises, err, want.Promises)
+		}
+	}
+}
+
+func TestParamsThatCannotBeAreRefusedByName(t *testing.T) {
+	for _, c := range []struct{ name, value, want string }{
+		{"tt", "10s", `unknown field "tt"`},
+		{"ttl", "10", "ttl=10"},
+		{"ttl", "-1s", "out of range"},
+		{"promises.magic", "true", `unknown field "magic"`},
+		{"promises", "all", "promises=all"},
+		{"promises.tokens", "perhaps", "promises.tokens=perhaps"},
+		{"promises.release", "sure", "must be nothing, gone or held"},
+		{"clients", "-1", "out of range"},
+		{"", "x", "unknown field"},
+	} {
+		p := history.Params{TTL: time.Second}
+		if err := p.Set(c.name, c.value); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s=%s: error %v, want one with %q", c.name, c.value, err, c.want)
+		}
+		if p.TTL != time.Second || p.Promises != (history.Promises{}) {
+			t.Errorf("%s=%s: refused, and left %+v", c.name, c.value, p)
+		}
+	}
+}
+
+// checkRange checks that exactly the values from lo to hi are accepted.
+func checkRange(t *testing.T, format string, lo, hi int64, check func(string) error) {
+	t.Helper()
+	for _, n := range []int64{lo - 1, lo, hi, hi + 1} {
+		text := strings.ReplaceAll(format, "#", fmt.Sprint(n))
+		if err := check(text); (err == nil) != (lo <= n && n <= hi) {
+			t.Errorf("%s: error %v", text, err)
+		}
+	}
+}
+
+func TestValidateParams(t *testing.T) {
+	check := func(text string) error {
+		p, _ := historytest.Parse(text)
+		return p.Validate()
+	}
+	for fields, hi := range map[string]int64{
+		"TTL HealAt End RoundTrip PollEvery NoticeSlack Lateness ShortestLease ShortestBelief CallLimit RenewEvery HandOff FairAfter TasksEnd": 1 << 60,
+		"Clients Holders WaitGrants Acquire Renew Requests.Release Wait Contention":                                                            1 << 20,
+		"MaxClockDriftPPM": 999_999, "LivenessTTLs": 1_000_000, "Release": 2,
+	} {
+		for _, field := range strings.Fields(fields) {
+			checkRange(t, field+"=#", 0, hi, check)
+		}
+	}
+	checkRange(t, "LivenessTTLs=2 TTL=#", 0, 1<<59, check)
+	checkRange(t, "FencedOnly ShortestLease=#", 1, 1<<60, check)
+	checkRange(t, "FencedOnly Tokens Holders=#", 0, 1, check)
+	checkRange(t, "paused c0 0-0; paused c# 1-2", 0, 1<<20-1, check)
+	checkRange(t, "disturbed c0 0-0; disturbed c# 1-2", -1, 1<<20-1, check)
+	for _, kind := range []string{"paused", "disturbed", "stall"} {
+		checkRange(t, kind+" c0 0-0;"+kind+" c0 5-#", 5, 1<<60, check)
+	}
+	for _, p := range []history.Params{{Faulty: []history.Interval{{From: -1}}}, {Disturbed: []history.Interval{{From: -1}}}, {Stalls: []history.Stall{{From: -1}}}} {
+		if p.Validate() == nil {
+			t.Errorf("accepted %+v", p)
+		}
+	}
+}
+
+func TestPromisesString(t *testing.T) {
+	const and = "mutual exclusion, "
+	for fields, want := range map[string]string{
+		"Holders=1": "mutual exclusion", "Holders=2": "at most 2 holders at once",
+		"FencedOnly":                                   "no mutual exclusion of holders that learn late of their loss",
+		"FencedOnly Tokens":                            "mutual exclusion where tokens are compared, fencing tokens",
+		"ShortestLease=1 ShortestBelief=1":             and + "leases of 1ns at the least, belief of 1ns at the least",
+		"ShortestLease=forever ShortestBelief=forever": and + "grants that do not end by themselves",
+		"Release=held":                                 and + "a release that succeeds proves that the lock was held",
+		"Release=gone":                                 and + "a release that succeeds proves that the grant is over",
+		"NoRetake EndIsFinal":                          and + "no grant to a client that holds the lock, no belief that comes back",
+		"LossNotice Tokens KeepsTrying":                and + "notice of every loss, fencing tokens, waiting until granted or given up",
+		"GrantsFree RenewalOff Exact":                  and + "a free lock is not refused, leases without renewal, exact answers about leases",
+		"CallLimit=1 RenewEvery=1":                     and + "calls that end within 1ns, a renewal every 1ns",
+		"WaitGrants=1 FairAfter=1":                     and + "at most 1 grant to others while one waits, no waiting client passed by one who came 1ns later",
+		"HandOff=1 TasksEnd=1":                         and + "a free lock granted to who waits within 1ns, no task left 1ns after a close",
+		"Acquire=1 Wait=2":                             and + "requests within acquire 1, renew 0, release 0, wait 2, contention 0",
+	} {
+		if p, _ := historytest.Parse(fields); p.Promises.String() != want {
+			t.Errorf("%s:\n got %s\nwant %s", fields, p.Promises, want)
+		}
+	}
+}

@@ -1,0 +1,267 @@
+// Package historytest builds histories for the tests of packages history and linearizability.
+package historytest
+
+import (
+	"bytes"
+	"cmp"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+)
+
+// Parse builds a history from items separated by semicolons. Times are in nanoseconds, and
+// events are sorted by time, then by their order in the script. It panics on a syntax error.
+//
+//	TTL=100 Tokens NoRetake=0     fields of Params, Promises or RequestBudget
+//	acquire c0 1-2                a call of client 0 that returns ok; "1-" never returns
+//	acquire c1 3-4 fail Holder=1  another phase, and fields of Event
+//	expire c0 9                   a single event
+//	paused c0 5-7                 also "disturbed c0 5-7" and "stall c-1 5-7"
+//
+// By default the lock is "a", each item has its own process, grants and their tokens count from
+// 1, a call sends one request, and an item refers to its client's last acquire in the script.
+func Parse(text string) (history.Params, history.Events) {
+	s := scriptState{grant: map[int]history.Event{}, acquire: map[int]history.Event{}}
+	for process, item := range strings.Split(text, ";") {
+		words := strings.Fields(item)
+		if len(words) > 0 && words[0][0] >= 'a' {
+			s.item(process, words)
+			continue
+		}
+		for _, w := range words {
+			SetField(w, &s.p, &s.p.Promises, &s.p.Promises.Requests)
+		}
+	}
+	return s.p, Sort(s.h)
+}
+
+func Sort(h history.Events) history.Events {
+	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
+	return h
+}
+
+type scriptState struct {
+	p              history.Params
+	h              history.Events
+	grants         int64
+	grant, acquire map[int]history.Event // the last of each client
+}
+
+func (s *scriptState) item(process int, words []string) {
+	client := int(number(words[1][1:]))
+	from, to, isCall := strings.Cut(words[2], "-")
+	op, isOp := Named(words[0], history.OpStore)
+	if !isOp {
+		s.interval(words[0], history.Interval{client, time.Duration(number(from)), time.Duration(number(to))})
+		return
+	}
+	e := s.defaults(history.Event{At: number(from), Client: client, Process: process, Op: op, Phase: history.OK, Lock: "a"})
+	for _, w := range words[3:] {
+		if phase, ok := Named(w, history.Info); ok {
+			e.Phase = phase
+		} else if mode, ok := Named(w, history.Shared); ok {
+			e.Mode = mode
+		} else {
+			SetField(w, &e)
+		}
+	}
+	if !isCall {
+		s.h = append(s.h, e)
+		return
+	}
+	invoke := history.Event{At: e.At, Client: client, Process: e.Process, Op: op, Phase: history.Invoke, Lock: e.Lock, Mode: e.Mode, Grant: e.Grant, Try: e.Try}
+	switch op {
+	case history.OpRenew:
+		invoke.Renews, e.Renews = e.Renews, false
+	case history.OpStore:
+		invoke.Value = e.Value
+	case history.OpAcquire:
+		s.acquire[client] = e
+	}
+	if s.h = append(s.h, invoke); to == "" {
+		return
+	}
+	e.At, e.Try = number(to), false
+	if op == history.OpAcquire && e.Phase == history.OK {
+		s.grants++
+		if e.Grant = s.grants; e.Token == 0 && !slices.Contains(words, "Token=0") {
+			e.Token = uint64(s.grants)
+		}
+		s.grant[client] = e
+	}
+	s.h = append(s.h, e)
+}
+
+func (s *scriptState) defaults(e history.Event) history.Event {
+	switch e.Op {
+	case history.OpAcquire, history.OpRenew, history.OpRelease, history.OpInspect:
+		e.Requests = 1
+	case history.OpExpire, history.OpLost, history.OpResume, history.OpCrash, history.OpGiveUp, history.OpTamper:
+		e.Phase = history.Info
+	}
+	switch e.Op {
+	case history.OpAcquire, history.OpInspect, history.OpTamper:
+	case history.OpCrash, history.OpClose, history.OpTasks:
+		e.Lock = ""
+	case history.OpGiveUp:
+		e.Process, e.Lock = s.acquire[e.Client].Process, s.acquire[e.Client].Lock
+	default:
+		e.Grant, e.Lock = s.grant[e.Client].Grant, s.grant[e.Client].Lock
+	}
+	return e
+}
+
+func (s *scriptState) interval(kind string, i history.Interval) {
+	switch kind {
+	case "paused":
+		s.p.Faulty = append(s.p.Faulty, i)
+	case "disturbed":
+		s.p.Disturbed = append(s.p.Disturbed, i)
+	case "stall":
+		s.p.Stalls = append(s.p.Stalls, history.Stall{i.From, i.To})
+	default:
+		panic("script: unknown item " + kind)
+	}
+}
+
+// SetField applies "Name=value", or "Name" for true, to the first struct that has the field.
+// "Requests.Release" names a field of a field.
+func SetField(word string, structs ...any) {
+	path, value, _ := strings.Cut(word, "=")
+	for _, s := range structs {
+		f := reflect.ValueOf(s).Elem()
+		for name := range strings.SplitSeq(path, ".") {
+			if f.IsValid() {
+				f = f.FieldByName(name)
+			}
+		}
+		switch {
+		case !f.IsValid():
+			continue
+		case f.CanInt():
+			f.SetInt(number(value))
+		case f.CanUint():
+			f.SetUint(uint64(number(value)))
+		case f.Kind() == reflect.Bool:
+			f.SetBool(value != "0")
+		default:
+			f.SetString(value)
+		}
+		return
+	}
+	panic("script: unknown field " + word)
+}
+
+// Named returns the constant, up to last, whose String method returns name.
+func Named[T interface {
+	~uint8
+	String() string
+}](name string, last T) (T, bool) {
+	for v := range last + 1 {
+		if v.String() == name {
+			return v, true
+		}
+	}
+	return 0, false
+}
+
+// number parses an integer, "forever", or the name of a ReleaseProof.
+func number(text string) int64 {
+	if proof, ok := Named(text, history.ReleaseProvesHeld); ok {
+		return int64(proof)
+	}
+	if text == "forever" {
+		return int64(history.Forever)
+	}
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		panic(err)
+	}
+	return n
+}
+
+// Contended makes the history of one lock that clients fight over: each waits for
+// it, renews it some times and releases it; sometimes one crashes or lets its
+// lease run out, an acquire stays without an answer, or a try is refused.
+func Contended(clients, operations int, seed uint64) (history.Params, history.Events) {
+	p := history.Params{TTL: 10 * time.Second, NoticeSlack: time.Second, LivenessTTLs: 5}
+	p.Promises = history.LeasePromises(p.TTL, 0)
+	p.Promises.Tokens, p.Promises.LossNotice = true, true
+	r := rand.New(rand.NewPCG(seed, 1))
+	h := make(history.Events, 0, 2*operations+16)
+	now, grants, next := int64(0), int64(0), clients
+	process := make([]int, clients)
+	waiting := make([]bool, clients)
+	for c := range process {
+		process[c] = c
+	}
+	pass := func(most time.Duration) { now += 1 + r.Int64N(int64(most)) }
+	add := func(c int, op history.Op, phase history.Phase, grant int64) *history.Event {
+		h = append(h, history.Event{At: now, Client: c, Process: process[c], Lock: "a", Op: op, Phase: phase, Grant: grant})
+		return &h[len(h)-1]
+	}
+	for len(h) < 2*operations {
+		holder := r.IntN(clients)
+		for c := range clients {
+			if !waiting[c] && (c == holder || r.IntN(2) == 0) {
+				pass(time.Millisecond)
+				add(c, history.OpAcquire, history.Invoke, 0)
+				waiting[c] = true
+			}
+		}
+		pass(10 * time.Millisecond)
+		grants++
+		add(holder, history.OpAcquire, history.OK, grants).Token = uint64(grants)
+		waiting[holder] = false
+		for range r.IntN(4) {
+			pass(3 * time.Second)
+			add(holder, history.OpRenew, history.Invoke, grants)
+			pass(5 * time.Millisecond)
+			add(holder, history.OpRenew, history.OK, grants)
+		}
+		for c := range clients {
+			if c != holder && waiting[c] && r.IntN(4) == 0 {
+				add(c, history.OpAcquire, history.Fail, 0).Holder = holder + 1
+				waiting[c] = false
+			}
+		}
+		pass(time.Second)
+		switch r.IntN(20) {
+		case 0:
+			add(holder, history.OpCrash, history.Info, 0)
+			process[holder] = next
+			next++
+			now += int64(p.TTL)
+		case 1:
+			now += int64(p.TTL)
+			add(holder, history.OpExpire, history.Info, grants)
+			add(holder, history.OpLost, history.Info, grants)
+		case 2:
+			add(holder, history.OpRelease, history.Invoke, grants)
+			pass(time.Second)
+			add(holder, history.OpRelease, history.Info, grants)
+			process[holder] = next
+			next++
+			now += int64(p.TTL)
+		default:
+			add(holder, history.OpRelease, history.Invoke, grants)
+			pass(5 * time.Millisecond)
+			add(holder, history.OpRelease, history.OK, grants)
+		}
+	}
+	p.End = time.Duration(now)
+	return p, h
+}
+
+func Encode(p history.Params, h history.Events) string {
+	var b bytes.Buffer
+	if err := history.Write(&b, p, h); err != nil {
+		return err.Error()
+	}
+	return b.String()
+}
