@@ -34,7 +34,11 @@ const (
 
 // Terminal writes the parts as text, one after the other.
 func Terminal(w io.Writer, o TerminalOptions, parts ...Part) error {
-	t := newTerminal(o)
+	if o.Width == 0 {
+		o.Width = defaultWidth
+	}
+	o.Width = min(max(o.Width, leastWidth), mostWidth)
+	t := &terminal{TerminalOptions: o}
 	for i, p := range parts {
 		if i > 0 {
 			t.line("")
@@ -51,27 +55,15 @@ func Terminal(w io.Writer, o TerminalOptions, parts ...Part) error {
 		worst := Worst(parts...)
 		t.line(t.status(worst) + "  overall")
 	}
-	return t.write(w)
+	if _, err := io.WriteString(w, t.b.String()); err != nil {
+		return fmt.Errorf("report: write: %w", err)
+	}
+	return nil
 }
 
 type terminal struct {
 	TerminalOptions
 	b strings.Builder
-}
-
-func newTerminal(o TerminalOptions) *terminal {
-	if o.Width == 0 {
-		o.Width = defaultWidth
-	}
-	o.Width = min(max(o.Width, leastWidth), mostWidth)
-	return &terminal{TerminalOptions: o}
-}
-
-func (t *terminal) write(w io.Writer) error {
-	if _, err := io.WriteString(w, t.b.String()); err != nil {
-		return fmt.Errorf("report: write: %w", err)
-	}
-	return nil
 }
 
 func (t *terminal) part(v *view) {

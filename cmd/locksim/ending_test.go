@@ -145,7 +145,7 @@ func TestOutputFits80Columns(t *testing.T) {
 	bare(t)
 	all := [][]string{{"list"}, {"doctor"}, {"explore", "--faults", "0"}, {"--help"}}
 	for _, command := range []string{
-		"run", "gate", "trend", "build", "replay", "check", "shrink", "matrix", "explore", "hunt", "repro", "list", "doctor",
+		"run", "gate", "build", "replay", "check", "shrink", "matrix", "explore", "hunt", "repro", "list", "doctor",
 		"servers", "servers get", "sweep", "sweep start", "sweep worker", "sweep status", "sweep stop",
 	} {
 		all = append(all, append(strings.Fields(command), "--help"))

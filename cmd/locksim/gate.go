@@ -55,7 +55,7 @@ func gateCommand() *cobra.Command {
 	f.registerSettings(fl)
 	fl.DurationVar(&f.budget, "budget", 2*time.Minute, "time for new seeds, spread evenly over groups of faults")
 	fl.IntVar(&f.seeds, "seeds", 0, "number of new seeds, instead of --budget")
-	fl.StringVar(&f.state, "state", filepath.Join(".lockproof", "gate.json"), "file with the next seed, what failed, and how past gates went")
+	fl.StringVar(&f.state, "state", filepath.Join(".lockproof", "gate.json"), "state file with the next seed and the failed runs")
 	f.output.register(fl)
 	completeRun(cmd)
 	return cmd
@@ -99,10 +99,6 @@ func (f *gateFlags) run(cmd *cobra.Command) error {
 	parts, err := g.judge(cmd.Context(), out)
 	if err != nil {
 		return err
-	}
-	g.progress.runs = report.PastOf(parts...)
-	for i := range g.progress.runs {
-		g.progress.runs[i].At = time.Now().UTC().Truncate(time.Second)
 	}
 	if err := g.save(); err != nil {
 		out.errs = append(out.errs, "--state: "+oneLine(err))

@@ -32,12 +32,7 @@ type gateState struct {
 	// Failed are the runs that failed and have not passed since, with their faults: another version of
 	// locksim may draw others from the same seed.
 	Failed []harness.Scenario `json:"failed"`
-	// Runs are the last gates, oldest first, for locksim trend.
-	Runs []report.PastRun `json:"runs,omitempty"`
 }
-
-// mostRuns is how many gates the state remembers: some years of nights.
-const mostRuns = 1000
 
 // gateStateFrom decodes a state file, which is nil if there is none. If it is of another subject or other
 // settings, the state starts anew, and anew says why.
@@ -81,9 +76,6 @@ func decodeGateState(b []byte) (s gateState, err error) {
 	if s.Next == 0 || s.Seeds < 0 {
 		return s, fmt.Errorf("next_seed %d after %d seeds", s.Next, s.Seeds)
 	}
-	if err := report.CheckPast(s.Runs); err != nil {
-		return s, err
-	}
 	for _, f := range s.Failed {
 		if err := f.Validate(); err != nil {
 			return s, fmt.Errorf("failed seed %d: %w", f.Seed, err)
@@ -109,7 +101,6 @@ type gateProgress struct {
 	next           uint64 // 0: no new seeds
 	seeds          int
 	passed, failed []harness.Scenario
-	runs           []report.PastRun
 }
 
 // after returns the state after a run of the gate. Another one may have changed s since this run began. Each
@@ -133,7 +124,5 @@ func (s gateState) after(p gateProgress) gateState {
 	}
 	slices.SortStableFunc(failed, func(a, b harness.Scenario) int { return cmp.Compare(a.Seed, b.Seed) })
 	s.Failed = failed
-	s.Runs = slices.Concat(s.Runs, p.runs)
-	s.Runs = s.Runs[max(0, len(s.Runs)-mostRuns):]
 	return s
 }

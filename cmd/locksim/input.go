@@ -71,29 +71,21 @@ func interruptible[T any](ctx context.Context, read func() (T, error)) (T, error
 	}
 }
 
-// mostSmall bounds a file that is read as a whole, such as a scenario: we never write a larger one.
-const mostSmall = 16 << 20
-
-// readSmall reads a whole file that we have written.
-func readSmall(ctx context.Context, path string) ([]byte, error) {
-	f, err := input(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return interruptible(ctx, func() ([]byte, error) {
-		b, err := io.ReadAll(io.LimitReader(f, mostSmall+1))
-		if err == nil && len(b) > mostSmall {
-			err = fmt.Errorf("%s is larger than %d bytes", path, mostSmall)
-		}
-		return b, err
-	})
-}
+// maxScenarioSize bounds a scenario file. Lockproof never writes a larger one.
+const maxScenarioSize = 16 << 20
 
 func readScenario(ctx context.Context, path string) (harness.Scenario, error) {
-	b, err := readSmall(ctx, path)
+	f, err := input(path)
 	if err != nil {
 		return harness.Scenario{}, err
+	}
+	defer f.Close()
+	b, err := interruptible(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(f, maxScenarioSize+1)) })
+	if err != nil {
+		return harness.Scenario{}, err
+	}
+	if len(b) > maxScenarioSize {
+		return harness.Scenario{}, fmt.Errorf("%s is larger than %d bytes", path, maxScenarioSize)
 	}
 	s, err := harness.DecodeScenario(b)
 	if unknown := checkBackend(s.Backend); err != nil && s.Backend != "" && unknown != nil {

@@ -57,7 +57,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(stderr)
-	root.AddCommand(runCommand(), sweepCommand(), gateCommand(), trendCommand(), buildCommand(), replayCommand(), checkCommand(), shrinkCommand(), matrixCommand(), exploreCommand(), huntCommand(), reproCommand(), listCommand(), doctorCommand(), serversCommand(), clientcmd.New())
+	root.AddCommand(runCommand(), sweepCommand(), gateCommand(), buildCommand(), replayCommand(), checkCommand(), shrinkCommand(), matrixCommand(), exploreCommand(), huntCommand(), reproCommand(), listCommand(), doctorCommand(), serversCommand(), clientcmd.New())
 	cli.Prepare(root)
 	code := exitCode(ctx, root.ExecuteContext(ctx), stderr)
 	if err := out.Err(); err != nil && code == exitOK {

@@ -117,13 +117,13 @@ func TestStateFolderRefusesLinks(t *testing.T) {
 
 func TestOutputKeepsInputs(t *testing.T) {
 	inGateFolder(t)
-	record(t, "r", "--json", "result.json")
+	record(t, "r")
 	write(t, "lock.py", "a program")
-	if err := errors.Join(os.Symlink("result.json", "soft"), os.Link("result.json", "hard")); err != nil {
+	if err := errors.Join(os.Symlink("r/history.jsonl", "soft"), os.Link("r/history.jsonl", "hard")); err != nil {
 		t.Skip(err)
 	}
 	for _, command := range []string{
-		"trend result.json --html result.json", "trend result.json --html soft", "trend soft --html hard",
+		"check r/history.jsonl --html soft", "check soft --html hard",
 		"check r/history.jsonl --html r/history.jsonl", "check r --json r/scenario.json",
 		"replay r --json r/verdict.json", "shrink r --junit r/history.jsonl", "run --scenario r/scenario.json --json r/scenario.json",
 		"run --subject wasm:lock.py --json lock.py", "run --backend nats --subject 'exec:true lock.py' --json lock.py",

@@ -50,14 +50,6 @@ jobs:
         with:
           path: .lockproof
           key: lockproof-gate-${{ github.run_id }}-${{ github.run_attempt }}
-      # How all gates went so far.
-      - run: locksim trend --html trend.html
-        if: always()
-      - uses: actions/upload-artifact@v4
-        if: always()
-        with:
-          name: trend
-          path: trend.html
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

@@ -119,5 +119,5 @@ func TestWorkflowGate(t *testing.T) {
 	}
 	repo.replay(t, out, `locksim run --subject .*`)
 	repo.replay(t, out, `locksim replay .*`)
-	repo.run(t, "ls run/report.html trend.html .lockproof/gate.json", 0)
+	repo.run(t, "ls run/report.html .lockproof/gate.json", 0)
 }
