@@ -27,6 +27,7 @@ func completeRun(cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("subject", oneOf(locks))
 	_ = cmd.RegisterFlagCompletionFunc("backend", oneOf(backends()))
 	_ = cmd.RegisterFlagCompletionFunc("faults", completeFaults)
+	_ = cmd.RegisterFlagCompletionFunc("workload", completeWorkload)
 }
 
 // completeFaults completes the last name of a list.
@@ -42,7 +43,16 @@ func completeFaults(_ *cobra.Command, _ []string, typed string) ([]cobra.Complet
 	return words, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 }
 
-// races are the names that repro takes.
+// completeWorkload completes the last name of a NAME=VALUE list.
+func completeWorkload(_ *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	before := typed[:strings.LastIndex(typed, ",")+1]
+	var words []string
+	for _, name := range workloadNames() {
+		words = append(words, before+name+"=")
+	}
+	return words, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+}
+
 func races() []string {
 	var names []string
 	for _, r := range harness.Repros() {

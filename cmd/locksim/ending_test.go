@@ -113,7 +113,7 @@ func TestABudgetRunsEachGroupOfFaultsEvenly(t *testing.T) {
 func TestWorkloadFlagsAreInTheScenarioAndInTheReplayLine(t *testing.T) {
 	t.Chdir(t.TempDir())
 	args := []string{"run", "--subject", "natslock", "--seeds", "8", "--duration", "2m", "--faults", "none", "--out", "r",
-		"--try", "0.5%", "--abandon", "0%", "--hold", "7s", "--think", "1s", "--give-up", "2%", "--die", "1%", "--effect-every", "900ms", "--json", "x.json"}
+		"--workload", "try=0.5%,abandon=0%,hold=7s,think=1s", "--workload", "give-up=2%,die=1%,effect-every=900ms", "--json", "x.json"}
 	if code, _, stderr := locksim(args...); code != exitViolation {
 		t.Fatalf("exit code %d: %s", code, stderr)
 	}
@@ -126,7 +126,7 @@ func TestWorkloadFlagsAreInTheScenarioAndInTheReplayLine(t *testing.T) {
 	}
 	if all := outcomeJSON(t, read(t, "x.json")).Failures; len(all) > 1 {
 		f := all[1]
-		if !strings.Contains(f.Replay, "--try 0.5%") {
+		if !strings.Contains(f.Replay, "try=0.5%") {
 			t.Errorf("replay line %s", f.Replay)
 		}
 		if code, _, stderr := locksim(append(strings.Fields(f.Replay)[1:], "--out", "again")...); code != exitViolation {

@@ -14,7 +14,7 @@ import (
 func listCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "List subjects, backends, faults and known races",
+		Short: "List subjects, backends, faults, workload settings and known races",
 		Args:  takes(),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return list(cmd.OutOrStdout()) },
 	}
@@ -34,6 +34,10 @@ func list(w io.Writer) error {
 		d := fault.Describe(k)
 		faults.add(string(k), d.Summary, yes(d.Covered), injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
 	}
+	workload := columns{header: []string{"name", "value", "description"}, wrapped: 2}
+	for _, s := range harness.WorkloadSettings() {
+		workload.add(s.Name, s.Kind(), s.Usage)
+	}
 	races := columns{header: []string{"name", "what it shows"}, wrapped: 1}
 	for _, r := range harness.Repros() {
 		races.add(r.Name, r.Summary)
@@ -43,7 +47,8 @@ func list(w io.Writer) error {
 		table *columns
 	}{
 		{"Subjects (--subject)", &locks}, {"Backends (--backend)", &stores},
-		{"Faults (--faults), and the worlds that can inject them", &faults}, {"Known races (locksim repro NAME)", &races},
+		{"Faults (--faults), and the worlds that can inject them", &faults},
+		{"Workload (--workload NAME=VALUE,...)", &workload}, {"Known races (locksim repro NAME)", &races},
 	} {
 		if i > 0 {
 			fmt.Fprintln(w)

@@ -39,7 +39,8 @@ type runFlags struct {
 	processes bool
 	allowExec bool
 	workers   int
-	workload  []workloadFlag
+	workload  []string
+	overrides []workloadOverride // workload, parsed by validate
 	output    outputFlags
 }
 
@@ -98,7 +99,7 @@ func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
 	fl.DurationVar(&f.duration, "duration", 0, "length of the phase with random faults (default 2m simulated, 10s live)")
 	fl.StringVar(&f.drift, "max-clock-drift", "1%", "clock drift that the lock tolerates")
 	registerWorkers(fl, &f.workers)
-	f.workload = registerWorkload(fl)
+	fl.StringArrayVar(&f.workload, "workload", nil, "change what the clients do: `NAME=VALUE,...` such as hold=5s,try=20% (see locksim list)")
 }
 
 func registerWorkers(fl *pflag.FlagSet, workers *int) {
@@ -200,16 +201,15 @@ func (f *runFlags) check(cmd *cobra.Command) error {
 	if err := f.checkTogether(given); err != nil {
 		return err
 	}
-	return f.checkWorkload(given)
+	var err error
+	f.overrides, err = parseWorkload(f.workload)
+	return err
 }
 
 // checkTogether refuses flags that cannot be combined.
 func (f *runFlags) checkTogether(given func(flag string) bool) error {
 	if f.scenario != "" {
-		all := []string{"subject", "backend", "faults", "clock-rate", "seed", "seeds", "budget", "clients", "locks", "ttl", "renew", "duration", "max-clock-drift", "processes"}
-		for _, w := range f.workload {
-			all = append(all, w.Name)
-		}
+		all := []string{"subject", "backend", "faults", "clock-rate", "seed", "seeds", "budget", "clients", "locks", "ttl", "renew", "duration", "max-clock-drift", "processes", "workload"}
 		for _, other := range all {
 			if given(other) {
 				return fmt.Errorf("--scenario already contains everything that a run depends on; it cannot be combined with --%s", other)
@@ -347,8 +347,8 @@ func simulate(ctx context.Context, sweep harness.Sweep, out *output) (*harness.S
 // complete fills in the defaults, then applies the workload flags.
 func (f *runFlags) complete(s harness.Scenario) harness.Scenario {
 	s = s.WithDefaults()
-	for _, w := range f.workload {
-		w.apply(&s.Workload)
+	for _, o := range f.overrides {
+		_ = o.setting.Set(&s.Workload, o.value) // validated by parseWorkload
 	}
 	return s
 }

@@ -1,60 +1,51 @@
 package main
 
 import (
+	"errors"
 	"fmt"
-
-	"github.com/spf13/pflag"
+	"slices"
+	"strings"
 
 	"github.com/lockproof/lockproof/harness"
 )
 
-// workloadFlag is a setting of the workload and its value on the command line.
-type workloadFlag struct {
-	harness.WorkloadSetting
-	text *string
+// workloadOverride is one validated NAME=VALUE pair of --workload.
+type workloadOverride struct {
+	setting harness.WorkloadSetting
+	value   string
 }
 
-// registerWorkload registers a flag for each setting of the workload.
-func registerWorkload(fl *pflag.FlagSet) []workloadFlag {
-	var all []workloadFlag
+// parseWorkload parses the values of --workload, each a comma-separated list of
+// NAME=VALUE pairs.
+func parseWorkload(lists []string) ([]workloadOverride, error) {
+	var overrides []workloadOverride
+	for _, list := range lists {
+		if list == "" {
+			return nil, errors.New("--workload is empty; omit it to use the default")
+		}
+		for pair := range strings.SplitSeq(list, ",") {
+			name, value, ok := strings.Cut(strings.TrimSpace(pair), "=")
+			if !ok {
+				return nil, fmt.Errorf("--workload: %q is not NAME=VALUE", pair)
+			}
+			i := slices.Index(workloadNames(), name)
+			if i < 0 {
+				return nil, fmt.Errorf("--workload: unknown setting %q; available: %s", name, strings.Join(workloadNames(), ", "))
+			}
+			setting := harness.WorkloadSettings()[i]
+			if err := setting.Set(&harness.Workload{}, value); err != nil {
+				return nil, fmt.Errorf("--workload %s: %w", name, err)
+			}
+			overrides = append(overrides, workloadOverride{setting, value})
+		}
+	}
+	return overrides, nil
+}
+
+func workloadNames() []string {
+	var names []string
 	for _, s := range harness.WorkloadSettings() {
-		f := workloadFlag{WorkloadSetting: s, text: new(string)}
-		fl.Var(&textValue{f.text, s.Kind()}, s.Name, "workload: "+s.Usage)
-		all = append(all, f)
+		names = append(names, s.Name)
 	}
-	return all
-}
-
-// textValue is a string flag whose usage line names its kind.
-type textValue struct {
-	text *string
-	kind string
-}
-
-func (v *textValue) String() string {
-	if v.text == nil {
-		return ""
-	}
-	return *v.text
-}
-func (v *textValue) Set(text string) error { *v.text = text; return nil }
-func (v *textValue) Type() string          { return v.kind }
-
-// apply sets the value if one was given; it has been checked.
-func (w workloadFlag) apply(to *harness.Workload) {
-	if *w.text != "" {
-		_ = w.Set(to, *w.text)
-	}
-}
-
-func (f *runFlags) checkWorkload(given func(flag string) bool) error {
-	for _, w := range f.workload {
-		if !given(w.Name) {
-			continue
-		}
-		if err := w.Set(&harness.Workload{}, *w.text); err != nil {
-			return fmt.Errorf("--%s: %w", w.Name, err)
-		}
-	}
-	return nil
+	return names
 }
