@@ -12,12 +12,12 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// Every property that there is fits into 80 columns, under the heading of its class.
-func TestTerminalKeepsTheClassesOfPropertiesApart(t *testing.T) {
+// Every property fits in 80 columns, under the heading of its class.
+func TestTerminalGroupsPropertiesByClass(t *testing.T) {
 	r := &harness.Result{Scenario: scenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
 	r.Verdict = lin.Check(context.Background(), r.Params, r.History)
 	var b strings.Builder
-	if err := Terminal(&b, TerminalOptions{Verbose: true}, Part{Result: r}); err != nil {
+	if err := Terminal(&b, TerminalOptions{Verbose: true}, Section{Result: r}); err != nil {
 		t.Fatal(err)
 	}
 	heading, seen := "", map[string]string{}
@@ -27,7 +27,7 @@ func TestTerminalKeepsTheClassesOfPropertiesApart(t *testing.T) {
 		}
 		words := strings.Fields(line)
 		if strings.HasPrefix(line, indent+indent) {
-			continue // a detail goes on
+			continue // continuation of a detail
 		}
 		switch {
 		case len(words) == 2 && words[0] == "properties:":
@@ -38,7 +38,7 @@ func TestTerminalKeepsTheClassesOfPropertiesApart(t *testing.T) {
 	}
 	for _, p := range r.Verdict.Properties {
 		if p.Class == "" || seen[p.Name] != string(p.Class) {
-			t.Errorf("%s stands under %q, and is of %q", p.Name, seen[p.Name], p.Class)
+			t.Errorf("%s is listed under %q, want %q", p.Name, seen[p.Name], p.Class)
 		}
 	}
 }

@@ -9,14 +9,13 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// coverageFacts are the counts of a coverage in words, those first that a run
-// must not be without.
+// coverageFacts formats the coverage counts, most important first.
 func coverageFacts(c *lin.Coverage) []fact {
 	return []fact{
 		{"acquires", humanize.Count(int64(c.Acquires))}, {"grants", humanize.Count(int64(c.Grants))},
 		{"contended", humanize.Count(int64(c.Contended))}, {"not granted", humanize.Count(int64(c.Failed))},
 		{"expired", humanize.Count(int64(c.Expired))}, {"takeovers", humanize.Count(int64(c.Takeovers))},
-		{"told of a loss", humanize.Count(int64(c.Lost))}, {"indefinite", humanize.Count(int64(c.Indefinite))},
+		{"lost leases", humanize.Count(int64(c.Lost))}, {"indefinite", humanize.Count(int64(c.Indefinite))},
 		{"crashes", humanize.Count(int64(c.Crashes))}, {"hand-offs", humanize.Count(int64(c.Handoffs))},
 		{"renewals", humanize.Count(int64(c.Renews))}, {"releases", humanize.Count(int64(c.Releases))},
 		{"accesses", humanize.Count(int64(c.Accesses))}, {"rejected", humanize.Count(int64(c.Rejected))},
@@ -25,11 +24,11 @@ func coverageFacts(c *lin.Coverage) []fact {
 
 // faults returns how many faults of each kind a run had.
 func (v *view) faults() map[fault.Kind]int {
-	if v.seeds > 0 || v.kept == nil || len(v.kept.Scenario.Plan) == 0 {
+	if v.seeds > 0 || v.sample == nil || len(v.sample.Scenario.Plan) == 0 {
 		return nil
 	}
 	n := map[fault.Kind]int{}
-	for _, f := range v.kept.Scenario.Plan {
+	for _, f := range v.sample.Scenario.Plan {
 		n[f.Kind]++
 	}
 	return n
@@ -45,27 +44,27 @@ func faultFacts(n map[fault.Kind]int) []fact {
 	return facts
 }
 
-// The rows that a summary shows.
+// The latency rows that a summary shows.
 const (
 	rowAcquire  = "acquire, uncontended"
 	rowHandOff  = "hand-off"
 	rowFailover = "failover"
 )
 
-// latencyRows are the quantiles of each latency that was measured at all, and
-// failover also in multiples of the ttl.
+// latencyRows returns the quantiles of each latency that has samples. Failover is also
+// given in multiples of the ttl.
 func latencyRows(l *harness.Latencies, ttl time.Duration) []quantileRow {
 	var rows []quantileRow
-	add := func(name string, q Quantiles, write func(time.Duration) string) {
+	add := func(name string, q quantiles, write func(time.Duration) string) {
 		if q.Count > 0 {
 			rows = append(rows, quantileRow{name, []string{humanize.Count(int64(q.Count)), write(q.P50), write(q.P90), write(q.P99), write(q.Max)}})
 		}
 	}
-	add("acquire, uncontended, healed", QuantilesOf(l.Calm), humanize.Duration)
-	add(rowAcquire, QuantilesOf(l.Uncontended), humanize.Duration)
-	add("acquire, contended", QuantilesOf(l.ContendedWait), humanize.Duration)
-	add(rowHandOff, QuantilesOf(l.Handoff), humanize.Duration)
-	failover := QuantilesOf(l.Failover)
+	add("acquire, uncontended, healed", quantilesOf(l.Calm), humanize.Duration)
+	add(rowAcquire, quantilesOf(l.Uncontended), humanize.Duration)
+	add("acquire, contended", quantilesOf(l.ContendedWait), humanize.Duration)
+	add(rowHandOff, quantilesOf(l.Handoff), humanize.Duration)
+	failover := quantilesOf(l.Failover)
 	add(rowFailover, failover, humanize.Duration)
 	if ttl > 0 {
 		add("failover / ttl", failover, func(d time.Duration) string { return ratio(d, ttl) })
@@ -73,7 +72,7 @@ func latencyRows(l *harness.Latencies, ttl time.Duration) []quantileRow {
 	return rows
 }
 
-// ratio is d in multiples of the ttl, with two decimals.
+// ratio formats d/ttl with two decimals.
 func ratio(d, ttl time.Duration) string {
 	hundredths := int64(d/ttl)*100 + (int64(d%ttl)*100+int64(ttl)/2)/int64(ttl)
 	whole, rest := hundredths/100, hundredths%100

@@ -1,20 +1,20 @@
-// Package report presents results: as text on a terminal ([Terminal]), as JSON
-// ([JSON]), as JUnit XML ([JUnit]), as a page with a timeline ([HTML]) and as a run
-// folder ([WriteFolder]); and many locks under many faults as a [Matrix].
+// Package report renders results as terminal text ([Terminal]), JSON ([JSON]), JUnit XML
+// ([JUnit]), an HTML page with a timeline ([HTML]) and a run folder ([WriteFolder]). A
+// [Matrix] compares many locks under many kinds of faults.
 //
-// # What it promises
+// # Guarantees
 //
-// A report adds no judgement of its own. The same result gives the same bytes on
-// every machine. A page is one file that loads nothing, and it can be read without
-// its script, on paper, and in light and dark. Text from a history, a server or a
-// scenario is untrusted: it is escaped in HTML and XML, and control characters
-// never reach a terminal. Any history can be drawn, even a malformed one. Of a long
-// history only the part around the violation is drawn, and the page says so.
+// A report only presents verdicts; it checks nothing. The same result renders to the same
+// bytes on every machine. A page is a single self-contained file that is readable without
+// JavaScript, in print, and in light and dark mode. Text from a history, a server or a
+// scenario is untrusted: it is escaped in HTML and XML, and control characters never
+// reach a terminal. Any history can be drawn, even a malformed one. For a long history
+// only the events around the violation are drawn, and the page says so.
 //
-// A run folder appears complete or not at all, and never replaces another run. If
-// the disk is full, it has the files that fit, in this order: scenario, history,
-// verdict, page. No file is ever partial. The files are synced, but the directory
-// is not, so a folder may be lost if the machine crashes.
+// A run folder is created atomically and never replaces another run. If the disk is full,
+// it has the files that fit, in this order: scenario, history, verdict, page. No file is
+// ever partial. The files are synced but the directory is not, so a folder may be lost if
+// the host crashes.
 //
 // # JSON
 //
@@ -29,7 +29,7 @@
 //	message       one sentence
 //	seed, seeds, failed, undecided
 //	              the first seed, how many were run, how many failed, and how
-//	              many could not be judged
+//	              many were undecided
 //	seeds_wanted  how many were requested; absent for a time budget and for a
 //	              single run
 //	vacuous       why an ok would prove nothing; absent otherwise
@@ -42,26 +42,26 @@
 //	              size_ns, events, informational where they apply
 //	coverage      acquires, grants, contended, expired, takeovers, lost,
 //	              indefinite, ..., unanswered_requests; faults, by kind, of a single run
-//	trace_hash    sixteen hex digits; of a sweep, over the hashes of all seeds;
+//	trace_hash    sixteen hex digits; for a sweep, over the hashes of all seeds;
 //	              absent for live and interrupted runs
 //	throughput    store_ops, events, virtual_seconds;
 //	              wall_seconds, store_ops_per_second, x_real_time: in wall time,
 //	              with as many cores as were used;
 //	              core_seconds, store_ops_per_core_second, x_real_time_per_core:
-//	              in processor time, that is for one core that does nothing else;
+//	              in CPU time, that is, per dedicated core;
 //	              absent for live runs
 //	latency       uncontended, contended, hand_off: count, p50_ns, p90_ns,
 //	              p99_ns, max_ns
 //	failover      the same, and over_ttl: p50, p90, p99, max in multiples of ttl
 //	failures[]    seed, verdict, class, property, message, shrunk (absent unless
 //	              true), replay ("" if no command repeats it): the first few runs
-//	              that failed ("violation"), then the first few that could not be
-//	              judged ("unknown")
+//	              that failed ("violation"), then the first few that were
+//	              undecided ("unknown")
 //
-// Where a command has several parts (a simulated sweep and a live run), runs[]
-// holds one such object for each, without schema, exit_code and errors. The object
-// itself then has the worst verdict with its message, the worst verdict of each
-// property, and all failures. Coverage, throughput and latency cannot be added up
-// and are in runs[] only. Subjects and backends that differ are joined with a plus.
-// A part that could not be run is included as "unknown".
+// If a report has several sections (a simulated sweep and a live run), runs[] holds one
+// such object for each, without schema, exit_code and errors. The top-level object then
+// has the worst verdict with its message, the worst verdict of each property, and all
+// failures. Coverage, throughput and latency cannot be summed and are in runs[] only.
+// Different subjects and backends are joined with "+". A section that could not be run is
+// included as "unknown".
 package report

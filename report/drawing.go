@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// A lane from top to bottom:
+// bar returns the vertical extent of the lane's bars. From top to bottom, a lane has:
 //
 //	fault labels
 //	|=== hold ===|   or   --- wait ---
@@ -24,9 +24,8 @@ func (l *lane) bar() (y, h int) {
 	return l.Y + top, l.H - top - bottom
 }
 
-// faults shades the lanes for as long as each fault lasts; a fault of the store
-// shades all.
-func (p *picture) faults(r *harness.Result) {
+// drawFaults shades each fault's lane for its duration. A store fault shades all lanes.
+func (p *timeline) drawFaults(r *harness.Result) {
 	drawn := 0
 	for _, f := range r.Faults() {
 		from, to := int64(f.Start), int64(f.End())
@@ -46,7 +45,7 @@ func (p *picture) faults(r *harness.Result) {
 		}
 		l := &p.Lanes[at]
 		info := fault.Describe(f.Kind)
-		tip := faultWords(f)
+		tip := describeFault(f)
 		class := "fault " + string(info.Group)
 		p.Bands = append(p.Bands, p.box(class, from, to, l.Y, l.H, 20, tip))
 		if f.Target == fault.Store && len(p.Lanes) > 1 {
@@ -62,11 +61,11 @@ func (p *picture) faults(r *harness.Result) {
 	}
 	if heal := int64(r.Params.HealAt); heal > 0 && len(r.Scenario.Plan) > 0 && heal >= p.From && heal <= p.To {
 		p.Bands = append(p.Bands, p.box("heal", heal, heal, axisHeight, p.Height-axisHeight, 10,
-			"from "+clockTime(heal, false)+" s on no fault is active"))
+			"all faults healed at "+formatTime(heal, false)+" s"))
 	}
 }
 
-// faultLabel is the kind with its amount; faultWords adds target, time and summary.
+// faultLabel formats a fault's kind, amount and trigger.
 func faultLabel(f fault.Fault) string {
 	text := string(f.Kind)
 	if amount := faultAmount(f); amount != "" && f.Amount != 0 {
@@ -98,12 +97,12 @@ func faultAmount(f fault.Fault) string {
 	return ""
 }
 
-func faultWords(f fault.Fault) string {
+func describeFault(f fault.Fault) string {
 	text := targetName(f.Target) + ": " + faultLabel(f)
 	if f.Duration > 0 {
-		text += span(int64(f.Start), int64(f.End()))
+		text += formatSpan(int64(f.Start), int64(f.End()))
 	} else {
-		text += " at " + clockTime(int64(f.Start), false) + " s"
+		text += " at " + formatTime(int64(f.Start), false) + " s"
 	}
 	if summary := fault.Describe(f.Kind).Summary; summary != "" {
 		text += "; " + summary
@@ -111,12 +110,12 @@ func faultWords(f fault.Fault) string {
 	return text
 }
 
-// track draws holds, waits and marks.
-func (p *picture) track(r *harness.Result, t *track, mine []focus) {
+// drawTrack draws holds, waits and marks.
+func (p *timeline) drawTrack(r *harness.Result, t *track, foci []focus) {
 	witness := map[int]bool{}
-	for i := range mine {
-		if !mine[i].informational {
-			for _, at := range mine[i].events {
+	for i := range foci {
+		if !foci[i].informational {
+			for _, at := range foci[i].events {
 				witness[at] = true
 			}
 		}
@@ -128,7 +127,7 @@ func (p *picture) track(r *harness.Result, t *track, mine []focus) {
 			continue
 		}
 		y, h := p.Lanes[at].bar()
-		p.Waits = append(p.Waits, p.box("wait "+waitClass(w), w.from, w.to, y+h/2-1, 3, 10, waitWords(w)))
+		p.Waits = append(p.Waits, p.box("wait "+waitClass(w), w.from, w.to, y+h/2-1, 3, 10, describeWait(w)))
 	}
 	for i := range t.holds {
 		h := &t.holds[i]
@@ -141,12 +140,12 @@ func (p *picture) track(r *harness.Result, t *track, mine []focus) {
 		if witness[h.okAt] {
 			class += " witness"
 		}
-		p.Holds = append(p.Holds, p.box(class, h.from, h.to, y, height, 15, holdWords(h)))
+		p.Holds = append(p.Holds, p.box(class, h.from, h.to, y, height, 15, describeHold(h)))
 		p.Labels = append(p.Labels, label{Class: "on-hold", A: h.from, B: h.to, Y: y + height/2 + 4,
 			Text: holdLabel(h), Short: holdNumber(h), Row: rowName("h", y)})
 	}
 	for _, m := range t.marks {
-		p.mark(&r.History[m.event], m, witness[m.event])
+		p.drawMark(&r.History[m.event], m, witness[m.event])
 	}
 }
 
@@ -176,7 +175,7 @@ func holdNumber(h *hold) string {
 	return strconv.FormatInt(h.grant, 10)
 }
 
-func (p *picture) mark(e *history.Event, m mark, witness bool) {
+func (p *timeline) drawMark(e *history.Event, m mark, witness bool) {
 	at, shown := p.laneOf[m.client]
 	if !shown || m.at < p.From || m.at > p.To {
 		return
@@ -194,11 +193,11 @@ func (p *picture) mark(e *history.Event, m mark, witness bool) {
 	if witness {
 		kind += " witness"
 	}
-	p.Marks = append(p.Marks, sign{Kind: kind, A: m.at, X: p.scale.x(m.at), Y: place,
-		Tip: clockTime(m.at, true) + " s: " + clientName(m.client) + " " + e.Text()})
+	p.Marks = append(p.Marks, marker{Kind: kind, A: m.at, X: p.scale.x(m.at), Y: place,
+		Tip: formatTime(m.at, true) + " s: " + clientName(m.client) + " " + e.Text()})
 }
 
-// markKind names the sign for an event; low ones are drawn under the bar.
+// markKind returns the marker for an event, and whether it is drawn below the bar.
 func markKind(e *history.Event) (kind string, low bool) {
 	switch e.Op {
 	case history.OpCrash:
@@ -213,9 +212,9 @@ func markKind(e *history.Event) (kind string, low bool) {
 		}
 		return "unclear", false
 	case history.OpRelease:
-		return phaseWords(e.Phase, "", "released", "failed", "unclear"), false
+		return byPhase(e.Phase, "", "released", "failed", "unclear"), false
 	case history.OpRenew:
-		return phaseWords(e.Phase, "", "renewed", "failed", "unclear"), true
+		return byPhase(e.Phase, "", "renewed", "failed", "unclear"), true
 	case history.OpRead, history.OpWrite:
 		if e.Phase == history.Fail {
 			return "rejected", true
@@ -225,8 +224,8 @@ func markKind(e *history.Event) (kind string, low bool) {
 	return "", false
 }
 
-// region outlines where a property was violated, on the lanes involved.
-func (p *picture) region(f *focus) {
+// drawRegion outlines a violation on the lanes involved.
+func (p *timeline) drawRegion(f *focus) {
 	if f.to < p.From || f.from > p.To || len(p.Lanes) == 0 {
 		return
 	}
@@ -234,7 +233,7 @@ func (p *picture) region(f *focus) {
 	if f.informational {
 		class += " informational"
 	}
-	tip := f.label + span(f.from, f.to)
+	tip := f.label + formatSpan(f.from, f.to)
 	last := &p.Lanes[len(p.Lanes)-1]
 	p.Regions = append(p.Regions, p.box(class+" veil", f.from, f.to, axisHeight, last.Y+last.H-axisHeight, 30, tip))
 	for c, at := range p.laneOf {

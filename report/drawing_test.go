@@ -7,9 +7,9 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// TestFaultsAreToldWithWhatTheyAreAimedAt: slow writes are not a slow link, and a
-// pause before the second write is not one at an instant.
-func TestFaultsAreToldWithWhatTheyAreAimedAt(t *testing.T) {
+// A fault's description includes its trigger: slow writes differ from a slow link, and a
+// pause before the second write from a pause at a fixed time.
+func TestDescribeFaultIncludesTrigger(t *testing.T) {
 	for line, want := range map[string]string{
 		"2s +6s latency c1 40ms":                    "c1: latency 40ms from",
 		"2s +6s latency c1 40ms writes":             "c1: latency 40ms writes from",
@@ -23,8 +23,8 @@ func TestFaultsAreToldWithWhatTheyAreAimedAt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := faultWords(f); !strings.HasPrefix(got, want) {
-			t.Errorf("%s: %q, want %q at its beginning", line, got, want)
+		if got := describeFault(f); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %q, want prefix %q", line, got, want)
 		}
 	}
 }

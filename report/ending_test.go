@@ -15,23 +15,23 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// endings are all that a command can come to.
-func endings() map[string]struct {
-	parts   []Part
+// outcomes returns every way in which a command can end.
+func outcomes() map[string]struct {
+	parts   []Section
 	errs    []string
 	code    int
 	verdict lin.Status
 } {
 	type ending = struct {
-		parts   []Part
+		parts   []Section
 		errs    []string
 		code    int
 		verdict lin.Status
 	}
-	p := parts()
-	cut := sound()
+	p := sampleSections()
+	cut := passing()
 	cut.Interrupted, cut.Verdict.Verdict = true, lin.Unknown
-	whole := sound()
+	whole := passing()
 	whole.Coverage = measured()
 	cutFailed := violating()
 	cutFailed.Interrupted = true
@@ -39,34 +39,34 @@ func endings() map[string]struct {
 	failedSweep.Interrupted, failedSweep.Wanted = true, 1000
 	none := &harness.Summary{Base: scenario(nil), Wanted: 300, Interrupted: true}
 	full := []string{"--junit /dev/full: no space left on device"}
-	missing := Part{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: errors.New("nobody answers")}}
-	stopped := Part{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: context.Canceled, Interrupted: true}}
-	ok, violation := Part{Summary: sweep()}, Part{Summary: sweep(violating())}
+	missing := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: errors.New("connection refused")}}
+	stopped := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: context.Canceled, Interrupted: true}}
+	ok, violation := Section{Summary: sweep()}, Section{Summary: sweep(violating())}
 	return map[string]ending{
 		"ok":                                  {p["default"], nil, ExitOK, lin.OK},
-		"one run":                             {[]Part{{Summary: harness.Summarize(whole)}}, nil, ExitOK, lin.OK},
+		"one run":                             {[]Section{{Summary: harness.Summarize(whole)}}, nil, ExitOK, lin.OK},
 		"violation":                           {p["violation"], nil, ExitViolation, lin.Violation},
-		"violation beside ok":                 {[]Part{ok, {Result: violating()}}, nil, ExitViolation, lin.Violation},
+		"violation beside ok":                 {[]Section{ok, {Result: violating()}}, nil, ExitViolation, lin.Violation},
 		"undecided":                           {p["undecided"], nil, ExitUnknown, lin.Unknown},
 		"vacuous":                             {p["vacuous"], nil, ExitUnknown, lin.Unknown},
 		"an interrupted sweep":                {p["interrupted"][:1], nil, ExitUnknown, lin.Unknown},
-		"a sweep interrupted at once":         {[]Part{{Summary: none}}, nil, ExitUnknown, lin.Unknown},
-		"an interrupted sweep with a failure": {[]Part{{Summary: failedSweep}}, nil, ExitViolation, lin.Violation},
-		"an interrupted run":                  {[]Part{{Result: cut}}, nil, ExitUnknown, lin.Unknown},
-		"an interrupted run with a failure":   {[]Part{{Result: cutFailed}}, nil, ExitViolation, lin.Violation},
-		"the second part was interrupted":     {[]Part{ok, stopped}, nil, ExitUnknown, lin.Unknown},
-		"the second part could not be run":    {[]Part{ok, missing}, nil, ExitCannotRun, lin.Unknown},
-		"that one after a violation":          {[]Part{violation, missing}, nil, ExitViolation, lin.Violation},
-		"ok, and an output failed":            {[]Part{ok}, full, ExitCannotRun, lin.OK},
+		"a sweep interrupted at once":         {[]Section{{Summary: none}}, nil, ExitUnknown, lin.Unknown},
+		"an interrupted sweep with a failure": {[]Section{{Summary: failedSweep}}, nil, ExitViolation, lin.Violation},
+		"an interrupted run":                  {[]Section{{Result: cut}}, nil, ExitUnknown, lin.Unknown},
+		"an interrupted run with a failure":   {[]Section{{Result: cutFailed}}, nil, ExitViolation, lin.Violation},
+		"the second section was interrupted":  {[]Section{ok, stopped}, nil, ExitUnknown, lin.Unknown},
+		"the second section could not be run": {[]Section{ok, missing}, nil, ExitCannotRun, lin.Unknown},
+		"not run, after a violation":          {[]Section{violation, missing}, nil, ExitViolation, lin.Violation},
+		"ok, and an output failed":            {[]Section{ok}, full, ExitCannotRun, lin.OK},
 		"unknown, and an output failed":       {p["vacuous"], full, ExitCannotRun, lin.Unknown},
-		"violation, and an output failed":     {[]Part{violation}, full, ExitViolation, lin.Violation},
-		"another run than the recorded one":   {[]Part{{Summary: harness.Summarize(whole), Differs: "line 3"}}, nil, ExitUnknown, lin.Unknown},
-		"that one with a violation":           {[]Part{{Result: violating(), Differs: "line 3"}}, nil, ExitUnknown, lin.Unknown},
+		"violation, and an output failed":     {[]Section{violation}, full, ExitViolation, lin.Violation},
+		"replay mismatch":                     {[]Section{{Summary: harness.Summarize(whole), Mismatch: "line 3"}}, nil, ExitUnknown, lin.Unknown},
+		"replay mismatch with a violation":    {[]Section{{Result: violating(), Mismatch: "line 3"}}, nil, ExitUnknown, lin.Unknown},
 	}
 }
 
-func TestEveryOutputSaysWhatTheExitCodeSays(t *testing.T) {
-	for name, c := range endings() {
+func TestExitCodeMatchesAllFormats(t *testing.T) {
+	for name, c := range outcomes() {
 		if got := ExitCode(c.errs, c.parts...); got != c.code {
 			t.Errorf("%s: exit code %d, want %d", name, got, c.code)
 		}
@@ -92,8 +92,8 @@ func TestEveryOutputSaysWhatTheExitCodeSays(t *testing.T) {
 		if err := xml.Unmarshal(render(t, func(b *bytes.Buffer) error { return JUnit(b, c.errs, c.parts...) }), &x); err != nil {
 			t.Fatal(err)
 		}
-		// violating has a property beside that could not be judged.
-		differs := c.parts[0].Differs != ""
+		// The violating fixture also has an undecided property.
+		differs := c.parts[0].Mismatch != ""
 		if failed := x.Failures > 0; failed != (c.verdict == lin.Violation || differs && c.parts[0].Result != nil) {
 			t.Errorf("%s: JUnit has %d failures", name, x.Failures)
 		}
@@ -109,8 +109,8 @@ func TestEveryOutputSaysWhatTheExitCodeSays(t *testing.T) {
 	}
 }
 
-func TestAPageOfAnInterruptedRunSaysSo(t *testing.T) {
-	r := sound()
+func TestHTMLInterruptedRun(t *testing.T) {
+	r := passing()
 	r.Interrupted, r.Verdict.Verdict = true, lin.Unknown
 	got := string(htmlOf(t, r))
 	for _, want := range []string{`class="verdict unknown"`, "interrupted after 24s of"} {
@@ -120,8 +120,8 @@ func TestAPageOfAnInterruptedRunSaysSo(t *testing.T) {
 	}
 }
 
-func TestClassesStayApart(t *testing.T) {
-	r := sound()
+func TestClassesInAllFormats(t *testing.T) {
+	r := passing()
 	for i := range r.Verdict.Properties {
 		if p := &r.Verdict.Properties[i]; p.Name == lin.RequestsBudget {
 			p.Verdict, p.Detail = lin.Violation, "an acquire took 9 requests, and needs 3"
@@ -132,14 +132,14 @@ func TestClassesStayApart(t *testing.T) {
 		Classes  map[string]lin.Status
 		Failures []Failure
 	}
-	if err := json.Unmarshal(render(t, func(b *bytes.Buffer) error { return JSON(b, nil, Part{Result: r}) }), &doc); err != nil {
+	if err := json.Unmarshal(render(t, func(b *bytes.Buffer) error { return JSON(b, nil, Section{Result: r}) }), &doc); err != nil {
 		t.Fatal(err)
 	}
 	if doc.Classes["safety"] != lin.OK || doc.Classes["cost"] != lin.Violation || len(doc.Classes) != 4 || doc.Failures[0].Class != lin.Cost {
 		t.Errorf("%+v", doc)
 	}
 	var x junitSuites
-	if err := xml.Unmarshal(render(t, func(b *bytes.Buffer) error { return JUnit(b, nil, Part{Result: r}) }), &x); err != nil {
+	if err := xml.Unmarshal(render(t, func(b *bytes.Buffer) error { return JUnit(b, nil, Section{Result: r}) }), &x); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range x.Suites[0].Cases {
@@ -147,26 +147,26 @@ func TestClassesStayApart(t *testing.T) {
 			t.Errorf("%s of class %s fails: %v", c.Name, c.Class, c.Failure != nil)
 		}
 	}
-	text := string(render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{Verbose: true}, Part{Result: r}) }))
+	text := string(render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{Verbose: true}, Section{Result: r}) }))
 	page := string(htmlOf(t, r))
 	at := 0
 	for _, class := range []string{"safety", "notice", "liveness", "cost"} {
 		heading := strings.Index(text, "properties: "+class+"\n")
 		if heading < at || !strings.Contains(page, `scope="rowgroup">`+class+"</th>") {
-			t.Errorf("no heading %s, in its place", class)
+			t.Errorf("heading %s is missing or out of order", class)
 		}
 		at = heading
 	}
 }
 
-// A run whose requests nobody sees must not say that all were answered.
-func TestUnansweredRequestsAreCountedWhereTheyAreSeen(t *testing.T) {
+// A run whose requests are not observed must not claim that all were answered.
+func TestTerminalCountsUnansweredOnlyIfObserved(t *testing.T) {
 	for backend, want := range map[string]bool{harness.BackendSim: true, "nats": true, "nats with processes": false, "sim:nats": false} {
 		r := &harness.Result{Scenario: scenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
 		r.Scenario.Backend, r.Scenario.Processes = strings.CutSuffix(backend, " with processes")
 		r.Counters.StoreOps, r.Verdict.Verdict = 5, lin.OK
 		var b strings.Builder
-		if err := Terminal(&b, TerminalOptions{Verbose: true}, Part{Result: r}); err != nil {
+		if err := Terminal(&b, TerminalOptions{Verbose: true}, Section{Result: r}); err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.Contains(b.String(), "unanswered"); got != want {

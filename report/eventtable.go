@@ -12,32 +12,31 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// How many events a table holds: before and after the start of a violation, or
-// else from the beginning of the run.
+// The number of rows in the event table: before and after the start of a violation, or
+// from the start of a run without one.
 const (
-	rowsBefore    = 8
-	rowsAfter     = 12
-	rowsBeginning = 24
+	rowsBefore  = 8
+	rowsAfter   = 12
+	rowsAtStart = 24
 )
 
 // eventRow is one line of the interleaving, or a gap in it.
 type eventRow struct {
-	At          int64
-	Time, Delta string
-	Who, Words  string
-	Believers   string
-	Two         bool
-	Class       string
-	Jump        bool
-	Gap         string
+	At           int64
+	Time, Delta  string
+	Client, Text string
+	Holders      string
+	Conflict     bool
+	Class        string
+	Jump         bool
+	Gap          string
 
-	order int // position in the history, for events at one instant
+	order int // index in the history; orders simultaneous events
 }
 
-// table lists what happened around the first violation or, if there is none, how
-// the run began.
-func (p *page) table(r *harness.Result, tracks []*track, foci []focus) {
-	if len(tracks) == 0 || len(p.Pictures) == 0 {
+// addEventTable lists the events around the first violation, or the first events if there is none.
+func (p *page) addEventTable(r *harness.Result, tracks []*track, foci []focus) {
+	if len(tracks) == 0 || len(p.Timelines) == 0 {
 		return
 	}
 	var f *focus
@@ -46,14 +45,14 @@ func (p *page) table(r *harness.Result, tracks []*track, foci []focus) {
 	}
 	t := tracks[0]
 	for _, other := range tracks {
-		if other.lock == p.Pictures[0].Lock {
+		if other.lock == p.Timelines[0].Lock {
 			t = other
 		}
 	}
 	effect := f != nil && strings.HasPrefix(f.property, "protected-effect")
 	events, left := relevant(r.History, t.events, f, effect)
 	center := 0
-	p.RowsTitle = "How it began"
+	p.RowsTitle = "First events"
 	if f != nil {
 		p.RowsTitle = "What happened: " + f.property
 		center, _ = slices.BinarySearchFunc(events, f.from, func(at int, from int64) int { return cmp.Compare(r.History[at].At, from) })
@@ -64,12 +63,12 @@ func (p *page) table(r *harness.Result, tracks []*track, foci []focus) {
 		p.RowsNote += " Only faults of the store and of the clients involved are listed."
 	}
 	if left > 0 {
-		p.RowsNote += fmt.Sprintf(" %s to the protected resource left out.", counted2(left, "access", "accesses"))
+		p.RowsNote += fmt.Sprintf(" %s to the protected resource omitted.", plural(left, "access", "accesses"))
 	}
 	p.Rows = rowsOf(r, t, events, chosen, f)
 }
 
-// relevant leaves accesses to the resource out unless the violation is about them.
+// relevant omits accesses to the protected resource, unless the violation is about them.
 func relevant(h history.Events, events []int, f *focus, effect bool) (kept []int, left int) {
 	if effect {
 		return events, 0
@@ -84,11 +83,11 @@ func relevant(h history.Events, events []int, f *focus, effect bool) (kept []int
 	return kept, left
 }
 
-// around chooses positions in events: those near center and the witness.
+// around returns the indexes in events of those near center and of the counterexample.
 func around(events []int, center int, f *focus) []int {
 	from, to := max(0, center-rowsBefore), min(len(events), center+rowsAfter)
 	if f == nil {
-		to = min(len(events), rowsBeginning)
+		to = min(len(events), rowsAtStart)
 	}
 	var chosen []int
 	for i := from; i < to; i++ {
@@ -115,7 +114,7 @@ func rowsOf(r *harness.Result, t *track, events, chosen []int, f *focus) []event
 		at := events[i]
 		if k > 0 && chosen[k-1] != i-1 {
 			skipped := int64(i - chosen[k-1] - 1)
-			rows = append(rows, eventRow{At: r.History[at].At, order: at, Gap: humanize.Counted(skipped, "event") + " between"})
+			rows = append(rows, eventRow{At: r.History[at].At, order: at, Gap: humanize.Counted(skipped, "event") + " omitted"})
 		}
 		rows = append(rows, rowOf(r, t, at, f, micro))
 	}
@@ -130,7 +129,7 @@ func rowsOf(r *harness.Result, t *track, events, chosen []int, f *focus) []event
 
 func rowOf(r *harness.Result, t *track, at int, f *focus, micro bool) eventRow {
 	e := &r.History[at]
-	row := eventRow{At: e.At, order: at, Time: clockTime(e.At, micro), Who: clientName(e.Client), Words: e.Text(), Jump: true}
+	row := eventRow{At: e.At, order: at, Time: formatTime(e.At, micro), Client: clientName(e.Client), Text: e.Text(), Jump: true}
 	if f != nil {
 		row.Delta = delta(e.At-f.from, micro)
 		if slices.Contains(f.events, at) {
@@ -140,23 +139,23 @@ func rowOf(r *harness.Result, t *track, at int, f *focus, micro bool) eventRow {
 			}
 		}
 	}
-	row.Believers, row.Two = believers(t, at)
-	row.Two = row.Two && f != nil && !f.informational
+	row.Holders, row.Conflict = holdersAfter(t, at)
+	row.Conflict = row.Conflict && f != nil && !f.informational
 	return row
 }
 
 func delta(ns int64, micro bool) string {
-	text := clockTime(ns, micro)
+	text := formatTime(ns, micro)
 	if ns > 0 {
 		return "+" + text
 	}
 	return text
 }
 
-// believers says who believes in a grant right after an event, and whether that
-// is more than one where at most one may.
-func believers(t *track, at int) (names string, two bool) {
-	var who []string
+// holdersAfter lists the clients that believe they hold the lock right after an event, and
+// reports whether their holds conflict.
+func holdersAfter(t *track, at int) (names string, conflict bool) {
+	var client []string
 	exclusive := false
 	for i := range t.holds {
 		h := &t.holds[i]
@@ -172,12 +171,12 @@ func believers(t *track, at int) (names string, two bool) {
 		} else {
 			exclusive = true
 		}
-		who = append(who, name)
+		client = append(client, name)
 	}
-	return strings.Join(who, ", "), exclusive && len(who) > 1
+	return strings.Join(client, ", "), exclusive && len(client) > 1
 }
 
-// storeRows lists the store operations that led to a violation, at their ends.
+// storeRows lists the store operations that led to a violation, each at its completion time.
 func storeRows(ops []harness.StoreOp, f *focus, micro bool) []eventRow {
 	if f == nil {
 		return nil
@@ -186,19 +185,18 @@ func storeRows(ops []harness.StoreOp, f *focus, micro bool) []eventRow {
 	for i, o := range ops {
 		at := int64(o.To)
 		rows[i] = eventRow{
-			At: at, order: -1, Time: clockTime(at, micro), Delta: delta(at-f.from, micro), Who: clientName(o.Client), Words: o.String(), Class: "store",
+			At: at, order: -1, Time: formatTime(at, micro), Delta: delta(at-f.from, micro), Client: clientName(o.Client), Text: o.String(), Class: "store",
 		}
 	}
 	return rows
 }
 
-// faultRows lists the faults that begin or end among the events, and those that
-// are active already: of the store and of the clients involved. Those that may have
-// led to the violation are listed whenever they began.
+// faultRows lists the faults on the store and on the clients involved that are active
+// between first and last. Faults that may have caused the violation are always listed.
 func faultRows(r *harness.Result, first, last int64, f *focus, micro bool) []eventRow {
 	var rows []eventRow
-	add := func(at int64, who, words string) {
-		row := eventRow{At: at, order: -1, Time: clockTime(at, micro), Who: who, Words: words, Class: "fault"}
+	add := func(at int64, client, words string) {
+		row := eventRow{At: at, order: -1, Time: formatTime(at, micro), Client: client, Text: words, Class: "fault"}
 		if f != nil {
 			row.Delta = delta(at-f.from, micro)
 		}
@@ -211,19 +209,19 @@ func faultRows(r *harness.Result, first, last int64, f *focus, micro bool) []eve
 		if !leads && f != nil && len(f.clients) > 0 && one.Target != fault.Store && !slices.Contains(f.clients, one.Target) {
 			continue
 		}
-		from, to, who := int64(one.Start), int64(one.End()), targetName(one.Target)
+		from, to, client := int64(one.Start), int64(one.End()), targetName(one.Target)
 		switch {
 		case leads || from >= first && from <= last:
 			length := ""
 			if one.Duration > 0 {
 				length = " for " + humanize.Duration(one.Duration)
 			}
-			add(from, who, "fault begins: "+faultLabel(one)+length)
+			add(from, client, "fault begins: "+faultLabel(one)+length)
 		case from < first && to > first:
-			add(first, who, "fault active: "+faultLabel(one)+" since "+clockTime(from, false)+" s")
+			add(first, client, "fault active: "+faultLabel(one)+" since "+formatTime(from, false)+" s")
 		}
 		if to > from && to >= first && to <= last {
-			add(to, who, "fault ends: "+faultLabel(one))
+			add(to, client, "fault ends: "+faultLabel(one))
 		}
 	}
 	return rows

@@ -15,7 +15,7 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "update the golden files")
 
 // golden compares got with testdata/name, or writes it there.
 func golden(t *testing.T, name string, got []byte) {
@@ -35,11 +35,11 @@ func golden(t *testing.T, name string, got []byte) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(want), string(got)); diff != "" {
-		t.Errorf("%s (write anew: go test ./report -update):\n%s", path, diff)
+		t.Errorf("%s (to update: go test ./report -update):\n%s", path, diff)
 	}
 }
 
-// script builds histories by hand; times are in milliseconds.
+// script builds histories manually; times are in milliseconds.
 type script struct{ h history.Events }
 
 func (s *script) event(ms int64, client int, op history.Op, phase history.Phase, grant int64, token uint64) *history.Event {
@@ -48,7 +48,7 @@ func (s *script) event(ms int64, client int, op history.Op, phase history.Phase,
 	return &s.h[len(s.h)-1]
 }
 
-func (s *script) ask(ms int64, client int) {
+func (s *script) acquire(ms int64, client int) {
 	s.event(ms, client, history.OpAcquire, history.Invoke, 0, 0)
 }
 func (s *script) grant(ms int64, client int, grant int64, token uint64) {
@@ -69,12 +69,13 @@ func scenario(plan fault.Plan) harness.Scenario {
 	return s.WithDefaults()
 }
 
-// violating is a holder that is paused past its lease and goes on believing.
+// violating returns a run in which a holder is paused past its lease and still believes
+// that it holds the lock.
 func violating() *harness.Result {
 	var s script
-	s.ask(200, 0)
+	s.acquire(200, 0)
 	s.grant(212, 0, 1, 1)
-	s.ask(900, 1)
+	s.acquire(900, 1)
 	s.event(2600, 2, history.OpAcquire, history.Invoke, 0, 0)
 	s.event(2611, 2, history.OpAcquire, history.Fail, 0, 0).Holder = 1
 	e := s.event(3000, 0, history.OpRead, history.OK, 1, 1)
@@ -93,11 +94,11 @@ func violating() *harness.Result {
 	e = s.event(18700, 0, history.OpWrite, history.Fail, 1, 1)
 	e.Value, e.Fenced = 2, true
 	s.release(20100, 1, 2, 2)
-	s.ask(21000, 2)
+	s.acquire(21000, 2)
 	s.grant(21013, 2, 3, 3)
 	crash := s.event(23000, 2, history.OpCrash, history.Info, 0, 0)
 	crash.Lock = ""
-	s.ask(23500, 0)
+	s.acquire(23500, 0)
 	s.grant(33020, 0, 4, 4)
 	s.event(35000, 0, history.OpExpire, history.Info, 4, 4)
 	s.event(35000, 0, history.OpRelease, history.Invoke, 4, 4)
@@ -138,13 +139,13 @@ func violating() *harness.Result {
 	return r
 }
 
-// sound is a run in which all went well, against a real server.
-func sound() *harness.Result {
+// passing returns a live run without violations.
+func passing() *harness.Result {
 	var s script
 	at, grant := int64(100), int64(1)
 	for range 6 {
 		for c := range 3 {
-			s.ask(at, c)
+			s.acquire(at, c)
 			s.grant(at+11, c, grant, uint64(grant))
 			s.renew(at+700, c, grant, uint64(grant))
 			s.release(at+1200, c, grant, uint64(grant))
@@ -168,9 +169,9 @@ func sound() *harness.Result {
 	return r
 }
 
-// undecidedRun is a run of that seed whose answers nobody could put in order.
+// undecidedRun returns a run on which the linearizability checker gave up.
 func undecidedRun(seed uint64) *harness.Result {
-	r := sound()
+	r := passing()
 	r.Scenario.Backend, r.Scenario.Seed, r.Verdict.Verdict = harness.BackendSim, seed, lin.Unknown
 	for i := range r.Verdict.Properties {
 		if p := &r.Verdict.Properties[i]; p.Name == lin.LockLinearizability {
@@ -180,9 +181,9 @@ func undecidedRun(seed uint64) *harness.Result {
 	return r
 }
 
-// sweep is a summary of many seeds of which one failed.
+// sweep returns a summary of 300 seeds with the given failures.
 func sweep(failed ...*harness.Result) *harness.Summary {
-	s := &harness.Summary{Base: scenario(nil), Seeds: 300, Wanted: 300, Verdict: lin.OK, Properties: sound().Verdict.Properties,
+	s := &harness.Summary{Base: scenario(nil), Seeds: 300, Wanted: 300, Verdict: lin.OK, Properties: passing().Verdict.Properties,
 		Counters:     harness.Counters{StoreOps: 1_234_567, Events: 9_876_543, Indefinite: 4_321, Virtual: 15 * time.Hour, Wall: 2500 * time.Millisecond, CoreTime: 4800 * time.Millisecond},
 		HashOfHashes: 0xdeadbeef}
 	s.Base.Seed = 1

@@ -10,37 +10,36 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// focus is where a property was violated, as a place in a picture.
+// focus locates a violation on the timeline.
 type focus struct {
 	property string
 	label    string
 	lock     string
-	// from and to bound the outlined region; seenFrom and seenTo also include what
-	// led to it.
-	from, to         int64
-	seenFrom, seenTo int64
+	// from and to bound the outlined region; contextFrom and contextTo also include the
+	// events that led to it.
+	from, to               int64
+	contextFrom, contextTo int64
 	// clients are those involved; none means all.
 	clients []int
-	// events are the evidence, as positions in the history.
+	// events are the counterexample, as indexes in the history.
 	events        []int
 	informational bool
 }
 
-// focusOf returns where p was violated; ok is false if it was not or does not say
-// where.
+// focusOf locates the violation of p. ok is false if p was not violated or has no location.
 func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
 	if p.Verdict != lin.Violation || p.Lock == "" && len(p.Events) == 0 && p.At == 0 {
 		return focus{}, false
 	}
-	f = focus{property: p.Name, lock: p.Lock, from: sane(p.At), to: sane(sane(p.At) + sane(p.Size)), informational: p.Informational}
-	f.seenFrom, f.seenTo = f.from, f.to
+	f = focus{property: p.Name, lock: p.Lock, from: clampTime(p.At), to: clampTime(clampTime(p.At) + clampTime(p.Size)), informational: p.Informational}
+	f.contextFrom, f.contextTo = f.from, f.to
 	for _, at := range p.Events {
 		if at < 0 || at >= len(h) {
 			continue
 		}
 		e := &h[at]
 		f.events = append(f.events, at)
-		f.seenFrom, f.seenTo = min(f.seenFrom, sane(e.At)), max(f.seenTo, sane(e.At))
+		f.contextFrom, f.contextTo = min(f.contextFrom, clampTime(e.At)), max(f.contextTo, clampTime(e.At))
 		if f.lock == "" {
 			f.lock = e.Lock
 		}
@@ -49,7 +48,7 @@ func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
 		}
 	}
 	if p.Size <= 0 {
-		f.from, f.to = f.seenFrom, f.seenTo
+		f.from, f.to = f.contextFrom, f.contextTo
 	}
 	if p.Name == lin.Liveness {
 		f.clients = nil
@@ -62,8 +61,7 @@ func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
 	return f, true
 }
 
-// fociOf returns where the properties of a result were violated. Those that count
-// come before the informational ones.
+// fociOf locates all violations in a result, informational ones last.
 func fociOf(r *harness.Result) []focus {
 	var counting, informational []focus
 	for _, p := range r.Verdict.Properties {
@@ -78,25 +76,25 @@ func fociOf(r *harness.Result) []focus {
 	return append(counting, informational...)
 }
 
-// name is what a page calls it.
+// name returns the page's label for f.
 func (f *focus) name() string {
 	if f.informational {
-		return "for information"
+		return "informational"
 	}
 	return "the violation"
 }
 
-// window returns the part of a run to show first: f and what is around it.
+// window returns the initial viewport: f and its surroundings.
 func (f *focus) window(ttl, end int64) (from, to int64) {
-	ttl = sane(ttl)
+	ttl = clampTime(ttl)
 	if ttl == 0 {
 		ttl = max(int64(time.Second), end/20)
 	}
 	region := f.to - f.from
-	// A witness may begin long before it fails, with a hold of many renewals.
-	most := max(region*8, ttl*4)
-	from = max(f.seenFrom, f.from-most/2)
-	to = min(f.seenTo, f.to+most/2)
+	// A counterexample may start long before the violation, with a hold that was renewed many times.
+	limit := max(region*8, ttl*4)
+	from = max(f.contextFrom, f.from-limit/2)
+	to = min(f.contextTo, f.to+limit/2)
 	pad := max((to-from)/5, (ttl*3/2-(to-from))/2)
 	return max(0, from-pad), min(end, to+pad)
 }

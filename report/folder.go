@@ -22,31 +22,30 @@ const (
 	HistoryFile       = "history.jsonl"
 	VerdictFile       = "verdict.json"
 	ReportFile        = "report.html"
-	VisualizationFile = "porcupine.html"
+	visualizationFile = "porcupine.html"
 )
 
-// VerdictSchema names the format of a verdict file.
-const VerdictSchema = "lockproof.verdict/v1"
+// verdictSchema identifies the format of a verdict file.
+const verdictSchema = "lockproof.verdict/v1"
 
-// ErrOtherRun reports that a folder holds another run, or something other than a
-// run, and was left unchanged.
-var ErrOtherRun = errors.New("the folder holds something else")
+// ErrOtherRun reports that a folder holds another run or unrelated files, and was left unchanged.
+var ErrOtherRun = errors.New("folder is in use")
 
-// Folder is a run folder that was written.
+// Folder describes a run folder that was written.
 type Folder struct {
 	Dir string
-	// Replay is the command that repeats the run, and Source the path in it: the
-	// folder, or its scenario file if the recording is missing.
+	// Replay is the command that repeats the run. Source is its argument: the folder, or
+	// the scenario file if the recording is incomplete.
 	Replay, Source string
-	// NoVisualization says why there is no picture by porcupine; nil if there is one.
-	NoVisualization error
-	// Missing says which files are missing and why; nil if none is.
-	Missing error
-	lacks   map[string]bool
+	// visualizationErr is why porcupine's visualization is absent, or nil.
+	visualizationErr error
+	// Missing reports which files could not be written and why, or is nil.
+	Missing      error
+	missingFiles map[string]bool
 }
 
-// HasReport reports whether the folder has its page.
-func (f *Folder) HasReport() bool { return !f.lacks[ReportFile] }
+// HasReport reports whether the folder contains ReportFile.
+func (f *Folder) HasReport() bool { return !f.missingFiles[ReportFile] }
 
 // verdictFile is verdict.json.
 type verdictFile struct {
@@ -59,13 +58,12 @@ type verdictFile struct {
 	lin.Verdict
 }
 
-// WriteFolder writes a run folder beside dir and then renames it, so that it
-// appears complete. The scenario is written first, then the history, the verdict
-// and the page; if the disk is full, the folder has the files that fit, and Missing
-// names the others. If there is an error, there is no folder, and the error names
-// the path that could not be written. A folder of the same simulated run, with the
-// same trace hash, is replaced; anything else in dir gives ErrOtherRun. Several
-// processes may write the same folder at the same time.
+// WriteFolder writes a run folder atomically, by renaming a temporary directory to dir. If
+// the disk is full, the folder has the files that fit, and Missing names the others. On
+// error there is no folder, and the error names the path that could not be written. An
+// existing folder of the same simulated run, with the same trace hash, is replaced;
+// anything else in dir gives ErrOtherRun. Several processes may write the same folder
+// concurrently.
 func WriteFolder(dir string, r *harness.Result) (Folder, error) {
 	return WriteFolderWithReplay(dir, r, "")
 }
@@ -74,8 +72,8 @@ func WriteFolder(dir string, r *harness.Result) (Folder, error) {
 // replay is "", the page shows that command instead of "locksim replay".
 func WriteFolderWithReplay(dir string, r *harness.Result, replay string) (Folder, error) {
 	dir = filepath.Clean(dir)
-	f := Folder{Dir: dir, Source: dir, Replay: replay, lacks: map[string]bool{}}
-	if _, err := occupiedBy(dir, r); err != nil {
+	f := Folder{Dir: dir, Source: dir, Replay: replay, missingFiles: map[string]bool{}}
+	if _, err := checkTarget(dir, r); err != nil {
 		return Folder{}, err
 	}
 	parent := filepath.Dir(dir)
@@ -86,7 +84,7 @@ func WriteFolderWithReplay(dir string, r *harness.Result, replay string) (Folder
 	if err != nil {
 		return Folder{}, fmt.Errorf("run folder %s: %w", dir, err)
 	}
-	defer os.RemoveAll(temp) // after the rename there is nothing left to remove
+	defer os.RemoveAll(temp) // a no-op after the rename
 	if err := os.Chmod(temp, 0o755); err != nil {
 		return Folder{}, fmt.Errorf("run folder %s: %w", dir, err)
 	}
@@ -94,7 +92,7 @@ func WriteFolderWithReplay(dir string, r *harness.Result, replay string) (Folder
 		return Folder{}, fmt.Errorf("run folder %s: %w", dir, err)
 	}
 	if f.Missing != nil {
-		f.Missing = fmt.Errorf("run folder %s: not all of it could be written: %w", dir, f.Missing)
+		f.Missing = fmt.Errorf("run folder %s: incomplete: %w", dir, f.Missing)
 	}
 	if err := install(temp, dir, r); err != nil {
 		return Folder{}, err
@@ -102,10 +100,10 @@ func WriteFolderWithReplay(dir string, r *harness.Result, replay string) (Folder
 	return f, nil
 }
 
-// occupiedBy reports whether dir holds the same run; another run is an error. If
-// another process replaces dir meanwhile, it looks again.
-func occupiedBy(dir string, r *harness.Result) (same bool, err error) {
-	for try := 1; ; try++ {
+// checkTarget reports whether dir holds the same run; another run is an error. It retries
+// if another process replaces dir meanwhile.
+func checkTarget(dir string, r *harness.Result) (same bool, err error) {
+	for attempt := 1; ; attempt++ {
 		before, err := os.Stat(dir)
 		if errors.Is(err, fs.ErrNotExist) {
 			return false, nil
@@ -113,58 +111,57 @@ func occupiedBy(dir string, r *harness.Result) (same bool, err error) {
 		if err != nil {
 			return false, fmt.Errorf("run folder %s: %w", dir, err)
 		}
-		same, err := holds(dir, r)
+		same, err := containsRun(dir, r)
 		if err == nil {
 			return same, nil
 		}
-		if after, statErr := os.Stat(dir); try == folderTries || statErr == nil && os.SameFile(before, after) {
+		if after, statErr := os.Stat(dir); attempt == maxFolderAttempts || statErr == nil && os.SameFile(before, after) {
 			return false, fmt.Errorf("run folder %s: %w", dir, err)
 		}
 	}
 }
 
-// folderTries bounds how often a process looks again.
-const folderTries = 100
+// maxFolderAttempts bounds the retries when processes race for one folder.
+const maxFolderAttempts = 100
 
-// holds reports whether dir holds the same run; it is false for an empty directory.
-func holds(dir string, r *harness.Result) (same bool, err error) {
+// containsRun reports whether dir holds the same run. It is false for an empty directory.
+func containsRun(dir string, r *harness.Result) (same bool, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) == 0 {
 		return false, err
 	}
-	there, err := ReadScenario(dir)
+	existing, err := ReadScenario(dir)
 	if err != nil {
 		return false, ErrOtherRun
 	}
-	old, err := there.Encode()
+	old, err := existing.Encode()
 	if err != nil {
 		return false, ErrOtherRun
 	}
-	fresh, err := r.Scenario.Encode()
+	current, err := r.Scenario.Encode()
 	if err != nil {
 		return false, err
 	}
 	v, err := readVerdict(filepath.Join(dir, VerdictFile))
-	if err != nil || r.TraceHash == 0 || v.TraceHash != hexHash(r.TraceHash) || !bytes.Equal(old, fresh) {
+	if err != nil || r.TraceHash == 0 || v.TraceHash != hexHash(r.TraceHash) || !bytes.Equal(old, current) {
 		return false, fmt.Errorf("%w: %s on %s, seed %d; choose another folder or remove it",
-			ErrOtherRun, there.Subject, there.Backend, there.Seed)
+			ErrOtherRun, existing.Subject, existing.Backend, existing.Seed)
 	}
 	return true, nil
 }
 
-// install moves a folder to its place. A folder cannot be renamed over one that
-// is not empty, so that of two processes one comes first; the other one looks
-// again at what is there now.
+// install renames temp to dir. Renaming onto a non-empty directory fails, so only one of
+// several concurrent processes wins; the others check dir again.
 func install(temp, dir string, r *harness.Result) error {
 	old := temp + "-old"
 	defer os.RemoveAll(old)
-	for try := 1; ; try++ {
-		same, err := occupiedBy(dir, r)
+	for attempt := 1; ; attempt++ {
+		same, err := checkTarget(dir, r)
 		if err != nil {
 			return err
 		}
 		if same {
-			// Another process was first, with the same run.
+			// dir already holds the same run; replace it.
 			if err = os.Rename(dir, old); err == nil || errors.Is(err, fs.ErrNotExist) {
 				err = os.Rename(temp, dir)
 			}
@@ -174,16 +171,16 @@ func install(temp, dir string, r *harness.Result) error {
 		if err == nil {
 			return nil
 		}
-		if try == folderTries || !inTheWay(dir) {
-			// The old folder is put back, unless there is a new one by now.
-			return fmt.Errorf("run folder %s: %w", dir, errors.Join(err, putBack(old, dir)))
+		if attempt == maxFolderAttempts || !exists(dir) {
+			// Restore the old folder, unless a new one has appeared.
+			return fmt.Errorf("run folder %s: %w", dir, errors.Join(err, restore(old, dir)))
 		}
 		_ = os.RemoveAll(old)
 	}
 }
 
-// putBack undoes the removal of an older folder, if there was one.
-func putBack(old, dir string) error {
+// restore moves the old folder back, if there was one.
+func restore(old, dir string) error {
 	if err := os.Rename(old, dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -199,15 +196,13 @@ func removeEmpty(dir string) error {
 	return err
 }
 
-// inTheWay reports whether something is at dir: another process put it there.
-func inTheWay(dir string) bool {
+func exists(dir string) bool {
 	_, err := os.Lstat(dir)
 	return err == nil
 }
 
-// fill writes the files, the most important first, and continues after one that
-// could not be written. Without the scenario there is no folder. The picture by
-// porcupine is optional.
+// fill writes the files in order of importance and continues after a failure, except for
+// the scenario, which is required. Porcupine's visualization is optional.
 func (f *Folder) fill(temp string, r *harness.Result) error {
 	scenario, err := r.Scenario.Encode()
 	if err != nil {
@@ -223,22 +218,22 @@ func (f *Folder) fill(temp string, r *harness.Result) error {
 	var missing []error
 	add := func(name string, write func(io.Writer) error) {
 		if err := writeFile(temp, name, write); err != nil {
-			f.lacks[name] = true
+			f.missingFiles[name] = true
 			missing = append(missing, err)
 		}
 	}
 	add(HistoryFile, func(w io.Writer) error { return history.Write(w, r.Params, r.History) })
 	add(VerdictFile, func(w io.Writer) error { return writeVerdict(w, r) })
 	if len(missing) > 0 {
-		// The recording is not whole, but the scenario is.
+		// The recording is incomplete, but the scenario can still be replayed.
 		f.Source = filepath.Join(f.Dir, ScenarioFile)
 	}
 	if f.Replay == "" {
 		f.Replay = replayFolderLine(f.Source, r.Scenario)
 	}
 	o := HTMLOptions{Replay: f.Replay}
-	if f.NoVisualization = visualize(temp, r); f.NoVisualization == nil {
-		o.Visualization = VisualizationFile
+	if f.visualizationErr = visualize(temp, r); f.visualizationErr == nil {
+		o.Visualization = visualizationFile
 	}
 	add(ReportFile, func(w io.Writer) error { return HTML(w, r, o) })
 	f.Missing = errors.Join(missing...)
@@ -263,14 +258,14 @@ func visualize(temp string, r *harness.Result) error {
 	if err := lin.Visualize(&b, r.Params, r.History, lock); err != nil {
 		return err
 	}
-	return writeFile(temp, VisualizationFile, func(w io.Writer) error {
+	return writeFile(temp, visualizationFile, func(w io.Writer) error {
 		_, err := w.Write(b.Bytes())
 		return err
 	})
 }
 
 func writeVerdict(w io.Writer, r *harness.Result) error {
-	v := verdictFile{Schema: VerdictSchema, Subject: r.SubjectDigest, Server: r.Server, Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
+	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, Server: r.Server, Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
 	if r.TraceHash != 0 {
 		v.TraceHash = hexHash(r.TraceHash)
 	}
@@ -280,8 +275,8 @@ func writeVerdict(w io.Writer, r *harness.Result) error {
 	return enc.Encode(v)
 }
 
-// writeFile writes and syncs one file, because only that detects a full disk, and
-// removes it if that fails. An error names the file.
+// writeFile writes a file and syncs it, which is needed to detect a full disk. On failure
+// it removes the file and returns an error that names it.
 func writeFile(dir, name string, write func(io.Writer) error) (err error) {
 	path := filepath.Join(dir, name)
 	file, err := os.Create(path)
@@ -293,7 +288,7 @@ func writeFile(dir, name string, write func(io.Writer) error) (err error) {
 			err = closeErr
 		}
 		if err != nil {
-			err = fmt.Errorf("%s: %w", name, errors.Join(bare(err), os.Remove(path)))
+			err = fmt.Errorf("%s: %w", name, errors.Join(withoutPath(err), os.Remove(path)))
 		}
 	}()
 	b := bufio.NewWriterSize(file, 1<<16)
@@ -306,8 +301,8 @@ func writeFile(dir, name string, write func(io.Writer) error) (err error) {
 	return file.Sync()
 }
 
-// bare removes the path from an error: it is that of a temporary folder.
-func bare(err error) error {
+// withoutPath strips the temporary path from an error.
+func withoutPath(err error) error {
 	if path := (*fs.PathError)(nil); errors.As(err, &path) {
 		return path.Err
 	}

@@ -14,8 +14,7 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// limitFiles has the kernel refuse to make any file longer than n bytes, as a
-// full disk does, until the test is over.
+// limitFiles simulates a full disk by limiting files to n bytes, until lift is called or the test ends.
 func limitFiles(t *testing.T, n uint64) (lift func()) {
 	t.Helper()
 	signal.Ignore(syscall.SIGXFSZ)
@@ -37,8 +36,8 @@ func limitFiles(t *testing.T, n uint64) (lift func()) {
 	return lift
 }
 
-func TestWhereThereIsNoRoomForAllTheMostImportantIsKept(t *testing.T) {
-	if os.Getenv(writerVariable) == "" { // the limit is for a process of its own
+func TestFolderOnFullDisk(t *testing.T) {
+	if os.Getenv(writerVariable) == "" { // the limit applies to the whole process
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$")
 		cmd.Env = append(os.Environ(), writerVariable+"=limited")
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -81,10 +80,10 @@ func TestWhereThereIsNoRoomForAllTheMostImportantIsKept(t *testing.T) {
 			t.Errorf("no room for %s: replay line %q, want %q", c.fails, f.Replay, want)
 		}
 		if f.HasReport() {
-			t.Errorf("no room for %s, and the page is said to be there", c.fails)
+			t.Errorf("no room for %s, but HasReport is true", c.fails)
 		}
 		if _, err := os.Stat(filepath.Join(dir, c.fails)); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("a part of %s was left: %v", c.fails, err)
+			t.Errorf("partial %s was left: %v", c.fails, err)
 		}
 		if s, err := ReadScenario(dir); err != nil || s.Seed != r.Scenario.Seed {
 			t.Errorf("no room for %s: the scenario is %v", c.fails, err)
@@ -109,11 +108,11 @@ func TestWhereThereIsNoRoomForAllTheMostImportantIsKept(t *testing.T) {
 
 const writerVariable = "LOCKPROOF_TEST_FOLDER"
 
-// Many processes write the same run to the same place, over and over.
-func TestProcessesThatWriteTheSameFolderDoNotTrip(t *testing.T) {
+// Several processes repeatedly write the same run to the same folder.
+func TestFolderConcurrentWriters(t *testing.T) {
 	if dir := os.Getenv(writerVariable); dir != "" {
 		for range 40 {
-			if _, err := WriteFolder(dir, small()); err != nil {
+			if _, err := WriteFolder(dir, smallRun()); err != nil {
 				t.Error(err)
 			}
 		}
@@ -121,7 +120,7 @@ func TestProcessesThatWriteTheSameFolderDoNotTrip(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "runs", "same")
 	var all []*exec.Cmd
-	var said []*strings.Builder
+	var outputs []*strings.Builder
 	for range 6 {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$")
 		cmd.Env = append(os.Environ(), writerVariable+"="+dir)
@@ -130,14 +129,14 @@ func TestProcessesThatWriteTheSameFolderDoNotTrip(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		all, said = append(all, cmd), append(said, out)
+		all, outputs = append(all, cmd), append(outputs, out)
 	}
 	for i, cmd := range all {
 		if err := cmd.Wait(); err != nil {
-			t.Errorf("process %d: %v\n%.2000s", i, err, said[i])
+			t.Errorf("process %d: %v\n%.2000s", i, err, outputs[i])
 		}
 	}
-	if r, err := ReadFolder(dir); err != nil || r.TraceHash != small().TraceHash {
+	if r, err := ReadFolder(dir); err != nil || r.TraceHash != smallRun().TraceHash {
 		t.Error(err)
 	}
 	entries, err := os.ReadDir(filepath.Dir(dir))
@@ -146,8 +145,8 @@ func TestProcessesThatWriteTheSameFolderDoNotTrip(t *testing.T) {
 	}
 }
 
-// small is a run that is written in no time.
-func small() *harness.Result {
+// smallRun returns a run that is fast to write.
+func smallRun() *harness.Result {
 	r := violating()
 	r.History, r.Verdict = r.History[:0], lin.Verdict{Verdict: lin.Violation}
 	r.Scenario.Subject = "natslock"

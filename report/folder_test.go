@@ -13,14 +13,14 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-func TestARunFolderIsReadBackAsItWas(t *testing.T) {
+func TestFolderRoundTrip(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "runs", "42")
 	want := violating()
 	f, err := WriteFolder(dir, want)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.Replay != "locksim replay "+shellWord(dir) {
+	if f.Replay != "locksim replay "+shellQuote(dir) {
 		t.Errorf("replay line %q", f.Replay)
 	}
 	got, err := ReadFolder(dir)
@@ -28,7 +28,7 @@ func TestARunFolderIsReadBackAsItWas(t *testing.T) {
 		t.Fatal(err)
 	}
 	want.Coverage = lin.CoverageOf(want.Params, want.History)
-	want.Seeded = false // that depends on the subject, which a folder only names
+	want.Seeded = false // depends on the subject, which a folder only names
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
@@ -36,8 +36,8 @@ func TestARunFolderIsReadBackAsItWas(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if linked := strings.Contains(string(page), `href="`+VisualizationFile+`"`); linked != (f.NoVisualization == nil) {
-		t.Errorf("linked %v, drawn: %v", linked, f.NoVisualization)
+	if linked := strings.Contains(string(page), `href="`+visualizationFile+`"`); linked != (f.visualizationErr == nil) {
+		t.Errorf("linked %v, drawn: %v", linked, f.visualizationErr)
 	}
 	left, _ := filepath.Glob(filepath.Join(filepath.Dir(dir), ".lockproof-*"))
 	if len(left) > 0 {
@@ -45,7 +45,7 @@ func TestARunFolderIsReadBackAsItWas(t *testing.T) {
 	}
 }
 
-func TestAFolderIsOnlyReplacedByTheSameRun(t *testing.T) {
+func TestFolderIsReplacedOnlyBySameRun(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "run")
 	write := func(change func(*harness.Result)) error {
 		r := violating()
@@ -73,7 +73,7 @@ func TestAFolderIsOnlyReplacedByTheSameRun(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoRunFolderIsLeftAlone(t *testing.T) {
+func TestFolderKeepsUnrelatedFiles(t *testing.T) {
 	dir := t.TempDir()
 	precious := filepath.Join(dir, "thesis.tex")
 	if err := os.WriteFile(precious, []byte("all of it"), 0o600); err != nil {
@@ -94,7 +94,7 @@ func TestWhatIsNoRunFolderIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestAnErrorNamesThePath(t *testing.T) {
+func TestFolderErrorNamesPath(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -109,14 +109,14 @@ func TestAnErrorNamesThePath(t *testing.T) {
 	}
 }
 
-func TestADamagedFolderIsNamedByItsFile(t *testing.T) {
+func TestFolderErrorNamesCorruptFile(t *testing.T) {
 	for name, content := range map[string]string{
 		ScenarioFile: `{"schema":"lockproof.scenario/v1","subject":"nobody"}`,
 		VerdictFile:  `{"schema":"lockproof.verdict/v9"}`,
 		HistoryFile:  `{"schema":"lockproof.history/v1","events":4}` + "\n",
 	} {
 		dir := filepath.Join(t.TempDir(), "run")
-		if _, err := WriteFolder(dir, sound()); err != nil {
+		if _, err := WriteFolder(dir, passing()); err != nil {
 			t.Fatal(err)
 		}
 		path := filepath.Join(dir, name)
@@ -135,7 +135,7 @@ func TestADamagedFolderIsNamedByItsFile(t *testing.T) {
 	}
 }
 
-// FuzzReadVerdict: whatever is read as a verdict can be reported.
+// FuzzReadVerdict checks that every verdict that decodes can be rendered.
 func FuzzReadVerdict(f *testing.F) {
 	var b strings.Builder
 	if err := writeVerdict(&b, violating()); err != nil {

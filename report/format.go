@@ -9,9 +9,9 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// clockTime writes an instant of a run in seconds with milliseconds, and with
-// microseconds if micro is set.
-func clockTime(ns int64, micro bool) string {
+// formatTime formats a time since the start of the run in seconds, to the millisecond or,
+// if micro is set, the microsecond.
+func formatTime(ns int64, micro bool) string {
 	sign := ""
 	if ns < 0 {
 		sign, ns = "-", -max(ns, -math.MaxInt64)
@@ -29,11 +29,11 @@ func clockTime(ns int64, micro bool) string {
 	return sign + strconv.FormatInt(n/perSecond, 10) + "." + fraction[:digits]
 }
 
-// latest is the last time that a picture knows: nine years. Sums and small
-// multiples of such times do not overflow, whatever a file claims.
-const latest = int64(1) << 58
+// maxTime, about nine years, bounds the times on a timeline, so that sums and small
+// multiples of untrusted values cannot overflow.
+const maxTime = int64(1) << 58
 
-func sane(t int64) int64 { return min(max(t, 0), latest) }
+func clampTime(t int64) int64 { return min(max(t, 0), maxTime) }
 
 func clientName(client int) string { return "c" + strconv.Itoa(client) }
 
@@ -44,7 +44,7 @@ func targetName(target int) string {
 	return clientName(target)
 }
 
-// hexHash writes a trace hash the way it is compared: sixteen hex digits.
+// hexHash formats a trace hash as sixteen hex digits.
 func hexHash(h uint64) string {
 	digits := strconv.FormatUint(h, 16)
 	return strings.Repeat("0", 16-len(digits)) + digits

@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	"embed"
 	"fmt"
 	"html/template"
@@ -20,36 +21,36 @@ import (
 //go:embed assets
 var assets embed.FS
 
-// HTMLOptions hold what a page shows and the result does not contain.
+// HTMLOptions holds the page contents that are not part of the result.
 type HTMLOptions struct {
-	// Replay is the command that repeats the run; "" means that of ReplayLine, if the
-	// run is seeded.
+	// Replay is the command that repeats the run. If it is empty and the run is seeded,
+	// ReplayLine is used.
 	Replay string
-	// Visualization is the relative address of porcupine's picture, "" for none.
+	// Visualization is the relative URL of porcupine's visualization, or "".
 	Visualization string
 }
 
 // Limits on the size of a page: the events drawn of the first lock and of each
 // other lock, and the number of locks drawn.
 const (
-	mostEvents      = 6000
-	mostOtherEvents = 1500
-	mostPictures    = 8
+	maxEvents      = 6000
+	maxOtherEvents = 1500
+	maxTimelines   = 8
 )
 
-// page is what the template shows.
+// page is the data of report.html.tmpl.
 type page struct {
 	Title, Subject, Backend string
 	Verdict, Class          string
-	Sentence                string
+	Headline                string
 	Warnings                []string
 	Facts                   []fact
 	Replay                  string
 	Properties              []propertyGroup
-	HasViolation            bool   // of a property that counts
-	Look                    string // what the pictures look at first, "" for the whole run
+	HasViolation            bool   // ignoring informational properties
+	Focus                   string // label of the initial focus; "" for the whole run
 	Notes                   []string
-	Pictures                []*picture
+	Timelines               []*timeline
 	Legend                  []legendItem
 	RowsTitle, RowsNote     string
 	Rows                    []eventRow
@@ -72,7 +73,7 @@ type propertyGroup struct {
 type propertyRow struct {
 	Name, Verdict, Class, Detail string
 	Informational, Jump          bool
-	Picture                      int
+	Timeline                     int
 	A, B                         int64
 }
 
@@ -94,11 +95,11 @@ func HTML(w io.Writer, r *harness.Result, o HTMLOptions) error {
 	if err != nil {
 		return fmt.Errorf("report script: %w", err)
 	}
-	p.CSS, p.JS = css, template.JS(js) // fixed at build time, with nothing of the run
+	p.CSS, p.JS = css, template.JS(js) // embedded; contains no run data
 	return execute(w, "report.html.tmpl", p)
 }
 
-// styles returns the style of a page. It is fixed at build time.
+// styles concatenates embedded style sheets.
 func styles(names ...string) (template.CSS, error) {
 	var all template.CSS
 	for _, name := range names {
@@ -111,7 +112,7 @@ func styles(names ...string) (template.CSS, error) {
 	return all, nil
 }
 
-// execute writes a page, or nothing if its template fails.
+// execute renders a template. It writes nothing if the template fails.
 func execute(w io.Writer, name string, page any) error {
 	t, err := template.ParseFS(assets, "assets/"+name)
 	if err != nil {
@@ -129,14 +130,14 @@ func newPage(r *harness.Result, o HTMLOptions) *page {
 	tracks, end := tracksOf(r.Params, r.History)
 	foci, latencies := fociOf(r), harness.LatenciesOf(&r.Coverage)
 	p := &page{
-		Subject: named(r.Scenario.Subject, "recorded history"), Backend: backendName(r),
+		Subject: cmp.Or(r.Scenario.Subject, "recorded history"), Backend: backendName(r),
 		Verdict: r.Verdict.Verdict.String(), Class: statusClass(r.Verdict.Verdict),
-		Sentence: resultHeadline(r).String(), Warnings: resultWarnings(r), Facts: headerFacts(r),
+		Headline: resultHeadline(r).String(), Warnings: resultWarnings(r), Facts: headerFacts(r),
 		Replay: o.Replay, Visualization: o.Visualization,
 		Coverage: coverageFacts(&r.Coverage), Latency: latencyRows(&latencies, r.Params.TTL),
 	}
 	if len(foci) > 0 {
-		p.HasViolation, p.Look = !foci[0].informational, foci[0].name()
+		p.HasViolation, p.Focus = !foci[0].informational, foci[0].name()
 	}
 	if p.Replay == "" && r.Seeded {
 		p.Replay = ReplayLine(r.Scenario)
@@ -145,15 +146,15 @@ func newPage(r *harness.Result, o HTMLOptions) *page {
 	if p.Backend != "" {
 		p.Title += fmt.Sprintf(" on %s, %s", p.Backend, r.Scenario.Label())
 	}
-	p.Pictures = p.draw(r, tracks, foci, end)
+	p.Timelines = p.drawTimelines(r, tracks, foci, end)
 	p.Properties = p.propertyGroups(r, foci)
-	p.Legend = legend(r, p.Pictures)
+	p.Legend = legend(r, p.Timelines)
 	for _, f := range r.Scenario.Plan {
-		p.Faults = append(p.Faults, faultWords(f))
+		p.Faults = append(p.Faults, describeFault(f))
 	}
-	p.table(r, tracks, foci)
+	p.addEventTable(r, tracks, foci)
 	if p.Backend == "" {
-		return p // a history alone has no scenario
+		return p // a bare history has no scenario
 	}
 	if text, err := r.Scenario.Encode(); err == nil {
 		p.Scenario = string(text)
@@ -163,9 +164,8 @@ func newPage(r *harness.Result, o HTMLOptions) *page {
 	return p
 }
 
-// draw makes the pictures: first of the locks with a violation, then of the others
-// in the order of the history.
-func (p *page) draw(r *harness.Result, tracks []*track, foci []focus, end int64) []*picture {
+// drawTimelines draws the locks with a violation first, then the others in history order.
+func (p *page) drawTimelines(r *harness.Result, tracks []*track, foci []focus, end int64) []*timeline {
 	order := make([]*track, 0, len(tracks))
 	taken := map[string]bool{}
 	take := func(lock string) {
@@ -180,7 +180,7 @@ func (p *page) draw(r *harness.Result, tracks []*track, foci []focus, end int64)
 		take(f.lock)
 	}
 	for _, t := range tracks {
-		if len(order) >= mostPictures {
+		if len(order) >= maxTimelines {
 			break
 		}
 		take(t.lock)
@@ -189,11 +189,11 @@ func (p *page) draw(r *harness.Result, tracks []*track, foci []focus, end int64)
 		p.Notes = append(p.Notes, fmt.Sprintf("%s of %d are not drawn; history.jsonl has them.",
 			humanize.Counted(int64(left), "lock"), len(tracks)))
 	}
-	var all []*picture
-	most := mostEvents
+	var all []*timeline
+	limit := maxEvents
 	for i, t := range order {
-		all = append(all, draw(i, r, t, foci, end, most))
-		most = mostOtherEvents
+		all = append(all, drawTimeline(i, r, t, foci, end, limit))
+		limit = maxOtherEvents
 	}
 	return all
 }
@@ -214,16 +214,16 @@ func (p *page) propertyRow(property lin.Property, foci []focus, ttl int64) prope
 	row := propertyRow{Name: property.Name, Verdict: property.Verdict.String(), Class: statusClass(property.Verdict),
 		Detail: property.Detail, Informational: property.Informational}
 	if property.Informational && property.Verdict == lin.Violation {
-		row.Class = "noted" // nobody need be alarmed
+		row.Class = "noted" // not shown as an error
 	}
 	for i := range foci {
 		if foci[i].property != property.Name {
 			continue
 		}
-		for _, pic := range p.Pictures {
-			if pic.Lock == foci[i].lock {
-				row.Jump, row.Picture = true, pic.Index
-				row.A, row.B = foci[i].window(ttl, pic.End)
+		for _, tl := range p.Timelines {
+			if tl.Lock == foci[i].lock {
+				row.Jump, row.Timeline = true, tl.Index
+				row.A, row.B = foci[i].window(ttl, tl.End)
 			}
 		}
 	}
@@ -261,10 +261,10 @@ func headerFacts(r *harness.Result) []fact {
 	return facts
 }
 
-func legend(r *harness.Result, pictures []*picture) []legendItem {
+func legend(r *harness.Result, timelines []*timeline) []legendItem {
 	items := []legendItem{{Class: "hold", Text: "believes it holds the lock"}}
 	seen := map[string]bool{}
-	for _, p := range pictures {
+	for _, p := range timelines {
 		for _, b := range slices.Concat(p.Holds, p.Waits) {
 			for word := range strings.FieldsSeq(b.Class) {
 				seen[word] = true
@@ -290,14 +290,14 @@ func legend(r *harness.Result, pictures []*picture) []legendItem {
 			items = append(items, item)
 		}
 	}
-	add("shared", legendItem{Class: "shared", Text: "the same, shared"})
+	add("shared", legendItem{Class: "shared", Text: "believes it holds it in shared mode"})
 	add("witness", legendItem{Class: "witness", Text: "part of the violation"})
 	items = append(items, legendItem{Class: "wait", Text: "waits for the lock"})
 	add("open", legendItem{Class: "open", Text: "waits, unknown outcome"})
 	add("region", legendItem{Class: "region", Text: "where a property was violated"})
-	add("noted", legendItem{Class: "noted", Text: "the same, for information only"})
+	add("noted", legendItem{Class: "noted", Text: "informational violation"})
 	for _, m := range []struct{ mark, text string }{
-		{"expire", "lease over by its own clock"}, {"lost", "told that it lost the lease"}, {"released", "released"},
+		{"expire", "lease expired by its own clock"}, {"lost", "notified of a lost lease"}, {"released", "released"},
 		{"crash", "crash"}, {"refused", "not granted"}, {"failed", "renewal or release failed"},
 		{"unclear", "unknown outcome"}, {"renewed", "renewed"}, {"read", "read of the resource"},
 		{"write", "write"}, {"rejected", "rejected because of its token"},
@@ -311,8 +311,8 @@ func legend(r *harness.Result, pictures []*picture) []legendItem {
 	return items
 }
 
-// Symbol is the shape of a sign without what qualifies it.
-func (s sign) Symbol() string {
+// Symbol returns the marker's shape, without modifiers.
+func (s marker) Symbol() string {
 	name, _, _ := strings.Cut(s.Kind, " ")
 	return name
 }
@@ -324,21 +324,14 @@ func statusClass(s lin.Status) string {
 	return s.String()
 }
 
-func named(name, otherwise string) string {
-	if name == "" {
-		return otherwise
-	}
-	return name
-}
-
 // leaseSetting formats the range of a setting if each client has its own, and common otherwise.
 func leaseSetting(s *harness.Scenario, common time.Duration, of func(harness.LeaseSettings) harness.Duration) string {
 	if len(s.Leases) == 0 {
 		return humanize.Duration(common)
 	}
-	least, most := of(s.Leases[0]), of(s.Leases[0])
+	minWidth, limit := of(s.Leases[0]), of(s.Leases[0])
 	for _, l := range s.Leases {
-		least, most = min(least, of(l)), max(most, of(l))
+		minWidth, limit = min(minWidth, of(l)), max(limit, of(l))
 	}
-	return humanize.Duration(least.D()) + " to " + humanize.Duration(most.D()) + ", by client"
+	return humanize.Duration(minWidth.D()) + " to " + humanize.Duration(limit.D()) + ", by client"
 }

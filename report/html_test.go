@@ -20,12 +20,11 @@ func htmlOf(t *testing.T, r *harness.Result) []byte {
 	return b.Bytes()
 }
 
-func TestHTMLOfAViolation(t *testing.T) { golden(t, "violation.html", htmlOf(t, violating())) }
-func TestHTMLOfASoundRun(t *testing.T)  { golden(t, "ok.html", htmlOf(t, sound())) }
+func TestHTMLViolation(t *testing.T)  { golden(t, "violation.html", htmlOf(t, violating())) }
+func TestHTMLPassingRun(t *testing.T) { golden(t, "ok.html", htmlOf(t, passing())) }
 
-// TestHTMLLoadsNothing looks for every way in which a page loads something.
 func TestHTMLLoadsNothing(t *testing.T) {
-	for _, r := range []*harness.Result{violating(), sound(), {}} {
+	for _, r := range []*harness.Result{violating(), passing(), {}} {
 		got := string(htmlOf(t, r))
 		for _, bad := range []string{"http://", "https://", "src=", "@import", "url(", "<iframe", "<object", "fetch(", "XMLHttp"} {
 			if strings.Contains(got, bad) {
@@ -54,7 +53,7 @@ func TestHTMLEscapesEverything(t *testing.T) {
 	}
 	got := b.String()
 	if n := strings.Count(got, "<script"); n != 1 {
-		t.Errorf("%d scripts, want ours alone", n)
+		t.Errorf("%d scripts, want 1", n)
 	}
 	for _, bad := range []string{"<img", "alert(1)</script>", `href="javascript:`} {
 		if strings.Contains(got, bad) {
@@ -62,11 +61,11 @@ func TestHTMLEscapesEverything(t *testing.T) {
 		}
 	}
 	if n := strings.Count(got, "</title>"); n != 1+strings.Count(got, "<title>")-1 {
-		t.Errorf("%d ends of titles", n)
+		t.Errorf("unbalanced title tags: %d closing", n)
 	}
 }
 
-func TestHTMLOfWhatIsNoHistory(t *testing.T) {
+func TestHTMLMalformedHistory(t *testing.T) {
 	wild := []history.Event{
 		{At: 5, Op: history.OpRelease, Phase: history.OK, Grant: 9, Lock: "a"},
 		{At: 3, Client: 1 << 19, Op: history.OpAcquire, Phase: history.OK, Grant: 9, Lock: "b"},
@@ -85,16 +84,16 @@ func TestHTMLOfWhatIsNoHistory(t *testing.T) {
 	htmlOf(t, &harness.Result{})
 }
 
-// informational is a run in which all went well, but for what is for information.
+// informational returns a run whose only violation is informational.
 func informational() *harness.Result {
-	r := sound()
+	r := passing()
 	for i := range r.Verdict.Properties {
 		if p := &r.Verdict.Properties[i]; p.Name == lin.ProtectedEffectUnfenced {
 			p.Verdict, p.Lock, p.At, p.Size, p.Events, p.Informational = lin.Violation, "orders", 2e9, 5e8, []int{1, 7}, true
 		}
 	}
 	var other script // a second lock, so that there is a menu of locks
-	other.ask(50, 0)
+	other.acquire(50, 0)
 	other.grant(60, 0, 1000, 1)
 	for i := range other.h {
 		other.h[i].Lock = "parcels"
@@ -103,7 +102,7 @@ func informational() *harness.Result {
 	return r
 }
 
-func TestWhatIsForInformationPaintsNothingRed(t *testing.T) {
+func TestInformationalViolationIsNotRed(t *testing.T) {
 	got := htmlOf(t, informational())
 	_, body, _ := bytes.Cut(got, []byte("</style>"))
 	body, _, _ = bytes.Cut(body, []byte("<script>"))
@@ -113,7 +112,7 @@ func TestWhatIsForInformationPaintsNothingRed(t *testing.T) {
 			t.Errorf("the page of a run without a violation has %s", red)
 		}
 	}
-	for _, want := range []string{`data-do="home"`, "(for information)", "status noted", "region informational"} {
+	for _, want := range []string{`data-do="home"`, "(informational)", "status noted", "region informational"} {
 		if !bytes.Contains(body, []byte(want)) {
 			t.Errorf("the page does not show where: %s", want)
 		}
@@ -125,20 +124,20 @@ func TestWhatIsForInformationPaintsNothingRed(t *testing.T) {
 		}
 	}
 	colored := render(t, func(b *bytes.Buffer) error {
-		return Terminal(b, TerminalOptions{Color: true}, Part{Result: informational()})
+		return Terminal(b, TerminalOptions{Color: true}, Section{Result: informational()})
 	})
 	if bytes.Contains(colored, []byte("\x1b[1;31m")) {
 		t.Errorf("red on the terminal:\n%s", colored)
 	}
 }
 
-// long is a history of n events in which one client after the other holds.
-func long(n, clients int) *harness.Result {
-	r := sound()
+// longRun returns a history of n events in which the clients hold the lock in turn.
+func longRun(n, clients int) *harness.Result {
+	r := passing()
 	var s script
 	for i := int64(0); len(s.h) < n; i++ {
 		c, at := int(i)%clients, i*1300
-		s.ask(at, c)
+		s.acquire(at, c)
 		s.grant(at+11, c, i+1, uint64(i+1))
 		s.release(at+1200, c, i+1, uint64(i+1))
 	}
@@ -147,8 +146,8 @@ func long(n, clients int) *harness.Result {
 	return r
 }
 
-func TestALongHistoryIsCutDownAroundItsViolation(t *testing.T) {
-	r := long(100_000, 40)
+func TestHTMLTruncatesLongHistory(t *testing.T) {
+	r := longRun(100_000, 40)
 	at := len(r.History) / 2
 	r.Verdict.Verdict = lin.Violation
 	r.Verdict.Properties[0] = lin.Property{Name: lin.MutualExclusion, Verdict: lin.Violation, Lock: "orders",
@@ -164,8 +163,8 @@ func TestALongHistoryIsCutDownAroundItsViolation(t *testing.T) {
 	}
 }
 
-func BenchmarkHTMLOfALongHistory(b *testing.B) {
-	r := long(100_000, 5)
+func BenchmarkHTMLLongHistory(b *testing.B) {
+	r := longRun(100_000, 5)
 	for b.Loop() {
 		if err := HTML(io.Discard, r, HTMLOptions{}); err != nil {
 			b.Fatal(err)

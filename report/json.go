@@ -11,7 +11,7 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// Schema names the format that JSON writes. The package comment describes it.
+// runSchema identifies the format that JSON writes. The package comment describes it.
 const Schema = "lockproof.run/v1"
 
 type jsonDocument struct {
@@ -28,7 +28,7 @@ type jsonRun struct {
 	Server  string     `json:"server,omitempty"`
 	Verdict lin.Status `json:"verdict"`
 	Message string     `json:"message"`
-	// Promised lists what the lock was held to.
+	// Promised lists the promises that were checked.
 	Promised            string          `json:"promised,omitempty"`
 	Seed                *uint64         `json:"seed,omitempty"`
 	Seeds               int             `json:"seeds"`
@@ -47,10 +47,10 @@ type jsonRun struct {
 	Latency             *jsonLatency    `json:"latency,omitempty"`
 	Failover            *jsonFailover   `json:"failover,omitempty"`
 	Failures            []Failure       `json:"failures"`
-	Mechanisms          []Mechanism     `json:"mechanisms,omitempty"`
+	Mechanisms          []mechanism     `json:"mechanisms,omitempty"`
 }
 
-// classVerdicts are the worst of each class.
+// classVerdicts holds the worst verdict of each class.
 type classVerdicts map[lin.Class]lin.Status
 
 func classesOf(properties []lin.Property) classVerdicts {
@@ -66,7 +66,7 @@ func classesOf(properties []lin.Property) classVerdicts {
 type jsonCoverage struct {
 	lin.Coverage
 	Unanswered int64 `json:"unanswered_requests"`
-	// Faults are the numbers of faults by kind, of a single run.
+	// Faults counts the faults of a single run by kind.
 	Faults map[fault.Kind]int `json:"faults,omitempty"`
 }
 
@@ -83,14 +83,14 @@ type jsonThroughput struct {
 }
 
 type jsonLatency struct {
-	Healed      Quantiles `json:"uncontended_healed"`
-	Uncontended Quantiles `json:"uncontended"`
-	Contended   Quantiles `json:"contended"`
-	HandOff     Quantiles `json:"hand_off"`
+	Healed      quantiles `json:"uncontended_healed"`
+	Uncontended quantiles `json:"uncontended"`
+	Contended   quantiles `json:"contended"`
+	HandOff     quantiles `json:"hand_off"`
 }
 
 type jsonFailover struct {
-	Quantiles
+	quantiles
 	OverTTL *jsonRatios `json:"over_ttl,omitempty"`
 }
 
@@ -101,15 +101,15 @@ type jsonRatios struct {
 	Max float64 `json:"max"`
 }
 
-// JSON writes one object, indented and followed by a newline: a single part, or the
-// combination of several, with each of them in "runs". errs are other errors.
-func JSON(w io.Writer, errs []string, parts ...Part) error {
-	doc := jsonDocument{Schema: Schema, ExitCode: ExitCode(errs, parts...), Errors: errs}
-	runs := runsOf(parts)
+// JSON writes one indented object followed by a newline. Several sections are combined,
+// and listed individually in "runs". errs are errors that belong to no section.
+func JSON(w io.Writer, errs []string, sections ...Section) error {
+	doc := jsonDocument{Schema: Schema, ExitCode: ExitCode(errs, sections...), Errors: errs}
+	runs := runsOf(sections)
 	if len(runs) == 1 {
 		doc.jsonRun = runs[0]
 	} else {
-		doc.jsonRun = combined(runs)
+		doc.jsonRun = combine(runs)
 		doc.Runs = runs
 	}
 	enc := json.NewEncoder(w)
@@ -121,12 +121,12 @@ func JSON(w io.Writer, errs []string, parts ...Part) error {
 	return nil
 }
 
-// Message says in one sentence what the worst of the parts came to, as the message of [JSON] does.
-func Message(parts ...Part) string { return combined(runsOf(parts)).Message }
+// Message returns the headline of the worst section, as in the "message" field of [JSON].
+func Message(sections ...Section) string { return combine(runsOf(sections)).Message }
 
-func runsOf(parts []Part) []jsonRun {
-	runs := make([]jsonRun, len(parts))
-	for i, p := range parts {
+func runsOf(sections []Section) []jsonRun {
+	runs := make([]jsonRun, len(sections))
+	for i, p := range sections {
 		v := p.view()
 		runs[i] = v.json()
 	}
@@ -137,7 +137,7 @@ func (v *view) json() jsonRun {
 	c := v.counters
 	run := jsonRun{
 		Subject: v.subject, Backend: v.backend, Server: v.server, Verdict: v.verdict, Message: v.headline.String(), Promised: v.promised,
-		Seeds: v.ran(), Wanted: v.wanted, Failed: v.failed, Undecided: v.undecided, Vacuous: v.vacuous, Interrupted: v.interrupted,
+		Seeds: v.numRuns(), Wanted: v.wanted, Failed: v.failed, Undecided: v.undecided, Vacuous: v.vacuous, Interrupted: v.interrupted,
 		StoreContractBroken: v.storeBroken, TTL: v.ttl,
 		Classes: classesOf(v.properties), Properties: append([]lin.Property{}, v.properties...), Failures: append([]Failure{}, v.failures...),
 		Mechanisms: v.mechanisms,
@@ -149,7 +149,7 @@ func (v *view) json() jsonRun {
 			XRealTimePerCore: rounded(perSecond(int64(c.Virtual), c.CoreTime) / float64(time.Second)),
 		},
 	}
-	if !v.recorded {
+	if !v.bareHistory {
 		run.Seed = &v.seed
 	}
 	if v.traceHash != 0 {
@@ -158,16 +158,16 @@ func (v *view) json() jsonRun {
 	if v.coverage != nil {
 		run.Coverage = &jsonCoverage{*v.coverage, c.Indefinite, v.faults()}
 		run.Latency = &jsonLatency{
-			QuantilesOf(v.latencies.Calm), QuantilesOf(v.latencies.Uncontended),
-			QuantilesOf(v.latencies.ContendedWait), QuantilesOf(v.latencies.Handoff),
+			quantilesOf(v.latencies.Calm), quantilesOf(v.latencies.Uncontended),
+			quantilesOf(v.latencies.ContendedWait), quantilesOf(v.latencies.Handoff),
 		}
-		run.Failover = newFailover(QuantilesOf(v.latencies.Failover), v.ttl)
+		run.Failover = newFailover(quantilesOf(v.latencies.Failover), v.ttl)
 	}
 	return run
 }
 
-// ran is how many runs there were.
-func (v *view) ran() int {
+// numRuns returns the number of runs in the section.
+func (v *view) numRuns() int {
 	if v.coverage == nil { // not run at all
 		return 0
 	}
@@ -177,8 +177,8 @@ func (v *view) ran() int {
 	return 1
 }
 
-func newFailover(q Quantiles, ttl time.Duration) *jsonFailover {
-	f := &jsonFailover{Quantiles: q}
+func newFailover(q quantiles, ttl time.Duration) *jsonFailover {
+	f := &jsonFailover{quantiles: q}
 	if ttl > 0 && q.Count > 0 {
 		over := func(d time.Duration) float64 { return rounded(float64(d) / float64(ttl)) }
 		f.OverTTL = &jsonRatios{over(q.P50), over(q.P90), over(q.P99), over(q.Max)}
@@ -186,16 +186,15 @@ func newFailover(q Quantiles, ttl time.Duration) *jsonFailover {
 	return f
 }
 
-// combined has the worst verdict of several parts, the worst of each property, and
-// all failures.
-func combined(runs []jsonRun) jsonRun {
+// combine merges several runs: the worst verdict, the worst result of each property, and all failures.
+func combine(runs []jsonRun) jsonRun {
 	all := jsonRun{Verdict: lin.Unknown, Properties: []lin.Property{}, Failures: []Failure{}, Message: "nothing was run"}
 	for i, run := range runs {
 		if i == 0 {
 			all.Subject, all.Backend, all.Verdict, all.Message = run.Subject, run.Backend, run.Verdict, run.Message
 		}
 		if i > 0 {
-			all.Subject, all.Backend = joined(all.Subject, run.Subject), joined(all.Backend, run.Backend)
+			all.Subject, all.Backend = joinNames(all.Subject, run.Subject), joinNames(all.Backend, run.Backend)
 		}
 		if lin.Worst(all.Verdict, run.Verdict) != all.Verdict {
 			all.Verdict, all.Message = run.Verdict, run.Message
@@ -212,7 +211,7 @@ func combined(runs []jsonRun) jsonRun {
 	return all
 }
 
-func joined(a, b string) string {
+func joinNames(a, b string) string {
 	if a == b {
 		return a
 	}
@@ -238,7 +237,7 @@ next:
 	return a
 }
 
-// rounded keeps six significant digits: the rest of a measured number is noise.
+// rounded rounds a measurement to six significant digits.
 func rounded(f float64) float64 {
 	if f == 0 || math.IsNaN(f) || math.IsInf(f, 0) {
 		return 0

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"encoding/xml"
 	"fmt"
 	"io"
@@ -54,16 +55,15 @@ type junitMessage struct {
 	Text    string `xml:",chardata"`
 }
 
-// JUnit writes one test suite for each part, with one test case for each property;
-// the class name of a case ends with the class of the property. A violation is a
-// failure, unknown is an error, and n/a is skipped. An informational property never
-// fails. Other reasons for an unknown verdict have a case of their own with an
-// error: "not-vacuous", "not-interrupted", "as-recorded", "could-be-run". errs are
-// other errors, in a suite of their own, "outputs".
-func JUnit(w io.Writer, errs []string, parts ...Part) error {
+// JUnit writes one test suite per section and one test case per property, whose class name
+// ends with the property's class. A violation is a failure, unknown is an error, and n/a
+// is skipped. An informational property never fails. Other reasons for an unknown verdict
+// get their own test case with an error: "not-vacuous", "not-interrupted", "as-recorded",
+// "could-be-run". errs are reported in the suite "outputs".
+func JUnit(w io.Writer, errs []string, sections ...Section) error {
 	all := junitSuites{Name: "lockproof"}
 	seconds := 0.0
-	for _, p := range parts {
+	for _, p := range sections {
 		v := p.view()
 		s := v.junit()
 		all.Tests += s.Tests
@@ -96,25 +96,25 @@ func junitTime(seconds float64) string { return strconv.FormatFloat(seconds, 'f'
 
 func (v *view) junit() junitSuite {
 	s := junitSuite{Name: v.title(), Time: junitTime(v.counters.Wall.Seconds()), Properties: []junitProperty{
-		{"subject", v.subject}, {"backend", v.backend}, {"seeds", strconv.Itoa(v.ran())}, {"verdict", v.verdict.String()},
+		{"subject", v.subject}, {"backend", v.backend}, {"seeds", strconv.Itoa(v.numRuns())}, {"verdict", v.verdict.String()},
 	}}
-	if !v.recorded {
+	if !v.bareHistory {
 		s.Properties = append(s.Properties, junitProperty{"seed", strconv.FormatUint(v.seed, 10)})
 	}
 	if v.traceHash != 0 {
 		s.Properties = append(s.Properties, junitProperty{"trace_hash", hexHash(v.traceHash)})
 	}
-	class := "lockproof." + dotless(v.subject) + "." + dotless(v.backend)
+	class := "lockproof." + classSegment(v.subject) + "." + classSegment(v.backend)
 	for _, g := range byClass(v.properties) {
 		name := class
 		if g.class != "" {
-			name += "." + dotless(string(g.class))
+			name += "." + classSegment(string(g.class))
 		}
 		for _, p := range g.properties {
 			s.add(v.junitCase(p, name))
 		}
 	}
-	for _, d := range v.doubts {
+	for _, d := range v.caveats {
 		s.add(junitCase{Name: d.name, Class: class, Time: junitTime(0),
 			Error: &junitMessage{Message: d.message, Type: "unknown", Text: v.headline.String()}})
 	}
@@ -168,5 +168,5 @@ func (v *view) replays(p lin.Property) string {
 	return b.String()
 }
 
-// dotless keeps a name one segment of a class name.
-func dotless(s string) string { return strings.ReplaceAll(named(s, "unknown"), ".", "_") }
+// classSegment makes s a single segment of a class name.
+func classSegment(s string) string { return strings.ReplaceAll(cmp.Or(s, "unknown"), ".", "_") }

@@ -9,32 +9,33 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// MatrixSchema names the format of a Matrix in JSON.
-const MatrixSchema = "lockproof.matrix/v1"
+// matrixSchema identifies the JSON format of a Matrix.
+const matrixSchema = "lockproof.matrix/v1"
 
 // Matrix shows which lock broke which promise under which faults.
 type Matrix struct {
 	Schema string `json:"schema"`
-	// FirstSeed and Seeds are those of each cell.
+	// Every cell ran Seeds seeds, starting at FirstSeed.
 	FirstSeed uint64         `json:"first_seed"`
 	Seeds     int            `json:"seeds"`
-	Faults    []MatrixFaults `json:"faults"`
+	Faults    []MatrixColumn `json:"faults"`
 	Locks     []MatrixLock   `json:"locks"`
 }
 
-// MatrixFaults is a column.
-type MatrixFaults struct {
+// MatrixColumn is a set of faults.
+type MatrixColumn struct {
 	Faults string `json:"faults"`
-	// Beyond: no lock promises to survive these faults.
-	Beyond bool `json:"beyond,omitempty"`
+	// BreaksContract reports that the faults break the store contract, so no lock promises
+	// to survive them.
+	BreaksContract bool `json:"beyond,omitempty"`
 }
 
-// MatrixLock is a row. It has a cell for each column.
+// MatrixLock is a row of a Matrix, with one cell per column.
 type MatrixLock struct {
 	Name    string `json:"name"`
 	Summary string `json:"summary"`
 	Source  string `json:"source"`
-	// Documented is as in subjects.Subject.
+	// Documented is the library's version and what its documentation promises.
 	Documented string       `json:"documented,omitempty"`
 	Cells      []MatrixCell `json:"cells"`
 }
@@ -48,32 +49,34 @@ type MatrixCell struct {
 	Properties []MatrixProperty `json:"properties"`
 }
 
-// MatrixProperty is the result for one property; one that the lock does not promise is left out.
+// MatrixProperty is the result for one promised property.
 type MatrixProperty struct {
 	Name    string     `json:"name"`
 	Class   lin.Class  `json:"class"`
 	Verdict lin.Status `json:"verdict"`
-	// Checked is how often it had the chance to fail, in all seeds. If it never had, the verdict is n/a.
+	// Checked counts the checks in all seeds. If it is 0, the verdict is n/a.
 	Checked int `json:"checked,omitempty"`
-	// Race and Masked are as in harness.MatrixFailure.
+	// Race names the known race that violates the property, if no seed did. Masked reports
+	// that the lock also violates it without faults, and that no failure could be
+	// attributed to these faults.
 	Race   string `json:"known_race,omitempty"`
 	Masked bool   `json:"masked,omitempty"`
-	// Failed is the number of seeds that violated it. The others are about the first of them.
+	// Failed is the number of seeds that violated the property. The next three fields
+	// describe the first.
 	Failed    int    `json:"failed,omitempty"`
 	FirstSeed uint64 `json:"first_failed_seed,omitempty"`
 	Detail    string `json:"detail,omitempty"`
 	Replay    string `json:"replay,omitempty"`
-	// Small is the smallest scenario that was found to violate it.
-	Small *MatrixScenario `json:"small,omitempty"`
+	// Shrunk is the smallest violating scenario that was found.
+	Shrunk *MatrixScenario `json:"small,omitempty"`
 }
 
-// NewMatrix arranges the results of harness.Matrix. dir is the directory of its documents, for the commands in
-// them.
+// NewMatrix builds a Matrix from its sweeps. dir is the output directory, used in replay commands.
 func NewMatrix(first uint64, dir string, sweeps []harness.MatrixSweep) *Matrix {
-	m := &Matrix{Schema: MatrixSchema, FirstSeed: first}
+	m := &Matrix{Schema: matrixSchema, FirstSeed: first}
 	for _, s := range sweeps {
 		m.Seeds = s.Seeds
-		if column := (MatrixFaults{s.Faults, s.Beyond}); !slices.Contains(m.Faults, column) {
+		if column := (MatrixColumn{s.Faults, s.Beyond}); !slices.Contains(m.Faults, column) {
 			m.Faults = append(m.Faults, column)
 		}
 		if n := len(m.Locks); n == 0 || m.Locks[n-1].Name != s.Subject.Name {
@@ -102,7 +105,7 @@ func matrixCell(s harness.MatrixSweep, dir string) MatrixCell {
 			shown.Verdict, shown.Race, shown.Masked = lin.Violation, b.Race, b.Masked
 			shown.Failed, shown.FirstSeed, shown.Detail, shown.Replay = b.Seeds, b.First, b.Detail, ReplayLine(b.Scenario)
 			if b.Small != nil {
-				shown.Small = newMatrixScenario(s, b.Name, *b.Small, dir)
+				shown.Shrunk = newMatrixScenario(s, b.Name, *b.Small, dir)
 			}
 		}
 		cell.Properties = append(cell.Properties, shown)
@@ -116,21 +119,21 @@ func (m *Matrix) Verdict(lock string, class lin.Class) lin.Status {
 	worst := lin.NotApplicable
 	for _, l := range m.Locks {
 		for i, c := range l.Cells {
-			if l.Name == lock && !m.Faults[i].Beyond {
-				worst = lin.Worst(worst, c.of(matrixPart{class: class}).Verdict)
+			if l.Name == lock && !m.Faults[i].BreaksContract {
+				worst = lin.Worst(worst, c.worst(tableSpec{class: class}).Verdict)
 			}
 		}
 	}
 	return worst
 }
 
-// BrokenBy returns the faults, among those that locks promise to survive, under which a lock broke
-// a promise of the class, unless that is masked.
+// BrokenBy returns the columns in which a lock violated a property of the class. It skips
+// masked violations and faults that break the store contract.
 func (m *Matrix) BrokenBy(lock string, class lin.Class) []string {
 	var faults []string
 	for _, l := range m.Locks {
 		for i, c := range l.Cells {
-			if p := c.of(matrixPart{class: class}); l.Name == lock && p.Verdict == lin.Violation && !p.Masked && !m.Faults[i].Beyond {
+			if p := c.worst(tableSpec{class: class}); l.Name == lock && p.Verdict == lin.Violation && !p.Masked && !m.Faults[i].BreaksContract {
 				faults = append(faults, m.Faults[i].Faults)
 			}
 		}
@@ -138,9 +141,10 @@ func (m *Matrix) BrokenBy(lock string, class lin.Class) []string {
 	return faults
 }
 
-// of returns the worst property of a table. Of violated ones, it prefers those that are not masked, and
-// then that which most seeds violated. Checked is the sum. The verdict is n/a if nothing was checked.
-func (c *MatrixCell) of(part matrixPart) MatrixProperty {
+// worst returns the cell's worst property in a table. Among violations it prefers unmasked
+// ones, then the one with the most failed seeds. Checked is summed. The verdict is n/a if
+// nothing was checked.
+func (c *MatrixCell) worst(part tableSpec) MatrixProperty {
 	worst, checked := MatrixProperty{Verdict: lin.NotApplicable}, 0
 	for _, p := range c.Properties {
 		if part.class != "" && p.Class != part.class || part.only != "" && p.Name != part.only || p.Name == part.except {
@@ -160,8 +164,8 @@ func (c *MatrixCell) of(part matrixPart) MatrixProperty {
 	return worst
 }
 
-// word is the verdict as a cell shows it.
-func (p MatrixProperty) word() string {
+// label returns the verdict as shown in a cell.
+func (p MatrixProperty) label() string {
 	switch {
 	case p.Name == "":
 		return notPromised
@@ -173,7 +177,7 @@ func (p MatrixProperty) word() string {
 	return p.Verdict.String()
 }
 
-// failures says what a violation rests on.
+// failures returns the number of failed seeds, or "known race".
 func (p MatrixProperty) failures() string {
 	if p.Race != "" {
 		return "known race"
@@ -181,7 +185,7 @@ func (p MatrixProperty) failures() string {
 	return strconv.Itoa(p.Failed)
 }
 
-// origin says where a lock comes from and what its documentation promises.
+// origin returns the lock's source and what its documentation promises.
 func (l *MatrixLock) origin() string {
 	if l.Documented == "" {
 		return l.Source
@@ -189,44 +193,43 @@ func (l *MatrixLock) origin() string {
 	return l.Source + ". Documentation of " + l.Documented
 }
 
-// What both documents say of the workload, and of masked cells.
+// Text shared by the Markdown and HTML reports.
 const (
 	matrixWorkload = "In every column, holds last up to three leases and some holders exit without a release, so that locks are taken over."
-	maskedMeans    = "The lock breaks this promise without faults too, and no failure could be attributed to these faults."
+	maskedText     = "The lock breaks this promise without faults too, and no failure could be attributed to these faults."
 )
 
-// matrixPart is a table of the documents: the worst property of a class, for each lock and column.
-type matrixPart struct {
+// tableSpec describes a table that shows the worst property of a class for each lock and column.
+type tableSpec struct {
 	class        lin.Class
 	title, about string
-	// beyond: its columns are the faults that no lock promises to survive.
-	beyond bool
-	// only and except, if set, name the one property that it shows, or leaves out.
+	// breaksContract selects the columns whose faults break the store contract.
+	breaksContract bool
+	// only and except, if set, include or exclude a single property.
 	only, except string
 }
 
-// parts returns the tables of the documents.
-func (m *Matrix) parts() []matrixPart {
-	parts := []matrixPart{
+func (m *Matrix) tables() []tableSpec {
+	sections := []tableSpec{
 		{only: lin.MutualExclusion, title: "Mutual exclusion", about: "Two clients never believe at the same time that they hold the lock. " +
-			"The rows -alone ask this of libraries whose documentation does not promise it."},
-		{class: lin.Safety, except: lin.MutualExclusion, title: "Other safety promises", about: "A lease is not ended early, tokens increase, and data is kept."},
-		{class: lin.Notice, title: "Notice", about: "What a holder is told about its lease is true and in time."},
-		{class: lin.Progress, title: "Liveness", about: "Once the faults are over, the lock is granted again; and other promises about time."},
+			"Rows that end in -alone check this for libraries whose documentation does not promise it."},
+		{class: lin.Safety, except: lin.MutualExclusion, title: "Other safety promises", about: "Leases do not end early, fencing tokens increase, and data is preserved."},
+		{class: lin.Notice, title: "Notice", about: "A holder gets accurate and timely information about its lease."},
+		{class: lin.Progress, title: "Liveness", about: "The lock is granted again once faults have healed, and other timing promises hold."},
 		{class: lin.Cost, title: "Cost", about: "Requests to the store."},
 	}
-	if slices.ContainsFunc(m.Faults, func(f MatrixFaults) bool { return f.Beyond }) {
-		parts = append(parts, matrixPart{class: lin.Safety, title: "Safety on a store that breaks its contract", beyond: true,
-			about: "No lock can promise anything here: reads return old values, or acknowledged writes are forgotten."})
+	if slices.ContainsFunc(m.Faults, func(f MatrixColumn) bool { return f.BreaksContract }) {
+		sections = append(sections, tableSpec{class: lin.Safety, title: "Safety on a store that breaks its contract", breaksContract: true,
+			about: "No lock can promise anything here: reads are stale, or acknowledged writes are lost."})
 	}
-	return parts
+	return sections
 }
 
 // columns returns the indexes of the columns of a table.
-func (m *Matrix) columns(p matrixPart) []int {
+func (m *Matrix) columns(p tableSpec) []int {
 	var columns []int
 	for i, f := range m.Faults {
-		if f.Beyond == p.beyond {
+		if f.BreaksContract == p.breaksContract {
 			columns = append(columns, i)
 		}
 	}
@@ -234,9 +237,9 @@ func (m *Matrix) columns(p matrixPart) []int {
 }
 
 // promises reports whether a lock promises anything of a table.
-func (l *MatrixLock) promises(p matrixPart, columns []int) bool {
-	return slices.ContainsFunc(columns, func(i int) bool { return l.Cells[i].of(p).Verdict != lin.NotApplicable })
+func (l *MatrixLock) promises(p tableSpec, columns []int) bool {
+	return slices.ContainsFunc(columns, func(i int) bool { return l.Cells[i].worst(p).Verdict != lin.NotApplicable })
 }
 
-// title is how a column is headed; a line may break after its commas.
-func (f MatrixFaults) title() string { return strings.ReplaceAll(f.Faults, ",", ", ") }
+// title returns the column heading, with spaces after commas so that it can wrap.
+func (f MatrixColumn) title() string { return strings.ReplaceAll(f.Faults, ",", ", ") }

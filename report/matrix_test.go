@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-func swept(subject subjects.Subject, faults string, properties ...lin.Property) harness.MatrixSweep {
+func matrixSweep(subject subjects.Subject, faults string, properties ...lin.Property) harness.MatrixSweep {
 	s := harness.MatrixSweep{
 		Subject: subject, Faults: faults, Base: harness.Scenario{Subject: subject.Name}.WithDefaults(), Seeds: 9, Properties: properties,
 		Coverage: lin.Coverage{Takeovers: 70},
@@ -32,26 +32,26 @@ func swept(subject subjects.Subject, faults string, properties ...lin.Property) 
 	return s
 }
 
-// matrix has a cell of each sort.
+// matrix returns a matrix with every kind of cell.
 func matrix() *Matrix {
 	safe := func(v lin.Status) lin.Property {
 		return lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: v, Evidence: lin.Evidence{Checked: 900}}
 	}
 	unfenced := lin.Property{Name: lin.ProtectedEffectUnfenced, Class: lin.Safety, Verdict: lin.Violation, Informational: true}
-	vacuous, beyond := swept(reference.Subject(), "clock", safe(lin.OK)), swept(reference.Subject(), "lost-write", safe(lin.Violation))
+	vacuous, beyond := matrixSweep(reference.Subject(), "clock", safe(lin.OK)), matrixSweep(reference.Subject(), "lost-write", safe(lin.Violation))
 	vacuous.Vacuous, beyond.Beyond = "nothing happened", true
-	alsoBeyond := swept(models.NATSLock(), "lost-write", safe(lin.Unknown))
+	alsoBeyond := matrixSweep(models.NATSLock(), "lost-write", safe(lin.Unknown))
 	alsoBeyond.Beyond = true
 	return NewMatrix(1, "results", []harness.MatrixSweep{
-		swept(reference.Subject(), "none", safe(lin.OK), unfenced), vacuous, beyond,
-		swept(models.NATSLock(), "none", safe(lin.Violation)), swept(models.NATSLock(), "clock", safe(lin.NotApplicable)), alsoBeyond,
+		matrixSweep(reference.Subject(), "none", safe(lin.OK), unfenced), vacuous, beyond,
+		matrixSweep(models.NATSLock(), "none", safe(lin.Violation)), matrixSweep(models.NATSLock(), "clock", safe(lin.NotApplicable)), alsoBeyond,
 	})
 }
 
-func TestMatrixHoldsRowsToOneStandard(t *testing.T) {
+func TestMatrixSeparatesMutualExclusion(t *testing.T) {
 	overlap := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.Violation, Informational: true}
 	tokens := lin.Property{Name: lin.TokenOrder, Class: lin.Safety, Verdict: lin.OK}
-	text := NewMatrix(1, "results", []harness.MatrixSweep{swept(models.EtcdMutex(), "none", overlap, tokens)}).Markdown()
+	text := NewMatrix(1, "results", []harness.MatrixSweep{matrixSweep(models.EtcdMutex(), "none", overlap, tokens)}).Markdown()
 	exclusion, rest, _ := strings.Cut(text, "## Other safety promises")
 	if ok := "| etcd-mutex | ok"; strings.Contains(exclusion, ok) || !strings.Contains(rest, ok) {
 		t.Error(text)
@@ -60,7 +60,7 @@ func TestMatrixHoldsRowsToOneStandard(t *testing.T) {
 
 func TestMatrixShowsMaskedCellsAndKnownRaces(t *testing.T) {
 	overlap := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.Violation}
-	masked, known := swept(models.NATSLock(), "clock", overlap), swept(models.NATSLock(), "network", overlap)
+	masked, known := matrixSweep(models.NATSLock(), "clock", overlap), matrixSweep(models.NATSLock(), "network", overlap)
 	masked.Broken[0].Masked = true
 	known.Properties[0].Verdict, known.Broken[0] = lin.OK, harness.MatrixFailure{Broken: harness.Broken{Property: overlap}, Race: "rare"}
 	m := NewMatrix(1, "results", []harness.MatrixSweep{masked, known})
@@ -72,7 +72,7 @@ func TestMatrixShowsMaskedCellsAndKnownRaces(t *testing.T) {
 	}
 }
 
-func TestAMatrixTellsVerdictsApart(t *testing.T) {
+func TestMatrixMarkdown(t *testing.T) {
 	m := matrix()
 	text := m.Markdown()
 	for _, want := range []string{
@@ -88,7 +88,7 @@ func TestAMatrixTellsVerdictsApart(t *testing.T) {
 		}
 	}
 	if strings.Contains(text, lin.ProtectedEffectUnfenced) {
-		t.Error("what is for information counts as broken")
+		t.Error("an informational property is listed")
 	}
 	if v := m.Verdict(reference.Name, lin.Safety); v != lin.Unknown {
 		t.Errorf("the reference is %s", v)
@@ -98,7 +98,7 @@ func TestAMatrixTellsVerdictsApart(t *testing.T) {
 	}
 }
 
-func TestTheSafetyMatrixIsThatOfItsJSON(t *testing.T) {
+func TestMatrixResultsMatchJSON(t *testing.T) {
 	data, err := os.ReadFile("../results/safety-matrix.json")
 	if err != nil {
 		t.Fatal(err)
@@ -123,9 +123,9 @@ func TestTheSafetyMatrixIsThatOfItsJSON(t *testing.T) {
 	golden(t, "../../README.md", table.ReplaceAllLiteral(readme, []byte(excerpt(&m))))
 }
 
-// excerpt is the table in the README: mutual exclusion, for the locks that are checked for it.
+// excerpt returns the README's table: mutual exclusion, for the locks that promise it.
 func excerpt(m *Matrix) string {
-	columns, part := []string{"none", "clock", "network", "process", "store"}, m.parts()[0]
+	columns, part := []string{"none", "clock", "network", "process", "store"}, m.tables()[0]
 	text := "| lock | no faults | " + strings.Join(columns[1:], " | ") + " | version, and what its documentation promises |\n" +
 		strings.Repeat("| --- ", len(columns)+2) + "|\n"
 	for _, l := range m.Locks {
@@ -135,7 +135,7 @@ func excerpt(m *Matrix) string {
 		text += "| " + l.Name
 		for i, c := range l.Cells {
 			if slices.Contains(columns, m.Faults[i].Faults) {
-				text += " | " + strings.Replace(c.of(part).word(), "violation", "**overlap**", 1)
+				text += " | " + strings.Replace(c.worst(part).label(), "violation", "**overlap**", 1)
 			}
 		}
 		text += " | " + l.Documented + " |\n"

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"html/template"
 	"io"
 	"slices"
@@ -10,40 +11,40 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// notPromised is what a cell says of a class in which a lock promises nothing.
+// notPromised is the cell text for a class in which a lock promises nothing.
 const notPromised = "not promised"
 
-// matrixPage is what the template shows.
+// matrixPage is the data of matrix.html.tmpl.
 type matrixPage struct {
 	Facts  []fact
-	Key    []matrixWords
+	Key    []matrixCellText
 	Tables []matrixTable
 	Locks  []matrixSection
 	CSS    template.CSS
 }
 
-// matrixWords are the words of a cell.
-type matrixWords struct {
+// matrixCellText is the content of a table cell.
+type matrixCellText struct {
 	Class, Verdict, Link string
 	Notes                []string
 }
 
 type matrixTable struct {
 	Title, About string
-	// Corner heads the first column.
+	// Corner is the heading of the first column.
 	Corner string
 	Faults []string
 	Rows   []matrixRow
 }
 
-// matrixRow has either Cells or Silent: nothing is promised under any faults.
+// matrixRow is a table row. If NotPromised is set, its Cells are not shown.
 type matrixRow struct {
-	Name, Link string
-	Cells      []matrixWords
-	Silent     bool
+	Name, Link  string
+	Cells       []matrixCellText
+	NotPromised bool
 }
 
-// matrixSection is what the page says of one lock.
+// matrixSection holds the details of one lock.
 type matrixSection struct {
 	ID, Name, Summary, Source string
 	Broken                    []matrixFailure
@@ -52,22 +53,22 @@ type matrixSection struct {
 
 type matrixFailure struct{ Faults, Property, Seeds, Small, Link, Command string }
 
-// HTML writes the matrix as a page that needs nothing but the scenarios in MatrixFolder beside it, and no script.
+// HTML writes the matrix as a static page. Its only links are to the scenarios in MatrixFolder.
 func (m *Matrix) HTML(w io.Writer) error {
 	p := matrixPage{
 		Facts: []fact{
-			{"locks", strconv.Itoa(len(m.Locks))}, {"choices of faults", strconv.Itoa(len(m.Faults))},
-			{"seeds in each cell", humanize.Count(int64(m.Seeds))}, {"first seed", strconv.FormatUint(m.FirstSeed, 10)},
+			{"locks", strconv.Itoa(len(m.Locks))}, {"fault sets", strconv.Itoa(len(m.Faults))},
+			{"seeds per cell", humanize.Count(int64(m.Seeds))}, {"first seed", strconv.FormatUint(m.FirstSeed, 10)},
 		},
-		Key: []matrixWords{
-			{Class: "violation", Verdict: "violation", Notes: []string{"A promise was broken in so many seeds, or only by a known race. The link is the smallest scenario found that still breaks it."}},
-			{Class: "ok", Verdict: "ok", Notes: []string{"No seed broke a promise. Checks are its chances to fail, takeovers are grants without a release before. " + matrixWorkload}},
-			{Class: "na", Verdict: "masked", Notes: []string{maskedMeans}},
-			{Class: "unknown", Verdict: "unknown", Notes: []string{"A checker gave up, or what matters did not happen."}},
+		Key: []matrixCellText{
+			{Class: "violation", Verdict: "violation", Notes: []string{"A promise was broken in this many seeds, or only by a known race. The link is the smallest failing scenario found."}},
+			{Class: "ok", Verdict: "ok", Notes: []string{"No seed broke a promise. A check is a chance to fail; a takeover is a grant without a preceding release. " + matrixWorkload}},
+			{Class: "na", Verdict: "masked", Notes: []string{maskedText}},
+			{Class: "unknown", Verdict: "unknown", Notes: []string{"A checker gave up, or the runs had too little coverage."}},
 			{Class: "na", Verdict: notPromised, Notes: []string{"The lock does not claim it."}},
 		},
 	}
-	for _, part := range m.parts() {
+	for _, part := range m.tables() {
 		p.Tables = append(p.Tables, m.pageTable(part))
 	}
 	for i := range m.Locks {
@@ -80,25 +81,25 @@ func (m *Matrix) HTML(w io.Writer) error {
 	return execute(w, "matrix.html.tmpl", p)
 }
 
-func (m *Matrix) pageTable(p matrixPart) matrixTable {
+func (m *Matrix) pageTable(p tableSpec) matrixTable {
 	columns := m.columns(p)
 	t := matrixTable{Title: p.title, About: p.about, Corner: "lock"}
 	for _, i := range columns {
 		t.Faults = append(t.Faults, m.Faults[i].title())
 	}
 	for _, l := range m.Locks {
-		row := matrixRow{Name: l.Name, Link: "#" + l.Name, Silent: !l.promises(p, columns)}
+		row := matrixRow{Name: l.Name, Link: "#" + l.Name, NotPromised: !l.promises(p, columns)}
 		for _, i := range columns {
-			row.Cells = append(row.Cells, m.words(&l.Cells[i], l.Cells[i].of(p)))
+			row.Cells = append(row.Cells, m.cellText(&l.Cells[i], l.Cells[i].worst(p)))
 		}
 		t.Rows = append(t.Rows, row)
 	}
 	return t
 }
 
-// words returns what a cell says of one of its properties.
-func (m *Matrix) words(c *MatrixCell, p MatrixProperty) matrixWords {
-	shown := matrixWords{Class: statusClass(p.Verdict), Verdict: p.word()}
+// cellText returns the text for one property of a cell.
+func (m *Matrix) cellText(c *MatrixCell, p MatrixProperty) matrixCellText {
+	shown := matrixCellText{Class: statusClass(p.Verdict), Verdict: p.label()}
 	switch p.Verdict {
 	case lin.Violation:
 		shown.Notes = []string{humanize.Count(int64(p.Failed)) + " of " + humanize.Counted(m.Seeds, "seed")}
@@ -108,8 +109,8 @@ func (m *Matrix) words(c *MatrixCell, p MatrixProperty) matrixWords {
 		if p.Masked {
 			shown.Class = "na"
 		}
-		if p.Small != nil {
-			shown.Link = p.Small.File
+		if p.Shrunk != nil {
+			shown.Link = p.Shrunk.File
 		}
 	case lin.OK:
 		shown.Notes = []string{humanize.Counted(p.Checked, "check")}
@@ -117,14 +118,14 @@ func (m *Matrix) words(c *MatrixCell, p MatrixProperty) matrixWords {
 			shown.Notes = append(shown.Notes, humanize.Counted(c.Coverage.Takeovers, "takeover"))
 		}
 	case lin.Unknown:
-		shown.Notes = []string{named(c.Vacuous, "a checker gave up")}
+		shown.Notes = []string{cmp.Or(c.Vacuous, "a checker gave up")}
 	}
 	return shown
 }
 
-// section lists what a lock broke, and has a table of each property that it promises.
+// section returns a lock's violations and a table of all its promised properties.
 func (m *Matrix) section(l *MatrixLock) matrixSection {
-	s := matrixSection{ID: l.Name, Name: l.Name, Summary: l.Summary, Source: l.origin(), Properties: matrixTable{Title: "Each property of " + l.Name, Corner: "property"}}
+	s := matrixSection{ID: l.Name, Name: l.Name, Summary: l.Summary, Source: l.origin(), Properties: matrixTable{Title: "All properties of " + l.Name, Corner: "property"}}
 	var names []string
 	for i, c := range l.Cells {
 		s.Properties.Faults = append(s.Properties.Faults, m.Faults[i].title())
@@ -135,9 +136,9 @@ func (m *Matrix) section(l *MatrixLock) matrixSection {
 			if p.Verdict != lin.Violation || p.Masked {
 				continue
 			}
-			f := matrixFailure{Faults: m.Faults[i].title(), Property: p.Name, Seeds: m.words(&c, p).Notes[0], Command: p.Replay}
-			if p.Small != nil {
-				f.Small, f.Link, f.Command = p.Small.words(), p.Small.File, p.Small.Replay
+			f := matrixFailure{Faults: m.Faults[i].title(), Property: p.Name, Seeds: m.cellText(&c, p).Notes[0], Command: p.Replay}
+			if p.Shrunk != nil {
+				f.Small, f.Link, f.Command = p.Shrunk.describe(), p.Shrunk.File, p.Shrunk.Replay
 			}
 			s.Broken = append(s.Broken, f)
 		}
@@ -149,7 +150,7 @@ func (m *Matrix) section(l *MatrixLock) matrixSection {
 			if i := slices.IndexFunc(c.Properties, func(p MatrixProperty) bool { return p.Name == name }); i >= 0 {
 				p = c.Properties[i]
 			}
-			cell := m.words(&c, p)
+			cell := m.cellText(&c, p)
 			if p.Verdict == lin.OK {
 				cell.Notes = cell.Notes[:1] // the rest is the same for each property
 			}

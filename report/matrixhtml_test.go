@@ -21,7 +21,7 @@ func matrixPageOf(t *testing.T, m *Matrix) []byte {
 	return b.Bytes()
 }
 
-// row returns the first row of the page that is headed by a lock, without markup.
+// row returns the text of a lock's first table row.
 func row(t *testing.T, page, lock string) string {
 	t.Helper()
 	found := regexp.MustCompile(`<tr><th scope="row"><a href="#` + lock + `">.*?</tr>`).FindString(page)
@@ -31,7 +31,7 @@ func row(t *testing.T, page, lock string) string {
 	return strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(found, " ")), " ")
 }
 
-func TestAMatrixPageHasEachLockUnderEachFault(t *testing.T) {
+func TestMatrixHTML(t *testing.T) {
 	page := string(matrixPageOf(t, matrix()))
 	for _, want := range []string{
 		`<th scope="col">none</th><th scope="col">clock</th></tr>`, `<th scope="col">lost-write</th></tr>`,
@@ -53,7 +53,7 @@ func TestAMatrixPageHasEachLockUnderEachFault(t *testing.T) {
 	}
 }
 
-func TestAMatrixPageLoadsNothing(t *testing.T) {
+func TestMatrixHTMLLoadsNothing(t *testing.T) {
 	page := string(matrixPageOf(t, matrix()))
 	for _, bad := range []string{"http://", "https://", "src=", "@import", "url(", "<script", "<iframe", "<object"} {
 		if strings.Contains(page, bad) {
@@ -63,7 +63,7 @@ func TestAMatrixPageLoadsNothing(t *testing.T) {
 	for _, m := range regexp.MustCompile(`href="([^"]*)"`).FindAllStringSubmatch(page, -1) {
 		id, within := strings.CutPrefix(m[1], "#")
 		if within && !strings.Contains(page, `id="`+id+`"`) {
-			t.Errorf("nothing on the page is called %s", m[1])
+			t.Errorf("dangling link %s", m[1])
 		}
 		if !within && m[1] != "data:," && !strings.HasPrefix(m[1], MatrixFolder+"/") {
 			t.Errorf("a link to %s", m[1])
@@ -71,7 +71,7 @@ func TestAMatrixPageLoadsNothing(t *testing.T) {
 	}
 }
 
-func TestTheScenariosOfAnOlderMatrixAreRemoved(t *testing.T) {
+func TestMatrixRemovesStaleScenarios(t *testing.T) {
 	dir := t.TempDir()
 	folder := filepath.Join(dir, MatrixFolder)
 	if err := os.Mkdir(folder, 0o755); err != nil {

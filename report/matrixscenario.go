@@ -13,16 +13,16 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// MatrixFolder is the folder with the scenarios of a Matrix, beside its documents.
+// MatrixFolder is the subdirectory that holds the scenarios of a Matrix.
 const MatrixFolder = "safety-matrix"
 
 // MatrixScenario is a small scenario in which a lock breaks a promise.
 type MatrixScenario struct {
-	// File is relative to the documents, and Replay the command that runs it.
+	// File is relative to the output directory. Replay is the command that runs it.
 	File    string `json:"file"`
 	Replay  string `json:"replay"`
 	Clients int    `json:"clients"`
-	// Faults are the kinds in its plan, one for each fault.
+	// Faults lists the kind of each fault in the plan.
 	Faults []fault.Kind `json:"faults,omitempty"`
 
 	scenario harness.Scenario
@@ -31,7 +31,7 @@ type MatrixScenario struct {
 func newMatrixScenario(s harness.MatrixSweep, property string, small harness.Scenario, dir string) *MatrixScenario {
 	file := path.Join(MatrixFolder, strings.ReplaceAll(s.Subject.Name, "/", "-")+"-"+strings.ReplaceAll(s.Faults, " ", "")+"-"+property+".json")
 	m := &MatrixScenario{
-		File: file, Replay: "locksim replay " + shellWord(path.Join(filepath.ToSlash(dir), file)), Clients: small.Clients, scenario: small,
+		File: file, Replay: "locksim replay " + shellQuote(path.Join(filepath.ToSlash(dir), file)), Clients: small.Clients, scenario: small,
 	}
 	for _, f := range small.Plan {
 		m.Faults = append(m.Faults, f.Kind)
@@ -39,11 +39,11 @@ func newMatrixScenario(s harness.MatrixSweep, property string, small harness.Sce
 	return m
 }
 
-// mostKinds is the number of kinds of faults up to which a scenario is described by them.
-const mostKinds = 3
+// maxKindsListed is the most fault kinds that describe lists by name.
+const maxKindsListed = 3
 
-// words describes the scenario by what it takes.
-func (s *MatrixScenario) words() string {
+// describe summarizes the scenario's clients and faults.
+func (s *MatrixScenario) describe() string {
 	text := humanize.Counted(s.Clients, "client")
 	var kinds []string
 	for _, k := range s.Faults {
@@ -54,14 +54,15 @@ func (s *MatrixScenario) words() string {
 	switch {
 	case len(kinds) == 0:
 		return text + ", no faults"
-	case len(kinds) > mostKinds:
+	case len(kinds) > maxKindsListed:
 		return text + ", " + humanize.Counted(len(s.Faults), "fault")
 	}
 	return text + ", " + strings.Join(kinds, ", ")
 }
 
-// WriteScenarios writes the scenarios into MatrixFolder in dir, which must exist, and removes those of an older matrix
-// from there. A matrix that was read from JSON has none.
+// WriteScenarios writes the scenarios to MatrixFolder in dir, which must exist, and
+// removes all other .json files there. A matrix decoded from JSON has no scenarios to
+// write.
 func (m *Matrix) WriteScenarios(dir string) error {
 	dir = filepath.Join(dir, MatrixFolder)
 	old, err := filepath.Glob(filepath.Join(dir, "*.json"))
@@ -72,14 +73,14 @@ func (m *Matrix) WriteScenarios(dir string) error {
 	for _, l := range m.Locks {
 		for _, c := range l.Cells {
 			for _, p := range c.Properties {
-				if p.Small == nil {
+				if p.Shrunk == nil {
 					continue
 				}
-				text, err := p.Small.scenario.Encode()
+				text, err := p.Shrunk.scenario.Encode()
 				if err != nil {
 					return err
 				}
-				name := path.Base(p.Small.File)
+				name := path.Base(p.Shrunk.File)
 				if err := writeFile(dir, name, func(w io.Writer) error { _, err := w.Write(text); return err }); err != nil {
 					return err
 				}

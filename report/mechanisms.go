@@ -10,34 +10,34 @@ import (
 	"github.com/lockproof/lockproof/harness"
 )
 
-// Mechanism is one way in which runs of a sweep failed.
-type Mechanism struct {
+// mechanism groups the runs of a sweep that failed in the same way.
+type mechanism struct {
 	Property string `json:"property"`
-	// Cause says what let it happen, in one clause; "" if only the property is known.
+	// Cause is a clause that explains the violation, or "" if only the property is known.
 	Cause string `json:"cause,omitempty"`
 	Seeds int    `json:"seeds"`
 	First uint64 `json:"first_seed"`
-	// Faults are the kinds of faults of the smallest run that fails in this way. nil: that was
-	// not looked for. Empty: it needs none.
+	// Faults lists the fault kinds of the shrunk run. It is nil if no run was shrunk, and
+	// empty if no fault is needed.
 	Faults []fault.Kind `json:"faults"`
 }
 
-// mechanismsOf returns the ways in which a sweep failed, the most frequent first.
-func mechanismsOf(s *harness.Summary) []Mechanism {
-	var all []Mechanism
+// mechanismsOf returns the failure mechanisms of a sweep, most frequent first.
+func mechanismsOf(s *harness.Summary) []mechanism {
+	var all []mechanism
 	for _, m := range s.Mechanisms {
-		one := Mechanism{Property: m.Property, Cause: m.Cause, Seeds: m.Seeds, First: m.Run.Scenario.Seed}
+		one := mechanism{Property: m.Property, Cause: m.Cause, Seeds: m.Seeds, First: m.Run.Scenario.Seed}
 		if m.Small != nil {
 			one.Faults = append([]fault.Kind{}, m.Small.Scenario.Plan.Kinds()...)
 		}
 		all = append(all, one)
 	}
-	slices.SortStableFunc(all, func(a, b Mechanism) int { return cmp.Compare(b.Seeds, a.Seeds) })
+	slices.SortStableFunc(all, func(a, b mechanism) int { return cmp.Compare(b.Seeds, a.Seeds) })
 	return all
 }
 
-// mechanisms says in how many runs the same thing happened, and what it takes.
-func (t *terminal) mechanisms(all []Mechanism) {
+// mechanisms writes each failure mechanism with its number of seeds.
+func (t *terminal) mechanisms(all []mechanism) {
 	if len(all) == 0 {
 		return
 	}
@@ -53,7 +53,7 @@ func (t *terminal) mechanisms(all []Mechanism) {
 	}
 }
 
-func (m Mechanism) String() string {
+func (m mechanism) String() string {
 	text := m.Property
 	if m.Cause != "" {
 		text += ": " + m.Cause
@@ -64,13 +64,12 @@ func (m Mechanism) String() string {
 	case len(m.Faults) == 0:
 		text += ", shrunk to no faults"
 	default:
-		text += ", shrunk to " + kindsText(m.Faults)
+		text += ", shrunk to " + joinKinds(m.Faults)
 	}
 	return text
 }
 
-// steps writes what happened in a run that failed: its store operations and the events of the
-// violation.
+// steps writes the store operations and events that led to a violation.
 func (t *terminal) steps(r *harness.Result) {
 	if r == nil || r.Scenario.Subject == "" {
 		return

@@ -11,14 +11,14 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// The columns of an overlap: four instants, not to scale, because an overlap of a millisecond may lie
-// between holds of minutes.
+// overlapColumns are the positions of the four instants. They are not to scale, because
+// holds of minutes may overlap by a millisecond.
 var overlapColumns = [4]int{12, 28, 52, 68}
 
 const overlapWidth = 78
 
-// Overlap draws how two clients held a lock at the same time, in text of up to 78 columns. It returns "" if
-// r has no violation of mutual exclusion by two holds.
+// Overlap draws two overlapping holds as text of at most 78 columns. It returns "" unless
+// two holds in r violate mutual exclusion.
 func Overlap(r *harness.Result) string {
 	p, _ := r.Verdict.Property(lin.MutualExclusion)
 	if p.Verdict != lin.Violation {
@@ -36,7 +36,7 @@ func Overlap(r *harness.Result) string {
 	var b strings.Builder
 	times := ""
 	for i, at := range instants {
-		times = padded(times, overlapColumns[i], " ") + clockTime(at, false) + "s"
+		times = pad(times, overlapColumns[i], " ") + formatTime(at, false) + "s"
 	}
 	b.WriteString(times + "\n")
 	for i, h := range holds {
@@ -44,11 +44,11 @@ func Overlap(r *harness.Result) string {
 		if i == endsFirst {
 			end = overlapColumns[2]
 		}
-		line := padded(clientName(h.client)+"  ", overlapColumns[i], "─") + "┤ " + holdLabel(&h) + " "
-		b.WriteString(padded(padded(line, end, " ")+"├", overlapWidth, "─") + "\n")
+		line := pad(clientName(h.client)+"  ", overlapColumns[i], "─") + "┤ " + holdLabel(&h) + " "
+		b.WriteString(pad(pad(line, end, " ")+"├", overlapWidth, "─") + "\n")
 	}
-	label := padded("", overlapColumns[1], " ") + "└─ overlap " + humanize.Duration(time.Duration(p.Size)) + " "
-	b.WriteString(padded(label, overlapColumns[2], "─") + "┘\n")
+	label := pad("", overlapColumns[1], " ") + "└─ overlap " + humanize.Duration(time.Duration(p.Size)) + " "
+	b.WriteString(pad(label, overlapColumns[2], "─") + "┘\n")
 	return b.String()
 }
 
@@ -67,7 +67,7 @@ func holdsAmong(r *harness.Result, events []int) []hold {
 	return holds
 }
 
-// padded repeats fill, which is one column wide, until s has the given number of columns.
-func padded(s string, columns int, fill string) string {
+// pad appends fill, which is one column wide, until s has the given width.
+func pad(s string, columns int, fill string) string {
 	return s + strings.Repeat(fill, max(0, columns-humanize.Columns(s)))
 }

@@ -11,7 +11,7 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-func TestAnOverlapIsDrawnInText(t *testing.T) {
+func TestOverlap(t *testing.T) {
 	want := strings.TrimPrefix(`
             0.212s          17.050s                 18.512s         20.100s
 c0  ────────┤ token 1                               ├─────────────────────────
@@ -27,7 +27,7 @@ c1  ────────────────────────┤ 
 			t.Errorf("%d columns: %s", n, line)
 		}
 	}
-	if got := Overlap(sound()); got != "" {
+	if got := Overlap(passing()); got != "" {
 		t.Errorf("nothing overlapped:\n%s", got)
 	}
 	other := violating() // only another property is broken
@@ -37,8 +37,8 @@ c1  ────────────────────────┤ 
 	}
 }
 
-// The second holder may be the first to stop believing.
-func TestAnOverlapOfAHoldWithinAnother(t *testing.T) {
+// The second hold may end first.
+func TestOverlapNestedHold(t *testing.T) {
 	r := violating()
 	for i := range r.History {
 		if e := &r.History[i]; e.Op == history.OpRelease && e.Grant == 2 {

@@ -6,16 +6,16 @@ import (
 	"github.com/lockproof/lockproof/harness"
 )
 
-// overview is the whole run in a strip: who held when, and where to look.
+// overview is the strip above a timeline that shows the holds and violations of the whole run.
 type overview struct {
 	Height  int
 	Boxes   []box
-	Windows []box // what is drawn below; all of the run if empty
+	Windows []box // the range that the timeline covers; empty for the whole run
 }
 
-// overview draws the holds of the whole run. Holds that would share a pixel are
-// drawn as one, so that the size does not depend on the length of the run.
-func (p *picture) overview(r *harness.Result, t *track, mine []focus) overview {
+// overview draws the holds of the whole run. Holds that share a pixel are merged, so the
+// size does not depend on the length of the run.
+func (p *timeline) overview(r *harness.Result, t *track, foci []focus) overview {
 	s := scale{from: 0, to: p.End, width: plotWidth}
 	rows := max(1, len(p.laneOf))
 	row := min(6, max(2, 90/rows))
@@ -24,7 +24,7 @@ func (p *picture) overview(r *harness.Result, t *track, mine []focus) overview {
 	if p.hasStore {
 		first = 1
 	}
-	last := make([]int, rows) // the last box of each row, 1 + its position
+	last := make([]int, rows) // 1 + the index of each row's last box
 	holds := slices.Clone(t.holds)
 	slices.SortStableFunc(holds, func(a, b hold) int { return int(min(1, max(-1, a.from-b.from))) })
 	for i := range holds {
@@ -41,12 +41,12 @@ func (p *picture) overview(r *harness.Result, t *track, mine []focus) overview {
 		o.Boxes = append(o.Boxes, box{Class: "hold", A: h.from, B: h.to, Y: 3 + at*row, H: row - 1})
 		last[at] = len(o.Boxes)
 	}
-	for i := range mine {
+	for i := range foci {
 		class := "region"
-		if mine[i].informational {
+		if foci[i].informational {
 			class += " informational"
 		}
-		o.Boxes = append(o.Boxes, box{Class: class, A: mine[i].from, B: mine[i].to, Y: 0, H: o.Height})
+		o.Boxes = append(o.Boxes, box{Class: class, A: foci[i].from, B: foci[i].to, Y: 0, H: o.Height})
 	}
 	for i := range o.Boxes {
 		b := &o.Boxes[i]

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -13,37 +14,37 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// Part is one part of a report: a sweep over seeds or one run. Exactly one of
-// Summary, Result and NotRun is set.
-type Part struct {
+// Section is one section of a report: a sweep or a single run. Exactly one of Summary,
+// Result and NotRun is set.
+type Section struct {
 	Summary *harness.Summary
 	Result  *harness.Result
 	NotRun  *NotRun
-	// Folders are the run folders that were written, by seed. A failure that has one
-	// is replayed from there.
+	// Folders maps seeds to the run folders written for them. A failure with a folder is
+	// replayed from it.
 	Folders map[uint64]string
-	// Page is the path of the page that was written for this part, for [Terminal].
-	Page string
-	// Differs says how a replay differs from the recorded run. It then shows
-	// another run than the one asked for, so its verdict is unknown.
-	Differs string
+	// ReportPath is the path of this section's HTML report, which [Terminal] prints.
+	ReportPath string
+	// Mismatch describes how a replay differs from its recording. If it is set, the
+	// verdict is unknown, because this is not the run that was requested.
+	Mismatch string
 }
 
-// NotRun is a part that could not be run or was interrupted before it had a result.
+// NotRun describes a section that could not be run or was interrupted before it had a result.
 type NotRun struct {
 	Subject, Backend string
 	Err              error
-	// Interrupted says that the user ended it.
+	// Interrupted reports that the user canceled the run.
 	Interrupted bool
 }
 
-// view is what all renderings of a part have in common.
+// view is the format-independent content of a section.
 type view struct {
 	subject, backend, server string
 	seed                     uint64
-	recorded                 bool // a history alone, which has no seed
+	bareHistory              bool // a bare history, which has no seed
 	seeds                    int  // 0 for one run
-	wanted                   int  // how many seeds were to be run, 0 if that was left to time
+	wanted                   int  // seeds requested; 0 for a time budget
 	gaps                     bool // some seeds before the last were not run
 	failed, undecided        int
 	verdict                  lin.Status
@@ -57,82 +58,81 @@ type view struct {
 	ttl                      time.Duration
 	traceHash                uint64
 	interrupted, cannotRun   bool
-	processes                bool // each client is one, on a real server
+	processes                bool // each client is a separate process
 	storeBroken              bool
 	failures                 []Failure
-	mechanisms               []Mechanism
-	// kept is the run whose folder and page are written, or nil.
-	kept *harness.Result
-	page string
-	// doubts are reasons other than a property for which the verdict is unknown.
-	doubts []doubt
+	mechanisms               []mechanism
+	// sample is the run whose folder and page are written, or nil.
+	sample     *harness.Result
+	reportPath string
+	// caveats are reasons for an unknown verdict other than a property.
+	caveats []caveat
 }
 
-// doubt is a reason why the properties alone do not decide. It is named like a test
-// case that did not pass.
-type doubt struct{ name, message string }
+// caveat is a reason for an unknown verdict. Its name is that of a JUnit test case.
+type caveat struct{ name, message string }
 
-// Failure is a run in which a property was violated or could not be judged.
+// Failure describes a run in which a property was violated or undecided.
 type Failure struct {
 	Seed     uint64     `json:"seed"`
 	Verdict  lin.Status `json:"verdict"`
 	Class    lin.Class  `json:"class,omitempty"`
 	Property string     `json:"property"`
 	Message  string     `json:"message"`
-	// Shrunk: Message is about a smaller run than that of Seed.
+	// Shrunk reports that Message describes a shrunk version of the run of Seed.
 	Shrunk bool `json:"shrunk,omitempty"`
-	// Replay is the command that repeats the run or, if a shrunk run has no folder, the run
-	// that it was shrunk from. It is "" if no command does.
+	// Replay is the command that repeats the run, or "" if there is none. For a shrunk run
+	// without a folder, it repeats the original run.
 	Replay string `json:"replay"`
 
 	label string
 }
 
-func (p Part) view() view {
+func (p Section) view() view {
 	var v view
 	switch {
 	case p.NotRun != nil:
 		return p.NotRun.view()
 	case p.Summary != nil && p.Summary.Seeds == 1 && p.Summary.Wanted < 2 && p.Summary.Sample != nil:
-		v = p.ofOne()
+		v = p.singleRunView()
 	case p.Summary != nil:
-		v = p.ofSummary()
+		v = p.sweepView()
 	case p.Result != nil:
-		v = p.ofResult()
+		v = p.resultView()
 	default:
 		return view{headline: headline{lead: "nothing was run"}}
 	}
-	v.page = p.Page
+	v.reportPath = p.ReportPath
 	if v.vacuous != "" {
-		v.doubts = append(v.doubts, doubt{"not-vacuous", v.vacuous})
+		v.caveats = append(v.caveats, caveat{"not-vacuous", v.vacuous})
 	}
 	if v.interrupted {
-		v.doubts = append(v.doubts, doubt{"not-interrupted", v.headline.String()})
+		v.caveats = append(v.caveats, caveat{"not-interrupted", v.headline.String()})
 	}
-	if p.Differs != "" {
-		v.verdict, v.headline = lin.Unknown, headline{lead: "this is not the run that was recorded: " + p.Differs}
-		v.doubts = append(v.doubts, doubt{"as-recorded", p.Differs})
+	if p.Mismatch != "" {
+		v.verdict, v.headline = lin.Unknown, headline{lead: "this is not the run that was recorded: " + p.Mismatch}
+		v.caveats = append(v.caveats, caveat{"as-recorded", p.Mismatch})
 	}
 	return v
 }
 
 func (n *NotRun) view() view {
-	v := view{subject: n.Subject, backend: n.Backend, recorded: true, interrupted: n.Interrupted, cannotRun: !n.Interrupted}
+	v := view{subject: n.Subject, backend: n.Backend, bareHistory: true, interrupted: n.Interrupted, cannotRun: !n.Interrupted}
 	v.headline.lead = "could not be run: " + redact.String(n.Err.Error())
 	if n.Interrupted {
 		v.headline.lead = "interrupted before there was a result"
 	}
-	v.doubts = []doubt{{"could-be-run", v.headline.lead}}
+	v.caveats = []caveat{{"could-be-run", v.headline.lead}}
 	return v
 }
 
-func (p Part) ofResult() view {
+func (p Section) resultView() view {
 	r := p.Result
 	v := view{
-		subject: named(r.Scenario.Subject, "recorded history"), backend: r.Scenario.Backend, server: r.Server, processes: r.Scenario.Processes,
-		seed: r.Scenario.Seed, recorded: r.Scenario.Subject == "", verdict: r.Verdict.Verdict, headline: resultHeadline(r), warnings: resultWarnings(r),
+		subject: cmp.Or(r.Scenario.Subject, "recorded history"), backend: r.Scenario.Backend, server: r.Server, processes: r.Scenario.Processes,
+		seed: r.Scenario.Seed, bareHistory: r.Scenario.Subject == "", verdict: r.Verdict.Verdict, headline: resultHeadline(r), warnings: resultWarnings(r),
 		properties: r.Verdict.Properties, coverage: &r.Coverage, latencies: harness.LatenciesOf(&r.Coverage), counters: r.Counters, ttl: r.Params.TTL,
-		traceHash: r.TraceHash, interrupted: r.Interrupted, storeBroken: r.Verdict.StoreContractBroken, kept: r,
+		traceHash: r.TraceHash, interrupted: r.Interrupted, storeBroken: r.Verdict.StoreContractBroken, sample: r,
 	}
 	v.promised, v.vacuous = r.Params.Promises.String(), r.Verdict.Vacuous
 	if f, found := p.failure(r); found {
@@ -146,11 +146,11 @@ func (p Part) ofResult() view {
 	return v
 }
 
-// ofOne is the view of a summary of a single run. It is that of the run, except
-// that a run in which nothing happened does not pass.
-func (p Part) ofOne() view {
+// singleRunView returns the view of a summary of one run. Unlike resultView, it takes the
+// verdict from the summary, so that a vacuous run does not pass.
+func (p Section) singleRunView() view {
 	s := p.Summary
-	v := Part{Result: s.Sample, Folders: p.Folders}.ofResult()
+	v := Section{Result: s.Sample, Folders: p.Folders}.resultView()
 	v.verdict, v.vacuous = s.Verdict, s.Vacuous
 	if s.Vacuous != "" {
 		v.headline = summaryHeadline(s)
@@ -158,7 +158,7 @@ func (p Part) ofOne() view {
 	return v
 }
 
-func (p Part) ofSummary() view {
+func (p Section) sweepView() view {
 	s := p.Summary
 	v := view{
 		subject: s.Base.Subject, backend: s.Base.Backend, processes: s.Base.Processes, seed: s.Base.Seed, seeds: s.Seeds, wanted: s.Wanted, gaps: s.Gaps(), failed: s.Failed,
@@ -172,8 +172,8 @@ func (p Part) ofSummary() view {
 			v.failures = append(v.failures, f)
 		}
 		delete(p.Folders, r.Scenario.Seed) // a shrunk run may have the seed of a later one
-		if v.kept == nil {
-			v.kept = r
+		if v.sample == nil {
+			v.sample = r
 		}
 	}
 	v.headline, v.mechanisms = summaryHeadline(s), mechanismsOf(s)
@@ -190,7 +190,7 @@ func (p Part) ofSummary() view {
 	return v
 }
 
-// promise says what the lock was held to, "" if that is not known.
+// promise lists the promises that were checked, or returns "" if they are unknown.
 func (v *view) promise() string {
 	if v.promised == "" {
 		return ""
@@ -198,14 +198,14 @@ func (v *view) promise() string {
 	return "Promised: " + v.promised + "."
 }
 
-// groupsNote says how the seeds were divided among groups of faults.
+// groupsNote describes how the seeds were divided among fault groups.
 func groupsNote(s *harness.Summary) string {
 	if len(s.Groups) < 2 {
 		return ""
 	}
 	names := make([]string, len(s.Groups))
 	for i, kinds := range s.Groups {
-		names[i] = faultsWord(kinds)
+		names[i] = faultsFlag(kinds)
 	}
 	each := humanize.Counted(int64(s.Seeds/len(s.Groups)), "seed")
 	if s.Seeds%len(s.Groups) > 0 {
@@ -214,8 +214,8 @@ func groupsNote(s *harness.Summary) string {
 	return each + " with each of these faults: " + strings.Join(names, "; ") + "."
 }
 
-// sweepProperties are the properties of a sweep. The detail of one that held says
-// in how many seeds; that of any other names the seed where that is known.
+// sweepProperties returns the properties of a sweep. The detail of a property that held
+// gives the number of seeds; other details name the seed if it is known.
 func sweepProperties(s *harness.Summary) []lin.Property {
 	properties := slices.Clone(s.Properties)
 	if s.Seeds < 2 {
@@ -229,14 +229,13 @@ func sweepProperties(s *harness.Summary) []lin.Property {
 		case lin.Violation, lin.Unknown:
 			p.Detail = seedOf(s, *p) + p.Detail
 		}
-		// They are positions in the history of one run.
+		// Events index the history of a single run.
 		p.Events = nil
 	}
 	return properties
 }
 
-// classGroup has the properties of one class and the worst verdict among those that
-// count.
+// classGroup holds the properties of one class and their worst verdict, ignoring informational ones.
 type classGroup struct {
 	class      lin.Class
 	verdict    lin.Status
@@ -270,8 +269,8 @@ func seedOf(s *harness.Summary, p lin.Property) string {
 	return ""
 }
 
-// failure describes a run that did not pass by the first property that decided so.
-func (p Part) failure(r *harness.Result) (Failure, bool) {
+// failure describes a run that did not pass, using the first property that has the run's verdict.
+func (p Section) failure(r *harness.Result) (Failure, bool) {
 	if r.Verdict.Verdict != lin.Violation && r.Verdict.Verdict != lin.Unknown {
 		return Failure{}, false
 	}
@@ -290,7 +289,7 @@ func (p Part) failure(r *harness.Result) (Failure, bool) {
 }
 
 // replay returns Failure.Replay for a run.
-func (p Part) replay(r *harness.Result) string {
+func (p Section) replay(r *harness.Result) string {
 	if dir, ok := p.Folders[r.Scenario.Seed]; ok {
 		return replayFolderLine(dir, r.Scenario)
 	}
@@ -309,14 +308,14 @@ func (p Part) replay(r *harness.Result) string {
 
 // replayFolderLine returns the command that repeats the run of a folder.
 func replayFolderLine(dir string, s harness.Scenario) string {
-	line := "locksim replay " + shellWord(dir)
+	line := "locksim replay " + shellQuote(dir)
 	if s.StartsCommand() {
 		line += " --allow-exec"
 	}
 	return line
 }
 
-// summaryHeadline is the headline of a sweep.
+// summaryHeadline returns the headline of a sweep.
 func summaryHeadline(s *harness.Summary) headline {
 	seeds := humanize.Counted(int64(s.Seeds), "seed")
 	found := decidedBy(s.Verdict, sweepProperties(s))
@@ -337,7 +336,7 @@ func summaryHeadline(s *harness.Summary) headline {
 	return headline{"nothing was proved in " + seeds, found}
 }
 
-// interruptedHeadline says how far a sweep got and what it had found.
+// interruptedHeadline returns the headline of an interrupted sweep.
 func interruptedHeadline(s *harness.Summary) headline {
 	text := "interrupted after " + humanize.Counted(int64(s.Seeds), "seed")
 	if s.Wanted > 0 {
@@ -355,7 +354,7 @@ func interruptedHeadline(s *harness.Summary) headline {
 	return headline{lead: text + "; no violation until then"}
 }
 
-// title names a part in one line without its verdict.
+// title describes the section in one line, without its verdict.
 func (v *view) title() string {
 	text := v.subject
 	if v.backend != "" {
@@ -366,19 +365,19 @@ func (v *view) title() string {
 	}
 	first := strconv.FormatUint(v.seed, 10)
 	switch {
-	case v.recorded:
+	case v.bareHistory:
 		return text
-	case v.seeds == 0 && v.kept != nil:
-		return text + ", " + v.kept.Scenario.Label()
+	case v.seeds == 0 && v.sample != nil:
+		return text + ", " + v.sample.Scenario.Label()
 	case v.gaps || v.interrupted && v.seeds != 1 || v.wanted > 1 && v.seeds < v.wanted:
-		return text + ", seeds from " + first // which of them were run is chance
+		return text + ", seeds from " + first // the seeds that ran need not be contiguous
 	case v.seeds > 1:
 		return text + ", seeds " + first + "-" + strconv.FormatUint(v.seed+uint64(v.seeds-1), 10)
 	}
 	return text + ", seed " + first
 }
 
-// perSecond is the rate of n in a measured time, or 0 if there was none.
+// perSecond returns n divided by wall, or 0 if no time was measured.
 func perSecond(n int64, wall time.Duration) float64 {
 	if wall <= 0 {
 		return 0
@@ -386,10 +385,10 @@ func perSecond(n int64, wall time.Duration) float64 {
 	return float64(n) / wall.Seconds()
 }
 
-// Worst returns the worst verdict of the parts, or Unknown if there are none.
-func Worst(parts ...Part) lin.Status {
+// Worst returns the worst verdict of the sections, or Unknown if there are none.
+func Worst(sections ...Section) lin.Status {
 	worst := lin.NotApplicable
-	for _, p := range parts {
+	for _, p := range sections {
 		v := p.view()
 		worst = lin.Worst(worst, v.verdict)
 	}
@@ -399,7 +398,7 @@ func Worst(parts ...Part) lin.Status {
 	return worst
 }
 
-// The exit codes of a command that reports parts.
+// Exit codes returned by ExitCode.
 const (
 	ExitOK        = 0
 	ExitViolation = 1
@@ -407,12 +406,12 @@ const (
 	ExitCannotRun = 3
 )
 
-// ExitCode returns the exit code of a command that reports parts. errs are other
-// errors, such as an output that could not be written. A violation outweighs them,
-// so that a full disk cannot hide it; they outweigh every other verdict.
-func ExitCode(errs []string, parts ...Part) int {
-	worst, cannotRun := Worst(parts...), len(errs) > 0
-	for _, p := range parts {
+// ExitCode returns the exit code for a report. errs are errors that belong to no section,
+// such as an output that could not be written. A violation takes precedence over them, so
+// that a full disk cannot hide it; they take precedence over every other verdict.
+func ExitCode(errs []string, sections ...Section) int {
+	worst, cannotRun := Worst(sections...), len(errs) > 0
+	for _, p := range sections {
 		v := p.view()
 		cannotRun = cannotRun || v.cannotRun
 	}

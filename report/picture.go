@@ -11,29 +11,29 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// The dimensions of a picture, in units of its viewBox.
+// The dimensions of a timeline, in viewBox units.
 const (
-	pictureWidth = 1200
-	gutterWidth  = 56
-	axisHeight   = 22
-	storeHeight  = 22
-	plotWidth    = pictureWidth - gutterWidth
-	maxLanes     = 30
-	maxBands     = 1000
+	timelineWidth = 1200
+	gutterWidth   = 56
+	axisHeight    = 22
+	storeHeight   = 22
+	plotWidth     = timelineWidth - gutterWidth
+	maxLanes      = 30
+	maxBands      = 1000
 )
 
-// picture is the timeline of one lock.
-type picture struct {
+// timeline is the drawing of one lock's history.
+type timeline struct {
 	Index int
 	Lock  string
-	// Concern is what the menu of locks says about it if a property was violated.
-	Concern string
-	Height  int
-	Plot    int
-	Gutter  int
-	Width   int
-	Axis    int
-	// From and To bound what is drawn, ViewFrom and ViewTo what is visible at first.
+	// Badge annotates the lock in the menu if it has a violation.
+	Badge  string
+	Height int
+	Plot   int
+	Gutter int
+	Width  int
+	Axis   int
+	// From and To bound what is drawn; ViewFrom and ViewTo are the initial viewport.
 	From, To, ViewFrom, ViewTo, End int64
 
 	Lanes    []lane
@@ -43,12 +43,12 @@ type picture struct {
 	Holds    []box
 	Regions  []box
 	Labels   []label
-	Marks    []sign
+	Marks    []marker
 	Overview overview
 	Notes    []string
 
 	scale scale
-	// laneOf is the position of a client's lane, for those that have one.
+	// laneOf maps a client to the index of its lane, if it has one.
 	laneOf   map[int]int
 	hasStore bool
 }
@@ -60,7 +60,7 @@ type lane struct {
 	Class string
 }
 
-// box is something that lasts from A to B.
+// box is a rectangle for the interval from A to B.
 type box struct {
 	Class string
 	A, B  int64
@@ -69,7 +69,7 @@ type box struct {
 	Tip   string
 }
 
-// label is text at the left end of something that lasts from A to B.
+// label is text at the left end of the interval from A to B.
 type label struct {
 	Class string
 	A, B  int64
@@ -82,8 +82,8 @@ type label struct {
 	Hidden      bool
 }
 
-// sign marks an instant.
-type sign struct {
+// marker is a symbol at an instant.
+type marker struct {
 	Kind string
 	A    int64
 	X    string
@@ -91,41 +91,41 @@ type sign struct {
 	Tip  string
 }
 
-// draw makes the picture of one track. most bounds how many events are drawn.
-func draw(index int, r *harness.Result, t *track, foci []focus, end int64, most int) *picture {
-	p := &picture{Index: index, Lock: t.lock, Width: pictureWidth, Gutter: gutterWidth, Plot: plotWidth, Axis: axisHeight,
+// drawTimeline draws one track, with at most limit events.
+func drawTimeline(index int, r *harness.Result, t *track, all []focus, end int64, limit int) *timeline {
+	p := &timeline{Index: index, Lock: t.lock, Width: timelineWidth, Gutter: gutterWidth, Plot: plotWidth, Axis: axisHeight,
 		End: max(end, 1)}
-	var mine []focus
-	for _, f := range foci {
+	var foci []focus
+	for _, f := range all {
 		if f.lock == t.lock || f.lock == "" {
-			mine = append(mine, f)
+			foci = append(foci, f)
 		}
 	}
-	if len(mine) > 0 {
-		p.Concern = strings.TrimPrefix(mine[0].name(), "the ")
+	if len(foci) > 0 {
+		p.Badge = strings.TrimPrefix(foci[0].name(), "the ")
 	}
-	p.choose(r, t, mine, most)
+	p.chooseRange(r, t, foci, limit)
 	p.scale = scale{from: p.ViewFrom, to: p.ViewTo, width: plotWidth}
-	p.lanes(r, t, mine)
+	p.addLanes(r, t, foci)
 	p.Ticks = p.scale.ticks()
-	p.faults(r)
-	p.track(r, t, mine)
-	for i := range mine {
-		p.region(&mine[i])
+	p.drawFaults(r)
+	p.drawTrack(r, t, foci)
+	for i := range foci {
+		p.drawRegion(&foci[i])
 	}
 	p.hideLabels()
-	p.Overview = p.overview(r, t, mine)
+	p.Overview = p.overview(r, t, foci)
 	return p
 }
 
-// choose decides which part of the run is drawn and which is visible at first.
-func (p *picture) choose(r *harness.Result, t *track, mine []focus, most int) {
-	ttl := sane(int64(r.Params.TTL))
+// chooseRange selects the time range to draw and the initial viewport.
+func (p *timeline) chooseRange(r *harness.Result, t *track, foci []focus, limit int) {
+	ttl := clampTime(int64(r.Params.TTL))
 	p.To = p.End
 	center := 0
-	if len(mine) > 0 {
-		p.ViewFrom, p.ViewTo = mine[0].window(ttl, p.End)
-		center, _ = slices.BinarySearchFunc(t.events, mine[0].from, func(at int, from int64) int {
+	if len(foci) > 0 {
+		p.ViewFrom, p.ViewTo = foci[0].window(ttl, p.End)
+		center, _ = slices.BinarySearchFunc(t.events, foci[0].from, func(at int, from int64) int {
 			return int(min(1, max(-1, r.History[at].At-from)))
 		})
 	} else {
@@ -134,20 +134,20 @@ func (p *picture) choose(r *harness.Result, t *track, mine []focus, most int) {
 			p.ViewTo = ttl * 20
 		}
 	}
-	if len(t.events) > most {
-		first := min(max(0, center-most/2), len(t.events)-most)
-		p.From, p.To = sane(r.History[t.events[first]].At), sane(r.History[t.events[first+most-1]].At)
+	if len(t.events) > limit {
+		first := min(max(0, center-limit/2), len(t.events)-limit)
+		p.From, p.To = clampTime(r.History[t.events[first]].At), clampTime(r.History[t.events[first+limit-1]].At)
 		p.ViewFrom, p.ViewTo = max(p.From, p.ViewFrom), min(p.To, p.ViewTo)
 		where := "the start of the run"
-		if len(mine) > 0 {
-			where = mine[0].name()
-			if mine[0].informational {
-				where = mine[0].property
+		if len(foci) > 0 {
+			where = foci[0].name()
+			if foci[0].informational {
+				where = foci[0].property
 			}
 		}
 		p.Notes = append(p.Notes, fmt.Sprintf(
 			"%s of %s events are drawn, around %s, from %s s to %s s; history.jsonl has all.",
-			humanize.Count(int64(most)), humanize.Count(int64(len(t.events))), where, clockTime(p.From, false), clockTime(p.To, false)))
+			humanize.Count(int64(limit)), humanize.Count(int64(len(t.events))), where, formatTime(p.From, false), formatTime(p.To, false)))
 	}
 	if p.To <= p.From {
 		p.To = p.From + 1
@@ -157,10 +157,10 @@ func (p *picture) choose(r *harness.Result, t *track, mine []focus, most int) {
 	}
 }
 
-// lanes gives each client a lane. If there are too many clients, those involved in a
-// violation come first, then the busiest.
-func (p *picture) lanes(r *harness.Result, t *track, mine []focus) {
-	clients := p.chosenClients(r, t, mine)
+// addLanes gives each client a lane. If there are too many, it prefers those involved in a
+// violation, then the busiest.
+func (p *timeline) addLanes(r *harness.Result, t *track, foci []focus) {
+	clients := p.chosenClients(r, t, foci)
 	height := 44
 	switch {
 	case len(clients) > 16:
@@ -189,7 +189,7 @@ func (p *picture) lanes(r *harness.Result, t *track, mine []focus) {
 	p.Height = y + 4
 }
 
-func (p *picture) chosenClients(r *harness.Result, t *track, mine []focus) []int {
+func (p *timeline) chosenClients(r *harness.Result, t *track, foci []focus) []int {
 	busy := map[int]int{}
 	for i := range min(r.Scenario.Clients, 1<<10) {
 		busy[i] = 0
@@ -199,7 +199,7 @@ func (p *picture) chosenClients(r *harness.Result, t *track, mine []focus) []int
 			busy[e.Client]++
 		}
 	}
-	for _, f := range mine {
+	for _, f := range foci {
 		for _, c := range f.clients {
 			busy[c] += 1 << 40
 		}
@@ -220,18 +220,16 @@ func (p *picture) chosenClients(r *harness.Result, t *track, mine []focus) []int
 	return clients
 }
 
-// box places something that lasts from a to b; least is its minimum width, in
-// tenths.
-func (p *picture) box(class string, a, b int64, y, h int, least int64, tip string) box {
-	return box{Class: class, A: a, B: b, X: p.scale.x(a), W: p.scale.w(a, b, least), Y: y, H: h, Tip: tip}
+// box returns the rectangle for the interval from a to b. minWidth is in tenths of a pixel.
+func (p *timeline) box(class string, a, b int64, y, h int, minWidth int64, tip string) box {
+	return box{Class: class, A: a, B: b, X: p.scale.x(a), W: p.scale.w(a, b, minWidth), Y: y, H: h, Tip: tip}
 }
 
-// labelWidth estimates the width of a text, in tenths, and rather too wide.
+// labelWidth returns an upper estimate of the width of text, in tenths of a pixel.
 func labelWidth(text string) int64 { return int64(len([]rune(text)))*62 + 80 }
 
-// hideLabels hides labels that do not fit or would cover a neighbour. The script of
-// the page does the same after each zoom.
-func (p *picture) hideLabels() {
+// hideLabels hides labels that do not fit or would overlap. report.js does the same after each zoom.
+func (p *timeline) hideLabels() {
 	slices.SortStableFunc(p.Labels, func(a, b label) int {
 		if a.Row != b.Row {
 			if a.Row < b.Row {

@@ -16,12 +16,12 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// largest bounds a scenario or verdict file: we never write a larger one.
-const largest = 16 << 20
+// maxFileSize bounds a scenario or verdict file. Lockproof never writes a larger one.
+const maxFileSize = 16 << 20
 
-// ReadFolder reads a run folder. The verdict is the recorded one; the coverage is
-// computed from the history. The folder may come from a stranger, so every file is
-// checked, and an error names the file.
+// ReadFolder reads a run folder. The verdict is the recorded one; the coverage is computed
+// from the history. The folder is untrusted: every file is validated, and an error names
+// the file.
 func ReadFolder(dir string) (*harness.Result, error) {
 	s, err := ReadScenario(dir)
 	if err != nil {
@@ -59,7 +59,7 @@ func ReadScenario(path string) (harness.Scenario, error) {
 	if info.IsDir() {
 		path = filepath.Join(path, ScenarioFile)
 	}
-	b, err := resultfile.ReadFile(path, largest)
+	b, err := resultfile.ReadFile(path, maxFileSize)
 	if err != nil {
 		return harness.Scenario{}, err
 	}
@@ -71,7 +71,7 @@ func ReadScenario(path string) (harness.Scenario, error) {
 }
 
 func readVerdict(path string) (verdictFile, error) {
-	b, err := resultfile.ReadFile(path, largest)
+	b, err := resultfile.ReadFile(path, maxFileSize)
 	if err != nil {
 		return verdictFile{}, err
 	}
@@ -88,11 +88,11 @@ func decodeVerdict(b []byte) (verdictFile, error) {
 	if err := dec.Decode(&v); err != nil {
 		return verdictFile{}, fmt.Errorf("verdict: %w", err)
 	}
-	if v.Schema != VerdictSchema {
-		return verdictFile{}, fmt.Errorf("verdict has schema %q; this version reads %q", v.Schema, VerdictSchema)
+	if v.Schema != verdictSchema {
+		return verdictFile{}, fmt.Errorf("verdict has schema %q; this version reads %q", v.Schema, verdictSchema)
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return verdictFile{}, errors.New("verdict: something follows it in the file")
+		return verdictFile{}, errors.New("verdict: unexpected data after the JSON object")
 	}
 	return v, nil
 }
@@ -103,7 +103,7 @@ func parseHash(text string) (uint64, error) {
 	}
 	h, err := strconv.ParseUint(text, 16, 64)
 	if err != nil {
-		return 0, fmt.Errorf("trace hash %q is not a hexadecimal number of 64 bits", text)
+		return 0, fmt.Errorf("trace hash %q is not a 64-bit hexadecimal number", text)
 	}
 	return h, nil
 }

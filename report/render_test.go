@@ -15,7 +15,7 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// measured fills in what a real run would have gone through.
+// measured returns realistic coverage.
 func measured() lin.Coverage {
 	c := lin.Coverage{Acquires: 12_345, Grants: 11_000, Failed: 345, Contended: 9_876, Renews: 40_000, Releases: 10_500,
 		Expired: 321, Lost: 300, Takeovers: 250, Handoffs: 8_000, Indefinite: 700, Crashes: 60, Accesses: 88_000, Rejected: 12}
@@ -29,7 +29,7 @@ func measured() lin.Coverage {
 	return c
 }
 
-func parts() map[string][]Part {
+func sampleSections() map[string][]Section {
 	failed := sweep(violating())
 	failed.Coverage = measured()
 	failed.Latencies = harness.LatenciesOf(&failed.Coverage)
@@ -38,7 +38,7 @@ func parts() map[string][]Part {
 	good.Latencies = harness.LatenciesOf(&good.Coverage)
 	vacuous := sweep()
 	vacuous.Verdict, vacuous.Vacuous = lin.Unknown, "no lock was taken over in 300 runs"
-	live := sound()
+	live := passing()
 	live.Coverage = measured()
 	undecided := sweep()
 	undecided.Verdict, undecided.UndecidedCount, undecided.Undecided = lin.Unknown, 2, []*harness.Result{undecidedRun(58)}
@@ -46,10 +46,10 @@ func parts() map[string][]Part {
 	interrupted := sweep()
 	interrupted.Verdict, interrupted.Interrupted, interrupted.Wanted = lin.Unknown, true, 100_000
 	folders := map[uint64]string{42: "runs/reference 42"}
-	return map[string][]Part{
+	return map[string][]Section{
 		"violation": {{Summary: failed, Folders: folders}},
 		"single":    {{Result: violating()}},
-		"default":   {{Summary: good, Page: "runs/reference-sim-1/report.html"}, {Result: live, Page: "runs/reference-nats-1/report.html"}},
+		"default":   {{Summary: good, ReportPath: "runs/reference-sim-1/report.html"}, {Result: live, ReportPath: "runs/reference-nats-1/report.html"}},
 		"vacuous":   {{Summary: vacuous}},
 		"undecided": {{Summary: undecided}},
 		"interrupted": {{Summary: interrupted}, {NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: context.Canceled,
@@ -67,22 +67,22 @@ func render(t *testing.T, write func(b *bytes.Buffer) error) []byte {
 }
 
 func TestTerminal(t *testing.T) {
-	for name, p := range parts() {
+	for name, p := range sampleSections() {
 		t.Run(name, func(t *testing.T) {
 			for file, verbose := range map[string]bool{name + ".txt": false, name + "-verbose.txt": true} {
 				got := render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{Verbose: verbose}, p...) })
 				golden(t, file, got)
 				if bytes.ContainsRune(got, '\x1b') {
-					t.Error("an escape sequence without colours asked for")
+					t.Error("escape sequence without Color")
 				}
 			}
 		})
 	}
 }
 
-func TestTerminalKeepsToItsWidthButNeverBreaksAReplayLine(t *testing.T) {
+func TestTerminalWidth(t *testing.T) {
 	for _, width := range []int{72, 80, 100, 120} {
-		for name, p := range parts() {
+		for name, p := range sampleSections() {
 			got := render(t, func(b *bytes.Buffer) error {
 				return errors.Join(Terminal(b, TerminalOptions{Width: width}, p...), Terminal(b, TerminalOptions{Width: width, Verbose: true}, p...))
 			})
@@ -95,8 +95,8 @@ func TestTerminalKeepsToItsWidthButNeverBreaksAReplayLine(t *testing.T) {
 	}
 }
 
-func TestColoursAddNothingElse(t *testing.T) {
-	p := parts()["violation"]
+func TestTerminalColorOnlyAddsEscapes(t *testing.T) {
+	p := sampleSections()["violation"]
 	both := func(color bool) []byte {
 		return render(t, func(b *bytes.Buffer) error {
 			return errors.Join(Terminal(b, TerminalOptions{Color: color}, p...), Terminal(b, TerminalOptions{Color: color, Verbose: true}, p...))
@@ -107,15 +107,15 @@ func TestColoursAddNothingElse(t *testing.T) {
 		colored = strings.ReplaceAll(colored, code, "")
 	}
 	if colored != string(plain) {
-		t.Errorf("with colours taken out:\n%s\nwithout:\n%s", colored, plain)
+		t.Errorf("with colors removed:\n%s\nwithout:\n%s", colored, plain)
 	}
 }
 
-func TestHostileTextDoesNotReachTheTerminal(t *testing.T) {
+func TestTerminalEscapesControlCharacters(t *testing.T) {
 	r := violating()
 	r.Server = "evil\x1b[2J\x07\u202e"
 	r.Verdict.Properties[0].Detail = "lock \x1b]0;title\x07 \u009b31m"
-	got := render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{}, Part{Result: r}) })
+	got := render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{}, Section{Result: r}) })
 	for _, c := range got {
 		if c < ' ' && c != '\n' {
 			t.Fatalf("control character %q in\n%s", c, got)
@@ -127,7 +127,7 @@ func TestHostileTextDoesNotReachTheTerminal(t *testing.T) {
 }
 
 func TestJSON(t *testing.T) {
-	for name, p := range parts() {
+	for name, p := range sampleSections() {
 		t.Run(name, func(t *testing.T) {
 			got := render(t, func(b *bytes.Buffer) error { return JSON(b, nil, p...) })
 			golden(t, name+".json", got)
@@ -138,8 +138,10 @@ func TestJSON(t *testing.T) {
 	}
 }
 
-func TestJSONOfSeveralPartsHasTheWorstVerdict(t *testing.T) {
-	got := render(t, func(b *bytes.Buffer) error { return JSON(b, nil, Part{Result: sound()}, Part{Result: violating()}) })
+func TestJSONCombinesSections(t *testing.T) {
+	got := render(t, func(b *bytes.Buffer) error {
+		return JSON(b, nil, Section{Result: passing()}, Section{Result: violating()})
+	})
 	var doc struct {
 		Verdict  string
 		Backend  string
@@ -154,7 +156,7 @@ func TestJSONOfSeveralPartsHasTheWorstVerdict(t *testing.T) {
 	}
 }
 
-func TestWithoutPartsNothingIsOK(t *testing.T) {
+func TestEmptyReportIsUnknown(t *testing.T) {
 	if got := Worst(); got != lin.Unknown {
 		t.Errorf("worst of nothing is %v", got)
 	}
@@ -165,7 +167,7 @@ func TestWithoutPartsNothingIsOK(t *testing.T) {
 }
 
 func TestJUnit(t *testing.T) {
-	for name, p := range parts() {
+	for name, p := range sampleSections() {
 		t.Run(name, func(t *testing.T) {
 			got := render(t, func(b *bytes.Buffer) error { return JUnit(b, nil, p...) })
 			golden(t, name+".xml", got)
@@ -178,20 +180,20 @@ func TestJUnit(t *testing.T) {
 				tests += len(s.Cases)
 			}
 			if tests != back.Tests || len(back.Suites) != len(p) {
-				t.Errorf("%d cases, announced %d; %d suites for %d parts", tests, back.Tests, len(back.Suites), len(p))
+				t.Errorf("%d cases, announced %d; %d suites for %d sections", tests, back.Tests, len(back.Suites), len(p))
 			}
 		})
 	}
 }
 
-func TestAnInformationalViolationFailsNothing(t *testing.T) {
-	r := sound()
+func TestInformationalViolationIsNotFailure(t *testing.T) {
+	r := passing()
 	r.Verdict.Properties[3].Verdict = lin.Violation
-	got := string(render(t, func(b *bytes.Buffer) error { return JUnit(b, nil, Part{Result: r}) }))
+	got := string(render(t, func(b *bytes.Buffer) error { return JUnit(b, nil, Section{Result: r}) }))
 	if strings.Contains(got, "<failure") {
 		t.Errorf("%s", got)
 	}
-	got = string(render(t, func(b *bytes.Buffer) error { return JSON(b, nil, Part{Result: r}) }))
+	got = string(render(t, func(b *bytes.Buffer) error { return JSON(b, nil, Section{Result: r}) }))
 	if !strings.Contains(got, `"failures": []`) {
 		t.Errorf("%s", got)
 	}
@@ -199,7 +201,7 @@ func TestAnInformationalViolationFailsNothing(t *testing.T) {
 
 func TestReplayLines(t *testing.T) {
 	s := harness.Scenario{Subject: "natslock", Seed: 7}.WithDefaults()
-	s.Kinds = sound().Scenario.Kinds
+	s.Kinds = passing().Scenario.Kinds
 	if got, want := ReplayLine(s), "locksim run --subject natslock --backend sim --faults latency --seed 7"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -13,8 +13,7 @@ type scale struct {
 	width    int
 }
 
-// tenths returns the position of t. A position far outside is moved closer, where it
-// is still invisible.
+// tenths returns the position of t. Positions far outside the viewport are clamped, but stay outside.
 func (s scale) tenths(t int64) int64 {
 	length := s.to - s.from
 	t = min(max(t, s.from-length), s.to+length)
@@ -33,9 +32,9 @@ func (s scale) scaled(d, length int64) int64 {
 
 func (s scale) x(t int64) string { return tenthsText(s.tenths(t)) }
 
-// w is the width of something that lasts from a to b, and always wide enough to see.
-func (s scale) w(a, b, least int64) string {
-	return tenthsText(max(s.tenths(b)-s.tenths(a), least))
+// w returns the width of the interval from a to b, at least minWidth.
+func (s scale) w(a, b, minWidth int64) string {
+	return tenthsText(max(s.tenths(b)-s.tenths(a), minWidth))
 }
 
 func tenthsText(n int64) string {
@@ -58,7 +57,7 @@ type tick struct {
 	Edge string
 }
 
-// ticks divides the scale at round times, about eight of them.
+// ticks returns about eight ticks at round times.
 func (s scale) ticks() []tick {
 	step, decimals := tickStep(s.to - s.from)
 	var all []tick

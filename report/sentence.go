@@ -12,8 +12,8 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// headline says in one sentence what a part showed. lead is about the part as a
-// whole; found quotes the property that decided. Either may be "".
+// headline summarizes a section in one sentence. lead describes the section as a whole,
+// and found quotes the deciding property. Either may be empty.
 type headline struct{ lead, found string }
 
 func (h headline) String() string {
@@ -23,10 +23,10 @@ func (h headline) String() string {
 	return h.lead + "; " + h.found
 }
 
-// resultHeadline is the headline of a run.
+// resultHeadline returns the headline of a run.
 func resultHeadline(r *harness.Result) headline {
 	if r.Verdict.Malformed != "" {
-		return headline{lead: "the history could not be judged: " + r.Verdict.Malformed}
+		return headline{lead: "the history could not be checked: " + r.Verdict.Malformed}
 	}
 	found := decidedBy(r.Verdict.Verdict, r.Verdict.Properties) + because(r)
 	switch {
@@ -41,12 +41,12 @@ func resultHeadline(r *harness.Result) headline {
 	case r.Verdict.Vacuous != "":
 		return headline{lead: "no violation, but that proves nothing: " + r.Verdict.Vacuous}
 	case r.Verdict.Verdict == lin.OK:
-		return headline{lead: counted2(held(r.Verdict.Properties), "property", "properties") + " held"}
+		return headline{lead: plural(countOK(r.Verdict.Properties), "property", "properties") + " held"}
 	}
 	return headline{lead: "nothing was proved"}
 }
 
-// because says what let a run violate mutual exclusion, if that is known.
+// because returns a clause with the cause of a mutual exclusion violation, if it is known.
 func because(r *harness.Result) string {
 	if r.Cause == "" {
 		return ""
@@ -54,8 +54,8 @@ func because(r *harness.Result) string {
 	return ", because " + r.Cause
 }
 
-// decidedBy quotes the first property with a verdict that is a violation or
-// unknown, and is "" for other verdicts.
+// decidedBy quotes the first property that has the verdict, if that is a violation or
+// unknown. Otherwise it returns "".
 func decidedBy(verdict lin.Status, properties []lin.Property) string {
 	for _, p := range properties {
 		if !p.Informational && p.Verdict == verdict && (verdict == lin.Violation || verdict == lin.Unknown) {
@@ -65,8 +65,8 @@ func decidedBy(verdict lin.Status, properties []lin.Property) string {
 	return ""
 }
 
-// held counts the properties that are ok, without informational ones.
-func held(properties []lin.Property) int {
+// countOK counts the properties that held, ignoring informational ones.
+func countOK(properties []lin.Property) int {
 	n := 0
 	for _, p := range properties {
 		if !p.Informational && p.Verdict == lin.OK {
@@ -76,7 +76,7 @@ func held(properties []lin.Property) int {
 	return n
 }
 
-func counted2(n int, one, many string) string {
+func plural(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}
@@ -84,16 +84,16 @@ func counted2(n int, one, many string) string {
 }
 
 const storeBrokenText = "Store contract broken: a fault made the store break its contract. " +
-	"A violation is the fault of the store, not of the lock."
+	"A violation is caused by the store, not by the lock."
 
-// resultWarnings are what a reader must know to interpret the verdict.
+// resultWarnings returns the warnings that qualify a run's verdict.
 func resultWarnings(r *harness.Result) []string {
 	var all []string
 	if r.Verdict.StoreContractBroken {
 		all = append(all, storeBrokenText)
 	}
 	if beyond := r.Scenario.Plan.Uncovered(r.Scenario.MaxClockDriftPPM); len(beyond) > 0 {
-		all = append(all, "Beyond the promise: no lock promises anything under "+kindsText(beyond.Kinds())+
+		all = append(all, "Beyond the promise: no lock promises anything under "+joinKinds(beyond.Kinds())+
 			" as strong as this.")
 	}
 	return append(all, overloadWarning(r.Counters)...)
@@ -108,7 +108,7 @@ func overloadWarning(c harness.Counters) []string {
 		"so a slow one can pass. Repeat the run on an idle machine.", humanize.Duration(c.Stalled), humanize.Duration(c.Virtual))}
 }
 
-func kindsText(kinds []fault.Kind) string {
+func joinKinds(kinds []fault.Kind) string {
 	words := make([]string, len(kinds))
 	for i, k := range kinds {
 		words[i] = string(k)
@@ -116,7 +116,7 @@ func kindsText(kinds []fault.Kind) string {
 	return strings.Join(words, ", ")
 }
 
-// backendName names the world, and is "" for a history alone.
+// backendName returns the display name of a run's backend, or "" for a bare history.
 func backendName(r *harness.Result) string {
 	if r.Scenario.Backend == "" {
 		return ""
@@ -136,13 +136,13 @@ func worldName(backend string) string {
 // replayed from a file.
 func ReplayLine(s harness.Scenario) string {
 	d := harness.Scenario{}.WithDefaults()
-	words := []string{"locksim run --subject " + shellWord(s.Subject)}
+	words := []string{"locksim run --subject " + shellQuote(s.Subject)}
 	add := func(differs bool, flag, value string) {
 		if differs {
-			words = append(words, flag+" "+shellWord(value))
+			words = append(words, flag+" "+shellQuote(value))
 		}
 	}
-	words = append(words, "--backend "+shellWord(s.Backend))
+	words = append(words, "--backend "+shellQuote(s.Backend))
 	if s.Processes && !s.StartsCommand() && !harness.Simulated(s.Backend) {
 		words = append(words, "--processes")
 	}
@@ -153,7 +153,7 @@ func ReplayLine(s harness.Scenario) string {
 	add(server || s.Duration != d.Duration, "--duration", s.Duration.String())
 	add(s.RenewEvery.D() != s.TTL.D()/3, "--renew", s.RenewEvery.String())
 	add(s.MaxClockDriftPPM != d.MaxClockDriftPPM, "--max-clock-drift", fmt.Sprintf("%dppm", s.MaxClockDriftPPM))
-	words = append(words, "--faults "+shellWord(faultsWord(s.Kinds)))
+	words = append(words, "--faults "+shellQuote(faultsFlag(s.Kinds)))
 	var workload []string
 	for _, w := range s.ChangedWorkload() {
 		workload = append(workload, w.Name+"="+w.Text(&s.Workload))
@@ -164,8 +164,8 @@ func ReplayLine(s harness.Scenario) string {
 	return strings.Join(words, " ")
 }
 
-// faultsWord returns the shortest value of --faults for the kinds.
-func faultsWord(kinds []fault.Kind) string {
+// faultsFlag returns the shortest value of --faults for the kinds.
+func faultsFlag(kinds []fault.Kind) string {
 	if len(kinds) == 0 {
 		return "none"
 	}
@@ -202,8 +202,8 @@ func faultsWord(kinds []fault.Kind) string {
 	return strings.Join(append(words, single...), ",")
 }
 
-// shellWord quotes s if a shell needs that to take it as one word.
-func shellWord(s string) string {
+// shellQuote quotes s if a shell would not take it as one literal word.
+func shellQuote(s string) string {
 	simple := s != ""
 	for _, r := range s {
 		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'

@@ -10,22 +10,21 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// summary writes a part so that it fits on a screen: what was run, what held, what
-// did not and why, whether enough happened for that to mean something, and where
-// to look next.
+// summary writes a section that fits on one screen: what ran, which properties held, which
+// did not and why, the coverage, and where to look next.
 func (t *terminal) summary(v *view) {
 	t.title(v)
 	if v.verdict != lin.OK && v.headline.lead != "" {
 		t.wrapped(indent, v.headline.lead)
 	}
-	t.remarks(v)
+	t.notes(v)
 	if len(v.properties) > 0 {
 		t.line("")
 		t.verdicts(summaryRows(v))
-		t.notJudged(v.properties)
+		t.unchecked(v.properties)
 	}
 	t.mechanisms(v.mechanisms)
-	t.steps(v.kept)
+	t.steps(v.sample)
 	if v.coverage != nil && v.coverage.Acquires > 0 {
 		t.line("")
 		t.list("covered", covered(v))
@@ -33,13 +32,12 @@ func (t *terminal) summary(v *view) {
 			return !slices.Contains([]string{rowAcquire, rowHandOff, rowFailover}, r.Name)
 		}))
 	}
-	t.next(v)
+	t.footer(v)
 }
 
-// summaryRow is a line about one class: the properties that held, or one that did
-// not with the reason.
+// summaryRow lists the properties of a class that held, or one that did not with its reason.
 type summaryRow struct {
-	class  string // "" below another row of the same class
+	class  string // "" if the previous row has the same class
 	status lin.Status
 	text   string
 }
@@ -69,16 +67,16 @@ func summaryRows(v *view) []summaryRow {
 	return rows
 }
 
-// reason is why a property did not hold, as the run says it whose page and replay
-// line stand below, if it did not hold there.
+// reason explains why a property did not hold. It prefers the detail from the run whose
+// report and replay line are printed.
 func (v *view) reason(p lin.Property) string {
-	if v.seeds > 0 && v.kept != nil {
-		if same, ok := v.kept.Verdict.Property(p.Name); ok && same.Verdict == p.Verdict {
-			return v.kept.Scenario.Label() + ": " + same.Detail
+	if v.seeds > 0 && v.sample != nil {
+		if same, ok := v.sample.Verdict.Property(p.Name); ok && same.Verdict == p.Verdict {
+			return v.sample.Scenario.Label() + ": " + same.Detail
 		}
 	}
-	if v.seeds == 0 && v.kept != nil && p.Name == lin.MutualExclusion {
-		return p.Detail + because(v.kept)
+	if v.seeds == 0 && v.sample != nil && p.Name == lin.MutualExclusion {
+		return p.Detail + because(v.sample)
 	}
 	return p.Detail
 }
@@ -90,34 +88,34 @@ func (t *terminal) verdicts(rows []summaryRow) {
 	}
 	left := len(indent) + class + 2 + status + 2
 	for _, r := range rows {
-		// Colours have no width, so the padding is computed without them.
+		// Pad manually: escape sequences have no width.
 		padding := strings.Repeat(" ", status-len(r.status.String()))
 		head := fmt.Sprintf("%s%-*s  %s%s  ", indent, class, humanize.Line(r.class), t.colored(r.status, r.status.String()), padding)
 		t.hanging(head, left, r.text)
 	}
 }
 
-// notJudged names the properties that say nothing about this lock or this run.
-func (t *terminal) notJudged(properties []lin.Property) {
-	var unpromised, unseen []string
+// unchecked lists the properties that were not promised or not exercised.
+func (t *terminal) unchecked(properties []lin.Property) {
+	var unpromised, unexercised []string
 	for _, p := range properties {
 		switch {
 		case p.Verdict != lin.NotApplicable || p.Informational:
 		case !p.Promised():
 			unpromised = append(unpromised, p.Name)
 		default:
-			unseen = append(unseen, p.Name)
+			unexercised = append(unexercised, p.Name)
 		}
 	}
 	if len(unpromised) > 0 {
 		t.list("not promised", unpromised)
 	}
-	if len(unseen) > 0 {
-		t.list("not checked", unseen)
+	if len(unexercised) > 0 {
+		t.list("not checked", unexercised)
 	}
 }
 
-// list writes items after a label, and breaks lines between items alone.
+// list writes a label and items, wrapping only between items.
 func (t *terminal) list(label string, items []string) {
 	line := indent + label + ":"
 	for i, item := range items {
@@ -133,13 +131,13 @@ func (t *terminal) list(label string, items []string) {
 	t.line(line)
 }
 
-// sawAnswers reports whether it is known how many requests had no answer. A recorded history does not say, and
-// clients that are programs speak to the server by themselves.
-func (v *view) sawAnswers() bool {
+// countsUnanswered reports whether the number of unanswered requests is known. It is not
+// for a bare history, or for clients that talk to the server directly.
+func (v *view) countsUnanswered() bool {
 	return v.counters.StoreOps > 0 && !v.processes && !strings.HasPrefix(v.backend, "sim:")
 }
 
-// covered are the counts without which an ok would mean little.
+// covered returns the coverage counts that give an ok its meaning.
 func covered(v *view) []string {
 	c := v.coverage
 	words := []string{
@@ -147,14 +145,14 @@ func covered(v *view) []string {
 		humanize.Counted(int64(c.Takeovers), "takeover"), humanize.Counted(int64(c.Expired), "expired lease"),
 		humanize.Counted(int64(c.Lost), "lost lease"),
 	}
-	if v.sawAnswers() {
+	if v.countsUnanswered() {
 		words = append(words, humanize.Counted(v.counters.Indefinite, "unanswered request"))
 	}
 	return words
 }
 
-// next says where to look, and how to run a failure again.
-func (t *terminal) next(v *view) {
+// footer writes the other failed seeds, the report path and the replay command.
+func (t *terminal) footer(v *view) {
 	t.line("")
 	if len(v.failures) > 1 && len(v.mechanisms) == 0 {
 		first, all, word := v.failures[0], v.failed, "also failed"
@@ -174,10 +172,10 @@ func (t *terminal) next(v *view) {
 			t.list(word, seeds)
 		}
 	}
-	if v.page != "" {
-		t.pasted("report", v.page)
+	if v.reportPath != "" {
+		t.unwrapped("report", v.reportPath)
 	}
 	if len(v.failures) > 0 && v.failures[0].Replay != "" {
-		t.pasted("replay", v.failures[0].Replay)
+		t.unwrapped("replay", v.failures[0].Replay)
 	}
 }

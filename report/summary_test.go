@@ -11,8 +11,8 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// summarized is the summary of a part on a terminal of 80 columns.
-func summarized(t *testing.T, p Part) string {
+// summarized returns the summary of a section at 80 columns.
+func summarized(t *testing.T, p Section) string {
 	t.Helper()
 	var b strings.Builder
 	if err := Terminal(&b, TerminalOptions{}, p); err != nil {
@@ -21,7 +21,7 @@ func summarized(t *testing.T, p Part) string {
 	return b.String()
 }
 
-// everyProperty is a sweep in which each property that there is has that verdict.
+// everyProperty returns a sweep in which all properties have the verdict.
 func everyProperty(verdict lin.Status) *harness.Summary {
 	s := sweep()
 	s.Properties = lin.Check(context.Background(), history.Params{TTL: 10 * time.Second}, nil).Properties
@@ -32,8 +32,8 @@ func everyProperty(verdict lin.Status) *harness.Summary {
 	return s
 }
 
-func TestAGreenSweepFitsOnAScreen(t *testing.T) {
-	got := summarized(t, Part{Summary: everyProperty(lin.OK), Page: "runs/reference-sim-1/report.html"})
+func TestSummaryFitsOnScreen(t *testing.T) {
+	got := summarized(t, Section{Summary: everyProperty(lin.OK), ReportPath: "runs/reference-sim-1/report.html"})
 	if lines := strings.Count(got, "\n"); lines > 20 {
 		t.Errorf("%d lines:\n%s", lines, got)
 	}
@@ -44,24 +44,24 @@ func TestAGreenSweepFitsOnAScreen(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotPromisedIsNamedOnce(t *testing.T) {
+func TestSummaryListsUnpromisedOnce(t *testing.T) {
 	p := history.Params{TTL: 10 * time.Second}
 	r := &harness.Result{Scenario: scenario(nil), Params: p, Verdict: lin.Check(context.Background(), p, nil)}
-	got := strings.Join(strings.Fields(summarized(t, Part{Result: r})), " ")
+	got := strings.Join(strings.Fields(summarized(t, Section{Result: r})), " ")
 	_, after, found := strings.Cut(got, "not promised: ")
 	if !found || !strings.Contains(after, lin.TokenOrder) || strings.Count(got, lin.TokenOrder) != 1 {
 		t.Error(got)
 	}
 }
 
-// The sentence, the page and the replay line are of one run, whichever run was worst.
-func TestASummaryExplainsTheRunThatItReplays(t *testing.T) {
+// The explanation, the report and the replay line describe the same run, even if another was worse.
+func TestSummaryExplainsReplayedRun(t *testing.T) {
 	first, worst := violating(), violating()
 	worst.Scenario.Seed = 43
 	worst.Verdict.Properties[0].Detail = "the worst overlap"
 	s := sweep(first, worst)
 	s.Properties = worst.Verdict.Properties
-	got := summarized(t, Part{Summary: s, Folders: map[uint64]string{42: "runs/a"}})
+	got := summarized(t, Section{Summary: s, Folders: map[uint64]string{42: "runs/a"}})
 	for _, want := range []string{"mutual-exclusion: seed 42: c0 held", "also failed: 43\n", "replay: locksim replay runs/a\n"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing in\n%s", want, got)
@@ -72,7 +72,7 @@ func TestASummaryExplainsTheRunThatItReplays(t *testing.T) {
 	}
 }
 
-func TestAFailedSweepSaysHowItsRunsFailed(t *testing.T) {
+func TestSummaryListsMechanisms(t *testing.T) {
 	s := sweep(violating(), violating(), violating())
 	small := violating()
 	small.Scenario.Plan = nil
@@ -80,7 +80,7 @@ func TestAFailedSweepSaysHowItsRunsFailed(t *testing.T) {
 		{Property: lin.TokenOrder, Seeds: 1, Run: violating()},
 		{Property: lin.MutualExclusion, Cause: "the store expired the record of the holder", Seeds: 2, Run: violating(), Small: small},
 	}
-	got := summarized(t, Part{Summary: s})
+	got := summarized(t, Section{Summary: s})
 	want := `
   how they failed
   2 x  mutual-exclusion: the store expired the record of the holder; seed 42,
@@ -88,16 +88,16 @@ func TestAFailedSweepSaysHowItsRunsFailed(t *testing.T) {
   1 x  token-order; seed 42
 `
 	if !strings.Contains(got, want) || strings.Contains(got, "also failed") {
-		t.Errorf("it says\n%s\nand not\n%s", got, want)
+		t.Errorf("got\n%s\nwant it to contain\n%s", got, want)
 	}
 }
 
-func TestOverloadWarning(t *testing.T) {
+func TestSummaryWarnsOfOverload(t *testing.T) {
 	for stalled, want := range map[time.Duration]bool{0: false, 5 * time.Second: false, 6 * time.Second: true} {
-		one, many := sound(), sweep()
+		one, many := passing(), sweep()
 		one.Counters = harness.Counters{Virtual: 10 * time.Second, Stalled: stalled}
 		many.Counters = one.Counters
-		for _, p := range []Part{{Result: one}, {Summary: many}} {
+		for _, p := range []Section{{Result: one}, {Summary: many}} {
 			if got := summarized(t, p); strings.Contains(got, "Host overloaded: it was stalled for 6s of 10s") != want {
 				t.Errorf("stalled for %v, want a warning: %v\n%s", stalled, want, got)
 			}
@@ -105,10 +105,10 @@ func TestOverloadWarning(t *testing.T) {
 	}
 }
 
-func TestLongTitleIsWrapped(t *testing.T) {
-	r := sound()
+func TestSummaryWrapsLongTitle(t *testing.T) {
+	r := passing()
 	r.Scenario.Subject = "exec:python3 " + strings.Repeat("--flag ", 12)
-	for line := range strings.Lines(summarized(t, Part{Result: r})) {
+	for line := range strings.Lines(summarized(t, Section{Result: r})) {
 		if len(line) > 81 {
 			t.Errorf("more than 80 columns: %s", line)
 		}

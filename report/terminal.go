@@ -12,10 +12,9 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// TerminalOptions describe the terminal and how much to print.
+// TerminalOptions configures Terminal.
 type TerminalOptions struct {
-	// Color marks verdicts with colours. Leave it off if the output is not a
-	// terminal.
+	// Color enables ANSI colors. Leave it off if the output is not a terminal.
 	Color bool
 	// Width is the number of columns; 0 means 80, and the minimum is 72. Commands and
 	// paths are never broken, however long they are.
@@ -27,32 +26,32 @@ type TerminalOptions struct {
 
 const (
 	defaultWidth = 80
-	leastWidth   = 72
-	mostWidth    = 120
+	minWidth     = 72
+	maxWidth     = 120
 	indent       = "  "
 )
 
-// Terminal writes the parts as text, one after the other.
-func Terminal(w io.Writer, o TerminalOptions, parts ...Part) error {
+// Terminal writes the sections as text.
+func Terminal(w io.Writer, o TerminalOptions, sections ...Section) error {
 	if o.Width == 0 {
 		o.Width = defaultWidth
 	}
-	o.Width = min(max(o.Width, leastWidth), mostWidth)
+	o.Width = min(max(o.Width, minWidth), maxWidth)
 	t := &terminal{TerminalOptions: o}
-	for i, p := range parts {
+	for i, p := range sections {
 		if i > 0 {
 			t.line("")
 		}
 		v := p.view()
 		if o.Verbose {
-			t.part(&v)
+			t.verbose(&v)
 		} else {
 			t.summary(&v)
 		}
 	}
-	if len(parts) > 1 {
+	if len(sections) > 1 {
 		t.line("")
-		worst := Worst(parts...)
+		worst := Worst(sections...)
 		t.line(t.status(worst) + "  overall")
 	}
 	if _, err := io.WriteString(w, t.b.String()); err != nil {
@@ -66,10 +65,10 @@ type terminal struct {
 	b strings.Builder
 }
 
-func (t *terminal) part(v *view) {
+func (t *terminal) verbose(v *view) {
 	t.title(v)
 	t.wrapped(indent, v.headline.String())
-	t.remarks(v)
+	t.notes(v)
 	if text := v.promise(); text != "" {
 		t.wrapped(indent, text)
 	}
@@ -77,7 +76,7 @@ func (t *terminal) part(v *view) {
 	if v.coverage != nil {
 		t.heading("coverage")
 		facts := coverageFacts(v.coverage)
-		if v.sawAnswers() {
+		if v.countsUnanswered() {
 			facts = append(facts, fact{"unanswered requests", humanize.Count(v.counters.Indefinite)})
 		}
 		t.grid(facts)
@@ -90,9 +89,9 @@ func (t *terminal) part(v *view) {
 	t.throughput(v)
 	t.mechanisms(v.mechanisms)
 	t.failures(v)
-	if v.page != "" {
+	if v.reportPath != "" {
 		t.line("")
-		t.pasted("report", v.page)
+		t.unwrapped("report", v.reportPath)
 	}
 }
 
@@ -105,16 +104,15 @@ func (t *terminal) title(v *view) {
 	}
 }
 
-// remarks writes warnings and notes.
-func (t *terminal) remarks(v *view) {
+// notes writes warnings and notes.
+func (t *terminal) notes(v *view) {
 	for _, text := range slices.Concat(v.warnings, v.notes) {
 		t.wrapped(indent, text)
 	}
 }
 
-// pasted writes a path or command on a line of its own, which is never broken so
-// that it can be pasted.
-func (t *terminal) pasted(name, text string) {
+// unwrapped writes a path or command on one line, so that it can be copied.
+func (t *terminal) unwrapped(name, text string) {
 	t.line(indent + name + ": " + humanize.Line(text))
 }
 
@@ -125,15 +123,14 @@ func (t *terminal) heading(s string) {
 	t.line(indent + t.bold(s))
 }
 
-// wrapped writes text and breaks its lines.
+// wrapped writes word-wrapped text with a prefix on each line.
 func (t *terminal) wrapped(prefix, s string) {
 	for line := range strings.SplitSeq(humanize.Wrap(humanize.Line(s), t.Width-len(prefix)), "\n") {
 		t.line(prefix + line)
 	}
 }
 
-// hanging writes text after head, which has the given number of columns, and indents further
-// lines by as much.
+// hanging writes head, which is columns wide, followed by text with a hanging indent.
 func (t *terminal) hanging(head string, columns int, text string) {
 	for line := range strings.SplitSeq(humanize.Wrap(humanize.Line(text), t.Width-columns), "\n") {
 		t.line(head + line)
@@ -180,9 +177,9 @@ func (t *terminal) property(p lin.Property, name int) {
 	left := len(indent) + name + 2 + status + 2
 	words, shown := p.Detail, p.Verdict
 	if p.Informational {
-		words, shown = "(for information) "+words, lin.NotApplicable // whatever it says, it is no alarm
+		words, shown = "(informational) "+words, lin.NotApplicable // never colored as an error
 	}
-	// Colours have no width, so the padding is computed without them.
+	// Pad manually: escape sequences have no width.
 	padding := strings.Repeat(" ", max(0, status-len(p.Verdict.String())))
 	head := fmt.Sprintf("%s%-*s  %s%s  ", indent, name, p.Name, t.colored(shown, p.Verdict.String()), padding)
 	t.hanging(head, left, words)
@@ -242,7 +239,7 @@ func (t *terminal) throughput(v *view) {
 	t.heading("throughput")
 	took, per, on := "in "+humanize.Duration(c.Wall), c.Wall, ""
 	if c.CoreTime > 0 {
-		took += " (" + humanize.Duration(c.CoreTime) + " of processor time)"
+		took += " (" + humanize.Duration(c.CoreTime) + " of CPU time)"
 		per, on = c.CoreTime, " on one core"
 	}
 	words := fmt.Sprintf("%s store operations %s: %s/s", humanize.Count(c.StoreOps), took, humanize.Count(int64(perSecond(c.StoreOps, per)+0.5)))
@@ -250,7 +247,7 @@ func (t *terminal) throughput(v *view) {
 		words += fmt.Sprintf(" and %s x real time%s", humanize.Count(int64(perSecond(int64(c.Virtual), per)/float64(time.Second)+0.5)), on)
 	}
 	if c.StoreOps == 0 && !harness.Simulated(v.backend) {
-		words = "no store operations were counted " + took // the proxy could not read them
+		words = "no store operations were counted " + took // the proxy could not parse them
 	}
 	t.wrapped(indent, words)
 	if v.traceHash != 0 {
@@ -278,12 +275,12 @@ func (t *terminal) failures(v *view) {
 		}
 		if len(shown) > 0 {
 			t.heading(head)
-			t.listed(shown, v.recorded)
+			t.failureList(shown, v.bareHistory)
 		}
 	}
 }
 
-func (t *terminal) listed(failures []Failure, recorded bool) {
+func (t *terminal) failureList(failures []Failure, recorded bool) {
 	for i, f := range failures {
 		if i > 0 {
 			t.line("")
@@ -295,7 +292,7 @@ func (t *terminal) listed(failures []Failure, recorded bool) {
 		t.wrapped(indent, name)
 		t.wrapped(indent+indent, f.Message)
 		if f.Replay != "" {
-			t.pasted(indent+"replay", f.Replay)
+			t.unwrapped(indent+"replay", f.Replay)
 		}
 	}
 }

@@ -2,28 +2,27 @@ package report
 
 import "github.com/lockproof/lockproof/history"
 
-// track is what happened to one lock, prepared for drawing. It can be made from any
-// history, even a malformed one, because a picture helps most when a history was
-// refused: events that make no sense are left out.
+// track is the history of one lock, prepared for drawing. It can be built from a malformed
+// history, where a picture helps most; inconsistent events are skipped.
 type track struct {
 	lock  string
 	holds []hold
 	waits []wait
 	marks []mark
-	// events are the positions of the lock's events in the history.
+	// events are the indexes of the lock's events in the history.
 	events []int
 }
 
-// hold is the time in which a client believed in a grant.
+// hold is the interval in which a client believed that it held a grant.
 type hold struct {
 	client   int
 	from, to int64
 	grant    int64
 	token    uint64
 	mode     history.Mode
-	// ended is what ended the belief; OpInvalid if nothing did.
+	// ended is the operation that ended the hold, or OpInvalid.
 	ended history.Op
-	// okAt and endAt are positions in the history, endAt -1 if there is none.
+	// okAt and endAt are indexes in the history; endAt is -1 if the hold never ended.
 	okAt, endAt int
 }
 
@@ -50,14 +49,14 @@ type mark struct {
 type tracker struct {
 	tracks []*track
 	byLock map[string]*track
-	grants map[int64]place
-	// open holds, for each process and lock, its wait that has not returned.
+	grants map[int64]holdRef
+	// open maps a process and lock to the index of its pending wait.
 	open map[processLock]int
-	// live holds the grants that each client believes in.
+	// live lists the grants of each client.
 	live map[int][]int64
 }
 
-type place struct {
+type holdRef struct {
 	t  *track
 	at int
 }
@@ -67,15 +66,14 @@ type processLock struct {
 	lock    string
 }
 
-// tracksOf returns one track for each lock, in the order in which the history
-// names them, and the end of the run.
+// tracksOf returns one track per lock, in order of first appearance, and the end time of the run.
 func tracksOf(p history.Params, h history.Events) ([]*track, int64) {
-	b := tracker{byLock: map[string]*track{}, grants: map[int64]place{}, open: map[processLock]int{},
+	b := tracker{byLock: map[string]*track{}, grants: map[int64]holdRef{}, open: map[processLock]int{},
 		live: map[int][]int64{}}
-	end := sane(int64(p.End))
+	end := clampTime(int64(p.End))
 	for i := range h {
 		e := h[i]
-		e.At = sane(e.At)
+		e.At = clampTime(e.At)
 		b.add(i, &e)
 		end = max(end, e.At)
 	}
@@ -121,11 +119,11 @@ func (b *tracker) add(i int, e *history.Event) {
 		}
 	case history.OpRelease:
 		if e.Phase == history.Invoke {
-			b.endBelief(i, e)
+			b.endHold(i, e)
 			return
 		}
 	case history.OpExpire, history.OpLost:
-		b.endBelief(i, e)
+		b.endHold(i, e)
 	}
 	t.marks = append(t.marks, mark{client: e.Client, at: e.At, event: i})
 }
@@ -146,13 +144,13 @@ func (b *tracker) acquire(t *track, i int, e *history.Event) {
 		t.marks = append(t.marks, mark{client: e.Client, at: e.At, event: i})
 		return
 	}
-	b.grants[e.Grant] = place{t, len(t.holds)}
+	b.grants[e.Grant] = holdRef{t, len(t.holds)}
 	b.live[e.Client] = append(b.live[e.Client], e.Grant)
 	t.holds = append(t.holds, hold{client: e.Client, from: e.At, to: e.At, grant: e.Grant, token: e.Token,
 		mode: e.Mode, okAt: i, endAt: -1})
 }
 
-func (b *tracker) endBelief(i int, e *history.Event) {
+func (b *tracker) endHold(i int, e *history.Event) {
 	at, ok := b.grants[e.Grant]
 	if !ok {
 		return

@@ -9,8 +9,8 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// phaseWords chooses by the phase of an event.
-func phaseWords(p history.Phase, invoke, ok, fail, info string) string {
+// byPhase returns the argument that corresponds to p.
+func byPhase(p history.Phase, invoke, ok, fail, info string) string {
 	switch p {
 	case history.Invoke:
 		return invoke
@@ -22,21 +22,21 @@ func phaseWords(p history.Phase, invoke, ok, fail, info string) string {
 	return info
 }
 
-// untilWords says what an indefinite end leaves open.
-func untilWords(until int64) string {
+// describeUntil describes until when an in-doubt operation may take effect.
+func describeUntil(until int64) string {
 	switch {
 	case until < 0:
 		return "; it was never applied"
 	case until == 0:
 		return "; it may yet be applied"
 	}
-	return "; it may be applied until " + clockTime(until, false) + " s"
+	return "; it may be applied until " + formatTime(until, false) + " s"
 }
 
 func grantName(g int64) string { return "grant " + strconv.FormatInt(g, 10) }
 
-// holdWords is a hold in one line, for who hovers over its bar.
-func holdWords(h *hold) string {
+// describeHold returns the tooltip of a hold.
+func describeHold(h *hold) string {
 	text := clientName(h.client) + " holds " + grantName(h.grant)
 	if h.token != 0 {
 		text += ", token " + strconv.FormatUint(h.token, 10)
@@ -44,26 +44,26 @@ func holdWords(h *hold) string {
 	if h.mode == history.Shared {
 		text += ", shared"
 	}
-	text += span(h.from, h.to)
+	text += formatSpan(h.from, h.to)
 	switch h.ended {
 	case history.OpRelease:
 		return text + ", until it releases it"
 	case history.OpExpire:
-		return text + ", until its lease is over by its own clock"
+		return text + ", until its lease expires by its own clock"
 	case history.OpLost:
-		return text + ", until it is told of the loss"
+		return text + ", until it is notified of the loss"
 	case history.OpCrash:
 		return text + ", until it crashes"
 	}
 	return text + ", to the end of the run"
 }
 
-func waitWords(w *wait) string {
+func describeWait(w *wait) string {
 	text := clientName(w.client) + " waits for the lock"
 	if w.mode == history.Shared {
 		text += ", shared"
 	}
-	text += span(w.from, w.to)
+	text += formatSpan(w.from, w.to)
 	switch {
 	case w.crashed:
 		return text + ", until it crashes"
@@ -74,12 +74,12 @@ func waitWords(w *wait) string {
 	case w.end == history.Fail:
 		return text + ", and does not get it"
 	case w.end == history.Info:
-		return text + ", with an unknown outcome" + untilWords(w.until)
+		return text + ", with an unknown outcome" + describeUntil(w.until)
 	}
 	return text + ", to the end of the run"
 }
 
-func span(from, to int64) string {
-	return fmt.Sprintf(" from %s s to %s s (%s)", clockTime(from, false), clockTime(to, false),
+func formatSpan(from, to int64) string {
+	return fmt.Sprintf(" from %s s to %s s (%s)", formatTime(from, false), formatTime(to, false),
 		humanize.Duration(time.Duration(to-from)))
 }

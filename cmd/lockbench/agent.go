@@ -90,6 +90,6 @@ func buildOf(ctx context.Context) (string, error) {
 		return "", err
 	}
 	base := harness.Scenario{Subject: reference.Name, Backend: harness.BackendSim, Kinds: fault.Kinds(), Duration: harness.Duration(10 * time.Second)}
-	b, err := fleet.BuildOf(ctx, harness.Sweep{Subject: reference.Subject(), Base: base.WithDefaults(), First: 1, Seeds: 8}, id.Source, id.Binary)
+	b, err := fleet.NewBuild(ctx, harness.Sweep{Subject: reference.Subject(), Base: base.WithDefaults(), First: 1, Seeds: 8}, id.Source, id.Binary)
 	return b.String(), err
 }

@@ -60,7 +60,7 @@ func TestWhatIsWrongIsSaidBeforeAnythingIsStarted(t *testing.T) {
 		args []string
 		says string
 	}{
-		{[]string{"frob"}, `unknown command "frob"; there are acquire, agent, compare, completion, failover, help, machines, show, sweep`},
+		{[]string{"frob"}, `unknown command "frob"; available: acquire, agent, compare, completion, failover, help, machines, show, sweep`},
 		{[]string{"acquire", "now"}, `takes no argument, but "now"`},
 		{[]string{"acquire", "--frob"}, "lockbench acquire takes --backend"},
 		{[]string{"acquire", "--backend", "oracle"}, `unknown backend "oracle"; there are memory`},

@@ -12,21 +12,21 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// stores lists the real servers, on this machine and in the simulator.
-func stores() []backend.Kind { return append(testbed.All(), testbed.Simulated()...) }
+// backendKinds lists the backends with a server, live or in the simulator.
+func backendKinds() []backend.Kind { return append(testbed.All(), testbed.Simulated()...) }
 
-// backends lists what a lock can run on.
-func backends() []string {
+// backendNames lists the values of --backend.
+func backendNames() []string {
 	names := []string{harness.BackendSim}
-	for _, k := range stores() {
+	for _, k := range backendKinds() {
 		names = append(names, k.Name)
 	}
 	return names
 }
 
-// realBackends lists the stores that do not run in the simulator.
-func realBackends() []string {
-	return slices.DeleteFunc(backends(), harness.Simulated)
+// liveBackendNames lists the backends that do not run in the simulator.
+func liveBackendNames() []string {
+	return slices.DeleteFunc(backendNames(), harness.Simulated)
 }
 
 // describeBackend describes a backend in one line.
@@ -34,24 +34,24 @@ func describeBackend(name string) string {
 	if name == harness.BackendSim {
 		return "the deterministic simulator"
 	}
-	k, err := backend.Find(stores(), name)
+	k, err := backend.Find(backendKinds(), name)
 	if err != nil {
 		return ""
 	}
 	return k.Summary
 }
 
-// checkBackend returns an error that lists the backends if name is none of them.
+// checkBackend returns an error that lists the backends if name is unknown.
 func checkBackend(name string) error {
-	if !slices.Contains(backends(), name) {
-		return fmt.Errorf("unknown backend %q; there are %s%s", name, strings.Join(backends(), ", "), testbed.LeftOut)
+	if !slices.Contains(backendNames(), name) {
+		return fmt.Errorf("unknown backend %q; available: %s%s", name, strings.Join(backendNames(), ", "), testbed.LeftOut)
 	}
 	return nil
 }
 
-// known returns the subject that a scenario names, and checks that it can run on the
-// scenario's backend.
-func known(ctx context.Context, s harness.Scenario, t trust) (subjects.Subject, error) {
+// scenarioSubject returns the subject that a scenario names, and checks that it can run on
+// the scenario's backend.
+func scenarioSubject(ctx context.Context, s harness.Scenario, t trust) (subjects.Subject, error) {
 	if err := checkBackend(s.Backend); err != nil {
 		return subjects.Subject{}, err
 	}

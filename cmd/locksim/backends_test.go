@@ -8,7 +8,7 @@ import (
 )
 
 func TestBackendsAreDescribed(t *testing.T) {
-	for _, name := range backends() {
+	for _, name := range backendNames() {
 		if describeBackend(name) == "" || checkBackend(name) != nil {
 			t.Errorf("%s: %q, %v", name, describeBackend(name), checkBackend(name))
 		}
@@ -27,7 +27,7 @@ func TestAnUnknownNameIsAnsweredWithThoseThereAre(t *testing.T) {
 		{harness.Scenario{Subject: "nobody", Backend: "sim"}, []string{"nobody", "reference", "natslock"}},
 		{harness.Scenario{Subject: "reference", Backend: "paper"}, []string{"paper", "sim", "memory", "nats"}},
 	} {
-		_, err := known(t.Context(), c.s, untrusted)
+		_, err := scenarioSubject(t.Context(), c.s, untrusted)
 		for _, want := range c.want {
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s on %s: %v does not name %s", c.s.Subject, c.s.Backend, err, want)

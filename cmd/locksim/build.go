@@ -15,17 +15,21 @@ func buildCommand() *cobra.Command {
 	var tags []string
 	cmd := &cobra.Command{
 		Use:   "build DIR",
-		Short: "Build a program under test for the simulator and for real servers",
-		Long: "DIR contains the main package of a lock under test (package locktest/guest).\n" +
-			"build compiles it twice with the go command:\n\n" +
-			"  NAME        for --subject exec:./NAME, on real servers\n" +
-			"  NAME.wasm   for --subject wasm:NAME.wasm, in the simulator (--backend sim:...)\n\n" +
-			"If it cannot be compiled for the simulator, build says why.",
-		Args: takes("DIR"),
+		Short: "Compile a lock for the simulator and for real servers",
+		Long: `Build compiles the main package in DIR, a lock written against package
+locktest/guest, into two programs:
+
+  NAME        for --subject exec:./NAME, on real servers
+  NAME.wasm   for --subject wasm:NAME.wasm, in the simulator (--backend sim:...)
+
+If the lock cannot be compiled for the simulator, build explains why.`,
+		Example: `  locksim build ./mylock --out bin
+  locksim run --backend sim:nats --subject wasm:bin/mylock.wasm`,
+		Args: namedArgs("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error { return build(cmd, args[0], out, tags) },
 	}
-	cmd.Flags().StringVar(&out, "out", out, "directory for the two programs")
-	cmd.Flags().StringSliceVar(&tags, "wasm-tags", nil, "build tags of the program for the simulator, separated by commas")
+	cmd.Flags().StringVar(&out, "out", out, "output directory")
+	cmd.Flags().StringSliceVar(&tags, "wasm-tags", nil, "comma-separated build tags for the wasm program")
 	return cmd
 }
 
@@ -37,7 +41,7 @@ func build(cmd *cobra.Command, dir, out string, tags []string) error {
 	name := filepath.Join(out, filepath.Base(dir))
 	command := name
 	if filepath.Base(name) == name {
-		command = "./" + name // what is in the working directory is not in PATH
+		command = "./" + name // the working directory is not in PATH
 	}
 	for _, program := range []struct {
 		file, subject string
@@ -61,7 +65,7 @@ func build(cmd *cobra.Command, dir, out string, tags []string) error {
 func buildForSimulator(cmd *cobra.Command, dir, file string, tags []string) error {
 	connected, err := wasm.Build(cmd.Context(), dir, file, tags...)
 	if err == nil && !connected {
-		fmt.Fprintln(cmd.ErrOrStderr(), "locksim: this version of Go is newer than locksim: connect with Env.Server.Dial, package net reaches nobody")
+		fmt.Fprintln(cmd.ErrOrStderr(), "locksim: this version of Go is newer than locksim: package net cannot connect in the simulator; use Env.Server.Dial")
 	}
 	return err
 }

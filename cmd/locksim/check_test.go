@@ -142,7 +142,7 @@ func TestALongHistoryIsJudgedWhileItIsRead(t *testing.T) {
 		{"malformed.jsonl", good + strings.Replace(second, "201", "200", 1), 0, "malformed.jsonl: line 805"},
 	} {
 		write(t, c.name, c.content)
-		part, err := judged(t.Context(), c.name, []string{"promises.tokens=false"}, 10)
+		part, err := checkHistory(t.Context(), c.name, []string{"promises.tokens=false"}, 10)
 		if c.says != "" {
 			if err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%s: %v, want %q", c.name, err, c.says)

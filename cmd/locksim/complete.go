@@ -10,22 +10,22 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-// oneOf completes names in a shell, and no files.
-func oneOf(names []string) cobra.CompletionFunc {
+// completeNames returns a completion function that offers names and no files.
+func completeNames(names []string) cobra.CompletionFunc {
 	return func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return names, cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
-// completeRun completes the values of flags that are names. Registration fails only
-// for flags that do not exist.
-func completeRun(cmd *cobra.Command) {
+// registerCompletions adds completion to the flags shared by run, gate and sweep start.
+// Registration fails only for a flag that does not exist.
+func registerCompletions(cmd *cobra.Command) {
 	var locks []string
 	for _, s := range registry.All() {
 		locks = append(locks, s.Name)
 	}
-	_ = cmd.RegisterFlagCompletionFunc("subject", oneOf(locks))
-	_ = cmd.RegisterFlagCompletionFunc("backend", oneOf(backends()))
+	_ = cmd.RegisterFlagCompletionFunc("subject", completeNames(locks))
+	_ = cmd.RegisterFlagCompletionFunc("backend", completeNames(backendNames()))
 	_ = cmd.RegisterFlagCompletionFunc("faults", completeFaults)
 	_ = cmd.RegisterFlagCompletionFunc("workload", completeWorkload)
 }
@@ -53,7 +53,7 @@ func completeWorkload(_ *cobra.Command, _ []string, typed string) ([]cobra.Compl
 	return words, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 }
 
-func races() []string {
+func raceNames() []string {
 	var names []string
 	for _, r := range harness.Repros() {
 		names = append(names, r.Name)

@@ -20,21 +20,21 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// The states of a backend.
+// health is the state of a backend.
 type health string
 
 const (
-	works   health = "works"   // started, and kept the contract
-	ready   health = "ready"   // can be started; not tested
-	absent  health = "missing" // cannot be started here; the remedy says why
-	broken  health = "broken"  // found, but does not start or breaks the contract
-	skipped health = "not run" // interrupted before or during the test
-	overdue health = "timeout" // the test did not finish in its share of --timeout
+	healthWorks   health = "works"   // started, and passed the contract tests
+	healthReady   health = "ready"   // can be started; not tested
+	healthMissing health = "missing" // cannot be started on this host
+	healthBroken  health = "broken"  // installed, but does not start or fails the contract tests
+	healthSkipped health = "not run" // interrupted before or during the test
+	healthTimeout health = "timeout" // did not finish within its share of --timeout
 )
 
 var (
 	errContract      = errors.New("the store contract failed")
-	errDoctorTimeout = errors.New("not finished in time; name it alone, or raise --timeout")
+	errDoctorTimeout = errors.New("timed out; test this backend alone, or raise --timeout")
 )
 
 type diagnosis struct {
@@ -48,17 +48,23 @@ func doctorCommand() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "doctor [BACKEND...]",
-		Short: "Show how each backend's server is started, and whether it works",
-		Long: "Without --start: print how each server would be started, or the command that\n" +
-			"installs it. With --start: start each server, test the store contract on two\n" +
-			"connections, and stop it.\n\n" +
-			"Exit codes: 0 nothing is broken; 1 a store broke its contract or did not start;\n" +
-			"2 interrupted or timed out; 3 a server named in LOCKPROOF_REQUIRE is missing.",
+		Short: "Check which backends are available and working",
+		Long: `Doctor shows how the server of each backend would be started, or how to install
+it. With --start it starts each server, tests the store contract over two
+connections, and stops it.
+
+Exit codes:
+  0  no backend is broken
+  1  a server did not start, or broke the store contract
+  2  interrupted or timed out
+  3  a server named in LOCKPROOF_REQUIRE is missing`,
+		Example: `  locksim doctor
+  locksim doctor --start nats dynamodb`,
 		RunE: func(cmd *cobra.Command, names []string) error { return doctor(cmd, names, start, timeout) },
 	}
-	cmd.ValidArgsFunction = oneOf(realBackends())
+	cmd.ValidArgsFunction = completeNames(liveBackendNames())
 	cmd.Flags().BoolVar(&start, "start", false, "start each server and test the store contract on it")
-	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "time for all backends together")
+	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "total timeout for all backends")
 	return cmd
 }
 
@@ -80,12 +86,13 @@ func doctor(cmd *cobra.Command, names []string, start bool, timeout time.Duratio
 	var all []diagnosis
 	deadline := time.Now().Add(timeout)
 	for i, k := range kinds {
-		begun := time.Now()
-		share := deadline.Sub(begun)
+		started := time.Now()
+		share := deadline.Sub(started)
 		if i < len(kinds)-1 {
-			share /= 2 // a server that hangs leaves time for the others
+			share /= 2 // so that a hung server leaves time for the others
 		}
-		// Not a deadline: a client could fail at it before ctx ends, and look broken.
+		// Cancel instead of setting a deadline: a client could time out just before ctx is
+		// done, and look broken.
 		ctx, cancel := context.WithCancelCause(cmd.Context())
 		limit := time.AfterFunc(share, func() { cancel(errDoctorTimeout) })
 		d := diagnose(ctx, k, start, cmd.ErrOrStderr())
@@ -93,18 +100,18 @@ func doctor(cmd *cobra.Command, names []string, start bool, timeout time.Duratio
 		cancel(nil)
 		all = append(all, d)
 		if start {
-			fmt.Fprintf(cmd.ErrOrStderr(), "%-22s %-8s %s\n", d.name, d.health, time.Since(begun).Round(100*time.Millisecond))
+			fmt.Fprintf(cmd.ErrOrStderr(), "%-22s %-8s %s\n", d.name, d.health, time.Since(started).Round(100*time.Millisecond))
 		}
 	}
 	if err := printDiagnoses(cmd.OutOrStdout(), all); err != nil {
-		return errors.Join(err, conclusion(cmd.Context(), all))
+		return errors.Join(err, doctorResult(cmd.Context(), all))
 	}
-	return conclusion(cmd.Context(), all)
+	return doctorResult(cmd.Context(), all)
 }
 
-// diagnose examines one backend.
+// diagnose determines the health of one backend.
 func diagnose(ctx context.Context, k backend.Kind, start bool, progress io.Writer) diagnosis {
-	d := diagnosis{name: k.Name, health: ready, detail: k.Summary}
+	d := diagnosis{name: k.Name, health: healthReady, detail: k.Summary}
 	if ctx.Err() != nil {
 		return d.failed(ctx, ctx.Err())
 	}
@@ -120,38 +127,38 @@ func diagnose(ctx context.Context, k backend.Kind, start bool, progress io.Write
 	if !start {
 		return d
 	}
-	described, err := examine(ctx, k, progress)
-	if described != "" {
-		d.detail = described
+	description, err := testBackend(ctx, k, progress)
+	if description != "" {
+		d.detail = description
 	}
 	if err != nil {
 		return d.failed(ctx, err)
 	}
-	d.health = works
+	d.health = healthWorks
 	return d
 }
 
 // failed distinguishes a missing server from a broken one, an interrupt and a timeout.
 func (d diagnosis) failed(ctx context.Context, err error) diagnosis {
 	if ctx.Err() != nil && !errors.Is(err, errContract) {
-		d.health, d.detail = skipped, "interrupted"
+		d.health, d.detail = healthSkipped, "interrupted"
 		if errors.Is(context.Cause(ctx), errDoctorTimeout) {
-			d.health, d.detail = overdue, errDoctorTimeout.Error()
+			d.health, d.detail = healthTimeout, errDoctorTimeout.Error()
 		}
 		return d
 	}
-	d.health = broken
+	d.health = healthBroken
 	if missing := (*servers.MissingError)(nil); errors.As(err, &missing) {
-		d.health = absent
+		d.health = healthMissing
 		d.detail = missing.Detail + ": " + missing.Remedy
 		return d
 	}
-	d.detail = strings.TrimSpace(oneLine(err))
+	d.detail = strings.TrimSpace(errorLine(err))
 	return d
 }
 
-// examine starts the server, tests the store contract and stops the server.
-func examine(ctx context.Context, k backend.Kind, progress io.Writer) (described string, err error) {
+// testBackend starts the server, tests the store contract and stops the server.
+func testBackend(ctx context.Context, k backend.Kind, progress io.Writer) (description string, err error) {
 	fmt.Fprintf(progress, "%-22s starting\n", k.Name)
 	printf := progressLines(progress)
 	t, err := k.Open(ctx, backend.Options{Container: fmt.Sprintf("lockproof-doctor-%016x", lock.SystemRuntime{}.Uint64())})
@@ -175,11 +182,11 @@ func examine(ctx context.Context, k backend.Kind, progress io.Writer) (described
 		switch err := c.Run(ctx, stores[0], options); {
 		case ctx.Err() != nil:
 			return t.Describe(), ctx.Err()
-		case err != nil: // the first failure is the most telling one
+		case err != nil: // later failures are usually consequences
 			return t.Describe(), fmt.Errorf("%w: %w", errContract, err)
 		}
 	}
-	return fmt.Sprintf("%s; %d guarantees of the contract tested", t.Describe(), len(cases)), nil
+	return fmt.Sprintf("%s; %d contract guarantees tested", t.Describe(), len(cases)), nil
 }
 
 func printDiagnoses(w io.Writer, all []diagnosis) error {
@@ -190,30 +197,30 @@ func printDiagnoses(w io.Writer, all []diagnosis) error {
 	return t.print(w)
 }
 
-// conclusion is the exit code's error.
-func conclusion(ctx context.Context, all []diagnosis) error {
+// doctorResult returns the error that determines doctor's exit code.
+func doctorResult(ctx context.Context, all []diagnosis) error {
 	var required []string
 	for _, d := range all {
 		switch {
-		case d.health == broken:
-			return ended(exitViolation)
-		case d.health == skipped:
+		case d.health == healthBroken:
+			return exitWith(exitViolation)
+		case d.health == healthSkipped:
 			return ctx.Err()
-		case d.health == absent && requires(d.name):
+		case d.health == healthMissing && isRequired(d.name):
 			required = append(required, d.name)
 		}
 	}
 	if len(required) > 0 {
-		return fmt.Errorf("LOCKPROOF_REQUIRE names what is missing: %s", strings.Join(required, ", "))
+		return fmt.Errorf("missing backends required by LOCKPROOF_REQUIRE: %s", strings.Join(required, ", "))
 	}
-	if slices.ContainsFunc(all, func(d diagnosis) bool { return d.health == overdue }) {
-		return ended(exitUnknown)
+	if slices.ContainsFunc(all, func(d diagnosis) bool { return d.health == healthTimeout }) {
+		return exitWith(exitUnknown)
 	}
 	return nil
 }
 
-// requires: a backend is required by its own name or by that of its server.
-func requires(backend string) bool {
+// isRequired reports whether LOCKPROOF_REQUIRE names the backend or its server.
+func isRequired(backend string) bool {
 	k, err := testbed.Find(backend)
 	return err == nil && (require.Required(backend) || k.Server != "" && require.Required(k.Server))
 }

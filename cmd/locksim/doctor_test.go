@@ -95,7 +95,7 @@ func TestServersGet(t *testing.T) {
 		code int
 		want string
 	}{
-		{[]string{"nats"}, exitOK, "there: embedded"},
+		{[]string{"nats"}, exitOK, "found: embedded"},
 		{[]string{"dynamodb"}, exitCannotRun, "java"},
 		{[]string{"mysql"}, exitCannotRun, `unknown server "mysql"; there are nats`},
 	} {
@@ -104,7 +104,7 @@ func TestServersGet(t *testing.T) {
 			t.Errorf("%v: exit code %d, want %d with %q\n%s%s", c.args, code, c.code, c.want, stdout, stderr)
 		}
 	}
-	if code, _, stderr := locksim("servers", "put"); code != exitCannotRun || !strings.Contains(stderr, "has get") {
+	if code, _, stderr := locksim("servers", "put"); code != exitCannotRun || !strings.Contains(stderr, "available: get") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 	if code, _, stderr := locksim("doctor", "mysql"); code != exitCannotRun || !strings.Contains(stderr, "unknown backend") {

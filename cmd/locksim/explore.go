@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 	"runtime"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
@@ -23,54 +22,60 @@ import (
 )
 
 type exploreFlags struct {
-	subjects []string
-	clients  int
-	moves    harness.Moves
-	hold     time.Duration
-	most     int
-	workers  int
-	output   outputFlags
+	subjects     []string
+	clients      int
+	moves        harness.Moves
+	hold         time.Duration
+	maxSchedules int
+	workers      int
+	output       outputFlags
 }
 
 func exploreCommand() *cobra.Command {
 	f := exploreFlags{moves: harness.SmallMoves()}
 	cmd := &cobra.Command{
 		Use:   "explore",
-		Short: "Try every schedule of a small run",
-		Long: "explore simulates a few clients that make a few calls, in every order in which\n" +
-			"the store can serve their requests and with every way in which a few faults can\n" +
-			"hit them. Runs that reach the same state are continued only once. Only safety is\n" +
-			"judged (docs/explore.md).\n\n" +
-			"The run folder of a violation can be replayed. With several locks, there is only\n" +
-			"a table.\n\n" +
-			"Exit codes: 0 all schedules were run and none is a violation; 1 one is; 2 some\n" +
-			"were not run or could not be judged, or none had contention; 3 it could not run.",
-		Args: takes(),
+		Short: "Exhaustively check every schedule of a small run",
+		Long: `Explore simulates a few clients making a few calls, under every ordering of
+their requests and every placement of a few faults. Schedules that reach the
+same state are merged. Only safety is checked (see docs/explore.md).
+
+A violation is written to a run folder that can be replayed. With several
+subjects, explore prints only a table.
+
+Exit codes:
+  0  all schedules ran, without a violation
+  1  violation
+  2  some schedules were not run or were undecided, or none had contention
+  3  could not run`,
+		Example: `  locksim explore --subject natslock
+  locksim explore --clients 3 --faults 0`,
+		Args: namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.subjects, "subject", []string{reference.Name}, "locks, separated by commas (locksim list)")
+	fl.StringSliceVar(&f.subjects, "subject", []string{reference.Name}, "comma-separated locks under test (see locksim list)")
 	fl.IntVar(&f.clients, "clients", 2, "number of clients")
-	fl.IntVar(&f.moves.Ops, "ops", f.moves.Ops, "calls of each client: acquire, release, acquire and so on")
-	fl.IntVar(&f.moves.Tries, "tries", f.moves.Tries, "most acquires in a schedule that do not wait")
+	fl.IntVar(&f.moves.Ops, "ops", f.moves.Ops, "calls per client: acquire, release, acquire and so on")
+	fl.IntVar(&f.moves.Tries, "tries", f.moves.Tries, "maximum non-blocking acquires per schedule")
 	fl.DurationVar(&f.hold, "hold", harness.ExploredHold, "how long a client holds the lock; a lease is 6s")
-	fl.IntVar(&f.moves.Crashes, "crashes", f.moves.Crashes, "most crashes in a schedule")
-	fl.IntVar(&f.moves.Drops, "drops", f.moves.Drops, "most lost requests and replies in a schedule")
-	fl.IntVar(&f.moves.Pauses, "pauses", f.moves.Pauses, "most pauses in a schedule, each longer than a lease")
-	fl.IntVar(&f.moves.Faults, "faults", f.moves.Faults, "most faults in a schedule, of all kinds together")
-	fl.IntVar(&f.most, "max", 0, "stop after this number of schedules (default no limit)")
-	fl.IntVar(&f.workers, "workers", min(runtime.GOMAXPROCS(0), mostWorkers), "number of parallel simulations")
+	fl.IntVar(&f.moves.Crashes, "crashes", f.moves.Crashes, "maximum crashes per schedule")
+	fl.IntVar(&f.moves.Drops, "drops", f.moves.Drops, "maximum lost requests and responses per schedule")
+	fl.IntVar(&f.moves.Pauses, "pauses", f.moves.Pauses, "maximum pauses per schedule, each longer than a lease")
+	fl.IntVar(&f.moves.Faults, "faults", f.moves.Faults, "maximum faults per schedule, of all kinds")
+	fl.IntVar(&f.maxSchedules, "max", 0, "stop after this many schedules (default no limit)")
+	fl.IntVar(&f.workers, "workers", min(runtime.GOMAXPROCS(0), maxWorkers), "number of parallel simulations")
 	fl.StringVar(&f.output.dir, "out", "", "run folder to write for a violation (default runs/SUBJECT-sim-1)")
 	return cmd
 }
 
-func (f *exploreFlags) check() error {
+func (f *exploreFlags) validate() error {
 	for _, n := range []struct {
 		flag               string
 		value, least, most int
 	}{
 		{"clients", f.clients, 1, 8}, {"ops", f.moves.Ops, 1, 20}, {"tries", f.moves.Tries, 0, 20}, {"crashes", f.moves.Crashes, 0, 20}, {"drops", f.moves.Drops, 0, 20},
-		{"pauses", f.moves.Pauses, 0, 20}, {"faults", f.moves.Faults, 0, 60}, {"max", f.most, 0, math.MaxInt32}, {"workers", f.workers, 1, mostWorkers},
+		{"pauses", f.moves.Pauses, 0, 20}, {"faults", f.moves.Faults, 0, 60}, {"max", f.maxSchedules, 0, math.MaxInt32}, {"workers", f.workers, 1, maxWorkers},
 	} {
 		if n.value < n.least || n.value > n.most {
 			return fmt.Errorf("--%s is %d and must be between %d and %d", n.flag, n.value, n.least, n.most)
@@ -80,13 +85,13 @@ func (f *exploreFlags) check() error {
 		return fmt.Errorf("--hold is %s and must be more than 0 and at most 1m", f.hold)
 	}
 	if len(f.subjects) == 0 {
-		return errors.New("--subject names no lock")
+		return errors.New("--subject is empty")
 	}
 	return nil
 }
 
 func (f *exploreFlags) run(cmd *cobra.Command) error {
-	if err := f.check(); err != nil {
+	if err := f.validate(); err != nil {
 		return err
 	}
 	var locks []subjects.Subject
@@ -102,7 +107,7 @@ func (f *exploreFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer out.close()
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // as for locksim run
+	defer tuneGC()()
 	if len(locks) > 1 {
 		return f.compare(cmd, out, locks)
 	}
@@ -110,20 +115,20 @@ func (f *exploreFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	f.tell(out.stdout, locks[0].Name, r)
+	f.printResult(out.stdout, locks[0].Name, r)
 	if r.Failure != nil {
-		return out.finish([]report.Part{{Summary: harness.Summarize(r.Failure)}})
+		return out.finish([]report.Section{{Summary: harness.Summarize(r.Failure)}})
 	}
-	return ended(exploredCode(r))
+	return exitWith(exploreExitCode(r))
 }
 
-// explore runs one exploration and shows how far it is.
+// explore runs one exploration and shows its progress.
 func (f *exploreFlags) explore(cmd *cobra.Command, out *output, s subjects.Subject) (*harness.Explored, error) {
-	bar := out.progress("exploring "+s.Name, 0) // a total other than 0 could not be changed
+	bar := out.progress("exploring "+s.Name, 0) // only a total of 0 can be updated later
 	defer bar.done()
 	printf := progressLines(out.stderr)
 	return harness.Exploration{
-		Subject: s, Clients: f.clients, Moves: f.moves, Hold: f.hold, Most: f.most, Workers: f.workers,
+		Subject: s, Clients: f.clients, Moves: f.moves, Hold: f.hold, Most: f.maxSchedules, Workers: f.workers,
 		Progress: func(done, left int) {
 			if bar.progress == nil {
 				printf("exploring %s: %s run, at least %s left", s.Name, humanize.Counted(done, "schedule"), humanize.Count(int64(left)))
@@ -135,8 +140,8 @@ func (f *exploreFlags) explore(cmd *cobra.Command, out *output, s subjects.Subje
 	}.Run(cmd.Context())
 }
 
-// tell says what was explored and what came of it.
-func (f *exploreFlags) tell(w io.Writer, name string, r *harness.Explored) {
+// printResult prints the outcome and the bounds of an exploration.
+func (f *exploreFlags) printResult(w io.Writer, name string, r *harness.Explored) {
 	n := humanize.Counted(r.Schedules, "schedule")
 	switch {
 	case r.Failure != nil:
@@ -149,20 +154,20 @@ func (f *exploreFlags) tell(w io.Writer, name string, r *harness.Explored) {
 		}
 	case r.Contended == 0 && r.Undecided == 0:
 		fmt.Fprintf(w, "%s: no violation in %s, but that proves nothing\n", name, n)
-		fmt.Fprintln(w, "no client had to be kept out: raise --clients or --ops")
+		fmt.Fprintln(w, "there was no contention: raise --clients or --ops")
 	default:
 		fmt.Fprintf(w, "%s: all %s, no violation\n", name, n)
 	}
 	m := f.moves
 	fmt.Fprintf(w, "%s with %s each; at most %s,\nand %s (crashes %d, drops %d, pauses %d)\n", humanize.Counted(f.clients, "client"),
 		humanize.Counted(m.Ops, "call"), humanize.Counted(m.Tries, "acquire")+" without waiting", humanize.Counted(m.Faults, "fault"), m.Crashes, m.Drops, m.Pauses)
-	fmt.Fprintf(w, "%s states; %s schedules led to one that was known\n", humanize.Count(int64(r.States)), humanize.Count(int64(r.Merged)))
+	fmt.Fprintf(w, "%s states; %s schedules reached a known state\n", humanize.Count(int64(r.States)), humanize.Count(int64(r.Merged)))
 	if r.Undecided > 0 {
-		fmt.Fprintf(w, "%s runs could not be judged, or ended before all calls were made\n", humanize.Count(int64(r.Undecided)))
+		fmt.Fprintf(w, "%s runs were undecided, or ended before all calls were made\n", humanize.Count(int64(r.Undecided)))
 	}
 }
 
-func exploredCode(r *harness.Explored) int {
+func exploreExitCode(r *harness.Explored) int {
 	switch {
 	case r.Failure != nil:
 		return exitViolation
@@ -182,9 +187,9 @@ func (f *exploreFlags) compare(cmd *cobra.Command, out *output, locks []subjects
 			return fmt.Errorf("%s: %w", s.Name, err)
 		}
 		found := "nothing"
-		switch code := exploredCode(r); {
+		switch code := exploreExitCode(r); {
 		case code == exitViolation:
-			found, worst = violations(r.Failure), exitViolation
+			found, worst = violatedSafety(r.Failure), exitViolation
 		case code == exitUnknown:
 			found = "nothing so far"
 			if r.Contended == 0 {
@@ -199,11 +204,11 @@ func (f *exploreFlags) compare(cmd *cobra.Command, out *output, locks []subjects
 	if err := table.print(out.stdout); err != nil {
 		return err
 	}
-	return ended(worst)
+	return exitWith(worst)
 }
 
-// violations names the properties of safety that a run violates.
-func violations(r *harness.Result) string {
+// violatedSafety lists the safety properties that a run violates.
+func violatedSafety(r *harness.Result) string {
 	var names []string
 	for _, p := range r.Verdict.Properties {
 		if p.Class == linearizability.Safety && p.Verdict == linearizability.Violation && !p.Informational {

@@ -24,40 +24,44 @@ type gateFlags struct {
 	state string
 }
 
-// mostFailures is how many failures a gate collects. With as many it runs no new seeds: there is enough to
-// mend, and each is run again every time.
-const mostFailures = 10
+// maxGateFailures limits the failures that a gate collects. At the limit it runs no new
+// seeds, because every failure is rerun each time.
+const maxGateFailures = 10
 
 func gateCommand() *cobra.Command {
 	var f gateFlags
 	cmd := &cobra.Command{
 		Use:   "gate",
-		Short: "Judge a lock on every change, with new seeds each time",
-		Long: "gate is for CI. It\n\n" +
-			"  1. finds the known races again (locksim repro), or an ok would prove nothing;\n" +
-			"  2. runs again what failed before, until it passes;\n" +
-			"  3. runs new seeds from where the last gate stopped, until the time is over or\n" +
-			"     ten have failed.\n\n" +
-			"What it must remember is in the file --state, which CI has to keep from one run\n" +
-			"to the next. In GitHub Actions it also writes annotations and a job summary.",
-		Args: takes(),
+		Short: "Test a lock in CI, with new seeds on every run",
+		Long: `Gate tests a lock in CI. It
+
+  1. reproduces the known races (see locksim repro), as a self-test;
+  2. reruns earlier failures, which are kept until they pass;
+  3. runs new seeds, starting where the last gate stopped, until the budget is
+     spent or ten seeds have failed.
+
+CI must preserve the --state file between runs. In GitHub Actions, gate also
+writes annotations and a job summary.`,
+		Example: `  locksim gate
+  locksim gate --backend sim:nats --subject wasm:mylock.wasm --budget 30m`,
+		Args: namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := f.run(cmd)
-			if told := (exitError{}); err != nil && !errors.As(err, &told) && onGitHub() {
-				fmt.Fprintln(cmd.ErrOrStderr(), annotation("error", gateTitle, oneLine(err)))
+			if reported := (exitError{}); err != nil && !errors.As(err, &reported) && onGitHub() {
+				fmt.Fprintln(cmd.ErrOrStderr(), annotation("error", gateTitle, errorLine(err)))
 			}
 			return err
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.subject, "subject", "reference", "lock under test (locksim list), or a program for the simulator: wasm:FILE")
+	fl.StringVar(&f.subject, "subject", "reference", "lock under test: a name from locksim list, or wasm:FILE")
 	fl.StringVar(&f.backend, "backend", harness.BackendSim, "sim, or a server in the simulator: sim:nats, sim:dynamodb or sim:kubernetes")
 	f.registerSettings(fl)
-	fl.DurationVar(&f.budget, "budget", 2*time.Minute, "time for new seeds, spread evenly over groups of faults")
+	fl.DurationVar(&f.budget, "budget", 2*time.Minute, "time for new seeds, divided evenly among fault groups")
 	fl.IntVar(&f.seeds, "seeds", 0, "number of new seeds, instead of --budget")
 	fl.StringVar(&f.state, "state", filepath.Join(".lockproof", "gate.json"), "state file with the next seed and the failed runs")
 	f.output.register(fl)
-	completeRun(cmd)
+	registerCompletions(cmd)
 	return cmd
 }
 
@@ -66,18 +70,18 @@ type gate struct {
 	path     string
 	sweep    harness.Sweep
 	settings string
-	known    []harness.Scenario // what failed before
+	previous []harness.Scenario // failures of earlier gates
 	progress gateProgress
 	failures []gateFailure
 	notes    []string
-	state    gateState // as it was left
+	state    gateState // as saved
 }
 
-// gateFailure is a run that failed, and why.
+// gateFailure is a failed run.
 type gateFailure struct {
 	scenario harness.Scenario
-	why      string
-	replay   string // the command, or a comment if there is none
+	reason   string
+	replay   string // a command, or a shell comment if there is none
 }
 
 func (f *gateFlags) run(cmd *cobra.Command) error {
@@ -90,41 +94,40 @@ func (f *gateFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer out.close()
-	if err := g.summarizeOnGitHub(out); err != nil {
+	if err := g.addJobSummary(out); err != nil {
 		return err
 	}
 	for _, note := range g.notes {
 		fmt.Fprintln(out.stdout, humanize.Wrap(note, textWidth))
 	}
-	parts, err := g.judge(cmd.Context(), out)
+	sections, err := g.run(cmd.Context(), out)
 	if err != nil {
 		return err
 	}
 	if err := g.save(); err != nil {
-		out.errs = append(out.errs, "--state: "+oneLine(err))
+		out.errs = append(out.errs, "--state: "+errorLine(err))
 	}
-	err = out.finish(parts)
-	for _, s := range g.sections(parts) {
-		fmt.Fprintf(out.stdout, "\n  %s\n%s", s.title, indented("  ", s.text))
+	err = out.finish(sections)
+	for _, s := range g.details(sections) {
+		fmt.Fprintf(out.stdout, "\n  %s\n%s", s.title, indent("  ", s.text))
 	}
 	if onGitHub() {
-		g.annotate(out.stdout, out.errs, parts)
+		g.annotate(out.stdout, out.errs, sections)
 	}
 	return err
 }
 
-// prepare checks the flags and reads the state, so that nothing fails after a long run that could have
-// failed before it.
+// prepare validates the flags and reads the state, so that setup errors are reported before a long run.
 func (f *gateFlags) prepare(cmd *cobra.Command) (*gate, error) {
 	counted := cmd.Flags().Changed("seeds")
 	if !counted {
-		f.seeds = 1 // the budget decides
+		f.seeds = 1 // unused; the budget decides
 	}
-	if err := f.check(cmd); err != nil {
+	if err := f.validate(cmd); err != nil {
 		return nil, err
 	}
 	if !harness.Simulated(f.backend) || strings.HasPrefix(f.subject, harness.CommandPrefix) {
-		return nil, fmt.Errorf("%s on %s needs a real server, and a gate runs in the simulator; use locksim run --backend", f.subject, f.backend)
+		return nil, fmt.Errorf("%s on %s needs a real server, but a gate runs in the simulator; use locksim run --backend", f.subject, f.backend)
 	}
 	if counted {
 		f.budget = 0
@@ -144,51 +147,51 @@ func (f *gateFlags) prepare(cmd *cobra.Command) (*gate, error) {
 	}
 	g := &gate{path: f.state, sweep: sweep, settings: strings.TrimSuffix(report.ReplayLine(first), " --seed 1")}
 	g.progress.code = id.Binary + sweep.Subject.Digest
-	return g, g.update(func(s gateState, anew string) gateState {
-		if anew != "" {
-			g.notes = append(g.notes, "Starting anew: "+g.path+" is not of this gate; "+anew+". A --state of its own keeps each.")
+	return g, g.update(func(s gateState, reset string) gateState {
+		if reset != "" {
+			g.notes = append(g.notes, "Resetting "+g.path+": "+reset+". Give each gate its own --state.")
 		}
-		g.known, g.sweep.First = s.Failed, s.Next
+		g.previous, g.sweep.First = s.Failed, s.Next
 		return s
 	})
 }
 
-// update changes the state file.
-func (g *gate) update(change func(s gateState, anew string) gateState) error {
+// update atomically modifies the state file. reset is as for loadGateState.
+func (g *gate) update(change func(s gateState, reset string) gateState) error {
 	return statefile.Update(g.path, func(old []byte) ([]byte, error) {
-		s, anew, err := gateStateFrom(old, g.sweep.Subject.Name, g.settings)
+		s, reset, err := loadGateState(old, g.sweep.Subject.Name, g.settings)
 		if err != nil {
-			return nil, fmt.Errorf("%s is not the state of a gate: %w; remove it to start anew", g.path, err)
+			return nil, fmt.Errorf("%s: invalid gate state: %w; remove it to start over", g.path, err)
 		}
-		return change(s, anew).encode()
+		return change(s, reset).encode()
 	})
 }
 
 func (g *gate) save() error {
 	return g.update(func(s gateState, _ string) gateState {
-		g.state = s.after(g.progress)
+		g.state = s.merge(g.progress)
 		return g.state
 	})
 }
 
-// judge runs the known races, what failed before, and new seeds.
-func (g *gate) judge(ctx context.Context, out *output) ([]report.Part, error) {
-	if err := findAgain(ctx, harness.Repros()); err != nil {
-		return []report.Part{{NotRun: &report.NotRun{Subject: g.sweep.Subject.Name, Backend: g.sweep.Base.Backend, Err: err}}}, nil
+// run runs the known races, the earlier failures and new seeds.
+func (g *gate) run(ctx context.Context, out *output) ([]report.Section, error) {
+	if err := findKnownRaces(ctx, harness.Repros()); err != nil {
+		return []report.Section{{NotRun: &report.NotRun{Subject: g.sweep.Subject.Name, Backend: g.sweep.Base.Backend, Err: err}}}, nil
 	}
-	var parts []report.Part
+	var sections []report.Section
 	worst, err := g.retry(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if worst != nil {
-		parts = append(parts, report.Part{Summary: harness.Summarize(worst)})
+		sections = append(sections, report.Section{Summary: harness.Summarize(worst)})
 	}
-	if len(g.failures) >= mostFailures {
-		return parts, nil
+	if len(g.failures) >= maxGateFailures {
+		return sections, nil
 	}
-	g.sweep.StopAfter = mostFailures - len(g.failures)
-	s, err := simulate(ctx, g.sweep, out)
+	g.sweep.StopAfter = maxGateFailures - len(g.failures)
+	s, err := runSweep(ctx, g.sweep, out)
 	if err != nil {
 		return nil, err
 	}
@@ -198,18 +201,18 @@ func (g *gate) judge(ctx context.Context, out *output) ([]report.Part, error) {
 		if err != nil {
 			return nil, err
 		}
-		why := "a promise was broken"
-		// The sweep keeps only a few of its runs, and the first of them made small.
+		reason := "a promise was broken"
+		// The sweep keeps only a few runs, and shrinks the first, so rerun the seed for its reason.
 		if r, err := harness.Run(ctx, g.sweep.Subject, scenario, g.sweep.Stores...); err == nil && !r.Interrupted {
-			why = whyNotOK(r)
+			reason = failureReason(r)
 		}
-		g.failed(scenario, why, true)
+		g.addFailure(scenario, reason, true)
 	}
-	return append(parts, report.Part{Summary: s}), nil
+	return append(sections, report.Section{Summary: s}), nil
 }
 
-// findAgain looks for known races. If one is not found, the harness no longer sees what it should.
-func findAgain(ctx context.Context, races []harness.Repro) error {
+// findKnownRaces reproduces the known races. A missing one means that the harness cannot be trusted.
+func findKnownRaces(ctx context.Context, races []harness.Repro) error {
 	for _, race := range races {
 		if _, err := race.Find(ctx); err != nil && !interrupted(ctx, err) {
 			return fmt.Errorf("the known race %s was not found, so an ok would prove nothing: %w", race.Name, err)
@@ -218,23 +221,23 @@ func findAgain(ctx context.Context, races []harness.Repro) error {
 	return nil
 }
 
-// retry runs again what failed before. It returns the first that still fails, as small as it can be made, or
-// else the first that did not pass.
+// retry reruns the earlier failures. It returns the first violation, shrunk if possible,
+// or else the first run that did not pass.
 func (g *gate) retry(ctx context.Context) (worst *harness.Result, err error) {
-	for _, s := range g.known {
+	for _, s := range g.previous {
 		r, err := harness.Run(ctx, g.sweep.Subject, s, g.sweep.Stores...)
 		if interrupted(ctx, err) || err == nil && r.Interrupted {
-			return worst, nil // the rest is left as it was
+			return worst, nil // the remaining failures stay in the state
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s: failed seed %d cannot be run again: %w", g.path, s.Seed, err)
+			return nil, fmt.Errorf("%s: cannot rerun failed seed %d: %w", g.path, s.Seed, err)
 		}
 		verdict := harness.Summarize(r).Verdict
 		if verdict == linearizability.OK {
 			g.progress.passed = append(g.progress.passed, s)
 			continue
 		}
-		g.failed(s, whyNotOK(r), r.Seeded)
+		g.addFailure(s, failureReason(r), r.Seeded)
 		if worst == nil || verdict == linearizability.Violation && worst.Verdict.Verdict != verdict {
 			worst = r
 		}
@@ -247,18 +250,19 @@ func (g *gate) retry(ctx context.Context) (worst *harness.Result, err error) {
 	return worst, nil
 }
 
-// failed notes a failure. One that an older locksim has recorded may no longer be seeded.
-func (g *gate) failed(s harness.Scenario, why string, seeded bool) {
-	replay := "# " + s.Label() + " now gives another run; its scenario is in the state file"
+// addFailure records a failure. seeded is false if the seed no longer generates s, as can
+// happen after an upgrade of locksim.
+func (g *gate) addFailure(s harness.Scenario, reason string, seeded bool) {
+	replay := "# " + s.Label() + " now generates a different run; the scenario is in the state file"
 	if seeded {
 		replay = report.ReplayLine(s)
 	}
-	g.failures = append(g.failures, gateFailure{s, why, replay})
+	g.failures = append(g.failures, gateFailure{s, reason, replay})
 	g.progress.failed = append(g.progress.failed, s)
 }
 
-// whyNotOK names the first property that decided the verdict, or says why an ok proves nothing.
-func whyNotOK(r *harness.Result) string {
+// failureReason returns why a run is vacuous, or else the first property that decided its verdict.
+func failureReason(r *harness.Result) string {
 	if vacuous := harness.Summarize(r).Vacuous; vacuous != "" {
 		return vacuous
 	}
@@ -270,17 +274,16 @@ func whyNotOK(r *harness.Result) string {
 	return "nothing was proved"
 }
 
-// gateSection is a part of the text below the summary.
-type gateSection struct{ title, text string }
+// gateDetail is a block of text below the summary.
+type gateDetail struct{ title, text string }
 
-// sections are the picture of the first overlap, the commands that repeat what failed, and where the next gate
-// begins.
-func (g *gate) sections(parts []report.Part) []gateSection {
-	var all []gateSection
-	for _, p := range parts {
-		if r := keepWorthy(p.Summary); r != nil && len(all) == 0 {
+// details returns the drawing of the first overlap, the replay commands and the saved state.
+func (g *gate) details(sections []report.Section) []gateDetail {
+	var all []gateDetail
+	for _, p := range sections {
+		if r := representative(p.Summary); r != nil && len(all) == 0 {
 			if picture := report.Overlap(r); picture != "" {
-				all = append(all, gateSection{"the overlap with " + r.Scenario.Label(), picture})
+				all = append(all, gateDetail{"the overlap with " + r.Scenario.Label(), picture})
 			}
 		}
 	}
@@ -289,23 +292,23 @@ func (g *gate) sections(parts []report.Part) []gateSection {
 		for _, f := range g.failures {
 			lines += f.replay + "\n"
 		}
-		all = append(all, gateSection{"what failed, to run it again; the next gate does that first", lines})
+		all = append(all, gateDetail{"replay commands; the next gate reruns these first", lines})
 	}
 	if g.state.Schema == "" {
-		return all // it was not saved
+		return all // the state was not saved
 	}
 	text := ""
 	if n := len(g.progress.passed); n > 0 {
 		text = fmt.Sprintf("%s failed before and passed now\n", humanize.Counted(int64(n), "run"))
 	}
-	text += fmt.Sprintf("%s so far; the next gate goes on with seed %d\n", humanize.Counted(int64(g.state.Seeds), "seed"), g.state.Next)
+	text += fmt.Sprintf("%s so far; the next gate starts at seed %d\n", humanize.Counted(int64(g.state.Seeds), "seed"), g.state.Next)
 	if old := g.state.Seeds - g.state.CodeSeeds; old > 0 {
 		text += fmt.Sprintf("%s of them ran an earlier build of the subject or of locksim\n", humanize.Count(int64(old)))
 	}
-	return append(all, gateSection{"state: " + g.path, text})
+	return append(all, gateDetail{"state: " + g.path, text})
 }
 
-func indented(by, text string) string {
+func indent(by, text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
 		if strings.TrimSpace(line) != "" {

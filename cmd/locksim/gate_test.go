@@ -105,10 +105,10 @@ func TestABrokenLockDoesNotFillTheState(t *testing.T) {
 	inGateFolder(t)
 	args := []string{"--subject", "natslock", "--duration", "2m", "--workers", "1", "--seeds", "100"}
 	first, _ := runGate(t, exitViolation, args...)
-	if len(first.Failed) != mostFailures || first.Seeds >= 100 {
-		t.Errorf("%d failed of %d seeds, want %d", len(first.Failed), first.Seeds, mostFailures)
+	if len(first.Failed) != maxGateFailures || first.Seeds >= 100 {
+		t.Errorf("%d failed of %d seeds, want %d", len(first.Failed), first.Seeds, maxGateFailures)
 	}
-	if second, _ := runGate(t, exitViolation, args...); second.Next != first.Next || len(second.Failed) != mostFailures {
+	if second, _ := runGate(t, exitViolation, args...); second.Next != first.Next || len(second.Failed) != maxGateFailures {
 		t.Errorf("it went on to %d, with %d that failed", second.Next, len(second.Failed))
 	}
 }
@@ -141,7 +141,7 @@ func TestAGateStartsAnewForAnotherLockOrOtherSettings(t *testing.T) {
 	runGate(t, exitOK, "--seeds", "3")
 	for _, other := range [][]string{{"--subject", "reference/sessions"}, {"--subject", "reference/sessions", "--clients", "3"}} {
 		s, stdout := runGate(t, exitOK, append(other, "--seeds", "2")...)
-		if s.Next != 3 || !strings.Contains(stdout, "Starting anew: "+gateFile) {
+		if s.Next != 3 || !strings.Contains(stdout, "Resetting "+gateFile) {
 			t.Errorf("%v: next %d\n%s", other, s.Next, stdout)
 		}
 	}
@@ -188,7 +188,7 @@ func TestGatesAtOnceLoseNothing(t *testing.T) {
 	s := gateState{Schema: gateSchema, Subject: "a", Next: 50, Seeds: 49, Failed: []harness.Scenario{{Subject: "a", Seed: 3}, {Subject: "a", Seed: 7}}}
 	one := gateProgress{next: 70, seeds: 20, passed: []harness.Scenario{{Subject: "a", Seed: 3}}, failed: []harness.Scenario{{Subject: "a", Seed: 7}, {Subject: "a", Seed: 61}}}
 	two := gateProgress{next: 55, seeds: 5, passed: []harness.Scenario{{Subject: "a", Seed: 3}}, failed: []harness.Scenario{{Subject: "a", Seed: 7}, {Subject: "a", Seed: 52}}}
-	for _, left := range []gateState{s.after(one).after(two), s.after(two).after(one)} {
+	for _, left := range []gateState{s.merge(one).merge(two), s.merge(two).merge(one)} {
 		if want := []uint64{7, 52, 61}; left.Next != 70 || left.Seeds != 74 || !slices.Equal(seedsOf(left.Failed), want) {
 			t.Errorf("next %d after %d seeds, failed %v, want %v", left.Next, left.Seeds, seedsOf(left.Failed), want)
 		}
@@ -226,14 +226,14 @@ func TestAnInterruptedGateKeepsItsSeeds(t *testing.T) {
 	}
 	base := harness.Scenario{Subject: subject.Name, Backend: harness.BackendSim, Duration: harness.Duration(30e9)}.WithDefaults()
 	g := gate{path: gateFile, sweep: harness.Sweep{Subject: subject, Base: base, First: 1, Seeds: 1000}}
-	parts, err := g.judge(ctx, &output{stdout: new(bytes.Buffer), stderr: new(bytes.Buffer)})
+	sections, err := g.run(ctx, &output{stdout: new(bytes.Buffer), stderr: new(bytes.Buffer)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := g.save(); err != nil {
 		t.Fatal(err)
 	}
-	if code := report.ExitCode(nil, parts...); code != exitUnknown || g.state.Seeds == 0 || g.state.Seeds > 60 || g.state.Next != uint64(g.state.Seeds+1) {
+	if code := report.ExitCode(nil, sections...); code != exitUnknown || g.state.Seeds == 0 || g.state.Seeds > 60 || g.state.Next != uint64(g.state.Seeds+1) {
 		t.Errorf("exit code %d, next %d after %d seeds", code, g.state.Next, g.state.Seeds)
 	}
 }
@@ -244,13 +244,13 @@ func TestAGateThatFindsNoKnownRaceSaysSo(t *testing.T) {
 	blind := harness.Repros()[0]
 	blind.Subject, blind.Sim.Subject = reference.Subject(), reference.Name
 	blind.Sim.Duration = harness.Duration(1e9)
-	err := findAgain(t.Context(), []harness.Repro{blind})
+	err := findKnownRaces(t.Context(), []harness.Repro{blind})
 	if err == nil || !strings.Contains(err.Error(), blind.Name) {
 		t.Errorf("a lock without a race was said to have it: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := findAgain(ctx, harness.Repros()); err != nil {
+	if err := findKnownRaces(ctx, harness.Repros()); err != nil {
 		t.Errorf("an interrupt is no missing race: %v", err)
 	}
 }
@@ -313,7 +313,7 @@ func TestAStateThatCannotBeWrittenIsToldByEveryOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	told := exitError{}
-	if err := out.finish([]report.Part{{Summary: harness.Summarize(r)}}); !errors.As(err, &told) || told.code != exitCannotRun {
+	if err := out.finish([]report.Section{{Summary: harness.Summarize(r)}}); !errors.As(err, &told) || told.code != exitCannotRun {
 		t.Errorf("finished with %v", err)
 	}
 	var j jsonOutcome
@@ -334,7 +334,7 @@ func (grantsNothing) Acquire(context.Context, string, subjects.Options) (subject
 func TestWhatFailedDoesNotPassByDoingNothing(t *testing.T) {
 	subject := subjects.Subject{Name: "nothing", New: func(subjects.Env) (subjects.Locker, error) { return grantsNothing{}, nil }}
 	s := harness.Scenario{Subject: subject.Name, Backend: harness.BackendSim, Duration: harness.Duration(20e9), Seed: 1}.WithDefaults()
-	g := gate{sweep: harness.Sweep{Subject: subject, Base: s}, known: []harness.Scenario{s}}
+	g := gate{sweep: harness.Sweep{Subject: subject, Base: s}, previous: []harness.Scenario{s}}
 	worst, err := g.retry(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -345,7 +345,7 @@ func TestWhatFailedDoesNotPassByDoingNothing(t *testing.T) {
 	idle := &harness.Result{Scenario: s}
 	idle.Verdict.Verdict = linearizability.OK
 	idle.Verdict.Properties = []linearizability.Property{{Name: linearizability.MutualExclusion, Verdict: linearizability.OK, Detail: "held"}}
-	if why := whyNotOK(idle); why != "the lock was never granted" {
-		t.Errorf("a run in which nothing happened did not pass because of %q", why)
+	if reason := failureReason(idle); reason != "the lock was never granted" {
+		t.Errorf("a run in which nothing happened did not pass because of %q", reason)
 	}
 }

@@ -12,31 +12,32 @@ import (
 	"github.com/lockproof/lockproof/report"
 )
 
-// gateSchema names the format of a state file.
+// gateSchema identifies the format of a state file.
 const gateSchema = "lockproof.gate/v1"
 
-// gateState is what locksim gate remembers from one run to the next.
+// gateState is the state that locksim gate keeps between runs.
 type gateState struct {
 	Schema  string `json:"schema"`
 	Subject string `json:"subject"`
-	// Settings are the command that runs a seed, without the seed. With others the same seed is another run.
+	// Settings is the replay command without the seed. Seeds are comparable only under equal settings.
 	Settings string `json:"settings"`
-	// Next is the first seed that was not run. All before it passed, or are among Failed.
+	// Next is the first seed not yet run. All earlier seeds passed or are in Failed.
 	Next uint64 `json:"next_seed"`
-	// Seeds is how many were run so far.
+	// Seeds is the number of seeds run so far.
 	Seeds int `json:"seeds"`
-	// Code identifies locksim and the subject of the last gate by their contents. CodeSeeds is how many of
-	// Seeds ran that code; the others say nothing about it.
+	// Code is the hash of the last gate's locksim binary and subject. CodeSeeds is how
+	// many of Seeds ran that code.
 	Code      string `json:"code,omitempty"`
 	CodeSeeds int    `json:"code_seeds,omitempty"`
-	// Failed are the runs that failed and have not passed since, with their faults: another version of
-	// locksim may draw others from the same seed.
+	// Failed holds the runs that failed and have not passed since. Whole scenarios are
+	// stored, because another version of locksim may generate different faults from a
+	// seed.
 	Failed []harness.Scenario `json:"failed"`
 }
 
-// gateStateFrom decodes a state file, which is nil if there is none. If it is of another subject or other
-// settings, the state starts anew, and anew says why.
-func gateStateFrom(b []byte, subject, settings string) (s gateState, anew string, err error) {
+// loadGateState decodes a state file; b is nil if there is none. If the state belongs to
+// another subject or other settings, it returns a fresh state, and reset says why.
+func loadGateState(b []byte, subject, settings string) (s gateState, reset string, err error) {
 	fresh := gateState{Schema: gateSchema, Subject: subject, Settings: settings, Next: 1, Failed: []harness.Scenario{}}
 	if b == nil {
 		return fresh, "", nil
@@ -46,16 +47,16 @@ func gateStateFrom(b []byte, subject, settings string) (s gateState, anew string
 	}
 	switch {
 	case s.Subject != subject:
-		anew = "it is of the subject " + s.Subject
+		reset = "it belongs to subject " + s.Subject
 	case s.Settings != settings:
-		anew = "it is of other settings (" + s.Settings + ")"
+		reset = "it has other settings (" + s.Settings + ")"
 	default:
 		return s, "", nil
 	}
 	if n := len(s.Failed); n > 0 {
-		anew += fmt.Sprintf(", with %d that failed", n)
+		reset += fmt.Sprintf(", with %d that failed", n)
 	}
-	return fresh, humanize.Line(anew), nil
+	return fresh, humanize.Line(reset), nil
 }
 
 func decodeGateState(b []byte) (s gateState, err error) {
@@ -81,10 +82,10 @@ func decodeGateState(b []byte) (s gateState, err error) {
 			return s, fmt.Errorf("failed seed %d: %w", f.Seed, err)
 		}
 		if !harness.Simulated(f.Backend) {
-			return s, fmt.Errorf("failed seed %d names the real server %q, and a gate only simulates", f.Seed, f.Backend)
+			return s, fmt.Errorf("failed seed %d names the real server %q, but a gate runs only in the simulator", f.Seed, f.Backend)
 		}
 		if f.Subject != s.Subject {
-			return s, fmt.Errorf("failed seed %d is of subject %q, and the state of %q", f.Seed, f.Subject, s.Subject)
+			return s, fmt.Errorf("failed seed %d has subject %q, want %q", f.Seed, f.Subject, s.Subject)
 		}
 	}
 	return s, nil
@@ -95,7 +96,7 @@ func (s gateState) encode() ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// gateProgress is what one run of the gate adds to the state.
+// gateProgress is what one gate adds to the state.
 type gateProgress struct {
 	code           string
 	next           uint64 // 0: no new seeds
@@ -103,9 +104,9 @@ type gateProgress struct {
 	passed, failed []harness.Scenario
 }
 
-// after returns the state after a run of the gate. Another one may have changed s since this run began. Each
-// begins with the first seed that none had run, so whichever came further has left none out.
-func (s gateState) after(p gateProgress) gateState {
+// merge returns the state after a gate. A concurrent gate may have changed s meanwhile.
+// Each starts at the first seed not yet run, so taking the larger Next skips no seed.
+func (s gateState) merge(p gateProgress) gateState {
 	s.Next, s.Seeds = max(s.Next, p.next), s.Seeds+p.seeds
 	if s.Code != p.code {
 		s.Code, s.CodeSeeds = p.code, 0

@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/report"
 )
 
-// gateTitle is the title of what the gate has to say as a whole.
+// gateTitle is the title of annotations that concern the whole gate.
 const gateTitle = "locksim gate"
 
 // summaryVariable names the file in which GitHub Actions collects the summary of a step.
@@ -24,42 +24,42 @@ const summaryVariable = "GITHUB_STEP_SUMMARY"
 // onGitHub reports whether this process is a step of GitHub Actions.
 func onGitHub() bool { return os.Getenv("GITHUB_ACTIONS") == "true" }
 
-// The characters that end a part of a workflow command. A property, such as the title, ends earlier than the
-// message.
+// Escaping for workflow commands. A property, such as the title, has more delimiters than the message.
 var (
 	escapeMessage  = strings.NewReplacer("%", "%25", "\r", "%0D", "\n", "%0A")
 	escapeProperty = strings.NewReplacer("%", "%25", "\r", "%0D", "\n", "%0A", ":", "%3A", ",", "%2C")
 )
 
-// annotation is the workflow command that shows a message at the change.
+// annotation returns the workflow command that creates an annotation.
 func annotation(level, title, message string) string {
 	return "::" + level + " title=" + escapeProperty.Replace(title) + "::" + escapeMessage.Replace(message)
 }
 
-// annotate writes an annotation for each failure, or one that says why the gate is not ok without any.
-func (g *gate) annotate(w io.Writer, errs []string, parts []report.Part) {
+// annotate writes one annotation per failure. If the gate did not pass but has no
+// failures, it writes the reason.
+func (g *gate) annotate(w io.Writer, errs []string, sections []report.Section) {
 	for _, note := range g.notes {
 		fmt.Fprintln(w, annotation("warning", gateTitle, note))
 	}
 	for _, f := range g.failures {
 		title := fmt.Sprintf("%s failed with seed %d", f.scenario.Subject, f.scenario.Seed)
-		fmt.Fprintln(w, annotation("error", title, humanize.Line(f.why)+"\n"+f.replay))
+		fmt.Fprintln(w, annotation("error", title, humanize.Line(f.reason)+"\n"+f.replay))
 	}
-	if worst := report.Worst(parts...); worst != linearizability.OK && len(g.failures) == 0 {
-		fmt.Fprintln(w, annotation("error", gateTitle+": "+worst.String(), humanize.Line(report.Message(parts...))))
+	if worst := report.Worst(sections...); worst != linearizability.OK && len(g.failures) == 0 {
+		fmt.Fprintln(w, annotation("error", gateTitle+": "+worst.String(), humanize.Line(report.Message(sections...))))
 	}
 	for _, e := range errs {
 		fmt.Fprintln(w, annotation("error", gateTitle, e))
 	}
 }
 
-// summarizeOnGitHub adds the job summary to the outputs, if there is one.
-func (g *gate) summarizeOnGitHub(out *output) error {
+// addJobSummary adds the job summary to the outputs when running in GitHub Actions.
+func (g *gate) addJobSummary(out *output) error {
 	path := os.Getenv(summaryVariable)
 	if !onGitHub() || path == "" {
 		return nil
 	}
-	before, err := os.ReadFile(path) // of earlier commands of the same step
+	before, err := os.ReadFile(path) // written by earlier commands of this step
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s: %w", summaryVariable, err)
 	}
@@ -67,8 +67,8 @@ func (g *gate) summarizeOnGitHub(out *output) error {
 	if err != nil {
 		return err
 	}
-	render := func(w io.Writer, errs []string, parts ...report.Part) error {
-		text, err := g.markdown(errs, parts)
+	render := func(w io.Writer, errs []string, sections ...report.Section) error {
+		text, err := g.markdown(errs, sections)
 		if err != nil {
 			return err
 		}
@@ -79,22 +79,22 @@ func (g *gate) summarizeOnGitHub(out *output) error {
 	return nil
 }
 
-// markdown is the job summary. What was run is untrusted text, so it stands in indented blocks, which nothing in
-// them can end.
-func (g *gate) markdown(errs []string, parts []report.Part) ([]byte, error) {
+// markdown renders the job summary. Results contain untrusted text, so they go in indented
+// code blocks, which their content cannot terminate.
+func (g *gate) markdown(errs []string, sections []report.Section) ([]byte, error) {
 	verdict := map[int]string{exitOK: "ok", exitViolation: "violation", exitUnknown: "unknown", exitCannotRun: "could not be completed"}
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "\n## %s: %s\n\n", gateTitle, verdict[report.ExitCode(errs, parts...)])
+	fmt.Fprintf(&b, "\n## %s: %s\n\n", gateTitle, verdict[report.ExitCode(errs, sections...)])
 	for _, line := range slices.Concat(g.notes, errs) {
 		fmt.Fprintf(&b, "    %s\n", humanize.Line(line))
 	}
 	var text bytes.Buffer
-	if err := report.Terminal(&text, report.TerminalOptions{}, parts...); err != nil {
+	if err := report.Terminal(&text, report.TerminalOptions{}, sections...); err != nil {
 		return nil, err
 	}
-	b.WriteString(indented("    ", text.String()))
-	for _, s := range g.sections(parts) {
-		fmt.Fprintf(&b, "\n### %s\n\n%s", strings.ToUpper(s.title[:1])+s.title[1:], indented("    ", s.text))
+	b.WriteString(indent("    ", text.String()))
+	for _, s := range g.details(sections) {
+		fmt.Fprintf(&b, "\n### %s\n\n%s", strings.ToUpper(s.title[:1])+s.title[1:], indent("    ", s.text))
 	}
 	return b.Bytes(), nil
 }

@@ -13,19 +13,19 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// mostInMemory is the number of events up to which a history is judged as a whole.
-const mostInMemory = 1_000_000
+// maxEventsInMemory is the longest history that is checked in memory by default.
+const maxEventsInMemory = 1_000_000
 
-// historyFile is a history that was read completely or, if it is long, in part.
+// historyFile is a history that has been read completely or, if it is long, in part.
 type historyFile struct {
 	params  history.Params
 	history history.Events
 	rest    *history.Reader // nil if there is no more
 }
 
-// readHistoryFile reads up to most events of a history in any of its forms: compressed or not,
-// Jepsen's or ours. Jepsen's is always read completely.
-func readHistoryFile(r io.Reader, most int) (*historyFile, error) {
+// readHistoryFile reads up to limit events of a history, in Lockproof's or Jepsen's format
+// and optionally gzipped. A Jepsen history is always read completely.
+func readHistoryFile(r io.Reader, limit int) (*historyFile, error) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	if magic, err := in.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
 		unpacked, err := resultfile.Gunzip(in)
@@ -34,7 +34,7 @@ func readHistoryFile(r io.Reader, most int) (*historyFile, error) {
 		}
 		in = bufio.NewReaderSize(unpacked, 64<<10)
 	}
-	// The buffer is enough: comments before the first map are short.
+	// This is enough to detect the format: comments before the first map are short.
 	begin, err := in.Peek(4 << 10)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -47,7 +47,7 @@ func readHistoryFile(r io.Reader, most int) (*historyFile, error) {
 	if f.rest, err = history.NewReader(in); err != nil {
 		return nil, err
 	}
-	for len(f.history) < most {
+	for len(f.history) < limit {
 		e, err := f.rest.Next()
 		if errors.Is(err, io.EOF) {
 			f.params, f.rest = f.rest.Params(), nil
@@ -62,8 +62,8 @@ func readHistoryFile(r io.Reader, most int) (*historyFile, error) {
 	return f, nil
 }
 
-// judge judges the history and puts the verdict into r.
-func (f *historyFile) judge(ctx context.Context, r *harness.Result) error {
+// check checks the history and stores the verdict in r.
+func (f *historyFile) check(ctx context.Context, r *harness.Result) error {
 	if f.rest == nil {
 		r.Params, r.History = f.params, f.history
 		r.Verdict = linearizability.Check(ctx, r.Params, r.History)
@@ -75,14 +75,14 @@ func (f *historyFile) judge(ctx context.Context, r *harness.Result) error {
 		return err
 	}
 	r.Verdict, r.Coverage = s.Finish(ctx)
-	// The report shows the part with the violation, if there is one.
+	// The report shows the segment with the violation, if there is one.
 	if r.Params, r.History = s.Sample(); r.History == nil {
 		r.Params = f.params
 	}
 	return nil
 }
 
-// stream judges the events that were read, and then the rest while reading it.
+// stream checks the buffered events, and then the rest as it is read.
 func (f *historyFile) stream(ctx context.Context) (*linearizability.Stream, error) {
 	s := linearizability.NewStream(f.params, 0)
 	for _, e := range f.history {

@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -41,14 +40,14 @@ func huntCommand() *cobra.Command {
 			"           (locksim explore)\n\n" +
 			"It writes how many runs and how much processor time each took into\n" +
 			huntName + ".md (docs/explore.md). An interrupted hunt writes nothing.",
-		Args: takes(),
+		Args: namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.subjects, "subject", nil, "locks, separated by commas (default all with a known mistake)")
 	fl.DurationVar(&f.budget, "budget", 5*time.Second, "most processor time for each mistake and strategy")
 	fl.StringVar(&f.dir, "out", "results", "directory for the file")
-	_ = cmd.RegisterFlagCompletionFunc("subject", oneOf(locksOf(harness.Hunts())))
+	_ = cmd.RegisterFlagCompletionFunc("subject", completeNames(locksOf(harness.Hunts())))
 	return cmd
 }
 
@@ -97,7 +96,7 @@ func (f *huntFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // as for locksim run
+	defer tuneGC()()
 	rows := ""
 	for _, h := range hunts {
 		row, err := f.row(cmd, h)

@@ -11,13 +11,13 @@ import (
 )
 
 func TestGateCountsSeedsByCode(t *testing.T) {
-	s := gateState{}.after(gateProgress{code: "a", seeds: 3}).after(gateProgress{code: "a", seeds: 4})
+	s := gateState{}.merge(gateProgress{code: "a", seeds: 3}).merge(gateProgress{code: "a", seeds: 4})
 	if s.CodeSeeds != 7 {
 		t.Errorf("same code: %d seeds, want 7", s.CodeSeeds)
 	}
 	s.Schema = gateSchema
-	g := gate{state: s.after(gateProgress{code: "b", seeds: 2})}
-	if text := g.sections(nil)[0].text; !strings.Contains(text, "9 seeds so far") || !strings.Contains(text, "7 of them ran an earlier build") {
+	g := gate{state: s.merge(gateProgress{code: "b", seeds: 2})}
+	if text := g.details(nil)[0].text; !strings.Contains(text, "9 seeds so far") || !strings.Contains(text, "7 of them ran an earlier build") {
 		t.Errorf("changed code: %s", text)
 	}
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/lockproof/lockproof/report"
 )
 
-// standardInput is the path that stands for standard input.
-const standardInput = "-"
+// stdinPath is the path that means standard input.
+const stdinPath = "-"
 
-// input opens a file, or standard input for "-".
-func input(path string) (io.ReadCloser, error) {
-	if path == standardInput {
+// openInput opens a regular file, or standard input for "-".
+func openInput(path string) (io.ReadCloser, error) {
+	if path == stdinPath {
 		return io.NopCloser(os.Stdin), nil
 	}
 	f, err := resultfile.Open(path)
@@ -31,12 +31,12 @@ func input(path string) (io.ReadCloser, error) {
 	return f, nil
 }
 
-// protectInputs keeps the results in files from overwriting inputs: files, run folders,
-// or "-" for standard input.
+// protectInputs prevents the result files from overwriting inputs, which may be files, run
+// folders or "-".
 func protectInputs(files *resultfile.Set, inputs ...string) error {
 	for _, path := range inputs {
 		var err error
-		if path == standardInput {
+		if path == stdinPath {
 			err = files.ProtectStream("standard input", os.Stdin)
 		} else {
 			err = files.Protect("the input", path,
@@ -75,7 +75,7 @@ func interruptible[T any](ctx context.Context, read func() (T, error)) (T, error
 const maxScenarioSize = 16 << 20
 
 func readScenario(ctx context.Context, path string) (harness.Scenario, error) {
-	f, err := input(path)
+	f, err := openInput(path)
 	if err != nil {
 		return harness.Scenario{}, err
 	}
@@ -89,7 +89,7 @@ func readScenario(ctx context.Context, path string) (harness.Scenario, error) {
 	}
 	s, err := harness.DecodeScenario(b)
 	if unknown := checkBackend(s.Backend); err != nil && s.Backend != "" && unknown != nil {
-		err = unknown // what is wrong besides was said of a real store
+		err = unknown // the other errors assume a live backend
 	}
 	if err != nil {
 		return s, fmt.Errorf("%s: %w", path, err)

@@ -13,32 +13,33 @@ import (
 
 func listCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List subjects, backends, faults, workload settings and known races",
-		Args:  takes(),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return list(cmd.OutOrStdout()) },
+		Use:     "list",
+		Short:   "List subjects, backends, faults, workload settings and races",
+		Example: "  locksim list",
+		Args:    namedArgs(),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return list(cmd.OutOrStdout()) },
 	}
 }
 
 func list(w io.Writer) error {
-	locks := columns{header: []string{"name", "what it is"}, wrapped: 1}
+	locks := columns{header: []string{"name", "description"}, wrapped: 1}
 	for _, s := range registry.All() {
 		locks.add(s.Name, s.Summary)
 	}
-	stores := columns{header: []string{"name", "what it is"}, wrapped: 1}
-	for _, b := range backends() {
+	stores := columns{header: []string{"name", "description"}, wrapped: 1}
+	for _, b := range backendNames() {
 		stores.add(b, describeBackend(b))
 	}
-	faults := columns{header: []string{"kind", "what goes wrong", "in all", "sim", "live", "processes"}, wrapped: 1}
+	faults := columns{header: []string{"kind", "description", "in all", "sim", "live", "processes"}, wrapped: 1}
 	for _, k := range fault.Kinds() {
 		d := fault.Describe(k)
-		faults.add(string(k), d.Summary, yes(d.Covered), injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
+		faults.add(string(k), d.Summary, yesOrDash(d.Covered), injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
 	}
 	workload := columns{header: []string{"name", "value", "description"}, wrapped: 2}
 	for _, s := range harness.WorkloadSettings() {
 		workload.add(s.Name, s.Kind(), s.Usage)
 	}
-	races := columns{header: []string{"name", "what it shows"}, wrapped: 1}
+	races := columns{header: []string{"name", "description"}, wrapped: 1}
 	for _, r := range harness.Repros() {
 		races.add(r.Name, r.Summary)
 	}
@@ -63,10 +64,10 @@ func list(w io.Writer) error {
 
 func injectable(k fault.Kind, w fault.World) string {
 	ok, _ := fault.Injectable(k, w)
-	return yes(ok)
+	return yesOrDash(ok)
 }
 
-func yes(b bool) string {
+func yesOrDash(b bool) string {
 	if b {
 		return "yes"
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// live runs on a real store.
-func (f *runFlags) live(cmd *cobra.Command, out *output, backend, faults string) (*harness.Summary, error) {
+// runLive runs on a live backend.
+func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults string) (*harness.Summary, error) {
 	s, rate, err := f.base(backend, faults)
 	if err != nil {
 		return nil, err
@@ -33,17 +33,17 @@ func (f *runFlags) live(cmd *cobra.Command, out *output, backend, faults string)
 			return nil, err
 		}
 	}
-	s = f.complete(s)
+	s = f.withWorkload(s)
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
 	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
-		// One run at a time: they would disturb each other's timing.
+		// Run one seed at a time: concurrent runs would disturb each other's timing.
 		sweep := harness.Sweep{Subject: subject, Base: s, Stores: testbed.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
 		if f.budget == 0 {
 			sweep.Seeds = f.seeds
 		}
-		return simulate(cmd.Context(), sweep, out)
+		return runSweep(cmd.Context(), sweep, out)
 	}
 	if s, err = s.Draw(subject, f.seed, rate); err != nil {
 		return nil, err
@@ -59,8 +59,7 @@ func (f *runFlags) live(cmd *cobra.Command, out *output, backend, faults string)
 	return harness.Summarize(r), nil
 }
 
-// injectableKinds returns what "all" means on a real store: the faults that can be injected there into
-// this subject.
+// injectableKinds expands "all" for a live backend: the faults that can be injected for this subject.
 func injectableKinds(backend string, subject subjects.Subject) ([]fault.Kind, error) {
 	kind, err := testbed.Find(backend)
 	switch {

@@ -1,10 +1,10 @@
-// Command locksim runs a distributed lock under faults, in a deterministic
-// simulator and on real servers, and reports whether it kept its promises.
+// Command locksim tests a distributed lock under faults, in a deterministic simulator and
+// on real servers, and reports whether it kept its promises.
 //
-// Exit codes: 0 every promise was kept; 1 one was broken; 2 unknown (a checker gave
-// up, the run was interrupted, or nothing worth checking happened); 3 it could not
-// run, or a result could not be written. A violation outweighs a result that could
-// not be written.
+// The exit code is 0 if every promise was kept; 1 for a violation; 2 for an unknown verdict
+// (a checker gave up, the run was interrupted, or it had too little coverage); and 3 if the
+// command could not run or could not write a result. A violation takes precedence over a
+// write error.
 package main
 
 import (
@@ -30,35 +30,27 @@ const (
 	exitCannotRun = report.ExitCannotRun
 )
 
-// exitError carries a nonzero exit code whose reason has already been printed.
+// exitError is a nonzero exit code whose reason has already been printed.
 type exitError struct{ code int }
 
 func (e exitError) Error() string { return fmt.Sprintf("exit code %d", e.code) }
+
+// Help lists commands in the order in which they are added.
+func init() { cobra.EnableCommandSorting = false }
 
 func main() {
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run is main without the process: it returns the exit code.
+// run executes the command line and returns the exit code.
 func run(args []string, stdout, stderr io.Writer) int {
 	ctx, stop := cli.Context(context.Background())
 	defer stop()
 	out := cli.NewOutput(stdout)
-	root := &cobra.Command{
-		Use:   "locksim",
-		Short: "Test whether a distributed lock works",
-		Long: "locksim runs a lock under clock faults, partitions, latency, pauses, crashes and\n" +
-			"lost replies, in a deterministic simulator and on real servers, and checks what\n" +
-			"happened.\n\n" +
-			"Exit codes: 0 every promise was kept; 1 one was broken; 2 unknown (a checker\n" +
-			"gave up, the run was interrupted, or nothing worth checking happened); 3 it\n" +
-			"could not run, or a result could not be written.",
-	}
+	root := rootCommand()
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(stderr)
-	root.AddCommand(runCommand(), sweepCommand(), gateCommand(), buildCommand(), replayCommand(), checkCommand(), shrinkCommand(), matrixCommand(), exploreCommand(), huntCommand(), reproCommand(), listCommand(), doctorCommand(), serversCommand(), clientcmd.New())
-	cli.Prepare(root)
 	code := exitCode(ctx, root.ExecuteContext(ctx), stderr)
 	if err := out.Err(); err != nil && code == exitOK {
 		fmt.Fprintln(stderr, "locksim:", err)
@@ -67,8 +59,44 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return code
 }
 
-// takes requires exactly the named arguments.
-func takes(names ...string) cobra.PositionalArgs {
+func rootCommand() *cobra.Command {
+	root := &cobra.Command{
+		Use:   "locksim",
+		Short: "Test a distributed lock under faults",
+		Long: `Locksim tests a distributed lock under clock skew, partitions, latency, pauses,
+crashes and lost responses, in a deterministic simulator and on real servers.
+
+Exit codes:
+  0  every promise was kept
+  1  violation
+  2  unknown: a checker gave up, the run was interrupted, or too little happened
+  3  could not run, or could not write a result`,
+		Example: `  locksim run                                  # test the reference lock
+  locksim run --subject natslock --seeds 50    # find a violation
+  locksim repro nats-get-put                   # see a known race, step by step`,
+	}
+	for _, g := range []struct {
+		id, title string
+		commands  []*cobra.Command
+	}{
+		{"test", "Test a lock:", []*cobra.Command{runCommand(), exploreCommand(), checkCommand(), buildCommand()}},
+		{"debug", "Debug a failure:", []*cobra.Command{replayCommand(), shrinkCommand(), reproCommand()}},
+		{"scale", "Test in CI and at scale:", []*cobra.Command{gateCommand(), sweepCommand(), matrixCommand()}},
+		{"setup", "Set up:", []*cobra.Command{listCommand(), doctorCommand(), serversCommand()}},
+	} {
+		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
+		for _, cmd := range g.commands {
+			cmd.GroupID = g.id
+			root.AddCommand(cmd)
+		}
+	}
+	root.AddCommand(clientcmd.New())
+	cli.Prepare(root)
+	return root
+}
+
+// namedArgs requires exactly the named arguments.
+func namedArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) == len(names):
@@ -83,29 +111,29 @@ func takes(names ...string) cobra.PositionalArgs {
 }
 
 func exitCode(ctx context.Context, err error, stderr io.Writer) int {
-	var told exitError
+	var reported exitError
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.As(err, &told):
-		return told.code
+	case errors.As(err, &reported):
+		return reported.code
 	case interrupted(ctx, err):
 		fmt.Fprintln(stderr, "locksim: interrupted before there was a result")
 		return exitUnknown
 	}
-	fmt.Fprintln(stderr, "locksim:", oneLine(err))
+	fmt.Fprintln(stderr, "locksim:", errorLine(err))
 	return exitCannotRun
 }
 
-func oneLine(err error) string { return cli.ErrorLine(err) }
+func errorLine(err error) string { return cli.ErrorLine(err) }
 
 // interrupted reports whether err is due to an interrupt.
 func interrupted(ctx context.Context, err error) bool {
 	return ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
 }
 
-// ended turns an exit code into the error that a command returns.
-func ended(code int) error {
+// exitWith converts an exit code to the error that a command returns.
+func exitWith(code int) error {
 	if code == exitOK {
 		return nil
 	}

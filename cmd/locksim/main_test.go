@@ -397,10 +397,10 @@ func TestReplayOfATamperedFolderSaysWhatDiffers(t *testing.T) {
 	other := verdict[:at] + "0123456789abcdef" + verdict[at+16:]
 	for name, c := range map[string]struct{ scenario, history, verdict, want string }{
 		"the hash":                   {scenario, history, other, "another version"},
-		"an event":                   {scenario, strings.Replace(history, `"op":"acquire"`, `"op":"acquire","detail":"edited"`, 1), other, "part at line 2"},
-		"the seed":                   {strings.Replace(scenario, `"seed": 1`, `"seed": 2`, 1), history, verdict, "part at line"},
+		"an event":                   {scenario, strings.Replace(history, `"op":"acquire"`, `"op":"acquire","detail":"edited"`, 1), other, "differ at line 2"},
+		"the seed":                   {strings.Replace(scenario, `"seed": 1`, `"seed": 2`, 1), history, verdict, "differ at line"},
 		"a client is gone":           {strings.Replace(scenario, `"clients": 5`, `"clients": 4`, 1), history, verdict, ""},
-		"an event, but not the hash": {scenario, strings.Replace(history, `"op":"acquire"`, `"op":"acquire","detail":"edited"`, 1), verdict, "part at line 2"},
+		"an event, but not the hash": {scenario, strings.Replace(history, `"op":"acquire"`, `"op":"acquire","detail":"edited"`, 1), verdict, "differ at line 2"},
 		"the header":                 {scenario, strings.Replace(history, `"ttl":"10s"`, `"ttl":"11s"`, 1), verdict, "line 1"},
 	} {
 		write(t, "r/scenario.json", c.scenario)

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -25,12 +24,11 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-// matrixName is the name of the result files, without their endings.
+// matrixName is the base name of the result files.
 const matrixName = "safety-matrix"
 
-// matrixShrink is the most runs in which a smaller scenario is looked for, for each property that a lock breaks under
-// some faults. locksim shrink tries harder.
-const matrixShrink = 90
+// matrixShrinkRuns limits the runs spent on shrinking each violation. locksim shrink tries harder.
+const matrixShrinkRuns = 90
 
 type matrixFlags struct {
 	subjects []string
@@ -45,32 +43,35 @@ func matrixCommand() *cobra.Command {
 	f := matrixFlags{faults: harness.MatrixFaults()}
 	cmd := &cobra.Command{
 		Use:   "matrix",
-		Short: "Show which lock breaks under which faults",
-		Long: "matrix simulates every lock under every choice of faults, and writes\n" +
-			matrixName + ".md, .html and .json. For each failure it looks for the smallest\n" +
-			"scenario that still has it, and writes that into the folder " + report.MatrixFolder + ",\n" +
-			"in place of the .json files there. An interrupted matrix writes nothing.\n\n" +
-			"Published protocols that are known to break do not change the exit code.",
-		Args: takes(),
+		Short: "Show which locks break under which faults",
+		Long: `Matrix simulates every lock under every set of faults, and writes
+safety-matrix.md, .html and .json. It shrinks each violation and writes the
+scenarios to the folder safety-matrix, replacing the .json files there. If it is
+interrupted, it writes nothing.
+
+Published locks that are known to be broken do not affect the exit code.`,
+		Example: `  locksim matrix
+  locksim matrix --subject reference,natslock --faults none --faults clock`,
+		Args: namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.subjects, "subject", nil, "locks, separated by commas (default all but the mutants)")
-	fl.StringArrayVar(&f.faults, "faults", f.faults, "one column, as in locksim run; may be given several times")
+	fl.StringSliceVar(&f.subjects, "subject", nil, "comma-separated locks under test (default all except mutants)")
+	fl.StringArrayVar(&f.faults, "faults", f.faults, "faults of one column, as in locksim run; may be repeated")
 	fl.Lookup("faults").DefValue = strings.Join(f.faults, "; ") // with spaces, so that help can wrap it
 	fl.Uint64Var(&f.seed, "seed", 1, "first seed")
-	fl.IntVar(&f.seeds, "seeds", 200, "number of seeds for each lock and choice of faults")
-	fl.IntVar(&f.workers, "workers", min(runtime.GOMAXPROCS(0), mostWorkers), "number of parallel simulations")
-	fl.StringVar(&f.dir, "out", "results", "directory for the files")
+	fl.IntVar(&f.seeds, "seeds", 200, "number of seeds per cell")
+	fl.IntVar(&f.workers, "workers", min(runtime.GOMAXPROCS(0), maxWorkers), "number of parallel simulations")
+	fl.StringVar(&f.dir, "out", "results", "output directory")
 	_ = cmd.RegisterFlagCompletionFunc("faults", completeFaults)
 	return cmd
 }
 
-func (f *matrixFlags) check() error {
+func (f *matrixFlags) validate() error {
 	for _, n := range []struct {
 		flag        string
 		value, most int
-	}{{"seeds", f.seeds, math.MaxInt32}, {"workers", f.workers, mostWorkers}} {
+	}{{"seeds", f.seeds, math.MaxInt32}, {"workers", f.workers, maxWorkers}} {
 		if n.value < 1 || n.value > n.most {
 			return fmt.Errorf("--%s is %d and must be between 1 and %d", n.flag, n.value, n.most)
 		}
@@ -78,7 +79,7 @@ func (f *matrixFlags) check() error {
 	return checkFolder(f.dir)
 }
 
-// locks returns the chosen subjects, each once; by default all that are no mutants.
+// locks returns the selected subjects without duplicates; by default, all except mutants.
 func (f *matrixFlags) locks() ([]subjects.Subject, error) {
 	var chosen []subjects.Subject
 	for i, name := range f.subjects {
@@ -101,7 +102,7 @@ func (f *matrixFlags) locks() ([]subjects.Subject, error) {
 	return chosen, nil
 }
 
-// columns returns the choices of faults, each once and written in one way.
+// columns returns the fault sets, normalized and without duplicates.
 func (f *matrixFlags) columns() []string {
 	var columns []string
 	for _, words := range f.faults {
@@ -113,7 +114,7 @@ func (f *matrixFlags) columns() []string {
 }
 
 func (f *matrixFlags) run(cmd *cobra.Command) error {
-	if err := f.check(); err != nil {
+	if err := f.validate(); err != nil {
 		return err
 	}
 	locks, err := f.locks()
@@ -131,8 +132,8 @@ func (f *matrixFlags) run(cmd *cobra.Command) error {
 	var files resultfile.Set
 	defer func() { _ = files.Close() }()
 	var written [3]*resultfile.File
-	for i, ending := range []string{".json", ".md", ".html"} {
-		if written[i], err = files.Create("--out", filepath.Join(f.dir, matrixName+ending)); err != nil {
+	for i, ext := range []string{".json", ".md", ".html"} {
+		if written[i], err = files.Create("--out", filepath.Join(f.dir, matrixName+ext)); err != nil {
 			return err
 		}
 	}
@@ -156,19 +157,19 @@ func (f *matrixFlags) run(cmd *cobra.Command) error {
 		files.Close()); err != nil {
 		return err
 	}
-	return f.tell(cmd, m, locks)
+	return f.printResult(cmd, m, locks)
 }
 
 func (f *matrixFlags) simulate(cmd *cobra.Command, locks []subjects.Subject) ([]harness.MatrixSweep, error) {
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // as for locksim run
+	defer tuneGC()()
 	out := &output{stderr: cmd.ErrOrStderr()}
 	columns := f.columns()
 	simulating := out.progress("simulating", int64(len(locks)*len(columns)*f.seeds))
 	defer simulating.done()
-	var shrinking *bar
-	var begin sync.Once // by the first worker that has shrunk something
+	var shrinking *progressBar
+	var begin sync.Once // run by the first worker that finishes a shrink
 	sweeps, err := harness.Matrix{
-		Subjects: locks, Faults: columns, First: f.seed, Seeds: f.seeds, Workers: f.workers, Shrink: matrixShrink,
+		Subjects: locks, Faults: columns, First: f.seed, Seeds: f.seeds, Workers: f.workers, Shrink: matrixShrinkRuns,
 		Progress: func(done int) { simulating.set(int64(done), 0) },
 		Shrunk: func(done, all int) {
 			begin.Do(func() {
@@ -184,8 +185,8 @@ func (f *matrixFlags) simulate(cmd *cobra.Command, locks []subjects.Subject) ([]
 	return sweeps, err
 }
 
-// tell prints one line for each lock, and returns the exit code.
-func (f *matrixFlags) tell(cmd *cobra.Command, m *report.Matrix, locks []subjects.Subject) error {
+// printResult prints one line per lock and returns the exit status.
+func (f *matrixFlags) printResult(cmd *cobra.Command, m *report.Matrix, locks []subjects.Subject) error {
 	table := columns{header: []string{"lock", "safety", "all promises", "safety broken with --faults"}, wrapped: 3}
 	worst := linearizability.OK
 	for _, s := range locks {
@@ -201,9 +202,9 @@ func (f *matrixFlags) tell(cmd *cobra.Command, m *report.Matrix, locks []subject
 	fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n", filepath.Join(f.dir, matrixName+".md"))
 	switch worst {
 	case linearizability.Violation:
-		return ended(exitViolation)
+		return exitWith(exitViolation)
 	case linearizability.Unknown:
-		return ended(exitUnknown)
+		return exitWith(exitUnknown)
 	}
 	return nil
 }

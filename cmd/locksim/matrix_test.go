@@ -54,14 +54,14 @@ func TestARedCellIsReplayedFromItsScenario(t *testing.T) {
 				continue
 			}
 			red++
-			for _, want := range []string{p.Small.File, p.Small.Replay} {
+			for _, want := range []string{p.Shrunk.File, p.Shrunk.Replay} {
 				if !strings.Contains(page, want) || !strings.Contains(document, want) {
 					t.Errorf("%s breaks %s; a document does not have %s", l.Name, p.Name, want)
 				}
 			}
-			code, stdout, stderr := locksim(append(strings.Fields(p.Small.Replay)[1:], "--json", "-")...)
+			code, stdout, stderr := locksim(append(strings.Fields(p.Shrunk.Replay)[1:], "--json", "-")...)
 			if code != exitViolation || !regexp.MustCompile(`"name": "`+p.Name+`",\s*"class": "[a-z]*",\s*"verdict": "violation"`).MatchString(stdout) {
-				t.Errorf("%s: exit code %d, and %s is not broken\n%s%s", p.Small.Replay, code, p.Name, stdout, stderr)
+				t.Errorf("%s: exit code %d, and %s is not broken\n%s%s", p.Shrunk.Replay, code, p.Name, stdout, stderr)
 			}
 		}
 	}

@@ -27,12 +27,12 @@ import (
 	"github.com/lockproof/lockproof/report"
 )
 
-// outputFlags say where results go.
+// outputFlags select where results go.
 type outputFlags struct {
 	dir   string
 	json  string
 	junit string
-	html  string // of the first part
+	html  string // report of the first section
 	// verbose prints all details instead of a summary.
 	verbose bool
 }
@@ -49,31 +49,31 @@ func (f *outputFlags) registerResults(fl *pflag.FlagSet) {
 	fl.BoolVarP(&f.verbose, "verbose", "v", false, "print the details of every property, all counts and latencies, and more failures")
 }
 
-// output is where the results of one command go. Files are opened before the run, so
-// that a long one does not end in "permission denied".
+// output holds the destinations of a command's results. Files are opened up front, so that
+// a long run does not end in "permission denied".
 type output struct {
 	flags  outputFlags
-	stdout io.Writer // what people read
+	stdout io.Writer // human-readable output
 	stderr io.Writer
 	sinks  []*sink
 	files  resultfile.Set
-	errs   []string // what could not be written; a command may add its own before finish
+	errs   []string // write errors; a command may add its own before finish
 }
 
-// sink is where one machine-readable result goes.
+// sink is the destination of one machine-readable result.
 type sink struct {
-	flag   string
-	render func(w io.Writer, errs []string, parts ...report.Part) error
-	file   *resultfile.File // nil: standard output
-	stdout io.Writer
-	told   int // 1 + how many errors it tells of; 0: not written yet
-	failed bool
+	flag    string
+	render  func(w io.Writer, errs []string, sections ...report.Section) error
+	file    *resultfile.File // nil: standard output
+	stdout  io.Writer
+	written int // 1 + the number of errors it reports; 0 if not yet written
+	failed  bool
 }
 
-// open opens the result files. It refuses one that would overwrite one of the inputs.
+// open opens the result files. It rejects one that would overwrite an input.
 func (f outputFlags) open(cmd *cobra.Command, inputs ...string) (*output, error) {
 	o := &output{flags: f, stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr()}
-	if err := f.oneOnStdout(); err != nil {
+	if err := f.checkStdout(); err != nil {
 		return nil, err
 	}
 	for _, s := range []struct {
@@ -100,13 +100,13 @@ func (f outputFlags) open(cmd *cobra.Command, inputs ...string) (*output, error)
 		o.close()
 		return nil, err
 	}
-	// What cannot be rewritten is written last.
-	slices.SortStableFunc(o.sinks, func(a, b *sink) int { return cmp.Compare(a.firmness(), b.firmness()) })
+	// Sinks that cannot be rewritten go last.
+	slices.SortStableFunc(o.sinks, func(a, b *sink) int { return cmp.Compare(a.order(), b.order()) })
 	return o, nil
 }
 
-// oneOnStdout refuses two results in one stream.
-func (f outputFlags) oneOnStdout() error {
+// checkStdout rejects more than one result on standard output.
+func (f outputFlags) checkStdout() error {
 	taken := ""
 	for _, s := range []struct{ flag, path string }{{"--json", f.json}, {"--junit", f.junit}, {"--html", f.html}} {
 		if s.path != "-" {
@@ -120,21 +120,21 @@ func (f outputFlags) oneOnStdout() error {
 	return nil
 }
 
-// htmlOfFirst renders the page for a command that judges one history.
-func htmlOfFirst(w io.Writer, _ []string, parts ...report.Part) error {
-	if len(parts) == 0 || parts[0].Result == nil {
+// htmlOfFirst renders the HTML report for a command that checks one history.
+func htmlOfFirst(w io.Writer, _ []string, sections ...report.Section) error {
+	if len(sections) == 0 || sections[0].Result == nil {
 		return errors.New("there is no history to show")
 	}
-	return report.HTML(w, parts[0].Result, report.HTMLOptions{})
+	return report.HTML(w, sections[0].Result, report.HTMLOptions{})
 }
 
-// checkFolder refuses a folder that cannot be created because a file is in the way.
+// checkFolder returns an error if dir or one of its parents is a file.
 func checkFolder(dir string) error {
 	for at := dir; at != ""; at = filepath.Dir(at) {
 		info, err := os.Stat(at)
 		switch {
 		case err == nil && !info.IsDir():
-			return fmt.Errorf("--out: %s cannot be a folder, for %s is a file", dir, at)
+			return fmt.Errorf("--out: %s cannot be a folder: %s is a file", dir, at)
 		case err == nil || at == filepath.Dir(at):
 			return nil
 		}
@@ -145,73 +145,73 @@ func checkFolder(dir string) error {
 // close closes the files and removes new ones that are still empty.
 func (o *output) close() { _ = o.files.Close() }
 
-// finish writes the run folders, prints the parts, writes the requested files, and
-// returns the exit code as an error. A failure is reported on standard error and
-// does not prevent the other outputs.
-func (o *output) finish(parts []report.Part) error {
+// finish writes the run folders, prints the report, writes the result files, and returns
+// the exit status. A failed output is reported on standard error and does not prevent the
+// others.
+func (o *output) finish(sections []report.Section) error {
 	errs := o.errs
 	failed := func(err error) {
 		if err != nil {
-			errs = append(errs, oneLine(err))
+			errs = append(errs, errorLine(err))
 		}
 	}
-	for i := range parts {
-		r := keepWorthy(parts[i].Summary)
+	for i := range sections {
+		r := representative(sections[i].Summary)
 		if r == nil {
 			continue
 		}
-		folder, err := o.keep(r)
+		folder, err := o.writeFolder(r)
 		failed(errors.Join(err, folder.Missing))
 		if err == nil {
-			parts[i].Folders = map[uint64]string{r.Scenario.Seed: folder.Source}
-			parts[i].Page = folder.Dir
+			sections[i].Folders = map[uint64]string{r.Scenario.Seed: folder.Source}
+			sections[i].ReportPath = folder.Dir
 			if folder.HasReport() {
-				parts[i].Page = filepath.Join(folder.Dir, report.ReportFile)
+				sections[i].ReportPath = filepath.Join(folder.Dir, report.ReportFile)
 			}
 		}
 	}
 	options := terminalOptions(o.stdout)
 	options.Verbose = o.flags.verbose
-	failed(report.Terminal(o.stdout, options, parts...))
-	errs = o.write(errs, parts)
+	failed(report.Terminal(o.stdout, options, sections...))
+	errs = o.write(errs, sections)
 	failed(o.files.Close())
-	for _, p := range parts {
+	for _, p := range sections {
 		if p.NotRun != nil && !p.NotRun.Interrupted {
-			fmt.Fprintf(o.stderr, "locksim: %s on %s could not be run: %s\n", p.NotRun.Subject, p.NotRun.Backend, oneLine(p.NotRun.Err))
+			fmt.Fprintf(o.stderr, "locksim: %s on %s could not be run: %s\n", p.NotRun.Subject, p.NotRun.Backend, errorLine(p.NotRun.Err))
 		}
 	}
 	for _, e := range errs {
 		fmt.Fprintln(o.stderr, "locksim:", e)
 	}
 	o.errs = errs
-	return ended(report.ExitCode(errs, parts...))
+	return exitWith(report.ExitCode(errs, sections...))
 }
 
-// write fills the sinks. If one fails, the others report that, so files that were
-// already written are written again.
-func (o *output) write(errs []string, parts []report.Part) []string {
+// write writes all sinks. If one fails, the others must report that error, so files that
+// were already written are rewritten.
+func (o *output) write(errs []string, sections []report.Section) []string {
 	for again := true; again; {
 		again = false
 		for _, s := range o.sinks {
-			if s.failed || s.told == len(errs)+1 {
+			if s.failed || s.written == len(errs)+1 {
 				continue
 			}
-			if s.told > 0 && s.firmness() > 0 {
+			if s.written > 0 && s.order() > 0 {
 				continue // it cannot be rewritten
 			}
-			s.told = len(errs) + 1
-			if err := s.put(errs, parts); err != nil {
+			s.written = len(errs) + 1
+			if err := s.write(errs, sections); err != nil {
 				s.failed, again = true, true
-				errs = append(errs, oneLine(err))
+				errs = append(errs, errorLine(err))
 			}
 		}
 	}
 	return errs
 }
 
-// firmness orders sinks by whether they can be rewritten: a file can, a pipe or
-// standard output cannot.
-func (s *sink) firmness() int {
+// order is 0 for a regular file, which can be rewritten, 1 for a pipe or device, and 2 for
+// standard output.
+func (s *sink) order() int {
 	switch {
 	case s.file == nil:
 		return 2
@@ -221,9 +221,9 @@ func (s *sink) firmness() int {
 	return 0
 }
 
-func (s *sink) put(errs []string, parts []report.Part) error {
+func (s *sink) write(errs []string, sections []report.Section) error {
 	var b bytes.Buffer
-	if err := s.render(&b, errs, parts...); err != nil {
+	if err := s.render(&b, errs, sections...); err != nil {
 		return fmt.Errorf("%s: %w", s.flag, err)
 	}
 	if s.file != nil {
@@ -235,9 +235,9 @@ func (s *sink) put(errs []string, parts []report.Part) error {
 	return nil
 }
 
-// keepWorthy returns the run whose folder is written: the first failure, else the
-// first that ended unknown, else the first seed.
-func keepWorthy(s *harness.Summary) *harness.Result {
+// representative returns the run whose folder is written: the first failure, else the
+// first undecided run, else the first seed.
+func representative(s *harness.Summary) *harness.Result {
 	switch {
 	case s == nil:
 		return nil
@@ -249,9 +249,9 @@ func keepWorthy(s *harness.Summary) *harness.Result {
 	return s.Sample
 }
 
-// keep writes a run folder. If the folder holds another run, or an input or another
-// result of this command, it uses the next free name.
-func (o *output) keep(r *harness.Result) (report.Folder, error) {
+// writeFolder writes a run folder. If the name is taken by another run, an input or
+// another result of this command, it appends a number.
+func (o *output) writeFolder(r *harness.Result) (report.Folder, error) {
 	dir := o.flags.dir
 	if dir == "" {
 		dir = filepath.Join("runs", folderName(r.Scenario))
@@ -271,7 +271,7 @@ func (o *output) keep(r *harness.Result) (report.Folder, error) {
 	}
 }
 
-// terminalOptions fit w.
+// terminalOptions returns the width and color settings for w.
 func terminalOptions(w io.Writer) report.TerminalOptions {
 	f, ok := cli.Terminal(w)
 	if !ok {
@@ -284,45 +284,45 @@ func terminalOptions(w io.Writer) report.TerminalOptions {
 	return report.TerminalOptions{Color: cli.Colors(), Width: width}
 }
 
-// bar shows progress if standard error is a terminal.
-type bar struct {
+// progressBar shows progress on standard error if that is a terminal.
+type progressBar struct {
 	mu       sync.Mutex
 	progress *mpb.Progress // nil: not a terminal
 	bar      *mpb.Bar
 	failed   int
-	more     string
+	suffix   string
 	total    int64
 }
 
-func (o *output) progress(what string, total int64) *bar {
+func (o *output) progress(what string, total int64) *progressBar {
 	f, ok := cli.Terminal(o.stderr)
 	if !ok || cli.Dumb() {
-		return &bar{}
+		return &progressBar{}
 	}
-	b := &bar{progress: mpb.New(mpb.WithOutput(f), mpb.WithWidth(48)), total: total}
+	b := &progressBar{progress: mpb.New(mpb.WithOutput(f), mpb.WithWidth(48)), total: total}
 	b.bar = b.progress.AddBar(total, mpb.BarRemoveOnComplete(),
 		mpb.PrependDecorators(decor.Name(what+" ")),
-		mpb.AppendDecorators(decor.CountersNoUnit("%d/%d"), decor.Any(func(decor.Statistics) string { return b.note() })))
+		mpb.AppendDecorators(decor.CountersNoUnit("%d/%d"), decor.Any(func(decor.Statistics) string { return b.status() })))
 	return b
 }
 
-func (b *bar) note() string {
+func (b *progressBar) status() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.failed == 0 {
-		return b.more
+		return b.suffix
 	}
-	return fmt.Sprintf(", %d failed%s", b.failed, b.more)
+	return fmt.Sprintf(", %d failed%s", b.failed, b.suffix)
 }
 
-// add sets what the bar says at its end.
-func (b *bar) add(text string) {
+// setSuffix sets the text after the counters.
+func (b *progressBar) setSuffix(text string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.more = text
+	b.suffix = text
 }
 
-func (b *bar) set(done int64, failed int) {
+func (b *progressBar) set(done int64, failed int) {
 	if b.progress == nil {
 		return
 	}
@@ -332,9 +332,8 @@ func (b *bar) set(done int64, failed int) {
 	b.bar.SetCurrent(done)
 }
 
-// tick moves the bar once a second, for runs of a fixed length. The goroutine ends
-// when stop is called.
-func (b *bar) tick(ctx context.Context) (stop func()) {
+// tick advances the bar once a second until stop is called. It is for runs of a fixed length.
+func (b *progressBar) tick(ctx context.Context) (stop func()) {
 	if b.progress == nil {
 		return func() {}
 	}
@@ -360,7 +359,7 @@ func (b *bar) tick(ctx context.Context) (stop func()) {
 }
 
 // done removes the bar.
-func (b *bar) done() {
+func (b *progressBar) done() {
 	if b.progress == nil {
 		return
 	}
@@ -368,11 +367,12 @@ func (b *bar) done() {
 	b.progress.Wait()
 }
 
-var notInAName = regexp.MustCompile(`\W+`)
+var nonWordChars = regexp.MustCompile(`\W+`)
 
-// folderName returns the name of a run's folder. A subject may be a command of any length, with paths in it.
+// folderName returns the default name of a run folder. It is sanitized and truncated,
+// because a subject may be a long command with paths.
 func folderName(s harness.Scenario) string {
-	name := notInAName.ReplaceAllString(s.Subject+"-"+s.Backend, "-")
+	name := nonWordChars.ReplaceAllString(s.Subject+"-"+s.Backend, "-")
 	name = name[max(0, len(name)-100):]
 	if s.ShrunkFrom != nil {
 		return fmt.Sprintf("%s-%d-shrunk", name, *s.ShrunkFrom)

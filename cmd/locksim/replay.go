@@ -17,11 +17,16 @@ func replayCommand() *cobra.Command {
 	var allow bool
 	cmd := &cobra.Command{
 		Use:   "replay DIR|FILE",
-		Short: "Run a recorded scenario again",
-		Long: "A simulated run is repeated exactly: if the trace hash or the history differs\n" +
-			"from the recording, replay says how and exits with 2. A live run is a new run of\n" +
-			"the same scenario. FILE is a scenario, - is standard input.",
-		Args: takes("DIR|FILE"),
+		Short: "Rerun a recorded scenario",
+		Long: `Replay reruns the scenario in a run folder, a scenario file, or - for standard
+input.
+
+A simulated run is repeated exactly. If its trace hash or history differs from
+the recording, replay shows where and exits with code 2. A live run cannot be
+repeated exactly; replay runs the same scenario again.`,
+		Example: `  locksim replay runs/natslock-sim-2
+  locksim replay scenario.json --verbose`,
+		Args: namedArgs("DIR|FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error { return replay(cmd, args[0], &o, allow) },
 	}
 	o.register(cmd.Flags())
@@ -30,11 +35,11 @@ func replayCommand() *cobra.Command {
 }
 
 func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) error {
-	s, recorded, err := recording(cmd.Context(), path)
+	s, recorded, err := readRecording(cmd.Context(), path)
 	if err != nil {
 		return err
 	}
-	subject, err := known(cmd.Context(), s, trust(allowExec))
+	subject, err := scenarioSubject(cmd.Context(), s, trust(allowExec))
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -43,18 +48,18 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 		return err
 	}
 	defer out.close()
-	r, err := harness.Run(cmd.Context(), subject, s, stores()...)
+	r, err := harness.Run(cmd.Context(), subject, s, backendKinds()...)
 	if err != nil {
-		parts, err := stopped(cmd.Context(), s.Subject, s.Backend, err)
+		sections, err := interruptedSection(cmd.Context(), s.Subject, s.Backend, err)
 		if err != nil {
 			return err
 		}
-		return out.finish(parts)
+		return out.finish(sections)
 	}
-	part := report.Part{Summary: harness.Summarize(r)}
+	part := report.Section{Summary: harness.Summarize(r)}
 	var note string
-	note, part.Differs = compared(recorded, r)
-	err = out.finish([]report.Part{part})
+	note, part.Mismatch = compareRecording(recorded, r)
+	err = out.finish([]report.Section{part})
 	fmt.Fprintln(cmd.ErrOrStderr(), note)
 	if recorded != nil && recorded.SubjectDigest != "" && recorded.SubjectDigest != r.SubjectDigest {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the subject's program has changed since this run was recorded")
@@ -62,9 +67,8 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 	return err
 }
 
-// compared describes how a run compares with its recording. differs is "" if they are
-// the same.
-func compared(recorded, r *harness.Result) (note, differs string) {
+// compareRecording compares a run with its recording. mismatch is "" if they agree.
+func compareRecording(recorded, r *harness.Result) (note, mismatch string) {
 	hash := fmt.Sprintf("trace hash %016x", r.TraceHash)
 	switch {
 	case !harness.Simulated(r.Scenario.Backend):
@@ -76,16 +80,16 @@ func compared(recorded, r *harness.Result) (note, differs string) {
 	case recorded == nil:
 		return hash, ""
 	case recorded.TraceHash != r.TraceHash:
-		differs = fmt.Sprintf("%016x was recorded: %s", recorded.TraceHash, difference(recorded.History, r.History))
-		return hash + ", but " + differs, differs
+		mismatch = fmt.Sprintf("%016x was recorded: %s", recorded.TraceHash, explainHashMismatch(recorded.History, r.History))
+		return hash + ", but " + mismatch, mismatch
 	}
-	if where := parting(recorded.History, r.History); where != "" {
-		differs = report.HistoryFile + " was changed after it was recorded: " + where
+	if where := firstDifference(recorded.History, r.History); where != "" {
+		mismatch = report.HistoryFile + " was changed after it was recorded: " + where
 	} else if !sameRun(recorded.Params, r.Params) {
-		differs = report.HistoryFile + " was changed after it was recorded: line 1 is of another run"
+		mismatch = report.HistoryFile + " was changed after it was recorded: line 1 describes another run"
 	}
-	if differs != "" {
-		return hash + ", as recorded, but " + differs, differs
+	if mismatch != "" {
+		return hash + ", as recorded, but " + mismatch, mismatch
 	}
 	note = hash + ", as recorded"
 	if was, is := recorded.Verdict.Verdict, r.Verdict.Verdict; was != is {
@@ -94,14 +98,14 @@ func compared(recorded, r *harness.Result) (note, differs string) {
 	return note, ""
 }
 
-// sameRun compares the parts of a header that describe the run; the parts that
-// describe the checks may come from another version.
+// sameRun compares the header fields that describe the run. Those that describe the checks
+// may differ between versions.
 func sameRun(a, b history.Params) bool {
 	return a.TTL == b.TTL && a.MaxClockDriftPPM == b.MaxClockDriftPPM && a.HealAt == b.HealAt && a.End == b.End && a.Clients == b.Clients
 }
 
-// recording reads a scenario file, or a run folder with its recording.
-func recording(ctx context.Context, path string) (harness.Scenario, *harness.Result, error) {
+// readRecording reads a scenario file, or a run folder with its recorded result.
+func readRecording(ctx context.Context, path string) (harness.Scenario, *harness.Result, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		s, err := readScenario(ctx, path)
 		return s, nil, err
@@ -113,20 +117,20 @@ func recording(ctx context.Context, path string) (harness.Scenario, *harness.Res
 	return folder.Scenario, folder, nil
 }
 
-// difference explains why two trace hashes differ.
-func difference(recorded, now history.Events) string {
-	if where := parting(recorded, now); where != "" {
+// explainHashMismatch explains why two trace hashes differ.
+func explainHashMismatch(recorded, now history.Events) string {
+	if where := firstDifference(recorded, now); where != "" {
 		return where
 	}
 	return "the histories are the same; it was recorded with another version of locksim"
 }
 
-// parting describes the first line at which two histories differ, and is "" if they
-// do not. The header is line 1.
-func parting(recorded, now history.Events) string {
+// firstDifference describes the first line at which two histories differ, or returns "".
+// The header is line 1.
+func firstDifference(recorded, now history.Events) string {
 	for i := range min(len(recorded), len(now)) {
 		if a, b := recorded[i], now[i]; a != b {
-			return fmt.Sprintf("the histories part at line %d: recorded %q, now %q", i+2, a, b)
+			return fmt.Sprintf("the histories differ at line %d: recorded %q, now %q", i+2, a, b)
 		}
 	}
 	if len(recorded) != len(now) {

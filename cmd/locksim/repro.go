@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// textWidth is the usual width of a terminal.
+// textWidth is the width at which text is wrapped.
 const textWidth = 80
 
 func reproCommand() *cobra.Command {
@@ -24,21 +24,26 @@ func reproCommand() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "repro NAME | --all",
-		Short: "Show a known race in the simulator and on a real server",
-		Long: "Shows a known race: the smallest run that has it, step by step, and the same on\n" +
-			"a real server if it needs no fault. With --all, finds each of them again in the\n" +
-			"simulator and prints a line for each.\n\n" +
-			"Exit codes: 0 the simulator reproduced the race; 2 it did not, or was\n" +
-			"interrupted; 3 it could not run, or a run folder could not be written.",
+		Short: "Reproduce a known race, step by step",
+		Long: `Repro reproduces a race from locksim list. It shows the smallest simulated
+run step by step, and then the same race on a real server if it needs no faults.
+With --all it reproduces every race in the simulator and prints one line each.
+
+Exit codes:
+  0  the simulator reproduced the race
+  2  it did not, or was interrupted
+  3  could not run, or could not write a run folder`,
+		Example: `  locksim repro nats-get-put
+  locksim repro --all`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if all {
-				return takes()(cmd, args)
+				return namedArgs()(cmd, args)
 			}
-			return takes("NAME")(cmd, args)
+			return namedArgs("NAME")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all {
-				return findRaces(cmd)
+				return reproduceAll(cmd)
 			}
 			r, err := harness.FindRepro(args[0])
 			if err != nil {
@@ -47,14 +52,14 @@ func reproCommand() *cobra.Command {
 			return showRace(cmd, r, dir)
 		},
 	}
-	cmd.ValidArgsFunction = oneOf(races())
+	cmd.ValidArgsFunction = completeNames(raceNames())
 	cmd.Flags().StringVar(&dir, "out", "runs", "directory for the run folders")
-	cmd.Flags().BoolVar(&all, "all", false, "find every known race again in the simulator")
+	cmd.Flags().BoolVar(&all, "all", false, "reproduce every known race in the simulator")
 	return cmd
 }
 
-// findRaces looks for every known race in the simulator.
-func findRaces(cmd *cobra.Command) error {
+// reproduceAll reproduces every known race in the simulator.
+func reproduceAll(cmd *cobra.Command) error {
 	missing := 0
 	for _, race := range harness.Repros() {
 		r, err := race.Simulate(cmd.Context())
@@ -63,19 +68,19 @@ func findRaces(cmd *cobra.Command) error {
 		}
 		if err != nil {
 			missing++
-			fmt.Fprintf(cmd.OutOrStdout(), "NOT FOUND  %s: %s\n", race.Name, oneLine(err))
+			fmt.Fprintf(cmd.OutOrStdout(), "NOT FOUND  %s: %s\n", race.Name, errorLine(err))
 			continue
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "found      %-29s %s\n", race.Name, runWords(r))
+		fmt.Fprintf(cmd.OutOrStdout(), "found      %-29s %s\n", race.Name, describeShrunk(r))
 	}
 	if missing > 0 {
-		return ended(exitUnknown)
+		return exitWith(exitUnknown)
 	}
 	return nil
 }
 
-// runWords describes a run by what it took.
-func runWords(r *harness.Result) string {
+// describeShrunk summarizes the clients and faults of a shrunk run.
+func describeShrunk(r *harness.Result) string {
 	faults := "no faults"
 	if n := len(r.Scenario.Plan); n > 0 {
 		faults = humanize.Counted(int64(n), "fault")
@@ -90,13 +95,13 @@ func showRace(cmd *cobra.Command, r harness.Repro, dir string) error {
 	simulated, err := r.Simulate(cmd.Context())
 	if errors.Is(err, harness.ErrNotReproduced) {
 		fmt.Fprintln(w, "NOT FOUND ", err)
-		return ended(exitUnknown)
+		return exitWith(exitUnknown)
 	}
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "\nIn the simulator (%s; trace hash %016x)\n", runWords(simulated), simulated.TraceHash)
-	err = printShown(w, simulated, filepath.Join(dir, r.Name+"-sim"))
+	fmt.Fprintf(w, "\nIn the simulator (%s; trace hash %016x)\n", describeShrunk(simulated), simulated.TraceHash)
+	err = printRace(w, simulated, filepath.Join(dir, r.Name+"-sim"))
 	if r.Live.Backend != "" {
 		err = cmp.Or(err, showLive(cmd, r, dir))
 	}
@@ -104,33 +109,33 @@ func showRace(cmd *cobra.Command, r harness.Repro, dir string) error {
 	return err
 }
 
-// showLive shows a race on a real server. It depends on timing there, so a miss is not an error.
+// showLive shows a race on a real server. That depends on timing, so a miss is not an error.
 func showLive(cmd *cobra.Command, r harness.Repro, dir string) error {
 	w := cmd.OutOrStdout()
 	live, err := r.RunLive(cmd.Context(), testbed.All()...)
 	switch {
 	case err != nil && interrupted(cmd.Context(), err):
-		fmt.Fprintln(w, "\nInterrupted before the race showed on a real server.")
-		return ended(exitUnknown)
+		fmt.Fprintln(w, "\nInterrupted before the race occurred on a real server.")
+		return exitWith(exitUnknown)
 	case err != nil:
 		return fmt.Errorf("on a real server: %w", err)
 	case live == nil:
-		fmt.Fprintln(w, "\nThe race did not show on a real server this time. Try again.")
+		fmt.Fprintln(w, "\nThe race did not occur on a real server this time. Try again.")
 		return nil
 	}
 	fmt.Fprintf(w, "\nOn %s (%d clients, 5 ms of latency each way)\n", live.Server, live.Scenario.Clients)
-	return printShown(w, live, filepath.Join(dir, r.Name+"-live"))
+	return printRace(w, live, filepath.Join(dir, r.Name+"-live"))
 }
 
-func printShown(w io.Writer, r *harness.Result, dir string) error {
-	sentence := humanize.Wrap(whyNotOK(r), textWidth-2)
+func printRace(w io.Writer, r *harness.Result, dir string) error {
+	sentence := humanize.Wrap(failureReason(r), textWidth-2)
 	fmt.Fprintf(w, "  %s\n\n", strings.ReplaceAll(sentence, "\n", "\n  "))
 	for _, step := range harness.Steps(r) {
 		head := "  " + harness.Step{At: step.At, Client: step.Client}.String()
 		text := humanize.Wrap(humanize.Line(step.Text), textWidth-len(head))
 		fmt.Fprintln(w, head+strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(head))))
 	}
-	folder, err := (&output{flags: outputFlags{dir: dir}}).keep(r)
+	folder, err := (&output{flags: outputFlags{dir: dir}}).writeFolder(r)
 	if err != nil {
 		return fmt.Errorf("run folder: %w", err)
 	}

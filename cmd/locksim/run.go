@@ -44,70 +44,76 @@ type runFlags struct {
 	output    outputFlags
 }
 
-// The default run: seeds of the simulated part, and how long the live one takes.
+// Defaults that depend on the backend.
 const (
 	defaultSeeds          = 300
-	serverDefaultSeeds    = 20 // with a real server in the simulator
+	serverDefaultSeeds    = 20 // for a server in the simulator
 	liveDefaultTTL        = time.Second
-	liveDefaultDuration   = 10 * time.Second // after the opening
+	liveDefaultDuration   = 10 * time.Second // not counting the opening phase
 	serverDefaultDuration = 12 * time.Second
 	// liveDefaultFaults can all be injected with the server in this process.
 	liveDefaultFaults = "clock-offset,clock-rate,clock-jump,partition,partition-requests,partition-replies,latency,jitter,crash"
 )
 
-// mostWorkers is more than any machine needs: each worker takes a few megabytes and a
-// core.
-const mostWorkers = 256
+// maxWorkers bounds --workers. Each worker needs a core and a few megabytes.
+const maxWorkers = 256
 
 func runCommand() *cobra.Command {
 	var f runFlags
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Run a lock under faults and judge it",
-		Long: "Without flags, run simulates a few hundred seeds, then runs the same lock on an\n" +
-			"embedded NATS server under clock faults, partitions and latency. With --seed,\n" +
-			"--seeds, --budget, --faults or --scenario it only simulates; with --backend it\n" +
-			"only runs on that backend.\n\n" +
-			"A seed determines the faults and every choice of the clients. The workload flags\n" +
-			"(--hold, --try, ...) change what the clients do.",
-		Args: takes(),
+		Short: "Run a lock under faults and check its promises",
+		Long: `Run tests a lock under random faults.
+
+By default it simulates a few hundred seeds, and then runs the lock on an
+embedded NATS server under clock faults, partitions and latency. With --seed,
+--seeds, --budget or --faults it only simulates. With --backend it runs only on
+that backend.
+
+A seed determines the faults and every choice that the clients make. Use
+--workload to change what the clients do; locksim list shows the settings.`,
+		Example: `  locksim run --subject natslock --seeds 50
+  locksim run --budget 5m --faults clock,network --junit results.xml
+  locksim run --seeds 1000 --workload hold=30s,die=10%
+  locksim run --backend nats --subject 'exec:python3 mylock.py'`,
+		Args: namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.subject, "subject", "reference", "lock under test (locksim list), or a program that speaks the subject protocol: exec:COMMAND or wasm:FILE")
-	fl.StringVar(&f.backend, "backend", "", "sim, or a real store (locksim list)")
+	fl.StringVar(&f.subject, "subject", "reference", "lock under test: a name from locksim list, or a program that speaks the subject protocol (exec:COMMAND or wasm:FILE)")
+	fl.StringVar(&f.backend, "backend", "", "sim, or a server (see locksim list)")
 	f.registerSettings(fl)
 	fl.Uint64Var(&f.seed, "seed", 1, "first seed; without --seeds, the only one")
-	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed; on a real store 1 unless given")
-	fl.DurationVar(&f.budget, "budget", 0, "run as many seeds as fit into this time, spread evenly over groups of faults")
+	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed; 1 by default on a real server")
+	fl.DurationVar(&f.budget, "budget", 0, "run as many seeds as fit into this time, divided evenly among fault groups")
 	fl.StringVar(&f.scenario, "scenario", "", "run the scenario in this file, - for standard input")
-	fl.BoolVar(&f.processes, "processes", false, "with a real store: run each client as a process, which can be paused and killed")
+	fl.BoolVar(&f.processes, "processes", false, "on a real server, run each client as a process, which can be paused and killed")
 	registerAllowExec(fl, &f.allowExec)
 	f.output.register(fl)
-	completeRun(cmd)
+	registerCompletions(cmd)
 	return cmd
 }
 
-// registerSettings registers the flags that say what a seed is run with.
+// registerSettings registers the flags that define a seed's scenario.
 func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
-	fl.StringVar(&f.faults, "faults", "all", "all, none, or kinds and groups separated by commas (locksim list)")
+	fl.StringVar(&f.faults, "faults", "all", "all, none, or comma-separated fault kinds and groups (see locksim list)")
 	fl.StringVar(&f.clockRate, "clock-rate", "", "rate of all clock-rate faults, such as +5% or -200ppm; may exceed --max-clock-drift")
 	fl.IntVar(&f.clients, "clients", harness.DefaultClients, "number of clients")
-	fl.IntVar(&f.locks, "locks", 1, "number of locks that they contend for")
-	fl.DurationVar(&f.ttl, "ttl", 0, "length of a lease (default 10s simulated, 1s live)")
-	fl.DurationVar(&f.renew, "renew", 0, "time between renewals (default ttl/3)")
-	fl.DurationVar(&f.duration, "duration", 0, "length of the phase with random faults (default 2m simulated, 10s live)")
+	fl.IntVar(&f.locks, "locks", 1, "number of locks")
+	fl.DurationVar(&f.ttl, "ttl", 0, "lease duration (default 10s simulated, 1s live)")
+	fl.DurationVar(&f.renew, "renew", 0, "renewal interval (default ttl/3)")
+	fl.DurationVar(&f.duration, "duration", 0, "length of the fault phase (default 2m simulated, 10s live)")
 	fl.StringVar(&f.drift, "max-clock-drift", "1%", "clock drift that the lock tolerates")
 	registerWorkers(fl, &f.workers)
 	fl.StringArrayVar(&f.workload, "workload", nil, "change what the clients do: `NAME=VALUE,...` such as hold=5s,try=20% (see locksim list)")
 }
 
 func registerWorkers(fl *pflag.FlagSet, workers *int) {
-	fl.IntVar(workers, "workers", min(runtime.GOMAXPROCS(0), mostWorkers), "number of parallel simulations")
+	fl.IntVar(workers, "workers", min(runtime.GOMAXPROCS(0), maxWorkers), "number of parallel simulations")
 }
 
 func (f *runFlags) run(cmd *cobra.Command) error {
-	if err := f.check(cmd); err != nil {
+	if err := f.validate(cmd); err != nil {
 		return err
 	}
 	out, err := f.output.open(cmd, subjectFiles(f.subject)...)
@@ -115,16 +121,16 @@ func (f *runFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer out.close()
-	parts, err := f.parts(cmd, out)
+	sections, err := f.sections(cmd, out)
 	if err != nil {
 		return err
 	}
-	return out.finish(parts)
+	return out.finish(sections)
 }
 
-// parts runs what the flags ask for.
-func (f *runFlags) parts(cmd *cobra.Command, out *output) ([]report.Part, error) {
-	given := cmd.Flags().Changed
+// sections performs the runs that the flags select.
+func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, error) {
+	changed := cmd.Flags().Changed
 	if f.scenario != "" {
 		s, err := readScenario(cmd.Context(), f.scenario)
 		if err != nil {
@@ -133,57 +139,57 @@ func (f *runFlags) parts(cmd *cobra.Command, out *output) ([]report.Part, error)
 		if err := protectInputs(&out.files, append(subjectFiles(s.Subject), f.scenario)...); err != nil {
 			return nil, err
 		}
-		subject, err := known(cmd.Context(), s, trust(f.allowExec))
+		subject, err := scenarioSubject(cmd.Context(), s, trust(f.allowExec))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.scenario, err)
 		}
-		r, err := harness.Run(cmd.Context(), subject, s, stores()...)
+		r, err := harness.Run(cmd.Context(), subject, s, backendKinds()...)
 		if err != nil {
-			return stopped(cmd.Context(), s.Subject, s.Backend, err)
+			return interruptedSection(cmd.Context(), s.Subject, s.Backend, err)
 		}
-		return []report.Part{{Summary: harness.Summarize(r)}}, nil
+		return []report.Section{{Summary: harness.Summarize(r)}}, nil
 	}
 	if f.backend != "" && !harness.Simulated(f.backend) {
-		live, err := f.live(cmd, out, f.backend, f.faults)
+		live, err := f.runLive(cmd, out, f.backend, f.faults)
 		if err != nil {
-			return stopped(cmd.Context(), f.subject, f.backend, err)
+			return interruptedSection(cmd.Context(), f.subject, f.backend, err)
 		}
-		return []report.Part{{Summary: live}}, nil
+		return []report.Section{{Summary: live}}, nil
 	}
-	simulated, err := f.simulated(cmd, out)
+	simulated, err := f.runSimulated(cmd, out)
 	if err != nil {
 		return nil, err
 	}
-	parts := []report.Part{{Summary: simulated}}
-	simOnly := f.backend != "" || given("seed") || given("seeds") || given("budget") || given("faults") || given("clock-rate")
+	sections := []report.Section{{Summary: simulated}}
+	simOnly := f.backend != "" || changed("seed") || changed("seeds") || changed("budget") || changed("faults") || changed("clock-rate")
 	if simOnly || simulated.Interrupted {
-		return parts, nil
+		return sections, nil
 	}
-	live, err := f.live(cmd, out, "nats", liveDefaultFaults)
+	live, err := f.runLive(cmd, out, "nats", liveDefaultFaults)
 	if err != nil {
-		// The simulated part is reported all the same.
-		return append(parts, report.Part{NotRun: &report.NotRun{Subject: f.subject, Backend: "nats", Err: err, Interrupted: interrupted(cmd.Context(), err)}}), nil
+		// Report the simulated section anyway.
+		return append(sections, report.Section{NotRun: &report.NotRun{Subject: f.subject, Backend: "nats", Err: err, Interrupted: interrupted(cmd.Context(), err)}}), nil
 	}
-	return append(parts, report.Part{Summary: live}), nil
+	return append(sections, report.Section{Summary: live}), nil
 }
 
-// stopped returns a part for a run that was interrupted before it had a result, and
-// any other error unchanged.
-func stopped(ctx context.Context, subject, backend string, err error) ([]report.Part, error) {
+// interruptedSection returns a section for a run that was interrupted before it had a
+// result. Any other error is returned unchanged.
+func interruptedSection(ctx context.Context, subject, backend string, err error) ([]report.Section, error) {
 	if !interrupted(ctx, err) {
 		return nil, err
 	}
-	return []report.Part{{NotRun: &report.NotRun{Subject: subject, Backend: backend, Err: err, Interrupted: true}}}, nil
+	return []report.Section{{NotRun: &report.NotRun{Subject: subject, Backend: backend, Err: err, Interrupted: true}}}, nil
 }
 
-// check refuses invalid values of single flags, then invalid combinations.
-func (f *runFlags) check(cmd *cobra.Command) error {
-	given := cmd.Flags().Changed
+// validate checks each flag and then their combination, and parses --workload.
+func (f *runFlags) validate(cmd *cobra.Command) error {
+	changed := cmd.Flags().Changed
 	for _, d := range []struct {
 		flag  string
 		value time.Duration
 	}{{"ttl", f.ttl}, {"renew", f.renew}, {"duration", f.duration}, {"budget", f.budget}} {
-		if given(d.flag) && d.value <= 0 {
+		if changed(d.flag) && d.value <= 0 {
 			return fmt.Errorf("--%s is %s and must be more than 0", d.flag, d.value)
 		}
 	}
@@ -195,10 +201,10 @@ func (f *runFlags) check(cmd *cobra.Command) error {
 			return fmt.Errorf("--%s is %d and must be at least 1", n.flag, n.value)
 		}
 	}
-	if f.workers > mostWorkers {
-		return fmt.Errorf("--workers is %d and must be at most %d", f.workers, mostWorkers)
+	if f.workers > maxWorkers {
+		return fmt.Errorf("--workers is %d and must be at most %d", f.workers, maxWorkers)
 	}
-	if err := f.checkTogether(given); err != nil {
+	if err := f.validateCombination(changed); err != nil {
 		return err
 	}
 	var err error
@@ -206,13 +212,13 @@ func (f *runFlags) check(cmd *cobra.Command) error {
 	return err
 }
 
-// checkTogether refuses flags that cannot be combined.
-func (f *runFlags) checkTogether(given func(flag string) bool) error {
+// validateCombination rejects flags that cannot be combined.
+func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 	if f.scenario != "" {
 		all := []string{"subject", "backend", "faults", "clock-rate", "seed", "seeds", "budget", "clients", "locks", "ttl", "renew", "duration", "max-clock-drift", "processes", "workload"}
 		for _, other := range all {
-			if given(other) {
-				return fmt.Errorf("--scenario already contains everything that a run depends on; it cannot be combined with --%s", other)
+			if changed(other) {
+				return fmt.Errorf("--scenario defines the whole run and cannot be combined with --%s", other)
 			}
 		}
 	}
@@ -222,18 +228,18 @@ func (f *runFlags) checkTogether(given func(flag string) bool) error {
 		}
 	}
 	if f.processes && (f.backend == "" || harness.Simulated(f.backend)) {
-		return errors.New("--processes needs a real store: give one with --backend")
+		return errors.New("--processes needs a real server: select one with --backend")
 	}
-	if given("budget") && given("seeds") {
-		return errors.New("--budget and --seeds both determine the number of seeds; give only one of them")
+	if changed("budget") && changed("seeds") {
+		return errors.New("--budget and --seeds cannot be combined")
 	}
-	if most := uint64(math.MaxUint64); given("seeds") && f.seed > most-uint64(f.seeds-1) {
-		return fmt.Errorf("--seeds %d starting at --seed %d exceed the largest seed, %d", f.seeds, f.seed, most)
+	if limit := uint64(math.MaxUint64); changed("seeds") && f.seed > limit-uint64(f.seeds-1) {
+		return fmt.Errorf("--seeds %d starting at --seed %d exceed the largest seed, %d", f.seeds, f.seed, limit)
 	}
 	return nil
 }
 
-// base is the scenario that the flags describe, without faults.
+// base returns the scenario that the flags describe, without a fault plan, and the --clock-rate in ppm.
 func (f *runFlags) base(backend, faults string) (harness.Scenario, int64, error) {
 	kinds, err := fault.ParseKinds(faults)
 	if err != nil {
@@ -265,14 +271,14 @@ func (f *runFlags) base(backend, faults string) (harness.Scenario, int64, error)
 	return s, rate, nil
 }
 
-// simulatedBase is the scenario of a simulated run. With a real server in the simulator, by default it is as
-// short as a live one.
+// simulatedBase is base for a simulated run. On a server in the simulator, the defaults
+// are as short as those of a live run.
 func (f *runFlags) simulatedBase() (harness.Scenario, int64, error) {
 	backendName, faults := cmp.Or(f.backend, harness.BackendSim), f.faults
 	if backendName == harness.BackendSim {
 		return f.base(backendName, faults)
 	}
-	k, err := backend.Find(stores(), backendName)
+	k, err := backend.Find(backendKinds(), backendName)
 	if err != nil {
 		return harness.Scenario{}, 0, err
 	}
@@ -285,17 +291,17 @@ func (f *runFlags) simulatedBase() (harness.Scenario, int64, error) {
 	return s, rate, err
 }
 
-func (f *runFlags) simulated(cmd *cobra.Command, out *output) (*harness.Summary, error) {
+func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) (*harness.Summary, error) {
 	sweep, err := f.sweep(cmd)
 	if err != nil {
 		return nil, err
 	}
-	return simulate(cmd.Context(), sweep, out)
+	return runSweep(cmd.Context(), sweep, out)
 }
 
-// sweep is what the flags ask of the simulator.
+// sweep returns the simulated sweep that the flags describe.
 func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
-	given := cmd.Flags().Changed
+	changed := cmd.Flags().Changed
 	s, rate, err := f.simulatedBase()
 	if err != nil {
 		return sweep, err
@@ -305,47 +311,52 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
 		return sweep, err
 	}
 	sweep = harness.Sweep{
-		Subject: subject, Base: f.complete(s), Stores: stores(), First: f.seed, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
-		Shrink: s.Backend == harness.BackendSim, // a run with a real server takes a second
+		Subject: subject, Base: f.withWorkload(s), Stores: backendKinds(), First: f.seed, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
+		Shrink: s.Backend == harness.BackendSim, // too slow with a server: each run takes a second
 	}
 	switch {
-	case given("seeds"):
-	case given("seed"):
+	case changed("seeds"):
+	case changed("seed"):
 		sweep.Seeds = 1
 	case s.Backend != harness.BackendSim:
 		sweep.Seeds = serverDefaultSeeds
 	}
 	if f.budget > 0 {
-		sweep.Seeds, sweep.Budget, sweep.Turns = 0, f.budget, f.turns(s, rate)
+		sweep.Seeds, sweep.Budget, sweep.Turns = 0, f.budget, f.budgetScenarios(s, rate)
 	}
 	return sweep, nil
 }
 
-// simulate runs a sweep and shows how far it is.
-func simulate(ctx context.Context, sweep harness.Sweep, out *output) (*harness.Summary, error) {
-	bar, doing := &bar{}, "simulating"
+// runSweep runs a sweep and shows its progress.
+func runSweep(ctx context.Context, sweep harness.Sweep, out *output) (*harness.Summary, error) {
+	bar, label := &progressBar{}, "simulating"
 	if !harness.Simulated(sweep.Base.Backend) {
-		doing = "running on " + sweep.Base.Backend
+		label = "running on " + sweep.Base.Backend
 	}
 	if sweep.Budget > 0 {
-		bar = out.progress(doing, int64(sweep.Budget/time.Second)+1)
+		bar = out.progress(label, int64(sweep.Budget/time.Second)+1)
 		began := time.Now()
 		sweep.Progress = func(_, failed int) { bar.set(int64(time.Since(began)/time.Second), failed) }
 	} else {
-		bar = out.progress(doing, int64(sweep.Seeds))
+		bar = out.progress(label, int64(sweep.Seeds))
 		sweep.Progress = func(done, failed int) { bar.set(int64(done), failed) }
 	}
 	defer bar.done()
 	if sweep.Base.Backend == harness.BackendSim {
-		// The heap is small and the garbage much: collecting less often saves a sixth of
-		// the time. Programs have large heaps.
-		defer debug.SetGCPercent(debug.SetGCPercent(800))
+		defer tuneGC()() // not for wasm programs, which have large heaps
 	}
 	return sweep.Run(ctx)
 }
 
-// complete fills in the defaults, then applies the workload flags.
-func (f *runFlags) complete(s harness.Scenario) harness.Scenario {
+// tuneGC makes garbage collection less frequent until restore is called. Simulations have a
+// small heap and allocate a lot, so this saves about a sixth of their time.
+func tuneGC() (restore func()) {
+	old := debug.SetGCPercent(800)
+	return func() { debug.SetGCPercent(old) }
+}
+
+// withWorkload fills in the defaults of s and then applies --workload.
+func (f *runFlags) withWorkload(s harness.Scenario) harness.Scenario {
 	s = s.WithDefaults()
 	for _, o := range f.overrides {
 		_ = o.setting.Set(&s.Workload, o.value) // validated by parseWorkload
@@ -353,13 +364,13 @@ func (f *runFlags) complete(s harness.Scenario) harness.Scenario {
 	return s
 }
 
-// turns divides a budget: first all requested faults together, then each group of
-// them alone, or each kind alone if they are all of one group. With --clock-rate
-// there is only one turn, because every run then needs a clock fault.
-func (f *runFlags) turns(s harness.Scenario, rate int64) []harness.Scenario {
-	turns := []harness.Scenario{f.complete(s)}
+// budgetScenarios returns the scenarios among which a budget is divided: all requested
+// faults together, then each group alone, or each kind alone if there is only one group.
+// With --clock-rate there is only the first, because every run needs a clock fault.
+func (f *runFlags) budgetScenarios(s harness.Scenario, rate int64) []harness.Scenario {
+	scenarios := []harness.Scenario{f.withWorkload(s)}
 	if rate != 0 {
-		return turns
+		return scenarios
 	}
 	groups := [][]fault.Kind{}
 	for _, g := range fault.Groups() {
@@ -383,8 +394,8 @@ func (f *runFlags) turns(s harness.Scenario, rate int64) []harness.Scenario {
 		for _, kinds := range groups {
 			alone := s
 			alone.Kinds = kinds
-			turns = append(turns, f.complete(alone))
+			scenarios = append(scenarios, f.withWorkload(alone))
 		}
 	}
-	return turns
+	return scenarios
 }

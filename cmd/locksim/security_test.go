@@ -46,7 +46,7 @@ func TestTamperedSweepStartsNothing(t *testing.T) {
 	for _, backend := range []string{"nats", "sim"} {
 		base := harness.Scenario{Subject: "exec:touch started", Backend: backend}.WithDefaults()
 		// Start stores the spec even if it then refuses it; the messages below show that it did.
-		_, _ = fleet.Start(t.Context(), s.conn, backend, fleet.NewSpec(harness.Sweep{Base: base, Seeds: 1}, fleet.Build{}, 1), fleet.Settings{})
+		_, _ = fleet.Start(t.Context(), s.conn, backend, fleet.NewSpec(harness.Sweep{Base: base, Seeds: 1}, fleet.Build{}, 1), fleet.Config{})
 		for _, command := range []string{"worker", "status"} {
 			wantRefusal(t, "real server", "sweep", command, "--dir", "sweeps", "--name", backend)
 		}
@@ -68,7 +68,7 @@ func TestTamperedGateStartsNoServer(t *testing.T) {
 }
 
 func TestTamperedGateTextIsEscaped(t *testing.T) {
-	_, note, err := gateStateFrom([]byte(`{"schema":"`+gateSchema+`","subject":"a\u001b[2J","next_seed":1}`), "reference", "")
+	_, note, err := loadGateState([]byte(`{"schema":"`+gateSchema+`","subject":"a\u001b[2J","next_seed":1}`), "reference", "")
 	if err != nil || note == "" || strings.Contains(note, "\x1b") {
 		t.Errorf("got %q, %v", note, err)
 	}
@@ -79,7 +79,7 @@ func TestSweepServerRequiresToken(t *testing.T) {
 	first := embeddedServer(t)
 	refuses := func(token string) {
 		t.Helper()
-		conn, err := nats.Connect(first.own.URL(), nats.Token(token))
+		conn, err := nats.Connect(first.embedded.URL(), nats.Token(token))
 		conn.Close()
 		if !errors.Is(err, nats.ErrAuthorization) {
 			t.Fatalf("token %q: got %v, want a refusal", token, err)

@@ -12,11 +12,12 @@ import (
 
 func serversCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "servers",
-		Short: "Download or build the servers of the backends",
+		Use:     "servers",
+		Short:   "Install the servers that backends need",
+		Example: "  locksim servers get dynamodb",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return fmt.Errorf("unknown command %q; locksim servers has get", args[0])
+				return fmt.Errorf("unknown command %q; available: get", args[0])
 			}
 			return nil
 		},
@@ -25,14 +26,17 @@ func serversCommand() *cobra.Command {
 	cmd.AddCommand(&cobra.Command{
 		Use:   "get [NAME...]",
 		Short: "Download or build missing servers, pinned and verified",
-		Long: "Without a name, get installs every server that it can. Existing ones are left\n" +
-			"alone. Everything goes into the folder lockproof in the user's cache directory.",
+		Long: `Get installs the named servers, or every server that it can. Servers that are
+already installed are left alone. Everything goes into the folder lockproof in
+the user's cache directory.`,
+		Example: `  locksim servers get
+  locksim servers get dynamodb redis`,
 		RunE: getServers,
 	})
 	return cmd
 }
 
-// getServers continues after a failure with the other servers.
+// getServers installs each server, continuing after a failure.
 func getServers(cmd *cobra.Command, names []string) error {
 	kinds := servers.Kinds()
 	if len(names) > 0 {
@@ -57,34 +61,33 @@ func getServers(cmd *cobra.Command, names []string) error {
 			return cmd.Context().Err()
 		}
 		if err != nil {
-			line("failed: " + oneLine(err))
+			line("failed: " + errorLine(err))
 			failures = append(failures, fmt.Errorf("%s: %w", k.Name, err))
 		}
 	}
 	if len(failures) > 0 {
-		return fmt.Errorf("could not get %d of %d servers: %w", len(failures), len(kinds), errors.Join(failures...))
+		return fmt.Errorf("could not install %d of %d servers: %w", len(failures), len(kinds), errors.Join(failures...))
 	}
 	return nil
 }
 
-// getServer gets one server. One that cannot be downloaded or built is an error only
-// if it was asked for by name.
+// getServer installs one server. An unavailable server is an error only if it was requested by name.
 func getServer(cmd *cobra.Command, k servers.Kind, byName bool, line func(string)) error {
 	source, err := k.Source(cmd.Context())
 	if err == nil {
-		line("there: " + source)
+		line("found: " + source)
 		return nil
 	}
 	if k.Get == nil {
 		if byName {
 			return err
 		}
-		line("cannot be downloaded: " + oneLine(err))
+		line("cannot be downloaded: " + errorLine(err))
 		return nil
 	}
 	if err := k.Get(cmd.Context(), line); err != nil {
 		if missing := (*servers.MissingError)(nil); k.Optional && !byName && errors.As(err, &missing) {
-			line("not available here: " + missing.Detail + "; " + missing.Remedy)
+			line("unavailable: " + missing.Detail + "; " + missing.Remedy)
 			return nil
 		}
 		return err
@@ -92,6 +95,6 @@ func getServer(cmd *cobra.Command, k servers.Kind, byName bool, line func(string
 	if source, err = k.Source(cmd.Context()); err != nil {
 		return err
 	}
-	line("got: " + source)
+	line("installed: " + source)
 	return nil
 }

@@ -16,17 +16,20 @@ func shrinkCommand() *cobra.Command {
 	var o outputFlags
 	cmd := &cobra.Command{
 		Use:   "shrink DIR|FILE",
-		Short: "Reduce a failing scenario to the smallest that still fails",
-		Args:  takes("DIR|FILE"),
+		Short: "Minimize a failing scenario",
+		Long: `Shrink removes faults and clients from a failing simulated run, and shortens it,
+for as long as it still fails. It writes the result to a new run folder.`,
+		Example: "  locksim shrink runs/natslock-sim-6 --out small",
+		Args:    namedArgs("DIR|FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, _, err := recording(cmd.Context(), args[0])
+			s, _, err := readRecording(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
 			if !harness.Simulated(s.Backend) {
 				return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
 			}
-			subject, err := known(cmd.Context(), s, untrusted)
+			subject, err := scenarioSubject(cmd.Context(), s, untrusted)
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
@@ -35,20 +38,20 @@ func shrinkCommand() *cobra.Command {
 				return err
 			}
 			defer out.close()
-			r, err := harness.Run(cmd.Context(), subject, s, stores()...)
+			r, err := harness.Run(cmd.Context(), subject, s, backendKinds()...)
 			if err != nil {
 				return err
 			}
 			if r.Verdict.Verdict != linearizability.Violation {
 				return fmt.Errorf("%s does not fail: its verdict is %s", args[0], r.Verdict.Verdict)
 			}
-			small, err := harness.Shrink(cmd.Context(), subject, r, stores()...)
+			small, err := harness.Shrink(cmd.Context(), subject, r, backendKinds()...)
 			if err != nil && small == r {
 				return err
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "faults: %d -> %d, duration: %s -> %s, clients: %d -> %d\n", len(s.Plan), len(small.Scenario.Plan),
 				humanize.Duration(s.Duration.D()), humanize.Duration(small.Scenario.Duration.D()), s.Clients, small.Scenario.Clients)
-			return out.finish([]report.Part{{Summary: harness.Summarize(small)}})
+			return out.finish([]report.Section{{Summary: harness.Summarize(small)}})
 		},
 	}
 	o.register(cmd.Flags())

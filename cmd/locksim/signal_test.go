@@ -70,10 +70,10 @@ func prepare(t *testing.T, args ...string) *process {
 }
 
 // prepareFor is prepare for a process that is killed if it takes longer than that.
-func prepareFor(t *testing.T, most time.Duration, args ...string) *process {
+func prepareFor(t *testing.T, limit time.Duration, args ...string) *process {
 	t.Helper()
 	p := &process{work: t.TempDir(), temp: t.TempDir()}
-	ctx, cancel := context.WithTimeout(context.Background(), most)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	t.Cleanup(cancel)
 	p.cmd = exec.CommandContext(ctx, os.Args[0], args...)
 	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = p.work, &p.stdout, &p.stderr

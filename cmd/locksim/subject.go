@@ -22,7 +22,7 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// trust says whether a subject may start a program on this machine.
+// trust reports whether a subject may start a program on the host.
 type trust bool
 
 const (
@@ -32,8 +32,8 @@ const (
 	trusted trust = true
 )
 
-// findSubject returns the subject with a name, as it runs on a backend. A wasm subject
-// needs no trust, because it can reach nothing outside the simulator.
+// findSubject returns the named subject for a backend. A wasm subject needs no trust,
+// because it cannot reach anything outside the simulator.
 func findSubject(ctx context.Context, name, backend string, processes bool, t trust) (subjects.Subject, error) {
 	if s, found, err := wasmSubject(ctx, name, backend); found {
 		return s, err
@@ -45,11 +45,11 @@ func findSubject(ctx context.Context, name, backend string, processes bool, t tr
 	if err != nil || !processes {
 		return s, err
 	}
-	return inProcesses(s, backend)
+	return processSubject(s, backend)
 }
 
-// commandSubject starts the program of the subject exec:COMMAND. It is the only place
-// where locksim turns text into a command, and so the one that decides whether it may.
+// commandSubject starts the program of an exec:COMMAND subject. This is the only place
+// where locksim executes text as a command, so trust is enforced here.
 func commandSubject(ctx context.Context, name, backend string, t trust) (s subjects.Subject, err error) {
 	command := strings.TrimPrefix(name, harness.CommandPrefix)
 	words, err := splitWords(command)
@@ -57,9 +57,9 @@ func commandSubject(ctx context.Context, name, backend string, t trust) (s subje
 	case err != nil:
 		return s, fmt.Errorf("subject %q: %w", name, err)
 	case redact.HasCredential(command):
-		return s, errors.New("the subject's command has a password, which every report would show; pass it in the environment")
+		return s, errors.New("the subject's command contains a password, which would appear in reports; pass it in the environment")
 	case harness.Simulated(backend):
-		return s, fmt.Errorf("subject %q is a program of this machine and needs a real server: give one with --backend", name)
+		return s, fmt.Errorf("subject %q is a native program and needs a real server: select one with --backend", name)
 	case t == untrusted:
 		return s, fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", command)
 	}
@@ -79,13 +79,13 @@ func digestFiles(paths []string) string {
 	return fmt.Sprintf("%x", h.Sum(nil))
 }
 
-// registerAllowExec registers the flag without which a file cannot name a program to start.
+// registerAllowExec registers the flag that lets a scenario file start a program.
 func registerAllowExec(fl *pflag.FlagSet, allow *bool) {
-	fl.BoolVar(allow, "allow-exec", false, "start the program that a scenario of a subject exec:COMMAND names")
+	fl.BoolVar(allow, "allow-exec", false, "allow a scenario with an exec:COMMAND subject to start its program")
 }
 
-// subjectFiles returns the paths that a subject may be made of: its wasm file, or its
-// executable and the arguments, any of which may name a script or an archive.
+// subjectFiles returns the paths that may make up a subject: its wasm file, or its
+// executable and arguments, any of which may name a script or an archive.
 func subjectFiles(name string) []string {
 	if file, ok := strings.CutPrefix(name, wasmPrefix); ok {
 		return []string{file}
@@ -129,16 +129,16 @@ func splitWords(command string) ([]string, error) {
 	}
 	switch {
 	case quote != 0:
-		return nil, fmt.Errorf("there is no end to the quote %c", quote)
+		return nil, fmt.Errorf("unterminated quote %c", quote)
 	case len(words) == 0:
-		return nil, errors.New("it names no program")
+		return nil, errors.New("empty command")
 	}
 	return words, nil
 }
 
-// inProcesses returns a subject of this program whose clients are processes: this program again, with
-// the command client.
-func inProcesses(s subjects.Subject, backend string) (subjects.Subject, error) {
+// processSubject wraps a built-in subject so that each client is a child process running
+// the hidden client command.
+func processSubject(s subjects.Subject, backend string) (subjects.Subject, error) {
 	kind, err := testbed.Find(backend)
 	if err != nil {
 		return s, err

@@ -20,7 +20,7 @@ func TestACommandIsSplitIntoWords(t *testing.T) {
 			t.Errorf("%s: %q, %v, want %q", command, got, err, want)
 		}
 	}
-	for command, want := range map[string]string{"": "names no program", `sh -c "x`: "no end to the quote"} {
+	for command, want := range map[string]string{"": "empty command", `sh -c "x`: "unterminated quote"} {
 		if _, err := splitWords(command); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", command, err, want)
 		}
@@ -34,7 +34,7 @@ func TestAProgramThatIsNoneIsReported(t *testing.T) {
 	answer := func(text string) string {
 		return `sh -c 'read line; echo "` + strings.ReplaceAll(text, `"`, `\"`) + `"; cat'`
 	}
-	described := `{"type":"ok","id":1,"protocol":1,"name":"x"}`
+	description := `{"type":"ok","id":1,"protocol":1,"name":"x"}`
 	for _, c := range []struct {
 		name, command, want string
 		slow                bool
@@ -48,8 +48,8 @@ func TestAProgramThatIsNoneIsReported(t *testing.T) {
 		{"with impossible promises", answer(`{"type":"ok","id":1,"protocol":1,"promises":{"fenced_only":true}}`), "fenced_only needs tokens", false},
 		{"that never answers", `sleep 1000`, `did not answer "describe" within 10s`, true},
 		// It repeats the request.
-		{"that has one answer", answer(described), "client c", true},
-		{"that ignores all signals", `sh -c 'trap "" TERM INT HUP; read line; echo "` + strings.ReplaceAll(described, `"`, `\"`) + `"; while :; do sleep 1; done'`, `did not answer`, true},
+		{"that has one answer", answer(description), "client c", true},
+		{"that ignores all signals", `sh -c 'trap "" TERM INT HUP; read line; echo "` + strings.ReplaceAll(description, `"`, `\"`) + `"; while :; do sleep 1; done'`, `did not answer`, true},
 	} {
 		t.Run("a program "+c.name, func(t *testing.T) {
 			if c.slow {

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
@@ -25,14 +24,18 @@ import (
 func sweepCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sweep",
-		Short: "Simulate many seeds with any number of workers",
-		Long: "sweep divides the seeds of one large run among processes, on as many machines as\n" +
-			"you like. They share a NATS server with JetStream. Whatever is killed or\n" +
-			"restarted, each seed counts once, and the result is that of locksim run.\n\n" +
-			"  locksim sweep start --local 4     on this machine alone; needs no server\n\n" +
-			"The server is that of --server or NATS_URL, with the credentials that the nats\n" +
-			"command takes from the environment. Without one, start runs an embedded server.",
-		Args: takes(),
+		Short: "Distribute many seeds over processes and hosts",
+		Long: `Sweep spreads the seeds of one large run over worker processes, on any number
+of hosts, through a NATS server with JetStream. Each seed counts exactly once,
+even if processes are killed or restarted, and the result equals that of
+locksim run.
+
+The server is given by --server or NATS_URL, and credentials are read from the
+environment as by the nats command. Without a server, start embeds one.`,
+		Example: `  locksim sweep start --local 4
+  locksim sweep start --server nats://host --name nightly --seeds 1000000
+  locksim sweep worker --server nats://host --name nightly`,
+		Args: namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(sweepStartCommand(), sweepWorkerCommand(), sweepStatusCommand(), sweepStopCommand())
@@ -42,49 +45,49 @@ func sweepCommand() *cobra.Command {
 // sweepStartFlags are the flags of locksim sweep start.
 type sweepStartFlags struct {
 	runFlags
-	at       sweepServerFlags
-	name     string
-	local    int
-	size     int
-	patience time.Duration
-	runsMB   int
+	server        sweepServerFlags
+	name          string
+	local         int
+	rangeSize     int
+	workerTimeout time.Duration
+	runsMB        int
 }
 
 const (
-	sweepDefaultSeeds    = 10_000
-	sweepDefaultRange    = 100
-	sweepDefaultPatience = 15 * time.Second
-	sweepDefaultRunsMB   = 512
+	sweepDefaultSeeds         = 10_000
+	sweepDefaultRange         = 100
+	sweepDefaultWorkerTimeout = 15 * time.Second
+	sweepDefaultRunsMB        = 512
 )
 
 func sweepStartCommand() *cobra.Command {
 	var f sweepStartFlags
 	cmd := &cobra.Command{
 		Use:   "start",
-		Short: "Start a sweep, or go on with it, and wait for its result",
-		Long: "start puts the seeds into a queue, waits until the workers have run them, and\n" +
-			"reports like locksim run. If it is interrupted or killed, the same command goes\n" +
-			"on with the same sweep. A finished one is reported again; locksim sweep stop\n" +
-			"removes it.",
-		Args: takes(),
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.start(cmd) },
+		Short: "Start or resume a sweep, and wait for its result",
+		Long: `Start queues the seeds, waits for the workers to run them, and reports like
+locksim run. If it is interrupted or killed, the same command resumes the sweep.
+A finished sweep is reported again until locksim sweep stop removes it.`,
+		Example: "  locksim sweep start --local 4 --seeds 100000",
+		Args:    namedArgs(),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return f.start(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.subject, "subject", "reference", "lock under test (locksim list), or a program for the simulator: wasm:FILE")
+	fl.StringVar(&f.subject, "subject", "reference", "lock under test: a name from locksim list, or wasm:FILE")
 	fl.StringVar(&f.backend, "backend", harness.BackendSim, "sim, or a server in the simulator: sim:nats, sim:dynamodb or sim:kubernetes")
 	f.registerSettings(fl)
 	workers := fl.Lookup("workers")
 	f.workers, workers.DefValue, workers.Usage = 1, "1", "number of parallel simulations in each worker of --local"
 	fl.Uint64Var(&f.seed, "seed", 1, "first seed")
 	fl.IntVar(&f.seeds, "seeds", sweepDefaultSeeds, "number of seeds, starting at --seed")
-	registerSweepName(fl, &f.name, "name of the sweep (default made of the lock and the settings)")
-	f.at.register(fl)
-	fl.IntVar(&f.local, "local", 0, "number of workers to start on this machine")
-	fl.IntVar(&f.size, "range", sweepDefaultRange, "number of seeds that a worker takes at a time")
-	fl.DurationVar(&f.patience, "patience", sweepDefaultPatience, "how long a worker may be silent before another gets its seeds")
-	fl.IntVar(&f.runsMB, "runs-mb", sweepDefaultRunsMB, "space for the run folders of failures on the server, in MB")
+	registerSweepName(fl, &f.name, "name of the sweep (default derived from the lock and the settings)")
+	f.server.register(fl)
+	fl.IntVar(&f.local, "local", 0, "number of workers to start on this host")
+	fl.IntVar(&f.rangeSize, "range", sweepDefaultRange, "number of seeds that a worker takes at a time")
+	fl.DurationVar(&f.workerTimeout, "worker-timeout", sweepDefaultWorkerTimeout, "how long a worker may be silent before its seeds are reassigned")
+	fl.IntVar(&f.runsMB, "runs-mb", sweepDefaultRunsMB, "server space for the run folders of failed seeds, in MB")
 	f.output.register(fl)
-	completeRun(cmd)
+	registerCompletions(cmd)
 	return cmd
 }
 
@@ -92,31 +95,31 @@ func registerSweepName(fl *pflag.FlagSet, name *string, usage string) {
 	fl.StringVar(name, "name", "", usage)
 }
 
-// prepare checks the flags and returns what they ask of the simulator.
+// prepare validates the flags and returns the sweep that they describe.
 func (f *sweepStartFlags) prepare(cmd *cobra.Command) (sweep harness.Sweep, err error) {
-	if err := f.check(cmd); err != nil {
+	if err := f.validate(cmd); err != nil {
 		return sweep, err
 	}
 	if !harness.Simulated(f.backend) || strings.HasPrefix(f.subject, harness.CommandPrefix) {
-		return sweep, fmt.Errorf("%s on %s needs a real server, and a sweep runs in the simulator; use locksim run --backend", f.subject, f.backend)
+		return sweep, fmt.Errorf("%s on %s needs a real server, but a sweep runs in the simulator; use locksim run --backend", f.subject, f.backend)
 	}
 	switch {
-	case f.local < 0 || f.local > mostWorkers:
-		return sweep, fmt.Errorf("--local is %d and must be between 0 and %d", f.local, mostWorkers)
-	case f.size < 1:
-		return sweep, fmt.Errorf("--range is %d and must be at least 1", f.size)
-	case f.patience < time.Second:
-		return sweep, fmt.Errorf("--patience is %s and must be at least 1s", f.patience)
+	case f.local < 0 || f.local > maxWorkers:
+		return sweep, fmt.Errorf("--local is %d and must be between 0 and %d", f.local, maxWorkers)
+	case f.rangeSize < 1:
+		return sweep, fmt.Errorf("--range is %d and must be at least 1", f.rangeSize)
+	case f.workerTimeout < time.Second:
+		return sweep, fmt.Errorf("--worker-timeout is %s and must be at least 1s", f.workerTimeout)
 	case f.runsMB < 1:
 		return sweep, fmt.Errorf("--runs-mb is %d and must be at least 1", f.runsMB)
 	}
 	if f.name != "" {
-		if err := fleet.CheckName(f.name); err != nil {
+		if err := fleet.ValidateName(f.name); err != nil {
 			return sweep, fmt.Errorf("--name: %w", err)
 		}
 	}
 	sweep, err = f.sweep(cmd)
-	sweep.Seeds = f.seeds // --seed alone is not one seed here
+	sweep.Seeds = f.seeds // unlike in run, --seed alone does not mean one seed
 	return sweep, err
 }
 
@@ -126,96 +129,96 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd, append(subjectFiles(f.subject), filepath.Join(f.at.dir, portFile), filepath.Join(f.at.dir, tokenFile))...)
+	out, err := f.output.open(cmd, append(subjectFiles(f.subject), filepath.Join(f.server.dir, portFile), filepath.Join(f.server.dir, tokenFile))...)
 	if err != nil {
 		return err
 	}
 	defer out.close()
-	build, err := buildOf(ctx, sweep)
+	build, err := localBuild(ctx, sweep)
 	if err != nil {
 		return err
 	}
-	spec := fleet.NewSpec(sweep, build, f.size)
-	server, err := f.at.connect(ctx, createServer)
+	spec := fleet.NewSpec(sweep, build, f.rangeSize)
+	server, err := f.server.connect(ctx, createServer)
 	if err != nil {
 		return err
 	}
 	defer server.close()
 	if server.borrowed {
-		return fmt.Errorf("another locksim sweep start runs in %s; wait for it, or give another --dir", f.at.dir)
+		return fmt.Errorf("another locksim sweep start is running in %s; wait for it, or use another --dir", f.server.dir)
 	}
 	if f.name == "" {
-		f.name = notInNames.ReplaceAllString(f.subject, "-") + "-" + spec.Short()
+		f.name = invalidNameChars.ReplaceAllString(f.subject, "-") + "-" + spec.ShortHash()
 	}
-	on, err := fleet.Start(ctx, server.conn, f.name, spec, fleet.Settings{Patience: f.patience, RunBytes: int64(f.runsMB) << 20})
-	if errors.Is(err, fleet.ErrForeign) {
-		return fmt.Errorf("%w; remove it with locksim sweep stop --name %s, or give another --name", err, f.name)
+	remote, err := fleet.Start(ctx, server.conn, f.name, spec, fleet.Config{WorkerTimeout: f.workerTimeout, MaxRunBytes: int64(f.runsMB) << 20})
+	if errors.Is(err, fleet.ErrIncompatible) {
+		return fmt.Errorf("%w; remove it with locksim sweep stop --name %s, or use another --name", err, f.name)
 	}
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out.stderr, "sweep %s; a worker joins it with: locksim sweep worker --name %s%s\n", on.Name, on.Name, server.flags)
-	parts, err := f.collect(ctx, out, sweep, on, server)
+	fmt.Fprintf(out.stderr, "sweep %s; add a worker with: locksim sweep worker --name %s%s\n", remote.Name, remote.Name, server.flags)
+	sections, err := f.collect(ctx, out, sweep, remote, server)
 	if err != nil {
 		return err
 	}
-	return out.finish(parts)
+	return out.finish(sections)
 }
 
-// buildOf identifies the code that runs a sweep in this process.
-func buildOf(ctx context.Context, sweep harness.Sweep) (fleet.Build, error) {
+// localBuild identifies the code that runs a sweep in this process.
+func localBuild(ctx context.Context, sweep harness.Sweep) (fleet.Build, error) {
 	id, err := cli.Identify()
 	if err != nil {
 		return fleet.Build{}, err
 	}
-	return fleet.BuildOf(ctx, sweep, id.Source, id.Binary)
+	return fleet.NewBuild(ctx, sweep, id.Source, id.Binary)
 }
 
-// notInNames matches what the name of a sweep cannot have.
-var notInNames = regexp.MustCompile(`[^A-Za-z0-9_]+`)
+// invalidNameChars matches the characters to replace in a default sweep name.
+var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9_]+`)
 
-// collect waits for the workers and returns the summary. What they found until an error is reported too.
-func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep harness.Sweep, on *fleet.Sweep, server *sweepServer) ([]report.Part, error) {
+// collect waits for the workers and returns the summary. After an error, it reports the partial results.
+func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep harness.Sweep, remote *fleet.Sweep, server *sweepServer) ([]report.Section, error) {
 	working, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	view := newSweepView(out, sweep)
-	workers, err := startSweepWorkers(working, f.local, f.workers, server, on.Name, view, cancel)
+	workers, err := startSweepWorkers(working, f.local, f.workers, server, remote.Name, view, cancel)
 	if err != nil {
 		view.bar.done()
 		return nil, err
 	}
-	c := fleet.Collector{Sweep: on, Tell: view.tell, Found: view.failures}
+	c := fleet.Collector{Sweep: remote, OnProgress: view.update, OnResult: view.printFailures}
 	found, err := c.Collect(working)
 	view.bar.done()
 	cancel(nil)
 	workers.wait()
-	if server.own != nil {
-		c.Dismiss(ctx)
+	if server.embedded != nil {
+		c.WaitForWorkers(ctx)
 	}
 	if err != nil && found.Seeds() == 0 {
-		return stopped(ctx, f.subject, f.backend, err)
+		return interruptedSection(ctx, f.subject, f.backend, err)
 	}
 	switch {
 	case interrupted(ctx, err):
-		fmt.Fprintln(out.stderr, "locksim: the same command goes on with this sweep")
+		fmt.Fprintln(out.stderr, "locksim: run the same command to resume this sweep")
 	case err != nil:
-		out.errs = append(out.errs, oneLine(err))
+		out.errs = append(out.errs, errorLine(err))
 	}
-	if n := view.last.NotKept; n > 0 {
-		fmt.Fprintf(out.stderr, "locksim: there was no space on the server for %s; --runs-mb gives more, and the seeds can be run again\n", humanize.Counted(int64(n), "run folder"))
+	if n := view.last.Dropped; n > 0 {
+		fmt.Fprintf(out.stderr, "locksim: there was no space on the server for %s; raise --runs-mb, or rerun the seeds\n", humanize.Counted(int64(n), "run folder"))
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // as for locksim run
+	defer tuneGC()()
 	s, err := sweep.Merge(ctx, found)
 	if err != nil {
 		return nil, err
 	}
-	s.Counters.Wall = view.last.Last.Sub(on.Began)
-	return []report.Part{{Summary: s}}, nil
+	s.Counters.Wall = view.last.Last.Sub(remote.Created)
+	return []report.Section{{Summary: s}}, nil
 }
 
 // sweepWorkerFlags are the flags of locksim sweep worker.
 type sweepWorkerFlags struct {
-	at      sweepServerFlags
+	server  sweepServerFlags
 	name    string
 	workers int
 	child   bool
@@ -225,54 +228,55 @@ func sweepWorkerCommand() *cobra.Command {
 	var f sweepWorkerFlags
 	cmd := &cobra.Command{
 		Use:   "worker",
-		Short: "Run seeds of a sweep until it is over",
-		Long: "worker joins a sweep that locksim sweep start has begun. It needs the same build\n" +
-			"of locksim. It may be killed at any time: its seeds go to another worker.",
-		Args: takes(),
+		Short: "Run seeds of a sweep until it is finished",
+		Long: `Worker joins a sweep created by locksim sweep start. It must be the same build
+of locksim. It may be killed at any time; its seeds then go to another worker.`,
+		Example: "  locksim sweep worker --server nats://host --name nightly",
+		Args:    namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !f.child {
 				return f.work(cmd.Context(), cmd)
 			}
 			ctx, cancel := context.WithCancel(cmd.Context())
 			defer cancel()
-			go untilEOF(os.Stdin, cancel) // ends with the parent, or this process
+			go cancelOnEOF(os.Stdin, cancel) // returns when the parent exits
 			err := f.work(ctx, cmd)
-			var told *fleet.EndedError
+			var told *fleet.AbortError
 			if ctx.Err() != nil || errors.As(err, &told) {
-				return nil // its parent has ended or was interrupted too, or reads from the server why the sweep ended
+				return nil // the parent is gone or interrupted, or reads the reason from the server
 			}
 			return err
 		},
 	}
 	fl := cmd.Flags()
-	registerSweepName(fl, &f.name, "name of the sweep; may be left out if the server has only one")
-	f.at.register(fl)
+	registerSweepName(fl, &f.name, "name of the sweep; optional if the server has only one")
+	f.server.register(fl)
 	registerWorkers(fl, &f.workers)
-	fl.BoolVar(&f.child, "child", false, "end when standard input does")
+	fl.BoolVar(&f.child, "child", false, "exit when standard input is closed")
 	_ = fl.MarkHidden("child") // fails only for a flag that does not exist
 	return cmd
 }
 
 func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
-	if f.workers < 1 || f.workers > mostWorkers {
-		return fmt.Errorf("--workers is %d and must be between 1 and %d", f.workers, mostWorkers)
+	if f.workers < 1 || f.workers > maxWorkers {
+		return fmt.Errorf("--workers is %d and must be between 1 and %d", f.workers, maxWorkers)
 	}
-	server, err := f.at.connect(ctx, joinServer)
+	server, err := f.server.connect(ctx, joinServer)
 	if err != nil {
 		return err
 	}
 	defer server.close()
-	on, err := fleet.Open(ctx, server.conn, f.name)
+	remote, err := fleet.Open(ctx, server.conn, f.name)
 	if err != nil {
 		return err
 	}
-	sweep := on.Spec.Sweep()
+	sweep := remote.Spec.Sweep()
 	if sweep.Subject, err = findSubject(ctx, sweep.Base.Subject, sweep.Base.Backend, false, untrusted); err != nil {
-		return fmt.Errorf("the sweep %s: %w", on.Name, err)
+		return fmt.Errorf("sweep %s: %w", remote.Name, err)
 	}
-	sweep.Stores, sweep.Workers = stores(), f.workers
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // as for locksim run
-	build, err := buildOf(ctx, sweep)
+	sweep.Stores, sweep.Workers = backendKinds(), f.workers
+	defer tuneGC()()
+	build, err := localBuild(ctx, sweep)
 	if err != nil {
 		return err
 	}
@@ -282,9 +286,9 @@ func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 	}
 	name := host + "-" + strconv.Itoa(os.Getpid())
 	if !f.child {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s works on the sweep %s\n", name, on.Name)
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s joined sweep %s\n", name, remote.Name)
 	}
-	w := fleet.Worker{Sweep: on, Name: name, Run: sweep, Log: func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "locksim:", cli.Line(line)) }}
+	w := fleet.Worker{Sweep: remote, Name: name, Run: sweep, Log: func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), "locksim:", cli.Line(line)) }}
 	return w.Work(ctx, build)
 }
 
@@ -292,9 +296,10 @@ func sweepStatusCommand() *cobra.Command {
 	var at sweepServerFlags
 	var name string
 	cmd := &cobra.Command{
-		Use:   "status",
-		Short: "Show how far the sweeps on a server are",
-		Args:  takes(),
+		Use:     "status",
+		Short:   "Show the progress of the sweeps on a server",
+		Example: "  locksim sweep status --name nightly",
+		Args:    namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			server, err := at.connect(cmd.Context(), openServer)
 			if err != nil {
@@ -327,12 +332,13 @@ func sweepStopCommand() *cobra.Command {
 	var at sweepServerFlags
 	var name string
 	cmd := &cobra.Command{
-		Use:   "stop",
-		Short: "End a sweep, and remove it with its results",
-		Args:  takes(),
+		Use:     "stop",
+		Short:   "Stop a sweep and delete its results",
+		Example: "  locksim sweep stop --name nightly",
+		Args:    namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if name == "" {
-				return errors.New("a sweep is removed with all that it has found; name it with --name")
+				return errors.New("--name is required, because stop deletes the sweep's results")
 			}
 			server, err := at.connect(cmd.Context(), openServer)
 			if err != nil {

@@ -80,19 +80,19 @@ func TestASweepThatCannotBeRunSaysWhy(t *testing.T) {
 	}
 	write(t, filepath.Join("bad", "port"), "x")
 	for _, c := range []struct{ args, says string }{
-		{"worker", "no NATS server is named"},
-		{"status", "no NATS server is named"},
+		{"worker", "no NATS server"},
+		{"status", "no NATS server"},
 		{"worker --server nats://127.0.0.1:1", "no servers available"},
 		{"start --server nats://bob:wrong@" + address, "Authorization"},
 		{"start --server nats://ann:secret@" + address, "no JetStream"},
-		{"status --dir bad", "does not have the port of a server"},
+		{"status --dir bad", "does not contain a port number"},
 		{"stop", "--name"},
-		{"start --name a.b", "cannot be the name"},
+		{"start --name a.b", "invalid sweep name"},
 		{"start --subject exec:./lock", "real server"},
 		{"start --backend memory", "real server"},
 		{"start --range 0", "--range"},
 		{"start --local -1", "--local"},
-		{"start --patience 1ms", "--patience"},
+		{"start --worker-timeout 1ms", "--worker-timeout"},
 		{"start --runs-mb 0", "--runs-mb"},
 		{"begin", "sweep takes no argument"},
 	} {

@@ -60,10 +60,10 @@ func (s *sweepUnderFire) reached(t *testing.T, name string, seeds int) {
 	t.Helper()
 	for s.ctx.Err() == nil {
 		if conn, err := userstores.ConnectNATS(s.url); err == nil {
-			on, err := fleet.Open(s.ctx, conn, name)
+			remote, err := fleet.Open(s.ctx, conn, name)
 			var p fleet.Progress
 			if err == nil {
-				p, err = (&fleet.Collector{Sweep: on}).Look(s.ctx)
+				p, err = (&fleet.Collector{Sweep: remote}).Status(s.ctx)
 			}
 			conn.Close()
 			if err == nil && p.Seeds >= seeds {
@@ -89,10 +89,10 @@ func kill(t *testing.T, p *process) {
 func TestASweepWhoseProcessesAreKilledLosesNothing(t *testing.T) {
 	slow.Test(t)
 	seeds := *sweepSeeds
-	most := max(2*time.Minute, time.Duration(seeds)*250*time.Millisecond)
-	ctx, cancel := context.WithTimeout(t.Context(), most)
+	limit := max(2*time.Minute, time.Duration(seeds)*250*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	s := &sweepUnderFire{dir: t.TempDir(), most: most, ctx: ctx}
+	s := &sweepUnderFire{dir: t.TempDir(), most: limit, ctx: ctx}
 	choose, err := servers.StartNATS(ctx, servers.NATSConfig{StoreDir: s.dir})
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func TestASweepWhoseProcessesAreKilledLosesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	what := []string{"--subject", "no-drift-margin", "--seeds", strconv.Itoa(seeds), "--duration", "1m", "--json", "result.json"}
-	begin := append([]string{"start", "--name", "fire", "--range", strconv.Itoa(min(max(seeds/48, 1), 100)), "--patience", "1s"}, what...)
+	begin := append([]string{"start", "--name", "fire", "--range", strconv.Itoa(min(max(seeds/48, 1), 100)), "--worker-timeout", "1s"}, what...)
 	work := []string{"worker", "--name", "fire", "--workers", "1"}
 
 	server := s.serve(t)

@@ -25,70 +25,71 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// sweepServerFlags say which server a sweep is on.
-type sweepServerFlags struct{ server, dir string }
+// sweepServerFlags select the server of a sweep.
+type sweepServerFlags struct{ url, dir string }
 
 func (f *sweepServerFlags) register(fl *pflag.FlagSet) {
-	fl.StringVar(&f.server, "server", "", "URLs of a NATS server with JetStream, separated by commas (default NATS_URL, or one of its own)")
-	fl.StringVar(&f.dir, "dir", filepath.Join(".lockproof", "sweeps"), "folder of its own server")
+	fl.StringVar(&f.url, "server", "", "comma-separated URLs of a NATS server with JetStream (default NATS_URL, or an embedded server)")
+	fl.StringVar(&f.dir, "dir", filepath.Join(".lockproof", "sweeps"), "data directory of the embedded server")
 }
 
-// sweepConnection returns the settings of a connection that outlives a restart of the server. After some five
-// minutes it gives up, so that no worker is left over when the server has gone for good.
-func sweepConnection() []nats.Option {
+// sweepConnectOptions returns options for a connection that survives a server restart. It
+// gives up after about five minutes, so that workers exit if the server is gone for good.
+func sweepConnectOptions() []nats.Option {
 	return append(userstores.NATSOptions(5*time.Second), nats.ReconnectWait(250*time.Millisecond), nats.MaxReconnects(1200))
 }
 
 // sweepServer is a connection to the server of a sweep.
 type sweepServer struct {
-	conn *nats.Conn
-	url  string        // of a server that the user named
-	dir  string        // of an embedded server
-	own  *servers.NATS // nil: it is not of this process
-	// borrowed: another locksim runs it, for as long as its own sweep takes.
+	conn     *nats.Conn
+	url      string        // set for an external server
+	dir      string        // set for an embedded server
+	embedded *servers.NATS // nil unless this process runs the server
+	// borrowed reports that another locksim runs the embedded server, until its own sweep ends.
 	borrowed bool
-	// flags are how another locksim in this folder finds the server.
+	// flags are the arguments with which a worker finds the server.
 	flags string
 }
 
 func (s *sweepServer) close() {
 	s.conn.Close()
-	if s.own != nil {
-		_ = s.own.Stop() // the folder is kept, so nothing can fail
+	if s.embedded != nil {
+		_ = s.embedded.Stop() // the data directory is kept, so nothing can fail
 	}
 }
 
-// sweepUse is what a command wants of the server in a folder.
-type sweepUse int
+// serverMode says when a command may start the embedded server.
+type serverMode int
 
 const (
-	joinServer   sweepUse = iota // only if it runs
-	openServer                   // start it if it has been there before
-	createServer                 // start it in any case
+	joinServer   serverMode = iota // never
+	openServer                     // if its data directory exists
+	createServer                   // always
 )
 
-// connect connects to the server that was named, or to that of the folder.
-func (f *sweepServerFlags) connect(ctx context.Context, use sweepUse) (*sweepServer, error) {
-	if url := f.server; url != "" || servers.NATSURL() != "" {
+// connect connects to the external server if there is one, and otherwise to the embedded one.
+func (f *sweepServerFlags) connect(ctx context.Context, mode serverMode) (*sweepServer, error) {
+	if url := f.url; url != "" || servers.NATSURL() != "" {
 		if url == "" {
 			url = servers.NATSURL()
 		}
-		conn, err := userstores.ConnectNATS(url, sweepConnection()...)
+		conn, err := userstores.ConnectNATS(url, sweepConnectOptions()...)
 		return &sweepServer{conn: conn, url: url}, err
 	}
-	return f.own(ctx, use)
+	return f.connectLocal(ctx, mode)
 }
 
-// own connects to the server of the folder. Its port is in a file: it stays the same, so that workers find
-// the server again, and no second one can start in the same folder.
-func (f *sweepServerFlags) own(ctx context.Context, use sweepUse) (*sweepServer, error) {
+// connectLocal connects to the embedded server, starting it if mode allows. The port is
+// stored in a file, so that workers find the server after a restart and no second server
+// can start in the same directory.
+func (f *sweepServerFlags) connectLocal(ctx context.Context, mode serverMode) (*sweepServer, error) {
 	s := &sweepServer{dir: f.dir}
 	if f.dir != filepath.Join(".lockproof", "sweeps") {
 		s.flags = " --dir " + f.dir
 	}
 	path := filepath.Join(f.dir, portFile)
-	if _, err := os.Stat(path); err != nil && use != createServer {
-		return nil, errors.New("no NATS server is named, and none runs here; set NATS_URL, or give --server")
+	if _, err := os.Stat(path); err != nil && mode != createServer {
+		return nil, errors.New("no NATS server; set NATS_URL or --server")
 	}
 	if err := checkServerDir(f.dir); err != nil {
 		return nil, err
@@ -98,51 +99,52 @@ func (f *sweepServerFlags) own(ctx context.Context, use sweepUse) (*sweepServer,
 		if old != nil {
 			var err error
 			if port, err = strconv.Atoi(strings.TrimSpace(string(old))); err != nil {
-				return nil, fmt.Errorf("%s does not have the port of a server; remove it", path)
+				return nil, fmt.Errorf("%s does not contain a port number; remove it", path)
 			}
-			if s.conn, err = connectEmbedded("nats://127.0.0.1:"+strconv.Itoa(port), f.dir); err == nil {
+			if s.conn, err = dialEmbedded("nats://127.0.0.1:"+strconv.Itoa(port), f.dir); err == nil {
 				s.borrowed = true
 				return old, nil
 			}
 		}
-		if use == joinServer {
-			return nil, fmt.Errorf("no NATS server is named, and that of %s does not run; set NATS_URL, or give --server", f.dir)
+		if mode == joinServer {
+			return nil, fmt.Errorf("no NATS server: the embedded one in %s is not running; set NATS_URL or --server", f.dir)
 		}
-		// The old token may be known to others: the folder may be a copy, or another user may
-		// have listened on the port. So the new one is written only once the port is ours.
+		// The old token may be compromised: the directory may be a copy, or another user
+		// may have listened on the port. Write the new one only after binding the port.
 		token := rand.Text()
 		var err error
-		if s.own, err = servers.StartNATS(ctx, servers.NATSConfig{Port: port, StoreDir: f.dir, Token: token}); err != nil {
+		if s.embedded, err = servers.StartNATS(ctx, servers.NATSConfig{Port: port, StoreDir: f.dir, Token: token}); err != nil {
 			return nil, err
 		}
 		if err := statefile.Replace(filepath.Join(f.dir, tokenFile), []byte(token), 0o600); err != nil {
 			return nil, err
 		}
-		url := s.own.URL()
+		url := s.embedded.URL()
 		return []byte(url[strings.LastIndexByte(url, ':')+1:] + "\n"), nil
 	})
 	if err == nil && s.conn == nil {
-		s.conn, err = connectEmbedded(s.own.URL(), f.dir)
+		s.conn, err = dialEmbedded(s.embedded.URL(), f.dir)
 	}
-	if err != nil && s.own != nil {
-		err = errors.Join(err, s.own.Stop())
+	if err != nil && s.embedded != nil {
+		err = errors.Join(err, s.embedded.Stop())
 	}
 	return s, err
 }
 
-// The entries in the folder of an embedded server.
+// The entries in the data directory of an embedded server.
 const (
 	portFile  = "port"
 	tokenFile = "token"
 	dataDir   = "jetstream" // named by the server
 )
 
-// checkServerDir refuses links and pipes in the folder of an embedded server, which may be a
-// copy. The server would write through a link, and a client would send any file as its token.
+// checkServerDir rejects symlinks and pipes in the data directory, which may be an
+// untrusted copy. The server would write through a link, and a client would send any file
+// as its token.
 func checkServerDir(dir string) error {
 	check := func(path string, entry fs.DirEntry, err error) error {
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // not yet, or a running server removed it
+		case errors.Is(err, fs.ErrNotExist): // not created yet, or removed by a running server
 			return nil
 		case err == nil && !entry.IsDir() && !entry.Type().IsRegular():
 			return fmt.Errorf("%s is %w; remove it", path, resultfile.ErrNotRegular)
@@ -152,26 +154,26 @@ func checkServerDir(dir string) error {
 	return errors.Join(filepath.WalkDir(filepath.Join(dir, tokenFile), check), filepath.WalkDir(filepath.Join(dir, dataDir), check))
 }
 
-// connectEmbedded connects to the server of a folder. It reads the token again for each
-// reconnect, because a restarted server has a new one.
-func connectEmbedded(url, dir string) (*nats.Conn, error) {
+// dialEmbedded connects to an embedded server. It rereads the token on each reconnect,
+// because a restarted server has a new one.
+func dialEmbedded(url, dir string) (*nats.Conn, error) {
 	const maxToken = 1 << 10
 	token := func() string {
-		b, _ := resultfile.ReadFile(filepath.Join(dir, tokenFile), maxToken) // the server refuses ""
+		b, _ := resultfile.ReadFile(filepath.Join(dir, tokenFile), maxToken) // the server rejects an empty token
 		return string(b)
 	}
-	return nats.Connect(url, append(sweepConnection(), nats.TokenHandler(token), nats.IgnoreAuthErrorAbort())...)
+	return nats.Connect(url, append(sweepConnectOptions(), nats.TokenHandler(token), nats.IgnoreAuthErrorAbort())...)
 }
 
-// untilEOF waits until r ends, and then cancels.
-func untilEOF(r io.Reader, cancel context.CancelFunc) {
+// cancelOnEOF calls cancel when r reaches EOF or fails.
+func cancelOnEOF(r io.Reader, cancel context.CancelFunc) {
 	_, _ = io.Copy(io.Discard, r)
 	cancel()
 }
 
 // sweepWorkers are the workers of locksim sweep start --local.
 type sweepWorkers struct {
-	ctx     context.Context // the life of the workers
+	ctx     context.Context // workers exit when it is done
 	args    []string
 	url     string
 	stderr  io.Writer
@@ -179,8 +181,8 @@ type sweepWorkers struct {
 	running sync.WaitGroup
 }
 
-// startSweepWorkers starts processes that work on a sweep until ctx ends. One that is killed is replaced;
-// one that ends with an error is the end of the sweep here, with fail.
+// startSweepWorkers starts n worker processes that run until ctx is done. A worker that is
+// killed is replaced. If one exits with an error, fail is called.
 func startSweepWorkers(ctx context.Context, n, parallel int, server *sweepServer, sweep string, stderr io.Writer, fail context.CancelCauseFunc) (*sweepWorkers, error) {
 	w := &sweepWorkers{ctx: ctx, args: []string{"sweep", "worker", "--child", "--name", sweep, "--workers", strconv.Itoa(parallel)}, url: server.url, stderr: stderr, fail: fail}
 	if server.dir != "" {
@@ -202,7 +204,7 @@ func (w *sweepWorkers) start() error {
 		return fmt.Errorf("--local: %w", err)
 	}
 	cmd := exec.Command(self, w.args...)
-	cmd.Env = append(os.Environ(), "NATS_URL="+w.url) // it may have a password, which everybody sees in arguments
+	cmd.Env = append(os.Environ(), "NATS_URL="+w.url) // not an argument: ps would show its password
 	cmd.Stderr = w.stderr
 	input, err := cmd.StdinPipe()
 	if err != nil {
@@ -222,7 +224,7 @@ func (w *sweepWorkers) start() error {
 				w.fail(err)
 			}
 		default:
-			w.fail(fmt.Errorf("a worker ended: %w", err)) // it has said why
+			w.fail(fmt.Errorf("a worker exited: %w", err)) // it has printed the reason
 		}
 	})
 	if err != nil {

@@ -13,25 +13,25 @@ import (
 	"github.com/lockproof/lockproof/testbed/fleet"
 )
 
-// sweepView shows how far a sweep is: a bar on a terminal, and a line now and then elsewhere.
+// sweepView shows the progress of a sweep: a bar on a terminal, and periodic lines otherwise.
 type sweepView struct {
 	out   *output
 	sweep harness.Sweep
-	bar   *bar
+	bar   *progressBar
 	last  fleet.Progress
 
-	began     time.Time
-	before    int // seeds that were run before this command
-	told      time.Time
-	mechanism map[string]bool
+	started  time.Time
+	before   int // seeds that were run before this command
+	lastLine time.Time
+	seen     map[string]bool
 
-	writing sync.Mutex
+	mu sync.Mutex
 }
 
-// Write writes lines above the bar. Several may write at once.
+// Write writes lines above the bar. It is safe for concurrent use.
 func (v *sweepView) Write(lines []byte) (int, error) {
-	v.writing.Lock()
-	defer v.writing.Unlock()
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	if v.bar.progress != nil {
 		return v.bar.progress.Write(lines)
 	}
@@ -40,37 +40,37 @@ func (v *sweepView) Write(lines []byte) (int, error) {
 
 const (
 	sweepLineEvery = 10 * time.Second
-	// mostTold is how many ways to fail are told as they come.
-	mostTold = 10
+	// maxListed limits the failure mechanisms and replay lines that are printed.
+	maxListed = 10
 )
 
 func newSweepView(out *output, sweep harness.Sweep) *sweepView {
-	return &sweepView{out: out, sweep: sweep, bar: out.progress("sweep", int64(sweep.Seeds)), before: -1, mechanism: map[string]bool{}}
+	return &sweepView{out: out, sweep: sweep, bar: out.progress("sweep", int64(sweep.Seeds)), before: -1, seen: map[string]bool{}}
 }
 
-// tell is called after each look at the server.
-func (v *sweepView) tell(p fleet.Progress) {
+// update is called after each poll of the server.
+func (v *sweepView) update(p fleet.Progress) {
 	now := time.Now()
 	if v.before < 0 {
-		v.before, v.began, v.told = p.Seeds, now, now
+		v.before, v.started, v.lastLine = p.Seeds, now, now
 		if p.Seeds > 0 {
 			fmt.Fprintf(v, "reusing stored results for %s of %s (same code and settings)\n", humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.sweep.Seeds), "seed"))
 		}
 	}
 	v.last = p
 	text := v.rate(now)
-	v.bar.add(text)
+	v.bar.setSuffix(text)
 	v.bar.set(int64(p.Seeds), p.Failed)
-	if v.bar.progress == nil && now.Sub(v.told) >= sweepLineEvery {
-		v.told = now
+	if v.bar.progress == nil && now.Sub(v.lastLine) >= sweepLineEvery {
+		v.lastLine = now
 		fmt.Fprintf(v, "%s of %s, %s failed%s\n", humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.sweep.Seeds), "seed"), humanize.Count(int64(p.Failed)), text)
 	}
 }
 
-// rate says how fast it goes, and how long it will take.
+// rate formats the throughput and the estimated time left.
 func (v *sweepView) rate(now time.Time) string {
-	text := fmt.Sprintf(", %d at work", v.last.Busy)
-	done, took := v.last.Seeds-v.before, now.Sub(v.began)
+	text := fmt.Sprintf(", %d in flight", v.last.InFlight)
+	done, took := v.last.Seeds-v.before, now.Sub(v.started)
 	if done == 0 || took < time.Second {
 		return text
 	}
@@ -78,44 +78,44 @@ func (v *sweepView) rate(now time.Time) string {
 	return fmt.Sprintf("%s, %.0f seeds/s, %s left", text, float64(done)/took.Seconds(), left.Round(time.Second))
 }
 
-// failures tells of each new way to fail, once.
-func (v *sweepView) failures(part *harness.Part) {
+// printFailures prints each new failure mechanism once.
+func (v *sweepView) printFailures(part *harness.Part) {
 	for _, m := range part.Mechanisms {
 		what := m.Property
 		if m.Cause != "" {
 			what += ": " + m.Cause
 		}
-		if v.mechanism[what] || len(v.mechanism) == mostTold {
+		if v.seen[what] || len(v.seen) == maxListed {
 			continue
 		}
-		v.mechanism[what] = true
+		v.seen[what] = true
 		fmt.Fprintf(v, "seed %d failed, %s\n", m.First, humanize.Line(what))
 	}
 }
 
-// sweepStatus prints how far a sweep is.
+// sweepStatus prints the progress of a sweep.
 func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
-	on, err := fleet.Open(cmd.Context(), server.conn, name)
+	remote, err := fleet.Open(cmd.Context(), server.conn, name)
 	if err != nil {
 		return err
 	}
 	var failed []uint64
-	c := fleet.Collector{Sweep: on, Found: func(part *harness.Part) { failed = append(failed, part.Failed...) }}
-	p, err := c.Look(cmd.Context())
+	c := fleet.Collector{Sweep: remote, OnResult: func(part *harness.Part) { failed = append(failed, part.Failed...) }}
+	p, err := c.Status(cmd.Context())
 	if err != nil {
-		return fmt.Errorf("the sweep %s: %w", name, err)
+		return fmt.Errorf("sweep %s: %w", name, err)
 	}
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "%s: %s of %s, %s failed, %s at work\n", name, humanize.Count(int64(p.Seeds)), humanize.Counted(int64(on.Spec.Seeds), "seed"),
-		humanize.Count(int64(p.Failed)), humanize.Counted(int64(p.Busy), "range"))
-	sweep := on.Spec.Sweep()
+	fmt.Fprintf(w, "%s: %s of %s, %s failed, %s in flight\n", name, humanize.Count(int64(p.Seeds)), humanize.Counted(int64(remote.Spec.Seeds), "seed"),
+		humanize.Count(int64(p.Failed)), humanize.Counted(int64(p.InFlight), "range"))
+	sweep := remote.Spec.Sweep()
 	if sweep.Subject, err = findSubject(cmd.Context(), sweep.Base.Subject, sweep.Base.Backend, false, untrusted); err != nil {
 		return err
 	}
-	if sweep.Subject.Digest != on.Spec.Build.Subject {
-		fmt.Fprintln(w, "  the subject's program has changed since this sweep began")
+	if sweep.Subject.Digest != remote.Spec.Build.Subject {
+		fmt.Fprintln(w, "  the subject's program has changed since this sweep started")
 	}
-	for _, seed := range failed[:min(len(failed), mostTold)] {
+	for _, seed := range failed[:min(len(failed), maxListed)] {
 		s, err := sweep.Scenario(seed)
 		if err != nil {
 			return err

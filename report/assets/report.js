@@ -5,8 +5,8 @@
   const tip = document.getElementById("tip");
   let shown = figures[0];
 
-  // Each thing that lasts or happens carries its times in nanoseconds; its place
-  // is computed from them again after each zoom.
+  // Every box and marker carries its times in nanoseconds; its position is
+  // recomputed after each zoom.
   function open(root) {
     const d = root.dataset;
     const f = {
@@ -22,14 +22,14 @@
     const item = (el) => ({ el, a: +el.dataset.a, b: +el.dataset.b, hidden: false });
     for (const el of f.inner.querySelectorAll("rect[data-a]")) {
       const it = item(el);
-      it.least = el.classList.contains("outline") ? 6 : el.classList.contains("veil") ? 3 : 1.5;
+      it.minWidth = el.classList.contains("outline") ? 6 : el.classList.contains("veil") ? 3 : 1.5;
       f.boxes.push(it);
     }
     f.holds = f.boxes.filter((it) => it.el.classList.contains("hold")).sort((x, y) => x.a - y.a);
     for (const el of f.inner.querySelectorAll("text[data-a]")) {
       const it = item(el);
-      it.words = [el.dataset.long, el.dataset.short].filter(Boolean);
-      it.needs = it.words.map((words) => [...words].length * 6.2 + 8);
+      it.texts = [el.dataset.long, el.dataset.short].filter(Boolean);
+      it.needs = it.texts.map((words) => [...words].length * 6.2 + 8);
       it.row = el.dataset.row;
       it.tight = el.classList.contains("on-hold");
       f.labels.push(it);
@@ -59,7 +59,7 @@
     const k = f.width / (f.b - f.a);
     const x = (t) => Math.min(Math.max((t - f.a) * k, -f.width), 2 * f.width);
     for (const it of f.boxes) {
-      const left = x(it.a), width = Math.max(x(it.b) - left, it.least);
+      const left = x(it.a), width = Math.max(x(it.b) - left, it.minWidth);
       if (!show(it, left < f.width && left + width > 0)) continue;
       it.el.setAttribute("x", left.toFixed(1));
       it.el.setAttribute("width", width.toFixed(1));
@@ -76,7 +76,7 @@
         right > 0 && left + need <= f.width && left >= free && !(it.tight && right - left < need));
       it.el.setAttribute("visibility", fit >= 0 ? "visible" : "hidden");
       if (fit < 0) continue;
-      if (it.el.textContent !== it.words[fit]) it.el.textContent = it.words[fit];
+      if (it.el.textContent !== it.texts[fit]) it.el.textContent = it.texts[fit];
       it.el.setAttribute("x", (left + 3).toFixed(1));
       free = left + it.needs[fit];
     }
@@ -118,9 +118,9 @@
     return el;
   }
 
-  function look(f, a, b) {
-    const least = 1000, most = f.to - f.from;
-    const length = Math.min(Math.max(b - a, Math.min(least, most)), most);
+  function setView(f, a, b) {
+    const shortest = 1000, longest = f.to - f.from;
+    const length = Math.min(Math.max(b - a, Math.min(shortest, longest)), longest);
     const middle = (a + b) / 2;
     f.a = Math.min(Math.max(middle - length / 2, f.from), f.to - length);
     f.b = f.a + length;
@@ -132,12 +132,12 @@
 
   function zoom(f, factor, at) {
     const middle = at === undefined ? (f.a + f.b) / 2 : at;
-    look(f, middle - (middle - f.a) * factor, middle + (f.b - middle) * factor);
+    setView(f, middle - (middle - f.a) * factor, middle + (f.b - middle) * factor);
   }
 
-  const move = (f, part) => look(f, f.a + (f.b - f.a) * part, f.b + (f.b - f.a) * part);
+  const move = (f, part) => setView(f, f.a + (f.b - f.a) * part, f.b + (f.b - f.a) * part);
 
-  // step goes to the next or previous grant and says what its bar stands for.
+  // step selects the next or previous grant and announces its tooltip.
   function step(f, by) {
     let at = f.holds.indexOf(f.current);
     at = at < 0 ? f.holds.findIndex((it) => it.b > f.a) : at + by;
@@ -146,8 +146,8 @@
     if (f.current) f.current.el.classList.remove("current");
     f.current = it;
     it.el.classList.add("current");
-    if (it.a < f.a || it.a > f.b) look(f, it.a - (f.b - f.a) / 2, it.a + (f.b - f.a) / 2);
-    document.getElementById("said").textContent = it.el.dataset.tip;
+    if (it.a < f.a || it.a > f.b) setView(f, it.a - (f.b - f.a) / 2, it.a + (f.b - f.a) / 2);
+    document.getElementById("announcement").textContent = it.el.dataset.tip;
     requestAnimationFrame(() => {
       const box = it.el.getBoundingClientRect();
       placeTip(it.el.dataset.tip, Math.max(box.left, 0), box.bottom - 10);
@@ -157,11 +157,11 @@
   const actions = {
     next: (f) => step(f, 1), previous: (f) => step(f, -1),
     in: (f) => zoom(f, 0.5), out: (f) => zoom(f, 2), left: (f) => move(f, -0.3), right: (f) => move(f, 0.3),
-    all: (f) => look(f, f.from, f.to), home: (f) => look(f, f.home[0], f.home[1]),
+    all: (f) => setView(f, f.from, f.to), home: (f) => setView(f, f.home[0], f.home[1]),
   };
   const keys = { "+": "in", "=": "in", "-": "out", "0": "all", ArrowLeft: "left", ArrowRight: "right", v: "home", n: "next", p: "previous" };
 
-  // The time under the pointer; rect is the svg's place on the screen.
+  // timeAt returns the time under the pointer.
   function timeAt(f, svgElement, clientX, from, to) {
     const rect = svgElement.getBoundingClientRect();
     const unit = rect.width / (f.width + f.gutter);
@@ -184,9 +184,9 @@
       if (!f.drag) return;
       const unit = f.plot.getBoundingClientRect().width / (f.width + f.gutter);
       const by = (f.drag.x - e.clientX) / unit / f.width * (f.drag.b - f.drag.a);
-      look(f, f.drag.a + by, f.drag.b + by);
+      setView(f, f.drag.a + by, f.drag.b + by);
     });
-    // What does not fit on a phone is scrolled, and the names stay in sight, above the bars.
+    // On a narrow screen the plot scrolls, and the lane names stay visible above the bars.
     f.plot.append(...f.names);
     f.root.addEventListener("scroll", () => {
       const unit = f.plot.getBoundingClientRect().width / (f.width + f.gutter);
@@ -199,7 +199,7 @@
     if (!f.overview) return;
     const jump = (e) => {
       const at = timeAt(f, f.overview, e.clientX, 0, f.end), half = (f.b - f.a) / 2;
-      look(f, at - half, at + half);
+      setView(f, at - half, at + half);
     };
     f.overview.addEventListener("pointerdown", (e) => { f.overview.setPointerCapture(e.pointerId); jump(e); });
     f.overview.addEventListener("pointermove", (e) => { if (e.buttons & 1) jump(e); });
@@ -235,7 +235,7 @@
   function copyReplay(button) {
     const code = document.getElementById("replay");
     const done = () => { button.textContent = "copied"; setTimeout(() => { button.textContent = "copy"; }, 1500); };
-    const byHand = () => {
+    const copyWithSelection = () => {
       const range = document.createRange();
       range.selectNodeContents(code);
       const selection = getSelection();
@@ -243,8 +243,8 @@
       selection.addRange(range);
       if (document.execCommand("copy")) done();
     };
-    if (navigator.clipboard) navigator.clipboard.writeText(code.textContent).then(done, byHand);
-    else byHand();
+    if (navigator.clipboard) navigator.clipboard.writeText(code.textContent).then(done, copyWithSelection);
+    else copyWithSelection();
   }
 
   function start() {
@@ -259,11 +259,11 @@
     for (const b of document.querySelectorAll(".jump")) {
       b.addEventListener("click", () => {
         select(b.dataset.picture);
-        look(shown, +b.dataset.a, +b.dataset.b);
+        setView(shown, +b.dataset.a, +b.dataset.b);
         shown.root.scrollIntoView({ block: "center", behavior: "smooth" });
       });
     }
-    // One of the rows is a stop for the Tab key; arrows go from there to the others.
+    // Roving tabindex: Tab stops at one row, and the arrow keys move between rows.
     const rows = [...document.querySelectorAll("tr[data-at]")];
     const stop = rows.find((row) => row.classList.contains("witness")) || rows[0];
     for (const [i, row] of rows.entries()) {
@@ -278,7 +278,7 @@
       row.addEventListener("click", () => {
         select(figures[0].root.dataset.index);
         const half = (shown.b - shown.a) / 2;
-        look(shown, +row.dataset.at - half, +row.dataset.at + half);
+        setView(shown, +row.dataset.at - half, +row.dataset.at + half);
         shown.root.scrollIntoView({ block: "center", behavior: "smooth" });
       });
     }

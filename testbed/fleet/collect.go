@@ -14,87 +14,89 @@ import (
 	"github.com/lockproof/lockproof/harness"
 )
 
-// lookEvery is how often the coordinator looks for results.
-const lookEvery = 250 * time.Millisecond
+// pollInterval is how often the coordinator polls for results.
+const pollInterval = 250 * time.Millisecond
 
-// Progress is how far a sweep is.
+// Progress describes the state of a sweep.
 type Progress struct {
-	// Seeds were run, of which Failed failed.
+	// Seeds is the number of seeds that have run, and Failed the number that failed.
 	Seeds, Failed int
-	// Busy is the number of ranges that workers have now.
-	Busy int
-	// NotKept is the number of failures whose run folders found no space.
-	NotKept int
+	// InFlight is the number of ranges that workers are running.
+	InFlight int
+	// Dropped is the number of failed seeds whose run folders could not be stored.
+	Dropped int
 	// Last is when the last result was stored.
 	Last time.Time
 }
 
-// Collector puts together what the workers found, as it comes. It keeps nothing that is not on the server.
+// Collector merges the workers' results as they arrive. All of its state can be rebuilt from the server.
 type Collector struct {
 	Sweep *Sweep
-	// Tell, if set, is called after each look at the server, and Found with each part that it has found there.
-	Tell  func(p Progress)
-	Found func(p *harness.Part)
+	// OnProgress, if set, is called after each poll, and OnResult with each new result.
+	OnProgress func(p Progress)
+	OnResult   func(p *harness.Part)
 
 	found    *harness.Merged
-	done     map[int]bool // by range: it is part of found
+	done     map[int]bool // ranges that are merged into found
 	progress Progress
 	stuck    int
-	read     uint64 // the last message
+	lastSeq  uint64 // sequence number of the last message read
 }
 
-// Collect fills the queue and waits until each range has a result, or so many runs got stuck that it is not
-// worth going on. If ctx ends before, it returns what there is, and the error of ctx.
+// Collect fills the queue and waits until every range has a result, or until too many runs
+// are stuck to continue. If ctx is done first, it returns the results so far and the
+// context's error.
 func (c *Collector) Collect(ctx context.Context) (*harness.Merged, error) {
 	c.found, c.done = new(harness.Merged), map[int]bool{}
-	err := c.look(ctx)
+	err := c.poll(ctx)
 	if err == nil && !c.complete() {
-		err = c.offer(ctx)
+		err = c.enqueue(ctx)
 	}
 	for err == nil && !c.complete() {
-		if err = pause(ctx, lookEvery); err == nil {
-			err = c.again(ctx)
+		if err = sleep(ctx, pollInterval); err == nil {
+			err = c.pollAndRefill(ctx)
 		}
 	}
 	if err == nil && harness.Enough(c.stuck) {
-		err = c.Sweep.stop(ctx, "the coordinator", "") // the workers would go on
+		err = c.Sweep.abort(ctx, "the coordinator", "") // or the workers would continue
 	}
 	return c.found, err
 }
 
-// Look returns how far the sweep is now.
-func (c *Collector) Look(ctx context.Context) (Progress, error) {
+// Status returns the current progress of the sweep.
+func (c *Collector) Status(ctx context.Context) (Progress, error) {
 	c.found, c.done = new(harness.Merged), map[int]bool{}
-	if err := c.look(ctx); err != nil {
+	if err := c.poll(ctx); err != nil {
 		return c.progress, err
 	}
 	queue, err := c.queue(ctx)
 	if err == nil {
-		c.progress.Busy = queue.NumAckPending
+		c.progress.InFlight = queue.NumAckPending
 	}
 	return c.progress, err
 }
 
 func (c *Collector) complete() bool {
-	return len(c.done) == c.Sweep.Spec.Ranges() || harness.Enough(c.stuck)
+	return len(c.done) == c.Sweep.Spec.numRanges() || harness.Enough(c.stuck)
 }
 
-// again looks once more. If the queue is empty, every range that was in it has its result. If one has none
-// all the same, the queue was not filled completely, or a server has lost messages: it is filled again.
-func (c *Collector) again(ctx context.Context) error {
+// pollAndRefill polls once. An empty queue means that every queued range has a result. If
+// a result is missing anyway, the queue was filled only in part or the server lost
+// messages, so it is refilled.
+func (c *Collector) pollAndRefill(ctx context.Context) error {
 	queue, err := c.queue(ctx)
 	if err != nil {
 		return err
 	}
-	c.progress.Busy = queue.NumAckPending
-	if err := c.look(ctx); err != nil || c.complete() || queue.NumAckPending > 0 || queue.NumPending > 0 {
+	c.progress.InFlight = queue.NumAckPending
+	if err := c.poll(ctx); err != nil || c.complete() || queue.NumAckPending > 0 || queue.NumPending > 0 {
 		return err
 	}
-	c.read = 0 // a server that lost messages has given their numbers to others
-	if err := c.look(ctx); err != nil || c.complete() {
+	c.lastSeq = 0 // a server that lost messages reuses their sequence numbers
+	if err := c.poll(ctx); err != nil || c.complete() {
 		return err
 	}
-	// A message that the consumer takes for acknowledged would be in the way.
+	// Purge first: a message that the consumer considers acknowledged would block its subject.
 	if err := retry(ctx, nil, func(ctx context.Context) error {
 		queue, err := c.Sweep.js.Stream(ctx, queuePrefix+c.Sweep.Name)
 		if err != nil {
@@ -102,9 +104,9 @@ func (c *Collector) again(ctx context.Context) error {
 		}
 		return queue.Purge(ctx)
 	}); err != nil {
-		return explain(c.Sweep.Name, err)
+		return wrapError(c.Sweep.Name, err)
 	}
-	return c.offer(ctx)
+	return c.enqueue(ctx)
 }
 
 // queue returns the state of the queue's consumer.
@@ -117,14 +119,14 @@ func (c *Collector) queue(ctx context.Context) (info *jetstream.ConsumerInfo, er
 		}
 		return err
 	})
-	return info, explain(s.Name, err)
+	return info, wrapError(s.Name, err)
 }
 
-// offer puts each range without a result into the queue, unless it is there.
-func (c *Collector) offer(ctx context.Context) error {
+// enqueue publishes each range that has no result and is not already queued.
+func (c *Collector) enqueue(ctx context.Context) error {
 	s := c.Sweep
 	var sent []jetstream.PubAckFuture
-	for n := range s.Spec.Ranges() {
+	for n := range s.Spec.numRanges() {
 		if c.done[n] {
 			continue
 		}
@@ -134,7 +136,7 @@ func (c *Collector) offer(ctx context.Context) error {
 			return err
 		})
 		if err != nil {
-			return explain(s.Name, err)
+			return wrapError(s.Name, err)
 		}
 		sent = append(sent, f)
 	}
@@ -144,8 +146,8 @@ func (c *Collector) offer(ctx context.Context) error {
 			return context.Cause(ctx)
 		case <-f.Ok():
 		case err := <-f.Err():
-			if !taken(err) && !passing(err) { // what did not arrive is offered again, when the queue is empty
-				return explain(s.Name, err)
+			if !isDuplicate(err) && !isTransient(err) { // a lost range is enqueued again once the queue is empty
+				return wrapError(s.Name, err)
 			}
 		}
 	}
@@ -164,48 +166,48 @@ func (s *Sweep) state(ctx context.Context, stream jetstream.Stream) (state jetst
 	return state, err
 }
 
-// look reads the results that it has not read yet. It asks for them one by one, because that works the same
-// before and after a restart of the server.
-func (c *Collector) look(ctx context.Context) error {
+// poll reads new results. It fetches them by sequence number, which keeps working across a
+// server restart.
+func (c *Collector) poll(ctx context.Context) error {
 	s := c.Sweep
 	state, err := s.state(ctx, s.results)
 	if err != nil {
-		return explain(s.Name, err)
+		return wrapError(s.Name, err)
 	}
-	if state.LastSeq < c.read {
-		c.read = 0
+	if state.LastSeq < c.lastSeq {
+		c.lastSeq = 0
 	}
-	for seq := c.read + 1; seq <= state.LastSeq; seq++ {
+	for seq := c.lastSeq + 1; seq <= state.LastSeq; seq++ {
 		var m *jetstream.RawStreamMsg
 		err := retry(ctx, nil, func(ctx context.Context) (err error) {
 			m, err = s.results.GetMsg(ctx, seq)
 			return err
 		})
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			continue // somebody has removed it
+			continue // deleted
 		}
 		if err != nil {
-			return explain(s.Name, err)
+			return wrapError(s.Name, err)
 		}
 		if err := c.add(m); err != nil {
 			return err
 		}
-		c.read = seq
+		c.lastSeq = seq
 	}
-	if c.Tell != nil {
-		c.Tell(c.progress)
+	if c.OnProgress != nil {
+		c.OnProgress(c.progress)
 	}
 	return nil
 }
 
-// add adds a message of the results, unless its range was added before.
+// add merges a result message, unless its range is already merged.
 func (c *Collector) add(m *jetstream.RawStreamMsg) error {
 	if strings.HasSuffix(m.Subject, ".end") {
-		return endedBy(m)
+		return decodeAbort(m)
 	}
 	n, err := lastToken(m.Subject)
-	if err != nil || n < 0 || n >= c.Sweep.Spec.Ranges() {
-		return fmt.Errorf("the results of the sweep %s have a message %s, which is no range of it", c.Sweep.Name, m.Subject)
+	if err != nil || n < 0 || n >= c.Sweep.Spec.numRanges() {
+		return fmt.Errorf("sweep %s: result message %s does not name a valid range", c.Sweep.Name, m.Subject)
 	}
 	r, err := decodeResult(m)
 	if err != nil || c.done[n] {
@@ -217,24 +219,24 @@ func (c *Collector) add(m *jetstream.RawStreamMsg) error {
 	p := &c.progress
 	p.Seeds += len(r.Part.Hashes)
 	p.Failed += len(r.Part.Failed)
-	p.NotKept += r.NotKept
+	p.Dropped += r.Dropped
 	if m.Time.After(p.Last) {
 		p.Last = m.Time
 	}
-	if c.Found != nil {
-		c.Found(r.Part)
+	if c.OnResult != nil {
+		c.OnResult(r.Part)
 	}
 	return nil
 }
 
-// Dismiss waits until the workers have found out that the sweep is over, but not for long. It is for who is
-// about to stop the server.
-func (c *Collector) Dismiss(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*askFor)
+// WaitForWorkers waits briefly for the workers to notice that the sweep is over. Call it
+// before stopping the server.
+func (c *Collector) WaitForWorkers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 2*fetchTimeout)
 	defer cancel()
 	for {
 		queue, err := c.queue(ctx)
-		if err != nil || queue.NumWaiting == 0 || pause(ctx, retryAfter) != nil {
+		if err != nil || queue.NumWaiting == 0 || sleep(ctx, retryInterval) != nil {
 			return
 		}
 	}

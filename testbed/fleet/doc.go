@@ -1,8 +1,9 @@
-// Package fleet divides a sweep of the simulator among any number of processes, on NATS JetStream.
+// Package fleet distributes a simulator sweep over any number of processes, using NATS
+// JetStream as the work queue and the result store.
 //
-//	stream lockproof-queue-NAME   a message for each range of seeds that has no result yet
-//	stream lockproof-sweep-NAME   what the sweep is, in its metadata; a message for each result
-//	object store lockproof-runs-NAME   run folders of failures
+//	stream lockproof-queue-NAME        one message per range of seeds without a result
+//	stream lockproof-sweep-NAME        one message per result; the Spec is in its metadata
+//	object store lockproof-runs-NAME   run folders of failed seeds
 //
 // A worker takes a range, stores its result, and only then acknowledges the message:
 //
@@ -10,8 +11,8 @@
 //	  ▲                  │
 //	  └── acknowledged ──┘
 //
-// So whoever dies at any moment leaves the range in the queue, or its result in the sweep, or both. The
-// second result of a range is refused by the server and compared with the first: the simulator is
-// deterministic, so that two different trace hashes of a seed are an error. The coordinator keeps nothing that
-// is not in these streams.
+// A crash at any point therefore leaves the range in the queue, its result in the sweep,
+// or both. The server rejects a second result for a range, and the worker compares it with
+// the first: the simulator is deterministic, so two trace hashes for one seed are an error.
+// The coordinator has no state outside these streams.
 package fleet

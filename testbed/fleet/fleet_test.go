@@ -22,12 +22,12 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// nats.go 1.55 leaves it behind if the connection is closed just after the first message to an object store.
+	// nats.go 1.55 leaks this goroutine if the connection is closed right after the first
+	// write to an object store.
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/nats-io/nats.go/jetstream.(*jetStream).resetPendingAcksOnReconnect"))
 }
 
-// testPatience is how long the server waits for a worker that says nothing.
-const testPatience = time.Second
+const testWorkerTimeout = time.Second
 
 // connect starts a server for a test.
 func connect(t *testing.T) *natsgo.Conn {
@@ -49,8 +49,8 @@ func connect(t *testing.T) *natsgo.Conn {
 	return conn
 }
 
-// short is a sweep of short runs.
-func short(t *testing.T, subject string, seeds int) harness.Sweep {
+// shortSweep returns a sweep of short runs.
+func shortSweep(t *testing.T, subject string, seeds int) harness.Sweep {
 	t.Helper()
 	lock, err := registry.Find(subject)
 	if err != nil {
@@ -60,47 +60,47 @@ func short(t *testing.T, subject string, seeds int) harness.Sweep {
 	return harness.Sweep{Subject: lock, Base: base.WithDefaults(), First: 1, Seeds: seeds}
 }
 
-// begin starts a sweep in ranges of four seeds.
-func begin(t *testing.T, conn *natsgo.Conn, run harness.Sweep, set Settings) *Sweep {
+// startSweep starts a sweep with ranges of four seeds.
+func startSweep(t *testing.T, conn *natsgo.Conn, run harness.Sweep, cfg Config) *Sweep {
 	t.Helper()
-	set.Patience = testPatience
-	if set.RunBytes == 0 {
-		set.RunBytes = 64 << 20
+	cfg.WorkerTimeout = testWorkerTimeout
+	if cfg.MaxRunBytes == 0 {
+		cfg.MaxRunBytes = 64 << 20
 	}
-	s, err := Start(t.Context(), conn, "test", NewSpec(run, buildOf(t, run), 4), set)
+	s, err := Start(t.Context(), conn, "test", NewSpec(run, testBuild(t, run), 4), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func buildOf(t *testing.T, run harness.Sweep) Build {
+func testBuild(t *testing.T, run harness.Sweep) Build {
 	t.Helper()
-	b, err := BuildOf(t.Context(), run, "v1", "binary")
+	b, err := NewBuild(t.Context(), run, "v1", "binary")
 	if err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
-// work runs a worker until the sweep is over.
-func work(t *testing.T, s *Sweep, run harness.Sweep) <-chan error {
+// startWorker runs a worker until the sweep is over.
+func startWorker(t *testing.T, s *Sweep, run harness.Sweep) <-chan error {
 	t.Helper()
 	w := &Worker{Sweep: s, Name: "worker", Run: run, Log: func(line string) { t.Log(line) }}
-	build := buildOf(t, run)
-	ended := make(chan error, 1)
-	go func() { ended <- w.Work(t.Context(), build) }() // ends with the sweep; the caller waits
-	return ended
+	build := testBuild(t, run)
+	done := make(chan error, 1)
+	go func() { done <- w.Work(t.Context(), build) }() // ends with the sweep; the caller waits
+	return done
 }
 
-// wantOf fails unless the parts are those of the whole sweep, each once.
-func wantOf(t *testing.T, run harness.Sweep, parts *harness.Merged) {
+// wantComplete checks that the merged shards cover each seed of the sweep exactly once.
+func wantComplete(t *testing.T, run harness.Sweep, merged *harness.Merged) {
 	t.Helper()
 	want, err := run.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := run.Merge(t.Context(), parts)
+	got, err := run.Merge(t.Context(), merged)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,9 +109,9 @@ func wantOf(t *testing.T, run harness.Sweep, parts *harness.Merged) {
 	}
 }
 
-func TestARangeThatIsDoneTwiceCountsOnce(t *testing.T) {
-	run := short(t, reference.Name, 10)
-	s := begin(t, connect(t), run, Settings{})
+func TestDuplicateResultCountsOnce(t *testing.T) {
+	run := shortSweep(t, reference.Name, 10)
+	s := startSweep(t, connect(t), run, Config{})
 	early := &Worker{Sweep: s, Name: "early", Run: run}
 	r, err := early.run(t.Context(), 1)
 	if err != nil {
@@ -122,17 +122,17 @@ func TestARangeThatIsDoneTwiceCountsOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ended := work(t, s, run)
-	parts, err := (&Collector{Sweep: s}).Collect(t.Context())
-	if err := errors.Join(err, <-ended); err != nil {
+	done := startWorker(t, s, run)
+	merged, err := (&Collector{Sweep: s}).Collect(t.Context())
+	if err := errors.Join(err, <-done); err != nil {
 		t.Fatal(err)
 	}
-	wantOf(t, run, parts)
+	wantComplete(t, run, merged)
 }
 
-func TestTwoHashesForOneSeedEndTheSweep(t *testing.T) {
-	run := short(t, reference.Name, 8)
-	s := begin(t, connect(t), run, Settings{})
+func TestHashMismatchAbortsSweep(t *testing.T) {
+	run := shortSweep(t, reference.Name, 8)
+	s := startSweep(t, connect(t), run, Config{})
 	w := &Worker{Sweep: s, Name: "first", Run: run}
 	r, err := w.run(t.Context(), 1)
 	if err != nil {
@@ -147,48 +147,48 @@ func TestTwoHashesForOneSeedEndTheSweep(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "seed 7 ") || !strings.Contains(err.Error(), "on first") {
 		t.Fatalf("seed 7 has two hashes, and the error is %v", err)
 	}
-	var told *EndedError
-	if err := w.give(t.Context(), err); !errors.As(err, &told) {
+	var told *AbortError
+	if err := w.abort(t.Context(), err); !errors.As(err, &told) {
 		t.Error(err)
 	}
 	if _, err := (&Collector{Sweep: s}).Collect(t.Context()); !errors.As(err, &told) || told.Worker != "second" {
-		t.Errorf("the coordinator is told %v", err)
+		t.Errorf("coordinator: got %v, want an AbortError from the second worker", err)
 	}
-	if err := <-work(t, s, run); err != nil {
-		t.Errorf("a worker that comes later ends with %v", err)
+	if err := <-startWorker(t, s, run); err != nil {
+		t.Errorf("late worker: %v", err)
 	}
 }
 
-func TestAnotherBuildIsRefused(t *testing.T) {
-	conn, run := connect(t), short(t, reference.Name, 8)
-	s := begin(t, conn, run, Settings{})
-	same := buildOf(t, run)
-	for build, says := range map[Build]string{
-		{Version: "v2", Probe: same.Probe}:                     "v2",
-		{Version: "v1", Probe: "0"}:                            "another build of v1",
-		{Version: "v1", Probe: same.Probe, Subject: "swapped"}: "program has changed",
+func TestIncompatibleBuildIsRejected(t *testing.T) {
+	conn, run := connect(t), shortSweep(t, reference.Name, 8)
+	s := startSweep(t, conn, run, Config{})
+	same := testBuild(t, run)
+	for build, want := range map[Build]string{
+		{Version: "v2", Fingerprint: same.Fingerprint}:                     "v2",
+		{Version: "v1", Fingerprint: "0"}:                                  "another build of v1",
+		{Version: "v1", Fingerprint: same.Fingerprint, Subject: "swapped"}: "program has changed",
 	} {
-		if err := (&Worker{Sweep: s, Run: run}).Work(t.Context(), build); err == nil || !strings.Contains(err.Error(), says) {
+		if err := (&Worker{Sweep: s, Run: run}).Work(t.Context(), build); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("a worker of %s: %v", build, err)
 		}
-		if _, err := Start(t.Context(), conn, "test", NewSpec(run, build, 4), Settings{}); err == nil || !strings.Contains(err.Error(), says) {
+		if _, err := Start(t.Context(), conn, "test", NewSpec(run, build, 4), Config{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("a coordinator of %s: %v", build, err)
 		}
 	}
 	rebuilt := same
 	rebuilt.Binary = "rebuilt"
-	if _, err := Start(t.Context(), conn, "test", NewSpec(run, rebuilt, 4), Settings{}); !errors.Is(err, ErrForeign) {
+	if _, err := Start(t.Context(), conn, "test", NewSpec(run, rebuilt, 4), Config{}); !errors.Is(err, ErrIncompatible) {
 		t.Errorf("a coordinator with another binary: %v", err)
 	}
-	if err := same.refuse(rebuilt); err != nil {
+	if err := same.checkCompatible(rebuilt); err != nil {
 		t.Errorf("a worker with another binary of the same source: %v", err)
 	}
-	if _, err := Start(t.Context(), conn, "test", NewSpec(run, same, 5), Settings{}); err == nil || !strings.Contains(err.Error(), "other settings") {
+	if _, err := Start(t.Context(), conn, "test", NewSpec(run, same, 5), Config{}); err == nil || !strings.Contains(err.Error(), "other settings") {
 		t.Errorf("with other settings: %v", err)
 	}
 }
 
-func TestASweepOfAnotherVersionIsRefusedAndCanBeRemoved(t *testing.T) {
+func TestIncompatibleSchemaIsRejectedButRemovable(t *testing.T) {
 	conn := connect(t)
 	js, err := jetstream.New(conn)
 	if err != nil {
@@ -213,19 +213,19 @@ func TestASweepOfAnotherVersionIsRefusedAndCanBeRemoved(t *testing.T) {
 	}
 }
 
-func TestAFullObjectStoreLosesOnlyRunFolders(t *testing.T) {
-	run := short(t, "takeover-blind", 12)
+func TestFullObjectStoreDropsOnlyRunFolders(t *testing.T) {
+	run := shortSweep(t, "takeover-blind", 12)
 	run.Base.Duration = harness.Duration(time.Minute)
-	s := begin(t, connect(t), run, Settings{RunBytes: 100 << 10})
-	ended := work(t, s, run)
+	s := startSweep(t, connect(t), run, Config{MaxRunBytes: 100 << 10})
+	done := startWorker(t, s, run)
 	var last Progress
-	parts, err := (&Collector{Sweep: s, Tell: func(p Progress) { last = p }}).Collect(t.Context())
-	if err := errors.Join(err, <-ended); err != nil {
+	merged, err := (&Collector{Sweep: s, OnProgress: func(p Progress) { last = p }}).Collect(t.Context())
+	if err := errors.Join(err, <-done); err != nil {
 		t.Fatal(err)
 	}
-	wantOf(t, run, parts)
-	if last.NotKept == 0 || last.NotKept >= last.Failed {
-		t.Errorf("%d of %d run folders were not kept in 100 kB", last.NotKept, last.Failed)
+	wantComplete(t, run, merged)
+	if last.Dropped == 0 || last.Dropped >= last.Failed {
+		t.Errorf("%d of %d run folders were not kept in 100 kB", last.Dropped, last.Failed)
 	}
 	store, err := s.js.ObjectStore(t.Context(), runsPrefix+s.Name)
 	if err != nil {
@@ -237,11 +237,11 @@ func TestAFullObjectStoreLosesOnlyRunFolders(t *testing.T) {
 	}
 }
 
-func TestAQueueThatLostItsMessagesIsFilledAgain(t *testing.T) {
-	run := short(t, reference.Name, 12)
-	s := begin(t, connect(t), run, Settings{})
+func TestQueueIsRefilledAfterMessageLoss(t *testing.T) {
+	run := shortSweep(t, reference.Name, 12)
+	s := startSweep(t, connect(t), run, Config{})
 	ctx, cancel := context.WithCancel(t.Context())
-	c := Collector{Sweep: s, Tell: func(Progress) { cancel() }}
+	c := Collector{Sweep: s, OnProgress: func(Progress) { cancel() }}
 	if _, err := c.Collect(ctx); !errors.Is(err, context.Canceled) {
 		t.Fatalf("an interrupted coordinator: %v", err)
 	}
@@ -249,26 +249,26 @@ func TestAQueueThatLostItsMessagesIsFilledAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var ended <-chan error
-	c.Tell = func(Progress) {
-		if ended != nil {
+	var done <-chan error
+	c.OnProgress = func(Progress) {
+		if done != nil {
 			return
 		}
 		if err := queue.Purge(t.Context()); err != nil {
 			t.Error(err)
 		}
-		ended = work(t, s, run)
+		done = startWorker(t, s, run)
 	}
-	parts, err := c.Collect(t.Context())
-	if err := errors.Join(err, <-ended); err != nil {
+	merged, err := c.Collect(t.Context())
+	if err := errors.Join(err, <-done); err != nil {
 		t.Fatal(err)
 	}
-	wantOf(t, run, parts)
+	wantComplete(t, run, merged)
 }
 
-func TestARangeThatNobodyFinishesEndsTheSweep(t *testing.T) {
-	run := short(t, reference.Name, 4)
-	s := begin(t, connect(t), run, Settings{})
+func TestMaxDeliveriesAbortsSweep(t *testing.T) {
+	run := shortSweep(t, reference.Name, 4)
+	s := startSweep(t, connect(t), run, Config{})
 	queue, err := s.js.Consumer(t.Context(), queuePrefix+s.Name, consumerName)
 	if err != nil {
 		t.Fatal(err)
@@ -276,7 +276,7 @@ func TestARangeThatNobodyFinishesEndsTheSweep(t *testing.T) {
 	if _, err := s.js.Publish(t.Context(), queueSubject(s.Name, strconv.Itoa(0)), nil); err != nil {
 		t.Fatal(err)
 	}
-	for range mostTries {
+	for range maxDeliveries {
 		m, err := queue.Next()
 		if err != nil {
 			t.Fatal(err)
@@ -285,25 +285,25 @@ func TestARangeThatNobodyFinishesEndsTheSweep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var told *EndedError
-	if err := <-work(t, s, run); !errors.As(err, &told) || !strings.Contains(told.Why, "seeds 1-4 were begun") {
+	var told *AbortError
+	if err := <-startWorker(t, s, run); !errors.As(err, &told) || !strings.Contains(told.Reason, "seeds 1-4 were started") {
 		t.Errorf("the worker ends with %v", err)
 	}
 }
 
-func TestARemovedSweepEndsItsWorkers(t *testing.T) {
-	conn, run := connect(t), short(t, reference.Name, 4)
-	s := begin(t, conn, run, Settings{})
+func TestRemoveStopsWorkers(t *testing.T) {
+	conn, run := connect(t), shortSweep(t, reference.Name, 4)
+	s := startSweep(t, conn, run, Config{})
 	late := &Worker{Sweep: s, Name: "late", Run: run}
 	r, err := late.run(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ended := work(t, s, run)
+	done := startWorker(t, s, run)
 	if err := Remove(t.Context(), conn, s.Name); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-ended; err != nil && !errors.Is(err, ErrNoSweep) {
+	if err := <-done; err != nil && !errors.Is(err, ErrNoSweep) {
 		t.Error(err)
 	}
 	if err := late.store(t.Context(), 0, r); !errors.Is(err, jetstream.ErrStreamNotFound) {
@@ -314,22 +314,22 @@ func TestARemovedSweepEndsItsWorkers(t *testing.T) {
 	}
 }
 
-func TestAWorkerDoesNotOutliveItsServerForEver(t *testing.T) {
-	conn, run := connect(t), short(t, reference.Name, 4)
-	ended := work(t, begin(t, conn, run, Settings{}), run)
-	conn.Close() // as the client does when it has tried long enough
-	if err := <-ended; !errors.Is(err, natsgo.ErrConnectionClosed) {
+func TestWorkerExitsWhenConnectionCloses(t *testing.T) {
+	conn, run := connect(t), shortSweep(t, reference.Name, 4)
+	done := startWorker(t, startSweep(t, conn, run, Config{}), run)
+	conn.Close() // as the client does after its last reconnect attempt
+	if err := <-done; !errors.Is(err, natsgo.ErrConnectionClosed) {
 		t.Error(err)
 	}
 }
 
-func TestAResultIsTheSameAfterItWasStored(t *testing.T) {
-	run := short(t, "takeover-blind", 4)
+func TestResultRoundTrip(t *testing.T) {
+	run := shortSweep(t, "takeover-blind", 4)
 	p, err := run.Part(t.Context(), 0, 4)
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, err := compress(result{Worker: "w", Part: p, NotKept: 1})
+	data, err := compress(result{Worker: "w", Part: p, Dropped: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -341,6 +341,6 @@ func TestAResultIsTheSameAfterItWasStored(t *testing.T) {
 		t.Error(diff)
 	}
 	if _, err := decodeResult(&jetstream.RawStreamMsg{Data: data[:len(data)/2]}); err == nil {
-		t.Error("half a result was read")
+		t.Error("a truncated result was decoded")
 	}
 }

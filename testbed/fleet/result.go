@@ -21,15 +21,15 @@ import (
 type result struct {
 	Worker string        `json:"worker"`
 	Part   *harness.Part `json:"part"`
-	// NotKept is how many run folders found no space.
-	NotKept int `json:"not_kept,omitempty"`
+	// Dropped is the number of run folders that could not be stored.
+	Dropped int `json:"not_kept,omitempty"`
 }
 
-// end is the message that ends a sweep before it is complete.
-type end struct {
+// abortMessage ends a sweep before it is complete.
+type abortMessage struct {
 	Worker string `json:"worker"`
-	// Why is the error, or "" if so many runs got stuck that no more are worth the time.
-	Why string `json:"why"`
+	// Reason is the error message, or "" if the sweep ended because too many runs were stuck.
+	Reason string `json:"why"`
 }
 
 // compress returns v as compressed JSON.
@@ -54,49 +54,49 @@ func decodeResult(m *jetstream.RawStreamMsg) (*result, error) {
 	r := new(result)
 	err := decompress(m.Data, r)
 	if err == nil && r.Part == nil {
-		err = errors.New("it has no part")
+		err = errors.New("missing field \"part\"")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("message %d of the results cannot be read: %w", m.Sequence, err)
+		return nil, fmt.Errorf("decode result message %d: %w", m.Sequence, err)
 	}
 	return r, nil
 }
 
-// add stores a message under a subject that has none yet. stored is false if it had one.
-func (s *Sweep) add(ctx context.Context, tell func(error), subject string, v any) (stored bool, err error) {
+// publishOnce publishes v unless the subject already has a message, and reports whether it did.
+func (s *Sweep) publishOnce(ctx context.Context, onError func(error), subject string, v any) (stored bool, err error) {
 	data, err := compress(v)
 	if err != nil {
 		return false, err
 	}
-	if most := s.js.Conn().MaxPayload(); int64(len(data)) > most {
-		return false, fmt.Errorf("a result has %d bytes, and the server takes messages of %d; start the sweep with a smaller --range", len(data), most)
+	if limit := s.js.Conn().MaxPayload(); int64(len(data)) > limit {
+		return false, fmt.Errorf("result of %d bytes exceeds the server's limit of %d; start the sweep with a smaller --range", len(data), limit)
 	}
-	err = retry(ctx, tell, func(ctx context.Context) error {
+	err = retry(ctx, onError, func(ctx context.Context) error {
 		_, err := s.js.PublishMsg(ctx, &natsgo.Msg{Subject: subject, Data: data}, jetstream.WithExpectLastSequencePerSubject(0))
-		if errors.Is(err, jetstream.ErrNoStreamResponse) { // the server has just begun, or the sweep was removed
+		if errors.Is(err, jetstream.ErrNoStreamResponse) { // the server is starting, or the sweep was removed
 			if _, gone := s.results.Info(ctx); errors.Is(gone, jetstream.ErrStreamNotFound) {
 				return gone
 			}
 		}
 		return err
 	})
-	if taken(err) {
-		return false, nil // maybe by this very message, whose answer was lost
+	if isDuplicate(err) {
+		return false, nil // possibly our own message, if the response was lost
 	}
 	return err == nil, err
 }
 
 // resultOf returns the stored result of a range, or nil.
 func (s *Sweep) resultOf(ctx context.Context, n int) (*result, error) {
-	m, err := s.last(ctx, resultSubject(s.Name, strconv.Itoa(n)))
+	m, err := s.lastMessage(ctx, resultSubject(s.Name, strconv.Itoa(n)))
 	if m == nil || err != nil {
 		return nil, err
 	}
 	return decodeResult(m)
 }
 
-// last returns the message of a subject of the results, or nil.
-func (s *Sweep) last(ctx context.Context, subject string) (m *jetstream.RawStreamMsg, err error) {
+// lastMessage returns the message for a subject in the result stream, or nil.
+func (s *Sweep) lastMessage(ctx context.Context, subject string) (m *jetstream.RawStreamMsg, err error) {
 	err = retry(ctx, nil, func(ctx context.Context) error {
 		m, err = s.results.GetLastMsgForSubject(ctx, subject)
 		return err
@@ -107,24 +107,26 @@ func (s *Sweep) last(ctx context.Context, subject string) (m *jetstream.RawStrea
 	return m, err
 }
 
-// stop ends the sweep for everybody.
-func (s *Sweep) stop(ctx context.Context, worker, why string) error {
-	_, err := s.add(ctx, nil, endSubject(s.Name), end{worker, redact.String(why)})
+// abort ends the sweep for all workers and coordinators.
+func (s *Sweep) abort(ctx context.Context, worker, reason string) error {
+	_, err := s.publishOnce(ctx, nil, abortSubject(s.Name), abortMessage{worker, redact.String(reason)})
 	return err
 }
 
-// EndedError is why a sweep ended before it was complete.
-type EndedError struct{ Worker, Why string }
+// AbortError reports that a worker ended the sweep before it was complete.
+type AbortError struct{ Worker, Reason string }
 
-func (e *EndedError) Error() string { return fmt.Sprintf("%s ended the sweep: %s", e.Worker, e.Why) }
+func (e *AbortError) Error() string {
+	return fmt.Sprintf("%s aborted the sweep: %s", e.Worker, e.Reason)
+}
 
-func endedBy(m *jetstream.RawStreamMsg) error {
-	var e end
+func decodeAbort(m *jetstream.RawStreamMsg) error {
+	var e abortMessage
 	if err := decompress(m.Data, &e); err != nil {
-		return fmt.Errorf("the message that ended the sweep cannot be read: %w", err)
+		return fmt.Errorf("decode abort message: %w", err)
 	}
-	if e.Why == "" {
+	if e.Reason == "" {
 		return nil
 	}
-	return &EndedError{e.Worker, e.Why}
+	return &AbortError{e.Worker, e.Reason}
 }

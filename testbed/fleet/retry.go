@@ -10,42 +10,42 @@ import (
 )
 
 const (
-	// answerWithin bounds one request.
-	answerWithin = 5 * time.Second
-	// retryAfter is the time between two tries.
-	retryAfter = 200 * time.Millisecond
+	// requestTimeout bounds one request.
+	requestTimeout = 5 * time.Second
+	// retryInterval is the delay between attempts.
+	retryInterval = 200 * time.Millisecond
 )
 
-// retry makes a request until it is answered, also while the server is away, or until ctx ends. tell, if set,
-// is called with the first error.
-func retry(ctx context.Context, tell func(error), request func(context.Context) error) error {
+// retry repeats a request until it succeeds, fails permanently, or ctx is done. onError,
+// if set, is called with the first transient error.
+func retry(ctx context.Context, onError func(error), request func(context.Context) error) error {
 	for {
-		err := once(ctx, request)
-		if err == nil || !passing(err) {
+		err := withTimeout(ctx, request)
+		if err == nil || !isTransient(err) {
 			return err
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if tell != nil {
-			tell(err)
-			tell = nil
+		if onError != nil {
+			onError(err)
+			onError = nil
 		}
-		if err := pause(ctx, retryAfter); err != nil {
+		if err := sleep(ctx, retryInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// once makes one request.
-func once(ctx context.Context, request func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+// withTimeout makes one request, bounded by requestTimeout.
+func withTimeout(ctx context.Context, request func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return request(ctx)
 }
 
-// pause waits, and returns an error if ctx ends before.
-func pause(ctx context.Context, d time.Duration) error {
+// sleep waits for d, or returns the cause of ctx if it is done first.
+func sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -56,12 +56,12 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// passing reports whether the same request may succeed later. A server says so by the code of its answer,
-// also when it has no space. Without an answer, only a connection that was given up stays as it is.
-func passing(err error) bool {
-	var answer *jetstream.APIError
-	if errors.As(err, &answer) {
-		return answer.Code >= 500
+// isTransient reports whether a retry may succeed. That is the case for server errors of
+// class 5xx, which include a full disk, and for every client error not listed here.
+func isTransient(err error) bool {
+	var apiErr *jetstream.APIError
+	if errors.As(err, &apiErr) {
+		return apiErr.Code >= 500
 	}
 	for _, final := range []error{
 		natsgo.ErrConnectionClosed, natsgo.ErrMaxPayload, natsgo.ErrBadSubject, natsgo.ErrAuthorization, natsgo.ErrPermissionViolation,
@@ -74,8 +74,8 @@ func passing(err error) bool {
 	return true
 }
 
-// taken reports whether a message was refused because its subject has one.
-func taken(err error) bool {
-	var answer *jetstream.APIError
-	return errors.As(err, &answer) && answer.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequence
+// isDuplicate reports whether a publish was rejected because the subject already has a message.
+func isDuplicate(err error) bool {
+	var apiErr *jetstream.APIError
+	return errors.As(err, &apiErr) && apiErr.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequence
 }

@@ -17,9 +17,10 @@ import (
 	"github.com/lockproof/lockproof/report"
 )
 
-// keep stores the run folders of failures, each as seed-N.tar.gz. notKept is how many it could not store,
-// mostly for want of space. Nothing is lost with them but time: a seed can be run again.
-func (s *Sweep) keep(ctx context.Context, runs []*harness.Result) (notKept int, err error) {
+// storeRuns stores the run folders of failed seeds as seed-N.tar.gz, and returns how many
+// it dropped, usually for lack of space. A dropped folder can be recreated by running its
+// seed.
+func (s *Sweep) storeRuns(ctx context.Context, runs []*harness.Result) (dropped int, err error) {
 	if len(runs) == 0 {
 		return 0, nil
 	}
@@ -38,7 +39,7 @@ func (s *Sweep) keep(ctx context.Context, runs []*harness.Result) (notKept int, 
 		if err != nil {
 			return len(runs) - i, err
 		}
-		if err := once(ctx, func(ctx context.Context) error { return s.put(ctx, name+".tar.gz", packed) }); err != nil {
+		if err := withTimeout(ctx, func(ctx context.Context) error { return s.put(ctx, name+".tar.gz", packed) }); err != nil {
 			return len(runs) - i, err
 		}
 	}
@@ -54,7 +55,7 @@ func (s *Sweep) put(ctx context.Context, name string, data []byte) error {
 	return err
 }
 
-// pack returns a folder as a compressed archive, in which it has that name.
+// pack returns the files in dir as a tar.gz archive with the top-level directory name.
 func pack(dir, name string) ([]byte, error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {

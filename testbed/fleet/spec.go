@@ -13,15 +13,15 @@ import (
 	"github.com/lockproof/lockproof/harness"
 )
 
-// specSchema names the format of a sweep on a server, with its messages.
+// specSchema identifies the format of a sweep's metadata and messages.
 const specSchema = "lockproof.sweep/v2"
 
-// Spec says what a sweep runs. Two with the same Spec have the same result.
+// Spec defines what a sweep runs. Sweeps with equal Specs have equal results.
 type Spec struct {
 	Schema string `json:"schema"`
-	// Build is that of the program that began the sweep.
+	// Build identifies the program that started the sweep.
 	Build Build `json:"build"`
-	// Base, First, Seeds and ClockRatePPM are those of harness.Sweep.
+	// Base, First, Seeds and ClockRatePPM are copied from the sweep passed to NewSpec.
 	Base         harness.Scenario `json:"base"`
 	First        uint64           `json:"first"`
 	Seeds        int              `json:"seeds"`
@@ -30,59 +30,59 @@ type Spec struct {
 	Range int `json:"range"`
 }
 
-// NewSpec describes a sweep that is run by this build, so many seeds at a time.
+// NewSpec returns the Spec of a sweep that is run by build in ranges of size seeds.
 func NewSpec(sweep harness.Sweep, build Build, size int) Spec {
 	return Spec{specSchema, build, sweep.Base, sweep.First, sweep.Seeds, sweep.ClockRatePPM, size}
 }
 
-// Sweep returns the sweep without its subject and its stores, which a Spec only names.
+// Sweep returns the sweep to run. The caller must add the subject and the backends, which
+// a Spec only names.
 func (s Spec) Sweep() harness.Sweep {
 	return harness.Sweep{Base: s.Base, First: s.First, Seeds: s.Seeds, ClockRatePPM: s.ClockRatePPM}
 }
 
-// Ranges is the number of ranges.
-func (s Spec) Ranges() int { return (s.Seeds + s.Range - 1) / s.Range }
+func (s Spec) numRanges() int { return (s.Seeds + s.Range - 1) / s.Range }
 
-// seeds returns where a range begins, counted from the first seed, and its length.
+// seeds returns the offset of range n from the first seed, and its length.
 func (s Spec) seeds(n int) (from, seeds int) { return n * s.Range, min(s.Range, s.Seeds-n*s.Range) }
 
-// Short identifies a Spec in a few letters.
-func (s Spec) Short() string {
+// ShortHash returns eight hex digits that identify s.
+func (s Spec) ShortHash() string {
 	h := fnv.New32a()
 	_, _ = h.Write(s.encode())
 	return fmt.Sprintf("%08x", h.Sum32())
 }
 
-func (s Spec) same(o Spec) bool { return bytes.Equal(s.encode(), o.encode()) }
+func (s Spec) equal(o Spec) bool { return bytes.Equal(s.encode(), o.encode()) }
 
 func (s Spec) encode() []byte {
 	b, err := json.Marshal(s)
 	if err != nil {
-		panic(err) // a Scenario that passed its validation can be written
+		panic(err) // a valid scenario always encodes
 	}
 	return b
 }
 
-// decodeSpec reads a Spec. It refuses that of another version before it looks at the rest.
+// decodeSpec decodes a Spec. It checks the schema first, so that another version gets a clear error.
 func decodeSpec(text string) (s Spec, err error) {
 	var head struct {
 		Schema string `json:"schema"`
 		Build  Build  `json:"build"`
 	}
 	if err := json.Unmarshal([]byte(text), &head); err != nil {
-		return s, fmt.Errorf("what it says of itself is not valid JSON: %w", err)
+		return s, fmt.Errorf("its metadata is not valid JSON: %w", err)
 	}
 	if head.Schema != specSchema {
-		return s, fmt.Errorf("it was begun by another version of locksim, %s, with the format %q; this one has %q", head.Build, head.Schema, specSchema)
+		return s, fmt.Errorf("it was started by another version of locksim, %s, with schema %q; this version reads %q", head.Build, head.Schema, specSchema)
 	}
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
 		return s, err
 	}
 	if !harness.Simulated(s.Base.Backend) {
-		return s, fmt.Errorf("it names %q on the real server %q, and a sweep only simulates", s.Base.Subject, s.Base.Backend)
+		return s, fmt.Errorf("it names %q on the real server %q, but a sweep runs only in the simulator", s.Base.Subject, s.Base.Backend)
 	}
 	if s.Seeds < 1 || s.Range < 1 {
-		return s, fmt.Errorf("it has %d seeds in ranges of %d", s.Seeds, s.Range)
+		return s, fmt.Errorf("invalid size: %d seeds in ranges of %d", s.Seeds, s.Range)
 	}
 	return s, nil
 }
@@ -91,28 +91,28 @@ func decodeSpec(text string) (s Spec, err error) {
 type Build struct {
 	// Version identifies the source of the program.
 	Version string `json:"version"`
-	// Binary is a hash of the executable. Only the same one may reuse results; that of a worker may differ.
+	// Binary is a hash of the executable. A coordinator reuses results only if it matches;
+	// a worker's may differ.
 	Binary string `json:"binary"`
 	// Subject is the Digest of the subject.
 	Subject string `json:"subject,omitempty"`
-	// Probe is a hash of the first few runs of the sweep. It detects a platform that simulates differently.
-	Probe string `json:"probe"`
+	// Fingerprint is a hash of the sweep's first runs. It detects a platform that simulates differently.
+	Fingerprint string `json:"probe"`
 }
 
-func (b Build) String() string { return b.Version + " (" + b.Probe + ")" }
+func (b Build) String() string { return b.Version + " (" + b.Fingerprint + ")" }
 
-// probed is the number of runs of which a probe is made. With a real server in the simulator, each takes a
-// second.
+// The number of runs in a fingerprint. With a server in the simulator, each run takes about a second.
 const (
-	probed       = 8
-	probedServer = 1
+	fingerprintRuns         = 8
+	fingerprintRunsOnServer = 1
 )
 
-// BuildOf returns the build of this program, given its Version and Binary.
-func BuildOf(ctx context.Context, sweep harness.Sweep, version, binary string) (Build, error) {
-	runs := probed
+// NewBuild returns the Build of this program. It runs the first seeds of the sweep for the fingerprint.
+func NewBuild(ctx context.Context, sweep harness.Sweep, version, binary string) (Build, error) {
+	runs := fingerprintRuns
 	if sweep.Base.Backend != harness.BackendSim {
-		runs = probedServer
+		runs = fingerprintRunsOnServer
 	}
 	p, err := sweep.Part(ctx, 0, min(runs, sweep.Seeds))
 	if err != nil {
@@ -127,32 +127,32 @@ func BuildOf(ctx context.Context, sweep harness.Sweep, version, binary string) (
 	return Build{version, binary, sweep.Subject.Digest, fmt.Sprintf("%016x", h.Sum64())}, nil
 }
 
-// refuse returns an error if the two builds may simulate different things.
-func (b Build) refuse(o Build) error {
+// checkCompatible returns an error if the two builds may simulate differently.
+func (b Build) checkCompatible(o Build) error {
 	switch {
 	case b.Subject != o.Subject:
 		return fmt.Errorf("the subject's program has changed: its SHA-256 was %.12s and is %.12s", b.Subject, o.Subject)
-	case b.Version == o.Version && b.Probe == o.Probe:
+	case b.Version == o.Version && b.Fingerprint == o.Fingerprint:
 		return nil
 	case b.Version == o.Version:
-		return fmt.Errorf("it was begun by another build of %s: the first runs have the hash %s there and %s here", b.Version, b.Probe, o.Probe)
+		return fmt.Errorf("it was started by another build of %s: the first runs have the hash %s there and %s here", b.Version, b.Fingerprint, o.Fingerprint)
 	}
-	return fmt.Errorf("it was begun by locksim %s, and this is %s; all workers need the same build", b, o)
+	return fmt.Errorf("it was started by locksim %s, and this is %s; all workers need the same build", b, o)
 }
 
-// validName is what the server accepts in the name of a stream.
+// validName matches what the server accepts in a stream name.
 var validName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,100}$`)
 
-// CheckName refuses a name that a sweep cannot have.
-func CheckName(name string) error {
+// ValidateName returns an error if name is not a valid sweep name.
+func ValidateName(name string) error {
 	if !validName.MatchString(name) {
-		return fmt.Errorf("%q cannot be the name of a sweep: it may have letters, digits, - and _, and at most 100 of them", name)
+		return fmt.Errorf("invalid sweep name %q: use at most 100 letters, digits, - and _", name)
 	}
 	return nil
 }
 
-// ErrNoSweep reports that there is no sweep of that name, or no longer.
-var ErrNoSweep = errors.New("there is no such sweep")
+// ErrNoSweep reports that a sweep does not exist or was removed.
+var ErrNoSweep = errors.New("no such sweep")
 
-// ErrForeign reports that a sweep of that name was begun by another build, or with other settings.
-var ErrForeign = errors.New("cannot be continued")
+// ErrIncompatible reports that a sweep was started by another build or with other settings.
+var ErrIncompatible = errors.New("cannot be resumed")

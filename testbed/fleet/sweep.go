@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// The names on the server begin with these, and end with that of the sweep.
+// Stream and bucket names are these prefixes followed by the name of the sweep.
 const (
 	queuePrefix = "lockproof-queue-"
 	sweepPrefix = "lockproof-sweep-"
@@ -24,66 +24,66 @@ const (
 	consumerName = "workers"
 )
 
-// Sweep is a sweep on a server.
+// Sweep is a handle to a sweep on a server.
 type Sweep struct {
 	Name string
 	Spec Spec
-	// Began is when it was created.
-	Began time.Time
+	// Created is when the sweep was first started.
+	Created time.Time
 
 	js      jetstream.JetStream
 	results jetstream.Stream
 }
 
-// Settings are those of a new sweep that have no effect on its result.
-type Settings struct {
-	// Patience is how long a worker may be silent before another gets its range.
-	Patience time.Duration
-	// RunBytes is how much space the run folders of failures may take.
-	RunBytes int64
+// Config holds the settings of a sweep that do not affect its result.
+type Config struct {
+	// WorkerTimeout is how long a worker may be silent before its range is redelivered.
+	WorkerTimeout time.Duration
+	// MaxRunBytes limits the total size of the stored run folders.
+	MaxRunBytes int64
 }
 
-// Start creates a sweep, or continues the one of that name. It may be called again if this process, or the
-// server, died in the middle.
-func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, set Settings) (*Sweep, error) {
-	js, err := jetstream.New(conn, jetstream.WithPublishAsyncTimeout(answerWithin))
+// Start creates a sweep, or resumes the one with that name. It is idempotent, so it can be
+// called again after a crash of this process or the server.
+func Start(ctx context.Context, conn *natsgo.Conn, name string, spec Spec, cfg Config) (*Sweep, error) {
+	js, err := jetstream.New(conn, jetstream.WithPublishAsyncTimeout(requestTimeout))
 	if err != nil {
 		return nil, err
 	}
 	s, err := open(ctx, js, name)
 	if errors.Is(err, ErrNoSweep) {
-		err = once(ctx, func(ctx context.Context) error {
+		err = withTimeout(ctx, func(ctx context.Context) error {
 			_, err := js.CreateStream(ctx, jetstream.StreamConfig{
-				Name: sweepPrefix + name, Subjects: []string{resultSubject(name, "*"), endSubject(name)}, Metadata: map[string]string{specKey: string(spec.encode())},
+				Name: sweepPrefix + name, Subjects: []string{resultSubject(name, "*"), abortSubject(name)}, Metadata: map[string]string{specKey: string(spec.encode())},
 				Description: "results of locksim sweep",
 			})
 			if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
-				return nil // by another coordinator, in this moment
+				return nil // another coordinator just created it
 			}
 			return err
 		})
 		if err != nil {
-			return nil, explain(name, err)
+			return nil, wrapError(name, err)
 		}
 		s, err = open(ctx, js, name)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Spec.Build.refuse(spec.Build); err != nil {
-		return nil, fmt.Errorf("the sweep %s %w: %w", name, ErrForeign, err)
+	if err := s.Spec.Build.checkCompatible(spec.Build); err != nil {
+		return nil, fmt.Errorf("sweep %s %w: %w", name, ErrIncompatible, err)
 	}
 	if s.Spec.Build.Binary != spec.Build.Binary {
-		return nil, fmt.Errorf("the sweep %s %w: it was begun by another locksim binary", name, ErrForeign)
+		return nil, fmt.Errorf("sweep %s %w: it was started by another locksim binary", name, ErrIncompatible)
 	}
-	if !s.Spec.same(spec) {
-		return nil, fmt.Errorf("the sweep %s %w: it has other settings", name, ErrForeign)
+	if !s.Spec.equal(spec) {
+		return nil, fmt.Errorf("sweep %s %w: it has other settings", name, ErrIncompatible)
 	}
-	return s, explain(name, once(ctx, func(ctx context.Context) error { return s.createQueue(ctx, set) }))
+	return s, wrapError(name, withTimeout(ctx, func(ctx context.Context) error { return s.createQueue(ctx, cfg) }))
 }
 
-// createQueue creates what a sweep needs besides its results.
-func (s *Sweep) createQueue(ctx context.Context, set Settings) error {
+// createQueue creates the work queue, its consumer and the object store.
+func (s *Sweep) createQueue(ctx context.Context, cfg Config) error {
 	queue, err := s.js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{
 		Name: queuePrefix + s.Name, Subjects: []string{queueSubject(s.Name, "*")}, Retention: jetstream.WorkQueuePolicy,
 		Description: "ranges of seeds of locksim sweep that have no result yet",
@@ -92,17 +92,17 @@ func (s *Sweep) createQueue(ctx context.Context, set Settings) error {
 		return err
 	}
 	if _, err := queue.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
-		Durable: consumerName, AckPolicy: jetstream.AckExplicitPolicy, AckWait: set.Patience, MaxDeliver: -1, MaxAckPending: -1,
+		Durable: consumerName, AckPolicy: jetstream.AckExplicitPolicy, AckWait: cfg.WorkerTimeout, MaxDeliver: -1, MaxAckPending: -1,
 	}); err != nil {
 		return err
 	}
 	_, err = s.js.CreateOrUpdateObjectStore(ctx, jetstream.ObjectStoreConfig{
-		Bucket: runsPrefix + s.Name, MaxBytes: set.RunBytes, Description: "run folders of locksim sweep",
+		Bucket: runsPrefix + s.Name, MaxBytes: cfg.MaxRunBytes, Description: "run folders of locksim sweep",
 	})
 	return err
 }
 
-// Open returns a sweep that was started. Without a name, there must be only one.
+// Open returns an existing sweep. If name is empty, the server must have exactly one.
 func Open(ctx context.Context, conn *natsgo.Conn, name string) (*Sweep, error) {
 	js, err := jetstream.New(conn)
 	if err != nil {
@@ -118,7 +118,7 @@ func Open(ctx context.Context, conn *natsgo.Conn, name string) (*Sweep, error) {
 	case len(names) == 0:
 		return nil, fmt.Errorf("%w: the server has none", ErrNoSweep)
 	case len(names) > 1:
-		return nil, fmt.Errorf("the server has several sweeps, and none was named: %s", strings.Join(names, ", "))
+		return nil, fmt.Errorf("the server has several sweeps; name one of %s", strings.Join(names, ", "))
 	}
 	return open(ctx, js, names[0])
 }
@@ -130,7 +130,7 @@ func List(ctx context.Context, conn *natsgo.Conn) ([]string, error) {
 		return nil, err
 	}
 	var names []string
-	err = once(ctx, func(ctx context.Context) error {
+	err = withTimeout(ctx, func(ctx context.Context) error {
 		streams := js.StreamNames(ctx)
 		for stream := range streams.Name() {
 			if name, ours := strings.CutPrefix(stream, sweepPrefix); ours {
@@ -140,44 +140,45 @@ func List(ctx context.Context, conn *natsgo.Conn) ([]string, error) {
 		return streams.Err()
 	})
 	slices.Sort(names)
-	return names, explain("", err)
+	return names, wrapError("", err)
 }
 
 func open(ctx context.Context, js jetstream.JetStream, name string) (*Sweep, error) {
-	if err := CheckName(name); err != nil {
+	if err := ValidateName(name); err != nil {
 		return nil, err
 	}
 	s := &Sweep{Name: name, js: js}
-	err := once(ctx, func(ctx context.Context) (err error) {
+	err := withTimeout(ctx, func(ctx context.Context) (err error) {
 		s.results, err = js.Stream(ctx, sweepPrefix+name)
 		return err
 	})
 	if err != nil {
-		return nil, explain(name, err)
+		return nil, wrapError(name, err)
 	}
 	info := s.results.CachedInfo()
 	text, ours := info.Config.Metadata[specKey]
 	if !ours {
-		return nil, fmt.Errorf("the sweep %s %w: the stream %s says nothing of itself", name, ErrForeign, sweepPrefix+name)
+		return nil, fmt.Errorf("sweep %s %w: stream %s has no sweep metadata", name, ErrIncompatible, sweepPrefix+name)
 	}
 	if s.Spec, err = decodeSpec(text); err != nil {
-		return nil, fmt.Errorf("the sweep %s %w: %w", name, ErrForeign, err)
+		return nil, fmt.Errorf("sweep %s %w: %w", name, ErrIncompatible, err)
 	}
-	s.Began = info.Created
+	s.Created = info.Created
 	return s, nil
 }
 
-// Remove removes a sweep with its results. Its workers end. A sweep of another version can be removed too.
+// Remove deletes a sweep and its results, which stops its workers. It also works on a
+// sweep of another version.
 func Remove(ctx context.Context, conn *natsgo.Conn, name string) error {
 	js, err := jetstream.New(conn)
 	if err != nil {
 		return err
 	}
-	if err := CheckName(name); err != nil {
+	if err := ValidateName(name); err != nil {
 		return err
 	}
-	// The results are removed last: while they are there, the sweep is, and this can be repeated.
-	return explain(name, once(ctx, func(ctx context.Context) error {
+	// Delete the results last: the sweep exists as long as they do, so a failed Remove can be retried.
+	return wrapError(name, withTimeout(ctx, func(ctx context.Context) error {
 		if err := js.DeleteStream(ctx, queuePrefix+name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return err
 		}
@@ -188,8 +189,8 @@ func Remove(ctx context.Context, conn *natsgo.Conn, name string) error {
 	}))
 }
 
-// explain says what an error of the server means here.
-func explain(name string, err error) error {
+// wrapError adds to a NATS error what it means for the sweep.
+func wrapError(name string, err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -198,9 +199,9 @@ func explain(name string, err error) error {
 	case errors.Is(err, jetstream.ErrJetStreamNotEnabled), errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount), errors.Is(err, natsgo.ErrNoResponders):
 		return fmt.Errorf("the server has no JetStream for this user: %w", err)
 	case errors.Is(err, natsgo.ErrConnectionClosed):
-		return fmt.Errorf("the server was away for too long: %w", err)
+		return fmt.Errorf("the server was unreachable for too long: %w", err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, natsgo.ErrTimeout):
-		return fmt.Errorf("the server did not answer within %s; may this user use JetStream? %w", answerWithin, err)
+		return fmt.Errorf("the server did not respond within %s; check this user's JetStream permissions: %w", requestTimeout, err)
 	}
 	return fmt.Errorf("nats: %w", err)
 }
@@ -208,8 +209,8 @@ func explain(name string, err error) error {
 func queueSubject(name, n string) string  { return "lockproof.queue." + name + "." + n }
 func resultSubject(name, n string) string { return "lockproof.sweep." + name + ".result." + n }
 
-// endSubject is that of the message that ends a sweep before it is complete.
-func endSubject(name string) string { return "lockproof.sweep." + name + ".end" }
+// abortSubject returns the subject of the abortMessage.
+func abortSubject(name string) string { return "lockproof.sweep." + name + ".end" }
 
 // lastToken returns the number at the end of a subject.
 func lastToken(subject string) (int, error) {

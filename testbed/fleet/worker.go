@@ -14,44 +14,44 @@ import (
 	"github.com/lockproof/lockproof/harness"
 )
 
-// askFor is how long a worker waits for a range before it looks whether the sweep is over.
-const askFor = 2 * time.Second
+// fetchTimeout is how long a worker waits for a range before it checks whether the sweep is over.
+const fetchTimeout = 2 * time.Second
 
-// mostTries is how often a range is begun. One that kills whoever runs it would otherwise end the workers one
-// after the other.
-const mostTries = 20
+// maxDeliveries limits how often a range is started. Without it, a range that crashes its
+// worker would kill all workers in turn.
+const maxDeliveries = 20
 
 // Worker runs ranges of a sweep.
 type Worker struct {
 	Sweep *Sweep
-	// Name is shown to people.
+	// Name identifies the worker in messages.
 	Name string
-	// Run is Spec.Sweep with its subject and its stores.
+	// Run is the result of Spec.Sweep, with the subject and the backends added.
 	Run harness.Sweep
-	// Log is told what went wrong and is not the end.
+	// Log receives non-fatal errors.
 	Log func(line string)
 
-	patience time.Duration
+	timeout time.Duration
 }
 
-// Work runs ranges until there are none left. build is that of this program.
+// Work runs ranges until none are left. build must identify this program.
 func (w *Worker) Work(ctx context.Context, build Build) error {
 	s := w.Sweep
-	if err := s.Spec.Build.refuse(build); err != nil {
-		return fmt.Errorf("this worker cannot join the sweep %s: %w", s.Name, err)
+	if err := s.Spec.Build.checkCompatible(build); err != nil {
+		return fmt.Errorf("cannot join sweep %s: %w", s.Name, err)
 	}
 	var queue jetstream.Consumer
 	if err := retry(ctx, nil, func(ctx context.Context) (err error) {
 		queue, err = s.js.Consumer(ctx, queuePrefix+s.Name, consumerName)
 		return err
 	}); err != nil {
-		return explain(s.Name, err)
+		return wrapError(s.Name, err)
 	}
-	w.patience = queue.CachedInfo().Config.AckWait
+	w.timeout = queue.CachedInfo().Config.AckWait
 	for {
-		m, err := next(ctx, queue)
+		m, err := fetch(ctx, queue)
 		if err == nil && m != nil {
-			err = w.take(ctx, m)
+			err = w.process(ctx, m)
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -59,96 +59,96 @@ func (w *Worker) Work(ctx context.Context, build Build) error {
 		if err != nil {
 			return err
 		}
-		if over, err := w.over(ctx); over || err != nil {
+		if finished, err := w.finished(ctx); finished || err != nil {
 			return err
 		}
 	}
 }
 
-// next returns the next range, or nil if there is none now, or no connection.
-func next(ctx context.Context, queue jetstream.Consumer) (jetstream.Msg, error) {
-	waiting, cancel := context.WithTimeout(ctx, askFor)
+// fetch returns the next range, or nil if none is available or the connection is down.
+func fetch(ctx context.Context, queue jetstream.Consumer) (jetstream.Msg, error) {
+	waiting, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	m, err := queue.Next(jetstream.FetchContext(waiting))
 	switch {
 	case err == nil:
 		return m, nil
 	case errors.Is(err, jetstream.ErrConsumerDeleted):
-		return nil, nil // with its sweep, as over finds out
+		return nil, nil // the sweep was removed; finished detects that
 	}
-	return nil, pause(ctx, min(retryAfter, askFor))
+	return nil, sleep(ctx, min(retryInterval, fetchTimeout))
 }
 
-// over reports whether the sweep has ended: it is complete, was ended early, or removed.
-func (w *Worker) over(ctx context.Context) (bool, error) {
+// finished reports whether the sweep is complete, aborted or removed.
+func (w *Worker) finished(ctx context.Context) (bool, error) {
 	s := w.Sweep
 	state, err := s.state(ctx, s.results)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		w.Log("the sweep was removed")
 		return true, nil
 	}
-	if err != nil || state.Msgs >= uint64(s.Spec.Ranges()) {
-		return err == nil, explain(s.Name, err)
+	if err != nil || state.Msgs >= uint64(s.Spec.numRanges()) {
+		return err == nil, wrapError(s.Name, err)
 	}
-	m, err := s.last(ctx, endSubject(s.Name))
-	return m != nil, explain(s.Name, err)
+	m, err := s.lastMessage(ctx, abortSubject(s.Name))
+	return m != nil, wrapError(s.Name, err)
 }
 
-// take runs the range of a message, stores its result, and then acknowledges the message.
-func (w *Worker) take(ctx context.Context, m jetstream.Msg) error {
+// process runs the range in m, stores its result, and then acknowledges m.
+func (w *Worker) process(ctx context.Context, m jetstream.Msg) error {
 	n, err := lastToken(m.Subject())
-	if err != nil || n < 0 || n >= w.Sweep.Spec.Ranges() {
-		return fmt.Errorf("the queue of the sweep %s has a message %s, which is no range of it", w.Sweep.Name, m.Subject())
+	if err != nil || n < 0 || n >= w.Sweep.Spec.numRanges() {
+		return fmt.Errorf("sweep %s: queue message %s does not name a valid range", w.Sweep.Name, m.Subject())
 	}
 	done, err := w.Sweep.resultOf(ctx, n)
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil // the sweep was removed, as over finds out
+		return nil // the sweep was removed; finished detects that
 	case err != nil:
-		return explain(w.Sweep.Name, err)
+		return wrapError(w.Sweep.Name, err)
 	case done != nil:
-		_ = m.Ack() // its worker died before it could, or that was lost; if this is too, the message comes again
+		_ = m.Ack() // the first ack was lost or never sent; if this one is lost, m is redelivered
 		return nil
 	}
-	if about, err := m.Metadata(); err == nil && about.NumDelivered > mostTries {
-		return w.give(ctx, fmt.Errorf("%s were begun %d times, and no worker has finished them", w.seeds(n), mostTries))
+	if meta, err := m.Metadata(); err == nil && meta.NumDelivered > maxDeliveries {
+		return w.abort(ctx, fmt.Errorf("%s were started %d times and never finished", w.describe(n), maxDeliveries))
 	}
-	working := w.keepBusy(ctx, m)
+	stopHeartbeat := w.heartbeat(ctx, m)
 	r, err := w.run(ctx, n)
 	if err == nil {
 		err = w.store(ctx, n, r)
 	}
-	working()
+	stopHeartbeat()
 	switch {
 	case ctx.Err() != nil:
-		_ = m.Nak() // another worker gets it at once; if this is lost, later
+		_ = m.Nak() // redeliver now instead of after the timeout
 		return context.Cause(ctx)
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		return nil
 	case errors.Is(err, natsgo.ErrConnectionClosed):
-		return explain(w.Sweep.Name, err)
+		return wrapError(w.Sweep.Name, err)
 	case err != nil:
-		return w.give(ctx, err)
+		return w.abort(ctx, err)
 	}
 	_ = m.Ack()
 	return nil
 }
 
-// give ends the sweep with an error, because every other worker would fail too.
-func (w *Worker) give(ctx context.Context, err error) error {
-	if failed := w.Sweep.stop(ctx, w.Name, err.Error()); failed != nil {
+// abort ends the sweep with an error that every other worker would hit too.
+func (w *Worker) abort(ctx context.Context, err error) error {
+	if failed := w.Sweep.abort(ctx, w.Name, err.Error()); failed != nil {
 		return errors.Join(err, failed)
 	}
-	return &EndedError{w.Name, err.Error()}
+	return &AbortError{w.Name, err.Error()}
 }
 
-// keepBusy tells the server that the range is being worked on, until the returned function is called.
-func (w *Worker) keepBusy(ctx context.Context, m jetstream.Msg) (stop func()) {
+// heartbeat marks m as in progress until stop is called.
+func (w *Worker) heartbeat(ctx context.Context, m jetstream.Msg) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var told sync.WaitGroup
-	told.Go(func() { // ends with stop
-		for pause(ctx, w.patience/4) == nil {
-			_ = m.InProgress() // if none arrives, another worker runs the range too
+	told.Go(func() {
+		for sleep(ctx, w.timeout/4) == nil {
+			_ = m.InProgress() // if heartbeats are lost, another worker runs the range too
 		}
 	})
 	return func() {
@@ -164,8 +164,8 @@ func (w *Worker) run(ctx context.Context, n int) (*result, error) {
 		return nil, err
 	}
 	r := &result{Worker: w.Name, Part: p}
-	if r.NotKept, err = w.Sweep.keep(ctx, p.Failures); err != nil {
-		w.Log(fmt.Sprintf("%d run folders of %s were not kept: %v", r.NotKept, w.seeds(n), err))
+	if r.Dropped, err = w.Sweep.storeRuns(ctx, p.Failures); err != nil {
+		w.Log(fmt.Sprintf("%d run folders of %s were not stored: %v", r.Dropped, w.describe(n), err))
 	}
 	return r, nil
 }
@@ -173,8 +173,8 @@ func (w *Worker) run(ctx context.Context, n int) (*result, error) {
 // store stores the result of a range. If there is one already, the two must agree.
 func (w *Worker) store(ctx context.Context, n int, r *result) error {
 	s := w.Sweep
-	stored, err := s.add(ctx, func(err error) {
-		w.Log("the server does not take the result of " + w.seeds(n) + " yet: " + err.Error())
+	stored, err := s.publishOnce(ctx, func(err error) {
+		w.Log("retrying to store the result of " + w.describe(n) + ": " + err.Error())
 	}, resultSubject(s.Name, strconv.Itoa(n)), r)
 	if stored || err != nil {
 		return err
@@ -184,13 +184,13 @@ func (w *Worker) store(ctx context.Context, n int, r *result) error {
 		return err
 	}
 	if seed, hash, otherHash, differs := r.Part.Differs(other.Part, s.Spec.First); differs {
-		return fmt.Errorf("seed %d has the trace hash %016x on %s and %016x on %s: the same build must simulate the same", seed, hash, w.Name, otherHash, other.Worker)
+		return fmt.Errorf("seed %d has the trace hash %016x on %s and %016x on %s: the simulation is not deterministic", seed, hash, w.Name, otherHash, other.Worker)
 	}
 	return nil
 }
 
-// seeds names the seeds of a range.
-func (w *Worker) seeds(n int) string {
+// describe formats the seeds of range n.
+func (w *Worker) describe(n int) string {
 	from, seeds := w.Sweep.Spec.seeds(n)
 	first := w.Sweep.Spec.First + uint64(from)
 	return fmt.Sprintf("seeds %d-%d", first, first+uint64(seeds-1))

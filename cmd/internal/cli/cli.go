@@ -1,8 +1,8 @@
-// Package cli is what the commands have in common: how they end, how they
-// refuse a command line, and what they say about themselves.
+// Package cli holds what the commands share: signal handling, command-line validation and
+// version information.
 //
-// A signal ends what is under way; a second one ends the process. A result that
-// could not be written to standard output is an error, whatever the command.
+// The first signal cancels the running command, and a second one kills the process. A
+// failed write to standard output is an error in every command.
 package cli
 
 import (
@@ -24,9 +24,9 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
-// Context ends with the first signal that asks the process to end: an interrupt,
-// SIGTERM, or SIGHUP, unless the process was started to outlive its terminal
-// (nohup). From then on the next one kills. The caller calls stop.
+// Context returns a context that is canceled by the first SIGINT, SIGTERM or SIGHUP.
+// SIGHUP is left alone if it is ignored, as under nohup. A second signal kills the
+// process. The caller must call stop.
 func Context(parent context.Context) (ctx context.Context, stop func()) {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -37,7 +37,7 @@ func Context(parent context.Context) (ctx context.Context, stop func()) {
 	return ctx, stop
 }
 
-// Line makes a diagnostic fit to print: one line, without secrets or control characters.
+// Line formats a diagnostic as one line, without secrets or control characters.
 func Line(text string) string {
 	return humanize.Line(strings.ReplaceAll(redact.String(text), "\n", "; "))
 }
@@ -46,18 +46,18 @@ func Line(text string) string {
 func ErrorLine(err error) string {
 	line := Line(err.Error())
 	if bad := (*url.Error)(nil); errors.As(err, &bad) && bad.Op == "parse" && strings.Contains(line, redact.Mask) {
-		line += "; special characters in a password must be percent-encoded" // the mask hides which
+		line += "; special characters in a password must be percent-encoded" // redaction hides the offending character
 	}
 	return line
 }
 
-// Output is standard output that remembers whether it could be written to.
+// Output wraps standard output and records the first write error.
 type Output struct {
 	w   io.Writer
 	err error
 }
 
-// NewOutput returns an Output to w.
+// NewOutput returns an Output that writes to w.
 func NewOutput(w io.Writer) *Output { return &Output{w: w} }
 
 // Write implements io.Writer.
@@ -69,10 +69,10 @@ func (o *Output) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Err is the first error of a Write.
+// Err returns the first write error.
 func (o *Output) Err() error { return o.err }
 
-// Terminal returns the terminal that w writes to, if it does.
+// Terminal returns the file behind w and reports whether it is a terminal.
 func Terminal(w io.Writer) (*os.File, bool) {
 	if o, ok := w.(*Output); ok {
 		w = o.w
@@ -81,16 +81,15 @@ func Terminal(w io.Writer) (*os.File, bool) {
 	return f, ok && term.IsTerminal(int(f.Fd()))
 }
 
-// Colors reports whether escape sequences for colours are wanted on a terminal.
+// Colors reports whether the environment allows colored output.
 func Colors() bool { return os.Getenv("NO_COLOR") == "" && !Dumb() }
 
-// Dumb reports whether the terminal understands no escape sequences at all.
+// Dumb reports whether the terminal does not support escape sequences.
 func Dumb() bool { return os.Getenv("TERM") == "dumb" }
 
-// Prepare gives the root command what all commands do alike: --version, the
-// commands help and completion, and the refusal of unknown commands, unknown
-// flags and flags with an empty value. It is called when all commands are added.
-// A root command that does nothing by itself shows its help.
+// Prepare adds --version and the help and completion commands to root, and makes it reject
+// unknown commands, unknown flags and empty flag values. A root without RunE prints its
+// help. Call Prepare after adding all subcommands.
 func Prepare(root *cobra.Command) {
 	root.Version = Version()
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
@@ -112,59 +111,59 @@ func Prepare(root *cobra.Command) {
 
 func showHelp(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 
-// helpCommand refuses to help with what there is not.
+// helpCommand returns a help command that, unlike cobra's, fails for an unknown topic.
 func helpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "help [COMMAND]",
 		Short: "Show the help of a command",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			about, rest, err := cmd.Root().Find(args)
+			topic, rest, err := cmd.Root().Find(args)
 			if err == nil && len(rest) > 0 {
-				err = knownCommand(about, rest)
+				err = knownCommand(topic, rest)
 			}
 			if err == nil && len(rest) > 0 {
-				err = fmt.Errorf("there is no command %q", strings.Join(args, " "))
+				err = fmt.Errorf("unknown command %q", strings.Join(args, " "))
 			}
 			if err != nil {
 				return err
 			}
-			about.InitDefaultHelpFlag()
-			about.InitDefaultVersionFlag()
-			return about.Help()
+			topic.InitDefaultHelpFlag()
+			topic.InitDefaultVersionFlag()
+			return topic.Help()
 		},
 	}
 }
 
-// knownCommand refuses what is no command, and says what is.
+// knownCommand rejects an unknown subcommand and lists the valid ones.
 func knownCommand(parent *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	var names []string
 	for _, c := range parent.Commands() {
-		if c.IsAvailableCommand() || c.Name() == "help" { // cobra hides that one
+		if c.IsAvailableCommand() || c.Name() == "help" { // cobra does not count help as available
 			names = append(names, c.Name())
 		}
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	return fmt.Errorf("unknown command %q; there are %s", args[0], strings.Join(names, ", "))
+	return fmt.Errorf("unknown command %q; available: %s", args[0], strings.Join(names, ", "))
 }
 
-// flagError says which flags there are.
+// flagError adds the list of valid flags to err.
 func flagError(cmd *cobra.Command, err error) error {
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, "--"+f.Name) })
 	return fmt.Errorf("%w; %s takes %s", err, cmd.CommandPath(), strings.Join(names, ", "))
 }
 
-// emptyFlag refuses a flag that was given an empty value. It is mostly that of a
-// variable of a script that is not set, and the default is not what was meant.
+// emptyFlag rejects a flag with an empty value. That is usually an unset shell variable,
+// and falling back to the default would hide it.
 func emptyFlag(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if err == nil && f.Value.String() == "" {
-			err = fmt.Errorf("--%s is empty; leave it out for the default", f.Name)
+			err = fmt.Errorf("--%s is empty; omit it to use the default", f.Name)
 		}
 	})
 	return err

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// try runs a command with two flags, one of which has a default.
-func try(args ...string) (stdout string, err error) {
+// execute runs a test command whose subcommand has three flags.
+func execute(args ...string) (stdout string, err error) {
 	root := &cobra.Command{Use: "tool"}
 	leaf := &cobra.Command{Use: "do", RunE: func(*cobra.Command, []string) error { return nil }}
 	leaf.Flags().String("name", "default", "a name")
@@ -28,16 +28,16 @@ func try(args ...string) (stdout string, err error) {
 	return out.String(), err
 }
 
-func TestACommandLineIsRefusedByName(t *testing.T) {
+func TestPrepareRejectsBadCommandLines(t *testing.T) {
 	for _, c := range []struct {
 		args string
 		says string
 	}{
 		{"do", ""}, {"do --name x --other y --n 0", ""}, {"help do", ""}, {"--version", ""}, {"completion bash", ""},
-		{"do --name=", "--name is empty"}, {"do --other=", "--other is empty"}, {"undo", `unknown command "undo"; there are completion, do, help`},
+		{"do --name=", "--name is empty"}, {"do --other=", "--other is empty"}, {"undo", `unknown command "undo"; available: completion, do, help`},
 		{"help undo", `unknown command "undo"`}, {"help do it", `"do it"`}, {"completion cmd.exe", `"cmd.exe"`}, {"do --nam x", "tool do takes --help, --n, --name, --other"},
 	} {
-		_, err := try(strings.Fields(c.args)...)
+		_, err := execute(strings.Fields(c.args)...)
 		if (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
 			t.Errorf("tool %s: %v, want %q", c.args, err, c.says)
 		}
@@ -56,17 +56,17 @@ func TestVersionOf(t *testing.T) {
 	}
 }
 
-type failing struct{}
+type failingWriter struct{}
 
-func (failing) Write([]byte) (int, error) { return 0, errors.New("full") }
+func (failingWriter) Write([]byte) (int, error) { return 0, errors.New("full") }
 
-func TestAnOutputRemembersThatItFailed(t *testing.T) {
-	o := NewOutput(failing{})
+func TestOutputRecordsWriteError(t *testing.T) {
+	o := NewOutput(failingWriter{})
 	_, _ = o.Write([]byte("x"))
 	if err := o.Err(); err == nil || !strings.Contains(err.Error(), "standard output: full") {
 		t.Error(err)
 	}
 	if _, ok := Terminal(NewOutput(os.Stdin)); ok != func() bool { _, ok := Terminal(os.Stdin); return ok }() {
-		t.Error("an output hides what it writes to")
+		t.Error("Terminal does not unwrap an Output")
 	}
 }

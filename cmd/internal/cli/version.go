@@ -15,8 +15,7 @@ import (
 // the size of a Go program that links every SDK.
 const MaxProgramSize = 1 << 30
 
-// Version is the version of the module as the Go toolchain stamped it, with the
-// commit that it was built from.
+// Version returns the module version, commit and Go version from the build information.
 func Version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -1,5 +1,6 @@
-// Package clientcmd is the hidden command by which locksim and lockbench start themselves as one client of a lock, so
-// that it can be stopped and killed. It speaks the subject protocol (docs/subject-protocol.md).
+// Package clientcmd implements the hidden command with which locksim and lockbench run one
+// lock client as a child process, so that it can be paused and killed. The child speaks
+// the subject protocol (docs/subject-protocol.md).
 package clientcmd
 
 import (
@@ -14,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// Name is that of the command.
+// Name is the name of the command.
 const Name = "client"
 
 // Line returns the command line that starts this program as a client of a subject on a backend.
@@ -27,7 +28,7 @@ func Line(backend, subject string) ([]string, error) {
 func New() *cobra.Command {
 	return &cobra.Command{
 		Use: Name + " BACKEND SUBJECT", Hidden: true, Args: cobra.ExactArgs(2),
-		Short: "Be one client of another command, which starts this one itself",
+		Short: "Run one lock client (internal)",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind, err := testbed.Find(args[0])
 			if err != nil {

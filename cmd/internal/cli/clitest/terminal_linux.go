@@ -1,4 +1,4 @@
-// Package clitest has what tests of commands share.
+// Package clitest provides helpers for testing commands.
 package clitest
 
 import (
@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Terminal opens a terminal of 80 columns. What is written to master is typed, and a command
-// gets slave. The test is skipped where there are no terminals. The caller closes both.
+// Terminal opens a pseudo-terminal of 80 columns, or skips the test if it cannot. Pass
+// slave to the command, and write its input to master. The caller closes both.
 func Terminal(t testing.TB) (master, slave *os.File) {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
