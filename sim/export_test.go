@@ -10,6 +10,3 @@ func Workers(w *World) int { return len(w.freeWorkers) }
 
 // Pending returns how many events are queued.
 func Pending(w *World) int { return len(w.queue.slots) }
-
-// Stored returns the value of key in the store, nil if there is none.
-func Stored(w *World, key string) []byte { return w.store.entry(key).record.Value }

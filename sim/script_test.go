@@ -26,8 +26,7 @@ import (
 //	n0 10ms timeout=3ms cas k "" v      # "" means: no revision
 //	n0 10ms sleep 5ms
 //
-// Commands of a node with one time are tasks of their own. Scripts that begin with
-// "lock" instead of "run" use the commands of lockscript_test.go.
+// Commands of a node with one time are tasks of their own.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -44,31 +43,16 @@ type script struct {
 	w     *sim.World
 	out   strings.Builder
 	until time.Duration
-
-	lockers  map[string]*locker // nil: the script is not about locks
-	handles  map[string]lock.Handle
-	clones   bool
-	sessions bool
-	hooks    bool
-	log      bool
-	breaks   string // a rule of lock/mutant.go
 }
 
 func (s *script) printf(format string, args ...any) {
-	now, text := s.w.Now(), fmt.Sprintf(format, args...)
-	if s.lockers != nil {
-		now, text = now.Round(time.Millisecond), strings.ReplaceAll(text, "\n", "; ")
-	}
-	fmt.Fprintf(&s.out, "%-12v %s\n", now, text)
+	fmt.Fprintf(&s.out, "%-12v %s\n", s.w.Now(), fmt.Sprintf(format, args...))
 }
 
 func newScript(t *testing.T, d *datadriven.TestData) *script {
 	c := sim.Config{Chooser: sim.NewRandom(1), Clients: 2}
 	c.Latency = sim.LatencyConfig{Min: time.Millisecond, Max: time.Millisecond, Departure: 1}
 	s := &script{until: 100 * time.Millisecond}
-	if d.Cmd == "lock" {
-		s.lockers, s.handles = map[string]*locker{}, map[string]lock.Handle{}
-	}
 	trace := false
 	for _, a := range d.CmdArgs {
 		value := strings.Join(a.Vals, "")
@@ -97,16 +81,6 @@ func newScript(t *testing.T, d *datadriven.TestData) *script {
 			c.Store.WatchLag = duration(t, value)
 		case "trace":
 			trace = true
-		case "clones":
-			s.clones = true
-		case "sessions":
-			s.sessions = true
-		case "breaks":
-			s.breaks = value
-		case "hooks":
-			s.hooks = true
-		case "log":
-			s.log = true
 		default:
 			d.Fatalf(t, "unknown argument %q", a.Key)
 		}
@@ -131,14 +105,7 @@ func newScript(t *testing.T, d *datadriven.TestData) *script {
 	s.w = w
 	w.OnTamper(func(x sim.Tamper) { s.printf("tampered with %s", x.Key) })
 	if trace {
-		w.SetTrace(func(_ time.Duration, line string) {
-			if s.lockers == nil || strings.Contains(line, "arrive") && strings.Contains(line, "cas") {
-				s.printf("  %s", line)
-			}
-		})
-	}
-	if s.lockers != nil {
-		s.showWrites()
+		w.SetTrace(func(_ time.Duration, line string) { s.printf("  %s", line) })
 	}
 	for _, words := range commands {
 		s.command(t, words)
@@ -170,9 +137,6 @@ func (s *script) command(t *testing.T, words []string) {
 }
 
 func (s *script) execute(ctx context.Context, t *testing.T, n *sim.Node, words []string) string {
-	if s.lockers != nil {
-		return s.lockCommand(ctx, t, n, words)
-	}
 	store := n.Store()
 	arg := func(i int) string {
 		if words[i] == `""` {
