@@ -17,24 +17,24 @@ import (
 	"github.com/lockproof/lockproof/tools/mutate/schemata"
 )
 
-const judgePackage = "./tools/mutate/judge"
+const oraclePackage = "./tools/mutate/oracle"
 
-// binaries are a part with all of its mutants, compiled, and what the original
-// did.
+// binaries holds a target compiled with all its mutants, and measurements of the unmutated
+// code.
 type binaries struct {
-	// Of is what they were made of: they serve until it changes.
-	Of      string
-	Judge   string
-	Plan    string
-	Unit    unit
-	Reached map[int]int // for each mutant, the seeds in which it changes something
+	// Fingerprint identifies the source that they were built from.
+	Fingerprint string
+	Oracle      string
+	Plan        string
+	Tests       testBinary
+	Reached     map[int]int // by mutant ID, the number of seeds that it affects
 }
 
-// loadBinaries reads the binaries of an earlier run, if they are those.
+// loadBinaries returns the cached binaries, or nil if their fingerprint differs.
 func loadBinaries(path, of string) *binaries {
 	b := &binaries{}
 	text, err := os.ReadFile(path)
-	if err != nil || json.Unmarshal(text, b) != nil || b.Of != of {
+	if err != nil || json.Unmarshal(text, b) != nil || b.Fingerprint != of {
 		return nil
 	}
 	return b
@@ -48,8 +48,8 @@ func (b *binaries) save(path string) error {
 	return os.WriteFile(path, text, 0o644)
 }
 
-// build compiles the judge and the tests with the mutants in them.
-func build(ctx context.Context, o options, p part, s *schemata.Schemata) (*binaries, error) {
+// build compiles the oracle and the test binary with all mutants.
+func build(ctx context.Context, o options, p target, s *schemata.Schemata) (*binaries, error) {
 	dir, err := filepath.Abs(filepath.Join(o.work, p.name))
 	if err != nil {
 		return nil, err
@@ -73,14 +73,14 @@ func build(ctx context.Context, o options, p part, s *schemata.Schemata) (*binar
 	if err := os.WriteFile(file, text, 0o644); err != nil {
 		return nil, err
 	}
-	b := &binaries{Judge: filepath.Join(dir, "judge"), Plan: filepath.Join(dir, "plan.json")}
+	b := &binaries{Oracle: filepath.Join(dir, "oracle"), Plan: filepath.Join(dir, "plan.json")}
 	if p.seeds > 0 {
-		if err := goTool(ctx, "build", "-overlay", file, "-o", b.Judge, judgePackage); err != nil {
+		if err := goTool(ctx, "build", "-overlay", file, "-o", b.Oracle, oraclePackage); err != nil {
 			return nil, err
 		}
 	}
-	b.Unit = unit{Pkg: p.pkg, Path: filepath.Join(dir, p.name+".test")}
-	return b, goTool(ctx, "test", "-c", "-vet=off", "-overlay", file, "-o", b.Unit.Path, p.pkg)
+	b.Tests = testBinary{Pkg: p.pkg, Path: filepath.Join(dir, p.name+".test")}
+	return b, goTool(ctx, "test", "-c", "-vet=off", "-overlay", file, "-o", b.Tests.Path, p.pkg)
 }
 
 func goTool(ctx context.Context, args ...string) error {
@@ -93,8 +93,8 @@ func goTool(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// fingerprint is over all source of this module that goes into the packages, and
-// over the test data beside it: while it stays, so does what was found.
+// fingerprint hashes the workspace's source that pkgs depend on and, if tests is set,
+// their tests and test data.
 func fingerprint(ctx context.Context, tests bool, pkgs ...string) (string, error) {
 	args := []string{"list", "-deps", "-json=Dir,Module,GoFiles,TestGoFiles,XTestGoFiles,EmbedFiles,ForTest,DepOnly"}
 	if tests {
@@ -124,7 +124,7 @@ func fingerprint(ctx context.Context, tests bool, pkgs ...string) (string, error
 		own := slices.Concat(l.GoFiles, l.EmbedFiles)
 		if tests && !l.DepOnly {
 			own = slices.Concat(own, l.TestGoFiles, l.XTestGoFiles)
-			data, _ := filepath.Glob(filepath.Join(l.Dir, "testdata", "*")) // the patterns are fine
+			data, _ := filepath.Glob(filepath.Join(l.Dir, "testdata", "*")) // the patterns are valid
 			below, _ := filepath.Glob(filepath.Join(l.Dir, "testdata", "*", "*"))
 			for _, d := range slices.Concat(data, below) {
 				files[d] = true
@@ -151,8 +151,8 @@ func hashFiles(files map[string]bool) (string, error) {
 		case err == nil:
 			fmt.Fprintf(h, "%s %d\n", filepath.Base(f), len(text))
 			h.Write(text)
-		case filepath.IsAbs(f) && (errors.Is(err, os.ErrNotExist) || isFolder(f)):
-			// A test binary's main is made by the go tool; a folder is not read.
+		case filepath.IsAbs(f) && (errors.Is(err, os.ErrNotExist) || isDir(f)):
+			// Skip directories, and the test main that the go command generates.
 		default:
 			return "", err
 		}
@@ -160,7 +160,7 @@ func hashFiles(files map[string]bool) (string, error) {
 	return hex.EncodeToString(h.Sum(nil))[:16], nil
 }
 
-func isFolder(path string) bool {
+func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
 }

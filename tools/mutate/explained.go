@@ -10,14 +10,14 @@ import (
 
 // The classes of explained.txt.
 const (
-	// equivalent: nothing that anybody could see is different.
+	// equivalent mutants have no observable effect.
 	equivalent = "equivalent"
-	// accepted: something is different, and nothing that was promised.
+	// accepted mutants have an effect that breaks no documented guarantee.
 	accepted = "accepted"
 )
 
-// explanation says of mutants why they survive. Its pattern is the name of a
-// mutant in which [...] stands for anything.
+// An explanation says why some mutants survive. Its pattern is a mutant's key, with [...]
+// as a wildcard.
 type explanation struct {
 	pattern, class, reason string
 	line                   int
@@ -65,14 +65,14 @@ func readExplained(path string) ([]*explanation, error) {
 	return all, lines.Err()
 }
 
-// matches compares name with a pattern. Go code is full of *, so [...] is what
-// stands for anything.
+// matches reports whether name matches pattern. The wildcard is [...], because * is common
+// in Go code.
 func matches(pattern, name string) bool {
 	return pattern == name || matchPieces(strings.Split(pattern, "[...]"), name)
 }
 
-// matchPieces: the pieces stand in name in this order, the first at its beginning
-// and the last at its end.
+// matchPieces reports whether name contains the pieces in order, beginning with the first
+// and ending with the last.
 func matchPieces(pieces []string, name string) bool {
 	if len(pieces) == 1 {
 		return pieces[0] == name

@@ -1,13 +1,12 @@
-// Command mutate makes mutants of the packages that every verdict depends on, runs
-// the simulator and the unit tests against each, and reports how many were caught and
-// why the others were not.
+// Command mutate runs mutation tests on the packages that verdicts depend on. It runs unit
+// tests and simulated sweeps against each mutant and reports the survivors.
 //
 //	go run ./tools/mutate [-pkg lock] [-jobs 2] [-out results]
 //	go run ./tools/mutate -pkg lock -match lock/queue.go           one file
 //	go run ./tools/mutate -pkg lock -again                         what survived last time
 //
-// It exits with 1 if a mutant survived that explained.txt does not explain. Results
-// are kept in .mutants, so that an interrupted run can be continued.
+// It exits with status 1 if a survivor is not listed in explained.txt. Results are cached
+// in .mutants, so an interrupted run can be resumed.
 package main
 
 import (
@@ -28,7 +27,7 @@ import (
 	"github.com/gofrs/flock"
 )
 
-// errSurvivors: all went well and mutants survived.
+// errSurvivors means that the run completed but mutants survived.
 var errSurvivors = errors.New("mutants survived that explained.txt does not explain")
 
 // options are the flags.
@@ -38,22 +37,22 @@ type options struct {
 	out   string
 	work  string
 	match string
-	// oneIn, if it is not 0, takes the place of each part's own.
+	// oneIn, if not 0, overrides each target's sampling rate.
 	oneIn int
 	again bool
-	seeds int // in place of each part's own
+	seeds int // overrides each target's seeds
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.pkg, "pkg", "", "only this part: "+strings.Join(names(), ", "))
+	flag.StringVar(&o.pkg, "pkg", "", "only this target: "+strings.Join(targetNames(), ", "))
 	flag.StringVar(&o.match, "match", "", "only mutants whose name contains this; writes no result")
-	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "how many mutants are judged at a time")
+	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "number of mutants to test in parallel")
 	flag.StringVar(&o.out, "out", "results", "where mutation.md and mutation.json are written")
-	flag.StringVar(&o.work, "work", ".mutants", "where binaries and what was found are kept")
-	flag.IntVar(&o.oneIn, "one-in", 0, "run one mutant in N, in place of each part's own sample; 1 is all of them; writes no result")
+	flag.StringVar(&o.work, "work", ".mutants", "directory for binaries and cached results")
+	flag.IntVar(&o.oneIn, "one-in", 0, "run one mutant in N, instead of each target's default sample; 1 is all of them; writes no result")
 	flag.BoolVar(&o.again, "again", false, "only mutants that survived when they were last run; writes no result")
-	flag.IntVar(&o.seeds, "seeds", 0, "number of seeds to sweep (default: that of each part); writes no result")
+	flag.IntVar(&o.seeds, "seeds", 0, "number of seeds to sweep (default: set by each target); writes no result")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, o)
@@ -64,13 +63,13 @@ func main() {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	default:
-		fmt.Fprintln(os.Stderr, "mutants:", err)
+		fmt.Fprintln(os.Stderr, "mutate:", err)
 		os.Exit(3)
 	}
 }
 
-// part is a package, or some files of it, with what is run against its mutants.
-type part struct {
+// A target is the code to mutate, and the checks to run against its mutants.
+type target struct {
 	name  string
 	pkg   string
 	files func(name string) bool
@@ -78,12 +77,11 @@ type part struct {
 	skip *regexp.Regexp
 	// seeds is the size of the sweep of a mutant that the tests miss; 0 means no sweep.
 	seeds int
-	// sweepOneIn is how many mutants there are for each one that is swept even if a test
-	// has caught it.
+	// One mutant in sweepOneIn is swept even if a test has caught it.
 	sweepOneIn int
-	// known: the locks that are known to be broken are swept too.
+	// known also sweeps the subjects that have known bugs.
 	known bool
-	// oneIn is how many mutants there are for each one that is run.
+	// One mutant in oneIn is run.
 	oneIn int
 }
 
@@ -91,17 +89,17 @@ type part struct {
 // any change, right or wrong, so they never count as catching a mutant.
 var golden = regexp.MustCompile("^(TestScripts|Test(Broken)?RunsAreAsRecorded|TestVerdictsAreWordForWord|TestHashIsTheSameOnEveryMachine)$")
 
-func parts() []part {
+func targets() []target {
 	all := func(string) bool { return true }
-	begins := func(prefixes ...string) func(string) bool {
+	withPrefix := func(prefixes ...string) func(string) bool {
 		return func(name string) bool {
 			return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) })
 		}
 	}
-	return []part{
+	return []target{
 		{
 			name: "lock", pkg: "./lock", seeds: 150, sweepOneIn: 6, oneIn: 3,
-			// mutant.go breaks rules on purpose; it is no part of the lock.
+			// mutant.go holds the deliberate bugs.
 			files: func(name string) bool { return name != "lock/mutant.go" },
 		},
 		// The checkers are pure functions: their own tests have to catch everything.
@@ -113,46 +111,46 @@ func parts() []part {
 		{name: "history", pkg: "./history", files: all, oneIn: 16},
 		{
 			name: "harness", pkg: "./harness", seeds: 50, known: true, oneIn: 16,
-			// What a run is recorded by.
-			files: begins("harness/belief", "harness/calls", "harness/client", "harness/recorder", "harness/requests", "harness/workload"),
-			// On a real machine two runs differ, and what they show of a mutant with them.
+			// The code that records a history.
+			files: withPrefix("harness/belief", "harness/calls", "harness/client", "harness/recorder", "harness/requests", "harness/workload"),
+			// Live runs are not deterministic.
 			skip: regexp.MustCompile("Hardship|Child|NATS|TheReferenceOn|ALiveRun|Stalls|Interrupted|OneScenarioIsOneRun|ExampleRun|ClientLibrary"),
 		},
 		{
 			name: "sim", pkg: "./sim", seeds: 50, known: true, oneIn: 8,
-			files: begins("sim/store"),
+			files: withPrefix("sim/store"),
 		},
 	}
 }
 
-func names() []string {
+func targetNames() []string {
 	var all []string
-	for _, p := range parts() {
+	for _, p := range targets() {
 		all = append(all, p.name)
 	}
 	return all
 }
 
 func run(ctx context.Context, o options) error {
-	if o.pkg != "" && !slices.Contains(names(), o.pkg) {
-		return fmt.Errorf("there is no part %q; there are %s", o.pkg, strings.Join(names(), ", "))
+	if o.pkg != "" && !slices.Contains(targetNames(), o.pkg) {
+		return fmt.Errorf("unknown target %q; want one of %s", o.pkg, strings.Join(targetNames(), ", "))
 	}
 	if err := os.MkdirAll(o.work, 0o755); err != nil {
 		return err
 	}
-	alone := flock.New(filepath.Join(o.work, "running"))
-	switch ok, err := alone.TryLock(); {
+	dirLock := flock.New(filepath.Join(o.work, "running"))
+	switch ok, err := dirLock.TryLock(); {
 	case err != nil:
 		return err
 	case !ok:
-		return fmt.Errorf("another run is using %s; its binaries would be mixed with ours", o.work)
+		return fmt.Errorf("another run is using %s", o.work)
 	}
-	defer func() { _ = alone.Unlock() }() // ends with the process in any case
+	defer func() { _ = dirLock.Unlock() }() // exiting releases it too
 	explained, err := readExplained("tools/mutate/explained.txt")
 	if err != nil {
 		return err
 	}
-	made, err := handMade(ctx, o)
+	made, err := sweepKnownBugs(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -160,8 +158,8 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return fmt.Errorf("git describe: %w", err)
 	}
-	rep := &report{Commit: strings.TrimSpace(string(commit)), HandMade: made.rows()}
-	for _, p := range parts() {
+	rep := &report{Commit: strings.TrimSpace(string(commit)), KnownBugs: made.rows()}
+	for _, p := range targets() {
 		if o.pkg != "" && o.pkg != p.name {
 			continue
 		}
@@ -171,7 +169,7 @@ func run(ctx context.Context, o options) error {
 		if o.oneIn > 0 {
 			p.oneIn = o.oneIn
 		}
-		found, err := runPart(ctx, o, p, made.budgets)
+		found, err := runTarget(ctx, o, p, made.budgets)
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
 		}

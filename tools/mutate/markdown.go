@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// markdown is results/mutation.md.
+// markdown renders results/mutation.md.
 func (r *report) markdown() string {
 	var b strings.Builder
 	b.WriteString("# Mutation testing\n\nMade by `make mutants` (`tools/mutate`). A mutant is the source with one small bug in it. It is caught if a\n" +
@@ -14,23 +14,23 @@ func (r *report) markdown() string {
 		"Percentages leave out the mutants listed as equivalent, and count the accepted ones as not caught. Tests are written with the\n" +
 		"survivors of earlier runs in view, so a score describes these kinds of mutants, not unseen bugs.\n" +
 		"[README.md](README.md) says how the sample was used.\n")
-	r.handMade(&b)
-	for _, p := range r.Parts {
+	r.writeKnownBugs(&b)
+	for _, p := range r.Targets {
 		p.markdown(&b)
 	}
 	return b.String()
 }
 
-func (r *report) handMade(b *strings.Builder) {
+func (r *report) writeKnownBugs(b *strings.Builder) {
 	caught := 0
-	for _, row := range r.HandMade {
+	for _, row := range r.KnownBugs {
 		if row.After > 0 {
 			caught++
 		}
 	}
 	fmt.Fprintf(b, "\n## Locks that are broken on purpose\n\n%d of %d are caught by the property that they break.\n\n"+
-		"| lock | what it does | breaks | caught after seeds |\n| --- | --- | --- | --- |\n", caught, len(r.HandMade))
-	for _, row := range r.HandMade {
+		"| lock | what it does | breaks | caught after seeds |\n| --- | --- | --- | --- |\n", caught, len(r.KnownBugs))
+	for _, row := range r.KnownBugs {
 		after := fmt.Sprint(row.After)
 		if row.After == 0 {
 			after = "**not caught**"
@@ -39,7 +39,7 @@ func (r *report) handMade(b *strings.Builder) {
 	}
 }
 
-func (p *partReport) markdown(b *strings.Builder) {
+func (p *targetReport) markdown(b *strings.Builder) {
 	fmt.Fprintf(b, "\n## %s\n\n%d mutants of commit %s compile; %d were run", p.Name, p.Made, p.Commit, p.Run)
 	if p.Run < p.Made {
 		fmt.Fprintf(b, " (one in %d, chosen by a hash of its name)", p.OneIn)
@@ -55,12 +55,12 @@ func (p *partReport) markdown(b *strings.Builder) {
 	b.WriteString("\n| file | run | equivalent | caught | accepted | unexplained |\n| --- | --: | --: | --: | --: | --: |\n")
 	for _, s := range append(p.Files, p.Total) {
 		fmt.Fprintf(b, "| %s | %d | %d | %d (%s) | %d | %d |\n", s.File, s.Run, s.Equivalent,
-			s.Caught, percent(s.Caught, s.real()), s.Accepted, s.real()-s.Caught-s.Accepted)
+			s.Caught, percent(s.Caught, s.nonEquivalent()), s.Accepted, s.nonEquivalent()-s.Caught-s.Accepted)
 	}
 	p.survivors(b)
 }
 
-func (p *partReport) survivors(b *strings.Builder) {
+func (p *targetReport) survivors(b *strings.Builder) {
 	for _, class := range []struct{ name, title string }{
 		{"", "Survived, not explained"}, {accepted, "Survived, and why that is accepted"}, {equivalent, "Equivalent, and why"},
 	} {
@@ -73,7 +73,7 @@ func (p *partReport) survivors(b *strings.Builder) {
 				fmt.Fprintf(b, "\n### %s\n\n", class.title)
 				first = false
 			}
-			fmt.Fprintf(b, "- %s:%d %s: `%s` becomes `%s`%s", o.File, o.Line, o.Func, o.Was, orDeleted(o.Now), p.course(o))
+			fmt.Fprintf(b, "- %s:%d %s: `%s` becomes `%s`%s", o.File, o.Line, o.Func, o.Was, orDeleted(o.Now), p.sweepNote(o))
 			if o.Reason != "" {
 				fmt.Fprintf(b, ". %s", o.Reason)
 			}

@@ -12,19 +12,19 @@ import (
 	"strings"
 )
 
-// report is results/mutation.json; mutation.md says the same for people.
+// A report is the content of results/mutation.json.
 type report struct {
-	Schema   string        `json:"schema"`
-	Commit   string        `json:"commit"` // of what was run last
-	HandMade []handMadeRow `json:"hand_made"`
-	Parts    []*partReport `json:"parts"`
-	// Unexplained survivors; Stale are entries of explained.txt that match no
-	// mutant any more, or one that is caught though it is called equivalent.
+	Schema    string          `json:"schema"`
+	Commit    string          `json:"commit"` // of the latest run
+	KnownBugs []knownBugRow   `json:"hand_made"`
+	Targets   []*targetReport `json:"parts"`
+	// Unexplained counts survivors without an explanation. Stale lists entries of
+	// explained.txt that match no mutant, or one that was caught.
 	Unexplained int      `json:"unexplained"`
 	Stale       []string `json:"stale,omitempty"`
 }
 
-type partReport struct {
+type targetReport struct {
 	Name    string     `json:"name"`
 	Commit  string     `json:"commit"`
 	Seeds   int        `json:"seeds"`
@@ -36,7 +36,7 @@ type partReport struct {
 	Files   []score    `json:"files"`
 	Mutants []*outcome `json:"mutants"`
 
-	names []string // of all mutants, also of those that were not run
+	names []string // keys of all mutants, sampled or not
 }
 
 // score counts the mutants of a file, or of all.
@@ -44,10 +44,9 @@ type score struct {
 	File       string `json:"file"`
 	Run        int    `json:"run"`
 	Equivalent int    `json:"equivalent"`
-	// Reached are those of the others that made a difference to some value in a
-	// sweep; only they can be caught by it.
+	// Reached counts the non-equivalent mutants that affected a sweep.
 	Reached int `json:"reached"`
-	// Sampled are those that were swept whatever else had caught them. Of these, Violated
+	// Sampled counts those swept regardless of the tests' result. Of these, Violated
 	// violated a property, and Aborted made the sweep fail, hang or end without a verdict.
 	Sampled  int `json:"sampled"`
 	Violated int `json:"violated"`
@@ -56,20 +55,20 @@ type score struct {
 	Accepted int `json:"accepted"`
 }
 
-func (s *score) real() int { return s.Run - s.Equivalent }
+func (s *score) nonEquivalent() int { return s.Run - s.Equivalent }
 
-func (r *report) add(p part, f *found) {
+func (r *report) add(p target, f *targetResult) {
 	r.Schema = "lockproof.mutation/v2"
-	r.Parts = append(r.Parts, &partReport{
+	r.Targets = append(r.Targets, &targetReport{
 		Name: p.name, Commit: r.Commit, Seeds: p.seeds, Made: f.made, Dropped: f.dropped, Run: len(f.outcomes), OneIn: p.oneIn,
 		Mutants: f.outcomes, names: f.names,
 	})
 }
 
-// explain gives each mutant its reason and counts.
+// explain attaches explanations to survivors and computes the scores.
 func (r *report) explain(all []*explanation) {
 	files := map[string]bool{}
-	for _, p := range r.Parts {
+	for _, p := range r.Targets {
 		for _, o := range p.Mutants {
 			files[o.File] = true
 			for _, e := range all {
@@ -92,22 +91,21 @@ func (r *report) explain(all []*explanation) {
 		p.count()
 	}
 	for _, e := range all {
-		if e.used == 0 && r.gone(e, files) {
+		if e.used == 0 && r.obsolete(e, files) {
 			r.Stale = append(r.Stale, fmt.Sprintf("line %d: %s: there is no such mutant", e.line, e.pattern))
 		}
 	}
 }
 
-// gone reports whether the mutant that e explains does not exist any more, though others of its
-// file were run.
-func (r *report) gone(e *explanation, files map[string]bool) bool {
+// obsolete reports whether e matches no mutant although its file was mutated.
+func (r *report) obsolete(e *explanation, files map[string]bool) bool {
 	file, _, _ := strings.Cut(e.pattern, " ")
-	return files[file] && !slices.ContainsFunc(r.Parts, func(p *partReport) bool {
+	return files[file] && !slices.ContainsFunc(r.Targets, func(p *targetReport) bool {
 		return slices.ContainsFunc(p.names, func(name string) bool { return matches(e.pattern, name) })
 	})
 }
 
-func (p *partReport) count() {
+func (p *targetReport) count() {
 	byFile := map[string]*score{}
 	p.Total = score{File: "all"}
 	for _, o := range p.Mutants {
@@ -158,18 +156,18 @@ func percent(n, of int) string {
 	return fmt.Sprintf("%d %%", n*100/of)
 }
 
-// print says in a few lines how it went.
+// print writes a summary.
 func (r *report) print(w io.Writer) {
-	for _, p := range r.Parts {
+	for _, p := range r.Targets {
 		t := p.Total
-		fmt.Fprintf(w, "%s: %d of %d mutants run, %d equivalent; caught %s", p.Name, p.Run, p.Made, t.Equivalent, percent(t.Caught, t.real()))
+		fmt.Fprintf(w, "%s: %d of %d mutants run, %d equivalent; caught %s", p.Name, p.Run, p.Made, t.Equivalent, percent(t.Caught, t.nonEquivalent()))
 		if t.Sampled > 0 {
 			fmt.Fprintf(w, "; %d of %d swept violate a property", t.Violated, t.Sampled)
 		}
 		fmt.Fprintln(w)
 		for _, o := range p.Mutants {
 			if !o.caught() && o.Class == "" {
-				fmt.Fprintf(w, "  survived: %s:%d %s: %s => %s%s\n", o.File, o.Line, o.Func, o.Was, orDeleted(o.Now), p.course(o))
+				fmt.Fprintf(w, "  survived: %s:%d %s: %s => %s%s\n", o.File, o.Line, o.Func, o.Was, orDeleted(o.Now), p.sweepNote(o))
 			}
 		}
 	}
@@ -185,8 +183,8 @@ func orDeleted(now string) string {
 	return now
 }
 
-// course says how far a survivor came in the sweep.
-func (p *partReport) course(o *outcome) string {
+// sweepNote describes a survivor's effect on the sweep.
+func (p *targetReport) sweepNote(o *outcome) string {
 	switch {
 	case p.Seeds == 0:
 		return ""
@@ -198,8 +196,8 @@ func (p *partReport) course(o *outcome) string {
 	return fmt.Sprintf(" [reached in %d seeds, same traces]", o.Reached)
 }
 
-// keep adds the parts that were not run now from the last result in dir, in the order of all parts.
-func (r *report) keep(dir string) error {
+// mergePrevious adds the targets that were not run from the previous report in dir.
+func (r *report) mergePrevious(dir string) error {
 	text, err := os.ReadFile(filepath.Join(dir, resultFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -214,13 +212,13 @@ func (r *report) keep(dir string) error {
 	if last.Schema != r.Schema {
 		return nil // its scores mean something else
 	}
-	for _, p := range last.Parts {
-		if !slices.ContainsFunc(r.Parts, func(now *partReport) bool { return now.Name == p.Name }) {
-			r.Parts = append(r.Parts, p)
+	for _, p := range last.Targets {
+		if !slices.ContainsFunc(r.Targets, func(now *targetReport) bool { return now.Name == p.Name }) {
+			r.Targets = append(r.Targets, p)
 		}
 	}
-	slices.SortFunc(r.Parts, func(a, b *partReport) int {
-		return cmp.Compare(slices.Index(names(), a.Name), slices.Index(names(), b.Name))
+	slices.SortFunc(r.Targets, func(a, b *targetReport) int {
+		return cmp.Compare(slices.Index(targetNames(), a.Name), slices.Index(targetNames(), b.Name))
 	})
 	return nil
 }
@@ -231,7 +229,7 @@ func (r *report) write(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	if err := r.keep(dir); err != nil {
+	if err := r.mergePrevious(dir); err != nil {
 		return err
 	}
 	text, err := json.MarshalIndent(r, "", " ")

@@ -8,26 +8,25 @@ import (
 	"strconv"
 )
 
-// condition finds the mutants of what decides over a branch.
+// condition finds the mutants of a branch condition.
 func (s *finder) condition(e ast.Expr, mayBeTrue bool) {
 	inner := ast.Unparen(e)
 	b, logical := inner.(*ast.BinaryExpr)
 	logical = logical && (b.Op == token.LAND || b.Op == token.LOR)
-	// Of a && b, "a" alone and "b" alone are harder to tell from it than "true" is.
+	// For a && b, dropping one operand is a subtler mutant than "true".
 	if mayBeTrue && (!logical || b.Op == token.LOR) {
 		s.expr(e, "condition", "true")
 	}
 	if !logical || b.Op == token.LAND {
 		s.expr(e, "condition", "false")
 	}
-	s.decided(inner, true)
+	s.boolean(inner, true)
 	s.walkIn(inner)
 }
 
-// decided finds the mutants of a bool that is known to be one. whole: it is all
-// of a condition or an operand of && or ||, and so is replaced by true and false
-// elsewhere.
-func (s *finder) decided(e ast.Expr, whole bool) {
+// boolean finds the mutants of a boolean expression. If whole is set, e is an entire
+// condition or an operand of && or ||, which the caller replaces by true and false.
+func (s *finder) boolean(e ast.Expr, whole bool) {
 	b, ok := e.(*ast.BinaryExpr)
 	if !ok {
 		return
@@ -48,12 +47,12 @@ func (s *finder) decided(e ast.Expr, whole bool) {
 			s.expr(e, "operand dropped", y)
 		}
 		s.expr(e, "operand dropped", x)
-		s.decided(ast.Unparen(b.X), true)
-		s.decided(ast.Unparen(b.Y), true)
+		s.boolean(ast.Unparen(b.X), true)
+		s.boolean(ast.Unparen(b.Y), true)
 	}
 }
 
-// walkIn walks what is within e, but for the comparisons that decided has seen.
+// walkIn walks the operands of e, except for comparisons that boolean has handled.
 func (s *finder) walkIn(e ast.Expr) {
 	switch x := e.(type) {
 	case *ast.ParenExpr:
@@ -130,16 +129,16 @@ func (s *finder) constant(e ast.Expr) bool {
 	return true
 }
 
-// binary reports whether what is within is still to be walked.
+// binary mutates b and reports whether to walk its operands.
 func (s *finder) binary(b *ast.BinaryExpr) bool {
 	x, y := s.f.text(s.p, b.X), s.f.text(s.p, b.Y)
 	switch b.Op {
 	case token.LAND, token.LOR:
-		s.decided(b, true)
+		s.boolean(b, true)
 		s.walkIn(b)
 		return false
 	case token.EQL, token.NEQ, token.LSS, token.LEQ, token.GTR, token.GEQ:
-		s.decided(b, false)
+		s.boolean(b, false)
 		return true
 	}
 	other := map[token.Token]string{
@@ -158,7 +157,7 @@ func (s *finder) unary(u *ast.UnaryExpr) {
 	}
 }
 
-// literal changes a whole number: none to one, one to none, others to twice.
+// literal mutates an integer: 0 to 1, 1 to 0, and any other to its double.
 func (s *finder) literal(l *ast.BasicLit) {
 	tv := s.p.info.Types[l]
 	if l.Kind != token.INT || tv.Value == nil || !isNumber(tv.Type) {
@@ -178,7 +177,7 @@ func (s *finder) literal(l *ast.BasicLit) {
 	}
 }
 
-// ident changes a truth value, or the use of a number that the package named.
+// ident mutates true, false and uses of named numeric constants.
 func (s *finder) ident(id *ast.Ident) {
 	switch id.Name {
 	case "true", "false":
@@ -188,14 +187,14 @@ func (s *finder) ident(id *ast.Ident) {
 		return
 	}
 	c, ok := s.p.info.Uses[id].(*types.Const)
-	if !ok || c.Pkg() != s.p.pkg || !isNumber(c.Type()) || s.enumerated(c) {
+	if !ok || c.Pkg() != s.p.pkg || !isNumber(c.Type()) || s.isEnum(c) {
 		return
 	}
 	s.expr(id, "constant", "2*"+id.Name)
 }
 
-// enumerated: one of a row of names, where twice the number is nonsense.
-func (s *finder) enumerated(c *types.Const) bool {
+// isEnum reports whether c is an enumeration value, which it makes no sense to double.
+func (s *finder) isEnum(c *types.Const) bool {
 	named, ok := c.Type().(*types.Named)
 	if !ok || named.Obj().Pkg() != s.p.pkg {
 		return false
@@ -222,7 +221,7 @@ func (s *finder) call(c *ast.CallExpr) {
 	s.expr(c, "arithmetic", other+text[len(id.Name):])
 }
 
-// fields leaves out each field of a struct that is made here.
+// fields adds a mutant that omits each field of a struct literal.
 func (s *finder) fields(lit *ast.CompositeLit) {
 	t := s.p.info.TypeOf(lit)
 	if t == nil {
@@ -252,7 +251,7 @@ func (s *finder) fields(lit *ast.CompositeLit) {
 			continue
 		}
 		if _, ok := field.Underlying().(*types.Signature); ok {
-			continue // to call nil is found at once
+			continue // calling a nil function fails trivially
 		}
 		if typ := s.typeText(field); typ != "" {
 			s.exprOf(kv.Value, typ, "field left out", "*new("+typ+")").Now = "(zero)"
@@ -276,7 +275,7 @@ func isBool(t types.Type) bool {
 	return ok && b.Info()&types.IsBoolean != 0
 }
 
-// typeOf writes down the type of e as this file can name it.
+// typeOf returns the type of e as this file would spell it.
 func (s *finder) typeOf(e ast.Expr) string {
 	t := s.p.info.TypeOf(e)
 	if t == nil {

@@ -9,7 +9,7 @@ import (
 
 // find collects the points of f.
 func (p *Package) find(f *File) *finder {
-	s := &finder{p: p, f: f, at: map[[2]int]*point{}, alone: map[ast.Stmt]bool{}, extra: map[string]string{}}
+	s := &finder{p: p, f: f, at: map[[2]int]*point{}, soleBody: map[ast.Stmt]bool{}, extra: map[string]string{}}
 	for _, d := range f.tree.Decls {
 		switch d := d.(type) {
 		case *ast.FuncDecl:
@@ -64,7 +64,7 @@ func (s *finder) statement(st ast.Stmt, loop ast.Stmt, breaks bool) {
 		s.walk(st.Init)
 		s.condition(st.Cond, true)
 		if b, ok := ast.Unparen(st.Cond).(*ast.BinaryExpr); len(st.Body.List) == 1 && st.Else == nil && !(ok && b.Op == token.LOR) {
-			s.alone[st.Body.List[0]] = true
+			s.soleBody[st.Body.List[0]] = true
 		}
 		s.block(st.Body.List, loop, breaks)
 		if st.Else != nil {
@@ -111,7 +111,7 @@ func (s *finder) statement(st ast.Stmt, loop ast.Stmt, breaks bool) {
 	}
 }
 
-// simple finds the mutants of a statement that holds no other.
+// simple finds the mutants of a statement without nested statements.
 func (s *finder) simple(st ast.Stmt, loop ast.Stmt, breaks bool) {
 	switch st := st.(type) {
 	case *ast.ExprStmt:
@@ -147,8 +147,8 @@ func (s *finder) simple(st ast.Stmt, loop ast.Stmt, breaks bool) {
 	s.walk(st)
 }
 
-// rangeOnce leaves a loop at the end of its first round. Where a round may end
-// elsewhere there is no such mutant: it would be the original there.
+// rangeOnce adds a mutant that breaks after the first iteration. It skips loops that use
+// continue, where the break could be bypassed.
 func (s *finder) rangeOnce(st *ast.RangeStmt) {
 	if continues(st.Body) {
 		return
@@ -175,7 +175,7 @@ func onlyBlank(st *ast.AssignStmt) bool {
 			return false
 		}
 	}
-	// The call is what counts.
+	// Only the call has an effect.
 	for _, r := range st.Rhs {
 		if _, ok := r.(*ast.CallExpr); ok {
 			return false
@@ -248,9 +248,8 @@ func implementsError(t types.Type) bool {
 	return pointer && types.Implements(t, types.Universe.Lookup("error").Type().Underlying().(*types.Interface))
 }
 
-// onMutex: without its Lock or Unlock a test hangs or dies at once, and without
-// both there is a data race, which the race detector is for. Neither says
-// anything about the tests.
+// onMutex reports whether e calls a mutex method. These are not mutated: removing one call
+// hangs or panics at once, and data races are left to the race detector.
 func (s *finder) onMutex(e ast.Expr) bool {
 	call, ok := e.(*ast.CallExpr)
 	if !ok {

@@ -1,8 +1,7 @@
-// Package schemata makes mutants of Go source: small changes, each a mistake that
-// a programmer could have made. All mutants of a package are compiled into one
-// binary, as branches that ask package mutant which of them the process is (Untch,
-// Offutt, Harrold: Mutation analysis using mutant schemata, 1993). So a thousand
-// mutants cost one build.
+// Package schemata generates mutants of Go source: small changes that imitate bugs. All
+// mutants of a package are compiled into one binary, as branches selected by package
+// mutant (Untch, Offutt and Harrold, "Mutation analysis using mutant schemata", 1993), so
+// a thousand mutants cost one build.
 package schemata
 
 import (
@@ -34,7 +33,7 @@ type Package struct {
 	importer types.Importer
 }
 
-// File is one of its files that is no test.
+// A File is a non-test file of a Package.
 type File struct {
 	Name string // from the module's root, with slashes
 	Path string // absolute
@@ -49,8 +48,7 @@ type listed struct {
 	Module                  *struct{ Path, Dir string }
 }
 
-// Load reads a package of the module in the current folder, with the types of
-// all that it imports.
+// Load parses and type-checks a package of the module in the current directory.
 func Load(pattern string) (*Package, error) {
 	cmd := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,DepOnly,Module", pattern)
 	cmd.Stderr = os.Stderr
@@ -77,7 +75,7 @@ func Load(pattern string) (*Package, error) {
 		}
 	}
 	if target == nil || target.Module == nil {
-		return nil, fmt.Errorf("%s is no package of this module", pattern)
+		return nil, fmt.Errorf("%s is not a package of this module", pattern)
 	}
 	p := &Package{Path: target.ImportPath, Dir: target.Dir, fset: token.NewFileSet()}
 	p.importer = importer.ForCompiler(p.fset, "gc", func(path string) (io.ReadCloser, error) {
@@ -125,7 +123,7 @@ func (p *Package) check() error {
 	return err
 }
 
-// text is the source of a node.
+// text returns the source of n.
 func (f *File) text(p *Package, n ast.Node) string {
 	return f.Text[p.offset(n.Pos()):p.offset(n.End())]
 }

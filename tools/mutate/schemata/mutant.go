@@ -16,8 +16,8 @@ type Mutant struct {
 	Now  string // what it becomes; "" if it is deleted
 }
 
-// Key names the mutant without line numbers, so that the name outlives edits
-// elsewhere. Number tells apart those that are otherwise the same.
+// Key identifies the mutant without line numbers, so that it is stable under edits
+// elsewhere in the file.
 func (m *Mutant) Key() string {
 	now := m.Now
 	if now == "" {
@@ -36,7 +36,7 @@ type point struct {
 
 type choice struct {
 	mutant *Mutant
-	text   string // what stands there instead
+	text   string // the replacement
 }
 
 // finder collects the points of one file.
@@ -46,15 +46,15 @@ type finder struct {
 	fn     string
 	points []*point
 	at     map[[2]int]*point // expressions by range: a node is one point
-	// alone are statements that are all that a condition decides over; the
-	// condition's "false" deletes them.
-	alone map[ast.Stmt]bool
-	// extra are imports that types written down need.
+	// soleBody holds statements that are the whole body of an if. The mutant that makes
+	// the condition false already deletes them.
+	soleBody map[ast.Stmt]bool
+	// extra holds the imports needed to spell types in generated code.
 	extra map[string]string
 }
 
-// expr adds a mutant that replaces e. The original text of all within stays,
-// since a process is one mutant at a time.
+// expr adds a mutant that replaces e. Subexpressions keep their original text, since only
+// one mutant is active at a time.
 func (s *finder) expr(e ast.Expr, kind, now string) {
 	if typ := s.typeOf(e); typ != "" {
 		s.exprOf(e, typ, kind, now)
@@ -76,7 +76,7 @@ func (s *finder) exprOf(e ast.Expr, typ, kind, now string) *Mutant {
 
 // stmt adds a mutant that replaces the statement n; now "" deletes it.
 func (s *finder) stmt(n ast.Stmt, kind, now string) {
-	if now == "" && s.alone[n] {
+	if now == "" && s.soleBody[n] {
 		return
 	}
 	from, to := s.p.offset(n.Pos()), s.p.offset(n.End())

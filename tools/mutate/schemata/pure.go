@@ -6,8 +6,8 @@ import (
 	"go/token"
 )
 
-// isComparable: what a mutant makes of an expression can be computed beside the
-// original and compared with it, without doing anything.
+// isComparable reports whether a mutated expression can be evaluated without side effects
+// and compared with the original.
 func isComparable(typ, text string) bool {
 	switch typ {
 	case "bool", "string", "int", "int8", "int16", "int32", "int64", "uint", "uint8", "uint16", "uint32", "uint64",
@@ -19,7 +19,7 @@ func isComparable(typ, text string) bool {
 	return err == nil && pure(e)
 }
 
-// harmless functions only look.
+// harmless lists functions without side effects.
 var harmless = map[string]bool{
 	"len": true, "cap": true, "min": true, "max": true, "int": true, "int32": true, "int64": true, "uint32": true, "uint64": true,
 	"errors.Is": true, "time.Duration": true, "Definite": true, "contains": true, "driftOver": true, "string": true,

@@ -12,18 +12,18 @@ import (
 	"strings"
 )
 
-// module is where the package is that mutated code asks.
+// module is the import path prefix of package mutant.
 const module = "github.com/lockproof/lockproof"
 
 // Schemata is a package with all of its mutants in it.
 type Schemata struct {
 	Mutants []*Mutant
-	Texts   map[string]string // what stands in each file instead, by its path
-	// Dropped are those that do not compile.
+	Texts   map[string]string // rewritten source, by path
+	// Dropped counts the mutants that do not compile.
 	Dropped int
 }
 
-// Mutate makes all mutants of the files that want names.
+// Mutate generates the mutants of the files for which want returns true.
 func (p *Package) Mutate(want func(name string) bool) (*Schemata, error) {
 	var all []*finder
 	var mutants []*Mutant
@@ -39,7 +39,7 @@ func (p *Package) Mutate(want func(name string) bool) (*Schemata, error) {
 			}
 		}
 	}
-	bad, err := p.broken(all, mutants)
+	bad, err := p.uncompilable(all, mutants)
 	if err != nil {
 		return nil, err
 	}
@@ -62,10 +62,9 @@ func (p *Package) Mutate(want func(name string) bool) (*Schemata, error) {
 	return &Schemata{Mutants: kept, Texts: texts, Dropped: len(mutants) - len(kept)}, nil
 }
 
-// broken finds the mutants that do not compile. Most errors are inside the text
-// of a mutant. Where a function does not end in a return any more, each mutant
-// that takes a statement away is tried alone in it.
-func (p *Package) broken(all []*finder, mutants []*Mutant) (map[*Mutant]bool, error) {
+// uncompilable returns the mutants that do not compile. Most errors lie within a mutant's
+// text. For a missing return, each statement deletion in the function is tried alone.
+func (p *Package) uncompilable(all []*finder, mutants []*Mutant) (map[*Mutant]bool, error) {
 	for i, m := range mutants {
 		m.ID = i + 1
 	}
@@ -75,7 +74,7 @@ func (p *Package) broken(all []*finder, mutants []*Mutant) (map[*Mutant]bool, er
 		before := len(bad)
 		open := map[string]bool{}
 		for _, err := range errs {
-			var in *placeError
+			var in *compileError
 			switch {
 			case !errors.As(err, &in):
 				return nil, err
@@ -106,7 +105,8 @@ func (p *Package) broken(all []*finder, mutants []*Mutant) (map[*Mutant]bool, er
 	return bad, nil
 }
 
-// tryAlone finds out which of the suspects do not compile. At a time it tries one of each function.
+// tryAlone compiles the suspects, one per function at a time, and adds the failures to
+// bad.
 func (p *Package) tryAlone(all []*finder, suspects map[string][]*Mutant, bad map[*Mutant]bool) error {
 	for i := 0; ; i++ {
 		tried := map[*Mutant]bool{}
@@ -120,7 +120,7 @@ func (p *Package) tryAlone(all []*finder, suspects map[string][]*Mutant, bad map
 		}
 		_, errs := p.render(all, func(m *Mutant) bool { return tried[m] })
 		for _, err := range errs {
-			var in *placeError
+			var in *compileError
 			if !errors.As(err, &in) {
 				return err
 			}
@@ -131,9 +131,8 @@ func (p *Package) tryAlone(all []*finder, suspects map[string][]*Mutant, bad map
 	}
 }
 
-// placeError is an error of the compiler in a function, and perhaps in the text of
-// one mutant.
-type placeError struct {
+// A compileError is a type error in a function, possibly within one mutant's text.
+type compileError struct {
 	file, fn string
 	mutant   int
 	err      error
@@ -168,7 +167,7 @@ func mutantAt(text string, offset int) int {
 	return n
 }
 
-func (e *placeError) Error() string { return fmt.Sprintf("%s %s: %v", e.file, e.fn, e.err) }
+func (e *compileError) Error() string { return fmt.Sprintf("%s %s: %v", e.file, e.fn, e.err) }
 
 // render writes the files with the mutants that want picks, and checks them.
 func (p *Package) render(all []*finder, want func(*Mutant) bool) (map[string]string, []error) {
@@ -192,11 +191,11 @@ func (p *Package) render(all []*finder, want func(*Mutant) bool) (map[string]str
 		trees = append(trees, tree)
 	}
 	var errs []error
-	conf := types.Config{Importer: withSwitch{p.importer}, Error: func(err error) {
+	conf := types.Config{Importer: mutantImporter{p.importer}, Error: func(err error) {
 		var te types.Error
 		if errors.As(err, &te) {
 			at := te.Fset.Position(te.Pos)
-			err = &placeError{names[at.Filename], enclosing(trees, te.Pos), mutantAt(texts[at.Filename], at.Offset), err}
+			err = &compileError{names[at.Filename], enclosing(trees, te.Pos), mutantAt(texts[at.Filename], at.Offset), err}
 		}
 		errs = append(errs, err)
 	}}
@@ -215,10 +214,10 @@ func enclosing(trees []*ast.File, pos token.Pos) string {
 	return "var"
 }
 
-// withSwitch knows package mutant, which the original does not import.
-type withSwitch struct{ types.Importer }
+// mutantImporter also resolves package mutant, which the original does not import.
+type mutantImporter struct{ types.Importer }
 
-func (i withSwitch) Import(path string) (*types.Package, error) {
+func (i mutantImporter) Import(path string) (*types.Package, error) {
 	if path != module+"/tools/mutate/mutant" {
 		return i.Importer.Import(path)
 	}

@@ -68,7 +68,7 @@ func as(t *testing.T, path string, id int) string {
 
 const original = "true false false 3 odd second text! 4 4 false -1 2s"
 
-func TestEveryMutantIsTheMistakeThatItSays(t *testing.T) {
+func TestMutantsBehaveAsNamed(t *testing.T) {
 	s := sample(t)
 	path := compile(t, s)
 	if got := as(t, path, 0); got != original {
@@ -131,7 +131,7 @@ func TestNamesAreUniqueAndNumbersDense(t *testing.T) {
 	}
 }
 
-func TestWhatDoesNotCompileIsDropped(t *testing.T) {
+func TestUncompilableMutantsAreDropped(t *testing.T) {
 	// The last return of named and of edge cannot go, nor that of even.
 	s := sample(t)
 	if s.Dropped == 0 {
@@ -144,7 +144,7 @@ func TestWhatDoesNotCompileIsDropped(t *testing.T) {
 	}
 }
 
-func TestATraceNotesWhatMakesADifference(t *testing.T) {
+func TestTraceRecordsReachedMutants(t *testing.T) {
 	s := sample(t)
 	text := ""
 	for _, x := range s.Texts {

@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-func TestAPlanIsThoseSeedsThatItNames(t *testing.T) {
+func TestPlanSeeds(t *testing.T) {
 	p := &plan{Hashes: []uint64{1, 2, 3}, bits: []byte{0b10110000, 0b00000011}}
 	for n, want := range []bool{false, false, false, false, true, true, false, true, true, true, false} {
 		if p.has(n) != want {
@@ -18,16 +18,16 @@ func TestAPlanIsThoseSeedsThatItNames(t *testing.T) {
 		}
 	}
 	if p.has(100) {
-		t.Error("it has what is beyond its end")
+		t.Error("has(100) = true for a plan of 16 seeds")
 	}
 	for _, c := range [][3]int{{4, 100, 2}, {7, 100, 3}, {7, 2, 2}, {6, 100, 0}} {
-		if got := p.row(c[0], c[1]); got != c[2] {
+		if got := p.runLength(c[0], c[1]); got != c[2] {
 			t.Errorf("from %d on, at most %d: %d follow each other, want %d", c[0], c[1], got, c[2])
 		}
 	}
 }
 
-func TestTheOriginalIsKeptAndItsHashesAreThoseOfASweep(t *testing.T) {
+func TestPlanHashesMatchSweep(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "plan.json")
 	j := &job{first: 3, seeds: 6, trace: path}
 	if err := j.write(); err != nil {
@@ -37,7 +37,7 @@ func TestTheOriginalIsKeptAndItsHashesAreThoseOfASweep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := worldOf(0)
+	w, err := setupFor(0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,20 +50,20 @@ func TestTheOriginalIsKeptAndItsHashesAreThoseOfASweep(t *testing.T) {
 	}
 	all, _ := hex.DecodeString("3f")
 	p.bits, j.plan = all, p
-	a, err := j.judge()
+	a, err := j.check()
 	if err != nil || a.Caught != "" || a.Differs || a.Seeds != 6 {
 		t.Errorf("the original: %+v, error %v", a, err)
 	}
 	p.Hashes[4]++
-	if a, err := j.judge(); err != nil || !a.Differs {
-		t.Errorf("another course was not seen: %+v, error %v", a, err)
+	if a, err := j.check(); err != nil || !a.Differs {
+		t.Errorf("a changed trace was not detected: %+v, error %v", a, err)
 	}
 }
 
-func TestABrokenLockIsCaughtWithinItsBudgetOrMissed(t *testing.T) {
+func TestKnownBugBudgets(t *testing.T) {
 	slow.Test(t)
 	j := &job{first: 1, seeds: 0, known: true}
-	a, err := j.judge()
+	a, err := j.check()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,12 +73,12 @@ func TestABrokenLockIsCaughtWithinItsBudgetOrMissed(t *testing.T) {
 		}
 	}
 	j = &job{budget: `{"natslock": 200}`}
-	if a, err := j.judge(); err != nil || a.Caught != "" {
+	if a, err := j.check(); err != nil || a.Caught != "" {
 		t.Errorf("natslock is caught: %+v, error %v", a, err)
 	}
 	if after := a.Budgets["natslock"]; after > 1 {
 		j = &job{budget: `{"natslock": 1}`}
-		if a, err := j.judge(); err != nil || a.Caught != "missed: natslock" {
+		if a, err := j.check(); err != nil || a.Caught != "missed: natslock" {
 			t.Errorf("natslock is caught after %d seeds; with one: %+v, error %v", after, a, err)
 		}
 	}

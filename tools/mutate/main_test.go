@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestExplanationsAreRead(t *testing.T) {
+func TestReadExplained(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "explained.txt")
 	read := func(text string) ([]*explanation, error) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -40,7 +40,7 @@ func TestExplanationsAreRead(t *testing.T) {
 	}
 }
 
-func TestPatterns(t *testing.T) {
+func TestMatches(t *testing.T) {
 	for _, c := range []struct {
 		pattern, name string
 		want          bool
@@ -62,12 +62,12 @@ func TestPatterns(t *testing.T) {
 
 func reported(all []*explanation, outcomes ...*outcome) *report {
 	r := &report{}
-	r.add(part{name: "p", seeds: 9, oneIn: 1}, &found{outcomes: outcomes, made: len(outcomes), names: []string{"a.go f: 7 => 14"}})
+	r.add(target{name: "p", seeds: 9, oneIn: 1}, &targetResult{outcomes: outcomes, made: len(outcomes), names: []string{"a.go f: 7 => 14"}})
 	r.explain(all)
 	return r
 }
 
-func TestASurvivorWithoutAWordIsCounted(t *testing.T) {
+func TestReportCountsUnexplainedSurvivors(t *testing.T) {
 	r := reported([]*explanation{
 		{pattern: "a.go f: 3 => 6", class: equivalent, reason: "same"},
 		{pattern: "a.go f: 4 => 8", class: accepted, reason: "not promised"},
@@ -82,7 +82,7 @@ func TestASurvivorWithoutAWordIsCounted(t *testing.T) {
 	if r.Unexplained != 1 || len(r.Stale) != 0 {
 		t.Errorf("%d unexplained, stale %q", r.Unexplained, r.Stale)
 	}
-	if got, want := r.Parts[0].Total, (score{File: "all", Run: 6, Equivalent: 1, Reached: 3, Sampled: 2, Violated: 1, Aborted: 1, Caught: 3, Accepted: 1}); got != want {
+	if got, want := r.Targets[0].Total, (score{File: "all", Run: 6, Equivalent: 1, Reached: 3, Sampled: 2, Violated: 1, Aborted: 1, Caught: 3, Accepted: 1}); got != want {
 		t.Errorf("the total is %+v, want %+v", got, want)
 	}
 	text := r.markdown()
@@ -96,7 +96,7 @@ func TestASurvivorWithoutAWordIsCounted(t *testing.T) {
 	}
 }
 
-func TestAnExplanationThatExplainsNothingIsStale(t *testing.T) {
+func TestReportFindsStaleExplanations(t *testing.T) {
 	r := reported([]*explanation{
 		{pattern: "a.go f: 1 => 0", class: equivalent, reason: "wrong", line: 1},
 		{pattern: "a.go f: gone => 0", class: equivalent, reason: "old", line: 3},
@@ -106,12 +106,12 @@ func TestAnExplanationThatExplainsNothingIsStale(t *testing.T) {
 	if len(r.Stale) != 2 || !strings.Contains(r.Stale[0], "is caught") || !strings.Contains(r.Stale[1], "no such mutant") {
 		t.Errorf("stale: %q", r.Stale)
 	}
-	if o := r.Parts[0].Mutants[0]; o.Class != "" {
+	if o := r.Targets[0].Mutants[0]; o.Class != "" {
 		t.Errorf("a mutant that was caught is called %s", o.Class)
 	}
 }
 
-func TestWhatWasFoundIsKeptUntilTheSourceChanges(t *testing.T) {
+func TestCacheIsInvalidatedBySourceChanges(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "x.jsonl")
 	open := func(sweep, tests string) *cache {
 		c, err := openCache(path, sweep, tests)
@@ -122,29 +122,29 @@ func TestWhatWasFoundIsKeptUntilTheSourceChanges(t *testing.T) {
 		return c
 	}
 	none := ""
-	put := func(c *cache, key string, k kept) {
+	put := func(c *cache, key string, k cacheEntry) {
 		if err := c.put(key, &k); err != nil {
 			t.Fatal(err)
 		}
 	}
 	c := open("s1", "t1")
-	put(c, "m", kept{Reached: 3, Sweep: &simulated{Seeds: 10}})
-	put(c, "m", kept{Reached: 3, Sweep: &simulated{Seeds: 10}, Tests: &none})
-	put(c, "n", kept{Sweep: &simulated{Caught: "violation: liveness", Seed: 4}})
-	if _, err := c.out.WriteString(`{"key":"n","of_sw`); err != nil { // killed in the middle
+	put(c, "m", cacheEntry{Reached: 3, Sweep: &sweepResult{Seeds: 10}})
+	put(c, "m", cacheEntry{Reached: 3, Sweep: &sweepResult{Seeds: 10}, Tests: &none})
+	put(c, "n", cacheEntry{Sweep: &sweepResult{Caught: "violation: liveness", Seed: 4}})
+	if _, err := c.out.WriteString(`{"key":"n","of_sw`); err != nil { // a truncated line
 		t.Fatal(err)
 	}
 	r := &runner{}
-	done := func(c *cache, key string) bool { return r.next(key, c.get(key)) == nobody }
+	done := func(c *cache, key string) bool { return r.next(key, c.get(key)) == stepDone }
 	if c := open("s1", "t1"); !done(c, "m") || !done(c, "n") || done(c, "o") {
 		t.Errorf("kept: %+v, %+v, %+v", c.get("m"), c.get("n"), c.get("o"))
 	}
-	put(open("s1", "t1"), "o", kept{Sweep: &simulated{Caught: "panic"}})
+	put(open("s1", "t1"), "o", cacheEntry{Sweep: &sweepResult{Caught: "panic"}})
 	if !done(open("s1", "t1"), "o") {
-		t.Error("what was found after a line that was cut off is lost")
+		t.Error("a result written after a truncated line was lost")
 	}
 	if c := open("s2", "t2"); !c.survived["m"] || c.survived["n"] {
-		t.Errorf("what survived is forgotten: %v", c.survived)
+		t.Errorf("survivors were not remembered: %v", c.survived)
 	}
 	if k := open("s1", "t2").get("m"); k.Sweep == nil || k.Tests != nil || k.Reached != 3 {
 		t.Errorf("after a change of the tests: %+v", k)
@@ -154,24 +154,23 @@ func TestWhatWasFoundIsKeptUntilTheSourceChanges(t *testing.T) {
 	}
 }
 
-// The order in which the simulator and the tests are asked, until something catches the mutant.
-func TestWhatIsAskedNext(t *testing.T) {
-	swept, sampled, unswept := &runner{p: part{seeds: 1}}, &runner{p: part{seeds: 1, sweepOneIn: 1}}, &runner{}
-	by, none, nothing := "TestF", "", &simulated{}
+func TestNextStep(t *testing.T) {
+	swept, sampled, unswept := &runner{p: target{seeds: 1}}, &runner{p: target{seeds: 1, sweepOneIn: 1}}, &runner{}
+	by, none, nothing := "TestF", "", &sweepResult{}
 	for _, c := range []struct {
 		name string
 		r    *runner
-		k    kept
-		want witness
+		k    cacheEntry
+		want step
 	}{
-		{"at first", swept, kept{}, unitTests},
-		{"a test fails", swept, kept{Tests: &by}, nobody},
-		{"no test fails", swept, kept{Tests: &none}, sweep},
-		{"the part has no sweep", unswept, kept{Tests: &none}, nobody},
-		{"only the trace hash differs", swept, kept{Sweep: &simulated{Differs: true}}, unitTests},
-		{"it survived", swept, kept{Sweep: nothing, Tests: &none}, nobody},
-		{"it is in the sample", sampled, kept{Tests: &by}, sweep},
-		{"it was swept", sampled, kept{Tests: &by, Sweep: nothing}, nobody},
+		{"at first", swept, cacheEntry{}, stepTests},
+		{"a test fails", swept, cacheEntry{Tests: &by}, stepDone},
+		{"no test fails", swept, cacheEntry{Tests: &none}, stepSweep},
+		{"the target has no sweep", unswept, cacheEntry{Tests: &none}, stepDone},
+		{"only the trace hash differs", swept, cacheEntry{Sweep: &sweepResult{Differs: true}}, stepTests},
+		{"it survived", swept, cacheEntry{Sweep: nothing, Tests: &none}, stepDone},
+		{"it is in the sample", sampled, cacheEntry{Tests: &by}, stepSweep},
+		{"it was swept", sampled, cacheEntry{Tests: &by, Sweep: nothing}, stepDone},
 	} {
 		if got := c.r.next("a.go f: 1 => 0", &c.k); got != c.want {
 			t.Errorf("%s: next is %q, want %q", c.name, got, c.want)
@@ -184,7 +183,7 @@ func TestWhatIsAskedNext(t *testing.T) {
 func TestGoldenTestsAreExcluded(t *testing.T) {
 	testName := regexp.MustCompile(`(?m)^func (Test\w+)`)
 	found := 0
-	for _, p := range parts() {
+	for _, p := range targets() {
 		files, err := filepath.Glob(filepath.Join("..", "..", p.pkg, "*_test.go"))
 		if err != nil {
 			t.Fatal(err)
@@ -209,29 +208,29 @@ func TestGoldenTestsAreExcluded(t *testing.T) {
 	}
 }
 
-func TestBinariesServeUntilWhatTheyWereMadeOfChanges(t *testing.T) {
+func TestBinariesAreCachedByFingerprint(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "binaries.json")
 	if loadBinaries(path, "x") != nil {
-		t.Error("there are none yet")
+		t.Error("loaded binaries that were never saved")
 	}
-	b := &binaries{Of: "x", Judge: "judge", Unit: unit{Pkg: "./p", Tests: []test{{Name: "TestF", Reaches: map[int]bool{3: true}}}}, Reached: map[int]int{3: 7}}
+	b := &binaries{Fingerprint: "x", Oracle: "oracle", Tests: testBinary{Pkg: "./p", Tests: []test{{Name: "TestF", Reaches: map[int]bool{3: true}}}}, Reached: map[int]int{3: 7}}
 	if err := b.save(path); err != nil {
 		t.Fatal(err)
 	}
-	if got := loadBinaries(path, "x"); got == nil || got.Reached[3] != 7 || !got.Unit.Tests[0].Reaches[3] {
+	if got := loadBinaries(path, "x"); got == nil || got.Reached[3] != 7 || !got.Tests.Tests[0].Reaches[3] {
 		t.Errorf("got %+v", got)
 	}
 	if loadBinaries(path, "y") != nil {
-		t.Error("they are of something else")
+		t.Error("loaded binaries with another fingerprint")
 	}
 }
 
-func TestTheFirstFailureIsNamed(t *testing.T) {
+func TestFailureNamesFirstTest(t *testing.T) {
 	for out, want := range map[string]string{
 		"=== RUN TestA\n    --- FAIL: TestA/b (0.00s)\n--- FAIL: TestA (0.01s)\nFAIL": "TestA/b",
 		"panic: test timed out after 1m0s\nrunning tests:\n":                          "hang",
 		"\npanic: nil map\n\ngoroutine 1":                                             "panic: nil map",
-		"":                                                                            "without a word",
+		"":                                                                            "no output",
 	} {
 		if got := failure(out); got != want {
 			t.Errorf("%q: %q, want %q", out, got, want)
@@ -239,16 +238,16 @@ func TestTheFirstFailureIsNamed(t *testing.T) {
 	}
 }
 
-func TestARunOfOnePartKeepsTheOthers(t *testing.T) {
+func TestReportKeepsOtherTargets(t *testing.T) {
 	dir := t.TempDir()
-	all := names()
+	all := targetNames()
 	for _, run := range []struct {
 		commit string
 		parts  []string
 	}{{"old", all}, {"new", all[1:2]}} {
 		r := &report{Commit: run.commit}
 		for _, name := range run.parts {
-			r.add(part{name: name}, &found{})
+			r.add(target{name: name}, &targetResult{})
 		}
 		if err := r.write(dir); err != nil {
 			t.Fatal(err)
@@ -262,13 +261,13 @@ func TestARunOfOnePartKeepsTheOthers(t *testing.T) {
 	if err := json.Unmarshal(text, &got); err != nil {
 		t.Fatal(err)
 	}
-	for i, p := range got.Parts {
+	for i, p := range got.Targets {
 		want := "old"
 		if i == 1 {
 			want = "new"
 		}
 		if p.Name != all[i] || p.Commit != want {
-			t.Errorf("part %d is %s of commit %s, want %s of %s", i, p.Name, p.Commit, all[i], want)
+			t.Errorf("target %d is %s of commit %s, want %s of %s", i, p.Name, p.Commit, all[i], want)
 		}
 	}
 }

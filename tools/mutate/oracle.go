@@ -16,8 +16,8 @@ import (
 	"github.com/lockproof/lockproof/tools/mutate/mutant"
 )
 
-// simulated is what the judge prints, and what became of the judge.
-type simulated struct {
+// A sweepResult is the oracle's output, or a description of how it crashed.
+type sweepResult struct {
 	Caught  string         `json:"caught,omitempty"`
 	Seed    uint64         `json:"seed,omitempty"`
 	Seeds   int            `json:"seeds"`
@@ -25,41 +25,40 @@ type simulated struct {
 	Budgets map[string]int `json:"budgets,omitempty"`
 }
 
-// The machine may be busy; a mutant that hangs uses processor time, and the
-// judge itself ends it. This is for those that do not even do that.
-const patience = 20 * time.Minute
+// oracleTimeout is a last resort. The oracle stops a spinning mutant itself, by CPU time.
+const oracleTimeout = 20 * time.Minute
 
-// ask runs a judge as mutant id; 0 is the original.
-func ask(ctx context.Context, judge string, id int, args ...string) (simulated, error) {
-	return askWith(ctx, asMutant(id), judge, id, args...)
+// runOracle runs the oracle as mutant id; 0 is the original.
+func runOracle(ctx context.Context, oracle string, id int, args ...string) (sweepResult, error) {
+	return runOracleEnv(ctx, mutantEnv(id), oracle, id, args...)
 }
 
-func askWith(ctx context.Context, env []string, judge string, id int, args ...string) (simulated, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func runOracleEnv(ctx context.Context, env []string, oracle string, id int, args ...string) (sweepResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, oracleTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, judge, args...)
+	cmd := exec.CommandContext(ctx, oracle, args...)
 	cmd.Env = env
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	err := cmd.Run()
-	var s simulated
+	var s sweepResult
 	var exit *exec.ExitError
 	switch {
 	case errors.As(err, &exit) && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return simulated{Caught: "hang: no answer"}, nil
+		return sweepResult{Caught: "hang: no answer"}, nil
 	case ctx.Err() != nil:
 		return s, context.Cause(ctx)
 	case errors.As(err, &exit) && id != 0:
-		return simulated{Caught: "panic: " + firstLine(errs.String())}, nil
+		return sweepResult{Caught: "panic: " + firstLine(errs.String())}, nil
 	case err != nil:
-		return s, fmt.Errorf("%s %v: %w\n%s", judge, args, err, errs.Bytes())
+		return s, fmt.Errorf("%s %v: %w\n%s", oracle, args, err, errs.Bytes())
 	}
 	return s, json.Unmarshal(out.Bytes(), &s)
 }
 
-// asMutant returns the environment of a process that is mutant id. Property-based tests get the
+// mutantEnv returns the environment of a process that is mutant id. Property-based tests get the
 // same input for every mutant, and neither shrink a failure nor save it for the next one.
-func asMutant(id int) []string {
+func mutantEnv(id int) []string {
 	return append(os.Environ(), fmt.Sprintf("%s=%d", mutant.Variable, id),
 		"RAPID_SEED=1", "RAPID_SHRINKTIME=0s", "RAPID_NOFAILFILE=true")
 }
@@ -73,14 +72,14 @@ func firstLine(text string) string {
 			return l
 		}
 	}
-	return "without a word"
+	return "no output"
 }
 
-// trace runs the original and notes which mutants would have made a difference
-// in which seeds. The judge reads that file again.
+// trace runs the original and records which mutants affect which seeds, for the oracle's
+// -plan flag.
 func (r *runner) trace(ctx context.Context) error {
-	env := append(asMutant(0), mutant.TraceVariable+"="+mutant.InMemory)
-	switch a, err := askWith(ctx, env, r.bins.Judge, 0, "-seeds", fmt.Sprint(r.p.seeds), "-trace", r.bins.Plan); {
+	env := append(mutantEnv(0), mutant.TraceVariable+"="+mutant.InMemory)
+	switch a, err := runOracleEnv(ctx, env, r.bins.Oracle, 0, "-seeds", fmt.Sprint(r.p.seeds), "-trace", r.bins.Plan); {
 	case err != nil:
 		return err
 	case a.Caught != "":

@@ -18,18 +18,17 @@ import (
 	"github.com/lockproof/lockproof/tools/mutate/mutant"
 )
 
-// unit is the test binary of one package.
-type unit struct {
+// A testBinary is the compiled tests of one package.
+type testBinary struct {
 	Pkg, Path string // Pkg is its directory
 	Tests     []test // the fastest first
 }
 
-// test is a test of a package, how long it takes, and which mutants make a
-// difference in it.
+// A test is one test function, its cost, and the mutants that affect it.
 type test struct {
-	Name      string
-	Took, CPU time.Duration
-	Reaches   map[int]bool
+	Name         string
+	Elapsed, CPU time.Duration
+	Reaches      map[int]bool
 }
 
 // firstBatch is the CPU time of the first tests that run against a mutant. Each further process
@@ -37,7 +36,7 @@ type test struct {
 const firstBatch = 50 * time.Millisecond
 
 // measure runs each test of the original alone. One that fails is an error.
-func (u *unit) measure(ctx context.Context, skip *regexp.Regexp) error {
+func (u *testBinary) measure(ctx context.Context, skip *regexp.Regexp) error {
 	cmd := exec.CommandContext(ctx, u.Path, "-test.list", ".")
 	cmd.Dir = u.Pkg
 	out, err := cmd.Output()
@@ -66,9 +65,9 @@ func (u *unit) measure(ctx context.Context, skip *regexp.Regexp) error {
 	return nil
 }
 
-// time runs a test of the original, and once more if it fails.
-func (u *unit) time(ctx context.Context, t *test, trace string) error {
-	env := append(asMutant(0), mutant.TraceVariable+"="+trace)
+// time measures a test against the original, with up to three attempts.
+func (u *testBinary) time(ctx context.Context, t *test, trace string) error {
+	env := append(mutantEnv(0), mutant.TraceVariable+"="+trace)
 	for try := range 3 {
 		started := time.Now()
 		failed, cpu, err := u.exec(ctx, env, 10*time.Minute, t.Name)
@@ -76,12 +75,12 @@ func (u *unit) time(ctx context.Context, t *test, trace string) error {
 		case err != nil:
 			return err
 		case failed == "":
-			t.Took, t.CPU = time.Since(started), cpu
+			t.Elapsed, t.CPU = time.Since(started), cpu
 			return nil
 		case try == 2:
 			return fmt.Errorf("the original does not pass %s %s: %s", u.Pkg, t.Name, failed)
 		}
-		say("%s %s failed, and is run again: %s", u.Pkg, t.Name, failed)
+		logf("%s %s failed, and is run again: %s", u.Pkg, t.Name, failed)
 	}
 	return nil
 }
@@ -89,7 +88,7 @@ func (u *unit) time(ctx context.Context, t *test, trace string) error {
 func (t *test) read(path string) error {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // it reaches none
+		return nil // the test reaches no mutant
 	}
 	if err != nil {
 		return err
@@ -106,35 +105,35 @@ func (t *test) read(path string) error {
 	return lines.Err()
 }
 
-// check runs the tests in which mutant id makes a difference, and returns which
-// failed, or "".
-func (u *unit) check(ctx context.Context, id int) (string, error) {
+// check runs the tests that mutant id affects. It returns the name of one that failed, or
+// "".
+func (u *testBinary) check(ctx context.Context, id int) (string, error) {
 	tests := slices.DeleteFunc(slices.Clone(u.Tests), func(t test) bool { return !t.Reaches[id] })
 	for budget := firstBatch; len(tests) > 0; budget *= 2 {
 		var batch []string
 		var took, cpu time.Duration
 		for ; len(tests) > 0 && cpu+tests[0].CPU <= budget; tests = tests[1:] {
-			batch, took, cpu = append(batch, tests[0].Name), took+tests[0].Took, cpu+tests[0].CPU
+			batch, took, cpu = append(batch, tests[0].Name), took+tests[0].Elapsed, cpu+tests[0].CPU
 		}
-		if failed, err := u.surely(ctx, id, took, cpu, batch); err != nil || failed != "" {
+		if failed, err := u.runConfirmed(ctx, id, took, cpu, batch); err != nil || failed != "" {
 			return failed, err
 		}
 	}
 	return "", nil
 }
 
-// surely runs tests as a mutant, and one that failed again: a test that fails
-// now and then by itself has not caught anything.
-func (u *unit) surely(ctx context.Context, id int, took, cpu time.Duration, tests []string) (string, error) {
-	patience := 20*time.Second + 10*took
-	env := append(asMutant(id), fmt.Sprintf("%s=%d", mutant.LimitVariable, 1+int(5*cpu.Seconds())))
+// runConfirmed runs tests against a mutant and confirms a failure by a second run, so that
+// a flaky test catches nothing.
+func (u *testBinary) runConfirmed(ctx context.Context, id int, took, cpu time.Duration, tests []string) (string, error) {
+	timeout := 20*time.Second + 10*took
+	env := append(mutantEnv(id), fmt.Sprintf("%s=%d", mutant.LimitVariable, 1+int(5*cpu.Seconds())))
 	for len(tests) > 0 {
-		failed, _, err := u.exec(ctx, env, patience, tests...)
+		failed, _, err := u.exec(ctx, env, timeout, tests...)
 		name, _, _ := strings.Cut(failed, "/")
 		if err != nil || !slices.Contains(tests, name) {
 			return failed, err
 		}
-		if again, _, err := u.exec(ctx, env, patience, name); err != nil || again != "" {
+		if again, _, err := u.exec(ctx, env, timeout, name); err != nil || again != "" {
 			return failed, err
 		}
 		tests = slices.DeleteFunc(tests, func(t string) bool { return t == name })
@@ -144,9 +143,9 @@ func (u *unit) surely(ctx context.Context, id int, took, cpu time.Duration, test
 
 var failedTest = regexp.MustCompile(`--- FAIL: (\S+)`)
 
-// exec runs tests in a process of their own, and returns which failed, or "".
-func (u *unit) exec(ctx context.Context, env []string, patience time.Duration, tests ...string) (failed string, cpu time.Duration, err error) {
-	cmd := exec.CommandContext(ctx, u.Path, "-test.failfast", "-test.timeout", patience.String(), "-test.run", "^("+strings.Join(tests, "|")+")$")
+// exec runs tests in a new process. It returns the name of one that failed, or "".
+func (u *testBinary) exec(ctx context.Context, env []string, timeout time.Duration, tests ...string) (failed string, cpu time.Duration, err error) {
+	cmd := exec.CommandContext(ctx, u.Path, "-test.failfast", "-test.timeout", timeout.String(), "-test.run", "^("+strings.Join(tests, "|")+")$")
 	cmd.Dir, cmd.Env = u.Pkg, env
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
@@ -165,7 +164,7 @@ func (u *unit) exec(ctx context.Context, env []string, patience time.Duration, t
 	return "", cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), nil
 }
 
-// failure finds the first test that a run of tests says failed.
+// failure returns the first failure in the output of a test binary.
 func failure(out string) string {
 	if strings.Contains(out, "panic: test timed out") {
 		return "hang"

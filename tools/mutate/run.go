@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/tools/mutate/schemata"
 )
 
-// outcome is what became of one mutant.
+// An outcome is the result for one mutant.
 type outcome struct {
 	Key  string `json:"key"`
 	File string `json:"file"`
@@ -23,15 +23,14 @@ type outcome struct {
 	Kind string `json:"kind"`
 	Was  string `json:"was"`
 	Now  string `json:"now"`
-	// Reached counts the seeds of the reference in which it changed a value,
-	// or its code was reached.
+	// Reached counts the seeds in which it was executed or changed a value.
 	Reached int `json:"reached"`
-	// Sampled: it was swept whatever else had caught it.
+	// Sampled is set if it was swept regardless of the tests' result.
 	Sampled bool `json:"sampled,omitempty"`
 	// Simulator says how a sweep caught it, or is empty; Seed is the first.
 	Simulator string `json:"simulator,omitempty"`
 	Seed      uint64 `json:"seed,omitempty"`
-	// Differs: it survived the sweep, and took another course there.
+	// Differs is set if it survived the sweep but changed a trace.
 	Differs bool `json:"differs,omitempty"`
 	// Test is the unit test that caught it, if the tests were run.
 	Test string `json:"test,omitempty"`
@@ -42,17 +41,17 @@ type outcome struct {
 
 func (o *outcome) caught() bool { return o.Simulator != "" || o.Test != "" }
 
-// found is what a run of a part brought.
-type found struct {
+// A targetResult holds the outcomes for one target.
+type targetResult struct {
 	outcomes []*outcome
-	names    []string // of all mutants there are
+	names    []string // keys of all mutants, sampled or not
 	made     int
-	dropped  int // that do not compile
+	dropped  int // mutants that do not compile
 }
 
-// runPart makes the mutants of a part and judges them.
-func runPart(ctx context.Context, o options, p part, budgets map[string]int) (*found, error) {
-	say("%s: making mutants", p.name)
+// runTarget generates and tests the mutants of a target.
+func runTarget(ctx context.Context, o options, p target, budgets map[string]int) (*targetResult, error) {
+	logf("%s: making mutants", p.name)
 	pkg, err := schemata.Load(p.pkg)
 	if err != nil {
 		return nil, err
@@ -61,7 +60,7 @@ func runPart(ctx context.Context, o options, p part, budgets map[string]int) (*f
 	if err != nil {
 		return nil, err
 	}
-	f := &found{made: len(s.Mutants), dropped: s.Dropped}
+	f := &targetResult{made: len(s.Mutants), dropped: s.Dropped}
 	for _, m := range s.Mutants {
 		f.names = append(f.names, m.Key())
 	}
@@ -71,38 +70,38 @@ func runPart(ctx context.Context, o options, p part, budgets map[string]int) (*f
 	}
 	defer r.cache.close()
 	picked := r.pick(s.Mutants)
-	say("%s: %d mutants, of which %d are run", p.name, len(s.Mutants), len(picked))
+	logf("%s: %d mutants, of which %d are run", p.name, len(s.Mutants), len(picked))
 	if r.missing(picked) {
 		if err := r.prepare(ctx, s); err != nil {
 			return nil, err
 		}
 	}
-	f.outcomes, err = r.judgeAll(ctx, picked)
+	f.outcomes, err = r.testAll(ctx, picked)
 	return f, err
 }
 
-// pick takes the sample.
+// pick returns the mutants to run.
 func (r *runner) pick(all []*schemata.Mutant) []*schemata.Mutant {
 	var picked []*schemata.Mutant
 	for _, m := range all {
-		if one(r.p.oneIn, m.Key()) && strings.Contains(m.Key(), r.o.match) && (!r.o.again || r.cache.survived[m.Key()]) {
+		if inSample(r.p.oneIn, m.Key()) && strings.Contains(m.Key(), r.o.match) && (!r.o.again || r.cache.survived[m.Key()]) {
 			picked = append(picked, m)
 		}
 	}
 	return picked
 }
 
-// runner judges the mutants of one part.
+// A runner tests the mutants of one target.
 type runner struct {
 	o       options
-	p       part
+	p       target
 	cache   *cache
 	bins    *binaries
 	budgets string
 }
 
-func newRunner(ctx context.Context, o options, p part, budgets map[string]int) (*runner, error) {
-	sweep, err := fingerprint(ctx, false, judgePackage)
+func newRunner(ctx context.Context, o options, p target, budgets map[string]int) (*runner, error) {
+	sweep, err := fingerprint(ctx, false, oraclePackage)
 	if err != nil {
 		return nil, err
 	}
@@ -125,53 +124,53 @@ func newRunner(ctx context.Context, o options, p part, budgets map[string]int) (
 
 func (r *runner) missing(picked []*schemata.Mutant) bool {
 	for _, m := range picked {
-		if r.next(m.Key(), r.cache.get(m.Key())) != nobody {
+		if r.next(m.Key(), r.cache.get(m.Key())) != stepDone {
 			return true
 		}
 	}
 	return false
 }
 
-// witness is who can tell whether something is wrong with a mutant.
-type witness string
+// A step is one way to test a mutant.
+type step string
 
 const (
-	nobody    witness = ""
-	sweep     witness = "sweep"
-	unitTests witness = "unit tests"
+	stepDone  step = ""
+	stepSweep step = "sweep"
+	stepTests step = "unit tests"
 )
 
-// next returns who is to be asked next about a mutant. The tests come first, because they are
-// faster. A sample is swept even if a test has caught it: only a sweep tells whether the bug
+// next returns the next step for a mutant. Tests come first because they are faster. A
+// sample is swept even if a test has caught it: only a sweep tells whether the bug
 // violates a property.
-func (r *runner) next(key string, k *kept) witness {
+func (r *runner) next(key string, k *cacheEntry) step {
 	switch {
 	case k.Tests == nil && !k.caught():
-		return unitTests
-	case k.Sweep == nil && r.p.seeds > 0 && (!k.caught() || one(r.p.sweepOneIn, "swept "+key)):
-		return sweep
+		return stepTests
+	case k.Sweep == nil && r.p.seeds > 0 && (!k.caught() || inSample(r.p.sweepOneIn, "swept "+key)):
+		return stepSweep
 	}
-	return nobody
+	return stepDone
 }
 
-func (r *runner) ask(ctx context.Context, w witness, m *schemata.Mutant, k *kept) error {
+func (r *runner) runStep(ctx context.Context, w step, m *schemata.Mutant, k *cacheEntry) error {
 	k.Reached = r.bins.Reached[m.ID]
-	if w == sweep {
+	if w == stepSweep {
 		return r.sweep(ctx, m, k)
 	}
-	failed, err := r.bins.Unit.check(ctx, m.ID)
+	failed, err := r.bins.Tests.check(ctx, m.ID)
 	k.Tests = &failed
 	return err
 }
 
-// one reports whether a name is in a sample of one in n, which does not change with the source.
-func one(n int, name string) bool {
+// inSample reports whether name is in a stable sample of one in n.
+func inSample(n int, name string) bool {
 	h := fnv.New32a()
 	h.Write([]byte(name))
 	return n > 0 && h.Sum32()%uint32(n) == 0
 }
 
-// prepare builds, and runs the original: it must pass everything.
+// prepare builds the binaries and checks that the original passes.
 func (r *runner) prepare(ctx context.Context, s *schemata.Schemata) error {
 	h := fnv.New64a()
 	for _, m := range s.Mutants {
@@ -182,19 +181,19 @@ func (r *runner) prepare(ctx context.Context, s *schemata.Schemata) error {
 	if r.bins = loadBinaries(path, of); r.bins != nil {
 		return nil
 	}
-	say("%s: building", r.p.name)
+	logf("%s: building", r.p.name)
 	var err error
 	if r.bins, err = build(ctx, r.o, r.p, s); err != nil {
 		return err
 	}
-	say("%s: running the original", r.p.name)
+	logf("%s: running the original", r.p.name)
 	if r.p.seeds > 0 {
 		if err := r.trace(ctx); err != nil {
 			return err
 		}
 	}
 	if r.budgets != "" {
-		a, err := ask(ctx, r.bins.Judge, 0, r.judgeArgs()...)
+		a, err := runOracle(ctx, r.bins.Oracle, 0, r.oracleArgs()...)
 		if err != nil {
 			return err
 		}
@@ -202,14 +201,14 @@ func (r *runner) prepare(ctx context.Context, s *schemata.Schemata) error {
 			return fmt.Errorf("the original does not pass: %s", a.Caught)
 		}
 	}
-	if err := r.bins.Unit.measure(ctx, r.p.skip); err != nil {
+	if err := r.bins.Tests.measure(ctx, r.p.skip); err != nil {
 		return err
 	}
-	r.bins.Of = of
+	r.bins.Fingerprint = of
 	return r.bins.save(path)
 }
 
-func (r *runner) judgeArgs() []string {
+func (r *runner) oracleArgs() []string {
 	args := []string{"-seeds", fmt.Sprint(r.p.seeds), "-plan", r.bins.Plan}
 	if r.budgets != "" {
 		args = append(args, "-budgets", r.budgets)
@@ -217,18 +216,18 @@ func (r *runner) judgeArgs() []string {
 	return args
 }
 
-// judgeAll judges the mutants, several at a time.
-func (r *runner) judgeAll(ctx context.Context, picked []*schemata.Mutant) ([]*outcome, error) {
+// testAll tests the mutants in parallel.
+func (r *runner) testAll(ctx context.Context, picked []*schemata.Mutant) ([]*outcome, error) {
 	outcomes := make([]*outcome, len(picked))
 	var mu sync.Mutex
 	var failed error
-	done, caught, said := 0, 0, time.Now()
+	done, caught, lastLog := 0, 0, time.Now()
 	var workers sync.WaitGroup
 	next := make(chan int)
 	for range max(1, r.o.jobs) {
-		workers.Go(func() { // ends with next; awaited below
+		workers.Go(func() {
 			for i := range next {
-				out, err := r.judge(ctx, picked[i])
+				out, err := r.test(ctx, picked[i])
 				mu.Lock()
 				outcomes[i] = out
 				if err != nil && failed == nil {
@@ -237,9 +236,9 @@ func (r *runner) judgeAll(ctx context.Context, picked []*schemata.Mutant) ([]*ou
 				if done++; out != nil && out.caught() {
 					caught++
 				}
-				if time.Since(said) > 10*time.Second {
-					said = time.Now()
-					say("%s: %d of %d, %d not caught", r.p.name, done, len(picked), done-caught)
+				if time.Since(lastLog) > 10*time.Second {
+					lastLog = time.Now()
+					logf("%s: %d of %d, %d not caught", r.p.name, done, len(picked), done-caught)
 				}
 				mu.Unlock()
 			}
@@ -257,17 +256,17 @@ func (r *runner) judgeAll(ctx context.Context, picked []*schemata.Mutant) ([]*ou
 	close(next)
 	workers.Wait()
 	if failed == nil {
-		say("%s: %d of %d, %d not caught", r.p.name, done, len(picked), done-caught)
+		logf("%s: %d of %d, %d not caught", r.p.name, done, len(picked), done-caught)
 	}
 	return outcomes, failed
 }
 
-// judge asks the simulator and the tests, and remembers what they said.
-func (r *runner) judge(ctx context.Context, m *schemata.Mutant) (*outcome, error) {
+// test runs the remaining steps for a mutant and caches their results.
+func (r *runner) test(ctx context.Context, m *schemata.Mutant) (*outcome, error) {
 	key := m.Key()
 	k := r.cache.get(key)
-	for w := r.next(key, k); w != nobody; w = r.next(key, k) {
-		if err := r.ask(ctx, w, m, k); err != nil {
+	for w := r.next(key, k); w != stepDone; w = r.next(key, k) {
+		if err := r.runStep(ctx, w, m, k); err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
 		if err := r.cache.put(key, k); err != nil {
@@ -277,7 +276,7 @@ func (r *runner) judge(ctx context.Context, m *schemata.Mutant) (*outcome, error
 	out := &outcome{Key: key, File: m.File, Func: m.Func, Line: m.Line, Kind: m.Kind, Was: m.Was, Now: m.Now, Reached: r.reached(m, k)}
 	if k.Sweep != nil {
 		out.Simulator, out.Seed, out.Differs = k.Sweep.Caught, k.Sweep.Seed, k.Sweep.Differs
-		out.Sampled = one(r.p.sweepOneIn, "swept "+key)
+		out.Sampled = inSample(r.p.sweepOneIn, "swept "+key)
 	}
 	if k.Tests != nil {
 		out.Test = *k.Tests
@@ -285,26 +284,26 @@ func (r *runner) judge(ctx context.Context, m *schemata.Mutant) (*outcome, error
 	return out, nil
 }
 
-// reached returns in how many seeds the mutant makes a difference.
-func (r *runner) reached(m *schemata.Mutant, k *kept) int {
+// reached returns the number of seeds that the mutant affects.
+func (r *runner) reached(m *schemata.Mutant, k *cacheEntry) int {
 	if r.bins == nil {
 		return k.Reached
 	}
 	return r.bins.Reached[m.ID]
 }
 
-func (r *runner) sweep(ctx context.Context, m *schemata.Mutant, k *kept) error {
+func (r *runner) sweep(ctx context.Context, m *schemata.Mutant, k *cacheEntry) error {
 	if k.Reached == 0 && r.budgets == "" {
-		k.Sweep = &simulated{} // it would be the original's sweep
+		k.Sweep = &sweepResult{} // identical to the original's sweep
 		return nil
 	}
-	a, err := ask(ctx, r.bins.Judge, m.ID, r.judgeArgs()...)
+	a, err := runOracle(ctx, r.bins.Oracle, m.ID, r.oracleArgs()...)
 	if err == nil {
 		k.Sweep = &a
 	}
 	return err
 }
 
-func say(format string, args ...any) {
+func logf(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "%s "+format+"\n", append([]any{time.Now().Format(time.TimeOnly)}, args...)...)
 }

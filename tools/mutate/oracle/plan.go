@@ -12,9 +12,8 @@ import (
 	"github.com/lockproof/lockproof/tools/mutate/mutant"
 )
 
-// plan says in which seeds a mutant can make a difference. Two runs of one seed
-// are one run, so a mutant whose code is not reached, or whose value is the
-// original's each time, is in that seed the original.
+// A plan lists the seeds that each mutant affects. Runs are deterministic, so in any other
+// seed the mutant behaves as the original.
 type plan struct {
 	Hashes  []uint64       `json:"hashes"`  // of the original, by seed
 	Mutants map[int]string `json:"mutants"` // a bit for each seed, in hex
@@ -41,16 +40,16 @@ func readPlan(path string) (*plan, error) {
 
 func (p *plan) has(n int) bool { return n/8 < len(p.bits) && p.bits[n/8]&(1<<(n%8)) != 0 }
 
-// row is how many seeds from n on, at most so many, follow each other.
-func (p *plan) row(n, most int) int {
+// runLength returns the number of consecutive planned seeds from n, up to limit.
+func (p *plan) runLength(n, limit int) int {
 	length := 0
-	for length < most && p.has(n+length) {
+	for length < limit && p.has(n+length) {
 		length++
 	}
 	return length
 }
 
-// hashOf is the hash of hashes that a sweep of the original would have.
+// hashOf returns the combined trace hash that a sweep of the original would have.
 func (p *plan) hashOf(n, length int) uint64 {
 	hash := uint64(0)
 	for i := range length {
@@ -63,9 +62,9 @@ func (p *plan) hashOf(n, length int) uint64 {
 func (j *job) write() error {
 	p := &plan{Mutants: map[int]string{}}
 	bits := map[int][]byte{}
-	always := mutant.Noted() // by variables of packages, once for all runs
+	always := mutant.Reached() // reached during package initialization
 	for n := range j.seeds {
-		w, err := worldOf(n)
+		w, err := setupFor(n)
 		if err != nil {
 			return err
 		}
@@ -83,10 +82,10 @@ func (j *job) write() error {
 		case linearizability.Violation:
 			return fmt.Errorf("seed %d: the original is broken: %s", s.Seed, violated(r.Verdict.Properties))
 		case linearizability.Unknown:
-			mutant.Noted()
-			continue // a seed in which nothing can be told is left out
+			mutant.Reached()
+			continue // skip seeds without a verdict
 		}
-		for _, m := range append(mutant.Noted(), always...) {
+		for _, m := range append(mutant.Reached(), always...) {
 			if bits[m] == nil {
 				bits[m] = make([]byte, (j.seeds+7)/8)
 			}

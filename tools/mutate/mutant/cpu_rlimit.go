@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// ProcessorTime is what this process has used. It does not pass while the machine
-// is busy with others.
-func ProcessorTime() time.Duration {
+// CPUTime returns the user and system time used by this process.
+func CPUTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		panic(err)
@@ -17,6 +16,6 @@ func ProcessorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-func limitProcessor(seconds uint64) error {
+func limitCPU(seconds uint64) error {
 	return syscall.Setrlimit(syscall.RLIMIT_CPU, &syscall.Rlimit{Cur: seconds, Max: seconds})
 }

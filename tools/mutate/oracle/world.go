@@ -1,0 +1,36 @@
+package main
+
+import (
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+)
+
+// A setup is a subject and a base scenario.
+type setup struct {
+	subject subjects.Subject
+	base    harness.Scenario
+}
+
+// chunk is the number of seeds in one sweep: enough for every property to be checked.
+const chunk = 50
+
+// setupFor returns the setup of the nth seed. Chunks rotate among the default scenario,
+// sessions with several locks, and more clients for longer queues.
+func setupFor(n int) (setup, error) {
+	switch n / chunk % 3 {
+	case 0:
+		return newSetup(reference.Subject(), harness.Scenario{})
+	case 1:
+		return newSetup(reference.Sessions(), harness.Scenario{Locks: 3})
+	default:
+		return newSetup(reference.Subject(), harness.Scenario{Clients: 9, Locks: 2})
+	}
+}
+
+func newSetup(subject subjects.Subject, s harness.Scenario) (setup, error) {
+	kinds, err := fault.ParseKinds("all")
+	s.Subject, s.Kinds = subject.Name, kinds
+	return setup{subject, s.WithDefaults()}, err
+}
