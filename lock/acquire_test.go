@@ -350,7 +350,7 @@ func TestInspect(t *testing.T) {
 		if err != nil || !info.Held() || len(info.Holders) != 1 || info.Mode != lock.Exclusive || info.Token != l.Token() {
 			t.Fatalf("held: %+v, %v", info, err)
 		}
-		if h := info.Holders[0]; h.Owner != "a" || h.TTL != ttl || h.Beat != 1 || h.ID == "" {
+		if h := info.Holders[0]; h.Owner != "a" || h.TTL != ttl || h.Seq != 1 || h.ID == "" {
 			t.Errorf("holder %+v", h)
 		}
 		mustRelease(t, l)

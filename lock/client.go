@@ -191,12 +191,12 @@ type Info struct {
 // Held reports whether the record names a holder, which may have died since.
 func (i Info) Held() bool { return len(i.Holders) > 0 }
 
-// HolderInfo describes one holder. Beat increases with each renewal.
+// HolderInfo describes one holder. Seq increases with each renewal.
 type HolderInfo struct {
 	ID    string
 	Owner string
 	TTL   time.Duration
-	Beat  uint64
+	Seq   uint64
 }
 
 // Inspect reads the record of a lock without trying to acquire it. For a lock that

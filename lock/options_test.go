@@ -19,7 +19,7 @@ func TestALeaseMayHaveItsOwnTTLAndOwner(t *testing.T) {
 		near(t, "the next one", mustAcquire(t, c, "other").Remaining(), 59*time.Minute, time.Minute)
 		time.Sleep(10*renewEvery + time.Second)
 		info, err := c.Inspect(t.Context(), "k")
-		if h := info.Holders[0]; err != nil || h.Owner != "job" || h.TTL != ttl || h.Beat != 10 {
+		if h := info.Holders[0]; err != nil || h.Owner != "job" || h.TTL != ttl || h.Seq != 10 {
 			t.Errorf("%+v, %v", h, err)
 		}
 		if err := c.Close(t.Context()); err != nil || own.Valid() {

@@ -315,7 +315,7 @@ func TestInspectTellsAllThatTheRecordHolds(t *testing.T) {
 		want := lock.Info{
 			Name: "k", Token: 5, Mode: lock.Shared, Revision: rec.Revision, Data: []byte{1, 2},
 			Attributes: map[string]string{"one": "1", "two": "2"},
-			Holders:    []lock.HolderInfo{{ID: "x-1", Owner: "x", TTL: ttl, Beat: 3}, {ID: "y-2", Owner: "y", TTL: 8 * time.Second, Beat: 4}},
+			Holders:    []lock.HolderInfo{{ID: "x-1", Owner: "x", TTL: ttl, Seq: 3}, {ID: "y-2", Owner: "y", TTL: 8 * time.Second, Seq: 4}},
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Error(diff)

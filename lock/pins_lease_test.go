@@ -226,7 +226,7 @@ func TestAGrantCountsFromTheWriteThatTheRecordShows(t *testing.T) {
 		}
 		near(t, "ends", l.ValidUntil(), sent[1]+leaseLasts, 0)
 		info, err := a.Inspect(t.Context(), "k")
-		if err != nil || info.Holders[0].Beat != 1 {
+		if err != nil || info.Holders[0].Seq != 1 {
 			t.Errorf("the second write carries %+v, %v", info.Holders, err)
 		}
 	})
