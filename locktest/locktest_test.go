@@ -28,7 +28,7 @@ func TestTheReferencePasses(t *testing.T) {
 
 func TestAStoreIsTried(t *testing.T) {
 	locktest.Store(t, func(*testing.T) (lock.Store, backendtest.Options) {
-		return memory.New(), backendtest.Options{Rounds: 2, Patience: 5 * time.Second}
+		return memory.New(), backendtest.Options{Rounds: 2, Timeout: 5 * time.Second}
 	})
 }
 

@@ -15,7 +15,7 @@ func Store(t *testing.T, open func(t *testing.T) (lock.Store, backendtest.Option
 	for _, c := range backendtest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
 			store, options := open(t)
-			if why := c.Skip(store, options); why != "" {
+			if why := c.Skip(store); why != "" {
 				t.Skip(why)
 			}
 			if err := c.Run(t.Context(), store, options); err != nil {

@@ -19,9 +19,9 @@ func TestTheStoreKeepsTheStoreContract(t *testing.T) {
 		w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 2,
 			Store: sim.StoreConfig{Watch: true, ConflictReturnsCurrent: current}})
 		b := newBridge(t, w)
-		options := backendtest.Options{Other: bridged{b, w.Node(1)}, Patience: 10 * time.Second}
+		options := backendtest.Options{Other: bridged{b, w.Node(1)}, Timeout: 10 * time.Second}
 		for _, c := range backendtest.Cases() {
-			if c.Name == "wait-leaks-nothing" {
+			if c.Name == "wait-no-goroutine-leak" {
 				continue // it counts goroutines, and a world keeps its coroutines until Close
 			}
 			if err := c.Run(context.Background(), bridged{b, w.Node(0)}, options); err != nil {

@@ -40,7 +40,7 @@ func startSimDynamoDB(n *sim.Node, o backend.Options, failed func(error)) (ready
 			if w.Choose("dynamodb/copy", 2) == 0 {
 				return 0
 			}
-			return time.Duration(w.Choose("dynamodb/behind", uint64(fakedynamodb.MostBehind)+1))
+			return time.Duration(w.Choose("dynamodb/behind", uint64(fakedynamodb.MaxBehind)+1))
 		},
 	})
 	if err := db.CreateTable(o.Container, simDynamoDBKey); err != nil {

@@ -15,7 +15,7 @@ import (
 var simKubernetesKind = backend.Simulated("kubernetes", "a Kubernetes API server in the simulator, for locks that are programs for WASI",
 	func(context.Context) (*backend.Service, error) {
 		return &backend.Service{
-			Describe: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort, WatchLag: fakekubernetes.MostLag, Start: startSimKubernetes,
+			Describe: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort, WatchLag: fakekubernetes.MaxLag, Start: startSimKubernetes,
 		}, nil
 	})
 
@@ -38,7 +38,7 @@ func startSimKubernetes(n *sim.Node, o backend.Options, failed func(error)) (rea
 			if w.Choose("kubernetes/late", 8) != 0 {
 				return 0
 			}
-			return time.Duration(w.Choose("kubernetes/lag", uint64(fakekubernetes.MostLag)+1))
+			return time.Duration(w.Choose("kubernetes/lag", uint64(fakekubernetes.MaxLag)+1))
 		},
 	})
 	server.CreateNamespace(o.Container)

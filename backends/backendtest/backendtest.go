@@ -1,10 +1,10 @@
-// Package backendtest states what a lock.Store must guarantee, as cases that
-// return an error instead of needing a *testing.T: a program can check a real
-// server with them, and a backend's tests loop over Cases.
+// Package backendtest is the conformance suite for [lock.Store]. Its cases return
+// errors instead of taking a *testing.T, so a program can use them to check a real
+// server. A backend's tests loop over [Cases]:
 //
 //	for _, c := range backendtest.Cases() {
 //		t.Run(c.Name, func(t *testing.T) {
-//			if why := c.Skip(store, options); why != "" {
+//			if why := c.Skip(store); why != "" {
 //				t.Skip(why)
 //			}
 //			if err := c.Run(t.Context(), store, options); err != nil {
@@ -13,16 +13,15 @@
 //		})
 //	}
 //
-// It promises that a case that fails has seen the guarantee broken, or could
-// not finish: each says which. It does not promise that a store that passes is
-// correct: races are provoked, not enumerated, and no fault is injected. The
-// server must stay up, and nobody else may write under the run's prefix; an
-// indefinite error fails a case, because the case can then no longer tell.
+// A case fails if it observes a broken guarantee or cannot finish; the error says
+// which. Passing does not prove a store correct: races are provoked, not
+// enumerated, and no faults are injected. The server must stay up, and nothing else
+// may write under Options.Prefix. An indefinite error fails the case, because the
+// state of the key is then unknown.
 //
-// Nothing here guesses how long a store takes. Time is only used to give up:
-// what must happen has Options.Patience to happen. A call that never returns,
-// although its context has ended, is reported, and its goroutine is left
-// behind.
+// The cases make no assumption about latency other than Options.Timeout. A call
+// that does not return after its context is done is reported, and its goroutine is
+// leaked.
 package backendtest
 
 import (
@@ -35,24 +34,25 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Options of a run. The zero value works.
+// Options configures a run. The zero value is valid.
 type Options struct {
-	// Prefix starts almost every key that the cases use; "backendtest" if it is
-	// empty. Each case adds a random part, so that runs may share a store.
+	// Prefix is the prefix of almost every key that the cases use. Each case adds a
+	// random part, so runs may share a store. The default is "backendtest".
 	Prefix string
-	// Other is a second handle on the same data, best over a connection of its
-	// own. With it, cases also show that what one client wrote, another sees.
+	// Other is an optional second handle on the same data, ideally with its own
+	// connection. With it, the cases also check that one client sees the writes of
+	// another.
 	Other lock.Store
-	// Parallel is the number of clients that contend, at least 2; 8 if it is 0.
+	// Parallel is the number of concurrent clients, at least 2. The default is 8.
 	Parallel int
-	// Rounds is how often a case repeats what may go wrong only sometimes; 25
-	// if it is 0.
+	// Rounds is how often a case repeats a step that may fail only intermittently.
+	// The default is 25.
 	Rounds int
-	// Patience is how long something that must happen may take; 10 s if it is
-	// 0. A case as a whole may take six times as long.
-	Patience time.Duration
-	// Log, if not nil, is told of each case's outcome by Run, in the manner of
-	// fmt.Printf.
+	// Timeout limits each step that must complete. A whole case may take six times as
+	// long. The default is 10 s.
+	Timeout time.Duration
+	// Log, if not nil, is called by [Run] with the outcome of each case. Its
+	// arguments are those of fmt.Printf.
 	Log func(format string, args ...any)
 }
 
@@ -66,8 +66,8 @@ func (o Options) withDefaults() Options {
 	if o.Rounds == 0 {
 		o.Rounds = 25
 	}
-	if o.Patience == 0 {
-		o.Patience = 10 * time.Second
+	if o.Timeout == 0 {
+		o.Timeout = 10 * time.Second
 	}
 	if o.Log == nil {
 		o.Log = func(string, ...any) {}
@@ -78,51 +78,51 @@ func (o Options) withDefaults() Options {
 func (o Options) validate() error {
 	switch {
 	case o.Parallel < 0 || o.Parallel == 1:
-		return fmt.Errorf("backendtest: Options.Parallel %d is not at least 2", o.Parallel)
+		return fmt.Errorf("backendtest: Options.Parallel %d is less than 2", o.Parallel)
 	case o.Rounds < 0:
 		return fmt.Errorf("backendtest: Options.Rounds %d is negative", o.Rounds)
-	case o.Patience < 0:
-		return fmt.Errorf("backendtest: Options.Patience %v is negative", o.Patience)
+	case o.Timeout < 0:
+		return fmt.Errorf("backendtest: Options.Patience %v is negative", o.Timeout)
 	}
 	return nil
 }
 
-// Case is one guarantee and the experiment that tries to break it.
+// Case is the test of one guarantee.
 type Case struct {
-	// Name is short and stable, fit for a subtest.
+	// Name is short and stable, and suitable as a subtest name.
 	Name string
 	// Guarantee is what the store promises, in one sentence.
 	Guarantee string
 
-	// needs is nil if every store must pass; else it says what the store lacks,
-	// or "".
-	needs func(lock.Store) (lacks string)
+	// needs returns the reason to skip a store, or "". It is nil if the case applies
+	// to every store.
+	needs func(lock.Store) string
 	run   func(ctx context.Context, e *env) error
 }
 
-// Skip returns why the case does not apply to store, or "" if it does.
-func (c Case) Skip(store lock.Store, _ Options) string {
+// Skip returns the reason why the case does not apply to store, or "" if it does.
+func (c Case) Skip(store lock.Store) string {
 	if c.needs == nil {
 		return ""
 	}
 	return c.needs(store)
 }
 
-// Run runs the case and returns nil if the guarantee held or does not apply.
-// Its error names the case and the guarantee. Keys that the case made are
-// deleted again as far as the store allows.
+// Run runs the case and returns nil if the guarantee held or does not apply. The
+// error names the case and the guarantee. Run tries to delete the keys that the
+// case created.
 func (c Case) Run(ctx context.Context, store lock.Store, options Options) error {
 	if err := options.validate(); err != nil {
 		return err
 	}
-	if c.Skip(store, options) != "" {
+	if c.Skip(store) != "" {
 		return nil
 	}
 	options = options.withDefaults()
 	e := newEnv(store, options)
-	ctx, cancel := context.WithTimeoutCause(ctx, 6*options.Patience, errCaseTooLong)
+	ctx, cancel := context.WithTimeoutCause(ctx, 6*options.Timeout, errCaseTimeout)
 	defer cancel()
-	err := e.returns(ctx, func() error { return c.run(ctx, e) })
+	err := e.mustReturn(ctx, func() error { return c.run(ctx, e) })
 	e.cleanUp()
 	if err != nil {
 		return fmt.Errorf("%s: %w\n\tguarantee: %s", c.Name, err, c.Guarantee)
@@ -130,8 +130,8 @@ func (c Case) Run(ctx context.Context, store lock.Store, options Options) error 
 	return nil
 }
 
-// Run runs every case that applies to store, one after the other, and returns
-// their errors joined; nil if all guarantees held.
+// Run runs every case that applies to store, in sequence, and returns their errors
+// joined, or nil if all passed.
 func Run(ctx context.Context, store lock.Store, options Options) error {
 	if err := options.validate(); err != nil {
 		return err
@@ -139,7 +139,7 @@ func Run(ctx context.Context, store lock.Store, options Options) error {
 	log := options.withDefaults().Log
 	var failures []error
 	for _, c := range Cases() {
-		if why := c.Skip(store, options); why != "" {
+		if why := c.Skip(store); why != "" {
 			log("skip %s: %s", c.Name, why)
 			continue
 		}
@@ -158,21 +158,21 @@ func Run(ctx context.Context, store lock.Store, options Options) error {
 	return errors.Join(failures...)
 }
 
-// Cases returns all cases, in an order in which the first failure is the most
-// telling one.
+// Cases returns all cases, the most basic first, so that the first failure is the
+// most informative.
 func Cases() []Case {
 	var all []Case
 	for _, group := range [][]Case{
 		basicCases(), revisionCases(), deleteCases(), keyCases(), valueCases(),
-		contentionCases(), contextCases(), watchCases(), watchEndCases(), listCases(),
+		contentionCases(), contextCases(), watchCases(), waitCancelCases(), listCases(),
 	} {
 		all = append(all, group...)
 	}
 	return all
 }
 
-// errCaseTooLong is the cause of the end of a case's own context.
-var errCaseTooLong = errors.New("the case took longer than six times Options.Patience")
+// errCaseTimeout is the context cause when a case times out.
+var errCaseTimeout = errors.New("the case took longer than six times Options.Patience")
 
-// namespace is drawn anew for each case so that runs can share a store.
-func namespace() string { return rand.Text()[:12] }
+// randomID returns a random key component, so that runs can share a store.
+func randomID() string { return rand.Text()[:12] }

@@ -12,8 +12,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// impatient is for stores that never do what they should.
-var impatient = backendtest.Options{Patience: 300 * time.Millisecond}
+// shortTimeout keeps the tests of stores that hang fast.
+var shortTimeout = backendtest.Options{Timeout: 300 * time.Millisecond}
 
 func caseNamed(t *testing.T, name string) backendtest.Case {
 	t.Helper()
@@ -26,21 +26,21 @@ func caseNamed(t *testing.T, name string) backendtest.Case {
 	panic("unreachable")
 }
 
-func TestEachBreakageIsReportedByItsCase(t *testing.T) {
+func TestCasesCatchBugs(t *testing.T) {
 	stop := make(chan struct{})
 	defer close(stop)
-	for _, b := range breakages(stop) {
+	for _, b := range bugs(stop) {
 		t.Run(b.name, func(t *testing.T) {
-			c := caseNamed(t, b.caught)
+			c := caseNamed(t, b.caughtBy)
 			store := b.open()
-			if why := c.Skip(store, impatient); why != "" {
+			if why := c.Skip(store); why != "" {
 				t.Fatalf("%s does not apply: %s", c.Name, why)
 			}
-			err := c.Run(t.Context(), store, impatient)
-			// On a busy machine a goroutine of the case may start after what it was to
-			// see. That costs the case its sharpness, so it gets more than one try.
+			err := c.Run(t.Context(), store, shortTimeout)
+			// On a busy host, a goroutine of the case may start too late to observe the
+			// bug, so retry.
 			for tries := 1; err == nil && tries < 50; tries++ {
-				err = c.Run(t.Context(), b.open(), impatient)
+				err = c.Run(t.Context(), b.open(), shortTimeout)
 			}
 			if err == nil {
 				t.Fatalf("%s passed 50 times", c.Name)
@@ -53,43 +53,42 @@ func TestEachBreakageIsReportedByItsCase(t *testing.T) {
 	}
 }
 
-// Every case that a memory store runs must be able to fail: a case that no
-// breakage is aimed at may be vacuous.
-func TestEveryCaseHasBeenSeenToFail(t *testing.T) {
-	aimed := map[string]bool{}
-	for _, b := range breakages(nil) {
-		aimed[b.caught] = true
+// A case that no broken store fails may be vacuous.
+func TestEveryCaseHasABug(t *testing.T) {
+	targeted := map[string]bool{}
+	for _, b := range bugs(nil) {
+		targeted[b.caughtBy] = true
 	}
-	for _, also := range alsoCaught {
-		aimed[also.caught] = true
+	for _, also := range extraBugs {
+		targeted[also.caughtBy] = true
 	}
 	for _, c := range backendtest.Cases() {
-		if !aimed[c.Name] {
-			t.Errorf("no broken store is aimed at %s", c.Name)
+		if !targeted[c.Name] {
+			t.Errorf("no broken store targets %s", c.Name)
 		}
 	}
 }
 
-// alsoCaught aims breakages at the cases that share their subject with others.
-var alsoCaught = []breakage{
-	{"drops the first write", "create-then-get", func() lock.Store { return &forgetful{Store: memory.New()} }},
-	{"reads a missing key as empty", "get-missing", func() lock.Store { return haunted{memory.New()} }},
-	{"update keeps the revision", "update-changes-revision", func() lock.Store { return &frozen{Store: memory.New()} }},
+// extraBugs covers the cases that overlap with others.
+var extraBugs = []bug{
+	{"drops the first write", "create-then-get", func() lock.Store { return &dropsFirstWrite{Store: memory.New()} }},
+	{"reads a missing key as empty", "get-missing", func() lock.Store { return missingAsEmpty{memory.New()} }},
+	{"update keeps the revision", "update-changes-revision", func() lock.Store { return &constantRevision{Store: memory.New()} }},
 	{"creates nothing after a delete", "create-after-delete", func() lock.Store { return &tombstones{Store: memory.New()} }},
 	{"checks, then writes", "one-creator-wins", func() lock.Store { return &checkThenWrite{Store: memory.New()} }},
 	{"checks, then writes", "one-winner-per-revision", func() lock.Store { return &checkThenWrite{Store: memory.New()} }},
-	{"reads one write behind", "reads-never-go-back", func() lock.Store { return &behind{Store: memory.New()} }},
-	{"Wait sleeps on what differs", "wait-returns-at-once", func() lock.Store { return oversleeper{memory.New()} }},
-	{"Wait never wakes", "wait-sees-creation", func() lock.Store { return sleeper{memory.New()} }},
-	{"Wait never wakes", "wait-misses-nothing", func() lock.Store { return sleeper{memory.New()} }},
-	{"Wait never wakes", "wait-outlives-others", func() lock.Store { return sleeper{memory.New()} }},
+	{"reads one write behind", "no-stale-reads", func() lock.Store { return &staleReads{Store: memory.New()} }},
+	{"Wait blocks on a stale revision", "wait-returns-immediately", func() lock.Store { return missesEarlierChange{memory.New()} }},
+	{"Wait never wakes", "wait-sees-creation", func() lock.Store { return neverWakes{memory.New()} }},
+	{"Wait never wakes", "wait-misses-nothing", func() lock.Store { return neverWakes{memory.New()} }},
+	{"Wait never wakes", "wait-cancel-spares-others", func() lock.Store { return neverWakes{memory.New()} }},
 }
 
-func TestOtherCasesCatchTheirBreakages(t *testing.T) {
-	for _, b := range alsoCaught {
-		t.Run(b.caught, func(t *testing.T) {
+func TestCasesCatchExtraBugs(t *testing.T) {
+	for _, b := range extraBugs {
+		t.Run(b.caughtBy, func(t *testing.T) {
 			for range 50 {
-				if caseNamed(t, b.caught).Run(t.Context(), b.open(), impatient) != nil {
+				if caseNamed(t, b.caughtBy).Run(t.Context(), b.open(), shortTimeout) != nil {
 					return
 				}
 			}
@@ -100,7 +99,7 @@ func TestOtherCasesCatchTheirBreakages(t *testing.T) {
 
 func TestRunJoinsFailuresAndLogsOutcomes(t *testing.T) {
 	var lines []string
-	options := impatient
+	options := shortTimeout
 	options.Log = func(format string, args ...any) { lines = append(lines, format) }
 	err := backendtest.Run(t.Context(), blindWrites{memory.New()}, options)
 	if err == nil {
@@ -116,15 +115,15 @@ func TestRunJoinsFailuresAndLogsOutcomes(t *testing.T) {
 	}
 }
 
-func TestRunPassesASoundStoreWithoutCapabilities(t *testing.T) {
+func TestRunPassesStoreWithoutCapabilities(t *testing.T) {
 	if err := backendtest.Run(t.Context(), plain{memory.New()}, backendtest.Options{}); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// A second handle that reads a copy of its own is a broken cluster.
-func TestOtherHandleIsHeldToTheSameContract(t *testing.T) {
-	options := impatient
+// A second handle with separate data acts like a split cluster.
+func TestOtherHandleIsChecked(t *testing.T) {
+	options := shortTimeout
 	options.Other = memory.New()
 	err := caseNamed(t, "create-then-get").Run(t.Context(), memory.New(), options)
 	if err == nil || !strings.Contains(err.Error(), "handle 1") {
@@ -132,28 +131,28 @@ func TestOtherHandleIsHeldToTheSameContract(t *testing.T) {
 	}
 }
 
-func TestRunStopsWithItsContext(t *testing.T) {
-	why := errors.New("enough")
+func TestRunStopsOnCancel(t *testing.T) {
+	why := errors.New("shutting down")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(why)
-	if err := backendtest.Run(ctx, memory.New(), impatient); !errors.Is(err, why) {
+	if err := backendtest.Run(ctx, memory.New(), shortTimeout); !errors.Is(err, why) {
 		t.Fatalf("want the cause, got %v", err)
 	}
 }
 
 func TestOptionsAreValidated(t *testing.T) {
-	for _, options := range []backendtest.Options{{Parallel: -1}, {Parallel: 1}, {Rounds: -1}, {Patience: -1}} {
+	for _, options := range []backendtest.Options{{Parallel: -1}, {Parallel: 1}, {Rounds: -1}, {Timeout: -1}} {
 		if err := backendtest.Run(t.Context(), memory.New(), options); err == nil {
 			t.Errorf("%+v was accepted", options)
 		}
 	}
 }
 
-func TestCaseNamesAreUniqueAndGuaranteesSaid(t *testing.T) {
+func TestCasesHaveUniqueNamesAndGuarantees(t *testing.T) {
 	seen := map[string]bool{}
 	for _, c := range backendtest.Cases() {
 		if seen[c.Name] || c.Guarantee == "" {
-			t.Errorf("case %q: name taken or guarantee missing", c.Name)
+			t.Errorf("case %q: duplicate name or missing guarantee", c.Name)
 		}
 		seen[c.Name] = true
 	}

@@ -11,51 +11,51 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// breakage is a store with one guarantee broken, and the case that must say so.
-type breakage struct {
-	name   string
-	caught string
-	open   func() lock.Store
+// bug is a store that breaks one guarantee, and the case that must catch it.
+type bug struct {
+	name     string
+	caughtBy string
+	open     func() lock.Store
 }
 
-// breakages are all but those of alsoCaught. Goroutines that a broken store
-// leaves behind end with stop.
-func breakages(stop <-chan struct{}) []breakage {
-	return []breakage{
-		{"writes whatever the revision", "stale-revision-conflicts", func() lock.Store { return blindWrites{memory.New()} }},
+// bugs returns the broken stores other than extraBugs. Closing stop ends the
+// goroutines that they leak.
+func bugs(stop <-chan struct{}) []bug {
+	return []bug{
+		{"update ignores the revision", "stale-revision-conflicts", func() lock.Store { return blindWrites{memory.New()} }},
 		{"creates over an existing key", "create-existing-conflicts", func() lock.Store { return blindCreates{memory.New()} }},
 		{"update creates a missing key", "missing-key-conflicts", func() lock.Store { return upserts{memory.New()} }},
-		{"conflict carries nothing", "conflict-carries-current", func() lock.Store { return muteConflicts{memory.New()} }},
-		{"counts revisions per key, anew after a delete", "revisions-never-repeat", func() lock.Store { return newCounted() }},
-		{"identical write changes nothing", "identical-write-changes-revision", func() lock.Store { return sparingWrites{memory.New()} }},
-		{"revisions without order", "revision-order", func() lock.Store { return lettered{memory.New()} }},
-		{"deletes whatever the revision", "delete-stale-conflicts", func() lock.Store { return blindDeletes{memory.New()} }},
+		{"conflict carries nothing", "conflict-carries-current", func() lock.Store { return emptyConflicts{memory.New()} }},
+		{"restarts revisions after a delete", "revisions-never-repeat", func() lock.Store { return newPerKeyCounter() }},
+		{"identical write changes nothing", "identical-write-changes-revision", func() lock.Store { return skipsNoOpWrites{memory.New()} }},
+		{"revisions without order", "revision-order", func() lock.Store { return unorderedRevisions{memory.New()} }},
+		{"delete ignores the revision", "delete-stale-conflicts", func() lock.Store { return blindDeletes{memory.New()} }},
 		{"delete of a missing key succeeds", "delete-missing", func() lock.Store { return lenientDeletes{memory.New()} }},
-		{"delete without a revision deletes", "delete-needs-revision", func() lock.Store { return unnamedDeletes{memory.New()} }},
-		{"deleted key stays readable", "delete-then-get", func() lock.Store { return &afterlife{Store: memory.New()} }},
-		{"takes the empty key", "empty-key-refused", func() lock.Store { return prefixed{memory.New()} }},
-		{"folds case", "keys-independent", func() lock.Store { return folded{memory.New()} }},
-		{"ends values at a zero byte", "values-unchanged", func() lock.Store { return cStrings{memory.New()} }},
-		{"keeps the caller's buffer", "buffers-not-shared", func() lock.Store { return newAliasing() }},
+		{"delete without a revision deletes", "delete-needs-revision", func() lock.Store { return emptyRevisionDeletes{memory.New()} }},
+		{"deleted key stays readable", "delete-then-get", func() lock.Store { return &readsDeleted{Store: memory.New()} }},
+		{"accepts the empty key", "empty-key-refused", func() lock.Store { return prefixed{memory.New()} }},
+		{"folds case", "keys-independent", func() lock.Store { return caseInsensitive{memory.New()} }},
+		{"truncates values at a zero byte", "values-unchanged", func() lock.Store { return cStrings{memory.New()} }},
+		{"keeps the caller's buffer", "buffers-not-shared", func() lock.Store { return newPerKeyCounter() }},
 		{"checks, then writes", "no-lost-update", func() lock.Store { return &checkThenWrite{Store: memory.New()} }},
-		{"reads one write behind", "reads-see-acknowledged-writes", func() lock.Store { return &behind{Store: memory.New()} }},
-		{"says that a written value was not", "context-ends-during-call", func() lock.Store { return liar{memory.New()} }},
-		{"lends its errors the class of the cause", "cause-is-no-answer", func() lock.Store { return candid{memory.New()} }},
-		{"ignores an ended context", "ended-context", func() lock.Store { return ageless{memory.New()} }},
-		{"Wait never wakes", "wait-sees-change", func() lock.Store { return sleeper{memory.New()} }},
+		{"reads one write behind", "reads-see-acknowledged-writes", func() lock.Store { return &staleReads{Store: memory.New()} }},
+		{"definite error for an applied write", "cancel-during-write", func() lock.Store { return falselyDefinite{memory.New()} }},
+		{"returns the context cause unchanged", "cancel-cause-is-not-wrapped", func() lock.Store { return wrapsCause{memory.New()} }},
+		{"ignores a canceled context", "canceled-context", func() lock.Store { return ignoresContext{memory.New()} }},
+		{"Wait never wakes", "wait-sees-change", func() lock.Store { return neverWakes{memory.New()} }},
 		{"Wait wakes one of many", "wait-wakes-all", func() lock.Store { return newWakesOne() }},
-		{"Wait sees no deletion", "wait-sees-deletion", func() lock.Store { return deletionBlind{memory.New()} }},
-		{"Wait is woken by other keys", "wait-keys-apart", func() lock.Store { return newJumpy() }},
-		{"Wait ignores the end of its context", "wait-ends-with-context", func() lock.Store { return deaf{memory.New()} }},
-		{"Wait hides the cause", "wait-ended-context", func() lock.Store { return causeless{memory.New()} }},
-		{"Wait leaves a goroutine behind", "wait-leaks-nothing", func() lock.Store { return leaky{memory.New(), stop} }},
-		{"lists keys that were deleted", "list-names-keys", func() lock.Store { return &archive{Store: memory.New()} }},
-		{"lists one page", "list-names-many", func() lock.Store { return onePage{memory.New()} }},
-		{"declares Watch without Wait", "capabilities-honest", func() lock.Store { return boaster{plain{memory.New()}} }},
+		{"Wait sees no deletion", "wait-sees-deletion", func() lock.Store { return missesDeletes{memory.New()} }},
+		{"Wait is woken by other keys", "wait-ignores-other-keys", func() lock.Store { return newWakesOnOtherKeys() }},
+		{"Wait ignores cancellation", "wait-cancel", func() lock.Store { return waitIgnoresCancel{memory.New()} }},
+		{"Wait hides the cause", "wait-canceled-context", func() lock.Store { return hidesCause{memory.New()} }},
+		{"Wait leaks a goroutine", "wait-no-goroutine-leak", func() lock.Store { return leaky{memory.New(), stop} }},
+		{"lists keys that were deleted", "list-returns-keys", func() lock.Store { return &listsDeleted{Store: memory.New()} }},
+		{"lists one page", "list-many-keys", func() lock.Store { return onePage{memory.New()} }},
+		{"declares Watch without Wait", "watch-implies-watcher", func() lock.Store { return falseWatcher{plain{memory.New()}} }},
 	}
 }
 
-// blindWrites: an update that names any revision overwrites.
+// blindWrites applies an update whatever revision it names.
 type blindWrites struct{ *memory.Store }
 
 func (s blindWrites) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
@@ -83,9 +83,9 @@ func (s upserts) CompareAndSwap(ctx context.Context, key string, old lock.Revisi
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-type muteConflicts struct{ *memory.Store }
+type emptyConflicts struct{ *memory.Store }
 
-func (s muteConflicts) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s emptyConflicts) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	revision, err := s.Store.CompareAndSwap(ctx, key, old, value)
 	if errors.Is(err, lock.ErrConflict) {
 		err = lock.ErrConflict
@@ -93,15 +93,16 @@ func (s muteConflicts) CompareAndSwap(ctx context.Context, key string, old lock.
 	return revision, err
 }
 
-// counted has revisions 1, 2, 3 in each life of each key.
-type counted struct {
+// perKeyCounter restarts a key's revisions at 1 after a delete. It also retains the
+// caller's buffers.
+type perKeyCounter struct {
 	mu      sync.Mutex
 	records map[string]lock.Record
 }
 
-func newCounted() *counted { return &counted{records: make(map[string]lock.Record)} }
+func newPerKeyCounter() *perKeyCounter { return &perKeyCounter{records: make(map[string]lock.Record)} }
 
-func (s *counted) Get(_ context.Context, key string) (lock.Record, error) {
+func (s *perKeyCounter) Get(_ context.Context, key string) (lock.Record, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	record, ok := s.records[key]
@@ -111,7 +112,7 @@ func (s *counted) Get(_ context.Context, key string) (lock.Record, error) {
 	return record, nil
 }
 
-func (s *counted) CompareAndSwap(_ context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s *perKeyCounter) CompareAndSwap(_ context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.records[key].Revision != old {
@@ -123,7 +124,7 @@ func (s *counted) CompareAndSwap(_ context.Context, key string, old lock.Revisio
 	return next, nil
 }
 
-func (s *counted) Delete(_ context.Context, key string, old lock.Revision) error {
+func (s *perKeyCounter) Delete(_ context.Context, key string, old lock.Revision) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	record, ok := s.records[key]
@@ -137,15 +138,11 @@ func (s *counted) Delete(_ context.Context, key string, old lock.Revision) error
 	return nil
 }
 
-// aliasing is counted: it keeps the slices that it is given. Only the name of
-// the case differs.
-func newAliasing() *counted { return newCounted() }
-
-// sparingWrites keeps the revision when a write changes nothing, as Firestore
+// skipsNoOpWrites keeps the revision when a write changes nothing, as Firestore
 // keeps its update time.
-type sparingWrites struct{ *memory.Store }
+type skipsNoOpWrites struct{ *memory.Store }
 
-func (s sparingWrites) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s skipsNoOpWrites) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	record, err := s.Get(ctx, key)
 	if err == nil && record.Revision == old && string(record.Value) == string(value) {
 		return old, nil
@@ -153,9 +150,9 @@ func (s sparingWrites) CompareAndSwap(ctx context.Context, key string, old lock.
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-type lettered struct{ *memory.Store }
+type unorderedRevisions struct{ *memory.Store }
 
-func (s lettered) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s unorderedRevisions) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if old != "" {
 		old = old[1:]
 	}
@@ -186,22 +183,22 @@ func (s lenientDeletes) Delete(ctx context.Context, key string, old lock.Revisio
 	return err
 }
 
-type unnamedDeletes struct{ *memory.Store }
+type emptyRevisionDeletes struct{ *memory.Store }
 
-func (s unnamedDeletes) Delete(ctx context.Context, key string, old lock.Revision) error {
+func (s emptyRevisionDeletes) Delete(ctx context.Context, key string, old lock.Revision) error {
 	if old == "" {
 		return s.Remove(ctx, key)
 	}
 	return s.Store.Delete(ctx, key, old)
 }
 
-// afterlife serves the last version that it saw of a deleted key.
-type afterlife struct {
+// readsDeleted serves the last version of a deleted key.
+type readsDeleted struct {
 	*memory.Store
 	seen sync.Map
 }
 
-func (s *afterlife) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s *readsDeleted) Get(ctx context.Context, key string) (lock.Record, error) {
 	record, err := s.Store.Get(ctx, key)
 	if ghost, ok := s.seen.Load(key); ok && errors.Is(err, lock.ErrNotFound) {
 		return ghost.(lock.Record), nil
@@ -209,7 +206,7 @@ func (s *afterlife) Get(ctx context.Context, key string) (lock.Record, error) {
 	return record, err
 }
 
-func (s *afterlife) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s *readsDeleted) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	revision, err := s.Store.CompareAndSwap(ctx, key, old, value)
 	if err == nil {
 		s.seen.Store(key, lock.Record{Value: value, Revision: revision})
@@ -217,20 +214,20 @@ func (s *afterlife) CompareAndSwap(ctx context.Context, key string, old lock.Rev
 	return revision, err
 }
 
-// behind serves the version before the last, as a follower does that lags.
-type behind struct {
+// staleReads serves the previous version, like a lagging follower.
+type staleReads struct {
 	*memory.Store
 	previous sync.Map
 }
 
-func (s *behind) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s *staleReads) Get(ctx context.Context, key string) (lock.Record, error) {
 	if record, ok := s.previous.Load(key); ok {
 		return record.(lock.Record), nil
 	}
 	return s.Store.Get(ctx, key)
 }
 
-func (s *behind) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s *staleReads) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if record, err := s.Store.Get(ctx, key); err == nil {
 		s.previous.Store(key, record)
 	}
@@ -251,10 +248,10 @@ func (s prefixed) Delete(ctx context.Context, key string, old lock.Revision) err
 	return s.Store.Delete(ctx, "p/"+key, old)
 }
 
-// candid says why the context of a write that was made ended.
-type candid struct{ *memory.Store }
+// wrapsCause returns the context's cause unchanged for a write that was applied.
+type wrapsCause struct{ *memory.Store }
 
-func (s candid) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s wrapsCause) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if ctx.Err() != nil {
 		return "", lock.ErrUnavailable
 	}
@@ -269,10 +266,10 @@ func (s candid) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 	}
 }
 
-// liar reports an ended context as a definite failure, after it has written.
-type liar struct{ *memory.Store }
+// falselyDefinite returns a definite error for a canceled write that was applied.
+type falselyDefinite struct{ *memory.Store }
 
-func (s liar) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s falselyDefinite) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if ctx.Err() != nil {
 		return "", lock.ErrUnavailable
 	}
@@ -287,14 +284,14 @@ func (s liar) CompareAndSwap(ctx context.Context, key string, old lock.Revision,
 	}
 }
 
-type ageless struct{ *memory.Store }
+type ignoresContext struct{ *memory.Store }
 
-func (s ageless) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s ignoresContext) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	return s.Store.CompareAndSwap(context.WithoutCancel(ctx), key, old, value)
 }
 
-// checkThenWrite reads and writes in two steps, the oldest mistake of all. The
-// mutex that is given up in between makes the gap wide enough to be met.
+// checkThenWrite reads and writes in two steps, with a pause that makes the race
+// easy to hit.
 type checkThenWrite struct {
 	*memory.Store
 	gap sync.Mutex

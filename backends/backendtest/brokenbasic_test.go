@@ -9,23 +9,23 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// forgetful acknowledges the first write of each key and drops it.
-type forgetful struct {
+// dropsFirstWrite acknowledges the first write of each key and drops it.
+type dropsFirstWrite struct {
 	*memory.Store
 	once sync.Map
 }
 
-func (s *forgetful) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s *dropsFirstWrite) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if _, again := s.once.LoadOrStore(key, true); !again {
 		return "1", nil
 	}
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-// haunted reads a missing key as an empty record.
-type haunted struct{ *memory.Store }
+// missingAsEmpty reads a missing key as an empty record.
+type missingAsEmpty struct{ *memory.Store }
 
-func (s haunted) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s missingAsEmpty) Get(ctx context.Context, key string) (lock.Record, error) {
 	record, err := s.Store.Get(ctx, key)
 	if errors.Is(err, lock.ErrNotFound) {
 		err = nil
@@ -33,13 +33,13 @@ func (s haunted) Get(ctx context.Context, key string) (lock.Record, error) {
 	return record, err
 }
 
-// frozen gives every version of a key the revision of its first.
-type frozen struct {
+// constantRevision gives every version of a key the revision of the first.
+type constantRevision struct {
 	*memory.Store
 	first sync.Map
 }
 
-func (s *frozen) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s *constantRevision) Get(ctx context.Context, key string) (lock.Record, error) {
 	record, err := s.Store.Get(ctx, key)
 	if first, ok := s.first.Load(key); ok {
 		record.Revision = first.(lock.Revision)
@@ -47,7 +47,7 @@ func (s *frozen) Get(ctx context.Context, key string) (lock.Record, error) {
 	return record, err
 }
 
-func (s *frozen) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s *constantRevision) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if first, ok := s.first.Load(key); ok && first == old {
 		_, err := s.Put(ctx, key, value)
 		return old, err
@@ -59,8 +59,8 @@ func (s *frozen) CompareAndSwap(ctx context.Context, key string, old lock.Revisi
 	return revision, err
 }
 
-// tombstones has a key that was deleted conflict for ever, as a bucket does
-// whose delete markers count as records.
+// tombstones makes a deleted key conflict forever, like a bucket whose delete
+// markers count as records.
 type tombstones struct {
 	*memory.Store
 	dead sync.Map
@@ -81,10 +81,10 @@ func (s *tombstones) CompareAndSwap(ctx context.Context, key string, old lock.Re
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-// oversleeper only answers to changes that come after it began.
-type oversleeper struct{ *memory.Store }
+// missesEarlierChange reports only changes made after Wait was called.
+type missesEarlierChange struct{ *memory.Store }
 
-func (s oversleeper) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+func (s missesEarlierChange) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	record, err := s.Get(ctx, key)
 	if err == nil {
 		after = record.Revision

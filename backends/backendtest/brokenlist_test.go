@@ -9,14 +9,14 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// archive: List names what was ever there.
-type archive struct {
+// listsDeleted lists every key that ever existed.
+type listsDeleted struct {
 	*memory.Store
 	mu   sync.Mutex
 	keys []string
 }
 
-func (s *archive) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s *listsDeleted) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old == "" {
@@ -25,7 +25,7 @@ func (s *archive) CompareAndSwap(ctx context.Context, key string, old lock.Revis
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-func (s *archive) List(_ context.Context, prefix string) ([]string, error) {
+func (s *listsDeleted) List(_ context.Context, prefix string) ([]string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var keys []string
@@ -37,7 +37,7 @@ func (s *archive) List(_ context.Context, prefix string) ([]string, error) {
 	return keys, nil
 }
 
-// onePage: List ends with the first answer of the server.
+// onePage lists only the first page of keys.
 type onePage struct{ *memory.Store }
 
 func (s onePage) List(ctx context.Context, prefix string) ([]string, error) {

@@ -11,18 +11,18 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// folded takes keys that differ in case for one.
-type folded struct{ *memory.Store }
+// caseInsensitive treats keys that differ only in case as equal.
+type caseInsensitive struct{ *memory.Store }
 
-func (s folded) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s caseInsensitive) Get(ctx context.Context, key string) (lock.Record, error) {
 	return s.Store.Get(ctx, strings.ToLower(key))
 }
 
-func (s folded) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s caseInsensitive) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	return s.Store.CompareAndSwap(ctx, strings.ToLower(key), old, value)
 }
 
-func (s folded) Delete(ctx context.Context, key string, old lock.Revision) error {
+func (s caseInsensitive) Delete(ctx context.Context, key string, old lock.Revision) error {
 	return s.Store.Delete(ctx, strings.ToLower(key), old)
 }
 
@@ -33,10 +33,10 @@ func (s cStrings) CompareAndSwap(ctx context.Context, key string, old lock.Revis
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-// sleeper answers at once what differs already, and then sleeps on.
-type sleeper struct{ *memory.Store }
+// neverWakes returns from Wait only if the revision already differs.
+type neverWakes struct{ *memory.Store }
 
-func (s sleeper) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+func (s neverWakes) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	record, err := s.Get(ctx, key)
 	switch {
 	case err == nil && record.Revision != after:
@@ -48,8 +48,7 @@ func (s sleeper) Wait(ctx context.Context, key string, after lock.Revision) (loc
 	return lock.Record{}, context.Cause(ctx)
 }
 
-// wakesOne lets one waiter at a time through to the store; the others wait for
-// their turn, and have none if a turn was taken since.
+// wakesOne passes one waiter at a time to the store. The others never wake.
 type wakesOne struct {
 	*memory.Store
 	turn chan struct{}
@@ -63,13 +62,13 @@ func (s wakesOne) Wait(ctx context.Context, key string, after lock.Revision) (lo
 		defer func() { <-s.turn }()
 		return s.Store.Wait(ctx, key, after)
 	default:
-		return sleeper{s.Store}.Wait(ctx, key, after)
+		return neverWakes{s.Store}.Wait(ctx, key, after)
 	}
 }
 
-type deletionBlind struct{ *memory.Store }
+type missesDeletes struct{ *memory.Store }
 
-func (s deletionBlind) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+func (s missesDeletes) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	if _, err := s.Get(ctx, key); errors.Is(err, lock.ErrNotFound) {
 		return s.Store.Wait(ctx, key, after)
 	}
@@ -80,18 +79,20 @@ func (s deletionBlind) Wait(ctx context.Context, key string, after lock.Revision
 	return record, err
 }
 
-// jumpy ends the two waits of the case at the first deletion, whatever its key,
-// with the record that they were to see replaced. The deletion waits for them, so
-// it does not matter when their goroutines get to run.
-type jumpy struct {
+// wakesOnOtherKeys ends the case's two waits at the first delete of any key,
+// returning the unchanged record. The delete blocks until both have woken, so
+// scheduling does not matter.
+type wakesOnOtherKeys struct {
 	*memory.Store
 	first   sync.Once
 	deleted chan struct{}
 }
 
-func newJumpy() *jumpy { return &jumpy{Store: memory.New(), deleted: make(chan struct{})} }
+func newWakesOnOtherKeys() *wakesOnOtherKeys {
+	return &wakesOnOtherKeys{Store: memory.New(), deleted: make(chan struct{})}
+}
 
-func (s *jumpy) Delete(ctx context.Context, key string, old lock.Revision) error {
+func (s *wakesOnOtherKeys) Delete(ctx context.Context, key string, old lock.Revision) error {
 	err := s.Store.Delete(ctx, key, old)
 	s.first.Do(func() {
 		for range 2 {
@@ -101,21 +102,21 @@ func (s *jumpy) Delete(ctx context.Context, key string, old lock.Revision) error
 	return err
 }
 
-func (s *jumpy) Wait(ctx context.Context, key string, _ lock.Revision) (lock.Record, error) {
+func (s *wakesOnOtherKeys) Wait(ctx context.Context, key string, _ lock.Revision) (lock.Record, error) {
 	record, err := s.Get(ctx, key)
 	<-s.deleted
 	return record, err
 }
 
-type deaf struct{ *memory.Store }
+type waitIgnoresCancel struct{ *memory.Store }
 
-func (s deaf) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+func (s waitIgnoresCancel) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	return s.Store.Wait(context.WithoutCancel(ctx), key, after)
 }
 
-type causeless struct{ *memory.Store }
+type hidesCause struct{ *memory.Store }
 
-func (s causeless) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+func (s hidesCause) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	record, err := s.Store.Wait(ctx, key, after)
 	if ctx.Err() != nil {
 		err = ctx.Err()
@@ -149,6 +150,6 @@ func (s plain) Delete(ctx context.Context, key string, old lock.Revision) error 
 	return s.store.Delete(ctx, key, old)
 }
 
-type boaster struct{ plain }
+type falseWatcher struct{ plain }
 
-func (boaster) Capabilities() lock.Capabilities { return lock.Capabilities{Watch: true} }
+func (falseWatcher) Capabilities() lock.Capabilities { return lock.Capabilities{Watch: true} }

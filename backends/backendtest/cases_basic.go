@@ -14,12 +14,12 @@ func basicCases() []Case {
 			Name:      "get-missing",
 			Guarantee: "Get of a key that never existed is ErrNotFound.",
 			run: func(ctx context.Context, e *env) error {
-				return e.missing(ctx, e.key("k"))
+				return e.checkMissing(ctx, e.key("k"))
 			},
 		},
 		{
 			Name:      "create-then-get",
-			Guarantee: "What CompareAndSwap with an empty revision wrote, Get returns, with the revision that the write returned.",
+			Guarantee: "After a create, Get returns the value written and the revision that CompareAndSwap returned.",
 			run:       createThenGet,
 		},
 		{
@@ -39,18 +39,18 @@ func basicCases() []Case {
 		},
 		{
 			Name:      "conflict-carries-current",
-			Guarantee: "A conflict carries the record then current, and an empty revision if there was none.",
+			Guarantee: "A conflict carries the current record, or an empty revision if there is none.",
 			needs: func(s lock.Store) string {
-				return unless(lock.CapabilitiesOf(s).ConflictReturnsCurrent, "ConflictReturnsCurrent")
+				return skipUnless(lock.CapabilitiesOf(s).ConflictReturnsCurrent, "ConflictReturnsCurrent")
 			},
 			run: conflictCarriesCurrent,
 		},
 		{
-			Name:      "capabilities-honest",
+			Name:      "watch-implies-watcher",
 			Guarantee: "A store that declares Watch implements lock.Watcher.",
 			run: func(_ context.Context, e *env) error {
 				if _, ok := e.store.(lock.Watcher); e.caps.Watch && !ok {
-					return fmt.Errorf("%T declares Watch and has no Wait", e.store)
+					return fmt.Errorf("%T declares Watch but has no Wait method", e.store)
 				}
 				return nil
 			},
@@ -58,9 +58,9 @@ func basicCases() []Case {
 	}
 }
 
-// unless returns why a case does not apply if the capability that it needs is not there.
-func unless(there bool, capability string) string {
-	if there {
+// skipUnless returns the reason to skip a case whose capability is not declared.
+func skipUnless(declared bool, capability string) string {
+	if declared {
 		return ""
 	}
 	return "the store does not declare " + capability
@@ -72,7 +72,7 @@ func createThenGet(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	return e.holds(ctx, key, revision, "one")
+	return e.checkValue(ctx, key, revision, "one")
 }
 
 func createExisting(ctx context.Context, e *env) error {
@@ -87,7 +87,7 @@ func createExisting(ctx context.Context, e *env) error {
 			return err
 		}
 	}
-	return e.holds(ctx, key, revision, "one")
+	return e.checkValue(ctx, key, revision, "one")
 }
 
 func staleRevision(ctx context.Context, e *env) error {
@@ -106,20 +106,20 @@ func staleRevision(ctx context.Context, e *env) error {
 			return err
 		}
 	}
-	return e.holds(ctx, key, second, "two")
+	return e.checkValue(ctx, key, second, "two")
 }
 
 func updateMissing(ctx context.Context, e *env) error {
-	elsewhere, err := e.create(ctx, e.key("elsewhere"), "one")
+	otherRevision, err := e.create(ctx, e.key("elsewhere"), "one")
 	if err != nil {
 		return err
 	}
 	key := e.key("k")
-	got, err := e.store.CompareAndSwap(ctx, key, elsewhere, []byte("two"))
+	got, err := e.store.CompareAndSwap(ctx, key, otherRevision, []byte("two"))
 	if err := mustConflict("update of a key that never existed", got, err); err != nil {
 		return err
 	}
-	if err := e.missing(ctx, key); err != nil {
+	if err := e.checkMissing(ctx, key); err != nil {
 		return err
 	}
 	gone := e.key("gone")
@@ -131,7 +131,7 @@ func updateMissing(ctx context.Context, e *env) error {
 	if err := mustConflict("update of a deleted key", got, err); err != nil {
 		return err
 	}
-	return e.missing(ctx, gone)
+	return e.checkMissing(ctx, gone)
 }
 
 func conflictCarriesCurrent(ctx context.Context, e *env) error {
@@ -141,7 +141,7 @@ func conflictCarriesCurrent(ctx context.Context, e *env) error {
 		return err
 	}
 	_, err = e.store.CompareAndSwap(ctx, key, "", []byte("x"))
-	if err := carries("create of an existing key", err, first, "one"); err != nil {
+	if err := checkConflict("create of an existing key", err, first, "one"); err != nil {
 		return err
 	}
 	second, err := e.update(ctx, key, first, "two")
@@ -149,21 +149,21 @@ func conflictCarriesCurrent(ctx context.Context, e *env) error {
 		return err
 	}
 	_, err = e.store.CompareAndSwap(ctx, key, first, []byte("x"))
-	if err := carries("update with a stale revision", err, second, "two"); err != nil {
+	if err := checkConflict("update with a stale revision", err, second, "two"); err != nil {
 		return err
 	}
 	_, err = e.store.CompareAndSwap(ctx, e.key("missing"), second, []byte("x"))
-	return carries("update of a missing key", err, "", "")
+	return checkConflict("update of a missing key", err, "", "")
 }
 
-// carries checks the record that came with a conflict.
-func carries(what string, err error, revision lock.Revision, value string) error {
+// checkConflict checks the record that a conflict carries.
+func checkConflict(what string, err error, revision lock.Revision, value string) error {
 	var conflict *lock.ConflictError
 	if !errors.As(err, &conflict) {
 		return fmt.Errorf("%s: want a *lock.ConflictError, got %v", what, err)
 	}
 	if !conflict.Known {
-		return fmt.Errorf("%s: the conflict does not say what stood in the way", what)
+		return fmt.Errorf("%s: the conflict does not carry the current record", what)
 	}
 	if got := conflict.Current; got.Revision != revision || string(got.Value) != value {
 		return fmt.Errorf("%s: the conflict carries %s at %q, want %q at %q", what, show(got.Value), got.Revision, value, revision)

@@ -15,17 +15,17 @@ func contentionCases() []Case {
 	return []Case{
 		{
 			Name:      "one-creator-wins",
-			Guarantee: "Of clients that create one key at once exactly one succeeds; the others are told ErrConflict.",
+			Guarantee: "Exactly one of several concurrent creates of a key succeeds; the others fail with ErrConflict.",
 			run:       oneCreatorWins,
 		},
 		{
 			Name:      "one-winner-per-revision",
-			Guarantee: "Of updates and deletes that name one revision at once exactly one succeeds.",
+			Guarantee: "Exactly one of several concurrent updates and deletes of the same revision succeeds.",
 			run:       oneWinnerPerRevision,
 		},
 		{
 			Name:      "no-lost-update",
-			Guarantee: "Increments by read and CompareAndSwap from many clients all count.",
+			Guarantee: "Concurrent read-modify-write increments are never lost.",
 			run:       noLostUpdate,
 		},
 		{
@@ -34,9 +34,9 @@ func contentionCases() []Case {
 			run:       readsSeeWrites,
 		},
 		{
-			Name:      "reads-never-go-back",
-			Guarantee: "While a key is written, no reader sees a version older than one acknowledged before its Get began.",
-			run:       readsNeverGoBack,
+			Name:      "no-stale-reads",
+			Guarantee: "During concurrent writes, Get never returns a version older than one acknowledged before it began.",
+			run:       noStaleReads,
 		},
 	}
 }
@@ -56,16 +56,16 @@ func oneCreatorWins(ctx context.Context, e *env) error {
 		if err != nil {
 			return err
 		}
-		if err := e.oneWinner(ctx, key, revisions); err != nil {
+		if err := e.checkOneWinner(ctx, key, revisions); err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
 	}
 	return nil
 }
 
-// oneWinner checks that one client got a revision, and that it is the one that
-// the store holds, with the client's number as the value.
-func (e *env) oneWinner(ctx context.Context, key string, revisions []lock.Revision) error {
+// checkOneWinner checks that exactly one client got a revision, and that the store
+// holds that revision with the client's index as the value.
+func (e *env) checkOneWinner(ctx context.Context, key string, revisions []lock.Revision) error {
 	winner := -1
 	for i, revision := range revisions {
 		if revision == "" {
@@ -79,7 +79,7 @@ func (e *env) oneWinner(ctx context.Context, key string, revisions []lock.Revisi
 	if winner < 0 {
 		return errors.New("no client succeeded")
 	}
-	return e.holds(ctx, key, revisions[winner], strconv.Itoa(winner))
+	return e.checkValue(ctx, key, revisions[winner], strconv.Itoa(winner))
 }
 
 func oneWinnerPerRevision(ctx context.Context, e *env) error {
@@ -113,11 +113,11 @@ func oneWinnerPerRevision(ctx context.Context, e *env) error {
 			return err
 		}
 		if deleted.Load()+updated.Load() != 1 {
-			return fmt.Errorf("round %d: %d updates and %d deletes of one revision succeeded, want one in all", round, updated.Load(), deleted.Load())
+			return fmt.Errorf("round %d: %d updates and %d deletes of one revision succeeded, want one in total", round, updated.Load(), deleted.Load())
 		}
 		_, err = e.store.Get(ctx, key)
 		if gone := errors.Is(err, lock.ErrNotFound); gone != (deleted.Load() == 1) {
-			return fmt.Errorf("round %d: %d delete succeeded, but afterwards get says %v", round, deleted.Load(), err)
+			return fmt.Errorf("round %d: %d delete succeeded, but afterwards get returned %v", round, deleted.Load(), err)
 		}
 	}
 	return nil
@@ -145,13 +145,12 @@ func noLostUpdate(ctx context.Context, e *env) error {
 	}
 	want := e.options.Parallel * e.options.Rounds
 	if got := string(record.Value); got != strconv.Itoa(want) {
-		return fmt.Errorf("%d increments were acknowledged, the counter says %s", want, got)
+		return fmt.Errorf("%d increments were acknowledged, the counter is %s", want, got)
 	}
 	return nil
 }
 
-// increment adds one to the counter, trying again for as long as others come
-// first.
+// increment adds one to the counter, retrying on conflicts.
 func increment(ctx context.Context, store lock.Store, key string) error {
 	for {
 		record, err := store.Get(ctx, key)
@@ -162,7 +161,7 @@ func increment(ctx context.Context, store lock.Store, key string) error {
 		if err != nil {
 			return fmt.Errorf("the counter reads %s", show(record.Value))
 		}
-		runtime.Gosched() // let others come in between: that is the point
+		runtime.Gosched() // invite a conflict
 		_, err = store.CompareAndSwap(ctx, key, record.Revision, []byte(strconv.Itoa(n+1)))
 		if err == nil {
 			return nil
@@ -185,18 +184,19 @@ func readsSeeWrites(ctx context.Context, e *env) error {
 		if err != nil {
 			return fmt.Errorf("round %d: update: %w", round, err)
 		}
-		if err := e.holds(ctx, key, revision, value); err != nil {
+		if err := e.checkValue(ctx, key, revision, value); err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
 	}
 	return nil
 }
 
-// readsNeverGoBack has one client write rising numbers while the others read.
-// acknowledged is read before each Get, so that the value must be at least it.
-// After each write the writer lets Parallel reads end: as each of the fewer
-// readers has one under way at most, one of these began after the write.
-func readsNeverGoBack(ctx context.Context, e *env) error {
+// noStaleReads has one client write increasing numbers while the others read. A
+// reader loads acknowledged before each Get, so the value must be at least that.
+// After each write, the writer waits for Parallel reads to finish. There are fewer
+// readers than that, each with at most one read in flight, so at least one of those
+// reads began after the write.
+func noStaleReads(ctx context.Context, e *env) error {
 	key := e.key("k")
 	revision, err := e.create(ctx, key, "0")
 	if err != nil {
@@ -231,7 +231,7 @@ func readsNeverGoBack(ctx context.Context, e *env) error {
 		return nil
 	}
 	return e.clients(func(i int) error {
-		defer finished.Store(true) // the first to end, done or failed, ends all
+		defer finished.Store(true) // the first client to return stops the others
 		if i == 0 {
 			return write()
 		}

@@ -14,12 +14,12 @@ func keyCases() []Case {
 	return []Case{
 		{
 			Name:      "empty-key-refused",
-			Guarantee: "The empty key is ErrRefused by every method.",
+			Guarantee: "Every method rejects the empty key with ErrRefused.",
 			run:       emptyKey,
 		},
 		{
 			Name:      "keys-independent",
-			Guarantee: "Keys never stand for one another, however alike or odd; one that the store cannot take is ErrRefused by every method.",
+			Guarantee: "Distinct keys never collide; every method rejects an unsupported key with ErrRefused.",
 			run:       keysIndependent,
 		},
 	}
@@ -29,12 +29,12 @@ func valueCases() []Case {
 	return []Case{
 		{
 			Name:      "values-unchanged",
-			Guarantee: "Values come back byte for byte: empty, with zero bytes, not valid UTF-8, 64 KiB.",
+			Guarantee: "Values round-trip byte for byte: empty, with zero bytes, not valid UTF-8, 64 KiB.",
 			run:       valuesUnchanged,
 		},
 		{
 			Name:      "buffers-not-shared",
-			Guarantee: "The store keeps no reference to a caller's buffer and hands out none to its own.",
+			Guarantee: "The store neither retains a caller's buffer nor returns one of its own.",
 			run:       buffersNotShared,
 		},
 	}
@@ -66,9 +66,9 @@ func emptyKey(ctx context.Context, e *env) error {
 	return mustRefuse("delete", e.store.Delete(ctx, "", revision))
 }
 
-// oddNames are easily confused, are special somewhere, or are prefixes of one
-// another.
-func oddNames() []string {
+// trickyNames returns names that are easily confused, are special in some store, or
+// are prefixes of one another.
+func trickyNames() []string {
 	return []string{
 		"a", "A", "ab", "a/b", "a//b", "/a", "a/", "a.b", "a..b", ".a", "a.", ".", "..", "...", "a b", " a", "a ", "a\tb",
 		"*", ">", "a.*", "a.>", "$", "$KV", "_", "__", "-", "=", "==", "=2F", "=2f", "%2F", "%2f", "%", "\\", "a\\b", "#", "?", "&", ":", ";", ",",
@@ -77,16 +77,16 @@ func oddNames() []string {
 	}
 }
 
-// keysIndependent puts each odd name first and last in a key, creates them all
-// and only then reads, so that any two that are one key are found out.
+// keysIndependent uses each tricky name at the start and at the end of a key. It
+// creates all keys before it reads any, so that collisions show.
 func keysIndependent(ctx context.Context, e *env) error {
 	type version struct {
 		key      string
 		revision lock.Revision
 	}
-	var made []version
-	for _, name := range oddNames() {
-		for _, key := range []string{e.key(name), e.track(name + "/" + e.space)} {
+	var written []version
+	for _, name := range trickyNames() {
+		for _, key := range []string{e.key(name), e.track(name + "/" + e.id)} {
 			revision, err := e.store.CompareAndSwap(ctx, key, "", []byte(key))
 			if errors.Is(err, lock.ErrRefused) {
 				_, err := e.store.Get(ctx, key)
@@ -98,21 +98,21 @@ func keysIndependent(ctx context.Context, e *env) error {
 			if err != nil {
 				return fmt.Errorf("create of key %q: %w", key, err)
 			}
-			made = append(made, version{key, revision})
+			written = append(written, version{key, revision})
 		}
 	}
-	for _, m := range made {
-		if err := e.holds(ctx, m.key, m.revision, m.key); err != nil {
+	for _, m := range written {
+		if err := e.checkValue(ctx, m.key, m.revision, m.key); err != nil {
 			return fmt.Errorf("key %q: %w", m.key, err)
 		}
 	}
-	for i, m := range made {
+	for i, m := range written {
 		if err := e.store.Delete(ctx, m.key, m.revision); err != nil {
 			return fmt.Errorf("delete of key %q: %w", m.key, err)
 		}
-		if i+1 < len(made) {
-			next := made[i+1]
-			if err := e.holds(ctx, next.key, next.revision, next.key); err != nil {
+		if i+1 < len(written) {
+			next := written[i+1]
+			if err := e.checkValue(ctx, next.key, next.revision, next.key); err != nil {
 				return fmt.Errorf("key %q after the delete of %q: %w", next.key, m.key, err)
 			}
 		}
@@ -134,15 +134,15 @@ func valuesUnchanged(ctx context.Context, e *env) error {
 		if revision, err = e.update(ctx, key, revision, value); err != nil {
 			return fmt.Errorf("value %s: %w", show([]byte(value)), err)
 		}
-		if err := e.holds(ctx, key, revision, value); err != nil {
+		if err := e.checkValue(ctx, key, revision, value); err != nil {
 			return err
 		}
 		fresh := e.key(fmt.Sprintf("created with %d bytes", len(value)))
-		made, err := e.create(ctx, fresh, value)
+		written, err := e.create(ctx, fresh, value)
 		if err != nil {
 			return fmt.Errorf("value %s: %w", show([]byte(value)), err)
 		}
-		if err := e.holds(ctx, fresh, made, value); err != nil {
+		if err := e.checkValue(ctx, fresh, written, value); err != nil {
 			return err
 		}
 	}
@@ -156,34 +156,34 @@ func buffersNotShared(ctx context.Context, e *env) error {
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
-	spoil(buffer)
-	if err := e.holds(ctx, key, revision, "one"); err != nil {
+	overwrite(buffer)
+	if err := e.checkValue(ctx, key, revision, "one"); err != nil {
 		return fmt.Errorf("after the writer changed its buffer: %w", err)
 	}
 	record, err := e.store.Get(ctx, key)
 	if err != nil {
 		return fmt.Errorf("get: %w", err)
 	}
-	spoil(record.Value)
-	if err := e.holds(ctx, key, revision, "one"); err != nil {
-		return fmt.Errorf("after a reader changed what it got: %w", err)
+	overwrite(record.Value)
+	if err := e.checkValue(ctx, key, revision, "one"); err != nil {
+		return fmt.Errorf("after a reader modified the returned value: %w", err)
 	}
 	_, err = e.store.CompareAndSwap(ctx, key, "", []byte("two"))
 	var conflict *lock.ConflictError
 	if errors.As(err, &conflict) {
-		spoil(conflict.Current.Value)
+		overwrite(conflict.Current.Value)
 	}
 	if watcher, ok := e.store.(lock.Watcher); ok {
 		record, err := watcher.Wait(ctx, key, "")
 		if err != nil {
 			return fmt.Errorf("wait: %w", err)
 		}
-		spoil(record.Value)
+		overwrite(record.Value)
 	}
-	if err := e.holds(ctx, key, revision, "one"); err != nil {
-		return fmt.Errorf("after a caller changed what came with a conflict or from Wait: %w", err)
+	if err := e.checkValue(ctx, key, revision, "one"); err != nil {
+		return fmt.Errorf("after a caller modified the value from a conflict or from Wait: %w", err)
 	}
 	return nil
 }
 
-func spoil(buffer []byte) { copy(buffer, bytes.Repeat([]byte{'!'}, len(buffer))) }
+func overwrite(buffer []byte) { copy(buffer, bytes.Repeat([]byte{'!'}, len(buffer))) }

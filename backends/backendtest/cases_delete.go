@@ -22,23 +22,23 @@ func deleteCases() []Case {
 		},
 		{
 			Name:      "delete-needs-revision",
-			Guarantee: "Delete without a revision is ErrRefused, and deletes nothing.",
-			run:       deleteUnnamed,
+			Guarantee: "Delete without a revision fails with ErrRefused, and deletes nothing.",
+			run:       deleteWithoutRevision,
 		},
 		{
 			Name:      "delete-then-get",
-			Guarantee: "After a delete, Get is ErrNotFound.",
+			Guarantee: "After a delete, Get fails with ErrNotFound.",
 			run: func(ctx context.Context, e *env) error {
 				key := e.key("k")
 				if _, err := e.createAndDelete(ctx, key, "one"); err != nil {
 					return err
 				}
-				return e.missing(ctx, key)
+				return e.checkMissing(ctx, key)
 			},
 		},
 		{
 			Name:      "create-after-delete",
-			Guarantee: "A deleted key can be made anew, and then exists for all: a second create conflicts.",
+			Guarantee: "A deleted key can be recreated, after which a second create conflicts on every handle.",
 			run:       createAfterDelete,
 		},
 	}
@@ -57,15 +57,15 @@ func deleteStale(ctx context.Context, e *env) error {
 	if err := e.store.Delete(ctx, key, first); !errors.Is(err, lock.ErrConflict) {
 		return fmt.Errorf("delete with a stale revision: want ErrConflict, got %v", err)
 	}
-	return e.holds(ctx, key, second, "two")
+	return e.checkValue(ctx, key, second, "two")
 }
 
 func deleteMissing(ctx context.Context, e *env) error {
-	elsewhere, err := e.create(ctx, e.key("elsewhere"), "one")
+	otherRevision, err := e.create(ctx, e.key("elsewhere"), "one")
 	if err != nil {
 		return err
 	}
-	if err := e.store.Delete(ctx, e.key("never"), elsewhere); !errors.Is(err, lock.ErrNotFound) {
+	if err := e.store.Delete(ctx, e.key("never"), otherRevision); !errors.Is(err, lock.ErrNotFound) {
 		return fmt.Errorf("delete of a key that never existed: want ErrNotFound, got %v", err)
 	}
 	key := e.key("k")
@@ -79,7 +79,7 @@ func deleteMissing(ctx context.Context, e *env) error {
 	return nil
 }
 
-func deleteUnnamed(ctx context.Context, e *env) error {
+func deleteWithoutRevision(ctx context.Context, e *env) error {
 	key := e.key("k")
 	revision, err := e.create(ctx, key, "one")
 	if err != nil {
@@ -88,7 +88,7 @@ func deleteUnnamed(ctx context.Context, e *env) error {
 	if err := mustRefuse("delete without a revision", e.store.Delete(ctx, key, "")); err != nil {
 		return err
 	}
-	return e.holds(ctx, key, revision, "one")
+	return e.checkValue(ctx, key, revision, "one")
 }
 
 func createAfterDelete(ctx context.Context, e *env) error {
@@ -105,7 +105,7 @@ func createAfterDelete(ctx context.Context, e *env) error {
 		if err := mustConflict("second create after a delete", got, err); err != nil {
 			return err
 		}
-		if err := e.holds(ctx, key, revision, "two"); err != nil {
+		if err := e.checkValue(ctx, key, revision, "two"); err != nil {
 			return err
 		}
 		if err := e.store.Delete(ctx, key, revision); err != nil {

@@ -11,28 +11,28 @@ import (
 func listCases() []Case {
 	needsList := func(s lock.Store) string {
 		if _, ok := s.(lock.Lister); !ok {
-			return "the store is no lock.Lister"
+			return "the store does not implement lock.Lister"
 		}
 		return ""
 	}
 	return []Case{
 		{
-			Name:      "list-names-keys",
-			Guarantee: "List names each key with the prefix once, exactly as it was given, and none that was deleted.",
+			Name:      "list-returns-keys",
+			Guarantee: "List returns each key with the prefix once, exactly as written, and no deleted key.",
 			needs:     needsList,
-			run:       listNamesKeys,
+			run:       listReturnsKeys,
 		},
 		{
-			Name:      "list-names-many",
-			Guarantee: "List names all keys, however many there are.",
+			Name:      "list-many-keys",
+			Guarantee: "List returns all keys, however many there are.",
 			needs:     needsList,
-			run:       listNamesMany,
+			run:       listManyKeys,
 		},
 	}
 }
 
-func listNamesKeys(ctx context.Context, e *env) error {
-	// What one store or another has to write differently, or takes for a pattern.
+func listReturnsKeys(ctx context.Context, e *env) error {
+	// Names that some store must escape, or would treat as a pattern.
 	names := []string{"k", "K", "a b", "k.1", "k*", "k?[x]", "k%_", "k/é"}
 	want := make([]string, 0, len(names))
 	for _, name := range names {
@@ -48,12 +48,12 @@ func listNamesKeys(ctx context.Context, e *env) error {
 	if _, err := e.createAndDelete(ctx, e.key("in/deleted"), "one"); err != nil {
 		return err
 	}
-	return e.lists(ctx, e.options.Prefix+"/"+e.space+"/in/", want)
+	return e.checkList(ctx, e.options.Prefix+"/"+e.id+"/in/", want)
 }
 
-// listNamesMany makes more keys than any page of a list holds that is short enough to be
-// noticed, and fewer than would take long.
-func listNamesMany(ctx context.Context, e *env) error {
+// listManyKeys creates enough keys to exceed a small page size, but few enough to
+// stay fast.
+func listManyKeys(ctx context.Context, e *env) error {
 	want := make([]string, 10*e.options.Rounds)
 	for i := range want {
 		want[i] = e.key(fmt.Sprintf("many/%d", i))
@@ -69,11 +69,11 @@ func listNamesMany(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	return e.lists(ctx, e.options.Prefix+"/"+e.space+"/many/", want)
+	return e.checkList(ctx, e.options.Prefix+"/"+e.id+"/many/", want)
 }
 
-// lists checks that List names these keys and no others.
-func (e *env) lists(ctx context.Context, prefix string, want []string) error {
+// checkList checks that List returns exactly the keys in want.
+func (e *env) checkList(ctx context.Context, prefix string, want []string) error {
 	got, err := e.store.(lock.Lister).List(ctx, prefix)
 	if err != nil {
 		return fmt.Errorf("list: %w", err)
@@ -84,8 +84,8 @@ func (e *env) lists(ctx context.Context, prefix string, want []string) error {
 	}
 	for _, key := range want {
 		if !slices.Contains(got, key) {
-			return fmt.Errorf("list does not name %q (it names %d keys, want %d)", key, len(got), len(want))
+			return fmt.Errorf("list is missing %q (got %d keys, want %d)", key, len(got), len(want))
 		}
 	}
-	return fmt.Errorf("list names %d keys, want %d: %.200q", len(got), len(want), got)
+	return fmt.Errorf("list returned %d keys, want %d: %.200q", len(got), len(want), got)
 }

@@ -13,28 +13,28 @@ func revisionCases() []Case {
 	return []Case{
 		{
 			Name:      "update-changes-revision",
-			Guarantee: "A write returns a revision that no version of the key had before, the one that Get then returns.",
+			Guarantee: "A write returns a new revision for the key, and Get then returns the same one.",
 			run: func(ctx context.Context, e *env) error {
 				return distinctRevisions(ctx, e, strconv.Itoa)
 			},
 		},
 		{
 			Name:      "identical-write-changes-revision",
-			Guarantee: "A write of the very bytes that are there already changes the revision.",
+			Guarantee: "Writing an identical value changes the revision.",
 			run: func(ctx context.Context, e *env) error {
 				return distinctRevisions(ctx, e, func(int) string { return "same" })
 			},
 		},
 		{
 			Name:      "revisions-never-repeat",
-			Guarantee: "A revision is not given out again after the key was deleted and made anew, so a late write that names it conflicts.",
-			run:       neverRepeat,
+			Guarantee: "A revision is not reused after the key is deleted and recreated, so a late write that names it conflicts.",
+			run:       revisionsNeverRepeat,
 		},
 		{
 			Name:      "revision-order",
 			Guarantee: "A later version of a key has a revision that is greater as an unsigned decimal number, across deletions too.",
 			needs: func(s lock.Store) string {
-				return unless(lock.CapabilitiesOf(s).RevisionOrder, "RevisionOrder")
+				return skipUnless(lock.CapabilitiesOf(s).RevisionOrder, "RevisionOrder")
 			},
 			run: revisionOrder,
 		},
@@ -57,17 +57,18 @@ func distinctRevisions(ctx context.Context, e *env, value func(round int) string
 			return fmt.Errorf("write %d got revision %q, which write %d had", round, revision, before)
 		}
 		seen[revision] = round
-		if err := e.holds(ctx, key, revision, value(round)); err != nil {
+		if err := e.checkValue(ctx, key, revision, value(round)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// neverRepeat has a late writer who read the first incarnation of a key try
-// again in each later one. The bytes are always the same, so a store that
-// derives revisions from contents, or counts anew after a deletion, is caught.
-func neverRepeat(ctx context.Context, e *env) error {
+// revisionsNeverRepeat recreates a key repeatedly and tries the revision of the
+// previous incarnation each time. The value is always the same, which catches a
+// store that derives revisions from the contents or restarts its counter after a
+// delete.
+func revisionsNeverRepeat(ctx context.Context, e *env) error {
 	key := e.key("k")
 	var earlier []lock.Revision
 	for round := range e.options.Rounds {
@@ -89,7 +90,7 @@ func neverRepeat(ctx context.Context, e *env) error {
 			if !errors.Is(err, lock.ErrConflict) {
 				return fmt.Errorf("delete with the revision of a deleted incarnation: want ErrConflict, got %v", err)
 			}
-			if err := e.holds(ctx, key, revision, "same"); err != nil {
+			if err := e.checkValue(ctx, key, revision, "same"); err != nil {
 				return err
 			}
 		}
@@ -104,7 +105,7 @@ func neverRepeat(ctx context.Context, e *env) error {
 func revisionOrder(ctx context.Context, e *env) error {
 	key := e.key("k")
 	var last uint64
-	rises := func(revision lock.Revision) error {
+	checkIncreases := func(revision lock.Revision) error {
 		number, err := strconv.ParseUint(string(revision), 10, 64)
 		if err != nil {
 			return fmt.Errorf("revision %q is not an unsigned decimal number", revision)
@@ -120,13 +121,13 @@ func revisionOrder(ctx context.Context, e *env) error {
 		if err != nil {
 			return err
 		}
-		if err := rises(revision); err != nil {
+		if err := checkIncreases(revision); err != nil {
 			return err
 		}
 		if revision, err = e.update(ctx, key, revision, "two"); err != nil {
 			return err
 		}
-		if err := rises(revision); err != nil {
+		if err := checkIncreases(revision); err != nil {
 			return err
 		}
 		if err := e.store.Delete(ctx, key, revision); err != nil {

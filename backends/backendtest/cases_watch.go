@@ -11,14 +11,14 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func needsWatch(s lock.Store) string { return unless(lock.CapabilitiesOf(s).Watch, "Watch") }
+func needsWatch(s lock.Store) string { return skipUnless(lock.CapabilitiesOf(s).Watch, "Watch") }
 
 func watchCases() []Case {
 	cases := []Case{
 		{
-			Name:      "wait-returns-at-once",
-			Guarantee: "Wait returns at once if the revision differs already, with the current record or ErrNotFound.",
-			run:       waitAtOnce,
+			Name:      "wait-returns-immediately",
+			Guarantee: "Wait returns immediately if the revision already differs, with the current record or ErrNotFound.",
+			run:       waitImmediately,
 		},
 		{
 			Name:      "wait-sees-change",
@@ -27,7 +27,7 @@ func watchCases() []Case {
 		},
 		{
 			Name:      "wait-sees-creation",
-			Guarantee: "Wait with an empty revision returns when the key is made, also after it was deleted.",
+			Guarantee: "Wait with an empty revision returns when the key is created or recreated.",
 			run:       waitSeesCreation,
 		},
 		{
@@ -41,13 +41,13 @@ func watchCases() []Case {
 			run:       waitWakesAll,
 		},
 		{
-			Name:      "wait-keys-apart",
+			Name:      "wait-ignores-other-keys",
 			Guarantee: "A change of one key does not end a Wait on another.",
-			run:       waitKeysApart,
+			run:       waitIgnoresOtherKeys,
 		},
 		{
 			Name:      "wait-misses-nothing",
-			Guarantee: "A client that waits again from what it was last told always arrives at the latest version.",
+			Guarantee: "A client that waits again from the last revision it received always reaches the latest version.",
 			run:       waitMissesNothing,
 		},
 	}
@@ -61,31 +61,30 @@ func allNeedWatch(cases []Case) []Case {
 	return cases
 }
 
-// waited is how a Wait ended.
-type waited struct {
+// waitResult is the result of a Wait.
+type waitResult struct {
 	record lock.Record
 	err    error
 }
 
-// wait starts a Wait through handle i. A handle that cannot watch gives way to
-// the first one.
-func (e *env) wait(ctx context.Context, i int, key string, after lock.Revision) <-chan waited {
+// wait starts a Wait on handle i, or on the first handle if handle i is not a
+// Watcher.
+func (e *env) wait(ctx context.Context, i int, key string, after lock.Revision) <-chan waitResult {
 	watcher, ok := e.handle(i).(lock.Watcher)
 	if !ok {
 		watcher = e.store.(lock.Watcher)
 	}
-	done := make(chan waited, 1)
+	done := make(chan waitResult, 1)
 	go func() {
 		record, err := watcher.Wait(ctx, key, after)
-		done <- waited{record, err}
+		done <- waitResult{record, err}
 	}()
 	return done
 }
 
-// settle makes it likely that waits started before are blocked by now, without
-// guessing how long that takes: it is as long as the store needs for a few
-// requests, and every goroutine that can run gets its turns meanwhile. No case
-// depends on it to be right, only to be sharp.
+// settle makes it likely that earlier waits have blocked, without a fixed sleep: it
+// makes a few requests and yields in between. It only makes the cases more
+// sensitive; their correctness does not depend on it.
 func (e *env) settle(ctx context.Context, key string) {
 	for i := range 6 {
 		_, _ = e.handle(i).Get(ctx, key)
@@ -95,21 +94,21 @@ func (e *env) settle(ctx context.Context, key string) {
 	}
 }
 
-// woken gives the wait Options.Patience to end.
-func (e *env) woken(done <-chan waited) (waited, error) {
-	timer := time.NewTimer(e.options.Patience)
+// await waits up to Options.Timeout for a Wait to return.
+func (e *env) await(done <-chan waitResult) (waitResult, error) {
+	timer := time.NewTimer(e.options.Timeout)
 	defer timer.Stop()
 	select {
 	case w := <-done:
 		return w, nil
 	case <-timer.C:
-		return waited{}, fmt.Errorf("Wait did not return within %v", e.options.Patience)
+		return waitResult{}, fmt.Errorf("Wait did not return within %v", e.options.Timeout)
 	}
 }
 
-// wokenWith gives the wait Options.Patience to end with this very version.
-func (e *env) wokenWith(done <-chan waited, revision lock.Revision, value string) error {
-	w, err := e.woken(done)
+// awaitVersion checks that a Wait returns the given version in time.
+func (e *env) awaitVersion(done <-chan waitResult, revision lock.Revision, value string) error {
+	w, err := e.await(done)
 	if err != nil {
 		return err
 	}
@@ -119,9 +118,9 @@ func (e *env) wokenWith(done <-chan waited, revision lock.Revision, value string
 	return nil
 }
 
-// wokenMissing gives the wait Options.Patience to end with ErrNotFound.
-func (e *env) wokenMissing(done <-chan waited) error {
-	w, err := e.woken(done)
+// awaitNotFound checks that a Wait returns ErrNotFound in time.
+func (e *env) awaitNotFound(done <-chan waitResult) error {
+	w, err := e.await(done)
 	if err != nil {
 		return err
 	}
@@ -131,29 +130,29 @@ func (e *env) wokenMissing(done <-chan waited) error {
 	return nil
 }
 
-func waitAtOnce(ctx context.Context, e *env) error {
+func waitImmediately(ctx context.Context, e *env) error {
 	key := e.key("k")
 	first, err := e.create(ctx, key, "one")
 	if err != nil {
 		return err
 	}
-	if err := e.wokenWith(e.wait(ctx, 1, key, ""), first, "one"); err != nil {
-		return fmt.Errorf("the key exists, waiting from nothing: %w", err)
+	if err := e.awaitVersion(e.wait(ctx, 1, key, ""), first, "one"); err != nil {
+		return fmt.Errorf("the key exists, waiting with an empty revision: %w", err)
 	}
 	second, err := e.update(ctx, key, first, "two")
 	if err != nil {
 		return err
 	}
-	if err := e.wokenWith(e.wait(ctx, 1, key, first), second, "two"); err != nil {
-		return fmt.Errorf("the key has moved on: %w", err)
+	if err := e.awaitVersion(e.wait(ctx, 1, key, first), second, "two"); err != nil {
+		return fmt.Errorf("the key was updated: %w", err)
 	}
 	if err := e.store.Delete(ctx, key, second); err != nil {
 		return fmt.Errorf("delete: %w", err)
 	}
-	if err := e.wokenMissing(e.wait(ctx, 1, key, second)); err != nil {
+	if err := e.awaitNotFound(e.wait(ctx, 1, key, second)); err != nil {
 		return fmt.Errorf("the key was deleted: %w", err)
 	}
-	if err := e.wokenMissing(e.wait(ctx, 0, e.key("never"), second)); err != nil {
+	if err := e.awaitNotFound(e.wait(ctx, 0, e.key("never"), second)); err != nil {
 		return fmt.Errorf("the key never existed: %w", err)
 	}
 	return nil
@@ -174,7 +173,7 @@ func waitSeesChange(ctx context.Context, e *env) error {
 		if revision, err = e.update(ctx, key, revision, value); err != nil {
 			return err
 		}
-		if err := e.wokenWith(done, revision, value); err != nil {
+		if err := e.awaitVersion(done, revision, value); err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
 	}
@@ -193,7 +192,7 @@ func waitSeesCreation(ctx context.Context, e *env) error {
 		if err != nil {
 			return err
 		}
-		if err := e.wokenWith(done, revision, value); err != nil {
+		if err := e.awaitVersion(done, revision, value); err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
 		if err := e.store.Delete(ctx, key, revision); err != nil {
@@ -217,7 +216,7 @@ func waitSeesDeletion(ctx context.Context, e *env) error {
 		if err := e.store.Delete(ctx, key, revision); err != nil {
 			return fmt.Errorf("delete: %w", err)
 		}
-		if err := e.wokenMissing(done); err != nil {
+		if err := e.awaitNotFound(done); err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
 	}
@@ -230,7 +229,7 @@ func waitWakesAll(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	waits := make([]<-chan waited, 4*e.options.Parallel)
+	waits := make([]<-chan waitResult, 4*e.options.Parallel)
 	for i := range waits {
 		waits[i] = e.wait(ctx, i, key, revision)
 	}
@@ -239,20 +238,20 @@ func waitWakesAll(ctx context.Context, e *env) error {
 		return err
 	}
 	for i, done := range waits {
-		if err := e.wokenWith(done, revision, "two"); err != nil {
+		if err := e.awaitVersion(done, revision, "two"); err != nil {
 			return fmt.Errorf("waiter %d of %d: %w", i+1, len(waits), err)
 		}
 	}
 	return nil
 }
 
-func waitKeysApart(ctx context.Context, e *env) error {
+func waitIgnoresOtherKeys(ctx context.Context, e *env) error {
 	key, longer := e.key("k"), e.key("k/longer")
 	revision, err := e.create(ctx, key, "one")
 	if err != nil {
 		return err
 	}
-	waits := []<-chan waited{e.wait(ctx, 0, key, revision), e.wait(ctx, 1, key, revision)}
+	waits := []<-chan waitResult{e.wait(ctx, 0, key, revision), e.wait(ctx, 1, key, revision)}
 	e.settle(ctx, key)
 	for range e.options.Rounds {
 		if _, err := e.createAndDelete(ctx, longer, "x"); err != nil {
@@ -263,7 +262,7 @@ func waitKeysApart(ctx context.Context, e *env) error {
 	for _, done := range waits {
 		select {
 		case w := <-done:
-			return fmt.Errorf("Wait ended before its key was written, with %s at %q, error %v", show(w.record.Value), w.record.Revision, w.err)
+			return fmt.Errorf("Wait returned before its key was written, with %s at %q, error %v", show(w.record.Value), w.record.Revision, w.err)
 		default:
 		}
 	}
@@ -271,16 +270,16 @@ func waitKeysApart(ctx context.Context, e *env) error {
 		return err
 	}
 	for _, done := range waits {
-		if err := e.wokenWith(done, revision, "two"); err != nil {
+		if err := e.awaitVersion(done, revision, "two"); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// waitMissesNothing lets one client write, in bursts, while others follow by
-// Wait. Versions may be skipped, but the last one must be reached, and no
-// Wait may return the revision that it was to wait beyond.
+// waitMissesNothing has one client write in bursts while the others follow with
+// Wait. They may skip versions but must reach the last one, and Wait must never
+// return the revision passed to it.
 func waitMissesNothing(ctx context.Context, e *env) error {
 	key := e.key("k")
 	first, err := e.create(ctx, key, "0")
@@ -302,7 +301,7 @@ func waitMissesNothing(ctx context.Context, e *env) error {
 			return nil
 		}
 		for after, seen := first, "0"; seen != last; {
-			w, err := e.woken(e.wait(ctx, i, key, after))
+			w, err := e.await(e.wait(ctx, i, key, after))
 			if err == nil {
 				err = w.err
 			}
@@ -310,7 +309,7 @@ func waitMissesNothing(ctx context.Context, e *env) error {
 				return fmt.Errorf("client %d has seen version %s of %s: %w", i, seen, last, err)
 			}
 			if w.record.Revision == after {
-				return fmt.Errorf("Wait returned revision %q, beyond which it was to wait", after)
+				return fmt.Errorf("Wait returned the unchanged revision %q", after)
 			}
 			after, seen = w.record.Revision, string(w.record.Value)
 		}

@@ -10,49 +10,49 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// manyWaits is how many waits are given up to see whether each leaves a
-// goroutine behind. It is well above the number of goroutines that a client
-// library may start or stop meanwhile for its own ends.
+// manyWaits is how many waits are canceled to detect a goroutine leak. It is well
+// above the number of goroutines that a client library may start or stop for other
+// reasons.
 const manyWaits = 64
 
-func watchEndCases() []Case {
+func waitCancelCases() []Case {
 	return allNeedWatch([]Case{
 		{
-			Name:      "wait-ends-with-context",
-			Guarantee: "A blocked Wait returns promptly when its context ends, with the context's cause.",
-			run:       waitEndsWithContext,
+			Name:      "wait-cancel",
+			Guarantee: "A blocked Wait returns promptly when its context is canceled, with the context's cause.",
+			run:       waitCancel,
 		},
 		{
-			Name:      "wait-ended-context",
-			Guarantee: "A Wait whose context has already ended returns promptly, with the context's cause.",
-			run:       waitEndedContext,
+			Name:      "wait-canceled-context",
+			Guarantee: "A Wait whose context is already canceled returns promptly, with the context's cause.",
+			run:       waitCanceledContext,
 		},
 		{
-			Name:      "wait-outlives-others",
-			Guarantee: "A Wait that is given up leaves the other waiters on its key undisturbed.",
-			run:       waitOutlivesOthers,
+			Name:      "wait-cancel-spares-others",
+			Guarantee: "Canceling a Wait does not affect other waiters on its key.",
+			run:       waitCancelSparesOthers,
 		},
 		{
-			Name:      "wait-leaks-nothing",
-			Guarantee: "Waits that were given up leave no goroutines behind.",
-			run:       waitLeaksNothing,
+			Name:      "wait-no-goroutine-leak",
+			Guarantee: "Canceled waits do not leak goroutines.",
+			run:       waitNoGoroutineLeak,
 		},
 	})
 }
 
-// givenUp checks that the wait ends with the cause errGivenUp.
-func (e *env) givenUp(done <-chan waited) error {
-	w, err := e.woken(done)
+// awaitCanceled checks that a Wait returns the cause errCanceled in time.
+func (e *env) awaitCanceled(done <-chan waitResult) error {
+	w, err := e.await(done)
 	if err != nil {
-		return fmt.Errorf("after its context ended: %w", err)
+		return fmt.Errorf("after its context was canceled: %w", err)
 	}
-	if !errors.Is(w.err, errGivenUp) {
-		return fmt.Errorf("want the context's cause %q, got error %v", errGivenUp, w.err)
+	if !errors.Is(w.err, errCanceled) {
+		return fmt.Errorf("want the context's cause %q, got error %v", errCanceled, w.err)
 	}
 	return nil
 }
 
-func waitEndsWithContext(ctx context.Context, e *env) error {
+func waitCancel(ctx context.Context, e *env) error {
 	key := e.key("k")
 	revision, err := e.create(ctx, key, "one")
 	if err != nil {
@@ -64,29 +64,29 @@ func waitEndsWithContext(ctx context.Context, e *env) error {
 		if round%4 != 0 {
 			e.settle(ctx, key)
 		}
-		cancel(errGivenUp)
-		if err := e.givenUp(onKey); err != nil {
+		cancel(errCanceled)
+		if err := e.awaitCanceled(onKey); err != nil {
 			return fmt.Errorf("waiting for a change: %w", err)
 		}
-		if err := e.givenUp(onNothing); err != nil {
+		if err := e.awaitCanceled(onNothing); err != nil {
 			return fmt.Errorf("waiting for a creation: %w", err)
 		}
 	}
 	return nil
 }
 
-func waitEndedContext(ctx context.Context, e *env) error {
+func waitCanceledContext(ctx context.Context, e *env) error {
 	key := e.key("k")
 	revision, err := e.create(ctx, key, "one")
 	if err != nil {
 		return err
 	}
-	ended, cancel := context.WithCancelCause(ctx)
-	cancel(errGivenUp)
-	return e.givenUp(e.wait(ended, 0, key, revision))
+	canceled, cancel := context.WithCancelCause(ctx)
+	cancel(errCanceled)
+	return e.awaitCanceled(e.wait(canceled, 0, key, revision))
 }
 
-func waitOutlivesOthers(ctx context.Context, e *env) error {
+func waitCancelSparesOthers(ctx context.Context, e *env) error {
 	key := e.key("k")
 	revision, err := e.create(ctx, key, "one")
 	if err != nil {
@@ -96,50 +96,50 @@ func waitOutlivesOthers(ctx context.Context, e *env) error {
 		short, cancel := context.WithCancelCause(ctx)
 		stays, leaves := e.wait(ctx, i, key, revision), e.wait(short, i, key, revision)
 		e.settle(ctx, key)
-		cancel(errGivenUp)
-		if err := e.givenUp(leaves); err != nil {
+		cancel(errCanceled)
+		if err := e.awaitCanceled(leaves); err != nil {
 			return err
 		}
 		if revision, err = e.update(ctx, key, revision, "two"); err != nil {
 			return err
 		}
-		if err := e.wokenWith(stays, revision, "two"); err != nil {
+		if err := e.awaitVersion(stays, revision, "two"); err != nil {
 			return fmt.Errorf("after another waiter left: %w", err)
 		}
 	}
 	return nil
 }
 
-// waitLeaksNothing counts the goroutines of the process. A store may keep a few for all waits
-// together, so the first waits are not counted. A client library may also keep connections open,
-// and more of them on a busy machine, but their number has a limit. So it is a leak only if
-// the number grows with the waits, and then again with as many more.
-func waitLeaksNothing(ctx context.Context, e *env) error {
+// waitNoGoroutineLeak counts the goroutines of the process. A store may share a few
+// among all waits, so the first waits are not counted. A client library may also
+// pool connections, more of them on a busy host, but only up to a limit. It is
+// therefore a leak only if the count grows with the waits twice in a row.
+func waitNoGoroutineLeak(ctx context.Context, e *env) error {
 	key := e.key("k")
 	revision, err := e.create(ctx, key, "one")
 	if err != nil {
 		return err
 	}
-	if err := e.giveUpWaits(ctx, key, revision, 2); err != nil {
+	if err := e.cancelWaits(ctx, key, revision, 2); err != nil {
 		return err
 	}
 	var before, after int
 	for range 2 {
 		before = runtime.NumGoroutine()
-		if err := e.giveUpWaits(ctx, key, revision, manyWaits); err != nil {
+		if err := e.cancelWaits(ctx, key, revision, manyWaits); err != nil {
 			return err
 		}
 		if after = e.goroutinesBelow(before + manyWaits/2); after < before+manyWaits/2 {
 			return nil
 		}
 	}
-	return fmt.Errorf("%d goroutines before, %d after %d waits were given up, for the second time", before, after, manyWaits)
+	return fmt.Errorf("%d goroutines before, %d after %d waits were canceled, twice in a row", before, after, manyWaits)
 }
 
-// goroutinesBelow waits until there are fewer than n goroutines, for as long as Options.Patience,
-// and returns their number.
+// goroutinesBelow waits up to Options.Timeout for the number of goroutines to fall
+// below n, and returns the number.
 func (e *env) goroutinesBelow(n int) int {
-	deadline := time.NewTimer(e.options.Patience)
+	deadline := time.NewTimer(e.options.Timeout)
 	defer deadline.Stop()
 	again := time.NewTicker(5 * time.Millisecond)
 	defer again.Stop()
@@ -153,17 +153,17 @@ func (e *env) goroutinesBelow(n int) int {
 	return runtime.NumGoroutine()
 }
 
-func (e *env) giveUpWaits(ctx context.Context, key string, revision lock.Revision, count int) error {
+func (e *env) cancelWaits(ctx context.Context, key string, revision lock.Revision, count int) error {
 	short, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	waits := make([]<-chan waited, count)
+	waits := make([]<-chan waitResult, count)
 	for i := range waits {
 		waits[i] = e.wait(short, i, key, revision)
 	}
 	e.settle(ctx, key)
-	cancel(errGivenUp)
+	cancel(errCanceled)
 	for _, done := range waits {
-		if err := e.givenUp(done); err != nil {
+		if err := e.awaitCanceled(done); err != nil {
 			return err
 		}
 	}

@@ -11,13 +11,13 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// env is what a case works with.
+// env is the environment of one case.
 type env struct {
 	store   lock.Store
 	other   lock.Store // store itself if there is no second handle
 	caps    lock.Capabilities
 	options Options
-	space   string
+	id      string
 
 	mu   sync.Mutex
 	keys []string
@@ -29,7 +29,7 @@ func newEnv(store lock.Store, options Options) *env {
 		other:   options.Other,
 		caps:    lock.CapabilitiesOf(store),
 		options: options,
-		space:   namespace(),
+		id:      randomID(),
 	}
 	if e.other == nil {
 		e.other = store
@@ -37,12 +37,12 @@ func newEnv(store lock.Store, options Options) *env {
 	return e
 }
 
-// key returns a key that nobody else uses, and deletes it after the case.
+// key returns a unique key that is deleted after the case.
 func (e *env) key(name string) string {
-	return e.track(e.options.Prefix + "/" + e.space + "/" + name)
+	return e.track(e.options.Prefix + "/" + e.id + "/" + name)
 }
 
-// track deletes key after the case.
+// track registers key for deletion after the case.
 func (e *env) track(key string) string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -50,7 +50,7 @@ func (e *env) track(key string) string {
 	return key
 }
 
-// handle returns the handle that client i uses: they alternate.
+// handle returns the handle of client i. Clients alternate between the two.
 func (e *env) handle(i int) lock.Store {
 	if i%2 == 1 {
 		return e.other
@@ -58,11 +58,11 @@ func (e *env) handle(i int) lock.Store {
 	return e.store
 }
 
-// cleanUp deletes what the case left. It is a courtesy: errors are dropped.
+// cleanUp deletes the keys of the case, ignoring errors.
 func (e *env) cleanUp() {
-	ctx, cancel := context.WithTimeout(context.Background(), e.options.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), e.options.Timeout)
 	defer cancel()
-	_ = e.returns(ctx, func() error {
+	_ = e.mustReturn(ctx, func() error {
 		for _, key := range e.keys {
 			if record, err := e.store.Get(ctx, key); err == nil {
 				_ = e.store.Delete(ctx, key, record.Revision)
@@ -72,9 +72,9 @@ func (e *env) cleanUp() {
 	})
 }
 
-// returns runs f and waits for it until ctx has ended and Options.Patience has
-// passed since. A call that has not returned by then breaks the contract.
-func (e *env) returns(ctx context.Context, f func() error) error {
+// mustReturn runs f and returns its error. It fails if f is still running
+// Options.Timeout after ctx is done.
+func (e *env) mustReturn(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
 	select {
@@ -82,17 +82,17 @@ func (e *env) returns(ctx context.Context, f func() error) error {
 		return err
 	case <-ctx.Done():
 	}
-	timer := time.NewTimer(e.options.Patience)
+	timer := time.NewTimer(e.options.Timeout)
 	defer timer.Stop()
 	select {
 	case err := <-done:
 		return err
 	case <-timer.C:
-		return fmt.Errorf("a call did not return within %v of the end of its context (%w)", e.options.Patience, context.Cause(ctx))
+		return fmt.Errorf("a call did not return within %v after its context was done (%w)", e.options.Timeout, context.Cause(ctx))
 	}
 }
 
-// clients runs f once for each contending client at once and joins the errors.
+// clients runs f concurrently for each client and joins the errors.
 func (e *env) clients(f func(i int) error) error {
 	errs := make([]error, e.options.Parallel)
 	start := make(chan struct{})
@@ -108,7 +108,7 @@ func (e *env) clients(f func(i int) error) error {
 	return errors.Join(errs...)
 }
 
-// create makes key, which must not exist.
+// create creates key, which must not exist.
 func (e *env) create(ctx context.Context, key, value string) (lock.Revision, error) {
 	revision, err := e.store.CompareAndSwap(ctx, key, "", []byte(value))
 	if err != nil {
@@ -120,7 +120,7 @@ func (e *env) create(ctx context.Context, key, value string) (lock.Revision, err
 	return revision, nil
 }
 
-// update writes key over old and must succeed.
+// update replaces revision old of key, which must be current.
 func (e *env) update(ctx context.Context, key string, old lock.Revision, value string) (lock.Revision, error) {
 	revision, err := e.store.CompareAndSwap(ctx, key, old, []byte(value))
 	if err != nil {
@@ -132,8 +132,7 @@ func (e *env) update(ctx context.Context, key string, old lock.Revision, value s
 	return revision, nil
 }
 
-// createAndDelete makes key exist and go away; it returns the revision that it
-// had.
+// createAndDelete creates and deletes key, and returns the revision that it had.
 func (e *env) createAndDelete(ctx context.Context, key, value string) (lock.Revision, error) {
 	revision, err := e.create(ctx, key, value)
 	if err != nil {
@@ -145,8 +144,8 @@ func (e *env) createAndDelete(ctx context.Context, key, value string) (lock.Revi
 	return revision, nil
 }
 
-// holds checks that both handles read value at revision.
-func (e *env) holds(ctx context.Context, key string, revision lock.Revision, value string) error {
+// checkValue checks that both handles read value at revision.
+func (e *env) checkValue(ctx context.Context, key string, revision lock.Revision, value string) error {
 	for i := range 2 {
 		record, err := e.handle(i).Get(ctx, key)
 		if err != nil {
@@ -160,8 +159,8 @@ func (e *env) holds(ctx context.Context, key string, revision lock.Revision, val
 	return nil
 }
 
-// missing checks that both handles find nothing.
-func (e *env) missing(ctx context.Context, key string) error {
+// checkMissing checks that both handles report key as not found.
+func (e *env) checkMissing(ctx context.Context, key string) error {
 	for i := range 2 {
 		if record, err := e.handle(i).Get(ctx, key); !errors.Is(err, lock.ErrNotFound) {
 			return fmt.Errorf("get through handle %d: want ErrNotFound, got %s at %q, error %v", i, show(record.Value), record.Revision, err)
@@ -170,7 +169,7 @@ func (e *env) missing(ctx context.Context, key string) error {
 	return nil
 }
 
-// mustConflict checks the outcome of a write that had to conflict.
+// mustConflict checks that a write failed with ErrConflict.
 func mustConflict(what string, revision lock.Revision, err error) error {
 	if err == nil {
 		return fmt.Errorf("%s: want ErrConflict, but it was written as revision %q", what, revision)
@@ -181,7 +180,7 @@ func mustConflict(what string, revision lock.Revision, err error) error {
 	return nil
 }
 
-// mustRefuse checks the outcome of a request that had to be refused.
+// mustRefuse checks that a request failed with ErrRefused.
 func mustRefuse(what string, err error) error {
 	if !errors.Is(err, lock.ErrRefused) {
 		return fmt.Errorf("%s: want ErrRefused, got %v", what, err)
@@ -189,7 +188,7 @@ func mustRefuse(what string, err error) error {
 	return nil
 }
 
-// show prints a value in a bounded space.
+// show formats a value, truncating a long one.
 func show(value []byte) string {
 	if len(value) > 40 {
 		return fmt.Sprintf("%q... (%d bytes)", value[:40], len(value))

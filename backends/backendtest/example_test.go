@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/backends/memory"
 )
 
-// A store of your own takes the place of the one in memory.
+// Replace the memory store with your own.
 func ExampleRun() {
 	err := backendtest.Run(context.Background(), memory.New(), backendtest.Options{})
 	fmt.Println(err)

@@ -1,64 +1,60 @@
-// Package docstore is a lock store on any collection of gocloud.dev/docstore:
-// DynamoDB, Firestore, the in-memory one, or another driver of that interface.
-// Where there is a backend for the store itself (package dynamodb, package
-// mongodb), that one knows more of its errors and takes fewer requests.
+// Package docstore implements a [lock.Store] on any gocloud.dev/docstore
+// collection: DynamoDB, Firestore, in-memory or another driver. Prefer a native
+// backend where there is one (packages dynamodb and mongodb); it classifies errors
+// more precisely and makes fewer requests.
 //
-// # What it promises
+// # Guarantees
 //
-// All that package backendtest asks for, but no watch: a lock that waits polls.
-// A lock is one document: the lock's name in the key field, the collection's
-// revision field, and the fields Value and Version. The revision of a record is
-// the document's, as RevisionToString writes it. No write is sent without one,
-// or without the condition that there is no document: docstore takes a missing
-// revision to mean that the write is unconditional.
+// The store passes package backendtest. It has no Watch, so waiters poll. A lock is
+// one document with the lock's name in the key field, the collection's revision
+// field, and the fields Value and Version. A record's revision is the document's,
+// as formatted by RevisionToString. Every write either names a revision or is a
+// create, because docstore treats a missing revision as unconditional.
 //
-// Version is drawn anew for each write. It makes each write a change (Firestore
-// keeps the revision of a document that a write leaves as it was), and it tells
-// a write that came through from another that got there first.
+// Version is random for each write. It makes every write a change (Firestore keeps
+// the revision after a no-op write), and it lets a client recognize its own write
+// after a conflict.
 //
-// # What it rests on
+// # Assumptions
 //
-// Open writes, reads and deletes a document of its own, to see that the
-// collection gives revisions, compares them, and does not give one twice. What
-// a trial cannot show rests on the drivers: awsdynamodb draws a random
-// identifier for each write, gcpfirestore has the time of the commit, which
-// rises, memdocstore counts for all documents together. That count starts again
-// when memdocstore loads its documents from a file; Open refuses a collection
-// that holds a count from before. An in-memory document that has no revision,
-// which only a program that writes past this package can have left there, is
-// overwritten by memdocstore whatever the condition says.
+// Open writes, reads and deletes a probe document to check that the collection
+// assigns revisions, compares them and does not repeat them. Beyond that, the store
+// relies on the drivers: awsdynamodb generates a random identifier for each write,
+// gcpfirestore uses the increasing commit time, and memdocstore has one counter for
+// all documents. That counter restarts when memdocstore loads a file, so Open
+// rejects a collection with revisions from an earlier run. memdocstore also
+// overwrites a document without a revision regardless of the condition; only a
+// program that bypasses this package can create one.
 //
-// Reads must be strongly consistent. Those of awsdynamodb are not by default:
-// see Config.BeforeRead.
+// Reads must be strongly consistent. Those of awsdynamodb are not by default; see
+// Config.BeforeRead.
 //
 // # Deletion
 //
-// A docstore does not say whether a conditional Delete found anything: two of
-// four drivers call it a success if there was no document. So a document is
-// first replaced by one that is marked as deleted, on the condition that it is
-// unchanged, and that one is then deleted. If the second step fails, the mark
-// stays behind; it counts as no document and the next write replaces it.
+// docstore does not report whether a conditional Delete found a document: two of
+// the four drivers succeed if there is none. The store therefore first replaces the
+// document with a tombstone, conditional on its revision, and then deletes the
+// tombstone. If the second step fails, the tombstone counts as a missing document
+// and the next write replaces it.
 //
 // # Failure model
 //
-// Drivers retry underneath: the AWS SDK three times, gcpfirestore's client until
-// the context ends. A write that was applied and whose answer was lost is then
-// turned down as a conflict with itself. After each conflict the document is
-// read again: if its Version is that of the write, the write succeeded. If it
-// was overwritten in between, it is reported as a conflict; what of it still
-// counts, the lock finds in the record by its own attempt. A first try that the
-// service carries out only later fails, for no revision comes again, but for
-// one: a create can still succeed if the document was deleted meanwhile. And
-// throttling can be the answer to a second try after a first that was applied,
-// so it leaves a write indefinite.
+// Drivers retry internally: the AWS SDK makes three attempts, and gcpfirestore's
+// client retries until the context is done. A write whose response was lost may
+// then conflict with itself, so the store reads the document after each conflict.
+// If its Version is that of the write, the write succeeded. If it has been
+// overwritten, the store reports a conflict, and the lock finds any remaining
+// effect of its write in the record. A delayed first attempt fails, because
+// revisions never repeat, with one exception: a create can still succeed if the
+// document was deleted in between. Throttling is indefinite, because it may hit the
+// retry of an applied write.
 //
-// Turn the retries off where the driver lets you, above all if locks are deleted
-// on release: set the AWS SDK's Retryer to aws.NopRetryer{}, and CallOptions.Commit
-// of Firestore's client to nil.
+// Disable retries where the driver allows it, especially if locks are deleted on
+// release: set the AWS SDK's Retryer to aws.NopRetryer{}, and CallOptions.Commit of
+// the Firestore client to nil.
 //
-// Definite errors are the failure of a condition and what a service says of a
-// request that it will never take: an invalid one, and one without permission.
-// All others leave a write indefinite.
+// The definite errors are failed conditions, invalid requests and permission
+// errors. Everything else is indefinite.
 package docstore
 
 import (
@@ -79,34 +75,34 @@ var (
 	_ lock.Capable = (*Store)(nil)
 )
 
-// createTries is how often a create may meet a mark of deletion that is gone
-// when it is to be replaced, or a document that is gone when it is read. Each
-// time some other client has moved on.
-const createTries = 4
+// maxCreateAttempts limits the attempts at a create that races with other clients:
+// a tombstone may disappear before it is replaced, or a document before it is read.
+const maxCreateAttempts = 4
 
 // DefaultKeyField is the default of Config.KeyField.
 const DefaultKeyField = "ID"
 
-// Config of a Store.
+// Config configures a Store.
 type Config struct {
-	// KeyField is the name of the field that holds a document's key, as it was
-	// given to the driver: keyField of memdocstore, nameField of gcpfirestore,
-	// partitionKey of awsdynamodb. Default "ID".
+	// KeyField is the name of the key field, as given to the driver: keyField for
+	// memdocstore, nameField for gcpfirestore, partitionKey for awsdynamodb. The
+	// default is "ID".
 	KeyField string
-	// RevisionField is the name of the field that holds a document's revision,
-	// as in the driver's options. Default docstore.DefaultRevisionField.
+	// RevisionField is the name of the revision field, as in the driver's options.
+	// The default is docstore.DefaultRevisionField.
 	RevisionField string
-	// Fields are put into every document and every request: the sort key of a
-	// DynamoDB table that has one, or what a key function wants to see.
+	// Fields are added to every document and request, for example the sort key of a
+	// DynamoDB table or the inputs of a key function. The values may have any type
+	// that docstore can encode.
 	Fields map[string]any
-	// BeforeRead, if set, is called before each read as docstore's BeforeDo is.
-	// consistent.DynamoDB makes the reads of a DynamoDB collection strongly
-	// consistent, however it was opened.
+	// BeforeRead, if set, is passed to docstore's ActionList.BeforeDo for each read.
+	// Set it to consistent.DynamoDB to make the reads of a DynamoDB collection
+	// strongly consistent, however it was opened.
 	BeforeRead func(as func(any) bool) error
-	// ConsistentReads says that reads are strongly consistent without
-	// BeforeRead: a MongoDB collection with majority reads, or a DynamoDB
-	// collection that was opened with the option ConsistentRead. Open refuses a
-	// collection whose revisions are strings, as theirs are, if neither is set.
+	// ConsistentReads declares that reads are strongly consistent without BeforeRead,
+	// as for a MongoDB collection with majority reads or a DynamoDB collection opened
+	// with the ConsistentRead option. If neither is set, Open rejects a collection
+	// with string revisions, which those two drivers have.
 	ConsistentReads bool
 }
 
@@ -122,7 +118,7 @@ func (c Config) withDefaults() Config {
 }
 
 func (c Config) validate() error {
-	taken := map[string]string{fieldValue: "the record", fieldVersion: "the record's version", fieldDeleted: "the mark of deletion"}
+	taken := map[string]string{fieldValue: "the record", fieldVersion: "the record's version", fieldDeleted: "the tombstone flag"}
 	take := func(what, name string) error {
 		if by := taken[name]; by != "" {
 			return fmt.Errorf("%s: the field %q is taken by %s", what, name, by)
@@ -144,17 +140,18 @@ func (c Config) validate() error {
 	return nil
 }
 
-// Store keeps lock records in a collection, one document each. Its methods may
-// be called from any goroutine. The collection stays the caller's.
+// Store keeps lock records in a collection, one document each. It is safe for
+// concurrent use. It does not close the collection.
 type Store struct {
 	coll   *docstore.Collection
 	config Config
 }
 
-// Open returns a Store on a collection, once it has tried it out: it writes a
-// document whose key begins with "lockproof-open-" and removes it again, with
-// about 15 requests in all. What makes a collection unfit is lock.ErrRefused and names the remedy; other errors
-// are those of the requests, which ctx bounds (5 seconds if it has no deadline).
+// Open probes a collection and returns a Store on it. The probe writes and removes
+// a document whose key begins with "lockproof-open-", in about 15 requests. Open
+// fails with [lock.ErrRefused] if the collection is unsuitable; the error says how
+// to fix it. Other errors come from the requests, which ctx limits (to 5 seconds if
+// it has no deadline).
 func Open(ctx context.Context, coll *docstore.Collection, config Config) (*Store, error) {
 	config = config.withDefaults()
 	if coll == nil {
@@ -164,25 +161,25 @@ func Open(ctx context.Context, coll *docstore.Collection, config Config) (*Store
 		return nil, fmt.Errorf("docstore: %w: %w", lock.ErrRefused, err)
 	}
 	s := &Store{coll: coll, config: config}
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	if err := s.tryOut(ctx); err != nil {
+	if err := s.probeCollection(ctx); err != nil {
 		return nil, fmt.Errorf("docstore: open: %w", err)
 	}
 	return s, nil
 }
 
-// Capabilities declares none. A conflict does carry the current record, but a
-// second request fetched it: a lock that looks first pays less.
+// Capabilities declares none. A conflict does carry the current record, but that
+// takes a second request, so it is cheaper for a lock to read first.
 func (s *Store) Capabilities() lock.Capabilities { return lock.Capabilities{} }
 
-// Get returns the current version of key, or an error that is lock.ErrNotFound.
+// Get returns the current version of key, or [lock.ErrNotFound].
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	record, err := s.get(ctx, key)
 	if err != nil {
-		return lock.Record{}, fail("get", key, err)
+		return lock.Record{}, opError("get", key, err)
 	}
 	return record, nil
 }
@@ -203,11 +200,11 @@ func (s *Store) get(ctx context.Context, key string) (lock.Record, error) {
 // there must be no document. A conflict is a *lock.ConflictError with the record
 // that was read after it.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	name, err := documentName(key)
 	if err != nil {
-		return "", fail("write", key, err)
+		return "", opError("write", key, err)
 	}
 	var revision lock.Revision
 	if old == "" {
@@ -216,36 +213,36 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 		revision, err = s.replace(ctx, name, old, s.document(name, value))
 	}
 	if err != nil {
-		return "", fail("write", key, err)
+		return "", opError("write", key, err)
 	}
 	return revision, nil
 }
 
-// create makes a document where there is none, or only a mark of deletion.
+// create writes a document that is missing or is a tombstone.
 func (s *Store) create(ctx context.Context, name string, value []byte) (lock.Revision, error) {
 	doc := s.document(name, value)
-	var over any // the revision of the mark to be replaced
-	for range createTries {
+	var over any // the revision of the tombstone to replace
+	for range maxCreateAttempts {
 		revision, err := s.write(ctx, doc, over)
 		if err == nil {
 			return revision, nil
 		}
-		now, err := s.afterLoss(ctx, name, err)
+		current, err := s.readAfterConflict(ctx, name, err)
 		switch {
 		case err != nil:
 			return "", err
-		case now.version == doc[fieldVersion]:
-			return now.record.Revision, nil
-		case now.version == "" || now.deleted:
-			over = now.revision
+		case current.version == doc[fieldVersion]:
+			return current.record.Revision, nil
+		case current.version == "" || current.deleted:
+			over = current.revision
 		default:
-			return "", &lock.ConflictError{Current: now.record, Known: true}
+			return "", &lock.ConflictError{Current: current.record, Known: true}
 		}
 	}
 	return "", &lock.ConflictError{}
 }
 
-// replace puts doc in the place of the document with the revision old.
+// replace writes doc if the document's revision is old.
 func (s *Store) replace(ctx context.Context, name string, old lock.Revision, doc map[string]any) (lock.Revision, error) {
 	var revision lock.Revision
 	condition, err := s.parse(old)
@@ -255,26 +252,26 @@ func (s *Store) replace(ctx context.Context, name string, old lock.Revision, doc
 	if err == nil {
 		return revision, nil
 	}
-	now, err := s.afterLoss(ctx, name, err)
+	current, err := s.readAfterConflict(ctx, name, err)
 	switch {
 	case err != nil:
 		return "", err
-	case now.version == "" || now.deleted && now.version != doc[fieldVersion]:
+	case current.version == "" || current.deleted && current.version != doc[fieldVersion]:
 		return "", &lock.ConflictError{Known: true}
-	case now.version == doc[fieldVersion]:
-		return now.record.Revision, nil
-	case now.record.Revision == old: // read from before the write that won
+	case current.version == doc[fieldVersion]:
+		return current.record.Revision, nil
+	case current.record.Revision == old: // a stale read, from before the winning write
 		return "", &lock.ConflictError{}
 	}
-	return "", &lock.ConflictError{Current: now.record, Known: true}
+	return "", &lock.ConflictError{Current: current.record, Known: true}
 }
 
 // Delete removes key's document if its current revision is old.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	if err := s.delete(ctx, key, old); err != nil {
-		return fail("delete", key, err)
+		return opError("delete", key, err)
 	}
 	return nil
 }
@@ -287,8 +284,8 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 	if old == "" {
 		return fmt.Errorf("%w: the revision is empty", lock.ErrRefused)
 	}
-	mark := s.mark(name)
-	revision, err := s.replace(ctx, name, old, mark)
+	tombstone := s.tombstone(name)
+	revision, err := s.replace(ctx, name, old, tombstone)
 	var conflict *lock.ConflictError
 	if errors.As(err, &conflict) && conflict.Known && conflict.Current.Revision == "" {
 		return lock.ErrNotFound
@@ -296,18 +293,18 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 	if err != nil {
 		return err
 	}
-	// The key is gone by now. What becomes of the mark is of no importance, nor
-	// is a delete of it that is carried out late: it names the mark's revision.
-	if mark[s.config.RevisionField], err = s.parse(revision); err == nil {
-		_ = s.coll.Delete(ctx, mark)
+	// The key is already deleted, so this step may fail. A delayed delete is harmless
+	// too, because it names the tombstone's revision.
+	if tombstone[s.config.RevisionField], err = s.parse(revision); err == nil {
+		_ = s.coll.Delete(ctx, tombstone)
 	}
 	return nil
 }
 
-// write sends one conditional write and sets the revision in doc: a create if
-// condition is nil, otherwise a replacement of the document that has it.
+// write sends one conditional write and sets the revision in doc. It is a create if
+// condition is nil, and otherwise replaces the document with that revision.
 func (s *Store) write(ctx context.Context, doc map[string]any, condition any) (lock.Revision, error) {
-	if err := outcome.Ended(ctx); err != nil {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return "", err
 	}
 	doc[s.config.RevisionField] = condition
@@ -323,11 +320,11 @@ func (s *Store) write(ctx context.Context, doc map[string]any, condition any) (l
 	return s.format(doc[s.config.RevisionField])
 }
 
-// read fetches a document, also a mark of deletion. It fails with
-// lock.ErrNotFound if there is none.
-func (s *Store) read(ctx context.Context, name string) (found, error) {
-	if err := outcome.Ended(ctx); err != nil {
-		return found{}, err
+// read fetches a document or tombstone. It fails with lock.ErrNotFound if there is
+// neither.
+func (s *Store) read(ctx context.Context, name string) (storedDoc, error) {
+	if err := outcome.CheckContext(ctx); err != nil {
+		return storedDoc{}, err
 	}
 	doc := s.request(name)
 	list := s.coll.Actions().Get(doc)
@@ -335,18 +332,18 @@ func (s *Store) read(ctx context.Context, name string) (found, error) {
 		list = list.BeforeDo(s.config.BeforeRead)
 	}
 	if err := list.Do(ctx); err != nil {
-		return found{}, classifyRead(ctx, err)
+		return storedDoc{}, classifyRead(ctx, err)
 	}
 	return s.decode(doc)
 }
 
-// fail says where an error came from, once, at the package's edge.
-func fail(what, key string, err error) error {
-	return fmt.Errorf("docstore: %s of key %q: %w", what, shorten(key), err)
+// opError adds the operation and key to err.
+func opError(what, key string, err error) error {
+	return fmt.Errorf("docstore: %s of key %q: %w", what, truncate(key), err)
 }
 
-// shorten keeps a key that was refused for its length out of the message.
-func shorten(key string) string {
+// truncate shortens a long key for an error message.
+func truncate(key string) string {
 	if len(key) <= 256 {
 		return key
 	}

@@ -17,17 +17,16 @@ const (
 	fieldDeleted = "Deleted"
 )
 
-// maxName is the limit of Firestore, in bytes, which is the lowest; DynamoDB
-// takes 2048. Source: "Usage and limits" in Firestore's documentation.
+// maxName is Firestore's limit in bytes, the lowest of the drivers; DynamoDB allows
+// 2048. Source: "Usage and limits" in the Firestore documentation.
 const maxName = 1500
 
 const hexDigits = "0123456789ABCDEF"
 
-// documentName maps a key to the name of its document, so that different keys
-// have different names, and Firestore takes all of them: a document's name there
-// is UTF-8, has no slash, is neither "." nor "..", and does not begin and end
-// with two underscores. A key that is none of that, and has no percent sign or
-// control character, stays as it is. All else is written as in a URL.
+// documentName maps a key to a unique document name that is valid in Firestore:
+// UTF-8, without a slash, not "." or "..", and not of the form __*__. A valid key
+// without percent signs, control characters or a leading "__" is unchanged.
+// Otherwise the offending bytes are percent-encoded.
 func documentName(key string) (string, error) {
 	if key == "" {
 		return "", fmt.Errorf("%w: the key is empty", lock.ErrRefused)
@@ -50,8 +49,9 @@ func documentName(key string) (string, error) {
 	return name.String(), nil
 }
 
-// request is a document with what a driver needs to find it. The revision field
-// is there, and nil, for drivers set it only if it is.
+// request returns a document with the fields that a driver needs to find it. It
+// includes a nil revision field, because drivers set that field only if it is
+// present.
 func (s *Store) request(name string) map[string]any {
 	doc := make(map[string]any, 5+len(s.config.Fields))
 	maps.Copy(doc, s.config.Fields)
@@ -60,7 +60,7 @@ func (s *Store) request(name string) map[string]any {
 	return doc
 }
 
-// document is a new version of a document. A value that is UTF-8 is kept as a
+// document returns a new version of a document. A valid UTF-8 value is stored as a
 // string, so that consoles show it.
 func (s *Store) document(name string, value []byte) map[string]any {
 	doc := s.request(name)
@@ -68,39 +68,39 @@ func (s *Store) document(name string, value []byte) map[string]any {
 	if len(value) > 0 && utf8.Valid(value) {
 		doc[fieldValue] = string(value)
 	} else {
-		doc[fieldValue] = append([]byte{}, value...) // the in-memory driver keeps it
+		doc[fieldValue] = append([]byte{}, value...) // the in-memory driver retains the slice
 	}
 	return doc
 }
 
-// mark is what stands for a document that was deleted.
-func (s *Store) mark(name string) map[string]any {
+// tombstone returns the document that marks name as deleted.
+func (s *Store) tombstone(name string) map[string]any {
 	doc := s.request(name)
 	doc[fieldVersion] = newVersion()
 	doc[fieldDeleted] = true
 	return doc
 }
 
-// found is a document as it was read. The zero value stands for none.
-type found struct {
+// storedDoc is a document as read. The zero value means that there is none.
+type storedDoc struct {
 	record   lock.Record
-	revision any    // the driver's
+	revision any    // in the driver's representation
 	version  string // never empty
-	deleted  bool   // a mark, without a value
+	deleted  bool   // a tombstone, which has no value
 }
 
-// decode reads a document. One that was not written by a Store is refused:
-// nothing is known of what it protects.
-func (s *Store) decode(doc map[string]any) (found, error) {
-	f := found{revision: doc[s.config.RevisionField]}
+// decode parses a document. It rejects one that was not written by a Store, because
+// the document may protect something else.
+func (s *Store) decode(doc map[string]any) (storedDoc, error) {
+	f := storedDoc{revision: doc[s.config.RevisionField]}
 	version, ok := doc[fieldVersion].(string)
 	if !ok || version == "" || f.revision == nil {
-		return found{}, s.errForeign()
+		return storedDoc{}, s.errForeign()
 	}
 	f.version = version
 	revision, err := s.format(f.revision)
 	if err != nil {
-		return found{}, s.errForeign()
+		return storedDoc{}, s.errForeign()
 	}
 	f.record.Revision = revision
 	deleted, _ := doc[fieldDeleted].(bool)
@@ -108,28 +108,28 @@ func (s *Store) decode(doc map[string]any) (found, error) {
 	case string:
 		f.record.Value = []byte(value)
 	case []byte:
-		f.record.Value = bytes.Clone(value) // it may be the in-memory driver's own
+		f.record.Value = bytes.Clone(value) // the in-memory driver may still own it
 	case nil:
 		if !deleted {
-			return found{}, s.errForeign()
+			return storedDoc{}, s.errForeign()
 		}
 		f.deleted = true
 	default:
-		return found{}, s.errForeign()
+		return storedDoc{}, s.errForeign()
 	}
 	return f, nil
 }
 
 func (s *Store) errForeign() error {
-	return fmt.Errorf("%w: the document was written by something else: it needs a revision in %q, a string %q, not empty, and a string or bytes %q; delete it, or use another key or collection",
+	return fmt.Errorf("%w: the document was not written by this package: it needs a revision in %q, a non-empty string %q, and a string or bytes %q; delete it, or use another key or collection",
 		lock.ErrRefused, s.config.RevisionField, fieldVersion, fieldValue)
 }
 
-// format returns what lock knows a driver's revision by. It fails if there is
-// none, for the next write would then be unconditional.
+// format converts a driver's revision to a lock.Revision. A missing revision is an
+// error, because the next write would be unconditional.
 func (s *Store) format(revision any) (lock.Revision, error) {
 	if revision == nil {
-		return "", fmt.Errorf("%w in the field %q: set Config.RevisionField to the one that it was opened with", errUnset, s.config.RevisionField)
+		return "", fmt.Errorf("%w in the field %q: set Config.RevisionField to the one that it was opened with", errRevisionUnset, s.config.RevisionField)
 	}
 	text, err := s.coll.RevisionToString(revision)
 	if err == nil && text == "" {
@@ -138,16 +138,16 @@ func (s *Store) format(revision any) (lock.Revision, error) {
 	return lock.Revision(text), err
 }
 
-// parse undoes format. A string that no revision of the collection has is
-// refused as errNoRevision, above all one that a driver would take for "no
-// condition": gcpfirestore does with a time that is zero.
+// parse is the inverse of format. It returns errInvalidRevision for any other
+// string, in particular one that a driver would treat as unconditional, as
+// gcpfirestore does with the zero time.
 func (s *Store) parse(revision lock.Revision) (any, error) {
 	parsed, err := s.coll.StringToRevision(string(revision))
 	if err != nil || parsed == nil {
-		return nil, errNoRevision
+		return nil, errInvalidRevision
 	}
 	if again, err := s.format(parsed); err != nil || again != revision {
-		return nil, errNoRevision
+		return nil, errInvalidRevision
 	}
 	return parsed, nil
 }

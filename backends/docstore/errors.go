@@ -12,71 +12,71 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// errNoRevision means that no document can have the revision: it was not sent.
-var errNoRevision = errors.New("not a revision of this collection")
+// errInvalidRevision means that no document can have the revision, so the write was
+// not sent.
+var errInvalidRevision = errors.New("not a revision of this collection")
 
-// errUnset means that a write was done and nobody knows as which revision.
-var errUnset = errors.New("the collection set no revision")
+// errRevisionUnset means that a write succeeded but the driver returned no
+// revision.
+var errRevisionUnset = errors.New("the collection set no revision")
 
-// afterLoss finds out what stands in the way of a write whose condition failed,
-// by reading again; found{} means nothing. Other errors it classifies.
+// readAfterConflict returns the current document if err is a failed condition, or
+// the zero storedDoc if there is none. It classifies and returns any other error.
 //
-// The codes of such a failure differ. Create: AlreadyExists. Replace: for
-// another revision FailedPrecondition; for no document NotFound (memdocstore,
-// the Firestore service) or FailedPrecondition (awsdynamodb). NotFound may also be
-// a table or database that does not exist, FailedPrecondition a collection that
-// was closed: the read then says so.
-func (s *Store) afterLoss(ctx context.Context, name string, err error) (found, error) {
+// The code of a failed condition varies. Create returns AlreadyExists. Replace
+// returns FailedPrecondition for a different revision, and for a missing document
+// either NotFound (memdocstore, Firestore) or FailedPrecondition (awsdynamodb).
+// NotFound can also mean a missing table or database, and FailedPrecondition a
+// closed collection; the read then reports that.
+func (s *Store) readAfterConflict(ctx context.Context, name string, err error) (storedDoc, error) {
 	switch gcerrors.Code(err) {
 	case gcerrors.AlreadyExists, gcerrors.FailedPrecondition, gcerrors.NotFound:
 	default:
-		if !errors.Is(err, errNoRevision) {
-			return found{}, classifyWrite(ctx, err)
+		if !errors.Is(err, errInvalidRevision) {
+			return storedDoc{}, classifyWrite(ctx, err)
 		}
 	}
-	now, readErr := s.read(ctx, name)
+	current, readErr := s.read(ctx, name)
 	switch {
 	case readErr == nil:
-		return now, nil
+		return current, nil
 	case errors.Is(readErr, lock.ErrNotFound):
-		return found{}, nil
+		return storedDoc{}, nil
 	case errors.Is(readErr, lock.ErrRefused):
-		return found{}, readErr
+		return storedDoc{}, readErr
 	}
-	return found{}, fmt.Errorf("%w; to read what stood in the way failed: %v", &lock.ConflictError{}, readErr)
+	return storedDoc{}, fmt.Errorf("%w; reading the current record failed: %v", &lock.ConflictError{}, readErr)
 }
 
-// classifyWrite adds the class of a definite error. The proof of each is that
-// the service looks at it before it looks at the document, and says the same of
-// each try that the driver makes:
+// classifyWrite wraps err in its class if it is definite. The service checks for
+// the following errors before it touches the document, and returns them for every
+// attempt that the driver makes:
 //
 //   - InvalidArgument: a request that is malformed or too large;
-//   - PermissionDenied, and DynamoDB's words for it, to which docstore has no
-//     code;
+//   - PermissionDenied, and DynamoDB's equivalents, for which docstore has no code;
 //   - Unimplemented: there is no such operation.
 //
-// ResourceExhausted is not among them: throttling may have hit the second try of
-// a driver whose first was applied, and gRPC uses it for an answer that is too
-// long.
+// ResourceExhausted is indefinite: throttling may hit the retry of an applied
+// write, and gRPC also uses the code for an oversized response.
 func classifyWrite(ctx context.Context, err error) error {
 	var class error
 	switch gcerrors.Code(err) {
 	case gcerrors.InvalidArgument, gcerrors.PermissionDenied, gcerrors.Unimplemented:
 		class = lock.ErrRefused
 	}
-	if noPermission(err) {
+	if isPermissionError(err) {
 		class = lock.ErrRefused
 	}
-	return outcome.Judge(ctx, err, true, class)
+	return outcome.Classify(ctx, err, true, class)
 }
 
-// classifyRead is for reads, which have no condition that could fail: NotFound
-// without a cause is the driver's own and means the document, NotFound with one
-// is the service's, and means a table or a database.
+// classifyRead classifies the error of a read. NotFound without a cause comes from
+// the driver and means a missing document. With a cause, it comes from the service
+// and means a missing table or database.
 func classifyRead(ctx context.Context, err error) error {
 	switch gcerrors.Code(err) {
 	case gcerrors.NotFound:
-		if driverSaysSo(err) {
+		if isDriverError(err) {
 			return lock.ErrNotFound
 		}
 		return fmt.Errorf("%w: %w", lock.ErrRefused, err)
@@ -88,9 +88,9 @@ func classifyRead(ctx context.Context, err error) error {
 	return classifyWrite(ctx, err)
 }
 
-// driverSaysSo reports whether an error was made by the driver, not by the
-// service: nothing is wrapped by it but its code.
-func driverSaysSo(err error) bool {
+// isDriverError reports whether err comes from the driver rather than the service,
+// in which case it wraps only its code.
+func isDriverError(err error) bool {
 	var list docstore.ActionListError
 	if !errors.As(err, &list) || len(list) != 1 {
 		return false
@@ -99,8 +99,9 @@ func driverSaysSo(err error) bool {
 	return ok && len(wraps.Unwrap()) > 0 && wraps.Unwrap()[0] == nil
 }
 
-// noPermission knows DynamoDB's answers without its SDK.
-func noPermission(err error) bool {
+// isPermissionError recognizes DynamoDB's permission errors without importing its
+// SDK.
+func isPermissionError(err error) bool {
 	var api interface {
 		error
 		ErrorCode() string

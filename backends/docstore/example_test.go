@@ -11,8 +11,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Any driver's collection will do. With that of DynamoDB, set
-// Config.BeforeRead to consistent.DynamoDB.
+// A collection of any driver works. With DynamoDB, set Config.BeforeRead to
+// consistent.DynamoDB.
 func Example() {
 	ctx := context.Background()
 	coll, err := memdocstore.OpenCollection("ID", nil)

@@ -21,8 +21,8 @@ func TestDocumentNames(t *testing.T) {
 	}
 }
 
-// A name leads back to its key, so no two keys share one, and Firestore, the
-// strictest, takes it.
+// A name must decode to its key, so that keys never collide, and must be valid in
+// Firestore, the strictest driver.
 func FuzzDocumentName(f *testing.F) {
 	for _, key := range []string{"", "a/b", "%2F", ".", "..", "__id7__", "\xff\xfe", "é\u0301", "\x00", strings.Repeat("/", 600)} {
 		f.Add(key)
@@ -36,7 +36,7 @@ func FuzzDocumentName(f *testing.F) {
 			return
 		}
 		if back, err := url.PathUnescape(name); err != nil || back != key {
-			t.Fatalf("%q is mapped to %q, which leads back to %q (%v)", key, name, back, err)
+			t.Fatalf("%q is mapped to %q, which decodes to %q (%v)", key, name, back, err)
 		}
 		reserved := strings.HasPrefix(name, "__") && strings.HasSuffix(name, "__")
 		if name == "" || name == "." || name == ".." || reserved || len(name) > maxName || !utf8.ValidString(name) || strings.ContainsRune(name, '/') {

@@ -10,26 +10,26 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// probePrefix begins the keys of documents by which Open tries a collection.
+// probePrefix is the key prefix of the documents with which Open probes a
+// collection.
 const probePrefix = "lockproof-open-"
 
-// tryOut goes through the life of a document, and through another after its
-// deletion, and checks what the rest of the package stands on. That takes about
-// 15 requests.
-func (s *Store) tryOut(ctx context.Context) error {
+// probeCollection checks the package's assumptions by creating, updating, deleting
+// and recreating a document. It takes about 15 requests.
+func (s *Store) probeCollection(ctx context.Context) error {
 	key := probePrefix + newVersion()
-	// The read comes first: a driver that is not told the key in the field where
-	// it looks would create a document under a key of its own.
+	// Read first: with the wrong key field, a driver would create a document under a
+	// generated key.
 	switch _, err := s.get(ctx, key); {
 	case err == nil:
-		return fmt.Errorf("%w: the collection has a document for a key that was drawn at random", lock.ErrRefused)
+		return fmt.Errorf("%w: the collection has a document for a random key", lock.ErrRefused)
 	case !errors.Is(err, lock.ErrNotFound):
-		return fmt.Errorf("read of a document that does not exist (is the key's field %q, as Config.KeyField says?): %w", s.config.KeyField, err)
+		return fmt.Errorf("read of a document that does not exist (is the key field %q, as Config.KeyField says?): %w", s.config.KeyField, err)
 	}
 	p := probe{store: s, key: key}
-	err := p.live(ctx)
+	err := p.checkLifecycle(ctx)
 	if err == nil {
-		err = p.liveAgain(ctx)
+		err = p.checkRecreate(ctx)
 	}
 	if err != nil && p.current != "" {
 		_ = s.delete(ctx, key, p.current)
@@ -37,21 +37,21 @@ func (s *Store) tryOut(ctx context.Context) error {
 	return err
 }
 
-// probe is the document by which a collection is tried.
+// probe tracks the probe document.
 type probe struct {
 	store   *Store
 	key     string
 	current lock.Revision
-	given   []lock.Revision // all so far
+	seen    []lock.Revision // all revisions so far
 }
 
-// live creates the document, changes it, fails to change it on a condition that
-// is not met, and deletes it.
-func (p *probe) live(ctx context.Context) error {
+// checkLifecycle creates and updates the document, checks that a stale write
+// conflicts, and deletes it.
+func (p *probe) checkLifecycle(ctx context.Context) error {
 	if err := p.write(ctx, ""); err != nil {
 		return err
 	}
-	if err := p.store.checkKind(ctx, p.current); err != nil {
+	if err := p.store.checkDriver(ctx, p.current); err != nil {
 		return err
 	}
 	first := p.current
@@ -61,23 +61,23 @@ func (p *probe) live(ctx context.Context) error {
 	_, err := p.store.CompareAndSwap(ctx, p.key, first, []byte("stale"))
 	switch {
 	case err == nil:
-		return fmt.Errorf("%w: the collection overwrote a document on a condition that it did not meet", lock.ErrRefused)
+		return fmt.Errorf("%w: the collection overwrote a document despite a stale revision", lock.ErrRefused)
 	case !errors.Is(err, lock.ErrConflict):
 		return err
 	}
-	return p.end(ctx)
+	return p.delete(ctx)
 }
 
-// liveAgain makes the document anew, which must not have a revision that it had.
-func (p *probe) liveAgain(ctx context.Context) error {
+// checkRecreate recreates the document, which must get a new revision.
+func (p *probe) checkRecreate(ctx context.Context) error {
 	if err := p.write(ctx, ""); err != nil {
 		return err
 	}
-	return p.end(ctx)
+	return p.delete(ctx)
 }
 
-// end deletes the document.
-func (p *probe) end(ctx context.Context) error {
+// delete deletes the document and checks that it is gone.
+func (p *probe) delete(ctx context.Context) error {
 	if err := p.store.delete(ctx, p.key, p.current); err != nil {
 		return err
 	}
@@ -86,28 +86,28 @@ func (p *probe) end(ctx context.Context) error {
 	case err == nil:
 		return fmt.Errorf("%w: a document that was deleted can still be read; are the reads strongly consistent?", lock.ErrRefused)
 	case !errors.Is(err, lock.ErrNotFound):
-		return fmt.Errorf("whether a document that was deleted can still be read could not be decided: %w", err)
+		return fmt.Errorf("cannot check that a deleted document is gone: %w", err)
 	}
 	return nil
 }
 
-// write writes the same value again and again, so that a collection whose
-// revisions follow the value alone is found out.
+// write always writes the same value, to detect revisions that depend only on the
+// value.
 func (p *probe) write(ctx context.Context, old lock.Revision) error {
 	revision, err := p.store.CompareAndSwap(ctx, p.key, old, []byte("probe"))
-	if errors.Is(err, errUnset) {
+	if errors.Is(err, errRevisionUnset) {
 		return fmt.Errorf("%w: %w", lock.ErrRefused, err)
 	}
 	if err != nil {
 		return err
 	}
 	p.current = revision
-	if slices.Contains(p.given, revision) {
-		return fmt.Errorf("%w: the collection gave the revision %q twice to one key", lock.ErrRefused, revision)
+	if slices.Contains(p.seen, revision) {
+		return fmt.Errorf("%w: the collection reused the revision %q for one key", lock.ErrRefused, revision)
 	}
-	p.given = append(p.given, revision)
+	p.seen = append(p.seen, revision)
 	if _, err := p.store.parse(revision); err != nil {
-		return fmt.Errorf("%w: the collection does not know its revision %q again: %w", lock.ErrRefused, revision, err)
+		return fmt.Errorf("%w: the collection cannot parse its own revision %q: %w", lock.ErrRefused, revision, err)
 	}
 	record, err := p.store.Get(ctx, p.key)
 	if err != nil && !errors.Is(err, lock.ErrNotFound) {
@@ -120,8 +120,8 @@ func (p *probe) write(ctx context.Context, old lock.Revision) error {
 	return nil
 }
 
-// checkKind tells drivers apart by what their revisions are.
-func (s *Store) checkKind(ctx context.Context, revision lock.Revision) error {
+// checkDriver runs driver-specific checks, selected by the type of the revisions.
+func (s *Store) checkDriver(ctx context.Context, revision lock.Revision) error {
 	parsed, err := s.parse(revision)
 	if err != nil {
 		return err
@@ -129,19 +129,18 @@ func (s *Store) checkKind(ctx context.Context, revision lock.Revision) error {
 	switch parsed := parsed.(type) {
 	case string:
 		if s.config.BeforeRead == nil && !s.config.ConsistentReads {
-			return fmt.Errorf("%w: its revisions are strings, as DynamoDB's, whose reads may be stale unless asked otherwise; set Config.BeforeRead to consistent.DynamoDB, or Config.ConsistentReads if no read can be stale", lock.ErrRefused)
+			return fmt.Errorf("%w: its revisions are strings, like those of DynamoDB, whose reads may be stale by default; set Config.BeforeRead to consistent.DynamoDB, or Config.ConsistentReads if no read can be stale", lock.ErrRefused)
 		}
 	case int64:
-		return s.checkCount(ctx, parsed)
+		return s.checkCounter(ctx, parsed)
 	}
 	return nil
 }
 
-// checkCount looks whether a count that is shared by all documents, as that of
-// memdocstore is, has already passed all that it gave: latest is newer than all
-// other documents but those that were written meanwhile. If a document has more,
-// the count began anew, and will come to that number again.
-func (s *Store) checkCount(ctx context.Context, latest int64) error {
+// checkCounter checks that a collection-wide revision counter, like memdocstore's,
+// is ahead of all stored revisions. Apart from concurrent writes, latest must be
+// the highest. Otherwise the counter has restarted and will repeat revisions.
+func (s *Store) checkCounter(ctx context.Context, latest int64) error {
 	highest, err := s.highest(ctx)
 	if err != nil {
 		return err
@@ -149,17 +148,17 @@ func (s *Store) checkCount(ctx context.Context, latest int64) error {
 	if highest <= latest {
 		return nil
 	}
-	// Others may have written since. What they wrote is older than what comes now.
+	// Rule out concurrent writes: they are all older than a new write.
 	doc := s.document(probePrefix+newVersion(), []byte("probe"))
 	if _, err := s.write(ctx, doc, nil); err != nil {
 		return classifyWrite(ctx, err)
 	}
-	now, _ := doc[s.config.RevisionField].(int64)
+	current, _ := doc[s.config.RevisionField].(int64)
 	if err := s.coll.Delete(ctx, doc); err != nil {
 		return classifyWrite(ctx, err)
 	}
-	if highest > now {
-		return fmt.Errorf("%w: a document has the revision %d and a new one %d: the count of revisions has started anew, as that of memdocstore does when it loads a file, and will give the same twice; start with an empty collection", lock.ErrRefused, highest, now)
+	if highest > current {
+		return fmt.Errorf("%w: a document has the revision %d and a new one %d: the revision counter has restarted, as memdocstore's does when it loads a file, and will repeat revisions; start with an empty collection", lock.ErrRefused, highest, current)
 	}
 	return nil
 }

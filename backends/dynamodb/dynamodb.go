@@ -1,44 +1,39 @@
-// Package dynamodb is a lock store on an Amazon DynamoDB table.
+// Package dynamodb implements a [lock.Store] on an Amazon DynamoDB table.
 //
-// # What it promises
+// # Guarantees
 //
-// All that package backendtest asks for, with ConflictReturnsCurrent: a write
-// that lost comes back with the row that stood in its way, in the same round
-// trip. Reads are strongly consistent. A lock is one row: the lock's name under
-// the partition key, the attribute "revision", and the attribute "value", which
-// is a string where the value is UTF-8, so that the console shows it. A row's
-// other attributes are lost when the lock is written.
+// The store passes package backendtest with ConflictReturnsCurrent: a conflict
+// returns the current item in the same round trip. Reads are strongly consistent. A
+// lock is one item, with the lock's name as the partition key and the attributes
+// "revision" and "value". The value is a string if it is valid UTF-8, so that the
+// console shows it, and binary otherwise. A write removes any other attributes.
 //
-// A revision is 128 random bits, drawn for each write, so it never comes again,
-// not even after a row was deleted and made anew. Revisions are not ordered: a
-// counter would start again with a new row.
+// A revision is 128 random bits generated for each write, so it never repeats, even
+// after the item is deleted and recreated. Revisions are not ordered, because a
+// counter would restart with a new item.
 //
-// # What it does not promise
+// # Caveats
 //
-// A global table with eventual consistency between regions does not keep locks
-// across regions: conditions are checked in one region, and the last writer
-// wins between them. Let all clients of a lock use one region.
+// An eventually consistent global table does not provide mutual exclusion across
+// regions: conditions are checked in one region, and the last writer wins. All
+// clients of a lock must use the same region.
 //
-// DynamoDB's own time to live must not be set to an attribute of these rows,
-// and restoring a table from a backup takes it back in time: either forgets
-// holders and fencing tokens.
+// Do not enable DynamoDB's time to live on these items. Like restoring the table
+// from a backup, it loses holders and fencing tokens.
 //
-// There is no Watch: a lock that waits polls, at the price of one consistent
-// read each time.
+// There is no Watch. A waiter polls, at the cost of one consistent read each time.
 //
 // # Failure model
 //
-// Each call is sent once. The SDK's retries are turned off, whatever the client
-// was made with: a PutItem that was applied while its answer was lost would,
-// sent again, fail on its own success and be reported as a conflict, and
-// throttled calls would be held back while the lease runs. The lock retries by
-// itself, knowing what it wrote. Go's HTTP transport sends a request again on
-// its own only if not one byte of it had left.
+// Each request is sent once; the SDK's retries are disabled whatever the client's
+// settings. A retry of a PutItem whose response was lost would conflict with the
+// first attempt, and retries after throttling would use up the lease. The lock does
+// its own retries, because it knows what it wrote. Go's HTTP transport resends a
+// request only if none of it was sent.
 //
-// Definite errors are those with which DynamoDB turned the request down (HTTP
-// status 400), and those raised before the request reached the HTTP client, or
-// while it dialled. All others leave a write indefinite: status 5xx, timeouts,
-// connections that break, answers that cannot be read.
+// The definite errors are rejections by DynamoDB (HTTP status 400), errors before
+// the request reached the HTTP client, and dial errors. Everything else is
+// indefinite: status 5xx, timeouts, broken connections and malformed responses.
 package dynamodb
 
 import (
@@ -65,21 +60,21 @@ const (
 	DefaultSortValue    = "lock"
 )
 
-// Config of a Store.
+// Config configures a Store.
 type Config struct {
 	// Table is the name or the ARN of an existing table. Required.
 	Table string
-	// PartitionKey is the name of the table's partition key, which must be a
-	// string and takes the lock's name. Default "key".
+	// PartitionKey is the name of the table's partition key, a string attribute that
+	// holds the lock's name. The default is "key".
 	PartitionKey string
-	// SortKey is the name of the table's sort key, which must be a string;
-	// empty if it has none.
+	// SortKey is the name of the table's sort key, a string attribute, or empty if
+	// the table has none.
 	SortKey string
-	// SortValue is what all rows of locks have for a sort key, which sets them
-	// apart from other rows of the table. Default "lock" if there is a SortKey.
+	// SortValue is the sort key value of all lock items, which distinguishes them
+	// from the table's other items. The default is "lock" if SortKey is set.
 	SortValue string
-	// Unchecked spares Open the look at the table, for clients that may not
-	// call DescribeTable.
+	// Unchecked makes Open skip its check of the table, for clients that may not call
+	// DescribeTable.
 	Unchecked bool
 }
 
@@ -95,7 +90,7 @@ func (c Config) withDefaults() Config {
 
 func (c Config) validate() error {
 	if c.SortKey == "" && c.SortValue != "" {
-		return fmt.Errorf("Config.SortValue is %q, and Config.SortKey is empty", c.SortValue)
+		return fmt.Errorf("Config.SortValue is %q, but Config.SortKey is empty", c.SortValue)
 	}
 	if len(c.SortValue) > maxSortValue {
 		return fmt.Errorf("Config.SortValue has %d bytes, more than %d", len(c.SortValue), maxSortValue)
@@ -103,14 +98,14 @@ func (c Config) validate() error {
 	return checkNames("Config", c.Table, c.PartitionKey, c.SortKey)
 }
 
-// checkNames is for Config and TableConfig alike.
+// checkNames validates the names in a Config or TableConfig.
 func checkNames(what, table, partitionKey, sortKey string) error {
 	if table == "" {
 		return fmt.Errorf("%s.Table is empty", what)
 	}
 	for _, name := range []string{partitionKey, sortKey} {
 		if name == attributeRevision || name == attributeValue {
-			return fmt.Errorf("%s: a key must not be called %q, which is an attribute of every row", what, name)
+			return fmt.Errorf("%s: a key must not be called %q, which is an attribute of every item", what, name)
 		}
 	}
 	if partitionKey == sortKey {
@@ -119,24 +114,24 @@ func checkNames(what, table, partitionKey, sortKey string) error {
 	return nil
 }
 
-// Store keeps lock records in a table, one row each. Its methods may be called
-// from any goroutine. The client stays the caller's.
+// Store keeps lock records in a table, one item each. It is safe for concurrent
+// use.
 type Store struct {
 	client *dynamodb.Client
 	config Config
-	// absent and unchanged are the conditions of writes.
+	// absent and unchanged are the condition expressions of writes.
 	absent    *string
 	unchanged *string
 	keyNames  map[string]string
 	revNames  map[string]string
 }
 
-// Open returns a Store on an existing table. It fails with lock.ErrRefused if
-// the table is missing, has other keys, or may not be looked at, and names the
-// remedy; other errors are those of the request, which ctx bounds.
+// Open returns a Store on an existing table. It fails with [lock.ErrRefused] if the
+// table is missing, has a different key schema, or may not be described; the error
+// says how to fix it. Other errors come from the request, which ctx limits.
 //
-// The client's settings are used, but for its retries (see the package's
-// failure model).
+// The Store uses the client's settings except for retries (see the failure model in
+// the package documentation).
 func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
@@ -153,14 +148,14 @@ func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, 
 	if config.Unchecked {
 		return s, nil
 	}
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	table, err := describe(ctx, s.client, config.Table)
 	if err != nil {
 		return nil, fmt.Errorf("dynamodb: %w", err)
 	}
 	if err := checkKeys(table, config.PartitionKey, config.SortKey); err != nil {
-		return nil, fmt.Errorf("dynamodb: %w: table %q does not fit: %w", lock.ErrRefused, config.Table, err)
+		return nil, fmt.Errorf("dynamodb: %w: table %q is unsuitable: %w", lock.ErrRefused, config.Table, err)
 	}
 	if table.TableStatus == types.TableStatusCreating || table.TableStatus == types.TableStatusDeleting {
 		return nil, fmt.Errorf("dynamodb: %w: table %q is %s; wait until it is ACTIVE, as CreateTable does",
@@ -174,12 +169,12 @@ func (s *Store) Capabilities() lock.Capabilities {
 	return lock.Capabilities{ConflictReturnsCurrent: true}
 }
 
-// Get returns the current version of key by a strongly consistent read, or an
-// error that is lock.ErrNotFound.
+// Get returns the current version of key, or [lock.ErrNotFound]. The read is
+// strongly consistent.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	record, err := s.get(ctx, key)
 	if err != nil {
-		return lock.Record{}, s.fail("get", key, err)
+		return lock.Record{}, s.opError("get", key, err)
 	}
 	return record, nil
 }
@@ -199,9 +194,9 @@ func (s *Store) get(ctx context.Context, key string) (lock.Record, error) {
 	return decode(output.Item)
 }
 
-// CompareAndSwap writes value if key's current revision is old; "" means that
-// there must be no row. A conflict is a *lock.ConflictError that carries the
-// current record, or says that there is none.
+// CompareAndSwap writes value if key's current revision is old; "" means that the
+// item must not exist. A conflict is a *lock.ConflictError with the current record,
+// whose revision is empty if there is none.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	revision, err := s.put(ctx, key, value, func(input *dynamodb.PutItemInput) {
 		input.ReturnValuesOnConditionCheckFailure = types.ReturnValuesOnConditionCheckFailureAllOld
@@ -210,19 +205,19 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 			return
 		}
 		input.ConditionExpression, input.ExpressionAttributeNames = s.unchanged, s.revNames
-		input.ExpressionAttributeValues = isRevision(old)
+		input.ExpressionAttributeValues = conditionValues(old)
 	})
 	if err != nil {
-		return "", s.fail("write", key, asConflict(err, old))
+		return "", s.opError("write", key, asConflict(err, old))
 	}
 	return revision, nil
 }
 
-// Delete removes key's row if its current revision is old. A conflict is a
+// Delete removes key's item if its current revision is old. A conflict is a
 // *lock.ConflictError that carries the current record.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
 	if err := s.delete(ctx, key, old); err != nil {
-		return s.fail("delete", key, err)
+		return s.opError("delete", key, err)
 	}
 	return nil
 }
@@ -239,7 +234,7 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 		Key:                                 s.key(key),
 		ConditionExpression:                 s.unchanged,
 		ExpressionAttributeNames:            s.revNames,
-		ExpressionAttributeValues:           isRevision(old),
+		ExpressionAttributeValues:           conditionValues(old),
 		ReturnValuesOnConditionCheckFailure: types.ReturnValuesOnConditionCheckFailureAllOld,
 	})
 	if err = asConflict(err, old); isAbsent(err) {
@@ -248,30 +243,31 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 	return err
 }
 
-// Put writes value whatever is there. The reference lock never uses it; models
-// of published protocols do.
+// Put writes value unconditionally. Models of published locks use it; the reference
+// lock does not.
 func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	revision, err := s.put(ctx, key, value, func(*dynamodb.PutItemInput) {})
 	if err != nil {
-		return "", s.fail("put", key, err)
+		return "", s.opError("put", key, err)
 	}
 	return revision, nil
 }
 
-// Remove deletes key's row whatever is there; a missing one is no error. The
-// reference lock never uses it; models of published protocols do.
+// Remove deletes key's item unconditionally. A missing item is not an error. Models
+// of published locks use it; the reference lock does not.
 func (s *Store) Remove(ctx context.Context, key string) error {
 	err := checkKey(key)
 	if err == nil {
 		_, err = call(ctx, s.client.DeleteItem, &dynamodb.DeleteItemInput{TableName: &s.config.Table, Key: s.key(key)})
 	}
 	if err != nil {
-		return s.fail("remove", key, err)
+		return s.opError("remove", key, err)
 	}
 	return nil
 }
 
-// put writes a row under a new revision, on the condition that it sets.
+// put writes an item with a new revision. condition may add a condition to the
+// request.
 func (s *Store) put(ctx context.Context, key string, value []byte, condition func(*dynamodb.PutItemInput)) (lock.Revision, error) {
 	if err := checkKey(key); err != nil {
 		return "", err
@@ -288,13 +284,13 @@ func (s *Store) put(ctx context.Context, key string, value []byte, condition fun
 	return revision, nil
 }
 
-// fail says where an error came from, once, at the package's edge.
-func (s *Store) fail(what, key string, err error) error {
-	return fmt.Errorf("dynamodb: table %q: %s of key %q: %w", s.config.Table, what, shorten(key), err)
+// opError adds the table, operation and key to err.
+func (s *Store) opError(what, key string, err error) error {
+	return fmt.Errorf("dynamodb: table %q: %s of key %q: %w", s.config.Table, what, truncate(key), err)
 }
 
-// shorten keeps a key that was refused for its length out of the message.
-func shorten(key string) string {
+// truncate shortens a long key for an error message.
+func truncate(key string) string {
 	if len(key) <= 256 {
 		return key
 	}

@@ -17,24 +17,25 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// sendOnce turns the SDK's retries off, and notes and mends what is handed to
-// the HTTP client.
+// sendOnce disables the SDK's retries and wraps its HTTP client in a sender.
 func sendOnce(o *dynamodb.Options) {
 	o.Retryer = aws.NopRetryer{}
 	o.HTTPClient = sender{o.HTTPClient}
 }
 
-// sender stands right before the HTTP client.
+// sender wraps the HTTP client.
 type sender struct{ next dynamodb.HTTPClient }
 
-// Do notes that the request was sent, and gives it a body of its own, for two reasons.
+// Do records that the request was sent, and replaces its body with an in-memory
+// copy, for two reasons.
 //
-// Go's transport sends the header in a packet by itself unless it can see that the body is in memory.
+// First, Go's transport sends the header in a separate packet unless it knows that
+// the body is in memory.
 //
-// And the SDK closes its body once there is an answer, after which its WriteTo fails. The
-// transport asks a body once more when all is written, to see whether there is
-// too much; on a loaded machine that comes after the answer, and upon an error
-// it closes the connection on which the answer is being read.
+// Second, the SDK closes its body as soon as a response arrives, after which the
+// body's WriteTo fails. The transport reads the body once more after writing it, to
+// check for excess data. On a loaded host that read can follow the response, and
+// its error closes the connection while the response is being read.
 func (s sender) Do(request *http.Request) (*http.Response, error) {
 	if request.ContentLength > 0 {
 		body := make([]byte, request.ContentLength)
@@ -49,16 +50,16 @@ func (s sender) Do(request *http.Request) (*http.Response, error) {
 	return s.next.Do(request)
 }
 
-// sentKey is a context's key of a *bool: whether its request was sent.
+// sentKey is the context key of a *bool that is set when the request is sent.
 type sentKey struct{}
 
-// call makes one request and classifies its error, except for the failure of a
-// condition, which stays as it is.
+// call makes one request and classifies its error. A failed condition is returned
+// unchanged.
 func call[In, Out any](ctx context.Context, method func(context.Context, *In, ...func(*dynamodb.Options)) (*Out, error), input *In) (*Out, error) {
-	if err := outcome.Ended(ctx); err != nil {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return nil, err
 	}
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	var sent bool
 	output, err := method(context.WithValue(ctx, sentKey{}, &sent), input)
@@ -68,34 +69,34 @@ func call[In, Out any](ctx context.Context, method func(context.Context, *In, ..
 	return output, nil
 }
 
-// classify adds the class of a definite error.
+// classify wraps err in its class if it is definite.
 func classify(ctx context.Context, err error, sent bool) error {
 	var failed *types.ConditionalCheckFailedException
 	if errors.As(err, &failed) {
 		return err
 	}
-	return outcome.Judge(ctx, err, sent && !outcome.Dialling(err), turnedDown(err))
+	return outcome.Classify(ctx, err, sent && !outcome.IsDialError(err), errorClass(err))
 }
 
-// turnedDown returns the class of an answer that says that the request was not
-// carried out, or nil. DynamoDB answers so with status 400 alone; anything else
-// of the kind may come from something in between. Source: "Error handling with
-// DynamoDB" in its Developer Guide.
-func turnedDown(err error) error {
-	var answer *smithyhttp.ResponseError
+// errorClass returns the class of a response that proves that the request was not
+// applied, or nil. DynamoDB rejects requests only with status 400; other statuses
+// may come from a proxy. Source: "Error handling with DynamoDB" in the Developer
+// Guide.
+func errorClass(err error) error {
+	var resp *smithyhttp.ResponseError
 	var api smithy.APIError
-	if !errors.As(err, &answer) || answer.HTTPStatusCode() != http.StatusBadRequest || !errors.As(err, &api) {
+	if !errors.As(err, &resp) || resp.HTTPStatusCode() != http.StatusBadRequest || !errors.As(err, &api) {
 		return nil
 	}
 	switch api.ErrorCode() {
 	case "ProvisionedThroughputExceededException", "RequestLimitExceeded", "ThrottlingException", "Throttling", "LimitExceededException":
 		return lock.ErrUnavailable
 	case "TransactionConflictException", "ReplicatedWriteConflictException":
-		return lock.ErrUnavailable // another write of the row was under way
+		return lock.ErrUnavailable // a concurrent write of the item
 	case "InvalidSignatureException", "RequestExpired", "RequestTimeTooSkewed", "RequestInTheFuture", "ExpiredTokenException":
-		return lock.ErrUnavailable // the SDK learns the server's time, or new credentials, for the next call
+		return lock.ErrUnavailable // the SDK corrects its clock skew or refreshes credentials for the next call
 	case "", "UnknownError":
-		return nil // no answer of DynamoDB's
+		return nil // not a response from DynamoDB
 	}
 	return lock.ErrRefused
 }

@@ -17,18 +17,18 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// transport answers in the place of the network, and counts.
+// transport is a fake HTTP client that counts requests.
 type transport struct {
-	answer func(*http.Request) (*http.Response, error)
-	calls  int
+	respond func(*http.Request) (*http.Response, error)
+	calls   int
 }
 
 func (f *transport) Do(r *http.Request) (*http.Response, error) {
 	f.calls++
-	return f.answer(r)
+	return f.respond(r)
 }
 
-func answer(status int, body string) func(*http.Request) (*http.Response, error) {
+func respond(status int, body string) func(*http.Request) (*http.Response, error) {
 	return func(r *http.Request) (*http.Response, error) {
 		return &http.Response{
 			StatusCode: status, Request: r, Body: io.NopCloser(strings.NewReader(body)),
@@ -38,15 +38,15 @@ func answer(status int, body string) func(*http.Request) (*http.Response, error)
 }
 
 func code(status int, code string) func(*http.Request) (*http.Response, error) {
-	return answer(status, fmt.Sprintf(`{"__type":"com.amazonaws.dynamodb.v20120810#%s","message":"says the server"}`, code))
+	return respond(status, fmt.Sprintf(`{"__type":"com.amazonaws.dynamodb.v20120810#%s","message":"says the server"}`, code))
 }
 
 func fails(err error) func(*http.Request) (*http.Response, error) {
 	return func(*http.Request) (*http.Response, error) { return nil, err }
 }
 
-// faked opens a Store whose client would retry, on a transport.
-func faked(t *testing.T, f *transport, provider aws.CredentialsProvider) *Store {
+// openFake opens a Store on f, with a client that is configured to retry.
+func openFake(t *testing.T, f *transport, provider aws.CredentialsProvider) *Store {
 	t.Helper()
 	client := dynamodb.New(dynamodb.Options{
 		BaseEndpoint: aws.String("http://nowhere.invalid"), Region: "eu-central-1", HTTPClient: f,
@@ -59,7 +59,7 @@ func faked(t *testing.T, f *transport, provider aws.CredentialsProvider) *Store 
 	return s
 }
 
-var anybody = credentials.NewStaticCredentialsProvider("key", "secret", "")
+var testCredentials = credentials.NewStaticCredentialsProvider("key", "secret", "")
 
 var errIndefinite = errors.New("indefinite")
 
@@ -69,15 +69,15 @@ func TestErrorsAreClassified(t *testing.T) {
 		answer func(*http.Request) (*http.Response, error)
 		want   error
 	}{
-		{"condition failed, no row", code(400, "ConditionalCheckFailedException"), lock.ErrConflict},
-		{"condition failed, a row", answer(400, `{"__type":"x#ConditionalCheckFailedException","Item":{"key":{"S":"k"},"revision":{"S":"r"},"value":{"S":"v"}}}`), lock.ErrConflict},
-		{"condition failed, a foreign row", answer(400, `{"__type":"x#ConditionalCheckFailedException","Item":{"key":{"S":"k"}}}`), lock.ErrRefused},
+		{"condition failed, no item", code(400, "ConditionalCheckFailedException"), lock.ErrConflict},
+		{"condition failed, an item", respond(400, `{"__type":"x#ConditionalCheckFailedException","Item":{"key":{"S":"k"},"revision":{"S":"r"},"value":{"S":"v"}}}`), lock.ErrConflict},
+		{"condition failed, a foreign item", respond(400, `{"__type":"x#ConditionalCheckFailedException","Item":{"key":{"S":"k"}}}`), lock.ErrRefused},
 		{"provisioned throughput", code(400, "ProvisionedThroughputExceededException"), lock.ErrUnavailable},
 		{"request limit", code(400, "RequestLimitExceeded"), lock.ErrUnavailable},
 		{"throttled", code(400, "ThrottlingException"), lock.ErrUnavailable},
 		{"in a transaction", code(400, "TransactionConflictException"), lock.ErrUnavailable},
 		{"written in another region", code(400, "ReplicatedWriteConflictException"), lock.ErrUnavailable},
-		{"clock is off", code(400, "InvalidSignatureException"), lock.ErrUnavailable},
+		{"clock skew", code(400, "InvalidSignatureException"), lock.ErrUnavailable},
 		{"token expired", code(400, "ExpiredTokenException"), lock.ErrUnavailable},
 		{"validation, or too large", code(400, "ValidationException"), lock.ErrRefused},
 		{"access denied", code(400, "AccessDeniedException"), lock.ErrRefused},
@@ -86,24 +86,24 @@ func TestErrorsAreClassified(t *testing.T) {
 		{"collection too large", code(400, "ItemCollectionSizeLimitExceededException"), lock.ErrRefused},
 		{"internal error", code(500, "InternalServerError"), errIndefinite},
 		{"service unavailable", code(503, "ServiceUnavailable"), errIndefinite},
-		{"throttled, says something with 503", code(503, "ThrottlingException"), errIndefinite},
-		{"400 without a code", answer(400, "<html>bad request</html>"), errIndefinite},
-		{"408 from something in between", answer(408, "timeout"), errIndefinite},
-		{"unreadable success", answer(200, "{"), errIndefinite},
+		{"throttling code with status 503", code(503, "ThrottlingException"), errIndefinite},
+		{"400 without a code", respond(400, "<html>bad request</html>"), errIndefinite},
+		{"408 from a proxy", respond(408, "timeout"), errIndefinite},
+		{"malformed success", respond(200, "{"), errIndefinite},
 		{"broken connection", fails(io.ErrUnexpectedEOF), errIndefinite},
 		{"read timeout", fails(&net.OpError{Op: "read", Err: context.DeadlineExceeded}), errIndefinite},
-		{"not dialled", fails(&net.OpError{Op: "dial", Err: errors.New("connection refused")}), lock.ErrUnavailable},
+		{"dial error", fails(&net.OpError{Op: "dial", Err: errors.New("connection refused")}), lock.ErrUnavailable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := &transport{answer: c.answer}
-			s := faked(t, f, anybody)
+			f := &transport{respond: c.answer}
+			s := openFake(t, f, testCredentials)
 			_, writeErr := s.CompareAndSwap(t.Context(), "k", "", []byte("v"))
 			deleteErr := s.Delete(t.Context(), "k", "old")
 			if f.calls != 2 {
 				t.Errorf("2 calls were sent %d times", f.calls)
 			}
 			wantDelete := c.want
-			if c.name == "condition failed, no row" {
+			if c.name == "condition failed, no item" {
 				wantDelete = lock.ErrNotFound
 			}
 			expect(t, "write", writeErr, c.want)
@@ -118,7 +118,7 @@ func expect(t *testing.T, what string, err, want error) {
 	case err == nil:
 		t.Errorf("%s: no error", what)
 	case want == errIndefinite && lock.Definite(err):
-		t.Errorf("%s: taken for definite: %v", what, err)
+		t.Errorf("%s: want an indefinite error, got %v", what, err)
 	case want != errIndefinite && !errors.Is(err, want):
 		t.Errorf("%s: want %q, got %v", what, want, err)
 	}
@@ -129,59 +129,59 @@ func expect(t *testing.T, what string, err, want error) {
 	}
 }
 
-// What is not sent is not applied, whatever the reason.
-func TestWhatWasNotSentIsDefinite(t *testing.T) {
-	f := &transport{answer: answer(200, "{}")}
+// A request that was not sent is not applied, whatever the reason.
+func TestUnsentRequestIsDefinite(t *testing.T) {
+	f := &transport{respond: respond(200, "{}")}
 	broken := aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
 		return aws.Credentials{}, errors.New("no credentials today")
 	})
-	_, err := faked(t, f, broken).CompareAndSwap(t.Context(), "k", "", nil)
+	_, err := openFake(t, f, broken).CompareAndSwap(t.Context(), "k", "", nil)
 	if !errors.Is(err, lock.ErrUnavailable) || !strings.Contains(err.Error(), "no credentials today") {
 		t.Errorf("no credentials: %v", err)
 	}
 	ended, cancel := context.WithCancelCause(t.Context())
-	cancel(errors.New("enough"))
-	_, err = faked(t, f, anybody).CompareAndSwap(ended, "k", "", nil)
-	if !errors.Is(err, lock.ErrUnavailable) || !strings.Contains(err.Error(), "enough") {
-		t.Errorf("ended context: %v", err)
+	cancel(errors.New("shutting down"))
+	_, err = openFake(t, f, testCredentials).CompareAndSwap(ended, "k", "", nil)
+	if !errors.Is(err, lock.ErrUnavailable) || !strings.Contains(err.Error(), "shutting down") {
+		t.Errorf("canceled context: %v", err)
 	}
 	if f.calls != 0 {
 		t.Errorf("%d calls were sent", f.calls)
 	}
 }
 
-// The cause of a context's end may be an error of another request, which says
-// nothing about this one.
-func TestADefiniteCauseDoesNotMakeAWriteDefinite(t *testing.T) {
+// The cause of a context may be the error of another request, which says nothing
+// about this one.
+func TestCancelCauseIsNotWrapped(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
-	f := &transport{answer: func(r *http.Request) (*http.Response, error) {
+	f := &transport{respond: func(r *http.Request) (*http.Response, error) {
 		cancel(fmt.Errorf("elsewhere: %w", lock.ErrRefused))
 		return nil, r.Context().Err()
 	}}
-	_, err := faked(t, f, anybody).CompareAndSwap(ctx, "k", "", nil)
+	_, err := openFake(t, f, testCredentials).CompareAndSwap(ctx, "k", "", nil)
 	if err == nil || lock.Definite(err) || !strings.Contains(err.Error(), "elsewhere") {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestACauseIsPassedOn(t *testing.T) {
+func TestCancelCauseIsReported(t *testing.T) {
 	slow := errors.New("too slow")
 	ctx, cancel := context.WithCancelCause(t.Context())
-	f := &transport{answer: func(r *http.Request) (*http.Response, error) {
+	f := &transport{respond: func(r *http.Request) (*http.Response, error) {
 		cancel(slow)
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	}}
-	_, err := faked(t, f, anybody).CompareAndSwap(ctx, "k", "", nil)
+	_, err := openFake(t, f, testCredentials).CompareAndSwap(ctx, "k", "", nil)
 	if !errors.Is(err, slow) || lock.Definite(err) {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestOpenSaysWhatIsNotPermitted(t *testing.T) {
-	f := &transport{answer: code(400, "AccessDeniedException")}
+func TestOpenNamesMissingPermission(t *testing.T) {
+	f := &transport{respond: code(400, "AccessDeniedException")}
 	client := dynamodb.New(dynamodb.Options{
-		BaseEndpoint: aws.String("http://nowhere.invalid"), Region: "eu-central-1", HTTPClient: f, Credentials: anybody,
+		BaseEndpoint: aws.String("http://nowhere.invalid"), Region: "eu-central-1", HTTPClient: f, Credentials: testCredentials,
 	})
 	_, err := Open(t.Context(), client, Config{Table: "locks"})
 	if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), `"locks"`) || !strings.Contains(err.Error(), "dynamodb:DescribeTable") {

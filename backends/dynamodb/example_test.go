@@ -13,7 +13,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// connect returns a client of DynamoDB Local. A program has its own, from sdk.NewFromConfig.
+// connect returns a client for DynamoDB Local. A real program uses
+// sdk.NewFromConfig.
 func connect() *sdk.Client {
 	return sdk.New(sdk.Options{
 		BaseEndpoint: new(os.Getenv("AWS_ENDPOINT_URL")), Region: "us-east-1",
@@ -45,7 +46,7 @@ func Example() {
 	// On a server it prints: the lock is ours, with token 1
 }
 
-// A table with provisioned capacity and a partition key of its own name.
+// A table with provisioned capacity and a custom partition key name.
 func ExampleCreateTable() {
 	ctx := context.Background()
 	client := connect()

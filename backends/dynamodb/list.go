@@ -13,8 +13,8 @@ import (
 
 var _ lock.Lister = (*Store)(nil)
 
-// List returns the keys that begin with prefix. DynamoDB reads the whole table for that, a
-// megabyte at a time, and charges for it; it needs the permission Scan.
+// List returns the keys that begin with prefix. It scans the whole table, 1 MB at a
+// time, which consumes read capacity and needs the dynamodb:Scan permission.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	input := &dynamodb.ScanInput{
 		TableName:                 &s.config.Table,
@@ -36,7 +36,7 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 		filter("#s = :sort", "#s", s.config.SortKey, ":sort", s.config.SortValue)
 	}
 	if len(input.ExpressionAttributeValues) == 0 {
-		input.ExpressionAttributeValues = nil // an empty one is refused
+		input.ExpressionAttributeValues = nil // DynamoDB rejects an empty map
 	}
 	var keys []string
 	for {

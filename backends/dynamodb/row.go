@@ -11,13 +11,13 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Attributes of a row, besides its keys.
+// Non-key attributes of an item.
 const (
 	attributeRevision = "revision"
 	attributeValue    = "value"
 )
 
-// Limits of DynamoDB, in bytes. A row's size counts the names of its attributes.
+// DynamoDB's limits, in bytes. An item's size includes its attribute names.
 const (
 	maxKey       = 2048
 	maxSortValue = 1024
@@ -26,9 +26,8 @@ const (
 
 type row = map[string]types.AttributeValue
 
-// checkKey refuses what cannot be a partition key. A key that is not UTF-8
-// would be sent with other characters in place of the wrong ones, and two such
-// keys could become one.
+// checkKey rejects an invalid partition key. Invalid UTF-8 would be sent with
+// replacement characters, so two such keys could collide.
 func checkKey(key string) error {
 	switch {
 	case key == "":
@@ -41,13 +40,13 @@ func checkKey(key string) error {
 	return nil
 }
 
-// checkSize refuses a row that DynamoDB would not take.
+// checkSize rejects an item that exceeds DynamoDB's size limit.
 func (s *Store) checkSize(key string, revision lock.Revision, value []byte) error {
 	c := s.config
 	size := len(c.PartitionKey) + len(key) + len(c.SortKey) + len(c.SortValue) +
 		len(attributeRevision) + len(revision) + len(attributeValue) + len(value)
 	if size > maxRow {
-		return fmt.Errorf("%w: the row would have %d bytes, more than %d", lock.ErrRefused, size, maxRow)
+		return fmt.Errorf("%w: the item would have %d bytes, more than %d", lock.ErrRefused, size, maxRow)
 	}
 	return nil
 }
@@ -60,7 +59,7 @@ func (s *Store) key(key string) row {
 	return r
 }
 
-// encode makes the row of a new version.
+// encode returns the item for a new version, and its revision.
 func (s *Store) encode(key string, value []byte) (row, lock.Revision) {
 	r, revision := s.key(key), rand.Text() // 26 characters, over 128 bits
 	r[attributeRevision] = &types.AttributeValueMemberS{Value: revision}
@@ -72,8 +71,8 @@ func (s *Store) encode(key string, value []byte) (row, lock.Revision) {
 	return r, lock.Revision(revision)
 }
 
-// decode reads a row. One that was not written by a Store is refused: nothing
-// is known of what it protects.
+// decode parses an item. It rejects one that was not written by a Store, because
+// the item may protect something else.
 func decode(r row) (lock.Record, error) {
 	revision, ok := r[attributeRevision].(*types.AttributeValueMemberS)
 	if !ok || revision.Value == "" {
@@ -91,19 +90,19 @@ func decode(r row) (lock.Record, error) {
 	return record, nil
 }
 
-var errForeign = fmt.Errorf("%w: the row was written by something else: it needs a string %q, not empty, and a string or binary %q; delete it, or use another key or table",
+var errForeign = fmt.Errorf("%w: the item was not written by this package: it needs a non-empty string %q and a string or binary %q; delete it, or use another key or table",
 	lock.ErrRefused, attributeRevision, attributeValue)
 
-// isRevision gives the conditions' value.
-func isRevision(old lock.Revision) row {
+// conditionValues returns the attribute values for the condition "#r = :old".
+func conditionValues(old lock.Revision) row {
 	return row{":old": &types.AttributeValueMemberS{Value: string(old)}}
 }
 
-// asConflict turns the failure of a write's condition into a conflict with the
-// row that came with it. Other errors, and nil, stay as they are.
+// asConflict converts a failed condition to a conflict with the returned item. It
+// returns other errors, and nil, unchanged.
 //
-// A failure without a row means that there is none. After a create that cannot
-// be: the server is one that does not return rows.
+// A failure without an item means that the item does not exist. For a create that
+// is impossible, so the server must not support returning items.
 func asConflict(err error, old lock.Revision) error {
 	var failed *types.ConditionalCheckFailedException
 	if !errors.As(err, &failed) {
@@ -119,7 +118,7 @@ func asConflict(err error, old lock.Revision) error {
 	return &lock.ConflictError{Current: record, Known: true}
 }
 
-// isAbsent reports whether err is a conflict with a row that does not exist.
+// isAbsent reports whether err is a conflict with an item that does not exist.
 func isAbsent(err error) bool {
 	var conflict *lock.ConflictError
 	return errors.As(err, &conflict) && conflict.Known && conflict.Current.Revision == ""

@@ -17,39 +17,39 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// activePoll is how often CreateTable asks whether a table is there yet. In the
-// service that takes some seconds.
-const activePoll = 250 * time.Millisecond
+// activePollInterval is how often CreateTable checks whether the table is active.
+// On AWS that takes several seconds.
+const activePollInterval = 250 * time.Millisecond
 
-// TableConfig says how CreateTable makes a table. The zero value but for Table
-// is a table without a sort key, paid for on demand.
+// TableConfig configures [CreateTable]. By default the table has no sort key and
+// uses on-demand capacity.
 type TableConfig struct {
-	// Table is the name. Required.
+	// Table is the table's name. Required.
 	Table string
 	// PartitionKey and SortKey are as in Config; an empty SortKey means none.
 	PartitionKey string
 	SortKey      string
-	// ReadUnits and WriteUnits provision capacity, both or neither. An acquire
-	// or renewal takes one write unit for each KB of the record, a waiter one
-	// read unit for each 4 KB and look.
+	// ReadUnits and WriteUnits set provisioned capacity; set both or neither. An
+	// acquire or renewal uses one write unit per KB of the record, and each poll of a
+	// waiter one read unit per 4 KB.
 	ReadUnits, WriteUnits int64
-	// Tags of the table.
+	// Tags are the table's resource tags.
 	Tags map[string]string
-	// DeletionProtection keeps the table from being deleted by mistake.
+	// DeletionProtection protects the table from accidental deletion.
 	DeletionProtection bool
 }
 
 func (c TableConfig) validate() error {
 	if c.ReadUnits < 0 || c.WriteUnits < 0 || (c.ReadUnits == 0) != (c.WriteUnits == 0) {
-		return fmt.Errorf("TableConfig.ReadUnits %d and TableConfig.WriteUnits %d must be both positive, or both 0 for on demand", c.ReadUnits, c.WriteUnits)
+		return fmt.Errorf("TableConfig.ReadUnits %d and TableConfig.WriteUnits %d must both be positive, or both 0 for on-demand capacity", c.ReadUnits, c.WriteUnits)
 	}
 	return checkNames("TableConfig", c.Table, c.PartitionKey, c.SortKey)
 }
 
-// CreateTable makes a table that is fit for locks and waits until it is active;
-// ctx bounds the wait. It is content with an existing table that has the same
-// keys, whatever its capacity and tags, and changes nothing about it; one with
-// other keys fails with lock.ErrRefused.
+// CreateTable creates a lock table and waits until it is active or ctx is done. An
+// existing table is left unchanged: CreateTable succeeds if it has the same key
+// schema, whatever its capacity and tags, and fails with [lock.ErrRefused]
+// otherwise.
 func CreateTable(ctx context.Context, client *dynamodb.Client, config TableConfig) error {
 	if config.PartitionKey == "" {
 		config.PartitionKey = DefaultPartitionKey
@@ -60,7 +60,7 @@ func CreateTable(ctx context.Context, client *dynamodb.Client, config TableConfi
 	var exists *types.ResourceInUseException
 	_, err := client.CreateTable(ctx, config.input())
 	if err != nil && !errors.As(err, &exists) {
-		if class := turnedDown(err); class != nil {
+		if class := errorClass(err); class != nil {
 			err = fmt.Errorf("%w: %w", class, err)
 		}
 		return fmt.Errorf("dynamodb: create table %q: %w", config.Table, err)
@@ -70,7 +70,7 @@ func CreateTable(ctx context.Context, client *dynamodb.Client, config TableConfi
 		return fmt.Errorf("dynamodb: create table %q: %w", config.Table, err)
 	}
 	if err := checkKeys(table, config.PartitionKey, config.SortKey); err != nil {
-		return fmt.Errorf("dynamodb: %w: table %q exists and does not fit: %w", lock.ErrRefused, config.Table, err)
+		return fmt.Errorf("dynamodb: %w: table %q exists but is unsuitable: %w", lock.ErrRefused, config.Table, err)
 	}
 	return nil
 }
@@ -99,11 +99,11 @@ func (c TableConfig) input() *dynamodb.CreateTableInput {
 	return input
 }
 
-// waitActive returns a table once it can be used. While it is being made,
-// DescribeTable may not know it yet; while it is being deleted, waiting does not
-// help.
+// waitActive returns the table's description once it is usable. DescribeTable may
+// not find a table that is being created. A table that is being deleted is an
+// error.
 func waitActive(ctx context.Context, client *dynamodb.Client, name string) (*types.TableDescription, error) {
-	tick := time.NewTicker(activePoll)
+	tick := time.NewTicker(activePollInterval)
 	defer tick.Stop()
 	for {
 		table, err := describe(ctx, client, name)
@@ -125,7 +125,7 @@ func waitActive(ctx context.Context, client *dynamodb.Client, name string) (*typ
 	}
 }
 
-// describe looks at a table. Its errors name the table and the remedy.
+// describe calls DescribeTable. Its errors name the table and the fix.
 func describe(ctx context.Context, client *dynamodb.Client, name string) (*types.TableDescription, error) {
 	output, err := client.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: &name})
 	if err == nil {
@@ -137,15 +137,15 @@ func describe(ctx context.Context, client *dynamodb.Client, name string) (*types
 	case errors.As(err, &missing):
 		return nil, fmt.Errorf("%w: there is no table %q in region %q; create it with CreateTable, or check the region and the endpoint: %w", lock.ErrRefused, name, region, err)
 	case errors.As(err, &api) && api.ErrorCode() == "AccessDeniedException":
-		return nil, fmt.Errorf("%w: no permission to look at table %q in region %q; allow dynamodb:DescribeTable, or set Config.Unchecked (locks need GetItem, PutItem and DeleteItem): %w", lock.ErrRefused, name, region, err)
+		return nil, fmt.Errorf("%w: no permission to describe table %q in region %q; allow dynamodb:DescribeTable, or set Config.Unchecked (locks need GetItem, PutItem and DeleteItem): %w", lock.ErrRefused, name, region, err)
 	}
-	if class := turnedDown(err); class != nil {
+	if class := errorClass(err); class != nil {
 		return nil, fmt.Errorf("%w: table %q: %w", class, name, err)
 	}
 	return nil, fmt.Errorf("table %q: %w", name, outcome.WithCause(ctx, err))
 }
 
-// checkKeys returns how a table's keys differ from the wanted ones, or nil.
+// checkKeys returns an error if the table's key schema differs from the given one.
 func checkKeys(table *types.TableDescription, partitionKey, sortKey string) error {
 	kinds := make(map[string]types.ScalarAttributeType)
 	for _, a := range table.AttributeDefinitions {
@@ -164,7 +164,7 @@ func checkKeys(table *types.TableDescription, partitionKey, sortKey string) erro
 	case partition != partitionKey:
 		return fmt.Errorf("its partition key is %q, not %q; %s", partition, partitionKey, remedy)
 	case sort != sortKey && sort == "":
-		return fmt.Errorf("it has no sort key, wanted is %q; %s", sortKey, remedy)
+		return fmt.Errorf("it has no sort key, want %q; %s", sortKey, remedy)
 	case sort != sortKey:
 		return fmt.Errorf("its sort key is %q, not %q; %s", sort, sortKey, remedy)
 	case kinds[partition] != types.ScalarAttributeTypeS:

@@ -13,33 +13,29 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// errNoAnswer is the cause when a write was given up.
-var errNoAnswer = fmt.Errorf("no answer within %v", outcome.Timeout)
-
-// refusals are what a server says before it proposes a request to the others, and what
-// all members say alike instead of carrying it out (server v3.7.3).
-var refusals = []error{
+// refusedErrors are permanent errors that a server returns before it proposes a
+// request, or that every member returns instead of applying it (server v3.7.3).
+var refusedErrors = []error{
 	rpctypes.ErrRequestTooLarge,                            // v3_server.go, processInternalRaftRequestOnce
 	rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner), // api/v3rpc/interceptor.go
 	rpctypes.ErrUserEmpty, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthFailed,
 	rpctypes.ErrPermissionDenied, // apply/auth.go, Txn
 }
 
-// passing is likewise what passes.
-var passing = []error{
+// unavailableErrors are the transient errors of that kind.
+var unavailableErrors = []error{
 	rpctypes.ErrTooManyRequests, // v3_server.go, processInternalRaftRequestOnce
 	rpctypes.ErrNoLeader,        // api/v3rpc/interceptor.go, for a request that requires one
 }
 
-// errNotConnected: nothing was sent.
 var errNotConnected = fmt.Errorf("%w: there is no connection to etcd", lock.ErrUnavailable)
 
-// ready returns nil if a request may be sent. The client library keeps requests until it has
-// a connection, and does not say in the end whether it had one. gRPC waits for up to two
-// minutes before it tries to connect again, which no lease outlasts, unless it is told that
-// somebody wants to know.
-func (s *Store) ready(ctx context.Context) error {
-	if err := outcome.Ended(ctx); err != nil {
+// checkConnected returns nil if a request may be sent. The client library queues
+// requests until it has a connection, and its errors do not say whether it got one.
+// It also resets gRPC's reconnect backoff, which can reach two minutes and would
+// outlast any lease.
+func (s *Store) checkConnected(ctx context.Context) error {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return err
 	}
 	conn := s.client.ActiveConnection()
@@ -50,23 +46,23 @@ func (s *Store) ready(ctx context.Context) error {
 	return errNotConnected
 }
 
-// classify adds the class of a definite error.
+// classify wraps err in its class if it is definite.
 //
-// Left indefinite are all timeouts, "server stopped" and "leader changed", which come
-// after the proposal, and "database space exceeded": where the quota is reached between
-// the proposal and its turn, a server carries it out and says so all the same
-// (apply/quota.go, Txn).
+// All timeouts, "server stopped" and "leader changed" are indefinite, because they
+// can follow the proposal. So is "database space exceeded": if the quota is reached
+// between proposal and apply, the server applies the write and still returns that
+// error (apply/quota.go, Txn).
 func classify(ctx context.Context, err error) error {
-	outcome.AwaitEnd(ctx)
-	return outcome.Judge(ctx, err, true, turnedDown(err))
+	outcome.AwaitDeadline(ctx)
+	return outcome.Classify(ctx, err, true, errorClass(err))
 }
 
-func turnedDown(err error) error {
-	is := func(answer error) bool { return errors.Is(rpctypes.Error(err), answer) }
+func errorClass(err error) error {
+	is := func(resp error) bool { return errors.Is(rpctypes.Error(err), resp) }
 	switch {
-	case slices.ContainsFunc(refusals, is):
+	case slices.ContainsFunc(refusedErrors, is):
 		return lock.ErrRefused
-	case slices.ContainsFunc(passing, is):
+	case slices.ContainsFunc(unavailableErrors, is):
 		return lock.ErrUnavailable
 	}
 	return nil

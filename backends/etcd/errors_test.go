@@ -26,14 +26,14 @@ func TestErrorsAreClassified(t *testing.T) {
 		{rpctypes.ErrGRPCRequestTooManyRequests, lock.ErrUnavailable},
 		{rpctypes.ErrGRPCNoLeader, lock.ErrUnavailable},
 		{status.Error(codes.Unavailable, "error reading from server: EOF"), indefinite},
-		{rpctypes.ErrGRPCNoSpace, indefinite}, // it may have been carried out
+		{rpctypes.ErrGRPCNoSpace, indefinite}, // it may have been applied
 		{rpctypes.ErrGRPCTimeout, indefinite},
 		{rpctypes.ErrGRPCTimeoutDueToLeaderFail, indefinite},
 		{rpctypes.ErrGRPCLeaderChanged, indefinite},
 		{rpctypes.ErrGRPCStopped, indefinite},
 		{context.DeadlineExceeded, indefinite},
 	} {
-		// The client library passes on some errors as they came, and others as its own.
+		// The client library returns some errors unchanged and converts others.
 		for _, err := range []error{c.err, rpctypes.Error(c.err)} {
 			got := classify(t.Context(), err)
 			if lock.Definite(got) != (c.want != indefinite) || c.want != indefinite && !errors.Is(got, c.want) {
@@ -43,8 +43,8 @@ func TestErrorsAreClassified(t *testing.T) {
 	}
 }
 
-// The first error of an errgroup is the cause of its context's end.
-func TestACauseDoesNotLendItsClass(t *testing.T) {
+// An errgroup cancels its context with the first error as the cause.
+func TestCancelCauseIsNotWrapped(t *testing.T) {
 	for _, class := range []error{lock.ErrConflict, lock.ErrNotFound, lock.ErrUnavailable, lock.ErrRefused} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(fmt.Errorf("another request: %w", class))

@@ -1,34 +1,34 @@
-// Package etcd is a lock store on etcd.
+// Package etcd implements a [lock.Store] on etcd.
 //
-// # What it promises
+// # Guarantees
 //
-// All that package backendtest asks for. A record is one key, its value as it is, and
-// its revision the key's ModRevision. etcd counts revisions over all keys, so that none
-// comes again, not after a deletion either. Reads are linearizable. A write is one
-// transaction, which returns the current record where it fails; it is acknowledged once
-// a majority of the members has it on disk.
+// The store passes package backendtest with every capability. A record is one key:
+// the value is stored unchanged, and the revision is the key's ModRevision. etcd's
+// revision counter spans all keys, so a revision never repeats, even after a
+// delete. Reads are linearizable. A write is one transaction, which returns the
+// current record on a conflict and is acknowledged once a majority of the members
+// has persisted it.
 //
-// All waits for a key share one watch, whose events bring the new record: a client that
-// waits sends nothing (see Wait).
+// All waits for a key share one watch. Its events carry the new record, so a
+// waiting client does not poll (see [Store.Wait]).
 //
-// # What it does not promise
+// # Caveats
 //
-// A cluster that is restored from a backup goes back in time and forgets holders and
-// fencing tokens. etcd's own advice for restoring, to raise the revision
-// (etcdutl snapshot restore --bump-revision), keeps revisions from coming again and
-// brings no lock back.
+// Restoring a cluster from a backup rolls back holders and fencing tokens. Bumping
+// the revision, as etcd recommends (etcdutl snapshot restore --bump-revision),
+// keeps revisions from repeating but does not recover the locks.
 //
 // # Failure model
 //
-// The client library sends a write again where it was certainly not carried out, and
-// also after a timeout of the server's, which says nothing of the kind. So a write is
-// given up after 5 seconds, whatever time its context has left: the server's timeout is
-// 7 seconds with its default settings, and more where its election timeout is longer.
+// The client library retries a write that was certainly not applied, but also one
+// that timed out on the server and may have been. To prevent that, a write times
+// out after 5 seconds whatever its context's deadline. The server's timeout is 7
+// seconds by default, and longer with a longer election timeout.
 //
-// Nothing is sent while the client is known to be disconnected: such a call fails at once
-// with lock.ErrUnavailable. Other definite errors are those of a short list with which a
-// server turns a request down. All others leave a write indefinite, among them "database
-// space exceeded": a server may say that of a write that it carried out.
+// While the client is known to be disconnected, calls fail immediately with
+// [lock.ErrUnavailable] and send nothing. The other definite errors are a short
+// list of rejections by the server. Everything else is indefinite, including
+// "database space exceeded", which a server may return for a write that it applied.
 package etcd
 
 import (
@@ -53,34 +53,33 @@ var (
 )
 
 const (
-	// defaultPrefix is what names of keys begin with unless the user chooses.
+	// defaultPrefix is the default of Config.Prefix.
 	defaultPrefix = "lockproof/"
-	// maxKey is how long a lock's name may be; it counts towards the size of a request.
+	// maxKey limits a lock's name, in bytes. The name counts toward the request size.
 	maxKey = 4 << 10
-	// maxValue is how long a record may be. etcd takes requests of up to 1.5 MiB by
-	// default (embed.DefaultMaxRequestBytes).
+	// maxValue limits a record, in bytes. By default etcd accepts requests of up to
+	// 1.5 MiB (embed.DefaultMaxRequestBytes).
 	maxValue = 1 << 20
 )
 
-// Config of a Store. The zero value works.
+// Config configures a Store. The zero value is valid.
 type Config struct {
-	// Prefix is what the names of the keys begin with; "lockproof/" if it is empty.
-	// Locks under different prefixes have nothing to do with each other, unless one
-	// prefix begins with the other.
+	// Prefix is prepended to every key. Locks under different prefixes are
+	// independent, unless one prefix begins with the other. The default is
+	// "lockproof/".
 	Prefix string
 }
 
-// Store keeps lock records in etcd, one key each. Its methods may be called from any
-// goroutine. The client stays the caller's; Close ends what the Store itself started.
+// Store keeps lock records in etcd, one key each. It is safe for concurrent use. It
+// does not close the client.
 type Store struct {
 	client *clientv3.Client
 	prefix string
 	watch  *watch.Hub[entry]
 }
 
-// Open returns a Store. It asks the server nothing, and fails with lock.ErrRefused
-// only if there is no client. The caller closes the Store when it is done, and the
-// client after it.
+// Open returns a Store. It sends no request, and fails only if client is nil, with
+// [lock.ErrRefused]. Close the Store before closing the client.
 func Open(client *clientv3.Client, config Config) (*Store, error) {
 	if client == nil {
 		return nil, fmt.Errorf("etcd: %w: the client is nil", lock.ErrRefused)
@@ -89,49 +88,48 @@ func Open(client *clientv3.Client, config Config) (*Store, error) {
 	if s.prefix == "" {
 		s.prefix = defaultPrefix
 	}
-	s.watch = watch.NewHub(watch.Config[entry]{Follow: s.follow, OwnSessions: maxKeyWatches})
+	s.watch = watch.NewHub(watch.Config[entry]{Run: s.runWatch, MaxKeySessions: maxKeyWatches})
 	return s, nil
 }
 
-// Close ends all waits and their watches, and returns when they are gone. Get,
-// CompareAndSwap and Delete go on working, so that a lock can still be released. It may
-// be called more than once.
+// Close ends all waits and blocks until their watches have stopped. Get,
+// CompareAndSwap and Delete keep working, so a lock can still be released. Close is
+// idempotent.
 func (s *Store) Close() { s.watch.Close() }
 
-// Capabilities says that etcd tells of changes, that a write that fails returns the
-// current record, and that revisions rise.
+// Capabilities declares Watch, ConflictReturnsCurrent and RevisionOrder.
 func (s *Store) Capabilities() lock.Capabilities {
 	return lock.Capabilities{Watch: true, ConflictReturnsCurrent: true, RevisionOrder: true}
 }
 
-// Get returns the current version of key by a linearizable read, or an error that is
-// lock.ErrNotFound.
+// Get returns the current version of key, or [lock.ErrNotFound]. The read is
+// linearizable.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	e, err := s.read(ctx, key)
 	if err == nil && !e.exists {
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return lock.Record{}, s.fail("get", key, err)
+		return lock.Record{}, s.opError("get", key, err)
 	}
 	return e.record(), nil
 }
 
-// read returns an entry that does not exist where there is no record.
+// read returns the entry of key. A missing key is not an error.
 func (s *Store) read(ctx context.Context, key string) (entry, error) {
 	if err := checkKey(key); err != nil {
 		return entry{}, err
 	}
-	if err := s.ready(ctx); err != nil {
+	if err := s.checkConnected(ctx); err != nil {
 		return entry{}, err
 	}
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	answer, err := s.client.Get(clientv3.WithRequireLeader(ctx), s.prefix+key)
+	resp, err := s.client.Get(clientv3.WithRequireLeader(ctx), s.prefix+key)
 	if err != nil {
 		return entry{}, classify(ctx, err)
 	}
-	return entryOf(answer.Kvs, answer.Header.Revision), nil
+	return entryOf(resp.Kvs, resp.Header.Revision), nil
 }
 
 // CompareAndSwap writes value if key's current revision is old; "" means that the key
@@ -139,16 +137,16 @@ func (s *Store) read(ctx context.Context, key string) (entry, error) {
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	written, err := s.swap(ctx, key, old, value)
 	if err != nil {
-		return "", s.fail("write", key, err)
+		return "", s.opError("write", key, err)
 	}
 	return formatRevision(written), nil
 }
 
 func (s *Store) swap(ctx context.Context, key string, old lock.Revision, value []byte) (int64, error) {
 	if len(value) > maxValue {
-		return 0, fmt.Errorf("%w: a record of %d bytes; it may have %d", lock.ErrRefused, len(value), maxValue)
+		return 0, fmt.Errorf("%w: the value has %d bytes, more than %d", lock.ErrRefused, len(value), maxValue)
 	}
-	var revision int64 // that of a key that does not exist
+	var revision int64 // 0 matches a key that does not exist
 	if old != "" {
 		var err error
 		if revision, err = parseRevision(old); err != nil {
@@ -169,24 +167,24 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return s.fail("delete", key, err)
+		return s.opError("delete", key, err)
 	}
 	return nil
 }
 
-// transact carries out op if key's ModRevision is old, and returns the revision that
-// this made. Otherwise it reads the key.
+// transact applies op if key's ModRevision is old, and returns the new revision.
+// Otherwise it returns a conflict with the current record.
 func (s *Store) transact(ctx context.Context, key string, old int64, op clientv3.Op) (int64, error) {
 	if err := checkKey(key); err != nil {
 		return 0, err
 	}
-	if err := s.ready(ctx); err != nil {
+	if err := s.checkConnected(ctx); err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, outcome.Timeout, errNoAnswer)
+	ctx, cancel := context.WithTimeoutCause(ctx, outcome.Timeout, outcome.ErrTimeout)
 	defer cancel()
 	name := s.prefix + key
-	answer, err := s.client.Txn(clientv3.WithRequireLeader(ctx)).
+	resp, err := s.client.Txn(clientv3.WithRequireLeader(ctx)).
 		If(clientv3.Compare(clientv3.ModRevision(name), "=", old)).
 		Then(op).
 		Else(clientv3.OpGet(name)).
@@ -194,40 +192,40 @@ func (s *Store) transact(ctx context.Context, key string, old int64, op clientv3
 	if err != nil {
 		return 0, classify(ctx, err)
 	}
-	if answer.Succeeded {
-		return answer.Header.Revision, nil
+	if resp.Succeeded {
+		return resp.Header.Revision, nil
 	}
-	if len(answer.Responses) != 1 {
+	if len(resp.Responses) != 1 {
 		return 0, &lock.ConflictError{}
 	}
-	current := entryOf(answer.Responses[0].GetResponseRange().GetKvs(), answer.Header.Revision)
+	current := entryOf(resp.Responses[0].GetResponseRange().GetKvs(), resp.Header.Revision)
 	return 0, &lock.ConflictError{Current: current.record(), Known: true}
 }
 
 // List returns the keys that begin with prefix.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
-	if err := s.ready(ctx); err != nil {
+	if err := s.checkConnected(ctx); err != nil {
 		return nil, fmt.Errorf("etcd: list: %w", err)
 	}
-	answer, err := s.client.Get(ctx, s.prefix+prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
+	resp, err := s.client.Get(ctx, s.prefix+prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {
 		return nil, fmt.Errorf("etcd: list: %w", classify(ctx, err))
 	}
-	keys := make([]string, len(answer.Kvs))
-	for i, kv := range answer.Kvs {
+	keys := make([]string, len(resp.Kvs))
+	for i, kv := range resp.Kvs {
 		keys[i] = string(kv.Key[len(s.prefix):])
 	}
 	return keys, nil
 }
 
-// entry is what a key was at a revision of the store.
+// entry is the state of a key at one revision of the store.
 type entry struct {
-	revision int64 // of the write that made or deleted it, or of the read that found nothing
+	revision int64 // of the last put or delete, or of the read that found nothing
 	exists   bool
 	value    []byte
 }
 
-// entryOf is the one key of an answer, which was given at a revision.
+// entryOf returns the entry in a single-key response at the given store revision.
 func entryOf(kvs []*mvccpb.KeyValue, at int64) entry {
 	if len(kvs) == 0 {
 		return entry{revision: at}
@@ -235,7 +233,7 @@ func entryOf(kvs []*mvccpb.KeyValue, at int64) entry {
 	return entry{revision: kvs[0].ModRevision, exists: true, value: kvs[0].Value}
 }
 
-// name is the entry's revision as lock.Store has it.
+// name returns e's revision as a lock.Revision, or "" if the key does not exist.
 func (e entry) name() lock.Revision {
 	if !e.exists {
 		return ""
@@ -247,24 +245,24 @@ func (e entry) record() lock.Record { return lock.Record{Value: e.value, Revisio
 
 func checkKey(key string) error {
 	if key == "" || len(key) > maxKey {
-		return fmt.Errorf("%w: a key has 1 to %d bytes, this one %d", lock.ErrRefused, maxKey, len(key))
+		return fmt.Errorf("%w: a key must have 1 to %d bytes, not %d", lock.ErrRefused, maxKey, len(key))
 	}
 	return nil
 }
 
-// parseRevision takes only what formatRevision gives. 0 would mean "no such key" to
-// the server and must never get there.
+// parseRevision is the inverse of formatRevision. It rejects 0, which means "no
+// such key" to the server.
 func parseRevision(revision lock.Revision) (int64, error) {
 	n, err := strconv.ParseInt(string(revision), 10, 64)
 	if err != nil || n < 1 || formatRevision(n) != revision {
-		return 0, fmt.Errorf("%w: %.100q is not a revision of etcd", lock.ErrRefused, revision)
+		return 0, fmt.Errorf("%w: %.100q is not an etcd revision", lock.ErrRefused, revision)
 	}
 	return n, nil
 }
 
 func formatRevision(n int64) lock.Revision { return lock.Revision(strconv.FormatInt(n, 10)) }
 
-// fail says where an error came from, once, at the package's edge.
-func (s *Store) fail(what, key string, err error) error {
-	return fmt.Errorf("etcd: %s of key %.256q: %w", what, s.prefix+key, err)
+// opError adds the operation and key to err.
+func (s *Store) opError(op, key string, err error) error {
+	return fmt.Errorf("etcd: %s of key %.256q: %w", op, s.prefix+key, err)
 }

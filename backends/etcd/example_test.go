@@ -13,8 +13,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// The client is the program's own. With a keepalive it notices a connection that has
-// fallen silent.
+// The program owns the client. The keepalive detects a dead connection.
 func ExampleOpen() {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{os.Getenv("ETCD_ENDPOINT")}, DialTimeout: 2 * time.Second,

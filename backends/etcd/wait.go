@@ -18,42 +18,42 @@ import (
 )
 
 const (
-	// maxKeyWatches is for how many keys a Store has a watch each. Beyond that one watch
-	// of all keys is cheaper than many silent ones, which are asked for a sign of life.
+	// maxKeyWatches limits the single-key watches of a Store. Beyond that, one watch
+	// of all keys is cheaper than many idle ones, which each request progress.
 	maxKeyWatches = 64
-	// askEvery is how long a watch may be silent before the server is asked how far it is.
-	askEvery = time.Second
-	// silenceLimit is how long nothing may come before the watch is given up.
-	silenceLimit = 5 * askEvery / 2
-	// streamKey names the watch in the metadata of its gRPC stream. The client library
-	// has one stream for all watches with the same metadata, and sends to all of them
-	// what a server says of its progress, also to those of the user's.
+	// progressInterval is how long a watch may be idle before it requests a progress
+	// notification.
+	progressInterval = time.Second
+	// idleTimeout is how long a watch may go without any response before it fails.
+	idleTimeout = 5 * progressInterval / 2
+	// streamKey is the gRPC metadata key that gives each watch its own stream. The
+	// client library shares a stream among watches with equal metadata, and would
+	// send our progress notifications to the user's watches too.
 	streamKey = "lockproof-watch"
 )
 
 var (
-	errSilent = errors.New("the server fell silent")
-	errEnded  = errors.New("the client was closed")
+	errUnresponsive = errors.New("the server stopped responding")
+	errClientClosed = errors.New("the client was closed")
 )
 
-// Wait returns as soon as key's revision differs from after, with a record that was
-// current then, or with lock.ErrNotFound if after is not empty and the key does not
-// exist. If ctx ends first the error is its cause.
+// Wait blocks until key's revision differs from after and returns a record that was
+// current during the call, or [lock.ErrNotFound] if after is not empty and the key
+// does not exist. If ctx is done first, it returns the context's cause.
 //
-// All waits of a Store for one key share a watch; waits for more than 64 keys at once
-// share one of all keys. The client library resumes a watch where its connection broke.
-// If the server falls silent for 2.5 seconds, its cluster has no leader, or it has
-// forgotten the changes since then (compaction), the waits end with
-// lock.ErrUnavailable: the caller should look at the record itself and wait again. A wait
-// that hears nothing for 5 seconds reads the key. After Close, waits fail with
-// lock.ErrRefused.
+// All waits for one key share a watch; beyond 64 keys, they share one watch of all
+// keys. The client library resumes a watch after a broken connection. Waits fail
+// with [lock.ErrUnavailable] if the server does not respond for 2.5 seconds, the
+// cluster has no leader, or the missed revisions were compacted; the caller should
+// then read the record and wait again. A wait reads the key after 5 seconds without
+// an event. After Close, waits fail with [lock.ErrRefused].
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	e, err := s.wait(ctx, key, after)
 	if err == nil && !e.exists {
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return lock.Record{}, s.fail("wait", key, err)
+		return lock.Record{}, s.opError("wait", key, err)
 	}
 	e.value = bytes.Clone(e.value) // other waits return the same entry
 	return e.record(), nil
@@ -81,17 +81,17 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (entr
 	})
 }
 
-// follow runs a session: one watch, from now on. A read that begins later is not behind
-// it, whichever member serves either: it waits until its member has all that any member
-// knew to be committed.
-func (s *Store) follow(session *watch.Session[entry]) {
-	fail := func(why error) {
-		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, why))
+// runWatch feeds session from one watch that starts at the current revision. A
+// later read is never behind the watch, whichever members serve them, because a
+// linearizable read waits for everything that any member knew to be committed.
+func (s *Store) runWatch(session *watch.Session[entry]) {
+	fail := func(cause error) {
+		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, cause))
 	}
-	silence := time.AfterFunc(silenceLimit+outcome.Timeout, func() { fail(errSilent) })
-	defer silence.Stop()
-	ask := time.NewTimer(askEvery)
-	defer ask.Stop()
+	idle := time.AfterFunc(idleTimeout+outcome.Timeout, func() { fail(errUnresponsive) })
+	defer idle.Stop()
+	progress := time.NewTimer(progressInterval)
+	defer progress.Stop()
 	options := []clientv3.OpOption{clientv3.WithCreatedNotify()}
 	if session.Key() == "" {
 		options = append(options, clientv3.WithPrefix())
@@ -100,33 +100,33 @@ func (s *Store) follow(session *watch.Session[entry]) {
 	changes := s.client.Watch(ctx, s.prefix+session.Key(), options...)
 	for {
 		select {
-		case answer, open := <-changes:
-			switch err := answer.Err(); {
+		case resp, open := <-changes:
+			switch err := resp.Err(); {
 			case !open:
-				fail(errEnded)
+				fail(errClientClosed)
 				return
 			case err != nil:
 				fail(err)
 				return
 			}
-			silence.Reset(silenceLimit)
-			ask.Reset(askEvery)
-			s.deliver(session, answer)
-		case <-ask.C:
-			// An error says that the session has ended, or that changes will.
+			idle.Reset(idleTimeout)
+			progress.Reset(progressInterval)
+			s.deliver(session, resp)
+		case <-progress.C:
+			// An error means that the session has ended or that the channel will close.
 			_ = s.client.RequestProgress(ctx)
-			ask.Reset(askEvery)
+			progress.Reset(progressInterval)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (s *Store) deliver(session *watch.Session[entry], answer clientv3.WatchResponse) {
-	if answer.Created {
+func (s *Store) deliver(session *watch.Session[entry], resp clientv3.WatchResponse) {
+	if resp.Created {
 		session.Ready()
 	}
-	for _, event := range answer.Events {
+	for _, event := range resp.Events {
 		key := strings.TrimPrefix(string(event.Kv.Key), s.prefix)
 		exists := event.Type == clientv3.EventTypePut
 		session.Deliver(key, entry{revision: event.Kv.ModRevision, exists: exists, value: event.Kv.Value})

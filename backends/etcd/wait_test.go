@@ -15,33 +15,33 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// server answers as the client library does for one watch, and has one key.
-type server struct {
+// fakeServer stands in for the client library, with one key and one watch.
+type fakeServer struct {
 	clientv3.KV
 	clientv3.Watcher
 	changes chan clientv3.WatchResponse
-	alive   bool // it answers requests for progress
+	alive   bool // whether it responds to progress requests
 }
 
-func (s *server) Watch(context.Context, string, ...clientv3.OpOption) clientv3.WatchChan {
+func (s *fakeServer) Watch(context.Context, string, ...clientv3.OpOption) clientv3.WatchChan {
 	s.changes = make(chan clientv3.WatchResponse, 10)
 	s.changes <- clientv3.WatchResponse{Created: true}
 	return s.changes
 }
 
-func (s *server) RequestProgress(context.Context) error {
+func (s *fakeServer) RequestProgress(context.Context) error {
 	if s.alive {
 		s.changes <- clientv3.WatchResponse{Header: &etcdserverpb.ResponseHeader{Revision: 7}}
 	}
 	return nil
 }
 
-func (s *server) Get(context.Context, string, ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+func (s *fakeServer) Get(context.Context, string, ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	return &clientv3.GetResponse{Header: &etcdserverpb.ResponseHeader{Revision: 7}, Kvs: []*mvccpb.KeyValue{{ModRevision: 5}}}, nil
 }
 
-// wait waits for what comes after revision 5, and returns how that ended and when.
-func wait(t *testing.T, s *server, then func()) (took time.Duration, err error) {
+// wait waits for a change after revision 5 and returns the duration and the error.
+func wait(t *testing.T, s *fakeServer, then func()) (took time.Duration, err error) {
 	t.Helper()
 	client := clientv3.NewCtxClient(t.Context())
 	client.KV, client.Watcher = s, s
@@ -63,30 +63,30 @@ func wait(t *testing.T, s *server, then func()) (took time.Duration, err error) 
 	return time.Since(began), err
 }
 
-func TestASilentServerEndsWaits(t *testing.T) {
+func TestWaitFailsOnUnresponsiveServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if took, err := wait(t, &server{}, func() {}); took != silenceLimit || !errors.Is(err, lock.ErrUnavailable) {
+		if took, err := wait(t, &fakeServer{}, func() {}); took != idleTimeout || !errors.Is(err, lock.ErrUnavailable) {
 			t.Errorf("after %v: %v", took, err)
 		}
 	})
 }
 
-func TestAnIdleKeyIsWaitedForAsLongAsTheServerAnswers(t *testing.T) {
+func TestWaitSurvivesIdleKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if took, err := wait(t, &server{alive: true}, func() {}); took != time.Hour || !errors.Is(err, context.DeadlineExceeded) {
+		if took, err := wait(t, &fakeServer{alive: true}, func() {}); took != time.Hour || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("after %v: %v", took, err)
 		}
 	})
 }
 
-// What has happened meanwhile is not to be had from the watch any more.
-func TestAWatchThatTheServerEndsEndsWaits(t *testing.T) {
+// A canceled watch cannot deliver the changes that it missed.
+func TestWaitFailsOnCanceledWatch(t *testing.T) {
 	for says, last := range map[string]clientv3.WatchResponse{
 		"compacted":         {Canceled: true, CompactRevision: 9},
 		"permission denied": {Canceled: true, CancelReason: "etcdserver: permission denied"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &server{alive: true}
+			s := &fakeServer{alive: true}
 			_, err := wait(t, s, func() { s.changes <- last })
 			if !errors.Is(err, lock.ErrUnavailable) || !strings.Contains(err.Error(), says) {
 				t.Errorf("%s: %v", says, err)
@@ -95,9 +95,9 @@ func TestAWatchThatTheServerEndsEndsWaits(t *testing.T) {
 	}
 }
 
-func TestAClosedClientEndsWaits(t *testing.T) {
+func TestWaitFailsOnClosedClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &server{alive: true}
+		s := &fakeServer{alive: true}
 		if _, err := wait(t, s, func() { close(s.changes) }); !errors.Is(err, lock.ErrUnavailable) {
 			t.Error(err)
 		}

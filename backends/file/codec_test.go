@@ -32,17 +32,16 @@ func TestFileNames(t *testing.T) {
 	}
 }
 
-// keyOf is the inverse of fileName. That it exists makes fileName injective.
-// For a cut name the key itself is needed, and what is proven is that only a key
-// of that hash gives that name.
+// keyOf is the inverse of fileName, which shows that fileName is injective. For a
+// truncated name it can only check that the name ends in the key's hash.
 func keyOf(t *testing.T, name, key string) string {
 	name, ok := strings.CutSuffix(name, recordSuffix)
 	if !ok {
-		t.Fatalf("%q has not the suffix", name)
+		t.Fatalf("%q lacks the suffix", name)
 	}
 	if start, sum, cut := strings.Cut(name, "~"); cut {
 		want := sha256.Sum256([]byte(key))
-		if sum != hex.EncodeToString(want[:]) || len(start) != keptOfLong {
+		if sum != hex.EncodeToString(want[:]) || len(start) != readablePrefix {
 			t.Fatalf("%q does not end in the hash of its key", name)
 		}
 		return key
@@ -69,7 +68,7 @@ func FuzzFileName(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, key, other string) {
 		if key == "" {
-			return // no operation takes it
+			return // every operation rejects it
 		}
 		name := fileName(key)
 		if got := keyOf(t, name, key); got != key {
@@ -94,7 +93,7 @@ func FuzzDecodeRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		key, record, err := decodeRecord(data)
 		if err == nil && !bytes.Equal(encodeRecord(key, record), data) {
-			t.Fatalf("%q was taken for %q, %+v", data, key, record)
+			t.Fatalf("%q decoded as %q, %+v", data, key, record)
 		}
 	})
 }
@@ -115,12 +114,12 @@ func FuzzRecordRoundTrip(f *testing.F) {
 			return
 		}
 		at %= len(data)
-		data[at] ^= flip // CRC-32 finds any change within one byte
+		data[at] ^= flip // CRC-32 detects any change within one byte
 		if _, _, err := decodeRecord(data); err == nil {
-			t.Fatalf("taken although byte %d was changed: %q", at, data)
+			t.Fatalf("accepted although byte %d was changed: %q", at, data)
 		}
 		if _, _, err := decodeRecord(data[:at]); err == nil {
-			t.Fatalf("taken although cut off at %d", at)
+			t.Fatalf("accepted although truncated at %d", at)
 		}
 	})
 }
@@ -131,7 +130,7 @@ func FuzzDecodeFloor(f *testing.F) {
 	f.Add([]byte("lockproof-floor 9 x"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if floor, err := decodeFloor(data); err == nil && (floor == 0 || !bytes.Equal(encodeFloor(floor), data)) {
-			t.Fatalf("%q was taken for %d", data, floor)
+			t.Fatalf("%q decoded as %d", data, floor)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 const rlimitFileSize = unix.RLIMIT_FSIZE
 
 func smallDisk(t *testing.T, _ string) string {
-	t.Skip("mounts a tmpfs, as Linux does; TestFilesThatMayNotGrow and the injected errors stand in for it")
+	t.Skip("mounts a tmpfs, as Linux does; TestFileSizeLimit and the injected errors cover this case")
 	return ""
 }
 

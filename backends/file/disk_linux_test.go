@@ -13,12 +13,12 @@ const rlimitFileSize = unix.RLIMIT_FSIZE
 // immutable is FS_IMMUTABLE_FL of ioctl_iflags(2).
 const immutable = 0x10
 
-// smallDisk mounts a file system in memory, if the user may.
+// smallDisk mounts a tmpfs, or skips the test if that is not permitted.
 func smallDisk(t *testing.T, options string) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := unix.Mount("lockproof", dir, "tmpfs", 0, options); err != nil {
-		t.Skip("needs the right to mount a tmpfs; TestFilesThatMayNotGrow and the injected errors stand in for it:", err)
+		t.Skip("needs permission to mount a tmpfs; TestFileSizeLimit and the injected errors cover this case:", err)
 	}
 	t.Cleanup(func() {
 		if err := unix.Unmount(dir, 0); err != nil && !errors.Is(err, unix.EINVAL) {
@@ -28,8 +28,8 @@ func smallDisk(t *testing.T, options string) string {
 	return dir
 }
 
-// denyWrites stands in for a disk that has become read-only: the immutable
-// attribute stops the superuser too, and permissions stop all others.
+// denyWrites simulates a disk that has become read-only: with the immutable
+// attribute for root, and with permissions for other users.
 func denyWrites(t *testing.T, dir string) {
 	t.Helper()
 	if os.Geteuid() != 0 {

@@ -37,7 +37,7 @@ func TestCrashAtEachStep(t *testing.T) {
 			}
 			_, err = start(t, "crash "+c.at, dir).wait()
 			if err == nil || err.Error() != "signal: killed" {
-				t.Fatal("the child was to be killed:", err)
+				t.Fatal("want the child to be killed, got", err)
 			}
 			record, err := store.Get(ctx, "k")
 			switch {
@@ -48,7 +48,7 @@ func TestCrashAtEachStep(t *testing.T) {
 			case err != nil || string(record.Value) != c.want || (c.want == "old") != (record.Revision == first):
 				t.Fatalf("got %+v, %v; revision %s before", record, err, first)
 			}
-			// The lock is free, and a new life of the key has new revisions.
+			// The flock is free, and the recreated key gets a new revision.
 			if err := store.Remove(ctx, "k"); err != nil {
 				t.Fatal(err)
 			}
@@ -60,7 +60,7 @@ func TestCrashAtEachStep(t *testing.T) {
 			if err := again.Delete(ctx, "k", revision); err != nil {
 				t.Fatal(err)
 			}
-			left(t, dir)
+			checkNoLeftovers(t, dir)
 		})
 	}
 }
@@ -77,9 +77,9 @@ func number(t *testing.T, revision lock.Revision) uint64 {
 	return n
 }
 
-// writesTooMuch makes a value grow until it cannot be written, and checks that
-// the last one that was acknowledged is still there.
-func writesTooMuch(ctx context.Context, store *file.Store, want error) error {
+// growUntilFailure grows a value until a write fails, and checks that the last
+// acknowledged value survives.
+func growUntilFailure(ctx context.Context, store *file.Store, want error) error {
 	revision, err := store.CompareAndSwap(ctx, "k", "", nil)
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func writesTooMuch(ctx context.Context, store *file.Store, want error) error {
 	return store.Delete(ctx, "k", revision)
 }
 
-func childWritesTooMuch(dir string) error {
+func childHitsFileSizeLimit(dir string) error {
 	signal.Ignore(syscall.SIGXFSZ)
 	limit := syscall.Rlimit{Cur: 64 << 10, Max: 64 << 10}
 	if err := syscall.Setrlimit(rlimitFileSize, &limit); err != nil {
@@ -117,28 +117,28 @@ func childWritesTooMuch(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(writesTooMuch(context.Background(), store, lock.ErrRefused), store.Close())
+	return errors.Join(growUntilFailure(context.Background(), store, lock.ErrRefused), store.Close())
 }
 
-func TestFilesThatMayNotGrow(t *testing.T) {
+func TestFileSizeLimit(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := start(t, "small-files", dir).wait(); err != nil {
 		t.Fatal(err)
 	}
-	left(t, dir)
+	checkNoLeftovers(t, dir)
 }
 
 func TestFullDisk(t *testing.T) {
 	dir := smallDisk(t, "size=128k")
-	if err := writesTooMuch(t.Context(), open(t, dir, file.Config{}), lock.ErrUnavailable); err != nil {
+	if err := growUntilFailure(t.Context(), open(t, dir, file.Config{}), lock.ErrUnavailable); err != nil {
 		t.Fatal(err)
 	}
-	left(t, dir)
+	checkNoLeftovers(t, dir)
 }
 
-// Without inodes left no temporary file can be made: not by Open either.
+// Without free inodes no temporary file can be created, even by Open.
 func TestDiskWithoutInodes(t *testing.T) {
-	dir, ctx := smallDisk(t, "nr_inodes=5"), t.Context() // the root, two own files, one record, one temporary
+	dir, ctx := smallDisk(t, "nr_inodes=5"), t.Context() // the root, the lock and floor files, one record, one temporary file
 	store := open(t, dir, file.Config{})
 	if _, err := store.Put(ctx, "one", nil); err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func TestDiskWithoutInodes(t *testing.T) {
 	}
 }
 
-func TestDirectoryThatIsNotWritableAnyMore(t *testing.T) {
+func TestDirectoryBecomesReadOnly(t *testing.T) {
 	dir := t.TempDir()
 	store := open(t, dir, file.Config{})
 	revision, err := store.Put(t.Context(), "k", []byte("old"))
@@ -176,10 +176,10 @@ func TestDirectoryThatIsNotWritableAnyMore(t *testing.T) {
 	}
 }
 
-// BenchmarkCompareAndSwap takes turns with what any durable replacement of a
-// file costs here (write, fsync, rename, fsync of the directory) and with the
-// least, which a crash can tear (write and fsync). A disk's pace changes from
-// one second to the next, so only the medians of one run can be compared.
+// BenchmarkCompareAndSwap alternates with two baselines: a raw durable replace
+// (write, fsync, rename, fsync of the directory) and an in-place overwrite (write,
+// fsync), which a crash can tear. Disk speed varies from second to second, so
+// compare only the medians of one run.
 func BenchmarkCompareAndSwap(b *testing.B) {
 	dir, rawDir := b.TempDir(), b.TempDir()
 	store := open(b, dir, file.Config{})
@@ -222,7 +222,7 @@ func timed(b *testing.B, f func() error) time.Duration {
 	return time.Since(began)
 }
 
-// median is in seconds.
+// median returns the median in seconds.
 func median(all []time.Duration) float64 {
 	slices.Sort(all)
 	return all[len(all)/2].Seconds()
@@ -249,8 +249,8 @@ func BenchmarkGet(b *testing.B) {
 	}
 }
 
-// BenchmarkHandOff is a write through one Store until a Wait through another
-// returns, by turns with a write that nobody waits for.
+// BenchmarkHandOff measures from a write through one Store until a Wait on another
+// returns. It alternates with a write that has no waiter.
 func BenchmarkHandOff(b *testing.B) {
 	dir := b.TempDir()
 	writer, waiter := open(b, dir, file.Config{}), open(b, dir, file.Config{})

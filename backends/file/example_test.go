@@ -19,7 +19,7 @@ func ExampleOpen() {
 		return
 	}
 	defer os.RemoveAll(dir)
-	// A service has its locks on a disk, and needs no Config.
+	// A real service keeps its locks on a disk and can use the zero Config.
 	store, err := file.Open(dir, file.Config{AllowVolatile: true})
 	if err != nil {
 		fmt.Println(err)
@@ -31,7 +31,7 @@ func ExampleOpen() {
 	first, _ := store.CompareAndSwap(ctx, "report", "", []byte("alice"))
 	_, _ = store.CompareAndSwap(ctx, "report", first, []byte("bob"))
 
-	// A late write that names the first revision cannot do harm.
+	// A late write with the first revision is rejected.
 	_, err = store.CompareAndSwap(ctx, "report", first, []byte("alice"))
 	var conflict *lock.ConflictError
 	if errors.As(err, &conflict) {

@@ -11,8 +11,8 @@ import (
 	"syscall"
 )
 
-// ChildCrashes kills its own process, as kill -9 does, before the nth step of
-// that name, while it writes or deletes the key "k": at is "write rename 1".
+// ChildCrashes writes or deletes the key "k" and sends itself SIGKILL before the
+// nth step of the given name. For example, at may be "write rename 1".
 func ChildCrashes(dir, at string) error {
 	fields := strings.Fields(at)
 	left, err := strconv.Atoi(fields[2])

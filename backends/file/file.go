@@ -1,66 +1,64 @@
-// Package file is a lock store in a directory of one host: no server, for the
-// processes of one machine.
+// Package file implements a [lock.Store] in a local directory. It needs no server
+// and coordinates the processes of one host.
 //
-// # What it promises
+// # Guarantees
 //
-// All that package backendtest asks for, with every capability: a conflict
-// carries the current record, revisions are ordered, and Wait is told of changes
-// by the kernel (inotify, kqueue) where that can be had; Capabilities says so.
+// The store passes package backendtest with every capability: conflicts carry the
+// current record, revisions are ordered, and Wait uses kernel notifications
+// (inotify, kqueue) where they are available, which Capabilities reports.
 //
-// Each key is one file, and a write replaces it as a whole:
+// Each key is one file, which a write replaces atomically:
 //
 //	flock --- read, compare --- temporary file, fsync --- rename --- fsync of the directory --- unlock
 //	          \___ nothing has happened yet: errors are definite ___/ \__ errors are indefinite __/
 //
-// So a process that is killed at any instant, or a machine that loses power,
-// leaves the old version or the new one, and an acknowledged write is on disk as
-// far as the disk tells the truth about fsync. The kernel releases the flock of
-// a process that dies. Two Stores exclude each other in one process as they do
-// in two. Get takes no lock: a rename is seen as a whole or not at all.
+// A crash or power failure at any point leaves either the old version or the new
+// one, and an acknowledged write is durable if the disk honors fsync. The kernel
+// releases the flock of a process that dies. Two Stores exclude each other whether
+// or not they are in the same process. Get takes no lock, because rename is atomic.
 //
-// Revisions never repeat, not across deletions and restarts: an update adds one
-// to the record's revision, a creation starts above the store's floor, and a
-// deletion first raises the floor, durably, to the revision that it deletes.
+// Revisions never repeat, even across deletes and restarts. An update increments
+// the record's revision, a create starts above the store's revision floor, and a
+// delete first raises the floor durably to the deleted revision.
 //
-// # What it does not promise
+// # Caveats
 //
-// Nothing about network file systems, FUSE and those that cannot be trusted
-// with flock, rename and fsync: Open refuses them. It also refuses file systems
-// in memory, which lose fencing tokens when the machine restarts. It cannot see
-// what a container or an overlay stands on.
+// Open rejects network and FUSE file systems, whose flock, rename and fsync cannot
+// be trusted. It also rejects in-memory file systems, which lose fencing tokens on
+// reboot. It cannot detect what underlies a container or overlay file system.
 //
-// Get may see a write that is not on disk yet. If the machine loses power at
-// that instant, the write may be gone, and with it everybody who saw it.
+// Get may return a write that is not durable yet. A power failure at that moment
+// may lose the write, but also stops every process that saw it.
 //
-// Waiting for the flock is not fair, and all keys of a directory share it: their
-// writes take turns, at two fsyncs each, and up to three for a deletion. A
-// process that is stopped in the middle of a write holds up the others until it
-// goes on or dies.
+// The flock is not fair, and all keys of a directory share it. Writes are
+// serialized, at two fsyncs each and up to three for a delete. A process that is
+// paused during a write blocks the others until it resumes or dies.
 //
-// Anybody who may write to the directory can break the lock. The files belong to
-// one user (mode 0600), so all processes must run as that user. A backup that is
-// restored while the store is in use brings old revisions back.
+// Anyone with write access to the directory can break the lock. The files have mode
+// 0600, so all processes must run as the same user. Restoring a backup while the
+// store is in use brings back old revisions.
 //
 // # Limits
 //
-// A key has up to 4096 bytes, a value up to 1 MiB; more is lock.ErrRefused.
+// A key may have up to 4096 bytes and a value up to 1 MiB. Larger ones fail with
+// [lock.ErrRefused].
 //
 // # Failure model
 //
-// Up to the rename every error is definite: lock.ErrRefused for what trying
-// again does not mend (no permission, read-only, a file that is not a record),
-// lock.ErrUnavailable for the rest, as for a full disk. A full disk lets no
-// record be written nor deleted. From the rename on errors are indefinite, and
-// so is a context that ends then: the call returns at once, the write goes on,
-// and Close waits for it. A record that is damaged, foreign or of a newer format
-// is never overwritten: the error names the file and the remedy.
+// Every error before the rename is definite: [lock.ErrRefused] if a retry will not
+// help (no permission, a read-only file system, a file that is not a record), and
+// [lock.ErrUnavailable] otherwise. A full disk is unavailable for both writes and
+// deletes. From the rename on, errors are indefinite. So is a cancellation at that
+// point: the call returns immediately, the write continues, and Close waits for it.
+// A record that is corrupt, foreign or in a newer format is never overwritten; the
+// error names the file and the fix.
 //
 // # Platforms
 //
-// Linux is tested. macOS and FreeBSD use the same calls (on macOS Go's fsync is
-// F_FULLFSYNC; network file systems are those not mounted as local); they
-// compile but were not run. Elsewhere Open refuses: Windows can neither sync a
-// directory nor replace a file that somebody reads.
+// Linux is tested. macOS and FreeBSD use the same system calls and compile, but
+// have not been run. (On macOS, Go's fsync is F_FULLFSYNC; a file system counts as
+// a network one unless it is mounted as local.) On other systems Open fails:
+// Windows can neither sync a directory nor replace a file that is open for reading.
 package file
 
 import (
@@ -86,20 +84,19 @@ const (
 	maxValue = 1 << 20
 )
 
-// Config of a Store. The zero value works.
+// Config configures a Store. The zero value is valid.
 type Config struct {
-	// PollEvery is how often a Wait looks at its key where the kernel does not
-	// tell of changes; 20 ms if it is 0.
+	// PollEvery is the polling interval of Wait when kernel notifications are
+	// unavailable. The default is 20 ms.
 	PollEvery time.Duration
-	// NoWatch makes waits poll even where the kernel would tell of changes, and
-	// saves an inotify instance (Linux allows each user 128 by default).
+	// NoWatch makes Wait poll even if kernel notifications are available. It saves an
+	// inotify instance, of which Linux allows 128 per user by default.
 	NoWatch bool
-	// AllowNetwork opens a directory on a network or FUSE file system. No
-	// promise of this package then holds, for one host neither.
+	// AllowNetwork permits a directory on a network or FUSE file system. None of this
+	// package's guarantees then hold, even on a single host.
 	AllowNetwork bool
-	// AllowVolatile opens a directory on a file system in memory (tmpfs). After
-	// a restart of the machine its locks are forgotten, and fencing tokens begin
-	// again. Tests need no more.
+	// AllowVolatile permits a directory on an in-memory file system (tmpfs), which is
+	// enough for tests. A reboot then loses the locks and resets the fencing tokens.
 	AllowVolatile bool
 }
 
@@ -117,38 +114,38 @@ func (c Config) validate() error {
 	return nil
 }
 
-// Store keeps one file per key in a directory. Its methods may be called from
-// any goroutine. Use Open, and Close in the end.
+// Store keeps one file per key in a directory. It is safe for concurrent use.
+// Create one with [Open], and close it when done.
 type Store struct {
 	path   string
 	config Config
 	root   *os.Root
-	dir    *os.File    // the directory, to be synced
-	dirID  os.FileInfo // its identity
+	dir    *os.File    // open for fsync
+	dirID  os.FileInfo // to detect replacement of the directory
 	lock   *os.File    // the lock file
-	lockID os.FileInfo // its identity
-	turn   chan struct{}
+	lockID os.FileInfo // to detect replacement of the lock file
+	sem    chan struct{}
 	watch  *hub
 
 	mu      sync.Mutex
 	closed  bool
 	closing chan struct{}  // closed by Close
-	running sync.WaitGroup // writes and waits, also writes whose caller has left
+	running sync.WaitGroup // calls in progress, including writes whose caller has returned
 
-	// hook, if not nil, is called before each step of a write. Tests fail or
-	// die there.
+	// hook, if not nil, is called before each step of a write. Tests use it to inject
+	// errors and crashes.
 	hook func(step) error
 }
 
 // Capabilities declares ConflictReturnsCurrent and RevisionOrder, and Watch if
-// the kernel tells of changes.
+// kernel notifications are available.
 func (s *Store) Capabilities() lock.Capabilities {
-	return lock.Capabilities{Watch: s.watch.live(), ConflictReturnsCurrent: true, RevisionOrder: true}
+	return lock.Capabilities{Watch: s.watch.watching(), ConflictReturnsCurrent: true, RevisionOrder: true}
 }
 
-// Close ends all waits, and returns when they and all writes have ended, also
-// those whose callers have left. All later calls are lock.ErrRefused. It may be
-// called more than once.
+// Close ends all waits and blocks until they and all writes have finished,
+// including canceled writes that are still in progress. Later calls fail with
+// [lock.ErrRefused]. Close is idempotent.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	first := !s.closed
@@ -178,12 +175,12 @@ func (s *Store) closeFiles() error {
 	return nil
 }
 
-// Get returns the current version of key, or an error that is lock.ErrNotFound.
-// It reads one small file and takes no lock; ctx is only looked at before.
+// Get returns the current version of key, or [lock.ErrNotFound]. It reads one file
+// and takes no lock; ctx is checked only before the read.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	record, err := s.get(ctx, key)
 	if err != nil {
-		return lock.Record{}, s.fail("get", key, err)
+		return lock.Record{}, s.opError("get", key, err)
 	}
 	return record, nil
 }
@@ -214,17 +211,17 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 		return nil
 	})
 	if err != nil {
-		return "", s.fail("write", key, err)
+		return "", s.opError("write", key, err)
 	}
 	return revision, nil
 }
 
-// Put writes value whatever is there, if it is a record. The reference lock
-// never uses it; models of published protocols do.
+// Put writes value unconditionally, unless the existing file is not a valid record.
+// Models of published locks use it; the reference lock does not.
 func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	revision, err := s.write(ctx, key, value, func(lock.Record) error { return nil })
 	if err != nil {
-		return "", s.fail("put", key, err)
+		return "", s.opError("put", key, err)
 	}
 	return revision, nil
 }
@@ -232,7 +229,7 @@ func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revisio
 // Delete removes key if its current revision is old, which must not be empty.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
 	if old == "" {
-		return s.fail("delete", key, fmt.Errorf("%w: delete needs a revision", lock.ErrRefused))
+		return s.opError("delete", key, fmt.Errorf("%w: delete needs a revision", lock.ErrRefused))
 	}
 	err := s.remove(ctx, key, func(current lock.Record) error {
 		if current.Revision != "" && current.Revision != old {
@@ -241,23 +238,24 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 		return nil
 	})
 	if err != nil {
-		return s.fail("delete", key, err)
+		return s.opError("delete", key, err)
 	}
 	return nil
 }
 
-// Remove deletes key whatever is there, if it is a record; a missing key is no
-// error. The reference lock never uses it; models of published protocols do.
+// Remove deletes key unconditionally, unless its file is not a valid record. A
+// missing key is not an error. Models of published locks use it; the reference lock
+// does not.
 func (s *Store) Remove(ctx context.Context, key string) error {
 	err := s.remove(ctx, key, func(lock.Record) error { return nil })
 	if err != nil && !errors.Is(err, lock.ErrNotFound) {
-		return s.fail("remove", key, err)
+		return s.opError("remove", key, err)
 	}
 	return nil
 }
 
-// write replaces the record of key if allowed does not object to it.
-func (s *Store) write(ctx context.Context, key string, value []byte, allowed func(current lock.Record) error) (lock.Revision, error) {
+// write replaces the record of key if precondition returns nil.
+func (s *Store) write(ctx context.Context, key string, value []byte, precondition func(current lock.Record) error) (lock.Revision, error) {
 	if err := check(ctx, key, value); err != nil {
 		return "", err
 	}
@@ -267,7 +265,7 @@ func (s *Store) write(ctx context.Context, key string, value []byte, allowed fun
 		if err != nil {
 			return "", err
 		}
-		if err := allowed(current); err != nil {
+		if err := precondition(current); err != nil {
 			return "", err
 		}
 		revision, err := s.next(current.Revision)
@@ -279,8 +277,8 @@ func (s *Store) write(ctx context.Context, key string, value []byte, allowed fun
 	})
 }
 
-// remove deletes the record of key if allowed does not object to it.
-func (s *Store) remove(ctx context.Context, key string, allowed func(current lock.Record) error) error {
+// remove deletes the record of key if precondition returns nil.
+func (s *Store) remove(ctx context.Context, key string, precondition func(current lock.Record) error) error {
 	if err := check(ctx, key, nil); err != nil {
 		return err
 	}
@@ -292,7 +290,7 @@ func (s *Store) remove(ctx context.Context, key string, allowed func(current loc
 		if current.Revision == "" {
 			return "", lock.ErrNotFound
 		}
-		if err := allowed(current); err != nil {
+		if err := precondition(current); err != nil {
 			return "", err
 		}
 		if err := s.raiseFloor(current.Revision); err != nil {
@@ -303,8 +301,8 @@ func (s *Store) remove(ctx context.Context, key string, allowed func(current loc
 	return err
 }
 
-// begin lets a call in, which must end with s.running.Done, unless the store
-// was closed.
+// begin registers a call, or fails if the store is closed. On success the caller
+// must call s.running.Done.
 func (s *Store) begin() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -317,8 +315,7 @@ func (s *Store) begin() error {
 
 var errClosed = fmt.Errorf("%w: the store was closed", lock.ErrRefused)
 
-// check refuses what no operation can take. An ended context is definite here:
-// nothing was done.
+// check rejects invalid arguments or a done context with a definite error.
 func check(ctx context.Context, key string, value []byte) error {
 	switch {
 	case key == "":
@@ -328,18 +325,19 @@ func check(ctx context.Context, key string, value []byte) error {
 	case len(value) > maxValue:
 		return fmt.Errorf("%w: the value has %d bytes, more than %d", lock.ErrRefused, len(value), maxValue)
 	case ctx.Err() != nil:
-		return ended(ctx)
+		return canceled(ctx)
 	}
 	return nil
 }
 
-// ended is the error of a context that ended before anything was done.
-func ended(ctx context.Context) error {
+// canceled returns the definite error for a call whose context was done before
+// anything changed.
+func canceled(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", lock.ErrUnavailable, lock.CauseOf(ctx))
 }
 
-// fail says where an error came from, once, at the package's edge.
-func (s *Store) fail(what, key string, err error) error {
+// opError adds the directory, operation and key to err.
+func (s *Store) opError(what, key string, err error) error {
 	if len(key) > 200 {
 		key = key[:200] + "..."
 	}

@@ -26,8 +26,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// open opens a directory, also where the machine keeps temporary files in
-// memory, and closes the Store after the test.
+// open opens dir, even on tmpfs, and closes the Store after the test.
 func open(t testing.TB, dir string, config file.Config) *file.Store {
 	t.Helper()
 	config.AllowVolatile = true
@@ -43,26 +42,26 @@ func open(t testing.TB, dir string, config file.Config) *file.Store {
 	return store
 }
 
-func TestStoreKeepsTheContract(t *testing.T) {
+func TestContract(t *testing.T) {
 	dir := t.TempDir()
 	store := open(t, dir, file.Config{})
 	if c := store.Capabilities(); !c.Watch || !c.ConflictReturnsCurrent || !c.RevisionOrder {
 		t.Fatalf("capabilities %+v; is no inotify instance left? (fs.inotify.max_user_instances)", c)
 	}
-	conform(t, store, open(t, dir, file.Config{}))
-	left(t, dir)
+	runContract(t, store, open(t, dir, file.Config{}))
+	checkNoLeftovers(t, dir)
 }
 
-// pretending declares Watch, so that the suite looks at waits that poll.
-type pretending struct{ *file.Store }
+// forceWatch declares Watch, so that the suite also tests polling waits.
+type forceWatch struct{ *file.Store }
 
-func (p pretending) Capabilities() lock.Capabilities {
+func (p forceWatch) Capabilities() lock.Capabilities {
 	c := p.Store.Capabilities()
 	c.Watch = true
 	return c
 }
 
-func TestStoreKeepsTheContractByPolling(t *testing.T) {
+func TestContractWithPolling(t *testing.T) {
 	slow.Test(t)
 	dir := t.TempDir()
 	config := file.Config{NoWatch: true, PollEvery: 1e6}
@@ -70,15 +69,15 @@ func TestStoreKeepsTheContractByPolling(t *testing.T) {
 	if store.Capabilities().Watch {
 		t.Fatal("a store that polls declares Watch")
 	}
-	conform(t, pretending{store}, pretending{open(t, dir, config)})
+	runContract(t, forceWatch{store}, forceWatch{open(t, dir, config)})
 }
 
-func conform(t *testing.T, store, other lock.Store) {
-	options := backendtest.Options{Other: other, Patience: time.Minute}
+func runContract(t *testing.T, store, other lock.Store) {
+	options := backendtest.Options{Other: other, Timeout: time.Minute}
 	for _, c := range backendtest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
-			if why := c.Skip(store, options); why != "" {
-				t.Fatal("the store declares everything: " + why)
+			if why := c.Skip(store); why != "" {
+				t.Fatal("unexpected skip: " + why)
 			}
 			if err := c.Run(t.Context(), store, options); err != nil {
 				t.Error(err)
@@ -87,8 +86,8 @@ func conform(t *testing.T, store, other lock.Store) {
 	}
 }
 
-// left checks that only the store's own two files are in the directory.
-func left(t *testing.T, dir string) {
+// checkNoLeftovers checks that dir holds only the lock and floor files.
+func checkNoLeftovers(t *testing.T, dir string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -101,7 +100,7 @@ func left(t *testing.T, dir string) {
 	}
 }
 
-func TestPutAndRemoveAskForNothing(t *testing.T) {
+func TestPutAndRemove(t *testing.T) {
 	store, ctx := open(t, t.TempDir(), file.Config{}), t.Context()
 	if err := store.Remove(ctx, "k"); err != nil {
 		t.Fatal("remove of a missing key:", err)
@@ -122,7 +121,7 @@ func TestPutAndRemoveAskForNothing(t *testing.T) {
 	}
 }
 
-func TestRevisionsGoOnAfterReopening(t *testing.T) {
+func TestRevisionsNeverRepeatAfterReopen(t *testing.T) {
 	dir, ctx := t.TempDir(), t.Context()
 	seen := make(map[lock.Revision]bool)
 	for round := range 5 {
@@ -149,11 +148,11 @@ func TestRevisionsGoOnAfterReopening(t *testing.T) {
 	}
 }
 
-func TestOpenRefusesWhatIsNoStore(t *testing.T) {
+func TestOpenRejectsInvalidDirectory(t *testing.T) {
 	dir := t.TempDir()
 	notDir := filepath.Join(dir, "file")
 	put(t, notDir, "x")
-	noFloor, noLock, badFloor := madeStore(t), madeStore(t), madeStore(t)
+	noFloor, noLock, badFloor := closedStoreDir(t), closedStoreDir(t), closedStoreDir(t)
 	remove(t, filepath.Join(noFloor, ".lockproof-floor"))
 	remove(t, filepath.Join(noLock, ".lockproof-lock"))
 	put(t, filepath.Join(badFloor, ".lockproof-floor"), "lockproof-floor 1 rev")
@@ -168,8 +167,8 @@ func TestOpenRefusesWhatIsNoStore(t *testing.T) {
 		{"other files", dir, file.Config{}, `holds "file"`},
 		{"no floor", noFloor, file.Config{}, ".lockproof-floor is missing"},
 		{"no lock file", noLock, file.Config{}, "create it as an empty file"},
-		{"damaged floor", badFloor, file.Config{}, ".lockproof-floor is damaged"},
-		{"config", madeStore(t), file.Config{PollEvery: -1}, "PollEvery"},
+		{"corrupt floor", badFloor, file.Config{}, ".lockproof-floor is corrupt"},
+		{"config", closedStoreDir(t), file.Config{PollEvery: -1}, "PollEvery"},
 		{"not writable", "/proc/self", file.Config{}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -185,8 +184,8 @@ func TestOpenRefusesWhatIsNoStore(t *testing.T) {
 	}
 }
 
-// madeStore is the directory of a closed store with the record "k".
-func madeStore(t *testing.T) string {
+// closedStoreDir returns the directory of a closed store with the record "k".
+func closedStoreDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	store, err := file.Open(dir, file.Config{AllowVolatile: true})
@@ -202,8 +201,8 @@ func madeStore(t *testing.T) string {
 	return dir
 }
 
-func TestOpenRemovesWhatACrashLeft(t *testing.T) {
-	dir := madeStore(t)
+func TestOpenRemovesTempFiles(t *testing.T) {
+	dir := closedStoreDir(t)
 	stale := filepath.Join(dir, ".lockproof-temp-STALE")
 	put(t, stale, "half a rec")
 	open(t, dir, file.Config{})
@@ -212,8 +211,8 @@ func TestOpenRemovesWhatACrashLeft(t *testing.T) {
 	}
 }
 
-func TestForeignFilesAreNamedAndKept(t *testing.T) {
-	dir, ctx := madeStore(t), t.Context()
+func TestForeignFilesAreNotOverwritten(t *testing.T) {
+	dir, ctx := closedStoreDir(t), t.Context()
 	store := open(t, dir, file.Config{})
 	whole, err := os.ReadFile(filepath.Join(dir, "k.record"))
 	if err != nil {
@@ -243,7 +242,7 @@ func TestForeignFilesAreNamedAndKept(t *testing.T) {
 				"delete": store.Delete(ctx, "f", "5"), "remove": store.Remove(ctx, "f"),
 			} {
 				if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "move the file away") {
-					t.Errorf("%s: want ErrRefused with the file and the remedy, got %v", what, err)
+					t.Errorf("%s: want ErrRefused with the file and the fix, got %v", what, err)
 				}
 			}
 			if after, err := os.ReadFile(path); err != nil || string(after) != data {
@@ -251,7 +250,7 @@ func TestForeignFilesAreNamedAndKept(t *testing.T) {
 			}
 			remove(t, path)
 			if _, err := store.Get(ctx, "f"); !errors.Is(err, lock.ErrNotFound) {
-				t.Error("after the remedy:", err)
+				t.Error("after removing the file:", err)
 			}
 		})
 	}
@@ -259,14 +258,14 @@ func TestForeignFilesAreNamedAndKept(t *testing.T) {
 
 func TestReplacedDirectoryAndDeletedLockFileAreNoticed(t *testing.T) {
 	ctx := t.Context()
-	dir := madeStore(t)
+	dir := closedStoreDir(t)
 	store := open(t, dir, file.Config{})
 	remove(t, filepath.Join(dir, ".lockproof-lock"))
 	if _, err := store.Put(ctx, "k", nil); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "was deleted") {
 		t.Error("lock file deleted:", err)
 	}
 
-	dir = madeStore(t)
+	dir = closedStoreDir(t)
 	store = open(t, dir, file.Config{})
 	record, err := store.Get(ctx, "k")
 	if err != nil {
@@ -294,7 +293,7 @@ func TestReplacedDirectoryAndDeletedLockFileAreNoticed(t *testing.T) {
 	}
 }
 
-func TestWhatIsTooLongIsRefused(t *testing.T) {
+func TestSizeLimits(t *testing.T) {
 	store, ctx := open(t, t.TempDir(), file.Config{}), t.Context()
 	if _, err := store.Put(ctx, strings.Repeat("k", 4097), nil); !errors.Is(err, lock.ErrRefused) {
 		t.Error("key:", err)
@@ -304,15 +303,15 @@ func TestWhatIsTooLongIsRefused(t *testing.T) {
 	}
 	key := strings.Repeat("\xff\x00", 2048)
 	if _, err := store.Put(ctx, key, make([]byte, 1<<20)); err != nil {
-		t.Fatal("the longest of both:", err)
+		t.Fatal("maximum key and value:", err)
 	}
 	if record, err := store.Get(ctx, key); err != nil || len(record.Value) != 1<<20 {
-		t.Error("the longest of both:", len(record.Value), err)
+		t.Error("maximum key and value:", len(record.Value), err)
 	}
 }
 
 func TestClosedStoreRefuses(t *testing.T) {
-	dir, ctx := madeStore(t), t.Context()
+	dir, ctx := closedStoreDir(t), t.Context()
 	store := open(t, dir, file.Config{})
 	record, err := store.Get(ctx, "k")
 	if err != nil {
@@ -339,8 +338,8 @@ func TestClosedStoreRefuses(t *testing.T) {
 }
 
 // The flock is held by another process, which is then killed.
-func TestWaitingForTheFlockEndsWithTheContext(t *testing.T) {
-	dir := madeStore(t)
+func TestFlockWaitIsCancelable(t *testing.T) {
+	dir := closedStoreDir(t)
 	store := open(t, dir, file.Config{})
 	child := start(t, "hold", dir)
 	child.expect(t, "held")

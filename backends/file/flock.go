@@ -12,39 +12,38 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// The flock is tried again after a pause, because a wait for it could not be
-// ended. The pauses grow and are random, so that processes do not keep step.
+// A blocking flock cannot be canceled, so it is polled with exponential backoff and
+// jitter.
 const (
-	shortestPause = 50 * time.Microsecond
-	longestPause  = 2 * time.Millisecond
+	minBackoff = 50 * time.Microsecond
+	maxBackoff = 2 * time.Millisecond
 )
 
-// acquire gets the store's turn and the flock, or fails with a definite error.
-// Each Store has an open file of its own, and flock tells these apart, so two
-// Stores exclude each other in one process too; turn is for the goroutines of
-// one Store.
+// acquire takes s.sem and the flock, or fails with a definite error. The flock
+// excludes other Stores, even in the same process, because each has its own open
+// file. The semaphore excludes the goroutines of this Store.
 func (s *Store) acquire(ctx context.Context) error {
 	select {
-	case s.turn <- struct{}{}:
+	case s.sem <- struct{}{}:
 	case <-s.closing:
 		return errClosed
 	case <-ctx.Done():
-		return ended(ctx)
+		return canceled(ctx)
 	}
 	err := s.flock(ctx)
 	if err == nil {
-		if err = s.lockInPlace(); err == nil {
+		if err = s.checkLockFile(); err == nil {
 			return nil
 		}
-		_ = unlockFile(s.lock) // err tells more
+		_ = unlockFile(s.lock) // err is more informative
 	}
-	<-s.turn
+	<-s.sem
 	return err
 }
 
 func (s *Store) flock(ctx context.Context) error {
 	var timer *time.Timer
-	for pause := shortestPause; ; pause = min(2*pause, longestPause) {
+	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
 		got, err := tryLockFile(s.lock)
 		if err != nil {
 			return fmt.Errorf("%w: flock of %s: %w", lock.ErrUnavailable, s.join(lockName), err)
@@ -64,36 +63,36 @@ func (s *Store) flock(ctx context.Context) error {
 		case <-s.closing:
 			return errClosed
 		case <-ctx.Done():
-			return fmt.Errorf("waiting for the flock of %s: %w", s.join(lockName), ended(ctx))
+			return fmt.Errorf("waiting for the flock of %s: %w", s.join(lockName), canceled(ctx))
 		}
 	}
 }
 
 func (s *Store) release() error {
 	err := unlockFile(s.lock)
-	<-s.turn
+	<-s.sem
 	if err != nil {
 		return fmt.Errorf("unlocking %s: %w", s.join(lockName), err)
 	}
 	return nil
 }
 
-// lockInPlace refuses to go on under a lock that others cannot see, because its
-// file was deleted or replaced.
-func (s *Store) lockInPlace() error {
+// checkLockFile fails if the lock file was deleted or replaced, because other
+// processes would not see the flock.
+func (s *Store) checkLockFile() error {
 	info, err := s.root.Lstat(lockName)
 	switch {
 	case err == nil && os.SameFile(info, s.lockID):
 		return nil
 	case err == nil || errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%w: %s was deleted, so it excludes nobody; stop all users of the directory, create it as an empty file if it is missing, and open the store again", lock.ErrRefused, s.join(lockName))
+		return fmt.Errorf("%w: %s was deleted, so it no longer excludes other processes; stop all users of the directory, create it as an empty file if it is missing, and open the store again", lock.ErrRefused, s.join(lockName))
 	}
 	return notApplied(err)
 }
 
-// inPlace refuses to go on in a directory that is not at its path any more: a
-// process that opens the path now would be in another.
-func (s *Store) inPlace() error {
+// checkDir fails if the directory is no longer at its path, because a process that
+// opens the path now would use a different one.
+func (s *Store) checkDir() error {
 	info, err := os.Stat(s.path)
 	if err == nil && os.SameFile(info, s.dirID) {
 		return nil

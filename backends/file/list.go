@@ -12,8 +12,8 @@ import (
 
 var _ lock.Lister = (*Store)(nil)
 
-// List returns the keys that begin with prefix. It reads every record of the directory, because
-// a long key is whole in the record alone.
+// List returns the keys that begin with prefix. It reads every record in the
+// directory, because the file name of a long key is truncated.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	keys, err := s.list(ctx, prefix)
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *Store) list(ctx context.Context, prefix string) ([]string, error) {
 		return nil, err
 	}
 	defer s.running.Done()
-	if err := s.inPlace(); err != nil {
+	if err := s.checkDir(); err != nil {
 		return nil, err
 	}
 	files, err := fs.ReadDir(s.root.FS(), ".")
@@ -40,11 +40,11 @@ func (s *Store) list(ctx context.Context, prefix string) ([]string, error) {
 			continue
 		}
 		if ctx.Err() != nil {
-			return nil, ended(ctx)
+			return nil, canceled(ctx)
 		}
 		data, err := s.readFile(file.Name())
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // deleted meanwhile
+			continue // deleted concurrently
 		}
 		if err != nil {
 			return nil, notApplied(err)

@@ -13,15 +13,16 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// openPatience is how long Open waits for writes of others to end.
-const openPatience = 10 * time.Second
+// openTimeout is how long Open waits for the flock.
+const openTimeout = 10 * time.Second
 
-// Open returns a Store on an existing directory, which it makes a store if it is
-// empty. It removes what crashed writes left behind. It fails with
-// lock.ErrRefused if the directory is not there, is not empty and not a store,
-// cannot be written, or is on a file system that is not safe and that config
-// does not allow, and names the remedy; with lock.ErrUnavailable if another
-// process keeps the store locked for 10 s.
+// Open returns a Store on an existing directory, initializing it if it is empty. It
+// removes the temporary files of crashed writes.
+//
+// Open fails with [lock.ErrRefused] if the directory is missing, is not writable,
+// is neither empty nor a store, or is on an unsafe file system that config does not
+// allow; the error says how to fix it. It fails with [lock.ErrUnavailable] if
+// another process holds the flock for 10 s.
 func Open(dir string, config Config) (*Store, error) {
 	s, err := open(dir, config.withDefaults())
 	if err != nil {
@@ -44,14 +45,14 @@ func open(dir string, config Config) (*Store, error) {
 	if err != nil {
 		return nil, notApplied(err)
 	}
-	s := &Store{path: path, config: config, turn: make(chan struct{}, 1), closing: make(chan struct{})}
+	s := &Store{path: path, config: config, sem: make(chan struct{}, 1), closing: make(chan struct{})}
 	if err := s.openDir(); err != nil {
 		return nil, err
 	}
 	if err = s.openStore(); err == nil {
 		return s, nil
 	}
-	_ = s.closeFiles() // err tells more
+	_ = s.closeFiles() // err is more informative
 	return nil, err
 }
 
@@ -59,7 +60,7 @@ func (s *Store) openDir() error {
 	info, err := os.Stat(s.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%w: there is no such directory; create it, on a disk of this machine", lock.ErrRefused)
+		return fmt.Errorf("%w: there is no such directory; create it on a local disk", lock.ErrRefused)
 	case err != nil:
 		return notApplied(err)
 	case !info.IsDir():
@@ -84,13 +85,13 @@ func (s *Store) openStore() error {
 	if err != nil {
 		return notApplied(err)
 	}
-	if err := s.config.allows(kind, name); err != nil {
+	if err := s.config.checkFileSystem(kind, name); err != nil {
 		return err
 	}
 	if err := s.openLock(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), openPatience, fmt.Errorf("another process has kept it for %v", openPatience))
+	ctx, cancel := context.WithTimeoutCause(context.Background(), openTimeout, fmt.Errorf("another process has held it for %v", openTimeout))
 	defer cancel()
 	if err := s.acquire(ctx); err != nil {
 		return err
@@ -102,26 +103,25 @@ func (s *Store) openStore() error {
 	if err != nil {
 		return err
 	}
-	// Where another host may write, the kernel here is not told.
+	// The local kernel does not see writes from other hosts.
 	s.watch = newHub(s.path, s.config.NoWatch || kind == network)
 	return nil
 }
 
-// allows refuses what is not safe on a file system of that name.
-func (c Config) allows(kind storage, name string) error {
+// checkFileSystem rejects an unsafe file system unless c allows it.
+func (c Config) checkFileSystem(kind fsKind, name string) error {
 	switch {
 	case kind == network && !c.AllowNetwork:
-		return fmt.Errorf("%w: it is on a network or FUSE file system (%s), where locks are not safe; use a directory on a disk of this machine", lock.ErrRefused, name)
+		return fmt.Errorf("%w: it is on a network or FUSE file system (%s), where locks are not safe; use a directory on a local disk", lock.ErrRefused, name)
 	case kind == volatile && !c.AllowVolatile:
-		return fmt.Errorf("%w: it is in memory (%s), so a restart of the machine would forget fencing tokens; use a directory on a disk, or set Config.AllowVolatile in tests", lock.ErrRefused, name)
+		return fmt.Errorf("%w: it is in memory (%s), so a reboot would lose fencing tokens; use a directory on a disk, or set Config.AllowVolatile in tests", lock.ErrRefused, name)
 	}
 	return nil
 }
 
-// openLock opens the lock file, and makes it only where there is no floor, which
-// is to say in a new store. The order matters: whoever finds no floor may make
-// the lock file if nobody else has; whoever finds the floor must find the lock
-// file, since it was made before.
+// openLock opens the lock file. It creates the file only in a new store, which has
+// no floor file. The lock file is always created before the floor file, so a floor
+// file without a lock file means that the lock file was deleted.
 func (s *Store) openLock() error {
 	flags := os.O_RDWR
 	if _, err := s.root.Lstat(floorName); errors.Is(err, fs.ErrNotExist) {
@@ -141,13 +141,13 @@ func (s *Store) openLock() error {
 		return notApplied(err)
 	}
 	if !s.lockID.Mode().IsRegular() {
-		return fmt.Errorf("%w: %s is no regular file; move it away, with all users of the directory stopped", lock.ErrRefused, s.join(lockName))
+		return fmt.Errorf("%w: %s is not a regular file; stop all users of the directory and move it away", lock.ErrRefused, s.join(lockName))
 	}
 	return nil
 }
 
-// prepare is called with the flock held: so any temporary file belongs to a
-// write that has crashed.
+// prepare initializes or validates the directory. The caller must hold the flock,
+// so any temporary file belongs to a crashed write.
 func (s *Store) prepare() error {
 	entries, err := fs.ReadDir(s.root.FS(), ".")
 	if err != nil {
@@ -171,22 +171,23 @@ func (s *Store) prepare() error {
 		if _, err := s.readFloor(); err != nil {
 			return err
 		}
-		return s.probe()
+		return s.checkWritable()
 	}
 	if strings.HasSuffix(stray, recordSuffix) {
-		_, err := s.readFloor() // says what is missing
+		_, err := s.readFloor() // reports the missing floor file
 		return err
 	}
 	if stray != "" {
-		return fmt.Errorf("%w: it is no store, and not empty: it holds %q; use an empty directory", lock.ErrRefused, stray)
+		return fmt.Errorf("%w: it is neither a store nor empty: it holds %q; use an empty directory", lock.ErrRefused, stray)
 	}
-	// A new store begins at the time, in microseconds. So revisions from before
-	// a directory was emptied do not come again, if the clock is right.
+	// A new store's floor is the current time in microseconds, so revisions do not
+	// repeat after the directory is emptied, provided the clock is right.
 	return s.replace(floorName, encodeFloor(uint64(max(1, time.Now().UnixMicro()))), func() error { return nil })
 }
 
-// probe finds out now, and not at the first write, if nothing can be written.
-func (s *Store) probe() error {
+// checkWritable creates and removes a file, so that Open fails rather than the
+// first write.
+func (s *Store) checkWritable() error {
 	const name = tempPrefix + "probe"
 	f, err := s.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err == nil {

@@ -1,10 +1,10 @@
 package file
 
-// storage is what a directory stands on.
-type storage int
+// fsKind classifies file systems.
+type fsKind int
 
 const (
-	local storage = iota
+	local fsKind = iota
 	network
 	volatile
 )

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fileSystem trusts the system's word on what is local. It does not know file
-// systems in memory.
-func fileSystem(dir *os.File) (storage, string, error) {
+// fileSystem returns the kind and name of dir's file system. It trusts the
+// MNT_LOCAL flag and does not detect in-memory file systems.
+func fileSystem(dir *os.File) (fsKind, string, error) {
 	var stat unix.Statfs_t
 	if err := unix.Fstatfs(int(dir.Fd()), &stat); err != nil {
 		return local, "", fmt.Errorf("fstatfs: %w", err)

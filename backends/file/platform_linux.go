@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kinds are file systems by the magic numbers of statfs(2): those that are
-// shared between hosts or live in user space, and those in memory.
+// kinds maps the statfs(2) magic numbers of network, user-space and in-memory file
+// systems to their kinds and names.
 var kinds = map[uint32]struct {
-	storage storage
+	storage fsKind
 	name    string
 }{
 	unix.NFS_SUPER_MAGIC:   {network, "NFS"},
@@ -35,7 +35,7 @@ var kinds = map[uint32]struct {
 	unix.RAMFS_MAGIC:       {volatile, "ramfs"},
 }
 
-func fileSystem(dir *os.File) (storage, string, error) {
+func fileSystem(dir *os.File) (fsKind, string, error) {
 	var stat unix.Statfs_t
 	if err := unix.Fstatfs(int(dir.Fd()), &stat); err != nil {
 		return local, "", fmt.Errorf("fstatfs: %w", err)

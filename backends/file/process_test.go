@@ -23,7 +23,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Children are this test binary again, told by the environment what to do.
+// A child process is this test binary, with its job in the environment.
 const (
 	jobEnv = "LOCKPROOF_FILE_TEST_JOB"
 	dirEnv = "LOCKPROOF_FILE_TEST_DIR"
@@ -44,7 +44,7 @@ func runChild(job string) int {
 	case "crash":
 		err = file.ChildCrashes(dir, argument)
 	case "small-files":
-		err = childWritesTooMuch(dir)
+		err = childHitsFileSizeLimit(dir)
 	default:
 		err = fmt.Errorf("no job %q", job)
 	}
@@ -55,8 +55,8 @@ func runChild(job string) int {
 	return 0
 }
 
-// childIncrements adds one to the counter that often, or for ever if times is
-// 0, and prints each value that was acknowledged.
+// childIncrements increments the counter the given number of times, or forever if
+// times is 0, and prints each acknowledged value.
 func childIncrements(dir string, times int) error {
 	store, err := file.Open(dir, file.Config{AllowVolatile: true, NoWatch: true})
 	if err != nil {
@@ -88,7 +88,7 @@ func childIncrements(dir string, times int) error {
 	return nil
 }
 
-// padded makes a value of several pages, so that a write takes its time.
+// padded returns a value of several pages, to slow the write down.
 func padded(n int) []byte { return fmt.Appendf(nil, "%20000d", n) }
 
 func childHolds(dir string) error {
@@ -100,7 +100,7 @@ func childHolds(dir string) error {
 		return err
 	}
 	fmt.Println("held")
-	_, err = bufio.NewReader(os.Stdin).ReadByte() // until the parent ends
+	_, err = bufio.NewReader(os.Stdin).ReadByte() // blocks until the parent exits
 	return err
 }
 
@@ -116,7 +116,7 @@ func start(t *testing.T, job, dir string) *child {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), jobEnv+"="+job, dirEnv+"="+dir, "GORACE=halt_on_error=1")
 	cmd.Stderr = os.Stderr
-	if _, err := cmd.StdinPipe(); err != nil { // closed as the parent ends
+	if _, err := cmd.StdinPipe(); err != nil { // closed when the parent exits
 		t.Fatal(err)
 	}
 	out, err := cmd.StdoutPipe()
@@ -138,27 +138,27 @@ func start(t *testing.T, job, dir string) *child {
 func (c *child) expect(t *testing.T, line string) {
 	t.Helper()
 	if !c.lines.Scan() || c.lines.Text() != line {
-		t.Fatalf("the child said %q, want %q (%v)", c.lines.Text(), line, c.lines.Err())
+		t.Fatalf("the child printed %q, want %q (%v)", c.lines.Text(), line, c.lines.Err())
 	}
 }
 
-// kill kills the process, as kill -9 does, and returns what it had said before.
-func (c *child) kill(t *testing.T) (said []string) {
+// kill sends SIGKILL and returns the process's remaining output.
+func (c *child) kill(t *testing.T) (output []string) {
 	t.Helper()
 	if err := c.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		t.Error(err)
 	}
-	said, _ = c.wait()
-	return said
+	output, _ = c.wait()
+	return output
 }
 
-// wait returns the rest of what the process says, and how it ended.
-func (c *child) wait() (said []string, err error) {
+// wait returns the process's remaining output and its exit error.
+func (c *child) wait() (output []string, err error) {
 	for c.lines.Scan() {
-		said = append(said, c.lines.Text())
+		output = append(output, c.lines.Text())
 	}
 	c.ended = true
-	return said, c.cmd.Wait()
+	return output, c.cmd.Wait()
 }
 
 func newCounter(t *testing.T) (string, *file.Store) {
@@ -190,11 +190,11 @@ func TestTwoProcessesLoseNoUpdate(t *testing.T) {
 	children := []*child{start(t, "increment "+strconv.Itoa(times), dir), start(t, "increment "+strconv.Itoa(times), dir)}
 	acknowledged := make(map[string]bool)
 	for _, c := range children {
-		said, err := c.wait()
+		output, err := c.wait()
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, line := range said {
+		for _, line := range output {
 			if acknowledged[line] {
 				t.Errorf("value %s was acknowledged twice", line)
 			}
@@ -202,20 +202,20 @@ func TestTwoProcessesLoseNoUpdate(t *testing.T) {
 		}
 	}
 	if n := count(t, store); n != 2*times || len(acknowledged) != n {
-		t.Errorf("the counter says %d after %d increments, %d acknowledged", n, 2*times, len(acknowledged))
+		t.Errorf("the counter is %d after %d increments, %d acknowledged", n, 2*times, len(acknowledged))
 	}
 }
 
-// moment returns somewhere within a write.
-func moment(t *testing.T, kind int, random *rand.Rand, dir string, store *file.Store) {
+// awaitKillPoint blocks until a child is at some point within a write.
+func awaitKillPoint(t *testing.T, kind int, random *rand.Rand, dir string, store *file.Store) {
 	t.Helper()
 	deadline := time.Now().Add(10 * time.Second)
 	switch kind {
-	case 0: // soon after the last
+	case 0: // soon after the previous write
 		for range random.IntN(2000) {
 			runtime.Gosched()
 		}
-	case 1: // while a temporary file is there
+	case 1: // while a temporary file exists
 		for found := 0; found == 0 && time.Now().Before(deadline); {
 			temp, _ := filepath.Glob(filepath.Join(dir, ".lockproof-temp-*"))
 			found = len(temp)
@@ -227,8 +227,8 @@ func moment(t *testing.T, kind int, random *rand.Rand, dir string, store *file.S
 	}
 }
 
-// Two processes increment; one is killed and replaced again and again. Each
-// kill may leave one increment that was not acknowledged, and nothing else.
+// Two processes increment a counter, and one is killed and restarted repeatedly.
+// Each kill may leave at most one unacknowledged increment.
 func TestKilledWritersLoseNothing(t *testing.T) {
 	dir, store := newCounter(t)
 	kills := slow.Size(8, 40)
@@ -249,11 +249,11 @@ func TestKilledWritersLoseNothing(t *testing.T) {
 		victim := start(t, "increment 0", dir)
 		for range 1 + random.IntN(3) {
 			if !victim.lines.Scan() {
-				t.Fatal("the child ended by itself")
+				t.Fatal("the child exited early")
 			}
 			note(victim.lines.Text())
 		}
-		moment(t, random.IntN(3), random, dir, store)
+		awaitKillPoint(t, random.IntN(3), random, dir, store)
 		note(victim.kill(t)...)
 		if round == kills/2 { // from here on the victim is alone
 			note(steady.kill(t)...)
@@ -267,7 +267,7 @@ func TestKilledWritersLoseNothing(t *testing.T) {
 	}
 	n := count(t, store)
 	if unacknowledged := n - len(acknowledged); unacknowledged < 0 || unacknowledged > kills+1 {
-		t.Errorf("the counter says %d; %d increments were acknowledged and %d writers killed", n, len(acknowledged), kills+1)
+		t.Errorf("the counter is %d; %d increments were acknowledged and %d writers killed", n, len(acknowledged), kills+1)
 	}
 	t.Logf("%d kills; %d increments were acknowledged and %d were not", kills+1, len(acknowledged), n-len(acknowledged))
 	open(t, dir, file.Config{})

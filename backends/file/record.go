@@ -16,19 +16,19 @@ const (
 	floorMagic  = "lockproof-floor"
 	format      = "1"
 
-	// maxFile is above the size of any file that this package writes.
+	// maxFile exceeds the size of any file that this package writes.
 	maxFile = maxValue + 4*maxKey + 256
 )
 
 var (
-	errTorn    = errors.New("it is cut off or was changed")
+	errCorrupt = errors.New("it is truncated or corrupt")
 	errForeign = errors.New("it is not a record of this store")
 	errNewer   = errors.New("it has a newer format; update this program")
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// encodeRecord puts a line that an operator can read before the value:
+// encodeRecord returns a human-readable header line followed by the value:
 //
 //	lockproof-record 1 revision 1763715634000001 bytes 5 crc32c 0f8e3c21 key "team/report"
 func encodeRecord(key string, record lock.Record) []byte {
@@ -40,7 +40,7 @@ func encodeRecord(key string, record lock.Record) []byte {
 	return append(fmt.Appendf(append(data, head...), "%08x", sum), tail...)
 }
 
-// decodeRecord takes only what encodeRecord gives.
+// decodeRecord is the inverse of encodeRecord and rejects any other input.
 func decodeRecord(data []byte) (key string, record lock.Record, err error) {
 	head, value, ok := bytes.Cut(data, []byte("\n"))
 	if err := checkMagic(string(head), recordMagic); err != nil {
@@ -48,18 +48,18 @@ func decodeRecord(data []byte) (key string, record lock.Record, err error) {
 	}
 	fields := strings.SplitN(string(head), " ", 10)
 	if !ok || len(fields) != 10 {
-		return "", lock.Record{}, errTorn
+		return "", lock.Record{}, errCorrupt
 	}
 	revision, err := parseRevision(lock.Revision(fields[3]))
 	if err != nil {
-		return "", lock.Record{}, errTorn
+		return "", lock.Record{}, errCorrupt
 	}
 	if key, err = strconv.Unquote(fields[9]); err != nil {
-		return "", lock.Record{}, errTorn
+		return "", lock.Record{}, errCorrupt
 	}
 	record = lock.Record{Value: bytes.Clone(value), Revision: formatRevision(revision)}
 	if !bytes.Equal(encodeRecord(key, record), data) {
-		return "", lock.Record{}, errTorn
+		return "", lock.Record{}, errCorrupt
 	}
 	return key, record, nil
 }
@@ -68,27 +68,27 @@ func encodeFloor(floor uint64) []byte {
 	return fmt.Appendf(nil, "%s %s revision %d\n", floorMagic, format, floor)
 }
 
-// decodeFloor takes only what encodeFloor gives.
+// decodeFloor is the inverse of encodeFloor and rejects any other input.
 func decodeFloor(data []byte) (uint64, error) {
 	if err := checkMagic(string(data), floorMagic); err != nil {
 		return 0, err
 	}
 	fields := strings.Fields(string(data))
 	if len(fields) != 4 {
-		return 0, errTorn
+		return 0, errCorrupt
 	}
 	floor, err := parseRevision(lock.Revision(fields[3]))
 	if err != nil || !bytes.Equal(encodeFloor(floor), data) {
-		return 0, errTorn
+		return 0, errCorrupt
 	}
 	return floor, nil
 }
 
-// checkMagic tells apart what this package never wrote, what a later version of
-// it wrote, and what may be whole.
+// checkMagic checks the magic word and format version. It distinguishes foreign
+// files, newer formats and corrupt files.
 func checkMagic(line, magic string) error {
 	if line == "" {
-		return errTorn
+		return errCorrupt
 	}
 	rest, ok := strings.CutPrefix(line, magic+" ")
 	if !ok {
@@ -99,12 +99,12 @@ func checkMagic(line, magic string) error {
 		return errNewer
 	}
 	if version != format {
-		return errTorn
+		return errCorrupt
 	}
 	return nil
 }
 
-// parseRevision takes only what formatRevision gives for a number that is not 0.
+// parseRevision is the inverse of formatRevision. It rejects 0 and any other input.
 func parseRevision(revision lock.Revision) (uint64, error) {
 	n, err := strconv.ParseUint(string(revision), 10, 64)
 	if err != nil || n == 0 || formatRevision(n) != revision {

@@ -12,23 +12,22 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Wait returns as soon as key's revision differs from after, with a record that
-// was current then, or with lock.ErrNotFound if after is not empty and the key
-// does not exist. If ctx ends first the error is its cause.
+// Wait blocks until key's revision differs from after and returns a record that was
+// current during the call, or [lock.ErrNotFound] if after is not empty and the key
+// does not exist. If ctx is done first, it returns the context's cause.
 //
-// All waits of a Store share one watcher of the directory, which tells whose
-// file has changed. Where there is none, because the machine has run out of
-// watchers or Config says so, each wait looks at its file every
+// All waits of a Store share one directory watcher. Without one, because the host
+// has run out of watchers or Config.NoWatch is set, each wait polls its file every
 // Config.PollEvery.
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	record, err := s.wait(ctx, key, after)
 	if err != nil {
-		return lock.Record{}, s.fail("wait", key, err)
+		return lock.Record{}, s.opError("wait", key, err)
 	}
 	return record, nil
 }
 
-// wait registers first and reads then, so that no change falls in between.
+// wait registers before it reads, so that no change is missed in between.
 func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	if err := check(ctx, key, nil); err != nil {
 		return lock.Record{}, err
@@ -50,8 +49,8 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (lock
 		default:
 			return record, nil
 		}
-		var poll <-chan time.Time // never, where the watcher tells
-		if !s.watch.live() {
+		var poll <-chan time.Time // nil while the watcher works
+		if !s.watch.watching() {
 			poll = time.After(s.config.PollEvery)
 		}
 		select {
@@ -68,37 +67,38 @@ func (s *Store) wait(ctx context.Context, key string, after lock.Revision) (lock
 // waiter is one Wait.
 type waiter struct {
 	name    string
-	changed chan struct{} // holds one token if there is something to look at
+	changed chan struct{} // signaled when the file may have changed
 }
 
-// hub shares one watcher of the directory among the waiters of a Store. Its
-// goroutine is started by newHub and ends by close, which waits for it.
+// hub shares one directory watcher among the waiters of a Store. newHub starts its
+// goroutine; close stops it and waits for it.
 type hub struct {
 	path     string
 	watcher  *fsnotify.Watcher // nil if there is none
-	finished chan struct{}     // closed by the goroutine as it ends
+	finished chan struct{}     // closed when the goroutine exits
 
 	mu      sync.Mutex
-	blind   bool // changes are not told of: waiters must poll
+	polling bool // there are no notifications, so waiters must poll
 	waiting map[string]map[*waiter]struct{}
 }
 
-// newHub never fails: what cannot be watched is polled.
-func newHub(path string, blind bool) *hub {
-	h := &hub{path: path, blind: true, waiting: make(map[string]map[*waiter]struct{}), finished: make(chan struct{})}
-	if !blind {
+// newHub returns a hub for path. It falls back to polling if path cannot be
+// watched.
+func newHub(path string, polling bool) *hub {
+	h := &hub{path: path, polling: true, waiting: make(map[string]map[*waiter]struct{}), finished: make(chan struct{})}
+	if !polling {
 		h.watcher = watchDir(path)
 	}
 	if h.watcher == nil {
 		close(h.finished)
 		return h
 	}
-	h.blind = false
-	go h.follow()
+	h.polling = false
+	go h.run()
 	return h
 }
 
-// watchDir returns nil if the system has no watcher left, or none at all.
+// watchDir returns a watcher for path, or nil if the system cannot provide one.
 func watchDir(path string) *fsnotify.Watcher {
 	watcher, err := fsnotify.NewWatcher()
 	if err != nil {
@@ -123,45 +123,45 @@ func (h *hub) close() error {
 	return nil
 }
 
-// live reports whether changes are told of.
-func (h *hub) live() bool {
+// watching reports whether notifications are being delivered.
+func (h *hub) watching() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return !h.blind
+	return !h.polling
 }
 
-// follow wakes waiters until the watcher is closed.
-func (h *hub) follow() {
+// run wakes waiters until the watcher is closed.
+func (h *hub) run() {
 	defer close(h.finished)
 	for {
 		select {
 		case event, ok := <-h.watcher.Events:
 			switch {
 			case !ok:
-				h.wakeAll(goesBlind)
+				h.fallBackToPolling()
 				return
 			case filepath.Clean(event.Name) == h.path && event.Has(fsnotify.Remove|fsnotify.Rename):
-				h.wakeAll(goesBlind) // the directory itself has gone
+				h.fallBackToPolling() // the directory itself is gone
 			default:
 				h.wake(filepath.Base(event.Name))
 			}
 		case _, ok := <-h.watcher.Errors:
 			if !ok {
-				h.wakeAll(goesBlind)
+				h.fallBackToPolling()
 				return
 			}
-			h.wakeAll(seesOn) // events were lost: too many at once, mostly
+			h.wakeAll() // events were lost, usually to a queue overflow
 		}
 	}
 }
 
-// sight is what becomes of a hub after all were woken.
-type sight bool
-
-const (
-	goesBlind sight = false
-	seesOn    sight = true
-)
+// fallBackToPolling wakes all waiters and makes them poll from now on.
+func (h *hub) fallBackToPolling() {
+	h.mu.Lock()
+	h.polling = true
+	h.mu.Unlock()
+	h.wakeAll()
+}
 
 func (h *hub) join(name string) *waiter {
 	w := &waiter{name: name, changed: make(chan struct{}, 1)}
@@ -189,23 +189,20 @@ func (h *hub) wake(name string) {
 	h.wakeLocked(name)
 }
 
-func (h *hub) wakeAll(then sight) {
+func (h *hub) wakeAll() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if then == goesBlind {
-		h.blind = true
-	}
 	for name := range h.waiting {
 		h.wakeLocked(name)
 	}
 }
 
-// wakeLocked is called with h.mu held.
+// wakeLocked wakes the waiters of a file. The caller must hold h.mu.
 func (h *hub) wakeLocked(name string) {
 	for w := range h.waiting[name] {
 		select {
 		case w.changed <- struct{}{}:
-		default: // it has a token already, and has not looked since
+		default: // already signaled
 		}
 	}
 }

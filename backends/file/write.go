@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// step names what a write does next.
+// step is one step of a write, for Store.hook.
 type step string
 
 const (
@@ -35,8 +35,8 @@ func (s *Store) at(next step) error {
 	return s.hook(next)
 }
 
-// A write's phase, decided by whoever comes first: the writer, who is about to
-// rename, or the caller, whose context has ended.
+// Phases of a write. The writer, about to rename, races with the caller, whose
+// context is done, to leave the undecided phase.
 const (
 	undecided int32 = iota
 	committing
@@ -45,12 +45,12 @@ const (
 
 var errAbandoned = errors.New("abandoned")
 
-// transact runs change while the flock is held. change must call commit just
-// before the step that others can see, and stop if that fails.
+// transact runs change under the flock. change must call commit just before its
+// first visible step, and stop if commit fails.
 //
-// The goroutine is there because nothing can interrupt an fsync: if ctx ends the
-// caller goes, and the goroutine stays until the step returns. It then releases
-// the flock; Close waits for it.
+// change runs in a goroutine because fsync cannot be interrupted. If ctx is done,
+// transact returns while the goroutine finishes and releases the flock. Close waits
+// for it.
 func (s *Store) transact(ctx context.Context, change func(commit func() error) (lock.Revision, error)) (lock.Revision, error) {
 	if err := s.begin(); err != nil {
 		return "", err
@@ -84,13 +84,13 @@ func (s *Store) transact(ctx context.Context, change func(commit func() error) (
 	case <-ctx.Done():
 	}
 	if phase.CompareAndSwap(undecided, abandoned) {
-		return "", ended(ctx)
+		return "", canceled(ctx)
 	}
 	select {
 	case o := <-done:
 		return o.revision, o.err
 	default:
-		return "", fmt.Errorf("it goes on and may be applied: %w", lock.CauseOf(ctx))
+		return "", fmt.Errorf("the write is still in progress and may be applied: %w", lock.CauseOf(ctx))
 	}
 }
 
@@ -112,8 +112,7 @@ func (s *Store) next(current lock.Revision) (lock.Revision, error) {
 	return formatRevision(last + 1), nil
 }
 
-// raiseFloor makes sure that records made from now on have revisions above
-// deleted.
+// raiseFloor ensures that records created from now on have revisions above deleted.
 func (s *Store) raiseFloor(deleted lock.Revision) error {
 	atLeast, err := parseRevision(deleted)
 	if err != nil {
@@ -124,7 +123,7 @@ func (s *Store) raiseFloor(deleted lock.Revision) error {
 		return err
 	}
 	if err := s.replace(floorName, encodeFloor(atLeast), func() error { return nil }); err != nil {
-		// Whether the floor was raised or not, the record was not touched.
+		// The record is untouched, whether or not the floor was raised.
 		return notApplied(err)
 	}
 	return nil
@@ -140,7 +139,7 @@ func (s *Store) readFloor() (uint64, error) {
 	}
 	floor, err := decodeFloor(data)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %s is damaged: %w; restore it, or stop all users of the directory and empty it", lock.ErrRefused, s.join(floorName), err)
+		return 0, fmt.Errorf("%w: %s is corrupt: %w; restore it, or stop all users of the directory and empty it", lock.ErrRefused, s.join(floorName), err)
 	}
 	return floor, nil
 }
@@ -148,7 +147,7 @@ func (s *Store) readFloor() (uint64, error) {
 // read returns the current record of key; its Revision is empty if there is
 // none. Errors are definite.
 func (s *Store) read(key string) (lock.Record, error) {
-	if err := s.inPlace(); err != nil {
+	if err := s.checkDir(); err != nil {
 		return lock.Record{}, err
 	}
 	name := fileName(key)
@@ -181,7 +180,7 @@ func (s *Store) readFile(name string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%w: %s is no regular file; move it away", lock.ErrRefused, s.join(name))
+		return nil, fmt.Errorf("%w: %s is not a regular file; move it away", lock.ErrRefused, s.join(name))
 	}
 	if info.Size() > maxFile {
 		return nil, fmt.Errorf("%w: %s has %d bytes, more than any file of this store; move it away", lock.ErrRefused, s.join(name), info.Size())
@@ -193,8 +192,8 @@ func (s *Store) readFile(name string) ([]byte, error) {
 	return data, nil
 }
 
-// replace gives the file of that name new contents. Errors are definite until
-// the rename has been tried, and indefinite then.
+// replace atomically replaces the contents of a file. Errors before the rename are
+// definite; later ones are indefinite.
 func (s *Store) replace(name string, data []byte, commit func() error) error {
 	temp := tempPrefix + rand.Text()
 	if err := s.writeTemp(temp, data); err != nil {
@@ -208,8 +207,8 @@ func (s *Store) replace(name string, data []byte, commit func() error) error {
 		err = s.root.Rename(temp, name)
 	}
 	if err != nil {
-		_ = s.root.Remove(temp) // Open does it otherwise
-		if errors.Is(err, errAbandoned) || didNothing(err) {
+		_ = s.root.Remove(temp) // otherwise the next Open removes it
+		if errors.Is(err, errAbandoned) || rejected(err) {
 			return notApplied(err)
 		}
 		return err
@@ -217,7 +216,7 @@ func (s *Store) replace(name string, data []byte, commit func() error) error {
 	return s.syncDir()
 }
 
-// writeTemp leaves no file behind if it fails.
+// writeTemp writes and syncs a temporary file, and removes it on failure.
 func (s *Store) writeTemp(temp string, data []byte) error {
 	if err := s.at(stepCreate); err != nil {
 		return err
@@ -239,12 +238,12 @@ func (s *Store) writeTemp(temp string, data []byte) error {
 		err = closed
 	}
 	if err != nil {
-		_ = s.root.Remove(temp) // Open does it otherwise
+		_ = s.root.Remove(temp) // otherwise the next Open removes it
 	}
 	return err
 }
 
-// unlink removes a file. Errors are as those of replace.
+// unlink removes a file. Its errors are classified like those of replace.
 func (s *Store) unlink(name string, commit func() error) error {
 	err := commit()
 	if err == nil {
@@ -256,7 +255,7 @@ func (s *Store) unlink(name string, commit func() error) error {
 	switch {
 	case err == nil:
 		return s.syncDir()
-	case errors.Is(err, errAbandoned) || didNothing(err):
+	case errors.Is(err, errAbandoned) || rejected(err):
 		return notApplied(err)
 	}
 	return err
@@ -269,7 +268,8 @@ func (s *Store) syncDir() error {
 	return s.dir.Sync()
 }
 
-// notApplied makes an error definite that came before anything was changed.
+// notApplied classifies an error that occurred before anything changed. The result
+// is definite.
 func notApplied(err error) error {
 	switch {
 	case errors.Is(err, lock.ErrRefused) || errors.Is(err, lock.ErrUnavailable):
@@ -282,12 +282,12 @@ func notApplied(err error) error {
 	return fmt.Errorf("%w: %w", lock.ErrUnavailable, err)
 }
 
-// didNothing reports whether the system refused a rename or an unlink before it
-// began. Others, such as an I/O error, may come in the middle.
-func didNothing(err error) bool {
+// rejected reports whether the kernel rejected a rename or unlink before starting
+// it. Other errors, such as EIO, may occur partway through.
+func rejected(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EROFS) ||
 		errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.ENOTDIR)
 }
 
-// join is the path of a file, for messages.
+// join returns the path of a file, for error messages.
 func (s *Store) join(name string) string { return filepath.Join(s.path, name) }

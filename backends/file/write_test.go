@@ -28,9 +28,9 @@ func openTest(t testing.TB, dir string) *Store {
 	return s
 }
 
-// Every step of every kind of write fails in turn. What the error says must be
-// so: a definite one means that nothing has changed, now and for a second Store.
-func TestErrorsTellWhatIsKnown(t *testing.T) {
+// Each step of each kind of write fails in turn. After a definite error, a second
+// Store must see no change.
+func TestWriteErrorsAreClassified(t *testing.T) {
 	const eio, nospace, denied = syscall.EIO, syscall.ENOSPC, syscall.EACCES
 	for _, c := range []struct {
 		op      string
@@ -96,12 +96,12 @@ func TestErrorsTellWhatIsKnown(t *testing.T) {
 				t.Fatal(readErr)
 			}
 			if c.want != nil && (after.Revision != before.Revision || string(after.Value) != string(before.Value)) {
-				t.Errorf("%v was said to be definite, but the record is now %+v", err, after)
+				t.Errorf("%v is definite, but the record is now %+v", err, after)
 			}
 			if temp, _ := filepath.Glob(filepath.Join(dir, tempPrefix+"*")); len(temp) != 0 {
 				t.Errorf("%v was left behind", temp)
 			}
-			// The lock is free, and whatever comes next has a new revision.
+			// The flock is free, and the next write gets a new revision.
 			revision, err := other.CompareAndSwap(ctx, "k", after.Revision, []byte("next"))
 			if err != nil || revision == before.Revision || revision == after.Revision {
 				t.Errorf("next write: revision %q after %q, %v", revision, before.Revision, err)
@@ -110,8 +110,8 @@ func TestErrorsTellWhatIsKnown(t *testing.T) {
 	}
 }
 
-// The writer is held at a step by the hook while its context ends.
-func TestContextEndsDuringAWrite(t *testing.T) {
+// The hook blocks the writer at a step while its context is canceled.
+func TestCancelDuringWrite(t *testing.T) {
 	for _, c := range []struct {
 		at       step
 		definite bool
@@ -122,11 +122,11 @@ func TestContextEndsDuringAWrite(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			reached, goOn := make(chan struct{}), make(chan struct{})
+			reached, resume := make(chan struct{}), make(chan struct{})
 			s.hook = func(next step) error {
 				if next == c.at {
 					close(reached)
-					<-goOn
+					<-resume
 				}
 				return nil
 			}
@@ -140,15 +140,15 @@ func TestContextEndsDuringAWrite(t *testing.T) {
 			}()
 			<-reached
 			cancel(why)
-			err = <-done // while the step still lasts
+			err = <-done // while the step is still blocked
 			if !errors.Is(err, why) || lock.Definite(err) != c.definite {
 				t.Errorf("definite should be %v: %v", c.definite, err)
 			}
-			copy(value, "!!!") // the caller has its buffer back
-			close(goOn)
-			s.turn <- struct{}{} // the write has ended
+			copy(value, "!!!") // the caller may reuse its buffer
+			close(resume)
+			s.sem <- struct{}{} // wait for the write to finish
 			s.hook = nil
-			<-s.turn
+			<-s.sem
 			record, err := s.Get(t.Context(), "k")
 			if want := map[bool]string{true: "old", false: "new"}[c.definite]; err != nil || string(record.Value) != want {
 				t.Errorf("the record is %q, want %q (%v)", record.Value, want, err)
@@ -157,38 +157,38 @@ func TestContextEndsDuringAWrite(t *testing.T) {
 	}
 }
 
-func TestLostEventsWakeEverybody(t *testing.T) {
+func TestWatcherOverflowWakesAll(t *testing.T) {
 	s := openTest(t, t.TempDir())
 	w := s.watch.join("x")
 	defer s.watch.leave(w)
 	s.watch.watcher.Errors <- errors.New("overflow")
 	<-w.changed
-	if !s.watch.live() {
-		t.Error("the watcher gave up")
+	if !s.watch.watching() {
+		t.Error("the watcher stopped")
 	}
 }
 
 func TestNetworkFileSystemsAreRefused(t *testing.T) {
-	err := Config{AllowVolatile: true}.allows(network, "NFS")
+	err := Config{AllowVolatile: true}.checkFileSystem(network, "NFS")
 	if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "NFS") {
 		t.Error(err)
 	}
-	if err := (Config{AllowNetwork: true}).allows(network, "NFS"); err != nil {
+	if err := (Config{AllowNetwork: true}).checkFileSystem(network, "NFS"); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestWithoutWatcherWaitsPoll(t *testing.T) {
+func TestWatcherFallsBackToPolling(t *testing.T) {
 	h := newHub(filepath.Join(t.TempDir(), "missing"), false)
-	if h.live() {
-		t.Error("a watcher of nothing")
+	if h.watching() {
+		t.Error("watching a missing directory")
 	}
 	if err := h.close(); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestUnsafeFileSystemsAreTold(t *testing.T) {
+func TestUnsafeFileSystemsAreDetected(t *testing.T) {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		t.Skip(err)
@@ -212,7 +212,7 @@ func TestUnsafeFileSystemsAreTold(t *testing.T) {
 	}
 	defer shm.Close()
 	if kind, _, err := fileSystem(shm); err != nil || kind != volatile {
-		t.Skip("/dev/shm is no tmpfs here", err)
+		t.Skip("/dev/shm is not a tmpfs here", err)
 	}
 	if _, err := Open(memory, Config{}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "AllowVolatile") {
 		t.Error("want ErrRefused that names the setting, got", err)

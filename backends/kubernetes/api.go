@@ -22,34 +22,31 @@ import (
 )
 
 const (
-	dialTimeout = 5 * time.Second
-	idleTimeout = 30 * time.Second
-	idleMost    = 16 // each costs two goroutines; many waits that begin at once open many
+	dialTimeout  = 5 * time.Second
+	idleTimeout  = 30 * time.Second
+	maxIdleConns = 16 // each costs two goroutines, and a burst of waits opens many
 )
 
-// Of objects that belong to others, only metadata is asked for: records are
-// annotations.
+// Records are annotations, so only the metadata of foreign objects is requested.
 const (
 	acceptObject = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json"
 	acceptList   = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
 )
 
-// object is what is read of an object of any kind, and all that there is to a
-// Lease.
+// object holds the metadata and spec of an object, which is all that a Lease has.
 type object struct {
 	Metadata metav1.ObjectMeta          `json:"metadata"`
 	Spec     map[string]json.RawMessage `json:"spec"`
 }
 
-// api speaks to one server.
+// api is a client of one API server.
 type api struct {
-	rest      *rest.RESTClient
-	closeIdle func()
-	whole     bool // objects are asked for with all that they have
+	rest        *rest.RESTClient
+	closeIdle   func()
+	fullObjects bool // request full objects, not only their metadata
 }
 
-// newAPI makes a client with a transport of its own, unless the configuration
-// brings one.
+// newAPI returns a client with its own transport, unless config provides one.
 func newAPI(config *rest.Config) (*api, error) {
 	config = rest.CopyConfig(config)
 	config.QPS, config.RateLimiter, config.Timeout = -1, nil, 0
@@ -86,15 +83,16 @@ func httpClient(config *rest.Config) (*http.Client, func(), error) {
 		}
 		base, closeIdle = own, own.CloseIdleConnections
 	}
-	wrapped, err := transport.HTTPWrappersForConfig(settings, noteSent{base})
+	wrapped, err := transport.HTTPWrappersForConfig(settings, sentTracker{base})
 	if err != nil {
 		return nil, nil, err
 	}
 	return &http.Client{Transport: wrapped}, closeIdle, nil
 }
 
-// newTransport speaks HTTP/1.1 alone; see the package's failure model. (The
-// library shares transports between clients, and keeps them for ever.)
+// newTransport returns an HTTP/1.1-only transport; see the failure model in the
+// package documentation. (The library's transports are shared between clients and
+// never released.)
 func newTransport(settings *transport.Config) (*http.Transport, error) {
 	settings.TLS.NextProtos = []string{"http/1.1"}
 	secure, err := transport.TLSConfigFor(settings)
@@ -115,18 +113,18 @@ func newTransport(settings *transport.Config) (*http.Transport, error) {
 		TLSClientConfig:     secure,
 		TLSHandshakeTimeout: dialTimeout,
 		TLSNextProto:        map[string]func(string, *tls.Conn) http.RoundTripper{},
-		MaxIdleConnsPerHost: idleMost,
+		MaxIdleConnsPerHost: maxIdleConns,
 		IdleConnTimeout:     idleTimeout,
 		DisableCompression:  true,
 	}, nil
 }
 
-// noteSent notes what is handed to the transport, after all that may fail
-// before, such as a helper that provides credentials.
-type noteSent struct{ base http.RoundTripper }
+// sentTracker records that a request reached the transport. It runs after
+// everything that can fail earlier, such as a credential plugin.
+type sentTracker struct{ base http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
-func (n noteSent) RoundTrip(request *http.Request) (*http.Response, error) {
+func (n sentTracker) RoundTrip(request *http.Request) (*http.Response, error) {
 	if sent, ok := request.Context().Value(sentKey{}).(*bool); ok {
 		*sent = true
 	}
@@ -134,9 +132,9 @@ func (n noteSent) RoundTrip(request *http.Request) (*http.Response, error) {
 }
 
 // WrappedRoundTripper lets the library find the transport.
-func (n noteSent) WrappedRoundTripper() http.RoundTripper { return n.base }
+func (n sentTracker) WrappedRoundTripper() http.RoundTripper { return n.base }
 
-// sentKey is a context's key of a *bool: whether its request was sent.
+// sentKey is the context key of a *bool that is set when the request is sent.
 type sentKey struct{}
 
 // request is one call of the API.
@@ -149,13 +147,13 @@ type request struct {
 	body        any // marshalled as JSON; nil for none
 }
 
-// do makes the call, once, and reads the answer into out, unless that is nil.
-// Its errors are classified.
+// do sends r once and decodes the response into out, unless out is nil. Its errors
+// are classified.
 func (a *api) do(ctx context.Context, r request, out any) error {
-	if err := outcome.Ended(ctx); err != nil {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	built, err := a.build(r)
 	if err != nil {
@@ -171,7 +169,7 @@ func (a *api) do(ctx context.Context, r request, out any) error {
 		err = json.Unmarshal(body, out)
 	}
 	if err != nil {
-		return fmt.Errorf("the server's answer cannot be read: %w", err)
+		return fmt.Errorf("malformed response: %w", err)
 	}
 	return nil
 }
@@ -193,7 +191,7 @@ func (a *api) stream(ctx context.Context, r request) (io.ReadCloser, error) {
 func (a *api) build(r request) (*rest.Request, error) {
 	accept := r.accept
 	switch {
-	case a.whole:
+	case a.fullObjects:
 		accept = typeJSON
 	case accept == "":
 		accept = acceptObject

@@ -40,7 +40,7 @@ func Example() {
 	// On a server it prints: the lock is ours, with token 1
 }
 
-// The locks of a deployment live in its own annotations, and go when it goes.
+// The locks of a Deployment are stored in its annotations and are deleted with it.
 func ExampleOpenAnnotations() {
 	ctx := context.Background()
 	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))

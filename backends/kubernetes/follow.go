@@ -17,39 +17,39 @@ import (
 )
 
 const (
-	// watchFor is how long one watch request lasts. The server ends it then, and
-	// the next one goes on where it ended. A connection that is dead without
-	// having been closed shows by a watch that does not end in time.
-	watchFor = 5 * time.Second
-	// silenceLimit is how much later than asked for the end may come.
-	silenceLimit = 3 * time.Second
-	// retryFirst and retryMost bound the pause after a failure, which doubles.
-	retryFirst = 50 * time.Millisecond
-	retryMost  = 2 * time.Second
+	// watchTimeout is the server-side timeout of one watch request; the next one
+	// resumes where it ended. A watch that does not end on time reveals a dead
+	// connection.
+	watchTimeout = 5 * time.Second
+	// watchGrace is how late a watch may end.
+	watchGrace = 3 * time.Second
+	// minBackoff and maxBackoff bound the exponential backoff after a failure.
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = 2 * time.Second
 )
 
 var (
-	errSilent  = errors.New("the watch fell silent")
-	errVersion = errors.New("it has no resourceVersion")
-	errBrief   = errors.New("the watch ended before its time")
+	errUnresponsive = errors.New("the watch stopped responding")
+	errVersion      = errors.New("it has no resourceVersion")
+	errEndedEarly   = errors.New("the watch ended early")
 )
 
-// follower lists and watches the objects that may hold records, for the waits of a
-// Store. Nobody changes an object once it was delivered.
-type follower struct {
+// reflector lists and watches the objects that may hold records, for the waits of a
+// Store. Delivered objects must not be modified.
+type reflector struct {
 	api     *api
 	layout  layout
 	session *watch.Session[*object]
 }
 
-func (s *Store) follow(session *watch.Session[*object]) {
-	follower{api: s.api, layout: s.layout, session: session}.run()
+func (s *Store) runWatch(session *watch.Session[*object]) {
+	reflector{api: s.api, layout: s.layout, session: session}.run()
 }
 
-// run lists, watches from there, and lists again when the watch fails. A pause
-// comes between, longer each time, unless a watch worked in between.
-func (f follower) run() {
-	life, pause := f.session.Context(), retryFirst
+// run lists, watches from the listed version, and lists again when the watch fails.
+// It backs off between lists, and resets the backoff when a watch makes progress.
+func (f reflector) run() {
+	ctx, backoff := f.session.Context(), minBackoff
 	for {
 		version, err := f.list()
 		if err == nil {
@@ -58,32 +58,32 @@ func (f follower) run() {
 		for err == nil {
 			var next string
 			if next, err = f.watch(version); err == nil || next != version {
-				version, pause = next, retryFirst
+				version, backoff = next, minBackoff
 			}
 		}
 		switch {
-		case life.Err() != nil:
+		case ctx.Err() != nil:
 			return
 		case errors.Is(err, lock.ErrRefused):
 			f.session.End(fmt.Errorf("the watch ended; locks need the verbs list and watch: %w", err))
 			return
-		case gone(err):
-			pause = retryFirst // a new list is all it takes
+		case isExpired(err):
+			backoff = minBackoff // a relist is enough
 		}
-		timer := time.NewTimer(pause)
+		timer := time.NewTimer(backoff)
 		select {
 		case <-timer.C:
-		case <-life.Done():
+		case <-ctx.Done():
 			timer.Stop()
 			return
 		}
-		pause = min(2*pause, retryMost)
+		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
-// list reads all objects, by a quorum read, and returns the version of the
-// collection.
-func (f follower) list() (version string, err error) {
+// list delivers all objects from a quorum read and returns the collection's
+// resourceVersion.
+func (f reflector) list() (version string, err error) {
 	path, selector, value := f.layout.watched()
 	var list struct {
 		Metadata struct {
@@ -93,7 +93,7 @@ func (f follower) list() (version string, err error) {
 	}
 	r := request{verb: http.MethodGet, path: path, params: map[string]string{selector: value}, accept: acceptList}
 	if err := f.api.do(f.session.Context(), r, &list); err != nil {
-		if code(err) == http.StatusNotFound {
+		if statusCode(err) == http.StatusNotFound {
 			err = fmt.Errorf("%w: %w", lock.ErrRefused, err)
 		}
 		return "", err
@@ -112,20 +112,20 @@ type event struct {
 	Object json.RawMessage `json:"object"`
 }
 
-// watch follows the changes after a version, and returns the last version that
-// it saw. It returns no error if the server ended the watch in its time.
-func (f follower) watch(version string) (last string, err error) {
+// watch delivers the changes after version and returns the last version seen. It
+// returns nil if the server ended the watch on time.
+func (f reflector) watch(version string) (last string, err error) {
 	ctx, cancel := context.WithCancelCause(f.session.Context())
 	defer cancel(nil)
-	silence := time.AfterFunc(watchFor+silenceLimit, func() { cancel(errSilent) })
-	defer silence.Stop()
+	watchdog := time.AfterFunc(watchTimeout+watchGrace, func() { cancel(errUnresponsive) })
+	defer watchdog.Stop()
 	begun := time.Now()
 	path, selector, value := f.layout.watched()
 	body, err := f.api.stream(ctx, request{
 		verb: http.MethodGet, path: path,
 		params: map[string]string{
 			selector: value, "watch": "1", "allowWatchBookmarks": "true", "resourceVersion": version,
-			"timeoutSeconds": strconv.Itoa(int(watchFor / time.Second)),
+			"timeoutSeconds": strconv.Itoa(int(watchTimeout / time.Second)),
 		},
 	})
 	if err != nil {
@@ -138,23 +138,23 @@ func (f follower) watch(version string) (last string, err error) {
 			if ctx.Err() != nil {
 				return version, context.Cause(ctx)
 			}
-			if time.Since(begun) < watchFor/2 {
-				return version, fmt.Errorf("%w: %w", errBrief, err)
+			if time.Since(begun) < watchTimeout/2 {
+				return version, fmt.Errorf("%w: %w", errEndedEarly, err)
 			}
 			return version, nil
 		}
-		if version, err = f.take(e, version); err != nil {
+		if version, err = f.handle(e, version); err != nil {
 			return version, err
 		}
 	}
 }
 
-// take applies one event.
-func (f follower) take(e event, version string) (string, error) {
+// handle applies one event and returns the new version.
+func (f reflector) handle(e event, version string) (string, error) {
 	if e.Type == "ERROR" {
 		var status metav1.Status
 		if err := json.Unmarshal(e.Object, &status); err != nil {
-			return version, fmt.Errorf("unreadable error in the watch: %w", err)
+			return version, fmt.Errorf("malformed error in the watch: %w", err)
 		}
 		return version, &apierrors.StatusError{ErrStatus: status}
 	}
@@ -164,7 +164,7 @@ func (f follower) take(e event, version string) (string, error) {
 		err = errVersion
 	}
 	if err != nil {
-		return version, fmt.Errorf("unreadable event %q in the watch: %w", e.Type, err)
+		return version, fmt.Errorf("malformed event %q in the watch: %w", e.Type, err)
 	}
 	switch e.Type {
 	case "ADDED", "MODIFIED":
@@ -178,6 +178,5 @@ func (f follower) take(e event, version string) (string, error) {
 	return o.Metadata.ResourceVersion, nil
 }
 
-// gone reports that the server no longer has the versions after the one to watch
-// from.
-func gone(err error) bool { return apierrors.IsGone(err) || apierrors.IsResourceExpired(err) }
+// isExpired reports whether the resourceVersion to watch from is too old.
+func isExpired(err error) bool { return apierrors.IsGone(err) || apierrors.IsResourceExpired(err) }

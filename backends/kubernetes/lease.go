@@ -18,24 +18,24 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Annotations and the label of a Lease that keeps a record.
+// Annotations and label of a Lease that holds a record.
 const (
-	// annotationLock is the lock's name, quoted as in Go.
+	// annotationLock holds the lock's name as a quoted Go string.
 	annotationLock = "lockproof.dev/lock"
-	// annotationRecord is the record, if it is text.
+	// annotationRecord holds the record if it is valid UTF-8.
 	annotationRecord = "lockproof.dev/record"
-	// annotationRecordBase64 is the record, if it is not.
+	// annotationRecordBase64 holds it otherwise.
 	annotationRecordBase64 = "lockproof.dev/record-base64"
-	// annotationWrite differs with each write, because the server does not
-	// count a write that changes nothing as a new version.
+	// annotationWrite changes with each write, because the server does not create a
+	// new version for a no-op update.
 	annotationWrite = "lockproof.dev/write"
-	// labelLayout is what the watch selects by.
+	// labelLayout is the label that the watch selects on.
 	labelLayout      = "lockproof.dev/layout"
 	labelLayoutLease = "lease"
 )
 
-// maxAnnotations is the limit of the server for all annotations of an object,
-// keys and values together, in bytes (TotalAnnotationSizeLimitB).
+// maxAnnotations is the server's limit on the total size of an object's annotation
+// keys and values, in bytes (TotalAnnotationSizeLimitB).
 const maxAnnotations = 256 << 10
 
 const (
@@ -44,19 +44,19 @@ const (
 )
 
 const (
-	// seenMost is of how many Leases a Store remembers the last version. One takes
-	// about 2 KB, and more if others put much on it.
-	seenMost = 10_000
-	// seenFor is how long it is of use at most. The cache wants a limit.
-	seenFor = 24 * time.Hour
+	// cacheSize is how many Leases a Store caches. Each takes about 2 KB, or more if
+	// others add to it.
+	cacheSize = 10_000
+	// cacheTTL exists only because the cache requires an expiry.
+	cacheTTL = 24 * time.Hour
 )
 
-// Config of a Store of Leases.
+// Config configures a Store that uses Leases.
 type Config struct {
-	// Namespace is where the Leases are. It must exist. Required.
+	// Namespace is the existing namespace of the Leases. Required.
 	Namespace string
-	// Unchecked spares Open its look at the namespace and the permissions,
-	// which takes five requests.
+	// Unchecked makes Open skip its check of the namespace and the permissions, which
+	// takes five requests.
 	Unchecked bool
 }
 
@@ -65,21 +65,19 @@ type leases struct {
 	api       *api
 	namespace string
 	path      string // of the collection
-	// seen has the last versions that were read or written, by the lock's name,
-	// without their records. Nobody changes one.
-	seen *cache.LRUExpireCache
+	// cache maps a lock's name to the last Lease read or written, without its record.
+	// Cached objects must not be modified.
+	cache *cache.LRUExpireCache
 }
 
-// Open returns a Store that keeps each lock in a Lease of its own. The server,
-// the user and the certificates are those of config, which is copied; its
-// timeouts, rate limit and choice of protocol are not used (see the package's
-// failure model).
+// Open returns a Store that keeps each lock in its own Lease. It copies config and
+// uses its server, user and certificates, but not its timeouts, rate limit or
+// protocol (see the failure model in the package documentation).
 //
 // It needs the verbs get, create, update, delete, list and watch on leases
-// (coordination.k8s.io) in the namespace. It tries all but watch without
-// changing anything, and fails with lock.ErrRefused if the namespace is missing
-// or one of them is forbidden; other errors are those of the requests, which
-// ctx bounds.
+// (coordination.k8s.io) in the namespace. It checks all but watch without changing
+// anything, and fails with [lock.ErrRefused] if the namespace is missing or a verb
+// is forbidden. Other errors come from the requests, which ctx limits.
 func Open(ctx context.Context, config *rest.Config, options Config) (*Store, error) {
 	if problem := checkNamespace("Config.Namespace", options.Namespace); problem != nil {
 		return nil, fmt.Errorf("kubernetes: %w", problem)
@@ -88,12 +86,12 @@ func Open(ctx context.Context, config *rest.Config, options Config) (*Store, err
 	if err != nil {
 		return nil, fmt.Errorf("kubernetes: %w", err)
 	}
-	a.whole = true
+	a.fullObjects = true
 	l := &leases{
 		api:       a,
 		namespace: options.Namespace,
 		path:      "/apis/coordination.k8s.io/v1/namespaces/" + options.Namespace + "/leases",
-		seen:      cache.NewLRUExpireCache(seenMost),
+		cache:     cache.NewLRUExpireCache(cacheSize),
 	}
 	if !options.Unchecked {
 		if err := l.checkAccess(ctx); err != nil {
@@ -104,16 +102,15 @@ func Open(ctx context.Context, config *rest.Config, options Config) (*Store, err
 	return newStore(a, l), nil
 }
 
-// checkNamespace is also there because the name becomes a part of a path.
+// checkNamespace validates a namespace name, which becomes part of a URL path.
 func checkNamespace(what, namespace string) error {
-	if len(namespace) > 63 || !subdomain(namespace) {
-		return fmt.Errorf("%w: %s %q is not the name of a namespace", lock.ErrRefused, what, namespace)
+	if len(namespace) > 63 || !isSubdomain(namespace) {
+		return fmt.Errorf("%w: %s %q is not a valid namespace name", lock.ErrRefused, what, namespace)
 	}
 	return nil
 }
 
-// checkAccess tries what a lock needs on a Lease that does not exist, by dry
-// runs.
+// checkAccess checks the required permissions with dry runs on a nonexistent Lease.
 func (l *leases) checkAccess(ctx context.Context) error {
 	name := "lockproof-check"
 	dry := map[string]string{"dryRun": "All"}
@@ -126,10 +123,10 @@ func (l *leases) checkAccess(ctx context.Context) error {
 		{verb: http.MethodGet, path: l.path, params: map[string]string{"limit": "1"}, accept: acceptList},
 	} {
 		switch err := l.api.do(ctx, r, nil); {
-		case err == nil, about(err, name) && code(err) != http.StatusForbidden:
-		case code(err) == http.StatusNotFound:
+		case err == nil, isAbout(err, name) && statusCode(err) != http.StatusForbidden:
+		case statusCode(err) == http.StatusNotFound:
 			return fmt.Errorf("%w: create the namespace with `kubectl create namespace %s`: %w", lock.ErrRefused, l.namespace, err)
-		case code(err) == http.StatusForbidden:
+		case statusCode(err) == http.StatusForbidden:
 			return fmt.Errorf("%w; locks need the verbs get, create, update, delete, list and watch on leases", err)
 		default:
 			return err
@@ -148,13 +145,13 @@ func (l *leases) watched() (path, selector, value string) {
 	return l.path, "labelSelector", labelLayout + "=" + labelLayoutLease
 }
 
-func (l *leases) holder(key string) string { return objectName(key) }
+func (l *leases) nameFor(key string) string { return objectName(key) }
 
 func (l *leases) object(key string) string { return l.path + "/" + objectName(key) }
 
-// check takes only what the server gives: a number that is not 0, which would
-// mean "any version" to it.
-func (l *leases) check(revision lock.Revision) error {
+// checkRevision accepts only a decimal resourceVersion other than 0, which means
+// "any version" to the server.
+func (l *leases) checkRevision(revision lock.Revision) error {
 	n, err := strconv.ParseUint(string(revision), 10, 64)
 	if err != nil || n == 0 || strconv.FormatUint(n, 10) != string(revision) {
 		return fmt.Errorf("%w: %q is not a revision of this store", lock.ErrRefused, revision)
@@ -162,7 +159,7 @@ func (l *leases) check(revision lock.Revision) error {
 	return nil
 }
 
-func (l *leases) look(ctx context.Context, key string) (*object, error) {
+func (l *leases) fetch(ctx context.Context, key string) (*object, error) {
 	o := new(object)
 	err := l.api.do(ctx, request{verb: http.MethodGet, path: l.object(key)}, o)
 	if err == nil {
@@ -195,34 +192,34 @@ func (l *leases) read(o *object, key string) (lock.Record, error) {
 }
 
 func (l *leases) foreign(key string) error {
-	return fmt.Errorf("%w: lease %q was written by something else: it needs the annotations %s=%s and %s; delete it, or use another name or namespace",
+	return fmt.Errorf("%w: lease %q was not written by this package: it needs the annotations %s=%s and %s; delete it, or use another name or namespace",
 		lock.ErrRefused, objectName(key), annotationLock, quoteKey(key), annotationRecord)
 }
 
-// remember keeps the object for the next write, without the record, which that
-// replaces, and without managedFields, which the server keeps if an update has none.
+// remember caches the object for the next write. It drops the record, which that
+// write replaces, and managedFields, which the server keeps if an update omits
+// them.
 func (l *leases) remember(key string, o *object) {
 	if o == nil || o.Metadata.UID == "" {
-		l.seen.Remove(key)
+		l.cache.Remove(key)
 		return
 	}
-	kept := *o
-	kept.Metadata.ManagedFields = nil
-	kept.Metadata.Annotations = maps.Clone(o.Metadata.Annotations)
-	delete(kept.Metadata.Annotations, annotationRecord)
-	delete(kept.Metadata.Annotations, annotationRecordBase64)
-	l.seen.Add(key, &kept, seenFor)
+	stored := *o
+	stored.Metadata.ManagedFields = nil
+	stored.Metadata.Annotations = maps.Clone(o.Metadata.Annotations)
+	delete(stored.Metadata.Annotations, annotationRecord)
+	delete(stored.Metadata.Annotations, annotationRecordBase64)
+	l.cache.Add(key, &stored, cacheTTL)
 }
 
-// version returns key's Lease as it was at revision old. It is read if it was not
-// seen, or forgotten.
+// version returns key's Lease at revision old, from the cache or by reading it.
 func (l *leases) version(ctx context.Context, key string, old lock.Revision) (*object, error) {
-	if seen, ok := l.seen.Get(key); ok {
-		if o := seen.(*object); o.Metadata.ResourceVersion == string(old) {
+	if cached, ok := l.cache.Get(key); ok {
+		if o := cached.(*object); o.Metadata.ResourceVersion == string(old) {
 			return o, nil
 		}
 	}
-	o, err := l.look(ctx, key)
+	o, err := l.fetch(ctx, key)
 	if err != nil {
 		return nil, notApplied(err)
 	}
@@ -237,12 +234,11 @@ func (l *leases) version(ctx context.Context, key string, old lock.Revision) (*o
 	return o, nil
 }
 
-// swap creates the Lease, or replaces all of it by an update, which the server
-// serves sooner than a patch. What others have put there is in the version that
-// the update names, and so it stays.
+// swap creates the Lease or replaces it with an update, which is faster than a
+// patch. The update is based on the version that it names, so fields set by others
+// are preserved.
 //
-// An update of a Lease that is gone would create it, but for the uid, which is
-// then not that of the object.
+// An update would recreate a deleted Lease, but the UID precondition prevents that.
 func (l *leases) swap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	before, r := &object{}, request{verb: http.MethodPost, path: l.path, contentType: typeJSON}
 	if old != "" {
@@ -267,7 +263,7 @@ func (l *leases) swap(ctx context.Context, key string, old lock.Revision, value 
 		return "", l.explain(err, key, old)
 	}
 	if after.Metadata.ResourceVersion == "" {
-		return "", errors.New("the server's answer has no resourceVersion")
+		return "", errors.New("the response has no resourceVersion")
 	}
 	l.remember(key, after)
 	return lock.Revision(after.Metadata.ResourceVersion), nil
@@ -283,8 +279,8 @@ func with(m map[string]string, name, value string) map[string]string {
 	return m
 }
 
-// recordAnnotations returns those of before with a record instead of the one that
-// was there, and their size.
+// recordAnnotations returns a copy of before with the record replaced, and its
+// total size.
 func recordAnnotations(before map[string]string, key string, value []byte) (annotations map[string]string, size int) {
 	annotations = with(before, annotationLock, quoteKey(key))
 	annotations[annotationWrite] = rand.Text()
@@ -316,16 +312,16 @@ func (l *leases) remove(ctx context.Context, key string, old lock.Revision) erro
 		}
 		return err
 	}
-	l.seen.Remove(key)
+	l.cache.Remove(key)
 	return nil
 }
 
-// explain gives a meaning to the answers that classify left alone. A missing
-// Lease is lock.ErrNotFound to a read (old is "") and a conflict to a write. A
-// conflict about something else, such as a quota that others use up at the same
-// time, was met before the Lease was touched.
+// explain classifies the statuses that classify leaves to the layout. A missing
+// Lease is lock.ErrNotFound for a read (old is "") and a conflict for a write. A
+// conflict on something else, such as a contended quota, occurred before the Lease
+// was touched.
 func (l *leases) explain(err error, key string, old lock.Revision) error {
-	switch mine := about(err, objectName(key)); code(err) {
+	switch mine := isAbout(err, objectName(key)); statusCode(err) {
 	case http.StatusNotFound:
 		switch {
 		case !mine:

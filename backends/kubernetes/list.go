@@ -12,14 +12,14 @@ import (
 
 var _ lock.Lister = (*Store)(nil)
 
-// page is how many objects the server sends at once.
-const page = 500
+// pageSize is the number of objects per list request.
+const pageSize = 500
 
 // List returns the keys that begin with prefix. The server sends all objects that hold records.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	var keys []string
 	path, selector, value := s.layout.watched()
-	params := map[string]string{selector: value, "limit": strconv.Itoa(page)}
+	params := map[string]string{selector: value, "limit": strconv.Itoa(pageSize)}
 	for {
 		var list struct {
 			Metadata struct {

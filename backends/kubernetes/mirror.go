@@ -11,8 +11,8 @@ import (
 // microTime is the format of times in a Lease.
 const microTime = "2006-01-02T15:04:05.000000Z07:00"
 
-// shown is the part of a record that is mirrored.
-type shown struct {
+// recordSummary is the part of a lock record that the spec mirrors.
+type recordSummary struct {
 	V       int    `json:"v"`
 	Token   uint64 `json:"token"`
 	Holders []struct {
@@ -22,9 +22,8 @@ type shown struct {
 	} `json:"holders"`
 }
 
-// mirror returns a Lease's spec with what a lock's record says, for people: the
-// spec before, in which the fields of the mirror are replaced. A record that cannot
-// be read shows as held by nobody.
+// mirror returns the spec before with its informational fields set from the lock
+// record in value. A record that cannot be parsed shows as not held.
 func mirror(before map[string]json.RawMessage, value []byte) map[string]any {
 	spec := make(map[string]any)
 	for name, field := range before {
@@ -33,7 +32,7 @@ func mirror(before map[string]json.RawMessage, value []byte) map[string]any {
 	for _, name := range []string{"holderIdentity", "leaseDurationSeconds", "renewTime", "leaseTransitions", "acquireTime"} {
 		delete(spec, name)
 	}
-	var record shown
+	var record recordSummary
 	if err := json.Unmarshal(value, &record); err != nil || record.V != 1 {
 		return spec
 	}
@@ -50,8 +49,8 @@ func mirror(before map[string]json.RawMessage, value []byte) map[string]any {
 	return spec
 }
 
-// holder names the first holder, and how many share the lock with it.
-func (s *shown) holder() string {
+// holder returns the first holder's name and the number of other holders.
+func (s *recordSummary) holder() string {
 	first := s.Holders[0]
 	name := first.Owner
 	if name == "" {
@@ -63,9 +62,9 @@ func (s *shown) holder() string {
 	return name
 }
 
-// seconds is the longest lease, rounded up, as the field takes whole seconds
-// from 1.
-func (s *shown) seconds() int64 {
+// seconds returns the longest ttl, rounded up, because the field must be a positive
+// number of seconds.
+func (s *recordSummary) seconds() int64 {
 	longest := int64(1)
 	for _, h := range s.Holders {
 		longest = max(longest, h.TTLms)

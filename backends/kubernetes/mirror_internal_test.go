@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// stored is a spec as the server answers with it.
-func stored(t *testing.T, spec map[string]any) (stored map[string]json.RawMessage) {
+// roundTrip returns spec as the server would return it.
+func roundTrip(t *testing.T, spec map[string]any) (stored map[string]json.RawMessage) {
 	t.Helper()
 	text, err := json.Marshal(spec)
 	if err == nil {
@@ -19,7 +19,7 @@ func stored(t *testing.T, spec map[string]any) (stored map[string]json.RawMessag
 	return stored
 }
 
-func TestTheMirrorTellsTheTruth(t *testing.T) {
+func TestMirror(t *testing.T) {
 	held := []byte(`{"v":1,"token":7,"mode":"exclusive","holders":[{"id":"i-1","owner":"worker-3","ttl_ms":2500,"beat":4}]}`)
 	grant := mirror(nil, held)
 	if grant["holderIdentity"] != "worker-3" || grant["leaseDurationSeconds"] != int64(3) || grant["leaseTransitions"] != uint64(7) ||
@@ -27,14 +27,14 @@ func TestTheMirrorTellsTheTruth(t *testing.T) {
 		t.Errorf("a grant shows as %v", grant)
 	}
 	grant["acquireTime"], grant["renewTime"] = "then", "then"
-	renewed := stored(t, mirror(stored(t, grant), held))
+	renewed := roundTrip(t, mirror(roundTrip(t, grant), held))
 	if string(renewed["acquireTime"]) != `"then"` || string(renewed["renewTime"]) == `"then"` {
 		t.Errorf("a renewal shows as %s", renewed)
 	}
 	if next := mirror(renewed, []byte(`{"v":1,"token":8,"holders":[{"id":"b","ttl_ms":1}]}`)); next["acquireTime"] != next["renewTime"] {
 		t.Errorf("the grant that follows shows as %v", next)
 	}
-	free := stored(t, mirror(renewed, []byte(`{"v":1,"token":7}`)))
+	free := roundTrip(t, mirror(renewed, []byte(`{"v":1,"token":7}`)))
 	if len(free) != 2 || free["renewTime"] == nil || string(free["leaseTransitions"]) != "7" {
 		t.Errorf("a free lock shows as %s", free)
 	}
@@ -44,18 +44,18 @@ func TestTheMirrorTellsTheTruth(t *testing.T) {
 	}
 }
 
-// Later versions of Kubernetes have more fields, which others may set.
-func TestTheMirrorKeepsOtherFields(t *testing.T) {
+// Later versions of Kubernetes have more fields, which other clients may set.
+func TestMirrorKeepsOtherFields(t *testing.T) {
 	before := map[string]json.RawMessage{"strategy": json.RawMessage(`"Old"`), "holderIdentity": json.RawMessage(`"a liar"`)}
 	for _, record := range []string{`{"v":1,"token":7}`, `{"v":2}`, `{"v":1,"token":7,"holders":[{"id":"a"}]}`} {
-		after := stored(t, mirror(before, []byte(record)))
+		after := roundTrip(t, mirror(before, []byte(record)))
 		if string(after["strategy"]) != `"Old"` || string(after["holderIdentity"]) == `"a liar"` {
 			t.Errorf("%s after %s: %s", record, before, after)
 		}
 	}
 }
 
-// Whatever a record holds, the server must take the mirror of it.
+// The mirror of any record must be a spec that the server accepts.
 func FuzzMirror(f *testing.F) {
 	f.Add([]byte(`{"v":1,"token":18446744073709551615,"holders":[{"id":"a","owner":"o","ttl_ms":9223372036854775807}]}`))
 	f.Add([]byte(`{"v":1,"holders":[{}]}`))

@@ -11,22 +11,21 @@ import (
 )
 
 const (
-	// maxKey is the length of the longest key, in bytes. Every byte may take
-	// four in the annotation that keeps it.
+	// maxKey limits a key, in bytes. Each byte may take four in the annotation that
+	// stores the key.
 	maxKey = 1024
-	// maxObjectName is that of an object's name (RFC 1123 subdomain).
+	// maxObjectName limits an object's name (an RFC 1123 subdomain).
 	maxObjectName = 253
-	// maxAnnotationName is that of the part of an annotation's key behind the
-	// slash.
+	// maxAnnotationName limits the part of an annotation key after the slash.
 	maxAnnotationName = 63
-	// marker stands before the hash in a mapped name.
+	// marker precedes the hash in a hashed name.
 	marker = "-x-"
-	// hashLength is that of 130 bits in base 32.
+	// hashLength is 130 bits in base 32.
 	hashLength = 26
 )
 
-// hashDigits are in order, as lower case letters only: names of objects have no
-// others.
+// hashDigits is the lower-case base32hex alphabet. Object names may not contain
+// upper-case letters.
 const hashDigits = "0123456789abcdefghijklmnopqrstuv"
 
 func checkKey(key string) error {
@@ -39,43 +38,43 @@ func checkKey(key string) error {
 	return nil
 }
 
-// quoteKey writes a key, of any bytes, in printable ASCII, for the annotation
-// beside the record.
+// quoteKey quotes an arbitrary key as printable ASCII, for the annotation next to
+// the record.
 func quoteKey(key string) string { return strconv.QuoteToASCII(key) }
 
-// objectName maps a key to the name of an object. One that is such a name, and
-// does not look like a mapped one, stays as it is; any other becomes a readable
-// beginning, "-x-" and a hash of the key. The key is kept beside the record, so
-// that two keys of one hash would be noticed.
+// objectName maps a key to an object name. A key that is a valid name, and does not
+// look like a hashed one, is unchanged. Any other becomes a readable prefix, "-x-"
+// and a hash of the key. The key is stored next to the record, so a hash collision
+// is detected.
 func objectName(key string) string {
-	if len(key) <= maxObjectName && subdomain(key) && !looksMapped(key) {
+	if len(key) <= maxObjectName && isSubdomain(key) && !looksHashed(key) {
 		return key
 	}
-	return mapped(key, maxObjectName, lower)
+	return hashedName(key, maxObjectName, lower)
 }
 
-// annotationName maps a key to the part of an annotation's key behind the
-// slash, as objectName does: upper case letters and "_" are allowed here.
+// annotationName is like objectName, for the part of an annotation key after the
+// slash, where upper-case letters and "_" are allowed.
 func annotationName(key string) string {
-	if len(key) <= maxAnnotationName && qualified(key) && !looksMapped(key) {
+	if len(key) <= maxAnnotationName && isQualifiedName(key) && !looksHashed(key) {
 		return key
 	}
-	return mapped(key, maxAnnotationName, alphanumeric)
+	return hashedName(key, maxAnnotationName, alphanumeric)
 }
 
-// mapped keeps the characters that stand anywhere, and turns runs of others
-// into "-".
-func mapped(key string, most int, stands func(byte) bool) string {
+// hashedName returns a name of at most limit bytes. Its prefix keeps the allowed
+// characters of key and replaces each run of others with "-".
+func hashedName(key string, limit int, allowed func(byte) bool) string {
 	sum := sha256.Sum256([]byte(key))
 	hash := base32.NewEncoding(hashDigits).WithPadding(base32.NoPadding).EncodeToString(sum[:])[:hashLength]
-	most -= len(marker) + hashLength
+	limit -= len(marker) + hashLength
 	var b strings.Builder
-	for i := 0; i < len(key) && b.Len() < most; i++ {
+	for i := 0; i < len(key) && b.Len() < limit; i++ {
 		c := key[i]
-		if 'A' <= c && c <= 'Z' && !stands(c) {
+		if 'A' <= c && c <= 'Z' && !allowed(c) {
 			c += 'a' - 'A'
 		}
-		if stands(c) {
+		if allowed(c) {
 			b.WriteByte(c)
 		} else if b.Len() > 0 && !strings.HasSuffix(b.String(), "-") {
 			b.WriteByte('-')
@@ -88,8 +87,8 @@ func mapped(key string, most int, stands func(byte) bool) string {
 	return readable + marker + hash
 }
 
-// looksMapped reports whether a name ends as mapped ones do.
-func looksMapped(name string) bool {
+// looksHashed reports whether name ends like a result of hashedName.
+func looksHashed(name string) bool {
 	at := len(name) - len(marker) - hashLength
 	if at < 0 || name[at:at+len(marker)] != marker {
 		return false
@@ -97,9 +96,9 @@ func looksMapped(name string) bool {
 	return strings.Trim(name[at+len(marker):], hashDigits) == ""
 }
 
-// subdomain reports whether s is an RFC 1123 subdomain, but for its length:
-// labels of lower case letters, digits and "-" between them, joined by dots.
-func subdomain(s string) bool {
+// isSubdomain reports whether s is an RFC 1123 subdomain, ignoring length:
+// dot-separated labels of lower-case letters, digits and interior hyphens.
+func isSubdomain(s string) bool {
 	for label := range strings.SplitSeq(s, ".") {
 		if label == "" || !lower(label[0]) || !lower(label[len(label)-1]) {
 			return false
@@ -113,9 +112,9 @@ func subdomain(s string) bool {
 	return true
 }
 
-// qualified reports whether s is what Kubernetes calls the name of a qualified
-// name, but for its length.
-func qualified(s string) bool {
+// isQualifiedName reports whether s is valid as the name part of a Kubernetes
+// qualified name, ignoring length.
+func isQualifiedName(s string) bool {
 	if s == "" || !alphanumeric(s[0]) || !alphanumeric(s[len(s)-1]) {
 		return false
 	}

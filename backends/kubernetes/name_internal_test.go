@@ -10,15 +10,15 @@ import (
 
 func TestNamesStayReadable(t *testing.T) {
 	for key, want := range map[string]string{
-		"report":         "report",
-		"team.report-2":  "team.report-2",
-		"Team/Report":    "team-report-x-",
-		"/":              "lock-x-",
-		"a..b":           "a-b-x-",
-		"日本":             "lock-x-",
-		"-a-":            "a-x-",
-		mappedOf("x"):    "x-x-",
-		"a-x-0123456789": "a-x-0123456789",
+		"report":             "report",
+		"team.report-2":      "team.report-2",
+		"Team/Report":        "team-report-x-",
+		"/":                  "lock-x-",
+		"a..b":               "a-b-x-",
+		"日本":                 "lock-x-",
+		"-a-":                "a-x-",
+		hashedLookalike("x"): "x-x-",
+		"a-x-0123456789":     "a-x-0123456789",
 	} {
 		if got := objectName(key); got != want && (!strings.HasSuffix(want, marker) || !strings.HasPrefix(got, want)) {
 			t.Errorf("%q became the object %q, want %q", key, got, want)
@@ -32,13 +32,13 @@ func TestNamesStayReadable(t *testing.T) {
 	}
 }
 
-// mappedOf is a key that looks like the mapped name of another.
-func mappedOf(key string) string { return objectName(key + "/") }
+// hashedLookalike returns a key that looks like the hashed name of another.
+func hashedLookalike(key string) string { return objectName(key + "/") }
 
 func FuzzNames(f *testing.F) {
 	for _, key := range []string{"a", "A", "a/b", "a.b", ".", "..", "a..b", "-", "é", "\xff", "a\x00", strings.Repeat("n", 300), "lock" + marker + strings.Repeat("0", hashLength)} {
 		f.Add(key, key+"/")
-		f.Add(key, mappedOf(key))
+		f.Add(key, hashedLookalike(key))
 	}
 	f.Fuzz(func(t *testing.T, one, two string) {
 		for _, mapping := range []func(string) string{objectName, annotationName} {
@@ -58,7 +58,7 @@ func FuzzNames(f *testing.F) {
 			}
 		}
 		if back, err := strconv.Unquote(quoteKey(one)); err == nil && back != one && strings.ToValidUTF8(one, "") == one {
-			t.Errorf("%q is kept as %q", one, quoteKey(one))
+			t.Errorf("%q is stored as %q", one, quoteKey(one))
 		}
 	})
 }

@@ -16,7 +16,7 @@ func ExampleStore() {
 	first, _ := store.CompareAndSwap(ctx, "locks/report", "", []byte("alice"))
 	second, _ := store.CompareAndSwap(ctx, "locks/report", first, []byte("bob"))
 
-	// A late write that names the first revision cannot do harm.
+	// A late write with the first revision is rejected.
 	_, err := store.CompareAndSwap(ctx, "locks/report", first, []byte("alice"))
 	var conflict *lock.ConflictError
 	if errors.As(err, &conflict) {

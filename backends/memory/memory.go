@@ -1,14 +1,13 @@
-// Package memory is a store inside one process, for tests and examples and as
-// the plainest statement of what a lock.Store is.
+// Package memory implements an in-process [lock.Store] for tests and examples. It
+// is also the simplest statement of the Store contract.
 //
-// It promises all that package backendtest asks for, with every capability:
-// each operation takes effect at one instant under one mutex, conflicts carry
-// the current record, revisions are ordered, and Wait is woken by the write
-// itself. It does not promise durability (the data is gone with the process)
-// nor fairness between waiters.
+// It passes package backendtest with every capability: each operation is atomic
+// under one mutex, conflicts carry the current record, revisions are ordered, and a
+// write wakes Wait directly. It is not durable, and waiters are not served in
+// order.
 //
-// There are no partial failures: apart from an ended context and a key or
-// revision that it cannot take, no operation fails. No goroutine is started.
+// An operation fails only on a conflict, a missing key, an invalid argument or a
+// done context, and every error is definite. The store starts no goroutines.
 package memory
 
 import (
@@ -29,16 +28,16 @@ var (
 	_ lock.Lister  = (*Store)(nil)
 )
 
-// Store keeps records in a map. Its methods may be called from any goroutine.
-// Use New.
+// Store keeps records in a map. It is safe for concurrent use. Create one with
+// [New].
 type Store struct {
 	mu      sync.Mutex
-	writes  uint64 // writes and deletions so far, of all keys: the last revision
+	writes  uint64 // writes and deletes of all keys so far; the latest revision
 	records map[string]lock.Record
 	waiting map[string]*waiting
 }
 
-// waiting is what the waiters of one key share.
+// waiting is shared by the waiters of one key.
 type waiting struct {
 	changed chan struct{} // closed by the next change of the key
 	count   int           // waiters that still hold changed
@@ -49,12 +48,12 @@ func New() *Store {
 	return &Store{records: make(map[string]lock.Record), waiting: make(map[string]*waiting)}
 }
 
-// Capabilities declares all of them.
+// Capabilities declares every capability.
 func (s *Store) Capabilities() lock.Capabilities {
 	return lock.Capabilities{Watch: true, ConflictReturnsCurrent: true, RevisionOrder: true}
 }
 
-// Get returns the current version of key, or an error that is lock.ErrNotFound.
+// Get returns the current version of key, or [lock.ErrNotFound].
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	if err := check(ctx, key); err != nil {
 		return lock.Record{}, err
@@ -106,8 +105,8 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 	return nil
 }
 
-// Put writes a copy of value whatever is there. The reference lock never uses
-// it; models of published protocols do.
+// Put writes a copy of value unconditionally. Models of published locks use it; the
+// reference lock does not.
 func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	if err := check(ctx, key); err != nil {
 		return "", err
@@ -117,8 +116,8 @@ func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revisio
 	return s.put(key, value), nil
 }
 
-// Remove deletes key whatever is there; a missing key is no error. The
-// reference lock never uses it; models of published protocols do.
+// Remove deletes key unconditionally. A missing key is not an error. Models of
+// published locks use it; the reference lock does not.
 func (s *Store) Remove(ctx context.Context, key string) error {
 	if err := check(ctx, key); err != nil {
 		return err
@@ -131,15 +130,15 @@ func (s *Store) Remove(ctx context.Context, key string) error {
 	return nil
 }
 
-// Wait returns as soon as key's revision differs from after, with the record
-// then current, or with lock.ErrNotFound if after is not empty and the key does
-// not exist. If ctx ends first the error is its cause.
+// Wait blocks until key's revision differs from after and returns the current
+// record, or [lock.ErrNotFound] if after is not empty and the key does not exist.
+// If ctx is done first, it returns the context's cause.
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	if err := check(ctx, key); err != nil {
 		return lock.Record{}, err
 	}
 	for {
-		record, changed := s.look(key, after)
+		record, changed := s.getOrSubscribe(key, after)
 		switch {
 		case changed == nil && record.Revision == "":
 			return lock.Record{}, keyError(key, lock.ErrNotFound)
@@ -149,7 +148,7 @@ func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			s.leave(key, changed)
+			s.unsubscribe(key, changed)
 			return lock.Record{}, keyError(key, lock.CauseOf(ctx))
 		}
 	}
@@ -171,10 +170,10 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	return keys, nil
 }
 
-// look returns the current record if its revision differs from after, or else
-// a channel that the next change of key closes. The caller must receive from
-// that channel or give it back to leave.
-func (s *Store) look(key string, after lock.Revision) (lock.Record, chan struct{}) {
+// getOrSubscribe returns the current record if its revision differs from after.
+// Otherwise it returns a channel that the next change of key closes; the caller
+// must receive from it or pass it to unsubscribe.
+func (s *Store) getOrSubscribe(key string, after lock.Revision) (lock.Record, chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if current := s.records[key]; current.Revision != after {
@@ -189,20 +188,20 @@ func (s *Store) look(key string, after lock.Revision) (lock.Record, chan struct{
 	return lock.Record{}, w.changed
 }
 
-// leave forgets one waiter, and the key's entry with its last.
-func (s *Store) leave(key string, changed chan struct{}) {
+// unsubscribe removes one waiter, and the key's entry with the last one.
+func (s *Store) unsubscribe(key string, changed chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := s.waiting[key]
 	if w == nil || w.changed != changed {
-		return // a change came in between; it took the entry away
+		return // a change has already removed the entry
 	}
 	if w.count--; w.count == 0 {
 		delete(s.waiting, key)
 	}
 }
 
-// put is called with s.mu held.
+// put stores a copy of value. The caller must hold s.mu.
 func (s *Store) put(key string, value []byte) lock.Revision {
 	s.writes++
 	revision := lock.Revision(strconv.FormatUint(s.writes, 10))
@@ -211,14 +210,14 @@ func (s *Store) put(key string, value []byte) lock.Revision {
 	return revision
 }
 
-// remove is called with s.mu held.
+// remove deletes key. The caller must hold s.mu.
 func (s *Store) remove(key string) {
 	s.writes++
 	delete(s.records, key)
 	s.wake(key)
 }
 
-// wake is called with s.mu held.
+// wake wakes the waiters of key. The caller must hold s.mu.
 func (s *Store) wake(key string) {
 	if w := s.waiting[key]; w != nil {
 		close(w.changed)
@@ -226,8 +225,7 @@ func (s *Store) wake(key string) {
 	}
 }
 
-// check refuses what no operation can take. An ended context is definite here:
-// nothing was done.
+// check rejects an empty key or a done context with a definite error.
 func check(ctx context.Context, key string) error {
 	if key == "" {
 		return keyError(key, fmt.Errorf("%w: the key is empty", lock.ErrRefused))

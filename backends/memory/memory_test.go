@@ -15,12 +15,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestStoreKeepsTheContract(t *testing.T) {
+func TestContract(t *testing.T) {
 	store := memory.New()
 	for _, c := range backendtest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
-			if why := c.Skip(store, backendtest.Options{}); why != "" {
-				t.Fatal("the memory store declares everything: " + why)
+			if why := c.Skip(store); why != "" {
+				t.Fatal("unexpected skip: " + why)
 			}
 			if err := c.Run(t.Context(), store, backendtest.Options{}); err != nil {
 				t.Error(err)
@@ -29,7 +29,7 @@ func TestStoreKeepsTheContract(t *testing.T) {
 	}
 }
 
-func TestPutAndRemoveAskForNothing(t *testing.T) {
+func TestPutAndRemove(t *testing.T) {
 	store, ctx := memory.New(), t.Context()
 	if err := store.Remove(ctx, "k"); err != nil {
 		t.Fatal("remove of a missing key:", err)
@@ -88,8 +88,8 @@ func TestUnconditionalWritesWakeWaiters(t *testing.T) {
 	})
 }
 
-// A Wait that is known to be blocked, which the suite cannot know.
-func TestBlockedWaitEndsWithItsContext(t *testing.T) {
+// Unlike backendtest, synctest can tell that the Wait is blocked.
+func TestWaitReturnsCancelCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		why := errors.New("why")

@@ -14,42 +14,41 @@ import (
 
 const remedyCreate = "create one for locks with CreateCollection"
 
-// server is what a server says of itself.
-type server struct {
+// serverInfo is the response to the hello command.
+type serverInfo struct {
 	SetName string `bson:"setName"` // of the replica set
 	Msg     string `bson:"msg"`     // "isdbgrid" from the router of a sharded cluster
 }
 
-func (s server) sharded() bool { return s.Msg == "isdbgrid" }
+func (s serverInfo) sharded() bool { return s.Msg == "isdbgrid" }
 
-func (s server) standalone() bool { return s.SetName == "" && !s.sharded() }
+func (s serverInfo) standalone() bool { return s.SetName == "" && !s.sharded() }
 
-// readLevel is the read concern that makes a read of one document linearizable.
-// Source: "Read Concern "linearizable"" in MongoDB's manual; it is for primaries
-// of replica sets.
-func (s server) readLevel() string {
+// readLevel returns the read concern that makes a single-document read
+// linearizable. "linearizable" applies only to primaries of replica sets (MongoDB
+// manual, "Read Concern "linearizable"").
+func (s serverInfo) readLevel() string {
 	if s.standalone() {
 		return "local"
 	}
 	return "linearizable"
 }
 
-// hello asks the server what it is, in the older way if it does not know the
-// newer one.
-func (s *Store) hello(ctx context.Context) (server, error) {
-	answer, err := s.call(ctx, bson.D{{Key: "hello", Value: 1}})
+// hello sends the hello command, falling back to the legacy isMaster.
+func (s *Store) hello(ctx context.Context) (serverInfo, error) {
+	resp, err := s.call(ctx, bson.D{{Key: "hello", Value: 1}})
 	if hasCode(err, codeCommandNotFound) {
-		answer, err = s.call(ctx, bson.D{{Key: "isMaster", Value: 1}})
+		resp, err = s.call(ctx, bson.D{{Key: "isMaster", Value: 1}})
 	}
-	var said server
+	var info serverInfo
 	if err == nil {
-		err = bson.Unmarshal(answer, &said)
+		err = bson.Unmarshal(resp, &info)
 	}
-	return said, err
+	return info, err
 }
 
-// description is what listCollections says of a collection.
-type description struct {
+// collectionInfo is an entry in the response to listCollections.
+type collectionInfo struct {
 	Name    string `bson:"name"`
 	Type    string `bson:"type"` // "collection", "view", "timeseries"
 	Options struct {
@@ -61,122 +60,122 @@ type description struct {
 	} `bson:"options"`
 }
 
-// unfit says why the collection cannot keep locks at all, or nil.
-func (d description) unfit() error {
+// checkSchema returns an error if the collection cannot hold locks.
+func (d collectionInfo) checkSchema() error {
 	switch {
 	case d.Type != "" && d.Type != "collection":
 		return fmt.Errorf("%w: it is a %s; %s", lock.ErrRefused, d.Type, remedyCreate)
 	case d.Options.Collation != nil && d.Options.Collation.Locale != "simple":
-		return fmt.Errorf("%w: its collation %q takes different names for the same; %s", lock.ErrRefused, d.Options.Collation.Locale, remedyCreate)
+		return fmt.Errorf("%w: its collation %q treats different names as equal; %s", lock.ErrRefused, d.Options.Collation.Locale, remedyCreate)
 	}
 	return nil
 }
 
-// forgets says why the collection would lose holders and tokens by itself, or
-// nil.
-func (d description) forgets() error {
+// checkDurable returns an error if the collection removes documents by itself.
+func (d collectionInfo) checkDurable() error {
 	switch {
 	case d.Options.Capped:
-		return fmt.Errorf("%w: it is capped, so it would forget holders and fencing tokens; %s", lock.ErrRefused, remedyCreate)
+		return fmt.Errorf("%w: it is capped, so it would lose holders and fencing tokens; %s", lock.ErrRefused, remedyCreate)
 	case d.Options.ExpireAfterSeconds != nil:
-		return fmt.Errorf("%w: its documents expire, so it would forget holders and fencing tokens; %s", lock.ErrRefused, remedyCreate)
+		return fmt.Errorf("%w: its documents expire, so it would lose holders and fencing tokens; %s", lock.ErrRefused, remedyCreate)
 	}
 	return nil
 }
 
-// index is what listIndexes says of an index.
-type index struct {
+// indexInfo is an entry in the response to listIndexes.
+type indexInfo struct {
 	Name               string `bson:"name"`
 	Key                bson.D `bson:"key"`
 	Unique             bool   `bson:"unique"`
 	ExpireAfterSeconds any    `bson:"expireAfterSeconds"`
 }
 
-func (i index) unfit() error {
+func (i indexInfo) checkSchema() error {
 	if i.Unique && (len(i.Key) != 1 || i.Key[0].Key != fieldID) {
 		return fmt.Errorf("%w: its unique index %q would make locks exclude each other; drop it, or %s", lock.ErrRefused, i.Name, remedyCreate)
 	}
 	return nil
 }
 
-func (i index) forgets() error {
+func (i indexInfo) checkDurable() error {
 	if i.ExpireAfterSeconds != nil {
-		return fmt.Errorf("%w: its TTL index %q makes documents expire, so it would forget holders and fencing tokens; drop it, or %s", lock.ErrRefused, i.Name, remedyCreate)
+		return fmt.Errorf("%w: its TTL index %q makes documents expire, so it would lose holders and fencing tokens; drop it, or %s", lock.ErrRefused, i.Name, remedyCreate)
 	}
 	return nil
 }
 
-// check looks whether the collection is there and fit for locks.
-func (s *Store) check(ctx context.Context, on server, unsafe bool) error {
+// check verifies that the collection exists and is suitable.
+func (s *Store) check(ctx context.Context, server serverInfo, allowUnsafe bool) error {
 	collection, err := s.describe(ctx)
 	if err != nil {
 		return err
 	}
-	if err := collection.unfit(); err != nil {
+	if err := collection.checkSchema(); err != nil {
 		return err
 	}
-	if err := collection.forgets(); err != nil && !unsafe {
+	if err := collection.checkDurable(); err != nil && !allowUnsafe {
 		return err
 	}
-	indexes, err := s.listed(ctx, bson.D{{Key: "listIndexes", Value: s.collection.Name()}})
+	indexes, err := s.runListCommand(ctx, bson.D{{Key: "listIndexes", Value: s.collection.Name()}})
 	if err != nil {
 		return err
 	}
 	for _, document := range indexes {
-		var i index
+		var i indexInfo
 		if err := bson.Unmarshal(document, &i); err != nil {
-			return fmt.Errorf("unreadable index: %w", err)
+			return fmt.Errorf("malformed index: %w", err)
 		}
-		if err := i.unfit(); err != nil {
+		if err := i.checkSchema(); err != nil {
 			return err
 		}
-		if err := i.forgets(); err != nil && !unsafe {
+		if err := i.checkDurable(); err != nil && !allowUnsafe {
 			return err
 		}
 	}
-	if on.sharded() {
+	if server.sharded() {
 		return s.checkShardKey(ctx)
 	}
 	return nil
 }
 
-// describe looks the collection up. Some servers do not filter.
-func (s *Store) describe(ctx context.Context) (description, error) {
-	found, err := s.listed(ctx, bson.D{
+// describe returns the collection's description. Some servers ignore the filter.
+func (s *Store) describe(ctx context.Context) (collectionInfo, error) {
+	found, err := s.runListCommand(ctx, bson.D{
 		{Key: "listCollections", Value: 1},
 		{Key: "filter", Value: bson.D{{Key: "name", Value: s.collection.Name()}}},
 	})
 	if err != nil {
-		return description{}, err
+		return collectionInfo{}, err
 	}
 	for _, document := range found {
-		var d description
+		var d collectionInfo
 		if err := bson.Unmarshal(document, &d); err != nil {
-			return description{}, fmt.Errorf("unreadable description: %w", err)
+			return collectionInfo{}, fmt.Errorf("malformed description: %w", err)
 		}
 		if d.Name == s.collection.Name() {
 			return d, nil
 		}
 	}
-	return description{}, fmt.Errorf("%w: there is no such collection; create it with CreateCollection, or check the names", lock.ErrRefused)
+	return collectionInfo{}, fmt.Errorf("%w: there is no such collection; create it with CreateCollection, or check the names", lock.ErrRefused)
 }
 
-// listed sends a command that lists, and says what to do where it is forbidden.
-func (s *Store) listed(ctx context.Context, command bson.D) ([]bson.Raw, error) {
-	answer, err := s.call(ctx, command)
+// runListCommand runs listCollections or listIndexes, and explains a permission
+// error.
+func (s *Store) runListCommand(ctx context.Context, command bson.D) ([]bson.Raw, error) {
+	resp, err := s.call(ctx, command)
 	if hasCode(err, codeUnauthorized) {
-		return nil, fmt.Errorf("no permission to look at it; allow %s, or set Config.Unchecked: %w", command[0].Key, err)
+		return nil, fmt.Errorf("no permission to inspect it; allow %s, or set Config.Unchecked: %w", command[0].Key, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return documents(answer)
+	return documents(resp)
 }
 
-// checkShardKey: an _id is unique within one shard alone, unless it decides the
-// shard.
+// checkShardKey verifies that _id is the shard key. Otherwise an _id is unique only
+// within one shard.
 func (s *Store) checkShardKey(ctx context.Context) error {
-	answer, err := call(ctx, s.collection.Database().Client().Database("config"), bson.D{
+	resp, err := call(ctx, s.collection.Database().Client().Database("config"), bson.D{
 		{Key: "find", Value: "collections"},
 		{Key: "filter", Value: bson.D{{Key: fieldID, Value: s.name()}}},
 		{Key: "limit", Value: 1},
@@ -188,17 +187,17 @@ func (s *Store) checkShardKey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	found, err := documents(answer)
+	found, err := documents(resp)
 	if err != nil || len(found) == 0 {
-		return err // not sharded: one shard has it
+		return err // unsharded
 	}
-	return shardKeyFits(found[0])
+	return validateShardKey(found[0])
 }
 
-func shardKeyFits(collection bson.Raw) error {
+func validateShardKey(collection bson.Raw) error {
 	key, ok := collection.Lookup("key").DocumentOK()
 	if !ok {
-		return nil // tracked, and not sharded
+		return nil // tracked but unsharded
 	}
 	elements, err := key.Elements()
 	if err != nil || len(elements) != 1 || elements[0].Key() != fieldID {
@@ -207,13 +206,14 @@ func shardKeyFits(collection bson.Raw) error {
 	return nil
 }
 
-// hasChangeStreams tries. A server without them, or a client that may not use
-// them, is no error: the lock polls. What a standalone server answers does not
-// matter: MongoDB's have none, and others have answers of their own.
-func (s *Store) hasChangeStreams(ctx context.Context, on server) (bool, error) {
+// hasChangeStreams tries to open a change stream. Missing support or permission is
+// not an error; the lock then polls. On a standalone server any error response
+// means no support: MongoDB has none there, and compatible servers return their own
+// codes.
+func (s *Store) hasChangeStreams(ctx context.Context, server serverInfo) (bool, error) {
 	stream, err := s.openStream(ctx)
 	if hasCode(err, codeUnauthorized, codeIllegalOperation, codeCommandNotFound, codeNotSupported, codeUnknownStage, codeNoChangeStreams) ||
-		on.standalone() && answered(err) {
+		server.standalone() && isServerError(err) {
 		return false, nil
 	}
 	if err != nil {
@@ -223,34 +223,33 @@ func (s *Store) hasChangeStreams(ctx context.Context, on server) (bool, error) {
 	return alive, stream.Close(ctx)
 }
 
-// CollectionConfig says how CreateCollection makes a collection. Name is
-// required.
+// CollectionConfig configures [CreateCollection].
 type CollectionConfig struct {
-	// Name of the collection, in the database that is given.
+	// Name is the collection's name. Required.
 	Name string
-	// Validate has the server refuse documents that are not those of locks, as
-	// somebody might insert by hand.
+	// Validate adds a schema validator that rejects documents that are not lock
+	// records, such as manual inserts.
 	Validate bool
 }
 
-// CreateCollection makes a collection that is fit for locks. It is content with
-// an existing one that Open would accept, and changes nothing about it; any
-// other fails with lock.ErrRefused.
+// CreateCollection creates a lock collection. An existing collection is left
+// unchanged: CreateCollection succeeds if [Open] would accept it, and fails with
+// [lock.ErrRefused] otherwise.
 func CreateCollection(ctx context.Context, database *mongo.Database, config CollectionConfig) error {
 	if database == nil || config.Name == "" {
 		return fmt.Errorf("mongodb: %w: CollectionConfig.Name is empty, or the database is nil", lock.ErrRefused)
 	}
 	s := &Store{collection: database.Collection(config.Name)}
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	if err := s.make(ctx, config); err != nil {
+	if err := s.createCollection(ctx, config); err != nil {
 		return fmt.Errorf("mongodb: create collection %q: %w", s.name(), err)
 	}
 	return nil
 }
 
-func (s *Store) make(ctx context.Context, config CollectionConfig) error {
-	// The collation is named so that nobody's default applies.
+func (s *Store) createCollection(ctx context.Context, config CollectionConfig) error {
+	// Set the collation explicitly, so that no default applies.
 	command := bson.D{
 		{Key: "create", Value: config.Name},
 		{Key: "collation", Value: bson.D{{Key: "locale", Value: "simple"}}},
@@ -267,14 +266,14 @@ func (s *Store) make(ctx context.Context, config CollectionConfig) error {
 	case err != nil:
 		return err
 	}
-	on, err := s.hello(ctx)
+	server, err := s.hello(ctx)
 	if err != nil {
 		return err
 	}
-	return s.check(ctx, on, false)
+	return s.check(ctx, server, false)
 }
 
-// validator describes the documents that encode makes.
+// validator returns the JSON schema of the documents that encode produces.
 func validator() bson.D {
 	kind := func(types ...string) bson.D { return bson.D{{Key: "bsonType", Value: types}} }
 	return bson.D{{Key: "$jsonSchema", Value: bson.D{

@@ -19,16 +19,15 @@ const (
 )
 
 const (
-	// maxKey is in bytes. MongoDB itself sets no limit since release 4.2; 1024 is
-	// what an indexed value could have before.
+	// maxKey is in bytes. It was the limit of an indexed value before MongoDB 4.2,
+	// which removed the limit.
 	maxKey = 1024
-	// maxDocument is in bytes of BSON. A server takes 16 MiB (maxBsonObjectSize);
-	// the rest is for the command around it, which some servers count.
+	// maxDocument is in bytes of BSON. It leaves room below 16 MiB
+	// (maxBsonObjectSize) for the enclosing command, which some servers count.
 	maxDocument = 16<<20 - 16<<10
 )
 
-// checkKey refuses what cannot be an _id. One that is not UTF-8 is no string in
-// BSON.
+// checkKey rejects an invalid _id. BSON strings must be valid UTF-8.
 func checkKey(key string) error {
 	switch {
 	case key == "":
@@ -49,7 +48,7 @@ func encode(key string, r version.Revision, value []byte) bson.D {
 	return append(d, bson.E{Key: fieldValue, Value: bson.Binary{Data: value}})
 }
 
-// checkSize refuses a document that no server would take.
+// checkSize rejects a document larger than maxDocument.
 func checkSize(document bson.D) error {
 	encoded, err := bson.Marshal(document)
 	if err != nil {
@@ -61,16 +60,16 @@ func checkSize(document bson.D) error {
 	return nil
 }
 
-// isRevision is the filter for one version of one document.
-func isRevision(key string, old lock.Revision) bson.D {
+// revisionFilter returns the filter for one version of one document.
+func revisionFilter(key string, old lock.Revision) bson.D {
 	return bson.D{{Key: fieldID, Value: key}, {Key: fieldRevision, Value: string(old)}}
 }
 
-var errForeign = fmt.Errorf("%w: the document was written by something else: it needs a string %q as this store writes it, and a string or binary %q; delete it, or use another key or collection",
+var errForeign = fmt.Errorf("%w: the document was not written by this package: it needs a valid revision string %q and a string or binary %q; delete it, or use another key or collection",
 	lock.ErrRefused, fieldRevision, fieldValue)
 
-// decode reads a document. One that was not written by a Store is refused:
-// nothing is known of what it protects.
+// decode parses a document. It rejects one that was not written by a Store, because
+// the document may protect something else.
 func decode(document bson.Raw) (version.Version, error) {
 	if document.Validate() != nil {
 		return version.Version{}, errForeign

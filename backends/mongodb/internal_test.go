@@ -41,9 +41,8 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// These are answers as MongoDB's documentation shows them, from a server that
-// does not run here.
-func TestCollectionsAreJudgedByTheirDescription(t *testing.T) {
+// The responses are taken from MongoDB's documentation, not from a running server.
+func TestCollectionInfoChecks(t *testing.T) {
 	o := func(e ...bson.E) bson.D { return e }
 	for _, c := range []struct {
 		name           string
@@ -63,23 +62,23 @@ func TestCollectionsAreJudgedByTheirDescription(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var d description
+		var d collectionInfo
 		if err := bson.Unmarshal(document, &d); err != nil {
 			t.Fatal(err)
 		}
-		refuses(t, c.name, d.unfit(), c.unfit)
-		refuses(t, c.name, d.forgets(), c.forgets)
+		checkRefusal(t, c.name, d.checkSchema(), c.unfit)
+		checkRefusal(t, c.name, d.checkDurable(), c.forgets)
 	}
 }
 
-func refuses(t *testing.T, what string, err error, says string) {
+func checkRefusal(t *testing.T, what string, err error, says string) {
 	t.Helper()
 	if (err == nil) != (says == "") || err != nil && (!errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), says)) {
 		t.Errorf("%s: want %q, got %v", what, says, err)
 	}
 }
 
-func TestShardKeysAreJudged(t *testing.T) {
+func TestValidateShardKey(t *testing.T) {
 	for says, key := range map[string]bson.D{
 		"":                {{Key: "_id", Value: "hashed"}},
 		"its shard key":   {{Key: "region", Value: 1}},
@@ -89,12 +88,12 @@ func TestShardKeysAreJudged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		refuses(t, says, shardKeyFits(document), says)
+		checkRefusal(t, says, validateShardKey(document), says)
 	}
 }
 
-func TestReadConcernsFollowTheServer(t *testing.T) {
-	for want, s := range map[string][]server{
+func TestReadLevel(t *testing.T) {
+	for want, s := range map[string][]serverInfo{
 		"local":        {{}},
 		"linearizable": {{SetName: "rs0"}, {Msg: "isdbgrid"}},
 	} {
@@ -127,7 +126,7 @@ func TestErrorsAreClassified(t *testing.T) {
 		want error
 	}{
 		{"no permission", command(13), lock.ErrRefused},
-		{"log-in failed", command(18), lock.ErrRefused},
+		{"authentication failed", command(18), lock.ErrRefused},
 		{"a view", command(166), lock.ErrRefused},
 		{"not primary", command(10107), errIndefinite},
 		{"not primary, slave not ok", command(13435), errIndefinite},
@@ -141,7 +140,7 @@ func TestErrorsAreClassified(t *testing.T) {
 		{"duplicate of another index", write(11000, index("value")), lock.ErrRefused},
 		{"validation", write(121, bson.D{}), lock.ErrRefused},
 		{"too large", write(10334, bson.D{}), lock.ErrRefused},
-		{"a shard is away", write(6, bson.D{}), errIndefinite},
+		{"shard unreachable", write(6, bson.D{}), errIndefinite},
 		{"write concern", concern, errIndefinite},
 		{"connection", io.EOF, errIndefinite},
 		{"context", context.DeadlineExceeded, errIndefinite},
@@ -159,9 +158,9 @@ func TestErrorsAreClassified(t *testing.T) {
 	}
 }
 
-// The cause of a context's end may be an error of another request, which says
-// nothing about this one.
-func TestADefiniteCauseDoesNotMakeAWriteDefinite(t *testing.T) {
+// The cause of a context may be the error of another request, which says nothing
+// about this one.
+func TestCancelCauseIsNotWrapped(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(lock.ErrRefused)
 	if err := classify(ctx, io.EOF); lock.Definite(err) || !strings.Contains(err.Error(), "refused") {

@@ -15,7 +15,7 @@ import (
 
 var _ lock.Lister = (*Store)(nil)
 
-// List returns the keys that begin with prefix, as the primary has them.
+// List returns the keys that begin with prefix. It reads from the primary.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	keys, err := s.list(ctx, prefix)
 	if err != nil {
@@ -25,7 +25,7 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 }
 
 func (s *Store) list(ctx context.Context, prefix string) ([]string, error) {
-	if err := outcome.Ended(ctx); err != nil {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return nil, err
 	}
 	primary := s.collection.Clone(options.Collection().SetReadPreference(readpref.Primary()))

@@ -1,59 +1,55 @@
-// Package mongodb is a lock store on a MongoDB collection.
+// Package mongodb implements a [lock.Store] on a MongoDB collection.
 //
-// # What it promises
+// # Guarantees
 //
-// All that package backendtest asks for. A lock is one document: the lock's name
-// is its _id, "revision" is a string, and "value" is a string where the value is
-// UTF-8, so that the shell shows it, and binary where it is not. A write replaces
-// the document; other fields of it are lost.
+// The store passes package backendtest. A lock is one document: _id is the lock's
+// name, "revision" is a string, and "value" is a string if it is valid UTF-8, so
+// that the shell shows it, and binary otherwise. A write replaces the document and
+// removes any other fields.
 //
-// Writes are acknowledged by a majority of the replica set once they are in its
-// journals (w: "majority", j: true), so that a failover loses none. Reads have
-// the read concern "linearizable" on replica sets and sharded clusters: it is the
-// only one with which a primary that was deposed and does not know it cannot
-// answer from the past. It costs a round of the primary with its secondaries; a
-// free lock is acquired without any read. A standalone server refuses that read
-// concern and needs none, having the only copy: there it is "local". What the
-// server is, is asked once, by Open. These concerns are named in every command;
-// those of the client and the collection do not matter.
+// Writes are acknowledged once a majority of the replica set has journaled them (w:
+// "majority", j: true), so a failover loses none. On replica sets and sharded
+// clusters, reads use the read concern "linearizable", the only one that keeps a
+// deposed primary from serving stale data. It costs a round trip from the primary
+// to its secondaries, but acquiring a free lock needs no read. A standalone server
+// has the only copy and rejects that read concern, so there it is "local". Open
+// detects the topology once. Every command sets these concerns, overriding those of
+// the client and the collection.
 //
-// A revision has three parts: which life of the document it is (drawn when the
-// document is made), how many writes that life has seen, and 128 random bits
-// drawn for the write. It never comes again, not even after the document was
-// deleted and made anew. Revisions are not ordered across deletions, so they are
-// not declared so; within one life they are, which is how waits tell news from
-// old news.
+// A revision has three parts: a random incarnation chosen when the document is
+// created, the number of writes in that incarnation, and 128 random bits for the
+// write. It never repeats, even after the document is deleted and recreated.
+// Revisions are ordered only within an incarnation, which lets waits discard stale
+// events, so RevisionOrder is not declared.
 //
-// Where change streams are to be had, all waits of a Store share one (see Wait);
-// otherwise locks poll.
+// If change streams are available, all waits of a Store share one (see
+// [Store.Wait]). Otherwise locks poll.
 //
-// # What it does not promise
+// # Caveats
 //
-// A collection that forgets by itself (capped, or with a TTL index) forgets
-// holders and fencing tokens, and one with a collation takes different names for
-// the same; Open refuses them. Restoring a backup takes locks back in time, and
-// so does a member that was forced to be the primary. A set that runs with
-// writeConcernMajorityJournalDefault switched off keeps acknowledged writes, but may
-// return one from a read that is not acknowledged, and lose it in a crash.
+// Open rejects a capped collection or one with a TTL index, which lose holders and
+// fencing tokens, and one with a collation, which treats different names as equal.
+// Restoring a backup or forcing a member to become primary rolls locks back. A
+// replica set with writeConcernMajorityJournalDefault disabled keeps acknowledged
+// writes, but a read may return an unacknowledged write that a crash then loses.
 //
 // # Failure model
 //
-// Each write is sent once, whatever the client's RetryWrites says, because it is
-// sent as a plain command, which the driver does not retry. Its retries of
-// writes would be harmless for updates, but not for creations: the first copy of
-// an insert, late, could make a document anew that was deleted meanwhile, after
-// the second copy was reported as a conflict. The driver still sends a command
-// again when the server turned it down because it is overloaded, marked as safe
-// to send again, or because the connection must first log in again.
+// Each write is sent once, whatever the client's RetryWrites setting, because the
+// driver does not retry plain commands. Retries would be harmless for updates but
+// not for inserts: a delayed first attempt could recreate a deleted document after
+// the second attempt was reported as a conflict. The driver still resends a command
+// that an overloaded server rejected and marked as retryable, or when the
+// connection must reauthenticate.
 //
-// A session in a call's context is ignored: a lock must not become part of
-// somebody's transaction.
+// A session in a call's context is ignored, because a lock must not join the
+// caller's transaction.
 //
-// Definite errors are those of a short list of codes with which a server refuses
-// a command before it carries it out, and those that the driver raises before it
-// sends anything: no server to be found, no connection, no time left. All others
-// leave a write indefinite, among them every error of a write concern (the
-// primary has the write, and a majority may get it yet) and "not primary".
+// The definite errors are a short list of codes with which a server rejects a
+// command before running it, and driver errors that precede sending: no server
+// selected, no connection, no time left. Everything else is indefinite, including
+// "not primary" and every write concern error (the primary has the write, and a
+// majority may still get it).
 package mongodb
 
 import (
@@ -76,41 +72,40 @@ var (
 	_ lock.Watcher = (*Store)(nil)
 )
 
-// Config of a Store. The zero value works.
+// Config configures a Store. The zero value is valid.
 type Config struct {
-	// NoWatch keeps the store from using change streams. By default Open tries
-	// whether the server has them.
+	// NoWatch disables change streams. By default Open checks whether the server
+	// supports them.
 	NoWatch bool
-	// AllowUnsafe opens collections that forget by themselves. It is for models
-	// of protocols that rely on that, not for locks.
+	// AllowUnsafe permits capped collections and TTL indexes. Only models of
+	// published locks that rely on them need it.
 	AllowUnsafe bool
-	// Unchecked spares Open the look at the collection, for clients that may not
+	// Unchecked makes Open skip its check of the collection, for clients that may not
 	// call listCollections and listIndexes (the role "read" allows both).
 	Unchecked bool
 }
 
-// Store keeps lock records in a collection, one document each. Its methods may
-// be called from any goroutine. The collection and its client stay the caller's;
-// Close ends what the Store itself started.
+// Store keeps lock records in a collection, one document each. It is safe for
+// concurrent use. It does not disconnect the client.
 type Store struct {
 	collection *mongo.Collection
 	readLevel  string                      // read concern
 	watch      *watch.Hub[version.Version] // nil without change streams
 }
 
-// Open returns a Store on an existing collection. It fails with lock.ErrRefused
-// if the collection is missing, is not fit for locks, or may not be looked at,
-// and names the remedy; other errors are those of the requests, which ctx
-// bounds. The caller closes the Store when it is done.
+// Open returns a Store on an existing collection. It fails with [lock.ErrRefused]
+// if the collection is missing, is unsuitable or may not be inspected; the error
+// says how to fix it. Other errors come from the requests, which ctx limits. Close
+// the Store when done.
 //
-// The client's own settings are used, but for read and write concerns, read
-// preference and retries (see the package's failure model).
+// The Store uses the client's settings except for read and write concerns, read
+// preference and retries (see the failure model in the package documentation).
 func Open(ctx context.Context, collection *mongo.Collection, config Config) (*Store, error) {
 	if collection == nil {
 		return nil, fmt.Errorf("mongodb: %w: the collection is nil", lock.ErrRefused)
 	}
 	s := &Store{collection: collection}
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	if err := s.open(ctx, config); err != nil {
 		return nil, fmt.Errorf("mongodb: collection %q: %w", s.name(), err)
@@ -134,36 +129,34 @@ func (s *Store) open(ctx context.Context, config Config) error {
 	}
 	has, err := s.hasChangeStreams(ctx, server)
 	if has {
-		s.watch = watch.NewHub(watch.Config[version.Version]{Follow: s.follow})
+		s.watch = watch.NewHub(watch.Config[version.Version]{Run: s.runWatch})
 	}
 	return err
 }
 
-// name is the collection's, with its database.
+// name returns the collection's name, qualified with its database.
 func (s *Store) name() string { return s.collection.Database().Name() + "." + s.collection.Name() }
 
-// Close ends the change stream, if there is one, and all waits with it, and
-// returns when nothing of it is left. It may be called more than once. Reads and
-// writes go on working.
+// Close ends all waits and blocks until the change stream, if any, is closed. Reads
+// and writes keep working. Close is idempotent.
 func (s *Store) Close() {
 	if s.watch != nil {
 		s.watch.Close()
 	}
 }
 
-// Capabilities declares Watch where the server has change streams. A conflict
-// does not carry the current record: an update that matches nothing returns
-// nothing.
+// Capabilities declares Watch if the Store uses change streams. A conflict does not
+// carry the current record, because an update that matches nothing returns nothing.
 func (s *Store) Capabilities() lock.Capabilities {
 	return lock.Capabilities{Watch: s.watch != nil}
 }
 
-// Get returns the current version of key by a linearizable read, or an error
-// that is lock.ErrNotFound.
+// Get returns the current version of key, or [lock.ErrNotFound]. The read is
+// linearizable.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	v, err := s.read(ctx, key)
 	if err != nil {
-		return lock.Record{}, s.fail("get", key, err)
+		return lock.Record{}, s.opError("get", key, err)
 	}
 	return v.Record(), nil
 }
@@ -173,7 +166,7 @@ func (s *Store) read(ctx context.Context, key string) (version.Version, error) {
 	if err := checkKey(key); err != nil {
 		return version.Version{}, err
 	}
-	answer, err := s.call(ctx, bson.D{
+	resp, err := s.call(ctx, bson.D{
 		{Key: "find", Value: s.collection.Name()},
 		{Key: "filter", Value: bson.D{{Key: fieldID, Value: key}}},
 		{Key: "limit", Value: 1},
@@ -183,7 +176,7 @@ func (s *Store) read(ctx context.Context, key string) (version.Version, error) {
 	if err != nil {
 		return version.Version{}, err
 	}
-	found, err := documents(answer)
+	found, err := documents(resp)
 	switch {
 	case err != nil:
 		return version.Version{}, err
@@ -209,7 +202,7 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 		err = s.replace(ctx, key, old, encode(key, next, value))
 	}
 	if err != nil {
-		return "", s.fail("write", key, err)
+		return "", s.opError("write", key, err)
 	}
 	return lock.Revision(next.String()), nil
 }
@@ -223,7 +216,7 @@ func (s *Store) create(ctx context.Context, document bson.D) error {
 		{Key: "documents", Value: bson.A{document}},
 	})
 	if err == nil && n != 1 {
-		return fmt.Errorf("the server says that it inserted %d documents", n)
+		return fmt.Errorf("the server reports inserting %d documents", n)
 	}
 	return err
 }
@@ -234,7 +227,7 @@ func (s *Store) replace(ctx context.Context, key string, old lock.Revision, docu
 	}
 	n, err := s.write(ctx, bson.D{
 		{Key: "update", Value: s.collection.Name()},
-		{Key: "updates", Value: bson.A{bson.D{{Key: "q", Value: isRevision(key, old)}, {Key: "u", Value: document}}}},
+		{Key: "updates", Value: bson.A{bson.D{{Key: "q", Value: revisionFilter(key, old)}, {Key: "u", Value: document}}}},
 	})
 	if err == nil && n == 0 {
 		return &lock.ConflictError{}
@@ -242,11 +235,11 @@ func (s *Store) replace(ctx context.Context, key string, old lock.Revision, docu
 	return err
 }
 
-// Delete removes key's document if its current revision is old. To tell a
-// missing document from another revision takes a second round trip.
+// Delete removes key's document if its current revision is old. A failed delete
+// takes a second round trip to distinguish a missing document from a conflict.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
 	if err := s.delete(ctx, key, old); err != nil {
-		return s.fail("delete", key, err)
+		return s.opError("delete", key, err)
 	}
 	return nil
 }
@@ -260,7 +253,7 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 	}
 	n, err := s.write(ctx, bson.D{
 		{Key: "delete", Value: s.collection.Name()},
-		{Key: "deletes", Value: bson.A{bson.D{{Key: "q", Value: isRevision(key, old)}, {Key: "limit", Value: 1}}}},
+		{Key: "deletes", Value: bson.A{bson.D{{Key: "q", Value: revisionFilter(key, old)}, {Key: "limit", Value: 1}}}},
 	})
 	if err != nil || n > 0 {
 		return err
@@ -271,13 +264,13 @@ func (s *Store) delete(ctx context.Context, key string, old lock.Revision) error
 	return &lock.ConflictError{}
 }
 
-// fail says where an error came from, once, at the package's edge.
-func (s *Store) fail(what, key string, err error) error {
-	return fmt.Errorf("mongodb: collection %q: %s of key %q: %w", s.name(), what, shorten(key), err)
+// opError adds the collection, operation and key to err.
+func (s *Store) opError(what, key string, err error) error {
+	return fmt.Errorf("mongodb: collection %q: %s of key %q: %w", s.name(), what, truncate(key), err)
 }
 
-// shorten keeps a key that was refused for its length out of the message.
-func shorten(key string) string {
+// truncate shortens a long key for an error message.
+func truncate(key string) string {
 	if len(key) <= 256 {
 		return key
 	}

@@ -19,64 +19,64 @@ import (
 )
 
 const (
-	// awaitAtServer is how long the server may wait for a change before it
-	// answers that there is none.
-	awaitAtServer = time.Second
-	// silenceLimit is how long it may take with that answer.
-	silenceLimit = awaitAtServer + 5*time.Second/2
-	// askEvery paces the questions to a server that does not wait.
-	askEvery = 2 * time.Millisecond
-	// tidyTimeout bounds the closing of the stream, a courtesy.
-	tidyTimeout = time.Second
+	// maxAwaitTime is how long the server waits for a change before it returns an
+	// empty batch.
+	maxAwaitTime = time.Second
+	// idleTimeout is how long the server has to return a batch.
+	idleTimeout = maxAwaitTime + 5*time.Second/2
+	// minPollInterval rate-limits requests to a server that ignores maxAwaitTime.
+	minPollInterval = 2 * time.Millisecond
+	// closeTimeout limits the best-effort close of the stream.
+	closeTimeout = time.Second
 )
 
 var errStreamClosed = errors.New("the server closed the change stream: the collection was dropped or renamed")
 
-// openStream opens a change stream of all that happens from now on. It carries the
-// documents that were inserted and replaced, as this package writes them.
+// openStream opens a change stream that starts now. Its insert and replace events,
+// the only writes that this package makes, carry the full document.
 func (s *Store) openStream(ctx context.Context) (*mongo.ChangeStream, error) {
-	// Change streams know no other read concern than majority.
+	// Change streams support only the read concern majority.
 	concerns := options.Collection().SetReadConcern(readconcern.Majority()).SetReadPreference(readpref.Primary())
 	return s.collection.Clone(concerns).Watch(mongo.NewSessionContext(ctx, nil), mongo.Pipeline{},
-		options.ChangeStream().SetMaxAwaitTime(awaitAtServer))
+		options.ChangeStream().SetMaxAwaitTime(maxAwaitTime))
 }
 
-// follow runs a session. Whatever goes wrong with the change stream, beyond what the
-// driver can resume, ends the session and the waits with it.
-func (s *Store) follow(session *watch.Session[version.Version]) {
-	fail := func(why error) {
-		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, why))
+// runWatch feeds session from a change stream. Any error that the driver cannot
+// resume from ends the session and its waits.
+func (s *Store) runWatch(session *watch.Session[version.Version]) {
+	fail := func(cause error) {
+		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, cause))
 	}
-	opening, cancel := outcome.Bound(session.Context())
+	opening, cancel := outcome.WithDefaultTimeout(session.Context())
 	defer cancel()
 	stream, err := s.openStream(opening)
 	if err != nil {
 		fail(withCause(opening, err))
 		return
 	}
-	defer tidy(stream)
+	defer closeStream(stream)
 	session.Ready()
 	for session.Context().Err() == nil {
-		if err := step(session, stream); err != nil {
+		if err := receive(session, stream); err != nil {
 			fail(err)
 		}
 	}
 }
 
-func tidy(stream *mongo.ChangeStream) {
-	ctx, cancel := context.WithTimeout(context.Background(), tidyTimeout)
+func closeStream(stream *mongo.ChangeStream) {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	_ = stream.Close(ctx)
 }
 
-// step waits for the next change and delivers it.
-func step(session *watch.Session[version.Version], stream *mongo.ChangeStream) error {
-	life := session.Context()
-	ctx, cancel := context.WithTimeoutCause(life, silenceLimit, fmt.Errorf("no answer within %v", silenceLimit))
+// receive waits for the next change and delivers it.
+func receive(session *watch.Session[version.Version], stream *mongo.ChangeStream) error {
+	sessionCtx := session.Context()
+	ctx, cancel := context.WithTimeoutCause(sessionCtx, idleTimeout, fmt.Errorf("no response within %v", idleTimeout))
 	defer cancel()
-	asked := time.Now()
+	start := time.Now()
 	if stream.TryNext(ctx) {
-		receive(session, stream.Current)
+		deliver(session, stream.Current)
 		return nil
 	}
 	switch {
@@ -85,22 +85,22 @@ func step(session *watch.Session[version.Version], stream *mongo.ChangeStream) e
 	case stream.ID() == 0:
 		return errStreamClosed
 	}
-	// MongoDB has waited. Servers that only speak its protocol may not have.
-	if rest := askEvery - time.Since(asked); rest > 0 {
+	// MongoDB has waited for maxAwaitTime, but a compatible server may not have.
+	if rest := minPollInterval - time.Since(start); rest > 0 {
 		pause := time.NewTimer(rest)
 		defer pause.Stop()
 		select {
 		case <-pause.C:
-		case <-life.Done():
+		case <-sessionCtx.Done():
 		}
 	}
 	return nil
 }
 
-// receive delivers a change. Only of a document that this package wrote does the
-// event tell enough: after a deletion, or what somebody else wrote, the waits read,
-// and after an event that names no key all of them.
-func receive(session *watch.Session[version.Version], event bson.Raw) {
+// deliver passes an event to session. Only an event with a document written by this
+// package is delivered as a version. After a delete or a foreign write the key's
+// waiters read the store, and after an event without a key all waiters do.
+func deliver(session *watch.Session[version.Version], event bson.Raw) {
 	key, ok := event.Lookup("documentKey", fieldID).StringValueOK()
 	if !ok {
 		session.WakeAll()

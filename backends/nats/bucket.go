@@ -11,28 +11,27 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// BucketConfig says how CreateBucket makes a bucket. The zero value but for
-// Bucket is a bucket in one file.
+// BucketConfig configures [CreateBucket]. By default the bucket has file storage
+// and one replica.
 type BucketConfig struct {
-	// Bucket is the name: letters, digits, "-" and "_". Required.
+	// Bucket is the bucket's name: letters, digits, "-" and "_". Required.
 	Bucket string
 	// Description is shown by `nats kv ls`.
 	Description string
-	// Replicas is the number of servers that keep the bucket, 1 to 5; 1 if it
-	// is 0. Three survive the loss of one.
+	// Replicas is the number of servers that store the bucket, 1 to 5. Three survive
+	// the loss of one. The default is 1.
 	Replicas int
-	// Storage is the file system, jetstream.FileStorage, unless set otherwise.
-	// A bucket in memory forgets all locks when its servers restart.
+	// Storage defaults to jetstream.FileStorage. A bucket in memory loses all locks
+	// when its servers restart.
 	Storage jetstream.StorageType
 	// Placement may name the cluster and tags of the servers to use.
 	Placement *jetstream.Placement
 }
 
-// CreateBucket makes a bucket that is fit for locks: one version per key, no
-// time to live, reads from the stream's leader only. It is content with an
-// existing bucket if that is fit for locks, is kept by at least as many servers
-// and in the same kind of storage; else it says what is wrong, changes nothing
-// and fails with lock.ErrRefused.
+// CreateBucket creates a bucket for locks: one version per key, no time to live,
+// and reads from the stream leader only. An existing bucket is left unchanged:
+// CreateBucket succeeds if it is safe for locks and has the same storage type and
+// at least as many replicas, and fails with [lock.ErrRefused] otherwise.
 func CreateBucket(ctx context.Context, js jetstream.JetStream, config BucketConfig) error {
 	wanted, err := config.stream()
 	if err != nil {
@@ -50,23 +49,24 @@ func CreateBucket(ctx context.Context, js jetstream.JetStream, config BucketConf
 	switch {
 	case err != nil:
 	case existing.Replicas < wanted.Replicas:
-		err = fmt.Errorf("it has %d replicas, wanted are %d", existing.Replicas, wanted.Replicas)
+		err = fmt.Errorf("it has %d replicas, want %d", existing.Replicas, wanted.Replicas)
 	case existing.Storage != wanted.Storage:
-		err = fmt.Errorf("its storage is %v, wanted is %v", existing.Storage, wanted.Storage)
+		err = fmt.Errorf("its storage is %v, want %v", existing.Storage, wanted.Storage)
 	}
 	if err != nil {
-		return fmt.Errorf("nats: %w: bucket %q exists and does not fit: %w", lock.ErrRefused, config.Bucket, err)
+		return fmt.Errorf("nats: %w: bucket %q exists but is unsuitable: %w", lock.ErrRefused, config.Bucket, err)
 	}
 	return nil
 }
 
-// stream is the stream of a key-value bucket (NATS ADR-8), less direct gets.
+// stream returns the stream configuration of a key-value bucket (NATS ADR-8),
+// without direct gets.
 func (c BucketConfig) stream() (jetstream.StreamConfig, error) {
 	if c.Bucket == "" {
 		return jetstream.StreamConfig{}, fmt.Errorf("nats: %w: BucketConfig.Bucket is empty", lock.ErrRefused)
 	}
 	for i := range len(c.Bucket) {
-		if !stands(c.Bucket[i]) || c.Bucket[i] == '/' {
+		if !unreserved(c.Bucket[i]) || c.Bucket[i] == '/' {
 			return jetstream.StreamConfig{}, fmt.Errorf("nats: %w: BucketConfig.Bucket %q has a character other than letters, digits, \"-\" and \"_\"", lock.ErrRefused, c.Bucket)
 		}
 	}
@@ -92,29 +92,29 @@ func (c BucketConfig) stream() (jetstream.StreamConfig, error) {
 	}, nil
 }
 
-// checkSettings returns what makes a stream unfit to keep locks, with the
-// remedy, or nil.
+// checkSettings returns an error, including the fix, if a stream is unsafe for
+// locks.
 func checkSettings(c jetstream.StreamConfig) error {
-	const remedy = "create a bucket for locks alone with CreateBucket"
+	const remedy = "create a dedicated bucket with CreateBucket"
 	switch {
 	case c.MaxAge > 0:
-		return fmt.Errorf("its time to live is %v, after which the server forgets holders and fencing tokens; set it to 0 (`nats kv edit`, or %s)", c.MaxAge, remedy)
+		return fmt.Errorf("its time to live is %v, after which the server drops holders and fencing tokens; set it to 0 (`nats kv edit`, or %s)", c.MaxAge, remedy)
 	case c.MaxMsgsPerSubject < 1:
 		return fmt.Errorf("stream %s is not a key-value bucket; %s", c.Name, remedy)
 	case c.Mirror != nil:
 		return fmt.Errorf("it mirrors %s, and a mirror lags; use the bucket that it mirrors", c.Mirror.Name)
 	case len(c.Sources) > 0:
-		return fmt.Errorf("it is fed from other streams, which ignore revisions; %s", remedy)
+		return fmt.Errorf("it sources from other streams, which ignore revisions; %s", remedy)
 	case c.Discard == jetstream.DiscardOld && (c.MaxMsgs > 0 || c.MaxBytes > 0):
 		return fmt.Errorf("when full it discards the oldest records; set its discard policy to new, or %s", remedy)
 	case c.Retention != jetstream.LimitsPolicy:
-		return fmt.Errorf("its retention is %v, so records go away when consumers have read them; %s", c.Retention, remedy)
+		return fmt.Errorf("its retention is %v, so records are removed once consumers have read them; %s", c.Retention, remedy)
 	case c.NoAck:
 		return fmt.Errorf("it acknowledges no writes; %s", remedy)
 	case c.Sealed:
 		return fmt.Errorf("it is sealed against writes; %s", remedy)
 	case c.SubjectTransform != nil:
-		return fmt.Errorf("it stores keys under other names; %s", remedy)
+		return fmt.Errorf("it has a subject transform; %s", remedy)
 	case c.PersistMode == jetstream.AsyncPersistMode:
 		return fmt.Errorf("it acknowledges writes before they reach the disk; %s", remedy)
 	}

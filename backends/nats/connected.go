@@ -10,16 +10,17 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// connection knows whether messages go out now. While the client library connects again, all of its
-// methods wait for that, also the one that tells its status: for the name server, the dial and the
-// server's greeting. So it is asked in a goroutine, but only after a change.
+// connection tracks whether messages would be sent immediately. While the client
+// library reconnects, all of its methods, including Status, block on the DNS
+// lookup, the dial and the server's greeting. Status is therefore called in a
+// goroutine, and only after a change.
 type connection struct {
 	conn    *natsgo.Conn
-	changes chan natsgo.Status // closed by Store.Close; all that is received means that the status must be asked for
+	changes chan natsgo.Status // closed by Store.Close; any receive invalidates connected
 
-	mu        sync.Mutex
-	asked     int  // rises with every change that was received
-	connected bool // nothing has changed since conn said so
+	mu         sync.Mutex
+	generation int  // incremented for each status change
+	connected  bool // conn reported CONNECTED in this generation
 }
 
 func newConnection(conn *natsgo.Conn) *connection {
@@ -27,43 +28,44 @@ func newConnection(conn *natsgo.Conn) *connection {
 		natsgo.CONNECTING, natsgo.DRAINING_SUBS, natsgo.DRAINING_PUBS)}
 }
 
-// unchanged reports whether the connection stood when it was last asked, and has told of no change since.
-func (c *connection) unchanged() (connected bool, asked int) {
+// cached reports whether the connection was up at the last check and has not
+// changed since.
+func (c *connection) cached() (connected bool, generation int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for {
 		select {
 		case _, open := <-c.changes:
-			c.asked++
+			c.generation++
 			c.connected = false
 			if open {
 				continue
 			}
 		default:
 		}
-		return c.connected, c.asked
+		return c.connected, c.generation
 	}
 }
 
-// check is nil if a message would go out now. Otherwise the client library
-// would keep it, and send it when nobody expects it any more.
+// check returns nil if a message would be sent immediately. Otherwise the client
+// library would buffer it and send it after the call has failed.
 func (c *connection) check(ctx context.Context) error {
-	connected, asked := c.unchanged()
+	connected, generation := c.cached()
 	if connected {
 		return nil
 	}
-	answer := make(chan natsgo.Status, 1)
-	go func() { answer <- c.conn.Status() }() // ends with the attempt to connect
+	resp := make(chan natsgo.Status, 1)
+	go func() { resp <- c.conn.Status() }() // exits when the connection attempt ends
 	var status natsgo.Status
 	select {
-	case status = <-answer:
+	case status = <-resp:
 	case <-ctx.Done():
-		return fmt.Errorf("%w: the connection is being made: %w", lock.ErrUnavailable, lock.CauseOf(ctx))
+		return fmt.Errorf("%w: still connecting: %w", lock.ErrUnavailable, lock.CauseOf(ctx))
 	}
 	switch status {
 	case natsgo.CONNECTED:
 		c.mu.Lock()
-		c.connected = c.asked == asked
+		c.connected = c.generation == generation
 		c.mu.Unlock()
 		return nil
 	case natsgo.DRAINING_SUBS:

@@ -18,59 +18,57 @@ import (
 )
 
 const (
-	// heartbeatEvery is how often the server tells of an idle consumer.
-	heartbeatEvery = time.Second
-	// silenceLimit is how long nothing may come before the consumer is given
-	// up: two heartbeats may be late by a half.
-	silenceLimit = 5 * heartbeatEvery / 2
-	// tidyTimeout bounds the removal of the consumer, a courtesy.
-	tidyTimeout = time.Second
-	// headerLastConsumer is in a heartbeat: how many messages were sent.
+	// heartbeatInterval is the consumer's idle heartbeat interval.
+	heartbeatInterval = time.Second
+	// idleTimeout is how long the consumer may be silent before the session fails:
+	// two heartbeat intervals and half of one as slack.
+	idleTimeout = 5 * heartbeatInterval / 2
+	// cleanupTimeout limits the best-effort deletion of the consumer.
+	cleanupTimeout = time.Second
+	// headerLastConsumer is the heartbeat header with the number of messages sent.
 	headerLastConsumer = "Nats-Last-Consumer"
-	// everyName is the filter for all names of a bucket.
-	everyName = ">"
+	// allKeys is the subject filter for all keys of a bucket.
+	allKeys = ">"
 )
 
 var (
-	errSilent  = errors.New("the server's consumer fell silent")
-	errSkipped = errors.New("the server's consumer skipped a message")
-	errForeign = errors.New("a message came from another consumer")
+	errUnresponsive = errors.New("the server's consumer stopped sending heartbeats")
+	errSkipped      = errors.New("the server's consumer skipped a message")
+	errForeign      = errors.New("a message came from another consumer")
 )
 
-// consumer follows the changes of one key, or of all, for the waits of a Store.
-// The library's own ordered consumers start anew behind the caller's back, and one
-// that has not received anything yet starts from "now", past what it missed. This
-// one does not start anew: whatever goes wrong ends its session, and the waits with
-// it.
+// consumer receives the changes of one key, or of all keys, for the waits of a
+// Store. The library's ordered consumers restart silently, and one that has
+// received nothing yet restarts from "now" and misses changes. This consumer never
+// restarts: any error ends its session and the waits.
 //
-// Messages arrive on the goroutine of the library's subscription, which
-// unsubscribing stops.
+// Messages arrive on the subscription's goroutine, which stops on unsubscribe.
 type consumer struct {
 	store    *Store
 	session  *watch.Session[entry]
-	silence  *time.Timer // ends a session that hears nothing
-	received uint64      // consumer sequence; used by the subscription alone
-	sequence uint64      // the last stream sequence; likewise, once it has started
+	idle     *time.Timer // ends the session after idleTimeout
+	received uint64      // consumer sequence; accessed only by the subscription's goroutine
+	sequence uint64      // last stream sequence; likewise, once subscribed
 }
 
-// follow runs a session.
-func (s *Store) follow(session *watch.Session[entry]) {
+// runWatch feeds session from a consumer.
+func (s *Store) runWatch(session *watch.Session[entry]) {
 	c := &consumer{store: s, session: session}
-	c.silence = time.AfterFunc(silenceLimit+outcome.Timeout, func() { c.fail(errSilent) })
-	defer c.silence.Stop()
+	c.idle = time.AfterFunc(idleTimeout+outcome.Timeout, func() { c.fail(errUnresponsive) })
+	defer c.idle.Stop()
 	status := s.conn.StatusChanged(natsgo.RECONNECTING, natsgo.DISCONNECTED, natsgo.DRAINING_SUBS, natsgo.CLOSED)
 	defer s.conn.RemoveStatusListener(status)
-	if err := s.status.check(context.Background()); err != nil { // it may have broken before we listened
+	if err := s.status.check(context.Background()); err != nil { // it may have broken before the listener was added
 		c.fail(err)
 		return
 	}
-	tidy, err := c.start()
+	cleanup, err := c.start()
 	if err != nil {
 		c.fail(err)
 		return
 	}
-	defer tidy()
-	c.silence.Reset(silenceLimit) // from now on the server has to be heard
+	defer cleanup()
+	c.idle.Reset(idleTimeout) // heartbeats are due from now on
 	session.Ready()
 	select {
 	case now := <-status:
@@ -79,25 +77,25 @@ func (s *Store) follow(session *watch.Session[entry]) {
 	}
 }
 
-// fail ends the session for a reason that may pass.
-func (c *consumer) fail(why error) {
-	c.session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, why))
+// fail ends the session with a transient error.
+func (c *consumer) fail(cause error) {
+	c.session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, cause))
 }
 
-// start subscribes and has the server create the consumer, which begins after the
-// last message that the stream's leader knows of. It must not begin with "new"
-// ones: any server of a cluster may run it, and a follower may know a message
-// before the leader answers reads with it.
+// start subscribes and creates the consumer, starting after the last message known
+// to the stream leader. It must not use DeliverNew: any server of a cluster may
+// host the consumer, and a follower may have a message before the leader serves it
+// to reads.
 //
 //	follower   7 8     consumer begins with 9
-//	leader     7   \___ the waiter reads 7 ___/  8, which nobody is told
-func (c *consumer) start() (tidy func(), err error) {
+//	leader     7   \___ the waiter reads 7 ___/  8, which is never delivered
+func (c *consumer) start() (cleanup func(), err error) {
 	s := c.store
-	ctx, cancel := outcome.Bound(c.session.Context())
+	ctx, cancel := outcome.WithDefaultTimeout(c.session.Context())
 	defer cancel()
 	filter := c.session.Key()
 	if filter == "" {
-		filter = everyName
+		filter = allKeys
 	}
 	last, err := s.last(ctx, filter)
 	if err != nil {
@@ -112,29 +110,28 @@ func (c *consumer) start() (tidy func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	// Nothing may be dropped on this side: what is not read in time is kept.
+	// Buffer without limit, so that the client drops no message.
 	if err := subscription.SetPendingLimits(-1, -1); err != nil {
 		return nil, errors.Join(err, subscription.Unsubscribe())
 	}
 	config := consumerConfig(s.stored+filter, deliver, last.sequence+1)
-	config.Name = rand.Text() // so that it can be removed even if the reply is not awaited
-	tidy = func() { s.tidy(subscription, config.Name) }
+	config.Name = rand.Text() // so that it can be deleted even without the create's reply
+	cleanup = func() { s.removeConsumer(subscription, config.Name) }
 	_, err = s.js.CreatePushConsumer(ctx, s.stream, config)
 	switch {
 	case err == nil:
-		return tidy, nil
+		return cleanup, nil
 	case c.session.Context().Err() != nil:
-		tidy()
+		cleanup()
 		return nil, outcome.WithCause(ctx, err)
 	}
-	// The consumer may exist all the same; without its subscription the
-	// server removes it.
+	// The consumer may exist anyway. The server deletes it once it has no subscriber.
 	return nil, errors.Join(outcome.WithCause(ctx, err), subscription.Unsubscribe())
 }
 
-// consumerConfig is an ephemeral push consumer of the writes of subject from a
-// sequence on. The server removes it when its subscription has been gone for a
-// while.
+// consumerConfig returns the configuration of an ephemeral push consumer of
+// subject, starting at sequence from. The server deletes it after a minute without
+// a subscriber.
 func consumerConfig(subject, deliver string, from uint64) jetstream.ConsumerConfig {
 	return jetstream.ConsumerConfig{
 		Description:       "waiters for locks",
@@ -144,18 +141,18 @@ func consumerConfig(subject, deliver string, from uint64) jetstream.ConsumerConf
 		AckPolicy:         jetstream.AckNonePolicy,
 		MaxDeliver:        1,
 		FilterSubject:     subject,
-		IdleHeartbeat:     heartbeatEvery,
+		IdleHeartbeat:     heartbeatInterval,
 		InactiveThreshold: time.Minute,
 		MemoryStorage:     true,
 		Replicas:          1,
 	}
 }
 
-// tidy leaves nothing behind, as far as the connection allows. Its errors are
-// of no use to anybody: the server removes an unused consumer by itself.
-func (s *Store) tidy(subscription *natsgo.Subscription, consumer string) {
+// removeConsumer unsubscribes and deletes the consumer. It ignores errors, because
+// the server eventually deletes an unused consumer.
+func (s *Store) removeConsumer(subscription *natsgo.Subscription, consumer string) {
 	_ = subscription.Unsubscribe()
-	ctx, cancel := context.WithTimeout(context.Background(), tidyTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
 	if s.status.check(ctx) != nil {
 		return
@@ -163,18 +160,17 @@ func (s *Store) tidy(subscription *natsgo.Subscription, consumer string) {
 	_ = s.js.DeleteConsumer(ctx, s.stream, consumer)
 }
 
-// receive takes what the consumer sends: messages and heartbeats. Both carry
-// the consumer's count of messages, so that a gap shows, at the latest with the
-// next heartbeat.
+// receive handles messages and heartbeats. Both carry the consumer sequence, so a
+// gap is detected by the next heartbeat at the latest.
 func (c *consumer) receive(m *natsgo.Msg) {
-	c.silence.Reset(silenceLimit)
+	c.idle.Reset(idleTimeout)
 	if m.Reply == "" {
 		c.heartbeat(m)
 		return
 	}
 	meta, err := m.Metadata()
 	if err != nil {
-		c.fail(fmt.Errorf("unreadable message: %w", err))
+		c.fail(fmt.Errorf("malformed message: %w", err))
 		return
 	}
 	// Only the server can set the metadata, but any consumer can be pointed at our
@@ -193,7 +189,7 @@ func (c *consumer) receive(m *natsgo.Msg) {
 	c.sequence = meta.Sequence.Stream
 	c.session.Deliver(strings.TrimPrefix(m.Subject, c.store.stored), entry{
 		sequence: meta.Sequence.Stream,
-		deleted:  marksDeletion(m.Header),
+		deleted:  isDeleteMarker(m.Header),
 		value:    m.Data,
 	})
 }

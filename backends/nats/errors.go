@@ -12,11 +12,11 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// errUnderWay is what a leader of a replicated stream says while a write of the
-// same subject has not been carried out yet: whether the sequence is the last
-// one it cannot tell, and it proposes nothing (nats-server 2.15,
-// jetstream_batching.go, checkMsgHeadersPreClusteredProposal).
-var errUnderWay = errors.New("a write of this key is under way")
+// errWriteInFlight means that the leader of a replicated stream has an unapplied
+// write of the same subject. It cannot check the expected sequence, and proposes
+// nothing (nats-server 2.15, jetstream_batching.go,
+// checkMsgHeadersPreClusteredProposal).
+var errWriteInFlight = errors.New("another write of this key is in flight")
 
 // API error codes that the client library does not name (nats-server 2.15,
 // jetstream_errors_generated.go).
@@ -31,24 +31,22 @@ const (
 
 // writeError classifies the error of a publish.
 //
-// Definite are those that the client raises before it sends, and those that the
-// server sends before it stores or proposes anything (stream.go,
-// processJetStreamMsg; jetstream_cluster.go, processClusteredInboundMsg). All
-// others are left indefinite, among them "store failed" (10077) and "sequence
-// not match" (10063), which a leader may send for a message that its followers
-// keep, and ErrConnectionClosed, which the client returns both before it sends
-// and while it waits.
+// An error is definite if the client returns it before sending, or the server
+// before storing or proposing anything (stream.go, processJetStreamMsg;
+// jetstream_cluster.go, processClusteredInboundMsg). Everything else is indefinite.
+// That includes "store failed" (10077) and "sequence not match" (10063), which a
+// leader may return for a message that its followers keep, and ErrConnectionClosed,
+// which the client returns both before and after sending.
 //
-// "No responders" is definite: the server that took the message found nobody to
-// deliver it to.
+// "No responders" is definite, because the message was delivered to no one.
 func writeError(ctx context.Context, err error) error {
-	var answer *jetstream.APIError
-	if errors.As(err, &answer) {
-		switch answer.ErrorCode {
+	var resp *jetstream.APIError
+	if errors.As(err, &resp) {
+		switch resp.ErrorCode {
 		case jetstream.JSErrCodeStreamWrongLastSequence:
-			return fmt.Errorf("%w (%s)", &lock.ConflictError{}, answer.Description)
+			return fmt.Errorf("%w (%s)", &lock.ConflictError{}, resp.Description)
 		case jetstream.JSErrCodeStreamWrongLastSequenceConstant:
-			return fmt.Errorf("%w: %w", lock.ErrUnavailable, errUnderWay)
+			return fmt.Errorf("%w: %w", lock.ErrUnavailable, errWriteInFlight)
 		case jetstream.JSErrCodeStreamMessageExceedsMaximum, codeHeaderTooLarge, codeOtherStream, codeSealed:
 			return fmt.Errorf("%w: %w", lock.ErrRefused, err)
 		case codeAccountLimits, codeServerLimits, codeTooManyRequests:
@@ -56,20 +54,20 @@ func writeError(ctx context.Context, err error) error {
 		}
 		return err
 	}
-	return outcome.Judge(ctx, err, true, unsent(err))
+	return outcome.Classify(ctx, err, true, unsent(err))
 }
 
-// readError classifies the error of a read. Nothing depends on a read being
-// definite; the classes say whether trying again may help.
+// readError classifies the error of a read. For a read, the class only says whether
+// a retry may help.
 func readError(ctx context.Context, err error) error {
-	var answer *jetstream.APIError
-	if errors.As(err, &answer) {
-		if answer.Code == 404 || answer.Code == 400 {
+	var resp *jetstream.APIError
+	if errors.As(err, &resp) {
+		if resp.Code == 404 || resp.Code == 400 {
 			return fmt.Errorf("%w: %w", lock.ErrRefused, err)
 		}
 		return fmt.Errorf("%w: %w", lock.ErrUnavailable, err)
 	}
-	return outcome.Judge(ctx, err, true, unsent(err))
+	return outcome.Classify(ctx, err, true, unsent(err))
 }
 
 // unsent returns the class of an error that proves that no server acted on the

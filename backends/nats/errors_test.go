@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func answer(code jetstream.ErrorCode) error {
+func apiError(code jetstream.ErrorCode) error {
 	return fmt.Errorf("nats: %w", &jetstream.APIError{Code: 400, ErrorCode: code, Description: "as the server says"})
 }
 
@@ -23,18 +23,18 @@ func TestWriteErrorsAreClassified(t *testing.T) {
 		err  error
 		want error
 	}{
-		{"wrong last sequence", answer(10071), lock.ErrConflict},
-		{"a write of the key is under way", answer(10164), lock.ErrUnavailable},
-		{"message too large for the stream", answer(10054), lock.ErrRefused},
-		{"header too large", answer(10097), lock.ErrRefused},
-		{"another stream took the subject", answer(10060), lock.ErrRefused},
-		{"sealed", answer(10109), lock.ErrRefused},
-		{"account limits", answer(10002), lock.ErrUnavailable},
-		{"server limits", answer(10023), lock.ErrUnavailable},
-		{"too many requests", answer(10167), lock.ErrUnavailable},
-		{"store failed, perhaps on one server only", answer(10077), indefinite},
-		{"replica out of step", answer(10063), indefinite},
-		{"unknown code", answer(65000), indefinite},
+		{"wrong last sequence", apiError(10071), lock.ErrConflict},
+		{"a write of the key is in flight", apiError(10164), lock.ErrUnavailable},
+		{"message too large for the stream", apiError(10054), lock.ErrRefused},
+		{"header too large", apiError(10097), lock.ErrRefused},
+		{"another stream took the subject", apiError(10060), lock.ErrRefused},
+		{"sealed", apiError(10109), lock.ErrRefused},
+		{"account limits", apiError(10002), lock.ErrUnavailable},
+		{"server limits", apiError(10023), lock.ErrUnavailable},
+		{"too many requests", apiError(10167), lock.ErrUnavailable},
+		{"store failed, perhaps on one server only", apiError(10077), indefinite},
+		{"replica out of step", apiError(10063), indefinite},
+		{"unknown code", apiError(65000), indefinite},
 		{"payload too large for the server", natsgo.ErrMaxPayload, lock.ErrRefused},
 		{"bad subject", natsgo.ErrBadSubject, lock.ErrRefused},
 		{"draining", natsgo.ErrConnectionDraining, lock.ErrRefused},
@@ -54,26 +54,26 @@ func TestWriteErrorsAreClassified(t *testing.T) {
 	}
 }
 
-func TestConflictsDoNotClaimToKnowTheRecord(t *testing.T) {
+func TestConflictHasNoRecord(t *testing.T) {
 	var conflict *lock.ConflictError
-	if err := writeError(t.Context(), answer(10071)); !errors.As(err, &conflict) || conflict.Known {
+	if err := writeError(t.Context(), apiError(10071)); !errors.As(err, &conflict) || conflict.Known {
 		t.Fatalf("got %v", err)
 	}
 }
 
-func TestErrorsOfEndedContextsCarryTheCause(t *testing.T) {
-	why := errors.New("why")
+func TestCancelCauseIsReported(t *testing.T) {
+	cause := errors.New("why")
 	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(why)
+	cancel(cause)
 	for _, err := range []error{writeError(ctx, context.Canceled), readError(ctx, context.Canceled)} {
-		if !errors.Is(err, why) || !errors.Is(err, context.Canceled) || lock.Definite(err) {
+		if !errors.Is(err, cause) || !errors.Is(err, context.Canceled) || lock.Definite(err) {
 			t.Errorf("got %v", err)
 		}
 	}
 }
 
-// The first error of an errgroup is the cause of its context's end.
-func TestACauseDoesNotLendItsClass(t *testing.T) {
+// An errgroup cancels its context with the first error as the cause.
+func TestCancelCauseIsNotWrapped(t *testing.T) {
 	for _, class := range []error{lock.ErrConflict, lock.ErrNotFound, lock.ErrUnavailable, lock.ErrRefused, &lock.ConflictError{Known: true}} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(fmt.Errorf("another request: %w", class))
@@ -85,7 +85,7 @@ func TestACauseDoesNotLendItsClass(t *testing.T) {
 	}
 }
 
-func TestDeletionIsMarkedByClientsAndByTheServer(t *testing.T) {
+func TestIsDeleteMarker(t *testing.T) {
 	for _, c := range []struct {
 		header natsgo.Header
 		want   bool
@@ -96,7 +96,7 @@ func TestDeletionIsMarkedByClientsAndByTheServer(t *testing.T) {
 		{natsgo.Header{"KV-Operation": {"PURGE"}}, true},
 		{natsgo.Header{"Nats-Marker-Reason": {"MaxAge"}}, true},
 	} {
-		if got := marksDeletion(c.header); got != c.want {
+		if got := isDeleteMarker(c.header); got != c.want {
 			t.Errorf("%v: %v", c.header, got)
 		}
 	}

@@ -7,20 +7,18 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// maxEncodedKey is the length of the longest encoded key, in bytes. A server
-// takes 4096 bytes for a whole protocol line by default, which holds two
-// subjects.
+// maxEncodedKey limits an encoded key, in bytes. By default a server accepts 4096
+// bytes for a protocol line, which holds two subjects.
 const maxEncodedKey = 1024
 
 const hexDigits = "0123456789ABCDEF"
 
-// encodeKey maps a key to what NATS allows in key-value keys, without
-// collisions: letters, digits, "-", "_" and "/" stand for themselves; so does a
-// dot between two other characters; every other byte is "=" and two hexadecimal
-// digits. So "team/report" stays as it is, and "a b" is "a=20b".
+// encodeKey maps a key to a unique, valid NATS key. Letters, digits, "-", "_", "/"
+// and interior dots are unchanged; every other byte becomes "=" and two hexadecimal
+// digits. For example, "team/report" is unchanged and "a b" becomes "a=20b".
 //
-// A dot separates tokens for wildcards and permissions, and must not be first,
-// last or next to another: there it is encoded like any other byte.
+// A dot separates tokens for wildcards and permissions, so it is escaped if it is
+// first, last or follows another dot.
 func encodeKey(key string) (string, error) {
 	if key == "" {
 		return "", fmt.Errorf("%w: the key is empty", lock.ErrRefused)
@@ -29,7 +27,7 @@ func encodeKey(key string) (string, error) {
 	b.Grow(len(key))
 	for i := range len(key) {
 		c := key[i]
-		if stands(c) || c == '.' && i > 0 && i < len(key)-1 && key[i-1] != '.' {
+		if unreserved(c) || c == '.' && i > 0 && i < len(key)-1 && key[i-1] != '.' {
 			b.WriteByte(c)
 			continue
 		}
@@ -43,8 +41,8 @@ func encodeKey(key string) (string, error) {
 	return b.String(), nil
 }
 
-// decodeKey undoes encodeKey. It reports false for a name that encodeKey does not give: somebody
-// else's.
+// decodeKey is the inverse of encodeKey. It reports false for a name that encodeKey
+// cannot produce, which another application must have written.
 func decodeKey(name string) (key string, ok bool) {
 	var b strings.Builder
 	for i := 0; i < len(name); i++ {
@@ -66,7 +64,7 @@ func decodeKey(name string) (key string, ok bool) {
 	return b.String(), err == nil && again == name
 }
 
-// stands reports whether c stands for itself anywhere in a key.
-func stands(c byte) bool {
+// unreserved reports whether c never needs escaping.
+func unreserved(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '/'
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// validKey is what the client library takes for a key (jetstream/kv.go).
+// validKey matches the keys that the client library accepts (jetstream/kv.go).
 var validKey = regexp.MustCompile(`^[-/_=\.a-zA-Z0-9]+$`)
 
 func valid(encoded string) bool {
 	return validKey.MatchString(encoded) && encoded[0] != '.' && encoded[len(encoded)-1] != '.' && !strings.Contains(encoded, "..")
 }
 
-func TestEncodedKeysAreAsDocumented(t *testing.T) {
+func TestEncodeKey(t *testing.T) {
 	for key, want := range map[string]string{
 		"team/report": "team/report",
 		"a.b":         "a.b",
@@ -40,8 +40,8 @@ func TestEncodedKeysAreAsDocumented(t *testing.T) {
 	}
 }
 
-// Keys that others have written to the bucket are none of ours.
-func TestOthersKeysAreNotDecoded(t *testing.T) {
+// Other applications may write keys to the bucket.
+func TestDecodeKeyRejectsForeignNames(t *testing.T) {
 	for _, name := range []string{"a=", "a=2", "=zz", "=2e", "=41", "a=2Eb"} {
 		if key, ok := decodeKey(name); ok {
 			t.Errorf("%q becomes %q", name, key)
@@ -49,7 +49,7 @@ func TestOthersKeysAreNotDecoded(t *testing.T) {
 	}
 }
 
-func TestEncodedKeysHaveABoundedLength(t *testing.T) {
+func TestEncodeKeyLimitsLength(t *testing.T) {
 	for _, key := range []string{"", strings.Repeat("a", maxEncodedKey+1), strings.Repeat(" ", maxEncodedKey/3+1)} {
 		if _, err := encodeKey(key); !errors.Is(err, lock.ErrRefused) {
 			t.Errorf("key of %d bytes: %v", len(key), err)
@@ -60,8 +60,8 @@ func TestEncodedKeysHaveABoundedLength(t *testing.T) {
 	}
 }
 
-// encodable checks one key: what comes out is valid and says what went in.
-func encodable(t interface{ Fatalf(string, ...any) }, key string) {
+// checkRoundTrip checks that key encodes to a valid name that decodes to key.
+func checkRoundTrip(t interface{ Fatalf(string, ...any) }, key string) {
 	encoded, err := encodeKey(key)
 	if err != nil {
 		if key != "" && 3*len(key) <= maxEncodedKey || !errors.Is(err, lock.ErrRefused) {
@@ -73,17 +73,17 @@ func encodable(t interface{ Fatalf(string, ...any) }, key string) {
 		t.Fatalf("key %q becomes %q, which is not a valid key", key, encoded)
 	}
 	if back, ok := decodeKey(encoded); !ok || back != key {
-		t.Fatalf("key %q becomes %q, which means %q, %t", key, encoded, back, ok)
+		t.Fatalf("key %q becomes %q, which decodes to %q, %t", key, encoded, back, ok)
 	}
 }
 
-func TestKeysNeverCollide(t *testing.T) {
+func TestEncodeKeyNeverCollides(t *testing.T) {
 	alphabet := []rune("aA0.=-_/ *>$é2E")
 	rapid.Check(t, func(t *rapid.T) {
 		first := rapid.StringOfN(rapid.SampledFrom(alphabet), 1, 12, -1).Draw(t, "first")
 		second := rapid.StringOfN(rapid.SampledFrom(alphabet), 1, 12, -1).Draw(t, "second")
-		encodable(t, first)
-		encodable(t, second)
+		checkRoundTrip(t, first)
+		checkRoundTrip(t, second)
 		a, _ := encodeKey(first)
 		b, _ := encodeKey(second)
 		if (a == b) != (first == second) {
@@ -96,5 +96,5 @@ func FuzzEncodeKey(f *testing.F) {
 	for _, key := range []string{"", "a", "a.b", "..", "=", "é", "\x00", "$KV.>"} {
 		f.Add(key)
 	}
-	f.Fuzz(func(t *testing.T, key string) { encodable(t, key) })
+	f.Fuzz(func(t *testing.T, key string) { checkRoundTrip(t, key) })
 }

@@ -29,10 +29,11 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 	return keys, nil
 }
 
-// names returns the encoded keys of the bucket. In a cluster any server sends them, which may be behind the
-// leader: they are complete once the last message is among them that the leader had at the beginning.
+// names returns the encoded keys of the bucket. In a cluster they may come from a
+// lagging replica, so names reads until it has seen the message that was the
+// leader's last at the start.
 func (s *Store) names(ctx context.Context) (map[string]bool, error) {
-	if err := outcome.Ended(ctx); err != nil {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return nil, err
 	}
 	if err := s.status.check(ctx); err != nil {
@@ -57,8 +58,8 @@ func (s *Store) names(ctx context.Context) (map[string]bool, error) {
 		case entry, open := <-watcher.Updates():
 			switch {
 			case !open:
-				return nil, fmt.Errorf("%w: the server's list broke off", lock.ErrUnavailable)
-			case entry == nil: // what follows are changes
+				return nil, fmt.Errorf("%w: the key listing ended early", lock.ErrUnavailable)
+			case entry == nil: // end of the initial values
 				ended = true
 				continue
 			case entry.Operation() == jetstream.KeyValuePut:
@@ -68,7 +69,7 @@ func (s *Store) names(ctx context.Context) (map[string]bool, error) {
 			}
 			complete = complete || entry.Revision() >= newest.sequence
 		case <-ctx.Done():
-			return nil, outcome.Ended(ctx)
+			return nil, outcome.CheckContext(ctx)
 		}
 	}
 	return names, nil

@@ -1,44 +1,43 @@
-// Package nats is a lock store on a NATS JetStream key-value bucket.
+// Package nats implements a [lock.Store] on a NATS JetStream key-value bucket.
 //
-// # What it promises
+// # Guarantees
 //
-// All that package backendtest asks for, with Watch and RevisionOrder: a
-// record's revision is the stream sequence of its last message, which rises
-// with every write to the bucket, across deletions too. Every write names the
-// sequence that it replaces, and the stream's leader checks it. Get asks the
-// stream's leader and never a follower, whether or not the bucket allows
-// direct gets. A conflict does not carry the current record: the server does
-// not return it.
+// The store passes package backendtest with Watch and RevisionOrder. A record's
+// revision is the stream sequence of its last message, which increases with every
+// write to the bucket, including deletes. Every write names the sequence that it
+// replaces, and the stream leader checks it. Get always reads from the leader, even
+// if the bucket allows direct gets. A conflict does not carry the current record,
+// because the server does not return it.
 //
-// # What it does not promise
+// # Caveats
 //
-// A server acknowledges a write before it is synced to disk: by default it
-// syncs every two minutes. If the machine, or in a cluster a majority, loses
-// power, acknowledged writes are lost, and with them the lock's memory of who
-// holds it: two holders and repeated fencing tokens can follow (Jepsen, NATS
-// 2.12.1). Servers that keep locks should run with
+// A server acknowledges a write before it syncs it to disk, by default every two
+// minutes. If the host, or a majority of a cluster, loses power, acknowledged
+// writes are lost, which can lead to two holders and repeated fencing tokens
+// (Jepsen, NATS 2.12.1). Servers that hold locks should run with
 //
 //	jetstream { sync_interval: always }
 //
-// In a cluster, a leader that was cut off from the others may answer a Get from
-// before the cut until it steps down. That costs a conflict, never a second
-// grant, because a lock decides by CompareAndSwap alone.
+// In a cluster, a partitioned leader may serve a stale Get until it steps down.
+// That causes a conflict but never a second grant, because only CompareAndSwap
+// grants a lock.
 //
-// No expiry by the server is needed, and a bucket with a time to live is
-// refused: it would forget fencing tokens.
+// The lock needs no server-side expiry. Open rejects a bucket with a time to live,
+// which would lose fencing tokens.
 //
 // # Failure model
 //
-// Nothing is sent while the client is known to be disconnected, since the
-// client library would keep the message and send it after reconnecting, as a
-// late write: such a call fails at once with lock.ErrUnavailable. No call is
-// retried inside, not by the library either, except that a create goes on over
-// a delete marker. A timeout, and a connection that breaks or is closed before
-// the answer, leave a write indefinite. A publish that the server's permissions
-// forbid is not answered at all: it ends as a timeout.
+// While the client is known to be disconnected, calls fail immediately with
+// [lock.ErrUnavailable] and send nothing, because the client library would buffer
+// the message and send it late, after reconnecting. The library's retries are
+// disabled. The Store resends only writes that the server rejected: a create that
+// hit a delete marker, and a write that hit another one in flight. A timeout, or a
+// connection that breaks or is closed before the response, is indefinite. The
+// server does not respond to a publish that its permissions forbid, so that ends in
+// a timeout.
 //
-// A deleted key leaves a marker of about 100 bytes in the bucket, which is what
-// `nats kv compact` removes; doing so is harmless at any time.
+// A deleted key leaves a marker of about 100 bytes in the bucket. It is safe to
+// remove the markers at any time with `nats kv compact`.
 package nats
 
 import (
@@ -68,19 +67,18 @@ const (
 	operationPurge  = "PURGE"
 )
 
-// Config of a Store.
+// Config configures a Store.
 type Config struct {
 	// Bucket is the name of an existing key-value bucket. Required.
 	Bucket string
-	// AllowUnsafe opens a bucket although its settings can break a lock, such
-	// as a time to live. Only models of published protocols that rely on such
-	// settings need it.
+	// AllowUnsafe permits a bucket whose settings can break a lock, such as a time to
+	// live. Only models of published locks that rely on such settings need it.
 	AllowUnsafe bool
 }
 
-// Store keeps lock records in a bucket, in the layout of NATS key-value, so
-// that `nats kv get` shows them under their encoded names. Its methods may be
-// called from any goroutine. The connection stays the caller's.
+// Store keeps lock records in a bucket, in the standard key-value layout, so `nats
+// kv get` shows them under their encoded names. It is safe for concurrent use. It
+// does not close the connection.
 type Store struct {
 	js      jetstream.JetStream
 	conn    *natsgo.Conn
@@ -93,10 +91,10 @@ type Store struct {
 	watch   *watch.Hub[entry]
 }
 
-// Open returns a Store on an existing bucket. It fails with lock.ErrRefused if
-// the bucket is missing or, unless config allows it, not safe for locks, and
-// names the setting and the remedy; other errors are those of the request for
-// the bucket's settings, which ctx bounds.
+// Open returns a Store on an existing bucket. It fails with [lock.ErrRefused] if
+// the bucket is missing, or is unsafe for locks and Config.AllowUnsafe is not set;
+// the error names the setting and the fix. Other errors come from the request for
+// the bucket's settings, which ctx limits.
 func Open(ctx context.Context, js jetstream.JetStream, config Config) (*Store, error) {
 	if config.Bucket == "" {
 		return nil, fmt.Errorf("nats: %w: Config.Bucket is empty", lock.ErrRefused)
@@ -129,13 +127,14 @@ func newStore(js jetstream.JetStream, bucket string) *Store {
 	if custom {
 		s.publish = api + s.stored // as jetstream.KeyValue does
 	}
-	s.watch = watch.NewHub(watch.Config[entry]{Follow: s.follow, OwnSessions: maxKeyConsumers})
+	s.watch = watch.NewHub(watch.Config[entry]{Run: s.runWatch, MaxKeySessions: maxKeyConsumers})
 	return s
 }
 
 func streamName(bucket string) string { return "KV_" + bucket }
 
-// apiPrefix returns the prefix of API subjects, and whether it is not the usual.
+// apiPrefix returns the prefix of API subjects and whether it differs from the
+// default.
 func apiPrefix(options jetstream.JetStreamOptions) (prefix string, custom bool) {
 	switch {
 	case options.Domain != "":
@@ -152,42 +151,40 @@ func (s *Store) Capabilities() lock.Capabilities {
 	return lock.Capabilities{Watch: true, RevisionOrder: true}
 }
 
-// Close ends all waits and releases their consumers, and returns when they are
-// gone.
-// It leaves the connection open, and Get, CompareAndSwap and Delete at work, so
-// that a lock can still be released. It may be called more than once.
+// Close ends all waits and blocks until their consumers are released. The
+// connection stays open and Get, CompareAndSwap and Delete keep working, so a lock
+// can still be released. Close is idempotent.
 func (s *Store) Close() {
 	s.watch.Close()
-	go s.conn.RemoveStatusListener(s.status.changes) // waits while the library connects again
+	go s.conn.RemoveStatusListener(s.status.changes) // blocks while the library reconnects
 }
 
-// Get returns the current version of key, as the stream's leader has it, or an
-// error that is lock.ErrNotFound.
+// Get returns the stream leader's current version of key, or [lock.ErrNotFound].
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	name, err := s.prepare(ctx, key)
 	if err != nil {
-		return lock.Record{}, s.fail("get", key, err)
+		return lock.Record{}, s.opError("get", key, err)
 	}
 	e, err := s.last(ctx, name)
 	if err == nil && e.deleted {
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return lock.Record{}, s.fail("get", key, err)
+		return lock.Record{}, s.opError("get", key, err)
 	}
 	return e.record(), nil
 }
 
-// CompareAndSwap writes value if key's current revision is old; "" means that
-// the key must not exist. A conflict is a *lock.ConflictError that does not
-// know the current record.
+// CompareAndSwap writes value if key's current revision is old; "" means that the
+// key must not exist. A conflict is a *lock.ConflictError without the current
+// record.
 //
-// An update costs one round trip. A create costs one, and three where a deleted
-// key left its marker.
+// An update or create takes one round trip. A create over a delete marker takes
+// three.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	name, err := s.prepare(ctx, key)
 	if err != nil {
-		return "", s.fail("write", key, err)
+		return "", s.opError("write", key, err)
 	}
 	var sequence uint64
 	if old == "" {
@@ -196,70 +193,70 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 		sequence, err = s.swap(ctx, name, natsgo.Header{}, value, sequence)
 	}
 	if err != nil {
-		return "", s.fail("write", key, err)
+		return "", s.opError("write", key, err)
 	}
 	return formatRevision(sequence), nil
 }
 
-// Delete removes key if its current revision is old, by a delete marker.
+// Delete writes a delete marker for key if its current revision is old.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
 	name, err := s.prepare(ctx, key)
 	if err != nil {
-		return s.fail("delete", key, err)
+		return s.opError("delete", key, err)
 	}
 	sequence, err := parseRevision(old)
 	if err != nil {
-		return s.fail("delete", key, err)
+		return s.opError("delete", key, err)
 	}
 	header := natsgo.Header{headerOperation: []string{operationDelete}}
 	_, err = s.swap(ctx, name, header, nil, sequence)
 	if errors.Is(err, lock.ErrConflict) {
-		err = s.whyNotDeleted(ctx, name, err)
+		err = s.deleteError(ctx, name, err)
 	}
 	if err != nil {
-		return s.fail("delete", key, err)
+		return s.opError("delete", key, err)
 	}
 	return nil
 }
 
-// Put writes value whatever is there. The reference lock never uses it; models
-// of published protocols do.
+// Put writes value unconditionally. Models of published locks use it; the reference
+// lock does not.
 func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	name, err := s.prepare(ctx, key)
 	if err != nil {
-		return "", s.fail("put", key, err)
+		return "", s.opError("put", key, err)
 	}
 	sequence, err := s.write(ctx, name, natsgo.Header{}, value)
 	if err != nil {
-		return "", s.fail("put", key, err)
+		return "", s.opError("put", key, err)
 	}
 	return formatRevision(sequence), nil
 }
 
-// Remove deletes key whatever is there; a missing key is no error. The
-// reference lock never uses it; models of published protocols do.
+// Remove deletes key unconditionally. A missing key is not an error. Models of
+// published locks use it; the reference lock does not.
 func (s *Store) Remove(ctx context.Context, key string) error {
 	name, err := s.prepare(ctx, key)
 	if err != nil {
-		return s.fail("remove", key, err)
+		return s.opError("remove", key, err)
 	}
 	header := natsgo.Header{
 		headerOperation:     []string{operationPurge},
 		jetstream.MsgRollup: []string{jetstream.MsgRollupSubject},
 	}
 	if _, err := s.write(ctx, name, header, nil); err != nil {
-		return s.fail("remove", key, err)
+		return s.opError("remove", key, err)
 	}
 	return nil
 }
 
-// fail says where an error came from, once, at the package's edge.
-func (s *Store) fail(what, key string, err error) error {
-	return fmt.Errorf("nats: bucket %q: %s of key %q: %w", s.bucket, what, key, err)
+// opError adds the bucket, operation and key to err.
+func (s *Store) opError(op, key string, err error) error {
+	return fmt.Errorf("nats: bucket %q: %s of key %q: %w", s.bucket, op, key, err)
 }
 
-// parseRevision takes only what formatRevision gives. Sequence 0 would mean
-// "no condition" to the server's deletes and must never get there.
+// parseRevision is the inverse of formatRevision. It rejects 0, which the server's
+// deletes treat as unconditional.
 func parseRevision(revision lock.Revision) (uint64, error) {
 	sequence, err := strconv.ParseUint(string(revision), 10, 64)
 	if err != nil || sequence == 0 || formatRevision(sequence) != revision {

@@ -14,8 +14,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// entry is the last message of a key. The zero entry, which counts as deleted
-// in what last returns, is a key without any message.
+// entry is the last message of a key. A key without any message has sequence 0 and
+// is deleted.
 type entry struct {
 	sequence uint64
 	deleted  bool
@@ -26,7 +26,7 @@ func (e entry) record() lock.Record {
 	return lock.Record{Value: e.value, Revision: e.revision()}
 }
 
-// revision is "" if there is no record.
+// revision returns e's revision, or "" if there is no record.
 func (e entry) revision() lock.Revision {
 	if e.deleted {
 		return ""
@@ -34,13 +34,13 @@ func (e entry) revision() lock.Revision {
 	return formatRevision(e.sequence)
 }
 
-// prepare refuses what must not be sent: an ended context, a key that has no
-// subject, and anything at all while there is no connection. All is definite.
+// prepare returns the encoded key. It fails with a definite error if the key is
+// invalid, ctx is done or the connection is down.
 func (s *Store) prepare(ctx context.Context, key string) (name string, err error) {
 	if name, err = encodeKey(key); err != nil {
 		return "", err
 	}
-	if err := outcome.Ended(ctx); err != nil {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return "", err
 	}
 	return name, s.status.check(ctx)
@@ -49,11 +49,11 @@ func (s *Store) prepare(ctx context.Context, key string) (name string, err error
 // write publishes one message and returns its sequence. Without an option that
 // names an expected sequence it is unconditional.
 func (s *Store) write(ctx context.Context, name string, header natsgo.Header, value []byte, options ...jetstream.PublishOpt) (uint64, error) {
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	message := &natsgo.Msg{Subject: s.publish + name, Header: header, Data: value}
-	// Without responders nothing was written; the library would wait and try
-	// again, and report a timeout if ctx ends meanwhile.
+	// No responders means that nothing was written. The library would retry, and
+	// report a timeout if ctx expired in between.
 	options = append(options, jetstream.WithRetryAttempts(0), jetstream.WithExpectStream(s.stream))
 	ack, err := s.js.PublishMsg(ctx, message, options...)
 	if err != nil {
@@ -62,28 +62,28 @@ func (s *Store) write(ctx context.Context, name string, header natsgo.Header, va
 	return ack.Sequence, nil
 }
 
-// underWayPause is how long swap waits for a write that is under way, doubled
-// each time; in all it waits for a quarter of a second.
+// The backoff of swap after errWriteInFlight doubles each time, for about 250 ms in
+// total.
 const (
-	underWayPause = time.Millisecond
-	underWayTries = 9
+	inFlightBackoff     = time.Millisecond
+	maxInFlightAttempts = 9
 )
 
-// swap is write on the condition that the last message of name has the sequence
-// expected.
+// swap is like write, but only if the last message of name has the expected
+// sequence.
 //
-// In a cluster the leader acknowledges a write a moment before it forgets that
-// it is under way, and turns down the next one, though that names the right
-// sequence. It says the same while somebody else's write is on its way to the
-// followers. Nothing was proposed, so it is safe to try again:
+// A cluster's leader acknowledges a write just before it clears its in-flight mark,
+// and may reject the next write even with the right sequence. It does the same
+// while another client's write is being replicated. Nothing was proposed, so a
+// retry is safe:
 //
-//	write(7) -> under way -> last message: 8 -> conflict
+//	write(7) -> in flight -> last message: 8 -> conflict
 //	                                       7 -> wait, write(7)
 func (s *Store) swap(ctx context.Context, name string, header natsgo.Header, value []byte, expected uint64) (uint64, error) {
-	pause := underWayPause
+	pause := inFlightBackoff
 	for try := 1; ; try++ {
 		sequence, err := s.write(ctx, name, header, value, jetstream.WithExpectLastSequencePerSubject(expected))
-		if !errors.Is(err, errUnderWay) || try == underWayTries {
+		if !errors.Is(err, errWriteInFlight) || try == maxInFlightAttempts {
 			return sequence, err
 		}
 		e, readErr := s.last(ctx, name)
@@ -102,16 +102,15 @@ func (s *Store) swap(ctx context.Context, name string, header natsgo.Header, val
 	}
 }
 
-// create writes name if it has no record. The server compares sequences of
-// messages, and a delete marker is a message, so the marker's sequence must be
-// named to write over it. Each failed attempt is definite; only the last one's
-// outcome counts.
+// create writes name if it has no record. A delete marker is a message too, so
+// overwriting one requires its sequence. Each failed attempt is definite, so only
+// the outcome of the last one matters.
 //
 //	create(0) -> wrong last sequence -> last message: a record -> conflict
 //	                                                  a marker -> create(marker)
 //
-// If the marker is the one just named, the conflict was with a write that has
-// come to nothing since.
+// If the marker is the one just tried, the conflict was with a write that has since
+// been discarded.
 func (s *Store) create(ctx context.Context, name string, value []byte) (uint64, error) {
 	var expected uint64
 	for {
@@ -132,8 +131,9 @@ func (s *Store) create(ctx context.Context, name string, value []byte) (uint64, 
 	}
 }
 
-// whyNotDeleted tells a missing key from one with another revision.
-func (s *Store) whyNotDeleted(ctx context.Context, name string, conflict error) error {
+// deleteError reads the key after a rejected delete, to distinguish a missing key
+// from a conflict.
+func (s *Store) deleteError(ctx context.Context, name string, conflict error) error {
 	e, err := s.last(ctx, name)
 	switch {
 	case err != nil:
@@ -144,13 +144,13 @@ func (s *Store) whyNotDeleted(ctx context.Context, name string, conflict error) 
 	return conflict
 }
 
-// notWritten is for a write that was turned down for a reason that could not
-// be found out. It must not pass on a cause that claims more.
+// notWritten returns the error for a write that was rejected for a reason that
+// could not be determined. It must not wrap a cause that claims more.
 func notWritten(err error) error {
-	return fmt.Errorf("%w: turned down, and reading why failed: %w", lock.ErrUnavailable, err)
+	return fmt.Errorf("%w: the write was rejected, and the follow-up read failed: %w", lock.ErrUnavailable, err)
 }
 
-// getResponse is the answer of the API's STREAM.MSG.GET.
+// getResponse is the response to STREAM.MSG.GET.
 type getResponse struct {
 	Error   *jetstream.APIError `json:"error"`
 	Message *struct {
@@ -160,24 +160,23 @@ type getResponse struct {
 	} `json:"message"`
 }
 
-// last reads the last message of name from the stream's leader. A name without
-// any message is an entry with sequence 0 that is deleted. The library's own
-// Get would ask any replica where the bucket allows direct gets, which is how
-// `nats kv add` makes buckets.
+// last reads the last message of name from the stream leader. The library's Get
+// would read from any replica if the bucket allows direct gets, as buckets from
+// `nats kv add` do.
 func (s *Store) last(ctx context.Context, name string) (entry, error) {
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	request, err := json.Marshal(map[string]string{"last_by_subj": s.stored + name})
 	if err != nil {
 		return entry{}, err
 	}
-	answer, err := s.conn.RequestWithContext(ctx, s.get, request)
+	resp, err := s.conn.RequestWithContext(ctx, s.get, request)
 	if err != nil {
 		return entry{}, readError(ctx, err)
 	}
 	var response getResponse
-	if err := json.Unmarshal(answer.Data, &response); err != nil {
-		return entry{}, fmt.Errorf("unreadable answer: %w", err)
+	if err := json.Unmarshal(resp.Data, &response); err != nil {
+		return entry{}, fmt.Errorf("malformed response: %w", err)
 	}
 	switch {
 	case response.Error != nil && response.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound:
@@ -185,15 +184,15 @@ func (s *Store) last(ctx context.Context, name string) (entry, error) {
 	case response.Error != nil:
 		return entry{}, readError(ctx, response.Error)
 	case response.Message == nil:
-		return entry{}, errors.New("unreadable answer: neither message nor error")
+		return entry{}, errors.New("malformed response: neither message nor error")
 	}
 	header, err := decodeHeader(response.Message.Header)
 	if err != nil {
-		return entry{}, fmt.Errorf("unreadable answer: %w", err)
+		return entry{}, fmt.Errorf("malformed response: %w", err)
 	}
 	return entry{
 		sequence: response.Message.Sequence,
-		deleted:  marksDeletion(header),
+		deleted:  isDeleteMarker(header),
 		value:    response.Message.Data,
 	}, nil
 }
@@ -205,9 +204,9 @@ func decodeHeader(encoded []byte) (natsgo.Header, error) {
 	return natsgo.DecodeHeadersMsg(encoded)
 }
 
-// marksDeletion: by a client (KV-Operation) or by the server, when a limit
-// removed the record (Nats-Marker-Reason).
-func marksDeletion(header natsgo.Header) bool {
+// isDeleteMarker reports whether a message marks a delete, either by a client
+// (KV-Operation) or by a server limit (Nats-Marker-Reason).
+func isDeleteMarker(header natsgo.Header) bool {
 	switch header.Get(headerOperation) {
 	case operationDelete, operationPurge:
 		return true

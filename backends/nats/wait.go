@@ -8,30 +8,29 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// maxKeyConsumers is for how many keys a Store has a consumer each. Each has a
-// heartbeat every second, so that at some point it is cheaper to be sent every
-// write. The number is a guess; nothing depends on it but load.
+// maxKeyConsumers limits the single-key consumers of a Store. Each has a heartbeat
+// every second, so at some point it is cheaper to receive every write. The number
+// is a guess and affects only load.
 const maxKeyConsumers = 64
 
-// Wait returns as soon as key's revision differs from after, with a record that
-// was current then, or with lock.ErrNotFound if after is not empty and the key
-// does not exist. If ctx ends first the error is its cause.
+// Wait blocks until key's revision differs from after and returns a record that was
+// current during the call, or [lock.ErrNotFound] if after is not empty and the key
+// does not exist. If ctx is done first, it returns the context's cause.
 //
-// All waits of a Store for one key share a consumer on the server, which is sent
-// the writes of that key alone. Waits for more than 64 keys at once share one
-// that is sent every write to the bucket. When the connection breaks, or the
-// consumer is lost or skips a message, its waits end with lock.ErrUnavailable:
-// the caller should look at the record itself and wait again. A silent loss is
-// noticed within 2.5 seconds. A wait that hears nothing for 5 seconds reads the
-// key, in case the server did not send a change. After Close, waits fail with
-// lock.ErrRefused.
+// All waits for one key share a server-side consumer of that key; beyond 64 keys,
+// they share one consumer of the whole bucket. If the connection breaks, or the
+// consumer is lost or skips a message, its waits fail with [lock.ErrUnavailable];
+// the caller should then read the record and wait again. A lost consumer is
+// detected within 2.5 seconds. A wait reads the key after 5 seconds without a
+// message, in case the server did not send a change. After Close, waits fail with
+// [lock.ErrRefused].
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	e, err := s.wait(ctx, key, after)
 	if err == nil && e.deleted {
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return lock.Record{}, s.fail("wait", key, err)
+		return lock.Record{}, s.opError("wait", key, err)
 	}
 	record := e.record()
 	record.Value = bytes.Clone(record.Value) // other waits return the same entry

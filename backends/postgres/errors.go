@@ -12,52 +12,53 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Codes of errors (PostgreSQL's manual, appendix A). Two characters are a class.
+// SQLSTATE codes (PostgreSQL manual, appendix A). The first two characters are the
+// class.
 const (
 	codeSerialization = "40001"
 	codeDeadlock      = "40P01"
 )
 
-// unavailableCodes are those of statements that were rolled back and may succeed later.
+// unavailableCodes mean that the statement was rolled back and a retry may succeed.
 var unavailableCodes = []string{
 	codeSerialization, codeDeadlock,
 	"25006", // a read-only transaction, as on a standby
 	"55P03", // lock_timeout
-	"0A000", // a prepared statement that the table has outgrown: pgx forgets it
-	"26000", // a prepared statement that another session has
+	"0A000", // a prepared statement invalidated by a schema change; pgx drops it
+	"26000", // a prepared statement of another session
 }
 
-// refusedCodes are those of statements that will not succeed.
+// refusedCodes are the classes for which a retry will not help.
 var refusedCodes = []string{
-	"22", // a value that the table does not take
-	"23", // a constraint
-	"28", // the log-in
+	"22", // invalid data
+	"23", // constraint violation
+	"28", // authentication failure
 	"3D", // no such database
 	"3F", // no such schema
 	"42", // no such table or column, no permission
 	"54", // too large
 }
 
-var errStandby = fmt.Errorf("%w: the server is a standby, whose answers may be old; connect to the primary (target_session_attrs=read-write)", lock.ErrUnavailable)
+var errStandby = fmt.Errorf("%w: the server is a standby, whose reads may be stale; connect to the primary (target_session_attrs=read-write)", lock.ErrUnavailable)
 
-// rollbacks is how often a statement is tried that the server rolls back for the sake
-// of others. Only where transactions are REPEATABLE READ or SERIALIZABLE by default
-// does it happen at all.
-const rollbacks = 10
+// maxAttempts limits the attempts at a statement that fails with a serialization
+// failure or deadlock. That happens only if the default isolation level is
+// REPEATABLE READ or SERIALIZABLE.
+const maxAttempts = 10
 
-// query runs one statement, a transaction of its own, and reads its one row.
+// query runs one statement in its own transaction and scans its single row.
 func (s *Store) query(ctx context.Context, sql string, args []any, into ...any) error {
-	if err := outcome.Ended(ctx); err != nil {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	conn, err := s.pool.Acquire(ctx)
 	if err != nil {
-		if class := turnedDown(err); class != nil {
-			return outcome.Judge(ctx, err, true, class)
+		if class := errorClass(err); class != nil {
+			return outcome.Classify(ctx, err, true, class)
 		}
-		return outcome.Judge(ctx, err, false, nil)
+		return outcome.Classify(ctx, err, false, nil)
 	}
 	defer conn.Release()
 	for try := 1; ; try++ {
@@ -65,35 +66,34 @@ func (s *Store) query(ctx context.Context, sql string, args []any, into ...any) 
 		if err == nil {
 			return nil
 		}
-		if try == rollbacks || !hasCode(err, codeSerialization, codeDeadlock) {
-			return outcome.Judge(ctx, err, !pgconn.SafeToRetry(err), turnedDown(err))
+		if try == maxAttempts || !hasCode(err, codeSerialization, codeDeadlock) {
+			return outcome.Classify(ctx, err, !pgconn.SafeToRetry(err), errorClass(err))
 		}
 	}
 }
 
-// turnedDown returns the class of an answer that says that a statement was rolled
-// back, or nil.
+// errorClass returns the class of an error that proves a rollback, or nil.
 //
-// An error of severity ERROR ends the transaction, which here is the statement. Left
-// indefinite are those that may come after the commit: FATAL, which ends the session,
-// and a cancellation (57014), which may be meant for the statement and meet the
-// moment after it. So is 40003, by which a server says that it does not know.
-func turnedDown(err error) error {
-	var answer *pgconn.PgError
+// Severity ERROR aborts the transaction, which here is the statement. Errors that
+// may follow the commit stay indefinite: FATAL, which ends the session, and
+// query_canceled (57014), which may arrive just after the statement. So does
+// statement_completion_unknown (40003).
+func errorClass(err error) error {
+	var pgErr *pgconn.PgError
 	switch {
-	case !errors.As(err, &answer):
+	case !errors.As(err, &pgErr):
 		return nil
-	case answer.SeverityUnlocalized != "ERROR" && !errors.As(err, new(*pgconn.ConnectError)):
+	case pgErr.SeverityUnlocalized != "ERROR" && !errors.As(err, new(*pgconn.ConnectError)):
 		return nil
-	case slices.Contains(unavailableCodes, answer.Code):
+	case slices.Contains(unavailableCodes, pgErr.Code):
 		return lock.ErrUnavailable
-	case len(answer.Code) == 5 && slices.Contains(refusedCodes, answer.Code[:2]):
+	case len(pgErr.Code) == 5 && slices.Contains(refusedCodes, pgErr.Code[:2]):
 		return lock.ErrRefused
 	}
 	return nil
 }
 
 func hasCode(err error, codes ...string) bool {
-	var answer *pgconn.PgError
-	return errors.As(err, &answer) && answer.SeverityUnlocalized == "ERROR" && slices.Contains(codes, answer.Code)
+	var pgErr *pgconn.PgError
+	return errors.As(err, &pgErr) && pgErr.SeverityUnlocalized == "ERROR" && slices.Contains(codes, pgErr.Code)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// The pool is the program's own.
+// The program owns the pool.
 func ExampleOpen() {
 	ctx := context.Background()
 	pool, err := pgxpool.New(ctx, os.Getenv("DATABASE_URL"))
@@ -45,7 +45,7 @@ func work(ctx context.Context, store lock.Store) error {
 	})
 }
 
-// CreateTable may run each time that a program starts.
+// CreateTable is safe to call on every start.
 func ExampleCreateTable() {
 	ctx := context.Background()
 	pool, err := pgxpool.New(ctx, os.Getenv("DATABASE_URL"))
@@ -58,7 +58,7 @@ func ExampleCreateTable() {
 	}
 }
 
-// A program that has migrations makes the table with one of them.
+// A program with migrations can create the table in one of them.
 func ExampleSchema() {
 	sql, err := postgres.Schema("jobs.locks")
 	fmt.Println(sql, err)

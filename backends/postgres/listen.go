@@ -16,25 +16,23 @@ import (
 )
 
 const (
-	// quietFor is how long nothing may come before the server is asked whether it is
-	// still there.
-	quietFor = time.Second
-	// answersWithin is how long it may take with that answer.
-	answersWithin = 5 * time.Second / 2
-	// tidyTimeout bounds the closing of the connection, a courtesy.
-	tidyTimeout = time.Second
+	// pingInterval is how long the connection may be idle before a ping.
+	pingInterval = time.Second
+	// pingTimeout is how long the server has to respond to a ping.
+	pingTimeout = 5 * time.Second / 2
+	// closeTimeout limits the best-effort close of the connection.
+	closeTimeout = time.Second
 )
 
-// Wait returns as soon as key's revision differs from after, with a record that was
-// current then, or with lock.ErrNotFound if after is not empty and the key does not
-// exist. If ctx ends first the error is its cause.
+// Wait blocks until key's revision differs from after and returns a record that was
+// current during the call, or [lock.ErrNotFound] if after is not empty and the key
+// does not exist. If ctx is done first, it returns the context's cause.
 //
-// All waits of a Store share one connection that is told of every write to the table.
-// When it breaks, or answers nothing for 3.5 seconds, all waits end with
-// lock.ErrUnavailable: the caller should look at the record itself and wait again.
-// A change that was made by something else than a Store is noticed within 7 seconds.
-// After Close, waits fail with lock.ErrRefused. With Config.NoWatch, Wait reads the row
-// ten times a second.
+// All waits of a Store share one connection, which is notified of every write to
+// the table. If it breaks or is unresponsive for 3.5 seconds, all waits fail with
+// [lock.ErrUnavailable]; the caller should then read the record and wait again. A
+// change not made through a Store is noticed within 7 seconds. After Close, waits
+// fail with [lock.ErrRefused]. With Config.NoWatch, Wait polls ten times a second.
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	err := checkKey(key)
 	var v version.Version
@@ -45,34 +43,34 @@ func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return lock.Record{}, s.fail("wait", key, err)
+		return lock.Record{}, s.opError("wait", key, err)
 	}
 	return v.Record(), nil
 }
 
-// follow runs a session on a connection of its own. Whatever goes wrong with that ends
-// the session and the waits with it.
-func (s *Store) follow(session *watch.Session[version.Version]) {
-	fail := func(why error) {
-		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, why))
+// runWatch feeds session from a dedicated connection. Any error ends the session
+// and its waits.
+func (s *Store) runWatch(session *watch.Session[version.Version]) {
+	fail := func(cause error) {
+		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, cause))
 	}
-	opening, cancel := outcome.Bound(session.Context())
+	opening, cancel := outcome.WithDefaultTimeout(session.Context())
 	defer cancel()
 	conn, err := s.listen(opening)
 	if err != nil {
 		fail(outcome.WithCause(opening, err))
 		return
 	}
-	defer hangUp(conn)
+	defer closeConn(conn)
 	session.Ready()
 	for session.Context().Err() == nil {
-		if err := hear(session, conn); err != nil {
+		if err := receive(session, conn); err != nil {
 			fail(err)
 		}
 	}
 }
 
-// listen makes a connection as the pool does, and has it told of writes.
+// listen opens a connection with the pool's settings and issues LISTEN.
 func (s *Store) listen(ctx context.Context) (*pgx.Conn, error) {
 	config := s.pool.Config()
 	settings := config.ConnConfig
@@ -81,9 +79,9 @@ func (s *Store) listen(ctx context.Context) (*pgx.Conn, error) {
 			return nil, err
 		}
 	}
-	settings.OnNotification = nil // else they do not come to WaitForNotification
+	settings.OnNotification = nil // otherwise WaitForNotification receives nothing
 	settings.BuildContextWatcherHandler = func(c *pgconn.PgConn) ctxwatch.Handler {
-		return &pgconn.DeadlineContextWatcherHandler{Conn: c.Conn()} // others cancel what the server does
+		return &pgconn.DeadlineContextWatcherHandler{Conn: c.Conn()} // other handlers send a cancel request
 	}
 	conn, err := pgx.ConnectConfig(ctx, settings)
 	if err != nil {
@@ -96,21 +94,21 @@ func (s *Store) listen(ctx context.Context) (*pgx.Conn, error) {
 		_, err = conn.Exec(ctx, "LISTEN "+pgx.Identifier{s.channel}.Sanitize())
 	}
 	if err != nil {
-		hangUp(conn)
+		closeConn(conn)
 		return nil, err
 	}
 	return conn, nil
 }
 
-func hangUp(conn *pgx.Conn) {
-	ctx, cancel := context.WithTimeout(context.Background(), tidyTimeout)
+func closeConn(conn *pgx.Conn) {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	_ = conn.Close(ctx)
 }
 
-// hear delivers the next notification, or finds out why none comes.
-func hear(session *watch.Session[version.Version], conn *pgx.Conn) error {
-	quiet, cancel := context.WithTimeout(session.Context(), quietFor)
+// receive delivers the next notification, or pings the server if none arrives.
+func receive(session *watch.Session[version.Version], conn *pgx.Conn) error {
+	quiet, cancel := context.WithTimeout(session.Context(), pingInterval)
 	defer cancel()
 	notification, err := conn.WaitForNotification(quiet)
 	switch {
@@ -120,7 +118,7 @@ func hear(session *watch.Session[version.Version], conn *pgx.Conn) error {
 	case quiet.Err() == nil:
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(session.Context(), answersWithin, fmt.Errorf("no answer within %v", answersWithin))
+	ctx, cancel := context.WithTimeoutCause(session.Context(), pingTimeout, fmt.Errorf("no response within %v", pingTimeout))
 	defer cancel()
 	if err := conn.Ping(ctx); err != nil {
 		return outcome.WithCause(ctx, err)

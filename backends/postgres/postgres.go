@@ -1,48 +1,48 @@
-// Package postgres is a lock store on a table in PostgreSQL.
+// Package postgres implements a [lock.Store] on a PostgreSQL table.
 //
-// # What it promises
+// # Guarantees
 //
-// All that package backendtest asks for, with Watch and ConflictReturnsCurrent. A
-// lock is one row: key and value are bytea, revision is text. Each write is one
-// statement and a transaction of its own, whose condition is the revision that it
-// replaces; a conflict returns the row that stood in the way. Reads are of the
-// primary: a standby answers them with an error and not from the past.
+// The store passes package backendtest with Watch and ConflictReturnsCurrent. A
+// lock is one row: key and value are bytea, revision is text. Each write is a
+// single statement in its own transaction, conditional on the old revision, and a
+// conflict returns the current row. Reads go to the primary; a standby returns an
+// error rather than stale data.
 //
-// A revision has random bits that the client draws for each write, so it never comes
-// again, not even after a deletion, a failover or a restored backup. A sequence could
-// not promise that: it goes back with the rest.
+// The client generates a random revision for each write, so revisions never repeat,
+// even after a delete, a failover or a restore from backup. A sequence would be
+// rolled back with the rest of the data.
 //
-// Every write tells of itself with NOTIFY, and all waits of a Store share one
-// connection that LISTENs. Any role may send a notification, so it only names the
-// key, and the wait reads the row.
+// Every write sends a NOTIFY, and all waits of a Store share one connection that
+// LISTENs. Any role may send a notification, so it carries only the key, and the
+// wait reads the row.
 //
-// # What it does not promise
+// # Caveats
 //
-// A lock is as safe as acknowledged writes are. One that is lost takes with it who
-// holds the lock, and the last token: two holders and repeated tokens can follow.
+// A lock is only as safe as acknowledged writes are durable. Losing one loses the
+// current holder and the last fencing token, which can lead to two holders and
+// repeated tokens.
 //
-//   - A single server with its default settings loses none. With synchronous_commit =
-//     off it acknowledges first and writes up to three times wal_writer_delay later
-//     (PostgreSQL's manual, "Asynchronous Commit"), with fsync = off it may lose
-//     everything, and an unlogged table is emptied after a crash: Open refuses them.
-//   - Standbys receive writes after they were acknowledged, unless
-//     synchronous_standby_names names some and synchronous_commit is on or
-//     remote_apply. Without that, each failover can lose the last writes. A table for
-//     locks needs it as soon as something promotes a standby.
-//   - With it, an acknowledgement can still come too early: who cancels or terminates
-//     a session that waits for the standby has the server report success, with a
-//     warning (syncrep.c, SyncRepWaitForLSN).
-//   - A primary that was replaced and goes on running takes writes from those who
-//     still reach it. To end it first is the business of what promotes the other.
+//   - A single server with default settings loses no writes. With
+//     synchronous_commit = off it flushes up to three times wal_writer_delay after
+//     acknowledging (PostgreSQL manual, "Asynchronous Commit"); with fsync = off it
+//     may lose everything; and an unlogged table is truncated after a crash. Open
+//     rejects all three.
+//   - Replication is asynchronous unless synchronous_standby_names is set and
+//     synchronous_commit is on or remote_apply. Otherwise any failover can lose the
+//     latest writes, so use synchronous replication if a standby can be promoted.
+//   - Even then, canceling or terminating a session that is waiting for the standby
+//     makes the server report success early, with a warning (syncrep.c,
+//     SyncRepWaitForLSN).
+//   - A former primary that keeps running accepts writes from the clients that can
+//     still reach it. The failover mechanism must fence it first.
 //
 // # Failure model
 //
-// No write is sent twice, but for one that the server rolled back to serialize it
-// (40001) or to end a deadlock (40P01). Definite errors are those of a connection that
-// could not be had, and a short list of codes with which a statement fails and is
-// rolled back. All others leave a write indefinite, among them a connection that
-// breaks, a canceled statement, and all that ends the session ("FATAL"), which may
-// follow upon the commit.
+// A write is retried only if the server rolled it back with a serialization failure
+// (40001) or a deadlock (40P01). The definite errors are failures to get a
+// connection and a short list of codes that imply a rollback. Everything else is
+// indefinite, including a broken connection, a canceled statement and any FATAL
+// error, all of which may follow the commit.
 package postgres
 
 import (
@@ -63,43 +63,41 @@ var (
 	_ lock.Watcher = (*Store)(nil)
 )
 
-// maxKey is in bytes. An index takes up to 2704 for an entry.
+// maxKey is in bytes. An index entry may have up to 2704.
 const maxKey = 1024
 
-// Config of a Store.
+// Config configures a Store.
 type Config struct {
-	// Table is the name of an existing table, after that of its schema and a dot if it
-	// is not in the search path: "locks", "jobs.locks". Upper case letters count.
-	// Required.
+	// Table is the name of an existing table, optionally qualified with a schema:
+	// "locks", "jobs.locks". It is case-sensitive. Required.
 	Table string
-	// NoWatch keeps the Store from listening, for a pooler that gives each transaction
-	// another session, as PgBouncer may: notifications do not come through it. Locks
-	// then poll. The Store's writes notify others all the same.
+	// NoWatch disables LISTEN, so locks poll. Set it behind a transaction pooler such
+	// as PgBouncer, which does not deliver notifications. The Store's writes still
+	// notify other clients.
 	NoWatch bool
-	// AllowUnsafe opens a table although the server may forget acknowledged writes. It
-	// is for tests on a server without durability, not for locks.
+	// AllowUnsafe permits a table or server that may lose acknowledged writes. Use it
+	// only in tests.
 	AllowUnsafe bool
 }
 
-// Store keeps lock records in a table, one row each. Its methods may be called from
-// any goroutine. The pool stays the caller's; Close ends what the Store itself
-// started.
+// Store keeps lock records in a table, one row each. It is safe for concurrent use.
+// It does not close the pool.
 type Store struct {
 	pool    *pgxpool.Pool
-	table   string // as it was given
-	name    string // the same, quoted
+	table   string // as configured
+	name    string // table, quoted
 	sql     statements
-	channel string                      // of the notifications
-	watch   *watch.Hub[version.Version] // nil without
+	channel string                      // for change notifications
+	watch   *watch.Hub[version.Version] // nil with Config.NoWatch
 }
 
-// Open returns a Store on an existing table. It fails with lock.ErrRefused if the
-// table is missing or is not fit for locks, and names the remedy, and with
-// lock.ErrUnavailable on a standby; other errors are those of the request, which ctx
-// bounds. The caller closes the Store when it is done.
+// Open returns a Store on an existing table. It fails with [lock.ErrRefused] if the
+// table is missing or unsuitable, with an error that says how to fix it, and with
+// [lock.ErrUnavailable] on a standby. Other errors come from the request, which ctx
+// limits. Close the Store when done.
 //
-// Each call takes a connection of the pool for a round trip, and waits together have
-// one more, made with the pool's settings, that does not count as the pool's.
+// Each call borrows a pool connection for one round trip. Waits share one more
+// connection, which uses the pool's settings but does not count toward its limit.
 func Open(ctx context.Context, pool *pgxpool.Pool, config Config) (*Store, error) {
 	s, err := newStore(pool, config.Table)
 	if err != nil {
@@ -109,7 +107,7 @@ func Open(ctx context.Context, pool *pgxpool.Pool, config Config) (*Store, error
 		return nil, fmt.Errorf("postgres: table %q: %w", s.table, err)
 	}
 	if !config.NoWatch {
-		s.watch = watch.NewHub(watch.Config[version.Version]{Follow: s.follow})
+		s.watch = watch.NewHub(watch.Config[version.Version]{Run: s.runWatch})
 	}
 	return s, nil
 }
@@ -125,41 +123,39 @@ func newStore(pool *pgxpool.Pool, table string) (*Store, error) {
 	return &Store{pool: pool, table: table, name: name, sql: statementsFor(name)}, nil
 }
 
-// Close ends the listening connection, if there is one, and all waits with it, and
-// returns when nothing of it is left. It may be called more than once. Reads and
-// writes go on working.
+// Close ends all waits and blocks until the listening connection, if any, is
+// closed. Reads and writes keep working. Close is idempotent.
 func (s *Store) Close() {
 	if s.watch != nil {
 		s.watch.Close()
 	}
 }
 
-// Capabilities declares ConflictReturnsCurrent, and Watch unless the Store was opened
-// without.
+// Capabilities declares ConflictReturnsCurrent, and Watch unless Config.NoWatch is
+// set.
 func (s *Store) Capabilities() lock.Capabilities {
 	return lock.Capabilities{Watch: s.watch != nil, ConflictReturnsCurrent: true}
 }
 
-// Get returns the current version of key as the primary has it, or an error that is
-// lock.ErrNotFound.
+// Get returns the primary's current version of key, or [lock.ErrNotFound].
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	v, err := s.current(ctx, key)
 	if err == nil && !v.Exists() {
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return lock.Record{}, s.fail("get", key, err)
+		return lock.Record{}, s.opError("get", key, err)
 	}
 	return v.Record(), nil
 }
 
-// CompareAndSwap writes value if key's current revision is old; "" means that there
-// must be no row. A conflict is a *lock.ConflictError with the current record. It
-// takes one round trip, and a second if somebody else wrote at the same moment.
+// CompareAndSwap writes value if key's current revision is old; "" means that the
+// row must not exist. A conflict is a *lock.ConflictError with the current record.
+// It takes one round trip, or two if it races with another write.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	next, err := version.After(old)
 	if err != nil {
-		return "", s.fail("write", key, err)
+		return "", s.opError("write", key, err)
 	}
 	value = append([]byte{}, value...) // nil would be NULL
 	if old == "" {
@@ -168,7 +164,7 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 		err = s.write(ctx, key, old, s.sql.replace, next.String(), value, string(old))
 	}
 	if err != nil {
-		return "", s.fail("write", key, err)
+		return "", s.opError("write", key, err)
 	}
 	return lock.Revision(next.String()), nil
 }
@@ -183,18 +179,18 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return s.fail("delete", key, err)
+		return s.opError("delete", key, err)
 	}
 	return nil
 }
 
-// write runs one of the statements that write. Where it wrote nothing, what it read is
-// of the moment at which it began:
+// write runs a write statement. If the statement writes nothing, the row that it
+// returns is from its initial snapshot:
 //
 //	this statement   begins, reads 7 .............. finds no 7 to replace
 //	another                          7 becomes 8
 //
-// If that explains no conflict, the row is read again.
+// If that row does not explain the conflict, write reads it again.
 func (s *Store) write(ctx context.Context, key string, old lock.Revision, sql string, args ...any) error {
 	if err := checkKey(key); err != nil {
 		return err
@@ -213,14 +209,14 @@ func (s *Store) write(ctx context.Context, key string, old lock.Revision, sql st
 	case errors.Is(err, errForeign):
 		return err
 	case err != nil:
-		return fmt.Errorf("%w: turned down, and reading why failed: %w", lock.ErrUnavailable, err)
-	case current.Name() == old: // made and deleted meanwhile
+		return fmt.Errorf("%w: the write was rejected, and the follow-up read failed: %w", lock.ErrUnavailable, err)
+	case current.Name() == old: // created and deleted concurrently
 		return &lock.ConflictError{}
 	}
 	return &lock.ConflictError{Current: current.Record(), Known: true}
 }
 
-// current reads a row; the zero Version says that there is none.
+// current reads a row. It returns the zero Version if there is none.
 func (s *Store) current(ctx context.Context, key string) (version.Version, error) {
 	if err := checkKey(key); err != nil {
 		return version.Version{}, err
@@ -236,9 +232,9 @@ func (s *Store) current(ctx context.Context, key string) (version.Version, error
 	return r.version()
 }
 
-// fail says where an error came from, once, at the package's edge.
-func (s *Store) fail(what, key string, err error) error {
-	return fmt.Errorf("postgres: table %q: %s of key %.100q: %w", s.table, what, key, err)
+// opError adds the table, operation and key to err.
+func (s *Store) opError(op, key string, err error) error {
+	return fmt.Errorf("postgres: table %q: %s of key %.100q: %w", s.table, op, key, err)
 }
 
 func checkKey(key string) error {

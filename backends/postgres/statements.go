@@ -10,15 +10,15 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// statements are those of a Store. Each returns one row.
+// statements holds the SQL of a Store. Each statement returns one row.
 type statements struct{ get, create, replace, remove, list string }
 
-// statementsFor returns the statements on a table whose name is quoted.
+// statementsFor returns the statements for a quoted table name.
 //
-// Those that write have the parameters key, channel, notice and more of their own, and
-// return how many rows they wrote and, if none, the row as it was when they began. The
-// notification is part of the transaction: it goes out if the write is committed, and
-// in the order of commits.
+// The write statements take the key, the channel, the notice and further parameters
+// of their own. They return the number of rows written and, if that is 0, the row
+// in their snapshot. The notification is transactional: it is sent only on commit,
+// in commit order.
 func statementsFor(table string) statements {
 	writing := func(write string) string {
 		return fmt.Sprintf(`WITH written AS (%s RETURNING pg_notify($2, $3))
@@ -35,25 +35,25 @@ FROM (SELECT) AS one LEFT JOIN ` + table + ` AS found ON found.key = $1`,
 	}
 }
 
-// quote makes an identifier of a table's name, with or without a schema.
+// quote returns a table name, optionally schema-qualified, as a quoted identifier.
 func quote(table string) (string, error) {
 	parts := strings.Split(table, ".")
 	if len(parts) > 2 || parts[0] == "" || parts[len(parts)-1] == "" {
-		return "", fmt.Errorf("%w: Table %q is not a name, or a schema and a name with a dot between", lock.ErrRefused, table)
+		return "", fmt.Errorf("%w: Table %q is not of the form name or schema.name", lock.ErrRefused, table)
 	}
 	return pgx.Identifier(parts).Sanitize(), nil
 }
 
-// row is what a statement found; both are nil if there was none.
+// row is a row of the table. Both fields are nil if it does not exist.
 type row struct {
 	revision *string
 	value    []byte
 }
 
-var errForeign = fmt.Errorf("%w: the row was written by something else; delete it, or use another key or table", lock.ErrRefused)
+var errForeign = fmt.Errorf("%w: the row was not written by this package; delete it, or use another key or table", lock.ErrRefused)
 
-// version reads a row. One that was not written by a Store is refused: nothing is
-// known of what it protects.
+// version parses r. It rejects a row that was not written by a Store, because the
+// row may protect something else.
 func (r row) version() (version.Version, error) {
 	if r.revision == nil {
 		return version.Version{}, nil

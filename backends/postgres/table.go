@@ -12,12 +12,12 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// columns are those that a table must have, with their types.
+// columns lists the required columns and their types.
 var columns = []string{"key bytea", "revision text", "value bytea"}
 
-// Schema returns the statement that makes a table for locks unless one of that name
-// exists, for programs that manage their schema themselves. It fails with
-// lock.ErrRefused if table is not a name as Config.Table has it.
+// Schema returns the CREATE TABLE IF NOT EXISTS statement for a lock table, for
+// programs that manage their own schema. It fails with [lock.ErrRefused] if table
+// is not valid as Config.Table.
 func Schema(table string) (string, error) {
 	name, err := quote(table)
 	if err != nil {
@@ -26,8 +26,8 @@ func Schema(table string) (string, error) {
 	return schema(name), nil
 }
 
-// schema leaves room in each page, so that a new version of a row finds a place beside
-// the old one and the index stays as it is.
+// schema returns the CREATE TABLE statement. The fillfactor leaves room for HOT
+// updates, which do not touch the index.
 func schema(name string) string {
 	return `CREATE TABLE IF NOT EXISTS ` + name + ` (
 	key      bytea PRIMARY KEY,
@@ -36,27 +36,27 @@ func schema(name string) string {
 ) WITH (fillfactor = 50)`
 }
 
-// CreateTable makes a table that is fit for locks. It is content with an existing one
-// that has the same columns, and changes nothing about it; any other fails with
-// lock.ErrRefused. Whether the server keeps what it acknowledges, Open looks.
+// CreateTable creates a lock table. An existing table is left unchanged:
+// CreateTable succeeds if it has the required columns and fails with
+// [lock.ErrRefused] otherwise. Durability settings are checked by [Open], not here.
 func CreateTable(ctx context.Context, pool *pgxpool.Pool, table string) error {
 	s, err := newStore(pool, table)
 	if err != nil {
 		return err
 	}
-	if err := s.make(ctx); err != nil {
+	if err := s.createTable(ctx); err != nil {
 		return fmt.Errorf("postgres: create table %q: %w", table, err)
 	}
 	return nil
 }
 
-func (s *Store) make(ctx context.Context) error {
+func (s *Store) createTable(ctx context.Context) error {
 	_, err := s.pool.Exec(ctx, schema(s.name))
-	// Of those who make one table at once, all but the first may be told of a conflict
-	// in the catalog, whatever the statement says: of the table, of the type of its rows,
-	// or of a key in the index of either. Each means that another has committed it.
+	// Despite IF NOT EXISTS, concurrent creators may fail with a duplicate table, a
+	// duplicate row type, or a unique violation in the catalog. Each means that
+	// another session has committed the table.
 	if err != nil && !hasCode(err, "42P07", "42710", "23505") {
-		if class := turnedDown(err); class != nil {
+		if class := errorClass(err); class != nil {
 			return fmt.Errorf("%w: %w", class, err)
 		}
 		return err
@@ -64,11 +64,11 @@ func (s *Store) make(ctx context.Context) error {
 	return s.check(ctx, true)
 }
 
-// description is what the catalog says of a table, and the server of itself.
-type description struct {
+// tableInfo holds a table's catalog entry and the server's durability settings.
+type tableInfo struct {
 	kind, persistence string
 	columns           []string
-	unique            bool // one index is on the key alone, and unique
+	unique            bool // there is a unique index on key alone
 	standby           bool
 	fsync             string
 	commit            string // synchronous_commit
@@ -81,10 +81,11 @@ const describe = `SELECT c.oid::int8, c.relkind::text, c.relpersistence::text,
 	pg_is_in_recovery(), current_setting('fsync'), current_setting('synchronous_commit')
 FROM pg_class c WHERE c.oid = to_regclass($1)`
 
-// check looks whether the table is there and fit for locks. The notifications of a
-// table have a channel of its own: a channel's name is too short for that of a table.
-func (s *Store) check(ctx context.Context, unsafe bool) error {
-	var d description
+// check verifies that the table exists and is suitable, and sets s.channel. The
+// channel is named after the table's OID, because a table name may be too long for
+// it.
+func (s *Store) check(ctx context.Context, allowUnsafe bool) error {
+	var d tableInfo
 	var id int64
 	err := s.query(ctx, describe, []any{s.name}, &id, &d.kind, &d.persistence, &d.columns, &d.unique, &d.standby, &d.fsync, &d.commit)
 	switch {
@@ -96,17 +97,17 @@ func (s *Store) check(ctx context.Context, unsafe bool) error {
 		return errStandby
 	}
 	s.channel = fmt.Sprintf("lockproof_%d", id)
-	if err := d.unfit(); err != nil {
+	if err := d.checkSchema(); err != nil {
 		return fmt.Errorf("%w: %w; create a table for locks with CreateTable", lock.ErrRefused, err)
 	}
-	if err := d.forgets(); err != nil && !unsafe {
-		return fmt.Errorf("%w: it would forget holders and fencing tokens: %w", lock.ErrRefused, err)
+	if err := d.checkDurable(); err != nil && !allowUnsafe {
+		return fmt.Errorf("%w: it could lose holders and fencing tokens: %w", lock.ErrRefused, err)
 	}
 	return nil
 }
 
-// unfit says why the table cannot keep locks at all, or nil.
-func (d description) unfit() error {
+// checkSchema returns an error if the table cannot hold locks.
+func (d tableInfo) checkSchema() error {
 	if d.kind != "r" && d.kind != "p" {
 		return errors.New("it is not a table")
 	}
@@ -121,11 +122,12 @@ func (d description) unfit() error {
 	return nil
 }
 
-// forgets says why acknowledged writes may be lost on this server alone, or nil.
-func (d description) forgets() error {
+// checkDurable returns an error if this server may lose acknowledged writes even
+// without a failover.
+func (d tableInfo) checkDurable() error {
 	switch {
 	case d.persistence == "u":
-		return errors.New("it is unlogged, and emptied after a crash; ALTER TABLE ... SET LOGGED")
+		return errors.New("it is unlogged and is truncated after a crash; run ALTER TABLE ... SET LOGGED")
 	case d.persistence != "p":
 		return errors.New("it is temporary")
 	case d.fsync == "off":

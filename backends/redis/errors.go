@@ -12,74 +12,75 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Beginnings of the answers with which a server turns a script down before it writes.
-// A proxy before the server has others of its own, which prove nothing.
+// Prefixes of the replies with which a server rejects a script before it writes. A
+// proxy's own error replies prove nothing.
 var (
-	unavailableAnswers = []string{
+	unavailableReplies = []string{
 		"LOADING ", "BUSY ", "TRYAGAIN ", "CLUSTERDOWN ", "MASTERDOWN ", "MOVED ", "ASK ",
 		"READONLY ",   // a replica
 		"NOREPLICAS ", // min-replicas-to-write
-		"MISCONF ",    // it cannot write to its disk
-		"OOM ",        // it is full
+		"MISCONF ",    // persistence is failing
+		"OOM ",        // maxmemory is reached
 		"ERR max number of clients reached",
 	}
-	refusedAnswers = []string{"NOAUTH ", "NOPERM ", "WRONGPASS ", "WRONGTYPE ", "ERR unknown command"}
+	refusedReplies = []string{"NOAUTH ", "NOPERM ", "WRONGPASS ", "WRONGTYPE ", "ERR unknown command"}
 )
 
-// classify adds the class of a definite error.
+// classify wraps err in its class if it is definite.
 func classify(ctx context.Context, err error) error {
-	outcome.AwaitEnd(ctx)
-	return outcome.Judge(ctx, err, !unsent(err), turnedDown(err))
+	outcome.AwaitDeadline(ctx)
+	return outcome.Classify(ctx, err, !unsent(err), errorClass(err))
 }
 
-// unsent reports whether the client failed before it sent anything: the pool gave no
-// connection, or one could not be dialled.
+// unsent reports whether the client failed before sending anything, because it
+// could not get or dial a connection.
 func unsent(err error) bool {
-	return errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted) || errors.Is(err, redis.ErrClosed) || outcome.Dialling(err)
+	return errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted) || errors.Is(err, redis.ErrClosed) || outcome.IsDialError(err)
 }
 
-// turnedDown returns the class of an answer that says that nothing was written, or nil.
-func turnedDown(err error) error {
-	var answer redis.Error
-	if !errors.As(err, &answer) {
+// errorClass returns the class of a reply that proves that nothing was written, or
+// nil.
+func errorClass(err error) error {
+	var resp redis.Error
+	if !errors.As(err, &resp) {
 		return nil
 	}
-	begins := func(with []string) bool {
-		for _, beginning := range with {
-			if strings.HasPrefix(answer.Error(), beginning) {
+	hasPrefix := func(prefixes []string) bool {
+		for _, prefix := range prefixes {
+			if strings.HasPrefix(resp.Error(), prefix) {
 				return true
 			}
 		}
 		return false
 	}
 	switch {
-	case begins(unavailableAnswers):
+	case hasPrefix(unavailableReplies):
 		return lock.ErrUnavailable
-	case begins(refusedAnswers):
+	case hasPrefix(refusedReplies):
 		return lock.ErrRefused
 	}
 	return nil
 }
 
-// check refuses a server that removes locks when it is full.
+// check rejects a server that may evict locks when it is full.
 func (s *Store) check(ctx context.Context) error {
-	if err := outcome.Ended(ctx); err != nil {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	answer, err := s.once(ctx, []any{"info", "memory"})
+	resp, err := s.sendOnce(ctx, []any{"info", "memory"})
 	if redis.HasErrorPrefix(err, "NOPERM") {
-		return fmt.Errorf("%w: no permission to look at the server's settings; allow INFO, or set Config.Unchecked: %w", lock.ErrRefused, err)
+		return fmt.Errorf("%w: no permission to read the server's settings; allow INFO, or set Config.Unchecked: %w", lock.ErrRefused, err)
 	}
 	if err != nil {
 		return classify(ctx, err)
 	}
-	text, _ := answer.(string)
+	text, _ := resp.(string)
 	_, rest, _ := strings.Cut(text, "maxmemory_policy:")
 	policy, _, _ := strings.Cut(rest, "\r\n")
 	if strings.HasPrefix(policy, "allkeys-") {
-		return fmt.Errorf("%w: when it is full, the server removes any key, and with it holders and fencing tokens; set its maxmemory-policy, which is %s, to noeviction or volatile-lru", lock.ErrRefused, policy)
+		return fmt.Errorf("%w: the server evicts any key when it is full, which loses holders and fencing tokens; set its maxmemory-policy, which is %s, to noeviction or volatile-lru", lock.ErrRefused, policy)
 	}
 	return nil
 }

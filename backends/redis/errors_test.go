@@ -12,25 +12,25 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// answer is what a server says.
-type answer string
+// errorReply is an error reply from the server.
+type errorReply string
 
-func (a answer) Error() string { return string(a) }
-func (answer) RedisError()     {}
+func (a errorReply) Error() string { return string(a) }
+func (errorReply) RedisError()     {}
 
 func TestErrorsAreClassified(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want error // nil: indefinite
 	}{
-		{answer("OOM command not allowed when used memory > 'maxmemory'."), lock.ErrUnavailable},
-		{answer("READONLY You can't write against a read only replica."), lock.ErrUnavailable},
-		{answer("LOADING Redis is loading the dataset in memory"), lock.ErrUnavailable},
-		{answer("MOVED 1 127.0.0.1:7000"), lock.ErrUnavailable},
-		{answer("NOPERM this user has no permissions to run the 'evalsha' command"), lock.ErrRefused},
-		{answer("WRONGTYPE Operation against a key holding the wrong kind of value"), lock.ErrRefused},
-		{answer("ERR something else"), nil},
-		{answer("upstream failure"), nil}, // of a proxy, which may have sent it
+		{errorReply("OOM command not allowed when used memory > 'maxmemory'."), lock.ErrUnavailable},
+		{errorReply("READONLY You can't write against a read only replica."), lock.ErrUnavailable},
+		{errorReply("LOADING Redis is loading the dataset in memory"), lock.ErrUnavailable},
+		{errorReply("MOVED 1 127.0.0.1:7000"), lock.ErrUnavailable},
+		{errorReply("NOPERM this user has no permissions to run the 'evalsha' command"), lock.ErrRefused},
+		{errorReply("WRONGTYPE Operation against a key holding the wrong kind of value"), lock.ErrRefused},
+		{errorReply("ERR something else"), nil},
+		{errorReply("upstream failure"), nil}, // from a proxy, which may have forwarded the command
 		{redis.ErrPoolTimeout, lock.ErrUnavailable},
 		{redis.ErrClosed, lock.ErrUnavailable},
 		{&net.OpError{Op: "dial", Err: io.EOF}, lock.ErrUnavailable},
@@ -45,8 +45,8 @@ func TestErrorsAreClassified(t *testing.T) {
 	}
 }
 
-// The first error of an errgroup is the cause of its context's end.
-func TestACauseDoesNotLendItsClass(t *testing.T) {
+// An errgroup cancels its context with the first error as the cause.
+func TestCancelCauseIsNotWrapped(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(lock.ErrRefused)
 	if err := classify(ctx, io.EOF); lock.Definite(err) {

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// The client is the program's own.
+// The program owns the client.
 func ExampleOpen() {
 	ctx := context.Background()
 	client := goredis.NewClient(&goredis.Options{Addr: os.Getenv("REDIS_ADDR"), ContextTimeoutEnabled: true})

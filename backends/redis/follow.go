@@ -16,43 +16,42 @@ import (
 )
 
 const (
-	// quietFor is how long nothing may come before the server is asked whether it is
-	// still there.
-	quietFor = time.Second
-	// answersWithin is how long it may take with that answer.
-	answersWithin = 5 * time.Second / 2
+	// pingInterval is how long the subscription may be idle before a ping.
+	pingInterval = time.Second
+	// pingTimeout is how long the server has to respond to a ping.
+	pingTimeout = 5 * time.Second / 2
 )
 
-var errAgain = errors.New("the connection broke, and messages were lost")
+var errResubscribed = errors.New("the connection broke, and messages were lost")
 
-// follow runs a session on a subscription. Whatever goes wrong with that ends the session
-// and the waits with it: the client would subscribe again, and say nothing of the
-// messages that it missed.
-func (s *Store) follow(session *watch.Session[version.Version]) {
-	life := session.Context()
-	subscription := s.client.Subscribe(life)
-	// The client does not look at a context while it reads.
-	stop := context.AfterFunc(life, func() { _ = subscription.Close() })
+// runWatch feeds session from a subscription. Any error ends the session and its
+// waits, because the client would resubscribe without reporting the missed
+// messages.
+func (s *Store) runWatch(session *watch.Session[version.Version]) {
+	ctx := session.Context()
+	subscription := s.client.Subscribe(ctx)
+	// The client ignores the context while it reads.
+	stop := context.AfterFunc(ctx, func() { _ = subscription.Close() })
 	defer func() {
 		if stop() {
 			_ = subscription.Close()
 		}
 	}()
-	err := subscribe(life, subscription, s.channel)
+	err := subscribe(ctx, subscription, s.channel)
 	if err == nil {
 		session.Ready()
 	}
-	for err == nil && life.Err() == nil {
-		err = hear(session, subscription)
+	for err == nil && ctx.Err() == nil {
+		err = receive(session, subscription)
 	}
 	if err != nil {
 		session.End(fmt.Errorf("%w: the watch ended: %w", lock.ErrUnavailable, err))
 	}
 }
 
-// subscribe returns once every message from now on will come.
+// subscribe returns once the server has confirmed the subscription.
 func subscribe(ctx context.Context, subscription *redis.PubSub, channel string) error {
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	if err := subscription.Subscribe(ctx, channel); err != nil {
 		return outcome.WithCause(ctx, err)
@@ -62,19 +61,19 @@ func subscribe(ctx context.Context, subscription *redis.PubSub, channel string) 
 		return outcome.WithCause(ctx, err)
 	}
 	if _, ok := message.(*redis.Subscription); !ok {
-		return fmt.Errorf("unreadable answer: %v", message)
+		return fmt.Errorf("malformed reply: %v", message)
 	}
 	return nil
 }
 
-// hear delivers the next message, or finds out why none comes.
-func hear(session *watch.Session[version.Version], subscription *redis.PubSub) error {
-	message, err := subscription.ReceiveTimeout(session.Context(), quietFor)
+// receive delivers the next message, or pings the server if none arrives.
+func receive(session *watch.Session[version.Version], subscription *redis.PubSub) error {
+	message, err := subscription.ReceiveTimeout(session.Context(), pingInterval)
 	if timeout := net.Error(nil); errors.As(err, &timeout) && timeout.Timeout() {
 		if err := subscription.Ping(session.Context()); err != nil {
 			return err
 		}
-		message, err = subscription.ReceiveTimeout(session.Context(), answersWithin)
+		message, err = subscription.ReceiveTimeout(session.Context(), pingTimeout)
 	}
 	if err != nil {
 		return err
@@ -83,7 +82,7 @@ func hear(session *watch.Session[version.Version], subscription *redis.PubSub) e
 	case *redis.Message:
 		version.Deliver(session, message.Payload)
 	case *redis.Subscription:
-		return errAgain
+		return errResubscribed
 	}
 	return nil
 }

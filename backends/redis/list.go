@@ -16,13 +16,13 @@ import (
 
 var _ lock.Lister = (*Store)(nil)
 
-// scanned is how many keys a server looks at for one answer.
-const scanned = 1000
+// scanCount is the COUNT argument of SCAN.
+const scanCount = 1000
 
-// List returns the keys that begin with prefix. The server goes through all its keys, others'
-// too, a thousand at a time; on a cluster all masters do.
+// List returns the keys that begin with prefix. It scans the server's whole
+// keyspace, 1000 keys at a time, on every master of a cluster.
 func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
-	if err := outcome.Ended(ctx); err != nil {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return nil, fmt.Errorf("redis: list: %w", err)
 	}
 	type reply struct {
@@ -30,7 +30,7 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 		err  error
 	}
 	done := make(chan reply, 1)
-	go func() { // ends when the client gives up, which may be after ctx
+	go func() { // exits when the client returns, which may be after ctx is done
 		keys, err := s.scan(ctx, prefix)
 		done <- reply{keys, err}
 	}()
@@ -41,15 +41,15 @@ func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
 		}
 		return r.keys, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("redis: list: %w", outcome.Ended(ctx))
+		return nil, fmt.Errorf("redis: list: %w", outcome.CheckContext(ctx))
 	}
 }
 
 func (s *Store) scan(ctx context.Context, prefix string) ([]string, error) {
 	var mu sync.Mutex
-	found := map[string]bool{} // a server may name a key twice
+	found := map[string]bool{} // SCAN may return a key twice
 	node := func(ctx context.Context, master *redis.Client) error {
-		names := master.ScanType(ctx, 0, literal.Replace(s.prefix+prefix)+"*", scanned, "hash").Iterator()
+		names := master.ScanType(ctx, 0, globEscaper.Replace(s.prefix+prefix)+"*", scanCount, "hash").Iterator()
 		for names.Next(ctx) {
 			mu.Lock()
 			found[strings.TrimPrefix(names.Val(), s.prefix)] = true
@@ -67,5 +67,5 @@ func (s *Store) scan(ctx context.Context, prefix string) ([]string, error) {
 	return slices.Collect(maps.Keys(found)), err
 }
 
-// literal takes their meaning from the characters of a pattern.
-var literal = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`)
+// globEscaper escapes the special characters of a glob pattern.
+var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`)

@@ -1,49 +1,51 @@
-// Package redis is a lock store on Redis, Valkey and what speaks their protocol.
+// Package redis implements a [lock.Store] on Redis, Valkey and compatible servers.
 //
-// # What it promises
+// # Guarantees
 //
-// All that package backendtest asks for, with Watch and ConflictReturnsCurrent, on a
-// server that forgets nothing. A lock is one hash with the fields revision and value.
-// Each write is one script, whose condition is the revision that it replaces; a
-// conflict returns the record that stood in the way. Reads are of the master: a replica
-// answers them with an error and not from the past.
+// On a server that loses no writes, the store passes package backendtest with Watch
+// and ConflictReturnsCurrent. A lock is one hash with the fields revision and
+// value. Each write is one script, conditional on the old revision, and a conflict
+// returns the current record. Reads go to the master; a replica returns an error
+// rather than stale data.
 //
-// A revision has random bits that the client draws for each write, so it never comes
-// again, not even after a deletion or a failover. A counter in Redis could not promise
-// that: it goes back with the rest.
+// The client generates a random revision for each write, so revisions never repeat,
+// even after a delete or a failover. A counter in Redis would be rolled back with
+// the rest of the data.
 //
 // Every write PUBLISHes its key, and all waits of a Store share one subscription.
 // Publishing needs no access to the key, so the wait then reads the record.
 //
-// # What it does not promise
+// # Caveats
 //
-// Redis acknowledges writes that it can forget. With them goes who holds the lock, and
-// the last token: two holders and repeated tokens can follow, for this lock as for any
-// other on Redis. Where that must not happen, use another store, or let the resource
-// refuse what does not rise (a token that comes again it cannot tell).
+// Redis can lose acknowledged writes, and with them the current holder and the last
+// fencing token. That can lead to two holders and repeated tokens, as with any lock
+// on Redis. If that is unacceptable, use another store, or have the resource reject
+// tokens that go backward (it cannot detect a repeated token).
 //
-//   - Replicas receive writes after they were acknowledged ("Redis replication": "Redis
-//     uses asynchronous replication by default"), so each failover, by Sentinel, a
-//     cluster or hand, can lose the last ones. WAIT does not change that: it tells how
-//     many replicas have a write, and another may be promoted ("WAIT does not make Redis
-//     a strongly consistent store"). This package does not use it.
-//   - A master that was cut off takes writes until it learns of the other, and all of
-//     them are lost. min-replicas-to-write and min-replicas-max-lag bound for how long.
+//   - Replication is asynchronous ("Redis replication": "Redis uses asynchronous
+//     replication by default"), so any failover, whether by Sentinel, by a cluster
+//     or manual, can lose the latest writes. WAIT does not help, because a replica
+//     without the write may be promoted ("WAIT does not make Redis a strongly
+//     consistent store"). This package does not use it.
+//   - A partitioned master accepts writes until it learns of its successor, and all
+//     of them are lost. min-replicas-to-write and min-replicas-max-lag limit that
+//     window.
 //   - A restart loses what was not on disk: everything without persistence, minutes with
 //     snapshots, up to two seconds with appendonly yes and appendfsync everysec, nothing
 //     with appendfsync always. A master that restarts empty also empties its replicas.
-//   - With a maxmemory-policy that is allkeys-..., a server that is full removes locks:
-//     Open refuses it.
+//   - With an allkeys-* maxmemory-policy, a full server evicts locks. Open rejects
+//     such a server.
 //
 // # Failure model
 //
-// No write is sent twice, whatever the client's MaxRetries says. Definite errors are
-// those of a connection that could not be had, and a short list of answers with which a
-// server turns down a script before it writes. All others leave a write indefinite.
+// A write is never retried, whatever the client's MaxRetries. The definite errors
+// are failures to get a connection and a short list of replies with which the
+// server rejects a script before it writes. Everything else is indefinite.
 //
-// The client library looks at contexts only between steps. A call returns when its
-// context ends all the same; its connection stays busy until the client's ReadTimeout,
-// or until the deadline if ContextTimeoutEnabled is set, which is recommended.
+// The client library checks contexts only between steps. A call still returns as
+// soon as its context is done, but its connection stays busy until the client's
+// ReadTimeout, or until the deadline if ContextTimeoutEnabled is set, which is
+// recommended.
 package redis
 
 import (
@@ -66,37 +68,38 @@ var (
 )
 
 const (
-	// DefaultPrefix begins the names of keys in Redis if Config.Prefix is empty.
+	// DefaultPrefix is the default of Config.Prefix.
 	DefaultPrefix = "lockproof:"
-	// maxKey and maxValue are in bytes, far below the limits of Redis, 512 MB: while a
-	// server copies a large value it serves nobody.
+	// maxKey and maxValue are in bytes. They are far below Redis's limit of 512 MB,
+	// because copying a large value blocks the server.
 	maxKey   = 4 << 10
 	maxValue = 16 << 20
 )
 
-// Config of a Store. The zero value works.
+// Config configures a Store. The zero value is valid.
 type Config struct {
-	// Prefix begins the names of the keys in Redis; the rest is the lock's name. Stores
-	// with other prefixes have other locks. DefaultPrefix if it is empty.
+	// Prefix is prepended to a lock's name to form its Redis key. Stores with
+	// different prefixes have different locks. The default is DefaultPrefix.
 	Prefix string
-	// Unchecked spares Open the look at the server's settings, for clients that may not
-	// call INFO.
+	// Unchecked makes Open skip its check of the server's settings, for clients that
+	// may not call INFO.
 	Unchecked bool
 }
 
-// Store keeps lock records in Redis, one key each. Its methods may be called from any
-// goroutine. The client stays the caller's; Close ends what the Store itself started.
+// Store keeps lock records in Redis, one key each. It is safe for concurrent use.
+// It does not close the client.
 type Store struct {
 	client  redis.UniversalClient
 	prefix  string
-	channel string // of the messages
+	channel string // for change notifications
 	watch   *watch.Hub[version.Version]
 }
 
-// Open returns a Store by way of a *redis.Client, one made for Sentinel included, or a
-// *redis.ClusterClient. It fails with lock.ErrRefused if the client is another, or if the
-// server removes keys when it is full, and names the remedy; other errors are those of
-// the request, which ctx bounds. The caller closes the Store when it is done.
+// Open returns a Store. The client must be a *redis.Client, including a Sentinel
+// failover client, or a *redis.ClusterClient. Open fails with [lock.ErrRefused] for
+// any other client, or if the server's policy may evict locks; the error says how
+// to fix it. Other errors come from the request, which ctx limits. Close the Store
+// when done.
 func Open(ctx context.Context, client redis.UniversalClient, config Config) (*Store, error) {
 	s := &Store{client: client, prefix: config.Prefix}
 	if s.prefix == "" {
@@ -109,13 +112,15 @@ func Open(ctx context.Context, client redis.UniversalClient, config Config) (*St
 	if err != nil {
 		return nil, fmt.Errorf("redis: %w", err)
 	}
-	// Messages reach all databases of a server, so the channel has the number.
+	// Pub/sub channels span all databases of a server, so the name includes the
+	// database number.
 	s.channel = s.prefix + "changes:" + strconv.Itoa(database)
-	s.watch = watch.NewHub(watch.Config[version.Version]{Follow: s.follow})
+	s.watch = watch.NewHub(watch.Config[version.Version]{Run: s.runWatch})
 	return s, nil
 }
 
-// databaseOf refuses a client that is not known to ask one master for one key.
+// databaseOf returns the client's database number. It rejects clients that are not
+// known to route each key to a single master.
 func databaseOf(client redis.UniversalClient) (int, error) {
 	switch client := client.(type) {
 	case *redis.Client:
@@ -127,14 +132,13 @@ func databaseOf(client redis.UniversalClient) (int, error) {
 			return 0, nil
 		}
 	case *redis.Ring:
-		return 0, fmt.Errorf("%w: a Ring gives the locks of a server that does not answer to another, while they are held; use a *redis.Client or *redis.ClusterClient", lock.ErrRefused)
+		return 0, fmt.Errorf("%w: a Ring moves held locks to another server when one stops responding; use a *redis.Client or *redis.ClusterClient", lock.ErrRefused)
 	}
 	return 0, fmt.Errorf("%w: the client is %T (%v), not a *redis.Client or *redis.ClusterClient", lock.ErrRefused, client, client)
 }
 
-// Close ends the subscription, if there is one, and all waits with it, and returns when
-// nothing of it is left. It may be called more than once. Reads and writes go on
-// working.
+// Close ends all waits and blocks until the subscription, if any, has stopped.
+// Reads and writes keep working. Close is idempotent.
 func (s *Store) Close() { s.watch.Close() }
 
 // Capabilities declares Watch and ConflictReturnsCurrent.
@@ -142,15 +146,14 @@ func (s *Store) Capabilities() lock.Capabilities {
 	return lock.Capabilities{Watch: true, ConflictReturnsCurrent: true}
 }
 
-// Get returns the current version of key as the master has it, or an error that is
-// lock.ErrNotFound.
+// Get returns the master's current version of key, or [lock.ErrNotFound].
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 	v, err := s.current(ctx, key)
 	if err == nil && !v.Exists() {
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return lock.Record{}, fail("get", key, err)
+		return lock.Record{}, opError("get", key, err)
 	}
 	return v.Record(), nil
 }
@@ -164,11 +167,11 @@ func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 		err = fmt.Errorf("%w: the value has %d bytes, more than %d", lock.ErrRefused, len(value), maxValue)
 	}
 	if err == nil {
-		// A call that is given up may still be about to send the value: it gets a copy.
+		// Copy the value, because a canceled call may still send it.
 		err = s.write(ctx, swap, key, string(old), s.channel, version.Notice(key), next.String(), string(value))
 	}
 	if err != nil {
-		return "", fail("write", key, err)
+		return "", opError("write", key, err)
 	}
 	return lock.Revision(next.String()), nil
 }
@@ -183,20 +186,20 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return fail("delete", key, err)
+		return opError("delete", key, err)
 	}
 	return nil
 }
 
-// Wait returns as soon as key's revision differs from after, with a record that was
-// current then, or with lock.ErrNotFound if after is not empty and the key does not
-// exist. If ctx ends first the error is its cause.
+// Wait blocks until key's revision differs from after and returns a record that was
+// current during the call, or [lock.ErrNotFound] if after is not empty and the key
+// does not exist. If ctx is done first, it returns the context's cause.
 //
-// All waits of a Store share one subscription, which is told of every write under its
-// prefix. When its connection breaks, or answers nothing for 3.5 seconds, all waits end
-// with lock.ErrUnavailable: the caller should look at the record itself and wait again. A
-// change that was made by something else than a Store is noticed within 7 seconds. After
-// Close, waits fail with lock.ErrRefused.
+// All waits of a Store share one subscription, which is notified of every write
+// under the prefix. If its connection breaks or is unresponsive for 3.5 seconds,
+// all waits fail with [lock.ErrUnavailable]; the caller should then read the record
+// and wait again. A change not made through a Store is noticed within 7 seconds.
+// After Close, waits fail with [lock.ErrRefused].
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	err := checkKey(key)
 	var v version.Version
@@ -207,14 +210,14 @@ func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock
 		err = lock.ErrNotFound
 	}
 	if err != nil {
-		return lock.Record{}, fail("wait", key, err)
+		return lock.Record{}, opError("wait", key, err)
 	}
 	return v.Record(), nil
 }
 
-// fail says where an error came from, once, at the package's edge.
-func fail(what, key string, err error) error {
-	return fmt.Errorf("redis: %s of key %.100q: %w", what, key, err)
+// opError adds the operation and key to err.
+func opError(op, key string, err error) error {
+	return fmt.Errorf("redis: %s of key %.100q: %w", op, key, err)
 }
 
 func checkKey(key string) error {

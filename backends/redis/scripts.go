@@ -14,30 +14,31 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// The scripts have one key, so that they run on a cluster. Those that write have the
-// arguments old revision, channel, message and more of their own, and return the current
-// revision and value if they wrote nothing.
+// Each script touches one key, so that it can run on a cluster. The write scripts
+// take the old revision, the channel, the notice and further arguments of their
+// own. If they write nothing, they return the current revision and value.
 //
-// An error in a script does not undo what it did, so the one command that writes comes
-// before all that may fail, and nothing after it can raise an error: who may not PUBLISH
-// has a lock whose waits are slow.
-const found = `
+// A script error does not roll back earlier commands, so nothing after the single
+// write may raise one. PUBLISH therefore uses pcall; a user who may not publish
+// only gets slower waits.
+const readScript = `
 local now = redis.call('HMGET', KEYS[1], 'revision', 'value')
 if not now[1] and redis.call('EXISTS', KEYS[1]) == 1 then return {'foreign', ''} end
 `
 
-const conditional = found + `
+const compareScript = readScript + `
 if (now[1] or '') ~= ARGV[1] then return {now[1] or '', now[2] or ''} end
 `
 
 var (
-	// get asks for PERSIST, which changes nothing, since a replica refuses what writes.
-	get    = newScript(`redis.call('PERSIST', KEYS[1])` + found + `return {now[1] or '', now[2] or ''}`)
-	swap   = newScript(conditional + `redis.call('HSET', KEYS[1], 'revision', ARGV[4], 'value', ARGV[5]) redis.pcall('PUBLISH', ARGV[2], ARGV[3])`)
-	remove = newScript(conditional + `redis.call('DEL', KEYS[1]) redis.pcall('PUBLISH', ARGV[2], ARGV[3])`)
+	// get calls PERSIST, a no-op here, so that a replica rejects the script as a
+	// write.
+	get    = newScript(`redis.call('PERSIST', KEYS[1])` + readScript + `return {now[1] or '', now[2] or ''}`)
+	swap   = newScript(compareScript + `redis.call('HSET', KEYS[1], 'revision', ARGV[4], 'value', ARGV[5]) redis.pcall('PUBLISH', ARGV[2], ARGV[3])`)
+	remove = newScript(compareScript + `redis.call('DEL', KEYS[1]) redis.pcall('PUBLISH', ARGV[2], ARGV[3])`)
 )
 
-// script is what a server runs, and by what name it knows that.
+// script is a Lua script and its SHA-1.
 type script struct{ text, hash string }
 
 func newScript(text string) script {
@@ -45,36 +46,36 @@ func newScript(text string) script {
 	return script{text, hex.EncodeToString(sum[:])}
 }
 
-var errForeign = fmt.Errorf("%w: the key in Redis was written by something else; delete it, or use another prefix", lock.ErrRefused)
+var errForeign = fmt.Errorf("%w: the key in Redis was not written by this package; delete it, or use another prefix", lock.ErrRefused)
 
-// current reads a record; the zero Version says that there is none.
+// current reads a record. It returns the zero Version if there is none.
 func (s *Store) current(ctx context.Context, key string) (version.Version, error) {
-	answer, err := s.run(ctx, get, key)
+	resp, err := s.run(ctx, get, key)
 	if err != nil {
 		return version.Version{}, err
 	}
-	return decode(answer)
+	return decode(resp)
 }
 
-// write runs one of the scripts that write.
-func (s *Store) write(ctx context.Context, to script, key string, args ...any) error {
-	answer, err := s.run(ctx, to, key, args...)
-	if err != nil || answer == nil {
+// write runs a write script.
+func (s *Store) write(ctx context.Context, sc script, key string, args ...any) error {
+	resp, err := s.run(ctx, sc, key, args...)
+	if err != nil || resp == nil {
 		return err
 	}
-	current, err := decode(answer)
+	current, err := decode(resp)
 	if err != nil {
 		return err
 	}
 	return &lock.ConflictError{Current: current.Record(), Known: true}
 }
 
-// decode reads a record. One that was not written by a Store is refused: nothing is
-// known of what it protects.
-func decode(answer any) (version.Version, error) {
-	fields, _ := answer.([]any)
+// decode parses a script's reply. It rejects a record that was not written by a
+// Store, because the key may protect something else.
+func decode(resp any) (version.Version, error) {
+	fields, _ := resp.([]any)
 	if len(fields) != 2 {
-		return version.Version{}, fmt.Errorf("unreadable answer: %v", answer)
+		return version.Version{}, fmt.Errorf("malformed reply: %v", resp)
 	}
 	revision, _ := fields[0].(string)
 	value, _ := fields[1].(string)
@@ -88,21 +89,21 @@ func decode(answer any) (version.Version, error) {
 	return version.Version{Revision: r, Value: []byte(value)}, nil
 }
 
-// run runs a script, by its text if the server does not know it yet. The answer is nil
-// if the script returns nothing.
-func (s *Store) run(ctx context.Context, to script, key string, args ...any) (any, error) {
+// run runs a script by its hash, or by its text if the server has not cached it.
+// The reply is nil if the script returns nothing.
+func (s *Store) run(ctx context.Context, sc script, key string, args ...any) (any, error) {
 	if err := checkKey(key); err != nil {
 		return nil, err
 	}
-	if err := outcome.Ended(ctx); err != nil {
+	if err := outcome.CheckContext(ctx); err != nil {
 		return nil, err
 	}
-	ctx, cancel := outcome.Bound(ctx)
+	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	more := append([]any{1, s.prefix + key}, args...)
-	answer, err := s.once(ctx, append([]any{"evalsha", to.hash}, more...))
+	resp, err := s.sendOnce(ctx, append([]any{"evalsha", sc.hash}, more...))
 	if redis.HasErrorPrefix(err, "NOSCRIPT") {
-		answer, err = s.once(ctx, append([]any{"eval", to.text}, more...))
+		resp, err = s.sendOnce(ctx, append([]any{"eval", sc.text}, more...))
 	}
 	if errors.Is(err, redis.Nil) {
 		return nil, nil
@@ -110,25 +111,26 @@ func (s *Store) run(ctx context.Context, to script, key string, args ...any) (an
 	if err != nil {
 		return nil, classify(ctx, err)
 	}
-	return answer, nil
+	return resp, nil
 }
 
-// single is a command that the client does not send a second time.
-type single struct{ *redis.Cmd }
+// noRetryCmd is a command that the client does not retry.
+type noRetryCmd struct{ *redis.Cmd }
 
-// NoRetry is [redis.Cmder].
-func (single) NoRetry() bool { return true }
+// NoRetry implements [redis.Cmder].
+func (noRetryCmd) NoRetry() bool { return true }
 
-// once sends a command once. It returns when ctx ends, which the client does not notice
-// while it waits for an answer; the goroutine ends when the client gives up.
-func (s *Store) once(ctx context.Context, args []any) (any, error) {
+// sendOnce sends a command without retries. It returns as soon as ctx is done,
+// which the client ignores while it waits for a reply. The goroutine exits when the
+// client returns.
+func (s *Store) sendOnce(ctx context.Context, args []any) (any, error) {
 	type reply struct {
 		answer any
 		err    error
 	}
 	done := make(chan reply, 1)
 	go func() {
-		cmd := single{redis.NewCmd(ctx, args...)}
+		cmd := noRetryCmd{redis.NewCmd(ctx, args...)}
 		err := s.client.Process(ctx, cmd)
 		done <- reply{cmd.Val(), err}
 	}()

@@ -176,7 +176,7 @@ func testBackend(ctx context.Context, k backend.Kind, progress io.Writer) (descr
 		stores = append(stores, c.Store)
 	}
 	options := backendtest.Options{Other: stores[1]}
-	cases := slices.DeleteFunc(backendtest.Cases(), func(c backendtest.Case) bool { return c.Skip(stores[0], options) != "" })
+	cases := slices.DeleteFunc(backendtest.Cases(), func(c backendtest.Case) bool { return c.Skip(stores[0]) != "" })
 	for i, c := range cases {
 		printf("%-22s testing  guarantee %d of %d", k.Name, i+1, len(cases))
 		switch err := c.Run(ctx, stores[0], options); {

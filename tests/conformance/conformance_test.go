@@ -13,13 +13,13 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// Every store that can be had here, and all that is asked of each. The server is
-// started once, for that takes longer than the rest; each test has a lock of its own.
-func TestEveryStore(t *testing.T) {
+// Each server is started once, because that takes longer than the tests. Each
+// subtest uses its own lock.
+func TestAllBackends(t *testing.T) {
 	for _, k := range testbed.All() {
 		t.Run(k.Name, func(t *testing.T) {
 			require.Enabled(t, k.Server)
-			t.Parallel() // most of them wait for disks and clocks
+			t.Parallel() // most of the time is spent waiting for disks and timers
 			opened, err := k.Open(t.Context(), backend.Options{
 				Container: fmt.Sprintf("lockproof-conformance-%016x", lock.SystemRuntime{}.Uint64()),
 			})
@@ -33,11 +33,11 @@ func TestEveryStore(t *testing.T) {
 				name string
 				test func(*testing.T, backend.Target)
 			}{
-				{"keeps the contract", keepsTheContract},
-				{"hands the lock on", handsTheLockOn},
-				{"lets no contenders hold together", letsNoContendersHoldTogether},
-				{"has an expired lease taken over", hasAnExpiredLeaseTakenOver},
-				{"survives a lost reply", survivesALostReply},
+				{"contract", testContract},
+				{"hand-off", testHandOff},
+				{"mutual exclusion", testMutualExclusion},
+				{"takeover", testTakeover},
+				{"lost reply", testLostReply},
 			} {
 				t.Run(c.name, func(t *testing.T) { c.test(t, opened) })
 			}
@@ -45,7 +45,8 @@ func TestEveryStore(t *testing.T) {
 	}
 }
 
-// connect opens the store for one more client, by way of an address if there is one.
+// connect opens the store for another client, through the address via if it is not
+// empty.
 func connect(t *testing.T, opened backend.Target, client int, via string) lock.Store {
 	t.Helper()
 	c, err := opened.Connect(t.Context(), client, via)
@@ -61,16 +62,16 @@ func newClient(t *testing.T, store lock.Store, owner string, ttl time.Duration) 
 	return storetest.Client(t, store, owner, lock.Config{TTL: ttl, PollEvery: 10 * time.Millisecond})
 }
 
-// patience is a lease that no busy machine outlasts.
-const patience = 20 * time.Second
+// longTTL is long enough that no lease expires on a busy host.
+const longTTL = 20 * time.Second
 
-func keepsTheContract(t *testing.T, opened backend.Target) {
+func testContract(t *testing.T, opened backend.Target) {
 	storetest.Contract(t, connect(t, opened, 0, ""), connect(t, opened, 1, ""))
 }
 
-func handsTheLockOn(t *testing.T, opened backend.Target) {
-	first := newClient(t, connect(t, opened, 0, ""), "first", patience)
-	second := newClient(t, connect(t, opened, 1, ""), "second", patience)
+func testHandOff(t *testing.T, opened backend.Target) {
+	first := newClient(t, connect(t, opened, 0, ""), "first", longTTL)
+	second := newClient(t, connect(t, opened, 1, ""), "second", longTTL)
 	held, err := first.Acquire(t.Context(), "handed-on")
 	if err != nil {
 		t.Fatal(err)
@@ -100,17 +101,17 @@ func handsTheLockOn(t *testing.T, opened backend.Target) {
 	}
 }
 
-func letsNoContendersHoldTogether(t *testing.T, opened backend.Target) {
-	config := lock.Config{TTL: patience, PollEvery: 10 * time.Millisecond}
+func testMutualExclusion(t *testing.T, opened backend.Target) {
+	config := lock.Config{TTL: longTTL, PollEvery: 10 * time.Millisecond}
 	storetest.Contend(t, config, func(i int) lock.Store { return connect(t, opened, i, "") })
 }
 
-func hasAnExpiredLeaseTakenOver(t *testing.T, opened backend.Target) {
+func testTakeover(t *testing.T, opened backend.Target) {
 	dead, err := newClient(t, connect(t, opened, 0, ""), "dead", 300*time.Millisecond).Acquire(t.Context(), "expired", lock.ManualRenewal())
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, err := newClient(t, connect(t, opened, 1, ""), "next", patience).Acquire(t.Context(), "expired")
+	next, err := newClient(t, connect(t, opened, 1, ""), "next", longTTL).Acquire(t.Context(), "expired")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,12 +123,12 @@ func hasAnExpiredLeaseTakenOver(t *testing.T, opened backend.Target) {
 	}
 }
 
-func survivesALostReply(t *testing.T, opened backend.Target) {
+func testLostReply(t *testing.T, opened backend.Target) {
 	if opened.Address(0) == "" {
-		t.Skip("it has no connection that could be cut")
+		t.Skip("the backend has no network connection")
 	}
 	proxy := storetest.Proxy(t, opened.Address(0))
-	c := newClient(t, connect(t, opened, 0, proxy.Addr()), "c", patience)
+	c := newClient(t, connect(t, opened, 0, proxy.Addr()), "c", longTTL)
 	first, err := c.Acquire(t.Context(), "lost-reply", lock.ManualRenewal())
 	if err != nil {
 		t.Fatal(err)

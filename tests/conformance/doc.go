@@ -1,7 +1,7 @@
-// Package conformance holds the tests of the backends that need a server: one run
-// of the Store contract and of the lock over all stores that there are, and in a
-// folder each what only one of them has. What these tests share is in storetest.
+// Package conformance holds the backend tests that need a server. The top-level
+// test runs the Store contract and the lock on every backend, and each subdirectory
+// tests what is specific to one. Shared helpers are in storetest.
 //
-// They are here, and not with the backends, so that whoever imports a backend gets
-// neither servers nor the SDKs of other stores into go.sum.
+// The tests are here rather than with the backends so that importing a backend adds
+// neither servers nor other stores' SDKs to go.sum.
 package conformance

@@ -1,6 +1,6 @@
-// Package consistent makes the reads of a docstore collection strongly
-// consistent where its driver does not by default. It is apart from package
-// docstore so that only those who use DynamoDB get its SDK.
+// Package consistent makes the reads of a docstore collection strongly consistent
+// where its driver does not by default. It is separate from package docstore so
+// that only DynamoDB users import the AWS SDK.
 package consistent
 
 import (
@@ -10,14 +10,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 )
 
-// DynamoDB is for docstore.Config.BeforeRead, with a collection of
-// gocloud.dev/docstore/awsdynamodb/v2. It asks for a strongly consistent read,
-// whatever the collection's options say, and fails if the request is not one of
-// that driver's, so that it cannot be set in vain.
+// DynamoDB is a value for docstore.Config.BeforeRead, for collections of
+// gocloud.dev/docstore/awsdynamodb/v2. It requests a strongly consistent read
+// whatever the collection's options. It fails for any other driver, so that it is
+// never silently ignored.
 func DynamoDB(as func(any) bool) error {
 	var input *dynamodb.BatchGetItemInput
 	if !as(&input) || input == nil {
-		return errors.New("consistent.DynamoDB: this is not a read of awsdynamodb/v2; with another driver, leave Config.BeforeRead out")
+		return errors.New("consistent.DynamoDB: this is not a read of awsdynamodb/v2; with another driver, leave Config.BeforeRead unset")
 	}
 	for table, keys := range input.RequestItems {
 		keys.ConsistentRead = aws.Bool(true)

@@ -1,13 +1,13 @@
-// Package version names the versions of records, for stores whose servers do not do
-// that, or would give a name twice after a failover or a restored backup.
+// Package version generates revisions for stores whose servers have none, or could
+// reuse one after a failover or a restore from backup.
 //
-// The client draws the name before it writes. So it never comes again, not even after
-// the record was deleted and made anew, or after a server forgot writes that it had
-// acknowledged: who holds a forgotten version meets a conflict, and not the record of
-// somebody else under the same name.
+// The client generates a random revision before each write, so a revision never
+// repeats, even after the record is deleted and recreated or the server loses
+// acknowledged writes. A write that names a lost version conflicts; it cannot match
+// another client's record.
 //
-// What is exported here may be added to, but not changed or removed: a store of an
-// earlier release may be combined with it (see package watch).
+// The exported API may only grow, because backends of earlier releases may be built
+// against it (see package watch).
 package version
 
 import (
@@ -23,42 +23,43 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// lifeLength and writeLength are those of the random parts of a Revision: 65 bits,
-// compared only for waits, and over 128.
+// Lengths of the random parts of a Revision, in base32 characters. The incarnation
+// has 65 bits and is compared only by waits; the nonce has over 128.
 const (
-	lifeLength  = 13
-	writeLength = 26
+	incarnationLength = 13
+	nonceLength       = 26
 )
 
-// Revision names one version of one record; as text "life-count-write".
+// Revision identifies one version of one record. Its text form is
+// "incarnation-count-nonce".
 type Revision struct {
-	life  string // drawn when the record is made
-	count uint64 // writes of this life, this one included
-	write string // drawn for each write
+	incarnation string // random, chosen when the record is created
+	count       uint64 // writes in this incarnation, including this one
+	nonce       string // random, chosen for each write
 }
 
-// First is for a write that makes a record.
+// First returns the revision for a write that creates a record.
 func First() Revision {
-	return Revision{life: rand.Text()[:lifeLength], count: 1, write: rand.Text()}
+	return Revision{incarnation: rand.Text()[:incarnationLength], count: 1, nonce: rand.Text()}
 }
 
-// Next is for a write that succeeds only if r is current.
+// Next returns the revision for a write that replaces r.
 func (r Revision) Next() Revision {
-	return Revision{life: r.life, count: r.count + 1, write: rand.Text()}
+	return Revision{incarnation: r.incarnation, count: r.count + 1, nonce: rand.Text()}
 }
 
 func (r Revision) String() string {
-	return r.life + "-" + strconv.FormatUint(r.count, 10) + "-" + r.write
+	return r.incarnation + "-" + strconv.FormatUint(r.count, 10) + "-" + r.nonce
 }
 
-// Supersedes reports whether r surely came after other, and whether that can be told
-// at all: only within one life of the record.
+// Supersedes reports whether r is newer than other. The order is known only within
+// one incarnation of the record.
 func (r Revision) Supersedes(other Revision) (newer, known bool) {
-	return r.count > other.count, r.life != "" && r.life == other.life
+	return r.count > other.count, r.incarnation != "" && r.incarnation == other.incarnation
 }
 
-// After returns the name for a write on the condition that old is current; "" means
-// that there must be no record. What is not a Revision is lock.ErrRefused.
+// After returns the revision for a write that replaces old, or that creates the
+// record if old is empty. It fails with lock.ErrRefused if old is malformed.
 func After(old lock.Revision) (Revision, error) {
 	if old == "" {
 		return First(), nil
@@ -70,19 +71,21 @@ func After(old lock.Revision) (Revision, error) {
 	return r.Next(), nil
 }
 
-// Parse takes only what String gives; all else is lock.ErrRefused.
+// Parse is the inverse of [Revision.String]. It fails with lock.ErrRefused on any
+// other input.
 func Parse(s string) (Revision, error) {
-	life, rest, _ := strings.Cut(s, "-")
-	count, write, _ := strings.Cut(rest, "-")
+	incarnation, rest, _ := strings.Cut(s, "-")
+	count, nonce, _ := strings.Cut(rest, "-")
 	n, err := strconv.ParseUint(count, 10, 64)
-	r := Revision{life, n, write}
-	if err != nil || n == 0 || n+1 == 0 || len(life) != lifeLength || len(write) != writeLength || !alphanumeric(life+write) || r.String() != s {
+	r := Revision{incarnation, n, nonce}
+	if err != nil || n == 0 || n+1 == 0 || len(incarnation) != incarnationLength || len(nonce) != nonceLength || !alphanumeric(incarnation+nonce) || r.String() != s {
 		return Revision{}, fmt.Errorf("%w: %.100q is not a revision of this store", lock.ErrRefused, s)
 	}
 	return r, nil
 }
 
-// alphanumeric: rand.Text uses upper case letters and digits.
+// alphanumeric reports whether s has only upper-case letters and digits, like the
+// output of rand.Text.
 func alphanumeric(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; (c < 'A' || c > 'Z') && (c < '0' || c > '9') {
@@ -92,7 +95,8 @@ func alphanumeric(s string) bool {
 	return true
 }
 
-// Version is one version of a record. The zero Version says that there is no record.
+// Version is one version of a record. The zero Version means that the record does
+// not exist.
 type Version struct {
 	Revision Revision
 	Value    []byte
@@ -101,7 +105,7 @@ type Version struct {
 // Exists reports whether there is a record.
 func (v Version) Exists() bool { return v.Revision.count > 0 }
 
-// Name is the revision as lock.Store has it; "" if there is no record.
+// Name returns v's revision as a lock.Revision, or "" if there is no record.
 func (v Version) Name() lock.Revision {
 	if !v.Exists() {
 		return ""
@@ -109,17 +113,17 @@ func (v Version) Name() lock.Revision {
 	return lock.Revision(v.Revision.String())
 }
 
-// Record returns the version with a value of the caller's own.
+// Record returns v as a lock.Record with a copy of the value.
 func (v Version) Record() lock.Record {
 	return lock.Record{Value: bytes.Clone(v.Value), Revision: v.Name()}
 }
 
-// pollEvery is how often a wait without a hub reads.
-const pollEvery = 100 * time.Millisecond
+// pollInterval is how often Wait reads if it has no hub.
+const pollInterval = 100 * time.Millisecond
 
-// Wait is what lock.Watcher asks for, on a hub; without one it reads ten times a
-// second. Read returns the current version. An after that is not a Revision is
-// lock.ErrRefused.
+// Wait implements lock.Watcher on hub, or polls if hub is nil. The function read
+// returns the current version. Wait fails with lock.ErrRefused if after is
+// malformed.
 func Wait(ctx context.Context, hub *watch.Hub[Version], key string, after lock.Revision, read func(context.Context) (Version, error)) (Version, error) {
 	if after != "" {
 		if _, err := Parse(string(after)); err != nil {
@@ -142,7 +146,7 @@ func Wait(ctx context.Context, hub *watch.Hub[Version], key string, after lock.R
 }
 
 func poll(ctx context.Context, after lock.Revision, read func(context.Context) (Version, error)) (Version, error) {
-	tick := time.NewTicker(pollEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		current, err := read(ctx)

@@ -10,8 +10,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// This is code of a store of an earlier release, which must go on compiling (see
-// package watch).
+// Backends of earlier releases use this API, so it must keep compiling (see package
+// watch).
 var (
 	_ = Version{Revision: Revision{}, Value: nil}
 
@@ -31,7 +31,7 @@ var (
 
 type reader = func(context.Context) (Version, error)
 
-func TestRevisionsNeverRepeatAndAreOrderedInOneLife(t *testing.T) {
+func TestRevisionsAreUniqueAndOrderedWithinIncarnation(t *testing.T) {
 	first := First()
 	second, rival, other := first.Next(), first.Next(), First()
 	if second == rival {
@@ -56,21 +56,21 @@ func TestRevisionsNeverRepeatAndAreOrderedInOneLife(t *testing.T) {
 	}
 }
 
-func TestAWriteIsNamedAfterWhatItReplaces(t *testing.T) {
-	made, err := After("")
-	if err != nil || made.count != 1 {
-		t.Fatal(made, err)
+func TestAfter(t *testing.T) {
+	created, err := After("")
+	if err != nil || created.count != 1 {
+		t.Fatal(created, err)
 	}
-	next, err := After(lock.Revision(made.String()))
-	if newer, known := next.Supersedes(made); err != nil || !newer || !known {
-		t.Errorf("%v after %v, %v", next, made, err)
+	next, err := After(lock.Revision(created.String()))
+	if newer, known := next.Supersedes(created); err != nil || !newer || !known {
+		t.Errorf("%v after %v, %v", next, created, err)
 	}
 	if _, err := After("7"); !errors.Is(err, lock.ErrRefused) {
 		t.Errorf("a revision of another store: %v", err)
 	}
 }
 
-func TestNoVersionIsNoRecord(t *testing.T) {
+func TestZeroVersionAndRecordCopy(t *testing.T) {
 	if (Version{}).Exists() || (Version{}).Name() != "" {
 		t.Error("the zero Version has a revision")
 	}
@@ -81,7 +81,7 @@ func TestNoVersionIsNoRecord(t *testing.T) {
 	}
 }
 
-// Anybody may send a notice, so only a write ends a wait.
+// Anyone can send a notice, so a notice without a write must not end a wait.
 func FuzzNotice(f *testing.F) {
 	const key = "k\x00\n"
 	first := First()
@@ -91,7 +91,7 @@ func FuzzNotice(f *testing.F) {
 	f.Fuzz(func(t *testing.T, forged string) {
 		synctest.Test(t, func(t *testing.T) {
 			sessions := make(chan *watch.Session[Version], 1)
-			hub := watch.NewHub(watch.Config[Version]{Follow: func(s *watch.Session[Version]) {
+			hub := watch.NewHub(watch.Config[Version]{Run: func(s *watch.Session[Version]) {
 				sessions <- s
 				s.Ready()
 				<-s.Context().Done()
@@ -129,10 +129,10 @@ func FuzzRevision(f *testing.F) {
 			return
 		}
 		if r.String() != s {
-			t.Errorf("%q is read as %q", s, r)
+			t.Errorf("%q parsed as %q", s, r)
 		}
 		if newer, known := r.Next().Supersedes(r); !newer || !known {
-			t.Errorf("what follows %q does not come after it", s)
+			t.Errorf("the successor of %q does not supersede it", s)
 		}
 	})
 }

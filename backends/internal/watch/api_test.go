@@ -7,11 +7,11 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// This is code of a store of an earlier release, which must go on compiling: a user
-// may have a later release of the root module than of the store's. Add to it what
-// is added to the package, and after a release change nothing.
+// Backends of earlier releases use this API, and a user may have a later release of
+// the root module, so it must keep compiling. Extend it when the package grows;
+// never change what has been released.
 var (
-	_ = watch.Config[int]{Follow: func(*watch.Session[int]) {}, OwnSessions: 1}
+	_ = watch.Config[int]{Run: func(*watch.Session[int]) {}, MaxKeySessions: 1}
 	_ = watch.Wait[int]{
 		Key:     "",
 		After:   lock.Revision(""),

@@ -1,24 +1,23 @@
-// Package watch lets all waits of a store share what tells the store of changes,
-// such as a consumer, a change stream, or a list and watch.
+// Package watch lets all Wait calls of a store share one source of change events,
+// such as a JetStream consumer, a change stream, or a Kubernetes list and watch.
 //
-// A store describes how it follows changes (Config.Follow) and gives its waits to
-// a Hub. The Hub starts a Session with the first wait and ends it five seconds
-// after the last. Whatever a Session cannot mend ends it, and its waits with it:
-// the lock then looks at the record itself and waits again, so that no wait
-// sleeps through a change.
+// A store supplies the function that receives events (Config.Run) and passes its
+// waits to a Hub. The Hub starts a Session for the first wait and ends it five
+// seconds after the last. An error that a Session cannot recover from ends it and
+// fails its waits. The lock then reads the record and waits again, so no change is
+// missed.
 //
-// # What it promises
+// # Guarantees
 //
-// A wait returns soon after the Session delivered a version other than the one to
-// wait beyond. If the Session misses a change without noticing, the wait returns
-// within 7 seconds all the same, because a wait that hears nothing for 5 seconds
-// asks the store itself.
+// A wait returns soon after the Session delivers a version other than Wait.After.
+// If the Session silently misses a change, the wait still returns within 7 seconds,
+// because it reads the store after 5 seconds without an event.
 //
 // # Compatibility
 //
-// The stores with an SDK are modules of their own, and a user may combine a store
-// of one release with this package of a later one. So what is exported here may be
-// added to, but not changed or removed; api_test.go is code of such a store.
+// Backends that need an SDK are separate modules, so a backend of one release may
+// be built against a later release of this package. The exported API may therefore
+// only grow; api_test.go pins it.
 package watch
 
 import (
@@ -32,32 +31,32 @@ import (
 )
 
 const (
-	// linger is how long a Session stays after its last wait. A client that waits
-	// again and again then starts it once, not each time.
+	// linger is how long a Session outlives its last wait, so that a client that
+	// waits repeatedly starts it only once.
 	linger = 5 * time.Second
-	// unheard is how many changes a Session then delivers at most. It would be told of
-	// more than that for nothing where a lock changes hands all the time.
-	unheard = 4
-	// idleKeys is how many keys without a wait a Session remembers.
-	idleKeys = 1024
-	// everyKey is the key of a Session that is about all keys.
-	everyKey = ""
+	// maxIdleEvents is how many events a lingering Session receives before it ends
+	// early. On a busy lock, more would be wasted traffic.
+	maxIdleEvents = 4
+	// maxIdleKeys is how many keys without waiters a Session caches.
+	maxIdleKeys = 1024
+	// allKeys is the key of a Session that watches all keys.
+	allKeys = ""
 )
 
 var (
 	errClosed = fmt.Errorf("%w: the store was closed", lock.ErrRefused)
-	errIdle   = errors.New("nobody waited any more")
+	errIdle   = errors.New("no waiters left")
 	errEnded  = fmt.Errorf("%w: the watch ended", lock.ErrUnavailable)
 )
 
-// Config says how a store follows changes. V is a version of a record.
+// Config configures a Hub. V is a version of a record.
 type Config[V any] struct {
-	// Follow delivers changes to the Session until its context ends, or until it
-	// has ended the Session. It runs in a goroutine of its own. Required.
-	Follow func(s *Session[V])
-	// OwnSessions is for how many keys at once there may be a Session about that
-	// key alone. Waits for more keys share one that is about all of them.
-	OwnSessions int
+	// Run delivers changes to the Session until the Session's context is done or Run
+	// calls End. It runs in its own goroutine. Required.
+	Run func(s *Session[V])
+	// MaxKeySessions limits the number of concurrent single-key Sessions. Waits for
+	// further keys share one Session that watches all keys.
+	MaxKeySessions int
 }
 
 // Hub shares Sessions among the waits of one store.
@@ -66,17 +65,17 @@ type Hub[V any] struct {
 
 	mu       sync.Mutex
 	closed   bool
-	current  map[string]*Session[V] // those that have not ended, by their key
+	current  map[string]*Session[V] // live Sessions by key
 	sessions sync.WaitGroup
 }
 
-// NewHub returns a Hub without any Session.
+// NewHub returns a Hub. No Session starts until the first wait.
 func NewHub[V any](config Config[V]) *Hub[V] {
 	return &Hub[V]{config: config, current: make(map[string]*Session[V])}
 }
 
-// Close ends all waits with lock.ErrRefused, and later ones too, and returns when
-// every Follow has returned. It may be called more than once.
+// Close fails current and future waits with lock.ErrRefused and waits for every
+// call of Config.Run to return. It is idempotent.
 func (h *Hub[V]) Close() {
 	h.mu.Lock()
 	h.closed = true
@@ -87,21 +86,21 @@ func (h *Hub[V]) Close() {
 	h.sessions.Wait()
 }
 
-// topic is what a Session knows of one key.
+// topic is a Session's state for one key.
 type topic[V any] struct {
 	waiters map[*waiter[V]]struct{}
-	seen    *V // the last version delivered; nil: none, or the store must be asked
+	seen    *V // the last version delivered; nil if the store must be read
 }
 
-// waiter is one wait. Its Session never changes.
+// waiter is one call of Wait. Its Session never changes.
 type waiter[V any] struct {
 	key     string
 	session *Session[V]
 	topic   *topic[V]
-	news    chan struct{} // holds a sign that topic.seen may have changed
+	changed chan struct{} // signaled when topic.seen may have changed
 }
 
-// join registers a waiter for key. The caller must give it to leave.
+// join registers a waiter for key. The caller must call leave.
 func (h *Hub[V]) join(key string) (*waiter[V], error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -114,26 +113,26 @@ func (h *Hub[V]) join(key string) (*waiter[V], error) {
 		t = &topic[V]{waiters: make(map[*waiter[V]]struct{})}
 		s.topics[key] = t
 	}
-	w := &waiter[V]{key: key, session: s, topic: t, news: make(chan struct{}, 1)}
+	w := &waiter[V]{key: key, session: s, topic: t, changed: make(chan struct{}, 1)}
 	t.waiters[w] = struct{}{}
 	s.waiting++
-	s.unheard = 0
+	s.idleEvents = 0
 	s.linger.Stop()
 	return w, nil
 }
 
-// sessionFor returns the Session that a wait for key joins. It is called with h.mu
-// held.
+// sessionFor returns the Session for key, starting one if needed. The caller must
+// hold h.mu.
 func (h *Hub[V]) sessionFor(key string) *Session[V] {
 	if s := h.current[key]; s != nil {
 		return s
 	}
-	own := len(h.current)
-	if h.current[everyKey] != nil {
-		own--
+	keySessions := len(h.current)
+	if h.current[allKeys] != nil {
+		keySessions--
 	}
-	if own >= h.config.OwnSessions {
-		key = everyKey
+	if keySessions >= h.config.MaxKeySessions {
+		key = allKeys
 	}
 	s := h.current[key]
 	if s == nil {
@@ -144,18 +143,18 @@ func (h *Hub[V]) sessionFor(key string) *Session[V] {
 	return s
 }
 
-// leave keeps the topic, so that the next wait for its key knows how far the
-// Session has come, unless there are too many of them.
+// leave unregisters w. Up to maxIdleKeys topics stay cached, so that the next wait
+// for a key knows the last version delivered.
 func (h *Hub[V]) leave(w *waiter[V]) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := w.session
 	delete(w.topic.waiters, w)
 	s.waiting--
-	if len(s.topics) > s.waiting+idleKeys {
+	if len(s.topics) > s.waiting+maxIdleKeys {
 		maps.DeleteFunc(s.topics, func(_ string, t *topic[V]) bool { return len(t.waiters) == 0 })
 	}
-	if s.waiting == 0 && s.life.Err() == nil {
+	if s.waiting == 0 && s.ctx.Err() == nil {
 		s.linger.Reset(linger)
 	}
 }
@@ -167,29 +166,27 @@ func (h *Hub[V]) seen(w *waiter[V]) *V {
 	return w.topic.seen
 }
 
-// tell replaces what is known of a topic and wakes its waiters. It is called with
-// h.mu held.
-func (t *topic[V]) tell(seen *V) {
+// publish sets t.seen and wakes the waiters. The caller must hold h.mu.
+func (t *topic[V]) publish(seen *V) {
 	t.seen = seen
 	for w := range t.waiters {
 		select {
-		case w.news <- struct{}{}:
-		default: // it has not looked since the last sign
+		case w.changed <- struct{}{}:
+		default: // already signaled
 		}
 	}
 }
 
-// end ends a Session for good; only the first reason counts. It is called with
-// h.mu held.
-func (h *Hub[V]) end(s *Session[V], why error) {
-	s.end(why)
+// end ends s. Only the first cause is kept. The caller must hold h.mu.
+func (h *Hub[V]) end(s *Session[V], cause error) {
+	s.cancel(cause)
 	s.linger.Stop()
 	if h.current[s.key] == s {
 		delete(h.current, s.key)
 	}
 }
 
-// endIdle ends a Session that still has no waits.
+// endIdle ends s if it still has no waiters.
 func (h *Hub[V]) endIdle(s *Session[V]) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -7,47 +7,47 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Session is the life of one source of changes. Its one goroutine is started by
-// the Hub with the first wait, stops when the Session ends, and is waited for by
-// Hub.Close. The methods may be called from any goroutine.
+// Session is one subscription to a source of change events. The Hub starts its
+// goroutine for the first wait; the goroutine stops when the Session ends, and
+// Hub.Close waits for it. A Session is safe for concurrent use.
 type Session[V any] struct {
 	hub   *Hub[V]
 	key   string
-	ready chan struct{} // closed when changes are followed
-	// life ends with the Session; its cause says why. It is no caller's context:
-	// the Session outlives the wait that started it.
-	life context.Context
-	end  context.CancelCauseFunc // called with hub.mu held
+	ready chan struct{} // closed by Ready
+	// ctx is canceled, with the cause, when the Session ends. It is not derived from
+	// a caller's context, because the Session outlives the wait that started it.
+	ctx    context.Context
+	cancel context.CancelCauseFunc // called with hub.mu held
 
 	// Guarded by hub.mu.
-	isReady bool
-	waiting int
-	unheard int // changes since the last wait
-	topics  map[string]*topic[V]
-	linger  *time.Timer // ends a Session without waits
+	isReady    bool
+	waiting    int
+	idleEvents int // events since the last waiter left
+	topics     map[string]*topic[V]
+	linger     *time.Timer // ends a Session without waiters
 }
 
-// newSession is called with hub.mu held.
+// newSession returns a Session for key. The caller must hold h.mu.
 func newSession[V any](h *Hub[V], key string) *Session[V] {
 	s := &Session[V]{hub: h, key: key, ready: make(chan struct{}), topics: make(map[string]*topic[V])}
-	s.life, s.end = context.WithCancelCause(context.Background())
+	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.linger = time.AfterFunc(linger, func() { h.endIdle(s) })
 	return s
 }
 
 func (s *Session[V]) run() {
-	defer s.End(errEnded) // for a Follow that gives no reason
-	s.hub.config.Follow(s)
+	defer s.End(errEnded) // in case Run returns without calling End
+	s.hub.config.Run(s)
 }
 
-// Key returns the only key that the Session is about, or "" if it is about all.
+// Key returns the key that the Session watches, or "" if it watches all keys.
 func (s *Session[V]) Key() string { return s.key }
 
-// Context ends with the Session.
-func (s *Session[V]) Context() context.Context { return s.life }
+// Context returns a context that is canceled when the Session ends.
+func (s *Session[V]) Context() context.Context { return s.ctx }
 
-// Ready says that every change from now on will be delivered. Until then waits
-// look at nothing. It may be called more than once.
+// Ready declares that every change from now on will be delivered. Waits block until
+// then. It is idempotent.
 func (s *Session[V]) Ready() {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
@@ -57,73 +57,74 @@ func (s *Session[V]) Ready() {
 	}
 }
 
-// Deliver takes a version of key. The versions of one key must come in the order
-// in which they were written; some may be left out, but not the last. A message
-// that a user without write access to the record could have sent must go to Wake.
+// Deliver publishes a version of key. Versions of one key must be delivered in
+// write order; any but the last may be skipped. A message that a user without write
+// access to the record could have sent must go to Wake instead.
 func (s *Session[V]) Deliver(key string, v V) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	if t := s.topics[key]; t != nil {
-		t.tell(&v)
+		t.publish(&v)
 	}
-	s.delivered()
+	s.countEvent()
 }
 
-// DeliverAll takes the current versions of all keys at once, as from a list.
+// DeliverAll publishes the current version of every key, as after a list request.
 func (s *Session[V]) DeliverAll(current func(key string) V) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	for key, t := range s.topics {
 		v := current(key)
-		t.tell(&v)
+		t.publish(&v)
 	}
 }
 
-// Wake says that key has changed in a way that only the store can tell. Its waits
-// ask the store.
+// Wake signals that key has changed to an unknown version. Its waiters read the
+// store.
 func (s *Session[V]) Wake(key string) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	if t := s.topics[key]; t != nil {
-		t.tell(nil)
+		t.publish(nil)
 	}
-	s.delivered()
+	s.countEvent()
 }
 
-// delivered ends a Session that goes on without a wait. It is called with hub.mu held.
-func (s *Session[V]) delivered() {
+// countEvent ends a Session that keeps receiving events without waiters. The caller
+// must hold hub.mu.
+func (s *Session[V]) countEvent() {
 	if s.waiting > 0 {
 		return
 	}
-	if s.unheard++; s.unheard > unheard {
+	if s.idleEvents++; s.idleEvents > maxIdleEvents {
 		s.hub.end(s, errIdle)
 	}
 }
 
-// WakeAll is Wake for all keys, when it is not known which one has changed.
+// WakeAll is like Wake for all keys. Use it if the changed key is unknown.
 func (s *Session[V]) WakeAll() {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	for _, t := range s.topics {
-		t.tell(nil)
+		t.publish(nil)
 	}
 }
 
-// End ends the Session, and its waits with the error why. Only the first reason
-// counts.
-func (s *Session[V]) End(why error) {
+// End ends the Session and fails its waits with cause. Only the first cause is
+// kept.
+func (s *Session[V]) End(cause error) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	s.hub.end(s, why)
+	s.hub.end(s, cause)
 }
 
-// started waits until changes are followed.
-func (s *Session[V]) started(ctx context.Context) error {
+// awaitReady blocks until Ready is called.
+func (s *Session[V]) awaitReady(ctx context.Context) error {
 	select {
 	case <-s.ready:
 		return nil
-	case <-s.life.Done():
-		return context.Cause(s.life)
+	case <-s.ctx.Done():
+		return context.Cause(s.ctx)
 	case <-ctx.Done():
 		return lock.CauseOf(ctx)
 	}

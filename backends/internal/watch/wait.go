@@ -9,156 +9,154 @@ import (
 )
 
 const (
-	// lookEvery is how long a wait hears nothing before it asks the store. A live
-	// holder renews more often than that at the usual settings, so that it costs
-	// hardly any request.
-	lookEvery = 5 * time.Second
-	// lookTimeout bounds that request: while it lasts the wait does not listen.
-	lookTimeout = 2 * time.Second
-	// retryEvery is how long a wait lets the store be when that could not tell what
-	// has changed.
-	retryEvery = 500 * time.Millisecond
+	// resyncInterval is how long a wait goes without an event before it reads the
+	// store. With the usual settings a live holder renews more often, so these reads
+	// are rare.
+	resyncInterval = 5 * time.Second
+	// resyncTimeout limits that read. The wait handles no events during it.
+	resyncTimeout = 2 * time.Second
+	// retryInterval is the backoff after a failed read.
+	retryInterval = 500 * time.Millisecond
 )
 
-// Wait is one wait for a change of a record.
+// Wait holds the arguments of [Hub.Wait].
 type Wait[V any] struct {
-	// Key is what the Session delivers versions for. Required.
+	// Key is the key under which the Session delivers versions. Required.
 	Key string
-	// After is the revision to wait beyond, "" if there was no record.
+	// After is the caller's last known revision, or "" if there was no record.
 	After lock.Revision
-	// Differs reports whether v is another version than After. Required.
+	// Differs reports whether v's revision differs from After. Required.
 	Differs func(v V) bool
-	// Read asks the store for the current version; that there is no record is a
-	// version too. Required.
+	// Read returns the current version from the store. A missing record is a version
+	// too, not an error. Required.
 	Read func(ctx context.Context) (V, error)
-	// Newer reports whether v was surely written after than. It may be nil, and
-	// may always be false, but then waits ask the store more often.
+	// Newer reports whether v is known to be newer than than. If it is nil or always
+	// false, waits read the store more often.
 	Newer func(v, than V) bool
-	// Known is After as a version that Newer can compare, or nil. With it a wait tells old
-	// news from new without asking the store.
+	// Known is After as a version that Newer can compare, or nil. It lets a wait
+	// discard stale events without reading the store.
 	Known *V
 }
 
-// Wait returns a version other than w.After that was current at some time during
-// the call. If ctx ends first the error is its cause; if the Session ends, what it
-// was ended with; else it is an error of w.Read that is lock.ErrRefused. After any other
-// the store is asked again, so that a wait outlives its restart.
+// Wait returns a version other than w.After that was current at some point during
+// the call. It fails with the cause of ctx, with the error that ended the Session,
+// or with an error of w.Read that matches lock.ErrRefused. Other read errors are
+// retried, so a wait survives a server restart.
 //
-// What the Session delivers may be older than w.After, because it was still on its
-// way when the caller had read the record already. So a version counts if the
-// Session has delivered w.After itself before, and otherwise if it is newer than
-// what the store answers:
+// An event may be older than w.After, because it was still in flight when the
+// caller read the record. An event therefore counts only if the Session has already
+// delivered w.After, or if it is newer than what a read returns:
 //
 //	store       ... 6 ... 7 ........... 8
 //	caller            reads 7, waits
 //	Session             6 ...... 7 ........ 8
-//	                    older    abreast    newer: the wait returns
+//	                    stale    caught up  newer: the wait returns
 func (h *Hub[V]) Wait(ctx context.Context, w Wait[V]) (V, error) {
 	var none V
 	if ctx.Err() != nil {
 		return none, lock.CauseOf(ctx)
 	}
-	me, err := h.join(w.Key)
+	self, err := h.join(w.Key)
 	if err != nil {
 		return none, err
 	}
-	defer h.leave(me)
-	if err := me.session.started(ctx); err != nil {
+	defer h.leave(self)
+	if err := self.session.awaitReady(ctx); err != nil {
 		return none, err
 	}
-	quiet := time.NewTimer(lookEvery)
-	defer quiet.Stop()
-	p := progress[V]{Wait: w, hub: h, me: me, read: w.Known}
-	owed := false // something has changed, and the store could not tell what
-	for v, done, err := p.hear(ctx); ; {
-		if owed = owed || err != nil && ctx.Err() == nil && me.session.life.Err() == nil && !errors.Is(err, lock.ErrRefused); owed {
+	timer := time.NewTimer(resyncInterval)
+	defer timer.Stop()
+	p := waitState[V]{Wait: w, hub: h, waiter: self, lastRead: w.Known}
+	retry := false // a read failed and must be retried
+	for v, done, err := p.handleEvent(ctx); ; {
+		if retry = retry || err != nil && ctx.Err() == nil && self.session.ctx.Err() == nil && !errors.Is(err, lock.ErrRefused); retry {
 			err = nil
-			quiet.Reset(retryEvery)
+			timer.Reset(retryInterval)
 		} else {
-			quiet.Reset(lookEvery)
+			timer.Reset(resyncInterval)
 		}
 		if done || err != nil {
 			return v, err
 		}
 		select {
-		case <-me.news:
-			owed = false
-			v, done, err = p.hear(ctx)
-		case <-quiet.C:
-			v, done, owed = p.lookAgain(ctx, owed)
-		case <-me.session.life.Done():
-			return none, context.Cause(me.session.life)
+		case <-self.changed:
+			retry = false
+			v, done, err = p.handleEvent(ctx)
+		case <-timer.C:
+			v, done, retry = p.resync(ctx, retry)
+		case <-self.session.ctx.Done():
+			return none, context.Cause(self.session.ctx)
 		case <-ctx.Done():
 			return none, lock.CauseOf(ctx)
 		}
 	}
 }
 
-// progress is what a wait knows.
-type progress[V any] struct {
+// waitState is the state of one call of Wait.
+type waitState[V any] struct {
 	Wait[V]
-	hub     *Hub[V]
-	me      *waiter[V]
-	abreast bool // the Session has delivered After
-	read    *V   // what the store answered last, to this wait or before it
+	hub      *Hub[V]
+	waiter   *waiter[V]
+	caughtUp bool // the Session has delivered After
+	lastRead *V   // the last version read from the store, by this wait or by its caller
 }
 
-// hear judges what the Session has delivered last, and asks the store where that
-// does not tell.
-func (p *progress[V]) hear(ctx context.Context) (v V, done bool, err error) {
-	seen := p.hub.seen(p.me)
+// handleEvent checks the last version delivered, and reads the store if that is
+// inconclusive.
+func (p *waitState[V]) handleEvent(ctx context.Context) (v V, done bool, err error) {
+	seen := p.hub.seen(p.waiter)
 	switch {
 	case seen == nil:
 	case !p.Differs(*seen) && p.After != "":
-		p.abreast = true
+		p.caughtUp = true
 		return v, false, nil
-	case p.abreast, p.newer(seen, p.read):
+	case p.caughtUp, p.newer(seen, p.lastRead):
 		return *seen, p.Differs(*seen), nil
-	case p.newer(p.read, seen):
-		return v, false, nil // it was on its way when the store was asked
+	case p.newer(p.lastRead, seen):
+		return v, false, nil // a stale event
 	}
-	current, err := p.ask(ctx)
+	current, err := p.readStore(ctx)
 	if err != nil {
 		return v, false, err
 	}
-	p.read = &current
+	p.lastRead = &current
 	return current, p.Differs(current), nil
 }
 
-func (p *progress[V]) newer(v, than *V) bool {
+func (p *waitState[V]) newer(v, than *V) bool {
 	return v != nil && than != nil && p.Newer != nil && p.Newer(*v, *than)
 }
 
-// ask reads the record, for no longer than the Session lives: a connection that
-// breaks takes the answer with it. If the Session has seen a newer version than
-// the store answers, that one is returned: in a cluster the server that delivers
-// changes may be ahead of the one that answers reads.
-func (p *progress[V]) ask(ctx context.Context) (V, error) {
+// readStore reads the record. The read is canceled if the Session ends, because the
+// response is lost with a broken connection. If the Session has seen a newer
+// version, readStore returns that one: in a cluster, the server that sends events
+// may be ahead of the one that serves reads.
+func (p *waitState[V]) readStore(ctx context.Context) (V, error) {
 	var none V
-	life := p.me.session.life
+	sessionCtx := p.waiter.session.ctx
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stop := context.AfterFunc(life, func() { cancel(context.Cause(life)) })
+	stop := context.AfterFunc(sessionCtx, func() { cancel(context.Cause(sessionCtx)) })
 	defer stop()
 	current, err := p.Read(ctx)
 	switch {
-	case err != nil && life.Err() != nil:
-		return none, context.Cause(life)
+	case err != nil && sessionCtx.Err() != nil:
+		return none, context.Cause(sessionCtx)
 	case err != nil:
 		return none, err
 	}
-	if seen := p.hub.seen(p.me); p.newer(seen, &current) {
+	if seen := p.hub.seen(p.waiter); p.newer(seen, &current) {
 		return *seen, nil
 	}
 	return current, nil
 }
 
-// lookAgain asks the store after a long silence, in case a change was missed, or once
-// more where an answer is owed; it is owed until it comes. Errors mean nothing else:
-// whether the Session still works, the Session finds out.
-func (p *progress[V]) lookAgain(ctx context.Context, owed bool) (v V, done, still bool) {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+// resync reads the store after a long silence, in case an event was missed, or to
+// retry a failed read. It reports whether that retry is still pending. Errors are
+// otherwise ignored; the Session detects its own failures.
+func (p *waitState[V]) resync(ctx context.Context, retry bool) (v V, done, pending bool) {
+	ctx, cancel := context.WithTimeout(ctx, resyncTimeout)
 	defer cancel()
-	current, err := p.ask(ctx)
-	return current, err == nil && p.Differs(current), owed && err != nil
+	current, err := p.readStore(ctx)
+	return current, err == nil && p.Differs(current), retry && err != nil
 }

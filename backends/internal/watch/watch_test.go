@@ -19,9 +19,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// records is a store whose versions are numbers, 0 for no record. What its sessions
-// are told is up to the test.
-type records struct {
+// fakeStore is a store whose versions are integers, with 0 for no record. The test
+// controls what is delivered to its sessions.
+type fakeStore struct {
 	hub   *Hub[int]
 	reads atomic.Int64
 
@@ -30,9 +30,9 @@ type records struct {
 	sessions []*Session[int]
 }
 
-func newRecords(t testing.TB, ownSessions int) *records {
-	r := &records{versions: make(map[string]int)}
-	r.hub = NewHub(Config[int]{OwnSessions: ownSessions, Follow: func(s *Session[int]) {
+func newFakeStore(t testing.TB, maxKeySessions int) *fakeStore {
+	r := &fakeStore{versions: make(map[string]int)}
+	r.hub = NewHub(Config[int]{MaxKeySessions: maxKeySessions, Run: func(s *Session[int]) {
 		r.mu.Lock()
 		r.sessions = append(r.sessions, s)
 		r.mu.Unlock()
@@ -43,19 +43,19 @@ func newRecords(t testing.TB, ownSessions int) *records {
 	return r
 }
 
-func (r *records) write(key string, version int) {
+func (r *fakeStore) write(key string, version int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.versions[key] = version
 }
 
-// change is a write that the last session hears of.
-func (r *records) change(key string, version int) {
+// change writes a version and delivers it to the latest session.
+func (r *fakeStore) change(key string, version int) {
 	r.write(key, version)
 	r.session().Deliver(key, version)
 }
 
-func (r *records) read(_ context.Context, key string) (int, error) {
+func (r *fakeStore) read(_ context.Context, key string) (int, error) {
 	r.reads.Add(1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,23 +63,23 @@ func (r *records) read(_ context.Context, key string) (int, error) {
 }
 
 // started returns the sessions so far.
-func (r *records) started() []*Session[int] {
+func (r *fakeStore) started() []*Session[int] {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.sessions[:len(r.sessions):len(r.sessions)]
 }
 
-func (r *records) session() *Session[int] {
+func (r *fakeStore) session() *Session[int] {
 	all := r.started()
 	return all[len(all)-1]
 }
 
-func (r *records) question(key string, after int) Wait[int] {
+func (r *fakeStore) waitArgs(key string, after int) Wait[int] {
 	w := Wait[int]{
 		Key:     key,
 		Differs: func(v int) bool { return v != after },
 		Read:    func(ctx context.Context) (int, error) { return r.read(ctx, key) },
-		Newer:   func(v, than int) bool { return than != 0 && v > than }, // a missing record has no time
+		Newer:   func(v, than int) bool { return than != 0 && v > than }, // a missing record is unordered
 	}
 	if after != 0 {
 		w.After = lock.Revision(strconv.Itoa(after))
@@ -87,15 +87,15 @@ func (r *records) question(key string, after int) Wait[int] {
 	return w
 }
 
-// result is how a wait ended, and when.
+// result is the outcome and duration of a wait.
 type result struct {
 	version int
 	err     error
 	took    time.Duration
 }
 
-// wait starts a wait and returns once it sleeps or has ended.
-func (r *records) wait(ctx context.Context, w Wait[int]) <-chan result {
+// wait starts a wait and returns once it has blocked or returned.
+func (r *fakeStore) wait(ctx context.Context, w Wait[int]) <-chan result {
 	done, began := make(chan result, 1), time.Now()
 	go func() {
 		version, err := r.hub.Wait(ctx, w)
@@ -105,43 +105,43 @@ func (r *records) wait(ctx context.Context, w Wait[int]) <-chan result {
 	return done
 }
 
-// end returns how a wait ended, which it must.
-func end(t *testing.T, done <-chan result) result {
+// await returns the result of a wait, and fails the test if the wait hangs.
+func await(t *testing.T, done <-chan result) result {
 	t.Helper()
 	select {
 	case got := <-done:
 		return got
 	case <-time.After(time.Hour):
-		t.Fatal("the wait does not end")
+		t.Fatal("the wait did not return")
 		return result{}
 	}
 }
 
 func expect(t *testing.T, done <-chan result, version int, took time.Duration) {
 	t.Helper()
-	if got := end(t, done); got.err != nil || got.version != version || got.took != took {
+	if got := await(t, done); got.err != nil || got.version != version || got.took != took {
 		t.Errorf("got version %d after %v, error %v; want version %d after %v", got.version, got.took, got.err, version, took)
 	}
 }
 
-func asleep(t *testing.T, done <-chan result) {
+func expectBlocked(t *testing.T, done <-chan result) {
 	t.Helper()
 	synctest.Wait()
 	select {
 	case got := <-done:
-		t.Errorf("the wait ended: %+v", got)
+		t.Errorf("the wait returned: %+v", got)
 	default:
 	}
 }
 
-func TestWaitsShareASessionThatEndsAfterTheLast(t *testing.T) {
+func TestSessionIsSharedAndLingers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
+		r := newFakeStore(t, 0)
 		for version := range 3 {
-			a, b := r.wait(t.Context(), r.question("a", version)), r.wait(t.Context(), r.question("b", version))
+			a, b := r.wait(t.Context(), r.waitArgs("a", version)), r.wait(t.Context(), r.waitArgs("b", version))
 			r.change("a", version+1)
 			expect(t, a, version+1, 0)
-			asleep(t, b)
+			expectBlocked(t, b)
 			r.change("b", version+1)
 			expect(t, b, version+1, 0)
 			time.Sleep(linger - 1)
@@ -157,17 +157,16 @@ func TestWaitsShareASessionThatEndsAfterTheLast(t *testing.T) {
 	})
 }
 
-// A client that waits again and again costs the store nothing as long as the
-// session has come as far as the client.
-func TestAWaitBeyondWhatTheSessionDeliveredAsksNothing(t *testing.T) {
+// Repeated waits cost no reads while the session keeps up with the client.
+func TestWaitNeedsNoReadWhenCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
+		r := newFakeStore(t, 0)
 		r.write("k", 1)
-		done := r.wait(t.Context(), r.question("k", 1))
+		done := r.wait(t.Context(), r.waitArgs("k", 1))
 		for version := 2; version < 10; version++ {
 			r.change("k", version)
 			expect(t, done, version, 0)
-			done = r.wait(t.Context(), r.question("k", version))
+			done = r.wait(t.Context(), r.waitArgs("k", version))
 		}
 		if n := r.reads.Load(); n != 1 {
 			t.Errorf("%d reads for 9 waits", n)
@@ -177,31 +176,31 @@ func TestAWaitBeyondWhatTheSessionDeliveredAsksNothing(t *testing.T) {
 	})
 }
 
-// The caller has just written version 7, and the session is not as far.
-func TestAWaitBeyondAKnownVersionAsksNothing(t *testing.T) {
+// The caller has just written version 7, and the session lags behind.
+func TestWaitNeedsNoReadWithKnownVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
+		r := newFakeStore(t, 0)
 		r.write("k", 5)
-		first := r.wait(t.Context(), r.question("k", 5))
+		first := r.wait(t.Context(), r.waitArgs("k", 5))
 		r.change("k", 6)
 		expect(t, first, 6, 0)
 		r.write("k", 7)
-		question, known := r.question("k", 7), 7
-		question.Known = &known
-		done := r.wait(t.Context(), question)
+		args, known := r.waitArgs("k", 7), 7
+		args.Known = &known
+		done := r.wait(t.Context(), args)
 		r.session().Deliver("k", 7)
-		asleep(t, done)
+		expectBlocked(t, done)
 		r.change("k", 8)
 		expect(t, done, 8, 0)
-		expect(t, r.wait(t.Context(), question), 8, 0)
+		expect(t, r.wait(t.Context(), args), 8, 0)
 		if n := r.reads.Load(); n != 1 {
-			t.Errorf("%d reads, and only the first wait needs one", n)
+			t.Errorf("%d reads, want 1 for the first wait", n)
 		}
 	})
 }
 
-// The caller has read version 7, and what came before it is still on its way.
-func TestOldNewsDoesNotEndAWait(t *testing.T) {
+// The caller has read version 7, and earlier events are still in flight.
+func TestWaitIgnoresStaleEvents(t *testing.T) {
 	for name, newer := range map[string]func(v, than int) bool{
 		"versions are ordered":     func(v, than int) bool { return v > than },
 		"versions have no order":   nil,
@@ -209,144 +208,144 @@ func TestOldNewsDoesNotEndAWait(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRecords(t, 0)
+				r := newFakeStore(t, 0)
 				r.write("k", 7)
-				question := r.question("k", 7)
-				question.Newer = newer
-				done := r.wait(t.Context(), question)
+				args := r.waitArgs("k", 7)
+				args.Newer = newer
+				done := r.wait(t.Context(), args)
 				for version := 5; version <= 7; version++ {
 					r.session().Deliver("k", version)
-					asleep(t, done)
+					expectBlocked(t, done)
 				}
 				reads := r.reads.Load()
 				r.change("k", 8)
 				expect(t, done, 8, 0)
 				if n := r.reads.Load() - reads; n != 0 {
-					t.Errorf("%d reads although the session was abreast", n)
+					t.Errorf("%d reads although the session had caught up", n)
 				}
 			})
 		})
 	}
 }
 
-// In a cluster the server that delivers may know a version before the one that
-// answers reads. A change that was delivered between two waits must not be lost.
-func TestAVersionThatTheStoreDoesNotAnswerYetIsNotLost(t *testing.T) {
+// In a cluster, the server that sends events may be ahead of the one that serves
+// reads. An event delivered between two waits must not be lost.
+func TestWaitKeepsEventAheadOfReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
+		r := newFakeStore(t, 0)
 		r.write("k", 98)
-		done := r.wait(t.Context(), r.question("k", 98))
+		done := r.wait(t.Context(), r.waitArgs("k", 98))
 		r.change("k", 99)
 		expect(t, done, 99, 0)
-		r.session().Deliver("k", 100) // nobody waits, and a read still says 99
-		expect(t, r.wait(t.Context(), r.question("k", 99)), 100, 0)
+		r.session().Deliver("k", 100) // no waiter, and a read still returns 99
+		expect(t, r.wait(t.Context(), r.waitArgs("k", 99)), 100, 0)
 	})
 }
 
-// What the session was never told costs a delay, and no more.
-func TestAMissedChangeIsFoundAfterAWhile(t *testing.T) {
+// A missed event only delays the wait.
+func TestResyncFindsMissedChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
+		r := newFakeStore(t, 0)
 		r.write("k", 1)
-		done := r.wait(t.Context(), r.question("k", 1))
+		done := r.wait(t.Context(), r.waitArgs("k", 1))
 		r.write("k", 2)
-		expect(t, done, 2, lookEvery)
+		expect(t, done, 2, resyncInterval)
 	})
 }
 
-// A look that hangs must not keep the wait from what the session tells it.
-func TestALookThatHangsIsGivenUp(t *testing.T) {
+// A resync that hangs must not keep the wait from handling events.
+func TestResyncTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
+		r := newFakeStore(t, 0)
 		r.write("k", 1)
-		question, read := r.question("k", 1), r.read
-		question.Read = func(ctx context.Context) (int, error) {
+		args, read := r.waitArgs("k", 1), r.read
+		args.Read = func(ctx context.Context) (int, error) {
 			if r.reads.Load() == 0 {
 				return read(ctx, "k")
 			}
 			<-ctx.Done()
 			return 0, ctx.Err()
 		}
-		done := r.wait(t.Context(), question)
-		time.Sleep(lookEvery)
+		done := r.wait(t.Context(), args)
+		time.Sleep(resyncInterval)
 		r.session().Deliver("k", 2)
-		expect(t, done, 2, lookEvery+lookTimeout)
+		expect(t, done, 2, resyncInterval+resyncTimeout)
 	})
 }
 
-// A restart of the server: the Session follows it again sooner than it answers reads.
-func TestAWaitOutlivesAStoreThatDoesNotAnswer(t *testing.T) {
+// After a server restart, events may resume before reads succeed.
+func TestWaitRetriesFailedReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
+		r := newFakeStore(t, 0)
 		r.write("k", 1)
 		var down atomic.Pointer[error]
-		question := r.question("k", 1)
-		question.Read = func(ctx context.Context) (int, error) {
+		args := r.waitArgs("k", 1)
+		args.Read = func(ctx context.Context) (int, error) {
 			if err := down.Load(); err != nil {
 				return 0, *err
 			}
 			return r.read(ctx, "k")
 		}
-		down.Store(&errEnded) // before its first question, too
-		done := r.wait(t.Context(), question)
-		asleep(t, done)
+		down.Store(&errEnded) // the first read fails too
+		done := r.wait(t.Context(), args)
+		expectBlocked(t, done)
 		down.Store(nil)
-		time.Sleep(retryEvery)
-		asleep(t, done)
+		time.Sleep(retryInterval)
+		expectBlocked(t, done)
 		down.Store(&errEnded)
 		r.write("k", 2)
 		r.session().Wake("k")
-		time.Sleep(4 * retryEvery)
-		asleep(t, done)
+		time.Sleep(4 * retryInterval)
+		expectBlocked(t, done)
 		down.Store(nil)
-		expect(t, done, 2, 6*retryEvery)
+		expect(t, done, 2, 6*retryInterval)
 
-		done = r.wait(t.Context(), r.question("k", 2))
-		asleep(t, done)
-		question = r.question("k", 2)
-		question.Read = func(context.Context) (int, error) {
+		done = r.wait(t.Context(), r.waitArgs("k", 2))
+		expectBlocked(t, done)
+		args = r.waitArgs("k", 2)
+		args.Read = func(context.Context) (int, error) {
 			if down.Load() != nil {
 				return 0, errClosed
 			}
 			return 2, nil
 		}
-		forbidden := r.wait(t.Context(), question)
+		forbidden := r.wait(t.Context(), args)
 		down.Store(&errClosed)
 		r.session().Wake("k")
-		if got := end(t, forbidden); !errors.Is(got.err, lock.ErrRefused) {
-			t.Errorf("a wait that the store forbids ended with %+v", got)
+		if got := await(t, forbidden); !errors.Is(got.err, lock.ErrRefused) {
+			t.Errorf("want ErrRefused, got %+v", got)
 		}
 		r.change("k", 3)
 		expect(t, done, 3, 0)
 	})
 }
 
-func TestWakeHasWaitsAskTheStore(t *testing.T) {
+func TestWakeTriggersRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
+		r := newFakeStore(t, 0)
 		r.write("k", 1)
-		done := r.wait(t.Context(), r.question("k", 1))
+		done := r.wait(t.Context(), r.waitArgs("k", 1))
 		r.session().Deliver("k", 1)
 		r.session().Wake("k")
-		asleep(t, done)
+		expectBlocked(t, done)
 		r.write("k", 0)
 		r.session().Wake("k")
 		expect(t, done, 0, 0)
-		done = r.wait(t.Context(), r.question("k", 0))
+		done = r.wait(t.Context(), r.waitArgs("k", 0))
 		r.write("k", 2)
 		r.session().WakeAll()
 		expect(t, done, 2, 0)
 	})
 }
 
-func TestAListTellsOfEveryKey(t *testing.T) {
+func TestDeliverAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
+		r := newFakeStore(t, 0)
 		versions := map[string]int{"same": 1, "changed": 1, "gone": 1}
 		waits := make(map[string]<-chan result)
 		for key, version := range versions {
 			r.write(key, version)
-			waits[key] = r.wait(t.Context(), r.question(key, version))
+			waits[key] = r.wait(t.Context(), r.waitArgs(key, version))
 		}
 		list := func(key string) int { return versions[key] }
 		r.session().DeliverAll(list)
@@ -356,21 +355,21 @@ func TestAListTellsOfEveryKey(t *testing.T) {
 		r.session().DeliverAll(list)
 		expect(t, waits["changed"], 2, 0)
 		expect(t, waits["gone"], 0, 0)
-		asleep(t, waits["same"])
+		expectBlocked(t, waits["same"])
 		r.hub.Close()
 		<-waits["same"]
 	})
 }
 
-func TestAnEndedSessionEndsItsWaitsAndTheNextStartsAnew(t *testing.T) {
+func TestSessionEndFailsWaitsAndRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
-		why := errors.New("the connection broke")
+		r := newFakeStore(t, 0)
+		cause := errors.New("the connection broke")
 		for range 3 {
-			done := r.wait(t.Context(), r.question("k", 0))
-			r.session().End(why)
+			done := r.wait(t.Context(), r.waitArgs("k", 0))
+			r.session().End(cause)
 			r.session().End(errors.New("too late"))
-			if got := end(t, done); !errors.Is(got.err, why) {
+			if got := await(t, done); !errors.Is(got.err, cause) {
 				t.Error(got.err)
 			}
 		}
@@ -380,56 +379,56 @@ func TestAnEndedSessionEndsItsWaitsAndTheNextStartsAnew(t *testing.T) {
 	})
 }
 
-func TestAFollowThatGivesUpWithoutAReasonEndsItsWaits(t *testing.T) {
-	hub := NewHub(Config[int]{Follow: func(*Session[int]) {}})
+func TestSessionEndsWhenRunReturns(t *testing.T) {
+	hub := NewHub(Config[int]{Run: func(*Session[int]) {}})
 	defer hub.Close()
-	if _, err := hub.Wait(t.Context(), (&records{}).question("k", 0)); !errors.Is(err, lock.ErrUnavailable) {
+	if _, err := hub.Wait(t.Context(), (&fakeStore{}).waitArgs("k", 0)); !errors.Is(err, lock.ErrUnavailable) {
 		t.Error(err)
 	}
 }
 
 func TestCloseEndsWaitsAndRefusesLaterOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 1)
-		a, b := r.wait(t.Context(), r.question("a", 0)), r.wait(t.Context(), r.question("b", 0))
+		r := newFakeStore(t, 1)
+		a, b := r.wait(t.Context(), r.waitArgs("a", 0)), r.wait(t.Context(), r.waitArgs("b", 0))
 		r.hub.Close()
 		r.hub.Close()
-		for _, done := range []<-chan result{a, b, r.wait(t.Context(), r.question("a", 0))} {
-			if got := end(t, done); !errors.Is(got.err, lock.ErrRefused) {
+		for _, done := range []<-chan result{a, b, r.wait(t.Context(), r.waitArgs("a", 0))} {
+			if got := await(t, done); !errors.Is(got.err, lock.ErrRefused) {
 				t.Error(got.err)
 			}
 		}
 	})
 }
 
-// The cause of a context's end may be the error of another request.
-func TestTheCauseOfAContextEndsAWait(t *testing.T) {
+// The cause of a context may be the error of another request.
+func TestWaitReturnsCancelCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
+		r := newFakeStore(t, 0)
 		ctx, cancel := context.WithCancelCause(t.Context())
-		done := r.wait(ctx, r.question("k", 0))
+		done := r.wait(ctx, r.waitArgs("k", 0))
 		cancel(fmt.Errorf("elsewhere: %w", lock.ErrRefused))
-		for _, done := range []<-chan result{done, r.wait(ctx, r.question("k", 0))} {
-			if got := end(t, done); got.err == nil || got.err.Error() != context.Cause(ctx).Error() || lock.Definite(got.err) {
+		for _, done := range []<-chan result{done, r.wait(ctx, r.waitArgs("k", 0))} {
+			if got := await(t, done); got.err == nil || got.err.Error() != context.Cause(ctx).Error() || lock.Definite(got.err) {
 				t.Error(got.err)
 			}
 		}
 	})
 }
 
-func TestKeysBeyondTheLimitShareASession(t *testing.T) {
+func TestMaxKeySessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 2)
+		r := newFakeStore(t, 2)
 		var waits []<-chan result
 		for i := range 5 {
-			waits = append(waits, r.wait(t.Context(), r.question(fmt.Sprint("k", i), 0)))
+			waits = append(waits, r.wait(t.Context(), r.waitArgs(fmt.Sprint("k", i), 0)))
 		}
 		var about []string
 		for _, s := range r.started() {
 			about = append(about, s.Key())
 		}
 		if got := fmt.Sprintf("%q", about); got != `["k0" "k1" ""]` {
-			t.Errorf("sessions about %s", got)
+			t.Errorf("sessions for keys %s", got)
 		}
 		r.change("k4", 1)
 		expect(t, waits[4], 1, 0)
@@ -440,36 +439,36 @@ func TestKeysBeyondTheLimitShareASession(t *testing.T) {
 	})
 }
 
-func TestKeysThatNobodyWaitsForAreForgotten(t *testing.T) {
+func TestIdleKeysAreEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 0)
-		kept := r.wait(t.Context(), r.question("kept", 0))
-		for i := range idleKeys + 10 {
+		r := newFakeStore(t, 0)
+		kept := r.wait(t.Context(), r.waitArgs("kept", 0))
+		for i := range maxIdleKeys + 10 {
 			r.write(strconv.Itoa(i), 1)
-			end(t, r.wait(t.Context(), r.question(strconv.Itoa(i), 0)))
+			await(t, r.wait(t.Context(), r.waitArgs(strconv.Itoa(i), 0)))
 		}
-		if n := len(r.session().topics); n > idleKeys+1 {
-			t.Errorf("%d keys are remembered", n)
+		if n := len(r.session().topics); n > maxIdleKeys+1 {
+			t.Errorf("%d keys are cached", n)
 		}
 		r.change("kept", 1)
-		if got := end(t, kept); got.version != 1 {
+		if got := await(t, kept); got.version != 1 {
 			t.Error(got)
 		}
 	})
 }
 
-// Clients follow a key from version to version, whatever the session is told late,
-// twice, in part, or not at all, and whatever ends it.
-func TestEveryClientArrivesAtTheLastVersion(t *testing.T) {
+// Clients must reach the last version even if events are late, duplicated or
+// dropped, or sessions end.
+func TestWaitersReachLastVersion(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		steps := rapid.SliceOfN(rapid.SampledFrom([]string{"told", "late", "missed", "wake", "ends", "list"}), 1, 30).Draw(rt, "steps")
+		steps := rapid.SliceOfN(rapid.SampledFrom([]string{"delivered", "late", "missed", "wake", "ends", "list"}), 1, 30).Draw(rt, "steps")
 		ordered := rapid.Bool().Draw(rt, "ordered")
 		synctest.Test(t, func(t *testing.T) {
-			r := newRecords(t, 0)
+			r := newFakeStore(t, 0)
 			last := len(steps)
 			var clients sync.WaitGroup
 			for range 3 {
-				clients.Go(func() { r.pursue(t, last, ordered) })
+				clients.Go(func() { r.follow(t, last, ordered) })
 			}
 			synctest.Wait()
 			late := 0
@@ -477,7 +476,7 @@ func TestEveryClientArrivesAtTheLastVersion(t *testing.T) {
 				version := i + 1
 				r.write("k", version)
 				switch s := r.session(); step {
-				case "told":
+				case "delivered":
 					s.Deliver("k", max(late, 1))
 					s.Deliver("k", version)
 					late = 0
@@ -496,24 +495,24 @@ func TestEveryClientArrivesAtTheLastVersion(t *testing.T) {
 			}
 			began := time.Now()
 			clients.Wait()
-			if took := time.Since(began); took > lookEvery {
+			if took := time.Since(began); took > resyncInterval {
 				t.Errorf("the last version was known after %v", took)
 			}
 		})
 	})
 }
 
-func (r *records) pursue(t *testing.T, last int, ordered bool) {
+func (r *fakeStore) follow(t *testing.T, last int, ordered bool) {
 	for seen := 0; seen != last; {
-		question := r.question("k", seen)
+		args := r.waitArgs("k", seen)
 		if !ordered {
-			question.Newer = nil
+			args.Newer = nil
 		}
-		version, err := r.hub.Wait(t.Context(), question)
+		version, err := r.hub.Wait(t.Context(), args)
 		switch {
 		case errors.Is(err, errEnded):
 		case err != nil || version == seen:
-			t.Errorf("a wait beyond %d: version %d, error %v", seen, version, err)
+			t.Errorf("wait after %d: version %d, error %v", seen, version, err)
 			return
 		default:
 			seen = version
@@ -521,26 +520,26 @@ func (r *records) pursue(t *testing.T, last int, ordered bool) {
 	}
 }
 
-func TestASessionThatNobodyHearsEndsBeforeItsTime(t *testing.T) {
+func TestSessionEndsEarlyOnIdleEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRecords(t, 1)
+		r := newFakeStore(t, 1)
 		r.write("k", 1)
 		ctx, cancel := context.WithCancel(t.Context())
-		done := r.wait(ctx, r.question("k", 1))
-		for version := range 20 { // that it was heard of counts no more
+		done := r.wait(ctx, r.waitArgs("k", 1))
+		for version := range 20 { // events do not count while there is a waiter
 			r.session().Deliver("other", version)
 		}
 		cancel()
-		end(t, done)
-		for version := range unheard {
+		await(t, done)
+		for version := range maxIdleEvents {
 			r.session().Deliver("k", 2+version)
 		}
 		if r.session().Context().Err() != nil {
-			t.Error("it ended too early")
+			t.Error("the session ended too early")
 		}
 		r.session().Wake("k")
 		if r.session().Context().Err() == nil {
-			t.Error("it goes on")
+			t.Error("the idle session did not end")
 		}
 	})
 }

@@ -45,10 +45,10 @@ func TestTheBackendKeepsTheContract(t *testing.T) {
 		return store
 	}
 	store := open()
-	options := backendtest.Options{Other: open(), Patience: 30 * time.Second}
+	options := backendtest.Options{Other: open(), Timeout: 30 * time.Second}
 	for _, c := range backendtest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
-			if why := c.Skip(store, options); why != "" {
+			if why := c.Skip(store); why != "" {
 				t.Skip(why)
 			}
 			if err := c.Run(t.Context(), store, options); err != nil {

@@ -7,59 +7,60 @@ import (
 	"strings"
 )
 
-// mostChoices is how many operands IN takes.
-const mostChoices = 100
+// maxInOperands limits the operands of IN.
+const maxInOperands = 100
 
-// condition reads a condition to its end. Without text there is none, which always holds.
+// condition parses a condition expression. A nil text gives a nil condition, which
+// always holds.
 func (p *parameters) condition(what string, text *string) (*expression, error) {
 	if text == nil {
 		return nil, nil
 	}
 	in := newParser(what, *text, p)
-	e := in.either()
+	e := in.disjunction()
 	return &e, in.end()
 }
 
-// either reads conditions between which there may be OR.
-func (p *parser) either() expression {
-	e := p.both()
+// disjunction parses conditions joined by OR.
+func (p *parser) disjunction() expression {
+	e := p.conjunction()
 	for p.accept("or") {
-		e = expression{op: "or", args: []expression{e, p.both()}}
+		e = expression{op: "or", args: []expression{e, p.conjunction()}}
 	}
 	return e
 }
 
-// both reads conditions between which there may be AND.
-func (p *parser) both() expression {
-	e := p.single()
+// conjunction parses conditions joined by AND.
+func (p *parser) conjunction() expression {
+	e := p.unary()
 	for p.accept("and") {
-		e = expression{op: "and", args: []expression{e, p.single()}}
+		e = expression{op: "and", args: []expression{e, p.unary()}}
 	}
 	return e
 }
 
-func (p *parser) single() expression {
+func (p *parser) unary() expression {
 	switch {
 	case p.accept("not"):
-		return expression{op: "not", args: []expression{p.single()}}
+		return expression{op: "not", args: []expression{p.unary()}}
 	case p.accept("("):
 		again := p.peek() == "("
-		e := p.either()
+		e := p.disjunction()
 		if again && e.op == "()" {
 			p.fail("The expression has redundant parentheses")
 		}
 		p.expect(")")
 		return expression{op: "()", args: []expression{e}}
-	case p.calls() && p.peek() != "size":
+	case p.atCall() && p.peek() != "size":
 		return p.predicate()
 	}
 	return p.comparison()
 }
 
-// predicate reads a function that is true or false.
+// predicate parses a call of a boolean function.
 func (p *parser) predicate() expression {
 	e := expression{op: p.next()}
-	e.args = p.arguments(p.compared)
+	e.args = p.arguments(p.conditionOperand)
 	switch e.op {
 	case "attribute_exists", "attribute_not_exists":
 		if p.count(e, 1) {
@@ -98,24 +99,24 @@ func isKind(name string) bool {
 	}, kind(name))
 }
 
-// comparison reads two or more operands and what is between them.
+// comparison parses a comparison, BETWEEN or IN.
 func (p *parser) comparison() expression {
-	e := expression{args: []expression{p.compared()}}
+	e := expression{args: []expression{p.conditionOperand()}}
 	switch e.op = strings.ToLower(p.next()); e.op {
 	case "=", "<>":
-		e.args = append(e.args, p.compared())
+		e.args = append(e.args, p.conditionOperand())
 	case "<", "<=", ">", ">=":
-		e.args = append(e.args, p.compared())
+		e.args = append(e.args, p.conditionOperand())
 		p.needOrder(e)
 	case "between":
-		e.args = append(e.args, p.compared())
+		e.args = append(e.args, p.conditionOperand())
 		p.expect("and")
-		e.args = append(e.args, p.compared())
+		e.args = append(e.args, p.conditionOperand())
 		p.needOrder(e)
 		p.needBounds(e)
 	case "in":
-		e.args = append(e.args, p.arguments(p.compared)...)
-		if len(e.args) > mostChoices+1 {
+		e.args = append(e.args, p.arguments(p.conditionOperand)...)
+		if len(e.args) > maxInOperands+1 {
 			p.fail("The IN operator is provided with too many operands; number of operands: %d", len(e.args)-1)
 		}
 	default:
@@ -125,9 +126,9 @@ func (p *parser) comparison() expression {
 	return e
 }
 
-// compared reads an operand of a condition.
-func (p *parser) compared() expression {
-	if !p.calls() {
+// conditionOperand parses an operand of a condition.
+func (p *parser) conditionOperand() expression {
+	if !p.atCall() {
 		return p.operand()
 	}
 	if p.peek() != "size" {
@@ -135,14 +136,14 @@ func (p *parser) compared() expression {
 		return expression{}
 	}
 	e := expression{op: p.next()}
-	e.args = p.arguments(p.compared)
+	e.args = p.arguments(p.conditionOperand)
 	if p.count(e, 1) {
 		p.needKind(e.op, e.args[0], kindString, kindBinary, kindStrings, kindNumbers, kindBinaries, kindList, kindMap)
 	}
 	return e
 }
 
-// distinct fails if the first operand comes again.
+// distinct fails if the first operand is repeated.
 func (p *parser) distinct(e expression) {
 	for _, other := range e.args[1:] {
 		if e.args[0].op == opPath && other.op == opPath && slices.Equal(e.args[0].path, other.path) {
@@ -151,7 +152,7 @@ func (p *parser) distinct(e expression) {
 	}
 }
 
-// needKind fails if an operand is a value of another kind than those.
+// needKind fails if e is a value whose kind is not in kinds.
 func (p *parser) needKind(op string, e expression, kinds ...kind) {
 	if e.op == "size" {
 		e = expression{op: opValue, value: value{kind: kindNumber}}
@@ -178,7 +179,8 @@ func (p *parser) needBounds(e expression) {
 	}
 }
 
-// holds reports whether a row fulfils a condition. A row that does not exist has no attributes.
+// holds reports whether row satisfies the condition. A missing item has no
+// attributes.
 func (e *expression) holds(row item) bool {
 	if e == nil {
 		return true
@@ -195,13 +197,13 @@ func (e *expression) holds(row item) bool {
 	}
 	args := make([]value, len(e.args))
 	for i, arg := range e.args {
-		args[i], _ = arg.of(row)
+		args[i], _ = arg.resolve(row)
 	}
-	return compares(e.op, args)
+	return applyOperator(e.op, args)
 }
 
-// compares applies an operator. A value that is missing has no kind.
-func compares(op string, v []value) bool {
+// applyOperator evaluates a comparison or predicate. A missing value has no kind.
+func applyOperator(op string, v []value) bool {
 	is := func(i int, test func(order int) bool) bool {
 		return v[0].kind == v[i].kind && v[0].kind.ordered() && test(compare(v[0], v[i]))
 	}
@@ -233,7 +235,7 @@ func compares(op string, v []value) bool {
 	case "in":
 		return v[0].kind != "" && slices.ContainsFunc(v[1:], func(other value) bool { return equal(v[0], other) })
 	}
-	panic(fmt.Sprintf("no parser lets the operator %q through", op))
+	panic(fmt.Sprintf("unexpected operator %q", op))
 }
 
 func contains(all, part value) bool {
@@ -246,15 +248,15 @@ func contains(all, part value) bool {
 	return all.has(part)
 }
 
-// of returns what an operand is for a row, if there is something.
-func (e *expression) of(row item) (v value, exists bool) {
+// resolve returns the value of an operand in row, if it exists.
+func (e *expression) resolve(row item) (v value, exists bool) {
 	switch e.op {
 	case opValue:
 		return e.value, true
 	case opPath:
-		return e.path.in(value{kind: kindMap, fields: row})
+		return e.path.lookup(value{kind: kindMap, fields: row})
 	}
-	v, exists = e.args[0].of(row)
+	v, exists = e.args[0].resolve(row)
 	n := len(v.list) + len(v.fields)
 	switch v.kind {
 	case kindString, kindBinary:
@@ -265,8 +267,8 @@ func (e *expression) of(row item) (v value, exists bool) {
 	return value{kind: kindNumber, text: strconv.Itoa(n)}, exists
 }
 
-// in follows a path into v.
-func (p path) in(v value) (found value, exists bool) {
+// lookup returns the value at path p in v.
+func (p path) lookup(v value) (found value, exists bool) {
 	for _, s := range p {
 		if s.index < 0 {
 			v, exists = v.fields[s.name]

@@ -1,16 +1,17 @@
-// Package dynamodb is a DynamoDB in memory, for the simulator: an http.Handler that speaks the protocol
-// of the service with unmodified SDKs.
+// Package dynamodb is an in-memory fake of DynamoDB for the simulator. It is an
+// http.Handler that works with unmodified SDKs.
 //
-// It has what locks use: reading, writing, updating and deleting single items, with conditions, in tables
-// without indexes, besides Query and Scan. A test of tests/conformance compares it with DynamoDB Local
-// on generated requests. What DynamoDB has besides is refused: the client gets an error, and Config.Unsupported
-// is told, so that nobody takes a run for a verdict in which a lock was denied what the real service gives.
+// It supports what locks use: conditional reads, writes, updates and deletes of
+// single items, and Query and Scan, on tables without indexes. A differential test
+// in tests/conformance compares it with DynamoDB Local on generated requests. Any
+// other feature of DynamoDB returns an error and calls Config.Unsupported, so that
+// a run in which a lock was denied a real feature is not mistaken for a verdict.
 //
-// An eventually consistent read may return what was true up to a second ago (Config.Behind), which DynamoDB
-// Local never does.
+// An eventually consistent read may be up to a second stale (Config.Behind), which
+// never happens in DynamoDB Local.
 //
-// # What is different from the service
+// # Differences from the service
 //
-// Any credentials do. A table can be used as soon as it is created. There are no limits on throughput,
-// and nothing is ever deleted by a time to live.
+// Any credentials are accepted. A table is usable as soon as it is created. There
+// are no throughput limits, and time to live never deletes items.
 package dynamodb

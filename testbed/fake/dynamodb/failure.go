@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// Kinds of errors, as they stand in an answer.
+// Error types, as they appear in a response.
 const (
 	validation      = "com.amazon.coral.validate#ValidationException"
 	serialization   = "com.amazon.coral.service#SerializationException"
@@ -14,21 +14,21 @@ const (
 	conditionFailed = "com.amazonaws.dynamodb.v20120810#ConditionalCheckFailedException"
 	notFound        = "com.amazonaws.dynamodb.v20120810#ResourceNotFoundException"
 	inUse           = "com.amazonaws.dynamodb.v20120810#ResourceInUseException"
-	// unsupported is no error of DynamoDB.
+	// unsupported is specific to this fake.
 	unsupported = "com.github.lockproof#UnsupportedBySimulation"
 )
 
-// failure is an answer that is an error.
-type failure struct {
+// apiError is an error response.
+type apiError struct {
 	kind    string
 	message string
-	item    item // that did not fulfil a condition, if the client wants to see it
+	item    item // the item that failed the condition, if requested
 }
 
-func (f *failure) Error() string { return f.message }
+func (f *apiError) Error() string { return f.message }
 
-// answer returns the failure as JSON, and its HTTP status.
-func (f *failure) answer() (status int, body any) {
+// response returns the HTTP status and the JSON body.
+func (f *apiError) response() (status int, body any) {
 	text := map[string]any{"__type": f.kind, "message": f.message}
 	if f.item != nil {
 		text["Item"] = f.item
@@ -37,19 +37,19 @@ func (f *failure) answer() (status int, body any) {
 }
 
 func invalid(format string, args ...any) error {
-	return &failure{kind: validation, message: fmt.Sprintf(format, args...)}
+	return &apiError{kind: validation, message: fmt.Sprintf(format, args...)}
 }
 
-// cannot says what a client asked for that DynamoDB has and this package has not.
-func cannot(format string, args ...any) error {
-	return &failure{kind: unsupported, message: "the DynamoDB of the simulator does not support " + fmt.Sprintf(format, args...)}
+// notSupported returns the error for a DynamoDB feature that this package lacks.
+func notSupported(format string, args ...any) error {
+	return &apiError{kind: unsupported, message: "the DynamoDB of the simulator does not support " + fmt.Sprintf(format, args...)}
 }
 
-// asFailure returns what to answer to a request that could not be read, or not be carried out.
-func asFailure(err error) *failure {
-	var f *failure
+// asAPIError converts err to a response. Any other error is a malformed request.
+func asAPIError(err error) *apiError {
+	var f *apiError
 	if errors.As(err, &f) {
 		return f
 	}
-	return &failure{kind: serialization, message: err.Error()}
+	return &apiError{kind: serialization, message: err.Error()}
 }

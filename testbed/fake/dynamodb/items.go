@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Values of ReturnValues and the like.
+// Values of ReturnValues and related parameters.
 const (
 	returnNone       = "NONE"
 	returnOld        = "ALL_OLD"
@@ -16,13 +16,14 @@ const (
 	returnUpdatedNew = "UPDATED_NEW"
 )
 
-// costs are the members that ask what a request has cost. Only "nothing" is supported.
-type costs struct{ ReturnConsumedCapacity, ReturnItemCollectionMetrics string }
+// metricsParams are the parameters that request capacity metrics. Only NONE is
+// supported.
+type metricsParams struct{ ReturnConsumedCapacity, ReturnItemCollectionMetrics string }
 
-func (c costs) check() error {
+func (c metricsParams) check() error {
 	for _, asked := range []string{c.ReturnConsumedCapacity, c.ReturnItemCollectionMetrics} {
 		if asked != "" && asked != returnNone {
-			return cannot("ReturnConsumedCapacity and ReturnItemCollectionMetrics; it was asked for %s", asked)
+			return notSupported("ReturnConsumedCapacity and ReturnItemCollectionMetrics; it was asked for %s", asked)
 		}
 	}
 	return nil
@@ -34,7 +35,7 @@ type getItemRequest struct {
 	ConsistentRead           bool
 	ProjectionExpression     *string
 	ExpressionAttributeNames map[string]string
-	costs
+	metricsParams
 }
 
 func (s *Server) getItem(r *getItemRequest) (any, error) {
@@ -59,22 +60,23 @@ func (s *Server) getItem(r *getItemRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	row := t.at(t.id(r.Key), s.sees(r.ConsistentRead))
+	row := t.at(t.id(r.Key), s.readTime(r.ConsistentRead))
 	if row == nil {
 		return struct{}{}, nil
 	}
 	return map[string]any{"Item": projected(row, paths)}, nil
 }
 
-// sees returns the time whose state a read sees.
-func (s *Server) sees(consistent bool) time.Duration {
+// readTime returns the time whose state a read sees.
+func (s *Server) readTime(consistent bool) time.Duration {
 	if consistent {
 		return s.config.Now()
 	}
-	return s.config.Now() - min(max(0, s.config.Behind()), MostBehind)
+	return s.config.Now() - min(max(0, s.config.Behind()), MaxBehind)
 }
 
-// projected returns what paths lead to, or the whole row if there are none.
+// projected returns the attributes at paths, or the whole item if there are no
+// paths.
 func projected(row item, paths []path) item {
 	if paths == nil {
 		return row
@@ -83,14 +85,14 @@ func projected(row item, paths []path) item {
 	return part.fields
 }
 
-// writeRequest has what all writes of an item have.
+// writeRequest holds the parameters common to all item writes.
 type writeRequest struct {
 	TableName                           string
 	ConditionExpression                 *string
 	ReturnValues                        string
 	ReturnValuesOnConditionCheckFailure string
 	placeholders
-	costs
+	metricsParams
 }
 
 type putItemRequest struct {
@@ -109,14 +111,15 @@ type updateItemRequest struct {
 	writeRequest
 }
 
-// write is a write that was read and found valid.
+// write is a parsed and validated write.
 type write struct {
 	table     *table
 	condition *expression
 	actions   []action
 }
 
-// prepare reads what stands in a write. returns are the values that ReturnValues may have.
+// prepare parses and validates a write. returns lists the valid values of
+// ReturnValues.
 func (s *Server) prepare(r *writeRequest, update *string, returns ...string) (w write, err error) {
 	if err := r.check(); err != nil {
 		return w, err
@@ -144,9 +147,9 @@ func (s *Server) prepare(r *writeRequest, update *string, returns ...string) (w 
 	return w, err
 }
 
-// failed returns the answer to a write whose condition does not hold.
-func (r *writeRequest) failed(old item) error {
-	f := &failure{kind: conditionFailed, message: "The conditional request failed"}
+// conditionError returns the error for a write whose condition failed.
+func (r *writeRequest) conditionError(old item) error {
+	f := &apiError{kind: conditionFailed, message: "The conditional request failed"}
 	if r.ReturnValuesOnConditionCheckFailure == returnOld {
 		f.item = old
 	}
@@ -175,12 +178,13 @@ func (s *Server) deleteItem(r *deleteItemRequest) (any, error) {
 	return s.replace(w, &r.writeRequest, w.table.id(r.Key), nil)
 }
 
-// replace writes row, or deletes what is there if it is nil, if the condition holds.
+// replace writes row, or deletes the item if row is nil, provided that the
+// condition holds.
 func (s *Server) replace(w write, r *writeRequest, id string, row item) (any, error) {
 	now := s.config.Now()
 	old := w.table.at(id, now)
 	if !w.condition.holds(old) {
-		return nil, r.failed(old)
+		return nil, r.conditionError(old)
 	}
 	w.table.write(id, row, now)
 	if r.ReturnValues == returnOld && old != nil {
@@ -200,7 +204,7 @@ func (s *Server) updateItem(r *updateItemRequest) (any, error) {
 	now, id := s.config.Now(), w.table.id(r.Key)
 	old := w.table.at(id, now)
 	if !w.condition.holds(old) {
-		return nil, r.failed(old)
+		return nil, r.conditionError(old)
 	}
 	var paths []path
 	for _, a := range w.actions {
@@ -235,12 +239,12 @@ func (s *Server) updateItem(r *updateItemRequest) (any, error) {
 	return map[string]any{"Attributes": attributes}, nil
 }
 
-// updated returns the attributes in which paths lead to something, or nil if none do. An attribute is whole, even if
-// only a part of it was written.
+// updated returns the top-level attributes in which paths exist, or nil if there
+// are none. An attribute is returned whole even if only part of it was written.
 func updated(row item, paths []path) item {
 	var found item
 	for _, p := range paths {
-		if _, exists := p.in(value{kind: kindMap, fields: row}); exists {
+		if _, exists := p.lookup(value{kind: kindMap, fields: row}); exists {
 			if found == nil {
 				found = item{}
 			}
@@ -256,15 +260,15 @@ func (t *table) checkRow(row item) error {
 		return err
 	}
 	for _, v := range row {
-		if v.depth() > mostNesting {
+		if v.depth() > maxNesting {
 			return invalid("Nesting Levels have exceeded supported limits")
 		}
 	}
-	if sizeOf(row) > mostRow {
+	if sizeOf(row) > maxItem {
 		return invalid("Item size has exceeded the maximum allowed size")
 	}
 	return nil
 }
 
-// mostNesting is how many lists and maps may be in each other.
-const mostNesting = 32
+// maxNesting limits the nesting depth of lists and maps.
+const maxNesting = 32

@@ -7,14 +7,15 @@ import (
 	"strings"
 )
 
-// parameters are the names and values that stand for placeholders in the expressions of a request.
+// parameters holds the placeholder names and values of a request, and tracks their
+// use.
 type parameters struct {
 	names  map[string]string
 	values map[string]value
 	used   map[string]bool
 }
 
-// Placeholders are the members of a request that its expressions refer to.
+// placeholders are the request fields that expressions refer to.
 type placeholders struct {
 	ExpressionAttributeNames  map[string]string
 	ExpressionAttributeValues map[string]value
@@ -22,7 +23,7 @@ type placeholders struct {
 
 var placeholder = regexp.MustCompile(`^[#:][A-Za-z0-9_]+$`)
 
-// open checks the placeholders of a request whose expressions are given; nil are those that it has not.
+// open validates the placeholders of a request. A nil expression is absent.
 func (p placeholders) open(expressions ...*string) (*parameters, error) {
 	expects := slices.ContainsFunc(expressions, func(e *string) bool { return e != nil })
 	switch {
@@ -48,7 +49,7 @@ func (p placeholders) open(expressions ...*string) (*parameters, error) {
 	return &parameters{p.ExpressionAttributeNames, p.ExpressionAttributeValues, map[string]bool{}}, nil
 }
 
-// close returns an error if no expression refers to one of them.
+// close returns an error if a placeholder is unused.
 func (p *parameters) close() error {
 	var names, values []string
 	for name := range p.names {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// expression is a part of a condition, or of what an update writes.
+// expression is a node of a condition or update expression.
 type expression struct {
 	op    string // an operator in lower case, the name of a function, opPath or opValue
 	args  []expression
@@ -15,16 +15,16 @@ type expression struct {
 	value value
 }
 
-// Operators that are not written in an expression.
+// Pseudo-operators for leaf nodes.
 const (
 	opPath  = "path"
 	opValue = "value"
 )
 
-// path leads to an attribute, or to something in its value.
+// path is a document path to an attribute or a nested value.
 type path []step
 
-// step is the name of an attribute or of a map's field, or the index of a list's element.
+// step is an attribute name, a map key or a list index.
 type step struct {
 	name  string
 	index int // -1 if it is a name
@@ -32,14 +32,14 @@ type step struct {
 
 // Limits of an expression.
 const (
-	mostText  = 4096
-	mostIndex = 1<<31 - 1
-	mostSteps = 32
+	maxExpression = 4096
+	maxIndex      = 1<<31 - 1
+	maxPathDepth  = 32
 )
 
-// parser reads one expression. After the first error there are no more tokens.
+// parser parses one expression. The first error discards the remaining tokens.
 type parser struct {
-	what       string // of a request's members it is
+	field      string // the request field being parsed
 	parameters *parameters
 	tokens     []string
 	err        error
@@ -48,11 +48,11 @@ type parser struct {
 var tokens = regexp.MustCompile(`\s+|[#:][A-Za-z0-9_]+|[A-Za-z][A-Za-z0-9_]*|[0-9]+|<>|<=|>=|[=<>(),.\[\]+-]|.`)
 
 func newParser(what, text string, parameters *parameters) *parser {
-	p := &parser{what: what, parameters: parameters}
+	p := &parser{field: what, parameters: parameters}
 	switch {
 	case strings.TrimSpace(text) == "":
 		p.fail("The expression can not be empty")
-	case len(text) > mostText:
+	case len(text) > maxExpression:
 		p.fail("Expression size has exceeded the maximum allowed size")
 	default:
 		for _, t := range tokens.FindAllString(text, -1) {
@@ -66,7 +66,7 @@ func newParser(what, text string, parameters *parameters) *parser {
 
 func (p *parser) fail(format string, args ...any) {
 	if p.err == nil {
-		p.err = invalid("Invalid "+p.what+": "+format, args...)
+		p.err = invalid("Invalid "+p.field+": "+format, args...)
 	}
 	p.tokens = nil
 }
@@ -87,7 +87,7 @@ func (p *parser) next() string {
 	return t
 }
 
-// accept takes the next token if it is t, which is a symbol or a word in lower case.
+// accept consumes the next token if it equals t, ignoring case.
 func (p *parser) accept(t string) bool {
 	if !strings.EqualFold(p.peek(), t) {
 		return false
@@ -110,7 +110,7 @@ func (p *parser) unexpected() {
 	}
 }
 
-// end returns the first error, or one if there is more text.
+// end returns the first error, or a syntax error if tokens remain.
 func (p *parser) end() error {
 	if p.err == nil && len(p.tokens) > 0 {
 		p.unexpected()
@@ -122,10 +122,11 @@ func isWord(t string) bool {
 	return t != "" && 'a' <= t[0]|0x20 && t[0]|0x20 <= 'z'
 }
 
-// calls reports whether a function's name comes next.
-func (p *parser) calls() bool { return len(p.tokens) > 1 && isWord(p.tokens[0]) && p.tokens[1] == "(" }
+// atCall reports whether a function call comes next.
+func (p *parser) atCall() bool { return len(p.tokens) > 1 && isWord(p.tokens[0]) && p.tokens[1] == "(" }
 
-// operand reads a path or a value; functions are read by who knows which are allowed.
+// operand parses a path or a value. Callers parse function calls, because the
+// allowed functions vary.
 func (p *parser) operand() expression {
 	if !strings.HasPrefix(p.peek(), ":") {
 		return expression{op: opPath, path: p.path()}
@@ -139,7 +140,7 @@ func (p *parser) operand() expression {
 	return expression{op: opValue, value: v}
 }
 
-// path reads a document path.
+// path parses a document path.
 func (p *parser) path() path {
 	found := path{{name: p.name(), index: -1}}
 	for p.err == nil {
@@ -148,13 +149,13 @@ func (p *parser) path() path {
 			found = append(found, step{name: p.name(), index: -1})
 		case p.accept("["):
 			i, err := strconv.Atoi(p.next())
-			if err != nil || i > mostIndex {
+			if err != nil || i > maxIndex {
 				p.fail("List index is not within the allowable range")
 			}
 			p.expect("]")
 			found = append(found, step{index: i})
 		default:
-			if len(found) > mostSteps {
+			if len(found) > maxPathDepth {
 				p.fail("The document path has too many nesting levels")
 			}
 			return found
@@ -166,7 +167,7 @@ func (p *parser) path() path {
 //go:embed reserved.txt
 var reservedWords string
 
-// name reads the name of an attribute.
+// name parses an attribute name.
 func (p *parser) name() string {
 	t := p.peek()
 	switch {
@@ -186,7 +187,7 @@ func (p *parser) name() string {
 	return p.next()
 }
 
-// arguments reads those of a function, in parentheses.
+// arguments parses a parenthesized argument list.
 func (p *parser) arguments(one func() expression) []expression {
 	p.expect("(")
 	args := []expression{one()}

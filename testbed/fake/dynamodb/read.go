@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// mostScanned is how much a request reads. DynamoDB returns the rest to further requests, which is not
-// supported, and not needed for locks.
-const mostScanned = 1 << 20
+// maxScanned limits the bytes that one request reads. DynamoDB paginates beyond
+// that, which locks do not need and this package does not support.
+const maxScanned = 1 << 20
 
 type scanRequest struct {
 	TableName                              string
@@ -15,7 +15,7 @@ type scanRequest struct {
 	FilterExpression, ProjectionExpression *string
 	Select                                 string
 	placeholders
-	costs
+	metricsParams
 }
 
 type queryRequest struct {
@@ -33,13 +33,14 @@ func (s *Server) query(r *queryRequest) (any, error) {
 	return s.search(&r.scanRequest, r.KeyConditionExpression, r.ScanIndexForward == nil || *r.ScanIndexForward)
 }
 
-// search returns the rows that fulfil both conditions, in the order of their keys.
+// search returns the items that satisfy the key condition and the filter, in key
+// order.
 func (s *Server) search(r *scanRequest, keys *string, forward bool) (any, error) {
 	if err := r.check(); err != nil {
 		return nil, err
 	}
 	if r.Select != "" && r.Select != "COUNT" && r.Select != "ALL_ATTRIBUTES" {
-		return nil, cannot("Select %s", r.Select)
+		return nil, notSupported("Select %s", r.Select)
 	}
 	p, err := r.open(keys, r.FilterExpression, r.ProjectionExpression)
 	if err != nil {
@@ -70,7 +71,7 @@ func (s *Server) search(r *scanRequest, keys *string, forward bool) (any, error)
 	if key != nil && filter != nil && t.mentionsKey(*filter) {
 		return nil, invalid("Filter Expression can only contain non-primary key attributes")
 	}
-	rows, err := t.find(key, s.sees(r.ConsistentRead), forward)
+	rows, err := t.find(key, s.readTime(r.ConsistentRead), forward)
 	if err != nil {
 		return nil, err
 	}
@@ -80,14 +81,14 @@ func (s *Server) search(r *scanRequest, keys *string, forward bool) (any, error)
 			found = append(found, projected(row, paths))
 		}
 	}
-	answer := map[string]any{"Count": len(found), "ScannedCount": len(rows)}
+	resp := map[string]any{"Count": len(found), "ScannedCount": len(rows)}
 	if r.Select != "COUNT" {
-		answer["Items"] = found
+		resp["Items"] = found
 	}
-	return answer, nil
+	return resp, nil
 }
 
-// find returns the rows as they were at a time that fulfil the condition on their keys.
+// find returns the items that satisfied the key condition at the given time.
 func (t *table) find(key *expression, when time.Duration, forward bool) ([]item, error) {
 	var rows []item
 	size := 0
@@ -97,8 +98,8 @@ func (t *table) find(key *expression, when time.Duration, forward bool) ([]item,
 			size += sizeOf(row)
 		}
 	}
-	if size > mostScanned {
-		return nil, cannot("answers of more than one page, which is 1 MB")
+	if size > maxScanned {
+		return nil, notSupported("responses of more than one page (1 MB)")
 	}
 	slices.SortFunc(rows, func(a, b item) int {
 		for _, k := range t.keys {
@@ -114,11 +115,11 @@ func (t *table) find(key *expression, when time.Duration, forward bool) ([]item,
 	return rows, nil
 }
 
-// checkKeyCondition returns an error unless a condition asks for one partition key, and at most once for
-// the sort key.
+// checkKeyCondition returns an error unless e tests the partition key for equality
+// and the sort key at most once.
 func (t *table) checkKeyCondition(e *expression) error {
 	asked := map[string]string{}
-	for _, c := range conjunction(*e) {
+	for _, c := range conjuncts(*e) {
 		if len(c.args) < 2 || c.args[0].op != opPath || len(c.args[0].path) != 1 || !slices.Contains(keyOperators, c.op) {
 			return invalid("Invalid operator used in KeyConditionExpression: %s", c.op)
 		}
@@ -145,14 +146,14 @@ func (t *table) checkKeyCondition(e *expression) error {
 
 var keyOperators = []string{"=", "<", "<=", ">", ">=", "between", "begins_with"}
 
-// conjunction returns the conditions between which there is AND.
-func conjunction(e expression) []expression {
+// conjuncts returns the conditions that e joins with AND.
+func conjuncts(e expression) []expression {
 	if e.op != "and" && e.op != "()" {
 		return []expression{e}
 	}
 	var all []expression
 	for _, arg := range e.args {
-		all = append(all, conjunction(arg)...)
+		all = append(all, conjuncts(arg)...)
 	}
 	return all
 }

@@ -12,22 +12,23 @@ import (
 	"time"
 )
 
-// Config is what a server takes from where it runs. All may be nil.
+// Config connects a Server to its environment. Any field may be nil.
 type Config struct {
-	// Now is a clock that is never set back. Without it, every read is consistent.
+	// Now is a monotonic clock. If it is nil, every read is consistent.
 	Now func() time.Duration
-	// Behind returns how old the state is that the next eventually consistent read sees, at most
-	// MostBehind.
+	// Behind returns the staleness of the next eventually consistent read, which is
+	// capped at MaxBehind.
 	Behind func() time.Duration
-	// Unsupported is told of requests that DynamoDB would serve and this server does not.
+	// Unsupported is called for each request that DynamoDB would serve and this
+	// server does not.
 	Unsupported func(err error)
 }
 
-// MostBehind is how old the answer to an eventually consistent read may be. The service says that
-// all copies are usually the same within a second.
-const MostBehind = time.Second
+// MaxBehind limits the staleness of an eventually consistent read. AWS documents
+// that replicas usually converge within a second.
+const MaxBehind = time.Second
 
-// Server is a DynamoDB. Its methods may be called from any goroutine.
+// Server is a fake DynamoDB. It is safe for concurrent use.
 type Server struct {
 	config   Config
 	mu       sync.Mutex
@@ -50,25 +51,25 @@ func New(c Config) *Server {
 const (
 	targetHeader = "X-Amz-Target"
 	targetPrefix = "DynamoDB_20120810."
-	// mostBody is more than any request for one item can have.
-	mostBody = 16 << 20
+	// maxBody exceeds the size of any single-item request.
+	maxBody = 16 << 20
 )
 
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	status, answer := http.StatusOK, any(nil)
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, mostBody))
+	status, resp := http.StatusOK, any(nil)
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 	if err == nil {
-		answer, err = s.serve(r.Header.Get(targetHeader), body)
+		resp, err = s.serve(r.Header.Get(targetHeader), body)
 	}
 	if err != nil {
-		f := asFailure(err)
+		f := asAPIError(err)
 		if f.kind == unsupported {
 			s.config.Unsupported(f)
 		}
-		status, answer = f.answer()
+		status, resp = f.response()
 	}
-	text, err := json.Marshal(answer)
+	text, err := json.Marshal(resp)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
@@ -88,24 +89,24 @@ func (s *Server) requestID() string {
 	return "lockproof-" + strconv.FormatUint(s.requests, 10)
 }
 
-// operation answers one kind of request.
+// operation handles one type of request.
 type operation func(s *Server, body []byte) (any, error)
 
 var operations = map[string]operation{
-	"CreateTable":   read((*Server).createTable),
-	"DeleteTable":   read((*Server).deleteTable),
-	"DescribeTable": read((*Server).describeTable),
-	"ListTables":    read((*Server).listTables),
-	"GetItem":       read((*Server).getItem),
-	"PutItem":       read((*Server).putItem),
-	"UpdateItem":    read((*Server).updateItem),
-	"DeleteItem":    read((*Server).deleteItem),
-	"Scan":          read((*Server).scan),
-	"Query":         read((*Server).query),
+	"CreateTable":   typed((*Server).createTable),
+	"DeleteTable":   typed((*Server).deleteTable),
+	"DescribeTable": typed((*Server).describeTable),
+	"ListTables":    typed((*Server).listTables),
+	"GetItem":       typed((*Server).getItem),
+	"PutItem":       typed((*Server).putItem),
+	"UpdateItem":    typed((*Server).updateItem),
+	"DeleteItem":    typed((*Server).deleteItem),
+	"Scan":          typed((*Server).scan),
+	"Query":         typed((*Server).query),
 }
 
-// others are the operations that DynamoDB has and this server has not.
-const others = ` BatchExecuteStatement BatchGetItem BatchWriteItem CreateBackup CreateGlobalTable DeleteBackup
+// unsupportedOperations are the DynamoDB operations that this server lacks.
+const unsupportedOperations = ` BatchExecuteStatement BatchGetItem BatchWriteItem CreateBackup CreateGlobalTable DeleteBackup
  DeleteResourcePolicy DescribeBackup DescribeContinuousBackups DescribeContributorInsights DescribeEndpoints DescribeExport
  DescribeGlobalTable DescribeGlobalTableSettings DescribeImport DescribeKinesisStreamingDestination DescribeLimits
  DescribeTableReplicaAutoScaling DescribeTimeToLive DisableKinesisStreamingDestination EnableKinesisStreamingDestination
@@ -122,21 +123,22 @@ func (s *Server) serve(target string, body []byte) (any, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return op(s, body)
-	case ours && name != "" && strings.Contains(others, " "+name+" "):
-		return nil, cannot("%s", name)
+	case ours && name != "" && strings.Contains(unsupportedOperations, " "+name+" "):
+		return nil, notSupported("%s", name)
 	}
-	return nil, &failure{kind: unknown, message: "there is no operation " + strconv.Quote(target)}
+	return nil, &apiError{kind: unknown, message: "there is no operation " + strconv.Quote(target)}
 }
 
-// read makes an operation of a function with a request. Members that the request does not have here are refused.
-func read[Request any](f func(*Server, *Request) (any, error)) operation {
+// typed adapts a handler with a typed request to an operation. Unknown request
+// fields are reported as unsupported.
+func typed[Request any](f func(*Server, *Request) (any, error)) operation {
 	return func(s *Server, body []byte) (any, error) {
 		r := new(Request)
 		d := json.NewDecoder(bytes.NewReader(body))
 		d.DisallowUnknownFields()
 		if err := d.Decode(r); err != nil {
 			if member, is := strings.CutPrefix(err.Error(), "json: unknown field "); is {
-				return nil, cannot("the parameter %s", member)
+				return nil, notSupported("the parameter %s", member)
 			}
 			return nil, err
 		}

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// ask returns the answer to a request as text.
-func ask(s *Server, operation, body string) string {
+// send returns the body of the response to a request.
+func send(s *Server, operation, body string) string {
 	r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body))
 	r.Header.Set(targetHeader, targetPrefix+operation)
 	w := httptest.NewRecorder()
@@ -31,16 +31,16 @@ const (
 	putLock = `{"TableName":"locks","Item":{"key":{"S":"l"},"holder":{"S":"HOLDER"}}`
 )
 
-// A read that is not consistent sees the row as it was, and one that is sees it as it is.
-func TestEventuallyConsistentReadsMayBeOld(t *testing.T) {
+// An eventually consistent read may be stale; a consistent one never is.
+func TestEventuallyConsistentReadsMayBeStale(t *testing.T) {
 	now, behind := 10*time.Second, time.Duration(0)
 	s := newServer(t, Config{Now: func() time.Duration { return now }, Behind: func() time.Duration { return behind }})
 	read := func(wait, by time.Duration, consistent string) string {
 		now, behind = now+wait, by
-		return ask(s, "GetItem", getLock+`,"ConsistentRead":`+consistent+`}`)
+		return send(s, "GetItem", getLock+`,"ConsistentRead":`+consistent+`}`)
 	}
 	holder := func(name string) {
-		if got := ask(s, "PutItem", strings.ReplaceAll(putLock, "HOLDER", name)+"}"); got != "{}" {
+		if got := send(s, "PutItem", strings.ReplaceAll(putLock, "HOLDER", name)+"}"); got != "{}" {
 			t.Error(got)
 		}
 	}
@@ -51,26 +51,27 @@ func TestEventuallyConsistentReadsMayBeOld(t *testing.T) {
 		{read(100*time.Millisecond, 200*time.Millisecond, "false"), `"a"`},
 		{read(0, 200*time.Millisecond, "true"), `"b"`},
 		{read(0, 50*time.Millisecond, "false"), `"b"`},
-		{read(800*time.Millisecond, time.Hour, "false"), `"a"`}, // as old as can be
+		{read(800*time.Millisecond, time.Hour, "false"), `"a"`}, // capped at MaxBehind
 		{read(200*time.Millisecond, time.Hour, "false"), `"b"`},
 	} {
 		if !strings.Contains(c.got, c.want) {
 			t.Errorf("read %d: got %s, want %s", i, c.got, c.want)
 		}
 	}
-	ask(s, "DeleteItem", getLock+"}")
+	send(s, "DeleteItem", getLock+"}")
 	if got := read(time.Millisecond, 10*time.Millisecond, "false"); !strings.Contains(got, `"b"`) {
-		t.Errorf("before the deletion it was b: %s", got)
+		t.Errorf("want the value b from before the delete, got %s", got)
 	}
 	if got := read(2*time.Second, time.Second, "false"); got != "{}" {
 		t.Errorf("after the deletion: %s", got)
 	}
 }
 
-// What DynamoDB has and this server has not ends a run, and mistakes of a client do not.
-func TestWhatIsNotSupportedIsRefusedAndTold(t *testing.T) {
-	var told error
-	s := newServer(t, Config{Unsupported: func(err error) { told = err }})
+// An unsupported feature is reported to Config.Unsupported. A client's own error is
+// not.
+func TestUnsupportedFeaturesAreReported(t *testing.T) {
+	var reported error
+	s := newServer(t, Config{Unsupported: func(err error) { reported = err }})
 	for _, c := range []struct{ operation, body, want string }{
 		{"TransactWriteItems", `{}`, "TransactWriteItems"},
 		{"PutItem", putLock + `,"Expected":{}}`, `"Expected"`},
@@ -83,31 +84,31 @@ func TestWhatIsNotSupportedIsRefusedAndTold(t *testing.T) {
 		{"GetItem", `{"TableName":`, ""},
 		{"GetItem", getLock + `,"ProjectionExpression":"owner"}`, ""},
 	} {
-		told = nil
-		answer := ask(s, c.operation, c.body)
-		if !strings.Contains(answer, `"__type"`) {
-			t.Errorf("%s %s was answered: %s", c.operation, c.body, answer)
+		reported = nil
+		resp := send(s, c.operation, c.body)
+		if !strings.Contains(resp, `"__type"`) {
+			t.Errorf("%s %s succeeded: %s", c.operation, c.body, resp)
 		}
-		if (told != nil) != (c.want != "") || told != nil && !strings.Contains(told.Error(), c.want) {
-			t.Errorf("%s %s: told %v, want %q", c.operation, c.body, told, c.want)
+		if (reported != nil) != (c.want != "") || reported != nil && !strings.Contains(reported.Error(), c.want) {
+			t.Errorf("%s %s: reported %v, want %q", c.operation, c.body, reported, c.want)
 		}
 	}
-	if got := ask(s, "GetItem", getLock+"}"); got != "{}" {
+	if got := send(s, "GetItem", getLock+"}"); got != "{}" {
 		t.Errorf("a refused write was applied: %s", got)
 	}
 }
 
-func TestAQueryFindsTheRowsOfAPartitionInOrder(t *testing.T) {
+func TestQuery(t *testing.T) {
 	s := New(Config{Unsupported: func(err error) { t.Error(err) }})
-	ask(s, "CreateTable", `{"TableName":"events","BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"p","KeyType":"HASH"},{"AttributeName":"n","KeyType":"RANGE"}],
+	send(s, "CreateTable", `{"TableName":"events","BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"p","KeyType":"HASH"},{"AttributeName":"n","KeyType":"RANGE"}],
 		"AttributeDefinitions":[{"AttributeName":"p","AttributeType":"S"},{"AttributeName":"n","AttributeType":"N"}]}`)
 	for _, key := range []string{`"p":{"S":"a"},"n":{"N":"10"}`, `"p":{"S":"a"},"n":{"N":"9"}`, `"p":{"S":"a"},"n":{"N":"-1"}`, `"p":{"S":"b"},"n":{"N":"9"}`} {
-		if got := ask(s, "PutItem", `{"TableName":"events","Item":{`+key+`}}`); got != "{}" {
+		if got := send(s, "PutItem", `{"TableName":"events","Item":{`+key+`}}`); got != "{}" {
 			t.Fatal(got)
 		}
 	}
 	query := func(condition, rest string) string {
-		return ask(s, "Query", `{"TableName":"events","KeyConditionExpression":"`+condition+`","ExpressionAttributeValues":{":p":{"S":"a"},":n":{"N":"0"}}`+rest+`}`)
+		return send(s, "Query", `{"TableName":"events","KeyConditionExpression":"`+condition+`","ExpressionAttributeValues":{":p":{"S":"a"},":n":{"N":"0"}}`+rest+`}`)
 	}
 	want := `{"Count":2,"Items":[{"n":{"N":"10"},"p":{"S":"a"}},{"n":{"N":"9"},"p":{"S":"a"}}],"ScannedCount":2}`
 	if got := query("p = :p AND n > :n", `,"ScanIndexForward":false`); got != want {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// table is a table with its rows.
+// table is a table and the recent versions of its items.
 type table struct {
 	description tableDescription
 	keys        []key // the partition key, and the sort key if there is one
@@ -18,19 +18,20 @@ type table struct {
 
 // key is an attribute that is part of the primary key.
 type key struct {
-	name string
-	kind kind
-	most int // bytes
+	name    string
+	kind    kind
+	maxSize int // bytes
 }
 
-// Limits of a row.
+// Size limits of an item, in bytes.
 const (
-	mostPartitionKey = 2048
-	mostSortKey      = 1024
-	mostRow          = 400 << 10
+	maxPartitionKey = 2048
+	maxSortKey      = 1024
+	maxItem         = 400 << 10
 )
 
-// version is a row from a moment on; without attributes there was none.
+// version is the state of an item from a given time on. A nil row means that it was
+// deleted.
 type version struct {
 	since time.Duration
 	row   item
@@ -56,7 +57,8 @@ type tableDescription struct {
 	ItemCount, TableSizeBytes        int
 }
 
-// createTableRequest is CreateTableInput without indexes and streams. Tags and a class change nothing.
+// createTableRequest is CreateTableInput without indexes and streams. Tags and
+// TableClass are ignored.
 type createTableRequest struct {
 	TableName                 string
 	KeySchema                 []keyElement
@@ -67,7 +69,7 @@ type createTableRequest struct {
 	Tags                      []struct{ Key, Value string }
 }
 
-// CreateTable makes a table whose partition key is a string, unless it exists.
+// CreateTable creates a table with a string partition key, unless it exists.
 func (s *Server) CreateTable(name, partitionKey string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,7 +97,7 @@ func (s *Server) createTable(r *createTableRequest) (any, error) {
 		if d < 0 || i > 1 || k.KeyType != []string{"HASH", "RANGE"}[i] || !kind(r.AttributeDefinitions[d].AttributeType).ordered() {
 			return nil, invalid("One or more parameter values were invalid: the key schema does not fit the attribute definitions")
 		}
-		t.keys = append(t.keys, key{k.AttributeName, kind(r.AttributeDefinitions[d].AttributeType), []int{mostPartitionKey, mostSortKey}[i]})
+		t.keys = append(t.keys, key{k.AttributeName, kind(r.AttributeDefinitions[d].AttributeType), []int{maxPartitionKey, maxSortKey}[i]})
 	}
 	switch {
 	case len(t.keys) == 0 || len(t.keys) == 2 && t.keys[0].name == t.keys[1].name:
@@ -105,7 +107,7 @@ func (s *Server) createTable(r *createTableRequest) (any, error) {
 	case r.BillingMode == onDemand == (r.ProvisionedThroughput != nil):
 		return nil, invalid("One or more parameter values were invalid: ReadCapacityUnits and WriteCapacityUnits must be specified when BillingMode is PROVISIONED, and only then")
 	case s.tables[r.TableName] != nil:
-		return nil, &failure{kind: inUse, message: "Table already exists: " + r.TableName}
+		return nil, &apiError{kind: inUse, message: "Table already exists: " + r.TableName}
 	}
 	t.description = tableDescription{
 		TableName: r.TableName, TableArn: "arn:aws:dynamodb:ddblocal:000000000000:table/" + r.TableName, TableStatus: "ACTIVE",
@@ -123,7 +125,7 @@ func (s *Server) createTable(r *createTableRequest) (any, error) {
 
 func errTableName(name string) error {
 	if strings.HasPrefix(name, "arn:") {
-		return cannot("a table by its ARN (%s)", name)
+		return notSupported("a table by its ARN (%s)", name)
 	}
 	return invalid("Invalid table/index name.  Table/index names must be between 3 and 255 characters long, and may contain only the characters a-z, A-Z, 0-9, '_', '-', and '.'")
 }
@@ -151,7 +153,7 @@ func (s *Server) deleteTable(r *tableRequest) (any, error) {
 	return map[string]any{"TableDescription": t.description}, nil
 }
 
-// listTablesRequest asks for the names from one on.
+// listTablesRequest is ListTablesInput.
 type listTablesRequest struct {
 	ExclusiveStartTableName string
 	Limit                   int
@@ -159,11 +161,11 @@ type listTablesRequest struct {
 
 func (s *Server) listTables(r *listTablesRequest) (any, error) {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(s.tables)), func(name string) bool { return name <= r.ExclusiveStartTableName })
-	answer := map[string]any{"TableNames": append([]string{}, names...)}
+	resp := map[string]any{"TableNames": append([]string{}, names...)}
 	if r.Limit > 0 && r.Limit < len(names) {
-		answer["TableNames"], answer["LastEvaluatedTableName"] = names[:r.Limit], names[r.Limit-1]
+		resp["TableNames"], resp["LastEvaluatedTableName"] = names[:r.Limit], names[r.Limit-1]
 	}
-	return answer, nil
+	return resp, nil
 }
 
 func (s *Server) table(name string) (*table, error) {
@@ -173,10 +175,10 @@ func (s *Server) table(name string) (*table, error) {
 	if t := s.tables[name]; t != nil {
 		return t, nil
 	}
-	return nil, &failure{kind: notFound, message: "Cannot do operations on a non-existent table"}
+	return nil, &apiError{kind: notFound, message: "Cannot do operations on a non-existent table"}
 }
 
-// id returns the name of a row in the table's rows. The row has attributes for the whole key.
+// id returns an item's key in t.rows. The item must have all key attributes.
 func (t *table) id(row item) string {
 	id := ""
 	for _, k := range t.keys {
@@ -185,7 +187,7 @@ func (t *table) id(row item) string {
 	return id
 }
 
-// at returns the row as it was at a time, or nil if there was none.
+// at returns the item as of the given time, or nil if it did not exist.
 func (t *table) at(id string, when time.Duration) item {
 	for _, v := range slices.Backward(t.rows[id]) {
 		if v.since <= when {
@@ -195,10 +197,10 @@ func (t *table) at(id string, when time.Duration) item {
 	return nil
 }
 
-// write makes row the latest version, and forgets those that no read can see any more.
+// write appends a version and drops those that no read can see anymore.
 func (t *table) write(id string, row item, now time.Duration) {
 	versions := t.rows[id]
-	for len(versions) > 1 && versions[1].since <= now-MostBehind {
+	for len(versions) > 1 && versions[1].since <= now-MaxBehind {
 		versions = versions[1:]
 	}
 	if t.rows[id] = append(versions, version{now, row}); row == nil && len(versions) == 0 {
@@ -206,7 +208,8 @@ func (t *table) write(id string, row item, now time.Duration) {
 	}
 }
 
-// checkKey returns an error unless attributes are a key of the table and nothing else.
+// checkKey returns an error unless attributes is exactly a primary key of the
+// table.
 func (t *table) checkKey(attributes item) error {
 	if len(attributes) != len(t.keys) {
 		return errKeySchema
@@ -228,8 +231,8 @@ func (t *table) checkKeyValues(row item) error {
 			return invalid("One or more parameter values were invalid: Missing the key %s in the item, or type mismatch for it; expected: %s", k.name, k.kind)
 		case v.text == "":
 			return invalid("One or more parameter values are not valid. The AttributeValue for a key attribute cannot contain an empty string value. Key: %s", k.name)
-		case v.kind != kindNumber && len(v.text) > k.most:
-			return invalid("One or more parameter values were invalid: Size of key %s has exceeded the maximum size limit of %d bytes", k.name, k.most)
+		case v.kind != kindNumber && len(v.text) > k.maxSize:
+			return invalid("One or more parameter values were invalid: Size of key %s has exceeded the maximum size limit of %d bytes", k.name, k.maxSize)
 		}
 	}
 	return nil

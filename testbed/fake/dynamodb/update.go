@@ -14,7 +14,7 @@ type action struct {
 	operand expression // none for remove
 }
 
-// update reads an update expression.
+// update parses an update expression.
 func (p *parameters) update(text *string) ([]action, error) {
 	if text == nil {
 		return nil, nil
@@ -43,7 +43,7 @@ func (p *parameters) update(text *string) ([]action, error) {
 	for _, a := range actions {
 		paths = append(paths, a.path)
 	}
-	in.separate(paths)
+	in.checkDisjoint(paths)
 	return actions, in.end()
 }
 
@@ -52,10 +52,10 @@ func (p *parser) action(section string) action {
 	switch section {
 	case "set":
 		p.expect("=")
-		a.operand = p.written()
+		a.operand = p.setOperand()
 		if op := p.peek(); op == "+" || op == "-" {
 			p.next()
-			a.operand = expression{op: op, args: []expression{a.operand, p.written()}}
+			a.operand = expression{op: op, args: []expression{a.operand, p.setOperand()}}
 			p.needKind(op, a.operand.args[0], kindNumber)
 			p.needKind(op, a.operand.args[1], kindNumber)
 		}
@@ -76,13 +76,13 @@ func (p *parser) literal() expression {
 	return p.operand()
 }
 
-// written reads what SET may write.
-func (p *parser) written() expression {
-	if !p.calls() {
+// setOperand parses an operand of SET.
+func (p *parser) setOperand() expression {
+	if !p.atCall() {
 		return p.operand()
 	}
 	e := expression{op: p.next()}
-	e.args = p.arguments(p.written)
+	e.args = p.arguments(p.setOperand)
 	switch e.op {
 	case "if_not_exists":
 		if p.count(e, 2) {
@@ -102,8 +102,9 @@ func (p *parser) written() expression {
 	return e
 }
 
-// separate fails if a path leads through where another ends, or takes for a list what another takes for a map.
-func (p *parser) separate(paths []path) {
+// checkDisjoint fails if one path is a prefix of another, or if two paths use the
+// same value as a list and as a map.
+func (p *parser) checkDisjoint(paths []path) {
 	for i, a := range paths {
 		for _, b := range paths[:i] {
 			same := 0
@@ -119,7 +120,7 @@ func (p *parser) separate(paths []path) {
 	}
 }
 
-// projection reads the paths of a projection expression.
+// projection parses a projection expression.
 func (p *parameters) projection(text *string) ([]path, error) {
 	if text == nil {
 		return nil, nil
@@ -129,11 +130,11 @@ func (p *parameters) projection(text *string) ([]path, error) {
 	for in.accept(",") {
 		paths = append(paths, in.path())
 	}
-	in.separate(paths)
+	in.checkDisjoint(paths)
 	return paths, in.end()
 }
 
-// project returns of a value what paths lead to, or nothing if they lead nowhere.
+// project returns the parts of v at paths, and whether there are any.
 func project(v value, paths []path) (part value, exists bool) {
 	next := map[step][]path{}
 	for _, p := range paths {
@@ -144,7 +145,7 @@ func project(v value, paths []path) (part value, exists bool) {
 	}
 	part = value{kind: v.kind, fields: map[string]value{}}
 	for _, s := range slices.SortedFunc(maps.Keys(next), compareSteps) {
-		inner, exists := path{s}.in(v)
+		inner, exists := path{s}.lookup(v)
 		if exists {
 			inner, exists = project(inner, next[s])
 		}
@@ -165,7 +166,8 @@ func compareSteps(a, b step) int {
 
 func comparePaths(a, b path) int { return slices.CompareFunc(a, b, compareSteps) }
 
-// apply returns the row after an update. All operands are read from the row as it was.
+// apply returns the item after an update. All operands are evaluated on the
+// original item.
 func apply(actions []action, row item) (item, error) {
 	after := value{kind: kindMap, fields: row}
 	written := make(map[*action]value)
@@ -176,20 +178,20 @@ func apply(actions []action, row item) (item, error) {
 		}
 		written[&actions[i]] = v
 	}
-	// Elements are added to a list in the order of their indices, and removed from its end, so that each
-	// index is that of the row as it was.
+	// List elements are set in index order and removed in reverse order, so that
+	// every index refers to the original item.
 	var order []*action
 	for i := range actions {
 		order = append(order, &actions[i])
 	}
 	slices.SortFunc(order, func(a, b *action) int {
-		aGoes, bGoes := written[a].kind == "", written[b].kind == ""
+		removesA, removesB := written[a].kind == "", written[b].kind == ""
 		switch {
-		case aGoes && bGoes:
+		case removesA && removesB:
 			return comparePaths(b.path, a.path)
-		case aGoes:
+		case removesA:
 			return 1
-		case bGoes:
+		case removesB:
 			return -1
 		}
 		return comparePaths(a.path, b.path)
@@ -203,9 +205,10 @@ func apply(actions []action, row item) (item, error) {
 	return after.fields, nil
 }
 
-// result returns what is at an action's path afterwards. Without a kind it is nothing.
+// result returns the new value at the action's path. A value without a kind means
+// removal.
 func (a *action) result(row item) (value, error) {
-	old, exists := a.path.in(value{kind: kindMap, fields: row})
+	old, exists := a.path.lookup(value{kind: kindMap, fields: row})
 	switch a.section {
 	case "set":
 		return a.operand.evaluate(row)
@@ -242,18 +245,18 @@ func (a *action) result(row item) (value, error) {
 
 var errOperand = invalid("An operand in the update expression has an incorrect data type")
 
-// evaluate returns what SET writes.
+// evaluate returns the value that SET writes.
 func (e *expression) evaluate(row item) (value, error) {
 	switch e.op {
 	case opPath, opValue:
-		v, exists := e.of(row)
+		v, exists := e.resolve(row)
 		if !exists {
 			return v, invalid("The provided expression refers to an attribute that does not exist in the item")
 		}
 		return v, nil
 	case "if_not_exists":
-		other, err := e.args[1].evaluate(row) // which must exist in any case
-		if v, exists := e.args[0].of(row); exists && err == nil {
+		other, err := e.args[1].evaluate(row) // must exist even if it is not used
+		if v, exists := e.args[0].resolve(row); exists && err == nil {
 			return v, nil
 		}
 		return other, err
@@ -274,13 +277,14 @@ func (e *expression) evaluate(row item) (value, error) {
 	return value{}, errOperand
 }
 
-// assign returns in with another value at the end of a path, or without it if the value has no kind.
+// assign returns a copy of in with v at path p. A v without a kind removes the
+// path.
 func assign(in value, p path, v value) (value, error) {
 	if len(p) == 0 {
 		return v, nil
 	}
 	s, rest := p[0], p[1:]
-	old, exists := path{s}.in(in)
+	old, exists := path{s}.lookup(in)
 	if fits := in.kind == kindMap == (s.index < 0) && (in.kind == kindMap || in.kind == kindList); !fits || !exists && len(rest) > 0 {
 		return in, invalid("The document path provided in the update expression is invalid for update")
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// kind is the type of a value, by its name in JSON.
+// kind is the type of a value, as named in JSON.
 type kind string
 
 const (
@@ -30,7 +30,7 @@ const (
 	no  = "false"
 )
 
-// elements are the kinds of what is in a set.
+// elements returns the element kind of a set.
 func (k kind) elements() (of kind, isSet bool) {
 	switch k {
 	case kindStrings:
@@ -43,15 +43,15 @@ func (k kind) elements() (of kind, isSet bool) {
 	return "", false
 }
 
-// value is the value of an attribute. It does not change once it is made.
+// value is an immutable attribute value.
 type value struct {
 	kind   kind
-	text   string           // of a string or number, the bytes of a binary, yes or no of the others
+	text   string           // a string, number or binary; yes or no for a bool or null
 	list   []value          // of a list or set
 	fields map[string]value // of a map
 }
 
-// item is a row: its attributes by name.
+// item maps attribute names to values.
 type item = map[string]value
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -81,7 +81,7 @@ func (v *value) decode(b json.RawMessage) error {
 			return err
 		}
 		var err error
-		v.text, err = normal(v.kind, text)
+		v.text, err = canonical(v.kind, text)
 		return err
 	case kindBool, kindNull:
 		var is bool
@@ -110,7 +110,7 @@ func (v *value) decodeSet(of kind, b json.RawMessage) error {
 		return invalid("One or more parameter values were invalid: An attribute value of type %s may not be empty", v.kind)
 	}
 	for _, text := range texts {
-		text, err := normal(of, text)
+		text, err := canonical(of, text)
 		if err != nil {
 			return err
 		}
@@ -123,15 +123,16 @@ func (v *value) decodeSet(of kind, b json.RawMessage) error {
 	return nil
 }
 
-// normal returns the text of a value from what stands in JSON. Equal values have equal texts.
-func normal(k kind, text string) (string, error) {
+// canonical converts a value's JSON text to a form in which equal values have equal
+// texts.
+func canonical(k kind, text string) (string, error) {
 	switch k {
 	case kindNumber:
 		return parseNumber(text)
 	case kindBinary:
 		b, err := base64.StdEncoding.DecodeString(text)
 		if err != nil {
-			return "", &failure{kind: serialization, message: err.Error()}
+			return "", &apiError{kind: serialization, message: err.Error()}
 		}
 		return string(b), nil
 	}
@@ -189,10 +190,10 @@ func equal(a, b value) bool {
 	return slices.EqualFunc(a.list, b.list, equal) && maps.EqualFunc(a.fields, b.fields, equal)
 }
 
-// ordered reports whether there is an order among the values of a kind.
+// ordered reports whether values of the kind can be compared for order.
 func (k kind) ordered() bool { return k == kindString || k == kindNumber || k == kindBinary }
 
-// compare is for two values of one ordered kind.
+// compare compares two values of the same ordered kind.
 func compare(a, b value) int {
 	if a.kind == kindNumber {
 		return compareNumbers(a.text, b.text)
@@ -200,7 +201,7 @@ func compare(a, b value) int {
 	return strings.Compare(a.text, b.text)
 }
 
-// size returns how much of the limit of a row a value takes.
+// size returns how many bytes v counts toward the item size limit.
 func (v value) size() int {
 	switch v.kind {
 	case kindString, kindBinary:
@@ -228,7 +229,7 @@ func sizeOf(i item) int {
 	return n
 }
 
-// depth returns how many lists and maps are around the innermost value.
+// depth returns the nesting depth of lists and maps in v.
 func (v value) depth() int {
 	deepest := 0
 	for _, e := range v.list {

@@ -6,34 +6,35 @@ import (
 )
 
 const (
-	// keptChanges is how many changes the cache remembers at least, and keptFor how long those before them: the
-	// real server starts with room for as many, and makes more if the oldest is younger than that.
-	keptChanges = 100
-	keptFor     = 75 * time.Second
+	// The cache keeps at least minHistory changes, and older ones for historyTTL. The
+	// real server starts with that capacity and grows it while the oldest change is
+	// younger than that.
+	minHistory = 100
+	historyTTL = 75 * time.Second
 )
 
-// change is a new version of an object, or its end.
+// change is a create, update or delete of an object.
 type change struct {
 	revision      uint64
 	key           string
 	before, after *object
-	known         time.Duration // when the cache learns of it
+	due           time.Duration // when the change reaches the cache
 }
 
-// cache is what answers watches, and reads that may be old.
+// cache is the watch cache. It serves watches and reads that may be stale.
 type cache struct {
 	objects  state
 	revision uint64 // of the last change in objects
-	floor    uint64 // changes up to this one are forgotten
+	oldest   uint64 // changes up to this revision were discarded
 	changes  []change
-	seen     int // how many of changes are in objects
+	applied  int // how many changes have been applied to objects
 	waiting  []Waiter
 }
 
-// add appends a change. The cache learns of changes in order.
+// add appends a change. Changes reach the cache in order.
 func (c *cache) add(next change) {
 	if n := len(c.changes); n > 0 {
-		next.known = max(next.known, c.changes[n-1].known)
+		next.due = max(next.due, c.changes[n-1].due)
 	}
 	c.changes = append(c.changes, next)
 	for _, w := range c.waiting {
@@ -42,10 +43,10 @@ func (c *cache) add(next change) {
 	c.waiting = nil
 }
 
-// advance takes in what is known by now.
+// advance applies the changes that are due and discards old ones.
 func (c *cache) advance(now time.Duration) {
-	for ; c.seen < len(c.changes) && c.changes[c.seen].known <= now; c.seen++ {
-		next := c.changes[c.seen]
+	for ; c.applied < len(c.changes) && c.changes[c.applied].due <= now; c.applied++ {
+		next := c.changes[c.applied]
 		c.revision = next.revision
 		if next.after == nil {
 			delete(c.objects, next.key)
@@ -54,26 +55,26 @@ func (c *cache) advance(now time.Duration) {
 		}
 	}
 	old := 0
-	for ; old < c.seen-keptChanges && c.changes[old].known < now-keptFor; old++ {
-		c.floor = c.changes[old].revision
+	for ; old < c.applied-minHistory && c.changes[old].due < now-historyTTL; old++ {
+		c.oldest = c.changes[old].revision
 	}
 	c.changes = slices.Delete(c.changes, 0, old)
-	c.seen -= old
+	c.applied -= old
 }
 
-// after returns the changes after a revision that are known.
+// after returns the applied changes after a revision.
 func (c *cache) after(revision uint64) []change {
-	known := c.changes[:c.seen]
+	known := c.changes[:c.applied]
 	first, _ := slices.BinarySearchFunc(known, revision+1, func(c change, revision uint64) int {
 		return int(int64(c.revision) - int64(revision))
 	})
 	return slices.Clone(known[first:])
 }
 
-// next returns when the cache learns of something, if it will.
+// next returns when the next pending change is due, if there is one.
 func (c *cache) next() (at time.Duration, found bool) {
-	if c.seen == len(c.changes) {
+	if c.applied == len(c.changes) {
 		return 0, false
 	}
-	return c.changes[c.seen].known, true
+	return c.changes[c.applied].due, true
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// call is a request that was understood.
+// call is a parsed request.
 type call struct {
 	method, path    string
 	kind            *kind
@@ -18,7 +18,7 @@ type call struct {
 	body            []byte
 	contentType     string
 	params          url.Values
-	partial         bool // only metadata is wanted
+	partial         bool // only metadata is requested
 	dryRun          bool
 	watch           bool
 	bookmarks       bool
@@ -31,9 +31,10 @@ func (c *call) param(name string) string { return c.params.Get(name) }
 
 func (c *call) key() string { return c.kind.resource + "/" + c.namespace + "/" + c.name }
 
-// known are the parameters for each method. Those of the user's name and of timeouts change nothing here, and neither does
-// the validation of fields, as unknown ones are never taken.
-var known = map[string][]string{
+// knownParams lists the supported query parameters by method. fieldManager and
+// timeout are ignored. So is fieldValidation, because unknown fields are always
+// rejected.
+var knownParams = map[string][]string{
 	http.MethodGet: {
 		"allowWatchBookmarks", "fieldSelector", "labelSelector", "limit", "resourceVersion", "timeout", "timeoutSeconds", "watch",
 	},
@@ -45,12 +46,12 @@ var known = map[string][]string{
 
 func (s *Server) parse(w http.ResponseWriter, r *http.Request) (*call, error) {
 	c := &call{method: r.Method, path: r.URL.Path, params: r.URL.Query()}
-	if !c.address() {
-		return nil, cannot("%s %s", r.Method, r.URL.Path)
+	if !c.parsePath() {
+		return nil, notSupported("%s %s", r.Method, r.URL.Path)
 	}
 	for name, values := range c.params {
-		if !slices.Contains(known[r.Method], name) || len(values) != 1 {
-			return nil, cannot("%s with the parameters %s", r.Method, r.URL.RawQuery)
+		if !slices.Contains(knownParams[r.Method], name) || len(values) != 1 {
+			return nil, notSupported("%s with the parameters %s", r.Method, r.URL.RawQuery)
 		}
 	}
 	switch c.param("dryRun") {
@@ -58,7 +59,7 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request) (*call, error) {
 	case "All":
 		c.dryRun = true
 	default:
-		return nil, cannot("dryRun=%s", c.param("dryRun"))
+		return nil, notSupported("dryRun=%s", c.param("dryRun"))
 	}
 	err := c.accept(r.Header.Get("Accept"))
 	if err == nil && r.Method == http.MethodGet {
@@ -72,13 +73,14 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request) (*call, error) {
 	}
 	c.contentType, _, _ = mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if r.Method != http.MethodPatch && c.contentType != "application/json" {
-		return nil, cannot("a body of type %q; set ContentType of the client's rest.Config to application/json", c.contentType)
+		return nil, notSupported("a body of type %q; set ContentType of the client's rest.Config to application/json", c.contentType)
 	}
 	return c, nil
 }
 
-// address finds out which objects the path names.
-func (c *call) address() bool {
+// parsePath sets the kind, namespace and name from the path, and reports whether it
+// is supported.
+func (c *call) parsePath() bool {
 	path := c.path
 	for _, k := range []*kind{leases, configMaps} {
 		prefix := "/apis/"
@@ -99,10 +101,10 @@ func (c *call) address() bool {
 	return false
 }
 
-// metaVersion is the version of an object without its own fields.
+// metaVersion is the API version of PartialObjectMetadata.
 const metaVersion = "meta.k8s.io/v1"
 
-// accept finds the first form that the client wants and this server has.
+// accept selects the first supported media type in an Accept header.
 func (c *call) accept(header string) error {
 	if header == "" {
 		return nil
@@ -120,14 +122,14 @@ func (c *call) accept(header string) error {
 			return nil
 		}
 	}
-	return cannot("answers as %s", header)
+	return notSupported("responses as %s", header)
 }
 
-// options reads the parameters of a list or a watch.
+// options parses the parameters of a list or watch.
 func (c *call) options() error {
 	for name := range c.params {
 		if c.name != "" && name != "resourceVersion" && name != "timeout" {
-			return cannot("to get one object with the parameters %s", c.params.Encode())
+			return notSupported("to get one object with the parameters %s", c.params.Encode())
 		}
 	}
 	number := func(name string) int {
@@ -149,7 +151,7 @@ func (c *call) options() error {
 			value = strings.TrimPrefix(value, "=")
 			label := name == "labelSelector"
 			if !equal || label && (!isKey(key) || value != "" && !isPart(value)) || !label && key != "metadata.name" {
-				return cannot("%s=%s", name, c.param(name))
+				return notSupported("%s=%s", name, c.param(name))
 			}
 			c.selectors = append(c.selectors, selector{label, key, value})
 		}
@@ -157,13 +159,13 @@ func (c *call) options() error {
 	return nil
 }
 
-// selector is a condition that an object must fulfil.
+// selector is one term of a label or field selector.
 type selector struct {
-	label      bool // otherwise it is about the name
+	label      bool // otherwise it selects by name
 	key, value string
 }
 
-// selects reports whether the call is about o, which may be nil.
+// selects reports whether o, which may be nil, matches the call.
 func (c *call) selects(o *object) bool {
 	if o == nil || o.Kind != c.kind.name || o.Metadata.Namespace != c.namespace {
 		return false
@@ -180,8 +182,8 @@ func (c *call) selects(o *object) bool {
 	return true
 }
 
-// form is how the client wants an object.
-func (c *call) form(o *object) any {
+// render returns o in the form that the client requested.
+func (c *call) render(o *object) any {
 	if !c.partial {
 		return o
 	}

@@ -10,12 +10,12 @@ import (
 	kjson "sigs.k8s.io/json"
 )
 
-// kind is a kind of objects.
+// kind describes a resource type.
 type kind struct {
 	group, version, resource, name string
-	// createOnUpdate: an update of an object that does not exist creates it.
+	// createOnUpdate means that an update creates a missing object.
 	createOnUpdate bool
-	// unconditional: an update may leave out the resourceVersion.
+	// unconditional means that an update may omit the resourceVersion.
 	unconditional bool
 }
 
@@ -31,7 +31,7 @@ func (k *kind) apiVersion() string {
 	return k.group + "/" + k.version
 }
 
-// object is a Lease or a ConfigMap. Nobody changes one that is stored.
+// object is a Lease or a ConfigMap. A stored object must not be modified.
 type object struct {
 	Kind       string            `json:"kind,omitempty"`
 	APIVersion string            `json:"apiVersion,omitempty"`
@@ -58,7 +58,7 @@ type leaseSpec struct {
 	LeaseTransitions     *int32     `json:"leaseTransitions,omitempty"`
 }
 
-// microTime is a time as Leases have it (metav1.MicroTime).
+// microTime is the equivalent of metav1.MicroTime.
 type microTime struct{ time.Time }
 
 const microFormat = "2006-01-02T15:04:05.000000Z07:00"
@@ -76,7 +76,7 @@ func (t *microTime) UnmarshalJSON(b []byte) error {
 // MarshalJSON implements json.Marshaler.
 func (t *microTime) MarshalJSON() ([]byte, error) { return json.Marshal(t.UTC().Format(microFormat)) }
 
-// decode reads an object of the kind. A field that the kind does not have here is not supported.
+// decode parses an object of the kind. Unknown fields are reported as unsupported.
 func (k *kind) decode(body []byte) (*object, error) {
 	o := new(object)
 	unknown, err := kjson.UnmarshalStrict(body, o)
@@ -84,11 +84,11 @@ func (k *kind) decode(body []byte) (*object, error) {
 	case err != nil:
 		return nil, err
 	case len(unknown) > 0:
-		return nil, cannot("a %s with %v", k.name, errors.Join(unknown...))
+		return nil, notSupported("a %s with %v", k.name, errors.Join(unknown...))
 	case o.Kind != "" && o.Kind != k.name, o.APIVersion != "" && o.APIVersion != k.apiVersion():
-		return nil, cannot("a body of kind %s %s for %s", o.APIVersion, o.Kind, k.resource)
+		return nil, notSupported("a body of kind %s %s for %s", o.APIVersion, o.Kind, k.resource)
 	case k == leases && o.Data != nil, k != leases && o.Spec != nil:
-		return nil, cannot("these fields of a %s: %s", k.name, body)
+		return nil, notSupported("these fields of a %s: %s", k.name, body)
 	}
 	o.Kind, o.APIVersion = k.name, k.apiVersion()
 	if k == leases && o.Spec == nil {
@@ -97,7 +97,7 @@ func (k *kind) decode(body []byte) (*object, error) {
 	return o, nil
 }
 
-// same reports whether the two would be stored alike.
+// same reports whether a and b are equal apart from their resource versions.
 func same(a, b *object) bool {
 	x, y := *a, *b
 	x.Metadata.ResourceVersion, y.Metadata.ResourceVersion = "", ""

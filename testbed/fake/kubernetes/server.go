@@ -10,39 +10,41 @@ import (
 	"time"
 )
 
-// Config is what a server takes from where it runs. All may be nil.
+// Config connects a Server to its environment. Any field may be nil.
 type Config struct {
-	// Now is a clock that is never set back, Wall the one that people read.
+	// Now is a monotonic clock, and Wall is the wall clock.
 	Now  func() time.Duration
 	Wall func() time.Time
-	// Lag returns how long the cache needs to learn of the next change, at most MostLag. Without it, it
-	// knows at once.
+	// Lag returns the delay before the next change reaches the cache, which is capped
+	// at MaxLag. If it is nil, there is no delay.
 	Lag func() time.Duration
-	// NewWaiter returns what one watch waits with. Without it, watches wait as goroutines do.
+	// NewWaiter returns the Waiter of one watch. If it is nil, watches block on real
+	// timers.
 	NewWaiter func() Waiter
-	// Unsupported is told of requests that the real server would serve and this one does not.
+	// Unsupported is called for each request that the real server would serve and
+	// this one does not.
 	Unsupported func(err error)
 }
 
-// MostLag is how late the cache learns of a change. The real server has no such limit; it reports itself as not
-// ready when it falls behind for long.
-const MostLag = time.Second
+// MaxLag limits the lag of the cache. The real server has no such limit; it reports
+// that it is not ready if it lags for long.
+const MaxLag = time.Second
 
-// Server is an API server with its storage. Its methods may be called from any goroutine.
+// Server is a fake API server and its storage. It is safe for concurrent use.
 type Server struct {
 	config     Config
 	mu         sync.Mutex
 	namespaces map[string]bool
 	revision   uint64 // of the last change
-	made       uint64 // objects, for their uids
+	created    uint64 // objects created so far, for UIDs
 	objects    state
 	cache      cache
 }
 
-// state has the objects by resource, namespace and name.
+// state maps resource, namespace and name to objects.
 type state map[string]*object
 
-// firstRevision is that of a cluster which has just begun to serve: there is more than these objects.
+// firstRevision imitates a new cluster, which already has other objects.
 const firstRevision = 1000
 
 // New returns a server without namespaces.
@@ -68,29 +70,30 @@ func New(c Config) *Server {
 	return s
 }
 
-// CreateNamespace makes a namespace, if there is none of that name.
+// CreateNamespace creates a namespace, unless it exists.
 func (s *Server) CreateNamespace(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.namespaces[name] = true
 }
 
-// Restart is what a new process of the server begins with: all objects, and no changes.
+// Restart simulates a restart of the server, which keeps all objects but loses the
+// history of changes.
 func (s *Server) Restart() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cache = cache{objects: state{}, revision: s.revision, floor: s.revision}
+	s.cache = cache{objects: state{}, revision: s.revision, oldest: s.revision}
 	for key, o := range s.objects {
 		s.cache.objects[key] = o
 	}
 }
 
-// mostBody is the longest body of a request.
-const mostBody = 3 << 20
+// maxBody limits a request body, in bytes.
+const maxBody = 3 << 20
 
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	code, answer := http.StatusOK, any(nil)
+	code, resp := http.StatusOK, any(nil)
 	call, err := s.parse(w, r)
 	switch {
 	case err != nil:
@@ -98,34 +101,34 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.serveWatch(w, r, call)
 		return
 	default:
-		code, answer, err = s.answer(call)
+		code, resp, err = s.handle(call)
 	}
 	var refused *status
 	var missing *unsupported
 	switch {
 	case errors.As(err, &refused):
-		code, answer = refused.Code, refused
+		code, resp = refused.Code, refused
 	case errors.As(err, &missing):
 		s.config.Unsupported(err)
-		code, answer = http.StatusNotImplemented, failed(http.StatusNotImplemented, "NotImplemented", nil, "%v", err)
+		code, resp = http.StatusNotImplemented, failed(http.StatusNotImplemented, "NotImplemented", nil, "%v", err)
 	case err != nil:
 		return // the client is gone
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_, _ = w.Write(encode(answer))
+	_, _ = w.Write(encode(resp))
 }
 
-// answer serves all but watches.
-func (s *Server) answer(c *call) (code int, answer any, err error) {
+// handle serves every request but a watch.
+func (s *Server) handle(c *call) (code int, resp any, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cache.advance(s.config.Now())
 	var o *object
 	switch {
 	case c.method == http.MethodGet && c.name == "":
-		answer, err = s.list(c)
-		return http.StatusOK, answer, err
+		resp, err = s.list(c)
+		return http.StatusOK, resp, err
 	case c.method == http.MethodGet:
 		o, err = s.get(c)
 	case c.method == http.MethodPost && c.name == "":
@@ -135,10 +138,10 @@ func (s *Server) answer(c *call) (code int, answer any, err error) {
 	case c.method == http.MethodPatch && c.name != "":
 		o, err = s.patch(c)
 	case c.method == http.MethodDelete && c.name != "":
-		answer, err = s.remove(c)
-		return http.StatusOK, answer, err
+		resp, err = s.remove(c)
+		return http.StatusOK, resp, err
 	default:
-		err = cannot("%s of %s", c.method, c.path)
+		err = notSupported("%s of %s", c.method, c.path)
 	}
 	if err != nil {
 		return 0, nil, err
@@ -146,7 +149,7 @@ func (s *Server) answer(c *call) (code int, answer any, err error) {
 	if code == 0 {
 		code = http.StatusOK
 	}
-	return code, c.form(o), nil
+	return code, c.render(o), nil
 }
 
 func (s *Server) get(c *call) (*object, error) {
@@ -164,11 +167,11 @@ func (s *Server) get(c *call) (*object, error) {
 	return o, nil
 }
 
-// cached returns the version of the cache, which may answer a read that asks for version or a later one.
+// cached returns the cache's revision, for a read that requires at least version.
 func (s *Server) cached(version string) (uint64, error) {
 	asked, err := strconv.ParseUint(version, 10, 64)
 	if err != nil || asked > s.cache.revision {
-		return 0, cannot("a read at the resourceVersion %q, when the cache has %d", version, s.cache.revision)
+		return 0, notSupported("a read at the resourceVersion %q, when the cache has %d", version, s.cache.revision)
 	}
 	return s.cache.revision, nil
 }
@@ -203,7 +206,7 @@ func (s *Server) list(c *call) (*list, error) {
 	l.Metadata.ResourceVersion = strconv.FormatUint(revision, 10)
 	found := from.selected(c)
 	if c.limit > 0 && len(found) > c.limit {
-		l.Metadata.Continue = "more" // which parse does not take
+		l.Metadata.Continue = "more" // a token that parse rejects
 		if len(c.selectors) == 0 {
 			l.Metadata.RemainingItemCount = len(found) - c.limit
 		}
@@ -211,9 +214,9 @@ func (s *Server) list(c *call) (*list, error) {
 	}
 	for _, o := range found {
 		item := *o
-		item.Kind, item.APIVersion = "", "" // the list says it
+		item.Kind, item.APIVersion = "", "" // implied by the list
 		if c.partial {
-			l.Items = append(l.Items, c.form(o))
+			l.Items = append(l.Items, c.render(o))
 		} else {
 			l.Items = append(l.Items, item)
 		}
@@ -221,7 +224,7 @@ func (s *Server) list(c *call) (*list, error) {
 	return l, nil
 }
 
-// selected returns the objects that a call is about, by name.
+// selected returns the objects that match a call, sorted by name.
 func (s state) selected(c *call) []*object {
 	var keys []string
 	for key, o := range s {
@@ -240,10 +243,10 @@ func (s state) selected(c *call) []*object {
 var errGone = errors.New("the client is gone")
 
 func readAll(w http.ResponseWriter, r *http.Request) ([]byte, error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, mostBody))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 	var tooLong *http.MaxBytesError
 	if errors.As(err, &tooLong) {
-		return nil, failed(http.StatusRequestEntityTooLarge, "RequestEntityTooLarge", nil, "Request entity too large: limit is %d", mostBody)
+		return nil, failed(http.StatusRequestEntityTooLarge, "RequestEntityTooLarge", nil, "Request entity too large: limit is %d", maxBody)
 	}
 	if err != nil {
 		return nil, errGone

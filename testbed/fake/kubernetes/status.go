@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// status is the answer to a request that is not an object (metav1.Status).
+// status is the equivalent of metav1.Status.
 type status struct {
 	Kind       string   `json:"kind"`
 	APIVersion string   `json:"apiVersion"`
@@ -26,7 +26,7 @@ type details struct {
 	Causes []cause `json:"causes,omitempty"`
 }
 
-// cause is one field that the server does not take.
+// cause describes one invalid field.
 type cause struct {
 	Reason  string `json:"reason"`
 	Message string `json:"message"`
@@ -47,29 +47,29 @@ func badRequest(format string, args ...any) *status {
 	return failed(http.StatusBadRequest, "BadRequest", nil, format, args...)
 }
 
-// of returns the details of an error that is about an object of the kind.
-func (k *kind) of(name string) *details {
+// details returns the details of an error about the named object.
+func (k *kind) details(name string) *details {
 	return &details{Group: k.group, Kind: k.resource, Name: name}
 }
 
-// qualified is the resource as messages name it.
+// qualified returns the resource name as it appears in messages.
 func (k *kind) qualified() string { return strings.TrimSuffix(k.resource+"."+k.group, ".") }
 
 func (k *kind) notFound(name string) *status {
-	return failed(http.StatusNotFound, "NotFound", k.of(name), "%s %q not found", k.qualified(), name)
+	return failed(http.StatusNotFound, "NotFound", k.details(name), "%s %q not found", k.qualified(), name)
 }
 
 func (k *kind) exists(name string) *status {
-	return failed(http.StatusConflict, "AlreadyExists", k.of(name), "%s %q already exists", k.qualified(), name)
+	return failed(http.StatusConflict, "AlreadyExists", k.details(name), "%s %q already exists", k.qualified(), name)
 }
 
 func (k *kind) conflict(name, why string) *status {
-	return failed(http.StatusConflict, "Conflict", k.of(name), "Operation cannot be fulfilled on %s %q: %s", k.qualified(), name, why)
+	return failed(http.StatusConflict, "Conflict", k.details(name), "Operation cannot be fulfilled on %s %q: %s", k.qualified(), name, why)
 }
 
 const modified = "the object has been modified; please apply your changes to the latest version and try again"
 
-// invalid is the answer to an object whose fields break rules.
+// invalid returns the response to an object with invalid fields.
 func invalid(d details, causes []cause) *status {
 	d.Causes = causes
 	says := make([]string, len(causes))
@@ -80,10 +80,11 @@ func invalid(d details, causes []cause) *status {
 	return failed(http.StatusUnprocessableEntity, "Invalid", &d, "%s %q is invalid: %s", kind, d.Name, strings.Join(says, ", "))
 }
 
-// unsupported is what the real server would answer and this one does not.
+// unsupported is the error for a feature of the real server that this package
+// lacks.
 type unsupported struct{ what string }
 
-func cannot(format string, args ...any) *unsupported {
+func notSupported(format string, args ...any) *unsupported {
 	return &unsupported{fmt.Sprintf(format, args...)}
 }
 

@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	mostName = 253 // of an object, and of the part of a key before the slash
-	mostPart = 63  // of the part behind it, and of the value of a label
-	// mostAnnotations is the limit for all annotations of an object, in bytes.
-	mostAnnotations = 256 << 10
+	maxName = 253 // of an object, and of the prefix of a key
+	maxPart = 63  // of the name part of a key, and of a label value
+	// maxAnnotations limits the total size of an object's annotations, in bytes.
+	maxAnnotations = 256 << 10
 )
 
 var (
@@ -19,9 +19,9 @@ var (
 	part      = regexp.MustCompile(`^([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]$`)
 )
 
-func isSubdomain(s string) bool { return len(s) <= mostName && subdomain.MatchString(s) }
+func isSubdomain(s string) bool { return len(s) <= maxName && subdomain.MatchString(s) }
 
-func isPart(s string) bool { return len(s) <= mostPart && part.MatchString(s) }
+func isPart(s string) bool { return len(s) <= maxPart && part.MatchString(s) }
 
 // isKey reports whether s can be the key of a label or an annotation.
 func isKey(s string) bool {
@@ -38,7 +38,7 @@ const (
 	valueTooLong  = "FieldValueTooLong"
 )
 
-// check returns the fields of an object that break a rule. old is nil for a new one.
+// check returns the invalid fields of o. old is nil for a new object.
 func (o *object) check(old *object) (wrong []cause) {
 	add := func(broken bool, reason, field, message string) {
 		if broken {
@@ -61,13 +61,13 @@ func (o *object) check(old *object) (wrong []cause) {
 		add(!isKey(strings.ToLower(key)), valueInvalid, "metadata.annotations", "Invalid value: "+key+" cannot be a key")
 		size += len(key) + len(m.Annotations[key])
 	}
-	add(size > mostAnnotations, valueTooLong, "metadata.annotations", "Too long: may not be more than 262144 bytes")
+	add(size > maxAnnotations, valueTooLong, "metadata.annotations", "Too long: may not be more than 262144 bytes")
 	if s := o.Spec; s != nil {
 		add(s.LeaseDurationSeconds != nil && *s.LeaseDurationSeconds <= 0, valueInvalid, "spec.leaseDurationSeconds", "Invalid value: must be greater than 0")
 		add(s.LeaseTransitions != nil && *s.LeaseTransitions < 0, valueInvalid, "spec.leaseTransitions", "Invalid value: must be greater than or equal to 0")
 	}
 	for _, key := range slices.Sorted(maps.Keys(o.Data)) {
-		add(!configKey.MatchString(key) || len(key) > mostName || strings.HasPrefix(key, ".."), valueInvalid, "data["+key+"]", "Invalid value: not a valid config key")
+		add(!configKey.MatchString(key) || len(key) > maxName || strings.HasPrefix(key, ".."), valueInvalid, "data["+key+"]", "Invalid value: not a valid config key")
 	}
 	return wrong
 }

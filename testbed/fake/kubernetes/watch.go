@@ -8,21 +8,23 @@ import (
 )
 
 const (
-	// longestWatch is how long a watch lasts if the client does not say. The real server takes up to twice that.
-	longestWatch = 30 * time.Minute
-	// A watch gets a bookmark each minute, and beforeEnd before its end.
+	// defaultWatchTimeout applies if the client sets none. The real server uses up to
+	// twice that.
+	defaultWatchTimeout = 30 * time.Minute
+	// A watch gets a bookmark every bookmarkEvery, and one beforeEnd before it ends.
 	bookmarkEvery = time.Minute
 	beforeEnd     = 2 * time.Second
 )
 
-// Waiter is what one watch waits with.
+// Waiter blocks one watch until it has something to do.
 type Waiter interface {
-	// Wait returns after d, or earlier if Wake was called or ctx has ended.
+	// Wait returns after d, or earlier if Wake is called or ctx is done.
 	Wait(ctx context.Context, d time.Duration)
+	// Wake makes the current or next Wait return.
 	Wake()
 }
 
-// channelWaiter is the Waiter of a goroutine.
+// channelWaiter is a Waiter that uses real time.
 type channelWaiter chan struct{}
 
 func newChannelWaiter() Waiter { return make(channelWaiter, 1) }
@@ -55,19 +57,19 @@ type watcher struct {
 	*call
 	server   *Server
 	waiter   Waiter
-	position uint64 // of the last change that it was told of
+	position uint64 // the revision of the last change sent
 	end      time.Duration
 	bookmark time.Duration // when the next one is due
 }
 
-// serveWatch answers a watch with a stream of events.
+// serveWatch streams the events of a watch.
 func (s *Server) serveWatch(w http.ResponseWriter, r *http.Request, c *call) {
 	now := s.config.Now()
 	if c.timeout == 0 {
-		c.timeout = longestWatch
+		c.timeout = defaultWatchTimeout
 	}
 	watch := &watcher{call: c, server: s, waiter: s.config.NewWaiter(), end: now + c.timeout}
-	watch.plan(now)
+	watch.scheduleBookmark(now)
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
 	stream := http.NewResponseController(w)
@@ -76,7 +78,7 @@ func (s *Server) serveWatch(w http.ResponseWriter, r *http.Request, c *call) {
 		for _, e := range events {
 			_, _ = w.Write(append(encode(e), '\n'))
 		}
-		// An error of Flush is the end of the request's context.
+		// Flush fails when the request's context is done.
 		if stream.Flush() != nil || !on {
 			return
 		}
@@ -86,15 +88,16 @@ func (s *Server) serveWatch(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 }
 
-// plan sets the time of the next bookmark.
-func (w *watcher) plan(now time.Duration) {
+// scheduleBookmark sets the time of the next bookmark.
+func (w *watcher) scheduleBookmark(now time.Duration) {
 	w.bookmark = min(now+bookmarkEvery, w.end-beforeEnd)
 	if w.bookmark <= now || !w.bookmarks {
 		w.bookmark = w.end + 1 // no more
 	}
 }
 
-// begin returns the first events: all objects, if the client names no version from which to watch.
+// begin returns the initial events, which list all objects if the client gave no
+// version.
 func (w *watcher) begin() (events []event, on bool) {
 	s := w.server
 	s.mu.Lock()
@@ -104,15 +107,15 @@ func (w *watcher) begin() (events []event, on bool) {
 	version, err := strconv.ParseUint("0"+text, 10, 64)
 	switch {
 	case err != nil:
-		s.config.Unsupported(cannot("a watch from the resourceVersion %q", text))
+		s.config.Unsupported(notSupported("a watch from the resourceVersion %q", text))
 		return nil, false
 	case version == 0:
 		for _, o := range s.cache.objects.selected(w.call) {
-			events = append(events, event{"ADDED", w.form(o)})
+			events = append(events, event{"ADDED", w.render(o)})
 		}
 		w.position = s.cache.revision
-	case version < s.cache.floor:
-		return []event{{"ERROR", failed(http.StatusGone, "Expired", nil, "too old resource version: %d (%d)", version, s.cache.floor)}}, false
+	case version < s.cache.oldest:
+		return []event{{"ERROR", failed(http.StatusGone, "Expired", nil, "too old resource version: %d (%d)", version, s.cache.oldest)}}, false
 	default:
 		w.position = version
 	}
@@ -126,7 +129,7 @@ func (w *watcher) more(ctx context.Context) (events []event, on bool) {
 		s.mu.Lock()
 		now := s.config.Now()
 		s.cache.advance(now)
-		late := w.position < s.cache.floor
+		late := w.position < s.cache.oldest
 		for _, c := range s.cache.after(w.position) {
 			w.position = c.revision
 			if e, found := w.event(c); found {
@@ -134,8 +137,8 @@ func (w *watcher) more(ctx context.Context) (events []event, on bool) {
 			}
 		}
 		if events == nil && now >= w.bookmark {
-			events = append(events, event{"BOOKMARK", w.form(w.mark(s.cache.revision))})
-			w.plan(now)
+			events = append(events, event{"BOOKMARK", w.render(w.bookmarkObject(s.cache.revision))})
+			w.scheduleBookmark(now)
 		}
 		until := min(w.end, w.bookmark)
 		if at, found := s.cache.next(); found {
@@ -155,24 +158,24 @@ func (w *watcher) more(ctx context.Context) (events []event, on bool) {
 	}
 }
 
-// event is what the client is told of a change, if it is about an object that it watches.
+// event returns the event for a change, if the watch selects the object.
 func (w *watcher) event(c change) (e event, found bool) {
 	was, is := w.selects(c.before), w.selects(c.after)
 	switch {
 	case is && was:
-		return event{"MODIFIED", w.form(c.after)}, true
+		return event{"MODIFIED", w.render(c.after)}, true
 	case is:
-		return event{"ADDED", w.form(c.after)}, true
+		return event{"ADDED", w.render(c.after)}, true
 	case was:
 		last := *c.before
 		last.Metadata.ResourceVersion = strconv.FormatUint(c.revision, 10)
-		return event{"DELETED", w.form(&last)}, true
+		return event{"DELETED", w.render(&last)}, true
 	}
 	return e, false
 }
 
-// mark is the object of a bookmark.
-func (w *watcher) mark(revision uint64) *object {
+// bookmarkObject returns the object of a BOOKMARK event.
+func (w *watcher) bookmarkObject(revision uint64) *object {
 	o := &object{Kind: w.kind.name, APIVersion: w.kind.apiVersion()}
 	o.Metadata.ResourceVersion = strconv.FormatUint(max(revision, w.position), 10)
 	if w.kind == leases {

@@ -12,7 +12,7 @@ import (
 	kjson "sigs.k8s.io/json"
 )
 
-// create answers a POST.
+// create handles a POST.
 func (s *Server) create(c *call) (code int, o *object, err error) {
 	if o, err = c.object(); err != nil {
 		return 0, nil, err
@@ -20,11 +20,11 @@ func (s *Server) create(c *call) (code int, o *object, err error) {
 	if !s.namespaces[c.namespace] {
 		return 0, nil, noNamespace(c.namespace)
 	}
-	if o, err = s.fresh(c, o); err != nil {
+	if o, err = s.initObject(c, o); err != nil {
 		return 0, nil, err
 	}
 	if o.Metadata.ResourceVersion != "" {
-		return 0, nil, cannot("to create an object with a resourceVersion")
+		return 0, nil, notSupported("to create an object with a resourceVersion")
 	}
 	c.name = o.Metadata.Name
 	if s.objects[c.key()] != nil {
@@ -37,7 +37,7 @@ func noNamespace(name string) *status {
 	return failed(http.StatusNotFound, "NotFound", &details{Name: name, Kind: "namespaces"}, "namespaces %q not found", name)
 }
 
-// object reads the object in the body.
+// object parses the object in the body.
 func (c *call) object() (*object, error) {
 	o, err := c.kind.decode(c.body)
 	if errors.As(err, new(*unsupported)) {
@@ -49,20 +49,20 @@ func (c *call) object() (*object, error) {
 	if _, err := o.version(); err != nil {
 		return nil, err
 	}
-	return o, c.place(o)
+	return o, c.setNamespace(o)
 }
 
-// version is the version that a client names, 0 for none.
+// version returns the object's resourceVersion, or 0 if it has none.
 func (o *object) version() (uint64, error) {
 	version, err := strconv.ParseUint("0"+o.Metadata.ResourceVersion, 10, 64)
 	if err != nil {
-		return 0, cannot("the resourceVersion %q", o.Metadata.ResourceVersion)
+		return 0, notSupported("the resourceVersion %q", o.Metadata.ResourceVersion)
 	}
 	return version, nil
 }
 
-// place puts an object into the namespace of the call.
-func (c *call) place(o *object) error {
+// setNamespace sets the object's namespace to that of the call.
+func (c *call) setNamespace(o *object) error {
 	if o.Metadata.Namespace != "" && o.Metadata.Namespace != c.namespace {
 		return badRequest("the namespace of the provided object does not match the namespace sent on the request")
 	}
@@ -70,8 +70,8 @@ func (c *call) place(o *object) error {
 	return nil
 }
 
-// named refuses an object with another name than the path.
-func (c *call) named(o *object) error {
+// checkName rejects an object whose name differs from the one in the path.
+func (c *call) checkName(o *object) error {
 	if o.Metadata.Name == "" {
 		return badRequest("the name of the object (%s based on URL) was undeterminable: name must be provided", c.name)
 	}
@@ -81,21 +81,21 @@ func (c *call) named(o *object) error {
 	return nil
 }
 
-// fresh gives a new object what the server decides.
-func (s *Server) fresh(c *call, o *object) (*object, error) {
+// initObject validates a new object and sets its server-assigned fields.
+func (s *Server) initObject(c *call, o *object) (*object, error) {
 	if wrong := o.check(nil); wrong != nil {
 		return nil, invalid(details{Name: o.Metadata.Name, Group: c.kind.group, Kind: c.kind.name}, wrong)
 	}
-	s.made++
-	o.Metadata.UID = fmt.Sprintf("10c4b100-0000-4000-8000-%012x", s.made)
+	s.created++
+	o.Metadata.UID = fmt.Sprintf("10c4b100-0000-4000-8000-%012x", s.created)
 	o.Metadata.CreationTimestamp = s.config.Wall().UTC().Format(time.RFC3339)
 	return o, nil
 }
 
-// update answers a PUT.
+// update handles a PUT.
 func (s *Server) update(c *call) (code int, o *object, err error) {
 	if o, err = c.object(); err == nil {
-		err = c.named(o)
+		err = c.checkName(o)
 	}
 	if err != nil {
 		return 0, nil, err
@@ -117,13 +117,13 @@ func (s *Server) update(c *call) (code int, o *object, err error) {
 	case !s.namespaces[c.namespace]:
 		return 0, nil, noNamespace(c.namespace)
 	}
-	if o, err = s.fresh(c, o); err != nil {
+	if o, err = s.initObject(c, o); err != nil {
 		return 0, nil, err
 	}
 	return http.StatusCreated, s.store(c, o), nil
 }
 
-// replace stores o instead of old, if it names the version of that.
+// replace replaces old with o if o has old's resourceVersion.
 func (s *Server) replace(c *call, old, o *object) (*object, error) {
 	version, err := o.version()
 	switch {
@@ -148,14 +148,14 @@ func (s *Server) replace(c *call, old, o *object) (*object, error) {
 	return s.store(c, o), nil
 }
 
-// patch answers a PATCH.
+// patch handles a PATCH.
 func (s *Server) patch(c *call) (*object, error) {
 	old := s.objects[c.key()]
 	if old == nil {
 		return nil, c.kind.notFound(c.name)
 	}
 	if strings.Contains(string(c.body), "managedFields") {
-		return nil, cannot("a patch of managedFields")
+		return nil, notSupported("a patch of managedFields")
 	}
 	text, err := applyPatch(c.contentType, encode(old), c.body)
 	if err != nil {
@@ -168,10 +168,10 @@ func (s *Server) patch(c *call) (*object, error) {
 	if err != nil {
 		return nil, invalid(details{}, []cause{{valueInvalid, fmt.Sprintf("Invalid value: %q: %v", text, err), "patch"}})
 	}
-	if err := c.place(o); err != nil {
+	if err := c.setNamespace(o); err != nil {
 		return nil, err
 	}
-	if err := c.named(o); err != nil {
+	if err := c.checkName(o); err != nil {
 		return nil, err
 	}
 	return s.replace(c, old, o)
@@ -200,10 +200,10 @@ func applyPatch(contentType string, old, patch []byte) ([]byte, error) {
 		}
 		return patched, nil
 	}
-	return nil, cannot("a patch of type %q", contentType)
+	return nil, notSupported("a patch of type %q", contentType)
 }
 
-// store keeps an object as a new version, unless it is only tried.
+// store stores o as a new version, unless the call is a dry run.
 func (s *Server) store(c *call, o *object) *object {
 	if c.dryRun {
 		return o
@@ -212,7 +212,7 @@ func (s *Server) store(c *call, o *object) *object {
 	return o
 }
 
-// change sets the object of a key, or with nil removes it.
+// change sets the object of a key, or deletes it if o is nil.
 func (s *Server) change(key string, o *object) {
 	before := s.objects[key]
 	s.revision++
@@ -223,15 +223,15 @@ func (s *Server) change(key string, o *object) {
 		s.objects[key] = o
 	}
 	now := s.config.Now()
-	s.cache.add(change{revision: s.revision, key: key, before: before, after: o, known: now + min(max(0, s.config.Lag()), MostLag)})
+	s.cache.add(change{revision: s.revision, key: key, before: before, after: o, due: now + min(max(0, s.config.Lag()), MaxLag)})
 	s.cache.advance(now)
 }
 
-// deleteOptions are the body of a DELETE.
+// deleteOptions is the body of a DELETE.
 type deleteOptions struct {
 	Kind               string `json:"kind"`
 	APIVersion         string `json:"apiVersion"`
-	GracePeriodSeconds *int64 `json:"gracePeriodSeconds"` // objects of these kinds have none
+	GracePeriodSeconds *int64 `json:"gracePeriodSeconds"` // ignored for these kinds
 	Preconditions      *struct {
 		UID             *string `json:"uid"`
 		ResourceVersion *string `json:"resourceVersion"`
@@ -239,7 +239,7 @@ type deleteOptions struct {
 	DryRun []string `json:"dryRun"`
 }
 
-// remove answers a DELETE.
+// remove handles a DELETE.
 func (s *Server) remove(c *call) (*status, error) {
 	var o deleteOptions
 	if len(c.body) > 0 {
@@ -248,9 +248,9 @@ func (s *Server) remove(c *call) (*status, error) {
 			return nil, badRequest("%v", err)
 		}
 		if len(unknown) > 0 || o.Kind != "" && o.Kind != "DeleteOptions" || len(o.DryRun) > 0 && o.DryRun[0] != "All" {
-			return nil, cannot("to delete with %s", c.body)
+			return nil, notSupported("to delete with %s", c.body)
 		}
-		c.dryRun = len(o.DryRun) > 0 // the real server, too, does not look at the parameter then
+		c.dryRun = len(o.DryRun) > 0 // like the real server, ignore the query parameter if there is a body
 	}
 	old := s.objects[c.key()]
 	if old == nil {

@@ -20,15 +20,15 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// broken is a driver that breaks what its faults name, to see that Open finds
-// out. Without any it is sound.
+// broken is a docstore driver with configurable bugs that Open must detect. With
+// none set it is correct.
 type broken struct {
-	blind     bool // takes no notice of revisions
-	perDoc    bool // counts for each document by itself, from 1
-	stale     bool // reads what was there before the last write
-	contents  bool // does not change the revision of what stays as it is
-	forgetful bool // does not know its revisions again
-	late      bool // does not answer a read of what was deleted in time
+	blind      bool // ignores revisions
+	perDoc     bool // counts revisions per document, from 1
+	stale      bool // reads the previous version
+	byContents bool // keeps the revision after a no-op write
+	badParse   bool // cannot parse its own revisions
+	timesOut   bool // times out on a read of a deleted document
 
 	mu    sync.Mutex
 	docs  map[any]map[string]any
@@ -36,10 +36,10 @@ type broken struct {
 	count int
 }
 
-// coded is an error with a code, as drivers make them.
-type coded struct{ code gcerrors.ErrorCode }
+// codedError is an error with a gcerrors code, like those of real drivers.
+type codedError struct{ code gcerrors.ErrorCode }
 
-func (c coded) Error() string { return fmt.Sprint(c.code) }
+func (c codedError) Error() string { return fmt.Sprint(c.code) }
 
 func (b *broken) Key(doc docdriver.Document) (any, error) { return doc.GetField("ID") }
 func (b *broken) RevisionField() string                   { return gocloud.DefaultRevisionField }
@@ -48,7 +48,7 @@ func (b *broken) ErrorAs(error, any) bool                 { return false }
 func (b *broken) Close() error                            { return nil }
 
 func (b *broken) ErrorCode(err error) gcerrors.ErrorCode {
-	var c coded
+	var c codedError
 	if errors.As(err, &c) {
 		return c.code
 	}
@@ -59,12 +59,12 @@ func (b *broken) RevisionToBytes(revision any) ([]byte, error) {
 	if n, ok := revision.(int64); ok {
 		return strconv.AppendInt(nil, n, 10), nil
 	}
-	return nil, coded{gcerrors.InvalidArgument}
+	return nil, codedError{gcerrors.InvalidArgument}
 }
 
 func (b *broken) BytesToRevision(text []byte) (any, error) {
 	n, err := strconv.ParseInt(string(text), 10, 64)
-	if b.forgetful {
+	if b.badParse {
 		n++
 	}
 	return n, err
@@ -72,15 +72,15 @@ func (b *broken) BytesToRevision(text []byte) (any, error) {
 
 func (b *broken) QueryPlan(*docdriver.Query) (string, error) { return "", nil }
 func (b *broken) RunGetQuery(context.Context, *docdriver.Query) (docdriver.DocumentIterator, error) {
-	return nothing{}, nil
+	return emptyIterator{}, nil
 }
 
-// nothing is the result of each query.
-type nothing struct{}
+// emptyIterator is the result of every query.
+type emptyIterator struct{}
 
-func (nothing) Next(context.Context, docdriver.Document) error { return io.EOF }
-func (nothing) Stop()                                          {}
-func (nothing) As(any) bool                                    { return false }
+func (emptyIterator) Next(context.Context, docdriver.Document) error { return io.EOF }
+func (emptyIterator) Stop()                                          {}
+func (emptyIterator) As(any) bool                                    { return false }
 
 func (b *broken) RunActions(_ context.Context, actions []*docdriver.Action, _ *docdriver.RunActionsOptions) docdriver.ActionListError {
 	b.mu.Lock()
@@ -94,10 +94,10 @@ func (b *broken) RunActions(_ context.Context, actions []*docdriver.Action, _ *d
 	return docdriver.NewActionListError(errs)
 }
 
-// gcerror makes the error that a driver itself makes, with nothing in it: one
-// of the library's own functions fails for a document that is not there.
+// gcerror converts a NotFound to a driver-made error that wraps no cause. It gets
+// one from the library by reading a missing field.
 func gcerror(err error) error {
-	var c coded
+	var c codedError
 	if errors.As(err, &c) && c.code == gcerrors.NotFound {
 		empty, _ := docdriver.NewDocument(map[string]any{})
 		_, err := empty.GetField("none")
@@ -112,11 +112,11 @@ func (b *broken) run(a *docdriver.Action) error {
 		if old, written := b.olds[a.Key]; b.stale && written {
 			now = old
 		}
-		if _, written := b.olds[a.Key]; b.late && written && now == nil {
-			return coded{gcerrors.DeadlineExceeded}
+		if _, written := b.olds[a.Key]; b.timesOut && written && now == nil {
+			return codedError{gcerrors.DeadlineExceeded}
 		}
 		if now == nil {
-			return coded{gcerrors.NotFound}
+			return codedError{gcerrors.NotFound}
 		}
 		for name, value := range now {
 			if err := a.Doc.SetField(name, value); err != nil {
@@ -128,11 +128,11 @@ func (b *broken) run(a *docdriver.Action) error {
 	wanted, _ := a.Doc.GetField(gocloud.DefaultRevisionField)
 	switch {
 	case a.Kind == docdriver.Create && now != nil:
-		return coded{gcerrors.AlreadyExists}
+		return codedError{gcerrors.AlreadyExists}
 	case a.Kind == docdriver.Replace && now == nil:
-		return coded{gcerrors.NotFound}
+		return codedError{gcerrors.NotFound}
 	case !b.blind && wanted != nil && now != nil && now[gocloud.DefaultRevisionField] != wanted:
-		return coded{gcerrors.FailedPrecondition}
+		return codedError{gcerrors.FailedPrecondition}
 	}
 	b.olds[a.Key] = now
 	if a.Kind == docdriver.Delete {
@@ -147,7 +147,7 @@ func (b *broken) run(a *docdriver.Action) error {
 
 func (b *broken) revision(now, doc map[string]any) int64 {
 	switch last, _ := now[gocloud.DefaultRevisionField].(int64); {
-	case b.contents && now != nil && now["Value"] == doc["Value"]:
+	case b.byContents && now != nil && now["Value"] == doc["Value"]:
 		return last
 	case b.perDoc:
 		return last + 1
@@ -156,7 +156,7 @@ func (b *broken) revision(now, doc map[string]any) int64 {
 	return int64(b.count)
 }
 
-func TestOpenFindsABrokenDriver(t *testing.T) {
+func TestOpenDetectsBrokenDriver(t *testing.T) {
 	start := func(b *broken) *gocloud.Collection {
 		b.docs, b.olds = make(map[any]map[string]any), make(map[any]map[string]any)
 		return closing(t, gocloud.NewCollection(b), nil)
@@ -164,24 +164,24 @@ func TestOpenFindsABrokenDriver(t *testing.T) {
 	sound := start(&broken{})
 	storetest.Contract(t, open(t, sound, docstore.Config{}), nil)
 	for says, b := range map[string]*broken{
-		"on a condition that it did not meet": {blind: true},
-		"twice to one key":                    {perDoc: true},
-		"twice":                               {contents: true},
-		"strongly consistent":                 {stale: true},
-		"does not know its revision":          {forgetful: true},
+		"despite a stale revision":      {blind: true},
+		"for one key":                   {perDoc: true},
+		"reused the revision":           {byContents: true},
+		"strongly consistent":           {stale: true},
+		"cannot parse its own revision": {badParse: true},
 	} {
 		cannotOpen(t, start(b), docstore.Config{}, says)
 	}
 }
 
-// A read that was not answered says nothing about the collection.
-func TestOpenAccusesNobodyOfWhatItCouldNotRead(t *testing.T) {
-	b := &broken{late: true, docs: make(map[any]map[string]any), olds: make(map[any]map[string]any)}
+// A read that timed out says nothing about the collection.
+func TestOpenTimeoutIsIndefinite(t *testing.T) {
+	b := &broken{timesOut: true, docs: make(map[any]map[string]any), olds: make(map[any]map[string]any)}
 	s, err := docstore.Open(t.Context(), closing(t, gocloud.NewCollection(b), nil), docstore.Config{})
 	if err == nil {
-		t.Fatal("it was opened", s)
+		t.Fatal("Open succeeded:", s)
 	}
-	if errors.Is(err, lock.ErrRefused) || lock.Definite(err) || !strings.Contains(err.Error(), "could not be decided") {
+	if errors.Is(err, lock.ErrRefused) || lock.Definite(err) || !strings.Contains(err.Error(), "cannot check") {
 		t.Errorf("definite %v: %v", lock.Definite(err), err)
 	}
 }

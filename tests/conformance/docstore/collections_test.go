@@ -26,7 +26,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// The servers of all tests, and why there is none.
+// The servers that all tests share, or the errors from starting them.
 var (
 	dynamo       *servers.DynamoDB
 	errDynamo    error
@@ -50,14 +50,14 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// driver is one way to have a collection.
+// driver describes how to open collections of one docstore driver.
 type driver struct {
 	name   string
 	config docstore.Config
-	// fresh makes a place of the test's own and returns what opens it: by itself,
-	// or through the address via if that is not empty.
+	// fresh creates a collection for the test and returns a function that opens it,
+	// through the address via if that is not empty.
 	fresh func(t testing.TB) func(t testing.TB, via string) *gocloud.Collection
-	// address is that of the server on plain TCP, "" if there is none.
+	// address returns the server's plain TCP address, or "" if it has none.
 	address func() string
 }
 
@@ -93,8 +93,8 @@ func onFirestore() driver {
 	}
 }
 
-// each runs a test on every driver whose server is there.
-func each(t *testing.T, test func(t *testing.T, d driver)) {
+// forEachDriver runs test on every driver whose server is available.
+func forEachDriver(t *testing.T, test func(t *testing.T, d driver)) {
 	for _, d := range []driver{memory(), onDynamoDB(), onFirestore()} {
 		t.Run(d.name, func(t *testing.T) { test(t, d) })
 	}
@@ -120,7 +120,8 @@ func freshTable(t testing.TB) func(testing.TB, string) *gocloud.Collection {
 	return func(t testing.TB, via string) *gocloud.Collection { return dynamoCollection(t, via, table, "") }
 }
 
-// makeTable makes a table with the partition key "ID", and drops it afterwards.
+// makeTable creates a table with the partition key "ID" and drops it after the
+// test.
 func makeTable(t testing.TB, sortKey string) string {
 	t.Helper()
 	require.Server(t, "dynamodb", errDynamo)
@@ -140,11 +141,11 @@ func makeTable(t testing.TB, sortKey string) string {
 		t.Fatal(err)
 	}
 	active := sdk.NewTableExistsWaiter(client, func(o *sdk.TableExistsWaiterOptions) { o.MinDelay = 10 * time.Millisecond })
-	if err := active.Wait(t.Context(), &sdk.DescribeTableInput{TableName: &table}, storetest.Patience); err != nil {
+	if err := active.Wait(t.Context(), &sdk.DescribeTableInput{TableName: &table}, storetest.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), storetest.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), storetest.Timeout)
 		defer cancel()
 		var gone *types.ResourceNotFoundException
 		if _, err := client.DeleteTable(ctx, &sdk.DeleteTableInput{TableName: &table}); err != nil && !errors.As(err, &gone) {
@@ -191,7 +192,7 @@ func firestoreCollection(t testing.TB, via, path string) *gocloud.Collection {
 
 func open(t testing.TB, coll *gocloud.Collection, config docstore.Config) *docstore.Store {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), storetest.Timeout)
 	defer cancel()
 	store, err := docstore.Open(ctx, coll, config)
 	if err != nil {

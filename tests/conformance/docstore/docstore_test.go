@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-func TestStoreKeepsTheContractWithASortKey(t *testing.T) {
+func TestContractWithSortKey(t *testing.T) {
 	table := makeTable(t, "kind")
 	config := onDynamoDB().config
 	config.Fields = map[string]any{"kind": "lock"}
@@ -20,7 +20,7 @@ func TestStoreKeepsTheContractWithASortKey(t *testing.T) {
 }
 
 func TestRecordsAreReadable(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		coll := d.fresh(t)(t, "")
 		store := open(t, coll, d.config)
 		revision, err := store.CompareAndSwap(t.Context(), "my report/é%", "", []byte(`{"a":1}`))
@@ -40,8 +40,8 @@ func TestRecordsAreReadable(t *testing.T) {
 	})
 }
 
-func TestNothingIsLeftBehind(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+func TestOpenAndDeleteLeaveNoDocuments(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		coll := d.fresh(t)(t, "")
 		store := open(t, coll, d.config)
 		revision, err := store.CompareAndSwap(t.Context(), "k", "", []byte("v"))
@@ -51,17 +51,12 @@ func TestNothingIsLeftBehind(t *testing.T) {
 		if err := store.Delete(t.Context(), "k", revision); err != nil {
 			t.Fatal(err)
 		}
-		all := coll.Query().Get(t.Context())
-		defer all.Stop()
-		doc := map[string]any{}
-		if err := all.Next(t.Context(), doc); err == nil {
-			t.Errorf("Open, or a delete, left %v", doc)
-		}
+		checkEmpty(t, coll)
 	})
 }
 
-func TestConflictsSayWhatIsThere(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+func TestConflictCarriesCurrentRecord(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		store := open(t, d.fresh(t)(t, ""), d.config)
 		first, err := store.CompareAndSwap(t.Context(), "k", "", []byte("one"))
 		if err != nil {
@@ -91,9 +86,9 @@ func TestConflictsSayWhatIsThere(t *testing.T) {
 	})
 }
 
-// A delete that got no further than its first step leaves a mark.
-func TestAMarkOfDeletionCountsAsNothing(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+// A delete that stopped after its first step leaves a tombstone.
+func TestTombstoneCountsAsMissing(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		coll := d.fresh(t)(t, "")
 		store := open(t, coll, d.config)
 		mark := map[string]any{"ID": "k", "Version": "v", "Deleted": true, gocloud.DefaultRevisionField: nil}
@@ -124,8 +119,8 @@ func TestAMarkOfDeletionCountsAsNothing(t *testing.T) {
 	})
 }
 
-func TestDocumentsOfSomethingElseAreRefused(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+func TestForeignDocumentsAreRefused(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		coll := d.fresh(t)(t, "")
 		store := open(t, coll, d.config)
 		const revision = gocloud.DefaultRevisionField
@@ -147,7 +142,7 @@ func TestDocumentsOfSomethingElseAreRefused(t *testing.T) {
 			_, createErr := store.CompareAndSwap(t.Context(), name, "", []byte("v"))
 			_, updateErr := store.CompareAndSwap(t.Context(), name, lock.Revision(old+"AAAA"), []byte("v"))
 			for _, err := range []error{getErr, createErr, updateErr} {
-				if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), "something else") {
+				if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), "not written by this package") {
 					t.Errorf("%s: %v", name, err)
 				}
 			}
@@ -155,8 +150,8 @@ func TestDocumentsOfSomethingElseAreRefused(t *testing.T) {
 	})
 }
 
-func TestKeysThatNoDriverTakesAreRefused(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+func TestInvalidKeysAreRefused(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		store := open(t, d.fresh(t)(t, ""), d.config)
 		for name, key := range map[string]string{"empty": "", "too long": strings.Repeat("k", 1501), "too long when escaped": strings.Repeat("/", 501)} {
 			if _, err := store.CompareAndSwap(t.Context(), key, "", nil); !errors.Is(err, lock.ErrRefused) || len(err.Error()) > 1000 {
@@ -175,7 +170,7 @@ func TestKeysThatNoDriverTakesAreRefused(t *testing.T) {
 	})
 }
 
-func TestAValueThatIsTooLargeIsRefused(t *testing.T) {
+func TestValueSizeLimit(t *testing.T) {
 	for _, c := range []struct {
 		driver driver
 		limit  int
@@ -197,8 +192,8 @@ func TestAValueThatIsTooLargeIsRefused(t *testing.T) {
 	}
 }
 
-func TestAClosedCollectionIsRefused(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+func TestClosedCollectionIsRefused(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		coll := d.fresh(t)(t, "")
 		store := open(t, coll, d.config)
 		revision, err := store.CompareAndSwap(t.Context(), "k", "", nil)

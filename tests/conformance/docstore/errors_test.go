@@ -24,30 +24,30 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// refusing is an interceptor of the AWS SDK.
-type refusing func(input any) error
+// interceptor adapts a function to an AWS SDK interceptor.
+type interceptor func(input any) error
 
-func (f refusing) BeforeSerialization(_ context.Context, in *smithyhttp.InterceptorContext) error {
+func (f interceptor) BeforeSerialization(_ context.Context, in *smithyhttp.InterceptorContext) error {
 	return f(in.Input)
 }
 
 var errIndefinite = errors.New("indefinite")
 
-// turning stands before DynamoDB and answers in its place once told what.
-type turning struct {
+// errorProxy forwards requests to DynamoDB, or responds with a configured error.
+type errorProxy struct {
 	url    string
-	status atomic.Int64 // 0: the server's own answer
+	status atomic.Int64 // 0 to forward
 	code   atomic.Value // string
-	reads  atomic.Bool  // reads too
+	reads  atomic.Bool  // whether reads fail too
 }
 
-func (p *turning) down(status int64, code string, reads bool) {
+func (p *errorProxy) failWith(status int64, code string, reads bool) {
 	p.code.Store(code)
 	p.reads.Store(reads)
 	p.status.Store(status)
 }
 
-func turningDown(t *testing.T) *turning {
+func startErrorProxy(t *testing.T) *errorProxy {
 	t.Helper()
 	target, err := neturl.Parse(dynamo.Endpoint())
 	if err != nil {
@@ -56,7 +56,7 @@ func turningDown(t *testing.T) *turning {
 	forward := httputil.NewSingleHostReverseProxy(target)
 	transport := &http.Transport{}
 	forward.Transport = transport
-	p := &turning{}
+	p := &errorProxy{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		read := strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".BatchGetItem")
 		status := int(p.status.Load())
@@ -76,12 +76,12 @@ func turningDown(t *testing.T) *turning {
 	return p
 }
 
-func TestAnswersOfDynamoDBAreClassified(t *testing.T) {
+func TestDynamoDBErrorsAreClassified(t *testing.T) {
 	table := makeTable(t, "")
-	p := turningDown(t)
+	p := startErrorProxy(t)
 	client, closeIdle := dynamo.Connect("http://" + p.url)
 	t.Cleanup(closeIdle)
-	client = sdk.New(client.Options(), func(o *sdk.Options) { // tries twice, and soon
+	client = sdk.New(client.Options(), func(o *sdk.Options) { // two attempts, with a short backoff
 		o.Retryer = retry.NewStandard(func(o *retry.StandardOptions) { o.MaxAttempts, o.MaxBackoff = 2, time.Millisecond })
 	})
 	coll, err := awsdynamodb.OpenCollection(client, table, "ID", "", nil)
@@ -107,8 +107,8 @@ func TestAnswersOfDynamoDBAreClassified(t *testing.T) {
 		{503, "ServiceUnavailable", errIndefinite, errIndefinite},
 	} {
 		t.Run(c.code, func(t *testing.T) {
-			p.down(c.status, c.code, true)
-			defer p.down(0, "", false)
+			p.failWith(c.status, c.code, true)
+			defer p.failWith(0, "", false)
 			_, createErr := store.CompareAndSwap(t.Context(), "new", "", []byte("v"))
 			expect(t, "create", createErr, c.write)
 			_, updateErr := store.CompareAndSwap(t.Context(), "k", revision, []byte("v"))
@@ -126,16 +126,16 @@ func expect(t *testing.T, what string, err, want error) {
 	case err == nil:
 		t.Errorf("%s: no error", what)
 	case want == errIndefinite && lock.Definite(err):
-		t.Errorf("%s: taken for definite: %v", what, err)
+		t.Errorf("%s: want an indefinite error, got %v", what, err)
 	case want != errIndefinite && !errors.Is(err, want):
 		t.Errorf("%s: want %q, got %v", what, want, err)
 	}
 }
 
-// The failed condition is definite even if nobody can say what stands there.
-func TestAConflictThatCannotBeReadIsAConflict(t *testing.T) {
+// A failed condition is definite even if the current record cannot be read.
+func TestConflictSurvivesFailedRead(t *testing.T) {
 	table := makeTable(t, "")
-	p := turningDown(t)
+	p := startErrorProxy(t)
 	coll := dynamoCollection(t, p.url, table, "")
 	failing := onDynamoDB().config
 	before := failing.BeforeRead
@@ -157,14 +157,14 @@ func TestAConflictThatCannotBeReadIsAConflict(t *testing.T) {
 	}
 }
 
-// The first step of a delete decides. What is left of it disturbs nobody.
-func TestADeleteWhoseSecondStepFailsIsADelete(t *testing.T) {
+// The first step of a delete commits it. The leftover tombstone is harmless.
+func TestDeleteSucceedsIfTombstoneStays(t *testing.T) {
 	table := makeTable(t, "")
 	client, closeIdle := dynamo.Connect("")
 	t.Cleanup(closeIdle)
 	var broken atomic.Bool
 	client = sdk.New(client.Options(), func(o *sdk.Options) {
-		o.Interceptors.AddBeforeSerialization(refusing(func(input any) error {
+		o.Interceptors.AddBeforeSerialization(interceptor(func(input any) error {
 			if _, ok := input.(*sdk.DeleteItemInput); ok && broken.Load() {
 				return errors.New("no deletes today")
 			}
@@ -182,7 +182,7 @@ func TestADeleteWhoseSecondStepFailsIsADelete(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := coll.Get(t.Context(), map[string]any{"ID": "k"}); err != nil {
-		t.Fatal("the second step was to fail, but the document is gone:", err)
+		t.Fatal("the second step should have failed, but the document is gone:", err)
 	}
 	if _, err := store.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
 		t.Error(err)
@@ -192,8 +192,8 @@ func TestADeleteWhoseSecondStepFailsIsADelete(t *testing.T) {
 	}
 }
 
-func TestAContextThatEndedSendsNothing(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+func TestCanceledContextSendsNothing(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		store := open(t, d.fresh(t)(t, ""), d.config)
 		ended, cancel := context.WithCancelCause(t.Context())
 		cancel(fmt.Errorf("elsewhere: %w", lock.ErrConflict))
@@ -205,12 +205,12 @@ func TestAContextThatEndedSendsNothing(t *testing.T) {
 			}
 		}
 		if errors.Is(createErr, lock.ErrConflict) {
-			t.Errorf("the class of the cause is taken for that of the write: %v", createErr)
+			t.Errorf("the write's error has the class of the context cause: %v", createErr)
 		}
 	})
 }
 
-func TestNoGoroutineIsLeft(t *testing.T) {
+func TestNoGoroutineLeak(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	coll := inMemory(t, "ID", nil)
 	store := open(t, coll, docstore.Config{})

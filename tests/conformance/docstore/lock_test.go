@@ -18,34 +18,28 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-func proxyTo(t *testing.T, address string) *live.Proxy {
-	t.Helper()
-	p := storetest.Proxy(t, address)
-	return p
-}
-
-// behindProxy opens a store beside a proxy and one through it.
-func behindProxy(t *testing.T, d driver) (beside, behind *docstore.Store, p *live.Proxy) {
+// behindProxy opens one store directly and one through a proxy.
+func behindProxy(t *testing.T, d driver) (direct, proxied *docstore.Store, p *live.Proxy) {
 	t.Helper()
 	opener := d.fresh(t)
 	if d.address() == "" {
-		t.Skip("it has no connection that could be cut")
+		t.Skip("the driver has no network connection")
 	}
-	p = proxyTo(t, d.address())
+	p = storetest.Proxy(t, d.address())
 	return open(t, opener(t, ""), d.config), open(t, opener(t, p.Addr()), d.config), p
 }
 
-// The AWS SDK sends the write again, which meets its own first try: the version
-// in the document tells. Firestore's client does not repeat it, or does: either
-// way the outcome must not be a conflict, nor a definite error.
-func TestAWriteWhoseReplyWasLostIsNoConflict(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
-		beside, behind, proxy := behindProxy(t, d)
+// The AWS SDK retries the write, which conflicts with its first attempt; the
+// Version field reveals that. Firestore's client may or may not retry. In neither
+// case may the error be definite.
+func TestLostReplyIsNotConflict(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, d driver) {
+		direct, proxied, proxy := behindProxy(t, d)
 		var revision lock.Revision
 		for round, write := range []func() (lock.Revision, error){
-			func() (lock.Revision, error) { return behind.CompareAndSwap(t.Context(), "k", "", []byte("0")) },
-			func() (lock.Revision, error) { return behind.CompareAndSwap(t.Context(), "k", revision, []byte("1")) },
-			func() (lock.Revision, error) { return "", behind.Delete(t.Context(), "k", revision) },
+			func() (lock.Revision, error) { return proxied.CompareAndSwap(t.Context(), "k", "", []byte("0")) },
+			func() (lock.Revision, error) { return proxied.CompareAndSwap(t.Context(), "k", revision, []byte("1")) },
+			func() (lock.Revision, error) { return "", proxied.Delete(t.Context(), "k", revision) },
 		} {
 			done := proxy.TruncateReplyAfter(0)
 			got, err := write()
@@ -54,7 +48,7 @@ func TestAWriteWhoseReplyWasLostIsNoConflict(t *testing.T) {
 				t.Fatalf("write %d: %v", round, err)
 			}
 			<-done
-			record, readErr := beside.Get(t.Context(), "k")
+			record, readErr := direct.Get(t.Context(), "k")
 			if round == 2 {
 				if !errors.Is(readErr, lock.ErrNotFound) {
 					t.Errorf("after the delete: %q, %v", record.Value, readErr)
@@ -69,21 +63,21 @@ func TestAWriteWhoseReplyWasLostIsNoConflict(t *testing.T) {
 	})
 }
 
-// What the package's documentation says turns the drivers' retries off does: the
-// write stays as open as it is.
-func TestWithoutRetriesALostReplyIsIndefinite(t *testing.T) {
-	// The first byte back over HTTP/2 may be the connection's own and not the
-	// answer's, so the connection may be cut before the write was carried out.
+// The settings that the package documentation recommends disable the drivers'
+// retries, so the write stays in doubt.
+func TestLostReplyWithoutRetriesIsIndefinite(t *testing.T) {
+	// Over HTTP/2 the first byte from the server may be a control frame, so the
+	// connection may be cut before the write is applied.
 	const overHTTP2 = true
 	lost := func(t *testing.T, coll *gocloud.Collection, config docstore.Config, proxy *live.Proxy, http2 bool) {
-		behind := open(t, coll, config)
+		proxied := open(t, coll, config)
 		done := proxy.TruncateReplyAfter(0)
-		_, err := behind.CompareAndSwap(t.Context(), "k", "", []byte("v"))
+		_, err := proxied.CompareAndSwap(t.Context(), "k", "", []byte("v"))
 		if err == nil || lock.Definite(err) {
 			t.Errorf("a write whose reply was lost: %v", err)
 		}
 		<-done
-		record, err := behind.Get(t.Context(), "k")
+		record, err := proxied.Get(t.Context(), "k")
 		if http2 && errors.Is(err, lock.ErrNotFound) {
 			return
 		}
@@ -93,7 +87,7 @@ func TestWithoutRetriesALostReplyIsIndefinite(t *testing.T) {
 	}
 	t.Run("awsdynamodb", func(t *testing.T) {
 		d, table := onDynamoDB(), makeTable(t, "")
-		proxy := proxyTo(t, d.address())
+		proxy := storetest.Proxy(t, d.address())
 		client, closeIdle := dynamo.Connect("http://" + proxy.Addr())
 		t.Cleanup(closeIdle)
 		client = sdk.New(client.Options(), func(o *sdk.Options) { o.Retryer = aws.NopRetryer{} })
@@ -103,7 +97,7 @@ func TestWithoutRetriesALostReplyIsIndefinite(t *testing.T) {
 	t.Run("gcpfirestore", func(t *testing.T) {
 		d := onFirestore()
 		d.fresh(t) // skips where there is no emulator
-		proxy := proxyTo(t, d.address())
+		proxy := storetest.Proxy(t, d.address())
 		client := firestoreClient(t, proxy.Addr())
 		client.CallOptions.Commit = nil
 		coll, err := gcpfirestore.OpenCollection(client, gcpfirestore.CollectionResourceID("lockproof", "once-"+rand.Text()), "ID", nil)

@@ -21,10 +21,11 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// cannotOpen expects Open to refuse and to say all of what.
+// cannotOpen checks that Open fails with ErrRefused and an error that contains each
+// of what.
 func cannotOpen(t *testing.T, coll *gocloud.Collection, config docstore.Config, what ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), storetest.Timeout)
 	defer cancel()
 	_, err := docstore.Open(ctx, coll, config)
 	if !errors.Is(err, lock.ErrRefused) {
@@ -32,60 +33,60 @@ func cannotOpen(t *testing.T, coll *gocloud.Collection, config docstore.Config, 
 	}
 	for _, w := range what {
 		if !strings.Contains(err.Error(), w) {
-			t.Errorf("%v: does not say %q", err, w)
+			t.Errorf("%v: does not contain %q", err, w)
 		}
 	}
 }
 
-func empty(t *testing.T, coll *gocloud.Collection) {
+func checkEmpty(t *testing.T, coll *gocloud.Collection) {
 	t.Helper()
 	all := coll.Query().Get(t.Context())
 	defer all.Stop()
 	doc := map[string]any{}
 	if err := all.Next(t.Context(), doc); err == nil {
-		t.Errorf("it left %v", doc)
+		t.Errorf("leftover document %v", doc)
 	}
 }
 
-func TestAWrongKeyFieldIsFound(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+func TestOpenDetectsWrongKeyField(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		coll, config := d.fresh(t)(t, ""), d.config
 		config.KeyField = "_id"
 		cannotOpen(t, coll, config, `"_id"`, "Config.KeyField")
-		empty(t, coll)
+		checkEmpty(t, coll)
 	})
 }
 
-// Without the right field there would be no revision, and without a revision
-// each write would be unconditional.
-func TestAWrongRevisionFieldIsFound(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+// With the wrong field there would be no revision, and every write would be
+// unconditional.
+func TestOpenDetectsWrongRevisionField(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		config := d.config
 		config.RevisionField = "Rev"
 		cannotOpen(t, d.fresh(t)(t, ""), config, `"Rev"`, "Config.RevisionField")
 	})
 }
 
-func TestFieldsMayHaveOtherNames(t *testing.T) {
+func TestContractWithCustomFields(t *testing.T) {
 	coll := inMemory(t, "_id", &memdocstore.Options{RevisionField: "Rev"})
 	storetest.Contract(t, open(t, coll, docstore.Config{KeyField: "_id", RevisionField: "Rev"}), nil)
 }
 
-func TestReadsThatMayBeStaleAreRefused(t *testing.T) {
+func TestOpenRefusesStaleReads(t *testing.T) {
 	coll := onDynamoDB().fresh(t)(t, "")
 	cannotOpen(t, coll, docstore.Config{}, "consistent.DynamoDB", "ConsistentReads")
-	empty(t, coll)
+	checkEmpty(t, coll)
 	open(t, coll, docstore.Config{ConsistentReads: true})
 }
 
-// What is sent decides.
+// Check the requests as they are sent.
 func TestDynamoDBReadsAreConsistent(t *testing.T) {
 	table := makeTable(t, "")
 	client, closeIdle := dynamo.Connect("")
 	t.Cleanup(closeIdle)
 	var reads, strong atomic.Int64
 	client = sdk.New(client.Options(), func(o *sdk.Options) {
-		o.Interceptors.AddBeforeSerialization(refusing(func(input any) error {
+		o.Interceptors.AddBeforeSerialization(interceptor(func(input any) error {
 			if in, ok := input.(*sdk.BatchGetItemInput); ok {
 				reads.Add(1)
 				if keys := in.RequestItems[table]; keys.ConsistentRead != nil && *keys.ConsistentRead {
@@ -105,16 +106,16 @@ func TestDynamoDBReadsAreConsistent(t *testing.T) {
 	}
 }
 
-func TestConsistentReadsCannotBeSetInVain(t *testing.T) {
+func TestConsistentReadsRejectOtherDrivers(t *testing.T) {
 	_, err := docstore.Open(t.Context(), inMemory(t, "ID", nil), docstore.Config{BeforeRead: consistent.DynamoDB})
 	if err == nil || !strings.Contains(err.Error(), "not a read of awsdynamodb") {
 		t.Errorf("got %v", err)
 	}
 }
 
-// A collection that is loaded from a file counts from 1 again: a client that
-// read revision 5 would overwrite another revision 5.
-func TestACountThatStartedAnewIsFound(t *testing.T) {
+// A collection loaded from a file counts from 1 again, so a client that read
+// revision 5 could overwrite a different revision 5.
+func TestOpenDetectsRestartedCounter(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "docs")
 	before := inMemory(t, "ID", &memdocstore.Options{Filename: file})
 	store := open(t, before, docstore.Config{})
@@ -123,16 +124,16 @@ func TestACountThatStartedAnewIsFound(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	open(t, before, docstore.Config{}) // still the same count
+	open(t, before, docstore.Config{}) // the counter has not restarted yet
 	if err := before.Close(); err != nil {
 		t.Fatal(err)
 	}
 	after := inMemory(t, "ID", &memdocstore.Options{Filename: file})
-	cannotOpen(t, after, docstore.Config{}, "started anew", "empty collection")
+	cannotOpen(t, after, docstore.Config{}, "has restarted", "empty collection")
 }
 
 func TestOpenWhileOthersWrite(t *testing.T) {
-	each(t, func(t *testing.T, d driver) {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		opener := d.fresh(t)
 		store := open(t, opener(t, ""), d.config)
 		ctx, stop := context.WithCancel(t.Context())
@@ -151,7 +152,7 @@ func TestOpenWhileOthersWrite(t *testing.T) {
 	})
 }
 
-func TestAnEndpointThatDoesNotAnswerIsNoRefusal(t *testing.T) {
+func TestOpenUnreachableEndpointIsNotRefused(t *testing.T) {
 	d := onFirestore()
 	opener := d.fresh(t)
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 300*time.Millisecond, errors.New("long enough"))
@@ -162,8 +163,8 @@ func TestAnEndpointThatDoesNotAnswerIsNoRefusal(t *testing.T) {
 	}
 }
 
-// docstore has one code for a document and for a table that is missing.
-func TestATableThatIsGoneIsRefused(t *testing.T) {
+// docstore uses the same code for a missing document and a missing table.
+func TestDeletedTableIsRefused(t *testing.T) {
 	table := makeTable(t, "")
 	coll := dynamoCollection(t, "", table, "")
 	store := open(t, coll, onDynamoDB().config)
@@ -177,7 +178,7 @@ func TestATableThatIsGoneIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	gone := sdk.NewTableNotExistsWaiter(client, func(o *sdk.TableNotExistsWaiterOptions) { o.MinDelay = 10 * time.Millisecond })
-	if err := gone.Wait(t.Context(), &sdk.DescribeTableInput{TableName: &table}, storetest.Patience); err != nil {
+	if err := gone.Wait(t.Context(), &sdk.DescribeTableInput{TableName: &table}, storetest.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	_, getErr := store.Get(t.Context(), "k")

@@ -15,20 +15,20 @@ import (
 	"github.com/lockproof/lockproof/backends/dynamodb"
 )
 
-// late makes the order of events that a loaded machine brings about now and
-// then: the server's answer is there, and the SDK done with the request, before
-// the goroutine that wrote the request gets to see that all of it was written.
+// late forces an ordering that occurs occasionally on a loaded host: the response
+// arrives, and the SDK finishes with the request, before the goroutine that wrote
+// the request sees that the write is complete.
 type late struct {
 	ctx      context.Context
 	finished chan struct{} // the SDK closed the request's body
-	resumed  chan struct{} // the writing goroutine goes on
+	resumed  chan struct{} // the writing goroutine has resumed
 	dropped  chan struct{} // the connection was closed
 	finish   sync.Once
 	resume   sync.Once
 	drop     sync.Once
 }
 
-// lateConn is a connection on which that happens.
+// lateConn is a connection with that ordering.
 type lateConn struct {
 	net.Conn
 	*late
@@ -36,7 +36,7 @@ type lateConn struct {
 
 func (c lateConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
-	if bytes.HasPrefix(p, []byte("{")) { // the body, which is written by itself
+	if bytes.HasPrefix(p, []byte("{")) { // the body, which is written separately
 		select {
 		case <-c.finished:
 		case <-c.ctx.Done():
@@ -46,8 +46,8 @@ func (c lateConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Read holds back what comes after the answer's first bytes until the writing
-// goroutine has had time to close the connection.
+// Read holds back the rest of the response until the writing goroutine has had time
+// to close the connection.
 func (c lateConn) Read(p []byte) (int, error) {
 	select {
 	case <-c.finished:
@@ -69,7 +69,7 @@ func (c lateConn) Close() error {
 	return c.Conn.Close()
 }
 
-// Do sends a request by a connection of its own.
+// Do sends a request on a new connection.
 func (l *late) Do(r *http.Request) (*http.Response, error) {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
@@ -87,8 +87,8 @@ func (l *late) Do(r *http.Request) (*http.Response, error) {
 	return transport.RoundTrip(r)
 }
 
-// watched is a request's body that tells when it is closed. watchedTo is one
-// that can write itself, as the original.
+// watched is a request body that signals when it is closed. watchedTo also
+// implements io.WriterTo, like the original.
 type (
 	watched struct {
 		io.ReadCloser
@@ -106,22 +106,22 @@ func (w watched) Close() error {
 	return err
 }
 
-// The SDK closes a request's body as soon as there is an answer, and a body so
-// closed reports an error to who is still writing it, upon which the connection
-// is closed under the answer.
-func TestAnAnswerIsReadThoughTheRequestIsStillBeingWritten(t *testing.T) {
+// The SDK closes a request body as soon as a response arrives. The goroutine that
+// is still writing the body then gets an error and closes the connection while the
+// response is being read.
+func TestResponseBeforeRequestWriteCompletes(t *testing.T) {
 	needLocal(t)
 	store, client, table := fresh(t)
-	value := bytes.Repeat([]byte{0xff, 0, 1, 2}, 16<<10) // not read at once
+	value := bytes.Repeat([]byte{0xff, 0, 1, 2}, 16<<10) // too large for one read
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", value); err != nil {
 		t.Fatal(err)
 	}
-	behind := open(t, sdk.New(client.Options(), func(o *sdk.Options) {
+	proxied := open(t, sdk.New(client.Options(), func(o *sdk.Options) {
 		o.HTTPClient = &late{
 			ctx: t.Context(), finished: make(chan struct{}), resumed: make(chan struct{}), dropped: make(chan struct{}),
 		}
 	}), dynamodb.Config{Table: table, Unchecked: true})
-	record, err := behind.Get(t.Context(), "k")
+	record, err := proxied.Get(t.Context(), "k")
 	if err != nil || !bytes.Equal(record.Value, value) {
 		t.Fatalf("%d bytes, %v", len(record.Value), err)
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -22,7 +21,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// shared is the server of all tests, and why there is none.
+// The server that all tests share, or the error from starting it.
 var (
 	shared    *servers.DynamoDB
 	errShared error
@@ -40,8 +39,7 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// connect gives the test a client with connections of its own, through the
-// address via if that is not empty.
+// connect returns a new client, which uses the address via if it is not empty.
 func connect(t testing.TB, via string) *sdk.Client {
 	t.Helper()
 	require.Server(t, "dynamodb", errShared)
@@ -50,7 +48,7 @@ func connect(t testing.TB, via string) *sdk.Client {
 	return client
 }
 
-// freshTable makes a table of the test's own and drops it afterwards.
+// freshTable creates a table and drops it after the test.
 func freshTable(t testing.TB, client *sdk.Client, config dynamodb.TableConfig) string {
 	t.Helper()
 	config.Table = "lockproof-" + rand.Text()[:10]
@@ -63,7 +61,7 @@ func freshTable(t testing.TB, client *sdk.Client, config dynamodb.TableConfig) s
 
 func dropAfter(t testing.TB, client *sdk.Client, table string) {
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), storetest.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), storetest.Timeout)
 		defer cancel()
 		if _, err := client.DeleteTable(ctx, &sdk.DeleteTableInput{TableName: &table}); err != nil {
 			t.Error(err)
@@ -80,7 +78,7 @@ func open(t testing.TB, client *sdk.Client, config dynamodb.Config) *dynamodb.St
 	return store
 }
 
-// fresh makes a table for the test and opens it.
+// fresh creates a table for the test and opens it.
 func fresh(t testing.TB) (*dynamodb.Store, *sdk.Client, string) {
 	t.Helper()
 	client := connect(t, "")
@@ -88,7 +86,7 @@ func fresh(t testing.TB) (*dynamodb.Store, *sdk.Client, string) {
 	return open(t, client, dynamodb.Config{Table: table}), client, table
 }
 
-func TestStoreKeepsTheContractWithASortKey(t *testing.T) {
+func TestContractWithSortKey(t *testing.T) {
 	client := connect(t, "")
 	table := freshTable(t, client, dynamodb.TableConfig{PartitionKey: "pk", SortKey: "sk", ReadUnits: 40000, WriteUnits: 40000})
 	config := dynamodb.Config{Table: table, PartitionKey: "pk", SortKey: "sk", SortValue: "#lock#"}
@@ -107,7 +105,7 @@ func item(t *testing.T, client *sdk.Client, table, key string) map[string]types.
 	return output.Item
 }
 
-func TestRecordsAreReadableInTheConsole(t *testing.T) {
+func TestRecordsAreReadable(t *testing.T) {
 	store, client, table := fresh(t)
 	revision, err := store.CompareAndSwap(t.Context(), "my report", "", []byte(`{"a":1}`))
 	if err != nil {
@@ -125,11 +123,11 @@ func TestRecordsAreReadableInTheConsole(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, ok := item(t, client, table, "my report")["value"].(*types.AttributeValueMemberB); !ok {
-		t.Error("what is not UTF-8 is not stored as binary")
+		t.Error("invalid UTF-8 is not stored as binary")
 	}
 }
 
-func TestConflictsSayThatTheRowIsGone(t *testing.T) {
+func TestConflictWithDeletedItem(t *testing.T) {
 	store, _, _ := fresh(t)
 	ctx := t.Context()
 	first, err := store.CompareAndSwap(ctx, "k", "", []byte("v"))
@@ -149,31 +147,12 @@ func TestConflictsSayThatTheRowIsGone(t *testing.T) {
 	}
 }
 
-func TestPutAndRemoveAskForNothing(t *testing.T) {
+func TestPutAndRemove(t *testing.T) {
 	store, _, _ := fresh(t)
-	ctx := t.Context()
-	if err := store.Remove(ctx, "k"); err != nil {
-		t.Fatal("remove of a missing row:", err)
-	}
-	if _, err := store.CompareAndSwap(ctx, "k", "", []byte("one")); err != nil {
-		t.Fatal(err)
-	}
-	revision, err := store.Put(ctx, "k", []byte("two"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if record, err := store.Get(ctx, "k"); err != nil || string(record.Value) != "two" || record.Revision != revision {
-		t.Fatalf("got %+v, %v", record, err)
-	}
-	if err := store.Remove(ctx, "k"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.Get(ctx, "k"); !errors.Is(err, lock.ErrNotFound) {
-		t.Fatal("after remove:", err)
-	}
+	storetest.PutAndRemove(t, store)
 }
 
-func TestOtherRowsOfThePartitionAreLeftAlone(t *testing.T) {
+func TestSortValueSeparatesItems(t *testing.T) {
 	client := connect(t, "")
 	table := freshTable(t, client, dynamodb.TableConfig{SortKey: "sk"})
 	locks := open(t, client, dynamodb.Config{Table: table, SortKey: "sk"})
@@ -189,7 +168,7 @@ func TestOtherRowsOfThePartitionAreLeftAlone(t *testing.T) {
 	}
 }
 
-func TestRowsOfSomethingElseAreRefused(t *testing.T) {
+func TestForeignItemsAreRefused(t *testing.T) {
 	store, client, table := fresh(t)
 	s := func(v string) types.AttributeValue { return &types.AttributeValueMemberS{Value: v} }
 	for i, foreign := range []map[string]types.AttributeValue{
@@ -214,7 +193,7 @@ func TestRowsOfSomethingElseAreRefused(t *testing.T) {
 	}
 }
 
-func TestKeysThatTheTableCannotTakeAreRefused(t *testing.T) {
+func TestInvalidKeysAreRefused(t *testing.T) {
 	store, _, _ := fresh(t)
 	for name, key := range map[string]string{"empty": "", "too long": strings.Repeat("k", 2049), "not UTF-8": "a\xffb"} {
 		if _, err := store.CompareAndSwap(t.Context(), key, "", nil); !errors.Is(err, lock.ErrRefused) {
@@ -226,8 +205,8 @@ func TestKeysThatTheTableCannotTakeAreRefused(t *testing.T) {
 	}
 }
 
-// The largest row that is sent is the largest that is taken.
-func TestTheLimitOfARowIsTheServers(t *testing.T) {
+// The store's size limit must equal the server's.
+func TestItemSizeLimit(t *testing.T) {
 	store, client, table := fresh(t)
 	largest := 400<<10 - len("key"+"k"+"revision"+"value") - 26
 	for _, fill := range []string{"v", "\xff"} {
@@ -241,12 +220,12 @@ func TestTheLimitOfARowIsTheServers(t *testing.T) {
 	row := item(t, client, table, "k")
 	row["more"] = &types.AttributeValueMemberS{Value: "x"}
 	if _, err := client.PutItem(t.Context(), &sdk.PutItemInput{TableName: &table, Item: row}); err == nil {
-		t.Error("the server takes larger rows")
+		t.Error("the server accepts larger items")
 	}
 }
 
-// A table can go away after it was opened.
-func TestCallsToAMissingTableAreRefused(t *testing.T) {
+// A table can be deleted after it was opened.
+func TestMissingTableIsRefused(t *testing.T) {
 	client := connect(t, "")
 	store := open(t, client, dynamodb.Config{Table: "there-is-none", Unchecked: true})
 	_, getErr := store.Get(t.Context(), "k")
@@ -258,15 +237,7 @@ func TestCallsToAMissingTableAreRefused(t *testing.T) {
 	}
 }
 
-func TestClientsMayShareAStore(t *testing.T) {
+func TestConcurrentUse(t *testing.T) {
 	store, _, _ := fresh(t)
-	var all sync.WaitGroup
-	for i := range 8 {
-		all.Go(func() {
-			if _, err := store.CompareAndSwap(t.Context(), fmt.Sprint(i), "", []byte("v")); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	all.Wait()
+	storetest.ConcurrentCreates(t, store)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// behindProxy opens a store on the table through a proxy, whose connection is
+// behindProxy opens a store on the table through a proxy. The connection is already
 // established.
 func behindProxy(t *testing.T, table string) (*dynamodb.Store, *live.Proxy) {
 	t.Helper()
@@ -29,42 +29,43 @@ func behindProxy(t *testing.T, table string) (*dynamodb.Store, *live.Proxy) {
 // needLocal skips tests that need the server on plain TCP.
 func needLocal(t *testing.T) {
 	if shared != nil && !strings.HasPrefix(shared.Endpoint(), "http://") {
-		t.Skip("a proxy cannot stand before " + shared.Endpoint())
+		t.Skip("cannot proxy " + shared.Endpoint())
 	}
 }
 
-func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
+func TestLostReplyIsIndefinite(t *testing.T) {
 	needLocal(t)
-	beside, _, table := fresh(t)
-	behind, proxy := behindProxy(t, table)
+	direct, _, table := fresh(t)
+	proxied, proxy := behindProxy(t, table)
 	done := proxy.TruncateReplyAfter(0)
-	_, err := behind.CompareAndSwap(t.Context(), "k", "", []byte("v"))
+	_, err := proxied.CompareAndSwap(t.Context(), "k", "", []byte("v"))
 	if err == nil || lock.Definite(err) {
 		t.Fatalf("a write whose reply was lost: %v", err)
 	}
 	<-done
-	record, err := beside.Get(t.Context(), "k")
+	record, err := direct.Get(t.Context(), "k")
 	if err != nil || string(record.Value) != "v" {
 		t.Fatalf("it was not applied: %q, %v", record.Value, err)
 	}
-	// Sent again it meets its own first try: what a retrying SDK would report.
-	_, err = behind.CompareAndSwap(t.Context(), "k", "", []byte("v"))
+	// A resend conflicts with the first attempt, which is what a retrying SDK would
+	// report.
+	_, err = proxied.CompareAndSwap(t.Context(), "k", "", []byte("v"))
 	var conflict *lock.ConflictError
 	if !errors.As(err, &conflict) || conflict.Current.Revision != record.Revision {
-		t.Fatalf("the second try: %v", err)
+		t.Fatalf("the second attempt: %v", err)
 	}
 	done = proxy.TruncateReplyAfter(0)
-	if err := behind.Delete(t.Context(), "k", record.Revision); err == nil || lock.Definite(err) {
+	if err := proxied.Delete(t.Context(), "k", record.Revision); err == nil || lock.Definite(err) {
 		t.Fatalf("a delete whose reply was lost: %v", err)
 	}
 	<-done
-	if _, err := beside.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
+	if _, err := direct.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
 		t.Fatalf("it was not applied: %v", err)
 	}
 }
 
-// throttling stands before the server and turns down the first calls, as
-// DynamoDB does when a table's capacity is used up.
+// throttling starts a proxy that rejects the first requests, as DynamoDB does when
+// a table's capacity is exhausted.
 func throttling(t *testing.T, first int64) (url string) {
 	t.Helper()
 	target, err := neturl.Parse(shared.Endpoint())
@@ -91,7 +92,7 @@ func throttling(t *testing.T, first int64) (url string) {
 	return server.URL
 }
 
-func TestThrottlingIsDefiniteAndNotWaitedFor(t *testing.T) {
+func TestThrottlingIsDefiniteAndNotRetried(t *testing.T) {
 	_, _, table := fresh(t)
 	store := open(t, connect(t, throttling(t, 1)), dynamodb.Config{Table: table})
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", []byte("v")); !errors.Is(err, lock.ErrUnavailable) || !strings.Contains(err.Error(), "slow down") {
@@ -102,7 +103,7 @@ func TestThrottlingIsDefiniteAndNotWaitedFor(t *testing.T) {
 	}
 }
 
-func TestAnAcquireOutlastsThrottling(t *testing.T) {
+func TestAcquireSurvivesThrottling(t *testing.T) {
 	_, _, table := fresh(t)
 	store := open(t, connect(t, throttling(t, 5)), dynamodb.Config{Table: table})
 	c := storetest.Client(t, store, "c", lock.Config{TTL: 3 * time.Second, PollEvery: 10 * time.Millisecond})
@@ -115,20 +116,20 @@ func TestAnAcquireOutlastsThrottling(t *testing.T) {
 	}
 }
 
-func TestARefusedDialIsDefinite(t *testing.T) {
+func TestDialErrorIsDefinite(t *testing.T) {
 	needLocal(t)
 	_, _, table := fresh(t)
-	behind, proxy := behindProxy(t, table)
+	proxied, proxy := behindProxy(t, table)
 	proxy.RefuseDials()
 	proxy.ResetAll()
-	// The pool may hold the connection that was just reset; a write to it is
-	// indefinite. After at most a few there is none left.
+	// The pool may still hold connections that were just reset, and a write to one is
+	// indefinite. A few attempts use them up.
 	for range 10 {
-		if _, err := behind.CompareAndSwap(t.Context(), "k", "", nil); errors.Is(err, lock.ErrUnavailable) {
+		if _, err := proxied.CompareAndSwap(t.Context(), "k", "", nil); errors.Is(err, lock.ErrUnavailable) {
 			return
 		} else if lock.Definite(err) {
 			t.Fatal(err)
 		}
 	}
-	t.Fatal("no write was told that nothing listens")
+	t.Fatal("no write failed with ErrUnavailable")
 }

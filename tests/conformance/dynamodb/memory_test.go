@@ -25,17 +25,17 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// inMemory starts the DynamoDB of the simulator on this machine.
-func inMemory(t *testing.T) (url string) {
+// startFake starts the simulator's fake DynamoDB on a local port.
+func startFake(t *testing.T) (url string) {
 	server := httptest.NewServer(fakedynamodb.New(fakedynamodb.Config{Unsupported: func(err error) { t.Error(err) }}))
 	t.Cleanup(server.Close)
 	return server.URL
 }
 
-// The SDK and the lock's store find in the DynamoDB of the simulator what they need.
-func TestTheStoreKeepsItsContractInMemory(t *testing.T) {
+// The fake supports everything that the SDK and the store need.
+func TestFakePassesContract(t *testing.T) {
 	slow.Test(t)
-	url := inMemory(t)
+	url := startFake(t)
 	client, closeIdle := servers.ConnectDynamoDB(url, "us-east-1", credentials.NewStaticCredentialsProvider("lockproof", "lockproof", ""))
 	t.Cleanup(closeIdle)
 	table := freshTable(t, client, dynamodb.TableConfig{PartitionKey: "pk", SortKey: "sk"})
@@ -45,8 +45,9 @@ func TestTheStoreKeepsItsContractInMemory(t *testing.T) {
 
 type object = map[string]any
 
-// ask sends a request as it is, and returns what matters of the answer: not what an error says, but which it is.
-func ask(t interface{ Fatal(...any) }, url, operation string, request object) (status int, answer object) {
+// send sends a raw request and returns the normalized response. Errors keep their
+// type but not their message.
+func send(t interface{ Fatal(...any) }, url, operation string, request object) (status int, resp object) {
 	body, err := json.Marshal(request)
 	if err != nil {
 		t.Fatal(err)
@@ -65,28 +66,30 @@ func ask(t interface{ Fatal(...any) }, url, operation string, request object) (s
 	defer got.Body.Close()
 	text, err := io.ReadAll(got.Body)
 	if err == nil {
-		err = json.Unmarshal(text, &answer)
+		err = json.Unmarshal(text, &resp)
 	}
 	if err != nil {
 		t.Fatal(operation, got.Status, string(text), err)
 	}
-	if kind, failed := answer["__type"].(string); failed {
-		_, answer["__type"], _ = strings.Cut(kind, "#")
+	if kind, failed := resp["__type"].(string); failed {
+		_, resp["__type"], _ = strings.Cut(kind, "#")
 	}
-	// DynamoDB Local says what a deletion has cost, though nobody asked.
+	// DynamoDB Local reports the consumed capacity of a delete even if it was not
+	// requested.
 	for _, name := range []string{"message", "Message", "ConsumedCapacity"} {
-		delete(answer, name)
+		delete(resp, name)
 	}
-	return got.StatusCode, sorted(answer).(object)
+	return got.StatusCode, normalize(resp).(object)
 }
 
-// sorted puts the elements of sets, and the rows of a scan, into an order. It also writes equal numbers alike,
-// for inside of lists and maps DynamoDB Local returns them as they came.
-func sorted(v any) any {
+// normalize sorts the elements of sets and the items of a scan. It also
+// canonicalizes numbers, because DynamoDB Local returns those inside lists and maps
+// as they were sent.
+func normalize(v any) any {
 	switch v := v.(type) {
 	case object:
 		for name, inner := range v {
-			v[name] = sorted(inner)
+			v[name] = normalize(inner)
 			if text, ok := inner.(string); ok && name == "N" {
 				v[name] = plainNumber(text)
 			}
@@ -101,7 +104,7 @@ func sorted(v any) any {
 		}
 	case []any:
 		for i := range v {
-			v[i] = sorted(v[i])
+			v[i] = normalize(v[i])
 		}
 	}
 	return v
@@ -112,36 +115,36 @@ func plainNumber(text string) string {
 	return number.String()
 }
 
-// The DynamoDB of the simulator answers every request as DynamoDB Local does.
-func TestTheDynamoDBInMemoryAnswersLikeTheRealOne(t *testing.T) {
+// The fake must respond to every generated request as DynamoDB Local does.
+func TestFakeMatchesDynamoDBLocal(t *testing.T) {
 	require.Server(t, "dynamodb", errShared)
 	if !shared.Local() {
-		t.Skip("another server than DynamoDB Local is not filled with rows")
+		t.Skip("this test writes many items, so it runs only on DynamoDB Local")
 	}
-	urls := []string{shared.Endpoint(), inMemory(t)}
+	urls := []string{shared.Endpoint(), startFake(t)}
 	rapid.Check(t, func(t *rapid.T) {
 		table := "lockproof-" + rand.Text()[:10]
 		both := func(operation string, request object) {
 			request["TableName"] = table
-			wantStatus, want := ask(t, urls[0], operation, request)
-			gotStatus, got := ask(t, urls[1], operation, request)
+			wantStatus, want := send(t, urls[0], operation, request)
+			gotStatus, got := send(t, urls[1], operation, request)
 			if diff := cmp.Diff(want, got); diff != "" || wantStatus != gotStatus {
 				text, _ := json.Marshal(request)
-				t.Fatalf("%s %s\nstatus %d and %d; -DynamoDB Local +in memory:\n%s", operation, text, wantStatus, gotStatus, diff)
+				t.Fatalf("%s %s\nstatus %d and %d; -DynamoDB Local +fake:\n%s", operation, text, wantStatus, gotStatus, diff)
 			}
 		}
 		for _, url := range urls {
-			if status, answer := ask(t, url, "CreateTable", object{
+			if status, resp := send(t, url, "CreateTable", object{
 				"TableName": table, "BillingMode": "PAY_PER_REQUEST",
 				"KeySchema":            []object{{"AttributeName": "k", "KeyType": "HASH"}},
 				"AttributeDefinitions": []object{{"AttributeName": "k", "AttributeType": "S"}},
 			}); status != http.StatusOK {
-				t.Fatal(answer)
+				t.Fatal(resp)
 			}
 		}
 		defer func() {
 			for _, url := range urls {
-				ask(t, url, "DeleteTable", object{"TableName": table})
+				send(t, url, "DeleteTable", object{"TableName": table})
 			}
 		}()
 		for range rapid.IntRange(1, 12).Draw(t, "requests") {

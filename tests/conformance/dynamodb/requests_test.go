@@ -9,26 +9,27 @@ import (
 	"pgregory.net/rapid"
 )
 
-// writer makes the expressions of one request, and notes what their placeholders stand for.
-type writer struct {
+// generator generates the expressions of one request and records their
+// placeholders.
+type generator struct {
 	t      *rapid.T
 	names  object
 	values object
 }
 
-func (w *writer) one(of ...string) string { return rapid.SampledFrom(of).Draw(w.t, "choice") }
+func (w *generator) one(of ...string) string { return rapid.SampledFrom(of).Draw(w.t, "choice") }
 
-// rarely is true once in a while.
-func (w *writer) rarely() bool { return rapid.IntRange(0, 30).Draw(w.t, "rarely") == 7 }
+// rarely is true about once in 31 draws.
+func (w *generator) rarely() bool { return rapid.IntRange(0, 30).Draw(w.t, "rarely") == 7 }
 
 var numbers = []string{"0", "1", "-1", "2", "1.50", "-0.0", "1E2", "0010", "99999999999999999999999999999999999999", "1E-130", "9E125"}
 
-// anyValue makes a value; inside is how deep it may go on.
-func (w *writer) anyValue(inside int) object {
+// anyValue generates a value nested at most depth levels.
+func (w *generator) anyValue(depth int) object {
 	texts := []string{"a", "b", "ab", "abc", "é", ""}
 	binary := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	kinds := []string{"S", "S", "N", "N", "N", "B", "BOOL", "NULL", "SS", "NS", "BS"}
-	if inside > 0 {
+	if depth > 0 {
 		kinds = append(kinds, "L", "L", "M", "M")
 	}
 	switch kind := w.one(kinds...); kind {
@@ -45,13 +46,13 @@ func (w *writer) anyValue(inside int) object {
 	case "L":
 		list := []object{}
 		for range rapid.IntRange(0, 3).Draw(w.t, "length") {
-			list = append(list, w.anyValue(inside-1))
+			list = append(list, w.anyValue(depth-1))
 		}
 		return object{kind: list}
 	case "M":
 		fields := object{}
 		for range rapid.IntRange(0, 2).Draw(w.t, "fields") {
-			fields[w.one("x", "y")] = w.anyValue(inside - 1)
+			fields[w.one("x", "y")] = w.anyValue(depth - 1)
 		}
 		return object{kind: fields}
 	default:
@@ -69,8 +70,8 @@ func (w *writer) anyValue(inside int) object {
 	}
 }
 
-// row makes the attributes of a row besides its key.
-func (w *writer) row() object {
+// row generates the non-key attributes of an item.
+func (w *generator) row() object {
 	row := object{}
 	for _, name := range []string{"a", "b", "l", "m"} {
 		switch {
@@ -86,24 +87,24 @@ func (w *writer) row() object {
 	return row
 }
 
-func (w *writer) key() object {
+func (w *generator) key() object {
 	if w.rarely() {
 		return object{w.one("k", "other"): w.anyValue(0)}
 	}
 	return object{"k": object{"S": w.one("1", "2")}}
 }
 
-func (w *writer) path() string { return w.alias(w.plainPath()) }
+func (w *generator) path() string { return w.alias(w.plainPath()) }
 
-func (w *writer) plainPath() string {
+func (w *generator) plainPath() string {
 	if w.rarely() {
 		return w.one("owner", "#undefined", "l[99]", "a.b.c", "m[0]", "l.x", "k", "_a", "a1", "l[-1]", "size", "")
 	}
 	return w.one("a", "b", "l", "m", "a", "b", "m.x", "m.y", "l[0]", "l[1]", "l[7]", "c")
 }
 
-// alias may put a placeholder for the name at the beginning of a path.
-func (w *writer) alias(path string) string {
+// alias may replace the first name of a path with a placeholder.
+func (w *generator) alias(path string) string {
 	if w.one("", "x") == "" && strings.ContainsAny(path[:min(1, len(path))], "ablmc") && !strings.HasPrefix(path, "a1") {
 		first, rest := path[:1], path[1:]
 		w.names["#"+first] = first
@@ -112,7 +113,7 @@ func (w *writer) alias(path string) string {
 	return path
 }
 
-func (w *writer) value() string {
+func (w *generator) value() string {
 	if w.rarely() {
 		return ":undefined"
 	}
@@ -121,8 +122,8 @@ func (w *writer) value() string {
 	return name
 }
 
-// valueOf is a value of one of those kinds, but for once in a while.
-func (w *writer) valueOf(kinds ...string) string {
+// valueOf generates a value that almost always has one of the given kinds.
+func (w *generator) valueOf(kinds ...string) string {
 	for {
 		name := w.value()
 		v, _ := w.values[name].(object)
@@ -133,7 +134,7 @@ func (w *writer) valueOf(kinds ...string) string {
 	}
 }
 
-func (w *writer) operand() string {
+func (w *generator) operand() string {
 	switch w.one("path", "path", "value", "value", "size") {
 	case "path":
 		return w.path()
@@ -143,9 +144,9 @@ func (w *writer) operand() string {
 	return w.value()
 }
 
-func (w *writer) condition(inside int) string {
+func (w *generator) condition(depth int) string {
 	choice := w.one("compare", "compare", "exists", "exists", "type", "begins", "contains", "between", "in", "and", "or", "not", "parentheses")
-	if inside == 0 && slices.Contains([]string{"and", "or", "not", "parentheses"}, choice) {
+	if depth == 0 && slices.Contains([]string{"and", "or", "not", "parentheses"}, choice) {
 		choice = "exists"
 	}
 	switch choice {
@@ -164,25 +165,25 @@ func (w *writer) condition(inside int) string {
 	case "in":
 		return w.operand() + " IN (" + w.operand() + ", " + w.operand() + ")"
 	case "and", "or":
-		return w.condition(inside-1) + " " + choice + " " + w.condition(inside-1)
+		return w.condition(depth-1) + " " + choice + " " + w.condition(depth-1)
 	case "not":
-		return "NOT " + w.condition(inside-1)
+		return "NOT " + w.condition(depth-1)
 	case "parentheses":
-		return "(" + w.condition(inside-1) + ")"
+		return "(" + w.condition(depth-1) + ")"
 	}
 	return w.operand() + " " + w.one("=", "=", "<>", "<", "<=", ">", ">=") + " " + w.operand()
 }
 
-func (w *writer) written(inside int) string {
+func (w *generator) written(depth int) string {
 	choice := w.one("path", "value", "value", "if", "append", "sum")
-	if inside == 0 && choice != "path" {
+	if depth == 0 && choice != "path" {
 		choice = "value"
 	}
 	switch choice {
 	case "path":
 		return w.path()
 	case "if":
-		return "if_not_exists(" + w.path() + ", " + w.written(inside-1) + ")"
+		return "if_not_exists(" + w.path() + ", " + w.written(depth-1) + ")"
 	case "append":
 		return "list_append(" + w.one("l", w.path()) + ", " + w.valueOf("L") + ")"
 	case "sum":
@@ -191,8 +192,8 @@ func (w *writer) written(inside int) string {
 	return w.value()
 }
 
-// target makes a path for an update, seldom one that overlaps with another.
-func (w *writer) target(taken map[string]bool) string {
+// target generates a path to update, which rarely overlaps another.
+func (w *generator) target(taken map[string]bool) string {
 	for {
 		path := w.plainPath()
 		if name := (path + " ")[:1]; !taken[name] || w.rarely() {
@@ -202,7 +203,7 @@ func (w *writer) target(taken map[string]bool) string {
 	}
 }
 
-func (w *writer) update() string {
+func (w *generator) update() string {
 	taken := map[string]bool{}
 	var sections []string
 	for _, section := range []string{"SET", "REMOVE", "ADD", "DELETE"} {
@@ -227,9 +228,9 @@ func (w *writer) update() string {
 	return strings.Join(sections, " ")
 }
 
-// anyRequest makes a request for one of two rows.
+// anyRequest generates a request for one of two items.
 func anyRequest(t *rapid.T) (operation string, request object) {
-	w := &writer{t, object{}, object{}}
+	w := &generator{t, object{}, object{}}
 	request = object{}
 	operation = w.one("PutItem", "PutItem", "UpdateItem", "UpdateItem", "UpdateItem", "DeleteItem", "GetItem", "Scan")
 	switch operation {

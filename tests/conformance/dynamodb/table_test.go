@@ -3,7 +3,6 @@ package dynamodb_test
 import (
 	"crypto/rand"
 	"errors"
-	"net"
 	"strings"
 	"testing"
 
@@ -13,25 +12,22 @@ import (
 
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-func TestOpenRefusesAMissingTable(t *testing.T) {
+func TestOpenRefusesMissingTable(t *testing.T) {
 	_, err := dynamodb.Open(t.Context(), connect(t, ""), dynamodb.Config{Table: "there-is-none"})
 	if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), `"there-is-none"`) || !strings.Contains(err.Error(), "CreateTable") {
-		t.Fatalf("want an error that names table and remedy, got %v", err)
+		t.Fatalf("want an error that names the table and the fix, got %v", err)
 	}
 }
 
-func TestOpenOfAWrongEndpointIsUnavailable(t *testing.T) {
+func TestWrongEndpointIsUnavailable(t *testing.T) {
 	connect(t, "") // or skip
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	listener.Close()
-	client := connect(t, "http://"+listener.Addr().String())
-	_, err = dynamodb.Open(t.Context(), client, dynamodb.Config{Table: "locks"})
-	if err == nil || !strings.Contains(err.Error(), listener.Addr().String()) || !strings.Contains(err.Error(), `"locks"`) {
+	address := storetest.ClosedAddress(t)
+	client := connect(t, "http://"+address)
+	_, err := dynamodb.Open(t.Context(), client, dynamodb.Config{Table: "locks"})
+	if err == nil || !strings.Contains(err.Error(), address) || !strings.Contains(err.Error(), `"locks"`) {
 		t.Errorf("want an error that names address and table, got %v", err)
 	}
 	store := open(t, client, dynamodb.Config{Table: "locks", Unchecked: true})
@@ -40,7 +36,7 @@ func TestOpenOfAWrongEndpointIsUnavailable(t *testing.T) {
 	}
 }
 
-func TestTablesWithOtherKeysAreRefused(t *testing.T) {
+func TestWrongKeySchemaIsRefused(t *testing.T) {
 	client := connect(t, "")
 	plain := freshTable(t, client, dynamodb.TableConfig{})
 	sorted := freshTable(t, client, dynamodb.TableConfig{SortKey: "sk"})
@@ -53,10 +49,10 @@ func TestTablesWithOtherKeysAreRefused(t *testing.T) {
 		says  string
 	}{
 		{"another partition key", plain, "id", "", `partition key is "key", not "id"`},
-		{"a sort key too many", sorted, "", "", `sort key is "sk", not ""`},
-		{"a sort key too few", plain, "", "sk", `no sort key, wanted is "sk"`},
+		{"unexpected sort key", sorted, "", "", `sort key is "sk", not ""`},
+		{"missing sort key", plain, "", "sk", `no sort key, want "sk"`},
 		{"another sort key", sorted, "", "other", `sort key is "sk", not "other"`},
-		{"a number for a key", number, "", "", "type N"},
+		{"numeric key", number, "", "", "type N"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := dynamodb.Open(t.Context(), client, dynamodb.Config{Table: c.table, PartitionKey: c.pk, SortKey: c.sk})
@@ -85,7 +81,7 @@ func makeNumberTable(t *testing.T, client *sdk.Client) string {
 	return name
 }
 
-func TestCreateTableIsContentWithWhatFits(t *testing.T) {
+func TestCreateTableAcceptsExisting(t *testing.T) {
 	client := connect(t, "")
 	config := dynamodb.TableConfig{SortKey: "sk", Tags: map[string]string{"team": "a", "cost": "b"}}
 	config.Table = freshTable(t, client, config)
@@ -95,7 +91,7 @@ func TestCreateTableIsContentWithWhatFits(t *testing.T) {
 	}
 	table := describeTable(t, client, config.Table)
 	if table.BillingModeSummary == nil || table.BillingModeSummary.BillingMode != types.BillingModePayPerRequest {
-		t.Errorf("it was changed, or not made on demand: %+v", table.BillingModeSummary)
+		t.Errorf("the table was changed, or is not on-demand: %+v", table.BillingModeSummary)
 	}
 }
 

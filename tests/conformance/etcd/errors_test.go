@@ -12,12 +12,13 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-func TestALostReplyIsIndefiniteAndTheWriteSentOnce(t *testing.T) {
-	beside, client, prefix := fresh(t)
+func TestLostReplyIsIndefiniteAndNotRetried(t *testing.T) {
+	direct, client, prefix := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
 	store := open(t, connect(t, shared, proxy.Addr()), prefix)
 	revision, writes := storetest.Create(t, store, "k"), int64(1)
-	// HTTP/2 has frames of its own. If one of them is taken for the reply, either nothing is lost or the write is, too.
+	// If an HTTP/2 control frame is mistaken for the reply, either nothing is lost or
+	// the write is lost too, so retry.
 	for try := range 50 {
 		value := strconv.Itoa(try)
 		done := proxy.TruncateReplyAfter(0)
@@ -30,18 +31,18 @@ func TestALostReplyIsIndefiniteAndTheWriteSentOnce(t *testing.T) {
 		if lock.Definite(err) {
 			t.Fatalf("a write whose reply was lost: %v", err)
 		}
-		if !applied(t, beside, value) {
+		if !applied(t, direct, value) {
 			continue
 		}
-		if answer, err := client.Get(t.Context(), prefix+"k"); err != nil || answer.Kvs[0].Version != writes+1 {
-			t.Errorf("want version %d: %v, %v", writes+1, answer, err)
+		if resp, err := client.Get(t.Context(), prefix+"k"); err != nil || resp.Kvs[0].Version != writes+1 {
+			t.Errorf("want version %d: %v, %v", writes+1, resp, err)
 		}
 		return
 	}
 	t.Fatal("no write was applied without a reply")
 }
 
-// applied reports whether a write that may be on its way arrives.
+// applied reports whether a write in doubt becomes visible.
 func applied(t *testing.T, store lock.Store, value string) bool {
 	for range 50 {
 		if record, err := store.Get(t.Context(), "k"); err == nil && string(record.Value) == value {
@@ -52,22 +53,14 @@ func applied(t *testing.T, store lock.Store, value string) bool {
 	return false
 }
 
-func TestNobodyThereIsDefinite(t *testing.T) {
+func TestDialErrorIsDefinite(t *testing.T) {
 	_, _, prefix := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
 	store := open(t, connect(t, shared, proxy.Addr()), prefix)
-	proxy.RefuseDials()
-	proxy.ResetAll()
-	storetest.Eventually(t, "a refused connection", func() bool {
-		_, err := store.CompareAndSwap(t.Context(), "k", "", nil)
-		if err == nil {
-			t.Fatal("it was written")
-		}
-		return errors.Is(err, lock.ErrUnavailable)
-	})
+	storetest.DialErrorIsDefinite(t, store, proxy)
 }
 
-func TestWhoMayNotWriteIsRefused(t *testing.T) {
+func TestPermissionDeniedIsRefused(t *testing.T) {
 	srv := start(t)
 	admin := connect(t, srv, "")
 	for _, step := range []func() error{
@@ -87,15 +80,15 @@ func TestWhoMayNotWriteIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	stranger := open(t, admin, "")
+	anonymous := open(t, admin, "")
 	t.Setenv("ETCDCTL_USER", "ann:a:b")
 	reader := open(t, connect(t, srv, ""), "")
 	if _, err := reader.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
-		t.Errorf("who may read: %v", err)
+		t.Errorf("read-only user: %v", err)
 	}
-	_, strangerErr := stranger.CompareAndSwap(t.Context(), "k", "", nil)
+	_, anonymousErr := anonymous.CompareAndSwap(t.Context(), "k", "", nil)
 	_, readerErr := reader.CompareAndSwap(t.Context(), "k", "", nil)
-	for _, err := range []error{strangerErr, readerErr} {
+	for _, err := range []error{anonymousErr, readerErr} {
 		if !errors.Is(err, lock.ErrRefused) {
 			t.Error(err)
 		}

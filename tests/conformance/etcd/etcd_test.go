@@ -18,7 +18,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// shared is the server of all tests, and why there is none.
+// The server that all tests share, or the error from starting it.
 var (
 	shared    *servers.Etcd
 	errShared error
@@ -36,23 +36,18 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// start starts a server of the test's own, whatever the environment names.
+// start starts a private server, ignoring any that the environment names.
 func start(t *testing.T, options ...string) *servers.Etcd {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("ETCDCTL_ENDPOINTS", "")
 	srv, err := servers.StartEtcd(t.Context(), options...)
 	require.Server(t, "etcd", err)
-	t.Cleanup(func() {
-		if err := srv.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	storetest.StopOnCleanup(t, srv.Stop)
 	return srv
 }
 
-// connect gives the test a client of its own, through the address via if that is not
-// empty.
+// connect returns a new client, which uses the address via if it is not empty.
 func connect(t testing.TB, srv *servers.Etcd, via string) *clientv3.Client {
 	t.Helper()
 	client, err := srv.Connect(via, time.Second)
@@ -73,7 +68,7 @@ func open(t testing.TB, client *clientv3.Client, prefix string) *etcd.Store {
 	return store
 }
 
-// fresh opens a store with a prefix of the test's own, whose keys are removed afterwards.
+// fresh opens a store with a unique prefix and deletes its keys after the test.
 func fresh(t testing.TB) (store *etcd.Store, client *clientv3.Client, prefix string) {
 	t.Helper()
 	require.Server(t, "etcd", errShared)
@@ -91,18 +86,18 @@ func TestRecordsAreReadable(t *testing.T) {
 	if _, err := store.CompareAndSwap(t.Context(), "my report", "", []byte(`{"a":1}`)); err != nil {
 		t.Fatal(err)
 	}
-	answer, err := client.Get(t.Context(), prefix+"my report")
-	if err != nil || len(answer.Kvs) != 1 || string(answer.Kvs[0].Value) != `{"a":1}` {
-		t.Errorf("%v, %v", answer, err)
+	resp, err := client.Get(t.Context(), prefix+"my report")
+	if err != nil || len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != `{"a":1}` {
+		t.Errorf("%v, %v", resp, err)
 	}
 }
 
-func TestWhatTheStoreCannotTakeIsRefused(t *testing.T) {
+func TestInvalidArgumentsAreRefused(t *testing.T) {
 	store, _, _ := fresh(t)
 	_, keyErr := store.CompareAndSwap(t.Context(), strings.Repeat("k", 4<<10+1), "", nil)
 	_, valueErr := store.CompareAndSwap(t.Context(), "k", "", make([]byte, 1<<20+1))
 	_, foreignErr := store.CompareAndSwap(t.Context(), "k", "x", nil)
-	_, zeroErr := store.CompareAndSwap(t.Context(), "k", "0", nil) // to etcd: no such key
+	_, zeroErr := store.CompareAndSwap(t.Context(), "k", "0", nil) // means "no such key" to etcd
 	for _, err := range []error{keyErr, valueErr, foreignErr, zeroErr, store.Delete(t.Context(), "k", "")} {
 		if !errors.Is(err, lock.ErrRefused) {
 			t.Error(err)

@@ -14,20 +14,20 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// watchers asks a server how many watches it has.
+// watchers returns the number of watches on a server.
 func watchers(t *testing.T, srv *servers.Etcd) int {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+srv.Address()+"/metrics", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err := http.DefaultClient.Do(request)
+	resp, err := http.DefaultClient.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
+	defer resp.Body.Close()
 	defer http.DefaultClient.CloseIdleConnections()
-	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
+	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
 		if n, found := strings.CutPrefix(lines.Text(), "etcd_debugging_mvcc_watcher_total "); found {
 			got, err := strconv.Atoi(n)
 			if err != nil {
@@ -36,16 +36,16 @@ func watchers(t *testing.T, srv *servers.Etcd) int {
 			return got
 		}
 	}
-	t.Fatal("the server does not say how many watches it has")
+	t.Fatal("the server has no metric for its watches")
 	return 0
 }
 
-func TestWaitsForAKeyShareOneWatch(t *testing.T) {
+func TestWaitsShareOneWatchPerKey(t *testing.T) {
 	srv := start(t)
 	store := open(t, connect(t, srv, ""), "")
 	var waits []<-chan error
 	for i := range 20 {
-		waits = append(waits, storetest.Waiting(t.Context(), store, "k"+strconv.Itoa(i%5), ""))
+		waits = append(waits, storetest.StartWait(t.Context(), store, "k"+strconv.Itoa(i%5), ""))
 	}
 	storetest.Eventually(t, "a watch for each key", func() bool { return watchers(t, srv) >= 5 })
 	if n := watchers(t, srv); n != 5 {
@@ -55,61 +55,61 @@ func TestWaitsForAKeyShareOneWatch(t *testing.T) {
 		storetest.Create(t, store, "k"+strconv.Itoa(i))
 	}
 	for i, done := range waits {
-		if err := storetest.Ends(t, done); err != nil {
+		if err := storetest.Await(t, done); err != nil {
 			t.Errorf("wait %d: %v", i, err)
 		}
 	}
-	storetest.CloseEndsWaits(t, store, storetest.Waiting(t.Context(), store, "other", ""))
+	storetest.CloseEndsWaits(t, store, storetest.StartWait(t.Context(), store, "other", ""))
 	storetest.Eventually(t, "no watch", func() bool { return watchers(t, srv) == 0 })
 }
 
-func TestManyKeysAreWaitedFor(t *testing.T) {
+func TestWaitsOnManyKeys(t *testing.T) {
 	srv := start(t)
 	store := open(t, connect(t, srv, ""), "")
 	waits := make([]<-chan error, 100)
 	for i := range waits {
-		waits[i] = storetest.Waiting(t.Context(), store, "k"+strconv.Itoa(i), "")
+		waits[i] = storetest.StartWait(t.Context(), store, "k"+strconv.Itoa(i), "")
 	}
 	storetest.Eventually(t, "the watches", func() bool { return watchers(t, srv) == 65 })
 	for i, done := range waits {
 		storetest.Create(t, store, "k"+strconv.Itoa(i))
-		if err := storetest.Ends(t, done); err != nil {
+		if err := storetest.Await(t, done); err != nil {
 			t.Errorf("wait %d: %v", i, err)
 		}
 	}
 }
 
-// What happened while the connection was broken is told afterwards.
-func TestAWatchGoesOnAfterABrokenConnection(t *testing.T) {
-	beside, _, prefix := fresh(t)
+// Changes made while the connection was broken are delivered afterward.
+func TestWaitSurvivesConnectionReset(t *testing.T) {
+	direct, _, prefix := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
 	store := open(t, connect(t, shared, proxy.Addr()), prefix)
-	revision := storetest.Create(t, beside, "k")
+	revision := storetest.Create(t, direct, "k")
 	before := watchers(t, shared)
-	done := storetest.Waiting(t.Context(), store, "k", revision)
+	done := storetest.StartWait(t.Context(), store, "k", revision)
 	storetest.Eventually(t, "a watch", func() bool { return watchers(t, shared) > before })
 	proxy.ResetAll()
-	if _, err := beside.CompareAndSwap(t.Context(), "k", revision, []byte("meanwhile")); err != nil {
+	if _, err := direct.CompareAndSwap(t.Context(), "k", revision, []byte("meanwhile")); err != nil {
 		t.Fatal(err)
 	}
-	if err := storetest.Ends(t, done); err != nil {
+	if err := storetest.Await(t, done); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestASilentConnectionEndsWaits(t *testing.T) {
-	beside, _, prefix := fresh(t)
+func TestWaitFailsOnPartition(t *testing.T) {
+	direct, _, prefix := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
 	store := open(t, connect(t, shared, proxy.Addr()), prefix)
-	revision := storetest.Create(t, beside, "k")
+	revision := storetest.Create(t, direct, "k")
 	before := watchers(t, shared)
-	done := storetest.Waiting(t.Context(), store, "k", revision)
+	done := storetest.StartWait(t.Context(), store, "k", revision)
 	storetest.Eventually(t, "a watch", func() bool { return watchers(t, shared) > before })
 	proxy.Partition(live.Requests, live.Replies)
-	if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrUnavailable) {
+	if err := storetest.Await(t, done); !errors.Is(err, lock.ErrUnavailable) {
 		t.Error(err)
 	}
-	revision, err := beside.CompareAndSwap(t.Context(), "k", revision, nil)
+	revision, err := direct.CompareAndSwap(t.Context(), "k", revision, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,20 +120,20 @@ func TestASilentConnectionEndsWaits(t *testing.T) {
 	})
 }
 
-// The watch would have to begin before what the server still knows.
-func TestCompactionWhileTheConnectionIsBrokenEndsWaits(t *testing.T) {
-	beside, client, prefix := fresh(t)
+// The watch would have to resume from a compacted revision.
+func TestWaitFailsOnCompaction(t *testing.T) {
+	direct, client, prefix := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
 	store := open(t, connect(t, shared, proxy.Addr()), prefix)
-	revision := storetest.Create(t, beside, "k")
+	revision := storetest.Create(t, direct, "k")
 	before := watchers(t, shared)
-	done := storetest.Waiting(t.Context(), store, "k", revision)
+	done := storetest.StartWait(t.Context(), store, "k", revision)
 	storetest.Eventually(t, "a watch", func() bool { return watchers(t, shared) > before })
 	proxy.RefuseDials()
 	proxy.ResetAll()
 	for range 3 {
 		var err error
-		if revision, err = beside.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
+		if revision, err = direct.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -147,7 +147,7 @@ func TestCompactionWhileTheConnectionIsBrokenEndsWaits(t *testing.T) {
 	if err := proxy.AllowDials(); err != nil {
 		t.Fatal(err)
 	}
-	if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrUnavailable) {
+	if err := storetest.Await(t, done); !errors.Is(err, lock.ErrUnavailable) {
 		t.Error(err)
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// dynamoCounter is an item that holds the greatest token seen beside its value. A read is
-// an update, too: it raises the token and returns the item.
+// dynamoCounter is an item that holds a value and the greatest token seen. A read
+// is an update too: it raises the token and returns the item.
 type dynamoCounter struct {
 	client *dynamodb.Client
 	table  string
@@ -88,7 +88,7 @@ func TestDynamoDB(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if err := dynamodb.NewTableExistsWaiter(client).Wait(t.Context(), &dynamodb.DescribeTableInput{TableName: &table}, storetest.Patience); err != nil {
+	if err := dynamodb.NewTableExistsWaiter(client).Wait(t.Context(), &dynamodb.DescribeTableInput{TableName: &table}, storetest.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	testCounter(t, dynamoCounter{client, table})

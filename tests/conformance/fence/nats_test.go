@@ -14,9 +14,9 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// natsCounter is a key that holds the greatest token seen beside its value. Every change
-// names the revision that it replaces, so that the token and the value which were checked
-// are still there. The same works in every store with a compare-and-swap.
+// natsCounter is a key that holds a value and the greatest token seen. Every change
+// is conditional on the revision at which they were checked. The same pattern works
+// in any store with compare-and-swap.
 type natsCounter struct{ kv jetstream.KeyValue }
 
 type natsValue struct {
@@ -28,7 +28,7 @@ func (c natsCounter) read(ctx context.Context, token uint64) (int64, error) {
 	for {
 		now, revision, err := c.get(ctx, token)
 		if err != nil || now.Token == token {
-			return now.Value, err // with our own token, nothing is left to raise
+			return now.Value, err // the token is already ours
 		}
 		now.Token = token
 		if done, err := c.replace(ctx, revision, now); done {
@@ -64,7 +64,7 @@ func (c natsCounter) get(ctx context.Context, token uint64) (now natsValue, revi
 	return now, entry.Revision(), nil
 }
 
-// replace is not done if the key has another revision by now.
+// replace reports done == false on a conflict.
 func (c natsCounter) replace(ctx context.Context, revision uint64, next natsValue) (done bool, err error) {
 	b, err := json.Marshal(next)
 	if err != nil {
@@ -89,7 +89,7 @@ func TestNATS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A bucket made like this is read from the leader, never from a replica that lags.
+	// This bucket is read from the leader, never from a lagging replica.
 	bucket := "lockproof-fence-" + rand.Text()[:10]
 	if err := nats.CreateBucket(t.Context(), js, nats.BucketConfig{Bucket: bucket}); err != nil {
 		t.Fatal(err)

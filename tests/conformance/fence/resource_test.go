@@ -1,6 +1,6 @@
-// Package fence_test protects a counter in four stores with fencing tokens: in SQLite and
-// PostgreSQL with package fence, in DynamoDB and NATS with a condition of the store's own.
-// docs/fencing.md refers to it.
+// Package fence_test protects a counter with fencing tokens in four stores: in
+// SQLite and PostgreSQL with package fence, and in DynamoDB and NATS with their own
+// conditional writes. docs/fencing.md refers to it.
 package fence_test
 
 import (
@@ -24,13 +24,13 @@ type counter interface {
 	write(ctx context.Context, token uint64, value int64) error
 }
 
-// testCounter tries a counter whose value is 0.
+// testCounter tests a counter whose value is 0.
 func testCounter(t *testing.T, c counter) {
 	t.Run("a paused holder is rejected", func(t *testing.T) { pausedHolder(t, c) })
 	t.Run("no update is lost", func(t *testing.T) { noUpdateIsLost(t, c) })
 }
 
-// pausedHolder: the holder with token 1 is paused between its read and its write.
+// pausedHolder pauses the holder with token 1 between its read and its write.
 func pausedHolder(t *testing.T, c counter) {
 	ctx := t.Context()
 	wantValue := func(token uint64, want int64) {
@@ -64,8 +64,8 @@ func pausedHolder(t *testing.T, c counter) {
 	wantValue(3, 0)
 }
 
-// noUpdateIsLost lets several holders, who all believe in their leases, count at the same
-// time. Each write that was accepted must be in the result.
+// noUpdateIsLost has several stale and current holders increment concurrently.
+// Every accepted write must be in the result.
 func noUpdateIsLost(t *testing.T, c counter) {
 	ctx := t.Context()
 	var wg sync.WaitGroup

@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/lock/fence"
 	"github.com/lockproof/lockproof/testbed/require"
 	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
 func openPostgres(t *testing.T) *sql.DB {
@@ -25,16 +26,12 @@ func openPostgres(t *testing.T) *sql.DB {
 	slow.Test(t)
 	srv, err := servers.StartPostgres(t.Context())
 	require.Server(t, "postgres", err)
-	t.Cleanup(func() {
-		if err := srv.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	storetest.StopOnCleanup(t, srv.Stop)
 	return openSQL(t, "pgx", srv.URL())
 }
 
-// openSQLite opens a file, as several processes would. A transaction that finds the
-// database locked waits.
+// openSQLite opens a database file, as several processes would. A transaction waits
+// if the database is locked.
 func openSQLite(t *testing.T) *sql.DB {
 	t.Helper()
 	return openSQL(t, "sqlite", "file:"+filepath.Join(t.TempDir(), "data.db")+"?_pragma=busy_timeout(60000)&_pragma=journal_mode(wal)")
@@ -52,7 +49,7 @@ func openSQL(t *testing.T, driver, dsn string) *sql.DB {
 
 var databases = map[string]func(*testing.T) *sql.DB{"sqlite": openSQLite, "postgres": openPostgres}
 
-// sqlCounter is a row, and the greatest token seen for it.
+// sqlCounter is a row and the greatest token seen for it.
 type sqlCounter struct {
 	db     *sql.DB
 	table  string
@@ -111,14 +108,15 @@ func TestSQL(t *testing.T) {
 	}
 }
 
-// A transaction that was admitted ends before one with a greater token reads.
-func TestTransactionsOnOneResourceTakeTurns(t *testing.T) {
+// An admitted transaction finishes before one with a greater token reads.
+func TestTransactionsAreSerialized(t *testing.T) {
 	for name, open := range databases {
 		t.Run(name, func(t *testing.T) {
 			c := newSQLCounter(t, open(t))
 			ctx := t.Context()
 			var wg sync.WaitGroup
-			// All have the same token: only the lock on its row keeps them apart.
+			// All have the same token, so only the lock on the token's row serializes
+			// them.
 			for range 8 {
 				wg.Go(func() {
 					for range 10 {
@@ -168,7 +166,7 @@ func TestStricterIsolationLosesNoUpdate(t *testing.T) {
 	}
 }
 
-func TestAFailedAccessChangesNothing(t *testing.T) {
+func TestFailedTransactionRollsBack(t *testing.T) {
 	for name, open := range databases {
 		t.Run(name, func(t *testing.T) {
 			c := newSQLCounter(t, open(t))
@@ -182,7 +180,7 @@ func TestAFailedAccessChangesNothing(t *testing.T) {
 				t.Error(value, err)
 			}
 			if err := c.write(ctx, 1<<63, 1); err == nil || errors.Is(err, fence.ErrStale) {
-				t.Errorf("a token that is no BIGINT: %v", err)
+				t.Errorf("a token that overflows BIGINT: %v", err)
 			}
 		})
 	}
@@ -196,7 +194,7 @@ func ExampleTable() {
 		return
 	}
 	defer db.Close()
-	db.SetMaxOpenConns(1) // each connection would have its own memory
+	db.SetMaxOpenConns(1) // each connection would have its own in-memory database
 	tokens := fence.Table("fencing_tokens")
 	if err := tokens.Create(ctx, db); err != nil {
 		fmt.Println(err)

@@ -16,8 +16,9 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// Somebody changes the object all the time; the lock's writes do not care.
-func TestForeignChangesOfTheObjectAreNoConflicts(t *testing.T) {
+// Another client keeps changing the object, which must not affect the lock's
+// writes.
+func TestAnnotationsIgnoreUnrelatedChanges(t *testing.T) {
 	store, options := freshAnnotations(t)
 	other := rawClient(t, shared.RESTConfig(""))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -42,15 +43,16 @@ func TestForeignChangesOfTheObjectAreNoConflicts(t *testing.T) {
 	cancel()
 	<-done
 	if changes.Load() == 0 {
-		t.Error("nobody changed the object")
+		t.Error("the object was never changed")
 	}
 	if record, err := store.Get(t.Context(), "k"); err != nil || record.Revision != revision || string(record.Value) != "49" {
 		t.Errorf("got %q at %q, %v", record.Value, record.Revision, err)
 	}
 }
 
-// The first lock on an object makes its annotations, the last one leaves none.
-func TestObjectsMayHaveNoAnnotations(t *testing.T) {
+// The first lock creates the object's annotations, and deleting the last one leaves
+// none.
+func TestAnnotationsMayBeAbsent(t *testing.T) {
 	store, options := freshAnnotations(t)
 	other := openAnnotations(t, shared.RESTConfig(""), options)
 	for range 3 {
@@ -65,7 +67,7 @@ func TestObjectsMayHaveNoAnnotations(t *testing.T) {
 	}
 }
 
-func TestAnObjectMadeAnewIsRefused(t *testing.T) {
+func TestAnnotationsRefuseRecreatedObject(t *testing.T) {
 	store, options := freshAnnotations(t)
 	revision := storetest.Create(t, store, "k")
 	other := rawClient(t, shared.RESTConfig(""))
@@ -82,18 +84,18 @@ func TestAnObjectMadeAnewIsRefused(t *testing.T) {
 			}
 		}
 	}
-	waits := storetest.Waiting(t.Context(), store, "k", revision)
+	waits := storetest.StartWait(t.Context(), store, "k", revision)
 	other.must(http.MethodDelete, path, typeJSON, "")
-	if err := storetest.Ends(t, waits); !errors.Is(err, lock.ErrRefused) {
-		t.Error("a wait when the object goes:", err)
+	if err := storetest.Await(t, waits); !errors.Is(err, lock.ErrRefused) {
+		t.Error("a wait when the object is deleted:", err)
 	}
 	refused("")
 	makeConfigMap(t, other, options.Namespace, options.Name)
-	refused("made anew")
+	refused("recreated")
 	storetest.Create(t, openAnnotations(t, shared.RESTConfig(""), options), "k")
 }
 
-func TestAnnotationsOfSomethingElseAreRefused(t *testing.T) {
+func TestAnnotationsRefuseForeignRecords(t *testing.T) {
 	store, options := freshAnnotations(t)
 	other := rawClient(t, shared.RESTConfig(""))
 	for i, annotations := range []string{
@@ -118,7 +120,7 @@ func TestAnnotationsOfSomethingElseAreRefused(t *testing.T) {
 	}
 }
 
-func TestAnyKindOfObjectMayHaveLocks(t *testing.T) {
+func TestAnnotationsOnAnyKind(t *testing.T) {
 	namespace := freshNamespace(t, server(t))
 	storetest.Create(t, openAnnotations(t, shared.RESTConfig(""), kubernetes.AnnotationConfig{
 		Resource: schema.GroupVersionResource{Version: "v1", Resource: "namespaces"}, Name: namespace,

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -22,7 +21,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-func TestOpenOfAMissingPlaceIsRefused(t *testing.T) {
+func TestOpenRefusesMissingNamespaceOrObject(t *testing.T) {
 	config := server(t).RESTConfig("")
 	_, leases := kubernetes.Open(t.Context(), config, kubernetes.Config{Namespace: "nowhere"})
 	if !errors.Is(leases, lock.ErrRefused) || !strings.Contains(leases.Error(), `"nowhere"`) || !strings.Contains(leases.Error(), "kubectl create namespace") {
@@ -43,7 +42,7 @@ func TestOpenOfAMissingPlaceIsRefused(t *testing.T) {
 	}
 }
 
-func TestANamespaceThatGoesIsRefused(t *testing.T) {
+func TestDeletedNamespaceIsRefused(t *testing.T) {
 	store, namespace := freshLeases(t)
 	rawClient(t, shared.RESTConfig("")).must(http.MethodDelete, "/api/v1/namespaces/"+namespace, typeJSON, "")
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", nil); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), namespace) {
@@ -55,15 +54,15 @@ func TestANamespaceThatGoesIsRefused(t *testing.T) {
 	}
 	t.Cleanup(unchecked.Close)
 	if _, err := unchecked.CompareAndSwap(t.Context(), "k", "", nil); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "nowhere") {
-		t.Error("in a namespace that never was:", err)
+		t.Error("in a namespace that never existed:", err)
 	}
 }
 
-func TestUsersWithoutPermissionAreRefused(t *testing.T) {
+func TestPermissionDeniedIsRefused(t *testing.T) {
 	_, namespace := freshLeases(t)
 	nobody := shared.NobodyConfig("")
 	if nobody == nil {
-		t.Skip("the cluster has no user without rights that we know of")
+		t.Skip("the cluster has no known unprivileged user")
 	}
 	stranger := rest.CopyConfig(nobody)
 	stranger.BearerToken = "made up"
@@ -88,17 +87,12 @@ func TestUsersWithoutPermissionAreRefused(t *testing.T) {
 	}
 }
 
-func TestWrongEndpointsAreNamed(t *testing.T) {
+func TestOpenReportsInvalidConfig(t *testing.T) {
 	server(t)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := listener.Addr().String()
-	listener.Close()
+	address := storetest.ClosedAddress(t)
 	config := shared.RESTConfig(address)
 	if _, err := kubernetes.Open(t.Context(), config, kubernetes.Config{Namespace: "default"}); !errors.Is(err, lock.ErrUnavailable) || !strings.Contains(err.Error(), address) {
-		t.Error("nobody listens:", err)
+		t.Error("closed port:", err)
 	}
 	other := shared.RESTConfig("")
 	other.CAData, other.ServerName = nil, "another.example"
@@ -120,15 +114,15 @@ func TestWrongEndpointsAreNamed(t *testing.T) {
 	}
 }
 
-func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
-	beside, namespace := freshLeases(t)
+func TestLostReplyIsIndefinite(t *testing.T) {
+	direct, namespace := freshLeases(t)
 	annotations, options := freshAnnotations(t)
 	proxy := newProxy(t)
 	for name, c := range map[string]struct{ beside, behind *kubernetes.Store }{
-		"leases":      {beside, openLeases(t, shared.RESTConfig(proxy.Addr()), namespace)},
+		"leases":      {direct, openLeases(t, shared.RESTConfig(proxy.Addr()), namespace)},
 		"annotations": {annotations, openAnnotations(t, shared.RESTConfig(proxy.Addr()), options)},
 	} {
-		proxy.ResetAll() // one connection, whose reply is then the one that is cut
+		proxy.ResetAll() // leave one connection, so that its reply is the one that is cut
 		if _, err := c.behind.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
 			_, err = c.behind.Get(t.Context(), "k")
 			if !errors.Is(err, lock.ErrNotFound) {
@@ -147,7 +141,7 @@ func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
 			return err == nil
 		})
 		if _, err := c.behind.CompareAndSwap(t.Context(), "k", "", []byte("v")); !errors.Is(err, lock.ErrConflict) {
-			t.Fatalf("%s: the second try: %v", name, err)
+			t.Fatalf("%s: the second attempt: %v", name, err)
 		}
 		if err := c.beside.Delete(t.Context(), "k", record.Revision); err != nil {
 			t.Fatal(name, err)
@@ -155,8 +149,8 @@ func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
 	}
 }
 
-// inFront stands before the server, and answers the first writes itself.
-func inFront(t *testing.T, first int64, status int, body string) (config *rest.Config, writes *atomic.Int64) {
+// failFirstWrites starts a proxy that responds to the first writes itself.
+func failFirstWrites(t *testing.T, first int64, status int, body string) (config *rest.Config, writes *atomic.Int64) {
 	t.Helper()
 	config = server(t).RESTConfig("")
 	secure, err := rest.TLSConfigFor(config)
@@ -193,10 +187,10 @@ func inFront(t *testing.T, first int64, status int, body string) (config *rest.C
 	return config, writes
 }
 
-// The library would wait for a second and send again, up to ten times.
-func TestThrottlingIsDefiniteAndNotWaitedFor(t *testing.T) {
+// By default the library would wait a second and retry, up to ten times.
+func TestThrottlingIsDefiniteAndNotRetried(t *testing.T) {
 	namespace := freshNamespace(t, server(t))
-	config, writes := inFront(t, 1, http.StatusTooManyRequests, "Too many requests, please try again later.\n")
+	config, writes := failFirstWrites(t, 1, http.StatusTooManyRequests, "Too many requests, please try again later.\n")
 	store := openLeases(t, config, namespace)
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", []byte("v")); !errors.Is(err, lock.ErrUnavailable) {
 		t.Fatalf("a throttled write: %v", err)
@@ -209,10 +203,10 @@ func TestThrottlingIsDefiniteAndNotWaitedFor(t *testing.T) {
 	}
 }
 
-// A server that has just started refuses with a status that otherwise lasts.
-func TestAServerThatIsNotReadyIsUnavailable(t *testing.T) {
+// A server that has just started returns 403, which is otherwise permanent.
+func TestServerNotReadyIsUnavailable(t *testing.T) {
 	namespace := freshNamespace(t, server(t))
-	config, _ := inFront(t, 1, http.StatusForbidden, `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Forbidden","code":403,
+	config, _ := failFirstWrites(t, 1, http.StatusForbidden, `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Forbidden","code":403,
 		"message":"leases.coordination.k8s.io \"k\" is forbidden: not yet ready to handle request"}`)
 	store := openLeases(t, config, namespace)
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", []byte("v")); !errors.Is(err, lock.ErrUnavailable) {
@@ -232,7 +226,7 @@ func TestServerErrorsAreIndefiniteAndNotRetried(t *testing.T) {
 		{504, `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Timeout","code":504}`},
 		{403, "a firewall's page"}, {404, "not here"}, {409, "what?"},
 	} {
-		config, writes := inFront(t, 1, c.status, c.body)
+		config, writes := failFirstWrites(t, 1, c.status, c.body)
 		store := openLeases(t, config, namespace)
 		if _, err := store.CompareAndSwap(t.Context(), "k", "", []byte("v")); err == nil || lock.Definite(err) {
 			t.Errorf("status %d: %v", c.status, err)
@@ -243,11 +237,11 @@ func TestServerErrorsAreIndefiniteAndNotRetried(t *testing.T) {
 	}
 }
 
-func TestAnAcquireOutlastsThrottling(t *testing.T) {
+func TestAcquireSurvivesThrottling(t *testing.T) {
 	namespace := freshNamespace(t, server(t))
-	config, _ := inFront(t, 5, http.StatusTooManyRequests, "slow down")
+	config, _ := failFirstWrites(t, 5, http.StatusTooManyRequests, "slow down")
 	c := storetest.Client(t, openLeases(t, config, namespace), "c", lock.Config{TTL: 10 * time.Second, PollEvery: 10 * time.Millisecond})
-	ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), storetest.Timeout)
 	defer cancel()
 	lease, err := c.Acquire(ctx, "l")
 	if err != nil {

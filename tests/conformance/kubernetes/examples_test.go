@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// manifests are the resources that examples/kubernetes has.
+// manifests maps the files in examples/kubernetes to their resources.
 var manifests = map[string]string{"sweep.yaml": "batch/v1/jobs", "workers-job.yaml": "batch/v1/jobs", "workers-deployment.yaml": "apps/v1/deployments"}
 
 const examples = "../../../examples/kubernetes"
 
-// refusal asks the server what it has against a manifest, without creating anything: an unknown or repeated field, a
-// wrong value, or something deprecated, which is a warning.
-func (r raw) refusal(namespace, resource, manifest string) string {
+// validate submits a manifest as a dry run and returns the server's error or
+// warnings: an unknown or repeated field, an invalid value, or a deprecation.
+func (r raw) validate(namespace, resource, manifest string) string {
 	group, plural := filepath.Split(resource)
 	result := r.client.Post().AbsPath("/apis/"+group+"namespaces/"+namespace+"/"+plural).
 		Param("fieldValidation", "Strict").Param("dryRun", "All").
@@ -29,7 +29,7 @@ func (r raw) refusal(namespace, resource, manifest string) string {
 	return strings.Join(warnings, "\n")
 }
 
-func TestTheExamplesAreAccepted(t *testing.T) {
+func TestExampleManifestsAreValid(t *testing.T) {
 	namespace := freshNamespace(t, server(t))
 	client := rawClient(t, shared.RESTConfig(""))
 	files, err := filepath.Glob(filepath.Join(examples, "*"))
@@ -41,7 +41,7 @@ func TestTheExamplesAreAccepted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if says := client.refusal(namespace, resource, string(text)); says != "" {
+		if says := client.validate(namespace, resource, string(text)); says != "" {
 			t.Errorf("%s: %s", name, says)
 		}
 		for _, wrong := range []struct{ right, wrong, says string }{
@@ -49,8 +49,8 @@ func TestTheExamplesAreAccepted(t *testing.T) {
 			{"mountPath: /etc/nats", "mountPath: ''", "mountPath: Required value"},
 			{"- {name: nats, mountPath", "- {name: other, mountPath", "volumeMounts[0].name: Not found"},
 		} {
-			if says := client.refusal(namespace, resource, strings.Replace(string(text), wrong.right, wrong.wrong, 1)); !strings.Contains(says, wrong.says) {
-				t.Errorf("%s with %s: the server says %q, want %q", name, wrong.wrong, says, wrong.says)
+			if says := client.validate(namespace, resource, strings.Replace(string(text), wrong.right, wrong.wrong, 1)); !strings.Contains(says, wrong.says) {
+				t.Errorf("%s with %s: the server returned %q, want %q", name, wrong.wrong, says, wrong.says)
 			}
 		}
 	}

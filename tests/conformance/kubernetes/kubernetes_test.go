@@ -24,10 +24,10 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// shared is the server of most tests, once one has asked for it.
+// shared is the server of most tests, once started.
 var shared *servers.Kubernetes
 
-// start starts it with the first test that needs it: fuzzing workers do not.
+// start starts it on first use, so that fuzzing workers do not.
 var start = sync.OnceValue(func() (err error) {
 	shared, err = servers.StartKubernetes(context.Background(), servers.KubernetesConfig{})
 	return err
@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// server is the shared server, or the end of the test.
+// server returns the shared server, or skips or fails the test.
 func server(t testing.TB) *servers.Kubernetes {
 	t.Helper()
 	slow.Test(t)
@@ -50,7 +50,7 @@ func server(t testing.TB) *servers.Kubernetes {
 	return shared
 }
 
-// raw speaks to the server beside the package under test.
+// raw is an API client that bypasses the package under test.
 type raw struct {
 	t      testing.TB
 	client *rest.RESTClient
@@ -70,7 +70,7 @@ func rawClient(t testing.TB, config *rest.Config) raw {
 	return raw{t, client}
 }
 
-// try makes one call with a body of JSON, "" for none.
+// try makes one request. An empty body is omitted.
 func (r raw) try(ctx context.Context, verb, path, contentType, body string) ([]byte, error) {
 	request := r.client.Verb(verb).AbsPath(path).SetHeader("Content-Type", contentType)
 	if body != "" {
@@ -85,11 +85,11 @@ func (r raw) try(ctx context.Context, verb, path, contentType, body string) ([]b
 
 func (r raw) must(verb, path, contentType, body string) []byte {
 	r.t.Helper()
-	answer, err := r.try(r.t.Context(), verb, path, contentType, body)
+	resp, err := r.try(r.t.Context(), verb, path, contentType, body)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return answer
+	return resp
 }
 
 const (
@@ -97,15 +97,15 @@ const (
 	typeMerge = "application/merge-patch+json"
 )
 
-// freshNamespace makes a namespace of the test's own and removes it afterwards.
-// Without controllers a namespace stays in its deletion, which is good enough.
+// freshNamespace creates a namespace and deletes it after the test. Without
+// controllers it stays in Terminating, which is good enough.
 func freshNamespace(t testing.TB, srv *servers.Kubernetes) string {
 	t.Helper()
 	name := "lockproof-" + strings.ToLower(rand.Text()[:10])
 	client := rawClient(t, srv.RESTConfig(""))
 	client.must(http.MethodPost, "/api/v1/namespaces", typeJSON, fmt.Sprintf(`{"apiVersion":"v1","kind":"Namespace","metadata":{"name":%q}}`, name))
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), storetest.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), storetest.Timeout)
 		defer cancel()
 		if _, err := client.try(ctx, http.MethodDelete, "/api/v1/namespaces/"+name, typeJSON, ""); err != nil {
 			t.Log(err)
@@ -128,14 +128,14 @@ func openLeases(t testing.TB, config *rest.Config, namespace string) *kubernetes
 	return store
 }
 
-// freshLeases makes a namespace for the test and opens it.
+// freshLeases creates a namespace for the test and opens it.
 func freshLeases(t testing.TB) (*kubernetes.Store, string) {
 	t.Helper()
 	namespace := freshNamespace(t, server(t))
 	return openLeases(t, shared.RESTConfig(""), namespace), namespace
 }
 
-// lease is what kubectl shows of one.
+// lease holds the fields of a Lease that kubectl shows.
 type lease struct {
 	Metadata struct {
 		Annotations     map[string]string `json:"annotations"`
@@ -161,7 +161,7 @@ func readLease(t *testing.T, client raw, namespace, name string) lease {
 	return l
 }
 
-// configMaps is a kind of object that anybody may change.
+// configMaps returns the configuration for locks on a ConfigMap.
 func configMaps(namespace, name string) kubernetes.AnnotationConfig {
 	return kubernetes.AnnotationConfig{
 		Resource:  schema.GroupVersionResource{Version: "v1", Resource: "configmaps"},
@@ -189,7 +189,7 @@ func openAnnotations(t testing.TB, config *rest.Config, options kubernetes.Annot
 	return store
 }
 
-// freshAnnotations makes an object for the test and opens it.
+// freshAnnotations creates an object for the test and opens it.
 func freshAnnotations(t testing.TB) (*kubernetes.Store, kubernetes.AnnotationConfig) {
 	t.Helper()
 	options := configMaps(freshNamespace(t, server(t)), "locks")

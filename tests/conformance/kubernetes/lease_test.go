@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-func TestLeasesShowWhoHolds(t *testing.T) {
+func TestLeaseSpecShowsHolder(t *testing.T) {
 	store, namespace := freshLeases(t)
 	c := storetest.Client(t, store, "worker-3", lock.Config{TTL: 2500 * time.Millisecond})
 	first, err := c.Acquire(t.Context(), "report", lock.ManualRenewal())
@@ -43,10 +43,10 @@ func TestLeasesShowWhoHolds(t *testing.T) {
 	}
 }
 
-// What others put on a Lease stays, and is a new version of it.
-func TestForeignChangesOfALeaseAreKept(t *testing.T) {
+// Another client's change to a Lease creates a new version and is preserved.
+func TestLeaseKeepsForeignFields(t *testing.T) {
 	store, namespace := freshLeases(t)
-	beside, revision := openLeases(t, shared.RESTConfig(""), namespace), storetest.Create(t, store, "k")
+	direct, revision := openLeases(t, shared.RESTConfig(""), namespace), storetest.Create(t, store, "k")
 	other := rawClient(t, shared.RESTConfig(""))
 	makeConfigMap(t, other, namespace, "owner")
 	var owner lease
@@ -71,38 +71,39 @@ func TestForeignChangesOfALeaseAreKept(t *testing.T) {
 		if l.Metadata.Labels["team"] != "a" || l.Metadata.Annotations["note"] != "n" || len(l.Metadata.OwnerReferences) != 1 || l.Spec.HolderIdentity != nil {
 			t.Errorf("after %q: %+v", value, l)
 		}
-		if record, err := beside.Get(t.Context(), "k"); err != nil || string(record.Value) != value {
+		if record, err := direct.Get(t.Context(), "k"); err != nil || string(record.Value) != value {
 			t.Errorf("got %q, %v; want %q", record.Value, err, value)
 		}
 	}
 }
 
-// The server creates a Lease by an update, unless that names the object.
-func TestAnUpdateDoesNotBringALeaseBack(t *testing.T) {
+// An update recreates a deleted Lease unless it names the UID.
+func TestLeaseUpdateDoesNotRecreate(t *testing.T) {
 	store, namespace := freshLeases(t)
-	beside := openLeases(t, shared.RESTConfig(""), namespace)
+	direct := openLeases(t, shared.RESTConfig(""), namespace)
 	revision := storetest.Create(t, store, "k")
-	if err := beside.Delete(t.Context(), "k", revision); err != nil {
+	if err := direct.Delete(t.Context(), "k", revision); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := store.CompareAndSwap(t.Context(), "k", revision, []byte("w")); !errors.Is(err, lock.ErrConflict) {
-		t.Error("an update of what is gone:", err)
+		t.Error("an update of a deleted Lease:", err)
 	}
-	if _, err := beside.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
+	if _, err := direct.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
 		t.Error("after it:", err)
 	}
-	made := storetest.Create(t, beside, "k")
+	made := storetest.Create(t, direct, "k")
 	if _, err := store.CompareAndSwap(t.Context(), "k", revision, []byte("w")); !errors.Is(err, lock.ErrConflict) {
-		t.Error("an update of what was made anew:", err)
+		t.Error("an update of a recreated Lease:", err)
 	}
-	if record, err := beside.Get(t.Context(), "k"); err != nil || record.Revision != made {
+	if record, err := direct.Get(t.Context(), "k"); err != nil || record.Revision != made {
 		t.Errorf("after it: %+v, %v", record, err)
 	}
 }
 
-// A Store updates the versions that it has seen, wherever it saw them, and reads others.
-func TestAnUpdateIsOneRequest(t *testing.T) {
-	beside, namespace := freshLeases(t)
+// A Store updates any version that it has seen in one request, and reads other
+// versions first.
+func TestLeaseUpdateIsOneRequest(t *testing.T) {
+	direct, namespace := freshLeases(t)
 	config := shared.RESTConfig("")
 	var updates, reads atomic.Int64
 	config.Wrap(func(base http.RoundTripper) http.RoundTripper {
@@ -118,7 +119,7 @@ func TestAnUpdateIsOneRequest(t *testing.T) {
 		})
 	})
 	store := openLeases(t, config, namespace)
-	revision := storetest.Create(t, beside, "k")
+	revision := storetest.Create(t, direct, "k")
 	update := func(seen string, readsToo int64) {
 		t.Helper()
 		updates.Store(0)
@@ -134,7 +135,7 @@ func TestAnUpdateIsOneRequest(t *testing.T) {
 	again := func() {
 		t.Helper()
 		var err error
-		if revision, err = beside.CompareAndSwap(t.Context(), "k", revision, []byte("v")); err != nil {
+		if revision, err = direct.CompareAndSwap(t.Context(), "k", revision, []byte("v")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -156,7 +157,7 @@ func TestAnUpdateIsOneRequest(t *testing.T) {
 	var conflict *lock.ConflictError
 	other := openLeases(t, shared.RESTConfig(""), namespace)
 	if _, err := other.CompareAndSwap(t.Context(), "k", last, []byte("w")); !errors.As(err, &conflict) || conflict.Current.Revision != revision {
-		t.Error("a version that was not seen and is not there any more:", err)
+		t.Error("a stale version that was never seen:", err)
 	}
 }
 
@@ -164,7 +165,7 @@ type roundTripper func(r *http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-func TestLeasesOfSomethingElseAreRefused(t *testing.T) {
+func TestForeignLeasesAreRefused(t *testing.T) {
 	store, namespace := freshLeases(t)
 	other := rawClient(t, shared.RESTConfig(""))
 	for i, metadata := range []string{
@@ -189,7 +190,7 @@ func TestLeasesOfSomethingElseAreRefused(t *testing.T) {
 	}
 }
 
-func TestValuesTooLargeAreRefused(t *testing.T) {
+func TestValueSizeLimit(t *testing.T) {
 	leases, _ := freshLeases(t)
 	annotations, options := freshAnnotations(t)
 	for name, store := range map[string]lock.Store{"lease": leases, "annotations": annotations} {
@@ -203,7 +204,7 @@ func TestValuesTooLargeAreRefused(t *testing.T) {
 			t.Errorf("%s, 255 KiB: %v", name, err)
 		}
 	}
-	// Here the server counts what is there already.
+	// The server also counts the existing annotations.
 	_, err := annotations.CompareAndSwap(t.Context(), "second", "", []byte(strings.Repeat("v", 2<<10)))
 	if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), options.Name) || !strings.Contains(err.Error(), "second") {
 		t.Error("too large together:", err)
@@ -213,7 +214,7 @@ func TestValuesTooLargeAreRefused(t *testing.T) {
 	}
 }
 
-func TestKeysThatAreTooLongAreRefused(t *testing.T) {
+func TestInvalidKeysAreRefused(t *testing.T) {
 	store, _ := freshLeases(t)
 	for name, key := range map[string]string{"empty": "", "too long": strings.Repeat("k", 1025)} {
 		if _, err := store.CompareAndSwap(t.Context(), key, "", nil); !errors.Is(err, lock.ErrRefused) {

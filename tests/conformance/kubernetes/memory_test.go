@@ -22,8 +22,8 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// inMemory starts the Kubernetes of the simulator on this machine.
-func inMemory(t *testing.T) (server *fakekubernetes.Server, config *rest.Config) {
+// startFake starts the simulator's fake API server on a local port.
+func startFake(t *testing.T) (server *fakekubernetes.Server, config *rest.Config) {
 	server = fakekubernetes.New(fakekubernetes.Config{Unsupported: func(err error) { t.Error(err) }})
 	listener := httptest.NewServer(server)
 	t.Cleanup(listener.Close)
@@ -31,10 +31,10 @@ func inMemory(t *testing.T) (server *fakekubernetes.Server, config *rest.Config)
 	return server, &rest.Config{Host: listener.URL}
 }
 
-// The lock's stores find in the Kubernetes of the simulator what they need.
-func TestTheStoresKeepTheirContractInMemory(t *testing.T) {
+// The fake supports everything that both layouts need.
+func TestFakePassesContract(t *testing.T) {
 	slow.Test(t)
-	_, config := inMemory(t)
+	_, config := startFake(t)
 	t.Run("leases", func(t *testing.T) {
 		storetest.Contract(t, openLeases(t, config, "locks"), openLeases(t, config, "locks"))
 	})
@@ -45,8 +45,9 @@ func TestTheStoresKeepTheirContractInMemory(t *testing.T) {
 	})
 }
 
-// side is one of two servers that get the same requests. Versions and uids differ between them; the answers have
-// their numbers instead, in the order in which they were first seen.
+// side is one of two servers that get the same requests. Their resource versions
+// and UIDs differ, so responses are normalized by numbering them in order of
+// appearance.
 type side struct {
 	url      string
 	client   *http.Client
@@ -65,7 +66,7 @@ func newSide(t *testing.T, config *rest.Config) *side {
 
 var placeholder = regexp.MustCompile(`(version|uid):\d+`)
 
-// do sends a request, in which version:N and uid:N stand for those of that number.
+// do sends a request, replacing version:N and uid:N with the Nth value seen.
 func (s *side) do(t *rapid.T, r request) *http.Response {
 	fill := func(text string) string {
 		return placeholder.ReplaceAllStringFunc(text, func(found string) string {
@@ -91,33 +92,33 @@ func (s *side) do(t *rapid.T, r request) *http.Response {
 	return got
 }
 
-func (s *side) ask(t *rapid.T, r request) (code int, answer any) {
+func (s *side) roundTrip(t *rapid.T, r request) (code int, resp any) {
 	got := s.do(t, r)
 	defer got.Body.Close()
 	text, err := io.ReadAll(got.Body)
 	if err == nil {
-		err = json.Unmarshal(text, &answer)
+		err = json.Unmarshal(text, &resp)
 	}
 	if err != nil {
 		t.Fatal(r, got.Status, string(text), err)
 	}
-	return got.StatusCode, s.plain(answer)
+	return got.StatusCode, s.normalize(resp)
 }
 
-// plain leaves out of an answer what may differ.
-func (s *side) plain(v any) any {
+// normalize removes the parts of a response that may differ.
+func (s *side) normalize(v any) any {
 	switch v := v.(type) {
 	case []any:
 		for i := range v {
-			v[i] = s.plain(v[i])
+			v[i] = s.normalize(v[i])
 		}
 	case map[string]any:
 		_, isList := v["items"]
 		if m, ok := v["metadata"].(map[string]any); ok && isList {
-			delete(m, "resourceVersion") // of the whole storage
+			delete(m, "resourceVersion") // spans the whole storage
 			m["continue"] = m["continue"] != nil
 		}
-		// What is wrong with a field is said in other words.
+		// Validation messages are worded differently.
 		if v["code"] == 400.0 || v["code"] == 422.0 {
 			delete(v, "message")
 		}
@@ -137,10 +138,10 @@ func (s *side) plain(v any) any {
 			v["resourceVersion"] = number("version", &s.versions, text)
 		}
 		for name := range v {
-			v[name] = s.plain(v[name])
+			v[name] = s.normalize(v[name])
 		}
 		if text, ok := v["message"].(string); ok {
-			// The real server calls the storage by another name when it only tries.
+			// The real server uses another storage key in a dry run.
 			v["message"] = s.numbers(strings.Replace(text, "Key: /registry/", "Key: /", 1))
 		}
 	}
@@ -157,7 +158,7 @@ func number(kind string, seen *[]string, text string) string {
 
 var word = regexp.MustCompile(`[0-9a-f-]+`)
 
-// numbers replaces all that was seen in a text.
+// numbers replaces the known versions and UIDs in text with their numbers.
 func (s *side) numbers(text string) string {
 	return word.ReplaceAllStringFunc(text, func(found string) string {
 		if i := slices.Index(s.versions, found); i >= 0 {
@@ -180,7 +181,7 @@ func whichFields(causes []any) any {
 	return strings.Join(slices.Compact(fields), ", ")
 }
 
-// events watches a collection from a version until the object "last" is there.
+// events watches a collection from a version until the object "last" appears.
 func (s *side) events(t *rapid.T, path string) (events []any) {
 	got := s.do(t, request{method: http.MethodGet, path: path})
 	defer got.Body.Close()
@@ -189,7 +190,7 @@ func (s *side) events(t *rapid.T, path string) (events []any) {
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
 			t.Fatal(err)
 		}
-		events = append(events, s.plain(e))
+		events = append(events, s.normalize(e))
 		if strings.Contains(lines.Text(), `"name":"last"`) {
 			return events
 		}
@@ -198,22 +199,23 @@ func (s *side) events(t *rapid.T, path string) (events []any) {
 	return nil
 }
 
-// The Kubernetes of the simulator answers every request as the real server does, and tells watches the same.
-func TestTheKubernetesInMemoryAnswersLikeTheRealOne(t *testing.T) {
+// The fake must respond to every generated request, and send the same watch events,
+// as the real server.
+func TestFakeMatchesAPIServer(t *testing.T) {
 	srv := server(t)
-	memory, config := inMemory(t)
+	fakeServer, config := startFake(t)
 	clients := []*side{newSide(t, srv.RESTConfig("")), newSide(t, config)}
 	namespace := freshNamespace(t, srv)
-	memory.CreateNamespace(namespace)
+	fakeServer.CreateNamespace(namespace)
 	rapid.Check(t, func(t *rapid.T) {
 		for _, s := range clients {
 			s.versions, s.uids = nil, nil
 		}
 		both := func(r request) {
-			wantCode, want := clients[0].ask(t, r)
-			gotCode, got := clients[1].ask(t, r)
+			wantCode, want := clients[0].roundTrip(t, r)
+			gotCode, got := clients[1].roundTrip(t, r)
 			if diff := cmp.Diff(want, got); diff != "" || wantCode != gotCode {
-				t.Fatalf("%+v\nstatus %d and %d; -API server +in memory:\n%s", r, wantCode, gotCode, diff)
+				t.Fatalf("%+v\nstatus %d and %d; -API server +fake:\n%s", r, wantCode, gotCode, diff)
 			}
 		}
 		g := &generator{t, namespace}
@@ -221,7 +223,7 @@ func TestTheKubernetesInMemoryAnswersLikeTheRealOne(t *testing.T) {
 		defer func() {
 			for _, name := range []string{"first", "last", "a", "b", "missing"} {
 				for _, s := range clients {
-					s.ask(t, request{method: http.MethodDelete, path: g.path(resource, name)})
+					s.roundTrip(t, request{method: http.MethodDelete, path: g.path(resource, name)})
 				}
 			}
 		}()
@@ -233,7 +235,7 @@ func TestTheKubernetesInMemoryAnswersLikeTheRealOne(t *testing.T) {
 		for _, selector := range []string{"", "&labelSelector=team%3Da"} {
 			path := g.path(resource, "") + "?watch=1&resourceVersion=version:0" + selector
 			if diff := cmp.Diff(clients[0].events(t, path), clients[1].events(t, path)); diff != "" {
-				t.Fatalf("%s\n-API server +in memory:\n%s", path, diff)
+				t.Fatalf("%s\n-API server +fake:\n%s", path, diff)
 			}
 		}
 	})

@@ -8,10 +8,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// request is one for both servers.
+// request is sent to both servers.
 type request struct{ method, path, contentType, accept, body string }
 
-// generator makes requests for the objects a and b of one namespace.
+// generator generates requests for the objects a and b of one namespace.
 type generator struct {
 	t         *rapid.T
 	namespace string
@@ -19,7 +19,7 @@ type generator struct {
 
 func (g *generator) one(of ...string) string { return rapid.SampledFrom(of).Draw(g.t, "choice") }
 
-// rarely is true once in a while.
+// rarely is true about once in 31 draws.
 func (g *generator) rarely() bool { return rapid.IntRange(0, 30).Draw(g.t, "rarely") == 7 }
 
 func (g *generator) name() string {
@@ -43,7 +43,7 @@ func (g *generator) path(resource, name string) string {
 
 type fields = map[string]any
 
-// version and uid are some that an answer had.
+// version and uid return placeholders for values from earlier responses.
 func (g *generator) version() string { return g.seen("version") }
 func (g *generator) uid() string     { return g.seen("uid") }
 
@@ -64,7 +64,7 @@ func (g *generator) texts() fields {
 	return texts
 }
 
-// object makes an object of the resource.
+// object generates an object of the resource.
 func (g *generator) object(resource, name string) fields {
 	metadata := fields{"name": name, "labels": g.texts(), "annotations": g.texts()}
 	if g.rarely() {
@@ -108,7 +108,7 @@ func (g *generator) create(resource, name string) request {
 	return request{http.MethodPost, g.path(resource, ""), typeJSON, typeJSON, text(fields{"metadata": fields{"name": name, "labels": fields{"team": "a"}}})}
 }
 
-// mergePatch makes a change of some fields.
+// mergePatch generates a merge patch.
 func (g *generator) mergePatch(resource string) fields {
 	o := g.object(resource, "")
 	metadata := o["metadata"].(fields)
@@ -128,7 +128,7 @@ func (g *generator) mergePatch(resource string) fields {
 	return o
 }
 
-// jsonPatch makes some operations on the annotations.
+// jsonPatch generates a JSON patch of the metadata.
 func (g *generator) jsonPatch() []fields {
 	var operations []fields
 	for range rapid.IntRange(1, 3).Draw(g.t, "operations") {

@@ -15,8 +15,8 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// freezer dials connections that it can make fall silent: what is written
-// arrives nowhere, nothing comes back, and nobody is told.
+// freezer dials connections that it can later blackhole: writes are dropped, reads
+// block, and no error is reported.
 type freezer struct {
 	mu    sync.Mutex
 	conns []*frozen
@@ -24,7 +24,7 @@ type freezer struct {
 
 type frozen struct {
 	net.Conn
-	silent chan struct{} // closed when it falls silent
+	silent chan struct{} // closed by freeze
 	closed chan struct{}
 	once   sync.Once
 }
@@ -41,7 +41,7 @@ func (f *freezer) dial(ctx context.Context, network, address string) (net.Conn, 
 	return c, nil
 }
 
-// freeze silences all connections that there are.
+// freeze blackholes all current connections and returns their number.
 func (f *freezer) freeze() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -78,17 +78,17 @@ func (c *frozen) Close() error {
 	return c.Conn.Close()
 }
 
-// Connections fall silent, while new ones work. One request is lost to that; the
-// next ones dial, and a wait notices by itself.
-func TestOneRequestIsLostToSilentConnections(t *testing.T) {
-	beside, namespace := freshLeases(t)
+// Existing connections are blackholed while new ones work. One request is lost,
+// later ones dial again, and a wait recovers by itself.
+func TestBlackholeCostsOneRequest(t *testing.T) {
+	direct, namespace := freshLeases(t)
 	config, f := shared.RESTConfig(""), &freezer{}
 	config.Dial = f.dial
 	store := openLeases(t, config, namespace)
 	revision := storetest.Create(t, store, "k")
-	waits := storetest.Waiting(t.Context(), store, "other", "")
+	waits := storetest.StartWait(t.Context(), store, "other", "")
 	var all sync.WaitGroup
-	for range 8 { // connections to be idle
+	for range 8 { // fill the idle pool
 		all.Go(func() {
 			if _, err := store.Get(t.Context(), "k"); err != nil {
 				t.Error(err)
@@ -102,22 +102,22 @@ func TestOneRequestIsLostToSilentConnections(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	if _, err := store.CompareAndSwap(ctx, "k", revision, []byte("lost")); !errors.Is(err, context.DeadlineExceeded) || lock.Definite(err) {
-		t.Fatal("a write into silence:", err)
+		t.Fatal("a write on a blackholed connection:", err)
 	}
 	for range 3 {
 		if record, err := store.Get(t.Context(), "k"); err != nil || record.Revision != revision {
 			t.Errorf("the next read: %+v, %v", record, err)
 		}
 	}
-	storetest.Create(t, beside, "other")
-	if err := storetest.Ends(t, waits); err != nil {
+	storetest.Create(t, direct, "other")
+	if err := storetest.Await(t, waits); err != nil {
 		t.Error("a wait:", err)
 	}
 }
 
-// BenchmarkSilence measures, for the package's transport and for the client
-// library's own, how long reads go unanswered after the connections fell silent,
-// with half a second for each.
+// BenchmarkSilence measures how long reads fail after the connections are
+// blackholed, for this package's transport and for client-go's. Each read has a
+// timeout of half a second.
 func BenchmarkSilence(b *testing.B) {
 	namespace := freshNamespace(b, server(b))
 	measure := func(b *testing.B, open func(config *rest.Config) func(ctx context.Context) error) {

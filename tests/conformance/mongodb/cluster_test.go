@@ -26,11 +26,7 @@ func cluster(t *testing.T) (*servers.MongoDBCluster, *mongo.Collection) {
 	slow.Test(t)
 	c, err := servers.StartMongoDBCluster(t.Context(), 3)
 	require.Server(t, "mongodb", err)
-	t.Cleanup(func() {
-		if err := c.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	storetest.StopOnCleanup(t, c.Stop)
 	collection := clusterClient(t, c).Database("d").Collection("locks")
 	if err := mongodb.CreateCollection(t.Context(), collection.Database(), mongodb.CollectionConfig{Name: "locks"}); err != nil {
 		t.Fatal(err)
@@ -48,29 +44,29 @@ func clusterClient(t *testing.T, c *servers.MongoDBCluster) *mongo.Client {
 	return client
 }
 
-// writer counts up in a record of its own, and remembers what was acknowledged.
+// writer increments its own record and tracks what was acknowledged.
 type writer struct {
 	store    lock.Store
 	key      string
 	revision lock.Revision
 	count    int // acknowledged
-	maybe    int // the greatest that was sent
+	sent     int // the greatest value sent
 }
 
 func (w *writer) write(ctx context.Context) error {
-	w.maybe++
-	next, err := w.store.CompareAndSwap(ctx, w.key, w.revision, []byte(fmt.Sprint(w.maybe)))
+	w.sent++
+	next, err := w.store.CompareAndSwap(ctx, w.key, w.revision, []byte(fmt.Sprint(w.sent)))
 	if err == nil {
-		w.revision, w.count = next, w.maybe
+		w.revision, w.count = next, w.sent
 		return nil
 	}
-	// Only this writer writes here. So it reads whether the write was applied.
+	// This is the only writer, so a read tells whether the write was applied.
 	record, readErr := w.store.Get(ctx, w.key)
 	if errors.Is(readErr, lock.ErrNotFound) && w.revision == "" {
 		return err
 	}
 	if readErr != nil {
-		w.maybe-- // the next try may meet it
+		w.sent-- // the next attempt may find it
 		return errors.Join(err, readErr)
 	}
 	var found int
@@ -78,32 +74,32 @@ func (w *writer) write(ctx context.Context) error {
 		return err
 	}
 	if found < w.count {
-		return fmt.Errorf("%w: %d was acknowledged, and now it is %d", errForgotten, w.count, found)
+		return fmt.Errorf("%w: %d was acknowledged, and now it is %d", errLostWrite, w.count, found)
 	}
 	w.revision, w.count = record.Revision, found
 	return err
 }
 
-var errForgotten = errors.New("an acknowledged write is gone")
+var errLostWrite = errors.New("an acknowledged write was lost")
 
-// What was acknowledged outlives the primary, whether that is killed or cut off from the
-// others, and what a read has found is not undone.
-func TestAcknowledgedWritesOutliveThePrimary(t *testing.T) {
+// Acknowledged writes, and writes that a read has returned, survive when the
+// primary is killed or partitioned.
+func TestFailoverKeepsAcknowledgedWrites(t *testing.T) {
 	c, collection := cluster(t)
-	for name, fail := range map[string]func(context.Context) (func() error, error){"killed": c.KillPrimary, "cut off": c.IsolatePrimary} {
+	for name, fail := range map[string]func(context.Context) (func() error, error){"killed": c.KillPrimary, "partitioned": c.IsolatePrimary} {
 		ctx, cancel := context.WithCancel(t.Context())
 		var writers sync.WaitGroup
 		var all []*writer
 		progress := make(chan struct{}, 1)
 		for i := range 4 {
-			w := &writer{store: open(t, at(clusterClient(t, c), collection), mongodb.Config{}), key: fmt.Sprint(name, i)}
+			w := &writer{store: open(t, onClient(clusterClient(t, c), collection), mongodb.Config{}), key: fmt.Sprint(name, i)}
 			all = append(all, w)
 			writers.Go(func() {
 				for ctx.Err() == nil {
 					call, cancel := context.WithTimeout(ctx, time.Second)
 					err := w.write(call)
 					cancel()
-					if errors.Is(err, errForgotten) {
+					if errors.Is(err, errLostWrite) {
 						t.Errorf("the primary was %s: %v", name, err)
 						return
 					}
@@ -120,7 +116,7 @@ func TestAcknowledgedWritesOutliveThePrimary(t *testing.T) {
 			for range n {
 				select {
 				case <-progress:
-				case <-time.After(storetest.Patience):
+				case <-time.After(storetest.Timeout):
 					t.Fatalf("no write succeeds after the primary was %s", name)
 				}
 			}
@@ -148,8 +144,9 @@ func TestAcknowledgedWritesOutliveThePrimary(t *testing.T) {
 	}
 }
 
-// A primary that was deposed and does not know it has an answer, but not a linearizable one.
-func TestADeposedPrimaryDoesNotAnswerFromThePast(t *testing.T) {
+// A deposed primary that does not know it yet can serve stale reads, but not
+// linearizable ones.
+func TestDeposedPrimaryServesNoStaleReads(t *testing.T) {
 	c, collection := cluster(t)
 	store := open(t, collection, mongodb.Config{})
 	revision := storetest.Create(t, store, "k")
@@ -158,7 +155,7 @@ func TestADeposedPrimaryDoesNotAnswerFromThePast(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(closeAll)
-	deposed := open(t, at(client, collection), mongodb.Config{NoWatch: true})
+	deposed := open(t, onClient(client, collection), mongodb.Config{NoWatch: true})
 	if r, err := deposed.Get(t.Context(), "k"); err != nil || r.Revision != revision {
 		t.Fatalf("before it is deposed: %v, %v", r, err)
 	}
@@ -174,13 +171,13 @@ func TestADeposedPrimaryDoesNotAnswerFromThePast(t *testing.T) {
 		r, err := store.Get(ctx, "k")
 		return err == nil && r.Revision != revision
 	})
-	majority := at(client, collection).Clone(options.Collection().SetReadConcern(readconcern.Majority()))
-	if old := one(t, majority, "k"); old.Lookup("revision").StringValue() != string(revision) {
-		t.Errorf("the deposed primary knows of the write, so that this shows nothing: %v", old)
+	majority := onClient(client, collection).Clone(options.Collection().SetReadConcern(readconcern.Majority()))
+	if old := findDocument(t, majority, "k"); old.Lookup("revision").StringValue() != string(revision) {
+		t.Errorf("the deposed primary has the new write, so the test is vacuous: %v", old)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
 	if r, err := deposed.Get(ctx, "k"); err == nil {
-		t.Errorf("it answered with %q", r.Value)
+		t.Errorf("the deposed primary returned %q", r.Value)
 	}
 }

@@ -14,18 +14,18 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-func TestOpenRefusesAMissingCollection(t *testing.T) {
+func TestOpenRefusesMissingCollection(t *testing.T) {
 	collection := freshDatabase(t, connect(t, "")).Collection("there-is-none")
 	_, err := mongodb.Open(t.Context(), collection, mongodb.Config{})
 	if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "there-is-none") || !strings.Contains(err.Error(), "CreateCollection") {
-		t.Errorf("want an error that names collection and remedy, got %v", err)
+		t.Errorf("want an error that names the collection and the fix, got %v", err)
 	}
 	if _, err := mongodb.Open(t.Context(), nil, mongodb.Config{}); !errors.Is(err, lock.ErrRefused) {
-		t.Errorf("no collection at all: %v", err)
+		t.Errorf("nil collection: %v", err)
 	}
 }
 
-func TestAnUncheckedStoreIsNotLookedAt(t *testing.T) {
+func TestOpenUnchecked(t *testing.T) {
 	collection := freshDatabase(t, connect(t, "")).Collection("not-yet")
 	store := open(t, collection, mongodb.Config{Unchecked: true})
 	if _, err := store.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
@@ -40,7 +40,7 @@ func addIndex(t *testing.T, collection *mongo.Collection, field string, o *optio
 	}
 }
 
-func TestCollectionsThatForgetAreRefused(t *testing.T) {
+func TestOpenRefusesTTLIndex(t *testing.T) {
 	collection := freshCollection(t, connect(t, ""))
 	addIndex(t, collection, "at", options.Index().SetExpireAfterSeconds(60).SetName("ttl"))
 	_, err := mongodb.Open(t.Context(), collection, mongodb.Config{})
@@ -53,7 +53,7 @@ func TestCollectionsThatForgetAreRefused(t *testing.T) {
 	open(t, collection, mongodb.Config{AllowUnsafe: true})
 }
 
-func TestCollectionsWithAUniqueIndexAreRefused(t *testing.T) {
+func TestOpenRefusesUniqueIndex(t *testing.T) {
 	collection := freshCollection(t, connect(t, ""))
 	store := open(t, collection, mongodb.Config{})
 	addIndex(t, collection, "value", options.Index().SetUnique(true).SetName("single"))
@@ -62,17 +62,17 @@ func TestCollectionsWithAUniqueIndexAreRefused(t *testing.T) {
 	}
 	storetest.Create(t, store, "one")
 	if _, err := store.CompareAndSwap(t.Context(), "two", "", []byte("v")); !lock.Definite(err) {
-		t.Errorf("the second of the same value: %v", err)
+		t.Errorf("a second record with the same value: %v", err)
 	}
 }
 
-func TestOtherIndexesDoNotMatter(t *testing.T) {
+func TestOpenAcceptsOtherIndexes(t *testing.T) {
 	collection := freshCollection(t, connect(t, ""))
 	addIndex(t, collection, "value", options.Index())
 	storetest.Create(t, open(t, collection, mongodb.Config{}), "k")
 }
 
-func TestCreateCollectionIsContentWithWhatFits(t *testing.T) {
+func TestCreateCollectionAcceptsExisting(t *testing.T) {
 	database := freshDatabase(t, connect(t, ""))
 	config := mongodb.CollectionConfig{Name: "locks", Validate: true}
 	for range 2 {
@@ -83,11 +83,11 @@ func TestCreateCollectionIsContentWithWhatFits(t *testing.T) {
 	store := open(t, database.Collection("locks"), mongodb.Config{})
 	revision := storetest.Create(t, store, "k")
 	if _, err := store.CompareAndSwap(t.Context(), "k", revision, []byte{0xff}); err != nil {
-		t.Error("what is binary:", err)
+		t.Error("binary value:", err)
 	}
 	_, err := database.Collection("locks").InsertOne(t.Context(), bson.D{{Key: "_id", Value: "foreign"}})
 	if err == nil {
-		t.Error("a foreign document was taken")
+		t.Error("a foreign document was accepted")
 	}
 }
 

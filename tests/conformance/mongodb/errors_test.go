@@ -3,7 +3,6 @@ package mongodb_test
 import (
 	"context"
 	"errors"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -18,9 +17,9 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// losing makes one write whose reply is lost. The driver's own heartbeat may
-// take the cut for itself, so it is tried until a call fails.
-func losing(t *testing.T, proxy interface{ TruncateReplyAfter(int) <-chan struct{} }, write func() error) error {
+// loseReply makes one write whose reply is lost. The driver's heartbeat may absorb
+// the cut, so it retries until a call fails.
+func loseReply(t *testing.T, proxy interface{ TruncateReplyAfter(int) <-chan struct{} }, write func() error) error {
 	t.Helper()
 	for range 20 {
 		done := proxy.TruncateReplyAfter(0)
@@ -33,49 +32,50 @@ func losing(t *testing.T, proxy interface{ TruncateReplyAfter(int) <-chan struct
 	return nil
 }
 
-func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
-	beside, collection := fresh(t)
-	behind, proxy := behindProxy(t, collection)
+func TestLostReplyIsIndefinite(t *testing.T) {
+	direct, collection := fresh(t)
+	proxied, proxy := behindProxy(t, collection)
 	key := ""
-	err := losing(t, proxy, func() error {
+	err := loseReply(t, proxy, func() error {
 		key += "k"
-		_, err := behind.CompareAndSwap(t.Context(), key, "", []byte("v"))
+		_, err := proxied.CompareAndSwap(t.Context(), key, "", []byte("v"))
 		return err
 	})
 	if lock.Definite(err) {
 		t.Fatalf("a write whose reply was lost: %v", err)
 	}
-	record, err := beside.Get(t.Context(), key)
+	record, err := direct.Get(t.Context(), key)
 	if err != nil || string(record.Value) != "v" {
 		t.Fatalf("it was not applied: %q, %v", record.Value, err)
 	}
-	// Sent again it meets its own first try: what a retrying driver would report.
-	if _, err := behind.CompareAndSwap(t.Context(), key, "", []byte("v")); !errors.Is(err, lock.ErrConflict) {
-		t.Fatalf("the second try: %v", err)
+	// A resend conflicts with the first attempt, which is what a retrying driver
+	// would report.
+	if _, err := proxied.CompareAndSwap(t.Context(), key, "", []byte("v")); !errors.Is(err, lock.ErrConflict) {
+		t.Fatalf("the second attempt: %v", err)
 	}
 }
 
-func TestADeleteWhoseReplyIsLostIsIndefinite(t *testing.T) {
-	beside, collection := fresh(t)
-	behind, proxy := behindProxy(t, collection)
+func TestLostDeleteReplyIsIndefinite(t *testing.T) {
+	direct, collection := fresh(t)
+	proxied, proxy := behindProxy(t, collection)
 	key := ""
-	err := losing(t, proxy, func() error {
+	err := loseReply(t, proxy, func() error {
 		key += "k"
-		revision, err := beside.CompareAndSwap(t.Context(), key, "", nil)
+		revision, err := direct.CompareAndSwap(t.Context(), key, "", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return behind.Delete(t.Context(), key, revision)
+		return proxied.Delete(t.Context(), key, revision)
 	})
 	if lock.Definite(err) {
 		t.Fatalf("a delete whose reply was lost: %v", err)
 	}
-	if _, err := beside.Get(t.Context(), key); !errors.Is(err, lock.ErrNotFound) {
+	if _, err := direct.Get(t.Context(), key); !errors.Is(err, lock.ErrNotFound) {
 		t.Fatalf("it was not applied: %v", err)
 	}
 }
 
-// Whatever the client says of retries, a write goes out once.
+// A write is sent once, whatever the client's retry settings.
 func TestWritesAreSentOnceWithTheirConcerns(t *testing.T) {
 	collection := freshCollection(t, connect(t, ""))
 	var sent []bson.Raw
@@ -91,7 +91,7 @@ func TestWritesAreSentOnceWithTheirConcerns(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = client.Disconnect(context.Background()) }()
-	store := open(t, at(client, collection), mongodb.Config{NoWatch: true})
+	store := open(t, onClient(client, collection), mongodb.Config{NoWatch: true})
 	revision := storetest.Create(t, store, "k")
 	if revision, err = store.CompareAndSwap(t.Context(), "k", revision, []byte("v")); err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func TestWritesAreSentOnceWithTheirConcerns(t *testing.T) {
 	}
 	for _, command := range sent[:3] {
 		if w, _ := command.Lookup("writeConcern", "w").StringValueOK(); w != "majority" || !command.Lookup("writeConcern", "j").Boolean() {
-			t.Errorf("no such write concern: %v", command)
+			t.Errorf("wrong write concern: %v", command)
 		}
 		if !command.Lookup("txnNumber").IsZero() {
 			t.Errorf("the driver would retry it: %v", command)
@@ -115,27 +115,17 @@ func TestWritesAreSentOnceWithTheirConcerns(t *testing.T) {
 	}
 	for _, command := range sent {
 		if limit, ok := command.Lookup("maxTimeMS").AsInt64OK(); !ok || limit <= 0 || limit > 5000 {
-			t.Errorf("the server is not told how long the call waits: %v", command)
+			t.Errorf("missing or wrong maxTimeMS: %v", command)
 		}
 	}
 	if level, ok := sent[3].Lookup("readConcern", "level").StringValueOK(); !ok || level != "local" && level != "linearizable" {
-		t.Errorf("no such read concern: %v", sent[3])
+		t.Errorf("wrong read concern: %v", sent[3])
 	}
 }
 
-func nobodyListens(t *testing.T) string {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	listener.Close()
-	return listener.Addr().String()
-}
-
-func TestAServerThatIsNotThereIsUnavailable(t *testing.T) {
+func TestWrongEndpointIsUnavailable(t *testing.T) {
 	connect(t, "") // or skip
-	address := nobodyListens(t)
+	address := storetest.ClosedAddress(t)
 	collection := connectTo(t, shared, address).Database("d").Collection("locks")
 	slow := errors.New("too slow")
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 300*time.Millisecond, slow)
@@ -146,16 +136,16 @@ func TestAServerThatIsNotThereIsUnavailable(t *testing.T) {
 	}
 }
 
-func TestWritesToAServerThatWentAwayAreUnavailable(t *testing.T) {
+func TestDialErrorIsDefinite(t *testing.T) {
 	_, collection := fresh(t)
-	behind, proxy := behindProxy(t, collection)
+	proxied, proxy := behindProxy(t, collection)
 	proxy.RefuseDials()
 	proxy.ResetAll()
-	// The pool may hold a connection that was just reset; a write to it is
-	// indefinite. After at most a few there is none left.
+	// The pool may still hold connections that were just reset, and a write to one is
+	// indefinite. A few attempts use them up.
 	for range 10 {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-		_, err := behind.CompareAndSwap(ctx, "k", "", nil)
+		_, err := proxied.CompareAndSwap(ctx, "k", "", nil)
 		cancel()
 		if errors.Is(err, lock.ErrUnavailable) {
 			return
@@ -163,15 +153,15 @@ func TestWritesToAServerThatWentAwayAreUnavailable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Fatal("no write was told that nothing listens")
+	t.Fatal("no write failed with ErrUnavailable")
 }
 
-func TestEndedContextsSendNothing(t *testing.T) {
+func TestCanceledContextSendsNothing(t *testing.T) {
 	store, _ := fresh(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
-	enough := errors.New("enough")
-	cancel(enough)
-	if _, err := store.CompareAndSwap(ctx, "k", "", nil); !errors.Is(err, lock.ErrUnavailable) || !errors.Is(err, enough) {
+	cause := errors.New("enough")
+	cancel(cause)
+	if _, err := store.CompareAndSwap(ctx, "k", "", nil); !errors.Is(err, lock.ErrUnavailable) || !errors.Is(err, cause) {
 		t.Error(err)
 	}
 	if _, err := store.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
@@ -179,40 +169,40 @@ func TestEndedContextsSendNothing(t *testing.T) {
 	}
 }
 
-// The reply is held back: the call ends with its context, and says why.
-func TestACallEndsWithItsContext(t *testing.T) {
-	beside, collection := fresh(t)
-	behind, proxy := behindProxy(t, collection)
+// The request is held back, so the call must end with its context's cause.
+func TestCancelDuringWrite(t *testing.T) {
+	direct, collection := fresh(t)
+	proxied, proxy := behindProxy(t, collection)
 	proxy.Hold()
 	slow := errors.New("too slow")
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 300*time.Millisecond, slow)
 	defer cancel()
-	_, err := behind.CompareAndSwap(ctx, "k", "", nil)
+	_, err := proxied.CompareAndSwap(ctx, "k", "", nil)
 	if !errors.Is(err, slow) || lock.Definite(err) {
 		t.Errorf("got %v", err)
 	}
 	proxy.Release()
 	storetest.Eventually(t, "the late write", func() bool {
-		_, err := beside.Get(t.Context(), "k")
+		_, err := direct.Get(t.Context(), "k")
 		return err == nil
 	})
 }
 
-func TestADisconnectedClientIsUnavailable(t *testing.T) {
+func TestDisconnectedClientIsUnavailable(t *testing.T) {
 	collection := freshCollection(t, connect(t, ""))
 	client, closeAll, err := shared.Connect("")
 	if err != nil {
 		t.Fatal(err)
 	}
-	store := open(t, at(client, collection), mongodb.Config{NoWatch: true})
+	store := open(t, onClient(client, collection), mongodb.Config{NoWatch: true})
 	closeAll()
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", nil); !errors.Is(err, lock.ErrUnavailable) {
 		t.Error(err)
 	}
 }
 
-// A server without users refuses a client that would log in.
-func TestAFailedLogInIsNotAPartialWrite(t *testing.T) {
+// A server without users rejects a client that authenticates.
+func TestAuthenticationFailureIsReported(t *testing.T) {
 	connect(t, "")
 	if shared.Local() == nil {
 		t.Skip("the server of MONGODB_URI may know the user")

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -23,7 +22,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// shared is the server of all tests, and why there is none.
+// The server that all tests share, or the error from starting it.
 var (
 	shared    *servers.MongoDB
 	errShared error
@@ -41,8 +40,7 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// connect gives the test a client with connections of its own, through the
-// address via if that is not empty.
+// connect returns a new client, which uses the address via if it is not empty.
 func connect(t testing.TB, via string) *mongo.Client {
 	t.Helper()
 	require.Server(t, "mongodb", errShared)
@@ -59,12 +57,12 @@ func connectTo(t testing.TB, srv *servers.MongoDB, via string) *mongo.Client {
 	return client
 }
 
-// freshDatabase is a database of the test's own, dropped afterwards.
+// freshDatabase returns a new database and drops it after the test.
 func freshDatabase(t testing.TB, client *mongo.Client) *mongo.Database {
 	t.Helper()
 	database := client.Database("lockproof-" + rand.Text()[:10])
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), storetest.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), storetest.Timeout)
 		defer cancel()
 		if err := database.Drop(ctx); err != nil {
 			t.Error(err)
@@ -73,7 +71,7 @@ func freshDatabase(t testing.TB, client *mongo.Client) *mongo.Database {
 	return database
 }
 
-// freshCollection makes a collection of the test's own.
+// freshCollection creates a collection for the test.
 func freshCollection(t testing.TB, client *mongo.Client) *mongo.Collection {
 	t.Helper()
 	database := freshDatabase(t, client)
@@ -83,8 +81,8 @@ func freshCollection(t testing.TB, client *mongo.Client) *mongo.Collection {
 	return database.Collection("locks")
 }
 
-// at is the same collection by another client.
-func at(client *mongo.Client, collection *mongo.Collection) *mongo.Collection {
+// onClient returns the same collection on another client.
+func onClient(client *mongo.Client, collection *mongo.Collection) *mongo.Collection {
 	return client.Database(collection.Database().Name()).Collection(collection.Name())
 }
 
@@ -98,22 +96,22 @@ func open(t testing.TB, collection *mongo.Collection, config mongodb.Config) *mo
 	return store
 }
 
-// fresh makes a collection for the test and opens it.
+// fresh creates a collection for the test and opens it.
 func fresh(t testing.TB) (*mongodb.Store, *mongo.Collection) {
 	t.Helper()
 	collection := freshCollection(t, connect(t, ""))
 	return open(t, collection, mongodb.Config{}), collection
 }
 
-// behindProxy opens a store on the collection through a proxy, whose connection
-// is established.
+// behindProxy opens a store on the collection through a proxy. The connection is
+// already established.
 func behindProxy(t *testing.T, collection *mongo.Collection) (*mongodb.Store, *live.Proxy) {
 	t.Helper()
 	p := storetest.Proxy(t, shared.Address())
-	return open(t, at(connect(t, p.Addr()), collection), mongodb.Config{NoWatch: true}), p
+	return open(t, onClient(connect(t, p.Addr()), collection), mongodb.Config{NoWatch: true}), p
 }
 
-func one(t *testing.T, collection *mongo.Collection, key string) bson.Raw {
+func findDocument(t *testing.T, collection *mongo.Collection, key string) bson.Raw {
 	t.Helper()
 	document, err := collection.FindOne(t.Context(), bson.D{{Key: "_id", Value: key}}).Raw()
 	if err != nil {
@@ -122,32 +120,28 @@ func one(t *testing.T, collection *mongo.Collection, key string) bson.Raw {
 	return document
 }
 
-// A server without a replica set has no change streams and no linearizable reads, and needs
-// none: it has the only copy.
-func TestAStandaloneServerKeepsTheContract(t *testing.T) {
+// A standalone server has neither change streams nor linearizable reads. It has the
+// only copy, so local reads suffice.
+func TestContractOnStandaloneServer(t *testing.T) {
 	slow.Test(t)
 	srv, err := servers.StartStandaloneMongoDB(t.Context())
 	require.Server(t, "mongodb", err)
-	t.Cleanup(func() {
-		if err := srv.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	storetest.StopOnCleanup(t, srv.Stop)
 	collection := freshCollection(t, connectTo(t, srv, ""))
 	store := open(t, collection, mongodb.Config{})
 	if store.Capabilities().Watch {
-		t.Error("it declares that it can watch")
+		t.Error("the store declares Watch")
 	}
-	storetest.Contract(t, store, open(t, at(connectTo(t, srv, ""), collection), mongodb.Config{}))
+	storetest.Contract(t, store, open(t, onClient(connectTo(t, srv, ""), collection), mongodb.Config{}))
 }
 
-func TestRecordsAreReadableInTheShell(t *testing.T) {
+func TestRecordsAreReadable(t *testing.T) {
 	store, collection := fresh(t)
 	first, err := store.CompareAndSwap(t.Context(), "my report", "", []byte(`{"a":1}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	document := one(t, collection, "my report")
+	document := findDocument(t, collection, "my report")
 	if value, ok := document.Lookup("value").StringValueOK(); !ok || value != `{"a":1}` {
 		t.Errorf("JSON is stored as %v", document)
 	}
@@ -157,12 +151,12 @@ func TestRecordsAreReadableInTheShell(t *testing.T) {
 	if _, err := store.CompareAndSwap(t.Context(), "my report", first, []byte("\xff")); err != nil {
 		t.Fatal(err)
 	}
-	if _, data, ok := one(t, collection, "my report").Lookup("value").BinaryOK(); !ok || string(data) != "\xff" {
-		t.Error("what is not UTF-8 is not stored as binary")
+	if _, data, ok := findDocument(t, collection, "my report").Lookup("value").BinaryOK(); !ok || string(data) != "\xff" {
+		t.Error("invalid UTF-8 is not stored as binary")
 	}
 }
 
-func TestDeletesTellMissingFromChanged(t *testing.T) {
+func TestDeleteDistinguishesMissingFromConflict(t *testing.T) {
 	store, _ := fresh(t)
 	ctx := t.Context()
 	first, err := store.CompareAndSwap(ctx, "k", "", []byte("v"))
@@ -184,7 +178,7 @@ func TestDeletesTellMissingFromChanged(t *testing.T) {
 	}
 }
 
-func TestDocumentsOfSomethingElseAreRefused(t *testing.T) {
+func TestForeignDocumentsAreRefused(t *testing.T) {
 	store, collection := fresh(t)
 	good := "ABCDEFGHIJKLM-1-ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	for i, foreign := range []bson.D{
@@ -204,7 +198,7 @@ func TestDocumentsOfSomethingElseAreRefused(t *testing.T) {
 		if _, err := store.CompareAndSwap(t.Context(), key, "", []byte("v")); !errors.Is(err, lock.ErrConflict) {
 			t.Errorf("create over document %d: %v", i, err)
 		}
-		if len(foreign) > 0 && one(t, collection, key).Lookup(foreign[0].Key).IsZero() {
+		if len(foreign) > 0 && findDocument(t, collection, key).Lookup(foreign[0].Key).IsZero() {
 			t.Errorf("document %d was overwritten", i)
 		}
 	}
@@ -214,7 +208,7 @@ func TestDocumentsOfSomethingElseAreRefused(t *testing.T) {
 	}
 }
 
-func TestKeysThatTheStoreCannotTakeAreRefused(t *testing.T) {
+func TestInvalidKeysAreRefused(t *testing.T) {
 	store, _ := fresh(t)
 	for name, key := range map[string]string{"empty": "", "too long": strings.Repeat("k", 1025), "not UTF-8": "a\xffb"} {
 		_, getErr := store.Get(t.Context(), key)
@@ -237,7 +231,7 @@ func TestKeysThatTheStoreCannotTakeAreRefused(t *testing.T) {
 
 func shorten(s string) string { return s[:min(len(s), 40)] }
 
-func TestRevisionsOfOtherStoresAreRefused(t *testing.T) {
+func TestForeignRevisionsAreRefused(t *testing.T) {
 	store, _ := fresh(t)
 	for _, r := range []lock.Revision{"1", "a-b-c", "ABCDEFGHIJKLM-01-ABCDEFGHIJKLMNOPQRSTUVWXYZ", "ABCDEFGHIJKLM-0-ABCDEFGHIJKLMNOPQRSTUVWXYZ"} {
 		if _, err := store.CompareAndSwap(t.Context(), "k", r, nil); !errors.Is(err, lock.ErrRefused) {
@@ -249,15 +243,15 @@ func TestRevisionsOfOtherStoresAreRefused(t *testing.T) {
 	}
 }
 
-// The largest document that is sent is one that is taken.
-func TestTheLimitOfADocument(t *testing.T) {
+// The server must accept the largest document that the store sends.
+func TestDocumentSizeLimit(t *testing.T) {
 	store, collection := fresh(t)
 	revision, err := store.CompareAndSwap(t.Context(), "k", "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The next revision has as many characters.
-	largest := 16<<20 - 16<<10 - len(one(t, collection, "k"))
+	// The next revision has the same length.
+	largest := 16<<20 - 16<<10 - len(findDocument(t, collection, "k"))
 	if _, err = store.CompareAndSwap(t.Context(), "k", revision, bytes.Repeat([]byte("v"), largest+1)); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "16760832") {
 		t.Errorf("%d bytes: %v", largest+1, err)
 	}
@@ -266,21 +260,13 @@ func TestTheLimitOfADocument(t *testing.T) {
 	}
 }
 
-func TestClientsMayShareAStore(t *testing.T) {
+func TestConcurrentUse(t *testing.T) {
 	store, _ := fresh(t)
-	var all sync.WaitGroup
-	for i := range 8 {
-		all.Go(func() {
-			if _, err := store.CompareAndSwap(t.Context(), fmt.Sprint(i), "", []byte("v")); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	all.Wait()
+	storetest.ConcurrentCreates(t, store)
 }
 
-// A lock must not become part of somebody's session, let alone a transaction.
-func TestASessionInTheContextIsIgnored(t *testing.T) {
+// A lock must not join the caller's session or transaction.
+func TestSessionInContextIsIgnored(t *testing.T) {
 	store, collection := fresh(t)
 	session, err := collection.Database().Client().StartSession()
 	if err != nil {
@@ -295,6 +281,6 @@ func TestASessionInTheContextIsIgnored(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := store.Get(t.Context(), "k"); err != nil {
-		t.Errorf("it is not there before the transaction ends: %v", err)
+		t.Errorf("the write is not visible outside the transaction: %v", err)
 	}
 }

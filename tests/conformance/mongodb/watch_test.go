@@ -32,7 +32,7 @@ func watching(t testing.TB, collection *mongo.Collection) *mongodb.Store {
 	return store
 }
 
-// counting is a client that counts the commands called name.
+// counting returns a client and a count of its commands with the given name.
 func counting(t testing.TB, srv *servers.MongoDB, name string) (*mongo.Client, *atomic.Int64) {
 	t.Helper()
 	var n atomic.Int64
@@ -50,7 +50,7 @@ func counting(t testing.TB, srv *servers.MongoDB, name string) (*mongo.Client, *
 	return client, &n
 }
 
-func TestWaitersShareOneChangeStream(t *testing.T) {
+func TestWaitsShareOneChangeStream(t *testing.T) {
 	connect(t, "") // or skip
 	client, opened := counting(t, shared, "aggregate")
 	store := watching(t, freshCollection(t, client))
@@ -59,7 +59,7 @@ func TestWaitersShareOneChangeStream(t *testing.T) {
 	defer cancel()
 	var waits []<-chan error
 	for i := range 20 {
-		waits = append(waits, storetest.Waiting(ctx, store, "k"+strconv.Itoa(i%5), ""))
+		waits = append(waits, storetest.StartWait(ctx, store, "k"+strconv.Itoa(i%5), ""))
 	}
 	for i := range 4 {
 		storetest.Create(t, store, "k"+strconv.Itoa(i))
@@ -68,14 +68,14 @@ func TestWaitersShareOneChangeStream(t *testing.T) {
 		if i%5 == 4 {
 			continue
 		}
-		if err := storetest.Ends(t, done); err != nil {
+		if err := storetest.Await(t, done); err != nil {
 			t.Errorf("wait %d: %v", i, err)
 		}
 	}
 	cancel()
 	for i := 4; i < len(waits); i += 5 {
-		if err := storetest.Ends(t, waits[i]); !errors.Is(err, context.Canceled) {
-			t.Errorf("wait %d, given up: %v", i, err)
+		if err := storetest.Await(t, waits[i]); !errors.Is(err, context.Canceled) {
+			t.Errorf("wait %d, canceled: %v", i, err)
 		}
 	}
 	if n := opened.Load() - probe; n != 1 {
@@ -85,15 +85,15 @@ func TestWaitersShareOneChangeStream(t *testing.T) {
 
 func TestCloseEndsWaits(t *testing.T) {
 	connect(t, "") // or skip
-	client, asked := counting(t, shared, "getMore")
+	client, getMores := counting(t, shared, "getMore")
 	store := watching(t, freshCollection(t, client))
-	done := storetest.Waiting(t.Context(), store, "k", "")
-	storetest.Eventually(t, "a change stream", func() bool { return asked.Load() > 0 })
+	done := storetest.StartWait(t.Context(), store, "k", "")
+	storetest.Eventually(t, "a change stream", func() bool { return getMores.Load() > 0 })
 	storetest.CloseEndsWaits(t, store, done)
 }
 
-// What somebody else does by hand wakes, whether the event shows it or not.
-func TestForeignWritesWake(t *testing.T) {
+// A manual update wakes waiters, whether or not its event has the document.
+func TestWaitSeesForeignWrites(t *testing.T) {
 	collection := freshCollection(t, connect(t, ""))
 	store := watching(t, collection)
 	for i, update := range []bson.D{
@@ -102,36 +102,32 @@ func TestForeignWritesWake(t *testing.T) {
 	} {
 		key := fmt.Sprint("k", i)
 		revision := storetest.Create(t, store, key)
-		done := storetest.Waiting(t.Context(), store, key, revision)
+		done := storetest.StartWait(t.Context(), store, key, revision)
 		if _, err := collection.UpdateByID(t.Context(), key, update); err != nil {
 			t.Fatal(err)
 		}
-		if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrRefused) {
+		if err := storetest.Await(t, done); !errors.Is(err, lock.ErrRefused) {
 			t.Errorf("update %d: %v", i, err)
 		}
 	}
 }
 
-// Waits go on over a restart, or end; none sleeps through a change after it.
-func TestNoWaitSleepsThroughARestart(t *testing.T) {
+// A wait either survives a restart or fails. It never misses a later change.
+func TestWaitMissesNothingAfterRestart(t *testing.T) {
 	slow.Test(t)
 	srv, err := servers.StartMongoDB(t.Context())
 	require.Server(t, "mongodb", err)
-	t.Cleanup(func() {
-		if err := srv.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	storetest.StopOnCleanup(t, srv.Stop)
 	if srv.Local() == nil {
-		t.Skip("the server is not ours to restart")
+		t.Skip("cannot restart an external server")
 	}
-	client, asked := counting(t, srv, "getMore")
+	client, getMores := counting(t, srv, "getMore")
 	store := watching(t, freshCollection(t, client))
 	revision := storetest.Create(t, store, "k")
 	for range 3 {
-		before := asked.Load()
-		done := storetest.Waiting(t.Context(), store, "k", revision)
-		storetest.Eventually(t, "a change stream", func() bool { return asked.Load() > before })
+		before := getMores.Load()
+		done := storetest.StartWait(t.Context(), store, "k", revision)
+		storetest.Eventually(t, "a change stream", func() bool { return getMores.Load() > before })
 		if err := errors.Join(srv.Local().Shutdown(), srv.Local().Start(t.Context())); err != nil {
 			t.Fatal(err)
 		}
@@ -156,28 +152,28 @@ func TestNoWaitSleepsThroughARestart(t *testing.T) {
 	}
 }
 
-// A connection on which nothing comes any more, and nothing breaks, is noticed.
-func TestASilentConnectionEndsWaits(t *testing.T) {
+// A connection that is blackholed rather than closed must be detected.
+func TestWaitFailsOnPartition(t *testing.T) {
 	collection := freshCollection(t, connect(t, ""))
-	beside := watching(t, collection)
+	direct := watching(t, collection)
 	proxy := storetest.Proxy(t, shared.Address())
-	store := watching(t, at(connect(t, proxy.Addr()), collection))
-	revision := storetest.Create(t, beside, "k")
-	done := storetest.Waiting(t.Context(), store, "k", revision)
-	other, err := store.CompareAndSwap(t.Context(), "other", "", nil) // the way is open
+	store := watching(t, onClient(connect(t, proxy.Addr()), collection))
+	revision := storetest.Create(t, direct, "k")
+	done := storetest.StartWait(t.Context(), store, "k", revision)
+	other, err := store.CompareAndSwap(t.Context(), "other", "", nil) // the proxy works
 	if err != nil {
 		t.Fatal(err)
 	}
 	proxy.Partition(live.Requests, live.Replies)
-	if _, err := beside.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
+	if _, err := direct.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrUnavailable) {
+	if err := storetest.Await(t, done); !errors.Is(err, lock.ErrUnavailable) {
 		t.Errorf("a wait on a silent connection: %v", err)
 	}
 	proxy.Heal(live.Requests, live.Replies)
 	storetest.Eventually(t, "a wait that works again", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience/3)
+		ctx, cancel := context.WithTimeout(t.Context(), storetest.Timeout/3)
 		defer cancel()
 		record, err := store.Wait(ctx, "k", revision)
 		return err == nil && record.Revision != revision && record.Revision != other
@@ -187,21 +183,21 @@ func TestASilentConnectionEndsWaits(t *testing.T) {
 func TestWaitsPollWithoutChangeStreams(t *testing.T) {
 	store := open(t, freshCollection(t, connect(t, "")), mongodb.Config{NoWatch: true})
 	if store.Capabilities().Watch {
-		t.Error("it declares that it can watch")
+		t.Error("the store declares Watch")
 	}
 	revision := storetest.Create(t, store, "k")
-	done := storetest.Waiting(t.Context(), store, "k", revision)
+	done := storetest.StartWait(t.Context(), store, "k", revision)
 	if err := store.Delete(t.Context(), "k", revision); err != nil {
 		t.Fatal(err)
 	}
-	if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrNotFound) {
+	if err := storetest.Await(t, done); !errors.Is(err, lock.ErrNotFound) {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
-	done = storetest.Waiting(ctx, store, "k", "")
-	enough := errors.New("enough")
-	cancel(enough)
-	if err := storetest.Ends(t, done); !errors.Is(err, enough) {
+	done = storetest.StartWait(ctx, store, "k", "")
+	cause := errors.New("enough")
+	cancel(cause)
+	if err := storetest.Await(t, done); !errors.Is(err, cause) {
 		t.Error(err)
 	}
 }

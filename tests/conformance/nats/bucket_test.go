@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func TestOpenNamesTheMissingBucketAndTheRemedy(t *testing.T) {
+func TestOpenRefusesMissingBucket(t *testing.T) {
 	_, err := nats.Open(t.Context(), connect(t, shared), nats.Config{Bucket: "nowhere"})
 	if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), `"nowhere"`) || !strings.Contains(err.Error(), "CreateBucket") {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func TestOpenNamesTheMissingBucketAndTheRemedy(t *testing.T) {
 	}
 }
 
-func TestCreateBucketIsContentWithItsOwn(t *testing.T) {
+func TestCreateBucketAcceptsExisting(t *testing.T) {
 	js := connect(t, shared)
 	config := nats.BucketConfig{Bucket: bucketName(t), Description: "locks"}
 	for range 2 {
@@ -49,11 +49,11 @@ func TestCreateBucketIsContentWithItsOwn(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c := stream.CachedInfo().Config; c.AllowDirect || c.Storage != jetstream.FileStorage || c.Description != "locks" {
-		t.Errorf("made with %+v", c)
+		t.Errorf("created with %+v", c)
 	}
 }
 
-func TestCreateBucketRefusesNonsense(t *testing.T) {
+func TestCreateBucketRefusesInvalidConfig(t *testing.T) {
 	js := connect(t, shared)
 	for _, config := range []nats.BucketConfig{{}, {Bucket: "a b"}, {Bucket: "a/b"}, {Bucket: "b", Replicas: 6}, {Bucket: "b", Replicas: -1}} {
 		if err := nats.CreateBucket(t.Context(), js, config); !errors.Is(err, lock.ErrRefused) {
@@ -62,8 +62,8 @@ func TestCreateBucketRefusesNonsense(t *testing.T) {
 	}
 }
 
-// Settings that break locks are named when a bucket is opened or made sure of,
-// and can be opened all the same by who needs them.
+// Open and CreateBucket name the unsafe setting, and AllowUnsafe overrides the
+// check.
 func TestUnsafeBucketsAreRefused(t *testing.T) {
 	js := connect(t, shared)
 	kv := func(change func(*jetstream.StreamConfig)) jetstream.StreamConfig {
@@ -104,7 +104,7 @@ func TestUnsafeBucketsAreRefused(t *testing.T) {
 	}
 }
 
-func TestCreateBucketAsksForTheDurabilityWanted(t *testing.T) {
+func TestCreateBucketRefusesOtherStorage(t *testing.T) {
 	js := connect(t, shared)
 	bucket := bucketName(t)
 	if err := nats.CreateBucket(t.Context(), js, nats.BucketConfig{Bucket: bucket, Storage: jetstream.MemoryStorage}); err != nil {

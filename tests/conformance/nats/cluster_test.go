@@ -17,8 +17,8 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// cluster starts three servers, each with a client that knows it alone, and a
-// bucket on all of them.
+// cluster starts three servers with a replicated bucket, and one client pinned to
+// each server.
 func cluster(t *testing.T) (*servers.NATSCluster, []lock.Store) {
 	t.Helper()
 	c, err := servers.StartNATSCluster(t.Context(), 3)
@@ -51,9 +51,8 @@ func cluster(t *testing.T) (*servers.NATSCluster, []lock.Store) {
 	return c, stores
 }
 
-// A lock outlives any one server: what the holder wrote is known to the others,
-// and a token is not given out twice.
-func TestALockOutlivesAServerOfTheCluster(t *testing.T) {
+// A lock survives the loss of any one server, and no token is issued twice.
+func TestClusterSurvivesServerLoss(t *testing.T) {
 	slow.Test(t)
 	c, stores := cluster(t)
 	var clients []*lock.Client
@@ -74,8 +73,7 @@ func TestALockOutlivesAServerOfTheCluster(t *testing.T) {
 		if err := c.ShutdownServer(name); err != nil {
 			t.Fatal(err)
 		}
-		// The holder's server is gone, and with it its renewals: the others
-		// take over.
+		// The holder cannot renew without its server, so another client takes over.
 		next := acquire(t, clients[(i+1)%3])
 		if next.Token() <= last {
 			t.Fatalf("token %d after %d, on another server", next.Token(), last)
@@ -90,7 +88,7 @@ func TestALockOutlivesAServerOfTheCluster(t *testing.T) {
 	}
 }
 
-// acquire is patient with an election.
+// acquire retries Acquire through a leader election.
 func acquire(t *testing.T, c *lock.Client) *lock.Lease {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -106,10 +104,10 @@ func acquire(t *testing.T, c *lock.Client) *lock.Lease {
 	}
 }
 
-// The server acknowledges a write a moment before it forgets that the write is
-// under way, and turns down what comes in between, though it names the right
-// revision. Nobody else writes here, so nothing may be called a conflict.
-func TestAWriterAloneMeetsNoConflictOnACluster(t *testing.T) {
+// The leader acknowledges a write just before it clears its in-flight mark, and
+// rejects the next write even with the right revision. Each key has one writer
+// here, so no write may fail.
+func TestClusterHasNoSpuriousConflicts(t *testing.T) {
 	slow.Test(t)
 	_, stores := cluster(t)
 	var writers sync.WaitGroup

@@ -14,7 +14,7 @@ import (
 
 func Example() {
 	ctx := context.Background()
-	conn, err := shared.Connect("example") // nats.Connect(url), on a server of one's own
+	conn, err := shared.Connect("example") // in a real program, nats.Connect(url)
 	if err != nil {
 		log.Fatal(err)
 	}

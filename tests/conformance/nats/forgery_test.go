@@ -11,8 +11,8 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// deliverySubject returns where the consumer of the test's bucket sends messages,
-// once there is one. Whoever may list consumers can find that out.
+// deliverySubject waits for the consumer of the test's bucket and returns its
+// delivery subject. Anyone who may list consumers can learn it.
 func deliverySubject(t *testing.T, js jetstream.JetStream) string {
 	t.Helper()
 	storetest.Eventually(t, "a consumer", func() bool { return consumers(t, js) == 1 })
@@ -27,7 +27,7 @@ func deliverySubject(t *testing.T, js jetstream.JetStream) string {
 	return subject
 }
 
-// The server refuses a client's message that looks like a consumer's.
+// The server rejects a client's message that imitates a consumer's.
 func TestForgedPublishIsIgnored(t *testing.T) {
 	store, js := fresh(t, shared)
 	forger := connect(t, shared, natsgo.ErrorHandler(func(*natsgo.Conn, *natsgo.Subscription, error) {})).Conn()

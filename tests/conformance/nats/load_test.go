@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// delivered is how many messages the server has sent to the consumers of the
+// delivered returns how many messages the server has sent to the consumers of the
 // test's bucket.
 func delivered(t *testing.T, js jetstream.JetStream) (messages uint64) {
 	t.Helper()
@@ -34,15 +34,15 @@ func delivered(t *testing.T, js jetstream.JetStream) (messages uint64) {
 	return messages
 }
 
-func TestAWaiterIsSentTheWritesOfItsKeyAlone(t *testing.T) {
+func TestWaitReceivesOnlyItsKey(t *testing.T) {
 	store, js := fresh(t, shared)
-	mine, beside := storetest.Create(t, store, "mine"), storetest.Create(t, store, "mine.too")
-	done := storetest.Waiting(t.Context(), store, "mine", mine)
+	mine, sibling := storetest.Create(t, store, "mine"), storetest.Create(t, store, "mine.too")
+	done := storetest.StartWait(t.Context(), store, "mine", mine)
 	storetest.Eventually(t, "a consumer", func() bool { return consumers(t, js) == 1 })
 	for i := range 200 {
 		storetest.Create(t, store, "other"+strconv.Itoa(i))
 	}
-	if _, err := store.CompareAndSwap(t.Context(), "mine.too", beside, []byte("v")); err != nil {
+	if _, err := store.CompareAndSwap(t.Context(), "mine.too", sibling, []byte("v")); err != nil {
 		t.Fatal(err)
 	}
 	if n := delivered(t, js); n != 0 {
@@ -51,16 +51,16 @@ func TestAWaiterIsSentTheWritesOfItsKeyAlone(t *testing.T) {
 	if _, err := store.CompareAndSwap(t.Context(), "mine", mine, []byte("v")); err != nil {
 		t.Fatal(err)
 	}
-	if err := storetest.Ends(t, done); err != nil {
+	if err := storetest.Await(t, done); err != nil {
 		t.Fatal(err)
 	}
-	storetest.Eventually(t, "the count of that", func() bool { return delivered(t, js) > 0 })
+	storetest.Eventually(t, "a delivery", func() bool { return delivered(t, js) > 0 })
 	if n := delivered(t, js); n != 1 {
 		t.Errorf("%d messages for one write", n)
 	}
 }
 
-func TestWaitsForManyKeysHaveABoundedNumberOfConsumers(t *testing.T) {
+func TestWaitsOnManyKeysLimitConsumers(t *testing.T) {
 	slow.Test(t)
 	const keys, most = 200, 64 + 1
 	store, js := fresh(t, shared)
@@ -71,7 +71,7 @@ func TestWaitsForManyKeysHaveABoundedNumberOfConsumers(t *testing.T) {
 	for round := range 2 {
 		var waits []<-chan error
 		for i, revision := range revisions {
-			waits = append(waits, storetest.Waiting(t.Context(), store, "k"+strconv.Itoa(i), revision))
+			waits = append(waits, storetest.StartWait(t.Context(), store, "k"+strconv.Itoa(i), revision))
 		}
 		storetest.Eventually(t, "all the consumers", func() bool { return consumers(t, js) >= most })
 		if n := consumers(t, js); n != most {
@@ -84,7 +84,7 @@ func TestWaitsForManyKeysHaveABoundedNumberOfConsumers(t *testing.T) {
 			}
 		}
 		for i, done := range waits {
-			if err := storetest.Ends(t, done); err != nil {
+			if err := storetest.Await(t, done); err != nil {
 				t.Errorf("round %d: wait %d: %v", round, i, err)
 			}
 		}
@@ -92,23 +92,23 @@ func TestWaitsForManyKeysHaveABoundedNumberOfConsumers(t *testing.T) {
 	storetest.Eventually(t, "no consumer", func() bool { return consumers(t, js) == 0 })
 }
 
-// The filter is in the subject of the request that makes the consumer.
-func TestTheLongestKeyCanBeWaitedFor(t *testing.T) {
+// The key is part of the subject of the request that creates the consumer.
+func TestWaitOnLongestKey(t *testing.T) {
 	store, js := fresh(t, shared)
 	key := strings.Repeat("k", 1024)
 	revision := storetest.Create(t, store, key)
-	done := storetest.Waiting(t.Context(), store, key, revision)
+	done := storetest.StartWait(t.Context(), store, key, revision)
 	storetest.Eventually(t, "a consumer", func() bool { return consumers(t, js) == 1 })
 	if err := store.Delete(t.Context(), key, revision); err != nil {
 		t.Fatal(err)
 	}
-	if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrNotFound) {
+	if err := storetest.Await(t, done); !errors.Is(err, lock.ErrNotFound) {
 		t.Error(err)
 	}
 }
 
-// A restart ends the waits of every key, and leaves nothing behind.
-func TestARestartEndsTheWaitsOfEveryKey(t *testing.T) {
+// A restart ends the waits of every key and leaves no consumer behind.
+func TestRestartEndsWaitsOnAllKeys(t *testing.T) {
 	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
@@ -118,14 +118,14 @@ func TestARestartEndsTheWaitsOfEveryKey(t *testing.T) {
 	for range 2 {
 		var waits []<-chan error
 		for i := range 100 {
-			waits = append(waits, storetest.Waiting(t.Context(), store, "k"+strconv.Itoa(i), ""))
+			waits = append(waits, storetest.StartWait(t.Context(), store, "k"+strconv.Itoa(i), ""))
 		}
 		storetest.Eventually(t, "consumers", func() bool { return consumers(t, js) == 65 })
 		if err := srv.Restart(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		for i, done := range waits {
-			if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrUnavailable) {
+			if err := storetest.Await(t, done); !errors.Is(err, lock.ErrUnavailable) {
 				t.Fatalf("wait %d during a restart: %v", i, err)
 			}
 		}
@@ -133,15 +133,15 @@ func TestARestartEndsTheWaitsOfEveryKey(t *testing.T) {
 	}
 }
 
-// BenchmarkWriteBesideWaiters writes a key that nobody waits for, beside clients
-// that each wait for another.
-func BenchmarkWriteBesideWaiters(b *testing.B) {
+// BenchmarkWriteWithOtherWaiters writes a key that has no waiter while other
+// clients each wait for a different key.
+func BenchmarkWriteWithOtherWaiters(b *testing.B) {
 	for _, clients := range []int{0, 100, 300} {
-		b.Run(strconv.Itoa(clients), func(b *testing.B) { writeBeside(b, clients) })
+		b.Run(strconv.Itoa(clients), func(b *testing.B) { writeWithOtherWaiters(b, clients) })
 	}
 }
 
-func writeBeside(b *testing.B, clients int) {
+func writeWithOtherWaiters(b *testing.B, clients int) {
 	ctx, cancel := context.WithCancel(b.Context())
 	connection := func() (jetstream.JetStream, func()) {
 		conn, err := shared.Connect("benchmark")
@@ -154,8 +154,8 @@ func writeBeside(b *testing.B, clients int) {
 		}
 		return js, conn.Close
 	}
-	js, hangUp := connection()
-	defer hangUp()
+	js, closeConn := connection()
+	defer closeConn()
 	bucket := "beside" + strconv.Itoa(clients)
 	if err := nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: bucket}); err != nil {
 		b.Fatal(err)
@@ -168,15 +168,15 @@ func writeBeside(b *testing.B, clients int) {
 	defer store.Close()
 	received := make([]func() uint64, 0, clients)
 	for i := range clients {
-		js, hangUp := connection()
-		defer hangUp()
+		js, closeConn := connection()
+		defer closeConn()
 		waiter, err := nats.Open(ctx, js, nats.Config{Bucket: bucket})
 		if err != nil {
 			b.Fatal(err)
 		}
 		defer waiter.Close()
-		done := storetest.Waiting(ctx, waiter, "waited"+strconv.Itoa(i), "")
-		defer drain(done)
+		done := storetest.StartWait(ctx, waiter, "waited"+strconv.Itoa(i), "")
+		defer func() { <-done }()
 		received = append(received, func() uint64 { return js.Conn().Stats().InMsgs })
 	}
 	defer cancel()
@@ -208,6 +208,3 @@ func writeBeside(b *testing.B, clients int) {
 	}
 	b.ReportMetric(float64(total()-before)/float64(b.N), "messages/write")
 }
-
-// drain waits for the one value of a channel.
-func drain[T any](c <-chan T) { <-c }

@@ -37,9 +37,9 @@ func TestMain(m *testing.M) {
 	storetest.Main(m, shared.Stop)
 }
 
-// keepOneStream: when its last stream is deleted, nats-server 2.15 removes the
-// account's directory in the background, and a stream that is created meanwhile
-// fails ("error creating store for stream").
+// keepOneStream creates a stream that outlives the tests. When the last stream is
+// deleted, nats-server 2.15 removes the account's directory in the background, and
+// a concurrent create fails ("error creating store for stream").
 func keepOneStream() error {
 	conn, err := shared.Connect("keep")
 	if err != nil {
@@ -53,7 +53,7 @@ func keepOneStream() error {
 	return nats.CreateBucket(context.Background(), js, nats.BucketConfig{Bucket: "keep"})
 }
 
-// connect opens a connection of its own and closes it after the test.
+// connect opens a new connection and closes it after the test.
 func connect(t *testing.T, srv *servers.NATS, opts ...natsgo.Option) jetstream.JetStream {
 	t.Helper()
 	conn, err := srv.Connect(t.Name(), opts...)
@@ -77,7 +77,7 @@ func dropAfter(t *testing.T, js jetstream.JetStream) {
 		if js.Conn().IsClosed() {
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), storetest.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), storetest.Timeout)
 		defer cancel()
 		if err := js.DeleteKeyValue(ctx, bucketName(t)); err != nil && !errors.Is(err, jetstream.ErrBucketNotFound) {
 			t.Error(err)
@@ -85,14 +85,15 @@ func dropAfter(t *testing.T, js jetstream.JetStream) {
 	})
 }
 
-// buckets holds the bucket of each test that runs: repeated runs of a test must
-// not meet in one bucket, nor in one that is still being removed.
+// buckets maps each test to its bucket. A repeated test needs a new name, because
+// the old bucket may still be being deleted.
 var buckets sync.Map
 
-// bucketName is the test's name, fit for a bucket, and a random part.
+// bucketName returns the test's bucket name: the sanitized test name and a random
+// suffix.
 func bucketName(t *testing.T) string {
-	fit := strings.NewReplacer("/", "_", "#", "_").Replace(t.Name())
-	name, _ := buckets.LoadOrStore(t, fit+"_"+rand.Text()[:8])
+	sanitized := strings.NewReplacer("/", "_", "#", "_").Replace(t.Name())
+	name, _ := buckets.LoadOrStore(t, sanitized+"_"+rand.Text()[:8])
 	return name.(string)
 }
 
@@ -106,7 +107,7 @@ func open(t *testing.T, js jetstream.JetStream) *nats.Store {
 	return store
 }
 
-// fresh makes a bucket for the test and opens it.
+// fresh creates a bucket for the test and opens it.
 func fresh(t *testing.T, srv *servers.NATS) (*nats.Store, jetstream.JetStream) {
 	t.Helper()
 	js := connect(t, srv)
@@ -116,9 +117,9 @@ func fresh(t *testing.T, srv *servers.NATS) (*nats.Store, jetstream.JetStream) {
 	return open(t, js), js
 }
 
-// Buckets made by `nats kv add` allow direct gets and keep delete markers with
-// a history.
-func TestStoreKeepsTheContractOnAnOrdinaryBucket(t *testing.T) {
+// Buckets from `nats kv add` allow direct gets and keep history behind delete
+// markers.
+func TestContractOnOrdinaryBucket(t *testing.T) {
 	slow.Test(t)
 	js := connect(t, shared)
 	_, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: bucketName(t), History: 5, Storage: jetstream.MemoryStorage})
@@ -128,7 +129,7 @@ func TestStoreKeepsTheContractOnAnOrdinaryBucket(t *testing.T) {
 	storetest.Contract(t, open(t, js), open(t, connect(t, shared)))
 }
 
-func TestRecordsAreReadableWithTheKeyValueAPI(t *testing.T) {
+func TestRecordsAreReadable(t *testing.T) {
 	store, js := fresh(t, shared)
 	revision, err := store.CompareAndSwap(t.Context(), "team/my report", "", []byte("v"))
 	if err != nil {
@@ -151,7 +152,7 @@ func TestRecordsAreReadableWithTheKeyValueAPI(t *testing.T) {
 }
 
 // Removing delete markers must not bring old revisions back.
-func TestPurgedMarkersKeepRevisionsApart(t *testing.T) {
+func TestRevisionsNeverRepeatAfterPurge(t *testing.T) {
 	store, js := fresh(t, shared)
 	ctx := t.Context()
 	first, err := store.CompareAndSwap(ctx, "k", "", []byte("v"))
@@ -169,36 +170,17 @@ func TestPurgedMarkersKeepRevisionsApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := store.CompareAndSwap(ctx, "k", first, nil); !errors.Is(err, lock.ErrConflict) {
-		t.Fatal("update with a revision from before:", err)
+		t.Fatal("update with an old revision:", err)
 	}
 	second, err := store.CompareAndSwap(ctx, "k", "", []byte("v"))
 	if err != nil || second == first {
-		t.Fatalf("made anew at %q, before at %q, %v", second, first, err)
+		t.Fatalf("recreated at %q, previously at %q, %v", second, first, err)
 	}
 }
 
-func TestPutAndRemoveAskForNothing(t *testing.T) {
+func TestPutAndRemove(t *testing.T) {
 	store, _ := fresh(t, shared)
-	ctx := t.Context()
-	if err := store.Remove(ctx, "k"); err != nil {
-		t.Fatal("remove of a missing key:", err)
-	}
-	if _, err := store.CompareAndSwap(ctx, "k", "", []byte("one")); err != nil {
-		t.Fatal("create over a purge marker:", err)
-	}
-	revision, err := store.Put(ctx, "k", []byte("two"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if record, err := store.Get(ctx, "k"); err != nil || string(record.Value) != "two" || record.Revision != revision {
-		t.Fatalf("got %+v, %v", record, err)
-	}
-	if err := store.Remove(ctx, "k"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.Get(ctx, "k"); !errors.Is(err, lock.ErrNotFound) {
-		t.Fatal("after remove:", err)
-	}
+	storetest.PutAndRemove(t, store)
 }
 
 func TestForeignRevisionsAreRefused(t *testing.T) {
@@ -216,7 +198,7 @@ func TestForeignRevisionsAreRefused(t *testing.T) {
 	}
 }
 
-func TestTooLargeIsRefused(t *testing.T) {
+func TestSizeLimits(t *testing.T) {
 	store, _ := fresh(t, shared)
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", make([]byte, 2<<20)); !errors.Is(err, lock.ErrRefused) {
 		t.Error("value beyond max_payload:", err)
@@ -242,8 +224,9 @@ func TestMissingStreamIsDefinite(t *testing.T) {
 	}
 }
 
-// used has the store learn that it is connected, which must not outlive the connection.
-func used(t *testing.T, store lock.Store) {
+// warmUp makes the store cache its connected status, which must not outlive the
+// connection.
+func warmUp(t *testing.T, store lock.Store) {
 	t.Helper()
 	if _, err := store.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
 		t.Fatal(err)
@@ -253,16 +236,16 @@ func used(t *testing.T, store lock.Store) {
 func TestClosedConnectionIsRefused(t *testing.T) {
 	store, js := fresh(t, shared)
 	connect(t, shared) // drops the bucket
-	used(t, store)
+	warmUp(t, store)
 	js.Conn().Close()
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", nil); !errors.Is(err, lock.ErrRefused) {
 		t.Error(err)
 	}
 }
 
-// A server that is down must not get the write when it comes back: the client
-// library would keep it and send it then.
-func TestNothingIsSentLaterWhileDisconnected(t *testing.T) {
+// A write made while the server is down must not arrive after it restarts. The
+// client library would buffer it.
+func TestDisconnectedWriteIsNotBuffered(t *testing.T) {
 	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
@@ -276,7 +259,7 @@ func TestNothingIsSentLaterWhileDisconnected(t *testing.T) {
 		t.Fatal(err)
 	}
 	store := open(t, js)
-	used(t, store)
+	warmUp(t, store)
 	srv.Shutdown()
 	<-lost
 	began := time.Now()

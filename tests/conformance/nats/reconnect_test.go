@@ -14,9 +14,9 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// hanging dials once, and then hangs, as where a name server does not answer.
+// hanging dials once and then hangs, like an unresponsive DNS server.
 type hanging struct {
-	first   chan struct{} // has one element
+	first   chan struct{} // holds one token
 	dialing chan struct{}
 	release chan struct{}
 }
@@ -29,12 +29,12 @@ func (h hanging) Dial(network, address string) (net.Conn, error) {
 	case <-h.release:
 	}
 	<-h.release
-	return nil, errors.New("no answer")
+	return nil, errors.New("no response")
 }
 
-// nats.go holds its mutex while it connects again, and every call waits for that. A request must
-// end with its context all the same.
-func TestARequestDoesNotWaitForADialBeyondItsContext(t *testing.T) {
+// nats.go holds its mutex while it reconnects, which blocks every call. A request
+// must still return when its context is done.
+func TestCancelDuringReconnect(t *testing.T) {
 	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func TestARequestDoesNotWaitForADialBeyondItsContext(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(store.Close)
-	used(t, store)
+	warmUp(t, store)
 	srv.Shutdown()
 	<-h.dialing
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)

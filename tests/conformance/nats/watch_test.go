@@ -18,7 +18,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// consumers lists the consumers of the test's bucket.
+// consumers returns the number of consumers of the test's bucket.
 func consumers(t *testing.T, js jetstream.JetStream) int {
 	t.Helper()
 	stream, err := js.Stream(t.Context(), "KV_"+bucketName(t))
@@ -32,13 +32,13 @@ func consumers(t *testing.T, js jetstream.JetStream) int {
 	return info.State.Consumers
 }
 
-func TestWaitersForAKeyShareOneConsumer(t *testing.T) {
+func TestWaitsShareOneConsumerPerKey(t *testing.T) {
 	store, js := fresh(t, shared)
 	ctx, cancel := context.WithCancel(t.Context())
 	var waits []<-chan error
 	for i := range 20 {
 		key := "k" + strconv.Itoa(i%5)
-		waits = append(waits, storetest.Waiting(ctx, store, key, ""))
+		waits = append(waits, storetest.StartWait(ctx, store, key, ""))
 	}
 	storetest.Eventually(t, "a consumer for each key", func() bool { return consumers(t, js) >= 5 })
 	if n := consumers(t, js); n != 5 {
@@ -51,41 +51,41 @@ func TestWaitersForAKeyShareOneConsumer(t *testing.T) {
 		if i%5 == 4 {
 			continue
 		}
-		if err := storetest.Ends(t, done); err != nil {
+		if err := storetest.Await(t, done); err != nil {
 			t.Errorf("wait %d: %v", i, err)
 		}
 	}
 	if n := consumers(t, js); n < 1 || n > 5 {
-		t.Errorf("%d consumers while waits go on", n)
+		t.Errorf("%d consumers with waits pending", n)
 	}
 	cancel()
 	for i := 4; i < len(waits); i += 5 {
-		if err := storetest.Ends(t, waits[i]); !errors.Is(err, context.Canceled) {
-			t.Errorf("wait %d, given up: %v", i, err)
+		if err := storetest.Await(t, waits[i]); !errors.Is(err, context.Canceled) {
+			t.Errorf("wait %d, canceled: %v", i, err)
 		}
 	}
 }
 
-func TestConsumerGoesAfterTheLastWaiter(t *testing.T) {
+func TestConsumerIsRemovedAfterLastWait(t *testing.T) {
 	slow.Test(t)
 	store, js := fresh(t, shared)
 	ctx, cancel := context.WithCancel(t.Context())
-	done := storetest.Waiting(ctx, store, "k", "")
+	done := storetest.StartWait(ctx, store, "k", "")
 	storetest.Eventually(t, "a consumer", func() bool { return consumers(t, js) == 1 })
 	cancel()
-	_ = storetest.Ends(t, done)
+	_ = storetest.Await(t, done)
 	storetest.Eventually(t, "no consumer", func() bool { return consumers(t, js) == 0 })
-	again := storetest.Waiting(t.Context(), store, "k", "")
+	again := storetest.StartWait(t.Context(), store, "k", "")
 	storetest.Eventually(t, "a consumer again", func() bool { return consumers(t, js) == 1 })
 	storetest.Create(t, store, "k")
-	if err := storetest.Ends(t, again); err != nil {
+	if err := storetest.Await(t, again); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestCloseEndsWaitsAndRemovesTheConsumer(t *testing.T) {
 	store, js := fresh(t, shared)
-	done := storetest.Waiting(t.Context(), store, "k", "")
+	done := storetest.StartWait(t.Context(), store, "k", "")
 	storetest.Eventually(t, "a consumer", func() bool { return consumers(t, js) == 1 })
 	storetest.CloseEndsWaits(t, store, done)
 	if n := consumers(t, js); n != 0 {
@@ -93,10 +93,10 @@ func TestCloseEndsWaitsAndRemovesTheConsumer(t *testing.T) {
 	}
 }
 
-// A consumer that an operator removes must not leave its waiters asleep.
+// Waiters must not hang when an operator deletes their consumer.
 func TestLostConsumerEndsWaits(t *testing.T) {
 	store, js := fresh(t, shared)
-	done := storetest.Waiting(t.Context(), store, "k", "")
+	done := storetest.StartWait(t.Context(), store, "k", "")
 	storetest.Eventually(t, "a consumer", func() bool { return consumers(t, js) == 1 })
 	stream, err := js.Stream(t.Context(), "KV_"+bucketName(t))
 	if err != nil {
@@ -107,23 +107,23 @@ func TestLostConsumerEndsWaits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrUnavailable) {
+	if err := storetest.Await(t, done); !errors.Is(err, lock.ErrUnavailable) {
 		t.Fatal(err)
 	}
-	again := storetest.Waiting(t.Context(), store, "k", "")
+	again := storetest.StartWait(t.Context(), store, "k", "")
 	storetest.Create(t, store, "k")
-	if err := storetest.Ends(t, again); err != nil {
+	if err := storetest.Await(t, again); err != nil {
 		t.Fatal("a wait after the loss:", err)
 	}
 }
 
-// A paused consumer sends heartbeats and no messages. So looks, from here, one that
-// the server forgot to tell of a write.
-func TestAWriteThatTheConsumerIsNotSentIsFound(t *testing.T) {
+// A paused consumer sends heartbeats but no messages, which simulates a server that
+// fails to deliver a write.
+func TestWaitFindsUndeliveredWrite(t *testing.T) {
 	slow.Test(t)
 	store, js := fresh(t, shared)
 	revision := storetest.Create(t, store, "k")
-	done := storetest.Waiting(t.Context(), store, "k", revision)
+	done := storetest.StartWait(t.Context(), store, "k", revision)
 	storetest.Eventually(t, "a consumer", func() bool { return consumers(t, js) == 1 })
 	stream, err := js.Stream(t.Context(), "KV_"+bucketName(t))
 	if err != nil {
@@ -137,7 +137,7 @@ func TestAWriteThatTheConsumerIsNotSentIsFound(t *testing.T) {
 	if _, err := store.CompareAndSwap(t.Context(), "k", revision, []byte("w")); err != nil {
 		t.Fatal(err)
 	}
-	if err := storetest.Ends(t, done); err != nil {
+	if err := storetest.Await(t, done); err != nil {
 		t.Error(err)
 	}
 }
@@ -151,12 +151,12 @@ func TestRestartEndsWaitsAndLaterOnesWork(t *testing.T) {
 	store, js := fresh(t, srv)
 	revision := storetest.Create(t, store, "k")
 	for range 3 {
-		done := storetest.Waiting(t.Context(), store, "k", revision)
+		done := storetest.StartWait(t.Context(), store, "k", revision)
 		storetest.Eventually(t, "a consumer", func() bool { return consumers(t, js) == 1 })
 		if err := srv.Restart(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrUnavailable) {
+		if err := storetest.Await(t, done); !errors.Is(err, lock.ErrUnavailable) {
 			t.Fatal("a wait during a restart:", err)
 		}
 		storetest.Eventually(t, "a connection", func() bool { return js.Conn().Status() == natsgo.CONNECTED })
@@ -164,20 +164,20 @@ func TestRestartEndsWaitsAndLaterOnesWork(t *testing.T) {
 		if err != nil || record.Revision != revision {
 			t.Fatalf("after a restart: %+v, %v; want revision %q", record, err, revision)
 		}
-		again := storetest.Waiting(t.Context(), store, "k", revision)
+		again := storetest.StartWait(t.Context(), store, "k", revision)
 		if revision, err = store.CompareAndSwap(t.Context(), "k", revision, []byte("v")); err != nil {
 			t.Fatal(err)
 		}
-		if err := storetest.Ends(t, again); err != nil {
+		if err := storetest.Await(t, again); err != nil {
 			t.Fatal("a wait after a restart:", err)
 		}
 	}
 }
 
-// Writers go on while the server restarts. Each call must end, and each claim
-// must be true: what was acknowledged is there, what was definitely not written
-// never shows, and only indefinite writes may go either way.
-func TestWritesDuringRestartEndAndTellTheTruth(t *testing.T) {
+// Writers keep going while the server restarts. Every call must return,
+// acknowledged writes must survive, and writes with a definite error must never
+// appear.
+func TestRestartKeepsWriteOutcomesAccurate(t *testing.T) {
 	slow.Test(t)
 	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{SyncAlways: true})
 	if err != nil {
@@ -201,10 +201,10 @@ func TestWritesDuringRestartEndAndTellTheTruth(t *testing.T) {
 	writers.Wait()
 }
 
-// writeUntil keeps writing key, of which it is the only writer, and checks at
-// each step that what it finds is explained by what it was told.
+// writeUntil writes key repeatedly as its only writer, and checks that each read is
+// consistent with the results of earlier writes.
 func writeUntil(t *testing.T, stop <-chan struct{}, store *nats.Store, key string) {
-	acknowledged, refuted, count := "", map[string]bool{}, 0
+	acknowledged, rejected, count := "", map[string]bool{}, 0
 	for {
 		select {
 		case <-stop:
@@ -215,9 +215,9 @@ func writeUntil(t *testing.T, stop <-chan struct{}, store *nats.Store, key strin
 		found := string(record.Value)
 		switch {
 		case err != nil && !errors.Is(err, lock.ErrNotFound):
-			continue // the server is away
-		case refuted[found]:
-			t.Errorf("%s: %q was written, though its error denied it", key, found)
+			continue // the server is down
+		case rejected[found]:
+			t.Errorf("%s: %q was written despite a definite error", key, found)
 			return
 		case found != acknowledged && number(found) < number(acknowledged):
 			t.Errorf("%s: %q was acknowledged, %q was found", key, acknowledged, found)
@@ -232,7 +232,7 @@ func writeUntil(t *testing.T, stop <-chan struct{}, store *nats.Store, key strin
 		case err == nil:
 			acknowledged = value
 		case lock.Definite(err):
-			refuted[value] = true
+			rejected[value] = true
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -17,32 +16,32 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-func TestALostReplyIsIndefiniteAndTheWriteThere(t *testing.T) {
-	beside, _, table := fresh(t)
+func TestLostReplyIsIndefinite(t *testing.T) {
+	direct, _, table := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
-	behind := open(t, connect(t, shared, proxy.Addr()), postgres.Config{Table: table, NoWatch: true})
-	revision := storetest.Create(t, behind, "k")
-	if _, err := behind.CompareAndSwap(t.Context(), "k", revision, nil); err != nil { // the statement is prepared
+	proxied := open(t, connect(t, shared, proxy.Addr()), postgres.Config{Table: table, NoWatch: true})
+	revision := storetest.Create(t, proxied, "k")
+	if _, err := proxied.CompareAndSwap(t.Context(), "k", revision, nil); err != nil { // prepare the statement
 		t.Fatal(err)
 	}
-	record, err := beside.Get(t.Context(), "k")
+	record, err := direct.Get(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
 	done := proxy.TruncateReplyAfter(0)
-	_, err = behind.CompareAndSwap(t.Context(), "k", record.Revision, []byte("sent"))
+	_, err = proxied.CompareAndSwap(t.Context(), "k", record.Revision, []byte("sent"))
 	<-done
 	if err == nil || lock.Definite(err) {
 		t.Errorf("a write whose reply was lost: %v", err)
 	}
-	if record, err := beside.Get(t.Context(), "k"); err != nil || string(record.Value) != "sent" {
+	if record, err := direct.Get(t.Context(), "k"); err != nil || string(record.Value) != "sent" {
 		t.Errorf("it was not applied: %q, %v", record.Value, err)
 	}
 }
 
-// blocked starts a write of a row that another transaction has locked, and returns
-// once it waits.
-func blocked(t *testing.T, store *postgres.Store, pool *pgxpool.Pool, holder *pgx.Conn, table string, old lock.Revision) (backend int, done <-chan error) {
+// startBlockedWrite starts a write of a row that another transaction has locked,
+// and returns once it blocks.
+func startBlockedWrite(t *testing.T, store *postgres.Store, pool *pgxpool.Pool, holder *pgx.Conn, table string, old lock.Revision) (backend int, done <-chan error) {
 	t.Helper()
 	if _, err := holder.Exec(t.Context(), "BEGIN"); err != nil {
 		t.Fatal(err)
@@ -56,14 +55,14 @@ func blocked(t *testing.T, store *postgres.Store, pool *pgxpool.Pool, holder *pg
 		ended <- err
 	}()
 	storetest.Eventually(t, "a write that waits", func() bool {
-		// The holder would see the same activity until its transaction ends.
+		// Use the pool: within holder's transaction, pg_stat_activity is a snapshot.
 		return pool.QueryRow(t.Context(), "SELECT pid FROM pg_stat_activity WHERE $1 = ANY (pg_blocking_pids(pid))", holder.PgConn().PID()).Scan(&backend) == nil
 	})
 	return backend, ended
 }
 
-// What ends a statement may also come when it has just been committed.
-func TestStatementsThatSomebodyEndsAreIndefinite(t *testing.T) {
+// A cancel or terminate may also arrive just after the commit.
+func TestCanceledStatementIsIndefinite(t *testing.T) {
 	store, pool, table := fresh(t)
 	revision := storetest.Create(t, store, "k")
 	holder, err := pool.Acquire(t.Context())
@@ -72,11 +71,11 @@ func TestStatementsThatSomebodyEndsAreIndefinite(t *testing.T) {
 	}
 	defer holder.Release()
 	for _, end := range []string{"pg_cancel_backend", "pg_terminate_backend"} {
-		backend, done := blocked(t, store, pool, holder.Conn(), table, revision)
+		backend, done := startBlockedWrite(t, store, pool, holder.Conn(), table, revision)
 		if _, err := holder.Exec(t.Context(), "SELECT "+end+"($1)", backend); err != nil {
 			t.Fatal(err)
 		}
-		if err := storetest.Ends(t, done); err == nil || lock.Definite(err) {
+		if err := storetest.Await(t, done); err == nil || lock.Definite(err) {
 			t.Errorf("%s: %v", end, err)
 		}
 		if _, err := holder.Exec(t.Context(), "ROLLBACK"); err != nil {
@@ -85,8 +84,9 @@ func TestStatementsThatSomebodyEndsAreIndefinite(t *testing.T) {
 	}
 }
 
-// It reads 1 when it begins, and finds 2 when it is let go on.
-func TestAConflictCarriesWhatStoodInTheWay(t *testing.T) {
+// The write's snapshot has revision 1, but the row has revision 2 when the write
+// resumes.
+func TestConflictCarriesConcurrentWrite(t *testing.T) {
 	store, pool, table := fresh(t)
 	revision := storetest.Create(t, store, "k")
 	holder, err := pool.Acquire(t.Context())
@@ -94,7 +94,7 @@ func TestAConflictCarriesWhatStoodInTheWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer holder.Release()
-	_, done := blocked(t, store, pool, holder.Conn(), table, revision)
+	_, done := startBlockedWrite(t, store, pool, holder.Conn(), table, revision)
 	next := "ABCDEFGHIJKLM-2-ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	if _, err := holder.Exec(t.Context(), "UPDATE "+quoted(table)+" SET revision = $1, value = 'theirs'", next); err != nil {
 		t.Fatal(err)
@@ -103,15 +103,15 @@ func TestAConflictCarriesWhatStoodInTheWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	var conflict *lock.ConflictError
-	if err := storetest.Ends(t, done); !errors.As(err, &conflict) || string(conflict.Current.Revision) != next || string(conflict.Current.Value) != "theirs" {
+	if err := storetest.Await(t, done); !errors.As(err, &conflict) || string(conflict.Current.Revision) != next || string(conflict.Current.Value) != "theirs" {
 		t.Errorf("%v carries %+v", err, conflict)
 	}
 }
 
-func TestErrorsOfTheServerAreClassified(t *testing.T) {
+func TestServerErrorsAreClassified(t *testing.T) {
 	store, pool, table := fresh(t)
 	revision := storetest.Create(t, store, "k")
-	readOnly := open(t, with(t, "default_transaction_read_only", "on"), postgres.Config{Table: table, NoWatch: true})
+	readOnly := open(t, poolWith(t, "default_transaction_read_only", "on"), postgres.Config{Table: table, NoWatch: true})
 	if _, err := readOnly.CompareAndSwap(t.Context(), "k", revision, nil); !errors.Is(err, lock.ErrUnavailable) {
 		t.Errorf("a read-only transaction: %v", err)
 	}
@@ -124,28 +124,24 @@ func TestErrorsOfTheServerAreClassified(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	reader := open(t, with(t, "role", nobody), postgres.Config{Table: table, NoWatch: true})
+	reader := open(t, poolWith(t, "role", nobody), postgres.Config{Table: table, NoWatch: true})
 	if _, err := reader.CompareAndSwap(t.Context(), "k", revision, nil); !errors.Is(err, lock.ErrRefused) {
 		t.Errorf("no permission: %v", err)
 	}
 	for _, name := range []string{"", "a.b.c", "jobs."} {
 		if err := postgres.CreateTable(t.Context(), pool, name); !errors.Is(err, lock.ErrRefused) {
-			t.Errorf("%q, which is no name: %v", name, err)
+			t.Errorf("invalid name %q: %v", name, err)
 		}
 	}
 }
 
-// Its answers may be from the past.
-func TestAStandbyIsNotRead(t *testing.T) {
+// A standby's reads may be stale.
+func TestStandbyIsUnavailable(t *testing.T) {
 	slow.Test(t)
 	t.Setenv("LOCKPROOF_POSTGRES_URL", "")
 	srv, err := servers.StartPostgres(t.Context())
 	require.Server(t, "postgres", err)
-	t.Cleanup(func() {
-		if err := srv.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	storetest.StopOnCleanup(t, srv.Stop)
 	pool := connect(t, srv, "")
 	if err := postgres.CreateTable(t.Context(), pool, "locks"); err != nil {
 		t.Fatal(err)
@@ -166,19 +162,9 @@ func TestAStandbyIsNotRead(t *testing.T) {
 	}
 }
 
-func TestNobodyThereIsDefinite(t *testing.T) {
+func TestDialErrorIsDefinite(t *testing.T) {
 	_, _, table := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
 	store := open(t, connect(t, shared, proxy.Addr()), postgres.Config{Table: table, NoWatch: true})
-	proxy.RefuseDials()
-	proxy.ResetAll()
-	storetest.Eventually(t, "a refused connection", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		_, err := store.CompareAndSwap(ctx, "k", "", nil)
-		if err == nil {
-			t.Fatal("it was written")
-		}
-		return errors.Is(err, lock.ErrUnavailable)
-	})
+	storetest.DialErrorIsDefinite(t, store, proxy)
 }

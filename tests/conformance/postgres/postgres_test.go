@@ -19,7 +19,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// shared is the server of all tests, and why there is none.
+// The server that all tests share, or the error from starting it.
 var (
 	shared    *servers.Postgres
 	errShared error
@@ -37,8 +37,7 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// connect gives the test a pool of its own, through the address via if that is not
-// empty.
+// connect returns a new pool, which uses the address via if it is not empty.
 func connect(t testing.TB, srv *servers.Postgres, via string) *pgxpool.Pool {
 	t.Helper()
 	pool, closeAll, err := srv.Connect(t.Context(), via, 0)
@@ -49,8 +48,8 @@ func connect(t testing.TB, srv *servers.Postgres, via string) *pgxpool.Pool {
 	return pool
 }
 
-// with is a pool whose connections have a setting.
-func with(t testing.TB, setting, value string) *pgxpool.Pool {
+// poolWith returns a pool whose connections have the given setting.
+func poolWith(t testing.TB, setting, value string) *pgxpool.Pool {
 	t.Helper()
 	require.Server(t, "postgres", errShared)
 	config := connect(t, shared, "").Config()
@@ -63,7 +62,7 @@ func with(t testing.TB, setting, value string) *pgxpool.Pool {
 	return pool
 }
 
-// freshTable makes a table of the test's own, dropped afterwards.
+// freshTable creates a table and drops it after the test.
 func freshTable(t testing.TB, pool *pgxpool.Pool) string {
 	t.Helper()
 	table := "lockproof Test " + rand.Text()[:10]
@@ -90,7 +89,7 @@ func open(t testing.TB, pool *pgxpool.Pool, config postgres.Config) *postgres.St
 	return store
 }
 
-// fresh makes a table for the test and opens it.
+// fresh creates a table for the test and opens it.
 func fresh(t testing.TB) (*postgres.Store, *pgxpool.Pool, string) {
 	t.Helper()
 	require.Server(t, "postgres", errShared)
@@ -99,23 +98,23 @@ func fresh(t testing.TB) (*postgres.Store, *pgxpool.Pool, string) {
 	return open(t, pool, postgres.Config{Table: table}), pool, table
 }
 
-func TestStoreKeepsTheContractWithoutListening(t *testing.T) {
+func TestContractWithNoWatch(t *testing.T) {
 	_, pool, table := fresh(t)
 	store := open(t, pool, postgres.Config{Table: table, NoWatch: true})
 	if store.Capabilities().Watch {
-		t.Error("it declares that it can watch")
+		t.Error("the store declares Watch")
 	}
 	storetest.Contract(t, store, nil)
 }
 
-// Such a server rolls back who meets another transaction, which is no conflict yet.
-func TestStoreKeepsTheContractAmongSerializableTransactions(t *testing.T) {
+// A serialization failure must be retried, not reported as a conflict.
+func TestContractWithSerializableIsolation(t *testing.T) {
 	_, _, table := fresh(t)
-	storetest.Contract(t, open(t, with(t, "default_transaction_isolation", "serializable"), postgres.Config{Table: table}), nil)
+	storetest.Contract(t, open(t, poolWith(t, "default_transaction_isolation", "serializable"), postgres.Config{Table: table}), nil)
 }
 
-// A pooler between may need it.
-func TestStoreKeepsTheContractWithoutPreparedStatements(t *testing.T) {
+// A connection pooler may require the simple protocol.
+func TestContractWithoutPreparedStatements(t *testing.T) {
 	_, pool, table := fresh(t)
 	config := pool.Config()
 	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
@@ -127,7 +126,7 @@ func TestStoreKeepsTheContractWithoutPreparedStatements(t *testing.T) {
 	storetest.Contract(t, open(t, plain, postgres.Config{Table: table}), nil)
 }
 
-func TestRowsAreReadableInPsql(t *testing.T) {
+func TestRecordsAreReadable(t *testing.T) {
 	store, pool, table := fresh(t)
 	revision, err := store.CompareAndSwap(t.Context(), "my report", "", []byte(`{"a":1}`))
 	if err != nil {
@@ -140,7 +139,7 @@ func TestRowsAreReadableInPsql(t *testing.T) {
 	}
 }
 
-func TestRowsOfSomethingElseAreRefused(t *testing.T) {
+func TestForeignRowsAreRefused(t *testing.T) {
 	store, pool, table := fresh(t)
 	if _, err := pool.Exec(t.Context(), "INSERT INTO "+quoted(table)+" VALUES ('k', '1', 'theirs')"); err != nil {
 		t.Fatal(err)
@@ -148,17 +147,17 @@ func TestRowsOfSomethingElseAreRefused(t *testing.T) {
 	_, getErr := store.Get(t.Context(), "k")
 	_, writeErr := store.CompareAndSwap(t.Context(), "k", "", nil)
 	for _, err := range []error{getErr, writeErr} {
-		if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "something else") {
+		if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "not written by this package") {
 			t.Error(err)
 		}
 	}
 	var value string
 	if err := pool.QueryRow(t.Context(), "SELECT encode(value, 'escape') FROM "+quoted(table)).Scan(&value); err != nil || value != "theirs" {
-		t.Errorf("it became %q, %v", value, err)
+		t.Errorf("the value changed to %q, %v", value, err)
 	}
 }
 
-func TestKeysThatTheStoreCannotTakeAreRefused(t *testing.T) {
+func TestInvalidArgumentsAreRefused(t *testing.T) {
 	store, _, _ := fresh(t)
 	if _, err := store.CompareAndSwap(t.Context(), strings.Repeat("k", 1025), "", nil); !errors.Is(err, lock.ErrRefused) {
 		t.Error(err)
@@ -171,7 +170,7 @@ func TestKeysThatTheStoreCannotTakeAreRefused(t *testing.T) {
 	}
 }
 
-func TestTablesThatDoNotFitAreRefused(t *testing.T) {
+func TestOpenRefusesUnsuitableTable(t *testing.T) {
 	_, pool, _ := fresh(t)
 	for says, create := range map[string]string{
 		"no such table":         "",
@@ -202,18 +201,18 @@ func TestTablesThatDoNotFitAreRefused(t *testing.T) {
 	}
 }
 
-func TestAServerThatAcknowledgesFirstIsRefused(t *testing.T) {
+func TestOpenRefusesAsynchronousCommit(t *testing.T) {
 	_, _, table := fresh(t)
-	hasty := with(t, "synchronous_commit", "off")
-	if _, err := postgres.Open(t.Context(), hasty, postgres.Config{Table: table}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "synchronous_commit") {
+	async := poolWith(t, "synchronous_commit", "off")
+	if _, err := postgres.Open(t.Context(), async, postgres.Config{Table: table}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "synchronous_commit") {
 		t.Error(err)
 	}
-	storetest.Create(t, open(t, hasty, postgres.Config{Table: table, AllowUnsafe: true}), "k")
+	storetest.Create(t, open(t, async, postgres.Config{Table: table, AllowUnsafe: true}), "k")
 }
 
-func TestManyMayCreateOneTableAtOnce(t *testing.T) {
+func TestCreateTableConcurrently(t *testing.T) {
 	_, pool, _ := fresh(t)
-	for range 50 { // the server contradicts itself about once in 750
+	for range 50 { // the catalog race occurs about once in 750 creates
 		table := "jobs." + rand.Text()[:10]
 		if _, err := pool.Exec(t.Context(), "CREATE SCHEMA IF NOT EXISTS jobs"); err != nil {
 			t.Fatal(err)

@@ -3,7 +3,6 @@ package postgres_test
 import (
 	"errors"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -14,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// listeners counts the connections that wait for notifications of a table.
+// listeners returns the number of listening connections.
 func listeners(t *testing.T, pool *pgxpool.Pool) (n int) {
 	t.Helper()
 	if err := pool.QueryRow(t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'LISTEN%' OR query = '-- ping'").Scan(&n); err != nil {
@@ -27,7 +26,7 @@ func TestWaitsShareOneConnection(t *testing.T) {
 	store, pool, _ := fresh(t)
 	var waits []<-chan error
 	for i := range 20 {
-		waits = append(waits, storetest.Waiting(t.Context(), store, "k"+strconv.Itoa(i%5), ""))
+		waits = append(waits, storetest.StartWait(t.Context(), store, "k"+strconv.Itoa(i%5), ""))
 	}
 	storetest.Eventually(t, "a listener", func() bool { return listeners(t, pool) > 0 })
 	if n := listeners(t, pool); n != 1 {
@@ -37,33 +36,26 @@ func TestWaitsShareOneConnection(t *testing.T) {
 		storetest.Create(t, store, "k"+strconv.Itoa(i))
 	}
 	for i, done := range waits {
-		if err := storetest.Ends(t, done); err != nil {
+		if err := storetest.Await(t, done); err != nil {
 			t.Errorf("wait %d: %v", i, err)
 		}
 	}
-	done := storetest.Waiting(t.Context(), store, "other", "")
+	done := storetest.StartWait(t.Context(), store, "other", "")
 	storetest.CloseEndsWaits(t, store, done)
 	storetest.Eventually(t, "no listener", func() bool { return listeners(t, pool) == 0 })
 }
 
-// A notification has less room than a row.
-func TestRecordsThatFitIntoNoNotificationWake(t *testing.T) {
+// A notification payload is smaller than a row can be.
+func TestWaitSeesLargeRecord(t *testing.T) {
 	store, _, _ := fresh(t)
-	revision := storetest.Create(t, store, "k")
-	done := storetest.Waiting(t.Context(), store, "k", revision)
-	if _, err := store.CompareAndSwap(t.Context(), "k", revision, []byte(strings.Repeat("v", 100_000))); err != nil {
-		t.Fatal(err)
-	}
-	if err := storetest.Ends(t, done); err != nil {
-		t.Error(err)
-	}
+	storetest.LargeRecordWakes(t, store)
 }
 
-// Anybody who may connect to the database may notify.
-func TestStrayNotificationsDoNoHarm(t *testing.T) {
+// Anyone who can connect to the database can send a notification.
+func TestMalformedNotificationIsIgnored(t *testing.T) {
 	store, pool, table := fresh(t)
 	revision := storetest.Create(t, store, "k")
-	done := storetest.Waiting(t.Context(), store, "k", revision)
+	done := storetest.StartWait(t.Context(), store, "k", revision)
 	storetest.Eventually(t, "a listener", func() bool { return listeners(t, pool) > 0 })
 	if _, err := pool.Exec(t.Context(), "SELECT pg_notify('lockproof_' || $1::regclass::oid, 'hello, world')", quoted(table)); err != nil {
 		t.Fatal(err)
@@ -72,7 +64,7 @@ func TestStrayNotificationsDoNoHarm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := storetest.Ends(t, done); err != nil {
+	if err := storetest.Await(t, done); err != nil {
 		t.Error(err)
 	}
 	if record, err := store.Wait(t.Context(), "k", revision); err != nil || record.Revision != next {
@@ -93,19 +85,19 @@ func TestForgedNotificationIsIgnored(t *testing.T) {
 	}
 }
 
-// A connection on which nothing comes any more, and nothing breaks, is noticed.
-func TestASilentConnectionEndsWaits(t *testing.T) {
-	beside, pool, table := fresh(t)
+// A connection that is blackholed rather than closed must be detected.
+func TestWaitFailsOnPartition(t *testing.T) {
+	direct, pool, table := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
 	store := open(t, connect(t, shared, proxy.Addr()), postgres.Config{Table: table})
-	revision := storetest.Create(t, beside, "k")
-	done := storetest.Waiting(t.Context(), store, "k", revision)
+	revision := storetest.Create(t, direct, "k")
+	done := storetest.StartWait(t.Context(), store, "k", revision)
 	storetest.Eventually(t, "a listener", func() bool { return listeners(t, pool) > 0 })
 	proxy.Partition(live.Requests, live.Replies)
-	if _, err := beside.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
+	if _, err := direct.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrUnavailable) {
+	if err := storetest.Await(t, done); !errors.Is(err, lock.ErrUnavailable) {
 		t.Errorf("a wait on a silent connection: %v", err)
 	}
 	proxy.Heal(live.Requests, live.Replies)

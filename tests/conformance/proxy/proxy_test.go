@@ -1,5 +1,5 @@
-// Package proxy_test lets a real client and a real server speak through the proxy
-// of the live world.
+// Package proxy_test tests the live world's proxy between a real client and a real
+// server.
 package proxy_test
 
 import (
@@ -17,14 +17,16 @@ import (
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/testbed/servers"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// natsRig is a real server with one client behind a proxy and one beside it.
+// natsRig is a real server with one client behind a proxy and one connected
+// directly.
 type natsRig struct {
 	server     *servers.NATS
 	proxy      *live.Proxy
-	behind     jetstream.KeyValue
-	beside     jetstream.KeyValue
+	proxied    jetstream.KeyValue
+	direct     jetstream.KeyValue
 	reconnects atomic.Int64
 }
 
@@ -34,26 +36,22 @@ func newNATSRig(t *testing.T) *natsRig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := server.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	storetest.StopOnCleanup(t, server.Stop)
 	r := &natsRig{server: server, proxy: newProxy(t, strings.TrimPrefix(server.URL(), "nats://"))}
-	beside, err := server.Connect("beside")
+	direct, err := server.Connect("direct")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(beside.Close)
-	behind, err := nats.Connect("nats://"+r.proxy.Addr(),
+	t.Cleanup(direct.Close)
+	proxied, err := nats.Connect("nats://"+r.proxy.Addr(),
 		nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond), nats.ReconnectJitter(0, 0),
 		nats.Timeout(time.Second),
 		nats.ReconnectHandler(func(*nats.Conn) { r.reconnects.Add(1) }))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(behind.Close)
-	r.beside, r.behind = r.bucket(t, beside), r.bucket(t, behind)
+	t.Cleanup(proxied.Close)
+	r.direct, r.proxied = r.bucket(t, direct), r.bucket(t, proxied)
 	return r
 }
 
@@ -70,77 +68,77 @@ func (r *natsRig) bucket(t *testing.T, conn *nats.Conn) jetstream.KeyValue {
 	return kv
 }
 
-// put writes through the proxy, with as much time as the test says.
-func (r *natsRig) put(t *testing.T, key string, within time.Duration) error {
-	ctx, cancel := context.WithTimeout(t.Context(), within)
+// put writes through the proxy with the given timeout.
+func (r *natsRig) put(t *testing.T, key string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	_, err := r.behind.Put(ctx, key, []byte("v"))
+	_, err := r.proxied.Put(ctx, key, []byte("v"))
 	return err
 }
 
-// has reports what the server holds, whatever happens at the proxy.
+// has reports whether the server has key, bypassing the proxy.
 func (r *natsRig) has(t *testing.T, key string) bool {
 	t.Helper()
-	_, err := r.beside.Get(t.Context(), key)
+	_, err := r.direct.Get(t.Context(), key)
 	if err != nil && !errors.Is(err, jetstream.ErrKeyNotFound) {
 		t.Fatal(err)
 	}
 	return err == nil
 }
 
-// works waits until the client behind the proxy can write again.
-func (r *natsRig) works(t *testing.T, key string) {
+// awaitRecovery waits until the client behind the proxy can write again.
+func (r *natsRig) awaitRecovery(t *testing.T, key string) {
 	t.Helper()
-	eventually(t, "the client works again", func() bool { return r.put(t, key, time.Second) == nil })
+	storetest.Eventually(t, "the client works again", func() bool { return r.put(t, key, time.Second) == nil })
 	if !r.has(t, key) {
 		t.Errorf("%s was acknowledged and is not there", key)
 	}
 }
 
-func TestNATSUnderLatency(t *testing.T) {
+func TestNATSLatency(t *testing.T) {
 	r := newNATSRig(t)
 	const latency = 30 * time.Millisecond
 	r.proxy.AddLatency(live.Requests, latency)
 	r.proxy.AddLatency(live.Replies, latency)
 	begun := time.Now()
-	if err := r.put(t, "k", patience); err != nil {
+	if err := r.put(t, "k", storetest.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	if took := time.Since(begun); took < 2*latency {
 		t.Errorf("a round trip took %s with a latency of %s each way", took, latency)
 	}
-	if _, err := r.behind.Get(t.Context(), "k"); err != nil {
+	if _, err := r.proxied.Get(t.Context(), "k"); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestNATSBehindACutOfRequests(t *testing.T) {
+func TestNATSRequestPartition(t *testing.T) {
 	r := newNATSRig(t)
 	r.proxy.Partition(live.Requests)
 	if err := r.put(t, "lost", 200*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
 	r.proxy.Heal(live.Requests)
-	r.works(t, "after")
+	r.awaitRecovery(t, "after")
 	if r.has(t, "lost") {
 		t.Error("a request that was cut was applied")
 	}
-	// The client calls its handler beside its work, not before it.
-	eventually(t, "it has reconnected", func() bool { return r.reconnects.Load() > 0 })
+	// The client calls its reconnect handler asynchronously.
+	storetest.Eventually(t, "it has reconnected", func() bool { return r.reconnects.Load() > 0 })
 }
 
-func TestNATSBehindACutOfReplies(t *testing.T) {
+func TestNATSReplyPartition(t *testing.T) {
 	r := newNATSRig(t)
 	r.proxy.Partition(live.Replies)
 	if err := r.put(t, "applied", 200*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
-	eventually(t, "the write was applied", func() bool { return r.has(t, "applied") })
+	storetest.Eventually(t, "the write was applied", func() bool { return r.has(t, "applied") })
 	r.proxy.Heal(live.Replies)
-	r.works(t, "after")
+	r.awaitRecovery(t, "after")
 }
 
-func TestNATSBehindAHoldWritesLate(t *testing.T) {
+func TestNATSHoldDelaysWrite(t *testing.T) {
 	r := newNATSRig(t)
 	r.proxy.Hold()
 	if err := r.put(t, "late", 200*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
@@ -150,21 +148,21 @@ func TestNATSBehindAHoldWritesLate(t *testing.T) {
 		t.Error("a request that is held was applied")
 	}
 	r.proxy.Release()
-	eventually(t, "the write lands after its caller gave up", func() bool { return r.has(t, "late") })
-	r.works(t, "after")
+	storetest.Eventually(t, "the write lands after its caller gave up", func() bool { return r.has(t, "late") })
+	r.awaitRecovery(t, "after")
 	if r.reconnects.Load() != 0 || r.proxy.Counts().Reset != 0 {
-		t.Errorf("a hold cost the connection: %d reconnects, %+v", r.reconnects.Load(), r.proxy.Counts())
+		t.Errorf("a hold broke the connection: %d reconnects, %+v", r.reconnects.Load(), r.proxy.Counts())
 	}
 }
 
-func TestNATSReconnectsAfterAReset(t *testing.T) {
+func TestNATSReconnectsAfterReset(t *testing.T) {
 	r := newNATSRig(t)
 	r.proxy.ResetAll()
-	r.works(t, "after")
-	eventually(t, "it has reconnected", func() bool { return r.reconnects.Load() > 0 })
+	r.awaitRecovery(t, "after")
+	storetest.Eventually(t, "it has reconnected", func() bool { return r.reconnects.Load() > 0 })
 }
 
-func TestNATSLosesAReplyInTheMiddle(t *testing.T) {
+func TestNATSTruncatedReply(t *testing.T) {
 	r := newNATSRig(t)
 	done := r.proxy.TruncateReplyAfter(5)
 	if err := r.put(t, "applied", 200*time.Millisecond); err == nil {
@@ -174,12 +172,12 @@ func TestNATSLosesAReplyInTheMiddle(t *testing.T) {
 	if !r.has(t, "applied") {
 		t.Error("the write whose reply was cut was not applied")
 	}
-	r.works(t, "after")
+	r.awaitRecovery(t, "after")
 }
 
-// TestNATSUnderAPlan runs faults of the network and of the server one after the
-// other in real time, and then finds a whole world.
-func TestNATSUnderAPlan(t *testing.T) {
+// A plan of network and server faults runs in real time and must leave everything
+// healed.
+func TestNATSFaultPlan(t *testing.T) {
 	r := newNATSRig(t)
 	start := time.Now()
 	i, err := live.NewInjector(parse(t, `
@@ -224,13 +222,10 @@ func TestNATSUnderAPlan(t *testing.T) {
 		t.Error("no write failed")
 	}
 	if !r.proxy.Healthy() {
-		t.Errorf("something of the plan is left in the network: %+v", r.proxy.Counts())
+		t.Errorf("a network fault was not healed: %+v", r.proxy.Counts())
 	}
-	r.works(t, "after")
+	r.awaitRecovery(t, "after")
 }
-
-// patience bounds what must happen.
-const patience = 20 * time.Second
 
 func newProxy(t *testing.T, upstream string) *live.Proxy {
 	t.Helper()
@@ -253,13 +248,4 @@ func parse(t *testing.T, text string) fault.Plan {
 		t.Fatal(err)
 	}
 	return p
-}
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for begun := time.Now(); !holds(); time.Sleep(time.Millisecond) {
-		if time.Since(begun) > patience {
-			t.Fatalf("not within %s: %s", patience, what)
-		}
-	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// calls is how often the server has run scripts.
-func calls(t *testing.T, client *goredis.Client) string {
+// evalshaCalls returns the server's count of EVALSHA commands.
+func evalshaCalls(t *testing.T, client *goredis.Client) string {
 	t.Helper()
 	text, err := client.Info(t.Context(), "commandstats").Result()
 	if err != nil {
@@ -24,24 +24,21 @@ func calls(t *testing.T, client *goredis.Client) string {
 	return n
 }
 
-// The client would send a command again whose reply was lost; a write would then meet
-// its own success.
-func TestALostReplyIsIndefiniteAndTheWriteSentOnce(t *testing.T) {
+// By default the client retries a command whose reply was lost, and the write would
+// conflict with itself.
+func TestLostReplyIsIndefiniteAndNotRetried(t *testing.T) {
 	srv := start(t)
-	beside, err := srv.Connect("", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = beside.Close() })
+	direct := connectTo(t, srv, "")
 	proxy := storetest.Proxy(t, srv.Address())
 	client := goredis.NewClient(&goredis.Options{Addr: proxy.Addr(), MaxRetries: 3, ContextTimeoutEnabled: true})
 	t.Cleanup(func() { _ = client.Close() })
 	store := open(t, client, redis.Config{})
 	revision := storetest.Create(t, store, "k")
-	if revision, err = store.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
+	revision, err := store.CompareAndSwap(t.Context(), "k", revision, nil)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if err := beside.ConfigResetStat(t.Context()).Err(); err != nil {
+	if err := direct.ConfigResetStat(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}
 	done := proxy.TruncateReplyAfter(0)
@@ -50,7 +47,7 @@ func TestALostReplyIsIndefiniteAndTheWriteSentOnce(t *testing.T) {
 	if err == nil || lock.Definite(err) {
 		t.Errorf("a write whose reply was lost: %v", err)
 	}
-	if n := calls(t, beside); n != "1" {
+	if n := evalshaCalls(t, direct); n != "1" {
 		t.Errorf("it was sent %s times", n)
 	}
 	if record, err := store.Get(t.Context(), "k"); err != nil || string(record.Value) != "sent" {
@@ -58,21 +55,17 @@ func TestALostReplyIsIndefiniteAndTheWriteSentOnce(t *testing.T) {
 	}
 }
 
-// Its answers may be from the past.
-func TestAReplicaIsNotRead(t *testing.T) {
+// A replica's reads may be stale.
+func TestReplicaIsUnavailable(t *testing.T) {
 	srv := start(t)
-	client, err := srv.Connect("", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = client.Close() })
+	client := connectTo(t, srv, "")
 	store := open(t, client, redis.Config{})
 	revision := storetest.Create(t, store, "k")
-	if err := client.ReplicaOf(t.Context(), "127.0.0.1", "1").Err(); err != nil { // nobody is there
+	if err := client.ReplicaOf(t.Context(), "127.0.0.1", "1").Err(); err != nil { // a master that does not exist
 		t.Fatal(err)
 	}
 	if value, err := client.HGet(t.Context(), "lockproof:k", "value").Result(); err != nil || value != "v" {
-		t.Errorf("it answers others with %q, %v", value, err)
+		t.Errorf("a plain read of the replica returned %q, %v", value, err)
 	}
 	_, getErr := store.Get(t.Context(), "k")
 	_, writeErr := store.CompareAndSwap(t.Context(), "k", revision, nil)
@@ -83,16 +76,12 @@ func TestAReplicaIsNotRead(t *testing.T) {
 	}
 }
 
-func TestErrorsOfTheServerAreClassified(t *testing.T) {
+func TestServerErrorsAreClassified(t *testing.T) {
 	srv := start(t)
-	client, err := srv.Connect("", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = client.Close() })
+	client := connectTo(t, srv, "")
 	store := open(t, client, redis.Config{})
 	revision := storetest.Create(t, store, "k")
-	for setting, name := range map[string]string{"maxmemory": "it is full", "min-replicas-to-write": "too few replicas"} {
+	for setting, name := range map[string]string{"maxmemory": "out of memory", "min-replicas-to-write": "too few replicas"} {
 		if err := client.ConfigSet(t.Context(), setting, "1").Err(); err != nil {
 			t.Fatal(err)
 		}
@@ -113,17 +102,9 @@ func TestErrorsOfTheServerAreClassified(t *testing.T) {
 	}
 }
 
-func TestNobodyThereIsDefinite(t *testing.T) {
+func TestDialErrorIsDefinite(t *testing.T) {
 	_, _, prefix := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
 	store := open(t, connect(t, proxy.Addr()), redis.Config{Prefix: prefix})
-	proxy.RefuseDials()
-	proxy.ResetAll()
-	storetest.Eventually(t, "a refused connection", func() bool {
-		_, err := store.CompareAndSwap(t.Context(), "k", "", nil)
-		if err == nil {
-			t.Fatal("it was written")
-		}
-		return errors.Is(err, lock.ErrUnavailable)
-	})
+	storetest.DialErrorIsDefinite(t, store, proxy)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// shared is the server of all tests, and why there is none.
+// The server that all tests share, or the error from starting it.
 var (
 	shared    *servers.Redis
 	errShared error
@@ -35,12 +35,17 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// connect gives the test a client of its own, through the address via if that is not
-// empty.
+// connect returns a new client of the shared server, which uses the address via if
+// it is not empty.
 func connect(t testing.TB, via string) *goredis.Client {
 	t.Helper()
 	require.Server(t, "redis", errShared)
-	client, err := shared.Connect(via, 0)
+	return connectTo(t, shared, via)
+}
+
+func connectTo(t testing.TB, srv *servers.Redis, via string) *goredis.Client {
+	t.Helper()
+	client, err := srv.Connect(via, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,18 +53,14 @@ func connect(t testing.TB, via string) *goredis.Client {
 	return client
 }
 
-// start starts a server of the test's own, whatever the environment names.
+// start starts a private server, ignoring any that the environment names.
 func start(t *testing.T, options ...string) *servers.Redis {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("LOCKPROOF_REDIS_URL", "")
 	srv, err := servers.StartRedis(t.Context(), options...)
 	require.Server(t, "redis", err)
-	t.Cleanup(func() {
-		if err := srv.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	storetest.StopOnCleanup(t, srv.Stop)
 	return srv
 }
 
@@ -73,8 +74,7 @@ func open(t testing.TB, client goredis.UniversalClient, config redis.Config) *re
 	return store
 }
 
-// fresh opens a store with a prefix of the test's own, whose keys are removed
-// afterwards.
+// fresh opens a store with a unique prefix and deletes its keys after the test.
 func fresh(t testing.TB) (store *redis.Store, client *goredis.Client, prefix string) {
 	t.Helper()
 	client, prefix = connect(t, ""), "lockproof-test-"+rand.Text()[:10]+":"
@@ -89,15 +89,11 @@ func fresh(t testing.TB) (store *redis.Store, client *goredis.Client, prefix str
 	return open(t, client, redis.Config{Prefix: prefix}), client, prefix
 }
 
-func TestStoreKeepsTheContractOnACluster(t *testing.T) {
+func TestContractOnCluster(t *testing.T) {
 	srv := start(t, "--cluster-enabled", "yes")
 	cluster := goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: []string{srv.Address()}, ContextTimeoutEnabled: true})
 	t.Cleanup(func() { _ = cluster.Close() })
-	client, err := srv.Connect("", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = client.Close() })
+	client := connectTo(t, srv, "")
 	if err := client.ClusterAddSlotsRange(t.Context(), 0, 16383).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +116,7 @@ func TestRecordsAreReadable(t *testing.T) {
 	}
 }
 
-func TestKeysOfSomethingElseAreRefused(t *testing.T) {
+func TestForeignKeysAreRefused(t *testing.T) {
 	store, client, prefix := fresh(t)
 	for key, write := range map[string]error{
 		"string":   client.Set(t.Context(), prefix+"string", "theirs", 0).Err(),
@@ -139,11 +135,11 @@ func TestKeysOfSomethingElseAreRefused(t *testing.T) {
 		}
 	}
 	if n, err := client.HLen(t.Context(), prefix+"hash").Result(); err != nil || n != 1 {
-		t.Errorf("it was written over: %d fields, %v", n, err)
+		t.Errorf("the hash was overwritten: %d fields, %v", n, err)
 	}
 }
 
-func TestWhatTheStoreCannotTakeIsRefused(t *testing.T) {
+func TestInvalidArgumentsAreRefused(t *testing.T) {
 	store, _, _ := fresh(t)
 	_, keyErr := store.CompareAndSwap(t.Context(), strings.Repeat("k", 4<<10+1), "", nil)
 	_, valueErr := store.CompareAndSwap(t.Context(), "k", "", make([]byte, 16<<20+1))
@@ -159,7 +155,7 @@ func TestWhatTheStoreCannotTakeIsRefused(t *testing.T) {
 	}
 }
 
-func TestClientsThatDoNotFitAreRefused(t *testing.T) {
+func TestOpenRefusesUnsupportedClients(t *testing.T) {
 	ring := goredis.NewRing(&goredis.RingOptions{})
 	t.Cleanup(func() { _ = ring.Close() })
 	for _, client := range []goredis.UniversalClient{ring, nil, (*goredis.Client)(nil)} {
@@ -169,13 +165,9 @@ func TestClientsThatDoNotFitAreRefused(t *testing.T) {
 	}
 }
 
-func TestAServerThatRemovesLocksIsRefused(t *testing.T) {
+func TestOpenRefusesEvictionPolicy(t *testing.T) {
 	srv := start(t, "--maxmemory-policy", "allkeys-lru")
-	client, err := srv.Connect("", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = client.Close() })
+	client := connectTo(t, srv, "")
 	if _, err := redis.Open(t.Context(), client, redis.Config{}); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "allkeys-lru") {
 		t.Error(err)
 	}

@@ -3,7 +3,6 @@ package redis_test
 import (
 	"errors"
 	"strconv"
-	"strings"
 	"testing"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -14,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
-// subscribers counts the connections that are told of the writes under a prefix.
+// subscribers returns the number of subscribers to the changes under a prefix.
 func subscribers(t *testing.T, client *goredis.Client, prefix string) (n int64) {
 	t.Helper()
 	channel := prefix + "changes:0"
@@ -29,7 +28,7 @@ func TestWaitsShareOneSubscription(t *testing.T) {
 	store, client, prefix := fresh(t)
 	var waits []<-chan error
 	for i := range 20 {
-		waits = append(waits, storetest.Waiting(t.Context(), store, "k"+strconv.Itoa(i%5), ""))
+		waits = append(waits, storetest.StartWait(t.Context(), store, "k"+strconv.Itoa(i%5), ""))
 	}
 	storetest.Eventually(t, "a subscriber", func() bool { return subscribers(t, client, prefix) > 0 })
 	if n := subscribers(t, client, prefix); n != 1 {
@@ -39,45 +38,38 @@ func TestWaitsShareOneSubscription(t *testing.T) {
 		storetest.Create(t, store, "k"+strconv.Itoa(i))
 	}
 	for i, done := range waits {
-		if err := storetest.Ends(t, done); err != nil {
+		if err := storetest.Await(t, done); err != nil {
 			t.Errorf("wait %d: %v", i, err)
 		}
 	}
-	storetest.CloseEndsWaits(t, store, storetest.Waiting(t.Context(), store, "other", ""))
+	storetest.CloseEndsWaits(t, store, storetest.StartWait(t.Context(), store, "other", ""))
 	storetest.Eventually(t, "no subscriber", func() bool { return subscribers(t, client, prefix) == 0 })
 }
 
-func TestRecordsThatFitIntoNoMessageWake(t *testing.T) {
+func TestWaitSeesLargeRecord(t *testing.T) {
 	store, _, _ := fresh(t)
-	revision := storetest.Create(t, store, "k")
-	done := storetest.Waiting(t.Context(), store, "k", revision)
-	if _, err := store.CompareAndSwap(t.Context(), "k", revision, []byte(strings.Repeat("v", 100_000))); err != nil {
-		t.Fatal(err)
-	}
-	if err := storetest.Ends(t, done); err != nil {
-		t.Error(err)
-	}
+	storetest.LargeRecordWakes(t, store)
 }
 
-// A subscription that breaks would be made again by the client, without a word on what
-// it missed.
-func TestBrokenAndSilentConnectionsEndWaits(t *testing.T) {
-	beside, client, prefix := fresh(t)
+// The client would silently resubscribe after a broken connection and miss
+// messages.
+func TestWaitFailsOnResetOrPartition(t *testing.T) {
+	direct, client, prefix := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
 	store := open(t, connect(t, proxy.Addr()), redis.Config{Prefix: prefix})
-	revision := storetest.Create(t, beside, "k")
+	revision := storetest.Create(t, direct, "k")
 	for name, fault := range map[string]func(){
 		"broken": proxy.ResetAll,
 		"silent": func() { proxy.Partition(live.Requests, live.Replies) },
 	} {
 		var err error
-		done := storetest.Waiting(t.Context(), store, "k", revision)
+		done := storetest.StartWait(t.Context(), store, "k", revision)
 		storetest.Eventually(t, "a subscriber", func() bool { return subscribers(t, client, prefix) > 0 })
 		fault()
-		if err := storetest.Ends(t, done); !errors.Is(err, lock.ErrUnavailable) {
+		if err := storetest.Await(t, done); !errors.Is(err, lock.ErrUnavailable) {
 			t.Errorf("a wait on a %s connection: %v", name, err)
 		}
-		if revision, err = beside.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
+		if revision, err = direct.CompareAndSwap(t.Context(), "k", revision, nil); err != nil {
 			t.Fatal(err)
 		}
 		proxy.Heal(live.Requests, live.Replies)
@@ -88,7 +80,7 @@ func TestBrokenAndSilentConnectionsEndWaits(t *testing.T) {
 	}
 }
 
-// The permission to publish is independent of those for keys.
+// The permission to publish is independent of key permissions.
 func TestForgedMessageIsIgnored(t *testing.T) {
 	store, client, prefix := fresh(t)
 	revision := storetest.Create(t, store, "k")

@@ -18,7 +18,7 @@ func IgnoresForgery(t *testing.T, store lock.Watcher, key string, after lock.Rev
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	done := Waiting(ctx, store, key, after)
+	done := StartWait(ctx, store, key, after)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for i := 0; i < 20 && len(done) == 0; i++ {
@@ -26,12 +26,12 @@ func IgnoresForgery(t *testing.T, store lock.Watcher, key string, after lock.Rev
 		<-tick.C
 	}
 	cancel()
-	if err := Ends(t, done); err == nil || errors.Is(err, lock.ErrNotFound) {
+	if err := Await(t, done); err == nil || errors.Is(err, lock.ErrNotFound) {
 		t.Errorf("Wait reported a change that never happened (error %v)", err)
 	}
 }
 
-// ForgedNotices returns messages for the channels of PostgreSQL and
+// ForgedNotices returns messages for the notification channels of PostgreSQL and
 // Redis. Each claims that key has changed since its first revision.
 func ForgedNotices(key string, first lock.Revision) []string {
 	name := base64.RawStdEncoding.EncodeToString([]byte(key))

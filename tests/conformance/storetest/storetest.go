@@ -1,10 +1,12 @@
-// Package storetest has what the tests of several stores need.
+// Package storetest provides helpers and checks that the tests of several backends
+// share.
 package storetest
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"testing"
 	"time"
@@ -16,11 +18,10 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Patience is how long what must happen may take.
-const Patience = time.Minute
+// Timeout limits anything that must eventually happen.
+const Timeout = time.Minute
 
-// Main runs a package's tests, then stop, and looks for goroutines that were left
-// behind. It does not return.
+// Main runs the tests, calls stop, checks for leaked goroutines and exits.
 func Main(m *testing.M, stop func() error) {
 	code := m.Run()
 	err := stop()
@@ -34,13 +35,13 @@ func Main(m *testing.M, stop func() error) {
 	os.Exit(code)
 }
 
-// Contract tries every case of the Store contract. Other is a second handle on the
-// same data, or nil.
+// Contract runs every case of backendtest as a subtest. other is a second handle on
+// the same data, or nil.
 func Contract(t *testing.T, store, other lock.Store) {
-	options := backendtest.Options{Other: other, Patience: time.Minute} // hundreds of syncs, on a disk that the compiler keeps busy
+	options := backendtest.Options{Other: other, Timeout: Timeout} // hundreds of fsyncs, on a disk that may be busy
 	for _, c := range backendtest.Cases() {
 		t.Run(c.Name, func(t *testing.T) {
-			if why := c.Skip(store, options); why != "" {
+			if why := c.Skip(store); why != "" {
 				t.Skip(why)
 			}
 			if err := c.Run(t.Context(), store, options); err != nil {
@@ -50,22 +51,22 @@ func Contract(t *testing.T, store, other lock.Store) {
 	}
 }
 
-// Eventually asks again until ok holds.
+// Eventually polls ok until it returns true, and fails the test after Timeout.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	deadline, again := time.NewTimer(Patience), time.NewTicker(10*time.Millisecond)
+	deadline, again := time.NewTimer(Timeout), time.NewTicker(10*time.Millisecond)
 	defer deadline.Stop()
 	defer again.Stop()
 	for !ok() {
 		select {
 		case <-again.C:
 		case <-deadline.C:
-			t.Fatalf("not within %v: %s", Patience, what)
+			t.Fatalf("not within %v: %s", Timeout, what)
 		}
 	}
 }
 
-// Create makes a record.
+// Create creates key with the value "v".
 func Create(t testing.TB, store lock.Store, key string) lock.Revision {
 	t.Helper()
 	revision, err := store.CompareAndSwap(t.Context(), key, "", []byte("v"))
@@ -75,8 +76,8 @@ func Create(t testing.TB, store lock.Store, key string) lock.Revision {
 	return revision
 }
 
-// Waiting starts a Wait and returns where its error will be.
-func Waiting(ctx context.Context, store lock.Watcher, key string, after lock.Revision) <-chan error {
+// StartWait calls Wait in a goroutine and returns a channel for its error.
+func StartWait(ctx context.Context, store lock.Watcher, key string, after lock.Revision) <-chan error {
 	done := make(chan error, 1)
 	go func() {
 		_, err := store.Wait(ctx, key, after)
@@ -85,22 +86,22 @@ func Waiting(ctx context.Context, store lock.Watcher, key string, after lock.Rev
 	return done
 }
 
-// Ends returns how a call ended, which it must.
-func Ends(t testing.TB, done <-chan error) error {
+// Await returns the error from done, and fails the test after Timeout.
+func Await(t testing.TB, done <-chan error) error {
 	t.Helper()
-	deadline := time.NewTimer(Patience)
+	deadline := time.NewTimer(Timeout)
 	defer deadline.Stop()
 	select {
 	case err := <-done:
 		return err
 	case <-deadline.C:
-		t.Fatalf("a call still hangs after %v", Patience)
+		t.Fatalf("a call still hangs after %v", Timeout)
 		return nil
 	}
 }
 
-// CloseEndsWaits closes a store that waits for the key "k", and tries what works
-// after that and what does not.
+// CloseEndsWaits closes a store with a pending wait whose result goes to done. It
+// checks that waits then fail and that writes of the key "k" still work.
 func CloseEndsWaits(t *testing.T, store interface {
 	lock.Store
 	lock.Watcher
@@ -109,7 +110,7 @@ func CloseEndsWaits(t *testing.T, store interface {
 	t.Helper()
 	store.Close()
 	store.Close()
-	if err := Ends(t, done); !errors.Is(err, lock.ErrRefused) {
+	if err := Await(t, done); !errors.Is(err, lock.ErrRefused) {
 		t.Error("a wait that Close ended:", err)
 	}
 	if _, err := store.Wait(t.Context(), "k", ""); !errors.Is(err, lock.ErrRefused) {
@@ -120,7 +121,7 @@ func CloseEndsWaits(t *testing.T, store interface {
 	}
 }
 
-// Proxy passes on what comes to it to address, until the test cuts or delays it.
+// Proxy starts a fault-injecting proxy for address and closes it after the test.
 func Proxy(t testing.TB, address string) *live.Proxy {
 	t.Helper()
 	p, err := live.NewProxy(address, live.ProxyConfig{Chooser: live.NewSyncChooser(noJitter{})})
@@ -131,12 +132,12 @@ func Proxy(t testing.TB, address string) *live.Proxy {
 	return p
 }
 
-// noJitter draws nothing: no test asks the proxy for jitter.
+// noJitter is a source of choices for a proxy that needs none.
 type noJitter struct{}
 
 func (noJitter) Choose(string, uint64) uint64 { return 0 }
 
-// Client is a client of the lock, closed after the test.
+// Client returns a lock client that is closed after the test.
 func Client(t testing.TB, store lock.Store, owner string, config lock.Config) *lock.Client {
 	t.Helper()
 	config.Owner = owner
@@ -148,12 +149,13 @@ func Client(t testing.TB, store lock.Store, owner string, config lock.Config) *l
 	return c
 }
 
-// Contend has clients, each on a store of its own, count under one lock.
+// Contend has several clients, each with its own store, increment a counter under
+// one lock.
 func Contend(t *testing.T, config lock.Config, open func(i int) lock.Store) {
 	t.Helper()
 	const clients, rounds = 4, 5
 	turns := make(chan error, clients)
-	value := 0 // guarded by the lock alone; go test -race watches
+	value := 0 // guarded only by the lock, which the race detector checks
 	for i := range clients {
 		c := Client(t, open(i), fmt.Sprint("c", i), config)
 		go func() {
@@ -176,4 +178,24 @@ func Contend(t *testing.T, config lock.Config, open func(i int) lock.Store) {
 	if err != nil || info.Token != clients*rounds || value != clients*rounds {
 		t.Errorf("token %d and value %d after %d grants, %v", info.Token, value, clients*rounds, err)
 	}
+}
+
+// StopOnCleanup calls stop after the test and reports its error.
+func StopOnCleanup(t testing.TB, stop func() error) {
+	t.Cleanup(func() {
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// ClosedAddress returns a local TCP address on which nothing listens.
+func ClosedAddress(t testing.TB) string {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener.Close()
+	return listener.Addr().String()
 }
