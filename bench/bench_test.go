@@ -95,12 +95,12 @@ func TestAResultSurvivesItsFile(t *testing.T) {
 // slowTarget is a memory store on which the compare-and-swaps of some clients
 // take their time.
 type slowTarget struct {
-	backend.Target
+	backend.Instance
 	slow func(client int) time.Duration
 }
 
 func (s slowTarget) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
-	c, err := s.Target.Connect(ctx, client, via)
+	c, err := s.Instance.Connect(ctx, client, via)
 	if err == nil {
 		c.Store = slowStore{c.Store.(watchable), func() time.Duration { return s.slow(client) }}
 	}
@@ -132,7 +132,7 @@ func slowCandidate(t *testing.T, s subjects.Settings, delay func(client int) tim
 	if err != nil {
 		t.Fatal(err)
 	}
-	opened, err := kind.Open(t.Context(), backend.Options{Container: "slow"})
+	opened, err := kind.Open(t.Context(), backend.Options{Namespace: "slow"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,10 +144,10 @@ func slowCandidate(t *testing.T, s subjects.Settings, delay func(client int) tim
 }
 
 // blindTarget is a memory store that tells nobody of changes.
-type blindTarget struct{ backend.Target }
+type blindTarget struct{ backend.Instance }
 
 func (b blindTarget) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
-	c, err := b.Target.Connect(ctx, client, via)
+	c, err := b.Instance.Connect(ctx, client, via)
 	if err == nil {
 		c.Store = blindStore{c.Store.(subjects.RawStore)}
 	}
@@ -165,7 +165,7 @@ func polling(t *testing.T, s subjects.Settings) bench.Candidate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	opened, err := kind.Open(t.Context(), backend.Options{Container: "polling"})
+	opened, err := kind.Open(t.Context(), backend.Options{Namespace: "polling"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -87,7 +87,7 @@ type Client struct {
 
 // NewCandidate makes a candidate of a subject on a target that is open. Settings
 // that are 0 are the reference lock's for the TTL, which is 10 s if it is 0.
-func NewCandidate(backend string, t backend.Target, subject subjects.Subject, s subjects.Settings) Candidate {
+func NewCandidate(backend string, t backend.Instance, subject subjects.Subject, s subjects.Settings) Candidate {
 	s = withDefaults(s)
 	return Candidate{
 		Name: subject.Name, Backend: backend, Server: redact.String(t.Describe()), Settings: s,
@@ -137,7 +137,7 @@ func OpenCandidateIn(ctx context.Context, container, backendName, name string, s
 	}
 	s = withDefaults(s)
 	o := backend.Options{
-		Container: container,
+		Namespace: container,
 		PingEvery: min(max(s.TTL/2, 50*time.Millisecond), 5*time.Second),
 	}
 	if subject.BucketTTL {
@@ -220,7 +220,7 @@ func NewClient(subject subjects.Subject, connection *backend.Connection, s subje
 		Client: o.Number, Owner: fmt.Sprintf("c%d", o.Number), Store: watched, Runtime: lock.SystemRuntime{},
 		Monotonic: lock.SystemRuntime{}.Now, Wall: wallClock, Settings: s, Observe: unobserved{},
 	}
-	c := &Client{Now: lock.SystemRuntime{}.Now, Floor: connection.Floor, Counts: watched.counts, Close: connection.Close}
+	c := &Client{Now: lock.SystemRuntime{}.Now, Floor: connection.Baseline, Counts: watched.counts, Close: connection.Close}
 	if !subject.Raw {
 		c.Store = watched
 	}

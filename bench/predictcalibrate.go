@@ -28,7 +28,7 @@ const warmUp = 50
 // store's package: what a lock on it cannot do without. It leaves nothing
 // behind. What is measured is a quiet store; a profile says what else a client
 // suffers.
-func Calibrate(ctx context.Context, t backend.Target, n int) (*Calibration, error) {
+func Calibrate(ctx context.Context, t backend.Instance, n int) (*Calibration, error) {
 	if n < 2 {
 		return nil, fmt.Errorf("bench: %d round trips tell nothing of a distribution", n)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // reach returns what another process needs to know of a target.
-func reach(ctx context.Context, t backend.Target, container string, client int) (subjects.Server, error) {
+func reach(ctx context.Context, t backend.Instance, container string, client int) (subjects.Server, error) {
 	connection, err := t.Connect(ctx, client, "")
 	if err != nil {
 		return subjects.Server{}, fmt.Errorf("client c%d: %w", client, err)

@@ -24,7 +24,7 @@ type SweepConfig struct {
 	// Target is the store whose latency the simulator takes over. Nil: nothing
 	// real; Model is the store. Cells are measured live on another container of
 	// Backend.
-	Target backend.Target
+	Target backend.Instance
 	Model  StoreModel
 
 	TTLs     []time.Duration

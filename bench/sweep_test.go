@@ -212,7 +212,7 @@ func TestASweepBesideARealStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store, err := kind.Open(t.Context(), backend.Options{Container: "calibration"})
+	store, err := kind.Open(t.Context(), backend.Options{Namespace: "calibration"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,7 +251,7 @@ func TestCalibrationNeedsAStoreThatAnswers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store, err := kind.Open(t.Context(), backend.Options{Container: "calibration"})
+	store, err := kind.Open(t.Context(), backend.Options{Namespace: "calibration"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // openTarget opens the scenario's backend and returns the name of the run's container on it.
-func openTarget(ctx context.Context, subject subjects.Subject, s Scenario, k backend.Kind) (t backend.Target, container string, err error) {
-	o := backend.Options{Container: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()), PingEvery: s.TTL.D() / 2}
+func openTarget(ctx context.Context, subject subjects.Subject, s Scenario, k backend.Kind) (t backend.Instance, container string, err error) {
+	o := backend.Options{Namespace: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()), PingEvery: s.TTL.D() / 2}
 	if subject.BucketTTL {
 		o.Expiry = s.TTL.D()
 	}
@@ -24,7 +24,7 @@ func openTarget(ctx context.Context, subject subjects.Subject, s Scenario, k bac
 		err := fmt.Errorf("backend %s has no network address for a proxy, which subject %s needs because it uses its own client library", s.Backend, s.Subject)
 		return nil, "", errors.Join(err, t.Close())
 	}
-	return t, o.Container, nil
+	return t, o.Namespace, nil
 }
 
 // rawStore returns store with the unconditional writes that the subject needs, or an error.

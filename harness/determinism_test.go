@@ -107,7 +107,7 @@ func TestTheVerdictOfARunIsAPartOfItsSameness(t *testing.T) {
 		s := varied(t, seed)
 		a, b := simulated(t, s), simulated(t, s)
 		for _, r := range []*Result{a, b} {
-			r.Counters.Wall, r.Counters.CoreTime = 0, 0
+			r.Counters.Wall, r.Counters.CPUTime = 0, 0
 		}
 		if diff := cmp.Diff(a, b); diff != "" {
 			t.Fatalf("seed %d:\n%s\n%s", seed, diff, pasteLine(s))

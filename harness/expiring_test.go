@@ -72,7 +72,7 @@ func (e expiring) newSweep(t *testing.T, faults string, seeds int) Sweep {
 		Subject: subject.Name, Backend: store.Name, Kinds: scenario(t, "", faults).Kinds, TTL: Duration(time.Second), Duration: Duration(12 * time.Second),
 	}.WithDefaults()
 	base.Workload.Parallel, base.Workload.Abandon = 0, 1000
-	return Sweep{Subject: subject, Base: base, Stores: []backend.Kind{store}, First: 1, Seeds: seeds}
+	return Sweep{Subject: subject, Base: base, Backends: []backend.Kind{store}, First: 1, Seeds: seeds}
 }
 
 // expiringClient is a program.Transport to one client, which has one lease at a time.

@@ -26,12 +26,12 @@ type Exploration struct {
 	Clients int
 	// Moves is the size. It has no Schedule.
 	Moves Moves
-	// Hold is how long a client holds the lock. Default ExploredHold.
+	// Hold is how long a client holds the lock. Default DefaultHold.
 	Hold time.Duration
 	// Cause, if set, is the Result.Cause of the violation that is looked for. Others are passed over.
 	Cause string
-	// Most is the maximum number of schedules. 0: no limit.
-	Most int
+	// MaxSchedules is the maximum number of schedules. 0: no limit.
+	MaxSchedules int
 	// Workers is the number of runs at a time. Default 1.
 	Workers int
 	// Progress, if set, is called now and then with the number of schedules that were run, and of
@@ -42,20 +42,20 @@ type Exploration struct {
 	everything bool
 }
 
-// ExploredHold is the default of Exploration.Hold: until half of the way from the first renewal to the
+// DefaultHold is the default of Exploration.Hold: until half of the way from the first renewal to the
 // second.
-const ExploredHold = 2500 * time.Millisecond
+const DefaultHold = 2500 * time.Millisecond
 
-// Explored is the result of an exploration.
-type Explored struct {
+// ExplorationResult is the result of an exploration.
+type ExplorationResult struct {
 	// Schedules is the number of schedules that were run, and Merged how many of them ended in a
 	// state that was known.
-	Schedules, Merged int
+	Schedules, Pruned int
 	// States is the number of different states in which a move was chosen.
 	States int
-	// Left is the number of schedules that are known and were not run. If it is 0 and there is no
+	// Pending is the number of schedules that are known and were not run. If it is 0 and there is no
 	// Failure, all schedules of this size were run.
-	Left int
+	Pending int
 	// Faults is the largest number of faults with which all schedules were run, or -1.
 	Faults int
 	// Failure is the first run that was found to violate a property, explained, or nil. None with
@@ -70,15 +70,15 @@ type Explored struct {
 }
 
 // Run explores until all schedules were run, one of them is a violation, or ctx ends.
-func (x Exploration) Run(ctx context.Context) (*Explored, error) {
-	base := explored(x.Subject.Name, x.Clients, cmp.Or(x.Hold, ExploredHold), x.Moves)
+func (x Exploration) Run(ctx context.Context) (*ExplorationResult, error) {
+	base := explored(x.Subject.Name, x.Clients, cmp.Or(x.Hold, DefaultHold), x.Moves)
 	if err := base.ValidateFor(x.Subject); err != nil {
 		return nil, err
 	}
 	if x.Subject.Program != nil || x.Subject.RealServer {
 		return nil, fmt.Errorf("%s is a program or needs a real server; only locks of the simulator can be explored", x.Subject.Name)
 	}
-	f := &frontier{most: x.Most, progress: x.Progress, cause: x.Cause, everything: x.everything, seen: map[uint64]struct{}{}}
+	f := &frontier{most: x.MaxSchedules, progress: x.Progress, cause: x.Cause, everything: x.everything, seen: map[uint64]struct{}{}}
 	f.wake.L = &f.mu
 	f.add([]branch{{}})
 	stop := context.AfterFunc(ctx, f.stop)

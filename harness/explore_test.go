@@ -12,19 +12,19 @@ import (
 )
 
 // explore explores a lock with two clients. The size is small, so that it takes about a second.
-func explore(t *testing.T, name string, m harness.Moves, most int) *harness.Explored {
+func explore(t *testing.T, name string, m harness.Moves, most int) *harness.ExplorationResult {
 	t.Helper()
 	return exploreHolding(t, name, 0, m, most)
 }
 
 // exploreHolding is explore with clients that hold the lock for so long.
-func exploreHolding(t *testing.T, name string, hold time.Duration, m harness.Moves, most int) *harness.Explored {
+func exploreHolding(t *testing.T, name string, hold time.Duration, m harness.Moves, most int) *harness.ExplorationResult {
 	t.Helper()
 	s, err := registry.Find(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := harness.Exploration{Subject: s, Clients: 2, Moves: m, Hold: hold, Most: most}.Run(t.Context())
+	r, err := harness.Exploration{Subject: s, Clients: 2, Moves: m, Hold: hold, MaxSchedules: most}.Run(t.Context())
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
@@ -33,7 +33,7 @@ func exploreHolding(t *testing.T, name string, hold time.Duration, m harness.Mov
 
 func TestTheReferencePassesEverySmallSchedule(t *testing.T) {
 	r := explore(t, reference.Name, harness.Moves{Ops: 2, Tries: 1, Faults: 1, Crashes: 1, Drops: 1, Pauses: 1}, 0)
-	if r.Failure != nil || r.Left != 0 || r.Undecided != 0 || r.Faults != 1 || r.Schedules < 500 {
+	if r.Failure != nil || r.Pending != 0 || r.Undecided != 0 || r.Faults != 1 || r.Schedules < 500 {
 		t.Errorf("explored %+v", r)
 	}
 }
@@ -77,8 +77,8 @@ func TestExplorationFindsMistakesThatOnlyOthersNotice(t *testing.T) {
 		hold         time.Duration
 		size         harness.Moves
 	}{
-		{"unanswered-is-failure", linearizability.LockLinearizability, 0, harness.SmallMoves()},
-		{"heartbeat-not-joined", linearizability.LockLinearizability, 0, harness.SmallMoves()},
+		{"unanswered-is-failure", linearizability.LockLinearizability, 0, harness.DefaultMoves()},
+		{"heartbeat-not-joined", linearizability.LockLinearizability, 0, harness.DefaultMoves()},
 		{"session-not-ended", linearizability.MutualExclusion, 9 * time.Second, harness.Moves{Ops: 2, Faults: 1, Pauses: 1}},
 	} {
 		r := exploreHolding(t, x.name, x.hold, x.size, 10_000)
@@ -138,13 +138,13 @@ func TestTheNumberOfSchedulesDoesNotDependOnTheWorkers(t *testing.T) {
 
 func TestAnExplorationThatIsCutShortSaysHowFarItCame(t *testing.T) {
 	r := explore(t, reference.Name, harness.Moves{Ops: 2, Faults: 1, Drops: 1}, 20)
-	if r.Schedules != 20 || r.Left == 0 || r.Faults != 0 {
+	if r.Schedules != 20 || r.Pending == 0 || r.Faults != 0 {
 		t.Errorf("explored %+v", r)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r, err := harness.Exploration{Subject: reference.Subject(), Clients: 2, Moves: harness.Moves{Ops: 2}}.Run(ctx)
-	if err != nil || r.Left == 0 {
+	if err != nil || r.Pending == 0 {
 		t.Errorf("after an interrupt: %+v, %v", r, err)
 	}
 }

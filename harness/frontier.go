@@ -130,8 +130,8 @@ func (f *frontier) stop() {
 }
 
 // result is called after the workers have ended.
-func (f *frontier) result() *Explored {
-	r := &Explored{Schedules: f.begun, Merged: f.merged, States: len(f.seen), Left: f.left, Faults: len(f.levels) - 1, Undecided: f.undecided, Contended: f.contended}
+func (f *frontier) result() *ExplorationResult {
+	r := &ExplorationResult{Schedules: f.begun, Pruned: f.merged, States: len(f.seen), Pending: f.left, Faults: len(f.levels) - 1, Undecided: f.undecided, Contended: f.contended}
 	for i, level := range f.levels {
 		if len(level) > 0 {
 			r.Faults = i - 1

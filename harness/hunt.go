@@ -129,7 +129,7 @@ func (h Hunt) seeds() func(context.Context, uint64) (*Result, error) {
 
 // priorities returns the runs of ByPriorities.
 func (h Hunt) priorities() func(context.Context, uint64) (*Result, error) {
-	s := explored(h.Subject.Name, huntClients, ExploredHold, SmallMoves())
+	s := explored(h.Subject.Name, huntClients, DefaultHold, DefaultMoves())
 	var b scratch
 	choices := 50 // of the run before
 	return func(ctx context.Context, seed uint64) (*Result, error) {
@@ -147,7 +147,7 @@ func (h Hunt) explore(ctx context.Context, spent func() bool) (Hunted, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r, err := Exploration{
-		Subject: h.Subject, Clients: huntClients, Moves: SmallMoves(), Cause: h.Cause,
+		Subject: h.Subject, Clients: huntClients, Moves: DefaultMoves(), Cause: h.Cause,
 		Progress: func(int, int) {
 			if spent() {
 				cancel()

@@ -78,7 +78,7 @@ func TestAHuntWithoutAResultIsAnError(t *testing.T) {
 
 func TestAnExplorationForOneCausePassesOverOthers(t *testing.T) {
 	for _, h := range smallRaces(t) {
-		r, err := harness.Exploration{Subject: h.Subject, Clients: 2, Moves: harness.SmallMoves(), Cause: h.Cause}.Run(t.Context())
+		r, err := harness.Exploration{Subject: h.Subject, Clients: 2, Moves: harness.DefaultMoves(), Cause: h.Cause}.Run(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

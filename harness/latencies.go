@@ -10,18 +10,18 @@ import (
 // Latencies are the durations of a Coverage, of any number of runs. They take the same space for a thousand
 // runs as for a million.
 type Latencies struct {
-	Uncontended   Durations `json:"uncontended"`
-	Calm          Durations `json:"calm"`
-	ContendedWait Durations `json:"contended_wait"`
-	Failover      Durations `json:"failover"`
-	Handoff       Durations `json:"handoff"`
+	Uncontended   Histogram `json:"uncontended"`
+	Calm          Histogram `json:"calm"`
+	ContendedWait Histogram `json:"contended_wait"`
+	Failover      Histogram `json:"failover"`
+	Handoff       Histogram `json:"handoff"`
 }
 
 // LatenciesOf returns the durations of one run.
 func LatenciesOf(c *linearizability.Coverage) Latencies {
 	var l Latencies
 	for _, one := range []struct {
-		to   *Durations
+		to   *Histogram
 		from []time.Duration
 	}{{&l.Uncontended, c.Uncontended}, {&l.Calm, c.Calm}, {&l.ContendedWait, c.ContendedWait}, {&l.Failover, c.Failover}, {&l.Handoff, c.Handoff}} {
 		for _, d := range one.from {
@@ -46,8 +46,8 @@ func counts(c linearizability.Coverage) linearizability.Coverage {
 	return c
 }
 
-// Durations counts durations. Those that agree in their first three digits are counted together.
-type Durations struct {
+// Histogram counts durations. Those that agree in their first three digits are counted together.
+type Histogram struct {
 	// Max is the longest, to the nanosecond.
 	Max time.Duration `json:"max,omitempty"`
 	// Counts says how often each came. The keys are rounded down to durationDigits binary digits.
@@ -58,7 +58,7 @@ type Durations struct {
 // quantiles are exact to three decimal ones.
 const durationDigits = 11
 
-func (d *Durations) add(t time.Duration) {
+func (d *Histogram) add(t time.Duration) {
 	if d.Counts == nil {
 		d.Counts = map[time.Duration]int{}
 	}
@@ -68,7 +68,7 @@ func (d *Durations) add(t time.Duration) {
 	d.Counts[t>>rest<<rest]++
 }
 
-func (d *Durations) merge(o Durations) {
+func (d *Histogram) merge(o Histogram) {
 	if d.Counts == nil && len(o.Counts) > 0 {
 		d.Counts = make(map[time.Duration]int, len(o.Counts))
 	}
@@ -79,7 +79,7 @@ func (d *Durations) merge(o Durations) {
 }
 
 // Count returns how many there are.
-func (d Durations) Count() int {
+func (d Histogram) Count() int {
 	n := 0
 	for _, times := range d.Counts {
 		n += times

@@ -35,7 +35,7 @@ func TestLatenciesOfManyRunsTakeNoMoreSpace(t *testing.T) {
 func TestADurationKeepsItsFirstDigits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		length := time.Duration(rapid.Int64Range(0, int64(30*24*time.Hour)).Draw(t, "length"))
-		var d Durations
+		var d Histogram
 		d.add(length)
 		for kept, n := range d.Counts {
 			if n != 1 || kept > length || length-kept > length/1000 {

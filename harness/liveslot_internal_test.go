@@ -15,7 +15,7 @@ import (
 // gatedTarget is a target whose connections take until they are let in, as in
 // the middle of a partition.
 type gatedTarget struct {
-	backend.Target
+	backend.Instance
 	asked chan struct{}
 	gate  chan struct{}
 }
@@ -23,13 +23,13 @@ type gatedTarget struct {
 func (g gatedTarget) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
 	g.asked <- struct{}{}
 	<-g.gate
-	return g.Target.Connect(ctx, client, via)
+	return g.Instance.Connect(ctx, client, via)
 }
 
 // slotUnderTest returns a slot that is down once, and its gate.
 func slotUnderTest(t *testing.T) (*slot, gatedTarget) {
 	t.Helper()
-	memory, err := backend.Memory().Open(t.Context(), backend.Options{Container: "slots"})
+	memory, err := backend.Memory().Open(t.Context(), backend.Options{Namespace: "slots"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,7 +27,7 @@ const liveNoticeSlack = 500 * time.Millisecond
 // liveRun is one run against a real server.
 type liveRun struct {
 	*run
-	target backend.Target
+	target backend.Instance
 	// secrets redacts what the server, its client library and the subject say.
 	secrets *redact.Redactor
 	// container names the data of the run.

@@ -23,13 +23,13 @@ type Matrix struct {
 	First   uint64
 	Seeds   int
 	Workers int
-	// Shrink is the most runs in which a smaller scenario is looked for, for each property that a sweep
+	// ShrinkRuns is the most runs in which a smaller scenario is looked for, for each property that a sweep
 	// found broken. 0: none. What is masked or beyond the promises is not shrunk.
-	Shrink int
+	ShrinkRuns int
 	// Progress, if set, is called after each run with the number of finished ones, without those for
 	// shrinking. Shrunk is called after each broken property with the number of finished ones, and of all.
-	Progress func(done int)
-	Shrunk   func(done, all int)
+	Progress       func(done int)
+	ShrinkProgress func(done, all int)
 }
 
 // MatrixFaults returns the default columns: no faults, each group, all together, pairs that
@@ -46,8 +46,8 @@ func MatrixFaults() []string {
 type MatrixSweep struct {
 	Subject subjects.Subject
 	Faults  string
-	// Beyond: some of the faults are beyond what a lock promises to survive.
-	Beyond bool
+	// BeyondPromises: some of the faults are beyond what a lock promises to survive.
+	BeyondPromises bool
 	// Base is the scenario without its seed and plan.
 	Base       Scenario
 	Seeds      int
@@ -66,7 +66,7 @@ type MatrixFailure struct {
 	// Scenario is the run of the seed First. Small is the smallest scenario that was found to violate
 	// the same property for the same cause, or nil.
 	Scenario Scenario
-	Small    *Scenario
+	Shrunk   *Scenario
 	// Race names the known race that violates the property, if no seed of the sweep did.
 	Race string
 	// Masked: the subject violates the property without faults too, and no failure could be
@@ -96,7 +96,7 @@ func (m Matrix) Run(ctx context.Context) ([]MatrixSweep, error) {
 		}
 		all = append(all, row...)
 	}
-	if m.Shrink > 0 {
+	if m.ShrinkRuns > 0 {
 		if err := m.shrink(ctx, all); err != nil {
 			return nil, err
 		}
@@ -126,7 +126,7 @@ func (m Matrix) row(ctx context.Context, subject subjects.Subject, plans [][]fau
 			faultless = s
 		}
 		row[i] = MatrixSweep{
-			Subject: subject, Faults: m.Faults[i], Beyond: beyond(kinds), Base: base,
+			Subject: subject, Faults: m.Faults[i], BeyondPromises: beyond(kinds), Base: base,
 			Seeds: s.Seeds, Properties: s.Properties, Coverage: s.Coverage, Vacuous: vacuous(s),
 		}
 		if row[i].Vacuous == "" && s.Coverage.Takeovers == 0 {
@@ -193,7 +193,7 @@ func (m Matrix) shrink(ctx context.Context, all []MatrixSweep) error {
 	var failures []failure
 	for i := range all {
 		for j := range all[i].Broken {
-			if !all[i].Beyond && !all[i].Broken[j].Masked {
+			if !all[i].BeyondPromises && !all[i].Broken[j].Masked {
 				failures = append(failures, failure{i, j})
 			}
 		}
@@ -206,12 +206,12 @@ func (m Matrix) shrink(ctx context.Context, all []MatrixSweep) error {
 		workers.Go(func() { // ends when there are no more failures, or with ctx; awaited below
 			for n := next.Add(1); n <= int64(len(failures)) && ctx.Err() == nil; n = next.Add(1) {
 				f := failures[n-1]
-				if err := all[f.sweep].Broken[f.broken].shrink(ctx, all[f.sweep].Subject, m.Shrink); err != nil {
+				if err := all[f.sweep].Broken[f.broken].shrink(ctx, all[f.sweep].Subject, m.ShrinkRuns); err != nil {
 					cancel(err)
 					return
 				}
-				if d := done.Add(1); m.Shrunk != nil {
-					m.Shrunk(int(d), len(failures))
+				if d := done.Add(1); m.ShrinkProgress != nil {
+					m.ShrinkProgress(int(d), len(failures))
 				}
 			}
 		})
@@ -231,7 +231,7 @@ func (f *MatrixFailure) shrink(ctx context.Context, subject subjects.Subject, ru
 	if err != nil {
 		return err
 	}
-	f.Small, f.Masked = new(small.Scenario), f.withoutFaults && len(small.Scenario.Plan) == 0
+	f.Shrunk, f.Masked = new(small.Scenario), f.withoutFaults && len(small.Scenario.Plan) == 0
 	return nil
 }
 

@@ -29,8 +29,8 @@ func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
 		t.Fatalf("%d sweeps, %d runs, %v", len(sweeps), runs, err)
 	}
 	for i, s := range sweeps {
-		if s.Subject.Name != m.Subjects[i/2].Name || s.Faults != m.Faults[i%2] || s.Beyond {
-			t.Errorf("sweep %d is %s under %s, beyond %v", i, s.Subject.Name, s.Faults, s.Beyond)
+		if s.Subject.Name != m.Subjects[i/2].Name || s.Faults != m.Faults[i%2] || s.BeyondPromises {
+			t.Errorf("sweep %d is %s under %s, beyond %v", i, s.Subject.Name, s.Faults, s.BeyondPromises)
 		}
 		if s.Subject.Name == reference.Name {
 			if len(s.Broken) > 0 {
@@ -63,8 +63,8 @@ func TestFaultsBeyondThePromisesAreMarkedInAMatrix(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := words == "stale-read" || words == "lost-write"; sweeps[0].Beyond != want {
-			t.Errorf("%s: beyond is %v", words, sweeps[0].Beyond)
+		if want := words == "stale-read" || words == "lost-write"; sweeps[0].BeyondPromises != want {
+			t.Errorf("%s: beyond is %v", words, sweeps[0].BeyondPromises)
 		}
 	}
 }
@@ -72,10 +72,10 @@ func TestFaultsBeyondThePromisesAreMarkedInAMatrix(t *testing.T) {
 func TestAMatrixKeepsASmallScenarioOfEachFailure(t *testing.T) {
 	slow.Test(t)
 	m := Matrix{
-		Subjects: []subjects.Subject{lockOf(t, Scenario{Subject: "takeover-blind"})}, Faults: []string{"network"}, First: 1, Seeds: 2, Workers: 1, Shrink: 40,
+		Subjects: []subjects.Subject{lockOf(t, Scenario{Subject: "takeover-blind"})}, Faults: []string{"network"}, First: 1, Seeds: 2, Workers: 1, ShrinkRuns: 40,
 	}
 	var told []int
-	m.Shrunk = func(done, all int) { told = append(told, done, all) }
+	m.ShrinkProgress = func(done, all int) { told = append(told, done, all) }
 	sweeps, err := m.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func TestAMatrixKeepsASmallScenarioOfEachFailure(t *testing.T) {
 		t.Fatalf("%d properties are broken, progress %v", len(s.Broken), told)
 	}
 	for _, b := range s.Broken {
-		first, small := draw(t, s.Base, b.First), *b.Small
+		first, small := draw(t, s.Base, b.First), *b.Shrunk
 		if p, _ := simulated(t, small).Verdict.Property(b.Name); p.Verdict != linearizability.Violation {
 			t.Errorf("the scenario for %s does not violate it: %s", b.Name, p.Verdict)
 		}

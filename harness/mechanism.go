@@ -17,9 +17,9 @@ type Mechanism struct {
 	// Seeds is the number of runs that failed in this way, and Run the first of them.
 	Seeds int
 	Run   *Result
-	// Small is the smallest run that was found to fail in the same way; nil unless
+	// Shrunk is the smallest run that was found to fail in the same way; nil unless
 	// Sweep.Shrink is set.
-	Small *Result
+	Shrunk *Result
 }
 
 // mechanism returns how r failed.

@@ -60,7 +60,7 @@ func TestASweepShrinksEachMechanism(t *testing.T) {
 		if i >= keptFailures {
 			continue
 		}
-		if m.Small == nil || m.Small.Cause != m.Cause || len(m.Small.Scenario.Plan) > len(m.Run.Scenario.Plan) {
+		if m.Shrunk == nil || m.Shrunk.Cause != m.Cause || len(m.Shrunk.Scenario.Plan) > len(m.Run.Scenario.Plan) {
 			t.Errorf("%s: its smallest run has another cause, or more faults", m.Cause)
 		}
 	}

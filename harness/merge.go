@@ -184,7 +184,7 @@ func firstFew(all []*Result) []*Result {
 // Summarize returns the summary of a single run.
 func Summarize(r *Result) *Summary {
 	s := &Summary{
-		Base: r.Scenario, Seeds: 1, Wanted: 1, Properties: r.Verdict.Properties, Coverage: counts(r.Coverage), Latencies: LatenciesOf(&r.Coverage), Counters: r.Counters,
+		Base: r.Scenario, Seeds: 1, Requested: 1, Properties: r.Verdict.Properties, Coverage: counts(r.Coverage), Latencies: LatenciesOf(&r.Coverage), Counters: r.Counters,
 		HashOfHashes: r.TraceHash, Interrupted: r.Interrupted, Sample: r,
 	}
 	switch r.Verdict.Verdict {

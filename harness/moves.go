@@ -37,8 +37,8 @@ const tryStream = "moves/try"
 // mostMoves is the largest number of turns, and of faults of a kind.
 const mostMoves = 100
 
-// SmallMoves returns the default size of an exploration.
-func SmallMoves() Moves { return Moves{Ops: 2, Tries: 1, Faults: 2, Crashes: 1, Drops: 1, Pauses: 1} }
+// DefaultMoves returns the default size of an exploration.
+func DefaultMoves() Moves { return Moves{Ops: 2, Tries: 1, Faults: 2, Crashes: 1, Drops: 1, Pauses: 1} }
 
 func (s Scenario) checkMoves() error {
 	m := s.Moves

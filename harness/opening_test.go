@@ -46,7 +46,7 @@ func sweepLiveWithTTL(t *testing.T, subject subjects.Subject, faults string, see
 		Subject: subject.Name, Backend: "memory", Kinds: scenario(t, "", faults).Kinds, TTL: Duration(ttl), Duration: Duration(time.Millisecond),
 	}.WithDefaults()
 	synctest.Test(t, func(t *testing.T) {
-		s, err = Sweep{Subject: subject, Base: base, Stores: []backend.Kind{backend.Memory()}, First: 1, Seeds: seeds}.Run(t.Context())
+		s, err = Sweep{Subject: subject, Base: base, Backends: []backend.Kind{backend.Memory()}, First: 1, Seeds: seeds}.Run(t.Context())
 	})
 	return s, err
 }

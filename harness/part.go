@@ -9,18 +9,18 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// Part is what some seeds of a sweep came to, as JSON. It names the runs that a summary shows, and
+// ShardResult is what some seeds of a sweep came to, as JSON. It names the runs that a summary shows, and
 // Merge simulates these again: a run is determined by its seed, and its history is large.
-type Part struct {
+type ShardResult struct {
 	// Hashes are the trace hashes. Their keys count from the first seed of the sweep.
 	Hashes map[int]uint64 `json:"hashes"`
 	// Stuck are the seeds whose subject got stuck. Their hashes depend on the machine.
 	Stuck []uint64 `json:"stuck,omitempty"`
 	// Failed are the seeds that failed.
 	Failed []uint64 `json:"failed,omitempty"`
-	// Undecided are the first few seeds that ended unknown, and GaveUp is the number of all.
-	Undecided []uint64 `json:"undecided,omitempty"`
-	GaveUp    int      `json:"gave_up,omitempty"`
+	// Undecided are the first few seeds that ended unknown, and UndecidedCount is the number of all.
+	Undecided      []uint64 `json:"undecided,omitempty"`
+	UndecidedCount int      `json:"gave_up,omitempty"`
 
 	Properties []found                  `json:"properties"`
 	Mechanisms []partMechanism          `json:"mechanisms,omitempty"`
@@ -39,9 +39,9 @@ type partMechanism struct {
 	First    uint64 `json:"first"`
 }
 
-// Part runs a number of the sweep's seeds, the first of which is the from-th. If ctx ends before they are
+// RunShard runs a number of the sweep's seeds, the first of which is the from-th. If ctx ends before they are
 // all run, it returns its error.
-func (sw Sweep) Part(ctx context.Context, from, seeds int) (*Part, error) {
+func (sw Sweep) RunShard(ctx context.Context, from, seeds int) (*ShardResult, error) {
 	if err := sw.check(); err != nil {
 		return nil, err
 	}
@@ -57,9 +57,9 @@ func (sw Sweep) Part(ctx context.Context, from, seeds int) (*Part, error) {
 	if s.Seeds < seeds && ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	s.Counters.Wall, s.Counters.CoreTime = watch.read(min(len(parts), s.Seeds))
-	p := &Part{
-		Hashes: map[int]uint64{}, Failed: s.FailedSeeds, GaveUp: s.UndecidedCount, Coverage: s.Coverage, Latencies: s.Latencies, Counters: s.Counters,
+	s.Counters.Wall, s.Counters.CPUTime = watch.read(min(len(parts), s.Seeds))
+	p := &ShardResult{
+		Hashes: map[int]uint64{}, Failed: s.FailedSeeds, UndecidedCount: s.UndecidedCount, Coverage: s.Coverage, Latencies: s.Latencies, Counters: s.Counters,
 		Failures: s.Failures,
 	}
 	for _, one := range parts {
@@ -79,11 +79,11 @@ func (sw Sweep) Part(ctx context.Context, from, seeds int) (*Part, error) {
 	return p, nil
 }
 
-// Enough reports whether so many subjects got stuck that a sweep ends.
-func Enough(stuck int) bool { return stuck >= stuckAtMost }
+// TooManyStuck reports whether so many subjects got stuck that a sweep ends.
+func TooManyStuck(stuck int) bool { return stuck >= stuckAtMost }
 
 // Differs returns the first seed that both parts have run, with different trace hashes.
-func (p *Part) Differs(o *Part, first uint64) (seed, hash, other uint64, differs bool) {
+func (p *ShardResult) Differs(o *ShardResult, first uint64) (seed, hash, other uint64, differs bool) {
 	seed = math.MaxUint64
 	for n, h := range p.Hashes {
 		at := first + uint64(n)
@@ -102,7 +102,7 @@ func (p *Part) Differs(o *Part, first uint64) (seed, hash, other uint64, differs
 type Merged struct{ all partial }
 
 // Add adds a part. Parts may come in any order and must not overlap.
-func (m *Merged) Add(p *Part) {
+func (m *Merged) Add(p *ShardResult) {
 	if m.all.hashes == nil {
 		m.all.hashes = map[int]uint64{}
 	}
@@ -139,10 +139,10 @@ func (sw Sweep) Merge(ctx context.Context, parts *Merged) (*Summary, error) {
 }
 
 // partial returns the part as merge takes it, with placeholders for its runs.
-func (p *Part) partial() *partial {
+func (p *ShardResult) partial() *partial {
 	part := &partial{
 		seeds: len(p.Hashes), hashes: p.Hashes, properties: slices.Clone(p.Properties), coverage: p.Coverage, latencies: p.Latencies,
-		counters: p.Counters, failed: p.Failed, gaveUp: p.GaveUp, stuck: p.Stuck,
+		counters: p.Counters, failed: p.Failed, gaveUp: p.UndecidedCount, stuck: p.Stuck,
 	}
 	for _, seed := range p.Failed[:min(len(p.Failed), keptFailures)] {
 		part.failures = append(part.failures, placeholder(seed))
@@ -195,7 +195,7 @@ func (a *runsAgain) run(ctx context.Context, seed uint64) (*Result, error) {
 		return r, nil
 	}
 	n := int(seed - a.sweep.First)
-	r, err := a.sweep.one(ctx, n, &scratch{stuckAfter: a.sweep.stuckAfter, stores: a.sweep.Stores})
+	r, err := a.sweep.one(ctx, n, &scratch{stuckAfter: a.sweep.stuckAfter, stores: a.sweep.Backends})
 	if err != nil {
 		return nil, err
 	}

@@ -13,11 +13,11 @@ import (
 )
 
 // partsOf runs a sweep in parts of so many seeds, and returns them in no particular order, after JSON.
-func partsOf(t *testing.T, sw Sweep, size int) []*Part {
+func partsOf(t *testing.T, sw Sweep, size int) []*ShardResult {
 	t.Helper()
-	var parts []*Part
+	var parts []*ShardResult
 	for from := 0; from < sw.Seeds; from += size {
-		p, err := sw.Part(t.Context(), from, min(size, sw.Seeds-from))
+		p, err := sw.RunShard(t.Context(), from, min(size, sw.Seeds-from))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -25,16 +25,16 @@ func partsOf(t *testing.T, sw Sweep, size int) []*Part {
 		if err != nil {
 			t.Fatal(err)
 		}
-		read := new(Part)
+		read := new(ShardResult)
 		if err := json.Unmarshal(b, read); err != nil {
 			t.Fatal(err)
 		}
-		parts = append([]*Part{read}, parts...)
+		parts = append([]*ShardResult{read}, parts...)
 	}
 	return parts
 }
 
-func mergedOf(parts ...*Part) *Merged {
+func mergedOf(parts ...*ShardResult) *Merged {
 	all := new(Merged)
 	for _, p := range parts {
 		all.Add(p)
@@ -58,7 +58,7 @@ func TestASweepInPartsHasTheSummaryOfTheWhole(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Counters{}, "Wall", "CoreTime")); diff != "" {
+		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Counters{}, "Wall", "CPUTime")); diff != "" {
 			t.Errorf("%s, in one and in parts:\n%s", name, diff)
 		}
 	}
@@ -82,7 +82,7 @@ func TestPartsOfDifferentLocksDiffer(t *testing.T) {
 	if _, err := sw.Merge(t.Context(), mergedOf(b)); err == nil {
 		t.Error("the first seed has another hash here, and nobody minds")
 	}
-	if _, err := sw.Part(t.Context(), 3, 2); err == nil {
+	if _, err := sw.RunShard(t.Context(), 3, 2); err == nil {
 		t.Error("it ran seeds beyond the last")
 	}
 }

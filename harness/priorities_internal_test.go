@@ -9,7 +9,7 @@ import (
 
 func TestPrioritiesOfOneSeedMakeTheSameRun(t *testing.T) {
 	run := func(seed uint64) uint64 {
-		s := explored(reference.Name, 2, ExploredHold, SmallMoves())
+		s := explored(reference.Name, 2, DefaultHold, DefaultMoves())
 		r, err := (&scratch{}).simulate(t.Context(), reference.Subject(), s, newPriorities(seed, 2, 2, 50), logNothing)
 		if err != nil {
 			t.Fatal(err)

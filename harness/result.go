@@ -71,11 +71,11 @@ type Counters struct {
 	Stalled time.Duration `json:",omitempty"`
 	// Wall is the time from the start of the first run to the end of the last one.
 	Wall time.Duration
-	// CoreTime is what Wall would have been on a single dedicated core. It is the processor
+	// CPUTime is what Wall would have been on a single dedicated core. It is the processor
 	// time of the whole process, including the garbage collector, or, if that is not available,
 	// Wall times the number of cores used. It is 0 for a live run, which mostly waits, and for
 	// a single run of a sweep.
-	CoreTime time.Duration
+	CPUTime time.Duration `json:"CoreTime"`
 }
 
 func (c *Counters) add(o Counters) {
@@ -85,7 +85,7 @@ func (c *Counters) add(o Counters) {
 	c.Virtual += o.Virtual
 	c.Stalled += o.Stalled
 	c.Wall += o.Wall
-	c.CoreTime += o.CoreTime
+	c.CPUTime += o.CPUTime
 }
 
 // Broken says how often a sweep found a property violated.
@@ -101,8 +101,8 @@ type Broken struct {
 type Summary struct {
 	Base  Scenario // with the first seed's plan
 	Seeds int      // number of runs
-	// Wanted is the number of runs requested; 0 for a sweep with a time budget.
-	Wanted int
+	// Requested is the number of runs requested; 0 for a sweep with a time budget.
+	Requested int
 	// Groups are the groups of faults among which a sweep divided its seeds, if it did.
 	Groups [][]fault.Kind
 	// Verdict is the worst of all runs, and Properties the worst result for each property, with

@@ -26,7 +26,7 @@ const ScenarioSchema = "lockproof.scenario/v1"
 const BackendSim = "sim"
 
 // Simulated reports whether runs on a backend are simulated: the store, or a real server as a program
-// (target.Simulated). All others take real time.
+// (backend.Simulated). All others take real time.
 func Simulated(backendName string) bool {
 	return backendName == BackendSim || strings.HasPrefix(backendName, backend.SimulatedPrefix)
 }

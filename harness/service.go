@@ -45,7 +45,7 @@ func (r *run) serve(w *sim.World) error {
 	if r.service == nil {
 		return nil
 	}
-	o := backend.Options{Container: serviceContainer, PingEvery: r.scenario.TTL.D() / 2}
+	o := backend.Options{Namespace: serviceContainer, PingEvery: r.scenario.TTL.D() / 2}
 	if r.subject.BucketTTL {
 		o.Expiry = r.scenario.TTL.D()
 	}
@@ -83,7 +83,7 @@ func (r *run) server() string {
 	if r.service == nil {
 		return "simulated"
 	}
-	return r.service.Describe + ", simulated network"
+	return r.service.Description + ", simulated network"
 }
 
 // recovery returns how long the server may need after a fault of the store.

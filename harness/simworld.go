@@ -90,7 +90,7 @@ func simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser
 	watch := startStopwatch()
 	r, err := (&scratch{stores: stores}).simulate(ctx, subject, s, chooser, logWrites)
 	if err == nil {
-		_, r.Counters.CoreTime = watch.read(1)
+		_, r.Counters.CPUTime = watch.read(1)
 	}
 	return r, err
 }

@@ -87,11 +87,11 @@ func TestASweepInPartsEndsWhenSubjectsGetStuck(t *testing.T) {
 	base := quick(t, reference.Name, "none")
 	base.Clients = 2
 	sw := Sweep{Base: base, First: 1, Seeds: 12, Subject: spinAfter(t, 0, over), stuckAfter: 100 * time.Millisecond}
-	p, err := sw.Part(t.Context(), 0, 12)
+	p, err := sw.RunShard(t.Context(), 0, 12)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !Enough(len(p.Stuck)) || len(p.Hashes) == 12 {
+	if !TooManyStuck(len(p.Stuck)) || len(p.Hashes) == 12 {
 		t.Fatalf("%d seeds, stuck: %v", len(p.Hashes), p.Stuck)
 	}
 	s, err := sw.Merge(t.Context(), mergedOf(p))

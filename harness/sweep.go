@@ -66,18 +66,18 @@ type Sweep struct {
 	// Subject is the lock under test.
 	Subject subjects.Subject
 	Base    Scenario
-	// Stores must contain the backend of Base, unless that is BackendSim.
-	Stores []backend.Kind
-	First  uint64
+	// Backends must contain the backend of Base, unless that is BackendSim.
+	Backends []backend.Kind
+	First    uint64
 	// Seeds is the number of seeds. 0 with a Budget: as many as fit into it.
 	Seeds int
 	// Budget, if not 0, is the wall-clock time after which no more runs begin. It affects only the
 	// number of seeds.
 	Budget time.Duration
-	// Turns, if set, are used in turn instead of Base: the n-th seed runs the n-th of them, and
+	// Rotation, if set, are used in turn instead of Base: the n-th seed runs the n-th of them, and
 	// after the last one comes the first. If the sweep ends because of its Budget, each of them
 	// has had the same number of seeds.
-	Turns []Scenario
+	Rotation []Scenario
 	// ClockRatePPM, if not 0, is the rate of every clock-rate fault.
 	ClockRatePPM int64
 	// FixedPlan: every seed runs with Base.Plan.
@@ -114,9 +114,9 @@ func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
 		return nil, err
 	}
 	s := merge(first, parts)
-	s.Counters.Wall, s.Counters.CoreTime = watch.read(min(len(parts), s.Seeds))
+	s.Counters.Wall, s.Counters.CPUTime = watch.read(min(len(parts), s.Seeds))
 	if !Simulated(first.Backend) {
-		s.Counters.CoreTime = 0
+		s.Counters.CPUTime = 0
 	}
 	if err := sw.checkSetup(ctx, s); err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func (sw *Sweep) checkSetup(ctx context.Context, s *Summary) error {
 	if r == nil {
 		return nil
 	}
-	return checkSetup(ctx, sw.Subject, r, s.Properties, sw.Stores)
+	return checkSetup(ctx, sw.Subject, r, s.Properties, sw.Backends)
 }
 
 // run runs the seeds of a queue, until it is empty, ctx ends, or enough have failed.
@@ -144,7 +144,7 @@ func (sw *Sweep) run(outer context.Context, seeds *queue) ([]*partial, error) {
 	for i := range parts {
 		parts[i] = &partial{hashes: map[int]uint64{}}
 		workers.Go(func() { // ends when there are no more seeds, or with ctx; awaited below
-			b := scratch{stuckAfter: sw.stuckAfter, stores: sw.Stores}
+			b := scratch{stuckAfter: sw.stuckAfter, stores: sw.Backends}
 			for ctx.Err() == nil {
 				n, more := seeds.take()
 				if !more {
@@ -185,9 +185,9 @@ func (sw *Sweep) complete(ctx context.Context, s *Summary, finished bool) {
 	for i := range s.Broken {
 		s.Broken[i].First += sw.First // counted from the first seed until here
 	}
-	s.Wanted = sw.Seeds
+	s.Requested = sw.Seeds
 	sw.shrink(ctx, s)
-	for _, turn := range sw.Turns {
+	for _, turn := range sw.Rotation {
 		s.Groups = append(s.Groups, turn.Kinds)
 	}
 	s.Interrupted = ctx.Err() != nil && !finished
@@ -210,11 +210,11 @@ func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
 	var simplest *Result
 	for i := range s.Mechanisms[:min(len(s.Mechanisms), keptFailures)] {
 		m := &s.Mechanisms[i]
-		small, err := shrink(ctx, sw.Subject, m.Run, shrinking{budget: sweepShrinkBudget, stores: sw.Stores})
+		small, err := shrink(ctx, sw.Subject, m.Run, shrinking{budget: sweepShrinkBudget, stores: sw.Backends})
 		if err != nil {
 			return
 		}
-		m.Small = small
+		m.Shrunk = small
 		if simplest == nil || len(small.Scenario.Plan) < len(simplest.Scenario.Plan) {
 			simplest = small
 		}
@@ -232,7 +232,7 @@ func (sw *Sweep) check() error {
 	if last := uint64(max(sw.Seeds, 1)) - 1; sw.First > math.MaxUint64-last {
 		return fmt.Errorf("%d seeds starting at %d exceed the largest seed, %d", sw.Seeds, sw.First, uint64(math.MaxUint64))
 	}
-	for n := range max(1, len(sw.Turns)) {
+	for n := range max(1, len(sw.Rotation)) {
 		if err := sw.base(n).ValidateFor(sw.Subject); err != nil {
 			return err
 		}
@@ -242,10 +242,10 @@ func (sw *Sweep) check() error {
 
 // base returns the scenario for the n-th seed, without that seed.
 func (sw *Sweep) base(n int) Scenario {
-	if len(sw.Turns) == 0 {
+	if len(sw.Rotation) == 0 {
 		return sw.Base
 	}
-	return sw.Turns[n%len(sw.Turns)]
+	return sw.Rotation[n%len(sw.Rotation)]
 }
 
 // queue hands out the numbers of the seeds.
@@ -258,7 +258,7 @@ type queue struct {
 }
 
 func (sw *Sweep) queue() *queue {
-	q := &queue{limit: sw.Seeds, round: max(1, len(sw.Turns)), over: sw.over}
+	q := &queue{limit: sw.Seeds, round: max(1, len(sw.Rotation)), over: sw.over}
 	if sw.Budget > 0 {
 		end := time.Now().Add(sw.Budget)
 		q.over = func() bool { return !time.Now().Before(end) }
@@ -318,7 +318,7 @@ func (sw *Sweep) one(ctx context.Context, n int, b *scratch) (*Result, error) {
 		return nil, err
 	}
 	if !Simulated(s.Backend) {
-		r, err := runLive(ctx, sw.Subject, s, sw.Stores, false)
+		r, err := runLive(ctx, sw.Subject, s, sw.Backends, false)
 		if err != nil {
 			return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
 		}
@@ -333,7 +333,7 @@ func (sw *Sweep) one(ctx context.Context, n int, b *scratch) (*Result, error) {
 	if r.Interrupted || r.Verdict.Verdict != linearizability.Violation || r.Stuck != "" {
 		return r, nil
 	}
-	again, err := (&scratch{stores: sw.Stores}).simulate(ctx, sw.Subject, s, nil, logWrites)
+	again, err := (&scratch{stores: sw.Backends}).simulate(ctx, sw.Subject, s, nil, logWrites)
 	if err != nil {
 		return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
 	}

@@ -154,7 +154,7 @@ func TestASweepIsTheSameWhateverItsWorkers(t *testing.T) {
 				{sums[0].Properties, s.Properties}, {sums[0].Counters, s.Counters}, {sums[0].Failed, s.Failed},
 				{sums[0].Verdict, s.Verdict}, {sums[0].Broken, s.Broken}, {sums[0].Sample.TraceHash, s.Sample.TraceHash}, {seedsOf(sums[0].Failures), seedsOf(s.Failures)},
 			} {
-				if diff := cmp.Diff(part[0], part[1], cmpopts.IgnoreFields(Counters{}, "Wall", "CoreTime")); diff != "" {
+				if diff := cmp.Diff(part[0], part[1], cmpopts.IgnoreFields(Counters{}, "Wall", "CPUTime")); diff != "" {
 					t.Errorf("%s: other workers, another summary:\n%s", subject, diff)
 				}
 			}

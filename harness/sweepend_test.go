@@ -75,8 +75,8 @@ func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !s.Interrupted || s.Verdict != linearizability.Unknown || s.Vacuous != "" || s.Wanted != 1000 {
-		t.Errorf("interrupted %v after %d of %d: %s, vacuous %q", s.Interrupted, s.Seeds, s.Wanted, s.Verdict, s.Vacuous)
+	if !s.Interrupted || s.Verdict != linearizability.Unknown || s.Vacuous != "" || s.Requested != 1000 {
+		t.Errorf("interrupted %v after %d of %d: %s, vacuous %q", s.Interrupted, s.Seeds, s.Requested, s.Verdict, s.Vacuous)
 	}
 	ctx, cancel = contextThatEndsAfter(t, 3)
 	defer cancel()
@@ -103,11 +103,11 @@ func TestWorkersThatWaitForEachOtherAreNotCountedTwice(t *testing.T) {
 	if s.Counters.Wall > passed || s.Counters.Wall <= 0 {
 		t.Errorf("it took %s, and %s are said to have passed", passed, s.Counters.Wall)
 	}
-	if s.Counters.CoreTime <= 0 {
-		t.Errorf("processor time %s", s.Counters.CoreTime)
+	if s.Counters.CPUTime <= 0 {
+		t.Errorf("processor time %s", s.Counters.CPUTime)
 	}
 	for _, r := range append(s.Failures, s.Sample) {
-		if r.Counters.CoreTime != 0 {
+		if r.Counters.CPUTime != 0 {
 			t.Error("the processor time of the whole process is not that of one run among others")
 		}
 	}
@@ -120,20 +120,20 @@ func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
 	}
 	for _, workers := range []int{1, 4} {
 		asked := 0
-		s := sweep(t, Sweep{Base: turns[0], Turns: turns, First: 10, Workers: workers, over: func() bool { asked++; return asked == 3 }})
-		if s.Seeds != 9 || s.Interrupted || s.Wanted != 0 {
-			t.Errorf("%d workers: %d seeds, interrupted %v, wanted %d", workers, s.Seeds, s.Interrupted, s.Wanted)
+		s := sweep(t, Sweep{Base: turns[0], Rotation: turns, First: 10, Workers: workers, over: func() bool { asked++; return asked == 3 }})
+		if s.Seeds != 9 || s.Interrupted || s.Requested != 0 {
+			t.Errorf("%d workers: %d seeds, interrupted %v, wanted %d", workers, s.Seeds, s.Interrupted, s.Requested)
 		}
 		if len(s.Groups) != 3 || len(s.Groups[2]) != 0 {
 			t.Errorf("%d groups", len(s.Groups))
 		}
 		// The same number of seeds without a clock is the same sweep.
-		again := sweep(t, Sweep{Base: turns[0], Turns: turns, First: 10, Seeds: 9})
+		again := sweep(t, Sweep{Base: turns[0], Rotation: turns, First: 10, Seeds: 9})
 		if again.HashOfHashes != s.HashOfHashes || again.Verdict != s.Verdict {
 			t.Errorf("nine seeds: %016x %s; until time was over: %016x %s", again.HashOfHashes, again.Verdict, s.HashOfHashes, s.Verdict)
 		}
 	}
-	sw := Sweep{Subject: reference.Subject(), Base: turns[0], Turns: turns, First: 10}
+	sw := Sweep{Subject: reference.Subject(), Base: turns[0], Rotation: turns, First: 10}
 	for n, words := range []string{"all", "clock", "none", "all"} {
 		s, err := sw.draw(n)
 		want, _ := fault.ParseKinds(words)

@@ -26,9 +26,9 @@ const (
 const mostFaultsShown = 20
 
 // On runs the lock on a real store in real time instead of the simulator. It is the only
-// way to test an unmodified client library, usually with target.Server:
+// way to test an unmodified client library, usually with backend.Server:
 //
-//	locktest.Run(t, subject, locktest.On(target.Server("etcd", address)))
+//	locktest.Run(t, subject, locktest.On(backend.Server("etcd", address)))
 //
 // The subtests are then "none" and "all", which means all faults that can be injected into
 // such a lock; Faults selects others. A fault that cannot be injected fails the test with

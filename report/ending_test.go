@@ -36,8 +36,8 @@ func outcomes() map[string]struct {
 	cutFailed := violating()
 	cutFailed.Interrupted = true
 	failedSweep := sweep(violating())
-	failedSweep.Interrupted, failedSweep.Wanted = true, 1000
-	none := &harness.Summary{Base: scenario(nil), Wanted: 300, Interrupted: true}
+	failedSweep.Interrupted, failedSweep.Requested = true, 1000
+	none := &harness.Summary{Base: scenario(nil), Requested: 300, Interrupted: true}
 	full := []string{"--junit /dev/full: no space left on device"}
 	missing := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: errors.New("connection refused")}}
 	stopped := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: context.Canceled, Interrupted: true}}

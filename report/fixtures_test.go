@@ -183,8 +183,8 @@ func undecidedRun(seed uint64) *harness.Result {
 
 // sweep returns a summary of 300 seeds with the given failures.
 func sweep(failed ...*harness.Result) *harness.Summary {
-	s := &harness.Summary{Base: scenario(nil), Seeds: 300, Wanted: 300, Verdict: lin.OK, Properties: passing().Verdict.Properties,
-		Counters:     harness.Counters{StoreOps: 1_234_567, Events: 9_876_543, Indefinite: 4_321, Virtual: 15 * time.Hour, Wall: 2500 * time.Millisecond, CoreTime: 4800 * time.Millisecond},
+	s := &harness.Summary{Base: scenario(nil), Seeds: 300, Requested: 300, Verdict: lin.OK, Properties: passing().Verdict.Properties,
+		Counters:     harness.Counters{StoreOps: 1_234_567, Events: 9_876_543, Indefinite: 4_321, Virtual: 15 * time.Hour, Wall: 2500 * time.Millisecond, CPUTime: 4800 * time.Millisecond},
 		HashOfHashes: 0xdeadbeef}
 	s.Base.Seed = 1
 	if len(failed) > 0 {

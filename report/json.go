@@ -145,8 +145,8 @@ func (v *view) json() jsonRun {
 			StoreOps: c.StoreOps, Events: c.Events, VirtualSeconds: rounded(c.Virtual.Seconds()),
 			WallSeconds: rounded(c.Wall.Seconds()), StoreOpsPerSecond: rounded(perSecond(c.StoreOps, c.Wall)),
 			XRealTime:   rounded(perSecond(int64(c.Virtual), c.Wall) / float64(time.Second)),
-			CoreSeconds: rounded(c.CoreTime.Seconds()), StoreOpsPerCoreSecond: rounded(perSecond(c.StoreOps, c.CoreTime)),
-			XRealTimePerCore: rounded(perSecond(int64(c.Virtual), c.CoreTime) / float64(time.Second)),
+			CoreSeconds: rounded(c.CPUTime.Seconds()), StoreOpsPerCoreSecond: rounded(perSecond(c.StoreOps, c.CPUTime)),
+			XRealTimePerCore: rounded(perSecond(int64(c.Virtual), c.CPUTime) / float64(time.Second)),
 		},
 	}
 	if !v.bareHistory {

@@ -76,7 +76,7 @@ func NewMatrix(first uint64, dir string, sweeps []harness.MatrixSweep) *Matrix {
 	m := &Matrix{Schema: matrixSchema, FirstSeed: first}
 	for _, s := range sweeps {
 		m.Seeds = s.Seeds
-		if column := (MatrixColumn{s.Faults, s.Beyond}); !slices.Contains(m.Faults, column) {
+		if column := (MatrixColumn{s.Faults, s.BeyondPromises}); !slices.Contains(m.Faults, column) {
 			m.Faults = append(m.Faults, column)
 		}
 		if n := len(m.Locks); n == 0 || m.Locks[n-1].Name != s.Subject.Name {
@@ -104,8 +104,8 @@ func matrixCell(s harness.MatrixSweep, dir string) MatrixCell {
 			}
 			shown.Verdict, shown.Race, shown.Masked = lin.Violation, b.Race, b.Masked
 			shown.Failed, shown.FirstSeed, shown.Detail, shown.Replay = b.Seeds, b.First, b.Detail, ReplayLine(b.Scenario)
-			if b.Small != nil {
-				shown.Shrunk = newMatrixScenario(s, b.Name, *b.Small, dir)
+			if b.Shrunk != nil {
+				shown.Shrunk = newMatrixScenario(s, b.Name, *b.Shrunk, dir)
 			}
 		}
 		cell.Properties = append(cell.Properties, shown)

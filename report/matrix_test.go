@@ -26,7 +26,7 @@ func matrixSweep(subject subjects.Subject, faults string, properties ...lin.Prop
 		if p.Verdict == lin.Violation {
 			small := s.Base
 			small.Clients = 2
-			s.Broken = append(s.Broken, harness.MatrixFailure{Broken: harness.Broken{Property: p, First: 7, Seeds: 3}, Scenario: s.Base, Small: &small})
+			s.Broken = append(s.Broken, harness.MatrixFailure{Broken: harness.Broken{Property: p, First: 7, Seeds: 3}, Scenario: s.Base, Shrunk: &small})
 		}
 	}
 	return s
@@ -39,9 +39,9 @@ func matrix() *Matrix {
 	}
 	unfenced := lin.Property{Name: lin.ProtectedEffectUnfenced, Class: lin.Safety, Verdict: lin.Violation, Informational: true}
 	vacuous, beyond := matrixSweep(reference.Subject(), "clock", safe(lin.OK)), matrixSweep(reference.Subject(), "lost-write", safe(lin.Violation))
-	vacuous.Vacuous, beyond.Beyond = "nothing happened", true
+	vacuous.Vacuous, beyond.BeyondPromises = "nothing happened", true
 	alsoBeyond := matrixSweep(models.NATSLock(), "lost-write", safe(lin.Unknown))
-	alsoBeyond.Beyond = true
+	alsoBeyond.BeyondPromises = true
 	return NewMatrix(1, "results", []harness.MatrixSweep{
 		matrixSweep(reference.Subject(), "none", safe(lin.OK), unfenced), vacuous, beyond,
 		matrixSweep(models.NATSLock(), "none", safe(lin.Violation)), matrixSweep(models.NATSLock(), "clock", safe(lin.NotApplicable)), alsoBeyond,

@@ -27,8 +27,8 @@ func mechanismsOf(s *harness.Summary) []mechanism {
 	var all []mechanism
 	for _, m := range s.Mechanisms {
 		one := mechanism{Property: m.Property, Cause: m.Cause, Seeds: m.Seeds, First: m.Run.Scenario.Seed}
-		if m.Small != nil {
-			one.Faults = append([]fault.Kind{}, m.Small.Scenario.Plan.Kinds()...)
+		if m.Shrunk != nil {
+			one.Faults = append([]fault.Kind{}, m.Shrunk.Scenario.Plan.Kinds()...)
 		}
 		all = append(all, one)
 	}

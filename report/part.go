@@ -93,7 +93,7 @@ func (p Section) view() view {
 	switch {
 	case p.NotRun != nil:
 		return p.NotRun.view()
-	case p.Summary != nil && p.Summary.Seeds == 1 && p.Summary.Wanted < 2 && p.Summary.Sample != nil:
+	case p.Summary != nil && p.Summary.Seeds == 1 && p.Summary.Requested < 2 && p.Summary.Sample != nil:
 		v = p.singleRunView()
 	case p.Summary != nil:
 		v = p.sweepView()
@@ -161,7 +161,7 @@ func (p Section) singleRunView() view {
 func (p Section) sweepView() view {
 	s := p.Summary
 	v := view{
-		subject: s.Base.Subject, backend: s.Base.Backend, processes: s.Base.Processes, seed: s.Base.Seed, seeds: s.Seeds, wanted: s.Wanted, gaps: s.Gaps(), failed: s.Failed,
+		subject: s.Base.Subject, backend: s.Base.Backend, processes: s.Base.Processes, seed: s.Base.Seed, seeds: s.Seeds, wanted: s.Requested, gaps: s.Gaps(), failed: s.Failed,
 		undecided: s.UndecidedCount, verdict: s.Verdict, properties: sweepProperties(s), coverage: &s.Coverage, latencies: s.Latencies, counters: s.Counters,
 		ttl: s.Base.TTL.D(), traceHash: s.HashOfHashes, vacuous: s.Vacuous, interrupted: s.Interrupted,
 	}
@@ -339,8 +339,8 @@ func summaryHeadline(s *harness.Summary) headline {
 // interruptedHeadline returns the headline of an interrupted sweep.
 func interruptedHeadline(s *harness.Summary) headline {
 	text := "interrupted after " + humanize.Counted(int64(s.Seeds), "seed")
-	if s.Wanted > 0 {
-		text = "interrupted after " + humanize.Count(int64(s.Seeds)) + " of " + humanize.Counted(int64(s.Wanted), "seed")
+	if s.Requested > 0 {
+		text = "interrupted after " + humanize.Count(int64(s.Seeds)) + " of " + humanize.Counted(int64(s.Requested), "seed")
 	}
 	found := decidedBy(s.Verdict, sweepProperties(s))
 	switch {

@@ -21,7 +21,7 @@ type quantiles struct {
 const maxSample = int64(30 * 24 * time.Hour)
 
 // quantilesOf returns the quantiles of samples, or zeros if there are none.
-func quantilesOf(samples harness.Durations) quantiles {
+func quantilesOf(samples harness.Histogram) quantiles {
 	if len(samples.Counts) == 0 {
 		return quantiles{}
 	}

@@ -44,7 +44,7 @@ func sampleSections() map[string][]Section {
 	undecided.Verdict, undecided.UndecidedCount, undecided.Undecided = lin.Unknown, 2, []*harness.Result{undecidedRun(58)}
 	undecided.Properties = undecided.Undecided[0].Verdict.Properties
 	interrupted := sweep()
-	interrupted.Verdict, interrupted.Interrupted, interrupted.Wanted = lin.Unknown, true, 100_000
+	interrupted.Verdict, interrupted.Interrupted, interrupted.Requested = lin.Unknown, true, 100_000
 	folders := map[uint64]string{42: "runs/reference 42"}
 	return map[string][]Section{
 		"violation": {{Summary: failed, Folders: folders}},

@@ -78,7 +78,7 @@ func TestSummaryListsMechanisms(t *testing.T) {
 	small.Scenario.Plan = nil
 	s.Mechanisms = []harness.Mechanism{
 		{Property: lin.TokenOrder, Seeds: 1, Run: violating()},
-		{Property: lin.MutualExclusion, Cause: "the store expired the record of the holder", Seeds: 2, Run: violating(), Small: small},
+		{Property: lin.MutualExclusion, Cause: "the store expired the record of the holder", Seeds: 2, Run: violating(), Shrunk: small},
 	}
 	got := summarized(t, Section{Summary: s})
 	want := `

@@ -238,9 +238,9 @@ func (t *terminal) throughput(v *view) {
 	}
 	t.heading("throughput")
 	took, per, on := "in "+humanize.Duration(c.Wall), c.Wall, ""
-	if c.CoreTime > 0 {
-		took += " (" + humanize.Duration(c.CoreTime) + " of CPU time)"
-		per, on = c.CoreTime, " on one core"
+	if c.CPUTime > 0 {
+		took += " (" + humanize.Duration(c.CPUTime) + " of CPU time)"
+		per, on = c.CPUTime, " on one core"
 	}
 	words := fmt.Sprintf("%s store operations %s: %s/s", humanize.Count(c.StoreOps), took, humanize.Count(int64(perSecond(c.StoreOps, per)+0.5)))
 	if harness.Simulated(v.backend) {

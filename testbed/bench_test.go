@@ -16,11 +16,11 @@ import (
 var value = []byte(`{"v":1,"token":1000,"mode":"x","holders":[{"id":"0123456789abcdef-1000","owner":"bench","ttl":60000,"beat":1}]}`)
 
 // eachTarget runs f on every store that can be had here.
-func eachTarget(b *testing.B, f func(b *testing.B, t backend.Target)) {
+func eachTarget(b *testing.B, f func(b *testing.B, t backend.Instance)) {
 	for _, k := range testbed.All() {
 		b.Run(k.Name, func(b *testing.B) {
 			require.Enabled(b, k.Server)
-			t, err := k.Open(b.Context(), backend.Options{Container: "lockproof-bench"})
+			t, err := k.Open(b.Context(), backend.Options{Namespace: "lockproof-bench"})
 			require.Server(b, k.Server, err)
 			b.Cleanup(func() {
 				if err := t.Close(); err != nil {
@@ -32,7 +32,7 @@ func eachTarget(b *testing.B, f func(b *testing.B, t backend.Target)) {
 	}
 }
 
-func connect(b *testing.B, t backend.Target, client int) (*backend.Connection, *lock.Client) {
+func connect(b *testing.B, t backend.Instance, client int) (*backend.Connection, *lock.Client) {
 	b.Helper()
 	c, err := t.Connect(b.Context(), client, "")
 	if err != nil {
@@ -48,7 +48,7 @@ func connect(b *testing.B, t backend.Target, client int) (*backend.Connection, *
 
 func floor(b *testing.B, c *backend.Connection) func() time.Duration {
 	b.Helper()
-	swap, err := c.Floor(b.Context(), "floor")
+	swap, err := c.Baseline(b.Context(), "floor")
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func ratio(b *testing.B, name string, measured, cas []time.Duration) {
 // BenchmarkUncontended: an acquire of a free lock against a conditional update
 // by the store's own client, turn by turn on one connection.
 func BenchmarkUncontended(b *testing.B) {
-	eachTarget(b, func(b *testing.B, t backend.Target) {
+	eachTarget(b, func(b *testing.B, t backend.Instance) {
 		connection, locks := connect(b, t, 0)
 		raw := floor(b, connection)
 		var acquires, swaps []time.Duration
@@ -96,7 +96,7 @@ func BenchmarkUncontended(b *testing.B) {
 // BenchmarkHandOff: from the call of Release at one client to the return of
 // Acquire at another, which waits on a connection of its own.
 func BenchmarkHandOff(b *testing.B) {
-	eachTarget(b, func(b *testing.B, t backend.Target) {
+	eachTarget(b, func(b *testing.B, t backend.Instance) {
 		connection, first := connect(b, t, 0)
 		if !lock.CapabilitiesOf(connection.Store).Watch {
 			b.Skip("it cannot watch: how often a waiter looks decides, not the store")

@@ -32,8 +32,8 @@ import (
 
 var docstoreMemKind = backend.Kind{
 	Name: "docstore-mem", Faults: backend.InProcessFaults, Summary: "a gocloud.dev document collection in memory",
-	Open: func(_ context.Context, o backend.Options) (backend.Target, error) {
-		if err := o.RefuseExpiry("docstore-mem"); err != nil {
+	Open: func(_ context.Context, o backend.Options) (backend.Instance, error) {
+		if err := o.RejectExpiry("docstore-mem"); err != nil {
 			return nil, err
 		}
 		collection, err := memdocstore.OpenCollection(docstore.DefaultKeyField, nil)
@@ -96,8 +96,8 @@ type docstoreTarget struct {
 	stop     func() error
 }
 
-func openDocstoreDynamoDB(ctx context.Context, o backend.Options) (backend.Target, error) {
-	if err := o.RefuseExpiry("docstore-dynamodb"); err != nil {
+func openDocstoreDynamoDB(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	if err := o.RejectExpiry("docstore-dynamodb"); err != nil {
 		return nil, err
 	}
 	kept, err := servers.StartKeptDynamoDB(ctx)
@@ -109,7 +109,7 @@ func openDocstoreDynamoDB(ctx context.Context, o backend.Options) (backend.Targe
 	defer hangUp()
 	access, err := dynamodbAccess(ctx, api)
 	if err == nil {
-		err = dynamodb.CreateTable(ctx, api, dynamodb.TableConfig{Table: o.Container, PartitionKey: docstore.DefaultKeyField})
+		err = dynamodb.CreateTable(ctx, api, dynamodb.TableConfig{Table: o.Namespace, PartitionKey: docstore.DefaultKeyField})
 	}
 	if err != nil {
 		return nil, errors.Join(err, kept.Stop())
@@ -122,7 +122,7 @@ func openDocstoreDynamoDB(ctx context.Context, o backend.Options) (backend.Targe
 				via = "http://" + via
 			}
 			api, hangUp := server.Connect(via)
-			return tableCollection(api, hangUp, o.Container)
+			return tableCollection(api, hangUp, o.Namespace)
 		},
 	}, nil
 }
@@ -134,8 +134,8 @@ func tableCollection(api *sdk.Client, hangUp func(), table string) (*gocloud.Col
 	return closing(c, hangUp, err)
 }
 
-func openDocstoreFirestore(ctx context.Context, o backend.Options) (backend.Target, error) {
-	if err := o.RefuseExpiry("docstore-firestore"); err != nil {
+func openDocstoreFirestore(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	if err := o.RejectExpiry("docstore-firestore"); err != nil {
 		return nil, err
 	}
 	server, err := servers.StartFirestore(ctx, servers.FirestoreConfig{})
@@ -145,7 +145,7 @@ func openDocstoreFirestore(ctx context.Context, o backend.Options) (backend.Targ
 	return &docstoreTarget{
 		o: o, describe: "gocloud.dev gcpfirestore on " + server.Describe(), address: server.Host(), stop: server.Stop,
 		open: func(via string) (*gocloud.Collection, func(), error) {
-			return firestoreCollection(cmp.Or(via, server.Host()), o.Container)
+			return firestoreCollection(cmp.Or(via, server.Host()), o.Namespace)
 		},
 	}, nil
 }
@@ -197,7 +197,7 @@ func (d *docstoreTarget) Connect(ctx context.Context, _ int, via string) (*backe
 		floor := func(ctx context.Context, key string) (backend.Swap, error) {
 			return docstoreFloor(ctx, collection, key)
 		}
-		return &backend.Connection{Store: store, Access: d.access, Floor: floor, Close: hangUp}, nil
+		return &backend.Connection{Store: store, Access: d.access, Baseline: floor, Close: hangUp}, nil
 	})
 }
 

@@ -46,8 +46,8 @@ type dynamodbTarget struct {
 	o      backend.Options
 }
 
-func openDynamoDB(ctx context.Context, o backend.Options) (backend.Target, error) {
-	if err := o.RefuseExpiry("dynamodb"); err != nil {
+func openDynamoDB(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	if err := o.RejectExpiry("dynamodb"); err != nil {
 		return nil, err
 	}
 	server, err := servers.StartKeptDynamoDB(ctx)
@@ -57,7 +57,7 @@ func openDynamoDB(ctx context.Context, o backend.Options) (backend.Target, error
 	d := &dynamodbTarget{server, o}
 	api, hangUp := server.Server().Connect("")
 	defer hangUp()
-	if err := dynamodb.CreateTable(ctx, api, dynamodb.TableConfig{Table: o.Container}); err != nil {
+	if err := dynamodb.CreateTable(ctx, api, dynamodb.TableConfig{Table: o.Namespace}); err != nil {
 		return nil, errors.Join(err, server.Stop())
 	}
 	return d, nil
@@ -84,7 +84,7 @@ func (d *dynamodbTarget) Connect(ctx context.Context, _ int, via string) (*backe
 	}
 	api, hangUp := d.server.Server().Connect(via)
 	store, err := keepTrying(ctx, 2*pingEvery(d.o), func(ctx context.Context) (*dynamodb.Store, error) {
-		return dynamodb.Open(ctx, api, dynamodb.Config{Table: d.o.Container})
+		return dynamodb.Open(ctx, api, dynamodb.Config{Table: d.o.Namespace})
 	})
 	if err != nil {
 		hangUp()
@@ -96,9 +96,9 @@ func (d *dynamodbTarget) Connect(ctx context.Context, _ int, via string) (*backe
 		return nil, err
 	}
 	floor := func(ctx context.Context, key string) (backend.Swap, error) {
-		return dynamodbFloor(ctx, api, d.o.Container, key)
+		return dynamodbFloor(ctx, api, d.o.Namespace, key)
 	}
-	return &backend.Connection{Store: store, Access: access, Floor: floor, Close: hangUp}, nil
+	return &backend.Connection{Store: store, Access: access, Baseline: floor, Close: hangUp}, nil
 }
 
 // dynamodbAccess are the credentials of a client.
@@ -148,10 +148,10 @@ func (d *dynamodbTarget) Close() error {
 		api, hangUp := d.server.Server().Connect("")
 		defer hangUp()
 		if err = cleanup(func(ctx context.Context) error {
-			_, err := api.DeleteTable(ctx, &sdk.DeleteTableInput{TableName: &d.o.Container})
+			_, err := api.DeleteTable(ctx, &sdk.DeleteTableInput{TableName: &d.o.Namespace})
 			return err
 		}); err != nil {
-			err = fmt.Errorf("delete table %s: %w", d.o.Container, err)
+			err = fmt.Errorf("delete table %s: %w", d.o.Namespace, err)
 		}
 	}
 	return errors.Join(err, d.server.Stop())

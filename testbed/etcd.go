@@ -48,8 +48,8 @@ type etcdTarget struct {
 	o      backend.Options
 }
 
-func openEtcd(ctx context.Context, o backend.Options) (backend.Target, error) {
-	if err := o.RefuseExpiry("etcd"); err != nil {
+func openEtcd(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	if err := o.RejectExpiry("etcd"); err != nil {
 		return nil, err
 	}
 	server, err := servers.StartEtcd(ctx)
@@ -68,14 +68,14 @@ func (e *etcdTarget) Connect(_ context.Context, _ int, via string) (*backend.Con
 	if err != nil {
 		return nil, err
 	}
-	store, hangUp, err := openEtcdStore(client, e.o.Container)
+	store, hangUp, err := openEtcdStore(client, e.o.Namespace)
 	if err != nil {
 		return nil, err
 	}
 	floor := func(ctx context.Context, key string) (backend.Swap, error) {
 		return etcdFloor(ctx, client, floorContainer(e.o)+"/"+key)
 	}
-	return &backend.Connection{Store: store, Floor: floor, Close: hangUp}, nil
+	return &backend.Connection{Store: store, Baseline: floor, Close: hangUp}, nil
 }
 
 // etcdFloor is a transaction that compares the last ModRevision.
@@ -113,7 +113,7 @@ func (e *etcdTarget) remove(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	for _, container := range []string{e.o.Container, floorContainer(e.o)} {
+	for _, container := range []string{e.o.Namespace, floorContainer(e.o)} {
 		if _, err := client.Delete(ctx, container+"/", clientv3.WithPrefix()); err != nil {
 			return fmt.Errorf("remove the keys of %s: %w", container, err)
 		}

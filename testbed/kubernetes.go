@@ -22,7 +22,7 @@ import (
 var kubernetesKind = backend.Kind{
 	Name: "kubernetes", Server: "kubernetes", Faults: wired, Protocol: backend.TLS,
 	Summary: "Kubernetes, a Lease object for each lock: KUBECONFIG, or an API server built from source",
-	Open: func(ctx context.Context, o backend.Options) (backend.Target, error) {
+	Open: func(ctx context.Context, o backend.Options) (backend.Instance, error) {
 		return openKubernetes(ctx, o, openLeases)
 	},
 	Attach: attachKubernetes(openLeases), Restarts: servers.KubernetesWillRestart,
@@ -31,7 +31,7 @@ var kubernetesKind = backend.Kind{
 var kubernetesAnnotationKind = backend.Kind{
 	Name: "kubernetes-annotation", Server: "kubernetes", Faults: wired, Protocol: backend.TLS,
 	Summary: "the same server, locks in the annotations of one ConfigMap",
-	Open: func(ctx context.Context, o backend.Options) (backend.Target, error) {
+	Open: func(ctx context.Context, o backend.Options) (backend.Instance, error) {
 		return openKubernetes(ctx, o, openAnnotations)
 	},
 	Attach: attachKubernetes(openAnnotations), Restarts: servers.KubernetesWillRestart,
@@ -81,8 +81,8 @@ type kubernetesTarget struct {
 	o      backend.Options
 }
 
-func openKubernetes(ctx context.Context, o backend.Options, open openLayout) (backend.Target, error) {
-	if err := o.RefuseExpiry("kubernetes"); err != nil {
+func openKubernetes(ctx context.Context, o backend.Options, open openLayout) (backend.Instance, error) {
+	if err := o.RejectExpiry("kubernetes"); err != nil {
 		return nil, err
 	}
 	server, err := servers.StartKubernetes(ctx, servers.KubernetesConfig{})
@@ -109,15 +109,15 @@ func (k *kubernetesTarget) prepare(ctx context.Context) error {
 			return fmt.Errorf("create namespace %s: %w", name, err)
 		}
 	}
-	configMaps := namespaces + "/" + k.o.Container + "/configmaps"
+	configMaps := namespaces + "/" + k.o.Namespace + "/configmaps"
 	if _, err := api.create(ctx, configMaps, newObject("v1", "ConfigMap", guardedObject)); err != nil {
-		return fmt.Errorf("create config map %s in %s: %w", guardedObject, k.o.Container, err)
+		return fmt.Errorf("create config map %s in %s: %w", guardedObject, k.o.Namespace, err)
 	}
 	return nil
 }
 
 func (k *kubernetesTarget) namespaces() []string {
-	return []string{k.o.Container, floorContainer(k.o)}
+	return []string{k.o.Namespace, floorContainer(k.o)}
 }
 
 func (k *kubernetesTarget) Describe() string   { return k.server.Describe() }
@@ -126,7 +126,7 @@ func (k *kubernetesTarget) Address(int) string { return k.server.Address() }
 func (k *kubernetesTarget) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
 	config := k.server.RESTConfig(via)
 	store, err := keepTrying(ctx, 4*pingEvery(k.o), func(ctx context.Context) (*kubernetes.Store, error) {
-		return k.open(ctx, config, k.o.Container)
+		return k.open(ctx, config, k.o.Namespace)
 	})
 	if err != nil {
 		return nil, err
@@ -144,7 +144,7 @@ func (k *kubernetesTarget) Connect(ctx context.Context, _ int, via string) (*bac
 		store.Close()
 		return nil, err
 	}
-	return &backend.Connection{Store: store, Access: access, Floor: floor, Close: store.Close}, nil
+	return &backend.Connection{Store: store, Access: access, Baseline: floor, Close: store.Close}, nil
 }
 
 // kubernetesPEM returns the certificates of config for another process, which reaches the server

@@ -32,13 +32,13 @@ func attachMongoDB(ctx context.Context, s subjects.Server, o backend.Options) (l
 	if err != nil {
 		return nil, nil, err
 	}
-	o.Container = s.Namespace
+	o.Namespace = s.Namespace
 	return openMongoStore(ctx, client, hangUp, o)
 }
 
 // openMongoStore opens the collection of a run. What it returns closes the connections, too.
 func openMongoStore(ctx context.Context, client *mongo.Client, hangUp func(), o backend.Options) (lock.Store, func(), error) {
-	collection := client.Database(mongoDatabase).Collection(o.Container)
+	collection := client.Database(mongoDatabase).Collection(o.Namespace)
 	// To open takes several requests, and may meet an election.
 	store, err := keepTrying(ctx, max(8*pingEvery(o), 4*time.Second), func(ctx context.Context) (*mongodb.Store, error) {
 		return mongodb.Open(ctx, collection, mongodb.Config{})
@@ -61,8 +61,8 @@ type mongodbTarget struct {
 	o      backend.Options
 }
 
-func openMongoDB(ctx context.Context, o backend.Options) (backend.Target, error) {
-	if err := o.RefuseExpiry("mongodb"); err != nil {
+func openMongoDB(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	if err := o.RejectExpiry("mongodb"); err != nil {
 		return nil, err
 	}
 	server, err := servers.StartMongoDB(ctx)
@@ -74,7 +74,7 @@ func openMongoDB(ctx context.Context, o backend.Options) (backend.Target, error)
 		return nil, errors.Join(err, server.Stop())
 	}
 	defer hangUp()
-	err = mongodb.CreateCollection(ctx, client.Database(mongoDatabase), mongodb.CollectionConfig{Name: o.Container})
+	err = mongodb.CreateCollection(ctx, client.Database(mongoDatabase), mongodb.CollectionConfig{Name: o.Namespace})
 	if err != nil {
 		return nil, errors.Join(err, server.Stop())
 	}
@@ -105,7 +105,7 @@ func connectMongo(ctx context.Context, client *mongo.Client, hangUp func(), o ba
 	}
 	beside := client.Database(mongoDatabase).Collection(floorContainer(o))
 	floor := func(ctx context.Context, key string) (backend.Swap, error) { return mongodbFloor(ctx, beside, key) }
-	return &backend.Connection{Store: store, Floor: floor, Close: closeAll}, nil
+	return &backend.Connection{Store: store, Baseline: floor, Close: closeAll}, nil
 }
 
 // mongodbFloor is UpdateOne with the last revision in its filter.
@@ -146,7 +146,7 @@ func (m *mongodbTarget) drop(ctx context.Context) error {
 		return err
 	}
 	defer hangUp()
-	for _, name := range []string{m.o.Container, floorContainer(m.o)} { // to drop what is not there is no error
+	for _, name := range []string{m.o.Namespace, floorContainer(m.o)} { // to drop what is not there is no error
 		if err := client.Database(mongoDatabase).Collection(name).Drop(ctx); err != nil {
 			return fmt.Errorf("drop collection %s.%s: %w", mongoDatabase, name, err)
 		}

@@ -26,7 +26,7 @@ func attachMongoDBCluster(ctx context.Context, s subjects.Server, o backend.Opti
 	if err != nil {
 		return nil, nil, err
 	}
-	o.Container = s.Namespace
+	o.Namespace = s.Namespace
 	return openMongoStore(ctx, client, hangUp, o)
 }
 
@@ -38,8 +38,8 @@ type mongodbClusterTarget struct {
 	stopped   atomic.Bool
 }
 
-func openMongoDBCluster(ctx context.Context, o backend.Options) (backend.Target, error) {
-	if err := o.RefuseExpiry("mongodb-cluster"); err != nil {
+func openMongoDBCluster(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	if err := o.RejectExpiry("mongodb-cluster"); err != nil {
 		return nil, err
 	}
 	cluster, err := servers.StartMongoDBCluster(ctx, clusterSize)
@@ -51,7 +51,7 @@ func openMongoDBCluster(ctx context.Context, o backend.Options) (backend.Target,
 		return nil, errors.Join(err, cluster.Stop())
 	}
 	defer hangUp()
-	err = mongodb.CreateCollection(ctx, client.Database(mongoDatabase), mongodb.CollectionConfig{Name: o.Container})
+	err = mongodb.CreateCollection(ctx, client.Database(mongoDatabase), mongodb.CollectionConfig{Name: o.Namespace})
 	if err != nil {
 		return nil, errors.Join(err, cluster.Stop())
 	}

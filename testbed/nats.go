@@ -31,7 +31,7 @@ func attachNATS(ctx context.Context, s subjects.Server, o backend.Options) (lock
 	if s.User != "" {
 		u.User = url.UserPassword(s.User, s.Password)
 	}
-	o.Container = s.Namespace
+	o.Namespace = s.Namespace
 	c, err := (&natsBucket{o: o}).connect(ctx, 0, u.String())
 	if err != nil {
 		return nil, nil, err
@@ -46,7 +46,7 @@ type natsTarget struct {
 	url      string
 }
 
-func openNATS(ctx context.Context, o backend.Options) (backend.Target, error) {
+func openNATS(ctx context.Context, o backend.Options) (backend.Instance, error) {
 	t := &natsTarget{url: servers.NATSURL()}
 	if t.url != "" {
 		var err error
@@ -144,10 +144,10 @@ func (b *natsBucket) prepare(ctx context.Context, url string, o backend.Options,
 		return err
 	}
 	if o.Expiry > 0 {
-		_, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: o.Container, TTL: o.Expiry, Replicas: replicas})
+		_, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: o.Namespace, TTL: o.Expiry, Replicas: replicas})
 		return err
 	}
-	return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.Container, Replicas: replicas})
+	return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.Namespace, Replicas: replicas})
 }
 
 func (b *natsBucket) connect(ctx context.Context, client int, url string) (*backend.Connection, error) {
@@ -164,7 +164,7 @@ func (b *natsBucket) connect(ctx context.Context, client int, url string) (*back
 		return nil, err
 	}
 	store, err := keepTrying(ctx, 2*ping, func(ctx context.Context) (*nats.Store, error) {
-		return nats.Open(ctx, js, nats.Config{Bucket: b.o.Container, AllowUnsafe: b.o.Expiry > 0})
+		return nats.Open(ctx, js, nats.Config{Bucket: b.o.Namespace, AllowUnsafe: b.o.Expiry > 0})
 	})
 	if err != nil {
 		conn.Close()
@@ -176,7 +176,7 @@ func (b *natsBucket) connect(ctx context.Context, client int, url string) (*back
 		}
 		return natsFloor(ctx, js, floorContainer(b.o), key)
 	}
-	return &backend.Connection{Store: store, Floor: floor, Close: func() {
+	return &backend.Connection{Store: store, Baseline: floor, Close: func() {
 		conn.Close()
 		store.Close()
 	}}, nil
@@ -224,7 +224,7 @@ func (b *natsBucket) hangUp(drop bool) error {
 		if err != nil {
 			return err
 		}
-		buckets := []string{b.o.Container}
+		buckets := []string{b.o.Namespace}
 		if b.hasFloor {
 			buckets = append(buckets, floorContainer(b.o))
 		}

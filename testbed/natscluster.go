@@ -27,7 +27,7 @@ type natsClusterTarget struct {
 	cluster *servers.NATSCluster
 }
 
-func openNATSCluster(ctx context.Context, o backend.Options) (backend.Target, error) {
+func openNATSCluster(ctx context.Context, o backend.Options) (backend.Instance, error) {
 	cluster, err := servers.StartNATSCluster(ctx, clusterSize)
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (t *natsClusterTarget) failover() (restore func() error, err error) {
 			return err
 		}
 		stream, err := keepTrying(ctx, pingEvery(t.o), func(ctx context.Context) (jetstream.Stream, error) {
-			return js.Stream(ctx, "KV_"+t.o.Container)
+			return js.Stream(ctx, "KV_"+t.o.Namespace)
 		})
 		if err == nil {
 			leader = stream.CachedInfo().Cluster.Leader

@@ -29,14 +29,14 @@ func attachPostgres(ctx context.Context, s subjects.Server, o backend.Options) (
 	if err != nil {
 		return nil, nil, err
 	}
-	o.Container = s.Namespace
+	o.Namespace = s.Namespace
 	return openPostgresStore(ctx, pool, hangUp, o)
 }
 
 // openPostgresStore opens the table of a run. What it returns closes the connections, too.
 func openPostgresStore(ctx context.Context, pool *pgxpool.Pool, hangUp func(), o backend.Options) (lock.Store, func(), error) {
 	store, err := keepTrying(ctx, 2*pingEvery(o), func(ctx context.Context) (*postgres.Store, error) {
-		return postgres.Open(ctx, pool, postgres.Config{Table: o.Container})
+		return postgres.Open(ctx, pool, postgres.Config{Table: o.Namespace})
 	})
 	if err != nil {
 		hangUp()
@@ -53,8 +53,8 @@ type postgresTarget struct {
 	o      backend.Options
 }
 
-func openPostgres(ctx context.Context, o backend.Options) (backend.Target, error) {
-	if err := o.RefuseExpiry("postgres"); err != nil {
+func openPostgres(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	if err := o.RejectExpiry("postgres"); err != nil {
 		return nil, err
 	}
 	server, err := servers.StartPostgres(ctx)
@@ -63,7 +63,7 @@ func openPostgres(ctx context.Context, o backend.Options) (backend.Target, error
 	}
 	p := &postgresTarget{server, o}
 	err = p.administer(ctx, func(pool *pgxpool.Pool) error {
-		return errors.Join(postgres.CreateTable(ctx, pool, o.Container), postgres.CreateTable(ctx, pool, floorContainer(o)))
+		return errors.Join(postgres.CreateTable(ctx, pool, o.Namespace), postgres.CreateTable(ctx, pool, floorContainer(o)))
 	})
 	if err != nil {
 		return nil, errors.Join(err, server.Stop())
@@ -98,7 +98,7 @@ func (p *postgresTarget) Connect(ctx context.Context, _ int, via string) (*backe
 		return postgresFloor(ctx, pool, pgx.Identifier{floorContainer(p.o)}.Sanitize(), key)
 	}
 	login := pool.Config().ConnConfig
-	c := &backend.Connection{Store: store, Floor: floor, Close: closeAll}
+	c := &backend.Connection{Store: store, Baseline: floor, Close: closeAll}
 	c.Access.User, c.Access.Password, c.Access.TLS = login.User, login.Password, login.TLSConfig
 	return c, nil
 }
@@ -135,9 +135,9 @@ func (p *postgresTarget) Close() error {
 // drop leaves a user's server as it was found.
 func (p *postgresTarget) drop(ctx context.Context) error {
 	return p.administer(ctx, func(pool *pgxpool.Pool) error {
-		_, err := pool.Exec(ctx, "DROP TABLE "+pgx.Identifier{p.o.Container}.Sanitize()+", "+pgx.Identifier{floorContainer(p.o)}.Sanitize())
+		_, err := pool.Exec(ctx, "DROP TABLE "+pgx.Identifier{p.o.Namespace}.Sanitize()+", "+pgx.Identifier{floorContainer(p.o)}.Sanitize())
 		if err != nil {
-			return fmt.Errorf("drop the tables %s and %s: %w", p.o.Container, floorContainer(p.o), err)
+			return fmt.Errorf("drop the tables %s and %s: %w", p.o.Namespace, floorContainer(p.o), err)
 		}
 		return nil
 	})

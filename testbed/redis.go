@@ -45,8 +45,8 @@ type redisTarget struct {
 	o      backend.Options
 }
 
-func openRedis(ctx context.Context, o backend.Options) (backend.Target, error) {
-	if err := o.RefuseExpiry("redis"); err != nil {
+func openRedis(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	if err := o.RejectExpiry("redis"); err != nil {
 		return nil, err
 	}
 	server, err := servers.StartRedis(ctx)
@@ -67,7 +67,7 @@ func (r *redisTarget) Connect(ctx context.Context, _ int, via string) (*backend.
 	}
 	hangUp := func() { _ = client.Close() }
 	store, err := keepTrying(ctx, 2*pingEvery(r.o), func(ctx context.Context) (*redis.Store, error) {
-		return redis.Open(ctx, client, redis.Config{Prefix: r.o.Container + ":"})
+		return redis.Open(ctx, client, redis.Config{Prefix: r.o.Namespace + ":"})
 	})
 	if err != nil {
 		hangUp()
@@ -77,7 +77,7 @@ func (r *redisTarget) Connect(ctx context.Context, _ int, via string) (*backend.
 		return redisFloor(ctx, client, floorContainer(r.o)+":"+key)
 	}
 	login := client.Options()
-	c := &backend.Connection{Store: store, Floor: floor, Close: func() {
+	c := &backend.Connection{Store: store, Baseline: floor, Close: func() {
 		store.Close()
 		hangUp()
 	}}
@@ -126,7 +126,7 @@ func (r *redisTarget) remove(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	for _, container := range []string{r.o.Container, floorContainer(r.o)} {
+	for _, container := range []string{r.o.Namespace, floorContainer(r.o)} {
 		keys := client.Scan(ctx, 0, container+":*", 1000).Iterator()
 		for keys.Next(ctx) {
 			if err := client.Del(ctx, keys.Val()).Err(); err != nil {

@@ -16,7 +16,7 @@ import (
 var simDynamoDBKind = backend.Simulated("dynamodb", "a DynamoDB in the simulator, for locks that are programs for WASI",
 	func(context.Context) (*backend.Service, error) {
 		return &backend.Service{
-			Describe: "DynamoDB in memory", Hosts: simulatedHosts(1), Port: simDynamoDBPort, Start: startSimDynamoDB,
+			Description: "DynamoDB in memory", Hosts: simulatedHosts(1), Port: simDynamoDBPort, Start: startSimDynamoDB,
 			Access: subjects.Credentials{User: "lockproof", Password: "lockproof"},
 		}, nil
 	})
@@ -29,7 +29,7 @@ const (
 
 // startSimDynamoDB starts a server with one table. What was written outlasts every restart, as the service promises.
 func startSimDynamoDB(n *sim.Node, o backend.Options, failed func(error)) (ready func() bool) {
-	if err := o.RefuseExpiry("dynamodb"); err != nil {
+	if err := o.RejectExpiry("dynamodb"); err != nil {
 		failed(err)
 	}
 	w := n.World()
@@ -43,7 +43,7 @@ func startSimDynamoDB(n *sim.Node, o backend.Options, failed func(error)) (ready
 			return time.Duration(w.Choose("dynamodb/behind", uint64(fakedynamodb.MaxBehind)+1))
 		},
 	})
-	if err := db.CreateTable(o.Container, simDynamoDBKey); err != nil {
+	if err := db.CreateTable(o.Namespace, simDynamoDBKey); err != nil {
 		failed(err)
 	}
 	httpserver.Start(n, simDynamoDBPort, db, dynamoDBRequests)

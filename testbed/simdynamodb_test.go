@@ -30,7 +30,7 @@ func dynamoDBWorld(t *testing.T) (*sim.World, *backend.Service) {
 // A client in the simulator reaches the server, whose rows outlast a restart.
 func TestDynamoDBInTheSimulator(t *testing.T) {
 	w, service := dynamoDBWorld(t)
-	ready := service.Start(w.Server(0), backend.Options{Container: "locks"}, func(err error) { t.Error(err) })
+	ready := service.Start(w.Server(0), backend.Options{Namespace: "locks"}, func(err error) { t.Error(err) })
 	client := w.Node(0)
 	ask := func(operation, body string) (answer string) {
 		var wake sim.Signal
@@ -71,7 +71,7 @@ func TestDynamoDBInTheSimulator(t *testing.T) {
 func TestSimulatedDynamoDBDoesNotExpireRows(t *testing.T) {
 	w, service := dynamoDBWorld(t)
 	var failed error
-	service.Start(w.Server(0), backend.Options{Container: "locks", Expiry: time.Second}, func(err error) { failed = err })
+	service.Start(w.Server(0), backend.Options{Namespace: "locks", Expiry: time.Second}, func(err error) { failed = err })
 	if failed == nil || !strings.Contains(failed.Error(), "expire") {
 		t.Error(failed)
 	}

@@ -15,7 +15,7 @@ import (
 var simKubernetesKind = backend.Simulated("kubernetes", "a Kubernetes API server in the simulator, for locks that are programs for WASI",
 	func(context.Context) (*backend.Service, error) {
 		return &backend.Service{
-			Describe: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort, WatchLag: fakekubernetes.MaxLag, Start: startSimKubernetes,
+			Description: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort, WatchLag: fakekubernetes.MaxLag, Start: startSimKubernetes,
 		}, nil
 	})
 
@@ -25,7 +25,7 @@ const simKubernetesPort = 8001
 // startSimKubernetes starts a server with one namespace. Its storage outlasts every restart, and what it remembers
 // for watches does not.
 func startSimKubernetes(n *sim.Node, o backend.Options, failed func(error)) (ready func() bool) {
-	if err := o.RefuseExpiry("kubernetes"); err != nil {
+	if err := o.RejectExpiry("kubernetes"); err != nil {
 		failed(err)
 	}
 	w := n.World()
@@ -41,7 +41,7 @@ func startSimKubernetes(n *sim.Node, o backend.Options, failed func(error)) (rea
 			return time.Duration(w.Choose("kubernetes/lag", uint64(fakekubernetes.MaxLag)+1))
 		},
 	})
-	server.CreateNamespace(o.Container)
+	server.CreateNamespace(o.Namespace)
 	n.OnStart(server.Restart)
 	httpserver.Start(n, simKubernetesPort, server, kubernetesRequests)
 	return func() bool { return n.Listening(simKubernetesPort) }

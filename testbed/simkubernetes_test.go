@@ -23,7 +23,7 @@ func TestKubernetesInTheSimulator(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(w.Close)
-	ready := service.Start(w.Server(0), backend.Options{Container: "locks"}, func(err error) { t.Error(err) })
+	ready := service.Start(w.Server(0), backend.Options{Namespace: "locks"}, func(err error) { t.Error(err) })
 	client := w.Node(0)
 	ask := func(method, path, body string) (answer string) {
 		var wake sim.Signal

@@ -40,9 +40,9 @@ func simNATS(servers int, recovery time.Duration) func(context.Context) (*backen
 			return nil, err
 		}
 		return wasm.Server{
-			Module: m, Describe: describe, Hosts: hosts, Port: 4222, Recovery: recovery, Requests: natsRequests,
+			Module: m, Description: describe, Hosts: hosts, Port: 4222, Recovery: recovery, Requests: natsRequests,
 			Args: func(o backend.Options, host string) []string {
-				return append([]string{o.Container, o.Expiry.String(), host}, hosts...)
+				return append([]string{o.Namespace, o.Expiry.String(), host}, hosts...)
 			},
 		}.Service(), nil
 	}

@@ -22,7 +22,7 @@ func TestNATSInTheSimulator(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer w.Close()
-		ready := service.Start(w.Server(0), backend.Options{Container: "test"}, func(err error) { t.Error(err) })
+		ready := service.Start(w.Server(0), backend.Options{Namespace: "test"}, func(err error) { t.Error(err) })
 		from := time.Now()
 		for _, end := range []time.Duration{2 * time.Second, 4 * time.Second} {
 			if err := w.Run(end); err != nil {
@@ -33,7 +33,7 @@ func TestNATSInTheSimulator(t *testing.T) {
 			}
 			w.Server(0).Crash(time.Second)
 		}
-		t.Log(service.Describe, "twice in", time.Since(from))
+		t.Log(service.Description, "twice in", time.Since(from))
 		return w.Hash()
 	}
 	if a, b := hash(), hash(); a != b {

@@ -52,7 +52,7 @@ func pingEvery(o backend.Options) time.Duration {
 }
 
 // floorContainer is where the floors of a container lie that clients can watch.
-func floorContainer(o backend.Options) string { return o.Container + "-floor" }
+func floorContainer(o backend.Options) string { return o.Namespace + "-floor" }
 
 // retryPause is between two attempts to reach a server.
 const retryPause = 20 * time.Millisecond

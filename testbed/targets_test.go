@@ -27,7 +27,7 @@ import (
 )
 
 // open opens a target, or skips, and sees that nothing is left behind.
-func open(t *testing.T, k backend.Kind) backend.Target {
+func open(t *testing.T, k backend.Kind) backend.Instance {
 	t.Helper()
 	require.Enabled(t, k.Server)
 	temp := t.TempDir()
@@ -36,7 +36,7 @@ func open(t *testing.T, k backend.Kind) backend.Target {
 		t.Fatal(err)
 	}
 	t.Setenv("TMPDIR", temp)
-	opened, err := k.Open(t.Context(), backend.Options{Container: "lockproof-target-test"})
+	opened, err := k.Open(t.Context(), backend.Options{Namespace: "lockproof-target-test"})
 	require.Server(t, k.Server, err)
 	t.Cleanup(func() {
 		if err := opened.Close(); err != nil {
@@ -143,7 +143,7 @@ func TestTheFloorIsAConditionalWrite(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(c.Close)
-			swap, err := c.Floor(t.Context(), "floor")
+			swap, err := c.Baseline(t.Context(), "floor")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -152,7 +152,7 @@ func TestTheFloorIsAConditionalWrite(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, err := c.Floor(t.Context(), "floor"); err == nil {
+			if _, err := c.Baseline(t.Context(), "floor"); err == nil {
 				t.Error("a key that is there was made anew")
 			}
 		})
@@ -173,7 +173,7 @@ func TestTheFloorLiesWhereNobodyWatches(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(c.Close)
-			if _, err := c.Floor(t.Context(), "floor"); err != nil {
+			if _, err := c.Baseline(t.Context(), "floor"); err != nil {
 				t.Fatal(err)
 			}
 			if r, err := c.Store.Get(t.Context(), "floor"); !errors.Is(err, lock.ErrNotFound) {
@@ -192,7 +192,7 @@ func TestTargetsRefuse(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := k.Open(t.Context(), backend.Options{Container: "x", Expiry: time.Second}); err == nil {
+		if _, err := k.Open(t.Context(), backend.Options{Namespace: "x", Expiry: time.Second}); err == nil {
 			t.Errorf("%s promises an expiry that it has not", name)
 		}
 	}

@@ -210,12 +210,12 @@ func listOf[T any](flag, text string, parse func(string) (T, error)) ([]T, error
 }
 
 // openTarget finds or starts a real store with a container of a random name.
-func openTarget(ctx context.Context, backendName string) (backend.Target, func() error, error) {
+func openTarget(ctx context.Context, backendName string) (backend.Instance, func() error, error) {
 	kind, err := testbed.Find(backendName)
 	if err != nil {
 		return nil, nil, err
 	}
-	t, err := kind.Open(ctx, backend.Options{Container: fmt.Sprintf("lockbench-%016x", lock.SystemRuntime{}.Uint64())})
+	t, err := kind.Open(ctx, backend.Options{Namespace: fmt.Sprintf("lockbench-%016x", lock.SystemRuntime{}.Uint64())})
 	if err != nil {
 		return nil, nil, fmt.Errorf("backend %s: %w", backendName, err)
 	}

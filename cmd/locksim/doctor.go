@@ -161,7 +161,7 @@ func (d diagnosis) failed(ctx context.Context, err error) diagnosis {
 func testBackend(ctx context.Context, k backend.Kind, progress io.Writer) (description string, err error) {
 	fmt.Fprintf(progress, "%-22s starting\n", k.Name)
 	printf := progressLines(progress)
-	t, err := k.Open(ctx, backend.Options{Container: fmt.Sprintf("lockproof-doctor-%016x", lock.SystemRuntime{}.Uint64())})
+	t, err := k.Open(ctx, backend.Options{Namespace: fmt.Sprintf("lockproof-doctor-%016x", lock.SystemRuntime{}.Uint64())})
 	if err != nil {
 		return "", err
 	}

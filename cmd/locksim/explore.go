@@ -32,7 +32,7 @@ type exploreFlags struct {
 }
 
 func exploreCommand() *cobra.Command {
-	f := exploreFlags{moves: harness.SmallMoves()}
+	f := exploreFlags{moves: harness.DefaultMoves()}
 	cmd := &cobra.Command{
 		Use:   "explore",
 		Short: "Exhaustively check every schedule of a small run",
@@ -58,7 +58,7 @@ Exit codes:
 	fl.IntVar(&f.clients, "clients", 2, "number of clients")
 	fl.IntVar(&f.moves.Ops, "ops", f.moves.Ops, "calls per client: acquire, release, acquire and so on")
 	fl.IntVar(&f.moves.Tries, "tries", f.moves.Tries, "maximum non-blocking acquires per schedule")
-	fl.DurationVar(&f.hold, "hold", harness.ExploredHold, "how long a client holds the lock; a lease is 6s")
+	fl.DurationVar(&f.hold, "hold", harness.DefaultHold, "how long a client holds the lock; a lease is 6s")
 	fl.IntVar(&f.moves.Crashes, "crashes", f.moves.Crashes, "maximum crashes per schedule")
 	fl.IntVar(&f.moves.Drops, "drops", f.moves.Drops, "maximum lost requests and responses per schedule")
 	fl.IntVar(&f.moves.Pauses, "pauses", f.moves.Pauses, "maximum pauses per schedule, each longer than a lease")
@@ -123,12 +123,12 @@ func (f *exploreFlags) run(cmd *cobra.Command) error {
 }
 
 // explore runs one exploration and shows its progress.
-func (f *exploreFlags) explore(cmd *cobra.Command, out *output, s subjects.Subject) (*harness.Explored, error) {
+func (f *exploreFlags) explore(cmd *cobra.Command, out *output, s subjects.Subject) (*harness.ExplorationResult, error) {
 	bar := out.progress("exploring "+s.Name, 0) // only a total of 0 can be updated later
 	defer bar.done()
 	printf := progressLines(out.stderr)
 	return harness.Exploration{
-		Subject: s, Clients: f.clients, Moves: f.moves, Hold: f.hold, Most: f.maxSchedules, Workers: f.workers,
+		Subject: s, Clients: f.clients, Moves: f.moves, Hold: f.hold, MaxSchedules: f.maxSchedules, Workers: f.workers,
 		Progress: func(done, left int) {
 			if bar.progress == nil {
 				printf("exploring %s: %s run, at least %s left", s.Name, humanize.Counted(done, "schedule"), humanize.Count(int64(left)))
@@ -141,14 +141,14 @@ func (f *exploreFlags) explore(cmd *cobra.Command, out *output, s subjects.Subje
 }
 
 // printResult prints the outcome and the bounds of an exploration.
-func (f *exploreFlags) printResult(w io.Writer, name string, r *harness.Explored) {
+func (f *exploreFlags) printResult(w io.Writer, name string, r *harness.ExplorationResult) {
 	n := humanize.Counted(r.Schedules, "schedule")
 	switch {
 	case r.Failure != nil:
 		fmt.Fprintf(w, "%s: a violation after %s\n\n", name, n)
 		return
-	case r.Left > 0:
-		fmt.Fprintf(w, "%s: %s, no violation, but at least %s are left\n", name, n, humanize.Count(int64(r.Left)))
+	case r.Pending > 0:
+		fmt.Fprintf(w, "%s: %s, no violation, but at least %s are left\n", name, n, humanize.Count(int64(r.Pending)))
 		if r.Faults >= 0 {
 			fmt.Fprintf(w, "all with up to %s were run\n", humanize.Counted(r.Faults, "fault"))
 		}
@@ -161,17 +161,17 @@ func (f *exploreFlags) printResult(w io.Writer, name string, r *harness.Explored
 	m := f.moves
 	fmt.Fprintf(w, "%s with %s each; at most %s,\nand %s (crashes %d, drops %d, pauses %d)\n", humanize.Counted(f.clients, "client"),
 		humanize.Counted(m.Ops, "call"), humanize.Counted(m.Tries, "acquire")+" without waiting", humanize.Counted(m.Faults, "fault"), m.Crashes, m.Drops, m.Pauses)
-	fmt.Fprintf(w, "%s states; %s schedules reached a known state\n", humanize.Count(int64(r.States)), humanize.Count(int64(r.Merged)))
+	fmt.Fprintf(w, "%s states; %s schedules reached a known state\n", humanize.Count(int64(r.States)), humanize.Count(int64(r.Pruned)))
 	if r.Undecided > 0 {
 		fmt.Fprintf(w, "%s runs were undecided, or ended before all calls were made\n", humanize.Count(int64(r.Undecided)))
 	}
 }
 
-func exploreExitCode(r *harness.Explored) int {
+func exploreExitCode(r *harness.ExplorationResult) int {
 	switch {
 	case r.Failure != nil:
 		return exitViolation
-	case r.Left > 0 || r.Undecided > 0 || r.Contended == 0:
+	case r.Pending > 0 || r.Undecided > 0 || r.Contended == 0:
 		return exitUnknown
 	}
 	return exitOK

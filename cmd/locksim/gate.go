@@ -203,7 +203,7 @@ func (g *gate) run(ctx context.Context, out *output) ([]report.Section, error) {
 		}
 		reason := "a promise was broken"
 		// The sweep keeps only a few runs, and shrinks the first, so rerun the seed for its reason.
-		if r, err := harness.Run(ctx, g.sweep.Subject, scenario, g.sweep.Stores...); err == nil && !r.Interrupted {
+		if r, err := harness.Run(ctx, g.sweep.Subject, scenario, g.sweep.Backends...); err == nil && !r.Interrupted {
 			reason = failureReason(r)
 		}
 		g.addFailure(scenario, reason, true)
@@ -225,7 +225,7 @@ func findKnownRaces(ctx context.Context, races []harness.Repro) error {
 // or else the first run that did not pass.
 func (g *gate) retry(ctx context.Context) (worst *harness.Result, err error) {
 	for _, s := range g.previous {
-		r, err := harness.Run(ctx, g.sweep.Subject, s, g.sweep.Stores...)
+		r, err := harness.Run(ctx, g.sweep.Subject, s, g.sweep.Backends...)
 		if interrupted(ctx, err) || err == nil && r.Interrupted {
 			return worst, nil // the remaining failures stay in the state
 		}

@@ -39,7 +39,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	}
 	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
 		// Run one seed at a time: concurrent runs would disturb each other's timing.
-		sweep := harness.Sweep{Subject: subject, Base: s, Stores: testbed.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
+		sweep := harness.Sweep{Subject: subject, Base: s, Backends: testbed.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
 		if f.budget == 0 {
 			sweep.Seeds = f.seeds
 		}

@@ -169,9 +169,9 @@ func (f *matrixFlags) simulate(cmd *cobra.Command, locks []subjects.Subject) ([]
 	var shrinking *progressBar
 	var begin sync.Once // run by the first worker that finishes a shrink
 	sweeps, err := harness.Matrix{
-		Subjects: locks, Faults: columns, First: f.seed, Seeds: f.seeds, Workers: f.workers, Shrink: matrixShrinkRuns,
+		Subjects: locks, Faults: columns, First: f.seed, Seeds: f.seeds, Workers: f.workers, ShrinkRuns: matrixShrinkRuns,
 		Progress: func(done int) { simulating.set(int64(done), 0) },
-		Shrunk: func(done, all int) {
+		ShrinkProgress: func(done, all int) {
 			begin.Do(func() {
 				simulating.done()
 				shrinking = out.progress("shrinking", int64(all))

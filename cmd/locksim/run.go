@@ -311,7 +311,7 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
 		return sweep, err
 	}
 	sweep = harness.Sweep{
-		Subject: subject, Base: f.withWorkload(s), Stores: backendKinds(), First: f.seed, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
+		Subject: subject, Base: f.withWorkload(s), Backends: backendKinds(), First: f.seed, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
 		Shrink: s.Backend == harness.BackendSim, // too slow with a server: each run takes a second
 	}
 	switch {
@@ -322,7 +322,7 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
 		sweep.Seeds = serverDefaultSeeds
 	}
 	if f.budget > 0 {
-		sweep.Seeds, sweep.Budget, sweep.Turns = 0, f.budget, f.budgetScenarios(s, rate)
+		sweep.Seeds, sweep.Budget, sweep.Rotation = 0, f.budget, f.budgetScenarios(s, rate)
 	}
 	return sweep, nil
 }

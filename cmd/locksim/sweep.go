@@ -274,7 +274,7 @@ func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 	if sweep.Subject, err = findSubject(ctx, sweep.Base.Subject, sweep.Base.Backend, false, untrusted); err != nil {
 		return fmt.Errorf("sweep %s: %w", remote.Name, err)
 	}
-	sweep.Stores, sweep.Workers = backendKinds(), f.workers
+	sweep.Backends, sweep.Workers = backendKinds(), f.workers
 	defer tuneGC()()
 	build, err := localBuild(ctx, sweep)
 	if err != nil {

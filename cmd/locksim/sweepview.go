@@ -79,7 +79,7 @@ func (v *sweepView) rate(now time.Time) string {
 }
 
 // printFailures prints each new failure mechanism once.
-func (v *sweepView) printFailures(part *harness.Part) {
+func (v *sweepView) printFailures(part *harness.ShardResult) {
 	for _, m := range part.Mechanisms {
 		what := m.Property
 		if m.Cause != "" {
@@ -100,7 +100,7 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 		return err
 	}
 	var failed []uint64
-	c := fleet.Collector{Sweep: remote, OnResult: func(part *harness.Part) { failed = append(failed, part.Failed...) }}
+	c := fleet.Collector{Sweep: remote, OnResult: func(part *harness.ShardResult) { failed = append(failed, part.Failed...) }}
 	p, err := c.Status(cmd.Context())
 	if err != nil {
 		return fmt.Errorf("sweep %s: %w", name, err)

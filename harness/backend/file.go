@@ -18,23 +18,23 @@ func File() Kind {
 	}
 }
 
-// fileTarget is a directory, without a server or network.
-type fileTarget struct {
-	dir   string
-	floor string       // another directory, which no client watches
-	temp  *tempdir.Dir // the parent of both
+// fileInstance is a directory, without a server or network.
+type fileInstance struct {
+	dir      string
+	baseline string       // another directory, which no client watches
+	temp     *tempdir.Dir // the parent of both
 }
 
-func openFile(_ context.Context, o Options) (Target, error) {
-	if err := o.RefuseExpiry("file"); err != nil {
+func openFile(_ context.Context, o Options) (Instance, error) {
+	if err := o.RejectExpiry("file"); err != nil {
 		return nil, err
 	}
 	temp, err := tempdir.New("file")
 	if err != nil {
 		return nil, err
 	}
-	f := fileTarget{filepath.Join(temp.Path(), "locks"), filepath.Join(temp.Path(), "floor"), temp}
-	for _, dir := range []string{f.dir, f.floor} {
+	f := fileInstance{filepath.Join(temp.Path(), "locks"), filepath.Join(temp.Path(), "floor"), temp}
+	for _, dir := range []string{f.dir, f.baseline} {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return nil, errors.Join(fmt.Errorf("create a directory for the locks: %w", err), temp.Remove())
 		}
@@ -42,24 +42,24 @@ func openFile(_ context.Context, o Options) (Target, error) {
 	return f, nil
 }
 
-func (f fileTarget) Describe() string   { return "files in a temporary directory" }
-func (f fileTarget) Address(int) string { return "" }
-func (f fileTarget) Faults() Faults     { return Faults{} }
-func (f fileTarget) Close() error       { return f.temp.Remove() }
+func (f fileInstance) Describe() string   { return "files in a temporary directory" }
+func (f fileInstance) Address(int) string { return "" }
+func (f fileInstance) Faults() Faults     { return Faults{} }
+func (f fileInstance) Close() error       { return f.temp.Remove() }
 
 // Connect opens the directory as another process would. A memory file system is fine for temporary
 // data.
-func (f fileTarget) Connect(context.Context, int, string) (*Connection, error) {
+func (f fileInstance) Connect(context.Context, int, string) (*Connection, error) {
 	store, err := file.Open(f.dir, file.Config{AllowVolatile: true})
 	if err != nil {
 		return nil, err
 	}
-	beside, err := file.Open(f.floor, file.Config{AllowVolatile: true})
+	beside, err := file.Open(f.baseline, file.Config{AllowVolatile: true})
 	if err != nil {
 		_ = store.Close()
 		return nil, err
 	}
-	return &Connection{Store: store, Floor: storeFloor(beside), Close: func() {
+	return &Connection{Store: store, Baseline: storeBaseline(beside), Close: func() {
 		_ = store.Close()
 		_ = beside.Close()
 	}}, nil

@@ -13,27 +13,27 @@ func Memory() Kind {
 	return Kind{Name: "memory", Summary: "a store in this process, in real time", Faults: InProcessFaults, Open: openMemory}
 }
 
-// memoryTarget has no network, so the only network faults are those of the store wrapper.
-type memoryTarget struct{ store, floor *memory.Store }
+// memoryInstance has no network, so the only network faults are those of the store wrapper.
+type memoryInstance struct{ store, baseline *memory.Store }
 
-func openMemory(_ context.Context, o Options) (Target, error) {
-	if err := o.RefuseExpiry("memory"); err != nil {
+func openMemory(_ context.Context, o Options) (Instance, error) {
+	if err := o.RejectExpiry("memory"); err != nil {
 		return nil, err
 	}
-	return memoryTarget{memory.New(), memory.New()}, nil
+	return memoryInstance{memory.New(), memory.New()}, nil
 }
 
-func (m memoryTarget) Describe() string   { return "in-process memory store" }
-func (m memoryTarget) Address(int) string { return "" }
-func (m memoryTarget) Faults() Faults     { return Faults{} }
-func (m memoryTarget) Close() error       { return nil }
+func (m memoryInstance) Describe() string   { return "in-process memory store" }
+func (m memoryInstance) Address(int) string { return "" }
+func (m memoryInstance) Faults() Faults     { return Faults{} }
+func (m memoryInstance) Close() error       { return nil }
 
-func (m memoryTarget) Connect(context.Context, int, string) (*Connection, error) {
-	return &Connection{Store: m.store, Floor: storeFloor(m.floor), Close: func() {}}, nil
+func (m memoryInstance) Connect(context.Context, int, string) (*Connection, error) {
+	return &Connection{Store: m.store, Baseline: storeBaseline(m.baseline), Close: func() {}}, nil
 }
 
-// storeFloor is the floor of a store without a separate client library: its own compare-and-swap.
-func storeFloor(store lock.Store) func(context.Context, string) (Swap, error) {
+// storeBaseline is the floor of a store without a separate client library: its own compare-and-swap.
+func storeBaseline(store lock.Store) func(context.Context, string) (Swap, error) {
 	return func(ctx context.Context, key string) (Swap, error) {
 		revision, err := store.CompareAndSwap(ctx, key, "", []byte("{}"))
 		if err != nil {

@@ -17,22 +17,22 @@ const LibraryFaults = "latency,jitter,partition,partition-requests,partition-rep
 func Server(name, address string) Kind {
 	return Kind{
 		Name: name, Summary: "a server at " + address, Faults: LibraryFaults,
-		Open: func(context.Context, Options) (Target, error) {
+		Open: func(context.Context, Options) (Instance, error) {
 			if host, port, err := net.SplitHostPort(address); err != nil || host == "" || port == "" {
 				return nil, fmt.Errorf("the address of %s is %q; it must be host:port", name, address)
 			}
-			return serverTarget{name, address}, nil
+			return serverInstance{name, address}, nil
 		},
 	}
 }
 
-type serverTarget struct{ name, address string }
+type serverInstance struct{ name, address string }
 
-func (s serverTarget) Describe() string   { return s.name + " at " + s.address }
-func (s serverTarget) Address(int) string { return s.address }
-func (s serverTarget) Faults() Faults     { return Faults{} }
-func (s serverTarget) Close() error       { return nil }
+func (s serverInstance) Describe() string   { return s.name + " at " + s.address }
+func (s serverInstance) Address(int) string { return s.address }
+func (s serverInstance) Faults() Faults     { return Faults{} }
+func (s serverInstance) Close() error       { return nil }
 
-func (s serverTarget) Connect(context.Context, int, string) (*Connection, error) {
+func (s serverInstance) Connect(context.Context, int, string) (*Connection, error) {
 	return &Connection{Close: func() {}}, nil
 }

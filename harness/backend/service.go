@@ -16,8 +16,8 @@ const SimulatedPrefix = "sim:"
 // too, or one that was written for the simulator.
 // Their runs are as deterministic as any in the simulator.
 type Service struct {
-	// Describe is the name and version of the server.
-	Describe string
+	// Description is the name and version of the server.
+	Description string
 	// Hosts and Port are where programs reach it: one host, or one for each server of a cluster, over which the clients
 	// are spread. They should be IP addresses: there is no name server.
 	Hosts []string

@@ -36,7 +36,7 @@ type Kind struct {
 	// Restarts reports whether the server can be stopped and started (Faults.Stop). nil: it cannot.
 	Restarts func() bool
 	// Open finds or starts the server and creates the container. It gives up when ctx ends.
-	Open func(ctx context.Context, o Options) (Target, error)
+	Open func(ctx context.Context, o Options) (Instance, error)
 	// Load is set instead of Open for a server that runs in the simulator (Simulated).
 	Load func(ctx context.Context) (*Service, error)
 }
@@ -54,8 +54,8 @@ const InProcessFaults = "clock-offset,clock-rate,clock-jump,lose-request,lose-re
 
 // Options configure a Target. Container is required.
 type Options struct {
-	// Container is the name of the container: letters, digits and dashes.
-	Container string
+	// Namespace is the name of the container: letters, digits and dashes.
+	Namespace string
 	// Expiry: the store must remove keys that have not been written for this long. A kind that cannot
 	// do this returns an error.
 	Expiry time.Duration
@@ -64,8 +64,8 @@ type Options struct {
 	PingEvery time.Duration
 }
 
-// Target is a real store that clients can connect to. Connect is safe for concurrent use.
-type Target interface {
+// Instance is a real store that clients can connect to. Connect is safe for concurrent use.
+type Instance interface {
 	// Describe returns the name and version of the server, and says if it is an emulator.
 	Describe() string
 	// Address returns the server address for the proxy of a client, host:port; empty if there is no
@@ -86,11 +86,11 @@ type Connection struct {
 	Store lock.Store
 	// Access contains the credentials for a client library that connects by itself.
 	Access subjects.Credentials
-	// Floor creates a record at key, which must be new, and returns a function that performs one
+	// Baseline creates a record at key, which must be new, and returns a function that performs one
 	// conditional update of it, directly with the store's client library on the same connection. No lock
 	// on this store can be faster. On a store that can watch, the record is not in the container of the
 	// locks, so that watching clients do not slow it down.
-	Floor func(ctx context.Context, key string) (Swap, error)
+	Baseline func(ctx context.Context, key string) (Swap, error)
 	// Close closes the connection. Calls in progress return an error.
 	Close func()
 }
@@ -121,8 +121,8 @@ func Find(kinds []Kind, name string) (Kind, error) {
 	return Kind{}, fmt.Errorf("unknown backend %q; there are %s", name, strings.Join(names, ", "))
 }
 
-// RefuseExpiry returns an error if o asks for Expiry, for a kind of store that cannot expire keys.
-func (o Options) RefuseExpiry(name string) error {
+// RejectExpiry returns an error if o asks for Expiry, for a kind of store that cannot expire keys.
+func (o Options) RejectExpiry(name string) error {
 	if o.Expiry > 0 {
 		return fmt.Errorf("the %s store cannot expire keys by itself, which this subject needs", name)
 	}

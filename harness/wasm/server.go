@@ -18,11 +18,11 @@ import (
 // the cluster is ready when one has.
 type Server struct {
 	Module *runner.Module
-	// Describe, Hosts, Port and Recovery are those of the target.Service.
-	Describe string
-	Hosts    []string
-	Port     int
-	Recovery time.Duration
+	// Description, Hosts, Port and Recovery are those of the backend.Service.
+	Description string
+	Hosts       []string
+	Port        int
+	Recovery    time.Duration
 	// Args returns the arguments of the server on one of the hosts.
 	Args func(o backend.Options, host string) []string
 	// Requests tells which kind of request some bytes from a client are.
@@ -34,7 +34,7 @@ const writeBack = 5 * time.Second
 
 // Service returns the server as a backend.
 func (s Server) Service() *backend.Service {
-	return &backend.Service{Describe: s.Describe, Hosts: s.Hosts, Port: s.Port, Recovery: s.Recovery, Start: s.start}
+	return &backend.Service{Description: s.Description, Hosts: s.Hosts, Port: s.Port, Recovery: s.Recovery, Start: s.start}
 }
 
 // start runs the server on n. It finds its data again after a restart, and what it had synced after a loss

@@ -48,12 +48,12 @@ func TestAProgramIsJudgedLikeAnyLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	service := wasm.Server{Module: m, Describe: "pad", Hosts: []string{"pad"}, Port: 7, Args: func(backend.Options, string) []string { return []string{"serve"} }}.Service()
+	service := wasm.Server{Module: m, Description: "pad", Hosts: []string{"pad"}, Port: 7, Args: func(backend.Options, string) []string { return []string{"serve"} }}.Service()
 	store := backend.Simulated("pad", "", func(context.Context) (*backend.Service, error) { return service, nil })
 	base := harness.Scenario{
 		Subject: lock.Name, Backend: store.Name, Clients: 3, TTL: harness.Duration(time.Second), Duration: harness.Duration(10 * time.Second),
 	}.WithDefaults()
-	sum, err := harness.Sweep{Subject: lock, Base: base, Stores: []backend.Kind{store}, First: 1, Seeds: 20, StopAfter: 1}.Run(t.Context())
+	sum, err := harness.Sweep{Subject: lock, Base: base, Backends: []backend.Kind{store}, First: 1, Seeds: 20, StopAfter: 1}.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ type Collector struct {
 	Sweep *Sweep
 	// OnProgress, if set, is called after each poll, and OnResult with each new result.
 	OnProgress func(p Progress)
-	OnResult   func(p *harness.Part)
+	OnResult   func(p *harness.ShardResult)
 
 	found    *harness.Merged
 	done     map[int]bool // ranges that are merged into found
@@ -57,7 +57,7 @@ func (c *Collector) Collect(ctx context.Context) (*harness.Merged, error) {
 			err = c.pollAndRefill(ctx)
 		}
 	}
-	if err == nil && harness.Enough(c.stuck) {
+	if err == nil && harness.TooManyStuck(c.stuck) {
 		err = c.Sweep.abort(ctx, "the coordinator", "") // or the workers would continue
 	}
 	return c.found, err
@@ -77,7 +77,7 @@ func (c *Collector) Status(ctx context.Context) (Progress, error) {
 }
 
 func (c *Collector) complete() bool {
-	return len(c.done) == c.Sweep.Spec.numRanges() || harness.Enough(c.stuck)
+	return len(c.done) == c.Sweep.Spec.numRanges() || harness.TooManyStuck(c.stuck)
 }
 
 // pollAndRefill polls once. An empty queue means that every queued range has a result. If

@@ -325,7 +325,7 @@ func TestWorkerExitsWhenConnectionCloses(t *testing.T) {
 
 func TestResultRoundTrip(t *testing.T) {
 	run := shortSweep(t, "takeover-blind", 4)
-	p, err := run.Part(t.Context(), 0, 4)
+	p, err := run.RunShard(t.Context(), 0, 4)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -337,7 +337,7 @@ func TestResultRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(p, got.Part, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(harness.Part{}, "Failures")); diff != "" {
+	if diff := cmp.Diff(p, got.Part, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(harness.ShardResult{}, "Failures")); diff != "" {
 		t.Error(diff)
 	}
 	if _, err := decodeResult(&jetstream.RawStreamMsg{Data: data[:len(data)/2]}); err == nil {

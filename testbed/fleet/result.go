@@ -19,8 +19,8 @@ import (
 
 // result is the message that a worker stores for a range.
 type result struct {
-	Worker string        `json:"worker"`
-	Part   *harness.Part `json:"part"`
+	Worker string               `json:"worker"`
+	Part   *harness.ShardResult `json:"part"`
 	// Dropped is the number of run folders that could not be stored.
 	Dropped int `json:"not_kept,omitempty"`
 }

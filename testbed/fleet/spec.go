@@ -114,7 +114,7 @@ func NewBuild(ctx context.Context, sweep harness.Sweep, version, binary string) 
 	if sweep.Base.Backend != harness.BackendSim {
 		runs = fingerprintRunsOnServer
 	}
-	p, err := sweep.Part(ctx, 0, min(runs, sweep.Seeds))
+	p, err := sweep.RunShard(ctx, 0, min(runs, sweep.Seeds))
 	if err != nil {
 		return Build{}, err
 	}

@@ -159,7 +159,7 @@ func (w *Worker) heartbeat(ctx context.Context, m jetstream.Msg) (stop func()) {
 
 func (w *Worker) run(ctx context.Context, n int) (*result, error) {
 	from, seeds := w.Sweep.Spec.seeds(n)
-	p, err := w.Run.Part(ctx, from, seeds)
+	p, err := w.Run.RunShard(ctx, from, seeds)
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ func TestAllBackends(t *testing.T) {
 			require.Enabled(t, k.Server)
 			t.Parallel() // most of the time is spent waiting for disks and timers
 			opened, err := k.Open(t.Context(), backend.Options{
-				Container: fmt.Sprintf("lockproof-conformance-%016x", lock.SystemRuntime{}.Uint64()),
+				Namespace: fmt.Sprintf("lockproof-conformance-%016x", lock.SystemRuntime{}.Uint64()),
 			})
 			require.Server(t, k.Server, err)
 			t.Cleanup(func() {
@@ -31,7 +31,7 @@ func TestAllBackends(t *testing.T) {
 			})
 			for _, c := range []struct {
 				name string
-				test func(*testing.T, backend.Target)
+				test func(*testing.T, backend.Instance)
 			}{
 				{"contract", testContract},
 				{"hand-off", testHandOff},
@@ -47,7 +47,7 @@ func TestAllBackends(t *testing.T) {
 
 // connect opens the store for another client, through the address via if it is not
 // empty.
-func connect(t *testing.T, opened backend.Target, client int, via string) lock.Store {
+func connect(t *testing.T, opened backend.Instance, client int, via string) lock.Store {
 	t.Helper()
 	c, err := opened.Connect(t.Context(), client, via)
 	if err != nil {
@@ -65,11 +65,11 @@ func newClient(t *testing.T, store lock.Store, owner string, ttl time.Duration) 
 // longTTL is long enough that no lease expires on a busy host.
 const longTTL = 20 * time.Second
 
-func testContract(t *testing.T, opened backend.Target) {
+func testContract(t *testing.T, opened backend.Instance) {
 	storetest.Contract(t, connect(t, opened, 0, ""), connect(t, opened, 1, ""))
 }
 
-func testHandOff(t *testing.T, opened backend.Target) {
+func testHandOff(t *testing.T, opened backend.Instance) {
 	first := newClient(t, connect(t, opened, 0, ""), "first", longTTL)
 	second := newClient(t, connect(t, opened, 1, ""), "second", longTTL)
 	held, err := first.Acquire(t.Context(), "handed-on")
@@ -101,12 +101,12 @@ func testHandOff(t *testing.T, opened backend.Target) {
 	}
 }
 
-func testMutualExclusion(t *testing.T, opened backend.Target) {
+func testMutualExclusion(t *testing.T, opened backend.Instance) {
 	config := lock.Config{TTL: longTTL, PollEvery: 10 * time.Millisecond}
 	storetest.Contend(t, config, func(i int) lock.Store { return connect(t, opened, i, "") })
 }
 
-func testTakeover(t *testing.T, opened backend.Target) {
+func testTakeover(t *testing.T, opened backend.Instance) {
 	dead, err := newClient(t, connect(t, opened, 0, ""), "dead", 300*time.Millisecond).Acquire(t.Context(), "expired", lock.ManualRenewal())
 	if err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func testTakeover(t *testing.T, opened backend.Target) {
 	}
 }
 
-func testLostReply(t *testing.T, opened backend.Target) {
+func testLostReply(t *testing.T, opened backend.Instance) {
 	if opened.Address(0) == "" {
 		t.Skip("the backend has no network connection")
 	}
