@@ -249,7 +249,7 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 	}
 	l.check(ctx, r, new(linearizability.Checker))
 	if l.opening.missed.Load() && r.Verdict.Verdict == linearizability.OK {
-		r.overrule(linearizability.Liveness, linearizability.Unknown, "c0 was not granted the lock before the faults began, so no long hold was tested")
+		r.overrule(linearizability.Progress, linearizability.Unknown, "c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
 	r.Bypassed = l.bypassed(r.Coverage.Grants)
 	for _, s := range l.slots {

@@ -194,7 +194,7 @@ func TestOpeningTriesReleasedLock(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p := s.property(t, linearizability.FreeGranted); s.Failed != failed || (p.Verdict == linearizability.Violation) != (failed > 0) {
+		if p := s.property(t, linearizability.NoSpuriousRefusal); s.Failed != failed || (p.Verdict == linearizability.Violation) != (failed > 0) {
 			t.Errorf("%d of %d seeds failed, want %d; %s is %s", s.Failed, seeds, failed, p.Name, p.Verdict)
 		}
 	}

@@ -58,7 +58,7 @@ func TestLocksAreHeldToTheirWord(t *testing.T) {
 			lease(ttl, func(p *history.Promises) { p.EndIsFinal = false }), "all", linearizability.MutualExclusion},
 
 		{"a lock for one, promised to two", plain{},
-			lease(ttl, func(p *history.Promises) { p.Holders = 2 }), "all", linearizability.Liveness},
+			lease(ttl, func(p *history.Promises) { p.Holders = 2 }), "all", linearizability.Progress},
 
 		{"cannot stop renewing", plain{endless: true},
 			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "none", ""},

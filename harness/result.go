@@ -160,11 +160,11 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 	}
 	if p.TasksEnd > 0 && r.external() {
 		p.TasksEnd = 0
-		skip(linearizability.TasksEnd, "the tasks of a library or program are not visible")
+		skip(linearizability.NoTaskLeak, "the tasks of a library or program are not visible")
 	}
 	if p.Requests != (history.RequestBudget{}) && r.external() {
 		p.Requests = history.RequestBudget{}
-		skip(linearizability.RequestsBudget, "the requests of a library or program are not visible")
+		skip(linearizability.RequestBudget, "the requests of a library or program are not visible")
 	}
 	result.judge(ctx, c)
 	if off, _ := result.Verdict.Property(linearizability.RenewalOff); off.Verdict == linearizability.OK && r.external() && !reportsRenewals(result.History) {

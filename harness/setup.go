@@ -62,7 +62,7 @@ func checkSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 			return err
 		}
 	}
-	if r.Coverage.Grants > 0 && (status(linearizability.Liveness) == linearizability.Violation || outlastedCut(r)) {
+	if r.Coverage.Grants > 0 && (status(linearizability.Progress) == linearizability.Violation || outlastedCut(r)) {
 		if err := c.fixedLease(ctx, time.Duration(r.Params.LivenessTTLs)*s.TTL.D()); err != nil {
 			return err
 		}

@@ -97,8 +97,8 @@ func TestSetupCheckKeepsViolations(t *testing.T) {
 		lock   expiring
 		broken string
 	}{
-		"lease of ten ttl": {expiring{lease: func(ttl time.Duration) time.Duration { return 10 * ttl }}, linearizability.Liveness},
-		"no expiry":        {expiring{lease: func(time.Duration) time.Duration { return time.Hour }}, linearizability.Liveness},
+		"lease of ten ttl": {expiring{lease: func(ttl time.Duration) time.Duration { return 10 * ttl }}, linearizability.Progress},
+		"no expiry":        {expiring{lease: func(time.Duration) time.Duration { return time.Hour }}, linearizability.Progress},
 		"no renewal":       {expiring{promises: history.Promises{RenewEvery: 400 * time.Millisecond}}, linearizability.RenewalInterval},
 	} {
 		if s, err := c.lock.sweep(t, "crash", 10); err != nil || s.property(t, c.broken).Verdict != linearizability.Violation {

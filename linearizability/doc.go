@@ -31,15 +31,15 @@
 //
 // Liveness:
 //
-//   - liveness: once the faults are healed, a requested lock is granted within a bounded
+//   - progress: once the faults are healed, a requested lock is granted within a bounded
 //     time, and so is each place of a semaphore. If the run ends too early to tell, this is
 //     unknown, not ok.
 //   - call-returns: a release, a renewal and a close return within a bounded time, and so
 //     does an acquire after it was given up.
 //   - acquire-persists: a waiting acquire continues until it is granted or given up.
-//   - free-granted: a free lock is not refused as held.
+//   - no-spurious-refusal: a free lock is not refused as held.
 //   - hand-off: an undisturbed client does not wait long for a free lock.
-//   - tasks-end: a closed client has no tasks left.
+//   - no-task-leak: a closed client has no tasks left.
 //   - starvation: nobody waits while more than a given number of grants go to others.
 //   - fairness: an undisturbed client that waits is not passed by one who came later.
 //   - renewal-interval: a running holder sends renewals often enough.

@@ -139,14 +139,14 @@ var boundCases = []boundCase{
 	{"loss long after a cancel", strictHeader, LeaseKept, "", func(l *timeline) { l.cancel(1, 1); l.add(52, l.grant(0, 50, 51, 1), history.OpLost, history.Info) }},
 	{"loss after waiting for another holder", strictHeader, LeaseKept, "", func(l *timeline) { l.use(1, 2, 1); l.add(5, l.grant(0, 1, 4, 2), history.OpLost, history.Info) }},
 	{"loss after another grant", strictHeader, LeaseKept, "other-grant", func(l *timeline) { l.use(1, 3, 2); l.add(5, l.grant(0, 1, 2, 1), history.OpLost, history.Info) }},
-	{"refusal long after a cancel", strictHeader, FreeGranted, "", func(l *timeline) { l.cancel(0, 1); l.use(1, 20, 1); l.refuse(2, 22) }},
+	{"refusal long after a cancel", strictHeader, NoSpuriousRefusal, "", func(l *timeline) { l.cancel(0, 1); l.use(1, 20, 1); l.refuse(2, 22) }},
 
 	{"token falls before a tamper", strictHeader, TokenOrder, "", func(l *timeline) { l.use(0, 1, 2); l.use(1, 2, 1); l.tamper(3) }},
 	{"token falls after a tamper", strictHeader, TokenOrder, "", func(l *timeline) { l.tamper(0); l.use(0, 1, 2); l.use(1, 2, 1) }},
 	{"token falls across a tamper", strictHeader, TokenOrder, "tampered", func(l *timeline) { l.use(0, 1, 5); l.tamper(2); l.use(1, 2, 1); l.use(1, 3, 2) }},
 	{"token is missing", strictHeader, TokenOrder, "no-token", func(l *timeline) { l.use(0, 1, 5); l.use(1, 2, 0) }},
-	{"refusal of a tampered lock", strictHeader, FreeGranted, "tampered", func(l *timeline) { l.tamper(1); l.refuse(0, 2) }},
-	{"refusal of a repaired lock", strictHeader, FreeGranted, "", func(l *timeline) { l.tamper(1); l.use(1, 2, 1); l.refuse(0, 3) }},
+	{"refusal of a tampered lock", strictHeader, NoSpuriousRefusal, "tampered", func(l *timeline) { l.tamper(1); l.refuse(0, 2) }},
+	{"refusal of a repaired lock", strictHeader, NoSpuriousRefusal, "", func(l *timeline) { l.tamper(1); l.use(1, 2, 1); l.refuse(0, 3) }},
 	{"wrong answer before a tamper", strictHeader, HolderAnswers, "", func(l *timeline) { l.grant(1, 1, 2, 7); l.refuse(0, 3); l.tamper(4) }},
 	{"data changes after a tamper", strictHeader, DataKept, "", func(l *timeline) {
 		l.tamper(0)
@@ -155,8 +155,8 @@ var boundCases = []boundCase{
 		l.add(22, l.grant(1, 20, 21, 3), history.OpLoad, history.OK).Value = 2
 	}},
 
-	{"stall ends with a crash", strictHeader, Liveness, "", func(l *timeline) { l.add(50, l.invoke(0, 1), history.OpCrash, history.Info) }},
-	{"stall ends with a grant to another", strictHeader, Liveness, "", func(l *timeline) { l.use(1, 50, 1); l.grant(0, 1, 52, 2) }},
+	{"stall ends with a crash", strictHeader, Progress, "", func(l *timeline) { l.add(50, l.invoke(0, 1), history.OpCrash, history.Info) }},
+	{"stall ends with a grant to another", strictHeader, Progress, "", func(l *timeline) { l.use(1, 50, 1); l.grant(0, 1, 52, 2) }},
 	{"starved waiter crashes", strictHeader, Starvation, "", func(l *timeline) {
 		l.use(1, 2, 1)
 		l.use(1, 3, 2)

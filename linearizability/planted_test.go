@@ -108,7 +108,7 @@ func genPlanting(t *rapid.T, promises history.Promises) planting {
 	if promises.Tokens {
 		add("falling token", TokenOrder, "acquire c0 0-2 Token=2; release c0 3-4;"+intruder+oneOf(t, " Token=1", " Token=2"), "release c1 99-100")
 	}
-	add("waiter never served", Liveness, oneOf(t, "acquire c0 0-301 fail; give-up c0 301", "acquire c0 0-301 info", "acquire c0 0-; crash c0 301",
+	add("waiter never served", Progress, oneOf(t, "acquire c0 0-301 fail; give-up c0 301", "acquire c0 0-301 info", "acquire c0 0-; crash c0 301",
 		"acquire c0 0-; acquire c1 300-301", "acquire c0 0-; inspect c1 301-", "acquire c0 0-1 fail Try; acquire c0 150-151 fail Try; acquire c0 300-301 fail Try"),
 		"crash c0 302; crash c1 302")
 	if g.params.Promises.WaitGrants > 0 {

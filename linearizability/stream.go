@@ -209,7 +209,7 @@ func (s *Stream) weight(p *Property) int {
 		return 4
 	case p.Verdict == Unknown && len(p.Events) > 0:
 		return 5 // an inconsistent resource proves nothing, whatever else it shows
-	case p.Verdict == Unknown && (p.Name == Liveness || p.Name == TokenOrder):
+	case p.Verdict == Unknown && (p.Name == Progress || p.Name == TokenOrder):
 		return 1 // this part has nothing to judge
 	case p.Verdict == Unknown:
 		return 3

@@ -202,7 +202,7 @@ func TestStreamGivesUp(t *testing.T) {
 }
 
 func TestStreamRanksResults(t *testing.T) {
-	rising := []Property{{Verdict: NotApplicable}, {Name: Liveness}, {Verdict: OK}, {Name: LockLinearizability}, {Verdict: Violation}, {Events: []int{0}}}
+	rising := []Property{{Verdict: NotApplicable}, {Name: Progress}, {Verdict: OK}, {Name: LockLinearizability}, {Verdict: Violation}, {Events: []int{0}}}
 	var s Stream
 	for i := range rising[1:] {
 		if s.weight(&rising[i]) >= s.weight(&rising[i+1]) {

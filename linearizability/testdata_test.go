@@ -62,12 +62,12 @@ func TestKnownGoodHistoriesPass(t *testing.T) {
 		for _, property := range v.Properties {
 			// Whoever writes a good history is not asked to end it in a liveness phase.
 			bad := property.Verdict == Violation && !property.Informational ||
-				property.Verdict == Unknown && property.Name != Liveness
+				property.Verdict == Unknown && property.Name != Progress
 			if bad {
 				t.Errorf("%s: %s is %v: %s", name, property.Name, property.Verdict, property.Detail)
 			}
 		}
-		if strings.HasPrefix(name, "good-liveness") && (v.Verdict != OK && v.Vacuous == "") {
+		if strings.HasPrefix(name, "good-progress") && (v.Verdict != OK && v.Vacuous == "") {
 			t.Errorf("%s: verdict %v", name, v.Verdict)
 		}
 	}
@@ -83,7 +83,7 @@ var badHistories = map[string]struct {
 		"c0 held a 1s-5s (grant 1); c1 acquired it at 5s (grant 2): overlap 1ns"},
 	"bad-mutual-exclusion-three-holders-of-two": {[]string{MutualExclusion},
 		"3 clients held a for 1s, limit 2: c0 from 1s (grant 1), c1 from 2s (grant 2), c2 from 5s (grant 3)"},
-	"bad-liveness-a-place-is-lost": {[]string{Liveness},
+	"bad-progress-a-place-is-lost": {[]string{Progress},
 		"a was held by fewer than 2 and requested for 8."},
 	"bad-mutual-exclusion-holder-outlives-lease": {[]string{MutualExclusion},
 		"c0 held a 100ms-20s (grant 1); c1 acquired it at 10.5s (grant 2): overlap 1.5s"},
@@ -135,15 +135,15 @@ var badHistories = map[string]struct {
 		"was never told of its loss: its lease ended at 10s by its own clock, notice was due by 10.5s"},
 	"bad-loss-notice-after-pause": {[]string{LossNotice},
 		"was told of its loss at 11.6s, 100ms late"},
-	"bad-liveness-never-granted": {[]string{Liveness},
+	"bad-progress-never-granted": {[]string{Progress},
 		"a was free and requested for 40s (20s-60s) without being granted, limit 10s"},
-	"bad-liveness-refused-while-another-crashes": {[]string{Liveness},
+	"bad-progress-refused-while-another-crashes": {[]string{Progress},
 		"a was free and requested for 10.1s (21s-31.1s) without being granted"},
-	"bad-liveness-every-try-refused": {[]string{Liveness},
+	"bad-progress-every-try-refused": {[]string{Progress},
 		"a was free and requested for 10.1s (21s-31.1s)"},
-	"bad-liveness-host-stood-still-for-less": {[]string{Liveness},
+	"bad-progress-host-stood-still-for-less": {[]string{Progress},
 		"(21s-45s) without being granted, limit 10s; the host was stalled for 8s of it"},
-	"bad-liveness-always-errs": {[]string{Liveness},
+	"bad-progress-always-errs": {[]string{Progress},
 		`it was never granted: 20 of 30 acquires ended with "denied"`},
 	"bad-loss-notice-late-though-host-stood-still": {[]string{LossNotice},
 		"was told of its loss at 14s, 500ms late"},
@@ -157,12 +157,12 @@ var badHistories = map[string]struct {
 		"c0's release of a at 1s had not returned when the run ended at 60s, 54s late"},
 	"bad-end-is-final-came-back": {[]string{EndIsFinal},
 		"c0's lease of a (grant 1) ended at 9.9s by its own clock, but became valid again at 10.2s"},
-	"bad-free-granted-after-a-release": {[]string{FreeGranted},
+	"bad-no-spurious-refusal-after-a-release": {[]string{NoSpuriousRefusal},
 		"c1 was refused a between 2s and 2.1s as held, but nobody can have held it: c0 released it at 1.1s (grant 1)"},
-	"bad-free-granted-after-a-takeover": {[]string{FreeGranted}, "c1 released it at 11.1s (grant 2)"},
-	"bad-free-granted-names-who-released": {[]string{LockLinearizability, FreeGranted},
+	"bad-no-spurious-refusal-after-a-takeover": {[]string{NoSpuriousRefusal}, "c1 released it at 11.1s (grant 2)"},
+	"bad-no-spurious-refusal-names-who-released": {[]string{LockLinearizability, NoSpuriousRefusal},
 		"c1 was told between 2s and 2.1s that c0 holds a"},
-	"bad-free-granted-nobody-yet": {[]string{FreeGranted}, "but nobody had acquired it yet"},
+	"bad-no-spurious-refusal-nobody-yet": {[]string{NoSpuriousRefusal}, "but nobody had acquired it yet"},
 	"bad-lease-kept-one-nanosecond-early": {[]string{LeaseKept},
 		"was reported lost at 9.8s although nobody else had acquired the lock: extended at 0s, it was valid until at least 9.8s"},
 	"bad-lease-kept-renewal-refused": {[]string{LockLinearizability, LeaseKept}, "a renewal reported it lost at 3.1s"},
@@ -188,11 +188,11 @@ var badHistories = map[string]struct {
 		"for 9.8s without a renewal, limit 3s: granted or renewed at 100ms, held until 9.9s"},
 	"bad-renewal-interval-once-too-late": {[]string{RenewalInterval},
 		"for 5.9s without a renewal, limit 3s: granted or renewed at 2.1s, next renewed at 8s"},
-	"bad-request-budget-acquire": {[]string{RequestsBudget},
+	"bad-request-budget-acquire": {[]string{RequestBudget},
 		"c0's undisturbed acquire of a (11s-11.1s) sent 4 requests, budget 3"},
-	"bad-request-budget-release": {[]string{RequestsBudget}, "c0's undisturbed release of a (12s-12.1s) sent 2 requests, budget 1"},
-	"bad-request-budget-renew":   {[]string{RequestsBudget}, "c0's undisturbed renew of a (12s-12.1s) sent 2 requests, budget 1"},
-	"bad-request-budget-wait":    {[]string{RequestsBudget}, "sent 16 requests, budget 15"},
+	"bad-request-budget-release": {[]string{RequestBudget}, "c0's undisturbed release of a (12s-12.1s) sent 2 requests, budget 1"},
+	"bad-request-budget-renew":   {[]string{RequestBudget}, "c0's undisturbed renew of a (12s-12.1s) sent 2 requests, budget 1"},
+	"bad-request-budget-wait":    {[]string{RequestBudget}, "sent 16 requests, budget 15"},
 	"bad-starvation-four-times": {[]string{Starvation},
 		"c1 waited for a from 11s to 20s while 4 grants went to others, limit 3"},
 	"bad-starvation-never": {[]string{Starvation}, "from 10s to the end of the run while 5 grants went to others"},
@@ -217,9 +217,9 @@ var badHistories = map[string]struct {
 		"c1 found 0 in the data of a at 2.2s (grant 2), but it was 5 since c0 had the lock (grant 1)"},
 	"bad-data-kept-confirmed-and-gone": {[]string{DataKept}, "c1 found 0 in the data of a at 15.2s (grant 2), but it was 5 since c0"},
 	"bad-renewal-off-renewed":          {[]string{RenewalOff}, "c0 acquired a without renewal (grant 1), but the lock renewed it at 3s"},
-	"bad-tasks-end-late": {[]string{TasksEnd},
+	"bad-no-task-leak-late": {[]string{NoTaskLeak},
 		"c0 was closed and its last call had returned at 1.1s, but its lock had tasks running until 2.2s, limit 1s"},
-	"bad-tasks-end-never": {[]string{TasksEnd}, "had tasks running until 60s, limit 1s"},
+	"bad-no-task-leak-never": {[]string{NoTaskLeak}, "had tasks running until 60s, limit 1s"},
 	"bad-hand-off-after-a-release": {[]string{HandOff},
 		"c1 waited for a from 5.1s to 8.2s although nobody held it, limit 3s"},
 	"bad-hand-off-an-abandoned-acquire-keeps-it": {[]string{HandOff},
@@ -342,10 +342,10 @@ func TestOverlapsCountUnlessTheLockIsFencedOnly(t *testing.T) {
 }
 
 func TestLivenessThatCannotBeJudgedIsUnknown(t *testing.T) {
-	for name, file := range testdataNamed(t, "unknown-liveness") {
+	for name, file := range testdataNamed(t, "unknown-progress") {
 		p, h := readTestdata(t, file)
 		v := Check(context.Background(), p, h)
-		if property, _ := v.Property(Liveness); property.Verdict != Unknown || v.Verdict != Unknown {
+		if property, _ := v.Property(Progress); property.Verdict != Unknown || v.Verdict != Unknown {
 			t.Errorf("%s: %v, verdict %v: %s", name, property.Verdict, v.Verdict, property.Detail)
 		}
 	}

@@ -82,8 +82,8 @@ const (
 	Safety Class = "safety"
 	// Notice: what a holder is told about its lease.
 	Notice Class = "notice"
-	// Progress: things happen in time.
-	Progress Class = "liveness"
+	// Liveness: things happen in time.
+	Liveness Class = "liveness"
 	Cost     Class = "cost"
 )
 
@@ -101,16 +101,16 @@ const (
 	ValidAnswers            = "valid-answers"
 	HolderAnswers           = "holder-answers"
 	RenewalOff              = "renewal-off"
-	Liveness                = "liveness"
+	Progress                = "progress"
 	CallReturns             = "call-returns"
 	AcquirePersists         = "acquire-persists"
-	FreeGranted             = "free-granted"
+	NoSpuriousRefusal       = "no-spurious-refusal"
 	HandOff                 = "hand-off"
-	TasksEnd                = "tasks-end"
+	NoTaskLeak              = "no-task-leak"
 	Starvation              = "starvation"
 	Fairness                = "fairness"
 	RenewalInterval         = "renewal-interval"
-	RequestsBudget          = "request-budget"
+	RequestBudget           = "request-budget"
 )
 
 // properties lists all properties in the order of Verdict.Properties.
@@ -131,16 +131,16 @@ var properties = [...]struct {
 	{ValidAnswers, Notice, (*Checker).validAnswers},
 	{HolderAnswers, Notice, (*Checker).holderAnswers},
 	{RenewalOff, Notice, (*Checker).renewalOff},
-	{Liveness, Progress, (*Checker).liveness},
-	{CallReturns, Progress, (*Checker).callReturns},
-	{AcquirePersists, Progress, (*Checker).acquirePersists},
-	{FreeGranted, Progress, (*Checker).freeGranted},
-	{HandOff, Progress, (*Checker).handOff},
-	{TasksEnd, Progress, (*Checker).tasksEnd},
-	{Starvation, Progress, (*Checker).starvation},
-	{Fairness, Progress, (*Checker).fairness},
-	{RenewalInterval, Progress, (*Checker).renewalInterval},
-	{RequestsBudget, Cost, (*Checker).requestBudget},
+	{Progress, Liveness, (*Checker).liveness},
+	{CallReturns, Liveness, (*Checker).callReturns},
+	{AcquirePersists, Liveness, (*Checker).acquirePersists},
+	{NoSpuriousRefusal, Liveness, (*Checker).freeGranted},
+	{HandOff, Liveness, (*Checker).handOff},
+	{NoTaskLeak, Liveness, (*Checker).tasksEnd},
+	{Starvation, Liveness, (*Checker).starvation},
+	{Fairness, Liveness, (*Checker).fairness},
+	{RenewalInterval, Liveness, (*Checker).renewalInterval},
+	{RequestBudget, Cost, (*Checker).requestBudget},
 }
 
 const propertyCount = len(properties)
@@ -248,7 +248,7 @@ func (c *Checker) judge(ctx context.Context, p *history.Params, v *Verdict) {
 func ofOneHolder(property string) bool {
 	switch property {
 	case ProtectedEffectFenced, ProtectedEffectUnfenced, DataKept, HolderAnswers,
-		FreeGranted, HandOff, Fairness, RequestsBudget:
+		NoSpuriousRefusal, HandOff, Fairness, RequestBudget:
 		return true
 	}
 	return false
@@ -257,8 +257,8 @@ func ofOneHolder(property string) bool {
 // explicitlyPromised reports whether a property that is ofOneHolder has a promise of its own, and p makes it.
 func explicitlyPromised(p *history.Promises, property string) bool {
 	return map[string]bool{
-		HolderAnswers: p.Exact, FreeGranted: p.GrantsFree, HandOff: p.HandOff > 0, Fairness: p.FairAfter > 0,
-		RequestsBudget: p.Requests != history.RequestBudget{},
+		HolderAnswers: p.Exact, NoSpuriousRefusal: p.GrantsFree, HandOff: p.HandOff > 0, Fairness: p.FairAfter > 0,
+		RequestBudget: p.Requests != history.RequestBudget{},
 	}[property]
 }
 

@@ -123,7 +123,7 @@ func TestHTMLInterruptedRun(t *testing.T) {
 func TestClassesInAllFormats(t *testing.T) {
 	r := passing()
 	for i := range r.Verdict.Properties {
-		if p := &r.Verdict.Properties[i]; p.Name == lin.RequestsBudget {
+		if p := &r.Verdict.Properties[i]; p.Name == lin.RequestBudget {
 			p.Verdict, p.Detail = lin.Violation, "an acquire took 9 requests, and needs 3"
 		}
 	}

@@ -123,12 +123,12 @@ func violating() *harness.Result {
 		{Name: lin.ProtectedEffectUnfenced, Verdict: lin.NotApplicable, Informational: true, Detail: "no access was recorded"},
 		{Name: lin.TokenOrder, Verdict: lin.OK, Detail: "tokens rose in 4 grants"},
 		{Name: lin.LossNotice, Verdict: lin.NotApplicable, Detail: "no holder reached an end of validity, and no notice is promised"},
-		{Name: lin.Liveness, Verdict: lin.Unknown, Detail: "nobody wanted a lock after 40s"},
-		{Name: lin.RequestsBudget, Verdict: lin.OK, Detail: "no call took more requests than the protocol needs"},
+		{Name: lin.Progress, Verdict: lin.Unknown, Detail: "nobody wanted a lock after 40s"},
+		{Name: lin.RequestBudget, Verdict: lin.OK, Detail: "no call took more requests than the protocol needs"},
 	}}
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
-		p.Class = map[string]lin.Class{lin.LossNotice: lin.Notice, lin.Liveness: lin.Progress, lin.RequestsBudget: lin.Cost}[p.Name]
+		p.Class = map[string]lin.Class{lin.LossNotice: lin.Notice, lin.Progress: lin.Liveness, lin.RequestBudget: lin.Cost}[p.Name]
 		if p.Class == "" {
 			p.Class = lin.Safety
 		}
@@ -161,7 +161,7 @@ func passing() *harness.Result {
 	r.Verdict.Verdict = lin.OK
 	for _, p := range violating().Verdict.Properties {
 		p = lin.Property{Name: p.Name, Class: p.Class, Informational: p.Informational, Verdict: lin.OK, Detail: "held throughout"}
-		if p.Checked = 1200; p.Name == lin.Liveness {
+		if p.Checked = 1200; p.Name == lin.Progress {
 			p.Exempted = map[string]int{"disturbed": 30, "stalled": 2}
 		}
 		r.Verdict.Properties = append(r.Verdict.Properties, p)

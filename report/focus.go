@@ -50,7 +50,7 @@ func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
 	if p.Size <= 0 {
 		f.from, f.to = f.contextFrom, f.contextTo
 	}
-	if p.Name == lin.Liveness {
+	if p.Name == lin.Progress {
 		f.clients = nil
 	}
 	f.label = p.Name

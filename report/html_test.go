@@ -77,7 +77,7 @@ func TestHTMLMalformedHistory(t *testing.T) {
 	r.Verdict.Verdict = lin.Violation
 	r.Verdict.Properties = []lin.Property{
 		{Name: lin.MutualExclusion, Verdict: lin.Violation, Lock: "a", At: 1 << 60, Size: 1 << 60, Events: []int{-1, 0, 99, 2}},
-		{Name: lin.Liveness, Verdict: lin.Violation, Lock: "nowhere", At: -7},
+		{Name: lin.Progress, Verdict: lin.Violation, Lock: "nowhere", At: -7},
 		{Name: lin.TokenOrder, Verdict: lin.Violation, Events: []int{1}},
 	}
 	htmlOf(t, r)

@@ -215,7 +215,7 @@ func (m *Matrix) tables() []tableSpec {
 			"Rows that end in -alone check this for libraries whose documentation does not promise it."},
 		{class: lin.Safety, except: lin.MutualExclusion, title: "Other safety promises", about: "Leases do not end early, fencing tokens increase, and data is preserved."},
 		{class: lin.Notice, title: "Notice", about: "A holder gets accurate and timely information about its lease."},
-		{class: lin.Progress, title: "Liveness", about: "The lock is granted again once faults have healed, and other timing promises hold."},
+		{class: lin.Liveness, title: "Liveness", about: "The lock is granted again once faults have healed, and other timing promises hold."},
 		{class: lin.Cost, title: "Cost", about: "Requests to the store."},
 	}
 	if slices.ContainsFunc(m.Faults, func(f MatrixColumn) bool { return f.BreaksContract }) {

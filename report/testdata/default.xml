@@ -27,7 +27,7 @@
     <testcase name="loss-notice" classname="lockproof.reference.sim.notice" time="0.000">
       <system-out>ok: held in 300 seeds</system-out>
     </testcase>
-    <testcase name="liveness" classname="lockproof.reference.sim.liveness" time="0.000">
+    <testcase name="progress" classname="lockproof.reference.sim.liveness" time="0.000">
       <system-out>ok: held in 300 seeds</system-out>
     </testcase>
     <testcase name="request-budget" classname="lockproof.reference.sim.cost" time="0.000">
@@ -61,7 +61,7 @@
     <testcase name="loss-notice" classname="lockproof.reference.nats.notice" time="0.000">
       <system-out>ok: held throughout</system-out>
     </testcase>
-    <testcase name="liveness" classname="lockproof.reference.nats.liveness" time="0.000">
+    <testcase name="progress" classname="lockproof.reference.nats.liveness" time="0.000">
       <system-out>ok: held throughout</system-out>
     </testcase>
     <testcase name="request-budget" classname="lockproof.reference.nats.cost" time="0.000">

@@ -27,7 +27,7 @@
     <testcase name="loss-notice" classname="lockproof.reference.sim.notice" time="0.000">
       <skipped message="no holder reached an end of validity, and no notice is promised"></skipped>
     </testcase>
-    <testcase name="liveness" classname="lockproof.reference.sim.liveness" time="0.000">
+    <testcase name="progress" classname="lockproof.reference.sim.liveness" time="0.000">
       <error message="nobody wanted a lock after 40s" type="unknown">seed 42: mutual-exclusion: c0 held orders 212ms-18.512s (grant 1); c1 acquired it at 17.05s (grant 2): overlap 1.462s&#xA;locksim run --subject reference --backend sim --clients 3 --duration 40s --faults clock-rate,crash,lose-reply,pause,store-restart --seed 42&#xA;</error>
     </testcase>
     <testcase name="request-budget" classname="lockproof.reference.sim.cost" time="0.000">

@@ -90,7 +90,7 @@ func semaphores() []subjects.Subject {
 	return []subjects.Subject{
 		broken("place-too-many", "a semaphore that lets in one client too many", "mutual-exclusion",
 			func(s *semaphore) { s.places++ }),
-		broken("place-forgotten", "a semaphore whose clients forget a second place that they were granted", "liveness",
+		broken("place-forgotten", "a semaphore whose clients forget a second place that they were granted", "progress",
 			func(s *semaphore) { s.forgets = true }),
 	}
 }
@@ -125,7 +125,7 @@ func (l lettingGo) Downgrade(ctx context.Context) (subjects.Lease, error) {
 
 // unsorted acquires two locks in the order in which it is asked for them.
 func unsorted() subjects.Subject {
-	s := mutant("several-not-sorted", "acquires several locks in any order", "liveness", func(env subjects.Env) (subjects.Locker, error) {
+	s := mutant("several-not-sorted", "acquires several locks in any order", "progress", func(env subjects.Env) (subjects.Locker, error) {
 		return newSeveral(env, mutate(env.Runtime, "several-not-sorted"))
 	})
 	s.Promises = severalPromises

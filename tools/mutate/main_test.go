@@ -72,7 +72,7 @@ func TestReportCountsUnexplainedSurvivors(t *testing.T) {
 		{pattern: "a.go f: 3 => 6", class: equivalent, reason: "same"},
 		{pattern: "a.go f: 4 => 8", class: accepted, reason: "not promised"},
 	},
-		&outcome{Key: "a.go f: 1 => 0", File: "a.go", Simulator: "violation: liveness", Reached: 7, Sampled: true},
+		&outcome{Key: "a.go f: 1 => 0", File: "a.go", Simulator: "violation: progress", Reached: 7, Sampled: true},
 		&outcome{Key: "a.go f: 2 => 4", File: "a.go", Test: "TestF", Reached: 1},
 		&outcome{Key: "a.go f: 3 => 6", File: "a.go"},
 		&outcome{Key: "a.go f: 4 => 8", File: "a.go", Reached: 2},
@@ -130,7 +130,7 @@ func TestCacheIsInvalidatedBySourceChanges(t *testing.T) {
 	c := open("s1", "t1")
 	put(c, "m", cacheEntry{Reached: 3, Sweep: &sweepResult{Seeds: 10}})
 	put(c, "m", cacheEntry{Reached: 3, Sweep: &sweepResult{Seeds: 10}, Tests: &none})
-	put(c, "n", cacheEntry{Sweep: &sweepResult{Caught: "violation: liveness", Seed: 4}})
+	put(c, "n", cacheEntry{Sweep: &sweepResult{Caught: "violation: progress", Seed: 4}})
 	if _, err := c.out.WriteString(`{"key":"n","of_sw`); err != nil { // a truncated line
 		t.Fatal(err)
 	}
