@@ -9,7 +9,7 @@ import (
 // Selector limits a fault to one sort of requests, or to one moment of one request. Its
 // zero value means every request and no moment.
 //
-// A fault of an aimed kind ([Info.Moments]) is armed at its Start and strikes
+// A fault of a targeted kind ([Info.Moments]) is armed at its Start and strikes
 // once: when, counted from then on, the Nth request of that sort by the target
 // reaches the Moment. With an Amount it strikes that long after the Nth request or
 // a later one, provided that no other has followed: the end of a lease, for
@@ -22,7 +22,7 @@ import (
 type Selector struct {
 	// Ops are the requests that the fault applies to.
 	Ops Ops
-	// Moment and Nth, counted from 1, say where an aimed fault strikes.
+	// Moment and Nth, counted from 1, say where a targeted fault strikes.
 	Moment Moment
 	Nth    int
 }

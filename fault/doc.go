@@ -25,7 +25,7 @@
 // # Requests and moments
 //
 // Some kinds can be limited to reads, writes or waits: slow writes with fast
-// reads, or lost replies to writes alone. An aimed fault is armed at its Start and
+// reads, or lost replies to writes alone. A targeted fault is armed at its Start and
 // strikes at a chosen moment of one request, or a given time after the last one,
 // and is active for its Duration from then on. See [Aim].
 //

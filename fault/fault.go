@@ -84,21 +84,21 @@ const (
 	// an operator does who restores a backup. Its Duration is 0.
 	RestoreRecord Kind = "restore-record"
 
-	// The aimed kinds strike once, at a chosen moment of a request rather than at
+	// The targeted kinds strike once, at a chosen moment of a request rather than at
 	// a point in time: see [Aim]. TargetedPause stops the target's process while its
 	// clocks run.
-	TargetedPause Kind = "aimed-pause"
+	TargetedPause Kind = "targeted-pause"
 	// TargetedCrash kills the target's process; it restarts after Duration.
-	TargetedCrash Kind = "aimed-crash"
+	TargetedCrash Kind = "targeted-crash"
 	// TargetedPartition cuts both ways between target and store.
-	TargetedPartition Kind = "aimed-partition"
+	TargetedPartition Kind = "targeted-partition"
 	// TargetedDelay delays one message by Duration: the request if it strikes when
 	// the request is sent, the reply if it strikes when the request is applied.
-	TargetedDelay Kind = "aimed-delay"
+	TargetedDelay Kind = "targeted-delay"
 	// TargetedLoseRequest loses one request.
-	TargetedLoseRequest Kind = "aimed-lose-request"
+	TargetedLoseRequest Kind = "targeted-lose-request"
 	// TargetedLoseReply loses the reply to one request, which was applied.
-	TargetedLoseReply Kind = "aimed-lose-reply"
+	TargetedLoseReply Kind = "targeted-lose-reply"
 )
 
 // Store is the Target of a fault of the store itself. Every other fault's

@@ -3,6 +3,7 @@ package fault
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -92,6 +93,15 @@ const (
 	streamOps    = "/ops"
 )
 
+// kindStream returns the name of a kind's stream. Targeted kinds use the prefix "aimed-": a stream's
+// name seeds its generator, so renaming it would change the plan of every seed.
+func kindStream(k Kind) string {
+	if rest, ok := strings.CutPrefix(string(k), "targeted-"); ok {
+		return streamPrefix + "aimed-" + rest
+	}
+	return streamPrefix + string(k)
+}
+
 // Generate draws a plan from the chooser. The plan is valid (for g.Clients and
 // g.Until), sorted, and holds at least one fault if g is valid and has a kind.
 // Kinds that g does not suffice for are left out: ask [GenerateConfig.Validate].
@@ -154,7 +164,7 @@ func (g GenerateConfig) candidates(c Chooser) []candidate {
 		if !contains(g.Kinds, info.Kind) || g.sufficesFor(info) != nil {
 			continue
 		}
-		draw := source{c, streamPrefix + string(info.Kind)}
+		draw := source{c, kindStream(info.Kind)}
 		found = append(found, candidate{info, draw, draw.below(100)})
 	}
 	return found

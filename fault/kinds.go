@@ -11,7 +11,7 @@ const (
 	Network   Group = "network"
 	Process   Group = "process"
 	StoreSide Group = "store"
-	Targeted  Group = "aimed"
+	Targeted  Group = "targeted"
 )
 
 // Groups returns every group, always in the same order.

@@ -75,11 +75,11 @@ func TestEachWorldRefusesWhatItCannotInject(t *testing.T) {
 		Sim:         nil,
 		SimPrograms: {DuplicateRequest, Throttle, Refuse, StaleRead, ForeignRecord, RemoveRecord, RestoreRecord},
 		LiveOneProcess: append([]Kind{ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
-			ForeignRecord, RemoveRecord, RestoreRecord}, aimed()...),
+			ForeignRecord, RemoveRecord, RestoreRecord}, targeted()...),
 		LiveLibrary: append([]Kind{ClockOffset, ClockRate, ClockJump, ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
-			ForeignRecord, RemoveRecord, RestoreRecord}, aimed()...),
+			ForeignRecord, RemoveRecord, RestoreRecord}, targeted()...),
 		LiveProcesses: append([]Kind{ClockStop, ClockBack, Suspend, StaleRead, LostWrite,
-			ForeignRecord, RemoveRecord, RestoreRecord}, aimed()...),
+			ForeignRecord, RemoveRecord, RestoreRecord}, targeted()...),
 	}
 	for _, w := range Worlds() {
 		var got []Kind
@@ -131,7 +131,7 @@ func TestPlanKindsAreInTableOrder(t *testing.T) {
 	}
 }
 
-func aimed() []Kind {
+func targeted() []Kind {
 	return []Kind{TargetedPause, TargetedCrash, TargetedPartition, TargetedDelay, TargetedLoseRequest, TargetedLoseReply}
 }
 
@@ -153,7 +153,7 @@ func TestParseKinds(t *testing.T) {
 		{"process,clock-rate", []Kind{ClockRate, Pause, Suspend, Crash}},
 		{"store", []Kind{StoreDown, StoreRestart, StoreFailover, Throttle, Refuse}},
 		{"store,stale-read", []Kind{StoreDown, StoreRestart, StoreFailover, Throttle, Refuse, StaleRead}},
-		{"aimed", aimed()},
+		{"targeted", targeted()},
 		{"clock,clock-stop", []Kind{ClockOffset, ClockRate, ClockJump, ClockStop}},
 		{"all,stale-read,lost-write,clock-stop,clock-back,foreign-record,remove-record,restore-record", Kinds()},
 	} {

@@ -13,8 +13,8 @@ import (
 //	31s clock-jump c0 -1h0m0s
 //	40s +2s store-down store
 //	41s +9s latency c1 80ms writes
-//	1m0s +12s aimed-pause c3 writes before:2
-//	1m0s +5s aimed-partition c3 9.89s writes answered:1
+//	1m0s +12s targeted-pause c3 writes before:2
+//	1m0s +5s targeted-partition c3 9.89s writes answered:1
 //
 // The duration is left out where it is 0, the amount where the kind has none or
 // where it may be 0 and is, the requests where all are meant. An amount that has

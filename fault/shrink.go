@@ -168,7 +168,7 @@ func (s *shrinker) weaken(i int, info Info) {
 	}
 }
 
-// advance makes an aimed fault strike at an earlier request.
+// advance makes a targeted fault strike at an earlier request.
 func (s *shrinker) advance(i int) {
 	lower(int64(s.best[i].Selector.Nth), 1, countSteps(), func(n int64) bool {
 		return s.alter(i, func(f *Fault) { f.Selector.Nth = int(n) })

@@ -100,15 +100,15 @@ func TestShrinkFindsTheMinimalPlan(t *testing.T) {
 			func(p Plan) bool { return has(p, Crash) },
 			"0s crash c4\n",
 		},
-		"an aimed fault, whatever its moment": {
+		"a targeted fault, whatever its moment": {
 			func(p Plan) bool { return has(p, TargetedPause) },
-			"0s +1ms aimed-pause c2 writes answered:1\n",
+			"0s +1ms targeted-pause c2 writes answered:1\n",
 		},
-		"an aimed fault at a late request, long after it": {
+		"a targeted fault at a late request, long after it": {
 			func(p Plan) bool {
 				return has(p, TargetedPause, amounting(int64(2500*time.Millisecond)), func(f Fault) bool { return f.Selector.Nth > 6 })
 			},
-			"0s +1ms aimed-pause c2 2.5s writes answered:7\n",
+			"0s +1ms targeted-pause c2 2.5s writes answered:7\n",
 		},
 		"a start that must be late": {
 			func(p Plan) bool {

@@ -184,7 +184,7 @@ func (z sizes) latency(draw source, d time.Duration) time.Duration {
 	return max(1, n)
 }
 
-// quiet draws how long after a request an aimed fault strikes: mostly at once;
+// quiet draws how long after a request a targeted fault strikes: mostly at once;
 // else around the next renewal, or just before or after the lease that the
 // request earned ends.
 func (z sizes) quiet(draw source) time.Duration {

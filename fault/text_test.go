@@ -21,11 +21,11 @@ const readable = `12.5s +3s clock-rate c2 +50000ppm
 2m5s lost-write store 10s
 2m6s +9s latency c0 80ms writes
 2m7s +1s throttle store 300permille reads
-2m8s +12s aimed-pause c3 writes before:2
-2m9s +5s aimed-partition c3 9.89s writes answered:1
-2m10s aimed-crash c3 sent:10
-2m11s aimed-lose-reply c3 writes applied:1
-2m12s +2s aimed-delay c1 waits sent:3
+2m8s +12s targeted-pause c3 writes before:2
+2m9s +5s targeted-partition c3 9.89s writes answered:1
+2m10s targeted-crash c3 sent:10
+2m11s targeted-lose-reply c3 writes applied:1
+2m12s +2s targeted-delay c1 waits sent:3
 `
 
 var readablePlan = Plan{
@@ -108,14 +108,14 @@ func TestParseRefusesWithLineAndField(t *testing.T) {
 		{"5s +1s pause c1 writes", `Ops: "writes" is invalid; pause applies to every request`},
 		{"5s +1s latency c1 80ms writes sent:1", "Moment: sent:1 is invalid; latency begins at its start"},
 		{"5s +1s latency c1 writes", "Amount: missing; latency takes"},
-		{"5s +1s aimed-pause c1 writes", "Moment: missing; aimed-pause takes before, sent, applied or answered, as in before:1"},
-		{"5s +1s aimed-pause c1 writes never:1", `Moment: "never" is not one of before, sent, applied or answered`},
-		{"5s +1s aimed-pause c1 sent:0", `Nth: "0" is not a number from 1 on`},
-		{"5s +1s aimed-pause c1 sent:1000001", "Nth: 1000001 is invalid; it must be from 1 to 1000000"},
-		{"5s +1s aimed-pause c1 sent:99999999999", `Nth: "99999999999" is not a number`},
-		{"5s +1s aimed-delay c1 before:1", `Moment: "before" is invalid; aimed-delay takes sent or applied`},
-		{"5s +1s aimed-pause c1 -1s sent:1", "Amount: -1s is invalid"},
-		{"5s +1s aimed-pause c1 sent:1 writes", `Amount: "sent:1" is not a time`},
+		{"5s +1s targeted-pause c1 writes", "Moment: missing; targeted-pause takes before, sent, applied or answered, as in before:1"},
+		{"5s +1s targeted-pause c1 writes never:1", `Moment: "never" is not one of before, sent, applied or answered`},
+		{"5s +1s targeted-pause c1 sent:0", `Nth: "0" is not a number from 1 on`},
+		{"5s +1s targeted-pause c1 sent:1000001", "Nth: 1000001 is invalid; it must be from 1 to 1000000"},
+		{"5s +1s targeted-pause c1 sent:99999999999", `Nth: "99999999999" is not a number`},
+		{"5s +1s targeted-delay c1 before:1", `Moment: "before" is invalid; targeted-delay takes sent or applied`},
+		{"5s +1s targeted-pause c1 -1s sent:1", "Amount: -1s is invalid"},
+		{"5s +1s targeted-pause c1 sent:1 writes", `Amount: "sent:1" is not a time`},
 	} {
 		_, err := Parse("\n# comment\n" + c.line + "\n")
 		if err == nil || !strings.HasPrefix(err.Error(), "line 3: ") || !strings.Contains(err.Error(), c.want) {
@@ -217,7 +217,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(readable)
 	f.Add("0s +1.000000001s clock-rate c0 -0.0001%\n# comment\n\n1ns crash c9")
 	f.Add("5s ++ latency store 80ms")
-	f.Add("1m5s +9.9s aimed-pause c12 3.3s writes answered:7\n0s aimed-crash c0 before:1\n1s +1s jitter c1 5ms reads")
+	f.Add("1m5s +9.9s targeted-pause c12 3.3s writes answered:7\n0s targeted-crash c0 before:1\n1s +1s jitter c1 5ms reads")
 	f.Fuzz(func(t *testing.T, text string) {
 		plan, err := Parse(text)
 		if err != nil {

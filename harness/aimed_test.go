@@ -29,9 +29,9 @@ func TestAnAimedPauseFallsWhereARandomOneDoesNot(t *testing.T) {
 		}
 		return s.Failed
 	}
-	random, aimed := found("pause"), found("aimed-pause")
-	t.Logf("in %d seeds a random pause found it %d times, an aimed one %d times", seeds, random, aimed)
+	random, aimed := found("pause"), found("targeted-pause")
+	t.Logf("in %d seeds a random pause found it %d times, a targeted one %d times", seeds, random, aimed)
 	if aimed == 0 || aimed < 4*random {
-		t.Errorf("in %d seeds a random pause found it %d times, an aimed one %d times", seeds, random, aimed)
+		t.Errorf("in %d seeds a random pause found it %d times, a targeted one %d times", seeds, random, aimed)
 	}
 }

@@ -122,7 +122,7 @@ func stops(f fault.Fault) bool {
 	return f.Kind == fault.Pause || f.Kind == fault.TargetedPause || f.Kind == fault.Suspend
 }
 
-// injected is like Faults, but without the aimed faults of a simulation that never struck, and with
+// injected is like Faults, but without the targeted faults of a simulation that never struck, and with
 // the faults that an exploration chose.
 func (r *Result) injected() fault.Plan {
 	plan := slices.DeleteFunc(slices.Clone(r.Scenario.Plan), func(f fault.Fault) bool {
@@ -135,7 +135,7 @@ func (r *Result) injected() fault.Plan {
 	return plan
 }
 
-// Faults returns the plan as it happened: an aimed fault that has struck begins then, and not when it was armed.
+// Faults returns the plan as it happened: a targeted fault that has struck begins then, and not when it was armed.
 func (r *Result) Faults() fault.Plan {
 	plan := slices.Clone(r.Scenario.Plan)
 	for _, s := range r.Strikes {

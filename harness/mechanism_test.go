@@ -75,7 +75,7 @@ func TestAStoryHasALateWriteWhereItWasApplied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := regexp.MustCompile(`aimed-delay.*acquired.*Remove lock-0 -> no answer, sent at \S+ applied now.*acquired`)
+	want := regexp.MustCompile(`targeted-delay.*acquired.*Remove lock-0 -> no answer, sent at \S+ applied now.*acquired`)
 	if story := fmt.Sprint(Steps(r)); !want.MatchString(story) {
 		t.Error(story)
 	}

@@ -34,7 +34,7 @@ type Result struct {
 	// StoreOps are the store operations that led to the violation, in the order of their ends;
 	// nil where they were not logged.
 	StoreOps []StoreOp
-	// Strikes are the aimed faults that have struck in a simulated run.
+	// Strikes are the targeted faults that have struck in a simulated run.
 	Strikes []sim.Firing
 	// Stuck describes how the subject got stuck, with the stacks of its goroutines; "" if it
 	// did not.

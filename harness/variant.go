@@ -124,7 +124,7 @@ func (v *Variant) config() sim.Config {
 	}
 }
 
-// allow adds to the parameters when aimed faults struck, and extends limits by the delays that the
+// allow adds to the parameters when targeted faults struck, and extends limits by the delays that the
 // variant causes.
 func (v *Variant) allow(p *history.Params, w *sim.World) {
 	if v != nil && p.Promises.HandOff > 0 {

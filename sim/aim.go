@@ -7,16 +7,16 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// Firing is an aimed fault that has struck, with the true times of its start and end.
+// Firing is a targeted fault that has struck, with the true times of its start and end.
 type Firing struct {
 	Fault     fault.Fault
 	At, Until time.Duration
 }
 
-// Firings returns the aimed faults that have struck so far, in order.
+// Firings returns the targeted faults that have struck so far, in order.
 func (w *World) Firings() []Firing { return slices.Clone(w.strikes) }
 
-// aimedAt returns the kind of fault that an aimed fault becomes once it has struck, or ""
+// aimedAt returns the kind of fault that a targeted fault becomes once it has struck, or ""
 // if it affects only a single message.
 func aimedAt(k fault.Kind) fault.Kind {
 	switch k {
@@ -59,7 +59,7 @@ func (n *Node) reach(c *call, at fault.Moment) {
 	}
 }
 
-// arm lets an aimed fault wait for its moment.
+// arm lets a targeted fault wait for its moment.
 func (n *Node) arm(i int) { n.aims = append(n.aims, i) }
 
 func (n *Node) disarm(i int) {
@@ -74,7 +74,7 @@ func (w *World) strikeLate(i int) {
 	w.strike(i, nil)
 }
 
-// strike lets an aimed fault begin. c is the call whose message it affects, if any.
+// strike lets a targeted fault begin. c is the call whose message it affects, if any.
 func (w *World) strike(i int, c *call) {
 	p := &w.plan[i]
 	n := w.nodes[p.Target]

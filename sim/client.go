@@ -78,9 +78,9 @@ type call struct {
 	refs        int
 	departedAt  time.Duration
 	tries       int           // of the SDK before this one
-	considered  bool          // aimed faults were told that it is about to depart
-	lost        bool          // an aimed fault drops its next message
-	kept        time.Duration // an aimed fault delays its next message by this
+	considered  bool          // targeted faults were told that it is about to depart
+	lost        bool          // a targeted fault drops its next message
+	kept        time.Duration // a targeted fault delays its next message by this
 	wayBack     time.Duration // transit time of the reply, if measured
 	measured    bool          // the round trip was drawn from a table
 

@@ -14,7 +14,7 @@ const (
 	evFaultStart                      //
 	evFaultEnd                        //
 	evExpire                          // a key's bucket TTL
-	evStrike                          // an aimed fault that waited for its Amount
+	evStrike                          // a targeted fault that waited for its Amount
 	evTick                            // the time of a Node.Await is over
 	evConn                            // something happens to a connection
 )

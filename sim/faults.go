@@ -13,7 +13,7 @@ type activeFault struct {
 	fault.Fault
 	start, end *event // while queued
 	active     bool
-	reached    int    // how often the moment of an aimed fault has occurred
+	reached    int    // how often the moment of a targeted fault has occurred
 	key        *entry // where a foreign record was written
 	instead    lock.Record
 	restore    func() // ends the failover of a cluster

@@ -29,7 +29,7 @@ type Node struct {
 
 	deferred            []*task  // ready, but the node is stopped
 	undeparted          []*event // requests that wait for the node to run
-	aims                []int    // aimed faults of the plan that have not struck
+	aims                []int    // targeted faults of the plan that have not struck
 	late                []func() // timeouts that were due while the node was stopped
 	firstLive, lastLive *task
 	firstCtx, lastCtx   *task

@@ -30,7 +30,7 @@ type Counters struct {
 	Retries      uint64 // requests that an SDK sent again
 	StaleWaits   uint64 // waits answered with a version that was not the current one
 	Tampered     uint64 // records changed by something other than a client
-	Strikes      uint64 // of aimed faults
+	Strikes      uint64 // of targeted faults
 	Preemptions  uint64 // tasks interrupted by Config.PreemptEvery
 	LateTimeouts uint64 // timeouts that fell into a pause
 	StaleReads   uint64 // reads answered with a version that was not the current one

@@ -93,7 +93,7 @@ func TestABudgetRunsEachGroupOfFaultsEvenly(t *testing.T) {
 		t.Errorf("%d seeds for all faults and five groups", j.Seeds)
 	}
 	flat := strings.Join(strings.Fields(stdout), " ")
-	if !strings.Contains(flat, "with each of these faults: all; clock; network; process; store; aimed") || !strings.Contains(flat, fmt.Sprintf("seeds 1-%d", j.Seeds)) {
+	if !strings.Contains(flat, "with each of these faults: all; clock; network; process; store; targeted") || !strings.Contains(flat, fmt.Sprintf("seeds 1-%d", j.Seeds)) {
 		t.Error(stdout)
 	}
 	// A failure is found again by its line, with the faults of its turn.
