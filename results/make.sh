@@ -82,7 +82,7 @@ for made in "$work"/new/*; do
 	cp -R "$made" results/lockbench/
 done
 [ ! -f "$work/scale.json" ] || cp "$work/scale.json" results/
-go test ./tools/figures -run TestFiguresAreThoseOfTheirFiles -update
+go test ./tools/figures -run TestDocumentsMatchResults -update
 if [ -n "$missing" ]; then
 	echo "not made:$missing" >&2
 	exit 2

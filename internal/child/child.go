@@ -1,5 +1,4 @@
-// Package child starts processes that do not outlive this one, even if it is killed with
-// signal 9.
+// Package child starts processes that do not outlive this one, even after SIGKILL.
 package child
 
 import (
@@ -7,16 +6,13 @@ import (
 	"runtime"
 )
 
-// Start starts cmd. On Linux the kernel kills the process when this one dies, or sends it the signal of
-// EndsInOrder. Elsewhere the process must notice by itself, by the end of a pipe as its standard
-// input.
+// Start starts cmd. On Linux the kernel kills the child when this process dies; see
+// [SetParentDeathSignal]. Elsewhere the child must watch for EOF on its standard input.
 //
-// When the process is gone and its output was copied, ended is called with the result of
-// cmd.Wait, in the goroutine that Start has started for this.
+// After the child has exited, Start's goroutine calls ended with the result of cmd.Wait.
 //
-// The goroutine keeps its thread to itself until the process has ended: Linux sends the signal of
-// a parent's death when the thread that forked dies, and the Go runtime ends threads as it
-// likes.
+// That goroutine stays locked to its thread, because Linux sends the parent-death signal
+// when the forking thread exits, and the Go runtime may end unlocked threads.
 func Start(cmd *exec.Cmd, ended func(error)) error {
 	dieWithParent(cmd)
 	started := make(chan error)

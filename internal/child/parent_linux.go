@@ -5,9 +5,7 @@ import (
 	"syscall"
 )
 
-// dieWithParent has the kernel kill the process when the thread that started it
-// dies, or send it the signal that cmd names. Go's Start also covers a parent that
-// died before this took effect.
+// dieWithParent sets the parent-death signal to SIGKILL unless cmd already has one.
 func dieWithParent(cmd *exec.Cmd) {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
@@ -17,9 +15,9 @@ func dieWithParent(cmd *exec.Cmd) {
 	}
 }
 
-// EndsInOrder has Start arrange for a signal upon which the process puts things in order,
-// instead of the one that kills it.
-func EndsInOrder(cmd *exec.Cmd, signal syscall.Signal) {
+// SetParentDeathSignal sets the signal that the child gets instead of SIGKILL when this
+// process dies, so that it can clean up.
+func SetParentDeathSignal(cmd *exec.Cmd, signal syscall.Signal) {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
 	}

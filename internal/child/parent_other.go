@@ -10,5 +10,5 @@ import (
 // dieWithParent does nothing here: the child watches its standard input.
 func dieWithParent(*exec.Cmd) {}
 
-// EndsInOrder does nothing here.
-func EndsInOrder(*exec.Cmd, syscall.Signal) {}
+// SetParentDeathSignal does nothing here.
+func SetParentDeathSignal(*exec.Cmd, syscall.Signal) {}

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// TailKept is how many bytes a Tail keeps.
-const TailKept = 8 << 10
+// TailSize is how many bytes a Tail keeps.
+const TailSize = 8 << 10
 
 // Tail keeps the end of what a process writes, for error messages. The zero value is ready to
 // use, and safe for concurrent use.
@@ -20,7 +20,7 @@ func (t *Tail) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.kept = append(t.kept, p...)
-	if over := len(t.kept) - TailKept; over > 0 {
+	if over := len(t.kept) - TailSize; over > 0 {
 		t.kept = append(t.kept[:0], t.kept[over:]...)
 	}
 	return len(p), nil

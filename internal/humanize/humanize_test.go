@@ -45,7 +45,7 @@ func TestCount(t *testing.T) {
 	}
 }
 
-func TestForeignTextStaysOnItsLine(t *testing.T) {
+func TestLineEscapesControlCharacters(t *testing.T) {
 	if got := Line("a\n\x1b[31mb\u202ec\td"); got != "a \uFFFD[31mb\uFFFDc d" {
 		t.Errorf("%q", got)
 	}

@@ -2,7 +2,7 @@ package humanize
 
 import "testing"
 
-func TestTimesOfOneSentenceCanBeCompared(t *testing.T) {
+func TestTimeAndExact(t *testing.T) {
 	for _, c := range []struct {
 		ns          int64
 		time, exact string

@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
-func TestANamedPipeIsNotWaitedFor(t *testing.T) {
+func TestCreateDoesNotBlockOnPipe(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Skip(err)

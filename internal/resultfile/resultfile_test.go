@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
-func TestWhatIsNotWrittenStaysAsItWas(t *testing.T) {
+func TestUnwrittenFileIsUnchanged(t *testing.T) {
 	dir := t.TempDir()
 	fresh, older, replaced := filepath.Join(dir, "fresh"), filepath.Join(dir, "older"), filepath.Join(dir, "replaced")
 	for _, path := range []string{older, replaced} {
@@ -50,14 +50,14 @@ func TestWhatIsNotWrittenStaysAsItWas(t *testing.T) {
 	}
 }
 
-func TestTheFlagIsNamed(t *testing.T) {
+func TestErrorNamesFlag(t *testing.T) {
 	var s resultfile.Set
 	if _, err := s.Create("--junit", t.TempDir()); err == nil || !strings.HasPrefix(err.Error(), "--junit: ") {
 		t.Error(err)
 	}
 }
 
-func TestOneFileIsNotTwoResults(t *testing.T) {
+func TestCreateRejectsSameFileTwice(t *testing.T) {
 	dir := t.TempDir()
 	path, link := filepath.Join(dir, "x"), filepath.Join(dir, "link")
 	if err := os.Symlink("x", link); err != nil {
@@ -89,7 +89,7 @@ func TestOneFileIsNotTwoResults(t *testing.T) {
 	}
 }
 
-func TestAReplacedResultLeavesNothingOfTheFirst(t *testing.T) {
+func TestReplaceTruncates(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "x")
 	var s resultfile.Set
 	f, err := s.Create("--json", path)

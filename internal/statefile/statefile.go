@@ -1,5 +1,5 @@
-// Package statefile changes a small file that a command keeps from one run to the next, and that several
-// processes may change at once.
+// Package statefile updates a small file that persists between runs of a command and may
+// be shared by several processes.
 package statefile
 
 import (
@@ -15,20 +15,21 @@ import (
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
-// largest bounds a file that is read: a command never writes a larger one.
-const largest = 16 << 20
+// maxSize is the largest file that Update reads, in bytes.
+const maxSize = 16 << 20
 
 // lockSuffix names the file that is locked during a change. It is never removed, or two processes could
 // lock two files of that name.
 const lockSuffix = ".lock"
 
-// Update replaces the contents of a file by what change makes of them. They are nil if there is no file yet;
-// its folder is then created. If change returns an error, or the same contents, nothing is written.
+// Update replaces the contents of a file with the result of change. If the file does not
+// exist, old is nil and the directory is created. Nothing is written if change returns an
+// error or the same contents.
 //
 //	lock --- read, change --- temporary file, sync --- rename --- unlock
 //
-// So no change of another process is lost, and whoever reads the file without the lock, or after this process
-// was killed, finds the old contents or the new ones. The kernel releases the lock of a process that dies.
+// Concurrent updates are serialized. A reader without the lock sees the old or the new
+// contents, even after a crash.
 func Update(path string, change func(old []byte) ([]byte, error)) (err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
@@ -42,7 +43,7 @@ func Update(path string, change func(old []byte) ([]byte, error)) (err error) {
 		return fmt.Errorf("lock %s: %w", path+lockSuffix, err)
 	}
 	defer func() { err = errors.Join(err, held.Unlock()) }()
-	old, err := resultfile.ReadFile(path, largest)
+	old, err := resultfile.ReadFile(path, maxSize)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

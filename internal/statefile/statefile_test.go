@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/statefile"
 )
 
-func TestNoChangeIsLostIfSeveralAreMadeAtOnce(t *testing.T) {
+func TestUpdateConcurrent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "count")
 	const writers, changes = 8, 10
 	var all sync.WaitGroup
@@ -38,7 +38,7 @@ func TestNoChangeIsLostIfSeveralAreMadeAtOnce(t *testing.T) {
 	}
 }
 
-func TestAChangeThatIsRefusedLeavesTheFile(t *testing.T) {
+func TestUpdateErrorKeepsFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state")
 	if err := os.WriteFile(path, []byte("as it was"), 0o600); err != nil {
 		t.Fatal(err)
@@ -53,9 +53,9 @@ func TestAChangeThatIsRefusedLeavesTheFile(t *testing.T) {
 	}
 }
 
-func TestAFolderIsNoState(t *testing.T) {
+func TestUpdateRejectsDirectory(t *testing.T) {
 	err := statefile.Update(t.TempDir(), func(old []byte) ([]byte, error) { return old, nil })
 	if err == nil {
-		t.Error("a folder was taken for a file")
+		t.Error("Update accepted a directory")
 	}
 }

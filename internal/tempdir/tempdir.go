@@ -16,13 +16,13 @@ import (
 // Dir is a temporary directory that is removed by the next process that calls New if
 // this one is killed.
 //
-// Its mark is a file beside it that the process keeps locked; the kernel releases the
-// lock however the process ends. The mark exists for longer than the directory:
+// The process holds a lock on a marker file next to the directory; the kernel releases the
+// lock when the process ends. The marker outlives the directory:
 //
-//	mark created, locked | directory created ... directory removed | mark removed
+//	marker created, locked | directory created ... directory removed | marker removed
 //
-// So a directory without a mark is abandoned, and a process may be killed at any
-// moment.
+// A directory without a locked marker is therefore abandoned, whenever its process was
+// killed.
 type Dir struct {
 	path string
 	held *flock.Flock
@@ -79,7 +79,7 @@ func removeAbandoned(parent, prefix string) {
 		dir, isMark := strings.CutSuffix(path, tempMark)
 		mark := dir + tempMark
 		if _, err := os.Lstat(mark); !isMark && err == nil {
-			continue // it has its own turn
+			continue // handled by its own directory entry
 		} else if !isMark {
 			if mark = filepath.Join(dir, oldTempMark); !exists(mark) {
 				_ = os.RemoveAll(dir)

@@ -10,9 +10,7 @@ import (
 	"testing"
 )
 
-// A process that is killed leaves its directory; the next one removes it, and
-// leaves those of processes that live.
-func TestWhatAKilledProcessLeftIsRemoved(t *testing.T) {
+func TestNewRemovesAbandonedDirectories(t *testing.T) {
 	if os.Getenv("LOCKPROOF_TEST_TEMPDIR") != "" {
 		d, err := New("test")
 		if err != nil {
@@ -69,8 +67,8 @@ func tempDirs(t *testing.T) []string {
 	return slices.DeleteFunc(found, func(path string) bool { return strings.HasSuffix(path, tempMark) })
 }
 
-// Whatever a process was about when it was killed, the next one removes it.
-func TestWhatIsHalfMadeOrHalfRemovedIsRemoved(t *testing.T) {
+// A process may be killed at any step of creating or removing its directory.
+func TestNewRemovesPartialDirectories(t *testing.T) {
 	temp := t.TempDir()
 	t.Setenv("TMPDIR", temp)
 	path := func(name string) string { return filepath.Join(temp, name) }

@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-func TestATemporaryDirectoryIsRemoved(t *testing.T) {
+func TestRemove(t *testing.T) {
 	d, err := tempdir.New("outside")
 	if err != nil {
 		t.Fatal(err)

@@ -83,7 +83,7 @@ func TestChildOutputKeepsTheEnd(t *testing.T) {
 	if rest, found := o.After("lockproof: listening on "); !found || rest != "4000" {
 		t.Errorf("got %q, %v", rest, found)
 	}
-	if len(o.String()) > child.TailKept {
+	if len(o.String()) > child.TailSize {
 		t.Error("all of the output was kept")
 	}
 }

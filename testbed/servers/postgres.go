@@ -85,7 +85,7 @@ func StartPostgres(ctx context.Context) (*Postgres, error) {
 			cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-h", "127.0.0.1", "-p", strconv.Itoa(port),
 				"-c", "unix_socket_directories=", "-c", "max_connections=500", "-c", "shared_buffers=32MB")
 			err := withoutRoot(cmd, dir.Path(), "postgres", "nobody")
-			child.EndsInOrder(cmd, syscall.SIGQUIT) // or its shared memory stays
+			child.SetParentDeathSignal(cmd, syscall.SIGQUIT) // or its shared memory stays
 			return cmd, err
 		},
 		answers: func(ctx context.Context, address string, _ int) error {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// checkLockUsesRuntime: all that waits, runs beside or draws a number goes
-// through Runtime, for the same lines must run in the simulator.
+// checkLockUsesRuntime requires package lock to use Runtime for time, concurrency and
+// randomness, so that the same code runs in the simulator.
 func checkLockUsesRuntime(s *source) []string {
 	if !s.inDirs("lock") || s.isTest() || strings.HasPrefix(path.Base(s.path), "runtime_") {
 		return nil
@@ -52,13 +52,13 @@ func checkLockUsesRuntime(s *source) []string {
 	return found
 }
 
-func TestTheLockGoesThroughItsRuntime(t *testing.T) {
+func TestLockUsesRuntime(t *testing.T) {
 	for _, s := range goFiles(load(t)) {
 		report(t, checkLockUsesRuntime(s))
 	}
 }
 
-func TestALockThatGoesPastItsRuntimeIsFound(t *testing.T) {
+func TestLockUsesRuntimeFindsViolations(t *testing.T) {
 	for text, want := range map[string]string{
 		`func f() { go f() }`:                           "go statement",
 		`type t struct{ c chan int }`:                   "a channel",
@@ -79,12 +79,12 @@ func TestALockThatGoesPastItsRuntimeIsFound(t *testing.T) {
 	}
 }
 
-// clockReaders may read the machine's clock.
+// clockReaders lists the files that may read the host's clock, with the reason.
 var clockReaders = map[string]string{
 	"lock/runtime_real.go": "it is the clock",
 }
 
-// packageVariables may be more than an error or an assertion.
+// packageVariables lists the allowed package-level variables other than errors.
 var packageVariables = map[string]string{
 	"sim.ended":         "a cancelled context never changes",
 	"fault.table":       "what each kind of fault is; never written",
@@ -94,8 +94,8 @@ var packageVariables = map[string]string{
 	"wasi.systemCalls":  "a table that is never written",
 }
 
-// checkNothingAmbient: two runs of one scenario in one process, or in two on
-// different machines, must not differ.
+// checkNothingAmbient forbids global state, so that a scenario runs the same way in any
+// process on any host.
 func checkNothingAmbient(s *source) []string {
 	if !s.inDirs("lock", "sim", "fault") || s.isTest() {
 		return nil
@@ -148,13 +148,13 @@ func checkVariables(s *source, d *ast.GenDecl, imports map[string]string) []stri
 	return found
 }
 
-func TestNothingAmbientReachesARun(t *testing.T) {
+func TestAmbientState(t *testing.T) {
 	for _, s := range goFiles(load(t)) {
 		report(t, checkNothingAmbient(s))
 	}
 }
 
-func TestAmbientStateIsFound(t *testing.T) {
+func TestAmbientStateFindsViolations(t *testing.T) {
 	for text, want := range map[string]string{
 		`import "time"; func f() { time.Since(time.Time{}) }`: "time.Since",
 		`import "os"; func f() { os.Getenv("SEED") }`:         "os.Getenv",

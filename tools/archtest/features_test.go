@@ -64,7 +64,7 @@ func checkExample(all []*source, file, name string) string {
 	return fmt.Sprintf("%s has no %s", file, name)
 }
 
-func TestEachFeatureHasAnExampleThatRuns(t *testing.T) {
+func TestFeatureExamples(t *testing.T) {
 	all := load(t)
 	i := slices.IndexFunc(all, func(s *source) bool { return s.path == features })
 	if i < 0 {
@@ -77,7 +77,7 @@ func TestEachFeatureHasAnExampleThatRuns(t *testing.T) {
 	report(t, found)
 }
 
-func TestAFeatureWithoutAnExampleIsFound(t *testing.T) {
+func TestFeatureExamplesFindsViolations(t *testing.T) {
 	examples := bad(t, "lock/example_test.go",
 		"package lock_test\n\nfunc ExampleA() {\n\tprintln()\n\t// Output: a\n}\n\nfunc ExampleB() { println() }\n")
 	for row, want := range map[string]string{
@@ -100,8 +100,7 @@ func TestAFeatureWithoutAnExampleIsFound(t *testing.T) {
 	}
 }
 
-// The record that the protocol describes is one that the lock reads: an example does.
-func TestTheRecordInTheProtocolIsThatOfAnExample(t *testing.T) {
+func TestProtocolRecordMatchesExample(t *testing.T) {
 	text := map[string]string{}
 	for _, s := range load(t) {
 		text[s.path] = s.text

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// mapRanges may range over a map: file and function, and why its order cannot be
-// seen.
+// mapRanges lists the functions that may range over a map, with the reason that its order
+// does not matter.
 var mapRanges = map[string]string{
 	"lock/client.go Inspect":         "copies a map",
 	"lock/close.go Close":            "sorts before use",
@@ -15,9 +15,8 @@ var mapRanges = map[string]string{
 	"lock/codec.go appendAttributes": "sorts before use",
 }
 
-// mapNames are the names that are declared in a package with a map type: fields,
-// variables, parameters. Names are not types; a clash shows as a finding that
-// the list above can name.
+// mapNames returns the names of fields, variables and parameters declared with a map type.
+// It ignores scopes; list a false positive in mapRanges.
 func mapNames(files []*source) map[string]bool {
 	names := map[string]bool{}
 	for _, s := range files {
@@ -48,7 +47,7 @@ func mapNames(files []*source) map[string]bool {
 	return names
 }
 
-// isMap: a map type, or what makes one.
+// isMap reports whether e is a map type, a map literal or a call to make a map.
 func isMap(e ast.Expr) bool {
 	switch e := e.(type) {
 	case *ast.MapType:
@@ -72,7 +71,7 @@ func lastName(e ast.Expr) string {
 	return ""
 }
 
-// checkMapOrder: the order of a map differs from run to run.
+// checkMapOrder finds iteration over maps, whose order is not deterministic.
 func checkMapOrder(files []*source) []string {
 	var found []string
 	names := mapNames(files)
@@ -104,7 +103,7 @@ func checkMapOrder(files []*source) []string {
 	return found
 }
 
-func TestNoMapOrderReachesATrace(t *testing.T) {
+func TestMapOrder(t *testing.T) {
 	packages := map[string][]*source{}
 	for _, s := range goFiles(load(t)) {
 		if s.inDirs("lock", "sim", "fault") {
@@ -116,7 +115,7 @@ func TestNoMapOrderReachesATrace(t *testing.T) {
 	}
 }
 
-func TestAMapOrderIsFound(t *testing.T) {
+func TestMapOrderFindsViolations(t *testing.T) {
 	for _, text := range []string{
 		`type w struct{ nodes map[string]int }; func f(w *w) { for range w.nodes {} }`,
 		`func f(m map[int]int) { for k := range m { _ = k } }`,

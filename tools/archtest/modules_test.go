@@ -8,33 +8,32 @@ import (
 	"testing"
 )
 
-// requirements says which modules the go.mod of a folder may require, and why no
-// others. A path that ends in a slash stands for all below it, and "" for any. Each
-// module needs a rule.
+// requirements lists the modules that a go.mod may require. A path that ends in a slash is
+// a prefix, and "" allows any. Every module needs an entry.
 type requirements struct {
 	dir      string
 	direct   []string // what the code and its tests import
-	indirect []string // what those need, besides direct; nil: whatever they need
+	indirect []string // allowed indirect requirements; nil allows any
 	why      string
-	outside  string // why go.work does not use it; such a module is named by .ci/run
+	outside  string // why it is not in go.work; .ci/run must name such a module
 }
 
-// Modules that tests of any module may use; they reach no one who imports it.
+// testLibraries are allowed in every module.
 var testLibraries = []string{"github.com/google/go-cmp", "go.uber.org/goleak", "pgregory.net/rapid"}
 
 var modules = []requirements{
 	{".", []string{
 		"github.com/HdrHistogram/hdrhistogram-go", // quantiles in reports
-		"github.com/anishathalye/porcupine",       // the search for an order
+		"github.com/anishathalye/porcupine",       // the linearizability search
 		"github.com/cockroachdb/datadriven",       // scripts of the simulator's tests
-		"github.com/fsnotify/fsnotify",            // what tells the file store of a change
-		"github.com/gofrs/flock",                  // who holds a temporary directory
+		"github.com/fsnotify/fsnotify",            // the file store's watch
+		"github.com/gofrs/flock",                  // locks on temporary directories
 		"github.com/mattn/go-runewidth",           // columns of a terminal
 		"github.com/tetratelabs/wazero",           // runs programs in the simulator; it has no dependencies
 		"golang.org/x/sys",                        // clocks and locks of the system
 	}, []string{
 		"github.com/pmezard/go-difflib", "github.com/rivo/uniseg", "go.yaml.in/yaml/v3", "gonum.org/v1/gonum",
-	}, "whoever uses the lock or tests one gets no SDK, no server and no Docker", ""},
+	}, "a user of lock or locktest gets no SDK, no server and no Docker", ""},
 	{"backends/nats", []string{module, "github.com/nats-io/nats.go"}, []string{
 		"github.com/klauspost/compress", "github.com/nats-io/nkeys", "github.com/nats-io/nuid", "golang.org/x/crypto", "golang.org/x/sys", "golang.org/x/text",
 	}, "a user of one store gets its SDK and no other's", ""},
@@ -52,7 +51,7 @@ var modules = []requirements{
 		"github.com/cespare/xxhash/v2", "go.uber.org/atomic", "golang.org/x/sys",
 	}, "a user of one store gets its SDK and no other's", ""},
 	{"backends/docstore", []string{module, "gocloud.dev", "github.com/aws/aws-sdk-go-v2", "github.com/aws/aws-sdk-go-v2/service/dynamodb"}, nil, "a user of one store gets its SDK; DynamoDB must be told to read what was written", ""},
-	{"lockotel", []string{module, "go.opentelemetry.io/"}, nil, "metrics are optional: who does not want them gets no OpenTelemetry", ""},
+	{"lockotel", []string{module, "go.opentelemetry.io/"}, nil, "OpenTelemetry is optional", ""},
 	{"backends/connect", []string{""}, nil, "it opens any store by URL", ""},
 	{"testbed", []string{""}, nil, "it starts every kind of server", ""},
 	{"bench", []string{""}, nil, "it measures on every kind of server", ""},
@@ -60,24 +59,24 @@ var modules = []requirements{
 	{"tests", []string{""}, nil, "nothing imports it", ""},
 	{"tools", []string{""}, nil, "nothing imports it", ""},
 	{"bench/peers", []string{""}, nil, "the libraries of others, for a comparison: nobody imports it",
-		"what etcd requires would move the versions of all other modules"},
+		"what etcd requires would upgrade the other modules' dependencies"},
 	{"examples/ownlock", []string{module}, []string{
 		"github.com/HdrHistogram/hdrhistogram-go", "github.com/anishathalye/porcupine", "github.com/fsnotify/fsnotify", "github.com/gofrs/flock",
 		"github.com/mattn/go-runewidth", "github.com/rivo/uniseg", "golang.org/x/sys",
-	}, "who tests a lock of their own gets no SDK, no server and no Docker", "it stands for a repository of somebody else's"},
+	}, "a user of locktest gets no SDK, no server and no Docker", "it models a user's repository"},
 	{"examples/etcdmutex", []string{module, "go.etcd.io/etcd/", "go.uber.org/zap", "google.golang.org/grpc"}, nil, "a lock library as it is, and the server that it is for",
-		"it stands for a repository of somebody else's"},
-	{"examples/natslock", []string{module, "github.com/nats-io/nats.go"}, nil, "a lock on a client library as it is",
-		"it stands for a repository of somebody else's"},
-	{"examples/dynamodblock", []string{module, "github.com/aws/"}, nil, "a lock on a client library as it is",
-		"it stands for a repository of somebody else's"},
-	{"examples/leaderelection", []string{module, "k8s.io/", "github.com/go-logr/logr"}, nil, "a lock on a client library as it is",
-		"it stands for a repository of somebody else's"},
-	{"examples/vaultlock", []string{module, "github.com/hashicorp/"}, nil, "a lock as it is", "it stands for a repository of somebody else's"},
+		"it models a user's repository"},
+	{"examples/natslock", []string{module, "github.com/nats-io/nats.go"}, nil, "it uses an unmodified client library",
+		"it models a user's repository"},
+	{"examples/dynamodblock", []string{module, "github.com/aws/"}, nil, "it uses an unmodified client library",
+		"it models a user's repository"},
+	{"examples/leaderelection", []string{module, "k8s.io/", "github.com/go-logr/logr"}, nil, "it uses an unmodified client library",
+		"it models a user's repository"},
+	{"examples/vaultlock", []string{module, "github.com/hashicorp/"}, nil, "a lock as it is", "it models a user's repository"},
 	{"examples/redislocks", []string{module, "github.com/bsm/redislock", "github.com/go-redsync/", "github.com/redis/"}, nil, "two lock libraries as they are",
-		"it stands for a repository of somebody else's"},
+		"it models a user's repository"},
 	{"docker/kubernetes", []string{"k8s.io/", "go.etcd.io/"}, nil, "what a Kubernetes API server is built from, and nothing of ours",
-		"what a Kubernetes server requires would move the versions of all other modules"},
+		"what a Kubernetes server requires would upgrade the other modules' dependencies"},
 }
 
 // checkModule looks at one go.mod.
@@ -114,7 +113,7 @@ func goMods(all []*source) []*source {
 	return slices.DeleteFunc(slices.Clone(all), func(s *source) bool { return s.path != "go.mod" && !strings.HasSuffix(s.path, "/go.mod") })
 }
 
-func TestModulesRequireOnlyWhatTheyMay(t *testing.T) {
+func TestModuleRequirements(t *testing.T) {
 	mods := goMods(load(t))
 	if len(mods) != len(modules) {
 		t.Errorf("%d modules, and rules for %d", len(mods), len(modules))
@@ -124,8 +123,7 @@ func TestModulesRequireOnlyWhatTheyMay(t *testing.T) {
 	}
 }
 
-// A module that is neither in the workspace nor named by the stage for those that
-// are not would be compiled, tested and linted by nobody, without a word.
+// A module that is neither in the workspace nor named by .ci/run would never be tested.
 func TestEveryModuleIsChecked(t *testing.T) {
 	work, err := os.ReadFile("../../go.work")
 	if err != nil {
@@ -150,7 +148,7 @@ func TestEveryModuleIsChecked(t *testing.T) {
 	}
 }
 
-func TestABadRequirementIsFound(t *testing.T) {
+func TestModuleRequirementsFindsViolations(t *testing.T) {
 	for _, c := range []struct{ file, line, want string }{
 		{"go.mod", "require github.com/nats-io/nats.go v1.0.0", "gets no SDK"},
 		{"go.mod", "require (\n\tgithub.com/nats-io/nats.go v1.0.0\n)", "gets no SDK"},

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-const mostLinesOfFunction = 70
+const maxFunctionLines = 70
 
 // checkLength keeps functions short enough to be read as a whole.
 func checkLength(s *source) []string {
@@ -22,8 +22,8 @@ func checkLength(s *source) []string {
 		if !ok {
 			continue
 		}
-		if n := s.fset.Position(f.End()).Line - s.fset.Position(f.Pos()).Line + 1; n > mostLinesOfFunction {
-			found = append(found, s.at(f, "%s has %d lines, more than %d", f.Name.Name, n, mostLinesOfFunction))
+		if n := s.fset.Position(f.End()).Line - s.fset.Position(f.Pos()).Line + 1; n > maxFunctionLines {
+			found = append(found, s.at(f, "%s has %d lines, more than %d", f.Name.Name, n, maxFunctionLines))
 		}
 	}
 	return found
@@ -36,7 +36,7 @@ func TestFunctionLength(t *testing.T) {
 }
 
 func TestFunctionLengthFindsLongFunction(t *testing.T) {
-	body := strings.Repeat("\tg()\n", mostLinesOfFunction-2)
+	body := strings.Repeat("\tg()\n", maxFunctionLines-2)
 	fine := bad(t, "lock/x.go", "package lock\n\nfunc f() {\n"+body+"}\n")
 	if found := checkLength(fine); len(found) != 0 {
 		t.Error(found)
@@ -104,13 +104,13 @@ func receiver(d *ast.FuncDecl) string {
 	}
 }
 
-func TestWhatIsExportedIsDocumented(t *testing.T) {
+func TestDocComments(t *testing.T) {
 	for _, s := range goFiles(load(t)) {
 		report(t, checkDocumented(s))
 	}
 }
 
-func TestWhatIsNotDocumentedIsFound(t *testing.T) {
+func TestDocCommentsFindsViolations(t *testing.T) {
 	for text, want := range map[string]string{
 		"func F() {}":     "F has no comment",
 		"type T struct{}": "T has no comment",
@@ -144,13 +144,13 @@ func checkLeftovers(s *source) []string {
 	return found
 }
 
-func TestNothingIsLeftOver(t *testing.T) {
+func TestLeftovers(t *testing.T) {
 	for _, s := range load(t) {
 		report(t, checkLeftovers(s))
 	}
 }
 
-func TestALeftoverIsFound(t *testing.T) {
+func TestLeftoversFindsViolations(t *testing.T) {
 	for _, text := range []string{"// TO" + "DO: later", "see /wo" + "rk/main/x", "/ro" + "ot/go", "// FIX" + "ME"} {
 		wantFinding(t, checkLeftovers(bad(t, "docs/x.md", "fine\n"+text+"\n")), "docs/x.md:2:", "is left over")
 	}

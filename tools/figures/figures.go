@@ -1,11 +1,11 @@
-// Package figures keeps the figures in documents equal to the measured ones. A figure
-// stands between two comments that name its source:
+// Package figures keeps the figures in documents equal to the measured ones. A figure is
+// enclosed in two comments that name its source:
 //
 //	<!-- figure FILE PATH FORMAT -->1.23 [1.21, 1.25]<!-- /figure -->
 //
-// FILE is a JSON file, from the root of the repository. PATH picks a value in it:
-// names of fields between dots, and in brackets an element of a list, by its
-// number or by its "name", "key" or "share":
+// FILE is a JSON file, relative to the repository root. PATH selects a value: field names
+// are separated by dots, and brackets select a list element by index or by its "name",
+// "key" or "share":
 //
 //	cells[nats/reacquire].metrics[acquire/CAS].value
 //	cells[nats/crash].distributions[failover].quantiles[0.5]
@@ -19,8 +19,8 @@
 //	time      nanoseconds: 858 µs
 //	text      unchanged text
 //
-// Of an object with value, low and high, number and time write the value and the
-// interval, if there is one; with "value" after PATH, the value alone.
+// For an object with value, low and high, number and time print the value and its
+// interval. Append ".value" to PATH for the value alone.
 //
 //	<!-- table FILE peers -->...<!-- /table -->
 //
@@ -57,17 +57,17 @@ var (
 // problem; the other figures are updated all the same.
 func Update(root fs.FS, text string) (string, error) {
 	d := &document{root: root, files: make(map[string]any)}
-	var blocks []string // of code: examples, and no figures
+	var blocks []string // code blocks, which are ignored
 	text = fence.ReplaceAllStringFunc(text, func(block string) string {
 		blocks = append(blocks, block)
 		return fmt.Sprintf("\x00%d\x00", len(blocks)-1)
 	})
-	d.balanced(text)
+	d.checkBalanced(text)
 	text = figure.ReplaceAllStringFunc(text, func(whole string) string {
 		parts := figure.FindStringSubmatch(whole)
 		written, err := d.figure(parts[1])
 		if err != nil {
-			d.wrong(parts[1], err)
+			d.addError(parts[1], err)
 			return whole
 		}
 		return "<!-- figure " + parts[1] + " -->" + written + "<!-- /figure -->"
@@ -76,12 +76,12 @@ func Update(root fs.FS, text string) (string, error) {
 		parts := table.FindStringSubmatch(whole)
 		written, err := d.table(parts[1])
 		if err != nil {
-			d.wrong(parts[1], err)
+			d.addError(parts[1], err)
 			return whole
 		}
 		return "<!-- table " + parts[1] + " -->\n" + written + "<!-- /table -->"
 	})
-	d.unmarked(text)
+	d.checkUnmarked(text)
 	for i, block := range blocks {
 		text = strings.Replace(text, fmt.Sprintf("\x00%d\x00", i), block, 1)
 	}
@@ -90,17 +90,16 @@ func Update(root fs.FS, text string) (string, error) {
 
 type document struct {
 	root  fs.FS
-	files map[string]any // as they were decoded
+	files map[string]any // decoded JSON, by path
 	errs  []error
 }
 
-func (d *document) wrong(what string, err error) {
+func (d *document) addError(what string, err error) {
 	d.errs = append(d.errs, fmt.Errorf("%s: %w", what, err))
 }
 
-// balanced refuses comments that are not closed, which would otherwise be taken for
-// text.
-func (d *document) balanced(text string) {
+// checkBalanced reports marker comments that are not closed.
+func (d *document) checkBalanced(text string) {
 	open := make(map[string]int)
 	for _, m := range marks.FindAllStringSubmatch(text, -1) {
 		if strings.Contains(m[0], "/") {
@@ -109,13 +108,13 @@ func (d *document) balanced(text string) {
 			open[m[1]]++
 		}
 		if n := open[m[1]]; n < 0 || n > 1 {
-			d.wrong(m[0], errors.New("opened twice, or closed without being opened"))
+			d.addError(m[0], errors.New("opened twice, or closed without being opened"))
 			return
 		}
 	}
 	for name, n := range open {
 		if n != 0 {
-			d.wrong(name, errors.New("opened and not closed"))
+			d.addError(name, errors.New("opened and not closed"))
 		}
 	}
 }
@@ -135,7 +134,7 @@ func (d *document) figure(directive string) (string, error) {
 	if v, err = pick(v, path); err != nil {
 		return "", err
 	}
-	return written(v, format)
+	return formatValue(v, format)
 }
 
 func (d *document) decoded(file string) (any, error) {
@@ -157,22 +156,22 @@ func (d *document) decoded(file string) (any, error) {
 // bare finds numbers with a decimal point, a comma between thousands or a unit.
 var bare = regexp.MustCompile(`(?:^|[^\w.\-])(\d[\d,]*\.\d+|\d{1,3}(?:,\d{3})+|\d+ ?(?:ns|µs|ms|s|x|%|ops/s)(?:[^\w]|$))`)
 
-// excused matches text that may have figures without a comment.
-var excused = []*regexp.Regexp{
+// exempt matches text that may have figures without a comment.
+var exempt = []*regexp.Regexp{
 	figure, table, regexp.MustCompile(`(?s)<!-- by-command -->.*?<!-- /by-command -->`), regexp.MustCompile("`[^`\n]*`"),
 	regexp.MustCompile(`\]\([^)\n]*\)`), regexp.MustCompile(`(?s)<!--.*?-->`),
 }
 
-// unmarked reports figures without a source.
-func (d *document) unmarked(text string) {
+// checkUnmarked reports figures without a source.
+func (d *document) checkUnmarked(text string) {
 	for _, m := range regexp.MustCompile(`(?s)<!-- measured -->(.*?)<!-- /measured -->`).FindAllStringSubmatch(text, -1) {
 		rest := m[1]
-		for _, e := range excused {
+		for _, e := range exempt {
 			rest = e.ReplaceAllString(rest, "‹›")
 		}
 		for line := range strings.SplitSeq(rest, "\n") {
 			for _, found := range bare.FindAllStringSubmatch(line, -1) {
-				d.wrong(strings.TrimSpace(line), fmt.Errorf("%q has no comment that says where it comes from", found[1]))
+				d.addError(strings.TrimSpace(line), fmt.Errorf("%q has no comment that says where it comes from", found[1]))
 			}
 		}
 	}

@@ -17,9 +17,7 @@ var update = flag.Bool("update", false, "write the figures into the documents")
 
 const root = "../.."
 
-// TestFiguresAreThoseOfTheirFiles reads every figure of the documents from the
-// file that it names.
-func TestFiguresAreThoseOfTheirFiles(t *testing.T) {
+func TestDocumentsMatchResults(t *testing.T) {
 	documents, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +39,7 @@ func TestFiguresAreThoseOfTheirFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 		} else if diff := cmp.Diff(string(b), now); diff != "" {
-			t.Errorf("%s has other figures than the files that it names (-document +files); go test ./tools/figures -update writes them:\n%s", path, diff)
+			t.Errorf("%s differs from its result files (-document +files); go test ./tools/figures -update writes them:\n%s", path, diff)
 		}
 	}
 	if seen == 0 {
@@ -56,7 +54,7 @@ const result = `{"advice":"ttl <20 s>","cells":[{"name":"nats/again","metrics":[
 
 func files() fstest.MapFS { return fstest.MapFS{"results/a.json": {Data: []byte(result)}} }
 
-func TestAFigureIsReadFromItsFile(t *testing.T) {
+func TestUpdateFigure(t *testing.T) {
 	for directive, want := range map[string]string{
 		"cells[nats/again].metrics[acquire/CAS] number":                      "1.23 [1.21, 1.26]",
 		"cells[nats/again].metrics[acquire/CAS].value number":                "1.23",
@@ -76,7 +74,7 @@ func TestAFigureIsReadFromItsFile(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeReadIsAnError(t *testing.T) {
+func TestUpdateErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"<!-- figure results/b.json share number -->1<!-- /figure -->":                "file does not exist",
 		"<!-- figure results/a.json shares number -->1<!-- /figure -->":               `no field "shares"`,
@@ -100,7 +98,7 @@ func TestWhatCannotBeReadIsAnError(t *testing.T) {
 	}
 }
 
-func TestOnlyMeasuredFiguresNeedTheirFile(t *testing.T) {
+func TestUpdateIgnoresUnmeasuredText(t *testing.T) {
 	const text = "3.5 ms here\n<!-- measured -->\nwith `--ttl 2.5s` and 8 clients, <!-- by-command -->1.5 s<!-- /by-command -->, " +
 		"[there](a/1.25/b):\n```\n<!-- figure FILE PATH FORMAT --> 2.5 ms\n```\n<!-- figure results/a.json share number -->0.973<!-- /figure --> x\n<!-- /measured -->\n"
 	if got, err := figures.Update(files(), text); err != nil || got != text {
@@ -108,7 +106,7 @@ func TestOnlyMeasuredFiguresNeedTheirFile(t *testing.T) {
 	}
 }
 
-func TestPeersAreATable(t *testing.T) {
+func TestUpdatePeersTable(t *testing.T) {
 	row := func(lock, measure, metrics string) string {
 		return `{"labels":[{"key":"lock","value":"` + lock + `"},{"key":"settings","value":"same"},{"key":"measure","value":"` + measure + `"}],"metrics":[` + metrics + `]}`
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// table writes what a comment asks for.
+// table renders a table directive.
 func (d *document) table(directive string) (string, error) {
 	words := strings.Fields(directive)
 	if len(words) != 2 || words[1] != "peers" {
@@ -22,8 +22,8 @@ func (d *document) table(directive string) (string, error) {
 	return peers(v)
 }
 
-// peers are the ratios of a comparison: a line for each lock and its settings, a
-// column for each measure. Where there is no ratio it says why, or gives the time.
+// peers renders a comparison with a row for each lock and a column for each metric. A cell
+// without a ratio shows the reason or the time.
 func peers(v any) (string, error) {
 	cells, err := pick(v, "cells")
 	list, ok := cells.([]any)
@@ -52,7 +52,7 @@ func peers(v any) (string, error) {
 		if !slices.Contains(measures, measure) {
 			measures = append(measures, measure)
 		}
-		entries[row+"|"+measure] = against(cell)
+		entries[row+"|"+measure] = firstRatio(cell)
 	}
 	var b strings.Builder
 	b.WriteString("| |")
@@ -74,9 +74,8 @@ func peers(v any) (string, error) {
 	return b.String(), nil
 }
 
-// against is the first ratio of a cell; a lock that two held at once has none
-// worth reading.
-func against(cell any) string {
+// firstRatio returns a cell's first ratio, unless the lock violated mutual exclusion.
+func firstRatio(cell any) string {
 	fields, _ := cell.(map[string]any)
 	metrics, _ := fields["metrics"].([]any)
 	for _, m := range metrics {
@@ -90,14 +89,14 @@ func against(cell any) string {
 		metric, _ := m.(map[string]any)
 		name, _ := metric["name"].(string)
 		if strings.HasPrefix(name, "lockproof/peer") {
-			text, err := written(m, "number")
+			text, err := formatValue(m, "number")
 			if err != nil {
 				return ""
 			}
 			return text
 		}
 		if n, ok := metric["value"].(float64); ok && measured == "" && metric["unit"] == "ns" {
-			write, _ := writer("time")
+			write, _ := formatter("time")
 			measured = "it takes " + write(n)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// pick follows a path.
+// pick returns the value at path.
 func pick(v any, path string) (any, error) {
 	for rest := path; rest != ""; {
 		var step string
@@ -44,11 +44,12 @@ func pick(v any, path string) (any, error) {
 	return v, nil
 }
 
-// element is the one of that number, or the only one of that name, key or share.
+// element returns the list element with that index, or the only one with that name, key or
+// share.
 func element(v any, step string) (any, error) {
 	list, ok := v.([]any)
 	if !ok {
-		return nil, fmt.Errorf("[%s] of what is no list", step)
+		return nil, fmt.Errorf("[%s] applied to something that is not a list", step)
 	}
 	var found []any
 	for _, one := range list {
@@ -69,15 +70,15 @@ func element(v any, step string) (any, error) {
 	return found[0], nil
 }
 
-// written writes a value in a format.
-func written(v any, format string) (string, error) {
+// formatValue formats v in the named format.
+func formatValue(v any, format string) (string, error) {
 	if format == "text" {
 		if s, ok := v.(string); ok {
 			return strings.NewReplacer("<", "&lt;", ">", "&gt;", "\n", " ").Replace(s), nil
 		}
 		return "", errors.New("not a text")
 	}
-	write, err := writer(format)
+	write, err := formatter(format)
 	if err != nil {
 		return "", err
 	}
@@ -97,8 +98,8 @@ func written(v any, format string) (string, error) {
 	return fmt.Sprintf("%s [%s, %s]", write(value), write(low), write(high)), nil
 }
 
-// writer is how a format writes a number.
-func writer(format string) (func(float64) string, error) {
+// formatter returns the function for a numeric format.
+func formatter(format string) (func(float64) string, error) {
 	switch format {
 	case "number":
 		return humanize.Number, nil

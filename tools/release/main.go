@@ -1,16 +1,13 @@
-// Command release works on the modules of this repository as a whole, from its
-// root:
+// Command release maintains the modules of this repository. Run it from the root:
 //
 //	go run ./tools/release tidy              go mod tidy in each module of the workspace
-//	go run ./tools/release tidy -diff        says what tidy would change, and fails if it would
-//	go run ./tools/release version v0.1.0    lets the modules require each other in that version
-//	go run ./tools/release rehearse          releases the tree to a folder, and uses it from outside
+//	go run ./tools/release tidy -diff        fail if tidy would change anything
+//	go run ./tools/release version v0.1.0    make the modules require each other at that version
+//	go run ./tools/release rehearse          publish to a local proxy and use the result from outside
 //
-// Between releases the modules require each other as v0.0.0, which was never
-// published, and go.work says that it is this checkout. A module on its own does
-// not see go.work, which is why tidy cannot be left to the go command alone, and
-// why what builds here may not build for those who import it: the rehearsal does
-// what they do.
+// Between releases the modules require each other at v0.0.0, which go.work maps to this
+// checkout. "go mod tidy" ignores go.work, so it cannot tidy them alone, and code that
+// builds here may not build for importers. The rehearsal tests that.
 package main
 
 import (
@@ -44,7 +41,7 @@ func run(ctx context.Context, args []string) error {
 	switch {
 	case len(args) > 0 && args[0] == "tidy":
 		flags := flag.NewFlagSet("tidy", flag.ContinueOnError)
-		diff := flags.Bool("diff", false, "say what would change")
+		diff := flags.Bool("diff", false, "report what would change")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
@@ -59,5 +56,5 @@ func run(ctx context.Context, args []string) error {
 		}
 		return rehearse(ctx, root, *version)
 	}
-	return errors.New("there are tidy, version VERSION and rehearse")
+	return errors.New("usage: release tidy [-diff] | version VERSION | rehearse")
 }

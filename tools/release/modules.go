@@ -12,16 +12,16 @@ import (
 	"golang.org/x/mod/modfile"
 )
 
-// ourPath is the path of the root module; those of all others begin with it.
-const ourPath = "github.com/lockproof/lockproof"
+// rootModule is the path of the root module, and a prefix of all others.
+const rootModule = "github.com/lockproof/lockproof"
 
-// module is one of the workspace.
+// A module is a member of the workspace.
 type module struct {
 	path string
 	dir  string // from the root, with slashes; "." is the root itself
 }
 
-// tag is what a release of the module is tagged with.
+// tag returns the git tag for a release of m.
 func (m module) tag(version string) string {
 	if m.dir == "." {
 		return version
@@ -29,7 +29,7 @@ func (m module) tag(version string) string {
 	return m.dir + "/" + version
 }
 
-// modules lists the modules of the workspace, each after those that it requires.
+// modules lists the modules of the workspace in dependency order.
 func modules(root string) ([]module, error) {
 	name := filepath.Join(root, "go.work")
 	text, err := os.ReadFile(name)
@@ -49,11 +49,11 @@ func modules(root string) ([]module, error) {
 		}
 		all = append(all, module{mod.Module.Mod.Path, dir})
 	}
-	return inOrder(root, all)
+	return sortByRequirements(root, all)
 }
 
-// inOrder sorts modules so that none comes before one that it requires.
-func inOrder(root string, all []module) ([]module, error) {
+// sortByRequirements sorts modules so that none comes before one that it requires.
+func sortByRequirements(root string, all []module) ([]module, error) {
 	var ordered []module
 	done := map[string]bool{}
 	for len(ordered) < len(all) {
@@ -74,13 +74,13 @@ func inOrder(root string, all []module) ([]module, error) {
 			}
 		}
 		if len(ordered) == before {
-			return nil, fmt.Errorf("the modules require each other in a circle, or one that go.work does not use")
+			return nil, fmt.Errorf("the modules have a requirement cycle, or require one that is not in go.work")
 		}
 	}
 	return ordered, nil
 }
 
-func isOurs(path string) bool { return path == ourPath || strings.HasPrefix(path, ourPath+"/") }
+func isOurs(path string) bool { return path == rootModule || strings.HasPrefix(path, rootModule+"/") }
 
 func readMod(dir string) (*modfile.File, error) {
 	name := filepath.Join(dir, "go.mod")
@@ -100,8 +100,7 @@ func writeMod(mod *modfile.File) error {
 	return os.WriteFile(mod.Syntax.Name, text, 0o644)
 }
 
-// setVersion lets all modules of the tree at root require each other in one
-// version.
+// setVersion makes the modules under root require each other at version.
 func setVersion(root, version string) error {
 	all, err := modules(root)
 	if err != nil {
@@ -126,9 +125,9 @@ func setVersion(root, version string) error {
 	return nil
 }
 
-// tool runs the go command in a folder, with environment variables besides, and
-// returns what it printed. What it said goes into the error.
-func tool(ctx context.Context, dir string, env []string, args ...string) (string, error) {
+// runGo runs the go command in dir with env added to the environment, and returns its
+// standard output. An error includes all output.
+func runGo(ctx context.Context, dir string, env []string, args ...string) (string, error) {
 	return runIn(ctx, dir, env, "go", args...)
 }
 

@@ -14,38 +14,38 @@ import (
 	"golang.org/x/mod/zip"
 )
 
-// proxy is a module proxy in a folder, with the settings to use it.
+// A proxy is a module proxy in a directory, and the environment for using it.
 type proxy struct {
 	dir   string
 	cache string   // the module cache in use
 	env   []string // for the go command
 }
 
-// newProxy makes a proxy in dir that stands before the one in use.
+// newProxy returns a proxy in dir that falls back to the current GOPROXY.
 func newProxy(ctx context.Context, dir string) (*proxy, error) {
 	var now struct{ GOPROXY, GONOSUMDB, GOMODCACHE string }
-	text, err := tool(ctx, dir, nil, "env", "-json", "GOPROXY", "GONOSUMDB", "GOMODCACHE")
+	text, err := runGo(ctx, dir, nil, "env", "-json", "GOPROXY", "GONOSUMDB", "GOMODCACHE")
 	if err != nil {
 		return nil, err
 	}
 	if err := json.Unmarshal([]byte(text), &now); err != nil {
 		return nil, err
 	}
-	noSum := ourPath + "," + ourPath + "/*"
+	noSum := rootModule + "," + rootModule + "/*"
 	if now.GONOSUMDB != "" {
 		noSum += "," + now.GONOSUMDB
 	}
 	return &proxy{dir: dir, cache: now.GOMODCACHE, env: []string{
 		"GOWORK=off", "GOFLAGS=-mod=mod -modcacherw",
 		"GOPROXY=file://" + filepath.ToSlash(dir) + "," + now.GOPROXY,
-		"GONOSUMDB=" + noSum, "GOPRIVATE=", // which would go past the proxy
-		// A version is the same for ever to the go command, so it keeps an index of its
-		// packages, and would not see one that came since the last rehearsal.
+		"GONOSUMDB=" + noSum, "GOPRIVATE=", // GOPRIVATE would bypass the proxy
+		// The go command assumes that versions are immutable, so its package index would
+		// miss packages added since the last rehearsal.
 		"GODEBUG=goindex=0",
 	}}, nil
 }
 
-// publish packs the module in source as the tag of a release would be.
+// publish adds the module in source to the proxy.
 func (p *proxy) publish(m module, source, version string) error {
 	dir := filepath.Join(p.dir, filepath.FromSlash(m.path), "@v")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -75,9 +75,9 @@ func (p *proxy) publish(m module, source, version string) error {
 	return errors.Join(err, out.Close())
 }
 
-// forget removes a version of our modules from the module cache, which would take
-// a rehearsal for the release.
-func (p *proxy) forget(all []module, version string) error {
+// evict removes a version of our modules from the module cache, so that a rehearsal is not
+// mistaken for the real release.
+func (p *proxy) evict(all []module, version string) error {
 	var errs []error
 	for _, m := range all {
 		path, err := modpath.EscapePath(m.path)
@@ -91,7 +91,7 @@ func (p *proxy) forget(all []module, version string) error {
 		for _, name := range names {
 			errs = append(errs, os.Remove(name))
 		}
-		// It lists what was there when it was asked.
+		// The cached version list is stale too.
 		if err := os.Remove(filepath.Join(downloaded, "list")); err != nil && !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)
 		}
@@ -99,8 +99,8 @@ func (p *proxy) forget(all []module, version string) error {
 	return errors.Join(errs...)
 }
 
-// checkout copies the tracked files of the repository, as they are now.
-func checkout(ctx context.Context, root, to string) error {
+// copyTracked copies the files that git tracks, including uncommitted changes.
+func copyTracked(ctx context.Context, root, to string) error {
 	names, err := runIn(ctx, root, nil, "git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func checkout(ctx context.Context, root, to string) error {
 			return err
 		}
 		if !info.Mode().IsRegular() {
-			return fmt.Errorf("%s is no regular file, which no module can have", name)
+			return fmt.Errorf("%s is not a regular file, and cannot be in a module", name)
 		}
 		text, err := os.ReadFile(from)
 		if err != nil {

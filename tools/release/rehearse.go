@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// rehearse releases the tree to a folder, as CONTRIBUTING.md says that a release
-// is made, and then does with it what users do.
+// rehearse releases the tree to a local proxy, following CONTRIBUTING.md, and then uses
+// the release as an outside module would.
 //
 //	copy of the tree ─► one version everywhere ─► root zipped ─► backends built, zipped ─► cmd tidied, built, zipped
 //	                                                                          outside: go get, go build, go install
@@ -20,27 +20,27 @@ func rehearse(ctx context.Context, root, version string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	tree, shelf, outside := filepath.Join(temp, "tree"), filepath.Join(temp, "proxy"), filepath.Join(temp, "outside")
-	for _, dir := range []string{tree, shelf, outside} {
+	tree, proxyDir, outside := filepath.Join(temp, "tree"), filepath.Join(temp, "proxy"), filepath.Join(temp, "outside")
+	for _, dir := range []string{tree, proxyDir, outside} {
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			return err
 		}
 	}
-	p, err := newProxy(ctx, shelf)
+	p, err := newProxy(ctx, proxyDir)
 	if err != nil {
 		return err
 	}
-	if err := checkout(ctx, root, tree); err != nil {
+	if err := copyTracked(ctx, root, tree); err != nil {
 		return err
 	}
 	all, err := modules(tree)
 	if err != nil {
 		return err
 	}
-	if err := p.forget(all, version); err != nil {
+	if err := p.evict(all, version); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, p.forget(all, version)) }()
+	defer func() { err = errors.Join(err, p.evict(all, version)) }()
 	if err := release(ctx, p, tree, all, version); err != nil {
 		return err
 	}
@@ -53,17 +53,17 @@ func release(ctx context.Context, p *proxy, tree string, all []module, version s
 		return err
 	}
 	for _, m := range all {
-		begun := time.Now()
+		start := time.Now()
 		dir := filepath.Join(tree, filepath.FromSlash(m.dir))
-		// Each builds with what is published, and not with what is beside it.
-		restore, err := alone(dir)
+		// Build against the published modules, not their directories.
+		restore, err := withoutReplacements(dir)
 		if err != nil {
 			return err
 		}
-		if _, err := tool(ctx, dir, p.env, "mod", "tidy"); err != nil {
+		if _, err := runGo(ctx, dir, p.env, "mod", "tidy"); err != nil {
 			return fmt.Errorf("%s on its own: %w", m.dir, err)
 		}
-		if _, err := tool(ctx, dir, p.env, "build", "./..."); err != nil {
+		if _, err := runGo(ctx, dir, p.env, "build", "./..."); err != nil {
 			return fmt.Errorf("%s on its own: %w", m.dir, err)
 		}
 		if err := restore(); err != nil {
@@ -72,14 +72,14 @@ func release(ctx context.Context, p *proxy, tree string, all []module, version s
 		if err := p.publish(m, dir, version); err != nil {
 			return fmt.Errorf("pack %s: %w", m.dir, err)
 		}
-		fmt.Printf("released  %-28s tag %-32s %s\n", m.dir, m.tag(version), time.Since(begun).Round(100*time.Millisecond))
+		fmt.Printf("released  %-28s tag %-32s %s\n", m.dir, m.tag(version), time.Since(start).Round(100*time.Millisecond))
 	}
 	return nil
 }
 
-// alone takes the replacements out of a module's go.mod, as they do not count for
-// who imports it; restore puts go.mod back as it was.
-func alone(dir string) (restore func() error, err error) {
+// withoutReplacements removes the replace directives from a go.mod, since importers ignore
+// them. restore puts them back.
+func withoutReplacements(dir string) (restore func() error, err error) {
 	mod, err := readMod(dir)
 	if err != nil {
 		return nil, err

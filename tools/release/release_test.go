@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// tree writes files, by their path from a new folder.
+// tree writes files into a new directory and returns it.
 func tree(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()
@@ -24,19 +24,19 @@ func tree(t *testing.T, files map[string]string) string {
 	return root
 }
 
-// three is a workspace in which cmd comes before what it requires.
-func three(t *testing.T) string {
+// threeModules returns a workspace that lists cmd before its requirements.
+func threeModules(t *testing.T) string {
 	const requires = "\n\nrequire (\n\texample.com/other v1.2.3\n\t"
 	return tree(t, map[string]string{
 		"go.work":              "go 1.26.0\n\nuse (\n\t./cmd\n\t./backends/nats\n\t.\n)\n",
-		"go.mod":               "module " + ourPath + "\n",
-		"backends/nats/go.mod": "module " + ourPath + "/backends/nats" + requires + ourPath + " v0.0.0\n)\n\nreplace " + ourPath + " => ../..\n",
-		"cmd/go.mod":           "module " + ourPath + "/cmd" + requires + ourPath + " v0.0.0\n\t" + ourPath + "/backends/nats v0.0.0\n)\n",
+		"go.mod":               "module " + rootModule + "\n",
+		"backends/nats/go.mod": "module " + rootModule + "/backends/nats" + requires + rootModule + " v0.0.0\n)\n\nreplace " + rootModule + " => ../..\n",
+		"cmd/go.mod":           "module " + rootModule + "/cmd" + requires + rootModule + " v0.0.0\n\t" + rootModule + "/backends/nats v0.0.0\n)\n",
 	})
 }
 
-func TestModulesComeAfterWhatTheyRequire(t *testing.T) {
-	for name, root := range map[string]string{"three": three(t), "this repository": "../.."} {
+func TestModulesAreSortedByRequirements(t *testing.T) {
+	for name, root := range map[string]string{"three": threeModules(t), "this repository": "../.."} {
 		all, err := modules(root)
 		if err != nil {
 			t.Fatal(err)
@@ -51,19 +51,19 @@ func TestModulesComeAfterWhatTheyRequire(t *testing.T) {
 	}
 }
 
-func TestACircleIsRefused(t *testing.T) {
+func TestModulesRejectsCycle(t *testing.T) {
 	root := tree(t, map[string]string{
 		"go.work":  "go 1.26.0\n\nuse (\n\t.\n\t./a\n)\n",
-		"go.mod":   "module " + ourPath + "\n\nrequire " + ourPath + "/a v0.0.0\n",
-		"a/go.mod": "module " + ourPath + "/a\n\nrequire " + ourPath + " v0.0.0\n",
+		"go.mod":   "module " + rootModule + "\n\nrequire " + rootModule + "/a v0.0.0\n",
+		"a/go.mod": "module " + rootModule + "/a\n\nrequire " + rootModule + " v0.0.0\n",
 	})
 	if all, err := modules(root); err == nil {
 		t.Errorf("ordered as %v", all)
 	}
 }
 
-func TestAVersionIsSetEverywhereAndTakenBack(t *testing.T) {
-	root := three(t)
+func TestSetVersionRoundTrip(t *testing.T) {
+	root := threeModules(t)
 	before, err := os.ReadFile(filepath.Join(root, "cmd", "go.mod"))
 	if err != nil {
 		t.Fatal(err)
@@ -89,9 +89,9 @@ func TestAVersionIsSetEverywhereAndTakenBack(t *testing.T) {
 	}
 }
 
-func TestAModuleAloneHasNoReplacementsAndGetsThemBack(t *testing.T) {
-	dir := filepath.Join(three(t), "backends", "nats")
-	restore, err := alone(dir)
+func TestWithoutReplacements(t *testing.T) {
+	dir := filepath.Join(threeModules(t), "backends", "nats")
+	restore, err := withoutReplacements(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,8 +106,7 @@ func TestAModuleAloneHasNoReplacementsAndGetsThemBack(t *testing.T) {
 	}
 }
 
-// What nobody asked for is found in a go.sum, and what was asked for is not.
-func TestAStrangerInGoSumIsFound(t *testing.T) {
+func TestCheckSumFindsUnwantedSDK(t *testing.T) {
 	root := tree(t, map[string]string{
 		"clean": "github.com/nats-io/nats.go v1.0.0 h1:x\ngithub.com/nats-io/nkeys v0.1.0/go.mod h1:x\n",
 		"dirty": "github.com/nats-io/nats.go v1.0.0 h1:x\ngithub.com/aws/smithy-go v1.0.0/go.mod h1:x\n",

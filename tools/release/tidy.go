@@ -12,12 +12,10 @@ import (
 	"golang.org/x/mod/modfile"
 )
 
-// tidyAll tidies every module of the workspace, or with diff says what would
-// change.
+// tidyAll tidies every module of the workspace. With diff it only reports changes.
 //
-// `go install` refuses a module whose go.mod has replacements, so that cmd has
-// none, and cannot be tidied by itself before what it requires is published. It is
-// tidied in a copy of its go.mod that has them.
+// "go install" rejects a go.mod with replace directives, so cmd has none. Each module is
+// therefore tidied using a temporary copy of its go.mod that has them.
 func tidyAll(ctx context.Context, root string, diff bool) error {
 	all, err := modules(root)
 	if err != nil {
@@ -69,7 +67,7 @@ func tidy(ctx context.Context, root string, m module, all []module, diff bool) (
 			return nil, err
 		}
 	}
-	if _, err := tool(ctx, dir, []string{"GOWORK=off", "GOFLAGS=-mod=mod"}, "mod", "tidy", "-modfile="+mod.Syntax.Name); err != nil {
+	if _, err := runGo(ctx, dir, []string{"GOWORK=off", "GOFLAGS=-mod=mod"}, "mod", "tidy", "-modfile="+mod.Syntax.Name); err != nil {
 		return nil, err
 	}
 	if mod, err = readMod(temp); err != nil {
@@ -81,10 +79,10 @@ func tidy(ctx context.Context, root string, m module, all []module, diff bool) (
 	if err := writeMod(mod); err != nil {
 		return nil, err
 	}
-	return putBack(temp, dir, diff)
+	return copyChanged(temp, dir, diff)
 }
 
-// replaceOurs lets mod find our other modules in the checkout at root.
+// replaceOurs adds replace directives that point into the checkout at root.
 func replaceOurs(mod *modfile.File, root string, all []module) error {
 	for _, other := range all {
 		if other.path == mod.Module.Mod.Path {
@@ -97,23 +95,22 @@ func replaceOurs(mod *modfile.File, root string, all []module) error {
 	return nil
 }
 
-// dropReplacements takes replaceOurs back. Those that a module keeps lead from its folder
-// to the root.
+// dropReplacements undoes replaceOurs, but keeps a module's own directive for the root.
 func dropReplacements(mod *modfile.File, kept map[string]bool, m module) error {
 	for _, r := range append([]*modfile.Replace(nil), mod.Replace...) {
 		if err := mod.DropReplace(r.Old.Path, r.Old.Version); err != nil {
 			return err
 		}
 	}
-	if kept[ourPath] {
+	if kept[rootModule] {
 		up := strings.Repeat("../", strings.Count(m.dir, "/")+1)
-		return mod.AddReplace(ourPath, "", strings.TrimSuffix(up, "/"), "")
+		return mod.AddReplace(rootModule, "", strings.TrimSuffix(up, "/"), "")
 	}
 	return nil
 }
 
-// putBack replaces go.mod and go.sum where they have changed.
-func putBack(temp, dir string, diff bool) (changed []string, err error) {
+// copyChanged copies go.mod and go.sum from temp to dir if they differ.
+func copyChanged(temp, dir string, diff bool) (changed []string, err error) {
 	for _, name := range []string{"go.mod", "go.sum"} {
 		now, err := os.ReadFile(filepath.Join(temp, name))
 		if err != nil {

@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// user is somebody's program or test that imports a package of ours.
+// A user is an outside module that imports one of our packages.
 type user struct {
-	imports string // from the root module
-	file    string // what it is called
-	text    string
-	may     []string // whose modules may stand in its go.sum, of those that sdks lists
+	imports     string // from the root module
+	file        string // name of its only file
+	text        string
+	allowedSDKs []string // keys of sdks that may appear in its go.sum
 }
 
-// sdks are the beginnings of the paths of what nobody gets who did not ask for it.
+// sdks lists, by name, module path prefixes that a user must get only on request.
 var sdks = map[string][]string{
 	"nats":       {"github.com/nats-io/nats.go"},
 	"nats keys":  {"github.com/nats-io/nkeys", "github.com/nats-io/nuid"},
@@ -35,9 +35,9 @@ var sdks = map[string][]string{
 	"commands":   {"github.com/spf13/cobra", "github.com/jedib0t/", "gonum.org/v1/plot"},
 }
 
-// backend is a user of one store, which opens it and locks with it.
+// backend returns a user of one store.
 func backend(name string, may ...string) user {
-	return user{imports: "backends/" + name, file: "main.go", may: may, text: fmt.Sprintf(`package main
+	return user{imports: "backends/" + name, file: "main.go", allowedSDKs: may, text: fmt.Sprintf(`package main
 
 import (
 	"fmt"
@@ -51,18 +51,18 @@ func main() {
 	var _ lock.Store = store
 	fmt.Println("it compiles")
 }
-`, ourPath, name)}
+`, rootModule, name)}
 }
 
-// users are those outside who must get what they ask for, and nothing else.
+// users lists the outside modules that the rehearsal builds.
 var users = []user{
 	{imports: "lock", file: "main.go", text: `package main
 
 import (
 	"fmt"
 
-	"` + ourPath + `/backends/memory"
-	"` + ourPath + `/lock"
+	"` + rootModule + `/backends/memory"
+	"` + rootModule + `/lock"
 )
 
 func main() {
@@ -76,8 +76,8 @@ func main() {
 import (
 	"testing"
 
-	"` + ourPath + `/locktest"
-	"` + ourPath + `/subjects/reference"
+	"` + rootModule + `/locktest"
+	"` + rootModule + `/subjects/reference"
 )
 
 func TestLock(t *testing.T) { locktest.Run(t, reference.Subject(), locktest.Seeds(20)) }
@@ -92,17 +92,17 @@ func TestLock(t *testing.T) { locktest.Run(t, reference.Subject(), locktest.Seed
 	backend("docstore", "gocloud", "grpc", "aws"),
 }
 
-// ownTest is the test of somebody's own lock, in their own repository.
+// ownTest tests a lock with package harness.
 const ownTest = `package own
 
 import (
 	"testing"
 
-	"` + ourPath + `/fault"
-	"` + ourPath + `/harness"
-	"` + ourPath + `/harness/backend"
-	"` + ourPath + `/linearizability"
-	"` + ourPath + `/subjects/reference"
+	"` + rootModule + `/fault"
+	"` + rootModule + `/harness"
+	"` + rootModule + `/harness/backend"
+	"` + rootModule + `/linearizability"
+	"` + rootModule + `/subjects/reference"
 )
 
 func TestOwnLock(t *testing.T) {
@@ -128,7 +128,7 @@ func TestOwnLock(t *testing.T) {
 }
 `
 
-// useAll does what users do, each in an empty module.
+// useAll builds and tests each user in a new module, then installs the commands.
 func useAll(ctx context.Context, p *proxy, dir, version string) error {
 	for _, u := range users {
 		if err := u.use(ctx, p, filepath.Join(dir, strings.ReplaceAll(u.imports, "/", "-")), version); err != nil {
@@ -139,21 +139,21 @@ func useAll(ctx context.Context, p *proxy, dir, version string) error {
 }
 
 func (u user) use(ctx context.Context, p *proxy, dir, version string) error {
-	begun := time.Now()
+	start := time.Now()
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
-	if _, err := tool(ctx, dir, p.env, "mod", "init", "example.com/outside"); err != nil {
+	if _, err := runGo(ctx, dir, p.env, "mod", "init", "example.com/outside"); err != nil {
 		return err
 	}
-	if _, err := tool(ctx, dir, p.env, "get", ourPath+"/"+u.imports+"@"+version); err != nil {
+	if _, err := runGo(ctx, dir, p.env, "get", rootModule+"/"+u.imports+"@"+version); err != nil {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(dir, u.file), []byte(u.text), 0o644); err != nil {
 		return err
 	}
 	for _, args := range [][]string{{"mod", "tidy"}, {"vet", "./..."}, {"test", "./..."}} {
-		if _, err := tool(ctx, dir, p.env, args...); err != nil {
+		if _, err := runGo(ctx, dir, p.env, args...); err != nil {
 			return err
 		}
 	}
@@ -161,11 +161,11 @@ func (u user) use(ctx context.Context, p *proxy, dir, version string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("used      %-28s %d lines in go.sum, %s\n", u.imports, lines, time.Since(begun).Round(100*time.Millisecond))
+	fmt.Printf("used      %-28s %d lines in go.sum, %s\n", u.imports, lines, time.Since(start).Round(100*time.Millisecond))
 	return nil
 }
 
-// checkSum looks for modules in a go.sum that nobody asked for.
+// checkSum returns an error if a go.sum has an SDK that u does not allow.
 func (u user) checkSum(name string) (lines int, err error) {
 	text, err := os.ReadFile(name)
 	if err != nil {
@@ -173,10 +173,10 @@ func (u user) checkSum(name string) (lines int, err error) {
 	}
 	for line := range strings.Lines(string(text)) {
 		lines++
-		for whose, paths := range sdks {
-			stranger := slices.ContainsFunc(paths, func(p string) bool { return strings.HasPrefix(line, p) })
-			if stranger && !slices.Contains(u.may, whose) {
-				return lines, fmt.Errorf("go.sum has %s, which is of %s", strings.Fields(line)[0], whose)
+		for sdk, paths := range sdks {
+			belongs := slices.ContainsFunc(paths, func(p string) bool { return strings.HasPrefix(line, p) })
+			if belongs && !slices.Contains(u.allowedSDKs, sdk) {
+				return lines, fmt.Errorf("go.sum has %s, which belongs to %s", strings.Fields(line)[0], sdk)
 			}
 		}
 	}
@@ -185,24 +185,24 @@ func (u user) checkSum(name string) (lines int, err error) {
 
 // install installs the commands and runs them.
 func install(ctx context.Context, p *proxy, dir, version string) error {
-	begun := time.Now()
+	start := time.Now()
 	bin := filepath.Join(dir, "bin")
 	env := append(slices.Clone(p.env), "GOBIN="+bin)
 	for _, name := range []string{"locksim", "lockbench", "lockrun"} {
-		if _, err := tool(ctx, dir, env, "install", ourPath+"/cmd/"+name+"@"+version); err != nil {
+		if _, err := runGo(ctx, dir, env, "install", rootModule+"/cmd/"+name+"@"+version); err != nil {
 			return err
 		}
-		said, err := runIn(ctx, dir, nil, filepath.Join(bin, name), "--version")
+		out, err := runIn(ctx, dir, nil, filepath.Join(bin, name), "--version")
 		if err != nil {
 			return err
 		}
-		if !strings.Contains(said, version) {
-			return fmt.Errorf("%s --version says %q, and not %s", name, said, version)
+		if !strings.Contains(out, version) {
+			return fmt.Errorf("%s --version says %q, and not %s", name, out, version)
 		}
 	}
 	if _, err := runIn(ctx, dir, nil, filepath.Join(bin, "locksim"), "run", "--backend", "sim", "--seeds", "100"); err != nil {
 		return err
 	}
-	fmt.Printf("installed %-28s %s\n", "locksim, lockbench, lockrun", time.Since(begun).Round(100*time.Millisecond))
+	fmt.Printf("installed %-28s %s\n", "locksim, lockbench, lockrun", time.Since(start).Round(100*time.Millisecond))
 	return nil
 }

@@ -1,16 +1,16 @@
-// Command tlacheck checks the protocol of the lock as it is written in docs/spec with TLC, the model
-// checker of TLA+. It runs from the root of the repository:
+// Command tlacheck model-checks the lock's TLA+ specification in docs/spec with TLC. Run
+// it from the root of the repository:
 //
 //	go run ./tools/tlacheck           what CI checks: some two minutes on two cores
 //	go run ./tools/tlacheck -large    more clients and longer queues, too
 //	go run ./tools/tlacheck -runs N   more simulated runs
 //
-// Each rule that is broken on purpose must break its property, in the simulator too if the counterexample
-// is replayed there, and simulated runs of the lock must
-// be behaviours of the protocol. The outcome is written to results/spec.md and results/spec.json.
+// Each deliberate bug must violate its property, both in TLC and when the counterexample
+// is replayed against the lock's code. Simulated runs of the lock must be behaviors of the
+// specification. Results go to results/spec.md and results/spec.json.
 //
-// Exit codes: 0 all is as it must be, or there is no Java, which it says; 1 it is not; 3 TLC could
-// not run.
+// The exit status is 0 if every result is as expected or Java is missing (which is
+// reported), 1 for an unexpected result, and 3 if TLC could not run.
 package main
 
 import (
@@ -30,7 +30,7 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// errUnexpected: TLC came to another conclusion than it must.
+// errUnexpected means that a model's result is not the expected one.
 var errUnexpected = errors.New("the protocol does not keep what it promises, or a broken rule was not noticed")
 
 type options struct {
@@ -111,14 +111,14 @@ func checkAll(ctx context.Context, t *checker, models []model, jobs int) ([]*res
 		}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			begun := time.Now()
+			start := time.Now()
 			r, err := t.check(ctx, m)
 			if err != nil {
 				cancel(err)
 				return
 			}
 			results[i] = r
-			fmt.Printf("%-40s %-28s %9d states %6s\n", r.Name, r.conclusion(), r.States, time.Since(begun).Round(time.Second))
+			fmt.Printf("%-40s %-28s %9d states %6s\n", r.Name, r.conclusion(), r.States, time.Since(start).Round(time.Second))
 		})
 	}
 	wg.Wait()

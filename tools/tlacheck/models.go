@@ -16,8 +16,7 @@ type model struct {
 	Breaks string
 	// Set replaces constants of the module's own configuration.
 	Set []string
-	// Live: the properties about what happens in the end are checked instead of those
-	// about what never happens. States cannot be reduced by symmetry then.
+	// Live checks liveness instead of safety properties, without symmetry reduction.
 	Live bool
 	// Runs is the number of simulated runs that are compared with the module, instead of looking at
 	// all that could happen. First is the seed of the first, and Rule is a rule that the lock breaks in them.

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// move is a step of a counterexample, in the words of docs/spec/Told.tla. Clients are letters from a on.
+// A move is a step of a counterexample, as printed by docs/spec/Told.tla. Clients are
+// named a, b, and so on.
 type move struct {
 	What   string `json:"what"` // a mode in which the lock is asked for, write, learn, downgrade, release or tick
 	Client string `json:"client,omitempty"`
@@ -21,8 +22,8 @@ var (
 	words = regexp.MustCompile(`<<"(\w+)"(?:, (\w))?(?:, \{(.*?)\}, \{(.*?)\})?>>`)
 )
 
-// movesOf returns the moves in what TLC printed.
-func movesOf(out string) (moves []move) {
+// parseMoves returns the moves in what TLC printed.
+func parseMoves(out string) (moves []move) {
 	for _, state := range told.FindAllString(out, -1) {
 		for _, w := range words.FindAllStringSubmatch(state, -1) {
 			moves = append(moves, move{w[1], w[2], letters(strings.Split(w[3], ", ")), letters(strings.Split(w[4], ", "))})
@@ -33,8 +34,8 @@ func movesOf(out string) (moves []move) {
 
 func letters(clients []string) string { return strings.Join(slices.Sorted(slices.Values(clients)), "") }
 
-// owners returns who is in a part of a record, as a move does.
-func owners(entries []named) string {
+// owners returns the clients of entries in the form that a move uses.
+func owners(entries []entry) string {
 	var all []string
 	for _, e := range entries {
 		all = append(all, e.Owner)
@@ -42,8 +43,8 @@ func owners(entries []named) string {
 	return letters(all)
 }
 
-// tell returns moves as one line for people.
-func tell(moves []move) string {
+// formatMoves returns moves as one line for people.
+func formatMoves(moves []move) string {
 	var all []string
 	for _, m := range moves {
 		text := strings.TrimSpace(m.Client + " " + m.What)

@@ -15,17 +15,18 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// A counterexample is replayed with nothing but what a store and a network may do. The store is unavailable for all writes
-// but the one that is next, and an answer that names its client as a holder is kept back until that is to learn of it.
-// The lock decides for itself what it writes and when, so each move waits for it.
+// A replay uses only faults that a store and a network can have: the store rejects every
+// write but the next one in the counterexample, and a response that names its client as a
+// holder is withheld until the client's "learn" move. The lock decides what to write and
+// when, so each move waits for it.
 const (
-	replayTTL = 10 * time.Minute
-	tick      = replayTTL / 2    // TTL = 2 in Lock.cfg
-	moment    = replayTTL / 1000 // in which everybody has read the record again
+	replayTTL  = 10 * time.Minute
+	tick       = replayTTL / 2    // TTL = 2 in Lock.cfg
+	settleTime = replayTTL / 1000 // long enough for every client to read the record again
 )
 
-// confirm returns an error unless a counterexample breaks the same property in the lock's code with the rule
-// broken, and none without.
+// confirm checks that a counterexample violates the same property in the lock's code with
+// the bug enabled, and none without it.
 func confirm(r *result) error {
 	for rule, want := range map[string]string{r.Name: r.Broken, "": ""} {
 		broken, done, err := replayMoves(r.Replayed, rule)
@@ -34,13 +35,13 @@ func confirm(r *result) error {
 		}
 		if broken != want {
 			return fmt.Errorf("%s: the code with the broken rule %q breaks %q, not %q, after %d of the moves %s: %w",
-				r.Name, rule, broken, want, done, tell(r.Replayed), errUnexpected)
+				r.Name, rule, broken, want, done, formatMoves(r.Replayed), errUnexpected)
 		}
 	}
 	return nil
 }
 
-// replay is a counterexample under way.
+// A replay is the state of a counterexample being replayed.
 type replay struct {
 	w      *sim.World
 	rule   string
@@ -60,18 +61,19 @@ func replayMoves(moves []move, rule string) (broken string, done int, err error)
 	defer w.Close()
 	r := &replay{w: w, rule: rule, actors: map[string]*actor{}}
 	w.OnWrite(r.wrote)
-	for _, m := range moves { // in Lock.tla everybody knows since when a heartbeat has been there
+	for _, m := range moves { // in Lock.tla every client has already observed the heartbeat
 		if m.Client != "" && r.actors[m.Client] == nil {
 			r.start(m)
 		}
 	}
-	for done < len(moves) && r.make(moves[done]) {
+	for done < len(moves) && r.apply(moves[done]) {
 		done++
 	}
 	return r.broken, done, r.err
 }
 
-// worstClocks lets the clock of who writes first run as slow as the lock allows, and the others as fast.
+// worstClocks makes the first writer's clock as slow as the lock allows, and the others as
+// fast.
 func worstClocks(moves []move) (plan fault.Plan) {
 	for i := range runClients {
 		plan = append(plan, fault.Fault{Kind: fault.ClockRate, Target: i, Duration: 100 * replayTTL, Amount: 10_000})
@@ -82,7 +84,7 @@ func worstClocks(moves []move) (plan fault.Plan) {
 	return plan
 }
 
-// start lets a client ask for the lock.
+// start makes a client begin to acquire.
 func (r *replay) start(m move) {
 	node := r.w.Node(int(m.Client[0] - 'a'))
 	a := &actor{Store: node.Store(), r: r, node: node, name: m.Client}
@@ -92,19 +94,19 @@ func (r *replay) start(m move) {
 		rt = brokenRuntime{rt, r.rule}
 	}
 	node.Go(func() {
-		c, err := lock.New(a, rt, lock.Config{Owner: a.name, TTL: replayTTL, RenewEvery: moment / 2, PollEvery: moment / 2})
+		c, err := lock.New(a, rt, lock.Config{Owner: a.name, TTL: replayTTL, RenewEvery: settleTime / 2, PollEvery: settleTime / 2})
 		if r.err = cmp.Or(r.err, err); err == nil {
 			a.lease, _ = c.Acquire(context.Background(), runLock, lock.InMode(lock.Mode(m.What)))
 		}
 	})
 }
 
-// make reports whether the lock has made the move.
-func (r *replay) make(m move) bool {
+// apply waits for the lock to make the move, and reports whether it did.
+func (r *replay) apply(m move) bool {
 	a := r.actors[m.Client]
 	switch m.What {
 	case "tick":
-		r.pass(tick)
+		r.advance(tick)
 	case "write":
 		r.next = &m
 		if a.leaves != "" {
@@ -130,7 +132,8 @@ func (r *replay) make(m move) bool {
 	return true
 }
 
-// learn lets a client have its answers. One that no record has named can only get none.
+// learn delivers a client's withheld responses. A client that no record has named gets a
+// timeout.
 func (r *replay) learn(a *actor) bool {
 	a.unanswered = !a.named
 	return r.until(func() bool {
@@ -139,19 +142,19 @@ func (r *replay) learn(a *actor) bool {
 	})
 }
 
-// until lets time pass until done reports true, for two leases at most.
+// until advances time until done returns true, for at most two ttl.
 func (r *replay) until(done func() bool) bool {
-	for end := r.w.Now() + 2*replayTTL; !done(); r.pass(moment) {
+	for end := r.w.Now() + 2*replayTTL; !done(); r.advance(settleTime) {
 		if r.w.Now() > end || r.err != nil {
 			return false
 		}
 	}
-	r.pass(moment)
+	r.advance(settleTime)
 	return true
 }
 
-// pass lets time pass, and then checks MutualExclusion.
-func (r *replay) pass(d time.Duration) {
+// advance advances time and then checks MutualExclusion.
+func (r *replay) advance(d time.Duration) {
 	r.err = cmp.Or(r.err, r.w.Run(r.w.Now()+d))
 	var modes []lock.Mode
 	for _, a := range r.actors {
@@ -171,7 +174,7 @@ func (r *replay) wrote(sim.Write) {
 	r.record = r.decode(rec.Value)
 	stayed := 0
 	for _, h := range r.record.Holders {
-		if slices.ContainsFunc(before.Holders, func(b named) bool { return b.ID == h.ID }) {
+		if slices.ContainsFunc(before.Holders, func(b entry) bool { return b.ID == h.ID }) {
 			stayed++
 		}
 	}
@@ -186,7 +189,7 @@ func (r *replay) decode(value []byte) (s stored) {
 	return s
 }
 
-// actor is one attempt of a client, and the store as it sees it.
+// An actor is one acquire attempt, and the store wrapper that it uses.
 type actor struct {
 	lock.Store
 	r     *replay
@@ -199,7 +202,7 @@ type actor struct {
 	asked      bool // its move that asks for the lock has come
 	named      bool // an answer has named it as a holder
 	unanswered bool // its next write is lost
-	kept       bool // an answer is kept back
+	withheld   bool // a response is being withheld
 }
 
 func (a *actor) leave() {
@@ -212,15 +215,15 @@ func (a *actor) leave() {
 	}
 }
 
-func (a *actor) answer() { a.kept = false }
+func (a *actor) answer() { a.withheld = false }
 
-// keepBack waits with the first answer that tells a client that it holds the lock.
-func (a *actor) keepBack(value []byte) {
+// withhold blocks the first response that tells a client that it holds the lock.
+func (a *actor) withhold(value []byte) {
 	if a.named || !strings.Contains(owners(a.r.decode(value).Holders), a.name) {
 		return
 	}
-	for a.named, a.kept = true, true; a.kept; {
-		_ = a.node.Runtime().Sleep(context.Background(), moment/2)
+	for a.named, a.withheld = true, true; a.withheld; {
+		_ = a.node.Runtime().Sleep(context.Background(), settleTime/2)
 	}
 }
 
@@ -228,7 +231,7 @@ func (a *actor) keepBack(value []byte) {
 func (a *actor) Get(ctx context.Context, key string) (lock.Record, error) {
 	rec, err := a.Store.Get(ctx, key)
 	if err == nil {
-		a.keepBack(rec.Value)
+		a.withhold(rec.Value)
 	}
 	return rec, err
 }
@@ -253,13 +256,13 @@ func (a *actor) CompareAndSwap(ctx context.Context, key string, old lock.Revisio
 	rev, err := a.Store.CompareAndSwap(ctx, key, old, value)
 	if err == nil && isNext {
 		r.next = nil
-		a.keepBack(value)
+		a.withhold(value)
 	}
 	return rev, err
 }
 
-// renewsMeanwhile reports whether a write is a renewal while a place in the queue is next. The lock waits for half a
-// lease before it writes one, which takes no time in Lock.tla.
+// renewsMeanwhile reports whether write is a renewal while the next move adds a queue
+// entry. The lock waits half a ttl before it queues; Lock.tla does not.
 func (r *replay) renewsMeanwhile(write move) bool {
 	return r.queues() && write.Holders == r.next.Holders && write.Queue == owners(r.record.Queue)
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// conclusion is for people.
+// conclusion describes the result in a few words.
 func (r *result) conclusion() string {
 	switch {
 	case r.Broken == "" && r.Must == "":
@@ -52,7 +52,7 @@ func markdown(results []*result) string {
 		"| rule | steps | conclusion | replayed |\n| --- | --: | --- | --- |\n")
 	for _, r := range results {
 		if r.Must != "" && r.Runs == 0 {
-			fmt.Fprintf(&b, "| %s | %d | %s | %s |\n", r.Name, r.Steps, r.conclusion(), tell(r.Replayed))
+			fmt.Fprintf(&b, "| %s | %d | %s | %s |\n", r.Name, r.Steps, r.conclusion(), formatMoves(r.Replayed))
 		}
 	}
 	runs, writes, refused := 0, 0, 0

@@ -23,11 +23,11 @@ const (
 	runLock    = "job"
 )
 
-// write is one that the store applied, as docs/spec/Trace.tla wants to know it.
+// A write is a write that the store applied, in the form that docs/spec/Trace.tla reads.
 type write struct {
 	client, attempt int
 	wants           string // the mode of the attempt
-	leaves          bool   // the record names it no more
+	leaves          bool   // the write removes it from the record
 	sent, at        time.Duration
 	token           uint64
 	mode            string
@@ -47,18 +47,18 @@ type heartbeat struct {
 type stored struct {
 	Token   uint64  `json:"token"`
 	Mode    string  `json:"mode"`
-	Holders []named `json:"holders"`
-	Queue   []named `json:"queue"`
+	Holders []entry `json:"holders"`
+	Queue   []entry `json:"queue"`
 }
 
-type named struct {
+type entry struct {
 	ID    string `json:"id"`
 	Owner string `json:"owner"`
 	Beat  uint64 `json:"beat"`
 	Mode  string `json:"mode"`
 }
 
-func (n named) mode() string {
+func (n entry) mode() string {
 	if n.Mode == "" {
 		return string(lock.Exclusive)
 	}
@@ -73,7 +73,7 @@ type attempts struct {
 	wants map[id]string
 }
 
-func (a *attempts) of(n named) id {
+func (a *attempts) of(n entry) id {
 	_, serial, _ := strings.Cut(n.ID, "-")
 	key := n.Owner + " " + serial
 	if known, ok := a.known[key]; ok {
@@ -120,7 +120,7 @@ func simulate(seed uint64, rule string) ([]write, error) {
 	s := &simulated{w: w, seed: seed, rule: rule, names: attempts{known: map[string]id{}, wants: map[id]string{}}}
 	w.OnWrite(s.wrote)
 	for i := range runClients {
-		w.Node(i).OnStart(func() { s.live(w.Node(i)) })
+		w.Node(i).OnStart(func() { s.runClient(w.Node(i)) })
 	}
 	if err := w.Run(runFor); err != nil {
 		return nil, fmt.Errorf("seed %d: %w", seed, err)
@@ -128,8 +128,8 @@ func simulate(seed uint64, rule string) ([]write, error) {
 	return s.writes, s.err
 }
 
-// live is what the process of a node does until it crashes.
-func (s *simulated) live(n *sim.Node) {
+// runClient runs a client's workload until its node crashes.
+func (s *simulated) runClient(n *sim.Node) {
 	i, ctx := n.Index(), context.Background()
 	s.leases[i] = nil
 	rt := n.Runtime()
@@ -144,7 +144,7 @@ func (s *simulated) live(n *sim.Node) {
 	pause := func(most time.Duration) {
 		_ = rt.Sleep(ctx, time.Duration(s.w.Choose("pause", uint64(most))))
 	}
-	// Where the lock changes hands quickly, more is handed over; where it does not, more expires.
+	// Short holds exercise hand-off; long ones exercise expiry.
 	between, held := 5*time.Second, 2*runTTL
 	if s.seed%2 == 0 {
 		between, held = 2*time.Second, runTTL/8
@@ -185,7 +185,7 @@ func (s *simulated) wrote(w sim.Write) {
 	own := id{client: -1} // of the client that wrote, new or gone
 	for _, h := range now.Holders {
 		name := s.names.of(h)
-		known := slices.ContainsFunc(before.Holders, func(b named) bool { return b.ID == h.ID && b.Beat == h.Beat })
+		known := slices.ContainsFunc(before.Holders, func(b entry) bool { return b.ID == h.ID && b.Beat == h.Beat })
 		x.holders = append(x.holders, heartbeat{name, known})
 		if !known && name.client == w.Client {
 			own, s.names.wants[name] = name, now.Mode
@@ -200,7 +200,7 @@ func (s *simulated) wrote(w sim.Write) {
 	}
 	if own.client < 0 {
 		for _, b := range slices.Concat(before.Holders, before.Queue) {
-			// An older attempt is a place that died with its process.
+			// An older attempt is a queue entry left by a crashed process.
 			if name := s.names.of(b); name == (id{w.Client, s.names.last[w.Client]}) && !x.names(name) {
 				own, x.leaves = name, true
 			}

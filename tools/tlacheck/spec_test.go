@@ -12,14 +12,14 @@ import (
 
 var dir = filepath.Join("..", "..", "docs", "spec")
 
-// beyond are the rules that no module can express, with the reason.
-var beyond = map[string]string{
+// notModeled are the rules that no module can express, with the reason.
+var notModeled = map[string]string{
 	"unanswered-is-failure": "it gives a wrong answer to the caller, and the modules have no answers",
 	"several-not-sorted":    "it takes two locks for two clients to wait for each other, and the modules have one",
 	"reader-passes-writer":  "it takes three clients to starve one, which is too much for CI",
 }
 
-func TestEachBrokenRuleOfTheLockIsABrokenModel(t *testing.T) {
+func TestModelsCoverLockMutants(t *testing.T) {
 	source, err := os.ReadFile(filepath.Join("..", "..", "lock", "mutant.go"))
 	if err != nil {
 		t.Fatal(err)
@@ -33,8 +33,8 @@ func TestEachBrokenRuleOfTheLockIsABrokenModel(t *testing.T) {
 		t.Fatalf("found %d rules in lock/mutant.go", len(rules))
 	}
 	for _, rule := range rules {
-		if modelled[rule[1]] == (beyond[rule[1]] != "") {
-			t.Errorf("%s: modelled %t, beyond the modules: %q", rule[1], modelled[rule[1]], beyond[rule[1]])
+		if modelled[rule[1]] == (notModeled[rule[1]] != "") {
+			t.Errorf("%s: modelled %t, beyond the modules: %q", rule[1], modelled[rule[1]], notModeled[rule[1]])
 		}
 		delete(modelled, rule[1])
 	}
@@ -44,8 +44,8 @@ func TestEachBrokenRuleOfTheLockIsABrokenModel(t *testing.T) {
 	}
 }
 
-// A rule that no module mentions would be broken nowhere, and found to hold.
-func TestEachModelHasAConfiguration(t *testing.T) {
+// A bug that no module mentions would never be enabled.
+func TestModelConfig(t *testing.T) {
 	for _, m := range slices.Concat(small(), large(), simulatedRuns(1)) {
 		if m.Runs > 0 {
 			continue
@@ -102,8 +102,8 @@ func TestConclusions(t *testing.T) {
 	}
 }
 
-// Runs in which nothing happens would be behaviours of any protocol.
-func TestTheRunsHaveSomethingOfEverything(t *testing.T) {
+// Runs in which nothing happens would match any specification.
+func TestSimulatedRunsCoverEveryStep(t *testing.T) {
 	found := map[string]int{}
 	for seed := range uint64(100) {
 		run, err := simulate(seed+1, "")
@@ -141,12 +141,12 @@ func TestTheRunsHaveSomethingOfEverything(t *testing.T) {
 	}
 }
 
-func TestACounterexampleIsConfirmedForItsOwnRuleOnly(t *testing.T) {
-	moves := movesOf(`/\ told = <<<<>>, {<<>>, <<"exclusive", a>>}, <<"write", a, {a}, {}>>>>
+func TestConfirmRequiresMatchingRule(t *testing.T) {
+	moves := parseMoves(`/\ told = <<<<>>, {<<>>, <<"exclusive", a>>}, <<"write", a, {a}, {}>>>>
 /\ told = <<<<"tick">>, {<<"learn", a>>}, <<>>>>
 /\ told = <<<<>>, {<<"exclusive", b>>}, <<"write", b, {b}, {}>>>>
 /\ told = <<<<>>, {<<"learn", b>>}, <<>>>>`)
-	if got, want := tell(moves), "a exclusive, a write (a), tick, a learn, b exclusive, b write (b), b learn"; got != want {
+	if got, want := formatMoves(moves), "a exclusive, a write (a), tick, a learn, b exclusive, b write (b), b learn"; got != want {
 		t.Fatalf("%s, want %s", got, want)
 	}
 	for rule, shows := range map[string]bool{"early-takeover": true, "beat-ignored": false, "token-not-raised": false} {

@@ -12,13 +12,13 @@ import (
 	"strings"
 )
 
-// result is what TLC said about a model.
+// A result is TLC's conclusion about a model.
 type result struct {
 	Name      string   `json:"name"`
 	Module    string   `json:"module"`
 	Constants []string `json:"constants,omitempty"`
 	// Broken is the property that does not hold, or empty. If it is set, Steps is the
-	// length of the shortest way there.
+	// length of the shortest counterexample.
 	Broken string `json:"broken,omitempty"`
 	Must   string `json:"must_break,omitempty"`
 	Steps  int    `json:"steps,omitempty"`
@@ -117,7 +117,7 @@ func parse(m model, out string) (*result, bool) {
 	r.States, _ = strconv.Atoi(counts[len(counts)-1][1])
 	if r.Broken != "" {
 		r.Steps = len(step.FindAllString(out, -1)) - 1
-		r.Replayed = movesOf(out)
+		r.Replayed = parseMoves(out)
 	} else if found := depth.FindStringSubmatch(out); found != nil {
 		r.Depth, _ = strconv.Atoi(found[1])
 	}

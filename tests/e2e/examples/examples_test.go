@@ -50,7 +50,8 @@ func runExamples(t *testing.T, backend, setting string) {
 	}
 }
 
-// started returns a server that ends with the test. users is the address of the user's own, if there is one.
+// started starts a server and stops it when the test ends. users is the address of a
+// server supplied by the user, if any.
 func started[S interface{ Stop() error }](t *testing.T, name, users string, start func() (S, error)) S {
 	t.Helper()
 	slow.Test(t)
@@ -63,29 +64,29 @@ func started[S interface{ Stop() error }](t *testing.T, name, users string, star
 	return server
 }
 
-func TestTheExamplesRunOnDynamoDB(t *testing.T) {
+func TestExamplesDynamoDB(t *testing.T) {
 	server := started(t, "dynamodb", servers.DynamoDBEndpoint(), func() (*servers.DynamoDB, error) {
 		return servers.StartDynamoDB(t.Context(), servers.DynamoDBConfig{})
 	})
 	runExamples(t, "dynamodb", "AWS_ENDPOINT_URL="+server.Endpoint())
 }
 
-func TestTheExamplesRunOnPostgres(t *testing.T) {
+func TestExamplesPostgres(t *testing.T) {
 	server := started(t, "postgres", servers.PostgresURL(), func() (*servers.Postgres, error) { return servers.StartPostgres(t.Context()) })
 	runExamples(t, "postgres", "DATABASE_URL="+server.URL())
 }
 
-func TestTheExamplesRunOnRedis(t *testing.T) {
+func TestExamplesRedis(t *testing.T) {
 	server := started(t, "redis", servers.RedisURL(), func() (*servers.Redis, error) { return servers.StartRedis(t.Context()) })
 	runExamples(t, "redis", "REDIS_ADDR="+server.Address())
 }
 
-func TestTheExamplesRunOnEtcd(t *testing.T) {
+func TestExamplesEtcd(t *testing.T) {
 	server := started(t, "etcd", servers.EtcdEndpoints(), func() (*servers.Etcd, error) { return servers.StartEtcd(t.Context()) })
 	runExamples(t, "etcd", "ETCD_ENDPOINT="+server.Address())
 }
 
-func TestTheExamplesRunOnKubernetes(t *testing.T) {
+func TestExamplesKubernetes(t *testing.T) {
 	config := started(t, "kubernetes", servers.Kubeconfig(), func() (*servers.Kubernetes, error) {
 		return servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
 	}).RESTConfig("")

@@ -19,7 +19,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-// seedVariable names the seed from which a test goes on.
+// seedVariable is the environment variable that sets the first seed.
 const seedVariable = "LOCKPROOF_SEED"
 
 // liveScenario is a scenario that takes real time.
@@ -35,9 +35,8 @@ func liveScenario(t testing.TB, backend, words string, ttl, duration time.Durati
 	return draw(t, s, firstSeed(t))
 }
 
-// takesRealTime leaves a test out under -short, and checks that it leaves nothing
-// behind: no goroutine and no temporary folder.
-func takesRealTime(t *testing.T) {
+// liveTest skips slow tests, and checks for leaked goroutines and temporary directories.
+func liveTest(t *testing.T) {
 	t.Helper()
 	slow.Test(t)
 	before := goleak.IgnoreCurrent()
@@ -59,7 +58,7 @@ func wantNoViolation(t *testing.T, r *harness.Result) {
 	}
 	for _, p := range r.Verdict.Properties {
 		if p.Verdict == linearizability.Violation && !p.Informational {
-			t.Errorf("%s: %s\n%s", p.Name, p.Detail, pasteLine(r.Scenario))
+			t.Errorf("%s: %s\n%s", p.Name, p.Detail, replayCommand(r.Scenario))
 		}
 	}
 	if r.Coverage.Grants == 0 {
@@ -67,8 +66,8 @@ func wantNoViolation(t *testing.T, r *harness.Result) {
 	}
 }
 
-// firstSeed prints the seed from which a test goes on, before it does; a failure
-// ends with the line that runs it again.
+// firstSeed logs and returns the first seed. On failure it logs a command that repeats the
+// test.
 func firstSeed(t testing.TB) uint64 {
 	t.Helper()
 	seed := uint64(1)
@@ -87,8 +86,8 @@ func firstSeed(t testing.TB) uint64 {
 	return seed
 }
 
-// lockOf is the lock that a scenario names; one that there is not cannot be run.
-func lockOf(t testing.TB, s harness.Scenario) subjects.Subject {
+// subjectOf returns the subject that s names.
+func subjectOf(t testing.TB, s harness.Scenario) subjects.Subject {
 	t.Helper()
 	for _, subject := range registry.All() {
 		if subject.Name == s.Subject {
@@ -98,18 +97,18 @@ func lockOf(t testing.TB, s harness.Scenario) subjects.Subject {
 	return subjects.Subject{}
 }
 
-// draw is a scenario with a plan of its own.
+// draw returns s with a fault plan generated from seed.
 func draw(t testing.TB, s harness.Scenario, seed uint64) harness.Scenario {
 	t.Helper()
-	s, err := s.Draw(lockOf(t, s), seed, 0)
+	s, err := s.Draw(subjectOf(t, s), seed, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-// pasteLine is the command that runs a scenario again.
-func pasteLine(s harness.Scenario) string {
+// replayCommand returns the command that runs s again.
+func replayCommand(s harness.Scenario) string {
 	return fmt.Sprintf("again: locksim run --subject %s --backend %s --seed %d --ttl %s --duration %s --clients %d --faults %s",
 		s.Subject, s.Backend, s.Seed, s.TTL, s.Duration, s.Clients, kindsText(s.Kinds))
 }
@@ -128,7 +127,7 @@ func kindsText(kinds []fault.Kind) string {
 	return text
 }
 
-// waitUntil waits for so long, or until ctx ends.
+// waitUntil waits for d or until ctx is done.
 func waitUntil(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(max(0, d))
 	defer timer.Stop()

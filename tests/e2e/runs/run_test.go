@@ -1,5 +1,5 @@
-// Package runs_test carries out whole runs on real servers: as they are, and in a
-// process that is kept from running.
+// Package runs_test tests complete runs on real servers, on an idle and on an overloaded
+// host.
 package runs_test
 
 import (
@@ -13,8 +13,8 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-func TestTheReferenceOnEmbeddedNATS(t *testing.T) {
-	takesRealTime(t)
+func TestNATSReference(t *testing.T) {
+	liveTest(t)
 	t.Setenv("NATS_URL", "")
 	r, err := harness.Run(t.Context(), reference.Subject(), liveScenario(t, "nats", "clock,network,crash", 500*time.Millisecond, 3*time.Second), testbed.All()...)
 	if err != nil {
@@ -26,8 +26,8 @@ func TestTheReferenceOnEmbeddedNATS(t *testing.T) {
 	}
 }
 
-func TestLeadersOnEmbeddedNATS(t *testing.T) {
-	takesRealTime(t)
+func TestNATSElection(t *testing.T) {
+	liveTest(t)
 	t.Setenv("NATS_URL", "")
 	s := liveScenario(t, "nats", "clock,network,crash", 500*time.Millisecond, 3*time.Second)
 	s.Subject = reference.Election().Name
@@ -38,8 +38,8 @@ func TestLeadersOnEmbeddedNATS(t *testing.T) {
 	wantNoViolation(t, r)
 }
 
-func TestALiveRunThatIsInterruptedBeforeItBeganIsCleanedUp(t *testing.T) {
-	takesRealTime(t)
+func TestInterruptBeforeStartCleansUp(t *testing.T) {
+	liveTest(t)
 	t.Setenv("NATS_URL", "")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -49,8 +49,8 @@ func TestALiveRunThatIsInterruptedBeforeItBeganIsCleanedUp(t *testing.T) {
 	}
 }
 
-func TestNATSGetPutOnAServer(t *testing.T) {
-	takesRealTime(t)
+func TestNATSGetPutRace(t *testing.T) {
+	liveTest(t)
 	t.Setenv("NATS_URL", "")
 	race, err := harness.FindRepro("nats-get-put")
 	if err != nil {
@@ -74,8 +74,8 @@ func TestNATSGetPutOnAServer(t *testing.T) {
 	}
 }
 
-func TestALiveRunThatIsInterruptedIsCleanedUp(t *testing.T) {
-	takesRealTime(t)
+func TestInterruptCleansUp(t *testing.T) {
+	liveTest(t)
 	t.Setenv("NATS_URL", "")
 	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
 	defer cancel()

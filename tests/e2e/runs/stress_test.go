@@ -24,18 +24,18 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// What a process of this test binary does instead of its tests.
+// Roles of child processes of this test binary.
 const (
 	roleVariable = "LOCKPROOF_TEST_ROLE"
-	roleRun      = "run"  // carries out the scenario on its standard input
-	roleBusy     = "busy" // keeps a processor busy until its standard input ends
+	roleRun      = "run"  // runs the scenario on its standard input
+	roleBusy     = "busy" // spins until its standard input ends
 	roleOutput   = "LOCKPROOF_TEST_OUTPUT"
-	// hardshipVariable asks for so many seeds of each world, with runs of 10 s and
-	// stops of 1 s and 20 s too: an hour for 50.
-	hardshipVariable = "LOCKPROOF_HARDSHIP_SEEDS"
+	// stressVariable sets the number of seeds per backend, and selects 10 s runs with
+	// additional stops of 1 s and 20 s. Fifty seeds take an hour.
+	stressVariable = "LOCKPROOF_STRESS_SEEDS"
 )
 
-// outcome is what a child hands back.
+// An outcome is the result that a child process reports.
 type outcome struct {
 	Malformed  string
 	Properties []linearizability.Property
@@ -44,19 +44,19 @@ type outcome struct {
 	Lateness   time.Duration
 }
 
-// TestChild is no test: it is what the processes do that the tests below start.
+// TestChild is the entry point of child processes.
 func TestChild(t *testing.T) {
 	switch os.Getenv(roleVariable) {
 	case "":
 		t.Skip("is run in a process of its own, by other tests")
 	case roleBusy:
-		beBusy()
+		spin()
 	case roleRun:
-		performScenario(t)
+		runScenario(t)
 	}
 }
 
-func beBusy() {
+func spin() {
 	over := make(chan struct{})
 	go func() { // ends with the input, and the process with it
 		_, _ = os.Stdin.Read(make([]byte, 1))
@@ -74,12 +74,12 @@ func beBusy() {
 	}
 }
 
-func performScenario(t *testing.T) {
+func runScenario(t *testing.T) {
 	var s harness.Scenario
 	if err := json.NewDecoder(os.Stdin).Decode(&s); err != nil {
 		t.Fatal(err)
 	}
-	r, err := harness.Run(t.Context(), lockOf(t, s), s, testbed.All()...)
+	r, err := harness.Run(t.Context(), subjectOf(t, s), s, testbed.All()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func child(t *testing.T, role string, env ...string) *exec.Cmd {
 	return cmd
 }
 
-// keepBusy lets processes compute for nothing until the test ends.
+// keepBusy runs CPU-bound processes until the test ends.
 func keepBusy(t *testing.T, loops int) {
 	t.Helper()
 	for range loops {
@@ -123,8 +123,7 @@ func keepBusy(t *testing.T, loops int) {
 	}
 }
 
-// stops are how long the process is stopped each time, and how long it runs in
-// between, drawn up to these.
+// stops bounds the random durations for which a process is stopped and then runs.
 type stops struct {
 	random   *rand.Rand
 	longest  time.Duration
@@ -132,9 +131,8 @@ type stops struct {
 	specific []time.Duration // come first
 }
 
-// suffer carries out a scenario in a process of its own that is stopped and
-// continued at random. The goroutine that does that ends with the process.
-func suffer(t *testing.T, s harness.Scenario, st stops) outcome {
+// runWithStops runs a scenario in a child process that it stops and continues at random.
+func runWithStops(t *testing.T, s harness.Scenario, st stops) outcome {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "outcome.json")
 	cmd := child(t, roleRun, roleOutput+"="+path)
@@ -179,8 +177,8 @@ func suffer(t *testing.T, s harness.Scenario, st stops) outcome {
 	return o
 }
 
-// hard is a scenario for a machine that is kept busy.
-func hard(t *testing.T, backend, subject, words string, ttl, duration time.Duration, seed uint64) harness.Scenario {
+// stressScenario returns a scenario for an overloaded host.
+func stressScenario(t *testing.T, backend, subject, words string, ttl, duration time.Duration, seed uint64) harness.Scenario {
 	t.Helper()
 	kinds, err := fault.ParseKinds(words)
 	if err != nil {
@@ -192,24 +190,24 @@ func hard(t *testing.T, backend, subject, words string, ttl, duration time.Durat
 	return draw(t, s, seed)
 }
 
-// hardship says how much is run: seeds of each world, and how long a run is.
-func hardship(t *testing.T) (seeds int, duration time.Duration, specific []time.Duration) {
+// stressSettings returns the seeds per backend, the length of a run, and fixed stops.
+func stressSettings(t *testing.T) (seeds int, duration time.Duration, specific []time.Duration) {
 	t.Helper()
-	text := os.Getenv(hardshipVariable)
+	text := os.Getenv(stressVariable)
 	if text == "" {
 		return 1, 4 * time.Second, nil
 	}
 	seeds, err := strconv.Atoi(text)
 	if err != nil {
-		t.Fatalf("%s=%q is no number", hardshipVariable, text)
+		t.Fatalf("%s=%q is not a number", stressVariable, text)
 	}
 	return seeds, 10 * time.Second, []time.Duration{time.Second, 20 * time.Second}
 }
 
-// The reference is innocent, however little its process gets to run.
-func TestTheReferenceUnderHardship(t *testing.T) {
-	takesRealTime(t)
-	seeds, duration, specific := hardship(t)
+// An overloaded host must not cause a false violation.
+func TestStressReference(t *testing.T) {
+	liveTest(t)
+	seeds, duration, specific := stressSettings(t)
 	keepBusy(t, 2*runtime.NumCPU())
 	first := firstSeed(t)
 	for _, world := range []struct{ backend, faults string }{
@@ -217,15 +215,15 @@ func TestTheReferenceUnderHardship(t *testing.T) {
 	} {
 		t.Run(world.backend+"/"+world.faults, func(t *testing.T) {
 			for seed := first; seed < first+uint64(seeds); seed++ {
-				s := hard(t, world.backend, "reference", world.faults, 200*time.Millisecond, duration, seed)
-				o := suffer(t, s, stops{rand.New(rand.NewPCG(seed, 0)), time.Second, time.Second, specific})
+				s := stressScenario(t, world.backend, "reference", world.faults, 200*time.Millisecond, duration, seed)
+				o := runWithStops(t, s, stops{rand.New(rand.NewPCG(seed, 0)), time.Second, time.Second, specific})
 				for _, p := range o.Properties {
 					if p.Verdict == linearizability.Violation && !p.Informational {
-						t.Errorf("%s: %s\n%s", p.Name, p.Detail, pasteLine(s))
+						t.Errorf("%s: %s\n%s", p.Name, p.Detail, replayCommand(s))
 					}
 				}
 				if o.Malformed != "" || o.Grants == 0 || len(o.Stalls) == 0 {
-					t.Errorf("malformed %q, %d grants, %d stalls\n%s", o.Malformed, o.Grants, len(o.Stalls), pasteLine(s))
+					t.Errorf("malformed %q, %d grants, %d stalls\n%s", o.Malformed, o.Grants, len(o.Stalls), replayCommand(s))
 				}
 				t.Logf("seed %d: %d grants, %d stalls, %s late besides", seed, o.Grants, len(o.Stalls), o.Lateness)
 			}
@@ -233,9 +231,9 @@ func TestTheReferenceUnderHardship(t *testing.T) {
 	}
 }
 
-// farAway leaves three clients, two of them at a distance, where there is a network:
-// who is near sees the lease of one who is far before its holder does.
-func farAway(s *harness.Scenario) {
+// addLatency uses three clients and gives two of them high latency, so that the third sees
+// their grants before they do.
+func addLatency(s *harness.Scenario) {
 	if s.Backend != "nats" {
 		return
 	}
@@ -245,10 +243,10 @@ func farAway(s *harness.Scenario) {
 	}
 }
 
-// What is wrong is found under the same conditions.
-func TestBrokenLocksUnderHardship(t *testing.T) {
-	takesRealTime(t)
-	_, duration, _ := hardship(t)
+// Real bugs must still be found on an overloaded host.
+func TestStressBrokenLocks(t *testing.T) {
+	liveTest(t)
+	_, duration, _ := stressSettings(t)
 	keepBusy(t, 2*runtime.NumCPU())
 	first := firstSeed(t)
 	race, err := harness.FindRepro("nats-get-put")
@@ -265,15 +263,15 @@ func TestBrokenLocksUnderHardship(t *testing.T) {
 		{"natslock", "nats", "", 0},
 	} {
 		t.Run(c.subject, func(t *testing.T) {
-			const tries = 12 // one is enough, unless the machine has more to do than this test
+			const tries = 12 // one is enough on an idle host
 			for seed := first; seed < first+tries; seed++ {
 				s := race.Live
 				if s.Seed = seed; c.subject != s.Subject {
-					s = hard(t, c.backend, c.subject, c.faults, c.ttl, duration, seed)
+					s = stressScenario(t, c.backend, c.subject, c.faults, c.ttl, duration, seed)
 					s.Workload.Abandon = 500 // takeovers are where they are wrong
-					farAway(&s)
+					addLatency(&s)
 				}
-				o := suffer(t, s, stops{rand.New(rand.NewPCG(seed, 1)), time.Second, time.Second, nil})
+				o := runWithStops(t, s, stops{rand.New(rand.NewPCG(seed, 1)), time.Second, time.Second, nil})
 				for _, p := range o.Properties {
 					if p.Name == linearizability.MutualExclusion && p.Verdict == linearizability.Violation {
 						t.Logf("seed %d: %s", seed, p.Detail)
