@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	vkit "cloud.google.com/go/firestore/apiv1"
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -21,6 +20,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/docstore"
 	"github.com/lockproof/lockproof/backends/docstore/consistent"
 	"github.com/lockproof/lockproof/backends/dynamodb"
@@ -40,7 +40,7 @@ var docstoreMemKind = backend.Kind{
 		if err != nil {
 			return nil, err
 		}
-		return &docstoreTarget{
+		return &docstoreInstance{
 			o: o, describe: "gocloud.dev memdocstore",
 			open: func(string) (*gocloud.Collection, func(), error) { return collection, func() {}, nil },
 			stop: collection.Close,
@@ -49,20 +49,20 @@ var docstoreMemKind = backend.Kind{
 }
 
 var docstoreDynamoDBKind = backend.Kind{
-	Name: "docstore-dynamodb", Server: "dynamodb", Faults: wired, Protocol: backend.HTTP,
+	Name: "docstore-dynamodb", Server: "dynamodb", Faults: serverFaults, Protocol: backend.HTTP,
 	Summary: "a gocloud.dev document collection on DynamoDB: the same server as for dynamodb",
 	Open:    openDocstoreDynamoDB,
 	Attach: func(ctx context.Context, s subjects.Server, o backend.Options) (lock.Store, func(), error) {
-		login := credentials.NewStaticCredentialsProvider(s.User, s.Password, s.Token)
+		provider := credentials.NewStaticCredentialsProvider(s.User, s.Password, s.Token)
 		return attachDocstore(ctx, o, docstoreOnDynamoDB, func() (*gocloud.Collection, func(), error) {
-			api, hangUp := servers.ConnectDynamoDB("http://"+s.Address, servers.DynamoDBRegion(), login)
-			return tableCollection(api, hangUp, s.Namespace)
+			client, closeClient := connect.DynamoDB("http://"+s.Address, servers.DynamoDBRegion(), provider)
+			return tableCollection(client, closeClient, s.Namespace)
 		})
 	},
 }
 
 var docstoreFirestoreKind = backend.Kind{
-	Name: "docstore-firestore", Server: "firestore", Faults: wired,
+	Name: "docstore-firestore", Server: "firestore", Faults: serverFaults,
 	Summary: "a gocloud.dev document collection on Firestore: FIRESTORE_EMULATOR_HOST, in Docker, or the Cloud SDK's emulator",
 	Open:    openDocstoreFirestore,
 	Attach: func(ctx context.Context, s subjects.Server, o backend.Options) (lock.Store, func(), error) {
@@ -72,12 +72,12 @@ var docstoreFirestoreKind = backend.Kind{
 	},
 }
 
-// docstoreOnDynamoDB has reads be consistent.
+// docstoreOnDynamoDB makes reads consistent.
 var docstoreOnDynamoDB = docstore.Config{BeforeRead: consistent.DynamoDB}
 
-// attachDocstore is Connect in another process.
+// attachDocstore connects a client in a child process.
 func attachDocstore(ctx context.Context, o backend.Options, config docstore.Config, open func() (*gocloud.Collection, func(), error)) (lock.Store, func(), error) {
-	d := docstoreTarget{o: o, config: config, open: func(string) (*gocloud.Collection, func(), error) { return open() }}
+	d := docstoreInstance{o: o, config: config, open: func(string) (*gocloud.Collection, func(), error) { return open() }}
 	c, err := d.Connect(ctx, 0, "")
 	if err != nil {
 		return nil, nil, err
@@ -85,14 +85,14 @@ func attachDocstore(ctx context.Context, o backend.Options, config docstore.Conf
 	return c.Store, c.Close, nil
 }
 
-// docstoreTarget is a collection that open opens anew for each client.
-type docstoreTarget struct {
+// docstoreInstance is a collection that is opened separately for each client.
+type docstoreInstance struct {
 	o        backend.Options
 	config   docstore.Config
 	describe string
 	address  string
-	access   subjects.Credentials // of a client library that connects by itself
-	open     func(via string) (collection *gocloud.Collection, hangUp func(), err error)
+	access   subjects.Credentials // for subjects that bring their own SDK
+	open     func(via string) (collection *gocloud.Collection, closeClient func(), err error)
 	stop     func() error
 }
 
@@ -100,38 +100,38 @@ func openDocstoreDynamoDB(ctx context.Context, o backend.Options) (backend.Insta
 	if err := o.RejectExpiry("docstore-dynamodb"); err != nil {
 		return nil, err
 	}
-	kept, err := servers.StartKeptDynamoDB(ctx)
+	restartable, err := servers.StartRestartableDynamoDB(ctx)
 	if err != nil {
 		return nil, err
 	}
-	inner, server := &dynamodbTarget{kept, o}, kept.Server()
-	api, hangUp := server.Connect("")
-	defer hangUp()
-	access, err := dynamodbAccess(ctx, api)
+	inner, server := &dynamodbInstance{restartable, o}, restartable.Server()
+	client, closeClient := server.Connect("")
+	defer closeClient()
+	access, err := dynamodbAccess(ctx, client)
 	if err == nil {
-		err = dynamodb.CreateTable(ctx, api, dynamodb.TableConfig{Table: o.Namespace, PartitionKey: docstore.DefaultKeyField})
+		err = dynamodb.CreateTable(ctx, client, dynamodb.TableConfig{Table: o.Namespace, PartitionKey: docstore.DefaultKeyField})
 	}
 	if err != nil {
-		return nil, errors.Join(err, kept.Stop())
+		return nil, errors.Join(err, restartable.Stop())
 	}
-	return &docstoreTarget{
+	return &docstoreInstance{
 		o: o, config: docstoreOnDynamoDB,
 		describe: "gocloud.dev awsdynamodb on " + server.Describe(), address: inner.Address(0), access: access, stop: inner.Close,
 		open: func(via string) (*gocloud.Collection, func(), error) {
 			if via != "" {
 				via = "http://" + via
 			}
-			api, hangUp := server.Connect(via)
-			return tableCollection(api, hangUp, o.Namespace)
+			client, closeClient := server.Connect(via)
+			return tableCollection(client, closeClient, o.Namespace)
 		},
 	}, nil
 }
 
-func tableCollection(api *sdk.Client, hangUp func(), table string) (*gocloud.Collection, func(), error) {
-	// The lock tries again by itself, and knows what it tried.
-	api = sdk.New(api.Options(), func(o *sdk.Options) { o.Retryer = aws.NopRetryer{} })
-	c, err := awsdynamodb.OpenCollection(api, table, docstore.DefaultKeyField, "", nil)
-	return closing(c, hangUp, err)
+func tableCollection(client *sdk.Client, closeClient func(), table string) (*gocloud.Collection, func(), error) {
+	// The lock does its own retries, because it must know which writes are in doubt.
+	client = sdk.New(client.Options(), func(o *sdk.Options) { o.Retryer = aws.NopRetryer{} })
+	c, err := awsdynamodb.OpenCollection(client, table, docstore.DefaultKeyField, "", nil)
+	return withCollection(c, closeClient, err)
 }
 
 func openDocstoreFirestore(ctx context.Context, o backend.Options) (backend.Instance, error) {
@@ -142,7 +142,7 @@ func openDocstoreFirestore(ctx context.Context, o backend.Options) (backend.Inst
 	if err != nil {
 		return nil, err
 	}
-	return &docstoreTarget{
+	return &docstoreInstance{
 		o: o, describe: "gocloud.dev gcpfirestore on " + server.Describe(), address: server.Host(), stop: server.Stop,
 		open: func(via string) (*gocloud.Collection, func(), error) {
 			return firestoreCollection(cmp.Or(via, server.Host()), o.Namespace)
@@ -155,60 +155,60 @@ func firestoreCollection(address, name string) (*gocloud.Collection, func(), err
 	if err != nil {
 		return nil, nil, err
 	}
-	hangUp := func() { _ = conn.Close() }
+	closeClient := func() { _ = conn.Close() }
 	client, err := vkit.NewClient(context.Background(), option.WithGRPCConn(conn))
 	if err != nil {
-		hangUp()
+		closeClient()
 		return nil, nil, err
 	}
 	c, err := gcpfirestore.OpenCollection(client, gcpfirestore.CollectionResourceID("lockproof", name), docstore.DefaultKeyField, nil)
-	return closing(c, hangUp, err)
+	return withCollection(c, closeClient, err)
 }
 
-// closing adds the collection to what hanging up closes.
-func closing(c *gocloud.Collection, hangUp func(), err error) (*gocloud.Collection, func(), error) {
+// withCollection extends closeClient to close the collection too. If err is not nil, it closes
+// the client.
+func withCollection(c *gocloud.Collection, closeClient func(), err error) (*gocloud.Collection, func(), error) {
 	if err != nil {
-		hangUp()
+		closeClient()
 		return nil, nil, err
 	}
 	return c, func() {
-		_ = c.Close() // after which its requests fail
-		hangUp()
+		_ = c.Close() // makes its requests fail
+		closeClient()
 	}, nil
 }
 
-func (d *docstoreTarget) Describe() string       { return d.describe }
-func (d *docstoreTarget) Address(int) string     { return d.address }
-func (d *docstoreTarget) Faults() backend.Faults { return backend.Faults{} }
-func (d *docstoreTarget) Close() error           { return d.stop() }
+func (d *docstoreInstance) Describe() string       { return d.describe }
+func (d *docstoreInstance) Address(int) string     { return d.address }
+func (d *docstoreInstance) Faults() backend.Faults { return backend.Faults{} }
+func (d *docstoreInstance) Close() error           { return d.stop() }
 
-func (d *docstoreTarget) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
-	// To open is to try out, with some 15 requests.
-	return keepTrying(ctx, max(8*pingEvery(d.o), 4*time.Second), func(ctx context.Context) (*backend.Connection, error) {
-		collection, hangUp, err := d.open(via)
+func (d *docstoreInstance) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
+	// Opening probes the collection with about 15 requests.
+	return retry(ctx, slowOpenTimeout(d.o), func(ctx context.Context) (*backend.Connection, error) {
+		collection, closeClient, err := d.open(via)
 		if err != nil {
 			return nil, err
 		}
 		store, err := docstore.Open(ctx, collection, d.config)
 		if err != nil {
-			hangUp()
+			closeClient()
 			return nil, err
 		}
-		floor := func(ctx context.Context, key string) (backend.Swap, error) {
-			return docstoreFloor(ctx, collection, key)
+		baseline := func(ctx context.Context, key string) (backend.Swap, error) {
+			return docstoreBaseline(ctx, collection, key)
 		}
-		return &backend.Connection{Store: store, Access: d.access, Baseline: floor, Close: hangUp}, nil
+		return &backend.Connection{Store: store, Access: d.access, Baseline: baseline, Close: closeClient}, nil
 	})
 }
 
-// docstoreFloor is Replace with the revision that the last write left in the
-// document.
-func docstoreFloor(ctx context.Context, collection *gocloud.Collection, key string) (backend.Swap, error) {
-	document := map[string]any{docstore.DefaultKeyField: "floor:" + key, "Value": "{}", gocloud.DefaultRevisionField: nil}
+// docstoreBaseline returns a Replace that is conditional on the document's last revision.
+func docstoreBaseline(ctx context.Context, collection *gocloud.Collection, key string) (backend.Swap, error) {
+	document := map[string]any{docstore.DefaultKeyField: "baseline:" + key, "Value": "{}", gocloud.DefaultRevisionField: nil}
 	err := collection.Create(ctx, document)
 	return func(ctx context.Context, value []byte) error {
 		if document[gocloud.DefaultRevisionField] == nil {
-			return fmt.Errorf("%s has no revision to go by", key)
+			return fmt.Errorf("%s has no revision", key)
 		}
 		document["Value"] = string(value)
 		return collection.Replace(ctx, document)

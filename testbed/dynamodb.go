@@ -14,6 +14,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
@@ -23,26 +24,26 @@ import (
 
 var dynamodbKind = backend.Kind{
 	Name: "dynamodb", Server: "dynamodb",
-	Summary: "DynamoDB: LOCKPROOF_DYNAMODB_ENDPOINT, or DynamoDB Local", Faults: wired, Protocol: backend.HTTP,
-	Open: openDynamoDB, Attach: attachDynamoDB, Restarts: func() bool { return servers.DynamoDBWillRestart(context.Background()) },
+	Summary: "DynamoDB: LOCKPROOF_DYNAMODB_ENDPOINT, or DynamoDB Local", Faults: serverFaults, Protocol: backend.HTTP,
+	Open: openDynamoDB, Attach: attachDynamoDB, Restarts: func() bool { return servers.CanRestartDynamoDB(context.Background()) },
 }
 
-// attachDynamoDB is Connect in another process.
+// attachDynamoDB connects a client in a child process.
 func attachDynamoDB(ctx context.Context, s subjects.Server, o backend.Options) (lock.Store, func(), error) {
-	login := credentials.NewStaticCredentialsProvider(s.User, s.Password, s.Token)
-	api, hangUp := servers.ConnectDynamoDB("http://"+s.Address, servers.DynamoDBRegion(), login)
-	store, err := keepTrying(ctx, 2*pingEvery(o), func(ctx context.Context) (*dynamodb.Store, error) {
-		return dynamodb.Open(ctx, api, dynamodb.Config{Table: s.Namespace})
+	provider := credentials.NewStaticCredentialsProvider(s.User, s.Password, s.Token)
+	client, closeClient := connect.DynamoDB("http://"+s.Address, servers.DynamoDBRegion(), provider)
+	store, err := retry(ctx, 2*pingEvery(o), func(ctx context.Context) (*dynamodb.Store, error) {
+		return dynamodb.Open(ctx, client, dynamodb.Config{Table: s.Namespace})
 	})
 	if err != nil {
-		hangUp()
+		closeClient()
 		return nil, nil, err
 	}
-	return store, hangUp, nil
+	return store, closeClient, nil
 }
 
-type dynamodbTarget struct {
-	server *servers.KeptDynamoDB
+type dynamodbInstance struct {
+	server *servers.RestartableDynamoDB
 	o      backend.Options
 }
 
@@ -50,24 +51,23 @@ func openDynamoDB(ctx context.Context, o backend.Options) (backend.Instance, err
 	if err := o.RejectExpiry("dynamodb"); err != nil {
 		return nil, err
 	}
-	server, err := servers.StartKeptDynamoDB(ctx)
+	server, err := servers.StartRestartableDynamoDB(ctx)
 	if err != nil {
 		return nil, err
 	}
-	d := &dynamodbTarget{server, o}
-	api, hangUp := server.Server().Connect("")
-	defer hangUp()
-	if err := dynamodb.CreateTable(ctx, api, dynamodb.TableConfig{Table: o.Namespace}); err != nil {
+	d := &dynamodbInstance{server, o}
+	client, closeClient := server.Server().Connect("")
+	defer closeClient()
+	if err := dynamodb.CreateTable(ctx, client, dynamodb.TableConfig{Table: o.Namespace}); err != nil {
 		return nil, errors.Join(err, server.Stop())
 	}
 	return d, nil
 }
 
-func (d *dynamodbTarget) Describe() string { return d.server.Server().Describe() }
+func (d *dynamodbInstance) Describe() string { return d.server.Server().Describe() }
 
-// Address is empty where the connection is encrypted: a certificate is for the
-// server's name, and a proxy has another one.
-func (d *dynamodbTarget) Address(int) string {
+// Address returns "" for an HTTPS endpoint, whose certificate is not valid for a proxy.
+func (d *dynamodbInstance) Address(int) string {
 	u, err := url.Parse(d.server.Server().Endpoint())
 	if err != nil || u.Scheme != "http" {
 		return ""
@@ -78,38 +78,37 @@ func (d *dynamodbTarget) Address(int) string {
 	return u.Host
 }
 
-func (d *dynamodbTarget) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
+func (d *dynamodbInstance) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
 	if via != "" {
 		via = "http://" + via
 	}
-	api, hangUp := d.server.Server().Connect(via)
-	store, err := keepTrying(ctx, 2*pingEvery(d.o), func(ctx context.Context) (*dynamodb.Store, error) {
-		return dynamodb.Open(ctx, api, dynamodb.Config{Table: d.o.Namespace})
+	client, closeClient := d.server.Server().Connect(via)
+	store, err := retry(ctx, 2*pingEvery(d.o), func(ctx context.Context) (*dynamodb.Store, error) {
+		return dynamodb.Open(ctx, client, dynamodb.Config{Table: d.o.Namespace})
 	})
 	if err != nil {
-		hangUp()
+		closeClient()
 		return nil, err
 	}
-	access, err := dynamodbAccess(ctx, api)
+	access, err := dynamodbAccess(ctx, client)
 	if err != nil {
-		hangUp()
+		closeClient()
 		return nil, err
 	}
-	floor := func(ctx context.Context, key string) (backend.Swap, error) {
-		return dynamodbFloor(ctx, api, d.o.Namespace, key)
+	baseline := func(ctx context.Context, key string) (backend.Swap, error) {
+		return dynamodbBaseline(ctx, client, d.o.Namespace, key)
 	}
-	return &backend.Connection{Store: store, Access: access, Baseline: floor, Close: hangUp}, nil
+	return &backend.Connection{Store: store, Access: access, Baseline: baseline, Close: closeClient}, nil
 }
 
-// dynamodbAccess are the credentials of a client.
-func dynamodbAccess(ctx context.Context, api *sdk.Client) (subjects.Credentials, error) {
-	c, err := api.Options().Credentials.Retrieve(ctx)
+// dynamodbAccess returns the credentials of client.
+func dynamodbAccess(ctx context.Context, client *sdk.Client) (subjects.Credentials, error) {
+	c, err := client.Options().Credentials.Retrieve(ctx)
 	return subjects.Credentials{User: c.AccessKeyID, Password: c.SecretAccessKey, Token: c.SessionToken}, err
 }
 
-// dynamodbFloor is PutItem on the condition that a random attribute is as last
-// written.
-func dynamodbFloor(ctx context.Context, api *sdk.Client, table, key string) (backend.Swap, error) {
+// dynamodbBaseline returns a PutItem that is conditional on a random revision attribute.
+func dynamodbBaseline(ctx context.Context, client *sdk.Client, table, key string) (backend.Swap, error) {
 	s := func(v string) types.AttributeValue { return &types.AttributeValueMemberS{Value: v} }
 	last := ""
 	swap := func(ctx context.Context, value []byte) error {
@@ -125,7 +124,7 @@ func dynamodbFloor(ctx context.Context, api *sdk.Client, table, key string) (bac
 			input.ConditionExpression = aws.String("#r = :old")
 			input.ExpressionAttributeValues = map[string]types.AttributeValue{":old": s(last)}
 		}
-		_, err := api.PutItem(ctx, input)
+		_, err := client.PutItem(ctx, input)
 		if err == nil {
 			last = next
 		}
@@ -134,21 +133,21 @@ func dynamodbFloor(ctx context.Context, api *sdk.Client, table, key string) (bac
 	return swap, swap(ctx, []byte("{}"))
 }
 
-// Faults: a child process is killed, and another one finds its tables.
-func (d *dynamodbTarget) Faults() backend.Faults {
-	if !d.server.Restarts() {
+// Faults kills and restarts a DynamoDB Local child process, which keeps its tables.
+func (d *dynamodbInstance) Faults() backend.Faults {
+	if !d.server.CanRestart() {
 		return backend.Faults{}
 	}
 	return backend.Faults{Stop: d.server.Shutdown, Start: func() error { return d.server.Start(context.Background()) }}
 }
 
-func (d *dynamodbTarget) Close() error {
+func (d *dynamodbInstance) Close() error {
 	var err error
 	if !d.server.Server().Local() {
-		api, hangUp := d.server.Server().Connect("")
-		defer hangUp()
-		if err = cleanup(func(ctx context.Context) error {
-			_, err := api.DeleteTable(ctx, &sdk.DeleteTableInput{TableName: &d.o.Namespace})
+		client, closeClient := d.server.Server().Connect("")
+		defer closeClient()
+		if err = withAdminTimeout(func(ctx context.Context) error {
+			_, err := client.DeleteTable(ctx, &sdk.DeleteTableInput{TableName: &d.o.Namespace})
 			return err
 		}); err != nil {
 			err = fmt.Errorf("delete table %s: %w", d.o.Namespace, err)

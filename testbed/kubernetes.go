@@ -5,10 +5,16 @@ package testbed
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/client-go/rest"
 
 	"github.com/lockproof/lockproof/backends/kubernetes"
@@ -20,21 +26,21 @@ import (
 )
 
 var kubernetesKind = backend.Kind{
-	Name: "kubernetes", Server: "kubernetes", Faults: wired, Protocol: backend.TLS,
-	Summary: "Kubernetes, a Lease object for each lock: KUBECONFIG, or an API server built from source",
+	Name: "kubernetes", Server: "kubernetes", Faults: serverFaults, Protocol: backend.TLS,
+	Summary: "Kubernetes, a Lease object for each lock: KUBECONFIG, or a local API server",
 	Open: func(ctx context.Context, o backend.Options) (backend.Instance, error) {
 		return openKubernetes(ctx, o, openLeases)
 	},
-	Attach: attachKubernetes(openLeases), Restarts: servers.KubernetesWillRestart,
+	Attach: attachKubernetes(openLeases), Restarts: servers.CanRestartKubernetes,
 }
 
 var kubernetesAnnotationKind = backend.Kind{
-	Name: "kubernetes-annotation", Server: "kubernetes", Faults: wired, Protocol: backend.TLS,
+	Name: "kubernetes-annotation", Server: "kubernetes", Faults: serverFaults, Protocol: backend.TLS,
 	Summary: "the same server, locks in the annotations of one ConfigMap",
 	Open: func(ctx context.Context, o backend.Options) (backend.Instance, error) {
 		return openKubernetes(ctx, o, openAnnotations)
 	},
-	Attach: attachKubernetes(openAnnotations), Restarts: servers.KubernetesWillRestart,
+	Attach: attachKubernetes(openAnnotations), Restarts: servers.CanRestartKubernetes,
 }
 
 func openLeases(ctx context.Context, config *rest.Config, namespace string) (*kubernetes.Store, error) {
@@ -43,12 +49,12 @@ func openLeases(ctx context.Context, config *rest.Config, namespace string) (*ku
 
 func openAnnotations(ctx context.Context, config *rest.Config, namespace string) (*kubernetes.Store, error) {
 	return kubernetes.OpenAnnotations(ctx, config, kubernetes.AnnotationConfig{
-		Resource: schema.GroupVersionResource{Version: "v1", Resource: "configmaps"}, Namespace: namespace, Name: guardedObject,
+		Resource: schema.GroupVersionResource{Version: "v1", Resource: "configmaps"}, Namespace: namespace, Name: annotatedConfigMap,
 	})
 }
 
-// attachKubernetes returns what Connect is in another process.
-func attachKubernetes(open openLayout) func(context.Context, subjects.Server, backend.Options) (lock.Store, func(), error) {
+// attachKubernetes returns a function that connects a client in a child process.
+func attachKubernetes(open openLayout) attachFunc {
 	return func(ctx context.Context, s subjects.Server, o backend.Options) (lock.Store, func(), error) {
 		config := &rest.Config{Host: "https://" + s.Address, Username: s.User, Password: s.Password, BearerToken: s.Token}
 		if t := s.PEM; t != nil {
@@ -56,7 +62,7 @@ func attachKubernetes(open openLayout) func(context.Context, subjects.Server, ba
 				ServerName: t.ServerName, CAData: []byte(t.Roots), CertData: []byte(t.Certificate), KeyData: []byte(t.Key),
 			}
 		}
-		store, err := keepTrying(ctx, 4*pingEvery(o), func(ctx context.Context) (*kubernetes.Store, error) {
+		store, err := retry(ctx, 4*pingEvery(o), func(ctx context.Context) (*kubernetes.Store, error) {
 			return open(ctx, config, s.Namespace)
 		})
 		if err != nil {
@@ -66,16 +72,15 @@ func attachKubernetes(open openLayout) func(context.Context, subjects.Server, ba
 	}
 }
 
-// guardedObject is the ConfigMap that carries locks in its annotations.
-const guardedObject = "locks"
+// annotatedConfigMap is the ConfigMap whose annotations hold locks.
+const annotatedConfigMap = "locks"
 
-// namespaces is where an API server keeps them.
-const namespaces = "/api/v1/namespaces"
+const namespacesPath = "/api/v1/namespaces"
 
 // openLayout opens a store on a namespace.
 type openLayout func(ctx context.Context, config *rest.Config, namespace string) (*kubernetes.Store, error)
 
-type kubernetesTarget struct {
+type kubernetesInstance struct {
 	server *servers.Kubernetes
 	open   openLayout
 	o      backend.Options
@@ -89,66 +94,65 @@ func openKubernetes(ctx context.Context, o backend.Options, open openLayout) (ba
 	if err != nil {
 		return nil, err
 	}
-	k := &kubernetesTarget{server, open, o}
-	if err := k.prepare(ctx); err != nil {
+	k := &kubernetesInstance{server, open, o}
+	if err := k.create(ctx); err != nil {
 		return nil, errors.Join(err, server.Stop())
 	}
 	return k, nil
 }
 
-// prepare makes the namespaces of the locks and of the floors, and in the former
-// an object to carry annotations.
-func (k *kubernetesTarget) prepare(ctx context.Context) error {
+// create creates the namespaces of the locks and the baselines, and the annotated ConfigMap.
+func (k *kubernetesInstance) create(ctx context.Context) error {
 	api, err := newKubernetesAPI(k.server.RESTConfig(""))
 	if err != nil {
 		return err
 	}
-	defer api.hangUp()
+	defer api.closeIdle()
 	for _, name := range k.namespaces() {
-		if _, err := api.create(ctx, namespaces, newObject("v1", "Namespace", name)); err != nil {
+		if _, err := api.create(ctx, namespacesPath, newObject("v1", "Namespace", name)); err != nil {
 			return fmt.Errorf("create namespace %s: %w", name, err)
 		}
 	}
-	configMaps := namespaces + "/" + k.o.Namespace + "/configmaps"
-	if _, err := api.create(ctx, configMaps, newObject("v1", "ConfigMap", guardedObject)); err != nil {
-		return fmt.Errorf("create config map %s in %s: %w", guardedObject, k.o.Namespace, err)
+	configMaps := namespacesPath + "/" + k.o.Namespace + "/configmaps"
+	if _, err := api.create(ctx, configMaps, newObject("v1", "ConfigMap", annotatedConfigMap)); err != nil {
+		return fmt.Errorf("create config map %s in %s: %w", annotatedConfigMap, k.o.Namespace, err)
 	}
 	return nil
 }
 
-func (k *kubernetesTarget) namespaces() []string {
-	return []string{k.o.Namespace, floorContainer(k.o)}
+func (k *kubernetesInstance) namespaces() []string {
+	return []string{k.o.Namespace, baselineNamespace(k.o)}
 }
 
-func (k *kubernetesTarget) Describe() string   { return k.server.Describe() }
-func (k *kubernetesTarget) Address(int) string { return k.server.Address() }
+func (k *kubernetesInstance) Describe() string   { return k.server.Describe() }
+func (k *kubernetesInstance) Address(int) string { return k.server.Address() }
 
-func (k *kubernetesTarget) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
+func (k *kubernetesInstance) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
 	config := k.server.RESTConfig(via)
-	store, err := keepTrying(ctx, 4*pingEvery(k.o), func(ctx context.Context) (*kubernetes.Store, error) {
+	store, err := retry(ctx, 4*pingEvery(k.o), func(ctx context.Context) (*kubernetes.Store, error) {
 		return k.open(ctx, config, k.o.Namespace)
 	})
 	if err != nil {
 		return nil, err
 	}
-	encrypted, err := rest.TLSConfigFor(config)
+	tlsConfig, err := rest.TLSConfigFor(config)
 	if err != nil {
 		store.Close()
 		return nil, err
 	}
-	floor := func(ctx context.Context, key string) (backend.Swap, error) {
-		return kubernetesFloor(ctx, config, floorContainer(k.o), key)
+	baseline := func(ctx context.Context, key string) (backend.Swap, error) {
+		return kubernetesBaseline(ctx, config, baselineNamespace(k.o), key)
 	}
-	access := subjects.Credentials{User: config.Username, Password: config.Password, Token: config.BearerToken, TLS: encrypted}
+	access := subjects.Credentials{User: config.Username, Password: config.Password, Token: config.BearerToken, TLS: tlsConfig}
 	if access.PEM, err = kubernetesPEM(config); err != nil {
 		store.Close()
 		return nil, err
 	}
-	return &backend.Connection{Store: store, Access: access, Baseline: floor, Close: store.Close}, nil
+	return &backend.Connection{Store: store, Access: access, Baseline: baseline, Close: store.Close}, nil
 }
 
-// kubernetesPEM returns the certificates of config for another process, which reaches the server
-// through a proxy.
+// kubernetesPEM returns the certificates of config for a child process that connects through a
+// proxy.
 func kubernetesPEM(config *rest.Config) (*protocol.TLS, error) {
 	config = rest.CopyConfig(config)
 	if err := rest.LoadTLSFiles(config); err != nil {
@@ -161,16 +165,16 @@ func kubernetesPEM(config *rest.Config) (*protocol.TLS, error) {
 	return &protocol.TLS{ServerName: t.ServerName, Roots: string(t.CAData), Certificate: string(t.CertData), Key: string(t.KeyData)}, nil
 }
 
-// kubernetesFloor is an update of a Lease by client-go, without the limit on its
-// rate. The server stores nothing if an update changes nothing, and a benchmark
-// writes the same value again and again; hence the second annotation.
-func kubernetesFloor(ctx context.Context, config *rest.Config, namespace, key string) (backend.Swap, error) {
+// kubernetesBaseline returns a Lease update through client-go, without rate limiting. The
+// server skips an update that changes nothing, and benchmarks write the same value repeatedly,
+// so a second annotation makes every write unique.
+func kubernetesBaseline(ctx context.Context, config *rest.Config, namespace, key string) (backend.Swap, error) {
 	api, err := newKubernetesAPI(config)
 	if err != nil {
 		return nil, err
 	}
 	leases := "/apis/coordination.k8s.io/v1/namespaces/" + namespace + "/leases"
-	lease, err := api.create(ctx, leases, newObject("coordination.k8s.io/v1", "Lease", "floor-"+key))
+	lease, err := api.create(ctx, leases, newObject("coordination.k8s.io/v1", "Lease", "baseline-"+key))
 	return func(ctx context.Context, value []byte) error {
 		lease.Annotations = map[string]string{"lockproof.test/value": string(value), "lockproof.test/write": rand.Text()}
 		next, err := api.update(ctx, leases+"/"+lease.Name, lease)
@@ -185,8 +189,8 @@ func kubernetesFloor(ctx context.Context, config *rest.Config, namespace, key st
 	}, err
 }
 
-func (k *kubernetesTarget) Faults() backend.Faults {
-	if !k.server.Restarts() {
+func (k *kubernetesInstance) Faults() backend.Faults {
+	if !k.server.CanRestart() {
 		return backend.Faults{}
 	}
 	return backend.Faults{
@@ -195,20 +199,76 @@ func (k *kubernetesTarget) Faults() backend.Faults {
 	}
 }
 
-func (k *kubernetesTarget) Close() error {
+func (k *kubernetesInstance) Close() error {
 	var err error
 	if !k.server.Local() {
-		err = cleanup(func(ctx context.Context) error {
+		err = withAdminTimeout(func(ctx context.Context) error {
 			api, err := newKubernetesAPI(k.server.RESTConfig(""))
 			if err != nil {
 				return err
 			}
-			defer api.hangUp()
+			defer api.closeIdle()
 			for _, name := range k.namespaces() {
-				err = errors.Join(err, api.remove(ctx, namespaces+"/"+name))
+				err = errors.Join(err, api.remove(ctx, namespacesPath+"/"+name))
 			}
 			return err
 		})
 	}
 	return errors.Join(err, k.server.Stop())
+}
+
+// kubernetesAPI is a REST client for objects of which only the metadata matters. The typed
+// clientset would pull in every Kubernetes API, a third of the commands' build time.
+type kubernetesAPI struct{ client *rest.RESTClient }
+
+// newKubernetesAPI returns a client without rate limiting.
+func newKubernetesAPI(config *rest.Config) (kubernetesAPI, error) {
+	config = rest.CopyConfig(config)
+	scheme := runtime.NewScheme()
+	meta.AddToGroupVersion(scheme, schema.GroupVersion{Version: "v1"})
+	config.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
+	config.QPS = -1
+	client, err := rest.UnversionedRESTClientFor(config)
+	return kubernetesAPI{client}, err
+}
+
+func (a kubernetesAPI) closeIdle() { utilnet.CloseIdleConnectionsFor(a.client.Client.Transport) }
+
+// newObject returns an object that has only metadata.
+func newObject(apiVersion, kind, name string) *meta.PartialObjectMetadata {
+	return &meta.PartialObjectMetadata{
+		TypeMeta:   meta.TypeMeta{APIVersion: apiVersion, Kind: kind},
+		ObjectMeta: meta.ObjectMeta{Name: name},
+	}
+}
+
+// create posts an object to the collection at path and returns it as stored.
+func (a kubernetesAPI) create(ctx context.Context, path string, object *meta.PartialObjectMetadata) (*meta.PartialObjectMetadata, error) {
+	return a.send(ctx, http.MethodPost, path, object)
+}
+
+// update replaces the object at path, unless it has changed since it was read.
+func (a kubernetesAPI) update(ctx context.Context, path string, object *meta.PartialObjectMetadata) (*meta.PartialObjectMetadata, error) {
+	return a.send(ctx, http.MethodPut, path, object)
+}
+
+func (a kubernetesAPI) send(ctx context.Context, verb, path string, object *meta.PartialObjectMetadata) (*meta.PartialObjectMetadata, error) {
+	body, err := json.Marshal(object)
+	if err != nil {
+		return nil, err
+	}
+	result := a.client.Verb(verb).AbsPath(path).SetHeader("Content-Type", runtime.ContentTypeJSON).Body(body).Do(ctx)
+	if err := result.Error(); err != nil {
+		return nil, err
+	}
+	response, err := result.Raw()
+	if err != nil {
+		return nil, err
+	}
+	stored := new(meta.PartialObjectMetadata)
+	return stored, json.Unmarshal(response, stored)
+}
+
+func (a kubernetesAPI) remove(ctx context.Context, path string) error {
+	return a.client.Delete().AbsPath(path).Do(ctx).Error()
 }

@@ -7,58 +7,40 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"time"
+	"sync/atomic"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/mongodb"
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 var mongodbKind = backend.Kind{
-	Name: "mongodb", Server: "mongodb", Faults: wired,
-	Summary: "MongoDB: MONGODB_URI, in Docker, or the one that is installed, as a child process",
-	Open:    openMongoDB, Attach: attachMongoDB,
-	Restarts: func() bool { return servers.MongoDBWillRestart(context.Background()) },
+	Name: "mongodb", Server: "mongodb", Faults: serverFaults,
+	Summary:  "MongoDB: MONGODB_URI, Docker, or the installed mongod as a child process",
+	Open:     openMongoDB,
+	Attach:   attachByName("mongodb", func(s subjects.Server) string { return "mongodb://" + s.Address }),
+	Restarts: func() bool { return servers.CanRestartMongoDB(context.Background()) },
 }
 
-// attachMongoDB is Connect in another process.
-func attachMongoDB(ctx context.Context, s subjects.Server, o backend.Options) (lock.Store, func(), error) {
-	client, hangUp, err := servers.AttachMongoDB(s.Address)
-	if err != nil {
-		return nil, nil, err
-	}
-	o.Namespace = s.Namespace
-	return openMongoStore(ctx, client, hangUp, o)
+var mongodbClusterKind = backend.Kind{
+	Name: "mongodb-cluster", Server: "mongodb", Faults: clusterFaults,
+	Summary: "MongoDB: a replica set of three installed mongods, as child processes",
+	Open:    openMongoDBCluster,
+	Attach: attachWith(func(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
+		return mongoInstance{servers.ConnectMongoDBCluster, o}.connect(ctx, s.Address)
+	}),
+	Restarts: func() bool { return true },
 }
 
-// openMongoStore opens the collection of a run. What it returns closes the connections, too.
-func openMongoStore(ctx context.Context, client *mongo.Client, hangUp func(), o backend.Options) (lock.Store, func(), error) {
-	collection := client.Database(mongoDatabase).Collection(o.Namespace)
-	// To open takes several requests, and may meet an election.
-	store, err := keepTrying(ctx, max(8*pingEvery(o), 4*time.Second), func(ctx context.Context) (*mongodb.Store, error) {
-		return mongodb.Open(ctx, collection, mongodb.Config{})
-	})
-	if err != nil {
-		hangUp()
-		return nil, nil, err
-	}
-	return store, func() {
-		store.Close()
-		hangUp()
-	}, nil
-}
-
-// mongoDatabase holds the collections of runs.
-const mongoDatabase = "lockproof"
-
-type mongodbTarget struct {
-	server *servers.MongoDB
-	o      backend.Options
+// mongoInstance is a run's collection on a single server or a replica set.
+type mongoInstance struct {
+	dial func(via string) (client *mongo.Client, closeClient func(), err error)
+	o    backend.Options
 }
 
 func openMongoDB(ctx context.Context, o backend.Options) (backend.Instance, error) {
@@ -69,87 +51,137 @@ func openMongoDB(ctx context.Context, o backend.Options) (backend.Instance, erro
 	if err != nil {
 		return nil, err
 	}
-	client, hangUp, err := server.Connect("")
-	if err != nil {
+	m := mongoInstance{server.Connect, o}
+	if err := m.create(ctx); err != nil {
 		return nil, errors.Join(err, server.Stop())
 	}
-	defer hangUp()
-	err = mongodb.CreateCollection(ctx, client.Database(mongoDatabase), mongodb.CollectionConfig{Name: o.Namespace})
-	if err != nil {
-		return nil, errors.Join(err, server.Stop())
-	}
-	return &mongodbTarget{server, o}, nil
+	return singleServer{server: server, drop: m.drop, connect: func(ctx context.Context, via string) (*backend.Connection, error) {
+		c, err := m.connect(ctx, via)
+		if err == nil {
+			c.Access.User, c.Access.Password, c.Access.TLS = server.Credentials()
+		}
+		return c, err
+	}}, nil
 }
 
-func (m *mongodbTarget) Describe() string { return m.server.Describe() }
+func (m mongoInstance) create(ctx context.Context) error {
+	client, closeClient, err := m.dial("")
+	if err != nil {
+		return err
+	}
+	defer closeClient()
+	return mongodb.CreateCollection(ctx, client.Database(connect.MongoDatabase), mongodb.CollectionConfig{Name: m.o.Namespace})
+}
 
-func (m *mongodbTarget) Address(int) string { return m.server.Address() }
-
-func (m *mongodbTarget) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
-	client, hangUp, err := m.server.Connect(via)
+func (m mongoInstance) connect(ctx context.Context, via string) (*backend.Connection, error) {
+	client, closeClient, err := m.dial(via)
 	if err != nil {
 		return nil, err
 	}
-	c, err := connectMongo(ctx, client, hangUp, m.o)
-	if err == nil {
-		c.Access.User, c.Access.Password, c.Access.TLS = m.server.Login()
-	}
-	return c, err
-}
-
-// connectMongo opens the collection of a run, and a floor beside it.
-func connectMongo(ctx context.Context, client *mongo.Client, hangUp func(), o backend.Options) (*backend.Connection, error) {
-	store, closeAll, err := openMongoStore(ctx, client, hangUp, o)
+	database := client.Database(connect.MongoDatabase)
+	// Opening takes several requests and may run into an election.
+	c, err := openStore(ctx, slowOpenTimeout(m.o), closeClient, func(ctx context.Context) (*mongodb.Store, error) {
+		return mongodb.Open(ctx, database.Collection(m.o.Namespace), mongodb.Config{})
+	})
 	if err != nil {
 		return nil, err
 	}
-	beside := client.Database(mongoDatabase).Collection(floorContainer(o))
-	floor := func(ctx context.Context, key string) (backend.Swap, error) { return mongodbFloor(ctx, beside, key) }
-	return &backend.Connection{Store: store, Baseline: floor, Close: closeAll}, nil
+	c.Baseline = func(ctx context.Context, key string) (backend.Swap, error) {
+		return mongodbBaseline(ctx, database.Collection(baselineNamespace(m.o)), key)
+	}
+	return c, nil
 }
 
-// mongodbFloor is UpdateOne with the last revision in its filter.
-func mongodbFloor(ctx context.Context, collection *mongo.Collection, key string) (backend.Swap, error) {
-	last := rand.Text()
-	_, err := collection.InsertOne(ctx, bson.D{{Key: "_id", Value: "floor:" + key}, {Key: "revision", Value: last}})
+// mongodbBaseline returns an UpdateOne that filters on the last revision.
+func mongodbBaseline(ctx context.Context, collection *mongo.Collection, key string) (backend.Swap, error) {
+	id, last := "baseline:"+key, rand.Text()
+	_, err := collection.InsertOne(ctx, bson.D{{Key: "_id", Value: id}, {Key: "revision", Value: last}})
 	return func(ctx context.Context, value []byte) error {
 		next := rand.Text()
-		filter := bson.D{{Key: "_id", Value: "floor:" + key}, {Key: "revision", Value: last}}
+		filter := bson.D{{Key: "_id", Value: id}, {Key: "revision", Value: last}}
 		set := bson.D{{Key: "revision", Value: next}, {Key: "value", Value: string(value)}}
 		result, err := collection.UpdateOne(ctx, filter, bson.D{{Key: "$set", Value: set}})
 		if err != nil {
 			return err
 		}
 		if result.MatchedCount != 1 {
-			return fmt.Errorf("somebody else wrote %s", key)
+			return fmt.Errorf("conflicting write to %s", key)
 		}
 		last = next
 		return nil
 	}, err
 }
 
-// Faults: only a child process may be stopped.
-func (m *mongodbTarget) Faults() backend.Faults { return installedFaults(m.server.Local()) }
-
-func (m *mongodbTarget) Close() error {
-	var err error
-	if m.server.Local() == nil {
-		err = cleanup(m.drop)
-	}
-	return errors.Join(err, m.server.Stop())
-}
-
-// drop leaves a user's server as it was found.
-func (m *mongodbTarget) drop(ctx context.Context) error {
-	client, hangUp, err := m.server.Connect("")
+func (m mongoInstance) drop(ctx context.Context) error {
+	client, closeClient, err := m.dial("")
 	if err != nil {
 		return err
 	}
-	defer hangUp()
-	for _, name := range []string{m.o.Namespace, floorContainer(m.o)} { // to drop what is not there is no error
-		if err := client.Database(mongoDatabase).Collection(name).Drop(ctx); err != nil {
-			return fmt.Errorf("drop collection %s.%s: %w", mongoDatabase, name, err)
+	defer closeClient()
+	for _, name := range []string{m.o.Namespace, baselineNamespace(m.o)} { // dropping a missing collection succeeds
+		if err := client.Database(connect.MongoDatabase).Collection(name).Drop(ctx); err != nil {
+			return fmt.Errorf("drop collection %s.%s: %w", connect.MongoDatabase, name, err)
 		}
 	}
 	return nil
+}
+
+// mongoClusterInstance is a replica set whose clients discover the primary.
+type mongoClusterInstance struct {
+	mongoInstance
+	cluster   *servers.MongoDBCluster
+	failovers atomic.Int64
+	stopped   atomic.Bool
+}
+
+func openMongoDBCluster(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	if err := o.RejectExpiry("mongodb-cluster"); err != nil {
+		return nil, err
+	}
+	cluster, err := servers.StartMongoDBCluster(ctx, clusterSize)
+	if err != nil {
+		return nil, err
+	}
+	m := &mongoClusterInstance{mongoInstance: mongoInstance{cluster.Connect, o}, cluster: cluster}
+	if err := m.create(ctx); err != nil {
+		return nil, errors.Join(err, cluster.Stop())
+	}
+	return m, nil
+}
+
+func (m *mongoClusterInstance) Describe() string   { return m.cluster.Describe() }
+func (m *mongoClusterInstance) Address(int) string { return m.cluster.Address() }
+func (m *mongoClusterInstance) Close() error       { return m.cluster.Stop() }
+
+func (m *mongoClusterInstance) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
+	return m.connect(ctx, via)
+}
+
+func (m *mongoClusterInstance) Faults() backend.Faults {
+	return backend.Faults{
+		Stop: func() error {
+			m.stopped.Store(true)
+			m.cluster.Kill()
+			return nil
+		},
+		Start: func() error {
+			m.stopped.Store(false)
+			return m.cluster.Start(context.Background())
+		},
+		Failover: m.failover,
+	}
+}
+
+// failover alternates between killing the primary and partitioning it from the other
+// members. It does nothing while the cluster is stopped.
+func (m *mongoClusterInstance) failover() (restore func() error, err error) {
+	if m.stopped.Load() {
+		return func() error { return nil }, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), adminTimeout)
+	defer cancel()
+	if m.failovers.Add(1)%2 == 0 {
+		return m.cluster.IsolatePrimary(ctx)
+	}
+	return m.cluster.KillPrimary(ctx)
 }

@@ -15,42 +15,36 @@ import (
 	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 var natsKind = backend.Kind{
-	Name: "nats", Summary: "NATS JetStream key-value: NATS_URL, or a server embedded in this process", Faults: wired, Protocol: backend.NATS, Open: openNATS,
-	Attach: attachNATS, Restarts: func() bool { return servers.NATSURL() == "" },
+	Name: "nats", Summary: "NATS JetStream key-value: NATS_URL, or a server embedded in this process", Faults: serverFaults, Protocol: backend.NATS, Open: openNATS,
+	Attach: attachWith(dialNATS), Restarts: func() bool { return servers.NATSURL() == "" },
 }
 
-// attachNATS is Connect in another process.
-func attachNATS(ctx context.Context, s subjects.Server, o backend.Options) (lock.Store, func(), error) {
+// dialNATS connects a client in a child process.
+func dialNATS(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
 	u := url.URL{Scheme: "nats", Host: s.Address}
 	if s.User != "" {
 		u.User = url.UserPassword(s.User, s.Password)
 	}
-	o.Namespace = s.Namespace
-	c, err := (&natsBucket{o: o}).connect(ctx, 0, u.String())
-	if err != nil {
-		return nil, nil, err
-	}
-	return c.Store, c.Close, nil
+	return (&natsBucket{o: o}).connect(ctx, 0, u.String())
 }
 
-// natsTarget is an embedded NATS server, or one that the user named.
-type natsTarget struct {
+// natsInstance is an embedded NATS server or the one at NATS_URL.
+type natsInstance struct {
 	natsBucket
-	embedded *servers.NATS // nil if the user named one
+	embedded *servers.NATS // nil for an external server
 	url      string
 }
 
 func openNATS(ctx context.Context, o backend.Options) (backend.Instance, error) {
-	t := &natsTarget{url: servers.NATSURL()}
+	t := &natsInstance{url: servers.NATSURL()}
 	if t.url != "" {
 		var err error
-		if t.login, err = connect.NATSCredentials(); err != nil {
+		if t.credentials, err = connect.NATSCredentials(); err != nil {
 			return nil, err
 		}
 	} else {
@@ -60,25 +54,25 @@ func openNATS(ctx context.Context, o backend.Options) (backend.Instance, error) 
 		}
 		t.embedded, t.url = embedded, embedded.URL()
 	}
-	if err := t.prepare(ctx, t.url, o, 1); err != nil {
+	if err := t.create(ctx, t.url, o, 1); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
 }
 
-func (t *natsTarget) Describe() string {
+func (t *natsInstance) Describe() string {
 	if t.embedded != nil {
 		return "embedded nats-server " + t.version
 	}
 	return "nats-server " + t.version + " at " + t.url
 }
 
-func (t *natsTarget) Address(int) string {
+func (t *natsInstance) Address(int) string {
 	address := strings.TrimPrefix(t.url, "nats://")
 	return address[strings.LastIndex(address, "@")+1:]
 }
 
-func (t *natsTarget) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
+func (t *natsInstance) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
 	address, user := t.url, t.user()
 	if via != "" {
 		address = (&url.URL{Scheme: "nats", User: user, Host: via}).String()
@@ -91,8 +85,8 @@ func (t *natsTarget) Connect(ctx context.Context, client int, via string) (*back
 	return c, err
 }
 
-// user is who the URL of the user's server says that we are.
-func (t *natsTarget) user() *url.Userinfo {
+// user returns the credentials in the server's URL, if any.
+func (t *natsInstance) user() *url.Userinfo {
 	u, err := url.Parse(t.url)
 	if err != nil {
 		return nil
@@ -100,7 +94,7 @@ func (t *natsTarget) user() *url.Userinfo {
 	return u.User
 }
 
-func (t *natsTarget) Faults() backend.Faults {
+func (t *natsInstance) Faults() backend.Faults {
 	if t.embedded == nil {
 		return backend.Faults{}
 	}
@@ -110,31 +104,30 @@ func (t *natsTarget) Faults() backend.Faults {
 	}
 }
 
-func (t *natsTarget) Close() error {
-	err := t.hangUp(t.embedded == nil)
+func (t *natsInstance) Close() error {
+	err := t.disconnect(t.embedded == nil)
 	if t.embedded != nil {
 		err = errors.Join(err, t.embedded.Stop())
 	}
 	return err
 }
 
-// natsBucket is the bucket of a target and how clients reach it, on one server
-// or several.
+// natsBucket is a run's bucket on a single server or a cluster.
 type natsBucket struct {
-	o        backend.Options
-	admin    *natsgo.Conn
-	login    []natsgo.Option // what the environment says besides the URL
-	version  string
-	replicas int
+	o           backend.Options
+	admin       *natsgo.Conn
+	credentials []natsgo.Option // from the environment
+	version     string
+	replicas    int
 
-	floor    sync.Mutex
-	hasFloor bool // the bucket of the floors was made
+	mu          sync.Mutex
+	hasBaseline bool // the baseline bucket exists
 }
 
-// prepare makes the bucket.
-func (b *natsBucket) prepare(ctx context.Context, url string, o backend.Options, replicas int) error {
+// create creates the bucket.
+func (b *natsBucket) create(ctx context.Context, url string, o backend.Options, replicas int) error {
 	b.o, b.replicas = o, replicas
-	conn, err := natsgo.Connect(url, slices.Concat(b.login, []natsgo.Option{natsgo.Name("lockproof"), natsgo.MaxReconnects(-1)})...)
+	conn, err := natsgo.Connect(url, slices.Concat(b.credentials, []natsgo.Option{natsgo.Name("lockproof"), natsgo.MaxReconnects(-1)})...)
 	if err != nil {
 		return fmt.Errorf("nats at %s: %w", url, err)
 	}
@@ -152,7 +145,7 @@ func (b *natsBucket) prepare(ctx context.Context, url string, o backend.Options,
 
 func (b *natsBucket) connect(ctx context.Context, client int, url string) (*backend.Connection, error) {
 	ping := pingEvery(b.o)
-	conn, err := natsgo.Connect(url, slices.Concat(connect.NATSOptions(ping), b.login, []natsgo.Option{
+	conn, err := natsgo.Connect(url, slices.Concat(connect.NATSOptions(ping), b.credentials, []natsgo.Option{
 		natsgo.Name(fmt.Sprintf("c%d", client)), natsgo.RetryOnFailedConnect(true), natsgo.IgnoreDiscoveredServers(),
 	})...)
 	if err != nil {
@@ -163,39 +156,39 @@ func (b *natsBucket) connect(ctx context.Context, client int, url string) (*back
 		conn.Close()
 		return nil, err
 	}
-	store, err := keepTrying(ctx, 2*ping, func(ctx context.Context) (*nats.Store, error) {
+	store, err := retry(ctx, 2*ping, func(ctx context.Context) (*nats.Store, error) {
 		return nats.Open(ctx, js, nats.Config{Bucket: b.o.Namespace, AllowUnsafe: b.o.Expiry > 0})
 	})
 	if err != nil {
 		conn.Close()
 		return nil, err
 	}
-	floor := func(ctx context.Context, key string) (backend.Swap, error) {
-		if err := b.makeFloor(ctx, js); err != nil {
+	baseline := func(ctx context.Context, key string) (backend.Swap, error) {
+		if err := b.createBaselineBucket(ctx, js); err != nil {
 			return nil, err
 		}
-		return natsFloor(ctx, js, floorContainer(b.o), key)
+		return natsBaseline(ctx, js, baselineNamespace(b.o), key)
 	}
-	return &backend.Connection{Store: store, Baseline: floor, Close: func() {
+	return &backend.Connection{Store: store, Baseline: baseline, Close: func() {
 		conn.Close()
 		store.Close()
 	}}, nil
 }
 
-// makeFloor makes a bucket like that of the locks, the first time.
-func (b *natsBucket) makeFloor(ctx context.Context, js jetstream.JetStream) error {
-	b.floor.Lock()
-	defer b.floor.Unlock()
-	if b.hasFloor {
+// createBaselineBucket creates a bucket like that of the locks, once.
+func (b *natsBucket) createBaselineBucket(ctx context.Context, js jetstream.JetStream) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.hasBaseline {
 		return nil
 	}
-	err := nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: floorContainer(b.o), Replicas: b.replicas})
-	b.hasFloor = err == nil
+	err := nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: baselineNamespace(b.o), Replicas: b.replicas})
+	b.hasBaseline = err == nil
 	return err
 }
 
-// natsFloor is an update of the library's key-value interface.
-func natsFloor(ctx context.Context, js jetstream.JetStream, bucket, key string) (backend.Swap, error) {
+// natsBaseline returns an Update of the SDK's key-value API.
+func natsBaseline(ctx context.Context, js jetstream.JetStream, bucket, key string) (backend.Swap, error) {
 	kv, err := js.KeyValue(ctx, bucket)
 	if err != nil {
 		return nil, err
@@ -210,8 +203,8 @@ func natsFloor(ctx context.Context, js jetstream.JetStream, bucket, key string) 
 	}, err
 }
 
-// hangUp ends what prepare began, and leaves a user's server as it was found.
-func (b *natsBucket) hangUp(drop bool) error {
+// disconnect closes the admin connection, after deleting the buckets if drop is set.
+func (b *natsBucket) disconnect(drop bool) error {
 	if b.admin == nil {
 		return nil
 	}
@@ -219,14 +212,14 @@ func (b *natsBucket) hangUp(drop bool) error {
 	if !drop {
 		return nil
 	}
-	return cleanup(func(ctx context.Context) error {
+	return withAdminTimeout(func(ctx context.Context) error {
 		js, err := jetstream.New(b.admin)
 		if err != nil {
 			return err
 		}
 		buckets := []string{b.o.Namespace}
-		if b.hasFloor {
-			buckets = append(buckets, floorContainer(b.o))
+		if b.hasBaseline {
+			buckets = append(buckets, baselineNamespace(b.o))
 		}
 		for _, bucket := range buckets {
 			if err := js.DeleteKeyValue(ctx, bucket); err != nil {
@@ -235,4 +228,84 @@ func (b *natsBucket) hangUp(drop bool) error {
 		}
 		return nil
 	})
+}
+
+var natsClusterKind = backend.Kind{
+	Name: "nats-cluster", Summary: "NATS JetStream key-value, replicated on three servers embedded in this process", Faults: clusterFaults, Protocol: backend.NATS, Open: openNATSCluster,
+	Attach: attachWith(dialNATS), Restarts: func() bool { return true },
+}
+
+// natsClusterInstance spreads its clients over the servers. Each client knows only one server,
+// so it is cut off while that one is down.
+type natsClusterInstance struct {
+	natsBucket
+	cluster *servers.NATSCluster
+}
+
+func openNATSCluster(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	cluster, err := servers.StartNATSCluster(ctx, clusterSize)
+	if err != nil {
+		return nil, err
+	}
+	t := &natsClusterInstance{cluster: cluster}
+	if err := t.create(ctx, strings.Join(cluster.URLs(), ","), o, clusterSize); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	return t, nil
+}
+
+func (t *natsClusterInstance) Describe() string {
+	return fmt.Sprintf("%d embedded nats-servers %s, a bucket with %d replicas", clusterSize, t.version, clusterSize)
+}
+
+func (t *natsClusterInstance) url(client int) string {
+	urls := t.cluster.URLs()
+	return urls[client%len(urls)]
+}
+
+func (t *natsClusterInstance) Address(client int) string {
+	return strings.TrimPrefix(t.url(client), "nats://")
+}
+
+func (t *natsClusterInstance) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
+	if via == "" {
+		return t.connect(ctx, client, t.url(client))
+	}
+	return t.connect(ctx, client, "nats://"+via)
+}
+
+func (t *natsClusterInstance) Faults() backend.Faults {
+	return backend.Faults{
+		Stop:     func() error { t.cluster.Shutdown(); return nil },
+		Start:    func() error { return t.cluster.Start(context.Background()) },
+		Failover: t.failover,
+	}
+}
+
+// failover stops the server that leads the bucket's stream.
+func (t *natsClusterInstance) failover() (restore func() error, err error) {
+	var leader string
+	if err := withAdminTimeout(func(ctx context.Context) error {
+		js, err := jetstream.New(t.admin)
+		if err != nil {
+			return err
+		}
+		stream, err := retry(ctx, pingEvery(t.o), func(ctx context.Context) (jetstream.Stream, error) {
+			return js.Stream(ctx, "KV_"+t.o.Namespace)
+		})
+		if err == nil {
+			leader = stream.CachedInfo().Cluster.Leader
+		}
+		return err
+	}); err != nil {
+		return nil, fmt.Errorf("find the stream leader: %w", err)
+	}
+	if err := t.cluster.ShutdownServer(leader); err != nil {
+		return nil, err
+	}
+	return func() error { return t.cluster.StartServer(context.Background(), leader) }, nil
+}
+
+func (t *natsClusterInstance) Close() error {
+	return errors.Join(t.disconnect(false), t.cluster.Stop())
 }

@@ -2,16 +2,107 @@
 
 package testbed
 
-import "github.com/lockproof/lockproof/harness/backend"
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"time"
 
-// LeftOut ends the answer to a name that this build does not know, if it knows
-// fewer than others.
-const LeftOut = ""
+	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed/servers"
+)
 
-// sdkKinds are the stores that the tag lite leaves out.
+// LiteHint is appended to the error for an unknown backend in a lite build.
+const LiteHint = ""
+
+// sdkKinds returns the backends that the build tag lite omits.
 func sdkKinds() []backend.Kind {
 	return []backend.Kind{
 		dynamodbKind, kubernetesKind, kubernetesAnnotationKind,
 		docstoreMemKind, docstoreDynamoDBKind, docstoreFirestoreKind, etcdKind, mongodbKind, mongodbClusterKind, postgresKind, redisKind,
 	}
+}
+
+// singleServer is the backend on one etcd, MongoDB, PostgreSQL or Redis server.
+type singleServer struct {
+	server interface {
+		Describe() string
+		Address() string
+		Local() *servers.Process
+		Stop() error
+	}
+	connect func(ctx context.Context, via string) (*backend.Connection, error)
+	// drop deletes the run's data from a server that is not a child process.
+	drop func(ctx context.Context) error
+}
+
+func (s singleServer) Describe() string   { return s.server.Describe() }
+func (s singleServer) Address(int) string { return s.server.Address() }
+
+func (s singleServer) Connect(ctx context.Context, _ int, via string) (*backend.Connection, error) {
+	return s.connect(ctx, via)
+}
+
+func (s singleServer) Faults() backend.Faults {
+	process := s.server.Local()
+	if process == nil {
+		return backend.Faults{}
+	}
+	return backend.Faults{Stop: process.Shutdown, Start: func() error { return process.Start(context.Background()) }}
+}
+
+func (s singleServer) Close() error {
+	var err error
+	if s.server.Local() == nil {
+		err = withAdminTimeout(s.drop)
+	}
+	return errors.Join(err, s.server.Stop())
+}
+
+// attachByName returns a backend.Kind.Attach that opens the store with package connect.
+// The child process inherits the variable that names an external server; localURL
+// returns the URL of a server that the parent started.
+func attachByName(name string, localURL func(subjects.Server) string) attachFunc {
+	return func(ctx context.Context, s subjects.Server, o backend.Options) (store lock.Store, closeStore func(), err error) {
+		k, err := connect.Find(name)
+		if err != nil {
+			return nil, nil, err
+		}
+		options := connect.Options{
+			Server: cmp.Or(os.Getenv(k.Variable), localURL(s)), Via: s.Address, Namespace: s.Namespace, Existing: true, PingEvery: pingEvery(o),
+		}
+		timeout := 2 * pingEvery(o)
+		if name == "mongodb" {
+			timeout = slowOpenTimeout(o)
+		}
+		store, err = retry(ctx, timeout, func(ctx context.Context) (opened lock.Store, err error) {
+			opened, closeStore, err = k.Open(ctx, options)
+			return opened, err
+		})
+		return store, closeStore, err
+	}
+}
+
+// slowOpenTimeout bounds an attempt to open a store that takes many requests to open.
+func slowOpenTimeout(o backend.Options) time.Duration { return max(8*pingEvery(o), 4*time.Second) }
+
+// openStore retries open and returns a connection that closes the store and then its
+// client. It closes the client if it fails.
+func openStore[S interface {
+	lock.Store
+	Close()
+}](ctx context.Context, timeout time.Duration, closeClient func(), open func(context.Context) (S, error)) (*backend.Connection, error) {
+	store, err := retry(ctx, timeout, open)
+	if err != nil {
+		closeClient()
+		return nil, err
+	}
+	return &backend.Connection{Store: store, Close: func() {
+		store.Close()
+		closeClient()
+	}}, nil
 }

@@ -13,7 +13,7 @@ import (
 	fakedynamodb "github.com/lockproof/lockproof/testbed/fake/dynamodb"
 )
 
-var simDynamoDBKind = backend.Simulated("dynamodb", "a DynamoDB in the simulator, for locks that are programs for WASI",
+var simDynamoDBKind = backend.Simulated("dynamodb", "a fake DynamoDB in the simulator, for WebAssembly locks",
 	func(context.Context) (*backend.Service, error) {
 		return &backend.Service{
 			Description: "DynamoDB in memory", Hosts: simulatedHosts(1), Port: simDynamoDBPort, Start: startSimDynamoDB,
@@ -22,12 +22,13 @@ var simDynamoDBKind = backend.Simulated("dynamodb", "a DynamoDB in the simulator
 	})
 
 const (
-	simDynamoDBPort = 8000 // that of DynamoDB Local
-	// simDynamoDBKey is what backends/dynamodb calls the partition key by default.
+	simDynamoDBPort = 8000 // as DynamoDB Local
+	// simDynamoDBKey is the default partition key of backends/dynamodb.
 	simDynamoDBKey = "key"
 )
 
-// startSimDynamoDB starts a server with one table. What was written outlasts every restart, as the service promises.
+// startSimDynamoDB starts a server with one table. As on the real service, writes survive
+// restarts.
 func startSimDynamoDB(n *sim.Node, o backend.Options, failed func(error)) (ready func() bool) {
 	if err := o.RejectExpiry("dynamodb"); err != nil {
 		failed(err)
@@ -36,7 +37,7 @@ func startSimDynamoDB(n *sim.Node, o backend.Options, failed func(error)) (ready
 	db := fakedynamodb.New(fakedynamodb.Config{
 		Now: w.Now, Unsupported: failed,
 		Behind: func() time.Duration {
-			// Some copies are as new as the one that is written to.
+			// Half of the reads go to an up-to-date replica.
 			if w.Choose("dynamodb/copy", 2) == 0 {
 				return 0
 			}
@@ -50,7 +51,7 @@ func startSimDynamoDB(n *sim.Node, o backend.Options, failed func(error)) (ready
 	return func() bool { return n.Listening(simDynamoDBPort) }
 }
 
-// dynamoDBRequests tells what a client asks for.
+// dynamoDBRequests classifies a request as a read or a write.
 func dynamoDBRequests(b []byte) fault.Ops {
 	for _, name := range []string{"GetItem", "Query", "Scan", "DescribeTable", "ListTables"} {
 		if bytes.Contains(b, []byte("DynamoDB_20120810."+name+"\r\n")) {

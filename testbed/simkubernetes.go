@@ -12,18 +12,18 @@ import (
 	fakekubernetes "github.com/lockproof/lockproof/testbed/fake/kubernetes"
 )
 
-var simKubernetesKind = backend.Simulated("kubernetes", "a Kubernetes API server in the simulator, for locks that are programs for WASI",
+var simKubernetesKind = backend.Simulated("kubernetes", "a fake Kubernetes API server in the simulator, for WebAssembly locks",
 	func(context.Context) (*backend.Service, error) {
 		return &backend.Service{
 			Description: "Kubernetes API in memory", Hosts: simulatedHosts(1), Port: simKubernetesPort, WatchLag: fakekubernetes.MaxLag, Start: startSimKubernetes,
 		}, nil
 	})
 
-// simKubernetesPort is that of `kubectl proxy`, for an API without encryption.
+// simKubernetesPort is the port of `kubectl proxy`, which also serves the API without TLS.
 const simKubernetesPort = 8001
 
-// startSimKubernetes starts a server with one namespace. Its storage outlasts every restart, and what it remembers
-// for watches does not.
+// startSimKubernetes starts a server with one namespace. Objects survive restarts; the watch
+// cache does not.
 func startSimKubernetes(n *sim.Node, o backend.Options, failed func(error)) (ready func() bool) {
 	if err := o.RejectExpiry("kubernetes"); err != nil {
 		failed(err)
@@ -34,7 +34,7 @@ func startSimKubernetes(n *sim.Node, o backend.Options, failed func(error)) (rea
 		Wall:      func() time.Time { return time.Unix(0, int64(n.Wall())) },
 		NewWaiter: func() fakekubernetes.Waiter { return &taskWaiter{node: n} },
 		Lag: func() time.Duration {
-			// Mostly the cache learns of a change before the client does.
+			// Usually the watch cache sees a change before the writer gets its response.
 			if w.Choose("kubernetes/late", 8) != 0 {
 				return 0
 			}
@@ -47,19 +47,19 @@ func startSimKubernetes(n *sim.Node, o backend.Options, failed func(error)) (rea
 	return func() bool { return n.Listening(simKubernetesPort) }
 }
 
-// taskWaiter is what a watch waits with in a task.
+// taskWaiter blocks a watch in a simulator task.
 type taskWaiter struct {
 	node *sim.Node
 	wake sim.Signal
 }
 
-// Wait implements memkubernetes.Waiter. A watch whose client has gone learns of it with the next event.
+// Wait implements memkubernetes.Waiter. A watch notices a closed client at the next event.
 func (t *taskWaiter) Wait(_ context.Context, d time.Duration) { t.node.Await(&t.wake, d) }
 
 // Wake implements memkubernetes.Waiter.
 func (t *taskWaiter) Wake() { t.wake.Wake() }
 
-// kubernetesRequests tells what a client asks for.
+// kubernetesRequests classifies a request as a read, a write or a watch.
 func kubernetesRequests(b []byte) fault.Ops {
 	line, _, _ := bytes.Cut(b, []byte("\r\n"))
 	switch {

@@ -16,21 +16,22 @@ import (
 	wasmbuild "github.com/lockproof/lockproof/testbed/wasm"
 )
 
-var simNATSKind = backend.Simulated("nats", "the NATS server as a program in the simulator, for locks that are programs for WASI", simNATS(1, 0))
+var simNATSKind = backend.Simulated("nats", "the real NATS server in the simulator, for WebAssembly locks", simNATS(1, 0))
 
 var simNATSClusterKind = func() backend.Kind {
-	k := backend.Simulated("nats-cluster", "three NATS servers in the simulator, with a bucket that all of them keep", simNATS(clusterSize, natsRecovery))
+	k := backend.Simulated("nats-cluster", "three NATS servers in the simulator, with a replicated bucket", simNATS(clusterSize, natsRecovery))
 	k.Faults += "," + string(fault.StoreFailover)
 	return k
 }()
 
-// natsRecovery is time for two elections, each of which begins after up to 9 s, and for servers to find each other.
+// natsRecovery allows for two elections, each starting after up to 9s, and for the servers to
+// find each other.
 const natsRecovery = 20 * time.Second
 
-// simNATS returns the function that loads so many NATS servers.
+// simNATS returns a function that loads a NATS service with the given number of servers.
 func simNATS(servers int, recovery time.Duration) func(context.Context) (*backend.Service, error) {
 	hosts := simulatedHosts(servers)
-	describe := "nats-server " + versionOf("github.com/nats-io/nats-server/v2")
+	describe := "nats-server " + moduleVersion("github.com/nats-io/nats-server/v2")
 	if servers > 1 {
 		describe += fmt.Sprintf(", a cluster of %d", servers)
 	}
@@ -48,28 +49,28 @@ func simNATS(servers int, recovery time.Duration) func(context.Context) (*backen
 	}
 }
 
-var natsProgram loaded
+var natsProgram natsModule
 
-// loaded is a server that is loaded once in the life of this process.
-type loaded struct {
+// natsModule compiles the NATS server once per process.
+type natsModule struct {
 	mu     sync.Mutex
 	module *wasi.Module
 }
 
-func (l *loaded) load(ctx context.Context) (*wasi.Module, error) {
+func (l *natsModule) load(ctx context.Context) (*wasi.Module, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.module != nil {
 		return l.module, nil
 	}
-	code, err := wasmbuild.NATS.Load(ctx, func(line string) { fmt.Fprintln(os.Stderr, line) })
+	code, err := wasmbuild.NATS().Load(ctx, func(line string) { fmt.Fprintln(os.Stderr, line) })
 	if err == nil {
 		l.module, err = wasi.Compile(ctx, "nats-server", code, wasi.Config{})
 	}
 	return l.module, err
 }
 
-// simulatedHosts returns the addresses of so many servers. They are no names, so that no program has to look them up.
+// simulatedHosts returns an IP address for each server. The simulator has no DNS.
 func simulatedHosts(servers int) (hosts []string) {
 	for i := range servers {
 		hosts = append(hosts, fmt.Sprint("10.0.0.", i+1))
@@ -77,8 +78,8 @@ func simulatedHosts(servers int) (hosts []string) {
 	return hosts
 }
 
-// versionOf returns the version of a module that this program is built from.
-func versionOf(path string) string {
+// moduleVersion returns the version of a module linked into this executable.
+func moduleVersion(path string) string {
 	info, _ := debug.ReadBuildInfo()
 	if info != nil {
 		for _, m := range info.Deps {
@@ -87,11 +88,11 @@ func versionOf(path string) string {
 			}
 		}
 	}
-	return "of this module's go.mod"
+	return "(unknown version)"
 }
 
-// natsRequests tells what a client of a key-value bucket asks for: it writes to the subject of a key, reads
-// by an API of JetStream, and waits with a subscription.
+// natsRequests classifies the requests of a key-value client: writes publish to the key's
+// subject, reads call the JetStream API, and watches subscribe.
 func natsRequests(b []byte) fault.Ops {
 	switch {
 	case bytes.Contains(b, []byte("PUB $KV.")):

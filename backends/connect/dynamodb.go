@@ -4,6 +4,7 @@ package connect
 
 import (
 	"context"
+	"net/http"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
@@ -14,32 +15,49 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
+// DynamoDBVariable is the environment variable that holds the URL of a DynamoDB endpoint.
+const DynamoDBVariable = "LOCKPROOF_DYNAMODB_ENDPOINT"
+
 var dynamodbKind = Kind{
-	Name: "dynamodb", Server: "an endpoint such as http://127.0.0.1:8000; without one, that of AWS_REGION", Variable: "LOCKPROOF_DYNAMODB_ENDPOINT",
-	Container: `a table; default "` + defaultContainer + `"`, Open: openDynamoDB,
+	Name: "dynamodb", Server: "an endpoint such as http://127.0.0.1:8000; default that of AWS_REGION", Variable: DynamoDBVariable,
+	Namespace: `a table; default "` + defaultNamespace + `"`, Open: openDynamoDB,
 }
 
-// openDynamoDB takes region and credentials from where every program with this SDK does:
-// the environment, the files in ~/.aws, the role of the machine.
+// openDynamoDB uses the SDK's default chain for the region and credentials: the
+// environment, ~/.aws and the instance role.
 func openDynamoDB(ctx context.Context, o Options) (lock.Store, func(), error) {
-	o = o.complete("LOCKPROOF_DYNAMODB_ENDPOINT")
 	settings, err := config.LoadDefaultConfig(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	client := sdk.NewFromConfig(settings, func(s *sdk.Options) {
-		s.Logger = logging.Nop{} // what matters is in the errors; standard error is the job's
-		if o.Server != "" {
-			s.BaseEndpoint = aws.String(o.Server)
+		s.Logger = logging.Nop{} // stderr belongs to the caller
+		if url := o.endpoint(DynamoDBVariable).Server; url != "" {
+			s.BaseEndpoint = aws.String(url)
 		}
 	})
 	store, err := openOrCreate(o, func() (*dynamodb.Store, error) {
-		return dynamodb.Open(ctx, client, dynamodb.Config{Table: o.Container})
+		return dynamodb.Open(ctx, client, dynamodb.Config{Table: o.namespace()})
 	}, func() error {
-		return dynamodb.CreateTable(ctx, client, dynamodb.TableConfig{Table: o.Container})
+		return dynamodb.CreateTable(ctx, client, dynamodb.TableConfig{Table: o.namespace()})
 	})
 	if err != nil {
 		return nil, nil, err
 	}
-	return store, func() {}, nil // its idle connections end by themselves
+	return store, func() {}, nil // idle connections time out
+}
+
+// DynamoDB returns a client with its own connection pool, and a function that closes the
+// idle connections. It ignores the AWS configuration files and HTTP_PROXY.
+func DynamoDB(url, region string, credentials aws.CredentialsProvider) (client *sdk.Client, closeIdle func()) {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.Proxy = nil
+	transport.MaxIdleConnsPerHost = 64
+	client = sdk.New(sdk.Options{
+		BaseEndpoint: aws.String(url),
+		Region:       region,
+		Credentials:  credentials,
+		HTTPClient:   &http.Client{Transport: transport},
+	})
+	return client, transport.CloseIdleConnections
 }

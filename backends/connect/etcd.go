@@ -4,39 +4,93 @@ package connect
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"net/url"
+	"os"
 	"strings"
+	"time"
 
-	"github.com/lockproof/lockproof/backends/connect/etcdctl"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+
 	"github.com/lockproof/lockproof/backends/etcd"
 	"github.com/lockproof/lockproof/lock"
 )
 
+// EtcdVariable is the environment variable that holds comma-separated etcd endpoints.
+const EtcdVariable = "ETCDCTL_ENDPOINTS"
+
 var etcdKind = Kind{
-	Name: "etcd", Server: "endpoints, as for etcdctl, whose variables name user and certificates", Variable: etcdctl.Variable,
-	Container: `what the names of keys begin with, before a slash; default "lockproof"`, Open: openEtcd,
+	Name: "etcd", Server: "endpoints, as for etcdctl; credentials come from ETCDCTL_* variables", Variable: EtcdVariable,
+	Namespace: `a key prefix, followed by a slash; default "lockproof"`, Open: openEtcd,
 }
 
 func openEtcd(_ context.Context, o Options) (lock.Store, func(), error) {
-	prefix := "" // the backend's default, so that programs find the same locks
-	if o.Container != "" {
-		prefix = strings.TrimSuffix(o.Container, "/") + "/"
+	e := o.endpoint(EtcdVariable)
+	if e.Server == "" {
+		return nil, nil, errNoServer("etcd", EtcdVariable)
 	}
-	o = o.complete(etcdctl.Variable)
-	if o.Server == "" {
-		return nil, nil, errors.New("no etcd server is named; set " + etcdctl.Variable + ", or give --server")
+	var config etcd.Config // the default prefix is the backend's, so that library users see the same locks
+	if o.Namespace != "" {
+		config.Prefix = strings.TrimSuffix(o.Namespace, "/") + "/"
 	}
-	client, err := etcdctl.Connect(etcdctl.Options{Endpoints: o.Server, DialTimeout: 2 * o.PingEvery})
+	client, err := Etcd(e)
 	if err != nil {
 		return nil, nil, err
 	}
-	store, err := etcd.Open(client, etcd.Config{Prefix: prefix})
-	if err != nil {
-		_ = client.Close()
-		return nil, nil, err
+	store, err := etcd.Open(client, config)
+	return withClient(func() { _ = client.Close() }, store, err)
+}
+
+// Etcd returns a client, which the caller must close. Like etcdctl, it reads
+// ETCDCTL_USER, ETCDCTL_PASSWORD, ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY. It
+// connects on the first request, or immediately if a user is set. The dial timeout is at
+// least 500ms. With e.Via, the certificate is verified against the first endpoint's name.
+func Etcd(e Endpoint) (*clientv3.Client, error) {
+	endpoints := strings.Split(e.Server, ",")
+	spec := &clientv3.ConfigSpec{
+		Endpoints: endpoints, DialTimeout: max(e.DialTimeout, time.Second/2),
+		// Without keepalives a dead connection goes unnoticed for minutes. 10s is gRPC's minimum.
+		KeepAliveTime: 10 * time.Second, KeepAliveTimeout: 2 * time.Second,
+		Secure: &clientv3.SecureConfig{
+			Cacert: os.Getenv("ETCDCTL_CACERT"), Cert: os.Getenv("ETCDCTL_CERT"), Key: os.Getenv("ETCDCTL_KEY"),
+			InsecureTransport: !strings.HasPrefix(endpoints[0], "https://"),
+		},
+		Auth: &clientv3.AuthConfig{},
 	}
-	return store, func() {
-		store.Close()
-		_ = client.Close()
-	}, nil
+	spec.Auth.Username, spec.Auth.Password, _ = strings.Cut(os.Getenv("ETCDCTL_USER"), ":")
+	if password := os.Getenv("ETCDCTL_PASSWORD"); password != "" {
+		spec.Auth.Password = password
+	}
+	config, err := clientv3.NewClientConfig(spec, zap.NewNop())
+	if err != nil {
+		return nil, fmt.Errorf("etcd client: %w", err)
+	}
+	if e.Via != "" {
+		config.Endpoints = []string{e.Via}
+		if config.TLS != nil {
+			config.Endpoints = []string{"https://" + e.Via}
+			config.TLS.ServerName = (&url.URL{Host: EtcdAddress(e.Server)}).Hostname()
+		}
+	}
+	config.Logger = zap.NewNop()
+	// gRPC's default reconnect backoff grows to two minutes.
+	reconnect := backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: config.DialTimeout}
+	config.DialOptions = []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: config.DialTimeout})}
+	client, err := clientv3.New(*config)
+	if err != nil {
+		return nil, fmt.Errorf("etcd client: %w", err)
+	}
+	return client, nil
+}
+
+// EtcdAddress returns the host:port of the first of the comma-separated endpoints.
+func EtcdAddress(endpoints string) string {
+	first, _, _ := strings.Cut(endpoints, ",")
+	if _, rest, found := strings.Cut(first, "://"); found {
+		return strings.TrimSuffix(rest, "/")
+	}
+	return first
 }

@@ -11,28 +11,34 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
+// KubernetesVariable is the environment variable that lists kubeconfig files.
+const KubernetesVariable = "KUBECONFIG"
+
 var kubernetesKind = Kind{
-	Name: "kubernetes", Server: "a kubeconfig file; without one, that of kubectl, or the service account of the pod", Variable: "KUBECONFIG",
-	Container: "an existing namespace; default that of the context", Open: openKubernetes,
+	Name: "kubernetes", Server: "a kubeconfig file; default that of kubectl, or the pod's service account", Variable: KubernetesVariable,
+	Namespace: "an existing namespace; default that of the context", Open: openKubernetes,
 }
 
 func openKubernetes(ctx context.Context, o Options) (lock.Store, func(), error) {
-	rules := clientcmd.NewDefaultClientConfigLoadingRules() // reads KUBECONFIG, which may be a list
-	rules.ExplicitPath = o.Server
-	loader := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil)
-	config, err := loader.ClientConfig()
+	kubeconfig := Kubeconfig(o.Server)
+	config, err := kubeconfig.ClientConfig()
 	if err != nil {
 		return nil, nil, err
 	}
-	namespace := o.Container
+	namespace := o.Namespace
 	if namespace == "" {
-		if namespace, _, err = loader.Namespace(); err != nil {
+		if namespace, _, err = kubeconfig.Namespace(); err != nil {
 			return nil, nil, err
 		}
 	}
 	store, err := kubernetes.Open(ctx, config, kubernetes.Config{Namespace: namespace})
-	if err != nil {
-		return nil, nil, err
-	}
-	return store, store.Close, nil
+	return withClient(func() {}, store, err)
+}
+
+// Kubeconfig returns the client configuration in file. If file is empty, it follows
+// kubectl's rules: KUBECONFIG, ~/.kube/config, then the pod's service account.
+func Kubeconfig(file string) clientcmd.ClientConfig {
+	rules := clientcmd.NewDefaultClientConfigLoadingRules()
+	rules.ExplicitPath = file
+	return clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil)
 }

@@ -4,7 +4,6 @@ package connect
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"time"
 
@@ -15,44 +14,58 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// mongoDatabase is used unless the user names another.
-const mongoDatabase = "lockproof"
+const (
+	// MongoDBVariable is the environment variable that holds a MongoDB connection string.
+	MongoDBVariable = "MONGODB_URI"
+	// MongoDatabase is the database of a namespace that names only a collection.
+	MongoDatabase = "lockproof"
+
+	// mongoDisconnectTimeout is how long closing a client waits for connections in use.
+	mongoDisconnectTimeout = time.Second
+)
 
 var mongodbKind = Kind{
-	Name: "mongodb", Server: "a connection string", Variable: "MONGODB_URI",
-	Container: `a collection, or DATABASE.COLLECTION; default "` + mongoDatabase + "." + defaultContainer + `"`, Open: openMongoDB,
+	Name: "mongodb", Server: "a connection string", Variable: MongoDBVariable,
+	Namespace: `a collection, or DATABASE.COLLECTION; default "` + MongoDatabase + "." + defaultNamespace + `"`, Open: openMongoDB,
 }
 
 func openMongoDB(ctx context.Context, o Options) (lock.Store, func(), error) {
-	o = o.complete("MONGODB_URI")
-	if o.Server == "" {
-		return nil, nil, errors.New("no MongoDB server is named; set MONGODB_URI, or give --server")
+	e := o.endpoint(MongoDBVariable)
+	if e.Server == "" {
+		return nil, nil, errNoServer("MongoDB", MongoDBVariable)
 	}
-	name, inside, named := strings.Cut(o.Container, ".")
-	if !named {
-		name, inside = mongoDatabase, o.Container
+	name, collection, qualified := strings.Cut(o.namespace(), ".")
+	if !qualified {
+		name, collection = MongoDatabase, o.namespace()
 	}
-	client, err := mongo.Connect(options.Client().ApplyURI(o.Server))
+	client, closeClient, err := MongoDB(e)
 	if err != nil {
 		return nil, nil, err
-	}
-	hangUp := func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		_ = client.Disconnect(ctx) // closes what is in use after that time
 	}
 	database := client.Database(name)
 	store, err := openOrCreate(o, func() (*mongodb.Store, error) {
-		return mongodb.Open(ctx, database.Collection(inside), mongodb.Config{})
+		return mongodb.Open(ctx, database.Collection(collection), mongodb.Config{})
 	}, func() error {
-		return mongodb.CreateCollection(ctx, database, mongodb.CollectionConfig{Name: inside})
+		return mongodb.CreateCollection(ctx, database, mongodb.CollectionConfig{Name: collection})
 	})
-	if err != nil {
-		hangUp()
+	return withClient(closeClient, store, err)
+}
+
+// MongoDB returns a client and a function that closes it. Its settings, timeouts
+// included, come from the connection string and then from opts. With e.Via it connects
+// directly instead of discovering the replica set, and the server's certificate, if any,
+// must be valid for the proxy's name.
+func MongoDB(e Endpoint, opts ...*options.ClientOptions) (client *mongo.Client, closeClient func(), err error) {
+	o := options.Client().ApplyURI(e.Server)
+	if e.Via != "" {
+		o.SetHosts([]string{e.Via}).SetDirect(true)
+	}
+	if client, err = mongo.Connect(append([]*options.ClientOptions{o}, opts...)...); err != nil {
 		return nil, nil, err
 	}
-	return store, func() {
-		store.Close()
-		hangUp()
+	return client, func() {
+		ctx, cancel := context.WithTimeout(context.Background(), mongoDisconnectTimeout)
+		defer cancel()
+		_ = client.Disconnect(ctx)
 	}, nil
 }

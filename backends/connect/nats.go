@@ -15,28 +15,20 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-var natsKind = Kind{
-	Name: "nats", Server: "URLs separated by commas, with user and password if needed", Variable: "NATS_URL",
-	Container: `a key-value bucket; default "` + defaultContainer + `"`, Open: openNATS,
-}
+// NATSVariable is the environment variable that holds comma-separated NATS URLs.
+const NATSVariable = "NATS_URL"
 
-// NATSOptions are the settings of a connection that a lock depends on: it notices soon
-// that the server is gone, never gives up, and keeps no request back to send it late.
-func NATSOptions(pingEvery time.Duration) []natsgo.Option {
-	return []natsgo.Option{
-		natsgo.MaxReconnects(-1), natsgo.ReconnectWait(20 * time.Millisecond), natsgo.ReconnectBufSize(-1),
-		natsgo.Timeout(2 * pingEvery), natsgo.PingInterval(pingEvery), natsgo.MaxPingsOutstanding(2),
-		// What was under way reports that the connection broke; the default prints it too.
-		natsgo.ErrorHandler(func(*natsgo.Conn, *natsgo.Subscription, error) {}),
-	}
+var natsKind = Kind{
+	Name: "nats", Server: "URLs separated by commas, with user and password if needed", Variable: NATSVariable,
+	Namespace: `a key-value bucket; default "` + defaultNamespace + `"`, Open: openNATS,
 }
 
 func openNATS(ctx context.Context, o Options) (lock.Store, func(), error) {
-	o = o.complete("NATS_URL")
-	if o.Server == "" {
-		return nil, nil, errors.New("no NATS server is named; set NATS_URL, or give --server")
+	url := o.endpoint(NATSVariable).Server
+	if url == "" {
+		return nil, nil, errNoServer("NATS", NATSVariable)
 	}
-	conn, err := ConnectNATS(o.Server, NATSOptions(o.PingEvery)...)
+	conn, err := NATS(url, NATSOptions(o.pingEvery())...)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -46,9 +38,9 @@ func openNATS(ctx context.Context, o Options) (lock.Store, func(), error) {
 		return nil, nil, err
 	}
 	store, err := openOrCreate(o, func() (*nats.Store, error) {
-		return nats.Open(ctx, js, nats.Config{Bucket: o.Container})
+		return nats.Open(ctx, js, nats.Config{Bucket: o.namespace()})
 	}, func() error {
-		return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.Container})
+		return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.namespace()})
 	})
 	if err != nil {
 		conn.Close()
@@ -60,23 +52,35 @@ func openNATS(ctx context.Context, o Options) (lock.Store, func(), error) {
 	}, nil
 }
 
-// ConnectNATS connects to a server with the credentials that the environment names.
-func ConnectNATS(server string, options ...natsgo.Option) (*natsgo.Conn, error) {
+// NATSOptions returns the connection settings that a lock depends on: detect a dead
+// server quickly, reconnect forever, and never buffer requests while disconnected.
+func NATSOptions(pingEvery time.Duration) []natsgo.Option {
+	return []natsgo.Option{
+		natsgo.MaxReconnects(-1), natsgo.ReconnectWait(20 * time.Millisecond), natsgo.ReconnectBufSize(-1),
+		natsgo.Timeout(2 * pingEvery), natsgo.PingInterval(pingEvery), natsgo.MaxPingsOutstanding(2),
+		// The default handler prints to stderr. Requests in flight return the error anyway.
+		natsgo.ErrorHandler(func(*natsgo.Conn, *natsgo.Subscription, error) {}),
+	}
+}
+
+// NATS connects to url with the given options and [NATSCredentials].
+func NATS(url string, options ...natsgo.Option) (*natsgo.Conn, error) {
 	credentials, err := NATSCredentials()
 	if err != nil {
 		return nil, err
 	}
-	conn, err := natsgo.Connect(server, slices.Concat(options, credentials, []natsgo.Option{natsgo.Name("lockproof")})...)
+	conn, err := natsgo.Connect(url, slices.Concat(options, credentials, []natsgo.Option{natsgo.Name("lockproof")})...)
 	if errors.Is(err, natsgo.ErrAuthorization) {
-		err = fmt.Errorf("%w; user and password are part of the address or of NATS_USER and NATS_PASSWORD, and NATS_CREDS names a file", err)
+		err = fmt.Errorf("%w; put user and password in the URL or in NATS_USER and NATS_PASSWORD, or set NATS_CREDS to a file", err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("nats: %w", err) // without the URL, which may have a password
+		return nil, fmt.Errorf("nats: %w", err) // omit the URL, which may contain a password
 	}
 	return conn, nil
 }
 
-// NATSCredentials reads the variables that the command nats reads.
+// NATSCredentials returns options for the environment variables that the nats CLI reads:
+// NATS_USER, NATS_PASSWORD, NATS_CREDS, NATS_NKEY, NATS_CA, NATS_CERT and NATS_KEY.
 func NATSCredentials() ([]natsgo.Option, error) {
 	var options []natsgo.Option
 	if user := os.Getenv("NATS_USER"); user != "" {

@@ -4,6 +4,9 @@ package connect
 
 import (
 	"context"
+	"net"
+	"strconv"
+	"sync"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -11,33 +14,81 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
+// PostgresVariable is the environment variable that holds a PostgreSQL connection string.
+const PostgresVariable = "LOCKPROOF_POSTGRES_URL"
+
 var postgresKind = Kind{
-	Name: "postgres", Server: "a connection string; without one, PGHOST and what else psql reads", Variable: "LOCKPROOF_POSTGRES_URL",
-	Container: `a table, or SCHEMA.TABLE; default "` + defaultContainer + `"`, Open: openPostgres,
+	Name: "postgres", Server: "a connection string; default PGHOST and the other variables of psql", Variable: PostgresVariable,
+	Namespace: `a table, or SCHEMA.TABLE; default "` + defaultNamespace + `"`, Open: openPostgres,
 }
 
 func openPostgres(ctx context.Context, o Options) (lock.Store, func(), error) {
-	o = o.complete("LOCKPROOF_POSTGRES_URL")
-	config, err := pgxpool.ParseConfig(o.Server)
-	if err != nil {
-		return nil, nil, err
-	}
-	config.ConnConfig.ConnectTimeout = 2 * o.PingEvery
-	pool, err := pgxpool.NewWithConfig(ctx, config)
+	pool, closePool, err := Postgres(ctx, o.endpoint(PostgresVariable))
 	if err != nil {
 		return nil, nil, err
 	}
 	store, err := openOrCreate(o, func() (*postgres.Store, error) {
-		return postgres.Open(ctx, pool, postgres.Config{Table: o.Container})
+		return postgres.Open(ctx, pool, postgres.Config{Table: o.namespace()})
 	}, func() error {
-		return postgres.CreateTable(ctx, pool, o.Container)
+		return postgres.CreateTable(ctx, pool, o.namespace())
 	})
+	return withClient(closePool, store, err)
+}
+
+// Postgres returns a connection pool and a function that closes it, including the
+// connections in use. With e.Via, the certificate is still verified against the
+// server's name.
+func Postgres(ctx context.Context, e Endpoint) (pool *pgxpool.Pool, closePool func(), err error) {
+	config, err := pgxpool.ParseConfig(e.Server)
 	if err != nil {
-		pool.Close()
 		return nil, nil, err
 	}
-	return store, func() {
-		store.Close()
+	if e.Via != "" {
+		host, port, err := net.SplitHostPort(e.Via)
+		if err != nil {
+			return nil, nil, err
+		}
+		number, err := strconv.ParseUint(port, 10, 16)
+		if err != nil {
+			return nil, nil, err
+		}
+		config.ConnConfig.Host, config.ConnConfig.Port, config.ConnConfig.Fallbacks = host, uint16(number), nil
+	}
+	if e.DialTimeout > 0 {
+		config.ConnConfig.ConnectTimeout = e.DialTimeout
+	}
+	var open sync.Map // set of *trackedConn; Pool.Close alone would wait for those in use
+	dial := config.ConnConfig.DialFunc
+	config.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		tracked := &trackedConn{Conn: conn, open: &open}
+		open.Store(tracked, nil)
+		return tracked, nil
+	}
+	if pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
+		return nil, nil, err
+	}
+	return pool, func() {
+		// Idle connections say goodbye to the server first, so that it logs no error.
+		for _, idle := range pool.AcquireAllIdle(context.Background()) {
+			_ = idle.Hijack().Close(context.Background())
+		}
+		open.Range(func(conn, _ any) bool { _ = conn.(net.Conn).Close(); return true })
 		pool.Close()
 	}, nil
+}
+
+// trackedConn removes itself from a set of open connections when it is closed.
+type trackedConn struct {
+	net.Conn
+	open *sync.Map
+}
+
+// Close implements [net.Conn].
+func (c *trackedConn) Close() error {
+	c.open.Delete(c)
+	return c.Conn.Close()
 }

@@ -4,7 +4,6 @@ package connect
 
 import (
 	"context"
-	"errors"
 	"sync"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -14,38 +13,47 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
+// RedisVariable is the environment variable that holds the URL of a Redis server.
+const RedisVariable = "LOCKPROOF_REDIS_URL"
+
 var redisKind = Kind{
-	Name: "redis", Server: "a URL, with user and password if needed", Variable: "LOCKPROOF_REDIS_URL",
-	Container: `what the names of keys begin with, before a colon; default "lockproof"`, Open: openRedis,
+	Name: "redis", Server: "a URL, with user and password if needed", Variable: RedisVariable,
+	Namespace: `a key prefix, followed by a colon; default "lockproof"`, Open: openRedis,
 }
 
-// silenceRedis turns off the client library's global logger, which would write to
-// standard error without redaction. The errors that it logs are also returned.
+func openRedis(ctx context.Context, o Options) (lock.Store, func(), error) {
+	e := o.endpoint(RedisVariable)
+	if e.Server == "" {
+		return nil, nil, errNoServer("Redis", RedisVariable)
+	}
+	var config redis.Config // the default prefix is the backend's, so that library users see the same locks
+	if o.Namespace != "" {
+		config.Prefix = o.Namespace + ":"
+	}
+	client, err := Redis(e)
+	if err != nil {
+		return nil, nil, err
+	}
+	store, err := redis.Open(ctx, client, config)
+	return withClient(func() { _ = client.Close() }, store, err)
+}
+
+// silenceRedis turns off the SDK's global logger, which would write to stderr without
+// redaction. The errors that it logs are also returned.
 var silenceRedis = sync.OnceFunc(func() { goredis.SetLogger(&logging.VoidLogger{}) })
 
-func openRedis(ctx context.Context, o Options) (lock.Store, func(), error) {
-	prefix := "" // the backend's default, so that programs find the same locks
-	if o.Container != "" {
-		prefix = o.Container + ":"
-	}
-	o = o.complete("LOCKPROOF_REDIS_URL")
-	if o.Server == "" {
-		return nil, nil, errors.New("no Redis server is named; set LOCKPROOF_REDIS_URL, or give --server")
-	}
+// Redis returns a client that honors context deadlines. The caller must close it. With
+// e.Via, the certificate is still verified against the server's name. The first call
+// turns off the SDK's global logger.
+func Redis(e Endpoint) (*goredis.Client, error) {
 	silenceRedis()
-	options, err := goredis.ParseURL(o.Server)
+	options, err := goredis.ParseURL(e.Server)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	options.DialTimeout = 2 * o.PingEvery
-	client := goredis.NewClient(options)
-	store, err := redis.Open(ctx, client, redis.Config{Prefix: prefix})
-	if err != nil {
-		_ = client.Close()
-		return nil, nil, err
+	if e.Via != "" {
+		options.Addr = e.Via
 	}
-	return store, func() {
-		store.Close()
-		_ = client.Close()
-	}, nil
+	options.DialTimeout, options.ContextTimeoutEnabled = e.DialTimeout, true
+	return goredis.NewClient(options), nil
 }

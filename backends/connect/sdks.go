@@ -2,11 +2,10 @@
 
 package connect
 
-// leftOut ends the answer to a name that this build does not know, if it knows fewer
-// than others.
-const leftOut = ""
+// liteHint is appended to the error for an unknown backend in a lite build.
+const liteHint = ""
 
-// sdkKinds are the stores that the tag lite leaves out.
+// sdkKinds returns the backends that the build tag lite omits.
 func sdkKinds() []Kind {
 	return []Kind{dynamodbKind, etcdKind, kubernetesKind, mongodbKind, postgresKind, redisKind}
 }

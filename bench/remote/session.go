@@ -112,7 +112,7 @@ func (s *session) connect(ctx context.Context, number int, trace func(bench.Call
 		return nil, err
 	}
 	store, hangUp, err := kind.Open(ctx, connect.Options{
-		Container: s.spec.Container, Existing: true, PingEvery: min(max(s.spec.Settings.TTL/2, 50*time.Millisecond), 5*time.Second),
+		Namespace: s.spec.Container, Existing: true, PingEvery: min(max(s.spec.Settings.TTL/2, 50*time.Millisecond), 5*time.Second),
 	})
 	if errors.Is(err, lock.ErrRefused) {
 		return nil, fmt.Errorf("%s does not have what the coordinator made there; is it the same server? %w", s.spec.Backend, err)

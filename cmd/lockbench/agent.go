@@ -72,7 +72,7 @@ func joinNATS(ctx context.Context) (conn *natsgo.Conn, build string, err error) 
 	if url == "" {
 		return nil, "", errors.New("no NATS server is named; set NATS_URL to one that all machines reach")
 	}
-	conn, err = userstores.ConnectNATS(url, natsgo.NoReconnect(), natsgo.Timeout(5*time.Second), natsgo.PingInterval(2*time.Second), natsgo.MaxPingsOutstanding(2))
+	conn, err = userstores.NATS(url, natsgo.NoReconnect(), natsgo.Timeout(5*time.Second), natsgo.PingInterval(2*time.Second), natsgo.MaxPingsOutstanding(2))
 	if err != nil {
 		return nil, "", err
 	}

@@ -88,7 +88,7 @@ func (o *options) places() []string {
 // storeOptions has a connection checked often enough to notice within a renewal that it is
 // dead.
 func (o *options) storeOptions() connect.Options {
-	return connect.Options{Server: o.server, Container: o.container, PingEvery: o.ttl / 20}
+	return connect.Options{Server: o.server, Namespace: o.container, PingEvery: o.ttl / 20}
 }
 
 func (o *options) config(hooks lock.Hooks) lock.Config {
@@ -109,7 +109,7 @@ func backends() []string {
 func describedBackends() []cobra.Completion {
 	var all []cobra.Completion
 	for _, k := range connect.All() {
-		all = append(all, cobra.CompletionWithDesc(k.Name, "--server: "+k.Server+"; --container: "+k.Container))
+		all = append(all, cobra.CompletionWithDesc(k.Name, "--server: "+k.Server+"; --container: "+k.Namespace))
 	}
 	return all
 }

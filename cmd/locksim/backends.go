@@ -44,7 +44,7 @@ func describeBackend(name string) string {
 // checkBackend returns an error that lists the backends if name is unknown.
 func checkBackend(name string) error {
 	if !slices.Contains(backendNames(), name) {
-		return fmt.Errorf("unknown backend %q; available: %s%s", name, strings.Join(backendNames(), ", "), testbed.LeftOut)
+		return fmt.Errorf("unknown backend %q; available: %s%s", name, strings.Join(backendNames(), ", "), testbed.LiteHint)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func build(cmd *cobra.Command, dir, out string, tags []string) error {
 		build         func(dir, file string) error
 	}{
 		{name, harness.CommandPrefix + command, func(dir, file string) error { return wasm.BuildNative(cmd.Context(), dir, file) }},
-		{name + ".wasm", wasmPrefix + name + ".wasm", func(dir, file string) error { return buildForSimulator(cmd, dir, file, tags) }},
+		{name + ".wasm", wasm.Prefix + name + ".wasm", func(dir, file string) error { return buildForSimulator(cmd, dir, file, tags) }},
 	} {
 		file, err := filepath.Abs(program.file)
 		if err == nil {

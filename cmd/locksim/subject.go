@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
 // trust reports whether a subject may start a program on the host.
@@ -87,7 +88,7 @@ func registerAllowExec(fl *pflag.FlagSet, allow *bool) {
 // subjectFiles returns the paths that may make up a subject: its wasm file, or its
 // executable and arguments, any of which may name a script or an archive.
 func subjectFiles(name string) []string {
-	if file, ok := strings.CutPrefix(name, wasmPrefix); ok {
+	if file, ok := strings.CutPrefix(name, wasm.Prefix); ok {
 		return []string{file}
 	}
 	command, ok := strings.CutPrefix(name, harness.CommandPrefix)

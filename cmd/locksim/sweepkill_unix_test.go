@@ -59,7 +59,7 @@ func (s *sweepUnderFire) serve(t *testing.T) *process {
 func (s *sweepUnderFire) reached(t *testing.T, name string, seeds int) {
 	t.Helper()
 	for s.ctx.Err() == nil {
-		if conn, err := userstores.ConnectNATS(s.url); err == nil {
+		if conn, err := userstores.NATS(s.url); err == nil {
 			remote, err := fleet.Open(s.ctx, conn, name)
 			var p fleet.Progress
 			if err == nil {
@@ -158,7 +158,7 @@ func TestASweepWhoseProcessesAreKilledLosesNothing(t *testing.T) {
 func (s *sweepUnderFire) reachable(t *testing.T) {
 	t.Helper()
 	for s.ctx.Err() == nil {
-		if conn, err := userstores.ConnectNATS(s.url); err == nil {
+		if conn, err := userstores.NATS(s.url); err == nil {
 			conn.Close()
 			return
 		}

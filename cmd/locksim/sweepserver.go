@@ -73,7 +73,7 @@ func (f *sweepServerFlags) connect(ctx context.Context, mode serverMode) (*sweep
 		if url == "" {
 			url = servers.NATSURL()
 		}
-		conn, err := userstores.ConnectNATS(url, sweepConnectOptions()...)
+		conn, err := userstores.NATS(url, sweepConnectOptions()...)
 		return &sweepServer{conn: conn, url: url}, err
 	}
 	return f.connectLocal(ctx, mode)

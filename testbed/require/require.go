@@ -1,12 +1,12 @@
-// Package require decides whether a test without its server is skipped or
-// fails.
+// Package require decides whether a test whose server is missing is skipped or fails.
 //
-// Set LOCKPROOF_REQUIRE to the servers that must be there, separated by commas
-// ("nats,dynamodb"), as CI does; a test that cannot have one of them fails.
-// Without that, it is skipped and says what to start. A server that is there
-// and does not work fails a test in any case.
+// By default the test is skipped with a message that says how to get the server. It fails
+// instead if the environment variable LOCKPROOF_REQUIRE, a comma-separated list such as
+// "nats,dynamodb", names the server; CI sets it. A server that is installed but broken always
+// fails the test.
 //
-// Tests on external servers run only with LOCKPROOF_FULL=1; see package slow.
+// [Enabled] and [Server] are for this repository's tests, which use external servers only with
+// LOCKPROOF_FULL=1.
 package require
 
 import (
@@ -40,13 +40,18 @@ func Enabled(t testing.TB, server string) {
 	}
 }
 
-// Server ends the test unless err, the outcome of starting the server, is nil.
-// If err says that the server is missing (it, or one that it wraps, has a
-// method Missing that returns true), the test is skipped, or fails where the
-// server is required; any other error fails it. It also skips as Enabled does.
+// Server calls [Enabled] and then [Available].
 func Server(t testing.TB, server string, err error) {
 	t.Helper()
 	Enabled(t, server)
+	Available(t, server, err)
+}
+
+// Available ends the test unless err, the result of finding or starting the server, is
+// nil. It skips the test if the server is missing and not required, and fails it
+// otherwise. The server is missing if err wraps an error whose Missing method is true.
+func Available(t testing.TB, server string, err error) {
+	t.Helper()
 	if err == nil {
 		return
 	}

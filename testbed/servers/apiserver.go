@@ -31,7 +31,7 @@ const apiServerProbeTimeout = 5 * time.Second
 
 // controlPlane is a kube-apiserver and its etcd, as child processes on 127.0.0.1.
 type controlPlane struct {
-	etcd, api *Installed
+	etcd, api *Process
 
 	certificate []byte // PEM, followed by its CA
 	adminToken  string // may do everything
@@ -50,7 +50,7 @@ func newControlPlane(programs kubernetesPrograms, port int) (*controlPlane, erro
 		return nil, errors.Join(err, etcdDir.Remove())
 	}
 	c := &controlPlane{etcd: etcd(programs.etcd, etcdDir, nil), adminToken: rand.Text(), nobodyToken: rand.Text()}
-	c.api = &Installed{
+	c.api = &Process{
 		name: "kube-apiserver", dir: dir, answers: c.ready,
 		quit: os.Kill, // it has no state, and open watches delay a graceful shutdown by a minute
 		command: func(port int) (*exec.Cmd, error) {

@@ -14,10 +14,10 @@ import (
 // childGrace is how long after a child's end its output may still be read.
 const childGrace = 2 * time.Second
 
-// process is a child process that ends with this one, even if this one is killed with
+// childProcess is a child process that ends with this one, even if this one is killed with
 // signal 9: its standard input is a pipe that the kernel then closes, which the
 // child must watch for, and on Linux the kernel kills it besides.
-type process struct {
+type childProcess struct {
 	cmd   *exec.Cmd
 	stdin io.WriteCloser
 	out   *child.Tail
@@ -27,8 +27,8 @@ type process struct {
 
 // startChild starts cmd, whose standard streams it sets. The goroutine that it
 // starts ends when the process does.
-func startChild(cmd *exec.Cmd) (*process, error) {
-	c := &process{cmd: cmd, out: &child.Tail{}, done: make(chan struct{})}
+func startChild(cmd *exec.Cmd) (*childProcess, error) {
+	c := &childProcess{cmd: cmd, out: &child.Tail{}, done: make(chan struct{})}
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func startChild(cmd *exec.Cmd) (*process, error) {
 
 // stop kills the process and waits until it is gone. It may be called more than
 // once.
-func (c *process) stop() {
+func (c *childProcess) stop() {
 	_ = c.cmd.Process.Kill()
 	_ = c.stdin.Close()
 	<-c.done
@@ -54,7 +54,7 @@ func (c *process) stop() {
 
 // quit sends the process a signal upon which it ends in order, and waits until it is
 // gone; one that takes longer than patience is killed.
-func (c *process) quit(signal os.Signal, patience time.Duration) {
+func (c *childProcess) quit(signal os.Signal, patience time.Duration) {
 	_ = c.cmd.Process.Signal(signal) // it may be gone already
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
@@ -67,7 +67,7 @@ func (c *process) quit(signal os.Signal, patience time.Duration) {
 
 // ended returns how the process ended, with what it said last, or nil if it
 // runs.
-func (c *process) ended() error {
+func (c *childProcess) ended() error {
 	select {
 	case <-c.done:
 	default:

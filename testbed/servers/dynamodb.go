@@ -5,7 +5,6 @@ package servers
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,11 +15,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
-)
 
-// dynamoDBEndpointVariable names the environment variable by which users point
-// a program at a DynamoDB of their own.
-const dynamoDBEndpointVariable = "LOCKPROOF_DYNAMODB_ENDPOINT"
+	"github.com/lockproof/lockproof/backends/connect"
+)
 
 const (
 	// dynamoDBStartTimeout bounds a start whose context has no earlier deadline.
@@ -38,7 +35,7 @@ const (
 
 // DynamoDBEndpoint returns the value of LOCKPROOF_DYNAMODB_ENDPOINT, the server
 // that the user wants used ("http://127.0.0.1:8000"), or "".
-func DynamoDBEndpoint() string { return os.Getenv(dynamoDBEndpointVariable) }
+func DynamoDBEndpoint() string { return os.Getenv(connect.DynamoDBVariable) }
 
 // DynamoDBConfig configures a DynamoDB Local. The zero value works.
 type DynamoDBConfig struct {
@@ -60,7 +57,7 @@ func (c DynamoDBConfig) validate() error {
 // that this process started. Its methods may be called from any goroutine.
 type DynamoDB struct {
 	endpoint string
-	local    *process          // nil unless it is a child process
+	local    *childProcess     // nil unless it is a child process
 	box      *runningContainer // nil unless it runs in Docker
 	dir      string
 	stop     sync.Once
@@ -84,7 +81,7 @@ func StartDynamoDB(ctx context.Context, config DynamoDBConfig) (*DynamoDB, error
 	if endpoint := DynamoDBEndpoint(); endpoint != "" {
 		d := &DynamoDB{endpoint: endpoint}
 		if err := d.answers(ctx); err != nil {
-			return nil, fmt.Errorf("servers: DynamoDB at %s, which %s names: %w", endpoint, dynamoDBEndpointVariable, err)
+			return nil, fmt.Errorf("servers: DynamoDB at %s, which %s names: %w", endpoint, connect.DynamoDBVariable, err)
 		}
 		return d, nil
 	}
@@ -212,7 +209,7 @@ func (d *DynamoDB) Connect(endpoint string) (client *dynamodb.Client, closeIdle 
 	if k := os.Getenv("AWS_ACCESS_KEY_ID"); k != "" && !d.Local() {
 		key, secret, session = k, os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SESSION_TOKEN")
 	}
-	return ConnectDynamoDB(endpoint, DynamoDBRegion(), credentials.NewStaticCredentialsProvider(key, secret, session))
+	return connect.DynamoDB(endpoint, DynamoDBRegion(), credentials.NewStaticCredentialsProvider(key, secret, session))
 }
 
 // DynamoDBRegion returns the region of the user's own server, or that of a server that was started
@@ -222,21 +219,6 @@ func DynamoDBRegion() string {
 		return r
 	}
 	return dynamoDBLocalRegion
-}
-
-// ConnectDynamoDB returns a client of the server at endpoint, whoever started it. closeIdle closes its
-// idle connections.
-func ConnectDynamoDB(endpoint, region string, login aws.CredentialsProvider) (client *dynamodb.Client, closeIdle func()) {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.Proxy = nil // the endpoint is what was asked for
-	transport.MaxIdleConnsPerHost = 64
-	client = dynamodb.New(dynamodb.Options{
-		BaseEndpoint: aws.String(endpoint),
-		Region:       region,
-		Credentials:  login,
-		HTTPClient:   &http.Client{Transport: transport},
-	})
-	return client, transport.CloseIdleConnections
 }
 
 // Stop ends a server that was started here, and leaves the user's own alone. It

@@ -6,6 +6,8 @@ import (
 	"context"
 	_ "embed"
 	"runtime"
+
+	"github.com/lockproof/lockproof/backends/connect"
 )
 
 // DynamoDBLocalVersion is the release of com.amazonaws:DynamoDBLocal that is
@@ -32,7 +34,7 @@ func dynamoDBRelease() mavenRelease {
 		jars:     []mavenJar{{"com.amazonaws", "DynamoDBLocal", DynamoDBLocalVersion}},
 		sums:     dynamoDBSums,
 		launcher: dynamoDBLauncher,
-		own:      "set " + dynamoDBEndpointVariable + " to a running DynamoDB",
+		own:      "set " + connect.DynamoDBVariable + " to a running DynamoDB",
 	}
 }
 
@@ -72,5 +74,5 @@ func dynamoDBPlatform(goos, goarch string) error {
 	}
 	return &MissingError{"dynamodb",
 		"DynamoDB Local from Maven Central has no native library for " + goos + "/" + goarch,
-		"start the image amazon/dynamodb-local and set " + dynamoDBEndpointVariable + "=http://127.0.0.1:8000"}
+		"start the image amazon/dynamodb-local and set " + connect.DynamoDBVariable + "=http://127.0.0.1:8000"}
 }

@@ -17,7 +17,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/lockproof/lockproof/backends/connect/etcdctl"
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
@@ -28,13 +28,13 @@ var etcdPackage = condaPackage{server: "etcd", title: "etcd", version: EtcdVersi
 
 // EtcdEndpoints returns the value of ETCDCTL_ENDPOINTS, the servers that the user wants
 // used ("127.0.0.1:2379"), or "".
-func EtcdEndpoints() string { return os.Getenv(etcdctl.Variable) }
+func EtcdEndpoints() string { return os.Getenv(connect.EtcdVariable) }
 
 // Etcd is an etcd server: the user's own, or one that this process started. Its methods
 // may be called from any goroutine.
 type Etcd struct {
-	local    *Installed // nil for the user's own
-	own      string     // the endpoints of the user's own
+	local    *Process // nil for the user's own
+	own      string   // the endpoints of the user's own
 	describe string
 }
 
@@ -52,7 +52,7 @@ func StartEtcd(ctx context.Context, options ...string) (*Etcd, error) {
 	if endpoints := EtcdEndpoints(); endpoints != "" {
 		e := &Etcd{own: endpoints}
 		if err := e.introduce(ctx); err != nil {
-			return nil, fmt.Errorf("servers: etcd, which %s names: %w", etcdctl.Variable, err)
+			return nil, fmt.Errorf("servers: etcd, which %s names: %w", connect.EtcdVariable, err)
 		}
 		e.describe += " at " + e.Address()
 		return e, nil
@@ -77,10 +77,10 @@ func StartEtcd(ctx context.Context, options ...string) (*Etcd, error) {
 }
 
 // etcd is a member without others, whose name is that of its folder.
-func etcd(program string, dir *tempdir.Dir, options []string) *Installed {
+func etcd(program string, dir *tempdir.Dir, options []string) *Process {
 	name := filepath.Base(dir.Path())
 	const nobody = "http://127.0.0.1:0" // no other member connects
-	return &Installed{
+	return &Process{
 		name: "etcd", dir: dir, quit: syscall.SIGTERM,
 		command: func(port int) (*exec.Cmd, error) {
 			url := "http://" + loopback(port)
@@ -111,7 +111,7 @@ const etcdTry = 2 * time.Second
 func askEtcd(ctx context.Context, endpoints string, ask func(context.Context, *clientv3.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, etcdTry)
 	defer cancel()
-	client, err := etcdctl.Connect(etcdctl.Options{Endpoints: endpoints})
+	client, err := connect.Etcd(connect.Endpoint{Server: endpoints})
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func etcdProgram() (string, error) {
 		return program, nil
 	}
 	return etcdPackage.find("no etcd in PATH",
-		"install etcd (Debian, Ubuntu: `apt-get install etcd-server`; macOS: `brew install etcd`), or set "+etcdctl.Variable+" to a running one")
+		"install etcd (Debian, Ubuntu: `apt-get install etcd-server`; macOS: `brew install etcd`), or set "+connect.EtcdVariable+" to a running one")
 }
 
 // GetEtcd installs etcd as GetMongoDB does MongoDB. It does nothing if there is an etcd.
@@ -164,25 +164,15 @@ func (e *Etcd) endpoints() string {
 func (e *Etcd) Describe() string { return e.describe }
 
 // Local returns the server if it was started here, to stop and start it, and else nil.
-func (e *Etcd) Local() *Installed { return e.local }
+func (e *Etcd) Local() *Process { return e.local }
 
 // Address is host:port of the server, for a proxy; of the first if the user named several.
-func (e *Etcd) Address() string { return etcdctl.Address(e.endpoints()) }
+func (e *Etcd) Address() string { return connect.EtcdAddress(e.endpoints()) }
 
 // Connect returns a client with a connection of its own, which the caller closes. via, if
 // not empty, takes the place of the server's address, for a proxy.
 func (e *Etcd) Connect(via string, dialTimeout time.Duration) (*clientv3.Client, error) {
-	return etcdctl.Connect(etcdctl.Options{Endpoints: e.endpoints(), Via: via, DialTimeout: dialTimeout})
-}
-
-// AttachEtcd is Connect in another process than the one that has the Etcd, with the same
-// environment.
-func AttachEtcd(via string, dialTimeout time.Duration) (*clientv3.Client, error) {
-	endpoints := EtcdEndpoints()
-	if endpoints == "" {
-		endpoints = via
-	}
-	return etcdctl.Connect(etcdctl.Options{Endpoints: endpoints, Via: via, DialTimeout: dialTimeout})
+	return connect.Etcd(connect.Endpoint{Server: e.endpoints(), Via: via, DialTimeout: dialTimeout})
 }
 
 // Stop ends a server that was started here, with its data, and leaves the user's own

@@ -63,7 +63,7 @@ func (c FirestoreConfig) validate() error {
 type Firestore struct {
 	host    string
 	version string
-	local   *process          // nil for the user's own, and in Docker
+	local   *childProcess     // nil for the user's own, and in Docker
 	box     *runningContainer // of one in Docker
 	dir     string
 	stop    sync.Once

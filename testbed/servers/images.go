@@ -9,6 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/testcontainers/testcontainers-go/wait"
+
+	"github.com/lockproof/lockproof/backends/connect"
 )
 
 // image is how a store is run in Docker. Docker/compose.yml runs the same ones;
@@ -46,7 +48,7 @@ var (
 		command: []string{"-Xmx" + dynamoDBHeap, "-Djava.library.path=DynamoDBLocal_lib",
 			"-jar", "DynamoDBLocal.jar", "-inMemory", "-disableTelemetry"},
 		readyPath: "/", readyStatus: http.StatusBadRequest,
-		variable: dynamoDBEndpointVariable,
+		variable: connect.DynamoDBVariable,
 	}
 	// mongoDBImage is one member of a replica set that has still to be initiated:
 	// only a replica set has majority writes that mean something.
@@ -73,7 +75,7 @@ var (
 		command:   []string{"nats-server", "-js", "-sd", "/data", "-m", "8222"},
 		memory:    []string{"/data"},
 		readyLine: "Server is ready",
-		variable:  natsURLVariable,
+		variable:  connect.NATSVariable,
 	}
 )
 

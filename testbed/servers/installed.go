@@ -30,10 +30,10 @@ const (
 	installedTries = 5
 )
 
-// Installed is a server that a system's package manager installs, started here as a
+// Process is a server that a system's package manager installs, started here as a
 // child process on 127.0.0.1, with its data in a temporary directory. Its methods may
 // be called from any goroutine.
-type Installed struct {
+type Process struct {
 	name string // for messages
 	dir  *tempdir.Dir
 	// command is the server on a port. It stays in the foreground.
@@ -46,7 +46,7 @@ type Installed struct {
 	port atomic.Int64 // fixed by the first start
 
 	mu      sync.Mutex
-	local   *process // nil while shut down
+	local   *childProcess // nil while shut down
 	stopped bool
 }
 
@@ -69,13 +69,13 @@ func newestRelease(places []string) string {
 }
 
 // Address is host:port of the server.
-func (i *Installed) Address() string { return loopback(int(i.port.Load())) }
+func (i *Process) Address() string { return loopback(int(i.port.Load())) }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // Start starts a server that was shut down, on the same port and data. It does nothing
 // to a server that runs, and fails after Stop.
-func (i *Installed) Start(ctx context.Context) error {
+func (i *Process) Start(ctx context.Context) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	switch {
@@ -108,7 +108,7 @@ func (i *Installed) Start(ctx context.Context) error {
 }
 
 // launch is called with i.mu held.
-func (i *Installed) launch(ctx context.Context, port int) error {
+func (i *Process) launch(ctx context.Context, port int) error {
 	cmd, err := i.command(port)
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func (i *Installed) launch(ctx context.Context, port int) error {
 
 // Shutdown stops the server in an orderly way and keeps its port and data for Start.
 // Clients see their connections close. It does nothing to a server that is not running.
-func (i *Installed) Shutdown() error {
+func (i *Process) Shutdown() error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.shutdown()
@@ -148,7 +148,7 @@ func (i *Installed) Shutdown() error {
 }
 
 // shutdown is called with i.mu held.
-func (i *Installed) shutdown() {
+func (i *Process) shutdown() {
 	if i.local != nil {
 		i.local.quit(i.quit, installedStopTimeout)
 		i.local = nil
@@ -156,7 +156,7 @@ func (i *Installed) shutdown() {
 }
 
 // Kill ends the server at once, as a crash would, and keeps its port and data for Start.
-func (i *Installed) Kill() {
+func (i *Process) Kill() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.local != nil {
@@ -167,7 +167,7 @@ func (i *Installed) Kill() {
 
 // Stop ends the server for good, with its data. It returns when the process is gone and
 // may be called more than once.
-func (i *Installed) Stop() error {
+func (i *Process) Stop() error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.shutdown()

@@ -27,7 +27,7 @@ const installedHelperVariable = "LOCKPROOF_TEST_START_INSTALLED"
 type own interface {
 	Address() string
 	Describe() string
-	Local() *servers.Installed
+	Local() *servers.Process
 	Stop() error
 }
 

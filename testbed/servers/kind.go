@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/lockproof/lockproof/backends/connect"
 )
 
 const (
@@ -77,7 +79,7 @@ func findKind(ctx context.Context) (command string, err error) {
 		return "", &MissingError{"kubernetes", "there is no kind in PATH",
 			"install it (go install sigs.k8s.io/kind@v0.30.0), or set KUBECONFIG to a running cluster"}
 	}
-	engine, err := image{server: "kubernetes", variable: kubeconfigVariable}.engine(ctx)
+	engine, err := image{server: "kubernetes", variable: connect.KubernetesVariable}.engine(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
@@ -29,7 +30,7 @@ type Kind struct {
 
 // Kinds lists the kinds of servers.
 func Kinds() []Kind {
-	return append([]Kind{{Name: "nats", Variable: natsURLVariable, Source: natsSource}}, sdkKinds()...)
+	return append([]Kind{{Name: "nats", Variable: connect.NATSVariable, Source: natsSource}}, sdkKinds()...)
 }
 
 // FindKind returns the kind of that name.
@@ -49,7 +50,7 @@ func named(variable, value string) string { return variable + "=" + redact.Strin
 
 func natsSource(context.Context) (string, error) {
 	if url := NATSURL(); url != "" {
-		return named(natsURLVariable, url), nil
+		return named(connect.NATSVariable, url), nil
 	}
 	return "embedded in this process", nil
 }

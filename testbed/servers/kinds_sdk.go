@@ -6,19 +6,19 @@ import (
 	"context"
 	"os"
 
-	"github.com/lockproof/lockproof/backends/connect/etcdctl"
+	"github.com/lockproof/lockproof/backends/connect"
 )
 
 // sdkKinds are those that take the client library of a store that the tag lite
 // leaves out.
 func sdkKinds() []Kind {
 	return []Kind{
-		{Name: "dynamodb", Variable: dynamoDBEndpointVariable, Source: dynamoDBSource, Get: getDynamoDB},
-		{Name: "etcd", Variable: etcdctl.Variable, Source: installedSource(etcdctl.Variable, etcdProgram, "etcd"), Get: GetEtcd},
-		{Name: "kubernetes", Variable: kubeconfigVariable, Source: kubernetesSource, Get: GetKubernetes},
-		{Name: "mongodb", Variable: mongoDBURIVariable, Source: mongoDBSource, Get: getMongoDB},
-		{Name: "postgres", Variable: postgresURLVariable, Source: installedSource(postgresURLVariable, postgresPrograms, "PostgreSQL")},
-		{Name: "redis", Variable: redisURLVariable, Source: installedSource(redisURLVariable, redisProgram, "Redis")},
+		{Name: "dynamodb", Variable: connect.DynamoDBVariable, Source: dynamoDBSource, Get: getDynamoDB},
+		{Name: "etcd", Variable: connect.EtcdVariable, Source: installedSource(connect.EtcdVariable, etcdProgram, "etcd"), Get: GetEtcd},
+		{Name: "kubernetes", Variable: connect.KubernetesVariable, Source: kubernetesSource, Get: GetKubernetes},
+		{Name: "mongodb", Variable: connect.MongoDBVariable, Source: mongoDBSource, Get: getMongoDB},
+		{Name: "postgres", Variable: connect.PostgresVariable, Source: installedSource(connect.PostgresVariable, postgresPrograms, "PostgreSQL")},
+		{Name: "redis", Variable: connect.RedisVariable, Source: installedSource(connect.RedisVariable, redisProgram, "Redis")},
 		{Name: "firestore", Variable: firestoreHostVariable, Source: firestoreSource, Get: getFirestore, Optional: true},
 	}
 }
@@ -50,7 +50,7 @@ func installedSource(variable string, find func() (string, error), name string) 
 
 func dynamoDBSource(ctx context.Context) (string, error) {
 	if endpoint := DynamoDBEndpoint(); endpoint != "" {
-		return named(dynamoDBEndpointVariable, endpoint), nil
+		return named(connect.DynamoDBVariable, endpoint), nil
 	}
 	return dynamoDBImage.dockerOr(ctx, dynamoDBRelease().source)
 }
@@ -63,7 +63,7 @@ func getDynamoDB(ctx context.Context, progress func(line string)) error {
 
 func mongoDBSource(ctx context.Context) (string, error) {
 	if uri := MongoDBURI(); uri != "" {
-		return mongoDBURIVariable + " is set", nil // with a password in it, maybe
+		return connect.MongoDBVariable + " is set", nil // with a password in it, maybe
 	}
 	return mongoDBImage.dockerOr(ctx, func() (string, error) {
 		program, err := mongoDBProgram()
@@ -96,7 +96,7 @@ func getFirestore(ctx context.Context, progress func(line string)) error {
 
 func kubernetesSource(ctx context.Context) (string, error) {
 	if files := Kubeconfig(); files != "" {
-		return named(kubeconfigVariable, files), nil
+		return named(connect.KubernetesVariable, files), nil
 	}
 	programs, err := findKubernetes()
 	if err == nil {

@@ -16,19 +16,16 @@ import (
 
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/client-go/rest"
-	"k8s.io/client-go/tools/clientcmd"
-)
 
-// kubeconfigVariable names the environment variable by which users point a
-// program at a Kubernetes cluster of their own.
-const kubeconfigVariable = "KUBECONFIG"
+	"github.com/lockproof/lockproof/backends/connect"
+)
 
 // kubernetesConnectTimeout bounds the first request to an existing cluster.
 const kubernetesConnectTimeout = 2 * time.Minute
 
 // Kubeconfig returns the value of the environment variable KUBECONFIG, the
 // file, or list of files, of the cluster that the user wants used, or "".
-func Kubeconfig() string { return os.Getenv(kubeconfigVariable) }
+func Kubeconfig() string { return os.Getenv(connect.KubernetesVariable) }
 
 // KubernetesConfig configures a Kubernetes API server. The zero value works.
 type KubernetesConfig struct {
@@ -70,7 +67,7 @@ func StartKubernetes(ctx context.Context, config KubernetesConfig) (*Kubernetes,
 	if files := Kubeconfig(); files != "" {
 		k, err := ownKubernetes(ctx, "")
 		if err != nil {
-			return nil, fmt.Errorf("servers: Kubernetes of %s, which %s names: %w", files, kubeconfigVariable, err)
+			return nil, fmt.Errorf("servers: Kubernetes of %s, which %s names: %w", files, connect.KubernetesVariable, err)
 		}
 		return k, nil
 	}
@@ -114,10 +111,7 @@ func kindKubernetes(ctx context.Context) (*Kubernetes, error) {
 // ownKubernetes uses the current context of file, or of the user's files if that
 // is empty.
 func ownKubernetes(ctx context.Context, file string) (*Kubernetes, error) {
-	rules := clientcmd.NewDefaultClientConfigLoadingRules()
-	rules.ExplicitPath = file
-	loader := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil)
-	config, err := loader.ClientConfig()
+	config, err := connect.Kubeconfig(file).ClientConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -183,12 +177,12 @@ func kubernetesGet(ctx context.Context, config *rest.Config, path string) ([]byt
 // Local reports whether the server was started here.
 func (k *Kubernetes) Local() bool { return k.local != nil || k.kind != nil }
 
-// Restarts reports whether Shutdown and Start keep address and data, which
+// CanRestart reports whether Shutdown and Start keep address and data, which
 // only a child process does.
-func (k *Kubernetes) Restarts() bool { return k.local != nil }
+func (k *Kubernetes) CanRestart() bool { return k.local != nil }
 
-// KubernetesWillRestart predicts Restarts of the server that StartKubernetes would return.
-func KubernetesWillRestart() bool {
+// CanRestartKubernetes predicts Restarts of the server that StartKubernetes would return.
+func CanRestartKubernetes() bool {
 	_, err := findKubernetes()
 	return Kubeconfig() == "" && err == nil
 }
@@ -223,9 +217,9 @@ func (k *Kubernetes) RESTConfig(via string) *rest.Config {
 	return through(k.admin, via)
 }
 
-// NobodyConfig is RESTConfig for a user who is known and may do nothing. It is
+// UnprivilegedConfig is RESTConfig for a user who is known and may do nothing. It is
 // nil unless the server was started here.
-func (k *Kubernetes) NobodyConfig(via string) *rest.Config {
+func (k *Kubernetes) UnprivilegedConfig(via string) *rest.Config {
 	if k.local == nil {
 		return nil
 	}

@@ -14,6 +14,7 @@ import (
 	"runtime"
 	"strings"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/checkout"
 	"github.com/lockproof/lockproof/internal/child"
 )
@@ -33,7 +34,7 @@ const (
 	// kubernetesModule is that module's name.
 	kubernetesModule = "github.com/lockproof/lockproof/docker/kubernetes"
 
-	kubernetesOtherwise = ", put kube-apiserver and etcd in PATH, or set " + kubeconfigVariable + " to the file of a running cluster"
+	kubernetesOtherwise = ", put kube-apiserver and etcd in PATH, or set " + connect.KubernetesVariable + " to the file of a running cluster"
 	kubernetesRemedy    = "run `go run ./cmd/locksim servers get kubernetes`" + kubernetesOtherwise
 	kubernetesCheckout  = "run this in a checkout of the repository" + kubernetesOtherwise
 	kubernetesGo        = "install Go (https://go.dev/dl)" + kubernetesOtherwise

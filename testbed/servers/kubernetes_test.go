@@ -110,7 +110,7 @@ func TestKubernetesKeepsAddressAndDataAcrossRestart(t *testing.T) {
 
 func TestKubernetesKnowsItsUsers(t *testing.T) {
 	srv := startKubernetes(t)
-	if status, answer, err := ask(t, srv.NobodyConfig(""), http.MethodGet, leasesOfDefault, ""); status != http.StatusForbidden {
+	if status, answer, err := ask(t, srv.UnprivilegedConfig(""), http.MethodGet, leasesOfDefault, ""); status != http.StatusForbidden {
 		t.Error("a user without rights:", status, answer, err)
 	}
 	stranger := srv.RESTConfig("")
@@ -243,7 +243,7 @@ func TestKubeconfigIsUsedAndTheClusterLeftAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if srv.Local() || srv.NobodyConfig("") != nil || srv.Address() != own.Listener.Addr().String() || srv.Describe() != "Kubernetes v1.2.3 at "+srv.Address() {
+	if srv.Local() || srv.UnprivilegedConfig("") != nil || srv.Address() != own.Listener.Addr().String() || srv.Describe() != "Kubernetes v1.2.3 at "+srv.Address() {
 		t.Errorf("local %v, at %s: %s", srv.Local(), srv.Address(), srv.Describe())
 	}
 	if host := srv.RESTConfig("127.0.0.1:1").Host; host != "http://127.0.0.1:1/k8s" {

@@ -3,7 +3,6 @@
 package servers
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -20,12 +19,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
-
-// mongoDBURIVariable names the environment variable by which users point a
-// program at a MongoDB of their own.
-const mongoDBURIVariable = "MONGODB_URI"
 
 // mongoDBSet is the name of the replica sets that are started here.
 const mongoDBSet = "rs0"
@@ -35,12 +31,12 @@ const mongoDBPoll = 50 * time.Millisecond
 
 // MongoDBURI returns the value of MONGODB_URI, the server that the user wants
 // used ("mongodb://127.0.0.1:27017"), or "".
-func MongoDBURI() string { return os.Getenv(mongoDBURIVariable) }
+func MongoDBURI() string { return os.Getenv(connect.MongoDBVariable) }
 
 // MongoDB is a MongoDB server: the user's own, one in Docker, or one that this
 // process started. Its methods may be called from any goroutine.
 type MongoDB struct {
-	local    *Installed        // nil for the others
+	local    *Process          // nil for the others
 	box      *runningContainer // of the one in Docker
 	uri      string            // of the others
 	address  string            // of the others: the primary
@@ -64,7 +60,7 @@ func StartMongoDB(ctx context.Context) (*MongoDB, error) {
 	if uri := MongoDBURI(); uri != "" {
 		m := &MongoDB{uri: uri}
 		if err := m.introduce(ctx); err != nil {
-			return nil, fmt.Errorf("servers: MongoDB, which %s names: %w", mongoDBURIVariable, err)
+			return nil, fmt.Errorf("servers: MongoDB, which %s names: %w", connect.MongoDBVariable, err)
 		}
 		m.describe += " at " + m.address
 		return m, nil
@@ -115,8 +111,8 @@ func anyMongoDB(context.Context, *mongo.Client, string) error { return nil }
 
 // mongod is a server with its data in dir. A linearizable read waits for the journal, which
 // is written every 100 ms by default.
-func mongod(program string, dir *tempdir.Dir, ready mongoReady, options ...string) *Installed {
-	return &Installed{
+func mongod(program string, dir *tempdir.Dir, ready mongoReady, options ...string) *Process {
+	return &Process{
 		name: "MongoDB", dir: dir, quit: syscall.SIGTERM,
 		command: func(port int) (*exec.Cmd, error) {
 			words := []string{"--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1", "--dbpath", dir.Path(),
@@ -203,7 +199,7 @@ func localMongoDB(address string) string { return "mongodb://" + address + "/?di
 
 // askMongoDB calls ask with connections of its own.
 func askMongoDB(uri string, ask func(*mongo.Client) error) error {
-	client, closeAll, err := connectMongoDB(uri, "")
+	client, closeAll, err := connect.MongoDB(connect.Endpoint{Server: uri})
 	if err != nil {
 		return err
 	}
@@ -244,10 +240,10 @@ func (m *MongoDB) introduce(ctx context.Context) error {
 func (m *MongoDB) Describe() string { return m.describe }
 
 // Local returns the server if it runs as a child process, to stop and start it, and else nil.
-func (m *MongoDB) Local() *Installed { return m.local }
+func (m *MongoDB) Local() *Process { return m.local }
 
-// MongoDBWillRestart predicts whether the server that StartMongoDB returns would be Local.
-func MongoDBWillRestart(ctx context.Context) bool {
+// CanRestartMongoDB predicts whether the server that StartMongoDB returns would be Local.
+func CanRestartMongoDB(ctx context.Context) bool {
 	_, noDocker := mongoDBImage.source(ctx)
 	return MongoDBURI() == "" && noDocker != nil
 }
@@ -273,37 +269,12 @@ func (m *MongoDB) URI() string {
 // proxy ("127.0.0.1:4000"); the client then asks for no other members of a replica set. A
 // certificate of the server's, if it has one, will not be for that name.
 func (m *MongoDB) Connect(via string) (client *mongo.Client, closeAll func(), err error) {
-	return connectMongoDB(m.URI(), via)
+	return connect.MongoDB(connect.Endpoint{Server: m.URI(), Via: via})
 }
 
-// AttachMongoDB is Connect in another process than the one that has the MongoDB, with the
-// same environment.
-func AttachMongoDB(via string) (client *mongo.Client, closeAll func(), err error) {
-	return connectMongoDB(cmp.Or(MongoDBURI(), localMongoDB(via)), via)
-}
-
-func connectMongoDB(uri, via string) (client *mongo.Client, closeAll func(), err error) {
-	o := options.Client().ApplyURI(uri)
-	if via != "" {
-		o.SetHosts([]string{via}).SetDirect(true)
-	}
-	return connectMongo(o)
-}
-
-func connectMongo(o *options.ClientOptions) (client *mongo.Client, closeAll func(), err error) {
-	if client, err = mongo.Connect(o); err != nil {
-		return nil, nil, fmt.Errorf("servers: MongoDB: %w", err)
-	}
-	return client, func() { // it does not wait for connections that are in use
-		ctx, cancel := context.WithTimeout(context.Background(), childGrace)
-		defer cancel()
-		_ = client.Disconnect(ctx)
-	}, nil
-}
-
-// Login is what the URI says of who connects: a name and a password, and how the connection
+// Credentials is what the URI says of who connects: a name and a password, and how the connection
 // is encrypted. A server that was started here asks for nothing.
-func (m *MongoDB) Login() (user, password string, encrypted *tls.Config) {
+func (m *MongoDB) Credentials() (user, password string, encrypted *tls.Config) {
 	o := options.Client().ApplyURI(m.URI())
 	if o.Auth != nil {
 		user, password = o.Auth.Username, o.Auth.Password

@@ -5,6 +5,8 @@ package servers
 import (
 	"context"
 	"os/exec"
+
+	"github.com/lockproof/lockproof/backends/connect"
 )
 
 // MongoDBVersion is the release that GetMongoDB installs.
@@ -28,7 +30,7 @@ func mongoDBProgram() (string, error) {
 		return program, nil
 	}
 	return mongoDBPackage.find("no mongod in PATH or where packages put it",
-		"install MongoDB (https://www.mongodb.com/docs/manual/installation), or set "+mongoDBURIVariable+" to a running one")
+		"install MongoDB (https://www.mongodb.com/docs/manual/installation), or set "+connect.MongoDBVariable+" to a running one")
 }
 
 // GetMongoDB installs MongoDB from conda-forge into the user's cache directory, with the

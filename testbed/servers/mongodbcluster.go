@@ -16,6 +16,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
@@ -37,7 +38,7 @@ type MongoDBCluster struct {
 
 // mongoMember is one server, and the address by which it goes in the replica set.
 type mongoMember struct {
-	server *Installed
+	server *Process
 	door   net.Listener
 }
 
@@ -186,14 +187,14 @@ func (c *MongoDBCluster) ConnectToPrimary(ctx context.Context) (client *mongo.Cl
 	if err != nil {
 		return nil, nil, err
 	}
-	return connectMongoDB(localMongoDB(m.server.Address()), "")
+	return connect.MongoDB(connect.Endpoint{Server: localMongoDB(m.server.Address())})
 }
 
 // ConnectMongoDBCluster returns a client that finds the primary by itself, and what closes
 // its connections. All of them lead to via, which is the Address of a MongoDBCluster or
 // a proxy before it; their first line names the member.
 func ConnectMongoDBCluster(via string) (client *mongo.Client, closeAll func(), err error) {
-	return connectMongo(options.Client().SetHosts([]string{"any:27017"}).SetReplicaSet(mongoDBSet).SetDialer(mongoDialer(via)))
+	return connect.MongoDB(connect.Endpoint{Server: "mongodb://any:27017/?replicaSet=" + mongoDBSet}, options.Client().SetDialer(mongoDialer(via)))
 }
 
 type mongoDialer string

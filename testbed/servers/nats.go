@@ -13,12 +13,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
-
-// natsURLVariable names the environment variable by which users point a
-// program at a NATS server of their own.
-const natsURLVariable = "NATS_URL"
 
 // natsHost is the only interface on which an embedded server listens.
 const natsHost = "127.0.0.1"
@@ -34,7 +31,7 @@ var errNATSStopped = errors.New("servers: the NATS server was stopped for good")
 
 // NATSURL returns the value of the environment variable NATS_URL, the server
 // that the user wants used instead of an embedded one, or "".
-func NATSURL() string { return os.Getenv(natsURLVariable) }
+func NATSURL() string { return os.Getenv(connect.NATSVariable) }
 
 // NATSConfig configures an embedded NATS server. The zero value works.
 type NATSConfig struct {

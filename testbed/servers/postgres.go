@@ -3,7 +3,6 @@
 package servers
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,20 +11,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
-
-// postgresURLVariable names the environment variable by which users point a program at
-// a PostgreSQL of their own.
-const postgresURLVariable = "LOCKPROOF_POSTGRES_URL"
 
 // postgresData is the database's folder in the temporary one.
 const postgresData = "data"
@@ -39,13 +34,13 @@ var postgresPlaces = []string{
 
 // PostgresURL returns the value of LOCKPROOF_POSTGRES_URL, the server that the user
 // wants used ("postgres://user:password@127.0.0.1:5432/database"), or "".
-func PostgresURL() string { return os.Getenv(postgresURLVariable) }
+func PostgresURL() string { return os.Getenv(connect.PostgresVariable) }
 
 // Postgres is a PostgreSQL server: the user's own, or one that this process started.
 // Its methods may be called from any goroutine.
 type Postgres struct {
-	local    *Installed // nil for the user's own
-	own      string     // the URL of the user's own
+	local    *Process // nil for the user's own
+	own      string   // the URL of the user's own
 	describe string
 }
 
@@ -64,7 +59,7 @@ func StartPostgres(ctx context.Context) (*Postgres, error) {
 		p := &Postgres{own: url}
 		version, err := askPostgres(ctx, url, "SHOW server_version")
 		if err != nil {
-			return nil, fmt.Errorf("servers: PostgreSQL, which %s names: %w", postgresURLVariable, err)
+			return nil, fmt.Errorf("servers: PostgreSQL, which %s names: %w", connect.PostgresVariable, err)
 		}
 		p.describe = "PostgreSQL " + version + " at " + p.Address()
 		return p, nil
@@ -79,7 +74,7 @@ func StartPostgres(ctx context.Context) (*Postgres, error) {
 	}
 	data := filepath.Join(dir.Path(), postgresData)
 	p := &Postgres{}
-	p.local = &Installed{
+	p.local = &Process{
 		name: "PostgreSQL", dir: dir, quit: syscall.SIGINT, // it disconnects its clients
 		command: func(port int) (*exec.Cmd, error) {
 			cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-h", "127.0.0.1", "-p", strconv.Itoa(port),
@@ -119,7 +114,7 @@ func postgresPrograms() (string, error) {
 	initdb := newestRelease(postgresPlaces)
 	if initdb == "" {
 		return "", &MissingError{"postgres", "no initdb of PostgreSQL in PATH or where packages put it",
-			"install PostgreSQL (Debian, Ubuntu: `apt-get install postgresql`; macOS: `brew install postgresql`), or set " + postgresURLVariable + " to a running one"}
+			"install PostgreSQL (Debian, Ubuntu: `apt-get install postgresql`; macOS: `brew install postgresql`), or set " + connect.PostgresVariable + " to a running one"}
 	}
 	return filepath.Dir(initdb), nil
 }
@@ -162,19 +157,20 @@ func (p *Postgres) URL() string {
 
 // askPostgres runs a statement that returns one text, on a connection of its own.
 func askPostgres(ctx context.Context, url, sql string) (answer string, err error) {
-	conn, err := pgx.Connect(ctx, url)
+	pool, closePool, err := connect.Postgres(ctx, connect.Endpoint{Server: url})
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = conn.Close(ctx) }()
-	return answer, conn.QueryRow(ctx, sql).Scan(&answer)
+	defer closePool()
+	err = pool.QueryRow(ctx, sql).Scan(&answer)
+	return answer, err
 }
 
 // Describe says in a few words what the server is.
 func (p *Postgres) Describe() string { return p.describe }
 
 // Local returns the server if it was started here, to stop and start it, and else nil.
-func (p *Postgres) Local() *Installed { return p.local }
+func (p *Postgres) Local() *Process { return p.local }
 
 // Address is host:port of the server, for a proxy.
 func (p *Postgres) Address() string {
@@ -190,71 +186,14 @@ func (p *Postgres) Address() string {
 // proxy; a certificate is still verified under the server's own name. A connection that
 // is not made within dialTimeout is given up; 0 means that the pool's default applies.
 func (p *Postgres) Connect(ctx context.Context, via string, dialTimeout time.Duration) (pool *pgxpool.Pool, closeAll func(), err error) {
-	return connectPostgres(ctx, p.URL(), via, dialTimeout)
-}
-
-// AttachPostgres is Connect in another process than the one that has the Postgres, with the
-// same environment.
-func AttachPostgres(ctx context.Context, via string, dialTimeout time.Duration) (pool *pgxpool.Pool, closeAll func(), err error) {
-	return connectPostgres(ctx, cmp.Or(PostgresURL(), localPostgres(via)), via, dialTimeout)
-}
-
-func connectPostgres(ctx context.Context, url, via string, dialTimeout time.Duration) (pool *pgxpool.Pool, closeAll func(), err error) {
-	config, err := pgxpool.ParseConfig(url)
-	if err != nil {
-		return nil, nil, fmt.Errorf("servers: PostgreSQL: %w", err)
-	}
-	if via != "" {
-		host, port, err := net.SplitHostPort(via)
-		if err != nil {
-			return nil, nil, err
-		}
-		number, err := strconv.ParseUint(port, 10, 16)
-		if err != nil {
-			return nil, nil, err
-		}
-		config.ConnConfig.Host, config.ConnConfig.Port, config.ConnConfig.Fallbacks = host, uint16(number), nil
-	}
-	if dialTimeout > 0 {
-		config.ConnConfig.ConnectTimeout = dialTimeout
-	}
-	var open sync.Map // of the connections; the pool would wait until they are given back
-	dial := config.ConnConfig.DialFunc
-	config.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := dial(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		tracked := &trackedConn{Conn: conn, open: &open}
-		open.Store(tracked, nil)
-		return tracked, nil
-	}
-	if pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
-		return nil, nil, fmt.Errorf("servers: PostgreSQL: %w", err)
-	}
-	return pool, func() {
-		open.Range(func(conn, _ any) bool { _ = conn.(net.Conn).Close(); return true })
-		pool.Close()
-	}, nil
-}
-
-// trackedConn is among the open ones until it is closed.
-type trackedConn struct {
-	net.Conn
-	open *sync.Map
-}
-
-// Close is [net.Conn].
-func (c *trackedConn) Close() error {
-	c.open.Delete(c)
-	return c.Conn.Close()
+	return connect.Postgres(ctx, connect.Endpoint{Server: p.URL(), Via: via, DialTimeout: dialTimeout})
 }
 
 // Demote restarts a server that was started here as a standby, with its data: it answers
 // reads and takes no writes. It has no primary, so that nothing new arrives.
 func (p *Postgres) Demote(ctx context.Context) error {
 	if p.local == nil {
-		return errors.New("servers: the PostgreSQL that " + postgresURLVariable + " names is not ours to stop")
+		return errors.New("servers: the PostgreSQL that " + connect.PostgresVariable + " names is not ours to stop")
 	}
 	err := p.local.Shutdown()
 	if err == nil {

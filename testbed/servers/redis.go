@@ -14,24 +14,20 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// redisURLVariable names the environment variable by which users point a program at a
-// Redis of their own.
-const redisURLVariable = "LOCKPROOF_REDIS_URL"
-
 // RedisURL returns the value of LOCKPROOF_REDIS_URL, the server that the user wants
 // used ("redis://127.0.0.1:6379"), or "".
-func RedisURL() string { return os.Getenv(redisURLVariable) }
+func RedisURL() string { return os.Getenv(connect.RedisVariable) }
 
 // Redis is a Redis server: the user's own, or one that this process started. Its
 // methods may be called from any goroutine.
 type Redis struct {
-	local    *Installed // nil for the user's own
-	own      string     // the URL of the user's own
+	local    *Process // nil for the user's own
+	own      string   // the URL of the user's own
 	describe string
 }
 
@@ -45,14 +41,13 @@ type Redis struct {
 //
 // If none is installed, the error is a *MissingError.
 func StartRedis(ctx context.Context, options ...string) (*Redis, error) {
-	redis.SetLogger(&logging.VoidLogger{}) // it is one for all clients, and prints what breaks
 	ctx, cancel := context.WithTimeout(ctx, installedStartTimeout)
 	defer cancel()
 	if url := RedisURL(); url != "" {
 		r := &Redis{own: url}
 		info, err := askRedis(ctx, url)
 		if err != nil {
-			return nil, fmt.Errorf("servers: Redis, which %s names: %w", redisURLVariable, err)
+			return nil, fmt.Errorf("servers: Redis, which %s names: %w", connect.RedisVariable, err)
 		}
 		r.describe = redisName(info) + ", at " + r.Address()
 		return r, nil
@@ -66,7 +61,7 @@ func StartRedis(ctx context.Context, options ...string) (*Redis, error) {
 		return nil, err
 	}
 	r := &Redis{}
-	r.local = &Installed{
+	r.local = &Process{
 		name: "Redis", dir: dir, quit: syscall.SIGTERM,
 		command: func(port int) (*exec.Cmd, error) {
 			words := []string{"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir.Path(),
@@ -100,7 +95,7 @@ func redisProgram() (string, error) {
 		}
 	}
 	return "", &MissingError{"redis", "no redis-server in PATH",
-		"install Redis (Debian, Ubuntu: `apt-get install redis-server`; macOS: `brew install redis`), or set " + redisURLVariable + " to a running one"}
+		"install Redis (Debian, Ubuntu: `apt-get install redis-server`; macOS: `brew install redis`), or set " + connect.RedisVariable + " to a running one"}
 }
 
 func (r *Redis) url() string {
@@ -112,11 +107,10 @@ func (r *Redis) url() string {
 
 // askRedis asks a server what it is, on a connection of its own.
 func askRedis(ctx context.Context, url string) (map[string]string, error) {
-	options, err := redis.ParseURL(url)
+	client, err := connect.Redis(connect.Endpoint{Server: url})
 	if err != nil {
 		return nil, err
 	}
-	client := redis.NewClient(options)
 	defer func() { _ = client.Close() }()
 	text, err := client.Info(ctx).Result()
 	info := make(map[string]string)
@@ -143,7 +137,7 @@ func redisName(info map[string]string) string {
 func (r *Redis) Describe() string { return r.describe }
 
 // Local returns the server if it was started here, to stop and start it, and else nil.
-func (r *Redis) Local() *Installed { return r.local }
+func (r *Redis) Local() *Process { return r.local }
 
 // Address is host:port of the server, for a proxy.
 func (r *Redis) Address() string {
@@ -169,15 +163,7 @@ func (r *Redis) Options() (*redis.Options, error) {
 // still verified under the server's own name. A connection that is not made within
 // dialTimeout is given up; 0 means that the client's default applies.
 func (r *Redis) Connect(via string, dialTimeout time.Duration) (*redis.Client, error) {
-	options, err := r.Options()
-	if err != nil {
-		return nil, err
-	}
-	if via != "" {
-		options.Addr = via
-	}
-	options.DialTimeout = dialTimeout
-	return redis.NewClient(options), nil
+	return connect.Redis(connect.Endpoint{Server: r.url(), Via: via, DialTimeout: dialTimeout})
 }
 
 // Stop ends a server that was started here, with its data, and leaves the user's own

@@ -1,7 +1,7 @@
 //go:build wasip1
 
-// Command locknode is the reference lock on a NATS key-value bucket, with the whole of backends/nats and
-// nats.go, as a program under test in the simulator.
+// Command locknode is the reference lock on a NATS key-value bucket, including backends/nats
+// and nats.go, as a WebAssembly subject.
 package main
 
 import (

@@ -1,19 +1,23 @@
 //go:build wasip1
 
-// Command natsnode is the NATS server with JetStream as a program of the simulator. Nothing of the
-// server is changed.
+// Command natsnode runs the unmodified NATS server, with JetStream, in the simulator.
 //
 //	natsnode BUCKET EXPIRY HOST HOSTS...
 //
-// It makes a key-value bucket for locks. If EXPIRY is more than 0, the bucket removes keys that have not
-// been written for so long. HOST is its own address, and HOSTS are those of all servers; several are a cluster.
+// It creates the key-value bucket BUCKET. If EXPIRY is positive, keys expire that long after
+// their last write. HOST is this server's address and HOSTS are those of all servers; more
+// than one form a cluster.
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/url"
 	"os"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -55,7 +59,7 @@ func start(o *server.Options) (*server.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.ConfigureLogger() // to standard error, which is shown if it ends
+	s.ConfigureLogger() // logs to stderr, which is shown if the server exits
 	s.Start()
 	if !s.ReadyForConnections(startTimeout) {
 		return nil, fmt.Errorf("the server is not ready after %s", startTimeout)
@@ -73,12 +77,12 @@ func serve(b bucket) error {
 	if err := b.create(s); err != nil {
 		return err
 	}
-	s.AcceptLoop(make(chan struct{})) // only now, so that every client finds the bucket
+	s.AcceptLoop(make(chan struct{})) // after the bucket exists
 	s.WaitForShutdown()
 	return errShutDown
 }
 
-// create makes the bucket, unless the server found it on its disk.
+// create creates the bucket unless it is already on disk.
 func (b bucket) create(s *server.Server) error {
 	conn, err := natsgo.Connect("", natsgo.InProcessServer(s))
 	if err != nil {
@@ -97,3 +101,43 @@ func (b bucket) create(s *server.Server) error {
 	}
 	return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: b.name, Replicas: b.replicas})
 }
+
+const (
+	routePort = 6222
+	// leaderPoll is how often a server checks whether it is the leader.
+	leaderPoll = 100 * time.Millisecond
+)
+
+// serveInCluster runs one member of a cluster. The JetStream leader creates the bucket. A
+// server that becomes the bucket's leader prints "leads" (see harness/wasm.Server).
+func serveInCluster(b bucket, host string, hosts []string) error {
+	o := &server.Options{
+		ServerName: "nats-" + strings.ReplaceAll(host, ".", "-"), Host: host,
+		// Accepted connections have no address in the simulator, so each server advertises its
+		// own.
+		Cluster: server.ClusterOpts{Name: "lockproof", Host: host, Port: routePort, Advertise: route(host)},
+	}
+	for _, other := range hosts {
+		if other != host {
+			o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: route(other)})
+		}
+	}
+	s, err := start(o)
+	if err != nil {
+		return err
+	}
+	account, stream := server.DEFAULT_GLOBAL_ACCOUNT, "KV_"+b.name
+	for led := false; s.Running(); time.Sleep(leaderPoll) {
+		if s.JetStreamIsLeader() && !s.JetStreamIsStreamAssigned(account, stream) && len(s.JetStreamClusterPeers()) == len(hosts) {
+			_ = b.create(s) // may fail during a fault; retried on the next poll
+		}
+		leads := s.JetStreamIsStreamLeader(account, stream)
+		if leads && !led {
+			fmt.Println("leads")
+		}
+		led = leads
+	}
+	return errShutDown
+}
+
+func route(host string) string { return net.JoinHostPort(host, strconv.Itoa(routePort)) }

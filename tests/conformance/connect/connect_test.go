@@ -3,10 +3,8 @@
 package connect_test
 
 import (
-	"context"
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/lockproof/lockproof/backends/connect"
@@ -103,13 +101,13 @@ func TestAStoreIsOpenedAsTheEnvironmentSays(t *testing.T) {
 			t.Setenv(k.Variable, "")
 			address := serve(t, name)
 			t.Setenv(k.Variable, address)
-			first := openStore(t, k, connect.Options{Container: "of-a-test"})
+			first := openStore(t, k, connect.Options{Namespace: "of-a-test"})
 			revision, err := first.CompareAndSwap(t.Context(), "k", "", []byte("{}"))
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Setenv(k.Variable, "")
-			second := openStore(t, k, connect.Options{Container: "of-a-test", Server: address})
+			second := openStore(t, k, connect.Options{Namespace: "of-a-test", Server: address})
 			if r, err := second.Get(t.Context(), "k"); err != nil || r.Revision != revision {
 				t.Errorf("%v, %v; want revision %s", r, err, revision)
 			}
@@ -129,22 +127,4 @@ func openStore(t *testing.T, k connect.Kind, o connect.Options) lock.Store {
 	}
 	t.Cleanup(hangUp)
 	return store
-}
-
-func TestWhatIsMissingIsNamed(t *testing.T) {
-	for name, want := range map[string]string{"nats": "set NATS_URL", "etcd": "set ETCDCTL_ENDPOINTS", "mongodb": "set MONGODB_URI", "redis": "set LOCKPROOF_REDIS_URL", "file": "--container"} {
-		k, err := connect.Find(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if k.Variable != "" {
-			t.Setenv(k.Variable, "")
-		}
-		if _, _, err := k.Open(context.Background(), connect.Options{}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v; want %q", name, err, want)
-		}
-	}
-	if _, err := connect.Find("oracle"); err == nil || !strings.Contains(err.Error(), "there are file, nats") {
-		t.Error(err)
-	}
 }

@@ -17,11 +17,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	sdkconnect "github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/internal/slow"
 	fakedynamodb "github.com/lockproof/lockproof/testbed/fake/dynamodb"
 	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -36,7 +36,7 @@ func startFake(t *testing.T) (url string) {
 func TestFakePassesContract(t *testing.T) {
 	slow.Test(t)
 	url := startFake(t)
-	client, closeIdle := servers.ConnectDynamoDB(url, "us-east-1", credentials.NewStaticCredentialsProvider("lockproof", "lockproof", ""))
+	client, closeIdle := sdkconnect.DynamoDB(url, "us-east-1", credentials.NewStaticCredentialsProvider("lockproof", "lockproof", ""))
 	t.Cleanup(closeIdle)
 	table := freshTable(t, client, dynamodb.TableConfig{PartitionKey: "pk", SortKey: "sk"})
 	config := dynamodb.Config{Table: table, PartitionKey: "pk", SortKey: "sk"}

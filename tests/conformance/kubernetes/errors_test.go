@@ -60,7 +60,7 @@ func TestDeletedNamespaceIsRefused(t *testing.T) {
 
 func TestPermissionDeniedIsRefused(t *testing.T) {
 	_, namespace := freshLeases(t)
-	nobody := shared.NobodyConfig("")
+	nobody := shared.UnprivilegedConfig("")
 	if nobody == nil {
 		t.Skip("the cluster has no known unprivileged user")
 	}

@@ -1,7 +1,7 @@
 //go:build wasip1
 
-// Command dynamodb is the reference lock on a DynamoDB table, with the whole of backends/dynamodb and the
-// SDK, as a program under test in the simulator.
+// Command dynamodb is the reference lock on a DynamoDB table, including backends/dynamodb and
+// the AWS SDK, as a WebAssembly subject.
 package main
 
 import (

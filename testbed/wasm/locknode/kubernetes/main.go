@@ -1,7 +1,7 @@
 //go:build wasip1
 
-// Command kubernetes is the reference lock on Leases of Kubernetes, with the whole of backends/kubernetes and
-// client-go, as a program under test in the simulator.
+// Command kubernetes is the reference lock on Kubernetes Leases, including backends/kubernetes
+// and client-go, as a WebAssembly subject.
 package main
 
 import (
