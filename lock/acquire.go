@@ -10,9 +10,9 @@ import (
 // done or the wait limit is reached, and retries after conflicts, lost replies and
 // while the store is unavailable.
 //
-// Those who wait are served in the order in which they came, as long as they are alive
-// and notice in time that it is their turn. The first to wait for a lock that is
-// released at once may still be passed by one other.
+// Waiters are served in FIFO order, as long as they are alive and notice their turn
+// in time. The first waiter may be overtaken once if the lock is released right after
+// it arrives.
 //
 // The error matches ErrWaitLimit, ErrClosed or ErrRefused (a *FormatError, or a
 // request that the store refused), or is the cause of ctx. If it is a *HeldError or
@@ -42,7 +42,7 @@ func (c *Client) TryAcquire(ctx context.Context, name string, options ...Acquire
 func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *Lease) error, options ...AcquireOption) (err error) {
 	c.enterDo()
 	defer c.leaveDo(ctx)
-	l, err := c.acquireWith(ctx, name, acquireOptions{tied: true}, options)
+	l, err := c.acquireWith(ctx, name, acquireOptions{scoped: true}, options)
 	if err != nil {
 		return err
 	}
@@ -65,8 +65,8 @@ func (c *Client) acquireWith(ctx context.Context, name string, o acquireOptions,
 	if err := checkName(name); err != nil {
 		return nil, err
 	}
-	c, err := c.with(&o)
-	if err == nil && o.mode == Exclusive && c.readsUnder(ctx, name) {
+	c, err := c.withOptions(&o)
+	if err == nil && o.mode == Exclusive && c.holdsShared(ctx, name) {
 		err = ErrUpgrade
 	}
 	if err != nil {
@@ -83,26 +83,26 @@ func (c *Client) newAttempt(ctx context.Context, name string, o acquireOptions) 
 	return a
 }
 
-// acquire runs the attempt within its limits, and clears up after it if it fails.
+// acquire runs the attempt within its limits, and cleans up if it fails.
 func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
 	c, o := a.c, &a.o
-	limited, leave, err := c.enter(ctx, a.serial)
+	limited, leave, err := c.beginAcquire(ctx, a.serial)
 	if err != nil {
 		return nil, fmt.Errorf("acquire lock %q: %w", a.name, err)
 	}
 	defer leave()
 	if o.waitLimit > 0 {
 		var stop func()
-		limited, stop = limit(limited, c.rt, o.waitLimit, ErrWaitLimit)
+		limited, stop = withTimeout(limited, c.rt, o.waitLimit, ErrWaitLimit)
 		defer stop()
 	}
 	l, err := a.run(limited)
 	if (errors.Is(err, ErrWaitLimit) || errors.Is(err, ErrRefused)) && ctx.Err() == nil {
 		l, err = a.leaveQueue(ctx, err)
 	}
-	if err == nil && c.keep(l) {
-		if l.session != nil && l.session.over() != nil {
-			l.lose(LostExpired) // the session was lost before it knew of this lease
+	if err == nil && c.track(l) {
+		if l.session != nil && l.session.endCause() != nil {
+			l.lose(LostExpired) // the session was lost before this lease joined it
 		}
 		if hook := c.cfg.Hooks.Granted; hook != nil && !o.isSession {
 			hook(l)

@@ -94,7 +94,7 @@ func TestTryAcquireAgainAndAgainTakesOverFromTheDead(t *testing.T) {
 		for {
 			l, err := b.TryAcquire(t.Context(), "k")
 			if err == nil {
-				near(t, "taken over after", fakeNow()-began, takenAfter, 100*time.Millisecond)
+				wantNear(t, "taken over after", fakeNow()-began, takenAfter, 100*time.Millisecond)
 				if l.Token() <= first.Token() {
 					t.Errorf("token %d after %d", l.Token(), first.Token())
 				}
@@ -129,7 +129,7 @@ func TestAWaiterTakesOverFromTheDead(t *testing.T) {
 				a.store.always(loseRequest)
 				began := fakeNow()
 				l := mustAcquire(t, b, "k")
-				near(t, "taken over after", fakeNow()-began, takenAfter, 0)
+				wantNear(t, "taken over after", fakeNow()-began, takenAfter, 0)
 				if first.Valid() || context.Cause(first.Context()) == nil || l.Token() != first.Token()+1 {
 					t.Errorf("first valid: %t, cause %v; token %d", first.Valid(), context.Cause(first.Context()), l.Token())
 				}
@@ -158,7 +158,7 @@ func TestAWaiterIsHandedTheLock(t *testing.T) {
 				if !caps.Watch {
 					slack = ttl / 10 * 5 / 4
 				}
-				near(t, "handed over after", under.wait(t)-released, 0, slack)
+				wantNear(t, "handed over after", under.wait(t)-released, 0, slack)
 			})
 		})
 	}
@@ -174,7 +174,7 @@ func TestAWatchThatFailsIsReplacedByPolling(t *testing.T) {
 			b.store.always(e, "wait")
 			began := fakeNow()
 			mustRelease(t, mustAcquire(t, b.Client, "k"))
-			near(t, "taken over after", fakeNow()-began, takenAfter, 0)
+			wantNear(t, "taken over after", fakeNow()-began, takenAfter, 0)
 			if calls := b.store.taken(); len(calls) > 40 {
 				t.Errorf("%d requests in one lease", len(calls))
 			}
@@ -189,7 +189,7 @@ func TestWaitLimit(t *testing.T) {
 		mustAcquire(t, a.Client, "k")
 		began := fakeNow()
 		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(20*time.Second))
-		near(t, "gave up after", fakeNow()-began, 20*time.Second, 0)
+		wantNear(t, "gave up after", fakeNow()-began, 20*time.Second, 0)
 		var held *lock.HeldError
 		if !errors.Is(err, lock.ErrWaitLimit) || !errors.Is(err, lock.ErrHeld) || !errors.As(err, &held) || held.Owner != "a" || !held.Waited {
 			t.Errorf("got %v", err)
@@ -250,7 +250,7 @@ func TestAcquireEndsWithTheCauseOfItsContext(t *testing.T) {
 					under := acquire(ctx, b, "k")
 					time.Sleep(time.Second)
 					cancel(why)
-					near(t, "ended at", under.wait(t), fakeNow(), 0)
+					wantNear(t, "ended at", under.wait(t), fakeNow(), 0)
 					if !errors.Is(under.err, why) || errors.Is(under.err, lock.ErrHeld) {
 						t.Errorf("got %v", under.err)
 					}
@@ -306,7 +306,7 @@ func TestAnUnavailableStoreIsTriedAgain(t *testing.T) {
 		if _, err := a.TryAcquire(t.Context(), "k"); err == nil || errors.Is(err, lock.ErrHeld) {
 			t.Error(err)
 		}
-		near(t, "a try gave up after", fakeNow()-began, 0, time.Second)
+		wantNear(t, "a try gave up after", fakeNow()-began, 0, time.Second)
 		a.store.set(nil)
 		under.wait(t)
 		if under.err != nil {

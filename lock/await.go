@@ -10,21 +10,21 @@ import (
 // await waits until the record changes, but no longer than until the given time.
 func (a *attempt) await(ctx context.Context, until time.Duration) error {
 	c := a.c
-	if hook := c.cfg.Hooks.Waiting; hook != nil && !a.told && len(a.v.state.holders) > 0 {
-		a.told = true
+	if hook := c.cfg.Hooks.Waiting; hook != nil && !a.waitingHookCalled && len(a.v.state.holders) > 0 {
+		a.waitingHookCalled = true
 		hook(a.heldError(false))
 	}
 	a.conflicts = 0
-	beside := a.beside()
-	a.looked = a.looked || beside
-	if c.watcher == nil || beside {
+	overflow := a.inOverflow()
+	a.overflowed = a.overflowed || overflow
+	if c.watcher == nil || overflow {
 		return a.poll(ctx, until)
 	}
-	if slept, err := a.doze(ctx, until); slept {
+	if slept, err := a.sleepUntilNear(ctx, until); slept {
 		return err
 	}
-	heard, err := a.listen(ctx, until-c.rt.Now())
-	if heard || err != nil {
+	changed, err := a.watch(ctx, until-c.rt.Now())
+	if changed || err != nil {
 		return err
 	}
 	if ctx.Err() != nil || c.rt.Now() >= until {
@@ -33,10 +33,10 @@ func (a *attempt) await(ctx context.Context, until time.Duration) error {
 	return a.poll(ctx, until)
 }
 
-// listen waits until the record changes, but no longer than d.
-func (a *attempt) listen(ctx context.Context, d time.Duration) (heard bool, err error) {
+// watch waits on the Watcher until the record changes, but no longer than d.
+func (a *attempt) watch(ctx context.Context, d time.Duration) (changed bool, err error) {
 	c := a.c
-	wait, stop := limit(ctx, c.rt, d, errRequestTimeout)
+	wait, stop := withTimeout(ctx, c.rt, d, errRequestTimeout)
 	rec, err := c.watcher.Wait(wait, a.name, a.v.rev)
 	stop()
 	if err != nil && !errors.Is(err, ErrNotFound) {
@@ -55,15 +55,15 @@ func (a *attempt) listen(ctx context.Context, d time.Duration) (heard bool, err 
 // the lock over it skips the read: the compare-and-swap checks the revision anyway.
 func (a *attempt) poll(ctx context.Context, until time.Duration) error {
 	c, s := a.c, a.v.state
-	turn, now := c.rules.turn(s, a.place, a.o.mode), c.rt.Now()
-	d := between(c.pollEvery(a.v, turn, now), c.rt.Uint64())
+	turn, now := c.rules.turn(s, a.entryID, a.o.mode), c.rt.Now()
+	d := jitter(c.pollEvery(a.v, turn, now), c.rt.Uint64())
 	left := until - now
 	if err := c.rt.Sleep(ctx, min(d, left)); err != nil {
 		return err
 	}
 	now = c.rt.Now()
-	judged, _, _ := a.withSessions(a.v, now)
-	if at, _ := c.rules.availableAt(judged, a.o.mode, c.cfg.MaxClockDriftPPM); turn == 0 && now >= at {
+	effective, _, _ := a.withSessions(a.v, now)
+	if at, _ := c.rules.availableAt(effective, a.o.mode, c.cfg.MaxClockDriftPPM); turn == 0 && now >= at {
 		return nil
 	}
 	return a.refresh(ctx)
@@ -73,10 +73,10 @@ func (a *attempt) poll(ctx context.Context, until time.Duration) error {
 // never past the earliest known time of a takeover.
 func (a *attempt) backOff(ctx context.Context, failures int) error {
 	c := a.c
-	d := between(c.cfg.PollEvery>>max(0, 5-failures), c.rt.Uint64())
+	d := jitter(c.cfg.PollEvery>>max(0, 5-failures), c.rt.Uint64())
 	v := a.v
 	if v == nil {
-		v = c.remembered(a.name)
+		v = c.cachedView(a.name)
 	}
 	if v != nil {
 		freeAt, _ := c.rules.availableAt(v, a.o.mode, c.cfg.MaxClockDriftPPM)
@@ -90,12 +90,12 @@ func (a *attempt) backOff(ctx context.Context, failures int) error {
 func (a *attempt) heldError(waited bool) *HeldError {
 	c, s, now := a.c, a.v.state, a.c.rt.Now()
 	h := s.holders[0]
-	judged, _, _ := a.withSessions(a.v, now)
-	freeAt, free := c.rules.availableAt(judged, a.o.mode, c.cfg.MaxClockDriftPPM)
+	effective, _, _ := a.withSessions(a.v, now)
+	freeAt, free := c.rules.availableAt(effective, a.o.mode, c.cfg.MaxClockDriftPPM)
 	e := &HeldError{Name: a.name, Owner: h.owner, Token: s.token, TTL: h.ttl, Waited: waited}
 	if i := slices.IndexFunc(s.queue, func(w waiter) bool { return w.mode == Exclusive }); free && i >= 0 {
 		e.Writer = s.queue[i].owner
-		if i == 0 { // who is not the first need not show that it is alive
+		if i == 0 { // only the head of the queue sends heartbeats
 			freeAt = c.rules.takeoverAt(a.v.headSeenAt, s.queue[0].ttl, c.cfg.MaxClockDriftPPM)
 		}
 	}

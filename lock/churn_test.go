@@ -44,8 +44,8 @@ func TestAQueueThatChangesAllTheTimeCostsNoLease(t *testing.T) {
 		l := mustAcquire(t, newClient(t, store, config("holder")), "k")
 		ctx, cancel := context.WithCancel(t.Context())
 		var all sync.WaitGroup
-		patient := newClient(t, store, config("patient"))
-		all.Go(func() { _, _ = patient.Acquire(ctx, "k") }) // because of it, others queue soon
+		waiter := newClient(t, store, config("patient"))
+		all.Go(func() { _, _ = waiter.Acquire(ctx, "k") }) // because of it, others queue soon
 		for i := range 40 {
 			c := newClient(t, store, config(fmt.Sprint(i)))
 			all.Go(func() {

@@ -28,18 +28,19 @@ type Config struct {
 	// outcome is unknown, and the client reads the record. Default TTL/6.
 	RequestTimeout time.Duration
 	// PollEvery is how often a waiting Acquire reads the record, plus or minus a
-	// quarter, if the store is not a Watcher. Default TTL/10. Whoever is near its turn
-	// reads at least that often, so as not to miss it.
+	// quarter, if the store is not a Watcher. Default TTL/10. A waiter near its turn
+	// reads at least every TTL/10, so as not to miss it.
 	PollEvery time.Duration
-	// Sessions makes the client renew one session instead of each lock that it holds, which
-	// saves requests from about three locks on. In return others may take a lock over only
-	// up to a quarter of TTL later after a holder has died. A lease that is acquired with
-	// ManualRenewal, DeleteOnRelease or a TTL of its own has no session.
+	// Sessions makes the client renew one session instead of each lock that it holds,
+	// which saves requests from about three locks on. In return, a takeover from a
+	// dead holder may take up to TTL/4 longer. A lease acquired with ManualRenewal,
+	// DeleteOnRelease or its own TTL has no session.
 	Sessions bool
-	// LockDelay is how much longer others wait before they take the lock over from a holder
-	// that died or was cut off, in whole milliseconds. A resource that cannot compare fencing tokens is
-	// protected from what such a holder has sent before its lease ended, if it arrives within that
-	// time. A lock that is released is free at once.
+	// LockDelay is how much longer contenders wait before they take over from a
+	// holder that died or was partitioned, in whole milliseconds, like Chubby's
+	// lock-delay. It protects a resource that cannot check fencing tokens from
+	// requests that the holder sent before its lease expired, if they arrive within
+	// that time. A released lock is free at once.
 	LockDelay time.Duration
 	// MaxClockDriftPPM is how fast or slow, in parts per million, the Runtime clock
 	// of any process may run; mutual exclusion holds within this bound. All clients
@@ -49,15 +50,16 @@ type Config struct {
 	// Logger receives grants, takeovers, lost leases and failed requests; the first
 	// of consecutive failures is a warning. Default: no logging.
 	Logger *slog.Logger
-	// Hooks are callbacks for renewals.
+	// Hooks are callbacks for waits, grants, renewals and lost leases.
 	Hooks Hooks
 }
 
-// Hooks are called by a Client on its own tasks, with no mutex held, for metrics and
-// logs. They must return quickly and must not call Lease.Release, Lease.Abandon or Client.Close.
+// Hooks are called by a Client on its own goroutines, with no mutex held, for metrics
+// and logs. They must return quickly and must not call Lease.Release, Lease.Abandon
+// or Client.Close.
 type Hooks struct {
-	// Waiting is called once in each Acquire that finds the lock held. The error says by
-	// whom.
+	// Waiting is called once in each Acquire that finds the lock held. The error
+	// names the holder.
 	Waiting func(*HeldError)
 	// Granted is called before Acquire returns a lease.
 	Granted func(*Lease)
@@ -70,7 +72,7 @@ type Hooks struct {
 	RenewEnd func(*Lease, error)
 }
 
-// WithDefaults fills in what is zero, as New does.
+// WithDefaults returns cfg with its zero fields set to their defaults, as New does.
 func (cfg Config) WithDefaults() Config {
 	if cfg.TTL == 0 {
 		cfg.TTL = 10 * time.Second
@@ -105,41 +107,41 @@ func (cfg Config) validate() error {
 	case cfg.RenewEvery > cfg.TTL/3:
 		return fmt.Errorf("RenewEvery %s must be at most a third of TTL %s", cfg.RenewEvery, cfg.TTL)
 	case cfg.RequestTimeout > cfg.TTL:
-		return fmt.Errorf("RequestTimeout %s must not be over TTL %s", cfg.RequestTimeout, cfg.TTL)
+		return fmt.Errorf("RequestTimeout %s must not exceed TTL %s", cfg.RequestTimeout, cfg.TTL)
 	case cfg.MaxClockDriftPPM < 0, cfg.MaxClockDriftPPM > 500_000:
 		return fmt.Errorf("MaxClockDriftPPM %d must be between 0 and 500000", cfg.MaxClockDriftPPM)
 	}
 	return nil
 }
 
-// announced is the length of a lease in the record, which others wait for.
-func (cfg *Config) announced() time.Duration { return cfg.TTL + cfg.LockDelay }
+// recordTTL returns the TTL written to the record, which contenders wait for.
+func (cfg *Config) recordTTL() time.Duration { return cfg.TTL + cfg.LockDelay }
 
 // Client acquires locks in one store. It is safe for concurrent use; one per
 // process and store is enough. Locks are not reentrant: two calls of Acquire with
 // the same name exclude each other, even on the same Client.
 type Client struct {
 	store   Store
-	watcher Watcher // nil where the store cannot watch
+	watcher Watcher // nil if the store cannot watch
 	rt      Runtime
 	cfg     Config
 	rules   rules
 	id      string
 	caps    Capabilities
 	log     *slog.Logger
-	*holdings
+	*clientState
 }
 
-// holdings are what changes in a Client. The copies that acquire with other settings share them.
-type holdings struct {
+// clientState is the mutable state of a Client. The copies made by withOptions share it.
+type clientState struct {
 	mu         sync.Mutex // never held over a Store or Runtime call
 	attempts   uint64
 	views      viewCache
 	leases     map[*Lease]struct{}
 	session    *Lease                             // the last session, or nil
-	entered    map[uint64]context.CancelCauseFunc // Acquires in progress, by serial
+	acquires   map[uint64]context.CancelCauseFunc // Acquires in progress, by serial
 	background []backgroundTask
-	closing
+	closeState
 }
 
 // New returns a Client. It sends no request.
@@ -163,7 +165,7 @@ func New(store Store, rt Runtime, cfg Config) (*Client, error) {
 		id:    strconv.FormatUint(rt.Uint64(), 16),
 		caps:  CapabilitiesOf(store),
 
-		holdings: &holdings{leases: map[*Lease]struct{}{}, entered: map[uint64]context.CancelCauseFunc{}},
+		clientState: &clientState{leases: map[*Lease]struct{}{}, acquires: map[uint64]context.CancelCauseFunc{}},
 	}
 	if c.caps.Watch {
 		c.watcher, _ = store.(Watcher)
@@ -191,12 +193,12 @@ type Info struct {
 // Held reports whether the record names a holder, which may have died since.
 func (i Info) Held() bool { return len(i.Holders) > 0 }
 
-// HolderInfo describes one holder. Seq increases with each renewal.
+// HolderInfo describes one holder.
 type HolderInfo struct {
 	ID    string
 	Owner string
 	TTL   time.Duration
-	Seq   uint64
+	Seq   uint64 // heartbeat sequence number; increases with each renewal
 }
 
 // Inspect reads the record of a lock without trying to acquire it. For a lock that
@@ -219,21 +221,22 @@ func (c *Client) Inspect(ctx context.Context, name string) (Info, error) {
 		info.Attributes[k] = value
 	}
 	for _, h := range s.holders {
-		info.Holders = append(info.Holders, HolderInfo{h.id, h.owner, h.ttl, h.beat})
+		info.Holders = append(info.Holders, HolderInfo{h.id, h.owner, h.ttl, h.seq})
 	}
 	return info, nil
 }
 
-// List returns the names of the locks that begin with prefix, sorted. "" means all. It names
-// free locks, too, whose records remember the last token; Inspect tells who holds one. It is for
-// people and tools: a lock may have another holder by the time that its name is read.
+// List returns the sorted names of the locks that begin with prefix; "" matches all.
+// It includes free locks, whose records keep the last token; use Inspect to find the
+// holder. List is meant for operators and tools: the result may be stale by the time
+// it returns.
 //
-// It fails with ErrRefused if the store is not a Lister. The store is asked for as long as
-// ctx allows.
+// It fails with ErrRefused if the store is not a Lister. Only ctx bounds the request;
+// RequestTimeout does not apply.
 func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 	lister, ok := c.store.(Lister)
 	if !ok {
-		return nil, fmt.Errorf("list locks: %w: %T cannot name its keys", ErrRefused, c.store)
+		return nil, fmt.Errorf("list locks: %w: %T cannot list its keys", ErrRefused, c.store)
 	}
 	names, err := lister.List(ctx, prefix)
 	if err != nil {
@@ -244,7 +247,7 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 	return names, nil
 }
 
-// leaseEnd returns when the client's own lease ends that a write with h has earned.
+// leaseEnd returns when the lease obtained by writing h expires for this client.
 func (c *Client) leaseEnd(sentAt, repliedAt time.Duration, h holder) time.Duration {
 	return c.rules.leaseEnd(sentAt, repliedAt, h.ttl-c.cfg.LockDelay, c.cfg.MaxClockDriftPPM)
 }
@@ -262,7 +265,7 @@ func (c *Client) nextSerial() uint64 {
 // one snapshot of a virtual machine twice: clones that wait with the same id would
 // take each other's grant for their own.
 func (c *Client) newID(serial uint64) string {
-	id := make([]byte, 0, 40) // on the stack, unlike strings that are joined
+	id := make([]byte, 0, 40) // on the stack, unlike a concatenation
 	id = strconv.AppendUint(id, c.rt.Uint64(), 16)
 	id = append(id, '-')
 	return string(strconv.AppendUint(id, serial, 10))
@@ -271,7 +274,7 @@ func (c *Client) newID(serial uint64) string {
 // read reads a lock's record within RequestTimeout. A missing record is a free lock
 // with token 0.
 func (c *Client) read(ctx context.Context, name string, before *view) (*view, error) {
-	ctx, stop := limit(ctx, c.rt, c.cfg.RequestTimeout, errRequestTimeout)
+	ctx, stop := withTimeout(ctx, c.rt, c.cfg.RequestTimeout, errRequestTimeout)
 	rec, err := c.store.Get(ctx, name)
 	stop()
 	return c.viewOf(name, before, rec, err)
@@ -303,9 +306,9 @@ func (c *Client) observe(name string, before *view, rec Record) (*view, error) {
 }
 
 // write replaces a lock's record within RequestTimeout. If the store returns the
-// current record with a conflict, write returns it as a view beside the error.
+// current record with a conflict, write returns it as a view along with the error.
 func (c *Client) write(ctx context.Context, name string, before *view, next *state) (now *view, err error) {
-	ctx, stop := limit(ctx, c.rt, c.cfg.RequestTimeout, errRequestTimeout)
+	ctx, stop := withTimeout(ctx, c.rt, c.cfg.RequestTimeout, errRequestTimeout)
 	rev, err := c.store.CompareAndSwap(ctx, name, before.rev, withHeadroom(before.state, next))
 	stop()
 	if err == nil {
@@ -324,9 +327,9 @@ func (c *Client) write(ctx context.Context, name string, before *view, next *sta
 
 var errRequestTimeout = errors.New("the store did not answer in time")
 
-// limit returns a context that is canceled with cause after d. The caller must call
-// stop, which waits for the timer's task.
-func limit(ctx context.Context, rt Runtime, d time.Duration, cause error) (limited context.Context, stop func()) {
+// withTimeout returns a context that is canceled with cause after d on rt's clock.
+// The caller must call stop, which waits for the timer's task.
+func withTimeout(ctx context.Context, rt Runtime, d time.Duration, cause error) (limited context.Context, stop func()) {
 	if t, ok := rt.(timeouter); ok {
 		return t.WithTimeoutCause(ctx, d, cause)
 	}
@@ -342,7 +345,8 @@ func limit(ctx context.Context, rt Runtime, d time.Duration, cause error) (limit
 	}
 }
 
-// startWithin runs f on a task of its own that begins within d, if the Runtime can do that, and at once otherwise.
+// startWithin runs f in a new task that starts within d, or at once if rt cannot delay
+// tasks.
 func startWithin(rt Runtime, d time.Duration, f func()) (join func()) {
 	if s, ok := rt.(starter); ok && d > 0 {
 		return s.GoWithin(d, f)

@@ -35,7 +35,7 @@ func (c *Client) Close(ctx context.Context) error {
 	leases, idle, tasks := c.beginClose(ctx)
 	var held, inDo []*Lease
 	for _, l := range leases {
-		if l.o.tied {
+		if l.o.scoped {
 			inDo = append(inDo, l)
 			l.cancel(ErrClosed)
 		} else if !l.o.isSession {
@@ -44,21 +44,21 @@ func (c *Client) Close(ctx context.Context) error {
 		}
 	}
 	b := c.newBatch(ctx)
-	errs := unlessLost(held, b.release(held))
+	errs := dropLostErrors(held, b.release(held))
 	if idle.ctx.Err() == nil {
-		limited, stop := b.limit()
+		limited, stop := b.withDeadline()
 		if idle.waitFor(limited, c.rt) != nil {
 			errs = append(errs, errors.New("close lock client: a call of Do or Acquire has not returned, or a Locker is locked"))
 		}
 		stop()
 	}
 	inDo = slices.DeleteFunc(inDo, func(l *Lease) bool { return l.lastRelease() == nil })
-	errs = append(errs, unlessLost(inDo, b.release(inDo))...)
+	errs = append(errs, dropLostErrors(inDo, b.release(inDo))...)
 
 	c.mu.Lock()
 	c.doneWaiting = true
 	c.mu.Unlock()
-	b.until = max(b.until, c.rt.Now()+c.cfg.RequestTimeout) // waiting may have used up the time
+	b.until = max(b.until, c.rt.Now()+c.cfg.RequestTimeout) // waiting may have used up the timeout
 	errs = append(errs, b.endSessions()...)
 	c.waitForBackground(b.ctx, tasks)
 
@@ -68,8 +68,8 @@ func (c *Client) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// closing is what a Client keeps for Close. The client's mutex guards it.
-type closing struct {
+// closeState is the part of clientState that Close needs. The client's mutex guards it.
+type closeState struct {
 	closed      bool
 	doneWaiting bool     // Close no longer waits for Do, which must end its session itself
 	doCalls     int      // calls of Do in progress, and Lockers that are locked
@@ -79,7 +79,7 @@ type closing struct {
 	interrupted []interruptedRelease
 }
 
-// interruptedRelease is a release that Close tries again.
+// interruptedRelease is a release that Close retries.
 type interruptedRelease struct {
 	lease   *Lease
 	expires time.Duration
@@ -96,8 +96,8 @@ func (c *Client) beginClose(ctx context.Context) (leases []*Lease, idle latch, t
 		c.signalIdle()
 	}
 	// Map order is random, and a simulated run must be reproducible.
-	for _, serial := range slices.Sorted(maps.Keys(c.entered)) {
-		c.entered[serial](ErrClosed)
+	for _, serial := range slices.Sorted(maps.Keys(c.acquires)) {
+		c.acquires[serial](ErrClosed)
 	}
 	for _, r := range c.interrupted {
 		if now < r.expires && errors.Is(r.lease.lastRelease().err, errNoReply) {
@@ -108,9 +108,9 @@ func (c *Client) beginClose(ctx context.Context) (leases []*Lease, idle latch, t
 	return slices.SortedFunc(maps.Keys(c.leases), bySerial), c.idle, tasks
 }
 
-// signalIdle tells Close when the last call has returned. c.mu must be held.
+// signalIdle wakes Close if the last call has returned. c.mu must be held.
 func (c *Client) signalIdle() {
-	if c.closed && len(c.entered) == 0 && c.doCalls == 0 {
+	if c.closed && len(c.acquires) == 0 && c.doCalls == 0 {
 		c.idle.open()
 	}
 }
@@ -140,12 +140,12 @@ func (c *Client) leaveDo(ctx context.Context) {
 	late := c.doneWaiting
 	c.mu.Unlock()
 	if late {
-		c.newBatch(ctx).endSessions() // a session that is not released expires
+		c.newBatch(ctx).endSessions() // on failure the session expires
 	}
 }
 
-// unlessLost drops from the results of releasing leases those of the leases that were lost.
-func unlessLost(held []*Lease, errs []error) []error {
+// dropLostErrors clears errs[i] for each held[i] that was lost.
+func dropLostErrors(held []*Lease, errs []error) []error {
 	for i, l := range held {
 		if l.lostErr() != nil {
 			errs[i] = nil
@@ -154,9 +154,9 @@ func unlessLost(held []*Lease, errs []error) []error {
 	return errs
 }
 
-// batch is a series of releases with one deadline, which each success extends. After
-// it, a release only stops the tasks of its lease.
-type batch struct {
+// releaseBatch is a series of releases with one deadline, which each success extends.
+// After the deadline, a release only stops the tasks of its lease.
+type releaseBatch struct {
 	c       *Client
 	caller  context.Context
 	ctx     context.Context // caller, without its cancellation if it was done from the start
@@ -164,8 +164,8 @@ type batch struct {
 	until   time.Duration
 }
 
-func (c *Client) newBatch(ctx context.Context) *batch {
-	b := &batch{c: c, caller: ctx, ctx: ctx, timeout: c.cfg.TTL}
+func (c *Client) newBatch(ctx context.Context) *releaseBatch {
+	b := &releaseBatch{c: c, caller: ctx, ctx: ctx, timeout: c.cfg.TTL}
 	if ctx.Err() != nil {
 		b.ctx, b.timeout = context.WithoutCancel(ctx), c.cleanupTimeout()
 	}
@@ -173,15 +173,15 @@ func (c *Client) newBatch(ctx context.Context) *batch {
 	return b
 }
 
-func (b *batch) limit() (_ context.Context, stop func()) {
-	return limit(b.ctx, b.c.rt, max(0, b.until-b.c.rt.Now()), errRequestTimeout)
+func (b *releaseBatch) withDeadline() (_ context.Context, stop func()) {
+	return withTimeout(b.ctx, b.c.rt, max(0, b.until-b.c.rt.Now()), errRequestTimeout)
 }
 
 // release releases leases one after another and returns the result of each.
-func (b *batch) release(held []*Lease) []error {
+func (b *releaseBatch) release(held []*Lease) []error {
 	errs := make([]error, len(held))
 	for i, l := range held {
-		limited, stop := b.limit()
+		limited, stop := b.withDeadline()
 		errs[i] = l.releaseNow(limited)
 		stop()
 		if errs[i] == nil {
@@ -189,7 +189,7 @@ func (b *batch) release(held []*Lease) []error {
 		}
 	}
 	for i, l := range held {
-		if errs[i] != nil { // another call may have begun the release, and ends by itself
+		if errs[i] != nil { // another call may own the release
 			errs[i] = l.awaitRelease(b.caller, l.lastRelease())
 		}
 	}
@@ -197,11 +197,12 @@ func (b *batch) release(held []*Lease) []error {
 }
 
 // endSessions ends the sessions of a closed client. Releasing a session frees all its
-// locks, so one that a Do still uses goes on, and one with an abandoned lease is left to expire.
-func (b *batch) endSessions() []error {
+// locks, so one that a Do still uses stays open, and one with an abandoned lease is
+// left to expire.
+func (b *releaseBatch) endSessions() []error {
 	var unused []*Lease
 	for _, s := range b.c.sortedLeases(func(l *Lease) bool { return l.o.isSession }) {
-		switch inDo := b.c.sortedLeases(func(l *Lease) bool { return l.session == s && l.o.tied }); {
+		switch inDo := b.c.sortedLeases(func(l *Lease) bool { return l.session == s && l.o.scoped }); {
 		case len(inDo) > 0:
 		case s.abandoned.Load() > 0:
 			s.Abandon()
@@ -209,7 +210,7 @@ func (b *batch) endSessions() []error {
 			unused = append(unused, s)
 		}
 	}
-	return unlessLost(unused, b.release(unused))
+	return dropLostErrors(unused, b.release(unused))
 }
 
 // sortedLeases returns the leases for which keep is true, in the order in which they were
@@ -235,9 +236,9 @@ func (c *Client) waitForBackground(ctx context.Context, tasks []backgroundTask) 
 	if len(tasks) == 0 {
 		return
 	}
-	patience, stop := context.WithCancel(ctx)
+	timer, stop := context.WithCancel(ctx)
 	join := c.rt.Go(func() {
-		_ = c.rt.Sleep(patience, c.cfg.RequestTimeout)
+		_ = c.rt.Sleep(timer, c.cfg.RequestTimeout)
 		for _, t := range tasks {
 			t.cancel()
 		}
@@ -249,9 +250,9 @@ func (c *Client) waitForBackground(ctx context.Context, tasks []backgroundTask) 
 	join()
 }
 
-// enter returns a context that is also canceled, with cause ErrClosed, when the
-// client is closed. The caller must call leave.
-func (c *Client) enter(ctx context.Context, serial uint64) (entered context.Context, leave func(), err error) {
+// beginAcquire returns a context that is also canceled, with cause ErrClosed, when
+// the client is closed. The caller must call leave.
+func (c *Client) beginAcquire(ctx context.Context, serial uint64) (entered context.Context, leave func(), err error) {
 	entered, cancel := context.WithCancelCause(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -259,25 +260,25 @@ func (c *Client) enter(ctx context.Context, serial uint64) (entered context.Cont
 		cancel(ErrClosed)
 		return nil, nil, ErrClosed
 	}
-	c.entered[serial] = cancel
+	c.acquires[serial] = cancel
 	return entered, func() {
 		cancel(nil)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.entered, serial)
+		delete(c.acquires, serial)
 		c.signalIdle()
 	}, nil
 }
 
-// keep adds l to the leases that Close releases, unless l is over already. It
+// track adds l to the leases that Close releases, unless l has already ended. It
 // returns false if the client is closed.
-func (c *Client) keep(l *Lease) bool {
+func (c *Client) track(l *Lease) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
 		return false
 	}
-	if l.over() == nil {
+	if l.endCause() == nil {
 		c.leases[l] = struct{}{}
 	}
 	return true
@@ -305,7 +306,7 @@ func (c *Client) startBackground(ctx context.Context, f func(context.Context)) b
 		c.background = append(c.background, backgroundTask{cancel, join, done})
 	}
 	c.mu.Unlock()
-	if closed { // in the meantime: Close does not know this task
+	if closed { // concurrently, so Close missed this task
 		c.waitForBackground(ctx, []backgroundTask{{cancel, join, done}})
 	}
 	return true

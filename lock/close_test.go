@@ -68,7 +68,7 @@ func TestCloseEndsAcquiresUnderWay(t *testing.T) {
 					if err := b.Close(t.Context()); err != nil {
 						t.Error(err)
 					}
-					near(t, "ended after", under.wait(t)-began, 0, ttl/6)
+					wantNear(t, "ended after", under.wait(t)-began, 0, ttl/6)
 					if !errors.Is(under.err, lock.ErrClosed) {
 						t.Error(under.err)
 					}
@@ -125,7 +125,7 @@ func TestCloseLetsAbandonedAcquiresBeGivenBack(t *testing.T) {
 		if err := a.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		near(t, "closed after", fakeNow()-began, 0, 3*time.Second)
+		wantNear(t, "closed after", fakeNow()-began, 0, 3*time.Second)
 		if _, err := b.TryAcquire(t.Context(), "k"); err != nil {
 			t.Error(err)
 		}
@@ -145,7 +145,7 @@ func TestCloseOnASilentStoreEndsWithItsContext(t *testing.T) {
 		if err := a.Close(ctx); err == nil {
 			t.Error("the release was confirmed")
 		}
-		near(t, "closed after", fakeNow()-began, 100*time.Millisecond, 0)
+		wantNear(t, "closed after", fakeNow()-began, 100*time.Millisecond, 0)
 		synctest.Wait()
 		a.store.taken()
 		time.Sleep(time.Minute)
@@ -162,7 +162,7 @@ func TestCloseOnASilentStoreTakesOneLeaseForAnyNumberOfLocks(t *testing.T) {
 		a.store.always(loseRequest)
 		began := fakeNow()
 		_ = a.Close(t.Context()) // says which were not released, but for those that were lost before
-		near(t, "closed after", fakeNow()-began, ttl/2, ttl)
+		wantNear(t, "closed after", fakeNow()-began, ttl/2, ttl)
 	})
 }
 

@@ -65,7 +65,7 @@ func appendHolder(b []byte, i int, h holder) []byte {
 	b = append(b, `,"ttl_ms":`...)
 	b = strconv.AppendInt(b, h.ttl.Milliseconds(), 10)
 	b = append(b, `,"beat":`...)
-	b = strconv.AppendUint(b, h.beat, 10)
+	b = strconv.AppendUint(b, h.seq, 10)
 	if h.session != "" {
 		b = append(b, `,"session":`...)
 		b = appendString(b, h.session)
@@ -119,7 +119,7 @@ type wireHolder struct {
 	ID    string `json:"id"`
 	Owner string `json:"owner"`
 	TTLms int64  `json:"ttl_ms"`
-	Beat  uint64 `json:"beat"`
+	Seq   uint64 `json:"beat"`
 
 	Session string `json:"session"`
 }
@@ -190,5 +190,5 @@ func (w *wireHolder) holder(field string) (holder, error) {
 	if w.TTLms <= 0 || w.TTLms > maxTTL.Milliseconds() {
 		return holder{}, fmt.Errorf("%s: ttl_ms %d is not between 1 and %d", field, w.TTLms, maxTTL.Milliseconds())
 	}
-	return holder{w.ID, w.Owner, time.Duration(w.TTLms) * time.Millisecond, w.Beat, w.Session}, nil
+	return holder{w.ID, w.Owner, time.Duration(w.TTLms) * time.Millisecond, w.Seq, w.Session}, nil
 }

@@ -36,7 +36,7 @@ func TestCloseWaitsForAReleaseUnderWay(t *testing.T) {
 				if err := a.Close(t.Context()); err != nil {
 					t.Error(err)
 				}
-				near(t, "closed after", fakeNow()-began, time.Second, 0)
+				wantNear(t, "closed after", fakeNow()-began, time.Second, 0)
 				if got := record(t, a.store); got != `{"v":1,"token":1}` {
 					t.Errorf("closed, and the record is %s", got)
 				}

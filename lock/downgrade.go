@@ -6,18 +6,21 @@ import (
 	"fmt"
 )
 
-// Downgrade exchanges an exclusive lease for a shared one, in one write: no other writer comes in between,
-// not even one that waits. The new lease has the next fencing token and the options of the old one, and what was set
-// with SetData is stored. Other readers can join it, unless a writer waits before them.
+// Downgrade atomically exchanges an exclusive lease for a shared one: no other writer
+// gets the lock in between, not even a waiting one. The new lease has the next
+// fencing token and the options of the old one. Data set with SetData is stored.
+// Other readers can join, unless a writer is ahead of them in the queue.
 //
-// The old lease ends as soon as Downgrade is called, as with Release; ctx may be its Context. After an
-// error the caller holds nothing, and the lock is released as by Release. The error matches ErrLost if the lock was no
-// longer ours, and ErrReleased if it was released before. Downgrade tries for one TTL at most.
+// The old lease ends as soon as Downgrade is called, as with Release; ctx may be its
+// Context. After an error the caller holds nothing, and the lock is released as by
+// Release. The error matches ErrLost if the lock was no longer ours, and ErrReleased
+// if it was already released. Downgrade retries for at most one TTL.
 //
-// A lease that is shared already, or that Do has acquired and will release, is refused with ErrRefused, and goes on.
+// If the lease is already shared or belongs to Do, Downgrade fails with ErrRefused
+// and the lease stays valid.
 func (l *Lease) Downgrade(ctx context.Context) (*Lease, error) {
-	if l.o.mode != Exclusive || l.o.tied {
-		return nil, fmt.Errorf("downgrade lock %q: the lease must be exclusive, and not one of Do: %w", l.name, ErrRefused)
+	if l.o.mode != Exclusive || l.o.scoped {
+		return nil, fmt.Errorf("downgrade lock %q: the lease must be exclusive and not belong to Do: %w", l.name, ErrRefused)
 	}
 	r, first := l.beginRelease(false)
 	if !first {
@@ -26,7 +29,7 @@ func (l *Lease) Downgrade(ctx context.Context) (*Lease, error) {
 	l.stopTasks()
 	active := ctx.Err() == nil
 	l.cancel(ErrReleased)
-	if active && errors.Is(context.Cause(ctx), ErrReleased) { // it derives from the lease's
+	if active && errors.Is(context.Cause(ctx), ErrReleased) { // ctx derives from the lease's context
 		ctx = context.WithoutCancel(ctx)
 	}
 	l.retryEdit()
@@ -38,7 +41,7 @@ func (l *Lease) Downgrade(ctx context.Context) (*Lease, error) {
 	}
 	a := c.newAttempt(ctx, l.name, o)
 	a.writer = l
-	limited, stop := limit(ctx, c.rt, c.cfg.TTL, errRequestTimeout)
+	limited, stop := withTimeout(ctx, c.rt, c.cfg.TTL, errRequestTimeout)
 	defer stop()
 	shared, err := a.acquire(limited)
 	if err != nil {
@@ -46,15 +49,16 @@ func (l *Lease) Downgrade(ctx context.Context) (*Lease, error) {
 			limited, stop = c.cleanupContext(ctx)
 			defer stop()
 		}
-		_ = l.freeAndFinish(limited, r)                            // a lease that is not released expires
-		return nil, fmt.Errorf("downgrade: %w", withoutClass(err)) // ErrRefused would say that the lease goes on
+		_ = l.freeAndFinish(limited, r)                          // on failure the lease expires
+		return nil, fmt.Errorf("downgrade: %w", indefinite(err)) // ErrRefused would mean that the lease is still valid
 	}
 	l.finishRelease(r, nil)
 	return shared, nil
 }
 
-// stepDown is the step of an attempt that downgrades a lease. It never waits for others.
-func (a *attempt) stepDown(ctx context.Context) (_ *Lease, done bool, err error) {
+// stepDowngrade is step for an attempt that downgrades a lease. It never waits for
+// other clients.
+func (a *attempt) stepDowngrade(ctx context.Context) (_ *Lease, done bool, err error) {
 	c, w := a.c, a.writer
 	if !a.requested {
 		a.requested, a.id = true, c.newID(a.serial)
@@ -71,25 +75,26 @@ func (a *attempt) stepDown(ctx context.Context) (_ *Lease, done bool, err error)
 	if err := a.joinSession(ctx); err != nil {
 		return nil, false, a.retryOrFail(ctx, err)
 	}
-	next := c.rules.downgraded(w.edited(a.v.state), w.id, a.asHolder())
+	next := c.rules.downgraded(w.withEdit(a.v.state), w.id, a.asHolder())
 	switch {
 	case next != nil:
 		l, err := a.writeGrant(ctx, next, c.rt.Now())
 		return l, l != nil, err
-	case standingOf(a.v.state, w.id, w.token) == standingFreed:
+	case statusOf(a.v.state, w.id, w.token) == statusFreed:
 		return nil, true, &LostError{Name: w.name, Token: w.token, Reason: LostFreed}
 	}
 	return nil, true, &LostError{Name: w.name, Token: w.token, Reason: LostTaken}
 }
 
-// readerKey is the key under which the context of a shared lease has that lease.
+// readerKey is the context key under which a shared lease's context holds that lease.
 type readerKey struct {
-	client *holdings
+	client *clientState
 	name   string
 }
 
-// readsUnder reports whether ctx comes from a shared lease of the named lock that the client still holds.
-func (c *Client) readsUnder(ctx context.Context, name string) bool {
-	l, ok := ctx.Value(readerKey{c.holdings, name}).(*Lease)
-	return ok && l.over() == nil
+// holdsShared reports whether ctx derives from a shared lease of the named lock that
+// the client still holds.
+func (c *Client) holdsShared(ctx context.Context, name string) bool {
+	l, ok := ctx.Value(readerKey{c.clientState, name}).(*Lease)
+	return ok && l.endCause() == nil
 }

@@ -9,28 +9,29 @@ import (
 
 // Errors of a Client and a Lease, for errors.Is.
 var (
-	// ErrLost: the lease ended without being released. It is the cause of the
-	// lease's context.
+	// ErrLost means that the lease ended without being released. It is the cause of
+	// the lease's context.
 	ErrLost = errors.New("lease lost")
-	// ErrReleased: the lease was released.
+	// ErrReleased means that the lease was released.
 	ErrReleased = errors.New("lease released")
-	// ErrHeld: another client holds the lock. Every *HeldError matches it.
+	// ErrHeld means that another client holds the lock. Every *HeldError matches it.
 	ErrHeld = errors.New("lock is held")
-	// ErrWaitLimit: the lock was not granted within the wait limit.
+	// ErrWaitLimit means that the lock was not granted within the wait limit.
 	ErrWaitLimit = errors.New("wait limit reached")
-	// ErrUnreachable: the call ended while its requests to the store were failing or
-	// getting no reply. The error also wraps that of the last failed request.
+	// ErrUnreachable means that the call ended while its requests to the store were
+	// failing or timing out. The error also wraps that of the last failed request.
 	ErrUnreachable = errors.New("store unreachable")
-	// ErrUnconfirmed: the lock is no longer ours, but it is unknown whether the
-	// release freed it or the lease had expired before.
+	// ErrUnconfirmed means that the lock is no longer ours, but it is unknown whether
+	// the release freed it or the lease had already expired.
 	ErrUnconfirmed = errors.New("release not confirmed, somebody else holds the lock by now")
-	// ErrNotWaiting: no client with that owner waits for the lock.
-	ErrNotWaiting = errors.New("no such client waits for the lock")
-	// ErrUpgrade: a reader asked for the lock in exclusive mode, and would wait for itself. It must
-	// release the lock first, and then look at the data again. Acquire can tell only if its context
-	// comes from the reader's lease, as within Do. It matches ErrRefused.
-	ErrUpgrade = fmt.Errorf("a shared lease cannot become exclusive, release it first: %w", ErrRefused)
-	// ErrClosed: the client was closed.
+	// ErrNotWaiting means that no client with the given owner is waiting for the lock.
+	ErrNotWaiting = errors.New("no such client is waiting for the lock")
+	// ErrUpgrade means that a reader asked for the lock in exclusive mode, which
+	// would deadlock. It must release the lock first, and re-read the data
+	// afterwards. Acquire detects this only if its context derives from the reader's
+	// lease, as within Do. ErrUpgrade matches ErrRefused.
+	ErrUpgrade = fmt.Errorf("cannot upgrade a shared lease, release it first: %w", ErrRefused)
+	// ErrClosed means that the client was closed.
 	ErrClosed = errors.New("lock client closed")
 )
 
@@ -42,12 +43,13 @@ type HeldError struct {
 	Token uint64
 	// TTL is the length of the holder's lease.
 	TTL time.Duration
-	// Writer is set if readers hold the lock, and this client would be one of them if another did not wait to
-	// write. It is the owner of the first who does.
+	// Writer is the owner of the first waiting writer, if readers hold the lock and
+	// only that writer keeps this client from joining them.
 	Writer string
-	// FreeIn is how long after the error was created this client could take the lock
-	// over if the holder does not renew. If there is a Writer, it is how long until this client could
-	// join the readers if the writer has died, or 0 if that is not known: others are before it in the queue.
+	// FreeIn is how long after the error was created this client could take over if
+	// the holder does not renew. If Writer is set, it is how long until this client
+	// could join the readers if that writer has died, or 0 if that is unknown because
+	// the writer is not at the head of the queue.
 	FreeIn time.Duration
 	// Waited reports that the wait limit was reached.
 	Waited bool
@@ -77,14 +79,14 @@ func (e *HeldError) Is(target error) bool {
 // LostReason is the reason why a lease was lost.
 type LostReason string
 
-// The reasons.
+// Reasons for a lost lease.
 const (
-	// LostExpired: the lease expired on the holder's clock before a renewal was
-	// confirmed. The lock need not have been granted to anybody else.
+	// LostExpired means that the lease expired on the holder's clock before a renewal
+	// was confirmed. The lock need not have been granted to another client.
 	LostExpired LostReason = "expired"
-	// LostTaken: according to the store, the lock was granted to another client.
+	// LostTaken means that the record shows a later grant to another client.
 	LostTaken LostReason = "taken over"
-	// LostFreed: according to the store, the lock has no holder or no record.
+	// LostFreed means that the record has no holder or was deleted.
 	LostFreed LostReason = "freed by somebody else"
 )
 
@@ -153,8 +155,8 @@ func (e *indefiniteError) As(target any) bool {
 	return errors.As(e.err, target)
 }
 
-// withoutClass returns err as an error that is not Definite.
-func withoutClass(err error) error {
+// indefinite returns err as an error that is not Definite.
+func indefinite(err error) error {
 	if Definite(err) {
 		return &indefiniteError{err}
 	}

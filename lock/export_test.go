@@ -44,7 +44,7 @@ func DecodeSlow(value []byte) error {
 }
 
 func heldState() *state {
-	return exclusive(123456, holder{id: "9f3a77aa01c2d3e4-42", owner: "worker-17", ttl: maxTTL, beat: 1234})
+	return exclusive(123456, holder{id: "9f3a77aa01c2d3e4-42", owner: "worker-17", ttl: maxTTL, seq: 1234})
 }
 
 // getsFree retries for a while, because the goroutine that holds mu may have been
@@ -60,22 +60,22 @@ func getsFree(mu *sync.Mutex) bool {
 	return false
 }
 
-// Kept returns how many leases, Acquires in progress and background tasks the
+// Tracked returns how many leases, Acquires in progress and background tasks the
 // client holds.
-func (c *Client) Kept() (leases, acquires, background int) {
+func (c *Client) Tracked() (leases, acquires, background int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.leases), len(c.entered), len(c.background)
+	return len(c.leases), len(c.acquires), len(c.background)
 }
 
 // Lose ends the lease as the background tasks do.
 func (l *Lease) Lose(reason LostReason) { _ = l.lose(reason) }
 
-// Open returns the number of renewals with an unknown outcome.
-func (l *Lease) Open() int {
+// RenewalsInDoubt returns the number of renewals with an unknown outcome.
+func (l *Lease) RenewalsInDoubt() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.open)
+	return len(l.renewalsInDoubt)
 }
 
 // ErrLeftBehind is the error of Close for an Acquire that could not leave the record.

@@ -11,12 +11,12 @@ import (
 // case, about ten times faster than encoding/json. For anything else it returns false, and
 // decodeSlow decides. A fuzz test compares the two.
 func decodeFast(value []byte) (*state, bool) {
-	r := reader{text: string(value)} // the one copy that the holders' strings are parts of
+	r := reader{text: string(value)} // one copy; the holders' strings are substrings of it
 	var s *state
 	r.literal(`{"v":1,"token":`)
 	token := r.uint()
 	if r.optional(`,"mode":"`) {
-		held := &struct { // one block of memory, as there is almost always one holder
+		held := &struct { // one allocation, as there is almost always one holder
 			state
 			first [1]holder
 		}{}
@@ -54,7 +54,7 @@ func decodeFast(value []byte) (*state, bool) {
 // reader consumes a record from the left. A failure is sticky.
 type reader struct {
 	text   string
-	at     int // a number costs less than a shorter string, which has a pointer
+	at     int // an offset is cheaper to update than a string, which has a pointer
 	failed bool
 }
 
@@ -75,7 +75,7 @@ func (r *reader) optional(want string) bool {
 
 // queue consumes the queue up to its closing bracket.
 func (r *reader) queue(s *state) {
-	s.queue = make([]waiter, 0, strings.Count(r.text[r.at:], "{")) // no less than there are
+	s.queue = make([]waiter, 0, strings.Count(r.text[r.at:], "{")) // an upper bound
 	for more := true; more; more = r.optional(`,`) {
 		s.queue = append(s.queue, waiter{mode: Exclusive})
 		w := &s.queue[len(s.queue)-1]
@@ -99,7 +99,7 @@ func (r *reader) holder(h *holder) {
 	r.literal(`,"ttl_ms":`)
 	ms := r.uint()
 	r.literal(`,"beat":`)
-	h.beat = r.uint()
+	h.seq = r.uint()
 	if r.optional(`,"session":"`) {
 		if h.session = r.string(); h.session == "" {
 			r.failed = true

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Handle names a lease in the store. It can be written down or sent to another process,
+// Handle identifies a lease in the store. It can be saved or sent to another process,
 // which continues the lease with Client.Adopt.
 type Handle struct {
 	Name  string `json:"name"`
@@ -19,16 +19,17 @@ type Handle struct {
 // the process.
 func (l *Lease) Handle() Handle { return Handle{l.name, l.id, l.token} }
 
-// Abandon ends the lease for this client without freeing the lock. Whoever has the handle
-// can adopt the lease; otherwise others take the lock over once it has expired. Abandon
-// returns after a renewal in progress has ended. A Release after it does nothing.
+// Abandon ends the lease for this client without freeing the lock. Any client with
+// the handle can adopt the lease; otherwise the lock can be taken over once the lease
+// has expired. Abandon returns after a renewal in progress has ended. A Release after
+// it does nothing.
 func (l *Lease) Abandon() Handle {
 	if r, first := l.beginRelease(false); first {
 		l.stopTasks()
 		l.cancel(ErrReleased)
 		if l.session != nil {
 			l.session.abandoned.Add(1)
-			ctx, stop := limit(context.WithoutCancel(l.ctx), l.c.rt, l.c.cfg.RequestTimeout, errRequestTimeout)
+			ctx, stop := withTimeout(context.WithoutCancel(l.ctx), l.c.rt, l.c.cfg.RequestTimeout, errRequestTimeout)
 			l.leaveSession(ctx)
 			if ctx.Err() != nil {
 				l.c.startBackground(l.ctx, l.leaveSession)
@@ -43,16 +44,17 @@ func (l *Lease) Abandon() Handle {
 // Adopt continues a lease that another process has abandoned, or that this process had
 // before a restart. The returned lease has the same token.
 //
-// Nobody else may use the lease any longer: Adopt cannot tell whether its old holder is
-// still alive, and both would consider it valid. It returns an error that matches ErrLost
-// if the lock was freed or granted to somebody else in the meantime. After any other error
-// the lease may have been extended; it then expires by itself, or can be adopted again.
+// The old holder must have stopped using the lease: Adopt cannot tell whether it is
+// still alive, and both would consider the lease valid. Adopt returns an error that
+// matches ErrLost if the lock has since been freed or granted to another client.
+// After any other error the lease may have been extended; it then expires, or can be
+// adopted again.
 func (c *Client) Adopt(ctx context.Context, h Handle) (*Lease, error) {
 	if err := checkName(h.Name); err != nil {
 		return nil, err
 	}
 	serial := c.nextSerial()
-	entered, leave, err := c.enter(ctx, serial)
+	entered, leave, err := c.beginAcquire(ctx, serial)
 	if err != nil {
 		return nil, fmt.Errorf("adopt lock %q: %w", h.Name, err)
 	}
@@ -61,7 +63,7 @@ func (c *Client) Adopt(ctx context.Context, h Handle) (*Lease, error) {
 	for failures := 1; ; failures++ {
 		l, err := c.adopt(entered, ctx, serial, h)
 		switch {
-		case err == nil && c.keep(l):
+		case err == nil && c.track(l):
 			return l, nil
 		case err == nil:
 			l.Abandon()
@@ -73,9 +75,9 @@ func (c *Client) Adopt(ctx context.Context, h Handle) (*Lease, error) {
 		case errors.Is(err, ErrConflict):
 			storeErr = nil
 		default:
-			storeErr = withoutClass(&unreachableError{err})
+			storeErr = indefinite(&unreachableError{err})
 		}
-		_ = c.rt.Sleep(entered, between(c.cfg.PollEvery>>max(0, 5-failures), c.rt.Uint64()))
+		_ = c.rt.Sleep(entered, jitter(c.cfg.PollEvery>>max(0, 5-failures), c.rt.Uint64()))
 	}
 }
 
@@ -85,15 +87,15 @@ func (c *Client) adopt(ctx, caller context.Context, serial uint64, h Handle) (*L
 	if err != nil {
 		return nil, err
 	}
-	switch standingOf(v.state, h.ID, h.Token) {
-	case standingFreed:
+	switch statusOf(v.state, h.ID, h.Token) {
+	case statusFreed:
 		return nil, &LostError{Name: h.Name, Token: h.Token, Reason: LostFreed}
-	case standingReplaced, standingOld: // a smaller token: the record was removed in between
+	case statusReplaced, statusStale: // a smaller token means that the record was deleted and recreated
 		return nil, &LostError{Name: h.Name, Token: h.Token, Reason: LostTaken}
 	}
 	known, _ := v.state.find(h.ID)
-	known.beat++
-	known.owner, known.ttl = c.cfg.Owner, c.cfg.announced()
+	known.seq++
+	known.owner, known.ttl = c.cfg.Owner, c.cfg.recordTTL()
 	known.session = "" // the old holder's, which may end at any time
 	sentAt := c.rt.Now()
 	now, err := c.write(ctx, h.Name, v, v.state.renewedBy(known))
@@ -102,15 +104,16 @@ func (c *Client) adopt(ctx, caller context.Context, serial uint64, h Handle) (*L
 	}
 	end := c.leaseEnd(sentAt, c.rt.Now(), known)
 	if c.rt.Now() >= end {
-		return nil, errors.New("the lease had expired by the time the reply came")
+		return nil, errors.New("the lease expired before the reply arrived")
 	}
-	a := &attempt{c: c, name: h.Name, id: h.ID, serial: serial, ctx: caller, beats: known.beat + 1}
+	a := &attempt{c: c, name: h.Name, id: h.ID, serial: serial, ctx: caller, nextSeq: known.seq + 1}
 	a.o.mode = v.state.mode
 	return startLease(a, now, end, sentAt), nil
 }
 
-// Ensure renews the lease unless it stays valid for at least d. Call it before a step that
-// takes that long. It fails as Renew does, and if no lease is that long.
+// Ensure renews the lease unless it stays valid for at least d. Call it before a step
+// that takes that long. It fails as Renew does, and also if a renewed lease is
+// shorter than d.
 func (l *Lease) Ensure(ctx context.Context, d time.Duration) error {
 	if l.Remaining() >= d {
 		return nil
@@ -122,12 +125,14 @@ func (l *Lease) Ensure(ctx context.Context, d time.Duration) error {
 	return err
 }
 
-// ForceRelease frees a lock whose last grant has the given token, whoever holds it, as an
-// operator does who knows that the holder is gone. A holder that is not gone considers its
-// lease valid until its next renewal fails; only a resource that compares tokens is
-// protected from it. It returns an error that matches ErrConflict if the lock was granted
-// again since, and ErrRefused if the holder renews a session instead of the lock; the
-// message names the session, which can be released in the same way.
+// ForceRelease frees a lock whose last grant has the given token, regardless of its
+// holder. It is for an operator who knows that the holder is gone. A live holder
+// considers its lease valid until its next renewal fails; only fencing tokens protect
+// a resource from it.
+//
+// The error matches ErrConflict if the lock has since been granted again, and
+// ErrRefused if the holder uses a session. The message then names the session, which
+// can be released in the same way.
 func (c *Client) ForceRelease(ctx context.Context, name string, token uint64) error {
 	if err := checkName(name); err != nil {
 		return err

@@ -357,8 +357,8 @@ func inBubble(t *testing.T, f func(t *testing.T)) {
 	synctest.Test(t, f)
 }
 
-// near checks that got is want or at most slack later.
-func near(t testing.TB, what string, got, want, slack time.Duration) {
+// wantNear checks that got is want or at most slack later.
+func wantNear(t testing.TB, what string, got, want, slack time.Duration) {
 	t.Helper()
 	if got < want || got > want+slack {
 		t.Errorf("%s: %s, want %s to %s", what, got, want, want+slack)

@@ -15,7 +15,7 @@ func TestABeatIsForgottenInTheMomentInWhichItsLeaseEnds(t *testing.T) {
 		at   time.Duration
 		kept int
 	}{{0, 1}, {stillEnd - 1, 2}, {stillEnd, 2}, {2 * stillEnd, 1}} {
-		a.sending(step.at)
+		a.recordSend(step.at)
 		if len(a.sent) != step.kept {
 			t.Errorf("after %s it keeps %d beats, want %d", step.at, len(a.sent), step.kept)
 		}
@@ -27,12 +27,12 @@ func TestABeatIsForgottenInTheMomentInWhichItsLeaseEnds(t *testing.T) {
 func TestAGrantToThePlaceIsLookedIntoWhileAnotherWriteIsOpen(t *testing.T) {
 	c, s, _ := stillClient(t)
 	v := s.seen(c, exclusive(3, stillHolder("a-1", 0)))
-	a := &attempt{c: c, name: "k", ctx: t.Context(), id: "a-2", place: "a-1", open: true, openRev: "0", requested: true, v: v}
+	a := &attempt{c: c, name: "k", ctx: t.Context(), id: "a-2", entryID: "a-1", writeInDoubt: true, writeRev: "0", requested: true, v: v}
 	if _, done, err := a.step(t.Context()); done || err != nil {
 		t.Error(done, err)
 	}
 	wantAsked(t, s, "the step", "get")
-	if a.open {
+	if a.writeInDoubt {
 		t.Error("the write still counts as open, though what it replaces is gone")
 	}
 }
@@ -43,7 +43,7 @@ func TestWhatAWatchBringsIsRememberedUnlessItIsOld(t *testing.T) {
 		a := &attempt{c: c, name: "k", lastReply: s.seen(c, exclusive(3, stillHolder("b-1", 0)))}
 		v := s.seen(c, exclusive(token, stillHolder("b-2", 0)))
 		a.updateFromWatch(v)
-		if got := c.remembered("k") == v; got != want || a.v != v {
+		if got := c.cachedView("k") == v; got != want || a.v != v {
 			t.Errorf("token %d after 3: remembered %t, want %t", token, got, want)
 		}
 	}
@@ -62,7 +62,7 @@ func TestALeaseThatEndsWithTheReplyIsNoGrant(t *testing.T) {
 		if err != nil || (l != nil) != want {
 			t.Errorf("a reply %s after the end: granted %t, %v", late, l != nil, err)
 		}
-		if l != nil && a.open {
+		if l != nil && a.writeInDoubt {
 			t.Error("after the grant its write still counts as open")
 		}
 	}
@@ -71,7 +71,7 @@ func TestALeaseThatEndsWithTheReplyIsNoGrant(t *testing.T) {
 func TestAGrantThatIsFoundInTheMomentOfItsEndIsEarnedAgain(t *testing.T) {
 	c, s, rt := stillClient(t)
 	a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), v: s.seen(c, exclusive(3, stillHolder("a-1", 0)))}
-	a.sending(rt.now)
+	a.recordSend(rt.now)
 	rt.now += stillEnd
 	if l, done, err := a.recoverGrant(t.Context()); l == nil || !done || err != nil {
 		t.Error(l, done, err)
@@ -87,7 +87,7 @@ func TestAReadIsNoProgressWhileAWriteIsOpen(t *testing.T) {
 	}{{false, false, 0}, {true, false, 2}, {false, true, 2}} {
 		c, s, _ := stillClient(t)
 		v := s.seen(c, &state{token: 2})
-		a := &attempt{c: c, name: "k", failures: 2, open: test.open, openRev: v.rev, queueing: test.queueing, queueRev: v.rev}
+		a := &attempt{c: c, name: "k", failures: 2, writeInDoubt: test.open, writeRev: v.rev, queueWriteInDoubt: test.queueing, queueWriteRev: v.rev}
 		if err := a.refresh(t.Context()); err != nil || a.failures != test.want {
 			t.Errorf("%+v: %d failures after a read; %v", test, a.failures, err)
 		}
@@ -133,7 +133,7 @@ func TestAPauseEndsWithTheLeaseOfTheHolder(t *testing.T) {
 			a.v = v
 		}
 		if test.recall {
-			c.remember("k", v)
+			c.cacheView("k", v)
 		}
 		rt.now += stillTake - test.left
 		if err := a.backOff(t.Context(), 5); err != nil || !slices.Equal(rt.slept, []time.Duration{test.want}) {
@@ -152,11 +152,11 @@ func TestAWriteToARecordThatIsGoneIsNoFailure(t *testing.T) {
 			_, err := a.writeGrant(t.Context(), exclusive(3, stillHolder("a-1", 0)), c.rt.Now())
 			return err
 		},
-		"of the queue": func(a *attempt) error { return a.rewrite(t.Context(), free.state) },
+		"of the queue": func(a *attempt) error { return a.writeQueue(t.Context(), free.state) },
 	} {
 		a := &attempt{c: c, name: "k", id: "a-1", v: free}
-		if err := write(a); err != nil || a.failures != 0 || a.conflicts+a.crowd != 1 {
-			t.Errorf("a write %s: %d failures, %d conflicts, %d in the queue; %v", what, a.failures, a.conflicts, a.crowd, err)
+		if err := write(a); err != nil || a.failures != 0 || a.conflicts+a.backoffs != 1 {
+			t.Errorf("a write %s: %d failures, %d conflicts, %d in the queue; %v", what, a.failures, a.conflicts, a.backoffs, err)
 		}
 	}
 }
@@ -180,7 +180,7 @@ func TestNobodyIsHandedALockForAPlaceOfUnknownAge(t *testing.T) {
 	c, _, _ := stillClient(t)
 	queued := (&state{token: 3}).withWaiter(waiter{holder: stillHolder("b-1", 0), mode: Exclusive})
 	const soonAfterTheStart = time.Second
-	if c.rules.observe(nil, "1", queued, soonAfterTheStart).fresh(soonAfterTheStart) {
+	if c.rules.observe(nil, "1", queued, soonAfterTheStart).headIsFresh(soonAfterTheStart) {
 		t.Error("a place counts as new that was there at the first look")
 	}
 }
@@ -189,7 +189,7 @@ func TestCloseTellsAcquiresInTheirOrder(t *testing.T) {
 	c, _, _ := stillClient(t)
 	var told []uint64
 	for serial := range uint64(30) {
-		c.entered[serial] = func(error) { told = append(told, serial) }
+		c.acquires[serial] = func(error) { told = append(told, serial) }
 	}
 	if c.beginClose(t.Context()); len(told) != 30 || !slices.IsSorted(told) {
 		t.Errorf("told %v", told)
@@ -207,7 +207,7 @@ func TestATaskThatBeginsWhileTheClientIsClosedIsNotKept(t *testing.T) {
 func TestAPlaceThatIsGoneIsNotLeft(t *testing.T) {
 	c, s, _ := stillClient(t)
 	held := exclusive(3, stillHolder("b-1", 0))
-	a := &attempt{c: c, name: "k", o: acquireOptions{mode: Exclusive}, place: "a-1", placed: true, v: s.seen(c, held)} // by a watch
+	a := &attempt{c: c, name: "k", o: acquireOptions{mode: Exclusive}, entryID: "a-1", enqueued: true, v: s.seen(c, held)} // by a watch
 	if _, err := a.leaveQueue(t.Context(), ErrWaitLimit); !errors.Is(err, ErrWaitLimit) {
 		t.Error(err)
 	}
@@ -224,11 +224,11 @@ func TestWhatAnAttemptGivesBack(t *testing.T) {
 		reads   int
 		writes  []time.Duration
 	}{
-		{what: "the client is closed", attempt: attempt{open: true}, ended: true},
+		{what: "the client is closed", attempt: attempt{writeInDoubt: true}, ended: true},
 		{what: "no write is open", attempt: attempt{}, reads: 1},
-		{what: "a write is open, for a lease", attempt: attempt{open: true}, reads: 12},
+		{what: "a write is open, for a lease", attempt: attempt{writeInDoubt: true}, reads: 12},
 		{
-			what: "a write is open that has a session", attempt: attempt{open: true, session: &Lease{}}, fail: 1, reads: 15,
+			what: "a write is open that has a session", attempt: attempt{writeInDoubt: true, session: &Lease{}}, fail: 1, reads: 15,
 			writes: []time.Duration{stillTTL, stillTTL + stillPoll, stillTTL + stillPoll},
 		},
 	} {
@@ -255,7 +255,7 @@ func TestWhatAnAttemptGivesBack(t *testing.T) {
 			}
 			return nil
 		}
-		a.giveBack(ctx)
+		a.rollBack(ctx)
 		cancel()
 		if reads != test.reads || !slices.Equal(writes, test.writes) {
 			t.Errorf("%s: %d reads, and writes after %v; want %d and %v", test.what, reads, writes, test.reads, test.writes)
@@ -277,8 +277,8 @@ func TestWhoIsHandedTheLockWhileItGivesUpHasIt(t *testing.T) {
 	} {
 		c, s, rt := stillClient(t)
 		v := s.seen(c, exclusive(3, stillHolder("a-1", 0)))
-		a := &attempt{c: c, name: "k", ctx: t.Context(), place: "a-1", placed: true, open: test.open, openRev: v.rev}
-		a.sending(rt.now)
+		a := &attempt{c: c, name: "k", ctx: t.Context(), entryID: "a-1", enqueued: true, writeInDoubt: test.open, writeRev: v.rev}
+		a.recordSend(rt.now)
 		if test.over {
 			rt.now += stillEnd
 		}
@@ -292,7 +292,7 @@ func TestWhoIsHandedTheLockWhileItGivesUpHasIt(t *testing.T) {
 		if (l != nil) != test.granted || !errors.Is(err, test.wants) {
 			t.Errorf("%s: granted %t, %v", test.what, l != nil, err)
 		}
-		if !a.placed {
+		if !a.enqueued {
 			t.Errorf("%s: it forgets that it may have the lock", test.what)
 		}
 	}
@@ -301,8 +301,8 @@ func TestWhoIsHandedTheLockWhileItGivesUpHasIt(t *testing.T) {
 func TestALockThatWasHandedToThePlaceIsGivenBack(t *testing.T) {
 	c, s, _ := stillClient(t)
 	s.seen(c, exclusive(3, stillHolder("a-1", 0)))
-	a := &attempt{c: c, name: "k", id: "a-2", place: "a-1", placed: true}
-	a.giveBack(t.Context())
+	a := &attempt{c: c, name: "k", id: "a-2", entryID: "a-1", enqueued: true}
+	a.rollBack(t.Context())
 	wantAsked(t, s, "giving it back", "get", "cas")
 	if got, err := decodeState(s.value); err != nil || len(got.holders) != 0 {
 		t.Errorf("the record is %s", s.value)
@@ -317,7 +317,7 @@ func TestAGrantThatIsFoundHasTheSessionOfItsRecord(t *testing.T) {
 		h := stillHolder("a-1", 0)
 		h.session = name
 		a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), session: session, v: s.seen(c, exclusive(3, h))}
-		a.sending(rt.now)
+		a.recordSend(rt.now)
 		l, done, err := a.recoverGrant(t.Context())
 		if !done || err != nil {
 			t.Fatal(done, err)
@@ -368,8 +368,8 @@ func TestATicketIsNoOlderThanItsAcquire(t *testing.T) {
 			t.Fatal(done, err)
 		}
 	}
-	if turn := turnOf(a.v.state, a.place, Exclusive); !a.placed || turn != 4 {
-		t.Errorf("placed %t with %d turns before it, want a place behind all four", a.placed, turn)
+	if turn := turnOf(a.v.state, a.entryID, Exclusive); !a.enqueued || turn != 4 {
+		t.Errorf("placed %t with %d turns before it, want a place behind all four", a.enqueued, turn)
 	}
 }
 
@@ -384,8 +384,8 @@ func TestAfterALongPauseTheSilenceOfAWatchProvesNothing(t *testing.T) {
 	for conflicts, reads := range map[int]bool{0: false, 4: false, 5: true} { // pauses of 1/4, 4 and 8 round trips
 		c, s, _ := stillClient(t)
 		c.watcher = silentWatch{}
-		a := &attempt{c: c, name: "k", roundTrip: time.Millisecond, crowd: conflicts}
-		if err := a.giveWay(t.Context(), s.seen(c, exclusive(3, stillHolder("b-1", 0))), spreadQueue); err != nil || (a.v == nil) != reads {
+		a := &attempt{c: c, name: "k", roundTrip: time.Millisecond, backoffs: conflicts}
+		if err := a.backOffConflict(t.Context(), s.seen(c, exclusive(3, stillHolder("b-1", 0))), maxQueueDoublings); err != nil || (a.v == nil) != reads {
 			t.Errorf("after %d conflicts it reads the record: %t, want %t (%v)", conflicts, a.v == nil, reads, err)
 		}
 	}

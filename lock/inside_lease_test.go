@@ -11,12 +11,12 @@ func TestARenewalThatIsConfirmedInTheMomentOfTheEndIsLate(t *testing.T) {
 	c, s, rt := stillClient(t)
 	l := stillLease(c, s)
 	rt.now = l.end - time.Second
-	beat, _, err := l.nextBeat()
+	seq, _, err := l.startRenewal()
 	if err != nil {
 		t.Fatal(err)
 	}
 	rt.now = l.end
-	renewed := s.seen(c, exclusive(3, stillHolder("a-1", beat)))
+	renewed := s.seen(c, exclusive(3, stillHolder("a-1", seq)))
 	if err := l.applyRenewal(renewed); !errors.Is(err, ErrLost) {
 		t.Errorf("the lease goes on until %s: %v", l.end-rt.now, err)
 	}
@@ -26,7 +26,7 @@ func TestNoRenewalIsSentInTheMomentOfTheEnd(t *testing.T) {
 	c, s, rt := stillClient(t)
 	l := stillLease(c, s)
 	rt.now = l.end
-	if _, _, err := l.nextBeat(); !errors.Is(err, ErrLost) {
+	if _, _, err := l.startRenewal(); !errors.Is(err, ErrLost) {
 		t.Error(err)
 	}
 }
@@ -65,12 +65,12 @@ func TestAMemberIsOverWithItsSession(t *testing.T) {
 	c, s, _ := stillClient(t)
 	l, session := stillLease(c, s), stillLease(c, s)
 	l.session = session
-	if err := l.over(); err != nil {
+	if err := l.endCause(); err != nil {
 		t.Errorf("while the session lives: %v", err)
 	}
 	session.lost = &LostError{Reason: LostTaken} // l was not told yet
 	var lost *LostError
-	if err := l.over(); !errors.As(err, &lost) || *lost != (LostError{Name: "k", Token: 3, Reason: LostExpired}) {
+	if err := l.endCause(); !errors.As(err, &lost) || *lost != (LostError{Name: "k", Token: 3, Reason: LostExpired}) {
 		t.Errorf("after the session: %v", err)
 	}
 }
@@ -80,12 +80,12 @@ func TestCloseWaitsForTheReleaseOfALeaseThatIsLost(t *testing.T) {
 	l := stillLease(c, s)
 	l.lost, l.release = &LostError{}, &release{}
 	c.leases[l] = struct{}{}
-	l.forgetIdle()
+	l.untrackIfIdle()
 	if len(c.leases) != 1 {
 		t.Error("Close would not know of it")
 	}
 	l.release = nil
-	l.forgetIdle()
+	l.untrackIfIdle()
 	if len(c.leases) != 0 {
 		t.Error("it is kept after its last task")
 	}
@@ -95,7 +95,7 @@ func TestALeaseThatIsLostBeforeItsAcquireReturnsIsNotClosed(t *testing.T) {
 	c, s, _ := stillClient(t)
 	l := stillLease(c, s)
 	l.lost = &LostError{}
-	if !c.keep(l) || len(c.leases) != 0 {
+	if !c.track(l) || len(c.leases) != 0 {
 		t.Errorf("%d leases are kept", len(c.leases))
 	}
 }
@@ -103,14 +103,14 @@ func TestALeaseThatIsLostBeforeItsAcquireReturnsIsNotClosed(t *testing.T) {
 func TestDataIsRefusedOnlyIfTheWriteContainedIt(t *testing.T) {
 	c, s, _ := stillClient(t)
 	l := stillLease(c, s)
-	l.lastBeat = 3
+	l.lastSeq = 3
 	l.SetData([]byte("new"))
 	l.refuseEdit(3) // that write was under way
-	if l.editRefused() || string(l.edited(l.v.state).data) != "new" {
+	if l.editRefused() || string(l.withEdit(l.v.state).data) != "new" {
 		t.Error("the next renewal leaves the data out, which was never refused")
 	}
 	l.refuseEdit(4)
-	if !l.editRefused() || l.edited(l.v.state).data != nil {
+	if !l.editRefused() || l.withEdit(l.v.state).data != nil {
 		t.Error("the next renewal contains data that the store refuses")
 	}
 }
@@ -136,7 +136,7 @@ func TestWhoHasFreedALockWhoseLeaseEndsNow(t *testing.T) {
 		l := stillLease(c, s)
 		l.o.deleteRecord = test.delete
 		rt.now = l.end
-		done, err := l.freed(&view{state: test.now}, test.open)
+		done, err := l.resolveRelease(&view{state: test.now}, test.open)
 		if !done || !errors.Is(err, test.want) {
 			t.Errorf("%s: done %t, %v, want %v", test.what, done, err, test.want)
 		}
@@ -178,9 +178,9 @@ func TestDataThatWasNotRefusedIsNotSentAgain(t *testing.T) {
 	c, s, _ := stillClient(t)
 	l := stillLease(c, s)
 	l.SetData([]byte("new"))
-	l.lastBeat = 1
+	l.lastSeq = 1
 	l.retryEdit()
-	if err := l.applyRenewal(s.seen(c, l.edited(l.v.state).withBeat("a-1", 1))); err != nil || l.edit != nil {
+	if err := l.applyRenewal(s.seen(c, l.withEdit(l.v.state).withSeq("a-1", 1))); err != nil || l.edit != nil {
 		t.Errorf("it was stored, and is still to be sent; %v", err)
 	}
 }
@@ -230,7 +230,7 @@ func TestAReaderIsOverdueBesideOneWithASession(t *testing.T) {
 	member := stillHolder("r-1", 0)
 	member.session = "session.1"
 	v := s.seen(c, (&state{}).heldBy(Shared, 3, member, stillHolder("r-2", 0)))
-	if v.overdue(rt.now) || !v.overdue(rt.now+stillTTL*5/12) {
+	if v.renewalOverdue(rt.now) || !v.renewalOverdue(rt.now+stillTTL*5/12) {
 		t.Error("want it overdue after 5/12 of a lease, and not at once")
 	}
 }

@@ -12,18 +12,18 @@ func TestThePaceIsThatOfMostHolders(t *testing.T) {
 	for grant, held := range []time.Duration{0, 5, 5, 5, 5, 900, 5, 5, 5, 0, 5, 5, 5, 5, 900, 5, 5, 5} {
 		now += held * time.Millisecond
 		s := &state{token: 7 + uint64(grant)}
-		v = &view{state: s, since: now, readAt: now, pace: paceOf(v, s, now)}
+		v = &view{state: s, since: now, readAt: now, hold: estimateHold(v, s, now)}
 	}
-	if each := v.pace.each; each < 4*time.Millisecond || each > 6*time.Millisecond {
+	if each := v.hold.median; each < 4*time.Millisecond || each > 6*time.Millisecond {
 		t.Errorf("a pace of %s", each)
 	}
-	if same := paceOf(v, v.state, now+time.Hour); same != v.pace {
+	if same := estimateHold(v, v.state, now+time.Hour); same != v.hold {
 		t.Errorf("%v while one holder keeps the lock", same)
 	}
-	if removed := paceOf(v, &state{token: 1}, now+time.Hour); removed != (pace{}) {
+	if removed := estimateHold(v, &state{token: 1}, now+time.Hour); removed != (holdEstimate{}) {
 		t.Errorf("%v after the record was removed", removed)
 	}
-	if several := paceOf(v, &state{token: v.state.token + 100}, now+100*v.pace.each); several.each != v.pace.each {
+	if several := estimateHold(v, &state{token: v.state.token + 100}, now+100*v.hold.median); several.median != v.hold.median {
 		t.Errorf("%v after a hundred grants that were not seen", several)
 	}
 }
@@ -43,7 +43,7 @@ func TestWhoSleepsAndForHowLong(t *testing.T) {
 		{23, 200 * ms, 10 * time.Second, 0},       // it would look as often as it is told
 		{63, 0, 10 * time.Second, 0},              // nothing is known yet
 	} {
-		if got := asleepFor(c.turns, c.pace, c.ttl); got != c.want {
+		if got := sleepTime(c.turns, c.pace, c.ttl); got != c.want {
 			t.Errorf("%d turns of %s with a ttl of %s: %s, want %s", c.turns, c.pace, c.ttl, got, c.want)
 		}
 	}

@@ -27,11 +27,11 @@ func TestAnAttemptThatGetsNoSessionKeepsTheOldOne(t *testing.T) {
 	if err := a.joinSession(context.Background()); !errors.Is(err, ErrUnavailable) {
 		t.Fatal(err)
 	}
-	if a.session != before || !a.noSession {
+	if a.session != before || !a.sessionFailed {
 		t.Error("the attempt has a session that was not renewed")
 	}
 	s.before = nil
-	if err := a.joinSession(context.Background()); err != nil || a.session != c.session || a.noSession {
+	if err := a.joinSession(context.Background()); err != nil || a.session != c.session || a.sessionFailed {
 		t.Errorf("after the session was renewed: %v", err)
 	}
 }

@@ -124,8 +124,8 @@ func stillClient(t *testing.T) (*Client, *cell, *stillRuntime) {
 }
 
 // stillHolder is the holder with the given id.
-func stillHolder(id string, beat uint64) holder {
-	return holder{id: id, owner: id, ttl: stillTTL, beat: beat}
+func stillHolder(id string, seq uint64) holder {
+	return holder{id: id, owner: id, ttl: stillTTL, seq: seq}
 }
 
 // seen returns the view after the record has been read now.

@@ -10,8 +10,8 @@ type latch struct {
 
 // newLatch returns a closed latch. It uses only the values of ctx.
 func newLatch(ctx context.Context) latch {
-	ctx, open := context.WithCancel(context.WithoutCancel(ctx))
-	return latch{ctx, open}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	return latch{ctx, cancel}
 }
 
 // wait returns when the latch is open.

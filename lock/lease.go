@@ -21,10 +21,10 @@ type Lease struct {
 	session *Lease
 	// abandoned counts, for a session, the abandoned leases whose records may still name it.
 	abandoned atomic.Int32
-	// Only the release in progress uses these two. They outlast it for a retry.
+	// Only the release in progress uses these two fields. They are kept for a retry.
 	releaseInDoubt bool  // an earlier try may have freed the lock
 	dataErr        error // the store refused the data, which the release has dropped
-	// keepUntil is the end of MinHold, if that was given.
+	// keepUntil is when MinHold ends, if it was given.
 	keepUntil time.Duration
 
 	ctx    context.Context // returned by Context; canceled when the lease ends
@@ -32,65 +32,65 @@ type Lease struct {
 	work   context.Context // of the background tasks; canceled by a loss or Release
 	stop   context.CancelFunc
 
-	mu       sync.Mutex // never held over a Store or Runtime call
-	joins    []func()   // wait for the background tasks
-	started  *latch     // set by a Release that waits until joins is complete
-	v        *view
-	lastBeat uint64 // highest beat sent so far
-	end      time.Duration
-	sentAt   time.Duration // when the write that earned end was sent
-	open     []sentBeat    // renewals with an unknown outcome
-	renewErr error         // see RenewErr
-	lost     *LostError
-	release  *release // nil until Release is called
-	edit     *edit    // what is to be stored with the next write, or nil
-	// successor is the place in the queue to which Release hands the lock, or empty.
+	mu              sync.Mutex // never held over a Store or Runtime call
+	joins           []func()   // wait for the background tasks
+	started         *latch     // set by a Release that waits until joins is complete
+	v               *view
+	lastSeq         uint64 // highest sequence number sent so far
+	end             time.Duration
+	sentAt          time.Duration // when the write that set end was sent
+	renewalsInDoubt []sentWrite
+	renewErr        error // see RenewErr
+	lost            *LostError
+	release         *release // nil until Release is called
+	edit            *edit    // to be stored with the next write, or nil
+	// successor is the id of the queue entry to which Release hands the lock, or empty.
 	successor string
 	tasks     int // number of background tasks still running
 }
 
-// sentBeat is a write that carried beat and was sent at the given time.
-type sentBeat struct {
-	beat uint64
-	at   time.Duration
+// sentWrite is the sequence number of a write and the time at which it was sent.
+type sentWrite struct {
+	seq uint64
+	at  time.Duration
 }
 
-// startLease returns the lease that attempt a has won and starts its background tasks:
-// the heartbeat, which renews the lease, watchEnd, which cancels the context when the
-// lease expires, even if the heartbeat is blocked, and for a contended lock follow. All
-// stop when the lease is lost or released; Release waits for them.
+// startLease returns the lease that attempt a has won and starts its background
+// tasks: heartbeat renews the lease; watchExpiry cancels the context at expiry, even
+// if a renewal is blocked; watchRecord follows a contended lock. All stop when the
+// lease is lost or released, and Release waits for them.
 func startLease(a *attempt, v *view, end, sentAt time.Duration) *Lease {
 	c := a.c
-	endless := context.WithoutCancel(a.ctx)
-	parent := endless
-	if a.o.tied {
+	detached := context.WithoutCancel(a.ctx)
+	parent := detached
+	if a.o.scoped {
 		parent = a.ctx
 	}
 	l := &Lease{
 		c: c, name: a.name, id: a.id, serial: a.serial, token: v.state.token, o: a.o, session: a.session,
-		v: v, lastBeat: a.beats - 1, end: end, sentAt: sentAt,
+		v: v, lastSeq: a.nextSeq - 1, end: end, sentAt: sentAt,
 	}
 	if a.o.minHold > 0 {
 		l.keepUntil = c.rt.Now() + a.o.minHold
 	}
 	if a.o.mode == Shared {
-		parent = context.WithValue(parent, readerKey{c.holdings, a.name}, l)
+		parent = context.WithValue(parent, readerKey{c.clientState, a.name}, l)
 	}
 	l.ctx, l.cancel = context.WithCancelCause(parent)
-	l.work, l.stop = context.WithCancel(endless)
+	l.work, l.stop = context.WithCancel(detached)
 	tasks := make([]func(*Lease), 0, 3)
 	if l.session == nil || a.o.warn != nil {
-		tasks = append(tasks, (*Lease).watchEnd)
+		tasks = append(tasks, (*Lease).watchExpiry)
 	}
 	if l.session == nil && !a.o.manualRenewal {
 		tasks = append(tasks, (*Lease).heartbeat)
 	}
-	idle := (min(end, renewAt(sentAt, c.cfg.RenewEvery)) - v.readAt) / 2 // so long none of them has anything to do
+	idle := (min(end, renewAt(sentAt, c.cfg.RenewEvery)) - v.readAt) / 2 // no task has work to do before then
 	if a.o.warn != nil {
 		idle = 0
 	}
 	if c.watcher != nil && (len(v.state.queue) > 0 || c.contended(a.name)) {
-		tasks, idle = append(tasks, (*Lease).follow), 0
+		tasks, idle = append(tasks, (*Lease).watchRecord), 0
 	}
 	l.tasks = len(tasks)
 	joins := make([]func(), 0, len(tasks))
@@ -134,7 +134,7 @@ func (l *Lease) Valid() bool { return l.Remaining() > 0 }
 // It is 0 once the lease is lost or released.
 func (l *Lease) Remaining() time.Duration {
 	now, end := l.c.rt.Now(), l.ValidUntil()
-	if l.over() != nil {
+	if l.endCause() != nil {
 		return 0
 	}
 	return max(0, end-now)
@@ -172,8 +172,8 @@ func (l *Lease) lostErr() error {
 	return l.lost
 }
 
-// released returns ErrReleased if the member of a session is being released, which does
-// not wait for the session's renewal.
+// released returns ErrReleased if l belongs to a session and is being released. Such
+// a release does not wait for the session's renewal.
 func (l *Lease) released() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -183,8 +183,8 @@ func (l *Lease) released() error {
 	return nil
 }
 
-// over returns why the lease is over, or nil.
-func (l *Lease) over() error {
+// endCause returns why the lease has ended, or nil.
+func (l *Lease) endCause() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -192,7 +192,7 @@ func (l *Lease) over() error {
 		return ErrReleased
 	case l.lost != nil:
 		return l.lost
-	case l.session != nil && l.session.over() != nil: // l is about to be told
+	case l.session != nil && l.session.endCause() != nil: // loseMembers has not reached l yet
 		return &LostError{Name: l.name, Token: l.token, Reason: LostExpired, Err: l.session.RenewErr()}
 	}
 	return nil
@@ -215,10 +215,10 @@ func (l *Lease) lose(reason LostReason) *LostError {
 	l.mu.Unlock()
 	if first {
 		l.stop()
-		l.forgetIdle()
+		l.untrackIfIdle()
 		l.loseMembers(reason)
 		if l.session != nil && reason == LostExpired {
-			l.session.lose(reason) // or it would keep the lock for a holder that is gone
+			l.session.lose(reason) // or the session would keep the lock for a holder that has stopped
 		}
 	}
 	if first && !released {
@@ -235,10 +235,10 @@ func (l *Lease) lose(reason LostReason) *LostError {
 	return lost
 }
 
-// watchEnd cancels the lease's context when the lease expires. startLease starts it;
-// it returns when the lease is over; Release waits for it.
-func (l *Lease) watchEnd() {
-	warned := time.Duration(-1) // the end that the holder was warned of
+// watchExpiry cancels the lease's context when the lease expires, and calls the Warn
+// callback before that. It returns when the lease ends.
+func (l *Lease) watchExpiry() {
+	warned := time.Duration(-1) // the expiry time of the last warning
 	for {
 		now := l.c.rt.Now()
 		end := l.ValidUntil()
@@ -262,11 +262,10 @@ func (l *Lease) watchEnd() {
 	}
 }
 
-// follow keeps the view of a contended lock up to date, so that the release, which
-// others wait for, does not conflict with their writes in the queue. If the watch fails,
-// the release reads the record. startLease starts it; it returns when the lease is over;
-// Release waits for it.
-func (l *Lease) follow() {
+// watchRecord keeps the view of a contended lock up to date, so that the release does
+// not conflict with the waiters' queue writes. It returns when the lease ends or the
+// watch fails; the release then reads the record.
+func (l *Lease) watchRecord() {
 	l.mu.Lock()
 	v := l.v
 	l.mu.Unlock()
@@ -285,12 +284,13 @@ func (l *Lease) follow() {
 	}
 }
 
-// rebaseOn makes v the record that the next write replaces, if only others have written since.
+// rebaseOn makes v the record that the next write replaces, if only other clients
+// have written since.
 func (l *Lease) rebaseOn(v *view) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	known, _ := l.v.state.find(l.id)
-	if h, held := v.state.find(l.id); held && known.beat == h.beat {
+	if h, held := v.state.find(l.id); held && known.seq == h.seq {
 		l.v = v
 	}
 }
@@ -302,11 +302,11 @@ func (l *Lease) taskDone() {
 	l.mu.Lock()
 	l.tasks--
 	l.mu.Unlock()
-	l.forgetIdle()
+	l.untrackIfIdle()
 }
 
-// forgetIdle removes a lost lease without background tasks from the client.
-func (l *Lease) forgetIdle() {
+// untrackIfIdle removes a lost lease without background tasks from the client.
+func (l *Lease) untrackIfIdle() {
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
 	l.mu.Lock()

@@ -22,8 +22,8 @@ func tamper(t *testing.T, s *testStore, record string) {
 	}
 }
 
-func heldBy(id string, token uint64, beat int) string {
-	return fmt.Sprintf(`{"v":1,"token":%d,"mode":"exclusive","holders":[{"id":%q,"owner":"x","ttl_ms":9000,"beat":%d}]}`, token, id, beat)
+func heldBy(id string, token uint64, seq int) string {
+	return fmt.Sprintf(`{"v":1,"token":%d,"mode":"exclusive","holders":[{"id":%q,"owner":"x","ttl_ms":9000,"beat":%d}]}`, token, id, seq)
 }
 
 func lostBecause(err error) lock.LostReason {
@@ -63,14 +63,14 @@ func TestARenewalCountsFromWhenItWasSent(t *testing.T) {
 		a.store.always(slow)
 		sent := fakeNow()
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		near(t, "granted after", fakeNow()-sent, time.Second, 0)
-		near(t, "the grant's end", l.ValidUntil(), sent+leaseLasts, 0)
+		wantNear(t, "granted after", fakeNow()-sent, time.Second, 0)
+		wantNear(t, "the grant's end", l.ValidUntil(), sent+leaseLasts, 0)
 		time.Sleep(time.Second)
 		sent = fakeNow()
 		if err := l.Renew(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		near(t, "the renewal's end", l.ValidUntil(), sent+leaseLasts, 0)
+		wantNear(t, "the renewal's end", l.ValidUntil(), sent+leaseLasts, 0)
 	})
 }
 
@@ -99,7 +99,7 @@ func TestALeaseIsLostWhenTheRecordSaysSo(t *testing.T) {
 				a.store.taken()
 				began := fakeNow()
 				<-l.Context().Done()
-				near(t, "told after", fakeNow()-began, renewEvery, 0)
+				wantNear(t, "told after", fakeNow()-began, renewEvery, 0)
 				if why := lostBecause(context.Cause(l.Context())); why != c.want {
 					t.Errorf("cause %s, want %s", why, c.want)
 				}
@@ -132,7 +132,7 @@ func TestALeaseEndsInTimeWhateverTheStoreDoes(t *testing.T) {
 					t.Fatal("lost early")
 				}
 				<-l.Context().Done()
-				near(t, "told", fakeNow()-sent, leaseLasts, 0)
+				wantNear(t, "told", fakeNow()-sent, leaseLasts, 0)
 				if why := lostBecause(context.Cause(l.Context())); why != lock.LostExpired {
 					t.Errorf("cause %s", why)
 				}
@@ -175,7 +175,7 @@ func TestManualRenewal(t *testing.T) {
 			if err := l.Renew(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			near(t, "left", l.Remaining(), leaseLasts, 0)
+			wantNear(t, "left", l.Remaining(), leaseLasts, 0)
 		}
 		a.store.taken()
 		time.Sleep(leaseLasts)

@@ -22,7 +22,7 @@ func TestLockDelay(t *testing.T) {
 			time.Sleep(renewEvery + time.Second) // one renewal
 			released := fakeNow()
 			mustRelease(t, l)
-			near(t, "handed over after", waiting.wait(t)-released, 0, 0)
+			wantNear(t, "handed over after", waiting.wait(t)-released, 0, 0)
 			mustRelease(t, waiting.lease)
 
 			l = mustAcquire(t, a, "k")
@@ -52,7 +52,7 @@ func TestLockDelayOfAnAdoptedLease(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		near(t, "remaining", l.Remaining(), leaseLasts, 0)
+		wantNear(t, "remaining", l.Remaining(), leaseLasts, 0)
 		info, err := a.Inspect(t.Context(), "k")
 		if err != nil || info.Holders[0].TTL != ttl+time.Minute {
 			t.Errorf("the record has the ttl %+v, %v", info.Holders, err)

@@ -35,7 +35,7 @@ func TestAnAcquireWithoutAnAnswerIsResolved(t *testing.T) {
 					if e == loseRequest || e == land || e == breakRequest {
 						counted = fakeNow() // the second write
 					}
-					near(t, "counts from", l.ValidUntil(), counted+leaseLasts, 0)
+					wantNear(t, "counts from", l.ValidUntil(), counted+leaseLasts, 0)
 					s.landLate() // a late write must not harm
 					if err := l.Renew(t.Context()); err != nil {
 						t.Error(err)
@@ -63,7 +63,7 @@ func TestAGrantThatLandsAfterTheFirstLookIsFound(t *testing.T) {
 			return pass
 		})
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		near(t, "counts from the first", l.ValidUntil(), sent+leaseLasts, 0)
+		wantNear(t, "counts from the first", l.ValidUntil(), sent+leaseLasts, 0)
 		if l.Token() != 1 {
 			t.Errorf("token %d", l.Token())
 		}
@@ -139,7 +139,7 @@ func TestARenewalWithoutAnAnswerIsResolved(t *testing.T) {
 					if c.renewed {
 						end = sent + leaseLasts
 					}
-					near(t, "the lease's end", l.ValidUntil(), end, 0)
+					wantNear(t, "the lease's end", l.ValidUntil(), end, 0)
 
 					// It lands before the next renewal, which then meets it.
 					s.landLate()
@@ -147,7 +147,7 @@ func TestARenewalWithoutAnAnswerIsResolved(t *testing.T) {
 					if err := l.Renew(t.Context()); err != nil {
 						t.Fatal(err)
 					}
-					near(t, "the next renewal's end", l.ValidUntil(), next+leaseLasts, 0)
+					wantNear(t, "the next renewal's end", l.ValidUntil(), next+leaseLasts, 0)
 					mustRelease(t, l)
 				})
 			})

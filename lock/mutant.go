@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// mutator is an optional interface of a Runtime that asks for a lock with one
-// broken rule, a mutant. Only package subjects implements it, to check that the
-// harness detects the mistake. It is not exported because it is of no other use,
-// and it adds no risk: a Runtime can break every lock with a wrong clock.
+// mutator is an optional interface of a Runtime that selects a mutant: the lock with
+// one broken rule. Only tests and the mutant subjects implement it, to check that the
+// harness detects the bug. It adds no risk: a Runtime can already break any lock with
+// a wrong clock.
 type mutator interface {
 	// LockMutation returns a key of mutations.
 	LockMutation() string
@@ -19,7 +19,7 @@ type mutator interface {
 
 // rulesFor returns the rules of a lock that runs on rt.
 func rulesFor(rt Runtime) (rules, error) {
-	r := soundRules()
+	r := correctRules()
 	m, ok := rt.(mutator)
 	if !ok {
 		return r, nil
@@ -75,7 +75,7 @@ func leaseMutations() map[string]func(*rules) {
 				return s.token + 1
 			}
 		},
-		// A reader that takes a free lock has the token of the writer before it.
+		// A reader that takes a free lock reuses the previous writer's token.
 		"reader-token-not-raised": func(r *rules) {
 			r.grantToken = func(s *state, want Mode) uint64 {
 				if want == Shared && s.token > 0 {
@@ -85,13 +85,13 @@ func leaseMutations() map[string]func(*rules) {
 			}
 		},
 		// A reader does not wait for a writer.
-		"reader-joins-writer": func(r *rules) { r.together = func(_, want Mode) bool { return want == Shared } },
+		"reader-joins-writer": func(r *rules) { r.compatible = func(_, want Mode) bool { return want == Shared } },
 		// A writer does not wait for readers.
-		"writer-joins-readers": func(r *rules) { r.together = func(held, _ Mode) bool { return held == Shared } },
-		// A write without a reply is taken for a failure.
-		"unanswered-is-failure": func(r *rules) { r.unansweredIs = failure },
-		// A write without a reply is taken for a success.
-		"unanswered-is-success": func(r *rules) { r.unansweredIs = success },
+		"writer-joins-readers": func(r *rules) { r.compatible = func(held, _ Mode) bool { return held == Shared } },
+		// A write in doubt is treated as failed.
+		"unanswered-is-failure": func(r *rules) { r.inDoubtOutcome = outcomeFailed },
+		// A write in doubt is treated as applied.
+		"unanswered-is-success": func(r *rules) { r.inDoubtOutcome = outcomeApplied },
 		// A lock is taken over without ending the session of its holder.
 		"session-not-ended": func(r *rules) { r.endSession = false },
 		// Release does not stop the heartbeat.
@@ -103,11 +103,11 @@ func leaseMutations() map[string]func(*rules) {
 
 func queueMutations() map[string]func(*rules) {
 	return map[string]func(*rules){
-		// A successor counts its lease from when it learns of it.
+		// A successor counts its lease from when it learns of the hand-off.
 		"successor-from-notice": func(r *rules) {
 			r.successorFrom = func(_, noticedAt time.Duration) time.Duration { return noticedAt }
 		},
-		// A release hands the lock on under its own token.
+		// A hand-off reuses the token of the previous holder.
 		"successor-token-not-raised": func(r *rules) {
 			r.successor = func(free *state) *state {
 				next := *successorOf(free)
@@ -115,19 +115,19 @@ func queueMutations() map[string]func(*rules) {
 				return &next
 			}
 		},
-		// A reader that releases hands the lock on although others still read.
+		// A reader hands the lock off although other readers still hold it.
 		"successor-joins-readers": func(r *rules) {
 			r.successor = func(free *state) *state { return successorOf(free.heldBy("", free.token)) }
 		},
-		// Nobody waits for their turn.
+		// Waiters ignore the queue.
 		"queue-ignored": func(r *rules) { r.turn = func(*state, string, Mode) int { return 0 } },
-		// Readers join others although a writer waits.
+		// New readers join although a writer is waiting.
 		"reader-passes-writer": func(r *rules) {
-			r.turn = func(s *state, place string, want Mode) int {
+			r.turn = func(s *state, entryID string, want Mode) int {
 				if s.mode == Shared && want == Shared {
 					return 0
 				}
-				return turnOf(s, place, want)
+				return turnOf(s, entryID, want)
 			}
 		},
 	}
@@ -135,11 +135,11 @@ func queueMutations() map[string]func(*rules) {
 
 func downgradeMutations() map[string]func(*rules) {
 	return map[string]func(*rules){
-		// A writer becomes a reader whoever holds the lock by then.
+		// Downgrade does not check that the writer still holds the lock.
 		"downgrade-blind": func(r *rules) {
 			r.downgraded = func(s *state, _ string, reader holder) *state { return s.heldBy(Shared, s.token+1, reader) }
 		},
-		// A writer reads on with the token of its writes.
+		// Downgrade keeps the writer's token.
 		"downgrade-same-token": func(r *rules) {
 			r.downgraded = func(s *state, writer string, reader holder) *state {
 				return downgraded(s.heldBy(s.mode, s.token-1, s.holders...), writer, reader)

@@ -15,8 +15,8 @@ func TestALeaseMayHaveItsOwnTTLAndOwner(t *testing.T) {
 		mem := memory.New()
 		c := newClient(t, mem, lock.Config{Owner: "a", TTL: time.Hour, Sessions: true})
 		own := mustAcquire(t, c, "k", lock.WithTTL(ttl), lock.WithOwner("job"))
-		near(t, "its lease", own.Remaining(), leaseLasts, 0)
-		near(t, "the next one", mustAcquire(t, c, "other").Remaining(), 59*time.Minute, time.Minute)
+		wantNear(t, "its lease", own.Remaining(), leaseLasts, 0)
+		wantNear(t, "the next one", mustAcquire(t, c, "other").Remaining(), 59*time.Minute, time.Minute)
 		time.Sleep(10*renewEvery + time.Second)
 		info, err := c.Inspect(t.Context(), "k")
 		if h := info.Holders[0]; err != nil || h.Owner != "job" || h.TTL != ttl || h.Seq != 10 {
@@ -64,7 +64,7 @@ func TestMinHoldPutsTheReleaseOff(t *testing.T) {
 				time.AfterFunc(2*time.Second, func() { c.meanwhile(a, cancel) })
 				time.Sleep(time.Second)
 				_ = l.Release(ctx)
-				near(t, "Release returned at", fakeNow(), c.ends, 0)
+				wantNear(t, "Release returned at", fakeNow(), c.ends, 0)
 			})
 		})
 	}
@@ -77,6 +77,6 @@ func TestMinHoldDoesNotOutlastTheContextOfDo(t *testing.T) {
 		if err := newParty(t, memory.New(), "a").Do(ctx, "k", func(context.Context, *lock.Lease) error { return nil }, lock.MinHold(time.Hour)); err != nil {
 			t.Error(err)
 		}
-		near(t, "Do returned at", fakeNow(), time.Second, 0)
+		wantNear(t, "Do returned at", fakeNow(), time.Second, 0)
 	})
 }

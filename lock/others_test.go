@@ -29,7 +29,7 @@ func TestClientsOfALockMayHaveLeasesOfTheirOwn(t *testing.T) {
 					clients[i] = newClient(t, stores[i], lock.Config{Owner: fmt.Sprint(i), TTL: ttls[i], MaxClockDriftPPM: 20_000})
 				}
 				l := mustAcquire(t, clients[0], "k", lock.ManualRenewal())
-				near(t, "the holder's lease", l.Remaining(), ttls[0]*98/100, 0)
+				wantNear(t, "the holder's lease", l.Remaining(), ttls[0]*98/100, 0)
 				stores[0].always(loseRequest)
 				_, err := clients[1].TryAcquire(t.Context(), "k")
 				var held *lock.HeldError
@@ -38,12 +38,12 @@ func TestClientsOfALockMayHaveLeasesOfTheirOwn(t *testing.T) {
 				}
 				began := fakeNow()
 				next := mustAcquire(t, clients[1], "k", lock.ManualRenewal())
-				near(t, "taken over after", fakeNow()-began, ttls[0]*102/100, 0)
-				near(t, "its lease", next.Remaining(), ttls[1]*98/100, 0)
+				wantNear(t, "taken over after", fakeNow()-began, ttls[0]*102/100, 0)
+				wantNear(t, "its lease", next.Remaining(), ttls[1]*98/100, 0)
 				if err := next.Renew(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				near(t, "its renewed lease", next.Remaining(), ttls[1]*98/100, 0)
+				wantNear(t, "its renewed lease", next.Remaining(), ttls[1]*98/100, 0)
 			})
 		}
 	}
@@ -58,7 +58,7 @@ func TestATakeoverWaitsForTheLastOfManyHolders(t *testing.T) {
 			`"queue":[{"id":"z-1","owner":"z","ttl_ms":1000,"beat":0}],"data":"AQI=","attributes":{"zone":"b"}}`)
 		began := fakeNow()
 		l := mustAcquire(t, a.Client, "k")
-		near(t, "taken over after", fakeNow()-began, 20_200*time.Millisecond, 25*time.Millisecond) // z has its turn first
+		wantNear(t, "taken over after", fakeNow()-began, 20_200*time.Millisecond, 25*time.Millisecond) // z has its turn first
 		info, err := a.Inspect(t.Context(), "k")
 		if err != nil || info.Token != 6 || info.Mode != lock.Exclusive || len(info.Holders) != 1 || info.Holders[0].Owner != "a" ||
 			!bytes.Equal(info.Data, []byte{1, 2}) || info.Attributes["zone"] != "b" || info.Name != "k" || info.Revision == "" {
@@ -126,7 +126,7 @@ func TestEverySignOfLifeStartsTheWaitAnew(t *testing.T) {
 			if caps.Watch {
 				slack = 0
 			}
-			near(t, name+": taken over", under.wait(t), renewed+takenAfter, slack)
+			wantNear(t, name+": taken over", under.wait(t), renewed+takenAfter, slack)
 		})
 	}
 }
@@ -243,7 +243,7 @@ func TestAClientRemembersNothingThatIsOver(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if leases, acquires, background := a.Kept(); leases != 0 || acquires != 0 || background > 1 {
+		if leases, acquires, background := a.Tracked(); leases != 0 || acquires != 0 || background > 1 {
 			t.Errorf("%d leases, %d acquires, %d background tasks", leases, acquires, background)
 		}
 	})
@@ -333,7 +333,7 @@ func TestAnAnswerThatWasOvertakenChangesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		end := l.ValidUntil()
-		near(t, "the later renewal's end", end, fakeNow()+leaseLasts, 0)
+		wantNear(t, "the later renewal's end", end, fakeNow()+leaseLasts, 0)
 		if err := <-first; err != nil || !l.Valid() || l.ValidUntil() != end {
 			t.Errorf("valid %t, until %s, was %s: %v", l.Valid(), l.ValidUntil(), end, err)
 		}
@@ -373,7 +373,7 @@ func TestAWatchWithoutAWatcherIsPolled(t *testing.T) {
 		time.Sleep(time.Second)
 		mustRelease(t, l)
 		released := fakeNow()
-		near(t, "granted", under.wait(t), released, ttl/8)
+		wantNear(t, "granted", under.wait(t), released, ttl/8)
 		mustRelease(t, under.lease)
 	})
 }

@@ -27,8 +27,8 @@ type evenRuntime struct{ fakeRuntime }
 
 func (evenRuntime) Uint64() uint64 { return 0 }
 
-// between returns the times between consecutive requests.
-func between(at []time.Duration) (gaps []time.Duration) {
+// intervals returns the times between consecutive requests.
+func intervals(at []time.Duration) (gaps []time.Duration) {
 	for i := range at[1:] {
 		gaps = append(gaps, at[i+1]-at[i])
 	}
@@ -42,7 +42,7 @@ func pauses(s *testStore, decide func(call) effect) (gaps func() []time.Duration
 		at = append(at, fakeNow())
 		return decide(c)
 	})
-	return func() []time.Duration { return between(at) }
+	return func() []time.Duration { return intervals(at) }
 }
 
 // gaps returns the times between consecutive requests of a waiting Acquire.

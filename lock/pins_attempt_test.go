@@ -35,7 +35,7 @@ func TestWhatProvesThatALockWasHeld(t *testing.T) {
 // A record may name a session that the client has lost since. Others may end that and take the lock.
 func TestALeaseEndsWithTheSessionThatItsRecordNames(t *testing.T) {
 	const sent, replied, sessionEnd = 5 * time.Second, 6 * time.Second, 20 * time.Second
-	c := &Client{rules: soundRules(), cfg: Config{MaxClockDriftPPM: 10_000}}
+	c := &Client{rules: correctRules(), cfg: Config{MaxClockDriftPPM: 10_000}}
 	of := func(recorded string, session *Lease) time.Duration {
 		a := &attempt{c: c, session: session}
 		return a.leaseEnd(sent, replied, holder{ttl: 10 * time.Second, session: recorded})

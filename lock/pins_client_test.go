@@ -117,7 +117,7 @@ func TestNoTaskOutlivesWhatItIsFor(t *testing.T) {
 					if n := rt.tasks.Load(); n != 0 {
 						t.Errorf("%d tasks are left", n)
 					}
-					if leases, acquires, _ := c.Kept(); leases+acquires != 0 {
+					if leases, acquires, _ := c.Tracked(); leases+acquires != 0 {
 						t.Errorf("%d leases and %d acquires are kept", leases, acquires)
 					}
 				})
@@ -133,7 +133,7 @@ func TestWhatIsOverIsNotKept(t *testing.T) {
 		tamper(t, a.store, heldBy("b-1", 2, 0))
 		<-lost.Context().Done()
 		synctest.Wait()
-		if leases, _, _ := a.Kept(); leases != 0 {
+		if leases, _, _ := a.Tracked(); leases != 0 {
 			t.Errorf("%d leases are kept after the loss", leases)
 		}
 		a.store.always(loseRequest)
@@ -143,7 +143,7 @@ func TestWhatIsOverIsNotKept(t *testing.T) {
 			}
 			time.Sleep(2 * ttl) // what it may have won, it gave back
 		}
-		if _, acquires, background := a.Kept(); acquires != 0 || background > 1 {
+		if _, acquires, background := a.Tracked(); acquires != 0 || background > 1 {
 			t.Errorf("%d acquires and %d background tasks are kept", acquires, background)
 		}
 	})
@@ -172,7 +172,7 @@ func TestAChoreThatMeetsCloseIsEndedWithTheAcquire(t *testing.T) {
 		closing.Store(true) // the next task that starts is the background task
 		cancel()
 		began := fakeNow()
-		near(t, "the acquire ended", under.wait(t)-began, ttl/6, ttl/9) // it cleans up for RequestTimeout
+		wantNear(t, "the acquire ended", under.wait(t)-began, ttl/6, ttl/9) // it cleans up for RequestTimeout
 		closer.Wait()
 		if n := rt.tasks.Load(); n != 0 {
 			t.Errorf("%d tasks are left", n)
@@ -254,7 +254,7 @@ func TestCloseWaitsForEveryChore(t *testing.T) {
 		if err := c.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		near(t, "Close took", fakeNow()-began, ttl/6, 0)
+		wantNear(t, "Close took", fakeNow()-began, ttl/6, 0)
 		if n := rt.tasks.Load(); n != 0 {
 			t.Errorf("%d tasks are left after Close", n)
 		}
@@ -479,7 +479,7 @@ func TestALeaseThatIsLostBeforeItIsKnownIsNotKept(t *testing.T) {
 			t.Fatal("it was not lost")
 		}
 		synctest.Wait()
-		if leases, _, _ := c.Kept(); leases != 0 {
+		if leases, _, _ := c.Tracked(); leases != 0 {
 			t.Errorf("%d leases are kept", leases)
 		}
 	})
@@ -510,11 +510,11 @@ func TestCloseDoesNotOutlastItsChores(t *testing.T) {
 		if err := a.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		near(t, "Close took", fakeNow()-began, time.Second, 0)
+		wantNear(t, "Close took", fakeNow()-began, time.Second, 0)
 	})
 }
 
-// watchEnd has returned with the lease, but a renewal is still running: Close waits
+// watchExpiry has returned with the lease, but a renewal is still running: Close waits
 // for it.
 func TestCloseWaitsForTheRenewalOfALeaseThatIsLost(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
@@ -528,7 +528,7 @@ func TestCloseWaitsForTheRenewalOfALeaseThatIsLost(t *testing.T) {
 		if err := c.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		near(t, "Close took", fakeNow()-began, 13*time.Second-leaseLasts-time.Second, 0)
+		wantNear(t, "Close took", fakeNow()-began, 13*time.Second-leaseLasts-time.Second, 0)
 	})
 }
 

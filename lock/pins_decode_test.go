@@ -29,11 +29,11 @@ func written() [][]byte {
 		(&state{token: 7}).encode(),
 		(&state{token: math.MaxUint64}).encode(),
 		exclusive(1, holder{id: "a-1", owner: "", ttl: time.Millisecond}).encode(),
-		exclusive(90, holder{id: " !#[]~", owner: "w 17~", ttl: maxTTL, beat: 109}).encode(),
+		exclusive(90, holder{id: " !#[]~", owner: "w 17~", ttl: maxTTL, seq: 109}).encode(),
 		(&state{token: 4, data: []byte("at 5")}).encode(),
 		(&state{
-			token: 8, mode: Shared, holders: []holder{{id: "a", ttl: time.Second, session: "s"}, {id: "b", ttl: time.Second, beat: 2}},
-			queue: []waiter{{holder{id: "c", ttl: time.Second}, Exclusive, 17}, {holder{id: "d", ttl: time.Minute, beat: 1}, Shared, 18}},
+			token: 8, mode: Shared, holders: []holder{{id: "a", ttl: time.Second, session: "s"}, {id: "b", ttl: time.Second, seq: 2}},
+			queue: []waiter{{holder{id: "c", ttl: time.Second}, Exclusive, 17}, {holder{id: "d", ttl: time.Minute, seq: 1}, Shared, 18}},
 		}).encode(),
 	}
 }
@@ -68,8 +68,8 @@ func TestTheFastDecoderTakesNothingThatTheSlowOneDoesNot(t *testing.T) {
 }
 
 func TestNumbersAtTheirEdges(t *testing.T) {
-	record := func(token, ttl, beat string) []byte {
-		return []byte(`{"v":1,"token":` + token + `,"mode":"exclusive","holders":[{"id":"a","owner":"b","ttl_ms":` + ttl + `,"beat":` + beat + `}]}`)
+	record := func(token, ttl, seq string) []byte {
+		return []byte(`{"v":1,"token":` + token + `,"mode":"exclusive","holders":[{"id":"a","owner":"b","ttl_ms":` + ttl + `,"beat":` + seq + `}]}`)
 	}
 	for _, c := range []struct {
 		token, ttl, beat string

@@ -59,6 +59,6 @@ func TestAWriteWithoutAnAnswerDoesNotForgetWhenTheHolderWasHeardOf(t *testing.T)
 		b.store.once(breakRequest, "cas")
 		began := fakeNow()
 		mustAcquire(t, b.Client, "k")
-		near(t, "taken over", fakeNow()-began, takenAfter, time.Second)
+		wantNear(t, "taken over", fakeNow()-began, takenAfter, time.Second)
 	})
 }

@@ -136,7 +136,7 @@ func TestARenewalThatIsThrottledEndsWithThat(t *testing.T) {
 		if err := l.Renew(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		near(t, "ends", l.ValidUntil(), sent+leaseLasts, 0)
+		wantNear(t, "ends", l.ValidUntil(), sent+leaseLasts, 0)
 	})
 }
 
@@ -224,7 +224,7 @@ func TestAGrantCountsFromTheWriteThatTheRecordShows(t *testing.T) {
 		if len(sent) != 2 {
 			t.Fatalf("%d writes", len(sent))
 		}
-		near(t, "ends", l.ValidUntil(), sent[1]+leaseLasts, 0)
+		wantNear(t, "ends", l.ValidUntil(), sent[1]+leaseLasts, 0)
 		info, err := a.Inspect(t.Context(), "k")
 		if err != nil || info.Holders[0].Seq != 1 {
 			t.Errorf("the second write carries %+v, %v", info.Holders, err)
@@ -326,7 +326,7 @@ func TestRenewalsThatAreDecidedAreNotKept(t *testing.T) {
 			t.Helper()
 			a.store.once(e, "cas")
 			_ = l.Renew(t.Context())
-			if got := l.Open(); got != want {
+			if got := l.RenewalsInDoubt(); got != want {
 				t.Errorf("%d renewals are open after one that %s, want %d", got, what, want)
 			}
 		}

@@ -159,7 +159,7 @@ func TestAReleaseOnAStoreThatFailsIsTriedAtOnceAndThenSlowly(t *testing.T) {
 		if err := l.Release(t.Context()); err == nil || lock.Definite(err) {
 			t.Error("it says what became of the lock")
 		}
-		near(t, "Release took", fakeNow()-began, ttl, 2*time.Second)
+		wantNear(t, "Release took", fakeNow()-began, ttl, 2*time.Second)
 		if n := len(a.store.taken()); n < 20 || n > 80 {
 			t.Errorf("%d requests", n)
 		}

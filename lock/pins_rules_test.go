@@ -12,17 +12,17 @@ import (
 
 func TestHoldersSideBySideAreChangedOneByOne(t *testing.T) {
 	s := &state{token: 3, mode: Shared, holders: []holder{
-		{id: "a", owner: "a", ttl: time.Second, beat: 1}, {id: "b", owner: "b", ttl: time.Second, beat: 2}, {id: "c", owner: "c", ttl: time.Second, beat: 3},
+		{id: "a", owner: "a", ttl: time.Second, seq: 1}, {id: "b", owner: "b", ttl: time.Second, seq: 2}, {id: "c", owner: "c", ttl: time.Second, seq: 3},
 	}}
 	ids := func(s *state) string {
 		text := ""
 		for _, h := range s.holders {
-			text += fmt.Sprint(h.id, h.beat)
+			text += fmt.Sprint(h.id, h.seq)
 		}
 		return text
 	}
 	for id, want := range map[string]string{"a": "a9b2c3", "b": "a1b9c3", "c": "a1b2c9", "d": "a1b2c3"} {
-		if got := ids(s.withBeat(id, 9)); got != want {
+		if got := ids(s.withSeq(id, 9)); got != want {
 			t.Errorf("beat of %s: %s, want %s", id, got, want)
 		}
 	}
@@ -37,11 +37,11 @@ func TestHoldersSideBySideAreChangedOneByOne(t *testing.T) {
 }
 
 func TestEachHolderKeepsItsOwnSignOfLife(t *testing.T) {
-	r := soundRules()
-	holders := func(beats ...uint64) *state {
+	r := correctRules()
+	holders := func(seqs ...uint64) *state {
 		s := &state{token: 1, mode: Shared}
-		for i, b := range beats {
-			s.holders = append(s.holders, holder{id: fmt.Sprint(i), ttl: time.Second, beat: b})
+		for i, b := range seqs {
+			s.holders = append(s.holders, holder{id: fmt.Sprint(i), ttl: time.Second, seq: b})
 		}
 		return s
 	}
@@ -60,7 +60,7 @@ func TestEachHolderKeepsItsOwnSignOfLife(t *testing.T) {
 
 // Whoever has a session shows no sign of life in the lock's own record.
 func TestWhoARenewingReaderLeavesOut(t *testing.T) {
-	r := soundRules()
+	r := correctRules()
 	s := &state{token: 3, mode: Shared, queue: queueOf("W r").queue}
 	for _, id := range []string{"me", "silent", "alive", "session"} {
 		s.holders = append(s.holders, holder{id: id, ttl: 10 * time.Second})

@@ -36,7 +36,7 @@ func TestAWaiterTakesALockWhoseRecordIsRemovedAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		waiting.wait(t)
-		near(t, "the grant after the removal", fakeNow()-removed, 0, 0)
+		wantNear(t, "the grant after the removal", fakeNow()-removed, 0, 0)
 	})
 }
 

@@ -31,7 +31,7 @@ func TestNobodySleepsPastTheMomentOfATakeover(t *testing.T) {
 					under := acquire(t.Context(), b, "k")
 					time.Sleep(takenAfter - time.Duration(i+1)*10*time.Millisecond)
 					s.set(nil)
-					near(t, fmt.Sprintf("%s, effect %d: taken over", name, failing), under.wait(t), free, 0)
+					wantNear(t, fmt.Sprintf("%s, effect %d: taken over", name, failing), under.wait(t), free, 0)
 				})
 			}
 		}
@@ -49,7 +49,7 @@ func TestABrokenWatchDoesNotProlongTheWait(t *testing.T) {
 			a.store.always(loseRequest)
 			began := fakeNow()
 			mustRelease(t, mustAcquire(t, b, "k"))
-			near(t, "taken over after", fakeNow()-began, takenAfter, 0)
+			wantNear(t, "taken over after", fakeNow()-began, takenAfter, 0)
 		})
 	}
 }

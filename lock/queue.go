@@ -8,52 +8,54 @@ import (
 	"time"
 )
 
-// The queue decides who is next when a lock is released. Who has just come is handed the
-// lock by the release itself; after a longer wait, or a crash, the first to wait takes it:
+// The queue decides who gets a released lock. The release hands the lock directly to
+// a waiter that arrived recently; after a longer wait, or a crash, the first waiter
+// takes it itself:
 //
-//	release ──► record held by b, queue [c d]          b came a moment ago
+//	release ──► record held by b, queue [c d]          b arrived a moment ago
 //
-//	release ──► record free, queue [b c d]             b came long ago, and may have died
+//	release ──► record free, queue [b c d]             b arrived long ago and may have died
 //	b  sees it, turn 0: takes the lock at once, with one write
-//	c  sees it, turn 1: holds back for a moment, during which the record changes
-//	d  sees it, turn 2: holds back for longer
+//	c  sees it, turn 1: yields for a moment, during which the record changes
+//	d  sees it, turn 2: yields for longer
 //
-// To be handed the lock is a grant like any other, which counts from when the place in the
-// queue was written. All else is a courtesy: whoever tries takes the lock by
-// compare-and-swap on a record that is free, so a queue that is wrong or lost can make the
-// lock unfair, but not unsafe.
+// A hand-off is an ordinary grant, whose lease counts from when the queue entry was
+// written. Everything else is advisory: a contender takes the lock by
+// compare-and-swap on a free record, so a wrong or lost queue can make the lock
+// unfair, but not unsafe.
 //
-// A waiter that died costs those behind it that moment, and is dropped by the one who
-// passes it. A queue forms only when somebody waits for long or is passed over, or where the
-// lock is passed on quickly.
+// A dead waiter delays those behind it by one such yield, and is dropped by the
+// waiter that overtakes it. A queue forms only when a client waits long or is
+// overtaken, or when the lock changes hands quickly.
 
-// maxQueue bounds the record. Whoever finds the queue full waits beside it: it looks from time to time, and
-// takes a free place when it sees one. That place is before those of all who came later. Who
-// has just come does the same once the queue is nearly full, or it would always be before those who look.
+// maxQueue bounds the size of the record. A waiter that finds the queue full waits in
+// the overflow: it polls, and enqueues when there is room, ahead of all later
+// arrivals. From queueHighWater on, a new arrival starts in the overflow too, or it
+// would always overtake the pollers.
 const (
-	maxQueue    = 80
-	nearlyQueue = 68
+	maxQueue       = 80
+	queueHighWater = 68
 )
 
-// beside reports whether the attempt waits beside the queue. Hundreds that were told of every change
-// would keep the store busy with that, and take each place that becomes free from each other.
-func (a *attempt) beside() bool {
+// inOverflow reports whether the attempt must poll outside the queue. Hundreds of
+// watchers would overload the store and race for each free slot.
+func (a *attempt) inOverflow() bool {
 	n := len(a.v.state.queue)
-	return !a.o.try && !a.v.state.waits(a.place) && (n >= maxQueue || n >= nearlyQueue && !a.looked)
+	return !a.o.try && !a.v.state.waits(a.entryID) && (n >= maxQueue || n >= queueHighWater && !a.overflowed)
 }
 
-// waiter is a place in the queue, the mode that is wanted, and a ticket. The queue is in
-// the order of the tickets: whoever was passed because it was slow comes back to its
-// place.
+// waiter is a queue entry. The queue is sorted by ticket, so a waiter that was
+// dropped for being slow returns to its old position.
 type waiter struct {
 	holder
 	mode   Mode
 	ticket uint64
 }
 
-// ticketFor returns the ticket of a waiter that has waited since the lock had the given
-// token. It is behind those of all who have waited for as long. After the next grant that is
-// the second half of the token's tickets: those of the first may have been passed, and come back.
+// ticketFor returns the ticket of a waiter that has waited since the lock had the
+// given token, behind all others that have waited since then. After the next grant it
+// uses the upper half of the token's tickets, because waiters of the lower half may
+// have been dropped and may return.
 func (s *state) ticketFor(token uint64) uint64 {
 	const perToken = 10 // bits
 	ticket := token << perToken
@@ -68,8 +70,8 @@ func (s *state) ticketFor(token uint64) uint64 {
 	return ticket
 }
 
-// turns iterates over the queue with the number of turns before each waiter. Readers
-// next to each other have the same turn.
+// turns iterates over the queue with the number of turns before each waiter. Adjacent
+// readers share a turn.
 func (s *state) turns() iter.Seq2[int, waiter] {
 	return func(yield func(int, waiter) bool) {
 		turn, last := -1, Exclusive
@@ -85,12 +87,12 @@ func (s *state) turns() iter.Seq2[int, waiter] {
 	}
 }
 
-// turnOf returns how many turns come before that of the waiter with the given place or,
-// if it is not in the queue, before that of a newcomer who wants the given mode.
-func turnOf(s *state, place string, want Mode) int {
+// turnOf returns how many turns come before the given queue entry or, if it is not in
+// the queue, before a new waiter in mode want.
+func turnOf(s *state, entryID string, want Mode) int {
 	next := 0
 	for turn, w := range s.turns() {
-		if w.id == place {
+		if w.id == entryID {
 			return turn
 		}
 		if next = turn + 1; w.mode == Shared && want == Shared {
@@ -100,13 +102,13 @@ func turnOf(s *state, place string, want Mode) int {
 	return next
 }
 
-// waits reports whether the waiter with the given id has a place in the queue.
+// waits reports whether the queue has an entry with the given id.
 func (s *state) waits(id string) bool {
 	return slices.ContainsFunc(s.queue, func(w waiter) bool { return w.id == id })
 }
 
-// withWaiter returns s with w in the queue. Of two with the same ticket the one that comes back to
-// its place is first: the other got the ticket while it was away.
+// withWaiter returns s with w in the queue. On a tie w goes first: it is returning to
+// its position, and the other waiter drew the ticket in its absence.
 func (s *state) withWaiter(w waiter) *state {
 	next := *s
 	next.queue = slices.Clone(s.queue)
@@ -123,7 +125,7 @@ func (s *state) withWaiter(w waiter) *state {
 }
 
 // withoutWaiters returns s without the waiter with the given id and without those
-// whose turn was before the given one: they had it, and did not take the lock.
+// that missed their turn, which are those before the given one.
 func (s *state) withoutWaiters(id string, turn int) *state {
 	if len(s.queue) == 0 {
 		return s
@@ -138,14 +140,14 @@ func (s *state) withoutWaiters(id string, turn int) *state {
 	return &next
 }
 
-// holdBack returns for how long a contender leaves a free lock to the given number of
-// turns before its own: a seventh of a lease for each, or a fortieth on a store that can
-// watch. Within that time a waiter sees that the lock is free, and writes. From the
-// fifth on, who have most likely died with the others, it is an eighth of that; but up to
-// six turns count in full if no place ahead has the same owner, who may well be alive. All
-// contenders count with the leases in the record, so that those with other settings
-// keep the order, too.
-func (c *Client) holdBack(s *state, turns int) time.Duration {
+// turnDelay returns how long a contender leaves a free lock to the given number of
+// turns ahead of it: TTL/7 each, or TTL/40 on a store that can watch. That is enough
+// for a waiter to see the free lock and write. From the fifth turn on, the waiters
+// have most likely died together, and each gets an eighth of that; but up to six
+// turns count in full if no entry ahead has the same owner, which may well be alive.
+// The TTLs are those in the record, so clients with different settings agree on the
+// order.
+func (c *Client) turnDelay(s *state, turns int) time.Duration {
 	var d time.Duration
 	last, full := -1, 0
 	owners := make([]string, 0, 6) // on the stack: no more are counted in full
@@ -168,15 +170,14 @@ func (c *Client) holdBack(s *state, turns int) time.Duration {
 	return d / 40
 }
 
-// pollEvery returns how often a waiter reads a record that it last saw as v. On a store
-// that can watch, it does so only while the watch fails. Otherwise a waiter near its turn reads at least
-// ten times in a lease, whatever PollEvery says: others leave a free lock to it for a seventh of one (see
-// holdBack), and it would miss that between two reads. The first waiter reads more often. It is late by a
-// sixteenth of the time for which the lock was held, but by no less than an eighth of that period and no more
-// than all of it.
+// pollEvery returns how often a waiter reads a record that it last saw as v. On a
+// store that can watch, it polls only while the watch fails. Otherwise a waiter near
+// its turn polls at least every TTL/10, regardless of PollEvery, or it could miss its
+// TTL/7 turn (see turnDelay). The first waiters poll more often: at 1/16 of the time
+// that the lock has been held, clamped to between 1/8 of that interval and all of it.
 func (c *Client) pollEvery(v *view, turn int, now time.Duration) time.Duration {
 	most := c.cfg.PollEvery
-	if c.watcher != nil || turn > near {
+	if c.watcher != nil || turn > nearTurns {
 		return most
 	}
 	most = min(most, c.cfg.TTL/10)
@@ -186,43 +187,43 @@ func (c *Client) pollEvery(v *view, turn int, now time.Duration) time.Duration {
 	return min(max((now-v.since)/16, most/8), most)
 }
 
-// next is what an attempt does with the record it knows.
-type next int
+// action is what an attempt does next, given the record it knows.
+type action int
 
 const (
-	nextTake    next = iota // replace the record and become a holder
-	nextWait                // until the record changes, but no longer than until the given time
-	nextQueue               // write a place in the queue, or renew it
-	nextDrop                // remove the first waiter, who has died
-	nextSession             // read the session of a holder
+	actionTake        action = iota // replace the record and become a holder
+	actionWait                      // until the record changes, but no longer than until the given time
+	actionEnqueue                   // write or renew our queue entry
+	actionDrop                      // remove the dead waiter at the head of the queue
+	actionReadSession               // read the session of a holder
 )
 
 // plan decides what an attempt does next, and until when it may wait before it
 // decides again.
-func (a *attempt) plan() (n next, until time.Duration) {
+func (a *attempt) plan() (n action, until time.Duration) {
 	c, s, want := a.c, a.v.state, a.o.mode
 	drift := c.cfg.MaxClockDriftPPM
 	turn := 0
 	if !a.o.try || s.mode == Shared {
-		turn = c.rules.turn(s, a.place, want)
+		turn = c.rules.turn(s, a.entryID, want)
 	}
 	if s.mode == Shared && turn > 0 {
-		want = Exclusive // a writer waits ahead of us: no reader is let in before it
+		want = Exclusive // a writer waits ahead of us, so no new reader is admitted
 	}
 	if a.o.try {
 		turn = 0 // a try does not wait for its turn
 	}
 	at, free := c.rules.availableAt(a.v, want, drift)
 	if free && turn == 0 {
-		return nextTake, 0
+		return actionTake, 0
 	}
 	now := c.rt.Now()
-	judged, session, due := a.withSessions(a.v, now)
-	if !free && judged != a.v {
-		at, _ = c.rules.availableAt(judged, want, drift)
+	effective, session, due := a.withSessions(a.v, now)
+	if !free && effective != a.v {
+		at, _ = c.rules.availableAt(effective, want, drift)
 		if session != "" && now >= due {
-			a.lookAt = session
-			return nextSession, 0
+			a.sessionToRead = session
+			return actionReadSession, 0
 		}
 	}
 	if turn > 0 {
@@ -230,100 +231,100 @@ func (a *attempt) plan() (n next, until time.Duration) {
 	}
 	switch {
 	case now >= at:
-		return nextTake, 0
-	case free: // who is before it is about to take the lock, and would meet a write to the queue
-		a.noteWait(now)
-		return nextWait, at
+		return actionTake, 0
+	case free: // a waiter ahead is about to take the lock; a queue write would conflict with that
+		a.markWaiting(now)
+		return actionWait, at
 	}
-	n, until = a.planPlace(now, at)
+	n, until = a.planQueue(now, at)
 	if session != "" {
 		until = min(until, due)
 	}
 	return n, until
 }
 
-// turnAt returns from when on an attempt may take a lock that is available at the given time, and for
-// which others are before it.
+// turnAt returns when an attempt with the given number of turns ahead may take a lock
+// that becomes available at the given time.
 func (a *attempt) turnAt(at time.Duration, turns int) time.Duration {
 	c, s, v := a.c, a.v.state, a.v
-	// If the first has given up during its turn, that of the next begins only now.
-	movedUp := v.firstSince + c.holdBack(s, min(turns, 3))
+	// If the first waiter left during its turn, the next one's turn began only then.
+	movedUp := v.firstSince + c.turnDelay(s, min(turns, 3))
 	if len(s.holders) > 0 {
-		// Those before it may have seen the holders only when they came, and must watch them for a lease.
-		// They came before this attempt did, and before its client saw them. Without the second
-		// bound, waits shorter than a lease would never get past waiters that have died.
-		came := a.began
-		if a.read {
-			came = min(came, v.aheadSince(a.place))
+		// The waiters ahead may have first seen the holders on arrival, and must
+		// observe them for a whole lease. They arrived before this attempt began, and
+		// before this client first saw them. Without the second bound, waits shorter
+		// than a lease would never get past dead waiters.
+		arrived := a.began
+		if a.hasRead {
+			arrived = min(arrived, v.aheadSince(a.entryID))
 		}
-		var slower time.Duration // their clocks may run slow, and its own fast
+		var slower time.Duration // their clocks may run slow, and ours fast
 		for _, h := range s.holders {
-			at = max(at, c.rules.takeoverAt(came, h.ttl, c.cfg.MaxClockDriftPPM))
+			at = max(at, c.rules.takeoverAt(arrived, h.ttl, c.cfg.MaxClockDriftPPM))
 			slower = max(slower, driftOver(h.ttl, 2*c.cfg.MaxClockDriftPPM))
 		}
-		return max(movedUp, max(at, v.since)+slower+c.holdBack(s, turns))
+		return max(movedUp, max(at, v.since)+slower+c.turnDelay(s, turns))
 	}
-	// Whoever is first may have met what has changed since, and tries again: that takes a moment.
-	return max(movedUp, v.since+c.holdBack(s, turns), v.readAt+time.Duration(min(turns, 3))*s.queue[0].ttl/40)
+	// The first waiter may have conflicted with the latest change; leave it time to retry.
+	return max(movedUp, v.since+c.turnDelay(s, turns), v.readAt+time.Duration(min(turns, 3))*s.queue[0].ttl/40)
 }
 
-// noteWait remembers when the attempt first had to wait, and with which token.
-func (a *attempt) noteWait(now time.Duration) {
-	if !a.waited && a.read {
-		a.waitFrom(now)
+// markWaiting records the time and the token at which the attempt first had to wait.
+func (a *attempt) markWaiting(now time.Duration) {
+	if !a.waited && a.hasRead {
+		a.startWaiting(now)
 	}
 }
 
-func (a *attempt) waitFrom(now time.Duration) {
-	a.waited, a.waitedSince, a.waitedFrom = true, now, a.v.state.token
-	a.c.noteWaiting(a.name, now)
+func (a *attempt) startWaiting(now time.Duration) {
+	a.waited, a.waitedSince, a.waitToken = true, now, a.v.state.token
+	a.c.setWaiting(a.name, now)
 }
 
-// planPlace decides whether an attempt that must wait until the given time changes the
-// queue.
-func (a *attempt) planPlace(now, at time.Duration) (n next, until time.Duration) {
+// planQueue decides whether an attempt that must wait until at changes the queue.
+func (a *attempt) planQueue(now, at time.Duration) (n action, until time.Duration) {
 	c, s := a.c, a.v.state
 	switch {
-	case s.mode == Shared && len(s.queue) > 0 && s.queue[0].id == a.place:
-		// Readers may come and go for ever. So that a writer that died does not keep
-		// new ones out, the first waiter renews its place as a holder renews its lease.
-		due := renewAt(a.placedAt, c.cfg.RenewEvery)
+	case s.mode == Shared && len(s.queue) > 0 && s.queue[0].id == a.entryID:
+		// Readers may come and go forever. So that a dead writer does not block new
+		// ones, the first waiter renews its entry as a holder renews its lease.
+		due := renewAt(a.enqueuedAt, c.cfg.RenewEvery)
 		if now >= due {
-			return nextQueue, at
+			return actionEnqueue, at
 		}
-		return nextWait, min(at, due)
+		return actionWait, min(at, due)
 	case s.mode == Shared && len(s.queue) > 0:
 		gone := c.rules.takeoverAt(a.v.headSeenAt, s.queue[0].ttl, c.cfg.MaxClockDriftPPM)
 		if now >= gone {
-			return nextDrop, at
+			return actionDrop, at
 		}
 		at = min(at, gone)
 	}
 	if a.o.try {
-		return nextWait, at
+		return actionWait, at
 	}
-	a.noteWait(now)
-	if s.waits(a.place) || a.beside() {
-		return nextWait, at
+	a.markWaiting(now)
+	if s.waits(a.entryID) || a.inOverflow() {
+		return actionWait, at
 	}
-	// A place is needed if somebody was granted the lock while this attempt waited, if
-	// readers would let in more of their kind, or after a while. Whoever gives up before
-	// writes nothing, and whoever has begun goes on.
-	due := a.waitedSince + a.withoutPlace(now)
-	if s.mode == Shared || s.token > a.waitedFrom || now >= due || a.crowd > 0 {
-		return nextQueue, at
+	// Enqueue if the lock was granted to another client during this wait, if more
+	// readers could otherwise join, or after a delay. An attempt that gives up
+	// earlier writes nothing; one that has already conflicted keeps trying.
+	due := a.waitedSince + a.enqueueDelay(now)
+	if s.mode == Shared || s.token > a.waitToken || now >= due || a.backoffs > 0 {
+		return actionEnqueue, at
 	}
-	return nextWait, min(at, due)
+	return actionWait, min(at, due)
 }
 
-// withoutPlace returns for how long the attempt waits before it writes a place in the queue. That is half a ttl,
-// and less if others have one. But where one client after another keeps the lock for a moment only, it is a few
-// round trips. Then the next release hands it the lock, and the place costs no more than the write that would have
-// taken it.
-func (a *attempt) withoutPlace(now time.Duration) time.Duration {
+// enqueueDelay returns how long the attempt waits before it enqueues: TTL/2, or less
+// if there is already a queue. If the lock changes hands quickly it is a few round
+// trips: the next release then hands the lock off, and the queue write replaces the
+// write that would have taken it.
+func (a *attempt) enqueueDelay(now time.Duration) time.Duration {
 	v, ttl := a.v, a.c.cfg.TTL
 	switch {
-	case a.c.watcher != nil && v.pace.each > 0 && max(v.pace.each, now-v.since) < ttl/40:
+	case a.c.watcher != nil && v.hold.median > 0 && max(v.hold.median, now-v.since) < ttl/40:
 		return 4 * a.roundTrip
 	case len(v.state.queue) > 0:
 		return ttl / 8
@@ -331,26 +332,26 @@ func (a *attempt) withoutPlace(now time.Duration) time.Duration {
 	return ttl / 2
 }
 
-// queue writes the attempt's place in the queue, or renews it.
-func (a *attempt) queue(ctx context.Context) error {
+// enqueue writes or renews the attempt's queue entry.
+func (a *attempt) enqueue(ctx context.Context) error {
 	c := a.c
-	open := a.queueing && a.place != "" // else the write that is open was to remove somebody else
-	if !open && !a.ticketed {
-		a.ticket = a.v.state.ticketFor(a.waitedFrom)
+	inDoubt := a.queueWriteInDoubt && a.entryID != "" // otherwise the write in doubt removed another waiter
+	if !inDoubt && !a.hasTicket {
+		a.ticket = a.v.state.ticketFor(a.waitToken)
 	}
-	if !open && !a.placed { // a watch that is late does not prove that the old place is gone
-		a.place = c.newID(a.serial)
+	if !inDoubt && !a.enqueued { // a stale watch does not prove that the old entry is gone
+		a.entryID = c.newID(a.serial)
 	}
 	sentAt := c.rt.Now()
-	w := waiter{holder{id: a.place, owner: c.cfg.Owner, ttl: c.cfg.announced(), beat: a.sending(sentAt)}, a.o.mode, a.ticket}
-	from := min(a.waitedFrom, a.v.state.token)
-	if from < a.waitedFrom { // the record was removed, and tokens begin again; or the write fails
+	w := waiter{holder{id: a.entryID, owner: c.cfg.Owner, ttl: c.cfg.recordTTL(), seq: a.recordSend(sentAt)}, a.o.mode, a.ticket}
+	from := min(a.waitToken, a.v.state.token)
+	if from < a.waitToken { // the record was deleted and tokens restarted; or the write will conflict
 		w.ticket = a.v.state.ticketFor(from)
 	}
-	err := a.rewrite(ctx, a.v.state.withWaiter(w))
+	err := a.writeQueue(ctx, a.v.state.withWaiter(w))
 	if a.v != nil && slices.Contains(a.v.state.queue, w) {
-		a.placedAt = sentAt // after a conflict it is still due
-		a.ticket, a.ticketed, a.waitedFrom = w.ticket, true, from
+		a.enqueuedAt = sentAt // after a conflict the renewal is still due
+		a.ticket, a.hasTicket, a.waitToken = w.ticket, true, from
 	}
 	return err
 }
@@ -359,13 +360,13 @@ func (a *attempt) queue(ctx context.Context) error {
 func (a *attempt) dropFirst(ctx context.Context) error {
 	next := *a.v.state
 	next.queue = next.queue[1:]
-	return a.rewrite(ctx, &next)
+	return a.writeQueue(ctx, &next)
 }
 
-// rewrite replaces the record without changing who holds the lock.
-func (a *attempt) rewrite(ctx context.Context, next *state) error {
-	before := a.queueing
-	a.queueing, a.queueRev = true, a.v.rev
+// writeQueue replaces the record without changing its holders.
+func (a *attempt) writeQueue(ctx context.Context, next *state) error {
+	before := a.queueWriteInDoubt
+	a.queueWriteInDoubt, a.queueWriteRev = true, a.v.rev
 	sentAt := a.c.rt.Now()
 	v, err := a.c.write(ctx, a.name, a.v, next)
 	a.roundTrip = a.c.rt.Now() - sentAt
@@ -375,9 +376,9 @@ func (a *attempt) rewrite(ctx context.Context, next *state) error {
 		a.failures, a.storeErr = 0, nil
 		return nil
 	case errors.Is(err, ErrConflict), errors.Is(err, ErrNotFound):
-		return a.giveWay(ctx, v, spreadQueue)
+		return a.backOffConflict(ctx, v, maxQueueDoublings)
 	case errors.Is(err, ErrRefused):
-		a.queueing = before
+		a.queueWriteInDoubt = before
 	case !errors.Is(err, ErrUnavailable):
 		a.v = nil // read the record to find out
 	}

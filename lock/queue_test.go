@@ -100,7 +100,7 @@ func TestHoldingBackGrowsWithEachTurnAndEnds(t *testing.T) {
 	c := &Client{cfg: Config{PollEvery: time.Second}}
 	s, last := queueOf(strings.Repeat("A ", 100)), time.Duration(-1)
 	for turn := range 101 {
-		d := c.holdBack(s, turn)
+		d := c.turnDelay(s, turn)
 		if d <= last {
 			t.Errorf("turn %d holds back for %s, and the one before for %s", turn, d, last)
 		}
@@ -118,7 +118,7 @@ func TestWhoWaitsBehindDeadPlacesIsNotPassed(t *testing.T) {
 	for i, owner := range strings.Fields("x y x y alive next") {
 		s.queue[i].owner, s.queue[i].ttl = owner, 10*time.Second
 	}
-	if d := c.holdBack(s, 5) - c.holdBack(s, 4); d < 5*time.Second/4 {
+	if d := c.turnDelay(s, 5) - c.turnDelay(s, 4); d < 5*time.Second/4 {
 		t.Errorf("the next client gives the one before it %s", d)
 	}
 }
@@ -134,8 +134,8 @@ func TestWhoReadsSeldomDoesNotMissItsTurn(t *testing.T) {
 	}
 	for turn := range 2 {
 		every := c.pollEvery(&view{state: s}, turn, time.Hour)
-		pause := between(every, uint64(every/2))
-		if left := c.holdBack(s, turn+1) - c.holdBack(s, turn); pause*101/100 >= left {
+		pause := jitter(every, uint64(every/2))
+		if left := c.turnDelay(s, turn+1) - c.turnDelay(s, turn); pause*101/100 >= left {
 			t.Errorf("turn %d: a pause of %s, and the next one waits for %s", turn, pause, left)
 		}
 	}
@@ -152,7 +152,7 @@ func TestWhoHasASlowClockIsNotPassedAfterADeath(t *testing.T) {
 		for i := range s.queue {
 			s.queue[i].ttl = ttl
 		}
-		c := &Client{cfg: Config{TTL: ttl, MaxClockDriftPPM: drift}, rules: soundRules(), watcher: struct{ Watcher }{}}
+		c := &Client{cfg: Config{TTL: ttl, MaxClockDriftPPM: drift}, rules: correctRules(), watcher: struct{ Watcher }{}}
 		at := takeoverAt(0, died.ttl, drift)
 		second := (&attempt{c: c, v: &view{state: s}}).turnAt(at, 1)
 		if first, second := at*100/99, second*100/101; second <= first {
@@ -185,7 +185,7 @@ func TestWhoWasPassedComesBeforeThoseWhoQueuedLater(t *testing.T) {
 // A could have taken the lock, and gives up instead, just before B would have passed it.
 func TestWhoMovesUpHasAWholeTurn(t *testing.T) {
 	const ttl = 10 * time.Second
-	c := &Client{cfg: Config{TTL: ttl}, rules: soundRules()}
+	c := &Client{cfg: Config{TTL: ttl}, rules: correctRules()}
 	for at, holders := range map[time.Duration][]holder{0: nil, ttl: {{id: "dead", ttl: ttl}}} {
 		s := queueOf("A B C")
 		s.holders = holders

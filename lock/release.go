@@ -14,12 +14,12 @@ import (
 // heartbeat is stopped before anything is written.
 //
 // Release returns nil if this call freed the lock, even if the lease had expired
-// before, as long as nobody had taken over. It returns an error that matches
-// ErrLost if the lock was no longer ours, and ErrUnconfirmed if it cannot tell
-// which of the two happened. If the store did not reply before ctx was done or the
-// lease ended, it returns another error; others can then take the lock over once
-// they have seen no heartbeat for TTL, as after a crash. A renewal still in flight
-// counts as a heartbeat when it is applied.
+// before, as long as no other client had taken over. It returns an error that matches
+// ErrLost if the lock was no longer ours, and ErrUnconfirmed if it cannot tell which
+// of the two happened. If the store did not reply before ctx was done or the lease
+// ended, it returns another error; others can then take the lock over once they have
+// seen no heartbeat for TTL, as after a crash. A renewal still in flight counts as a
+// heartbeat when it is applied.
 //
 // If ctx is done already, or is the lease's own Context, Release still frees the lock,
 // and tries for twice RequestTimeout. So it can be deferred with any context.
@@ -28,11 +28,11 @@ import (
 // returns the same result, unless the store had not replied: then it tries again.
 func (l *Lease) Release(ctx context.Context) error {
 	if l.o.minHold > 0 {
-		held, stop := limit(ctx, l.c.rt, max(0, l.keepUntil-l.c.rt.Now()), nil)
+		held, stop := withTimeout(ctx, l.c.rt, max(0, l.keepUntil-l.c.rt.Now()), nil)
 		_ = latch{ctx: l.ctx}.waitFor(held, l.c.rt) // whichever ends first
 		stop()
 	}
-	r, mine := l.stopHolding() // ends ctx too, if it derives from the lease's
+	r, mine := l.stopHolding() // cancels ctx too, if it derives from the lease's context
 	ctx, stop := l.c.cleanupContext(ctx)
 	defer stop()
 	return l.runRelease(ctx, r, mine)
@@ -44,7 +44,7 @@ func (c *Client) cleanupContext(ctx context.Context) (_ context.Context, stop fu
 	if ctx.Err() == nil {
 		return ctx, func() {}
 	}
-	return limit(context.WithoutCancel(ctx), c.rt, c.cleanupTimeout(), errRequestTimeout)
+	return withTimeout(context.WithoutCancel(ctx), c.rt, c.cleanupTimeout(), errRequestTimeout)
 }
 
 // cleanupTimeout bounds a release whose context was done from the start. It leaves
@@ -67,8 +67,8 @@ func (l *Lease) stopHolding() (r *release, mine bool) {
 	return r, mine
 }
 
-// runRelease carries out r, or waits for it if it is another task's. If that task is
-// interrupted, it tries again.
+// runRelease performs r if mine is set. Otherwise it waits for the task that does,
+// and retries if that task is interrupted.
 func (l *Lease) runRelease(ctx context.Context, r *release, mine bool) error {
 	for ; !mine; r, mine = l.beginRelease(true) {
 		if err := l.awaitRelease(ctx, r); ctx.Err() != nil || !r.interrupted {
@@ -78,12 +78,12 @@ func (l *Lease) runRelease(ctx context.Context, r *release, mine bool) error {
 	return l.freeAndFinish(ctx, r)
 }
 
-// freeAndFinish frees the lock, and makes the result that of r.
+// freeAndFinish frees the lock and stores the result in r.
 func (l *Lease) freeAndFinish(ctx context.Context, r *release) error {
 	err := l.free(ctx)
 	if err != nil && !r.retry && l.session != nil && l.lostErr() == nil {
 		a := &attempt{c: l.c, name: l.name, id: l.id, session: l.session}
-		l.c.startBackground(l.ctx, a.giveBack)
+		l.c.startBackground(l.ctx, a.rollBack)
 	}
 	if r.interrupted = ctx.Err() != nil && errors.Is(err, errNoReply); r.interrupted {
 		l.c.retryOnClose(l)
@@ -92,7 +92,7 @@ func (l *Lease) freeAndFinish(ctx context.Context, r *release) error {
 	return err
 }
 
-// finishRelease gives r its result and removes the lease from the client.
+// finishRelease stores the result in r and removes the lease from the client.
 func (l *Lease) finishRelease(r *release, err error) {
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
@@ -109,12 +109,12 @@ func (l *Lease) stopTasks() {
 	}
 }
 
-// errNoReply marks the result of a release that can be tried again.
+// errNoReply marks the result of a release that can be retried.
 var errNoReply = errors.New("not confirmed")
 
 // release is one try to release a lease. At most one is in progress.
 type release struct {
-	retry bool // it is not the first
+	retry bool // an earlier try got no reply
 	done  latch
 	// Set before done is opened:
 	err         error // guarded by the client's mutex until then
@@ -175,74 +175,74 @@ func (l *Lease) free(ctx context.Context) error {
 	until := l.ValidUntil()
 	l.mu.Lock()
 	v, lost := l.v, l.lost
-	until = max(until, l.sentAt+c.cfg.announced())
+	until = max(until, l.sentAt+c.cfg.recordTTL())
 	l.mu.Unlock()
 	if lost != nil && lost.Reason != LostExpired {
 		return lost
 	}
-	open := l.releaseInDoubt // a write of ours has an unknown outcome
+	inDoubt := l.releaseInDoubt
 	l.retryEdit()
 	for failures := 0; ; failures++ {
 		freed, err := l.writeFree(ctx, v)
 		switch {
 		case err == nil:
-			c.remember(l.name, freed)
+			c.cacheView(l.name, freed)
 			l.rebase(freed)
 			return l.dataErr
-		case !Definite(err) && c.rules.unansweredIs == success:
+		case !Definite(err) && c.rules.inDoubtOutcome == outcomeApplied:
 			return nil
 		case errors.Is(err, ErrRefused) && l.dropEdit():
 			l.dataErr = fmt.Errorf("release lock %q: it is free, but its data was not stored: %w", l.name, err)
 			continue
 		case errors.Is(err, ErrRefused):
-			if open { // an earlier write may still be applied
-				err = withoutClass(err)
+			if inDoubt { // an earlier write may still be applied
+				err = indefinite(err)
 			}
 			return fmt.Errorf("release lock %q: %w", l.name, err)
 		}
 		// A request that was not applied may have a duplicate that still will be.
-		open = open || !(errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound))
+		inDoubt = inDoubt || !(errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound))
 		now, readErr := freed, error(nil)
 		if now == nil {
 			now, readErr = c.read(ctx, l.name, v)
 		}
 		if readErr == nil {
-			if standingOf(now.state, l.id, l.token) == standingMine {
+			if statusOf(now.state, l.id, l.token) == statusHeld {
 				v = now
-			} else if done, result := l.freed(now, open); done {
-				if !open || l.releaseInDoubt { // ForceRelease or giveBack may have freed it
+			} else if done, result := l.resolveRelease(now, inDoubt); done {
+				if !inDoubt || l.releaseInDoubt { // ForceRelease or rollBack may have freed it
 					result = cmp.Or(result, l.checkStored(now.state))
 				}
 				return cmp.Or(result, l.dataErr)
 			}
 		}
 		if ctx.Err() != nil || c.rt.Now() >= until && failures > 0 {
-			if open {
-				err = withoutClass(err)
+			if inDoubt {
+				err = indefinite(err)
 			}
 			l.releaseInDoubt = true
 			return fmt.Errorf("release lock %q: %w; others can take it over %s after its last heartbeat: %w",
-				l.name, errNoReply, c.cfg.announced(), errors.Join(err, withoutClass(readErr), CauseOf(ctx)))
+				l.name, errNoReply, c.cfg.recordTTL(), errors.Join(err, indefinite(readErr), CauseOf(ctx)))
 		}
 		if readErr != nil || failures > 2 {
 			steps := 5
 			if readErr == nil && errors.Is(err, ErrConflict) {
-				steps = 40 // they join the queue, and give way to us
+				steps = 40 // the conflicts are with waiters, which back off for us
 			}
-			if c.rt.Sleep(ctx, between(c.cfg.PollEvery>>max(0, steps-failures), c.rt.Uint64())) != nil {
+			if c.rt.Sleep(ctx, jitter(c.cfg.PollEvery>>max(0, steps-failures), c.rt.Uint64())) != nil {
 				until = math.MinInt64 // without backoff the loop would spin
 			}
 		}
 	}
 }
 
-// writeFree replaces record v by one without us, or removes it.
+// writeFree removes us from record v, or deletes the record.
 func (l *Lease) writeFree(ctx context.Context, v *view) (*view, error) {
-	next := l.handedOn(v, l.edited(v.state).without(l.id))
+	next := l.handOff(v, l.withEdit(v.state).without(l.id))
 	if !l.o.deleteRecord || len(next.holders) > 0 || len(next.queue) > 0 {
 		return l.c.write(ctx, l.name, v, next)
 	}
-	limited, stop := limit(ctx, l.c.rt, l.c.cfg.RequestTimeout, errRequestTimeout)
+	limited, stop := withTimeout(ctx, l.c.rt, l.c.cfg.RequestTimeout, errRequestTimeout)
 	defer stop()
 	if err := l.c.store.Delete(limited, l.name, v.rev); err != nil {
 		return nil, err
@@ -250,36 +250,36 @@ func (l *Lease) writeFree(ctx context.Context, v *view) (*view, error) {
 	return &view{state: &state{}}, nil
 }
 
-// freed determines the result of a release from a record that does not name us.
-// open reports that a write of the release has an unknown outcome. A free record
-// with our own token was freed by us (an SDK that retries a write conflicts with
-// its own) or by an operator, and nobody has acquired the lock since; to the caller
-// this is the same.
-func (l *Lease) freed(now *view, open bool) (done bool, err error) {
-	standing := standingOf(now.state, l.id, l.token)
+// resolveRelease determines the result of a release from a record that does not name
+// us. inDoubt reports that a write of the release has an unknown outcome. A free
+// record with our own token was freed by us (an SDK that retries a write conflicts
+// with itself) or by an operator, and has not been acquired since; to the caller
+// these are the same.
+func (l *Lease) resolveRelease(now *view, inDoubt bool) (done bool, err error) {
+	status := statusOf(now.state, l.id, l.token)
 	if l.o.deleteRecord && now.state.token <= l.token {
-		// The record was removed, and tokens begin again if others have created it since.
+		// The record was deleted; tokens have restarted if it was recreated since.
 		if l.c.rt.Now() < l.ValidUntil() {
-			l.c.remember(l.name, now)
-			return true, nil // nobody could have taken over yet, so we have removed it
+			l.c.cacheView(l.name, now)
+			return true, nil // no takeover was possible yet, so we deleted it
 		}
-		if open || now.state.token != 0 {
-			standing = standingReplaced // or somebody else has removed it
+		if inDoubt || now.state.token != 0 {
+			status = statusReplaced // or another client deleted it
 		}
 	}
-	switch standing {
-	case standingFreed:
-		if !open && now.state.token == 0 {
+	switch status {
+	case statusFreed:
+		if !inDoubt && now.state.token == 0 {
 			return true, l.lose(LostFreed)
 		}
-		l.c.remember(l.name, now)
+		l.c.cacheView(l.name, now)
 		return true, nil
-	case standingReplaced:
+	case statusReplaced:
 		switch {
-		case !open:
+		case !inDoubt:
 			return true, l.lose(LostTaken)
 		case l.c.rt.Now() < l.ValidUntil():
-			return true, nil // nobody could have taken over yet, so our write freed it
+			return true, nil // no takeover was possible yet, so our write freed it
 		}
 		return true, fmt.Errorf("release lock %q: %w", l.name, ErrUnconfirmed)
 	}
@@ -295,7 +295,7 @@ func (l *Lease) rebase(v *view) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	held := *v
-	held.state = v.state.heldBy(Exclusive, l.token, holder{id: l.id, owner: l.c.cfg.Owner, ttl: l.c.cfg.announced(), beat: l.lastBeat})
+	held.state = v.state.heldBy(Exclusive, l.token, holder{id: l.id, owner: l.c.cfg.Owner, ttl: l.c.cfg.recordTTL(), seq: l.lastSeq})
 	held.seenAt = []time.Duration{l.sentAt}
 	l.v = &held
 }

@@ -143,7 +143,7 @@ func TestReleaseOnASilentStoreEndsWithItsContextOrTheLease(t *testing.T) {
 			began := fakeNow()
 			err := l.Release(ctx)
 			cancel()
-			near(t, "ended", fakeNow()-began, min(limit, ttl), ttl/2)
+			wantNear(t, "ended", fakeNow()-began, min(limit, ttl), ttl/2)
 			if err == nil || lock.Definite(err) || !strings.Contains(err.Error(), `release lock "k": not confirmed; others can take it over 9s after its last heartbeat: `) || strings.Contains(err.Error(), "%!") {
 				t.Errorf("got %v", err)
 			}

@@ -8,8 +8,7 @@ import (
 	"slices"
 )
 
-// heartbeat renews the lease until it is over. startLease starts it; it returns
-// when the lease is lost or released; Release waits for it.
+// heartbeat renews the lease until it is lost or released.
 func (l *Lease) heartbeat() {
 	cfg := &l.c.cfg
 	failures := 0
@@ -19,7 +18,7 @@ func (l *Lease) heartbeat() {
 		l.mu.Unlock()
 		pause := max(0, due-l.c.rt.Now())
 		if failures > 0 {
-			pause = between(cfg.RenewEvery>>max(1, 5-failures), l.c.rt.Uint64())
+			pause = jitter(cfg.RenewEvery>>max(1, 5-failures), l.c.rt.Uint64())
 		}
 		if l.c.rt.Sleep(l.work, pause) != nil {
 			return
@@ -51,7 +50,7 @@ func (l *Lease) Renew(ctx context.Context) error {
 		if err := l.renewAll(ctx); err != nil || !l.editRefused() {
 			return err
 		}
-		// The heartbeat's renewal was refused meanwhile, so that ours left the data out.
+		// A background renewal was refused concurrently, so ours omitted the data.
 	}
 }
 
@@ -83,40 +82,40 @@ func (l *Lease) renewAll(ctx context.Context) error {
 }
 
 func (l *Lease) renew(ctx context.Context) error {
-	first := uint64(0) // first beat sent by this call
+	first := uint64(0) // first sequence number sent by this call
 	for {
-		beat, base, err := l.nextBeat()
+		seq, base, err := l.startRenewal()
 		if err != nil {
 			return err
 		}
 		if first == 0 {
-			first = beat
+			first = seq
 		}
 		live := l.c.rules.withoutDead(base, l.id, l.c.cfg.MaxClockDriftPPM, l.c.rt.Now())
-		v, err := l.c.write(ctx, l.name, base, l.edited(live).withBeat(l.id, beat))
-		l.noteFailure(ctx, err)
+		v, err := l.c.write(ctx, l.name, base, l.withEdit(live).withSeq(l.id, seq))
+		l.recordFailure(ctx, err)
 		switch {
 		case err == nil:
 			return l.applyRenewal(v)
 		case errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound):
 			// The conflicting write may be our own, if an SDK sent it twice.
 		case Definite(err):
-			l.discardRenewal(beat)
+			l.discardRenewal(seq)
 			if errors.Is(err, ErrRefused) {
-				l.refuseEdit(beat)
+				l.refuseEdit(seq)
 			}
 			return fmt.Errorf("renew lock %q: %w", l.name, err)
 		default:
-			if done, result := l.assumeOutcome(base, beat); done {
+			if done, result := l.assumeOutcome(base, seq); done {
 				return result
 			}
 			v = nil
 		}
 		if v == nil {
 			if v, err = l.c.read(ctx, l.name, base); err != nil {
-				l.noteFailure(ctx, err)
-				// The class of a read's error says nothing about the write.
-				return fmt.Errorf("renew lock %q: %w", l.name, withoutClass(err))
+				l.recordFailure(ctx, err)
+				// A definite error of the read says nothing about the write.
+				return fmt.Errorf("renew lock %q: %w", l.name, indefinite(err))
 			}
 		}
 		if renewed, err := l.resolveRenewal(v, base, first); err != nil || renewed {
@@ -125,34 +124,34 @@ func (l *Lease) renew(ctx context.Context) error {
 	}
 }
 
-// noteFailure keeps the error of a renewal's request, unless that request was canceled.
-func (l *Lease) noteFailure(ctx context.Context, err error) {
+// recordFailure stores the error of a renewal's request, unless that request was canceled.
+func (l *Lease) recordFailure(ctx context.Context, err error) {
 	if err == nil || ctx.Err() != nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.renewErr = withoutClass(err)
+	l.renewErr = indefinite(err)
 }
 
-// assumeOutcome applies to mutants only, which take a renewal without a reply for a
-// failure or a success. The correct rule assumes neither.
-func (l *Lease) assumeOutcome(base *view, beat uint64) (done bool, err error) {
-	switch l.c.rules.unansweredIs {
-	case failure:
-		l.discardRenewal(beat)
+// assumeOutcome applies to mutants only, which treat a renewal in doubt as failed or
+// as applied. The correct rule assumes neither.
+func (l *Lease) assumeOutcome(base *view, seq uint64) (done bool, err error) {
+	switch l.c.rules.inDoubtOutcome {
+	case outcomeFailed:
+		l.discardRenewal(seq)
 		return true, fmt.Errorf("renew lock %q: %w", l.name, ErrUnavailable)
-	case success:
-		return true, l.applyRenewal(&view{rev: base.rev, state: base.state.withBeat(l.id, beat), seenAt: base.seenAt})
+	case outcomeApplied:
+		return true, l.applyRenewal(&view{rev: base.rev, state: base.state.withSeq(l.id, seq), seenAt: base.seenAt})
 	}
 	return false, nil
 }
 
-// nextBeat starts a renewal. Every write of a lease has its own beat, so that the
-// record shows which of them was applied.
-func (l *Lease) nextBeat() (beat uint64, base *view, err error) {
+// startRenewal returns the sequence number and base record of a new renewal. Each
+// write has its own number, so that the record shows which one was applied.
+func (l *Lease) startRenewal() (seq uint64, base *view, err error) {
 	now := l.c.rt.Now()
-	if err := l.over(); err != nil && (l.c.rules.joinHeartbeat || !errors.Is(err, ErrReleased)) {
+	if err := l.endCause(); err != nil && (l.c.rules.joinHeartbeat || !errors.Is(err, ErrReleased)) {
 		return 0, nil, err
 	}
 	if now >= l.ValidUntil() {
@@ -160,45 +159,45 @@ func (l *Lease) nextBeat() (beat uint64, base *view, err error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lastBeat++
-	l.open = append(l.open, sentBeat{l.lastBeat, now})
-	return l.lastBeat, l.v, nil
+	l.lastSeq++
+	l.renewalsInDoubt = append(l.renewalsInDoubt, sentWrite{l.lastSeq, now})
+	return l.lastSeq, l.v, nil
 }
 
 // discardRenewal removes a renewal that is known not to have been applied.
-func (l *Lease) discardRenewal(beat uint64) {
+func (l *Lease) discardRenewal(seq uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.open = slices.DeleteFunc(l.open, func(s sentBeat) bool { return s.beat == beat })
+	l.renewalsInDoubt = slices.DeleteFunc(l.renewalsInDoubt, func(s sentWrite) bool { return s.seq == seq })
 }
 
-// resolveRenewal determines from record v, read after a renewal with an unknown
-// outcome, what became of it. first is the first beat sent by this call of Renew.
+// resolveRenewal determines the outcome of a renewal in doubt from record v, which
+// was read after it. first is the first sequence number sent by this call of Renew.
 //
-// It returns an error if v shows that the lease is gone, and also if v is still
-// base or an older record, because the write may yet be applied. It returns true
-// if v has beat first or a later one. Otherwise the caller must write again on top
-// of v: an earlier renewal that was applied late extends the lease only from when
-// that one was sent.
+// It returns an error if v shows that the lease is gone, and also if v is still base
+// or an older record, because the write may yet be applied. It returns true if v's
+// sequence number is at least first. Otherwise the caller must write again on top of
+// v: an earlier renewal that was applied late extends the lease only from when that
+// one was sent.
 func (l *Lease) resolveRenewal(v, base *view, first uint64) (renewed bool, err error) {
-	switch standingOf(v.state, l.id, l.token) {
-	case standingFreed:
+	switch statusOf(v.state, l.id, l.token) {
+	case statusFreed:
 		return false, l.lose(LostFreed)
-	case standingReplaced:
+	case statusReplaced:
 		return false, l.lose(LostTaken)
-	case standingOld:
+	case statusStale:
 		return false, fmt.Errorf("renew lock %q: the store answered with an old record", l.name)
 	}
 	h, _ := v.state.find(l.id)
-	if known, _ := base.state.find(l.id); h.beat < known.beat {
+	if known, _ := base.state.find(l.id); h.seq < known.seq {
 		return false, fmt.Errorf("renew lock %q: the store answered with an old record", l.name)
 	}
 	if err := l.applyRenewal(v); err != nil {
 		return false, err
 	}
-	renewed = h.beat >= first
+	renewed = h.seq >= first
 	if !renewed && v.rev == base.rev {
-		err := fmt.Errorf("renew lock %q: beat %d is not confirmed yet", l.name, h.beat+1)
+		err := fmt.Errorf("renew lock %q: beat %d is not confirmed yet", l.name, h.seq+1)
 		if cause := l.RenewErr(); cause != nil {
 			err = fmt.Errorf("%w: %w", err, cause)
 		}
@@ -207,17 +206,17 @@ func (l *Lease) resolveRenewal(v, base *view, first uint64) (renewed bool, err e
 	return renewed, nil
 }
 
-// applyRenewal makes v, which names us, the record that the next write replaces. If
-// v has the beat of an open renewal, the lease is extended, counted from when that
-// renewal was sent. A lease that expired before the reply came is not extended: the
-// store would still honour it, but Valid may have returned false in the meantime,
+// applyRenewal makes v, which names us, the record that the next write replaces. If v
+// has the sequence number of a renewal in doubt, the lease is extended from when that
+// renewal was sent. A lease that expired before the reply arrived is not extended:
+// the store would still honor it, but Valid may have returned false in the meantime,
 // and a caller may have acted on that.
 func (l *Lease) applyRenewal(v *view) error {
 	h, _ := v.state.find(l.id)
 	now, end := l.c.rt.Now(), l.ValidUntil()
 	l.mu.Lock()
 	known, _ := l.v.state.find(l.id)
-	if h.beat < known.beat {
+	if h.seq < known.seq {
 		l.mu.Unlock()
 		return nil // older than the record we have
 	}
@@ -226,16 +225,16 @@ func (l *Lease) applyRenewal(v *view) error {
 		end = l.end
 	}
 	if now < l.end && l.session == nil {
-		for _, s := range l.open {
-			if s.beat == h.beat {
+		for _, s := range l.renewalsInDoubt {
+			if s.seq == h.seq {
 				l.sentAt, l.renewErr = s.at, nil
 				l.end = max(l.end, l.c.leaseEnd(s.at, now, h))
 				end = l.end
 			}
 		}
 	}
-	l.open = slices.DeleteFunc(l.open, func(s sentBeat) bool { return s.beat <= h.beat })
-	if l.edit != nil && !l.edit.refused && h.beat >= l.edit.since {
+	l.renewalsInDoubt = slices.DeleteFunc(l.renewalsInDoubt, func(s sentWrite) bool { return s.seq <= h.seq })
+	if l.edit != nil && !l.edit.refused && h.seq >= l.edit.since {
 		l.edit = nil
 	}
 	lost := l.lost

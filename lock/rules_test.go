@@ -115,8 +115,8 @@ func TestHolderStopsBeforeContenderMayStart(t *testing.T) {
 	})
 }
 
-func someHolder(id string, beat uint64) holder {
-	return holder{id: id, owner: "o" + id, ttl: 10 * time.Second, beat: beat}
+func someHolder(id string, seq uint64) holder {
+	return holder{id: id, owner: "o" + id, ttl: 10 * time.Second, seq: seq}
 }
 
 func exclusive(token uint64, h holder) *state {
@@ -124,7 +124,7 @@ func exclusive(token uint64, h holder) *state {
 }
 
 func TestObserveKeepsWhatWasSeenBefore(t *testing.T) {
-	r := soundRules()
+	r := correctRules()
 	before := &view{rev: "1", state: exclusive(3, someHolder("a", 5)), seenAt: []time.Duration{time.Second}}
 	two := &view{
 		rev:    "1",
@@ -164,25 +164,25 @@ func TestStandingOf(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		s    *state
-		want standing
+		want grantStatus
 	}{
-		{"ours", exclusive(5, someHolder("a", 0)), standingMine},
-		{"ours among others, under a later token", &state{token: 7, mode: Shared, holders: []holder{someHolder("b", 0), someHolder("a", 2)}}, standingMine},
-		{"before our grant, held", exclusive(4, someHolder("b", 0)), standingOld},
-		{"before our grant, free", &state{token: 4}, standingOld},
-		{"free since", &state{token: 5}, standingFreed},
-		{"removed", &state{}, standingFreed},
-		{"granted since", exclusive(6, someHolder("b", 0)), standingReplaced},
-		{"granted and freed since", &state{token: 6}, standingReplaced},
+		{"ours", exclusive(5, someHolder("a", 0)), statusHeld},
+		{"ours among others, under a later token", &state{token: 7, mode: Shared, holders: []holder{someHolder("b", 0), someHolder("a", 2)}}, statusHeld},
+		{"before our grant, held", exclusive(4, someHolder("b", 0)), statusStale},
+		{"before our grant, free", &state{token: 4}, statusStale},
+		{"free since", &state{token: 5}, statusFreed},
+		{"removed", &state{}, statusFreed},
+		{"granted since", exclusive(6, someHolder("b", 0)), statusReplaced},
+		{"granted and freed since", &state{token: 6}, statusReplaced},
 	} {
-		if got := standingOf(c.s, "a", 5); got != c.want {
+		if got := statusOf(c.s, "a", 5); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}
 }
 
 func TestAvailableWhenTheLastHolderIs(t *testing.T) {
-	r := soundRules()
+	r := correctRules()
 	long := holder{id: "long", ttl: 20 * time.Second}
 	short := holder{id: "short", ttl: time.Second}
 	const ppm = 10_000
@@ -223,18 +223,18 @@ func TestRenewIsDueAfterTheLastWasSent(t *testing.T) {
 
 func TestBetweenStaysWithinAQuarter(t *testing.T) {
 	for _, d := range []time.Duration{0, -1} {
-		if got := between(d, 77); got != 0 {
+		if got := jitter(d, 77); got != 0 {
 			t.Errorf("between(%d) = %d", d, got)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		d := rapid.Int64Range(1, int64(maxTTL)).Draw(t, "d")
-		got := int64(between(time.Duration(d), rapid.Uint64().Draw(t, "r")))
+		got := int64(jitter(time.Duration(d), rapid.Uint64().Draw(t, "r")))
 		if got < d-d/4 || got > d+(d+3)/4 {
 			t.Fatalf("between(%d) = %d", d, got)
 		}
 	})
-	if lo, hi := between(1000, 0), between(1000, 500); lo != 750 || hi != 1250 {
+	if lo, hi := jitter(1000, 0), jitter(1000, 500); lo != 750 || hi != 1250 {
 		t.Errorf("the bounds are %d and %d, want 750 and 1250", lo, hi)
 	}
 }
@@ -245,7 +245,7 @@ func TestEachMutationBreaksARule(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if sound := soundRules(); signature(c.rules) == signature(sound) {
+		if sound := correctRules(); signature(c.rules) == signature(sound) {
 			t.Errorf("%s decides everything as the sound rules do", m)
 		}
 	}
@@ -259,10 +259,10 @@ func TestEachMutationBreaksARule(t *testing.T) {
 func signature(r rules) string {
 	held := exclusive(3, someHolder("a", 1))
 	read := held.heldBy(Shared, 3, held.holders...).withWaiter(waiter{holder: someHolder("b", 0), mode: Exclusive})
-	return fmt.Sprint(r.grantToken(held, Shared), r.together(Exclusive, Shared), r.together(Shared, Exclusive),
+	return fmt.Sprint(r.grantToken(held, Shared), r.compatible(Exclusive, Shared), r.compatible(Shared, Exclusive),
 		r.turn(read, "", Shared), r.turn(read, "", Exclusive),
 		r.leaseEnd(5, 6, time.Second, 10_000), r.takeoverAt(5, time.Second, 10_000),
-		r.sameHeartbeat(someHolder("a", 1), someHolder("a", 2)), r.grantToken(held, Exclusive), r.unansweredIs, r.joinHeartbeat, r.endSession,
+		r.sameHeartbeat(someHolder("a", 1), someHolder("a", 2)), r.grantToken(held, Exclusive), r.inDoubtOutcome, r.joinHeartbeat, r.endSession,
 		r.successor(read).token, r.successor(read.heldBy("", 3)).token, r.successorFrom(5, 6),
 		r.ordered([]string{"b", "a"}),
 		r.downgraded(held, "a", someHolder("c", 0)).token, r.downgraded(held, "b", someHolder("c", 0)) == nil)

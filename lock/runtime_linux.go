@@ -11,8 +11,8 @@ const clockBoottime = 7
 
 func bootTime() time.Duration { return readClock(clockBoottime) }
 
-// readClock reads a clock of the kernel, or Go's monotonic clock if the kernel does not have
-// that one: CLOCK_BOOTTIME came with 2.6.39.
+// readClock reads the kernel clock id, or Go's monotonic clock if the kernel lacks it
+// (CLOCK_BOOTTIME needs Linux 2.6.39).
 func readClock(id uintptr) time.Duration {
 	var ts syscall.Timespec
 	_, _, errno := syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, id, uintptr(unsafe.Pointer(&ts)), 0)

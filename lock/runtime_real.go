@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// SystemRuntime is the Runtime of the real machine. The zero value is ready to use.
+// SystemRuntime is the Runtime of the host. The zero value is ready to use.
 //
 // On Linux, Now reads CLOCK_BOOTTIME, which cannot be set and keeps counting while
 // the machine is suspended (clock_gettime(2)). Elsewhere it is Go's monotonic
@@ -33,7 +33,7 @@ func (SystemRuntime) Sleep(ctx context.Context, d time.Duration) error {
 		return context.Cause(ctx)
 	}
 	until := bootTime() + d
-	timer := time.NewTimer(slice(d))
+	timer := time.NewTimer(timerSlice(d))
 	defer timer.Stop()
 	for {
 		select {
@@ -41,7 +41,7 @@ func (SystemRuntime) Sleep(ctx context.Context, d time.Duration) error {
 			return context.Cause(ctx)
 		case <-timer.C:
 		}
-		left := slice(until - bootTime())
+		left := timerSlice(until - bootTime())
 		if left == 0 {
 			return nil
 		}
@@ -49,8 +49,9 @@ func (SystemRuntime) Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// slice returns for how long a sleep that has so much left may trust a timer, or 0 if it is over.
-func slice(left time.Duration) time.Duration { return max(0, min(left, sleepSlice)) }
+// timerSlice returns the next timer duration of a sleep with the given time left, or
+// 0 if it is over.
+func timerSlice(left time.Duration) time.Duration { return max(0, min(left, sleepSlice)) }
 
 // Go implements Runtime. The goroutine ends when f returns; the caller waits for
 // it with join.
@@ -63,15 +64,16 @@ func (SystemRuntime) Go(f func()) (join func()) {
 	return func() { <-done }
 }
 
-// GoWithin saves a lock that is held for a moment the goroutines that would only wait. f begins after d at the latest,
-// or 250 ms if that is less, and at once if the caller waits for it.
+// GoWithin is Go with a delayed start, so that a briefly held lock starts no
+// goroutines. f starts after d or 250 ms, whichever is less, or as soon as join is
+// called.
 func (SystemRuntime) GoWithin(d time.Duration, f func()) (join func()) {
 	done := make(chan struct{})
 	run := func() {
 		defer close(done)
 		f()
 	}
-	timer := time.AfterFunc(slice(d), run)
+	timer := time.AfterFunc(timerSlice(d), run)
 	return func() {
 		if timer.Stop() {
 			run()

@@ -11,7 +11,7 @@ import (
 func TestASleepLooksAtTheClockFourTimesASecond(t *testing.T) {
 	const look = 250 * time.Millisecond
 	for left, want := range map[time.Duration]time.Duration{-1: 0, 0: 0, 1: 1, look - 1: look - 1, look: look, look + 1: look, time.Hour: look} {
-		if got := slice(left); got != want {
+		if got := timerSlice(left); got != want {
 			t.Errorf("with %s left it looks after %s, want %s", left, got, want)
 		}
 	}

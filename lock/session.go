@@ -6,27 +6,27 @@ import (
 	"time"
 )
 
-// A client that holds many locks renews one session instead of each lock. The session is
-// itself a lease of this package, on a lock of its own whose name nobody else uses; the
-// records of the other locks name it instead of having heartbeats:
+// A client that holds many locks renews one session instead of each lock. The session
+// is itself a lease, on a lock with a unique name. The records of the other locks
+// name the session instead of having heartbeats:
 //
-//	job-1   held by w7, session s      s   held by w7, beat 41 ──► 42 ──► 43
+//	job-1   held by w7, session s      s   held by w7, seq 41 ──► 42 ──► 43
 //	job-2   held by w7, session s
 //
-// The leases of a session are valid exactly as long as the lease of the session. Others
-// take a lock over once they have ended the session, as they would take over its lock: by a
-// compare-and-swap on the record that showed no new heartbeat for a whole lease. Then they
-// replace the record of the lock itself.
+// The leases of a session are valid exactly as long as the session's own lease. A
+// contender first ends the session, as it would take over a lock: by a
+// compare-and-swap on a record that showed no new heartbeat for a whole lease. Then
+// it replaces the record of the lock itself.
 //
 //	holder      renews s ──► applied                valid until sent + ttl·(1-drift)
 //	contender                  s read, t      ...   at t + ttl·(1+drift): ends s, then takes job-1
 
-// sessionPrefix begins the names of the locks that are sessions.
+// sessionPrefix is the prefix of the lock names of sessions.
 const sessionPrefix = "session."
 
-// openSession returns the lease of the client's session, which stays valid for at least
-// half a lease. It begins one, with the given options, if there is none or the last one is
-// over.
+// openSession returns the lease of the client's session, which stays valid for at
+// least half a lease. It opens a new one with the given options if there is none or
+// the last one has ended.
 func (c *Client) openSession(ctx context.Context, o acquireOptions) (*Lease, error) {
 	if s := c.currentSession(); s != nil {
 		half := c.rules.leaseEnd(0, 0, c.cfg.TTL, c.cfg.MaxClockDriftPPM) / 2
@@ -41,7 +41,7 @@ func (c *Client) openSession(ctx context.Context, o acquireOptions) (*Lease, err
 	}
 	c.mu.Lock()
 	s := c.session
-	if s == nil || s.over() != nil {
+	if s == nil || s.endCause() != nil {
 		c.session, s = l, l
 	}
 	c.mu.Unlock()
@@ -54,7 +54,7 @@ func (c *Client) openSession(ctx context.Context, o acquireOptions) (*Lease, err
 func (c *Client) currentSession() *Lease {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.session == nil || c.session.over() != nil {
+	if c.session == nil || c.session.endCause() != nil {
 		return nil
 	}
 	return c.session
@@ -94,12 +94,12 @@ func (l *Lease) renewMember(ctx context.Context) error {
 	return err
 }
 
-// leaveSession takes an abandoned lease out of its session, so that it lasts for one more
-// TTL: no longer if the session goes on, and no shorter if the client is closed. It gives up
+// leaveSession detaches an abandoned lease from its session, so that it lasts exactly
+// one more TTL, whether the session continues or the client is closed. It gives up
 // when ctx is done or the session is over.
 func (l *Lease) leaveSession(ctx context.Context) {
 	c := l.c
-	for failures := 1; ctx.Err() == nil && l.session.over() == nil; failures++ {
+	for failures := 1; ctx.Err() == nil && l.session.endCause() == nil; failures++ {
 		v, err := c.read(ctx, l.name, nil)
 		if err == nil {
 			h, held := v.state.find(l.id)
@@ -108,13 +108,13 @@ func (l *Lease) leaveSession(ctx context.Context) {
 				return // it was adopted or freed, or an earlier write of ours was applied
 			}
 			h.session = ""
-			h.beat++
+			h.seq++
 			if _, err = c.write(ctx, l.name, v, v.state.renewedBy(h)); err == nil {
 				l.session.abandoned.Add(-1)
 				return
 			}
 		}
-		if c.rt.Sleep(ctx, between(c.cfg.PollEvery>>max(0, 5-failures), c.rt.Uint64())) != nil {
+		if c.rt.Sleep(ctx, jitter(c.cfg.PollEvery>>max(0, 5-failures), c.rt.Uint64())) != nil {
 			return
 		}
 	}
@@ -124,37 +124,38 @@ func (l *Lease) leaveSession(ctx context.Context) {
 type sessionWatch struct {
 	v      *view
 	readAt time.Duration // when the last read was sent
-	over   bool
-	// contested: a write to end the session has met a conflict. Reads may be stale, so
-	// from then on one that shows the session expired is not acted on at once.
+	ended  bool
+	// contested is set once a write to end the session has conflicted. Reads may be
+	// stale, so after that a read that shows an expired session is not acted on at
+	// once.
 	contested bool
 }
 
-// withSessions returns v as if each holder whose session is not known to be over had just
-// sent a heartbeat, and the others none for long. It also returns which session an attempt
-// must read next, and when: now, if it has not yet done so or if the session seems to be
-// over.
-func (a *attempt) withSessions(v *view, now time.Duration) (judged *view, name string, due time.Duration) {
+// withSessions returns v as if each holder whose session is not known to have ended
+// had just sent a heartbeat, and the holders of ended sessions had long expired. It
+// also returns which session to read next, and when: now, if the attempt has not read
+// it yet or it appears to have expired.
+func (a *attempt) withSessions(v *view, now time.Duration) (effective *view, name string, due time.Duration) {
 	for i, h := range v.state.holders {
 		if h.session == "" {
 			continue
 		}
-		if judged == nil {
+		if effective == nil {
 			copied := *v
 			copied.seenAt = append([]time.Duration(nil), v.seenAt...)
-			judged = &copied
+			effective = &copied
 		}
 		w := a.sessions[h.session]
-		if w.over {
-			judged.seenAt[i] = now - 2*maxTTL
+		if w.ended {
+			effective.seenAt[i] = now - 2*maxTTL
 			continue
 		}
-		judged.seenAt[i] = now
+		effective.seenAt[i] = now
 		at := now
 		if w.v != nil {
 			end, free := a.c.rules.availableAt(w.v, Exclusive, a.c.cfg.MaxClockDriftPPM)
 			if now >= end && !a.c.rules.endSession {
-				judged.seenAt[i] = now - 2*maxTTL
+				effective.seenAt[i] = now - 2*maxTTL
 				continue
 			}
 			if free {
@@ -168,14 +169,14 @@ func (a *attempt) withSessions(v *view, now time.Duration) (judged *view, name s
 			name, due = h.session, at
 		}
 	}
-	if judged == nil {
+	if effective == nil {
 		return v, "", 0
 	}
-	return judged, name, due
+	return effective, name, due
 }
 
-// readSession finds out whether a holder's session goes on. Once nobody has renewed it for a
-// whole lease, it is ended by a compare-and-swap, as a lock is taken over.
+// readSession checks whether a holder's session is alive. A session that has not been
+// renewed for a whole lease is ended by a compare-and-swap, like a takeover.
 func (a *attempt) readSession(ctx context.Context, name string) error {
 	c := a.c
 	w := a.sessions[name]
@@ -184,12 +185,12 @@ func (a *attempt) readSession(ctx context.Context, name string) error {
 			return a.endSession(ctx, name, w.v)
 		}
 	}
-	before := w.v // which the client may have forgotten
+	before := w.v // the client's cache may have evicted it
 	if before == nil {
-		before = c.remembered(name)
+		before = c.cachedView(name)
 	}
 	if before != nil && before.ended {
-		a.watchSession(name, sessionWatch{v: before, over: true})
+		a.watchSession(name, sessionWatch{v: before, ended: true})
 		return nil
 	}
 	sentAt := c.rt.Now()
@@ -198,15 +199,15 @@ func (a *attempt) readSession(ctx context.Context, name string) error {
 		return a.retryOrFail(ctx, err)
 	}
 	a.failures, a.storeErr = 0, nil
-	c.remember(name, v)
+	c.cacheView(name, v)
 	a.watchSession(name, sessionWatch{v: v, readAt: sentAt, contested: w.contested})
 	return nil
 }
 
-// endSession ends a session whose record is still v: its holder can no longer renew it. A
-// record that is missing is made and removed again, because only a write proves that it is
-// not there: on a store that is cut off, a read may be old. Whoever wants another lock of the
-// same client finds the session ended and need not wait.
+// endSession ends a session whose record is still v, so that its holder can no longer
+// renew it. A missing record is created and deleted again, because only a write
+// proves its absence: a partitioned store may serve stale reads. A contender for
+// another lock of the same client then finds the session ended and need not wait.
 func (a *attempt) endSession(ctx context.Context, name string, v *view) error {
 	c := a.c
 	now, err := c.write(ctx, name, v, v.state.heldBy("", v.state.token))
@@ -214,9 +215,9 @@ func (a *attempt) endSession(ctx context.Context, name string, v *view) error {
 	case err == nil:
 		a.failures, a.storeErr = 0, nil
 		ended := &view{state: &state{}, ended: true}
-		c.remember(name, ended)
-		a.watchSession(name, sessionWatch{v: ended, over: true})
-		limited, stop := limit(ctx, c.rt, c.cfg.RequestTimeout, errRequestTimeout)
+		c.cacheView(name, ended)
+		a.watchSession(name, sessionWatch{v: ended, ended: true})
+		limited, stop := withTimeout(ctx, c.rt, c.cfg.RequestTimeout, errRequestTimeout)
 		_ = c.store.Delete(limited, name, now.rev) // if it fails, a free record is left
 		stop()
 		return nil

@@ -93,7 +93,7 @@ func TestALockIsHandedOnByALiveSession(t *testing.T) {
 				time.Sleep(3 * ttl)
 				released := fakeNow()
 				mustRelease(t, l)
-				near(t, "granted", waiting.wait(t), released, ttl/8) // a poll, give or take a quarter
+				wantNear(t, "granted", waiting.wait(t), released, ttl/8) // a poll, give or take a quarter
 			})
 		})
 	}
@@ -370,7 +370,7 @@ func TestALostLeaseOfASessionIsForgotten(t *testing.T) {
 		if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrLost) {
 			t.Fatalf("the record was freed: %v", err)
 		}
-		if n, _, _ := a.Kept(); n != 1 {
+		if n, _, _ := a.Tracked(); n != 1 {
 			t.Errorf("the client keeps %d leases, want only its session", n)
 		}
 	})

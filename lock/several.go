@@ -8,22 +8,23 @@ import (
 	"sync"
 )
 
-// AcquireAll acquires several locks, or none of them: after an error it has released those
-// that it had. It acquires them in the order of their names, so that two calls with the
-// same names never wait for each other; a client that holds one of them already must not
-// call it. If a lease ends while the call waits for the next lock, it begins again; without
-// renewal this happens after one TTL. The leases are in the order of the given names. A wait
-// limit applies to each lock. If the error is a *HeldError or Definite, none of the locks is held.
+// AcquireAll acquires all the named locks or none: on error it releases those it had
+// acquired. It acquires them in name order, so that two calls cannot deadlock; the
+// caller must not already hold any of them. If a lease ends while the call waits for
+// the next lock, it starts over; with ManualRenewal this happens after one TTL.
+//
+// The leases are returned in the order of names. A wait limit applies to each lock.
+// If the error is a *HeldError or Definite, none of the locks is held.
 func (c *Client) AcquireAll(ctx context.Context, names []string, options ...AcquireOption) ([]*Lease, error) {
 	if len(slices.Compact(slices.Sorted(slices.Values(names)))) != len(names) {
-		return nil, fmt.Errorf("acquire locks %q: a name occurs twice", names)
+		return nil, fmt.Errorf("acquire locks %q: duplicate name", names)
 	}
 	for {
 		leases, err := c.acquireEach(ctx, names, options)
 		if err != nil || !slices.ContainsFunc(leases, func(l *Lease) bool { return !l.Valid() }) {
 			return leases, err
 		}
-		c.releaseAll(ctx, leases) // a lease that is not released expires
+		c.releaseAll(ctx, leases) // on failure the lease expires
 	}
 }
 
@@ -32,34 +33,34 @@ func (c *Client) acquireEach(ctx context.Context, names []string, options []Acqu
 	for _, name := range c.rules.ordered(names) {
 		l, err := c.Acquire(ctx, name, options...)
 		if err != nil {
-			return nil, failures(append(c.releaseAll(ctx, leases), err))
+			return nil, joinErrors(append(c.releaseAll(ctx, leases), err))
 		}
 		leases[slices.Index(names, name)] = l
 	}
 	return leases, nil
 }
 
-// releaseAll releases the leases that there are, and returns an error for each lock that may still
-// be held.
+// releaseAll releases the non-nil leases, and returns an error for each lock that may
+// still be held.
 func (c *Client) releaseAll(ctx context.Context, leases []*Lease) []error {
 	acquired := slices.DeleteFunc(slices.Clone(leases), func(l *Lease) bool { return l == nil })
 	var errs []error
 	for _, err := range c.newBatch(context.WithoutCancel(ctx)).release(acquired) {
 		if err != nil && !errors.Is(err, ErrLost) && !errors.Is(err, ErrUnconfirmed) {
-			errs = append(errs, &indefiniteError{err}) // a release that was refused is no acquire that was
+			errs = append(errs, &indefiniteError{err}) // a refused release must not look like a refused acquire
 		}
 	}
 	return errs
 }
 
-// failures joins the errors of several calls. The result says that nothing was acquired only if
-// each of them does.
-func failures(errs []error) error {
+// joinErrors joins the errors of several calls. The result proves that nothing was
+// acquired only if each of them does.
+func joinErrors(errs []error) error {
 	proves := func(err error) bool { return Definite(err) || errors.Is(err, ErrHeld) }
-	open := slices.ContainsFunc(errs, func(err error) bool { return !proves(err) })
+	inDoubt := slices.ContainsFunc(errs, func(err error) bool { return !proves(err) })
 	for i, err := range errs {
 		switch {
-		case !open || !proves(err):
+		case !inDoubt || !proves(err):
 		case errors.Is(err, ErrWaitLimit):
 			errs[i] = fmt.Errorf("not known to have failed: %w", ErrWaitLimit)
 		default:
@@ -69,24 +70,24 @@ func failures(errs []error) error {
 	return errors.Join(errs...)
 }
 
-// AcquireAny acquires one of several locks, whichever is free first. With N names it is a
-// semaphore for N holders, each of which has a place, the lock's name, and the fencing
-// token of that place. It tries all locks before it waits. Whoever waits stands in the
-// queue of every lock; a lease that it wins besides the first is released at once. The error
-// joins those of all locks, and is a *HeldError or Definite only if none was acquired.
+// AcquireAny acquires whichever of the named locks is free first. With N names it is
+// a semaphore with N permits; each permit is a lock with its own name and fencing
+// tokens. It tries all locks before it waits, and then waits in the queue of each;
+// any extra lease that it wins is released at once. The error joins those of all
+// locks, and is a *HeldError or Definite only if none was acquired.
 func (c *Client) AcquireAny(ctx context.Context, names []string, options ...AcquireOption) (*Lease, error) {
 	if len(names) == 0 {
-		return nil, errors.New("acquire any lock: no name was given")
+		return nil, errors.New("acquire any lock: no names")
 	}
 	var errs []error
-	first := int(c.rt.Uint64() % uint64(len(names))) // so that not everybody tries the same one
+	first := int(c.rt.Uint64() % uint64(len(names))) // spread clients over the locks
 	for i := range names {
 		l, err := c.TryAcquire(ctx, names[(first+i)%len(names)], options...)
 		switch {
 		case err == nil:
 			return l, nil
 		case errors.Is(err, ErrRefused):
-			return nil, failures(append(errs, err))
+			return nil, joinErrors(append(errs, err))
 		case !errors.Is(err, ErrHeld) && !Definite(err):
 			errs = append(errs, err)
 		}
@@ -113,7 +114,7 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, options ...Acqu
 			case won:
 				stop(errOtherGranted)
 			case err == nil:
-				_ = l.releaseNow(context.WithoutCancel(ctx)) // a lease that is not released expires
+				_ = l.releaseNow(context.WithoutCancel(ctx)) // on failure the lease expires
 			}
 		}))
 	}
@@ -123,15 +124,16 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, options ...Acqu
 	if winner != nil {
 		return winner, nil
 	}
-	return nil, failures(errs)
+	return nil, joinErrors(errs)
 }
 
 var errOtherGranted = errors.New("another of the locks was granted")
 
-// Locker returns the named lock as a sync.Locker, for code that expects one. Lock waits for
-// as long as it takes, and panics if the client is closed or the store refuses the request.
-// Unlock panics if the lock is not held. Neither reports that the lease was lost in
-// between; code that must know uses Acquire. Close waits for Unlock as it waits for Do.
+// Locker returns the named lock as a sync.Locker, for code that expects one. Lock
+// waits without a limit, and panics if the client is closed or the store refuses the
+// request. Unlock panics if the lock is not held. Neither reports that the lease was
+// lost in between; use Acquire if that matters. Close waits for Unlock as it waits
+// for Do.
 func (c *Client) Locker(name string) sync.Locker { return &locker{c: c, name: name} }
 
 type locker struct {
@@ -144,7 +146,7 @@ type locker struct {
 func (l *locker) Lock() {
 	ctx := context.Background()
 	l.c.enterDo()
-	lease, err := l.c.acquireWith(ctx, l.name, acquireOptions{tied: true}, nil)
+	lease, err := l.c.acquireWith(ctx, l.name, acquireOptions{scoped: true}, nil)
 	if err != nil {
 		l.c.leaveDo(ctx)
 		panic(err)

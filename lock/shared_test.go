@@ -59,7 +59,7 @@ func TestADeadReaderHoldsNobodyUpForLongerThanItsLease(t *testing.T) {
 		time.Sleep(takenAfter + time.Second)
 		released := fakeNow()
 		mustRelease(t, b)
-		near(t, "the writer was granted the lock", writer.wait(t), released, 0)
+		wantNear(t, "the writer was granted the lock", writer.wait(t), released, 0)
 	})
 }
 
@@ -156,7 +156,7 @@ func TestADeadWriterInTheQueueStopsReadersForOneLease(t *testing.T) {
 		p[1].store.always(loseRequest)
 		began := fakeNow()
 		reader := acquire(t.Context(), p[2].Client, "k", shared())
-		near(t, "the reader was let in", reader.wait(t), began+takenAfter-renewEvery, renewEvery)
+		wantNear(t, "the reader was let in", reader.wait(t), began+takenAfter-renewEvery, renewEvery)
 		if !a.Valid() {
 			t.Error("the first reader lost its lease")
 		}

@@ -110,7 +110,7 @@ func TestReleaseWithDoneContextIsBounded(t *testing.T) {
 			if free(canceled()) == nil {
 				t.Error("confirmed by a silent store")
 			}
-			near(t, "returned after", fakeNow()-began, 2*ttl/6, 0)
+			wantNear(t, "returned after", fakeNow()-began, 2*ttl/6, 0)
 		}
 	})
 }
@@ -221,11 +221,11 @@ func TestCloseKeepsLockUntilDoReturns(t *testing.T) {
 			if err := c.Close(t.Context()); (err == nil) != (drain < ttl) {
 				t.Errorf("Close: %v", err)
 			}
-			near(t, "Close returned after", fakeNow()-began, min(drain, ttl), 0)
+			wantNear(t, "Close returned after", fakeNow()-began, min(drain, ttl), 0)
 			if err := <-done; !errors.Is(err, lock.ErrClosed) || errors.Is(err, lock.ErrLost) {
 				t.Errorf("Do: %v", err)
 			}
-			near(t, "next grant", next.wait(t), returnedAt, 0)
+			wantNear(t, "next grant", next.wait(t), returnedAt, 0)
 			wantNoTrace(t, mem, "")
 		})
 	}
@@ -279,7 +279,7 @@ func TestCloseKeepsLockUntilUnlock(t *testing.T) {
 		if err := c.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		near(t, "next grant", next.wait(t), unlockAt, 0)
+		wantNear(t, "next grant", next.wait(t), unlockAt, 0)
 		wantNoTrace(t, mem, "")
 	})
 }

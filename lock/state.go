@@ -36,14 +36,14 @@ type state struct {
 	attributes map[string]string
 }
 
-// holder is one grant. beat increases with each renewal, so an unchanged (id, beat)
-// means that there was none.
+// holder is one grant. seq, the heartbeat sequence number, increases with each
+// renewal, so an unchanged (id, seq) means that there was none.
 type holder struct {
 	id    string
 	owner string
 	ttl   time.Duration
-	beat  uint64
-	// session is the name of the lock whose heartbeat counts for this holder, or empty.
+	seq   uint64
+	// session is the name of the session whose heartbeat keeps this grant alive, or empty.
 	session string
 }
 
@@ -64,10 +64,10 @@ func (s *state) heldBy(mode Mode, token uint64, holders ...holder) *state {
 	return &next
 }
 
-// withBeat returns s with holder id's beat set.
-func (s *state) withBeat(id string, beat uint64) *state {
+// withSeq returns s with the sequence number of holder id set.
+func (s *state) withSeq(id string, seq uint64) *state {
 	h, _ := s.find(id)
-	h.beat = beat
+	h.seq = seq
 	return s.renewedBy(h)
 }
 

@@ -15,7 +15,7 @@ func drawHolders(t *rapid.T, label string, ids *rapid.Generator[string], least, 
 	var out []holder
 	for _, id := range distinct {
 		out = append(out, holder{
-			id: id, owner: rapid.String().Draw(t, "owner"), beat: rapid.Uint64().Draw(t, "beat"), session: rapid.SampledFrom([]string{"", "s", "é"}).Draw(t, "session"),
+			id: id, owner: rapid.String().Draw(t, "owner"), seq: rapid.Uint64().Draw(t, "beat"), session: rapid.SampledFrom([]string{"", "s", "é"}).Draw(t, "session"),
 			ttl: time.Duration(rapid.Int64Range(1, maxTTL.Milliseconds()).Draw(t, "ttl ms")) * time.Millisecond,
 		})
 	}
@@ -66,13 +66,13 @@ var goldenRecords = []struct {
 	{&state{}, `{"v":1,"token":0}`},
 	{&state{token: 12}, `{"v":1,"token":12}`},
 	{
-		exclusive(7, holder{id: "f00-1", owner: "worker-3", ttl: 10 * time.Second, beat: 4}),
+		exclusive(7, holder{id: "f00-1", owner: "worker-3", ttl: 10 * time.Second, seq: 4}),
 		`{"v":1,"token":7,"mode":"exclusive","holders":[{"id":"f00-1","owner":"worker-3","ttl_ms":10000,"beat":4}]}`,
 	},
 	{
 		&state{
-			token: 9, mode: Shared, holders: []holder{{id: "a", owner: "Zoë", ttl: time.Second, session: "s"}, {id: "b", owner: `"quoted"`, ttl: time.Minute, beat: 1 << 63}},
-			queue: []waiter{{holder{id: "c", owner: "<c>", ttl: time.Millisecond, beat: 2}, Exclusive, 8}, {holder{id: "d", owner: "d", ttl: time.Second}, Shared, 9}},
+			token: 9, mode: Shared, holders: []holder{{id: "a", owner: "Zoë", ttl: time.Second, session: "s"}, {id: "b", owner: `"quoted"`, ttl: time.Minute, seq: 1 << 63}},
+			queue: []waiter{{holder{id: "c", owner: "<c>", ttl: time.Millisecond, seq: 2}, Exclusive, 8}, {holder{id: "d", owner: "d", ttl: time.Second}, Shared, 9}},
 			data:  []byte("at step 5"), attributes: map[string]string{"zone": "b", "build": "1.2"},
 		},
 		`{"v":1,"token":9,"mode":"shared","holders":[{"id":"a","owner":"Zoë","ttl_ms":1000,"beat":0,"session":"s"},` +

@@ -38,9 +38,9 @@ type Record struct {
 //   - any other error: indefinite. It was applied, or was not, or is still in
 //     flight and will be applied later.
 //
-// A backend must leave an error indefinite unless it can prove that the write was
-// not applied. The cause of a context proves nothing about the request: an error
-// may include its text, but must not match its class. CauseOf removes the class.
+// A backend must leave an error indefinite unless it can prove that the write was not
+// applied. The cause of a context proves nothing about the request: an error may
+// include its text, but must not match one of the errors above. Use CauseOf.
 type Store interface {
 	// Get returns the current version of key, or ErrNotFound. It must be a
 	// linearizable read: it reflects every write acknowledged before it began.
@@ -66,30 +66,29 @@ type Watcher interface {
 	// exists. The result may be late or come from a cache.
 	//
 	// It must be a version that the store really held: a waiter accepts a hand-off
-	// from it. A message may supply the result only if nobody can send it but the
-	// server and those who may write the record. After any other message, such as
-	// a PostgreSQL notification, Wait must read the record.
+	// from it. A message may supply the result only if just the server and clients
+	// with write access to the record can send it. After any other message, such as a
+	// PostgreSQL notification, Wait must read the record.
 	Wait(ctx context.Context, key string, after Revision) (Record, error)
 }
 
-// Lister is implemented by a Store that can name its keys. That is for people and for
-// tools; a lock works without it.
+// Lister is implemented by a Store that can list its keys. Only Client.List needs it.
 type Lister interface {
-	// List returns the keys that begin with prefix, each once, in any order. It names all
-	// that exist from its beginning to its end. One that is made or deleted meanwhile may
-	// be there or not.
+	// List returns the keys that begin with prefix, each once, in any order. It
+	// includes every key that exists for the whole call; a key created or deleted
+	// during the call may or may not be included.
 	List(ctx context.Context, prefix string) ([]string, error)
 }
 
-// Capabilities are declared by a store, not discovered.
+// Capabilities lists the optional features that a store declares.
 type Capabilities struct {
-	// Watch: the store implements Watcher and reports a change without polling.
+	// Watch means that the store implements Watcher and reports changes without polling.
 	Watch bool
-	// ConflictReturnsCurrent: a failed CompareAndSwap carries the current
-	// record (*ConflictError with Known set).
+	// ConflictReturnsCurrent means that a failed CompareAndSwap returns the current
+	// record (a *ConflictError with Known set).
 	ConflictReturnsCurrent bool
-	// RevisionOrder: a later version of a key has a Revision that compares
-	// greater as an unsigned decimal number.
+	// RevisionOrder means that a later version of a key has a greater Revision,
+	// compared as an unsigned decimal number.
 	RevisionOrder bool
 }
 
@@ -172,15 +171,14 @@ type Runtime interface {
 	Uint64() uint64
 }
 
-// timeouter is an optional interface of a Runtime. It only saves a task for each
-// request.
+// timeouter is an optional interface of a Runtime that saves a task per request.
 type timeouter interface {
 	// WithTimeoutCause is context.WithTimeoutCause on the Runtime's clock.
 	WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc)
 }
 
-// starter is an optional interface of a Runtime. It only saves tasks that wait.
+// starter is an optional interface of a Runtime that saves starting idle tasks.
 type starter interface {
-	// GoWithin is Go, but f begins up to d later, or when the caller waits for it.
+	// GoWithin is Go, but f starts up to d later, or when join is called.
 	GoWithin(d time.Duration, f func()) (join func())
 }

@@ -7,56 +7,58 @@ import (
 	"slices"
 )
 
-// NameSuccessor makes Release hand the lock to a client with the given owner, even if others have
-// waited for longer. Until then nothing changes for the holder.
+// NameSuccessor makes Release hand the lock to a client with the given owner, ahead
+// of other waiters. The lease is unaffected until then.
 //
-// That client must wait for the lock in exclusive mode, and answer: NameSuccessor renews the lease
-// and removes the client's place from the queue, and whoever is alive writes it again. If nobody has after one
-// TTL, the error matches ErrNotWaiting. A client that has just come has no place until it has waited for
-// half of its TTL. After any error the release is like any other.
+// That client must be waiting in exclusive mode and prove that it is alive:
+// NameSuccessor renews the lease and removes the client's queue entry, which a live
+// client writes again. If no entry appears within one TTL, the error matches
+// ErrNotWaiting. A new waiter may have no entry until it has waited for half of its
+// TTL.
 //
-// It is also like any other if the successor gives up before. If the successor dies before, the lock is
-// blocked for one TTL, as after the death of a holder.
+// After an error, or if the successor stops waiting, the release is an ordinary one.
+// If the successor dies first, the lock is blocked for one TTL, as by a dead holder.
 func (l *Lease) NameSuccessor(ctx context.Context, owner string) error {
 	c := l.c
 	if l.o.mode != Exclusive {
-		return fmt.Errorf("lock %q: others may still read it after a release, so it has no successor: %w", l.name, ErrRefused)
+		return fmt.Errorf("lock %q: a shared lease cannot name a successor: %w", l.name, ErrRefused)
 	}
-	limited, stop := limit(ctx, c.rt, c.cfg.TTL, errRequestTimeout)
+	limited, stop := withTimeout(ctx, c.rt, c.cfg.TTL, errRequestTimeout)
 	defer stop()
 	l.setSuccessor("")
-	l.change(func(e *edit) { e.recalled = owner })
+	l.updateEdit(func(e *edit) { e.evictOwner = owner })
 	for tries := 1; ; tries++ {
-		id, asked, err := l.seeWaiter(limited, owner)
-		over := l.over()
-		if over == nil && id != "" {
+		id, evicted, err := l.probeWaiter(limited, owner)
+		ended := l.endCause()
+		if ended == nil && id != "" {
 			l.setSuccessor(id)
 			return nil
 		}
-		if over == nil && c.rt.Sleep(limited, between(c.cfg.PollEvery>>max(0, 5-tries), c.rt.Uint64())) == nil {
+		if ended == nil && c.rt.Sleep(limited, jitter(c.cfg.PollEvery>>max(0, 5-tries), c.rt.Uint64())) == nil {
 			continue
 		}
-		l.change(func(e *edit) { e.recalled = "" })
+		l.updateEdit(func(e *edit) { e.evictOwner = "" })
 		switch {
-		case over != nil:
-			err = over
-		case asked && ctx.Err() == nil:
+		case ended != nil:
+			err = ended
+		case evicted && ctx.Err() == nil:
 			err = ErrNotWaiting
 		default:
 			err = errors.Join(err, CauseOf(limited))
 		}
-		return fmt.Errorf("lock %q: %q does not succeed the holder: %w", l.name, owner, err)
+		return fmt.Errorf("lock %q: name successor %q: %w", l.name, owner, err)
 	}
 }
 
-// seeWaiter removes the places of a client from the queue, if that has not been done, or looks for a new one. asked
-// reports that the old ones are gone, and id is the new place.
-func (l *Lease) seeWaiter(ctx context.Context, owner string) (id string, asked bool, err error) {
+// probeWaiter removes owner's queue entries on the first call, and looks for a new
+// entry on later calls. evicted reports that the old entries are gone; id is the new
+// entry.
+func (l *Lease) probeWaiter(ctx context.Context, owner string) (id string, evicted bool, err error) {
 	l.mu.Lock()
-	asked = l.edit == nil || l.edit.recalled == ""
+	evicted = l.edit == nil || l.edit.evictOwner == ""
 	before := l.v
 	l.mu.Unlock()
-	if !asked {
+	if !evicted {
 		return "", false, l.Renew(ctx)
 	}
 	v, err := l.c.read(ctx, l.name, before)
@@ -77,9 +79,9 @@ func (l *Lease) setSuccessor(id string) {
 	l.successor = id
 }
 
-// handedOn returns the record after the release, free, with the next holder if there is one: the successor that
-// was named, or the first in the queue if it has just come.
-func (l *Lease) handedOn(v *view, free *state) *state {
+// handOff returns free, the record after the release, with the next holder if there
+// is one: the named successor, or the first waiter if its entry is fresh.
+func (l *Lease) handOff(v *view, free *state) *state {
 	l.mu.Lock()
 	named := slices.IndexFunc(free.queue, func(w waiter) bool { return w.id == l.successor })
 	l.mu.Unlock()
@@ -88,7 +90,7 @@ func (l *Lease) handedOn(v *view, free *state) *state {
 		first.queue = slices.Concat(free.queue[named:named+1], free.queue[:named], free.queue[named+1:])
 		return l.c.rules.successor(&first)
 	}
-	if v.fresh(l.c.rt.Now()) && !l.c.isClosed() { // or the first may be an Acquire that Close has canceled
+	if v.headIsFresh(l.c.rt.Now()) && !l.c.isClosed() { // after Close the first waiter may be our own canceled Acquire
 		return l.c.rules.successor(free)
 	}
 	return free

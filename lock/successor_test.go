@@ -54,7 +54,7 @@ func TestAReleaseHandsTheLockToWhoHasJustCome(t *testing.T) {
 			t.Fatalf("%v, token %d after %d", next.err, next.lease.Token(), held.Token())
 		}
 		// It counts from when the place was written, a second ago.
-		near(t, "remaining", next.lease.Remaining(), leaseLasts-time.Second, 2*time.Millisecond)
+		wantNear(t, "remaining", next.lease.Remaining(), leaseLasts-time.Second, 2*time.Millisecond)
 	})
 }
 
@@ -78,7 +78,7 @@ func TestAHolderNamesItsSuccessor(t *testing.T) {
 					if err := held.NameSuccessor(t.Context(), owner); !errors.Is(err, lock.ErrNotWaiting) || !held.Valid() {
 						t.Errorf("%s: %v", owner, err)
 					}
-					near(t, "asked for", fakeNow()-began, ttl/2, ttl/2)
+					wantNear(t, "asked for", fakeNow()-began, ttl/2, ttl/2)
 				}
 				if err := held.NameSuccessor(t.Context(), "c"); err != nil || !held.Valid() {
 					t.Error(err)

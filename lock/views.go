@@ -2,22 +2,22 @@ package lock
 
 import "time"
 
-// viewCacheSize bounds how many locks a client remembers. Acquiring a forgotten
-// lock costs one more read, and taking it over from a dead holder one more TTL.
+// viewCacheSize bounds how many locks a client caches. Acquiring an evicted lock
+// costs one more read, and taking it over from a dead holder one more TTL.
 const viewCacheSize = 4096
 
-// memory is what a client knows of a lock between its attempts.
-type memory struct {
+// cacheEntry is what a client knows of a lock between attempts.
+type cacheEntry struct {
 	*view
-	waited   bool          // an attempt has waited for the lock,
-	waitedAt time.Duration // at this time for the last time
-	shared   bool          // the last attempt found that others had changed the record since the one before
+	waited   bool          // an attempt has waited for the lock
+	waitedAt time.Duration // when the last one began to wait
+	changed  bool          // the last attempt found the record changed by another client
 }
 
 // viewCache holds what is known of each lock and evicts the oldest name first. The
 // zero value is ready to use.
 type viewCache struct {
-	byName map[string]memory
+	byName map[string]cacheEntry
 	order  []string // a ring once it is full
 	next   int
 }
@@ -26,7 +26,7 @@ func (c *viewCache) get(name string) *view { return c.byName[name].view }
 
 func (c *viewCache) put(name string, v *view) {
 	if c.byName == nil {
-		c.byName = map[string]memory{}
+		c.byName = map[string]cacheEntry{}
 	}
 	m, known := c.byName[name]
 	if !known {
@@ -42,20 +42,20 @@ func (c *viewCache) put(name string, v *view) {
 	c.byName[name] = m
 }
 
-func (c *Client) remembered(name string) *view {
+func (c *Client) cachedView(name string) *view {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.views.get(name)
 }
 
-func (c *Client) remember(name string, v *view) {
+func (c *Client) cacheView(name string, v *view) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.views.put(name, v)
 }
 
-// noteWaiting remembers that an attempt waits for the lock.
-func (c *Client) noteWaiting(name string, now time.Duration) {
+// setWaiting records that an attempt is waiting for the lock.
+func (c *Client) setWaiting(name string, now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if m, known := c.views.byName[name]; known {
@@ -64,33 +64,34 @@ func (c *Client) noteWaiting(name string, now time.Duration) {
 	}
 }
 
-// contended reports whether this client has waited for the lock lately. Then others are likely to wait
-// for it soon, and a watch of the record still goes on.
+// contended reports whether this client has waited for the lock recently. If so,
+// others are likely to wait for it soon, and the store's watch of the record is still
+// open.
 func (c *Client) contended(name string) bool {
 	c.mu.Lock()
 	m := c.views.byName[name]
 	c.mu.Unlock()
-	return m.waited && c.rt.Now()-m.waitedAt < watchLingers
+	return m.waited && c.rt.Now()-m.waitedAt < watchLinger
 }
 
-// watchLingers is for how long a store goes on watching a record for which nobody waits. A store for
-// which that is wrong has more to do, or a release that conflicts.
-const watchLingers = 5 * time.Second
+// watchLinger is how long a store is assumed to keep an idle watch open. A wrong
+// guess costs extra work for the store, or a conflict on release.
+const watchLinger = 5 * time.Second
 
-// noteChange remembers whether others have changed the record between two attempts.
-func (c *Client) noteChange(name string, changed bool) {
+// setChanged records whether another client changed the record between two attempts.
+func (c *Client) setChanged(name string, changed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if m, known := c.views.byName[name]; known {
-		m.shared = changed
+		m.changed = changed
 		c.views.byName[name] = m
 	}
 }
 
-// changes reports whether the record is expected to have changed since the last attempt. Then a
-// write that replaces what is remembered would only conflict.
-func (c *Client) changes(name string) bool {
+// expectsChange reports whether the record has probably changed since the last
+// attempt, so that a write based on the cached view would conflict.
+func (c *Client) expectsChange(name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.views.byName[name].shared
+	return c.views.byName[name].changed
 }

@@ -1,9 +1,9 @@
-// Package lockotel records what a lock client does as OpenTelemetry metrics:
+// Package lockotel reports a lock client's activity as OpenTelemetry metrics:
 //
 //	hooks, err := lockotel.Hooks(otel.GetMeterProvider(), lockotel.Config{})
 //	client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{Hooks: hooks})
 //
-// The instruments, of which the durations are in seconds:
+// The instruments are (durations in seconds):
 //
 //	lock.grants            counter    locks that were granted
 //	lock.waits             counter    acquires that found the lock held
@@ -12,8 +12,7 @@
 //	lock.renewal.duration  histogram  from the request of a renewal to its result
 //	lock.hold.duration     histogram  from a grant to the end of its lease
 //
-// A rising share of renewals with an unknown outcome comes before lost leases: it is what
-// an alert should look at.
+// Alert on a rising share of renewals with an unknown outcome: it precedes lost leases.
 package lockotel
 
 import (
@@ -30,12 +29,12 @@ import (
 
 // Config holds the settings of Hooks. The zero value works.
 type Config struct {
-	// Names adds the name of the lock to every measurement, as lock.name. Leave it out if
-	// there are many names: each is a time series of its own.
+	// Names adds the lock's name to every measurement, as lock.name. Leave it off if
+	// there are many names: each adds a time series.
 	Names bool
 }
 
-// instruments are what the hooks record with.
+// instruments holds the metrics that the hooks record.
 type instruments struct {
 	cfg                          Config
 	grants, waits, lost, renewed metric.Int64Counter
@@ -45,8 +44,8 @@ type instruments struct {
 	renewing map[*lock.Lease]time.Time // when the renewal in progress began
 }
 
-// Hooks returns hooks for lock.Config that record metrics. One set of hooks can serve any
-// number of clients. The error is that of the provider.
+// Hooks returns hooks for lock.Config that record metrics. One set of hooks can serve
+// any number of clients. Errors come from the provider.
 func Hooks(provider metric.MeterProvider, cfg Config) (lock.Hooks, error) {
 	meter := provider.Meter("github.com/lockproof/lockproof/lockotel")
 	i := &instruments{cfg: cfg, renewing: map[*lock.Lease]time.Time{}}
@@ -56,7 +55,7 @@ func Hooks(provider metric.MeterProvider, cfg Config) (lock.Hooks, error) {
 	i.lost, errs[2] = meter.Int64Counter("lock.lost", metric.WithDescription("Leases that ended without a release."))
 	i.renewed, errs[3] = meter.Int64Counter("lock.renewals", metric.WithDescription("Renewals of leases."))
 	i.renewal, errs[4] = meter.Float64Histogram("lock.renewal.duration", metric.WithUnit("s"), metric.WithDescription("Time until the result of a renewal."))
-	i.hold, errs[5] = meter.Float64Histogram("lock.hold.duration", metric.WithUnit("s"), metric.WithDescription("Time for which a lease lasted."))
+	i.hold, errs[5] = meter.Float64Histogram("lock.hold.duration", metric.WithUnit("s"), metric.WithDescription("Time from a grant to the end of its lease."))
 	return lock.Hooks{Waiting: i.waiting, Granted: i.granted, Lost: i.lose, RenewStart: i.renewStart, RenewEnd: i.renewEnd}, errors.Join(errs[:]...)
 }
 
@@ -103,7 +102,7 @@ func (i *instruments) renewEnd(l *lock.Lease, err error) {
 	}
 	by := i.attributes(l.Name(), attribute.String("lock.outcome", outcome))
 	i.renewed.Add(context.Background(), 1, by)
-	if known { // of two renewals of a lease at once, one is timed
+	if known { // of two concurrent renewals of a lease, only one is timed
 		i.renewal.Record(context.Background(), time.Since(began).Seconds(), by)
 	}
 }

@@ -69,7 +69,7 @@ func TestOutageIsNotConflict(t *testing.T) {
 				}
 				store := memory.New()
 				holder := newClient(store, time.Hour)
-				for _, name := range o.places() {
+				for _, name := range o.lockNames() {
 					if _, err := holder.Acquire(t.Context(), name); err != nil {
 						t.Fatal(err)
 					}

@@ -304,9 +304,9 @@ func TestAJobEndsWithItsLockrun(t *testing.T) {
 }
 
 func TestScheduleLeavesTimeToRenewAndToDie(t *testing.T) {
-	for _, ttl := range []time.Duration{leastTTL, defaultTTL, time.Hour} {
+	for _, ttl := range []time.Duration{minTTL, defaultTTL, time.Hour} {
 		config := (&options{ttl: ttl}).config(lock.Hooks{}).WithDefaults()
-		s := schedule{ttl: ttl, grace: ttl / mostGrace}
+		s := schedule{ttl: ttl, grace: ttl / maxGraceDivisor}
 		end := ttl - ttl*time.Duration(config.MaxClockDriftPPM)/1_000_000
 		if at := s.terminateAt(end); at < config.RenewEvery+config.RequestTimeout {
 			t.Errorf("ttl %s: SIGTERM after %s, but one failed renewal takes until %s", ttl, at, config.RenewEvery+config.RequestTimeout)

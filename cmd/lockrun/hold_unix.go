@@ -20,58 +20,58 @@ import (
 // openTimeout bounds how long it may take to connect to the store.
 const openTimeout = 15 * time.Second
 
-// signalBuffer has room for a burst of every signal that is passed on.
+// signalBuffer has room for a burst of all forwarded signals.
 const signalBuffer = 16
 
 // holder holds one lock for one job.
 type holder struct {
 	options
-	plan    schedule
-	say     func(format string, args ...any)
-	watcher *watcher
-	signals chan os.Signal
-	renewed chan struct{} // has an element if a renewal was confirmed since it was last read
-	notice  *notice       // nil if there is none
-	asked   bool          // the job was told to end by a signal to us
+	plan       schedule
+	logf       func(format string, args ...any)
+	watcher    *watcher
+	signals    chan os.Signal
+	renewed    chan struct{} // signaled after each confirmed renewal
+	expiryFile *expiryFile   // nil if it could not be created
+	signaled   bool          // lockrun has received a termination signal
 
 	interrupted bool // that signal was SIGINT or SIGQUIT
 }
 
-// interruption is a signal that ended what was under way.
-type interruption struct{ signal syscall.Signal }
+// signalError reports that a signal interrupted an operation.
+type signalError struct{ signal syscall.Signal }
 
-func (i *interruption) Error() string { return i.signal.String() }
+func (i *signalError) Error() string { return i.signal.String() }
 
 // hold acquires the lock, runs the job and releases the lock.
-func hold(ctx context.Context, o options, say func(format string, args ...any)) (ending, error) {
+func hold(ctx context.Context, o options, logf func(format string, args ...any)) (exitStatus, error) {
 	cmd, err := findCommand(o.command)
 	if err != nil {
-		return ending{}, err
+		return exitStatus{}, err
 	}
 	h := &holder{
-		options: o, plan: schedule{ttl: o.ttl, grace: o.grace}, say: say,
+		options: o, plan: schedule{ttl: o.ttl, grace: o.grace}, logf: logf,
 		signals: make(chan os.Signal, signalBuffer), renewed: make(chan struct{}, 1),
 	}
-	listen(h.signals, endings()...)
+	notify(h.signals, termSignals()...)
 	defer signal.Stop(h.signals)
-	// It is started before the lock is acquired, since nobody should wait for that.
+	// Start it before acquiring, so that its startup does not add to the hold time.
 	if h.watcher, err = startWatcher(); err != nil {
-		return ending{}, err
+		return exitStatus{}, err
 	}
 	defer h.watcher.stop()
-	end, err := h.work(ctx, cmd)
-	var by *interruption
+	end, err := h.run(ctx, cmd)
+	var by *signalError
 	switch {
 	case errors.As(err, &by):
-		return ending{code: exitSignal + int(by.signal), interrupted: by.signal == syscall.SIGINT}, nil
+		return exitStatus{code: exitSignal + int(by.signal), interrupted: by.signal == syscall.SIGINT}, nil
 	case errors.Is(err, lock.ErrHeld):
-		err = &exitError{o.conflict, err}
+		err = &exitError{o.conflictCode, err}
 	}
 	return end, err
 }
 
-// listen leaves alone what this process was started to ignore, as under nohup.
-func listen(signals chan os.Signal, which ...os.Signal) {
+// notify is signal.Notify, except for signals that were ignored at startup, as under nohup.
+func notify(signals chan os.Signal, which ...os.Signal) {
 	for _, s := range which {
 		if !signal.Ignored(s) {
 			signal.Notify(signals, s)
@@ -79,8 +79,8 @@ func listen(signals chan os.Signal, which ...os.Signal) {
 	}
 }
 
-// untilSignal returns a context that ends with the next signal that asks us to end, but not
-// before least has passed. stop waits until no signal is lost to it any more.
+// untilSignal returns a context that is canceled by the next termination signal, but
+// not before minWait has passed. After stop returns, it consumes no more signals.
 func (h *holder) untilSignal(parent context.Context, least time.Duration) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	done := make(chan struct{})
@@ -88,7 +88,7 @@ func (h *holder) untilSignal(parent context.Context, least time.Duration) (ctx c
 		defer close(done)
 		early := time.NewTimer(least)
 		defer early.Stop()
-		by := h.nextEnding(ctx)
+		by := h.nextTermSignal(ctx)
 		select {
 		case <-early.C:
 			cancel(by)
@@ -101,14 +101,14 @@ func (h *holder) untilSignal(parent context.Context, least time.Duration) (ctx c
 	}
 }
 
-// nextEnding returns the next signal that asks us to end, or nil if ctx ends first. Others
-// were meant for the job.
-func (h *holder) nextEnding(ctx context.Context) error {
+// nextTermSignal returns the next termination signal, or nil if ctx is done first. It
+// drops other signals, which were meant for the job.
+func (h *holder) nextTermSignal(ctx context.Context) error {
 	for {
 		select {
 		case s := <-h.signals:
-			if slices.Contains(endings(), s) {
-				return &interruption{s.(syscall.Signal)}
+			if slices.Contains(termSignals(), s) {
+				return &signalError{s.(syscall.Signal)}
 			}
 		case <-ctx.Done():
 			return nil
@@ -116,16 +116,16 @@ func (h *holder) nextEnding(ctx context.Context) error {
 	}
 }
 
-func endings() []os.Signal {
+func termSignals() []os.Signal {
 	return []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGHUP}
 }
 
-// releaseTakes is how long a release may take whatever signals come: that which ended the job
-// often comes to us, too, and may be late.
-const releaseTakes = 3 * time.Second
+// releaseGrace is how long a release continues despite signals: the signal that ended
+// the job often reaches lockrun too, and may be late.
+const releaseGrace = 3 * time.Second
 
-// work does everything that needs the watcher.
-func (h *holder) work(parent context.Context, cmd *exec.Cmd) (end ending, err error) {
+// run connects to the store, acquires the lock, runs the job and releases the lock.
+func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err error) {
 	ctx, stop := h.untilSignal(parent, 0)
 	defer stop()
 	opening, cancel := context.WithTimeout(ctx, openTimeout)
@@ -135,14 +135,14 @@ func (h *holder) work(parent context.Context, cmd *exec.Cmd) (end ending, err er
 		return end, causeOr(ctx, err)
 	}
 	defer hangUp()
-	client, err := lock.New(store, lock.SystemRuntime{}, h.config(lock.Hooks{RenewEnd: h.noteRenewal}))
+	client, err := lock.New(store, lock.SystemRuntime{}, h.config(lock.Hooks{RenewEnd: h.onRenewal}))
 	if err != nil {
 		return end, err
 	}
 	defer func() {
-		ctx, stop := h.untilSignal(parent, releaseTakes)
+		ctx, stop := h.untilSignal(parent, releaseGrace)
 		defer stop()
-		_ = client.Close(ctx) // it only cleans up: the release has been reported
+		_ = client.Close(ctx) // cleanup only; release has reported any error
 	}()
 	lease, err := acquire(ctx, lock.SystemRuntime{}, client, h.options)
 	least := lock.SystemRuntime{}.Now() + h.atLeast
@@ -151,11 +151,11 @@ func (h *holder) work(parent context.Context, cmd *exec.Cmd) (end ending, err er
 		return end, causeOr(ctx, err)
 	}
 	if err := causeOr(ctx, nil); err != nil {
-		return end, err // the signal came just before the lock
+		return end, err // the signal arrived just before the grant
 	}
 	j, err := h.start(cmd, lease)
-	if h.notice != nil {
-		defer h.notice.remove()
+	if h.expiryFile != nil {
+		defer h.expiryFile.remove()
 	}
 	if err != nil {
 		return end, err
@@ -168,13 +168,13 @@ func (h *holder) work(parent context.Context, cmd *exec.Cmd) (end ending, err er
 
 // causeOr returns the signal that ended ctx, or err.
 func causeOr(ctx context.Context, err error) error {
-	if by := (*interruption)(nil); errors.As(context.Cause(ctx), &by) {
+	if by := (*signalError)(nil); errors.As(context.Cause(ctx), &by) {
 		return by
 	}
 	return err
 }
 
-func (h *holder) noteRenewal(_ *lock.Lease, err error) {
+func (h *holder) onRenewal(_ *lock.Lease, err error) {
 	if err != nil {
 		return
 	}
@@ -184,94 +184,95 @@ func (h *holder) noteRenewal(_ *lock.Lease, err error) {
 	}
 }
 
-// start starts the job with what it should know of its lock.
+// start starts the job with the lease described in its environment.
 func (h *holder) start(cmd *exec.Cmd, lease *lock.Lease) (*job, error) {
 	end := lease.ValidUntil()
 	cmd.Env = append(os.Environ(), "LOCKPROOF_LOCK="+lease.Name(), "LOCKPROOF_TOKEN="+strconv.FormatUint(lease.Token(), 10))
 	if clockIsShared {
-		path := "" // rather than that of a lockrun around this one
-		if h.notice = newNotice(end); h.notice != nil {
-			path = h.notice.path()
+		path := "" // do not inherit the path of an enclosing lockrun
+		if h.expiryFile = newExpiryFile(end); h.expiryFile != nil {
+			path = h.expiryFile.path()
 		}
 		cmd.Env = append(cmd.Env, "LOCKPROOF_LEASE_END="+seconds(end), "LOCKPROOF_LEASE_END_FILE="+path)
 	}
-	// The job may tell others its parent's number at once.
-	listen(h.signals, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGTSTP)
+	// The job may publish its parent's PID at once.
+	notify(h.signals, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGTSTP)
 	return startJob(h.watcher, cmd, h.plan.watcherAt(end))
 }
 
-// holdUntil keeps the lock of a job that was over early. A signal ends that, and so does the end
-// of the lease.
+// holdUntil holds the lock until at (--at-least), unless a signal arrives or the lease
+// ends.
 func (h *holder) holdUntil(at time.Duration, lease *lock.Lease) {
 	ctx, stop := h.untilSignal(lease.Context(), 0)
 	defer stop()
-	if !h.asked {
+	if !h.signaled {
 		_ = lock.SystemRuntime{}.Sleep(ctx, at-lock.SystemRuntime{}.Now())
 	}
 }
 
-// release says why, if others have to wait for the end of the lease.
+// release releases the lock, and logs why if others must wait for the lease to expire.
 func (h *holder) release(parent context.Context, lease *lock.Lease) {
-	ctx, stop := h.untilSignal(parent, releaseTakes)
+	ctx, stop := h.untilSignal(parent, releaseGrace)
 	defer stop()
 	err := lease.Release(ctx)
 	if err != nil && !errors.Is(err, lock.ErrLost) && !errors.Is(err, lock.ErrUnconfirmed) {
-		h.say("the command has ended, but lock %q could not be released, so others may wait for up to %s: %v", lease.Name(), h.ttl, err)
+		h.logf("the command exited, but releasing lock %q failed; others may wait for up to %s: %v", lease.Name(), h.ttl, err)
 	}
 }
 
 var errJobEnded = errors.New("the job has ended")
 
 // supervise returns when no process of the job is left.
-func (h *holder) supervise(j *job, lease *lock.Lease) ending {
+func (h *holder) supervise(j *job, lease *lock.Lease) exitStatus {
 	ctx, ended := context.WithCancelCause(lease.Context())
-	announced := make(chan struct{})
-	go func() { h.announce(ctx, lease); close(announced) }()
-	cut := make(chan bool, 1)
-	go func() { cut <- h.guard(ctx, j, lease) }()
-	status := h.attend(j, lease)
+	published := make(chan struct{})
+	go func() { h.publishRenewals(ctx, lease); close(published) }()
+	terminated := make(chan bool, 1)
+	go func() { terminated <- h.enforceLease(ctx, j, lease) }()
+	status := h.awaitExit(j, lease)
 	h.drain(j, lease, status)
 	ended(errJobEnded)
-	end := ending{code: status.ExitStatus(), hadTerminal: j.terminalGroup != 0}
+	end := exitStatus{code: status.ExitStatus(), hadTerminal: j.terminalGroup != 0}
 	if status.Signaled() {
 		end.code = exitSignal + int(status.Signal())
 		end.interrupted = status.Signal() == syscall.SIGINT
 	}
-	if <-cut || j.expired.Load() {
-		end = ending{code: exitLost}
+	if <-terminated || j.expired.Load() {
+		end = exitStatus{code: exitLost}
 	}
 	if j.unwatched.Load() {
-		h.say("the watcher process was killed, so the command was killed too")
+		h.logf("the watcher process was killed, so the command was killed too")
 	}
-	<-announced
+	<-published
 	j.takeTerminal()
 	return end
 }
 
-// attend passes signals on until the job's first process ends.
-func (h *holder) attend(j *job, lease *lock.Lease) syscall.WaitStatus {
+// awaitExit forwards signals until the job's first process exits.
+func (h *holder) awaitExit(j *job, lease *lock.Lease) syscall.WaitStatus {
 	for {
 		select {
 		case status := <-j.changed:
 			if !status.Stopped() {
 				return status
 			}
-			h.stopped(j, lease, status.StopSignal())
+			h.handleStop(j, lease, status.StopSignal())
 		case s := <-h.signals:
 			if !h.forward(j, s) {
 				j.signalFirst(s.(syscall.Signal))
 			}
-			if slices.Contains(endings(), s) {
-				j.signal(syscall.SIGCONT) // or one that is stopped would not see it
+			if slices.Contains(termSignals(), s) {
+				j.signal(syscall.SIGCONT) // or a stopped process would not see it
 			}
 		}
 	}
 }
 
-// forward sends s to all processes if it is meant for all, and reports whether it
-// is. The other signals have a meaning only to a program that expects them.
+// forward sends s to all of the job's processes if it is a signal meant for all, and
+// reports whether it is. Other signals only make sense to a program that expects
+// them.
 func (h *holder) forward(j *job, s os.Signal) bool {
-	h.asked = h.asked || slices.Contains(endings(), s)
+	h.signaled = h.signaled || slices.Contains(termSignals(), s)
 	switch s {
 	case syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGTSTP:
 		h.interrupted = h.interrupted || isInterrupt(s)
@@ -288,8 +289,9 @@ func isInterrupt(s os.Signal) bool { return s == syscall.SIGINT || s == syscall.
 // is renewed and guarded meanwhile.
 func (h *holder) drain(j *job, lease *lock.Lease, status syscall.WaitStatus) {
 	if status.Signal() != syscall.SIGKILL {
-		// After an interrupt some are cleaning up already, while those that a shell put in
-		// the background have ignored it. Each kind gets half of the time.
+		// After an interrupt some are cleaning up already, while those that a shell
+		// put in the background have ignored it. Each kind gets half of the grace
+		// period.
 		var delay time.Duration
 		if h.interrupted || isInterrupt(status.Signal()) {
 			delay = h.grace / 2
@@ -303,17 +305,17 @@ func (h *holder) drain(j *job, lease *lock.Lease, status syscall.WaitStatus) {
 		}
 	}
 	j.kill()
-	if h.awaitGone(j, max(h.grace, dyingTakes)) {
+	if h.awaitGone(j, max(h.grace, killWait)) {
 		return
 	}
-	h.say("a process of the command cannot be killed; lock %q is held until it ends", lease.Name())
+	h.logf("a process of the command cannot be killed; lock %q is held until it ends", lease.Name())
 	ctx, stop := h.untilSignal(lease.Context(), 0)
 	defer stop()
 	select {
 	case <-j.gone:
 	case <-ctx.Done():
-		h.asked = true
-		h.say("%v; that process goes on without the lock", context.Cause(ctx))
+		h.signaled = true
+		h.logf("%v; that process keeps running without the lock", context.Cause(ctx))
 	}
 }
 
@@ -327,16 +329,16 @@ func (h *holder) awaitGone(j *job, d time.Duration) bool {
 		case <-timeout:
 			return false
 		case s := <-h.signals:
-			if s != syscall.SIGTSTP { // nothing would continue them
+			if s != syscall.SIGTSTP { // nothing would resume them
 				h.forward(j, s)
 			}
 		}
 	}
 }
 
-// stopped deals with a job that was stopped by the terminal. One that was stopped in another
-// way is left alone, and keeps its lock.
-func (h *holder) stopped(j *job, lease *lock.Lease, by syscall.Signal) {
+// handleStop handles a job that the terminal stopped. A job stopped in any other way
+// is left alone and keeps its lock.
+func (h *holder) handleStop(j *job, lease *lock.Lease, by syscall.Signal) {
 	switch by {
 	case syscall.SIGTTIN, syscall.SIGTTOU:
 		if j.lendTerminal() {
@@ -360,15 +362,16 @@ func (h *holder) stopped(j *job, lease *lock.Lease, by syscall.Signal) {
 	j.signal(syscall.SIGCONT)
 }
 
-// announce tells the watcher and the job of each renewal. It ends with ctx.
-func (h *holder) announce(ctx context.Context, lease *lock.Lease) {
+// publishRenewals passes each new expiry time to the watcher and the job, until ctx is
+// done.
+func (h *holder) publishRenewals(ctx context.Context, lease *lock.Lease) {
 	for {
 		select {
 		case <-h.renewed:
 			end := lease.ValidUntil()
 			h.watcher.killAt(h.plan.watcherAt(end))
-			if h.notice != nil {
-				_ = h.notice.write(end) // the old end stays
+			if h.expiryFile != nil {
+				_ = h.expiryFile.write(end) // on failure the file keeps an earlier time
 			}
 		case <-ctx.Done():
 			return
@@ -376,9 +379,9 @@ func (h *holder) announce(ctx context.Context, lease *lock.Lease) {
 	}
 }
 
-// guard ends the job before its lease does, and reports whether it had to. ctx ends with the
-// job, or with the lease.
-func (h *holder) guard(ctx context.Context, j *job, lease *lock.Lease) bool {
+// enforceLease terminates the job before its lease expires, and reports whether it
+// had to. ctx is done when the job or the lease ends.
+func (h *holder) enforceLease(ctx context.Context, j *job, lease *lock.Lease) bool {
 	var rt lock.SystemRuntime
 	for {
 		left := h.plan.terminateAt(lease.ValidUntil()) - rt.Now()
@@ -389,36 +392,37 @@ func (h *holder) guard(ctx context.Context, j *job, lease *lock.Lease) bool {
 			return h.killIfLost(ctx, j)
 		}
 	}
-	end, why := lease.ValidUntil(), notRenewed(lease)
+	end, why := lease.ValidUntil(), renewalFailure(lease)
 	j.signal(syscall.SIGTERM)
-	j.signal(syscall.SIGCONT) // or one that is stopped would not see it
-	// Only now: writing blocks if the job has filled a pipe that nobody reads.
-	h.say("%s", why)
+	j.signal(syscall.SIGCONT) // or a stopped process would not see it
+	// Log only now: the write blocks if the job has filled a pipe that is not being read.
+	h.logf("%s", why)
 	if rt.Sleep(ctx, h.plan.killAt(end)-rt.Now()) != nil {
 		_ = h.killIfLost(ctx, j)
 		return true
 	}
 	j.kill()
-	h.say("the command has not ended; it is killed")
+	h.logf("the command did not exit in time and was killed")
 	return true
 }
 
-// notRenewed says why a job is told to end, with the store's error if there was one.
-func notRenewed(lease *lock.Lease) string {
-	text := fmt.Sprintf("lock %q could not be renewed in time, so the command is told to end", lease.Name())
+// renewalFailure explains why the job is terminated, with the store's error if there was
+// one.
+func renewalFailure(lease *lock.Lease) string {
+	text := fmt.Sprintf("lock %q could not be renewed in time; terminating the command", lease.Name())
 	if err := lease.RenewErr(); err != nil {
 		text += ": " + err.Error()
 	}
 	return text
 }
 
-// killIfLost kills the job unless it is its end that ended ctx.
+// killIfLost kills the job and returns true, unless ctx ended because the job did.
 func (h *holder) killIfLost(ctx context.Context, j *job) bool {
 	why := context.Cause(ctx)
 	if errors.Is(why, errJobEnded) {
 		return false
 	}
 	j.kill()
-	h.say("%v; the command was killed", why)
+	h.logf("%v; the command was killed", why)
 	return true
 }

@@ -26,7 +26,7 @@ func exists(pid int) bool { return !errors.Is(syscall.Kill(pid, 0), syscall.ESRC
 type job struct {
 	watcher   *watcher
 	processes tree
-	changed   chan syscall.WaitStatus // the first process was stopped, or has ended
+	changed   chan syscall.WaitStatus // the first process stopped or exited
 	gone      chan struct{}           // closed when no process is left
 
 	terminated atomic.Bool // all processes were sent SIGTERM
@@ -36,7 +36,8 @@ type job struct {
 	terminalGroup int // the group to which the terminal was last lent, or 0
 }
 
-// findCommand looks for the program before a lock is acquired for it.
+// findCommand resolves the program, so that a missing one fails before the lock is
+// acquired.
 func findCommand(command []string) (*exec.Cmd, error) {
 	cmd := exec.Command(command[0], command[1:]...)
 	if cmd.Err != nil {
@@ -45,7 +46,7 @@ func findCommand(command []string) (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-// commandError gives an error of a command the exit code that a shell would end with.
+// commandError attaches the exit code that a shell would use for err.
 func commandError(err error) error {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return &exitError{exitNoCommand, err}
@@ -53,14 +54,14 @@ func commandError(err error) error {
 	return &exitError{exitCannotRun, err}
 }
 
-// startJob has the watcher start cmd, and kill it at the deadline unless that is moved.
+// startJob has the watcher start cmd, and kill it at the deadline unless that is extended.
 func startJob(w *watcher, cmd *exec.Cmd, deadline time.Duration) (*job, error) {
 	var reply startReply
-	err := w.out.Encode(startRequest{Path: cmd.Path, Args: cmd.Args, Env: cmd.Environ(), Deadline: deadline + w.ahead})
+	err := w.out.Encode(startRequest{Path: cmd.Path, Args: cmd.Args, Env: cmd.Environ(), Deadline: deadline + w.clockOffset})
 	if err != nil {
 		return nil, fmt.Errorf("the watcher process was killed: %w", err)
 	}
-	// Without a reply the job may have started all the same; follow cleans up.
+	// Without a reply the job may still have started; follow cleans up.
 	if w.in.Decode(&reply) == nil && reply.PID == 0 {
 		return nil, &exitError{reply.Code, errors.New(reply.Error)}
 	}
@@ -117,16 +118,16 @@ func (j *job) signalFirst(s syscall.Signal) {
 	}
 }
 
-// terminate asks all processes to end, unless they have been asked: many programs
-// abandon their cleanup at a second SIGTERM.
+// terminate sends SIGTERM to all processes, at most once: many programs abandon their
+// cleanup at a second SIGTERM.
 func (j *job) terminate() {
 	if !j.terminated.Load() {
 		j.signal(syscall.SIGTERM)
 	}
-	j.signal(syscall.SIGCONT) // or one that is stopped would not see it
+	j.signal(syscall.SIGCONT) // or a stopped process would not see it
 }
 
-// kill kills all processes. The watcher keeps at it until none is left.
+// kill kills all processes. The watcher retries until none is left.
 func (j *job) kill() {
 	j.watcher.killNow()
 	j.signal(syscall.SIGKILL)

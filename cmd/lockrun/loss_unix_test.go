@@ -181,7 +181,7 @@ func TestOutageIsNamedWhenJobIsToldToEnd(t *testing.T) {
 	}
 	defer lease.Abandon()
 	_ = lease.Renew(t.Context())
-	if got := notRenewed(lease); !strings.Contains(got, errOutage.Error()) {
+	if got := renewalFailure(lease); !strings.Contains(got, errOutage.Error()) {
 		t.Errorf("got %q, want the store's error", got)
 	}
 }

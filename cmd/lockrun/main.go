@@ -1,15 +1,16 @@
-// Command lockrun holds a distributed lock while a command runs, as flock does on one
-// machine:
+// Command lockrun holds a distributed lock while a command runs, as flock(1) does on one
+// host:
 //
 //	lockrun --backend nats --lock nightly -- ./job args
 //
-// The command runs only while the lease is valid: it is ended before a lease ends that
-// could not be renewed, and killed if lockrun itself dies. docs/lockrun.md says what holds
-// on which system.
+// The command runs only while the lease is valid: it is terminated before a lease
+// that cannot be renewed expires, and killed if lockrun itself dies. docs/lockrun.md
+// lists the guarantees on each operating system.
 //
-// Exit codes: that of the command, 128+N if signal N killed it; 75 the lock was not
-// granted; 124 the lease was about to end, or lost, and the command was ended; 125 lockrun
-// could not do its work; 126 the command cannot be run; 127 there is no such command.
+// The exit code is the command's, or 128+N if signal N killed it, except: 75, the
+// lock was not granted; 124, the command was terminated because the lease was
+// expiring or lost; 125, lockrun itself failed; 126, the command cannot be run; 127,
+// the command was not found.
 package main
 
 import (
@@ -24,25 +25,25 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 )
 
-// Exit codes of lockrun's own. 75 is EX_TEMPFAIL of sysexits.h, and the others are those
+// lockrun's own exit codes. 75 is EX_TEMPFAIL of sysexits.h, and the others are those
 // of timeout(1) and env(1).
 const (
 	exitOK         = 0
 	exitNotGranted = 75
 	exitLost       = 124
-	exitCannotHold = 125
+	exitInternal   = 125
 	exitCannotRun  = 126
 	exitNoCommand  = 127
 	exitSignal     = 128 // plus the number of the signal
 )
 
-// ending is how lockrun ends.
-type ending struct {
+// exitStatus describes how lockrun exits.
+type exitStatus struct {
 	code int
-	// interrupted: an interrupt ended the command, or the wait for the lock. lockrun then
-	// ends in the same way, by which a shell knows that it should not go on with a script.
+	// interrupted is set if SIGINT ended the command or the wait for the lock.
+	// lockrun then dies of SIGINT too, which tells a shell to abort its script.
 	interrupted bool
-	hadTerminal bool // the command, so that only it was interrupted
+	hadTerminal bool // the command had the terminal, so only it got the SIGINT
 }
 
 // exitError is an error with an exit code.
@@ -59,7 +60,7 @@ func exitCode(err error) int {
 	if coded := (*exitError)(nil); errors.As(err, &coded) {
 		return coded.code
 	}
-	return exitCannotHold
+	return exitInternal
 }
 
 func main() {
@@ -69,10 +70,10 @@ func main() {
 	run(os.Args[1:], os.Stdout, os.Stderr).exit()
 }
 
-// run is main without the end of the process.
-func run(args []string, stdout, stderr io.Writer) ending {
+// run is main without the call of os.Exit.
+func run(args []string, stdout, stderr io.Writer) exitStatus {
 	out := cli.NewOutput(stdout)
-	var end ending
+	var end exitStatus
 	root := command(&end, func(format string, args ...any) {
 		fmt.Fprintln(stderr, "lockrun:", cli.Line(fmt.Sprintf(format, args...)))
 	})
@@ -88,34 +89,50 @@ func run(args []string, stdout, stderr io.Writer) ending {
 		return end
 	}
 	end.code = exitCode(err)
-	if end.code != exitOK { // with --conflict-exit-code 0 a held lock is nothing to tell
+	if end.code != exitOK { // with --conflict-exit-code 0 a held lock is not an error
 		fmt.Fprintln(stderr, "lockrun:", cli.ErrorLine(err))
 	}
 	return end
 }
 
-func command(end *ending, say func(format string, args ...any)) *cobra.Command {
+const description = `lockrun acquires a lock, runs a command, and releases the lock when the command
+exits. If the lease cannot be renewed, the command is terminated before the
+lease expires. The command gets the lock's name in LOCKPROOF_LOCK and the
+fencing token in LOCKPROOF_TOKEN.
+
+Exit codes: the command's own, or 128+N if signal N killed it, except:
+   75  the lock was not granted (see --conflict-exit-code)
+  124  the command was terminated because the lease was expiring or lost
+  125  lockrun itself failed
+  126  the command cannot be run
+  127  the command was not found`
+
+const examples = `  # Wait for the lock, then run a job
+  lockrun --backend nats --lock nightly -- ./job args
+
+  # From cron on several hosts: run on one of them, skip on the others
+  lockrun --backend redis --lock report --try -E 0 --at-least 1m -- ./report
+
+  # Run at most three at a time, and give up after ten minutes
+  lockrun --backend etcd --lock build --semaphore 3 --wait 10m -- make
+
+  # On one host, without a server
+  lockrun --backend file --namespace /var/lib/locks --lock db -- ./migrate`
+
+func command(end *exitStatus, logf func(format string, args ...any)) *cobra.Command {
 	var o options
 	root := &cobra.Command{
-		Use:   "lockrun --backend NAME --lock NAME [flags] -- COMMAND [ARG...]",
-		Short: "Hold a distributed lock while a command runs",
-		Long: "lockrun acquires a lock, runs a command and releases the lock when the command\n" +
-			"has ended. The command is ended before a lease ends that cannot be renewed. Its\n" +
-			"environment has the lock's name, LOCKPROOF_LOCK, and the fencing token,\n" +
-			"LOCKPROOF_TOKEN.\n\n" +
-			"Exit codes: that of the command, 128+N if signal N killed it; 75 the lock was\n" +
-			"not granted; 124 the lease was about to end, or lost, and the command was ended;\n" +
-			"125 lockrun could not do its work; 126 the command cannot be run; 127 there is\n" +
-			"no such command.",
-		Example: "  lockrun --backend nats --lock nightly -- ./job args\n" +
-			"  lockrun --backend file --container /var/lib/locks --lock a --try -- ./job",
-		Args: func(cmd *cobra.Command, args []string) error { return o.takeCommand(cmd.ArgsLenAtDash(), args) },
+		Use:     "lockrun --backend NAME --lock NAME [flags] -- COMMAND [ARG...]",
+		Short:   "Hold a distributed lock while a command runs",
+		Long:    description,
+		Example: examples,
+		Args:    func(cmd *cobra.Command, args []string) error { return o.setCommand(cmd.ArgsLenAtDash(), args) },
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.check(cmd.Flags().Changed); err != nil {
+			if err := o.validate(cmd.Flags().Changed); err != nil {
 				return err
 			}
 			var err error
-			*end, err = hold(cmd.Context(), o, say)
+			*end, err = hold(cmd.Context(), o, logf)
 			return err
 		},
 	}

@@ -45,7 +45,7 @@ func TestWhatIsWrongIsSaidBeforeAnythingIsStarted(t *testing.T) {
 		{"--backend nats --lock a -E 256 -- ./job", "--conflict-exit-code is 256"},
 		{"--backend nats --lock a --frob -- ./job", "lockrun takes --at-least, --backend"},
 	} {
-		if code, _, stderr := lockrun(strings.Fields(c.line)...); code != exitCannotHold || !strings.Contains(stderr, c.says) {
+		if code, _, stderr := lockrun(strings.Fields(c.line)...); code != exitInternal || !strings.Contains(stderr, c.says) {
 			t.Errorf("lockrun %s: exit code %d, %q; want %q", c.line, code, stderr, c.says)
 		}
 	}

@@ -9,17 +9,17 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// notice is a file that always has the end of a lease, for the job. If it cannot be written,
-// or is read late, it has an earlier end than the true one, which does no harm.
-type notice struct{ dir *tempdir.Dir }
+// expiryFile tells the job when its lease expires. If a write fails or the job reads
+// late, the job sees an earlier time than the true one, which is safe.
+type expiryFile struct{ dir *tempdir.Dir }
 
-// newNotice returns nil if there is no place for such a file, which keeps no job from running.
-func newNotice(end time.Duration) *notice {
+// newExpiryFile returns nil if the file cannot be created; the job then runs without it.
+func newExpiryFile(end time.Duration) *expiryFile {
 	dir, err := tempdir.New("lease")
 	if err != nil {
 		return nil
 	}
-	n := &notice{dir}
+	n := &expiryFile{dir}
 	if n.write(end) != nil {
 		n.remove()
 		return nil
@@ -27,10 +27,10 @@ func newNotice(end time.Duration) *notice {
 	return n
 }
 
-func (n *notice) path() string { return filepath.Join(n.dir.Path(), "end") }
+func (n *expiryFile) path() string { return filepath.Join(n.dir.Path(), "end") }
 
-// write replaces the file, so that nobody reads half of it.
-func (n *notice) write(end time.Duration) error {
+// write replaces the file atomically.
+func (n *expiryFile) write(end time.Duration) error {
 	next := n.path() + ".next"
 	if err := os.WriteFile(next, []byte(seconds(end)+"\n"), 0o644); err != nil {
 		return err
@@ -38,9 +38,9 @@ func (n *notice) write(end time.Duration) error {
 	return os.Rename(next, n.path())
 }
 
-func (n *notice) remove() { _ = n.dir.Remove() } // if it fails, the next lockrun does it
+func (n *expiryFile) remove() { _ = n.dir.Remove() } // on failure the next lockrun removes it
 
-// seconds is a time as /proc/uptime has it.
+// seconds formats d in seconds, like /proc/uptime.
 func seconds(d time.Duration) string {
 	return fmt.Sprintf("%d.%09d", d/time.Second, d%time.Second)
 }

@@ -17,7 +17,7 @@ func TestSecretsStayOutOfErrors(t *testing.T) {
 		for _, password := range []string{"S3CRET%zz", "ab/S3CRET", "S3CRET/ab"} {
 			t.Setenv(kind.Variable, kind.Name+"://u:"+password+"@127.0.0.1:1")
 			p := start(t, "--backend", kind.Name, "--lock", "a", "--", "true")
-			if code, _ := p.wait(t); code != exitCannotHold || strings.Contains(p.stderr.String(), "S3CRET") {
+			if code, _ := p.wait(t); code != exitInternal || strings.Contains(p.stderr.String(), "S3CRET") {
 				t.Errorf("%s: exit code %d: %s", kind.Name, code, &p.stderr)
 			}
 		}

@@ -11,19 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The job has a process group of its own, and a terminal lets only one group read from it.
-// So it is lent to the job when the job first needs it, and not before: in
+// The job has its own process group, and only the foreground group can read from a
+// terminal. lockrun lends the terminal to the job only when the job first needs it,
+// because in
 //
 //	lockrun ... -- ./job | less
 //
-// it is less that needs it. A shell treats its jobs in the same way.
+// it is less that needs it. Shells treat their jobs the same way.
 
-// passTerminal makes the group to the foreground group of our terminal if from is now, or a
-// group that has no process left. It reports whether it did.
+// passTerminal makes group to the terminal's foreground group, if the current one is
+// from or is empty. It reports whether it did.
 func passTerminal(from, to int) bool {
 	fd, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return false // there is none
+		return false // no controlling terminal
 	}
 	defer func() { _ = unix.Close(fd) }()
 	now, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
@@ -44,7 +45,7 @@ func (j *job) lendTerminal() bool {
 	return true
 }
 
-// takeTerminal takes it back, and reports whether the job had it.
+// takeTerminal takes the terminal back, and reports whether the job had it.
 func (j *job) takeTerminal() bool {
 	return j.terminalGroup != 0 && passTerminal(j.terminalGroup, syscall.Getpgrp())
 }
@@ -53,22 +54,22 @@ func (j *job) takeTerminal() bool {
 // and returns when a shell continues it. If no shell started our group it returns soon.
 func suspend(signals chan os.Signal) {
 	if sid, err := unix.Getsid(0); err != nil || sid == syscall.Getpgrp() {
-		time.Sleep(retryPause)
+		time.Sleep(terminalRetryDelay)
 		return
 	}
 	continued := make(chan os.Signal, 1)
 	signal.Notify(continued, syscall.SIGCONT)
 	defer signal.Stop(continued)
-	signal.Reset(syscall.SIGTSTP) // that one is for the others; once notified, Go does not stop on it
+	signal.Reset(syscall.SIGTSTP) // SIGTSTP stops the rest of the group; after Notify, Go does not stop on it
 	_ = syscall.Kill(0, syscall.SIGTSTP)
 	_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
 	<-continued
 	signal.Notify(signals, syscall.SIGTSTP)
 }
 
-// exit ends the process. If an interrupt ended the job, so it does lockrun, and all others of
-// our group if the terminal sent it to the job alone.
-func (e ending) exit() {
+// exit ends the process. If SIGINT ended the job, lockrun raises it too, for its
+// whole group if the terminal sent it to the job alone.
+func (e exitStatus) exit() {
 	if e.interrupted {
 		signal.Reset(os.Interrupt)
 		to := os.Getpid()
@@ -76,12 +77,13 @@ func (e ending) exit() {
 			to = 0
 		}
 		_ = syscall.Kill(to, syscall.SIGINT)
-		time.Sleep(dyingTakes) // it is delivered at once, but perhaps to another thread
+		time.Sleep(killWait) // the signal may be delivered to another thread
 	}
 	os.Exit(e.code)
 }
 
-const dyingTakes = time.Second
+// killWait is how long a process may take to die of a signal.
+const killWait = time.Second
 
-// retryPause keeps a job that cannot have the terminal from trying all the time.
-const retryPause = 100 * time.Millisecond
+// terminalRetryDelay keeps a job that cannot get the terminal from spinning.
+const terminalRetryDelay = 100 * time.Millisecond

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// clockIsShared: the clock of lock.SystemRuntime is CLOCK_BOOTTIME, which the job can read.
+// clockIsShared is true because lock.SystemRuntime uses CLOCK_BOOTTIME, which the job
+// can read.
 const clockIsShared = true
 
 // dieWithParent has the kernel kill the first process if the watcher is killed,
@@ -142,8 +143,7 @@ type procStat struct {
 // Fields of /proc/PID/stat, counted from the one after the name.
 const parentField, groupField, startedField, exitSignalField = 1, 2, 19, 35
 
-// readStat returns false if there is no such process, or pid is a further thread
-// of one.
+// readStat returns false if there is no such process, or pid is a secondary thread.
 func readStat(pid int) (procStat, bool) {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	// "PID (NAME) STATE PARENT GROUP ...", where NAME may contain anything (proc(5)).

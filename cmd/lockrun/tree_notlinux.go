@@ -4,7 +4,7 @@ package main
 
 import "syscall"
 
-// clockIsShared: the clock of lock.SystemRuntime begins with our process.
+// clockIsShared is false because the clock of lock.SystemRuntime starts with this process.
 const clockIsShared = false
 
 // signal sends s to the job's group. If the first process has left that, as

@@ -19,7 +19,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// This file runs in the watcher, the process between lockrun and the job:
+// The watcher is the process between lockrun and the job:
 //
 //	lockrun ── watcher ── first process ── ...
 //	              └────── orphans of the job (Linux)
@@ -107,16 +107,16 @@ func watch(conn io.ReadWriter) {
 		_ = out.Encode(report{Gone: true, Expired: expired.Load()})
 	}()
 	expired.Store(awaitDeadline(request.Deadline, in))
-	repeat(gone, func() bool { // a process may fork while it is being looked for
+	repeat(gone, func() bool { // a process may fork during the scan
 		processes.signal(syscall.SIGKILL)
 		return false
 	})
 }
 
-// relaySignals passes on what the job sends to its parent.
+// relaySignals forwards to lockrun the signals that the job sends to its parent.
 func relaySignals(lockrun int) {
 	signals := make(chan os.Signal, signalBuffer)
-	listen(signals, append(endings(), syscall.SIGUSR1, syscall.SIGUSR2)...)
+	notify(signals, append(termSignals(), syscall.SIGUSR1, syscall.SIGUSR2)...)
 	go func() {
 		for s := range signals {
 			if os.Getppid() == lockrun {
@@ -150,7 +150,7 @@ func spawn(request startRequest) (pid int, err error) {
 		return 0, fmt.Errorf("change the watcher's process group: %w", err)
 	}
 	if (lock.SystemRuntime{}).Now() >= request.Deadline {
-		return 0, &exitError{exitLost, errors.New("the lease ended before the command could start")}
+		return 0, &exitError{exitLost, errors.New("the lease expired before the command could start")}
 	}
 	attr := &syscall.SysProcAttr{Setpgid: true, Pgid: os.Getpid()}
 	dieWithParent(attr)

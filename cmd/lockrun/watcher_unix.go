@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// watcher is lockrun's handle on the process that watch_unix.go describes.
+// watcher is lockrun's handle on the watcher process.
 type watcher struct {
 	process     *os.Process
 	exited      chan struct{} // closed when the process has been reaped
@@ -24,7 +24,7 @@ type watcher struct {
 	conn        *os.File
 	in          *gob.Decoder
 	out         *gob.Encoder
-	ahead       time.Duration // its clock less ours, or a little less than that
+	clockOffset time.Duration // its clock minus ours, slightly underestimated
 }
 
 // watcherName is what ps shows. It does not contain "lockrun", so that
@@ -78,9 +78,9 @@ func startWatcher() (*watcher, error) {
 		w.stop()
 		return nil, fmt.Errorf("the watcher did not start: %w", err)
 	}
-	// It read its clock before we read ours, so ahead is too small, and it will kill a
-	// little too early rather than too late.
-	w.ahead = now - lock.SystemRuntime{}.Now()
+	// It read its clock before we read ours, so clockOffset is too small, and it will
+	// kill a little too early rather than too late.
+	w.clockOffset = now - lock.SystemRuntime{}.Now()
 	return w, nil
 }
 
@@ -106,10 +106,10 @@ func waitChild(which int) (pid int, status syscall.WaitStatus, err error) {
 
 // killAt moves the job's deadline to a later time, by our clock.
 func (w *watcher) killAt(at time.Duration) {
-	_ = w.out.Encode(at + w.ahead) // fails only if the job is being killed anyway
+	_ = w.out.Encode(at + w.clockOffset) // fails only if the job is being killed anyway
 }
 
-// killNow has the watcher kill the job. Its reports can still be read.
+// killNow makes the watcher kill the job. Its reports can still be read.
 func (w *watcher) killNow() { _ = syscall.Shutdown(int(w.conn.Fd()), syscall.SHUT_WR) }
 
 // alive reports whether the watcher's process ID is still its own.

@@ -124,7 +124,7 @@ func (c *cast) candidate(n *sim.Node) {
 	rt.Go(func() { c.observe(e) })
 	for {
 		ctx, cancel := context.WithCancel(context.Background())
-		patience := rt.Go(func() {
+		timeout := rt.Go(func() {
 			_ = rt.Sleep(ctx, time.Duration(c.w.Choose("patience", uint64(3*ttl))))
 			cancel()
 		})
@@ -147,7 +147,7 @@ func (c *cast) candidate(n *sim.Node) {
 			c.lost++
 		}
 		cancel()
-		patience()
+		timeout()
 		_ = rt.Sleep(context.Background(), time.Duration(c.w.Choose("rest", uint64(ttl/4))))
 	}
 }

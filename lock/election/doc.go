@@ -1,12 +1,11 @@
 // Package election elects a leader among processes, on top of package lock.
 //
-// # What it promises
+// # Guarantees
 //
-// A leader is the holder of a lock, so everything that package lock promises holds
-// here too. In addition, the context of a leader ends at least Config.Grace before
-// its lease does, and therefore before another process can lead. Run calls
-// OnStartedLeading with that context and frees the lock only after the callback has
-// returned:
+// A leader is the holder of a lock, so all guarantees of package lock apply. In
+// addition, the context of a leader ends at least Config.Grace before its lease does,
+// and therefore before another process can lead. Run calls OnStartedLeading with that
+// context and frees the lock only after the callback has returned:
 //
 //	lease     |=====================================|  another process can lead
 //	context   |---------------------------|
@@ -16,17 +15,17 @@
 // So the callbacks of two processes never overlap if each returns within Grace after
 // its context has ended.
 //
-// # What it does not promise
+// # Limitations
 //
-// Nobody can stop a callback that does not return. If the store can be reached, Run
-// keeps the lease for as long as the callback runs, and nobody else leads. If it
-// cannot, the lease ends, another process may lead at the same time, and Run
-// returns ErrOverrun. The same happens to a process that was paused or suspended for
-// longer than its lease. Only the fencing token protects the resource then: pass
-// Term.Token to it (see package fence).
+// Run cannot stop a callback that does not return. If the store can be reached, Run
+// keeps the lease for as long as the callback runs, and no other process leads. If it
+// cannot, the lease ends, another process may lead at the same time, and Run returns
+// ErrOverrun. The same happens to a process that was paused or suspended for longer
+// than its lease. Only the fencing token protects the resource then: pass Term.Token
+// to it (see package fence).
 //
-// A leader can choose its successor among the candidates (Term.Transfer). If the chosen
-// one dies before it leads, the others wait for a lease.
+// A leader can choose its successor among the candidates (Term.Transfer). If the
+// chosen one dies before it leads, the others wait for one TTL.
 //
 // The package reads clocks, starts goroutines and waits only through lock.Runtime and
 // lock.Store, so it also runs in a simulator.

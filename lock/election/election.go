@@ -21,15 +21,15 @@ type Config struct {
 	// work. Grace and Lock.RenewEvery must together be less than the lease. Default: a
 	// third of Lock.TTL.
 	Grace time.Duration
-	// ReleaseOnCancel makes Run free the lock as soon as it stops leading and
+	// ReleaseOnCancel makes Run release the lock as soon as it stops leading and
 	// OnStartedLeading has returned. Set it unless OnStartedLeading leaves goroutines
-	// behind that still work for the leader. Without it, the lock is left to expire, which
-	// leaves them at least Grace. Everybody waits for that, this process included.
+	// running that still act as the leader. Without it the lease is left to expire,
+	// which gives them at least Grace; all candidates, including this process, wait
+	// for the expiry.
 	ReleaseOnCancel bool
 }
 
-// Election is one process's part in the election of a leader. It is safe for
-// concurrent use.
+// Election is one process's view of a leader election. It is safe for concurrent use.
 type Election struct {
 	name   string
 	rt     lock.Runtime
@@ -67,8 +67,8 @@ func New(store lock.Store, rt lock.Runtime, name string, cfg Config) (*Election,
 }
 
 // Campaign blocks until this process is the leader, or ctx is done. Its errors are
-// those of lock.Client.Acquire. The caller must resign when it no longer leads, also
-// if the term's context has ended by itself.
+// those of lock.Client.Acquire. The caller must resign when it no longer leads, even
+// if the term's context has already ended.
 func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 	lease, err := e.acquire(ctx)
 	if err != nil {
@@ -77,29 +77,29 @@ func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 	return e.begin(context.WithoutCancel(ctx), lease), nil
 }
 
-// acquire waits for a lease with which this process can lead. The lease of a lock that was handed over counts from
-// when this process wrote that it waits, so it may need a renewal first. If that takes until the term would be over
-// before it has begun, others may lead, and the campaign begins again.
+// acquire waits for a lease that is long enough to lead with. After a hand-off the
+// lease counts from when this process enqueued, so it may need a renewal first. If
+// less than Grace remains after that, acquire releases the lease and campaigns again.
 func (e *Election) acquire(ctx context.Context) (*lock.Lease, error) {
 	for {
 		lease, err := e.client.Acquire(ctx, e.name)
 		if err != nil {
 			return nil, err
 		}
-		_ = lease.Ensure(ctx, e.cfg.Grace+e.cfg.Lock.RenewEvery/2) // if it fails, the lease goes on trying
+		_ = lease.Ensure(ctx, e.cfg.Grace+e.cfg.Lock.RenewEvery/2) // on failure the heartbeat retries
 		if lease.Remaining() > e.cfg.Grace {
 			return lease, nil
 		}
-		giveUp, stop := e.limit(context.WithoutCancel(ctx), e.cfg.Grace)
-		_ = lease.Release(giveUp) // nobody has led with it, and it runs out
+		releaseCtx, stop := e.withTimeout(context.WithoutCancel(ctx), e.cfg.Grace)
+		_ = lease.Release(releaseCtx) // unused so far; on failure it expires
 		stop()
 	}
 }
 
-// Close resigns the terms that Campaign returned, and waits until nothing of the
-// election is running any more. It does nothing and returns an error while Run is in
-// progress, because its callback may still be leading: end the context of Run first.
-// Like lock.Client.Close, it works even if ctx is done.
+// Close resigns the terms that Campaign returned, and waits for the election's
+// background tasks. It does nothing and returns an error while Run is in progress,
+// because its callback may still be leading: end the context of Run first. Like
+// lock.Client.Close, it works even if ctx is done.
 func (e *Election) Close(ctx context.Context) error {
 	e.mu.Lock()
 	if e.runs > 0 {
@@ -114,8 +114,8 @@ func (e *Election) Close(ctx context.Context) error {
 	return e.client.Close(ctx)
 }
 
-// enter counts a call of Run, unless the election is closed.
-func (e *Election) enter() bool {
+// beginRun registers a call of Run. It returns false if the election is closed.
+func (e *Election) beginRun() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.closed {
@@ -124,7 +124,7 @@ func (e *Election) enter() bool {
 	return !e.closed
 }
 
-func (e *Election) leave() {
+func (e *Election) endRun() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.runs--

@@ -10,10 +10,10 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// ErrReset reports that the tokens of an election have begun again, because its record
-// was removed or restored from a backup. A resource that compares tokens rejects the new leaders
-// until theirs are greater again.
-var ErrReset = errors.New("the tokens have begun again")
+// ErrReset reports that an election's tokens have gone backwards, because its record
+// was deleted or restored from a backup. A fenced resource rejects new leaders until
+// their tokens catch up.
+var ErrReset = errors.New("fencing tokens were reset")
 
 // Leader is a leader as an observer sees it.
 type Leader struct {
@@ -24,8 +24,8 @@ type Leader struct {
 }
 
 // Observe returns the current leader and then each new one, in the order of their
-// tokens, until ctx is done. It need not see every leader, and a leader that has died is
-// the last one until another process leads.
+// tokens, until ctx is done. It may skip leaders, and a dead leader remains current
+// until another process leads.
 //
 // Observe waits while the store is unavailable. It ends with an error that matches
 // lock.ErrRefused if the store refuses the request, and ErrReset if the order of tokens
@@ -44,7 +44,7 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 				yield(Leader{}, fmt.Errorf("election: %w", err))
 				return
 			case err != nil:
-				_ = e.rt.Sleep(ctx, e.pollPause())
+				_ = e.rt.Sleep(ctx, e.pollInterval())
 				continue
 			case info.Token < last:
 				yield(Leader{}, fmt.Errorf("election %q: %w: %d after %d", e.name, ErrReset, info.Token, last))
@@ -70,32 +70,32 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 func (e *Election) awaitChange(ctx context.Context, seen lock.Revision) lock.Revision {
 	store, watches := e.store.(lock.Watcher)
 	if !watches || !lock.CapabilitiesOf(e.store).Watch {
-		_ = e.rt.Sleep(ctx, e.pollPause())
+		_ = e.rt.Sleep(ctx, e.pollInterval())
 		return seen
 	}
-	limited, stop := e.limit(ctx, e.cfg.Lock.TTL)
+	limited, stop := e.withTimeout(ctx, e.cfg.Lock.TTL)
 	rec, err := store.Wait(limited, e.name, seen)
-	timeUp := limited.Err() != nil
+	timedOut := limited.Err() != nil
 	stop()
 	switch {
 	case err == nil, errors.Is(err, lock.ErrNotFound):
 		return rec.Revision
-	case !timeUp:
-		_ = e.rt.Sleep(ctx, e.pollPause())
+	case !timedOut:
+		_ = e.rt.Sleep(ctx, e.pollInterval())
 	}
 	return seen
 }
 
-// pollPause is PollEvery, plus or minus a quarter, so that observers do not all read at
-// once.
-func (e *Election) pollPause() time.Duration {
+// pollInterval returns PollEvery with a jitter of ±25 %, so that observers do not all
+// read at once.
+func (e *Election) pollInterval() time.Duration {
 	d := e.cfg.Lock.PollEvery
 	return d - d/4 + time.Duration(e.rt.Uint64()%uint64(d/2+1))
 }
 
-// limit returns a context that ends after d. The caller must call stop, which
-// waits for the timer's task.
-func (e *Election) limit(ctx context.Context, d time.Duration) (limited context.Context, stop func()) {
+// withTimeout returns a context that is canceled after d. The caller must call stop,
+// which waits for the timer's task.
+func (e *Election) withTimeout(ctx context.Context, d time.Duration) (limited context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	join := e.rt.Go(func() {
 		_ = e.rt.Sleep(ctx, d)

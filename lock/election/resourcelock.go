@@ -11,33 +11,36 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// ResourceLock lets the leader election of client-go, and so controller-runtime, use an Election in place of its
-// Lease, on any store. With R = resourcelock.LeaderElectionRecord it is a resourcelock.Interface; the type is a
+// ResourceLock adapts an Election to client-go's leader election, and so to
+// controller-runtime, replacing the Kubernetes Lease with any store. With R =
+// resourcelock.LeaderElectionRecord it implements resourcelock.Interface; R is a type
 // parameter so that this package need not import client-go.
 //
-// The leader then has a fencing token, never gives up the lock of its successor, and excludes those who use Run or
-// Campaign. But client-go still decides when a leader stops working, which after a pause is up to RenewDeadline too late.
+// The leader then has a fencing token, never releases its successor's lock, and
+// excludes candidates that use Run or Campaign. But client-go still decides when a
+// leader stops working, which after a pause is up to RenewDeadline too late.
 //
-// A ResourceLock serves one term. To campaign again, make another.
+// A ResourceLock serves one term. To campaign again, create a new one.
 type ResourceLock[R any] struct {
 	e     *Election
 	lease atomic.Pointer[lock.Lease]
-	led   atomic.Bool // client-go was told that it leads
+	led   atomic.Bool // Update has reported success to client-go
 }
 
-// leaderRecord is what matters here of a resourcelock.LeaderElectionRecord, by its names in JSON.
+// leaderRecord has the JSON fields of resourcelock.LeaderElectionRecord that are used here.
 type leaderRecord struct {
 	Holder  string `json:"holderIdentity"`
 	Seconds int64  `json:"leaseDurationSeconds"`
 }
 
-// NewResourceLock returns a ResourceLock. client-go needs the election's Lock.Owner to be set and unique, and its
-// LeaseDuration must not be longer than Lock.TTL.
+// NewResourceLock returns a ResourceLock for e. client-go needs the election's
+// Lock.Owner to be set and unique, and its LeaseDuration must not exceed Lock.TTL.
 func NewResourceLock[R any](e *Election) *ResourceLock[R] { return &ResourceLock[R]{e: e} }
 
-// Get returns who leads, and bytes that change for as long as that one must be left alone. Before the term it
-// tries to acquire the lock: client-go would call Update only after it has waited for a lease itself, and the lock would
-// then wait for another.
+// Get returns the current leader, and raw bytes that change on every call so that
+// client-go never considers another leader expired. Before the term it also tries to
+// acquire the lock: client-go would call Update only after waiting for a lease
+// itself, and the lock would then wait for a second one.
 func (r *ResourceLock[R]) Get(ctx context.Context) (*R, []byte, error) {
 	record := leaderRecord{Holder: r.Identity(), Seconds: int64((r.e.cfg.Lock.TTL + time.Second - 1) / time.Second)}
 	var held *lock.HeldError
@@ -46,18 +49,18 @@ func (r *ResourceLock[R]) Get(ctx context.Context) (*R, []byte, error) {
 	} else if err != nil {
 		return nil, nil, err
 	}
-	theirs := new(R)
-	return theirs, fmt.Append(nil, record.Holder, r.e.rt.Now()), convert(record, theirs)
+	clientRecord := new(R)
+	return clientRecord, fmt.Append(nil, record.Holder, r.e.rt.Now()), convert(record, clientRecord)
 }
 
-// Create does what Update does.
+// Create is the same as Update.
 func (r *ResourceLock[R]) Create(ctx context.Context, record R) error { return r.Update(ctx, record) }
 
-// Update renews the lease of this process, or releases it if the record names no holder. Once the lease has ended
-// the error matches lock.ErrLost, or lock.ErrReleased.
-func (r *ResourceLock[R]) Update(ctx context.Context, theirs R) error {
+// Update renews this process's lease, or releases it if the record names no holder.
+// Once the lease has ended, the error matches lock.ErrLost or lock.ErrReleased.
+func (r *ResourceLock[R]) Update(ctx context.Context, clientRecord R) error {
 	var record leaderRecord
-	if err := convert(theirs, &record); err != nil {
+	if err := convert(clientRecord, &record); err != nil {
 		return err
 	}
 	lease, err := r.term(ctx)

@@ -32,22 +32,22 @@ type LeaderCallbacks struct {
 	OnNewLeader func(identity string)
 }
 
-// Run campaigns, leads once, and returns when this process has stopped leading and all
-// callbacks have returned. It returns nil if that is because ctx was done or the leader
-// has resigned. Otherwise the error matches lock.ErrLost if the leadership was lost,
-// and ErrOverrun if OnStartedLeading returned too late; or it is that of a request that
-// the store refused, or of a release that was not confirmed.
+// Run campaigns, leads once, and returns when this process has stopped leading and
+// all callbacks have returned. It returns nil if that is because ctx was done or the
+// leader has resigned. Otherwise the error matches lock.ErrLost if the leadership was
+// lost, and ErrOverrun if OnStartedLeading returned too late; or it reports a refused
+// request or an unconfirmed release.
 //
 // While OnStartedLeading is running, Run renews the lease, even after ctx is done.
 func (e *Election) Run(ctx context.Context, callbacks LeaderCallbacks) error {
 	if callbacks.OnStartedLeading == nil || callbacks.OnStoppedLeading == nil {
 		return fmt.Errorf("election %q: Run needs OnStartedLeading and OnStoppedLeading", e.name)
 	}
-	if !e.enter() {
+	if !e.beginRun() {
 		return fmt.Errorf("election %q: %w", e.name, lock.ErrClosed)
 	}
-	defer e.leave()
-	stop := e.follow(ctx, callbacks.OnNewLeader)
+	defer e.endRun()
+	stop := e.reportLeaders(ctx, callbacks.OnNewLeader)
 	err := e.lead(ctx, callbacks)
 	if refused := stop(); err == nil {
 		err = refused
@@ -55,9 +55,9 @@ func (e *Election) Run(ctx context.Context, callbacks LeaderCallbacks) error {
 	return err
 }
 
-// follow calls report for each new leader, on a task of its own. Run starts it and calls
-// stop, which ends it and waits for it.
-func (e *Election) follow(ctx context.Context, report func(identity string)) (stop func() error) {
+// reportLeaders calls report for each new leader in a new task. stop ends that task
+// and waits for it.
+func (e *Election) reportLeaders(ctx context.Context, report func(identity string)) (stop func() error) {
 	if report == nil {
 		return func() error { return nil }
 	}
@@ -109,7 +109,7 @@ func (e *Election) lead(ctx context.Context, callbacks LeaderCallbacks) error {
 		callbacks.OnStoppedLeading()
 	}
 	join()
-	err = e.giveUp(ctx, t)
+	err = e.stepDown(ctx, t)
 	if inTime {
 		callbacks.OnStoppedLeading()
 	}
@@ -122,8 +122,7 @@ func (e *Election) lead(ctx context.Context, callbacks LeaderCallbacks) error {
 	return nil
 }
 
-// awaitReturn waits until returned is done, for Grace and not beyond the end of the
-// lease. It reports whether it is.
+// awaitReturn reports whether returned is done within Grace and before the lease expires.
 func (e *Election) awaitReturn(returned context.Context, lease *lock.Lease) bool {
 	until := e.rt.Now() + e.cfg.Grace
 	for returned.Err() == nil {
@@ -136,14 +135,14 @@ func (e *Election) awaitReturn(returned context.Context, lease *lock.Lease) bool
 	return true
 }
 
-// giveUp frees the lock or leaves it to expire. It takes no longer than Grace, nor than
-// the lease lasts. It returns why the leadership was lost, if it was, and otherwise the
-// error of the release.
-func (e *Election) giveUp(ctx context.Context, t *Term) error {
-	resigned, lost := t.ending()
+// stepDown releases the lock or leaves it to expire. It takes at most Grace, and no
+// longer than the lease lasts. It returns why the leadership was lost, if it was, and
+// otherwise the error of the release.
+func (e *Election) stepDown(ctx context.Context, t *Term) error {
+	resigned, lost := t.result()
 	leave := !e.cfg.ReleaseOnCancel && !resigned
-	patience := min(e.cfg.Grace, t.lease.Remaining())
-	if leave || patience == 0 {
+	timeout := min(e.cfg.Grace, t.lease.Remaining())
+	if leave || timeout == 0 {
 		t.lease.Abandon()
 		t.join()
 		if leave {
@@ -151,7 +150,7 @@ func (e *Election) giveUp(ctx context.Context, t *Term) error {
 		}
 		return cmp.Or(lost, errExpiring)
 	}
-	ctx, stop := e.limit(context.WithoutCancel(ctx), patience)
+	ctx, stop := e.withTimeout(context.WithoutCancel(ctx), timeout)
 	defer stop()
 	return cmp.Or(lost, t.release(ctx))
 }

@@ -12,7 +12,7 @@ import (
 // errExpiring is the cause of a term's context that ended before its lease.
 var errExpiring = fmt.Errorf("no renewal was confirmed in time: %w", lock.ErrLost)
 
-// Term is the time for which a process leads. It is safe for concurrent use.
+// Term is one period of leadership. It is safe for concurrent use.
 type Term struct {
 	lease    *lock.Lease
 	election *Election
@@ -45,9 +45,8 @@ func (e *Election) begin(parent context.Context, lease *lock.Lease) *Term {
 	return t
 }
 
-// watch ends the context when the lease is lost or about to expire. begin starts it;
-// it returns when it has ended the context or the lease is released; Resign waits for
-// it.
+// watch ends the context when the lease is lost or about to expire. It also returns
+// when the lease is released; Resign waits for it.
 func (t *Term) watch() {
 	held := t.lease.Context()
 	for held.Err() == nil {
@@ -75,9 +74,9 @@ func (t *Term) lose(cause error) {
 	}
 }
 
-// ending returns how the term has ended: lost is nil if the context was ended by the
-// caller's or by Resign.
-func (t *Term) ending() (resigned bool, lost error) {
+// result returns how the term ended. lost is nil if the caller's context or Resign ended
+// it.
+func (t *Term) result() (resigned bool, lost error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.resigned, t.lost
@@ -111,15 +110,16 @@ func (t *Term) Resign(ctx context.Context) error {
 	return t.release(ctx)
 }
 
-// Transfer resigns in favour of the candidate with the given identity: it is the next leader, even if others have
-// waited for longer. Transfer first makes sure that the candidate is waiting and alive, while this process goes on leading.
-// If it is not, the error matches lock.ErrNotWaiting after one Lock.TTL, and this process remains the leader; so it
-// does after any error while the term's context has not ended. Otherwise, what Resign says applies.
+// Transfer resigns in favor of the candidate with the given identity, which becomes
+// the next leader ahead of other candidates. It first checks, while this process
+// keeps leading, that the candidate is waiting and alive; if not, the error matches
+// lock.ErrNotWaiting after one Lock.TTL. After any error this process remains the
+// leader unless the term's context has ended. Otherwise Transfer behaves like Resign.
 //
-// A candidate that gives up or dies before the lock is free does not lead; then the next one does.
+// If the candidate withdraws or dies before the lock is free, the next one leads.
 func (t *Term) Transfer(ctx context.Context, identity string) error {
 	if err := t.lease.NameSuccessor(ctx, identity); err != nil {
-		return fmt.Errorf("transfer the leadership: %w", err)
+		return fmt.Errorf("transfer leadership: %w", err)
 	}
 	return t.Resign(ctx)
 }

@@ -15,8 +15,8 @@
 // If the read with token 2 is checked, too, the write with token 1 is rejected.
 //
 // Guard applies the rule within one process, and Table in the transactions of an SQL
-// database. The rule is the one by which package linearizability judges
-// protected-effect-fenced. It is for exclusive locks.
+// database. Package linearizability checks the same rule as protected-effect-fenced.
+// It is for exclusive locks.
 package fence
 
 import (
@@ -31,7 +31,7 @@ var ErrStale = errors.New("stale fencing token")
 
 // StaleError reports an access that was rejected.
 type StaleError struct {
-	// Token is that of the access. 0 is no token and is always rejected.
+	// Token is the token of the access. 0 means no token and is always rejected.
 	Token uint64
 	// Newest is the greatest token seen before.
 	Newest uint64

@@ -22,7 +22,7 @@ type Execer interface {
 
 // Create creates the table if it does not exist.
 func (t Table) Create(ctx context.Context, db Execer) error {
-	if err := t.check(); err != nil {
+	if err := t.validate(); err != nil {
 		return err
 	}
 	_, err := db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS "+string(t)+" (resource TEXT PRIMARY KEY, token BIGINT NOT NULL)")
@@ -42,11 +42,11 @@ func (t Table) Create(ctx context.Context, db Execer) error {
 // instead fail one of them with a serialization error, and SQLite fails with
 // SQLITE_BUSY if it has to wait longer than its busy timeout.
 func (t Table) Check(ctx context.Context, tx *sql.Tx, resource string, token uint64) error {
-	if err := t.check(); err != nil {
+	if err := t.validate(); err != nil {
 		return err
 	}
 	if token > math.MaxInt64 {
-		return fmt.Errorf("fence: token %d is greater than a BIGINT", token)
+		return fmt.Errorf("fence: token %d overflows BIGINT", token)
 	}
 	if token > 0 {
 		// An equal token is written, too: only a write locks the row in both databases, and
@@ -89,8 +89,9 @@ func (t Table) Do(ctx context.Context, db *sql.DB, resource string, token uint64
 	return nil
 }
 
-// check refuses what is not a plain name, because it becomes part of the statements.
-func (t Table) check() error {
+// validate rejects names that are not plain identifiers, because the name is
+// interpolated into SQL.
+func (t Table) validate() error {
 	const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_"
 	parts := strings.Split(string(t), ".")
 	for _, part := range parts {
