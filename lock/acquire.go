@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 )
 
 // Acquire acquires the named lock. It blocks until the lock is granted, ctx is
@@ -114,4 +115,47 @@ func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
 		err = ErrClosed
 	}
 	return nil, a.finalError(err, ctx.Err() == nil)
+}
+
+// Locker returns the named lock as a sync.Locker, for code that expects one. Lock
+// waits without a limit, and panics if the client is closed or the store refuses the
+// request. Unlock panics if the lock is not held. Neither reports that the lease was
+// lost in between; use Acquire if that matters. Close waits for Unlock as it waits
+// for Do.
+func (c *Client) Locker(name string) sync.Locker { return &locker{c: c, name: name} }
+
+type locker struct {
+	c    *Client
+	name string
+	mu   sync.Mutex
+	held *Lease
+}
+
+func (l *locker) Lock() {
+	ctx := context.Background()
+	l.c.enterDo()
+	lease, err := l.c.acquireWith(ctx, l.name, acquireOptions{scoped: true}, nil)
+	if err != nil {
+		l.c.leaveDo(ctx)
+		panic(err)
+	}
+	l.mu.Lock()
+	lost := l.held
+	l.held = lease
+	l.mu.Unlock()
+	if lost != nil { // no Unlock will find it
+		l.c.leaveDo(ctx)
+	}
+}
+
+func (l *locker) Unlock() {
+	l.mu.Lock()
+	lease := l.held
+	l.held = nil
+	l.mu.Unlock()
+	if lease == nil {
+		panic(fmt.Sprintf("lock: Unlock of lock %q, which is not held", l.name))
+	}
+	_ = lease.Release(context.Background()) // if it fails, the lease expires
+	l.c.leaveDo(context.Background())
 }

@@ -247,6 +247,44 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 	return names, nil
 }
 
+// ForceRelease frees a lock whose last grant has the given token, regardless of its
+// holder. It is for an operator who knows that the holder is gone. A live holder
+// considers its lease valid until its next renewal fails; only fencing tokens protect
+// a resource from it.
+//
+// The error matches ErrConflict if the lock has since been granted again, and
+// ErrRefused if the holder uses a session. The message then names the session, which
+// can be released in the same way.
+func (c *Client) ForceRelease(ctx context.Context, name string, token uint64) error {
+	if err := checkName(name); err != nil {
+		return err
+	}
+	for {
+		v, err := c.read(ctx, name, nil)
+		if err != nil {
+			return fmt.Errorf("force release of lock %q: %w", name, err)
+		}
+		if v.state.token != token {
+			return fmt.Errorf("force release of lock %q: the last grant has token %d, not %d: %w", name, v.state.token, token, ErrConflict)
+		}
+		if len(v.state.holders) == 0 {
+			return nil
+		}
+		for _, h := range v.state.holders {
+			if h.session != "" {
+				return fmt.Errorf("force release of lock %q: its holder has a session and would not notice; "+
+					"release the lock %q instead, which ends all leases of that client: %w", name, h.session, ErrRefused)
+			}
+		}
+		switch _, err := c.write(ctx, name, v, v.state.heldBy("", token)); {
+		case err == nil:
+			return nil
+		case !errors.Is(err, ErrConflict):
+			return fmt.Errorf("force release of lock %q: %w", name, err)
+		}
+	}
+}
+
 // leaseEnd returns when the lease obtained by writing h expires for this client.
 func (c *Client) leaseEnd(sentAt, repliedAt time.Duration, h holder) time.Duration {
 	return c.rules.leaseEnd(sentAt, repliedAt, h.ttl-c.cfg.LockDelay, c.cfg.MaxClockDriftPPM)
@@ -326,33 +364,6 @@ func (c *Client) write(ctx context.Context, name string, before *view, next *sta
 }
 
 var errRequestTimeout = errors.New("the store did not answer in time")
-
-// withTimeout returns a context that is canceled with cause after d on rt's clock.
-// The caller must call stop, which waits for the timer's task.
-func withTimeout(ctx context.Context, rt Runtime, d time.Duration, cause error) (limited context.Context, stop func()) {
-	if t, ok := rt.(timeouter); ok {
-		return t.WithTimeoutCause(ctx, d, cause)
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	join := rt.Go(func() {
-		if rt.Sleep(ctx, d) == nil {
-			cancel(cause)
-		}
-	})
-	return ctx, func() {
-		cancel(nil)
-		join()
-	}
-}
-
-// startWithin runs f in a new task that starts within d, or at once if rt cannot delay
-// tasks.
-func startWithin(rt Runtime, d time.Duration, f func()) (join func()) {
-	if s, ok := rt.(starter); ok && d > 0 {
-		return s.GoWithin(d, f)
-	}
-	return rt.Go(f)
-}
 
 func checkName(name string) error {
 	if name == "" {

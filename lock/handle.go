@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 )
 
 // Handle identifies a lease in the store. It can be saved or sent to another process,
@@ -109,56 +108,4 @@ func (c *Client) adopt(ctx, caller context.Context, serial uint64, h Handle) (*L
 	a := &attempt{c: c, name: h.Name, id: h.ID, serial: serial, ctx: caller, nextSeq: known.seq + 1}
 	a.o.mode = v.state.mode
 	return startLease(a, now, end, sentAt), nil
-}
-
-// Ensure renews the lease unless it stays valid for at least d. Call it before a step
-// that takes that long. It fails as Renew does, and also if a renewed lease is
-// shorter than d.
-func (l *Lease) Ensure(ctx context.Context, d time.Duration) error {
-	if l.Remaining() >= d {
-		return nil
-	}
-	err := l.Renew(ctx)
-	if left := l.Remaining(); err == nil && left < d {
-		return fmt.Errorf("lock %q: a renewed lease is valid for %s, not for %s", l.name, left, d)
-	}
-	return err
-}
-
-// ForceRelease frees a lock whose last grant has the given token, regardless of its
-// holder. It is for an operator who knows that the holder is gone. A live holder
-// considers its lease valid until its next renewal fails; only fencing tokens protect
-// a resource from it.
-//
-// The error matches ErrConflict if the lock has since been granted again, and
-// ErrRefused if the holder uses a session. The message then names the session, which
-// can be released in the same way.
-func (c *Client) ForceRelease(ctx context.Context, name string, token uint64) error {
-	if err := checkName(name); err != nil {
-		return err
-	}
-	for {
-		v, err := c.read(ctx, name, nil)
-		if err != nil {
-			return fmt.Errorf("force release of lock %q: %w", name, err)
-		}
-		if v.state.token != token {
-			return fmt.Errorf("force release of lock %q: the last grant has token %d, not %d: %w", name, v.state.token, token, ErrConflict)
-		}
-		if len(v.state.holders) == 0 {
-			return nil
-		}
-		for _, h := range v.state.holders {
-			if h.session != "" {
-				return fmt.Errorf("force release of lock %q: its holder has a session and would not notice; "+
-					"release the lock %q instead, which ends all leases of that client: %w", name, h.session, ErrRefused)
-			}
-		}
-		switch _, err := c.write(ctx, name, v, v.state.heldBy("", token)); {
-		case err == nil:
-			return nil
-		case !errors.Is(err, ErrConflict):
-			return fmt.Errorf("force release of lock %q: %w", name, err)
-		}
-	}
 }

@@ -198,8 +198,8 @@ func (l *Lease) endCause() error {
 	return nil
 }
 
-// lose ends the lease. That is final: a holder that was told of the loss must never
-// consider the lease valid again. The first reason is kept, except that
+// lose ends the lease. That is final: a holder that was notified of the loss must
+// never consider the lease valid again. The first reason is kept, except that
 // LostExpired is replaced by what the store shows later.
 func (l *Lease) lose(reason LostReason) *LostError {
 	var cause error

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // heartbeat renews the lease until it is lost or released.
@@ -52,6 +53,20 @@ func (l *Lease) Renew(ctx context.Context) error {
 		}
 		// A background renewal was refused concurrently, so ours omitted the data.
 	}
+}
+
+// Ensure renews the lease unless it stays valid for at least d. Call it before a step
+// that takes that long. It fails as Renew does, and also if a renewed lease is
+// shorter than d.
+func (l *Lease) Ensure(ctx context.Context, d time.Duration) error {
+	if l.Remaining() >= d {
+		return nil
+	}
+	err := l.Renew(ctx)
+	if left := l.Remaining(); err == nil && left < d {
+		return fmt.Errorf("lock %q: a renewed lease is valid for %s, not for %s", l.name, left, d)
+	}
+	return err
 }
 
 // renewAll renews the lease or, if it is a session, all that depend on it.

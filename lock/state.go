@@ -57,6 +57,11 @@ func (s *state) find(id string) (holder, bool) {
 	return holder{}, false
 }
 
+func contains(s *state, id string) bool {
+	_, ok := s.find(id)
+	return ok
+}
+
 // heldBy returns s held by holders in the given mode under token.
 func (s *state) heldBy(mode Mode, token uint64, holders ...holder) *state {
 	next := *s

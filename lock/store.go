@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 )
 
 // Revision names one version of one key in a store. The empty Revision means
@@ -152,33 +151,4 @@ func CauseOf(ctx context.Context) error {
 		return errors.New(err.Error())
 	}
 	return err
-}
-
-// Runtime provides time, concurrency and random numbers. SystemRuntime is the real
-// one. Package sim has a simulated one; therefore nothing else in this package may
-// read a clock, start a goroutine or draw a random number.
-type Runtime interface {
-	// Now reads a monotonic clock that cannot be set and keeps counting while the
-	// machine is suspended. Its zero is arbitrary and differs between processes.
-	Now() time.Duration
-	// Sleep returns nil once Now has advanced by d, or context.Cause(ctx) if ctx is
-	// done first. After a suspend it may return late, by a bound that the
-	// implementation documents.
-	Sleep(ctx context.Context, d time.Duration) error
-	// Go runs f concurrently. The returned function waits until f has returned.
-	Go(f func()) (join func())
-	// Uint64 returns a random number, independent of those of other processes.
-	Uint64() uint64
-}
-
-// timeouter is an optional interface of a Runtime that saves a task per request.
-type timeouter interface {
-	// WithTimeoutCause is context.WithTimeoutCause on the Runtime's clock.
-	WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc)
-}
-
-// starter is an optional interface of a Runtime that saves starting idle tasks.
-type starter interface {
-	// GoWithin is Go, but f starts up to d later, or when join is called.
-	GoWithin(d time.Duration, f func()) (join func())
 }
