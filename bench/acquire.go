@@ -12,68 +12,62 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// AcquireConfig says what MeasureAcquire measures. Candidate is required; what is
-// 0 has the default that is named.
+// AcquireConfig configures MeasureAcquire. Candidate is required; other fields have the
+// defaults given below.
 //
-// Cells of the result, each beside a raw conditional update (CAS) on the same
-// connection, by turns in the same run:
+// The result has these cells. The baseline is a raw compare-and-swap (CAS) on the same
+// connection, interleaved with the acquires.
 //
-//	uncontended  a lock that nobody ever held
+//	uncontended  a lock that was never held
 //	by-turns     a free lock that another client held last
 //	reacquire    a free lock that this client held last
-//	hand-off     so many clients pass one lock around: who released it while others
-//	             waited asks for it again only when one of them has it
-//	contended    so many clients for so many locks; each thinks, acquires, holds
-//	             and releases again (closed loop)
-//	open         the same, but a schedule says when an acquire is wanted, whatever
-//	             became of the ones before (open loop)
-//	held         one client holds so many locks, and does nothing else
+//	hand-off     clients pass one lock around; a client that releases it while others
+//	             wait does not ask again until one of them has acquired it
+//	contended    each client thinks, acquires, holds and releases (closed loop)
+//	open         the same, but acquires arrive on a fixed schedule (open loop)
+//	held         one client holds many locks and does nothing else
 //
 // # What is timed
 //
-// "acquire" is from the call to its return. In an open loop it is from the
-// instant at which the schedule wanted it: a store that stalls delays all who
-// wanted a lock meanwhile, and a loop that waits for its answer before it asks
-// again would not see that (coordinated omission). "hand-off" is from the call of
-// a release that somebody waits for to the return of the next grant of that lock,
-// if that is to another client. A lock that its releaser takes again, past those
-// who wait, is no hand-off: it is "taken again". That happens in the cells
-// "contended" and "open", and the more often the shorter Think is; where clients
-// poll, the hand-offs that are left there are those that came at once. The cell
-// to read is "hand-off".
+// "acquire" runs from the call to its return. In an open loop it starts when the acquire
+// was scheduled, which avoids coordinated omission: a stalled store delays every acquire
+// that is due during the stall. "hand-off" runs from the call of a release that has
+// waiters to the next grant of that lock to another client. If the releaser gets the lock
+// back ahead of the waiters, the time is recorded as "taken again" instead. That happens
+// in the "contended" and "open" cells, more often with a short Think, and biases their
+// hand-offs towards the fast ones when waiters poll. Use the "hand-off" cell for hand-off
+// latency.
 //
-// A ratio to the raw compare-and-swap is given where both depend on the
-// processor. Where clients poll, or hold the lock while others wait for it to
-// be free, a time is one of timers, and such a ratio would hold on no other
-// machine.
+// A ratio to the baseline is reported only where both are CPU-bound. Latency that is
+// dominated by polling or by Hold would give a different ratio on every machine.
 type AcquireConfig struct {
 	Candidate Candidate
-	// Rounds, each of which gives one sample of a ratio. Default 30.
+	// Rounds is the number of rounds. Each yields one sample of a ratio. Default 30.
 	Rounds int
-	// Samples are the most acquires of a round without contention. Default 100.
+	// Samples is the maximum number of acquires in an uncontended round. Default 100.
 	Samples int
-	// Duration bounds a cell, and is the length of one with contention. Default
-	// 5 s.
+	// Duration is the length of a contended cell and the time budget of the others.
+	// Default 5s.
 	Duration time.Duration
-	// Clients and Locks: a cell with contention for each pair. No Clients: no
-	// such cell.
+	// Clients and Locks give one contended cell per combination. If Clients is empty,
+	// there are none.
 	Clients []int
 	Locks   []int
-	// Think and Hold are how long a client waits between release and acquire,
-	// and between acquire and release: each time from a half to one and a half of
-	// it. In the cell "hand-off" of a store that clients poll, a lock is held for
-	// up to a poll longer. 0: not at all.
+	// Think is the mean time from a release to the next acquire, and Hold from an acquire
+	// to its release. Both are jittered by ±50%. In the "hand-off" cell, up to one poll
+	// interval is added to Hold if waiters poll.
 	Think, Hold time.Duration
-	// Rates are acquires wanted per second, by all clients together, at regular
-	// intervals: an open cell for each, with the most clients and locks.
+	// Rates are total acquires per second, evenly spaced. Each gives an open-loop cell
+	// with the largest of Clients and Locks.
 	Rates []float64
-	// Held is the number of locks in the cell "held", which lasts for three renewals. 0: no such cell.
+	// Held is the number of locks in the "held" cell, which lasts three renewal intervals.
+	// Zero skips the cell.
 	Held int
-	// Progress is told how much of the time is over; nil: nobody is.
+	// Progress, if set, receives the elapsed and the expected total time.
 	Progress func(done, total time.Duration)
 }
 
-// Limits of what is measured: more than these is a slip of the keyboard.
+// Upper limits, to catch typos.
 const (
 	maxClients  = 1024
 	maxLocks    = 1_000_000
@@ -102,33 +96,33 @@ func (c AcquireConfig) withDefaults() AcquireConfig {
 	return c
 }
 
-// Validate refuses what cannot be measured.
+// Validate checks all fields but Candidate, so it can run before a server is started.
 func (c AcquireConfig) Validate() error {
 	c = c.withDefaults()
 	for _, n := range []struct {
 		name        string
 		value, most int
 	}{{"rounds", c.Rounds, maxRounds}, {"samples", c.Samples, maxSamples}} {
-		if err := within(n.name, n.value, n.most); err != nil {
+		if err := checkRange(n.name, n.value, n.most); err != nil {
 			return err
 		}
 	}
 	for _, n := range c.Clients {
-		if err := within("clients", n, maxClients); err != nil {
+		if err := checkRange("clients", n, maxClients); err != nil {
 			return err
 		}
 	}
 	for _, n := range c.Locks {
-		if err := within("locks", n, maxLocks); err != nil {
+		if err := checkRange("locks", n, maxLocks); err != nil {
 			return err
 		}
 	}
 	for _, r := range c.Rates {
 		if !(r >= 0.001 && r <= maxRate) {
-			return fmt.Errorf("rate %g is not between 0.001 and %d acquires a second", r, maxRate)
+			return fmt.Errorf("rate %g is not between 0.001 and %d acquires per second", r, maxRate)
 		}
 		if r*c.Duration.Seconds() < 1 {
-			return fmt.Errorf("rate %g wants no acquire in a duration of %s", r, c.Duration)
+			return fmt.Errorf("rate %g schedules no acquire in a duration of %s", r, c.Duration)
 		}
 	}
 	switch {
@@ -139,38 +133,38 @@ func (c AcquireConfig) Validate() error {
 	case c.Held < 0 || c.Held > maxLocks:
 		return fmt.Errorf("held %d is not between 0 and %d", c.Held, maxLocks)
 	case len(c.Rates) > 0 && len(c.Clients) == 0:
-		return errors.New("a rate needs clients")
+		return errors.New("a rate requires clients")
 	}
 	return c.Candidate.validate()
 }
 
-func within(name string, value, most int) error {
-	if value < 1 || value > most {
-		return fmt.Errorf("%s %d is not between 1 and %d", name, value, most)
+func checkRange(name string, value, limit int) error {
+	if value < 1 || value > limit {
+		return fmt.Errorf("%s %d is not between 1 and %d", name, value, limit)
 	}
 	return nil
 }
 
-// acquireRun is one MeasureAcquire under way.
+// acquireRun is the state of one MeasureAcquire call.
 type acquireRun struct {
-	c       AcquireConfig
-	result  *Result
-	clients []*Client // made as they are needed; closed at the end
-	floors  []backend.Swap
-	keys    int
-	prefix  string // of keys, where several runs share a store
-	begun   time.Time
+	c         AcquireConfig
+	result    *Result
+	clients   []*Client // connected on demand
+	baselines []backend.Swap
+	keys      int
+	prefix    string // key prefix, for runs that share a store
+	begun     time.Time
 }
 
-// MeasureAcquire measures what an acquire costs. When ctx ends it returns what
-// there is, Incomplete, and no error; any other end before all is measured is an
-// error, beside what there is.
+// MeasureAcquire measures acquire and hand-off latency. If ctx is canceled, it returns a
+// partial result marked Incomplete and a nil error. Other failures return the partial
+// result with an error.
 func MeasureAcquire(ctx context.Context, c AcquireConfig) (*Result, error) {
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	r := &acquireRun{c: c, result: Here(Acquire), begun: time.Now()}
+	r := &acquireRun{c: c, result: New(Acquire), begun: time.Now()}
 	defer r.close()
 	if c.Candidate.Server != "" {
 		r.result.Notes = append(r.result.Notes, c.Candidate.Backend+": "+c.Candidate.Server)
@@ -178,15 +172,15 @@ func MeasureAcquire(ctx context.Context, c AcquireConfig) (*Result, error) {
 	err := r.measure(ctx)
 	if ctx.Err() != nil {
 		r.result.Incomplete = true
-		r.result.Notes = append(r.result.Notes, "interrupted: what had been measured until then")
+		r.result.Notes = append(r.result.Notes, "interrupted: the results are partial")
 		return r.result, nil
 	}
 	return r.result, err
 }
 
-// measure makes the cells, the quick ones first.
+// measure runs all cells, the quick ones first.
 func (r *acquireRun) measure(ctx context.Context) error {
-	done, total := time.Duration(0), r.length()
+	done, total := time.Duration(0), r.totalDuration()
 	step := func(measure func(context.Context) (Cell, error)) error {
 		cell, err := measure(ctx)
 		if len(cell.Distributions) > 0 {
@@ -201,11 +195,10 @@ func (r *acquireRun) measure(ctx context.Context) error {
 			return err
 		}
 	}
-	// Few clients before many: one that is connected and has nothing to do is
-	// still told of every write by some stores.
+	// Start with the fewest clients: some stores notify even idle clients of every write.
 	for _, clients := range slices.Sorted(slices.Values(r.c.Clients)) {
 		if clients > 1 {
-			if err := step(func(ctx context.Context) (Cell, error) { return r.contended(ctx, turnsLoop, clients, 1, 0) }); err != nil {
+			if err := step(func(ctx context.Context) (Cell, error) { return r.contended(ctx, handOffLoop, clients, 1, 0) }); err != nil {
 				return err
 			}
 		}
@@ -227,7 +220,7 @@ func (r *acquireRun) measure(ctx context.Context) error {
 	return nil
 }
 
-func (r *acquireRun) length() time.Duration {
+func (r *acquireRun) totalDuration() time.Duration {
 	cells := 3 + len(r.c.Clients)*len(r.c.Locks) + len(r.c.Rates) + min(r.c.Held, 1)
 	for _, clients := range r.c.Clients {
 		if clients > 1 {
@@ -238,14 +231,15 @@ func (r *acquireRun) length() time.Duration {
 }
 
 func largest(xs []int) int {
-	most := xs[0]
+	limit := xs[0]
 	for _, x := range xs {
-		most = max(most, x)
+		limit = max(limit, x)
 	}
-	return most
+	return limit
 }
 
-// client returns the client of that number, which it connects at first.
+// client returns the client with the given number and its baseline, connecting it on first
+// use.
 func (r *acquireRun) client(ctx context.Context, client int) (*Client, backend.Swap, error) {
 	for len(r.clients) <= client {
 		n := len(r.clients)
@@ -255,14 +249,14 @@ func (r *acquireRun) client(ctx context.Context, client int) (*Client, backend.S
 		}
 		r.clients = append(r.clients, s)
 		var swap backend.Swap
-		if s.Floor != nil {
-			if swap, err = s.Floor(ctx, r.key("floor")); err != nil {
+		if s.Baseline != nil {
+			if swap, err = s.Baseline(ctx, r.key("baseline")); err != nil {
 				return nil, nil, fmt.Errorf("raw compare-and-swap of client c%d: %w", n, err)
 			}
 		}
-		r.floors = append(r.floors, swap)
+		r.baselines = append(r.baselines, swap)
 	}
-	return r.clients[client], r.floors[client], nil
+	return r.clients[client], r.baselines[client], nil
 }
 
 func (r *acquireRun) close() {
@@ -276,23 +270,22 @@ func (r *acquireRun) close() {
 	}
 }
 
-// key returns a name that was not used before.
+// key returns an unused key.
 func (r *acquireRun) key(prefix string) string {
 	r.keys++
 	return fmt.Sprintf("%s%s-%d", r.prefix, prefix, r.keys)
 }
 
-// floorValue is as long as the record that the reference lock writes.
-func floorValue() []byte {
+// recordValue returns a value of the size of a reference lock's record.
+func recordValue() []byte {
 	return []byte(`{"v":1,"token":1000,"mode":"exclusive","holders":[{"id":"0123456789abcdef-1000","owner":"c0","ttl_ms":10000,"beat":1}]}`)
 }
 
-// releaseTimeout bounds a release after the end of a measurement.
+// releaseTimeout bounds a release, which may outlive the measurement's context.
 const releaseTimeout = 5 * time.Second
 
-// release gives a lease back even if the measurement was ended. A store that is
-// slow may leave open whether it did; the lease then runs out by itself, and
-// whoever waits for it waits as long. confirmed is false then.
+// release releases l even if ctx is canceled. If the release is in doubt, confirmed is
+// false, and the next holder may have to wait for the lease to expire.
 func release(ctx context.Context, l subjects.Lease) (confirmed bool, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
@@ -303,17 +296,17 @@ func release(ctx context.Context, l subjects.Lease) (confirmed bool, err error) 
 	return err == nil, nil
 }
 
-// unreleased is the note that a cell has where releases were not confirmed.
+// noteUnconfirmed adds a note to c if n releases were in doubt.
 func (c *Cell) unreleased(n int64) {
 	if n > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("%d releases were not confirmed by the store; whoever came next waited for the lease to run out", n))
+		c.Notes = append(c.Notes, fmt.Sprintf("%d releases were not confirmed by the store, so the next holder may have waited for the lease to expire", n))
 	}
 }
 
-var errNoAnswer = errors.New("the store has not granted a free lock for as long as a lease and half a minute more")
+var errAcquireTimeout = errors.New("a free lock was not granted within two ttls and 30s")
 
-// patiently bounds an acquire of a lock that nobody holds: one that a release
-// without an answer left is free after its ttl.
-func (c Candidate) patiently(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, 2*c.Settings.TTL+30*time.Second, errNoAnswer)
+// withAcquireTimeout bounds the acquire of a lock that should be free. After a release in
+// doubt, that can take a TTL.
+func (c Candidate) withAcquireTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, 2*c.Settings.TTL+30*time.Second, errAcquireTimeout)
 }

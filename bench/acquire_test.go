@@ -13,11 +13,11 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-func TestAcquireOnRealStores(t *testing.T) {
+func TestAcquireRealStores(t *testing.T) {
 	slow.Test(t)
 	for backend, requests := range map[string][3]float64{
-		// A conflict brings the current record from memory and file. NATS must be asked for
-		// it, and is asked first once others have written.
+		// Memory and file return the current record with a conflict. NATS needs a Get,
+		// which the lock sends first once others have written.
 		"memory": {1, 2, 1}, "file": {1, 2, 1}, "nats": {2, 2, 1},
 	} {
 		t.Run(backend, func(t *testing.T) {
@@ -39,23 +39,23 @@ func TestAcquireOnRealStores(t *testing.T) {
 					t.Errorf("%s: ratio %+v", name, ratio)
 				}
 				for _, d := range []string{"acquire", "release", "raw CAS"} {
-					if n := distribution(t, c, d).Count; n != rounds*samples {
+					if n := NewDistribution(t, c, d).Count; n != rounds*samples {
 						t.Errorf("%s: %d samples of %s", name, n, d)
 					}
 				}
 			}
-			checkContest(t, cell(t, r, backend+"/contended/clients=3/locks=2"), 3)
-			checkTurns(t, cell(t, r, backend+"/hand-off/clients=3"))
+			checkContended(t, cell(t, r, backend+"/contended/clients=3/locks=2"), 3)
+			checkHandOff(t, cell(t, r, backend+"/hand-off/clients=3"))
 		})
 	}
 }
 
-// checkContest checks that the figures of a cell with contention fit together.
-func checkContest(t *testing.T, c bench.Cell, clients float64) {
+// checkContended checks that the metrics of a contended cell are consistent.
+func checkContended(t *testing.T, c bench.Cell, clients float64) {
 	t.Helper()
-	acquires := distribution(t, c, "acquire")
+	acquires := NewDistribution(t, c, "acquire")
 	if grants := metric(t, c, "grants").Value; len(c.Notes) == 0 && grants != float64(acquires.Count) || grants < 1 {
-		t.Errorf("%g grants, and %d times of acquires", grants, acquires.Count)
+		t.Errorf("%g grants but %d acquire samples", grants, acquires.Count)
 	}
 	if f := metric(t, c, "fairness").Value; !(f >= 1/clients && f <= 1+1e-9) {
 		t.Errorf("fairness %g", f)
@@ -64,33 +64,33 @@ func checkContest(t *testing.T, c bench.Cell, clients float64) {
 	if requests < 1 || conflicts > requests-1+1e-9 {
 		t.Errorf("%g requests and %g conflicts per acquire", requests, conflicts)
 	}
-	if handed, retaken := metric(t, c, bench.HandedOnName).Value, metric(t, c, bench.RetakenName).Value; handed+retaken > metric(t, c, "grants").Value {
-		t.Errorf("%g hand-offs and %g taken again of %g grants", handed, retaken, metric(t, c, "grants").Value)
+	if handed, reacquires := metric(t, c, bench.HandOffCountName).Value, metric(t, c, bench.ReacquiredCountName).Value; handed+reacquires > metric(t, c, "grants").Value {
+		t.Errorf("%g hand-offs and %g taken again of %g grants", handed, reacquires, metric(t, c, "grants").Value)
 	}
 	if metric(t, c, "throughput").Value <= 0 || len(metric(t, c, "acquire/CAS").Samples) == 0 {
 		t.Errorf("no throughput, or no ratio: %v", c.Metrics)
 	}
 }
 
-// checkTurns checks that whoever released let another client come first.
-func checkTurns(t *testing.T, c bench.Cell) {
+// checkHandOff checks that the lock passed to another client after every release.
+func checkHandOff(t *testing.T, c bench.Cell) {
 	t.Helper()
-	handed := metric(t, c, bench.HandedOnName).Value
-	if handOffs := distribution(t, c, bench.HandOffName); handed < 1 || float64(handOffs.Count) != handed {
-		t.Errorf("%g hand-offs, and %d times of them", handed, handOffs.Count)
+	handed := metric(t, c, bench.HandOffCountName).Value
+	if handOffs := NewDistribution(t, c, bench.HandOffName); handed < 1 || float64(handOffs.Count) != handed {
+		t.Errorf("%g hand-offs but %d samples", handed, handOffs.Count)
 	}
-	if retaken := metric(t, c, bench.RetakenName).Value; retaken != 0 {
-		t.Errorf("in turns a releaser took the lock again %g times", retaken)
+	if reacquires := metric(t, c, bench.ReacquiredCountName).Value; reacquires != 0 {
+		t.Errorf("the releaser reacquired the lock %g times in a hand-off loop", reacquires)
 	}
 	if metric(t, c, "requests/hand-off").Value < 2 || len(metric(t, c, "hand-off/CAS").Samples) == 0 {
-		t.Errorf("a hand-off is a release and an acquire at least: %v", c.Metrics)
+		t.Errorf("want at least 2 requests per hand-off, and a ratio: %v", c.Metrics)
 	}
 	if bound := metric(t, c, "hand-off/two writes"); len(bound.Samples) == 0 || bound.Value <= 0 {
-		t.Errorf("a hand-off is compared with two writes: %+v", bound)
+		t.Errorf("hand-off/two writes = %+v, want a positive value with samples", bound)
 	}
 }
 
-func TestOneLockIsHandedOffBetweenItsClients(t *testing.T) {
+func TestHandOffCell(t *testing.T) {
 	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
 		Candidate: candidate(t, "memory", "reference", subjects.Settings{}), Rounds: 6, Samples: 5,
 		Duration: 500 * time.Millisecond, Clients: []int{4}, Hold: time.Millisecond, Think: time.Microsecond,
@@ -99,57 +99,57 @@ func TestOneLockIsHandedOffBetweenItsClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := cell(t, r, "memory/hand-off/clients=4")
-	checkTurns(t, c)
+	checkHandOff(t, c)
 	if c.Label("hold") != "1ms" || c.Label("loop") != "turns" {
 		t.Errorf("labels %v", c.Labels)
 	}
-	// Who holds a lock for a millisecond is waited for by timers.
+	// With a hold time, acquire latency is mostly sleep.
 	for _, c := range r.Cells {
 		if _, ok := c.Metric("acquire/CAS"); ok && c.Label("hold") != "" {
-			t.Errorf("%s compares a timer with a processor", c.Name)
+			t.Errorf("%s has acquire/CAS despite a hold time", c.Name)
 		}
 	}
 }
 
-// Who polls hears of a release at its next look. A releaser that asks again at
-// once has taken the lock by then, and that is no hand-off: counted as one it
-// made a poll of a second look like a request.
-func TestALockThatItsReleaserTakesAgainIsNotHandedOff(t *testing.T) {
+// A polling waiter notices a release only at its next poll, by which time the releaser may
+// have the lock again. Counting that as a hand-off would make a poll interval look like
+// one round trip.
+func TestHandOffExcludesReacquire(t *testing.T) {
 	slow.Test(t)
 	const poll = 150 * time.Millisecond
 	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
-		Candidate: polling(t, subjects.Settings{TTL: 10 * poll, RenewEvery: poll, PollEvery: poll}), Rounds: 6, Samples: 5,
+		Candidate: pollingCandidate(t, subjects.Settings{TTL: 10 * poll, RenewEvery: poll, PollEvery: poll}), Rounds: 6, Samples: 5,
 		Duration: 2 * time.Second, Clients: []int{2}, Hold: time.Millisecond,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	free := cell(t, r, "memory/contended/clients=2/locks=1")
-	handed, retaken := metric(t, free, bench.HandedOnName).Value, metric(t, free, bench.RetakenName).Value
-	if retaken < 3*handed || distribution(t, free, bench.TakenAgainName).Count != int64(retaken) {
-		t.Errorf("%g handed on, %g taken again", handed, retaken)
+	handed, reacquires := metric(t, free, bench.HandOffCountName).Value, metric(t, free, bench.ReacquiredCountName).Value
+	if reacquires < 3*handed || NewDistribution(t, free, bench.ReacquiredName).Count != int64(reacquires) {
+		t.Errorf("%g handed on, %g taken again", handed, reacquires)
 	}
-	if !strings.Contains(strings.Join(free.Notes, "\n"), "the releaser itself took the lock again") {
+	if !strings.Contains(strings.Join(free.Notes, "\n"), "the releaser reacquired the lock") {
 		t.Errorf("notes %q", free.Notes)
 	}
 	turns := cell(t, r, "memory/hand-off/clients=2")
-	q, ok := distribution(t, turns, bench.HandOffName).Quantile(0.5)
-	if !ok || time.Duration(q.Value) < poll/20 || metric(t, turns, bench.RetakenName).Value != 0 {
-		t.Errorf("the median hand-off of a client that looks every %s: %s", poll, time.Duration(q.Value))
+	q, ok := NewDistribution(t, turns, bench.HandOffName).Quantile(0.5)
+	if !ok || time.Duration(q.Value) < poll/20 || metric(t, turns, bench.ReacquiredCountName).Value != 0 {
+		t.Errorf("median hand-off with poll interval %s = %s", poll, time.Duration(q.Value))
 	}
 	for _, m := range []string{"hand-off/CAS", "acquire/CAS"} {
 		if _, ok := turns.Metric(m); ok {
-			t.Errorf("%s of a store that is polled compares a timer with a processor", m)
+			t.Errorf("unexpected metric %s for polling waiters", m)
 		}
 	}
-	if share := metric(t, turns, "hand-off/poll").Value; share <= 0 {
-		t.Errorf("hand-off/poll is %g", share)
+	if fraction := metric(t, turns, "hand-off/poll").Value; fraction <= 0 {
+		t.Errorf("hand-off/poll is %g", fraction)
 	}
 }
 
-// A store that stalls once, for 150 ms: a loop that waits for its answers asks
-// nobody meanwhile, and has one slow acquire among thousands.
-func TestAnOpenLoopSeesAStall(t *testing.T) {
+// The store stalls once for 150ms. A closed loop sends nothing meanwhile, so it records
+// one slow acquire among thousands.
+func TestOpenLoopSeesStall(t *testing.T) {
 	slow.Test(t)
 	const stall = 150 * time.Millisecond
 	var due atomic.Int64
@@ -158,7 +158,7 @@ func TestAnOpenLoopSeesAStall(t *testing.T) {
 	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
 		Candidate: c, Rounds: 6, Samples: 5, Duration: length, Clients: []int{1}, Rates: []float64{400},
 		Progress: func(done, _ time.Duration) {
-			if done >= 3*length { // the cells without contention are over
+			if done >= 3*length { // the uncontended cells are done
 				due.Store(int64(stall))
 			}
 		},
@@ -167,7 +167,7 @@ func TestAnOpenLoopSeesAStall(t *testing.T) {
 		t.Fatal(err)
 	}
 	p99 := func(name string) time.Duration {
-		d := distribution(t, cell(t, r, name), "acquire")
+		d := NewDistribution(t, cell(t, r, name), "acquire")
 		if d.Max < int64(stall) {
 			t.Errorf("%s: the stall is missing: at most %s", name, time.Duration(d.Max))
 		}
@@ -180,7 +180,7 @@ func TestAnOpenLoopSeesAStall(t *testing.T) {
 	}
 }
 
-func TestARateThatCannotBeReachedIsSaid(t *testing.T) {
+func TestOpenLoopReportsOverload(t *testing.T) {
 	slow.Test(t)
 	c := slowCandidate(t, subjects.Settings{}, func(int) time.Duration { return 5 * time.Millisecond })
 	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
@@ -194,15 +194,15 @@ func TestARateThatCannotBeReachedIsSaid(t *testing.T) {
 	if math.Abs(offered-1000) > 1 || achieved > 200 {
 		t.Errorf("offered %g, achieved %g", offered, achieved)
 	}
-	if notes := strings.Join(open.Notes, "\n"); !strings.Contains(notes, "were offered and") || !strings.Contains(notes, "not begun") {
+	if notes := strings.Join(open.Notes, "\n"); !strings.Contains(notes, "were offered and") || !strings.Contains(notes, "not started") {
 		t.Errorf("notes: %s", notes)
 	}
-	if d := distribution(t, open, "acquire"); d.Count != 500 {
-		t.Errorf("%d times of 500 acquires that were wanted", d.Count)
+	if d := NewDistribution(t, open, "acquire"); d.Count != 500 {
+		t.Errorf("got %d samples, want 500", d.Count)
 	}
 }
 
-func TestALockFromElsewhereIsMeasuredFromOutside(t *testing.T) {
+func TestAcquireMinimalClient(t *testing.T) {
 	inner := candidate(t, "memory", "reference", subjects.Settings{})
 	foreign := bench.Candidate{
 		Name: "elsewhere", Settings: inner.Settings,
@@ -220,7 +220,7 @@ func TestALockFromElsewhereIsMeasuredFromOutside(t *testing.T) {
 	}
 	for _, name := range []string{"elsewhere/reacquire", "elsewhere/contended/clients=2/locks=1"} {
 		c := cell(t, r, name)
-		if distribution(t, c, "acquire").Count < 1 {
+		if NewDistribution(t, c, "acquire").Count < 1 {
 			t.Errorf("%s: nothing was measured", name)
 		}
 		for _, m := range []string{"acquire/CAS", "requests/acquire"} {
@@ -235,7 +235,7 @@ func TestALockFromElsewhereIsMeasuredFromOutside(t *testing.T) {
 	}
 }
 
-func TestTheModelOfNATSLockIsMeasured(t *testing.T) {
+func TestAcquireNATSLockModel(t *testing.T) {
 	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
 		Candidate: candidate(t, "nats", "natslock", bench.NATSLockSettings()), Rounds: 6, Samples: 5, Duration: 200 * time.Millisecond,
 	})
@@ -243,11 +243,11 @@ func TestTheModelOfNATSLockIsMeasured(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := metric(t, cell(t, r, "nats/natslock/reacquire"), "requests/acquire").Value; got != 2 {
-		t.Errorf("Get and Put are %g requests", got)
+		t.Errorf("requests/acquire = %g, want 2 (Get and Put)", got)
 	}
 }
 
-func TestAnInterruptedAcquireTellsWhatThereIs(t *testing.T) {
+func TestAcquireInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	r, err := bench.MeasureAcquire(ctx, bench.AcquireConfig{
@@ -267,22 +267,22 @@ func TestAnInterruptedAcquireTellsWhatThereIs(t *testing.T) {
 	cell(t, r, "memory/reacquire")
 }
 
-func TestWhatCannotBeMeasuredIsRefused(t *testing.T) {
+func TestAcquireInvalidConfig(t *testing.T) {
 	good := candidate(t, "memory", "reference", subjects.Settings{})
 	for want, c := range map[string]bench.AcquireConfig{
-		"without a name":   {},
-		"clients 0":        {Candidate: good, Clients: []int{0}},
-		"clients 5000":     {Candidate: good, Clients: []int{5000}},
-		"locks -1":         {Candidate: good, Locks: []int{-1}},
-		"rounds -1":        {Candidate: good, Rounds: -1},
-		"samples":          {Candidate: good, Samples: 1 << 30},
-		"rate NaN":         {Candidate: good, Clients: []int{1}, Rates: []float64{math.NaN()}},
-		"rate +Inf":        {Candidate: good, Clients: []int{1}, Rates: []float64{math.Inf(1)}},
-		"wants no acquire": {Candidate: good, Clients: []int{1}, Rates: []float64{1}, Duration: time.Millisecond},
-		"a rate needs":     {Candidate: good, Rates: []float64{1}},
-		"duration -1s":     {Candidate: good, Duration: -time.Second},
-		"hold -1s":         {Candidate: good, Hold: -time.Second},
-		"has no Open":      {Candidate: bench.Candidate{Name: "x", Settings: good.Settings}},
+		"has no name":     {},
+		"clients 0":       {Candidate: good, Clients: []int{0}},
+		"clients 5000":    {Candidate: good, Clients: []int{5000}},
+		"locks -1":        {Candidate: good, Locks: []int{-1}},
+		"rounds -1":       {Candidate: good, Rounds: -1},
+		"samples":         {Candidate: good, Samples: 1 << 30},
+		"rate NaN":        {Candidate: good, Clients: []int{1}, Rates: []float64{math.NaN()}},
+		"rate +Inf":       {Candidate: good, Clients: []int{1}, Rates: []float64{math.Inf(1)}},
+		"schedules no":    {Candidate: good, Clients: []int{1}, Rates: []float64{1}, Duration: time.Millisecond},
+		"a rate requires": {Candidate: good, Rates: []float64{1}},
+		"duration -1s":    {Candidate: good, Duration: -time.Second},
+		"hold -1s":        {Candidate: good, Hold: -time.Second},
+		"has no Open":     {Candidate: bench.Candidate{Name: "x", Settings: good.Settings}},
 	} {
 		if r, err := bench.MeasureAcquire(t.Context(), c); err == nil || r != nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", want, err)

@@ -34,7 +34,7 @@ func candidate(t *testing.T, backend, name string, s subjects.Settings) bench.Ca
 	return c
 }
 
-// cell returns a cell of a result, which must be sound.
+// cell validates r and returns the named cell.
 func cell(t *testing.T, r *bench.Result, name string) bench.Cell {
 	t.Helper()
 	if err := r.Validate(); err != nil {
@@ -60,7 +60,7 @@ func metric(t *testing.T, c bench.Cell, name string) bench.Metric {
 	return m
 }
 
-func distribution(t *testing.T, c bench.Cell, name string) bench.Distribution {
+func NewDistribution(t *testing.T, c bench.Cell, name string) bench.Distribution {
 	t.Helper()
 	d, ok := c.Distribution(name)
 	if !ok {
@@ -69,7 +69,7 @@ func distribution(t *testing.T, c bench.Cell, name string) bench.Distribution {
 	return d
 }
 
-func TestAResultSurvivesItsFile(t *testing.T) {
+func TestAcquireResultRoundTrip(t *testing.T) {
 	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{
 		Candidate: candidate(t, "memory", "reference", subjects.Settings{}), Rounds: 6, Samples: 5, Clients: []int{2}, Duration: 50 * time.Millisecond,
 	})
@@ -88,18 +88,17 @@ func TestAResultSurvivesItsFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := read.Write(&again); err != nil || !bytes.Equal(file.Bytes(), again.Bytes()) {
-		t.Errorf("what was read is not what was written (%v)", err)
+		t.Errorf("the result changed in a round trip (%v)", err)
 	}
 }
 
-// slowTarget is a memory store on which the compare-and-swaps of some clients
-// take their time.
-type slowTarget struct {
+// slowBackend is a memory store that delays the compare-and-swaps of some clients.
+type slowBackend struct {
 	backend.Instance
 	slow func(client int) time.Duration
 }
 
-func (s slowTarget) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
+func (s slowBackend) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
 	c, err := s.Instance.Connect(ctx, client, via)
 	if err == nil {
 		c.Store = slowStore{c.Store.(watchable), func() time.Duration { return s.slow(client) }}
@@ -140,26 +139,26 @@ func slowCandidate(t *testing.T, s subjects.Settings, delay func(client int) tim
 	if err != nil {
 		t.Fatal(err)
 	}
-	return bench.NewCandidate("memory", slowTarget{opened, delay}, subject, s)
+	return bench.NewCandidate("memory", slowBackend{opened, delay}, subject, s)
 }
 
-// blindTarget is a memory store that tells nobody of changes.
-type blindTarget struct{ backend.Instance }
+// pollingBackend is a memory store that cannot watch.
+type pollingBackend struct{ backend.Instance }
 
-func (b blindTarget) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
+func (b pollingBackend) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
 	c, err := b.Instance.Connect(ctx, client, via)
 	if err == nil {
-		c.Store = blindStore{c.Store.(subjects.RawStore)}
+		c.Store = pollingStore{c.Store.(subjects.RawStore)}
 	}
 	return c, err
 }
 
-type blindStore struct{ subjects.RawStore }
+type pollingStore struct{ subjects.RawStore }
 
-func (blindStore) Capabilities() lock.Capabilities { return lock.Capabilities{} }
+func (pollingStore) Capabilities() lock.Capabilities { return lock.Capabilities{} }
 
-// polling opens the reference lock on a memory store that must be polled.
-func polling(t *testing.T, s subjects.Settings) bench.Candidate {
+// pollingCandidate opens the reference lock on a store that cannot watch.
+func pollingCandidate(t *testing.T, s subjects.Settings) bench.Candidate {
 	t.Helper()
 	kind, err := testbed.Find("memory")
 	if err != nil {
@@ -173,7 +172,7 @@ func polling(t *testing.T, s subjects.Settings) bench.Candidate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return bench.NewCandidate("memory", blindTarget{opened}, subject, s)
+	return bench.NewCandidate("memory", pollingBackend{opened}, subject, s)
 }
 
 func FuzzRead(f *testing.F) {

@@ -5,54 +5,53 @@ import (
 	"time"
 )
 
-// lockBoard sees who is granted one lock, and who was it before.
-type lockBoard struct {
+// lockTracker tracks the holders and waiters of one lock, to classify its grants.
+type lockTracker struct {
 	mu      sync.Mutex
 	waiting int
 	holders int
-	// The last release that somebody waited for; releasedAt is zero if there was
-	// none, or if it was granted since.
+	// The last release that had waiters. releasedAt is zero if there was none or the lock
+	// has been granted since.
 	releasedAt time.Time
 	releaser   int
-	next       chan struct{} // closed at the next grant; nil until somebody asks
+	next       chan struct{} // closed at the next grant; created on demand
 }
 
-// succession says how a lock came to its holder.
-type succession int
+// grantKind classifies a grant by what preceded it.
+type grantKind int
 
 const (
-	// unawaited: nobody waited when it was released.
-	unawaited succession = iota
-	// handedOff: somebody waited, and another client than the releaser has it.
+	// noWaiter means that the last release had no waiters.
+	noWaiter grantKind = iota
+	// handedOff means that the lock passed from its releaser to another client.
 	handedOff
-	// takenAgain: somebody waited, and the releaser itself has it again.
-	takenAgain
-	// heldByTwo: another client holds it.
-	heldByTwo
+	// reacquired means that the releaser got the lock back ahead of the waiters.
+	reacquired
+	// overlapped means that another client still holds the lock.
+	overlapped
 )
 
-// begin forgets a release of the last round: who waited for it has gone.
-func (b *lockBoard) begin() {
+// reset forgets the last release of the previous round, whose waiters are gone.
+func (b *lockTracker) reset() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.releasedAt = time.Time{}
 }
 
-func (b *lockBoard) enter() {
+func (b *lockTracker) enter() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.waiting++
 }
 
-func (b *lockBoard) leave() {
+func (b *lockTracker) leave() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.waiting--
 }
 
-// granted says how the lock came to a client, and how long after the release
-// that was.
-func (b *lockBoard) granted(client int, at time.Time) (how succession, after time.Duration) {
+// granted records a grant and returns its kind and the time since the release.
+func (b *lockTracker) granted(client int, at time.Time) (how grantKind, after time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.waiting--
@@ -62,22 +61,22 @@ func (b *lockBoard) granted(client int, at time.Time) (how succession, after tim
 		b.next = nil
 	}
 	if b.holders > 1 {
-		return heldByTwo, 0
+		return overlapped, 0
 	}
 	if b.releasedAt.IsZero() {
-		return unawaited, 0
+		return noWaiter, 0
 	}
 	after = at.Sub(b.releasedAt)
 	b.releasedAt = time.Time{}
 	if client == b.releaser {
-		return takenAgain, after
+		return reacquired, after
 	}
 	return handedOff, after
 }
 
-// releasing notes a release. next is closed at the next grant, or nil if nobody
-// waits for one.
-func (b *lockBoard) releasing(client int, at time.Time) (next <-chan struct{}) {
+// releasing records a release. It returns a channel that is closed at the next grant, or
+// nil if there are no waiters.
+func (b *lockTracker) releasing(client int, at time.Time) (next <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.holders--

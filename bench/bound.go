@@ -8,14 +8,14 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// boundSamples are taken after each round.
-const boundSamples = 20
+// twoWriteSamples is the number of samples that sampleTwoWrites takes after each round.
+const twoWriteSamples = 20
 
-// takeBound measures what a hand-off costs in which the next holder takes the lock itself, however good
-// the lock is: the releaser writes the record, the next is told, and writes it. All the other
-// clients watch the record meanwhile, as those do who wait.
-func (t *contest) takeBound(ctx context.Context) error {
-	if t.loop != turnsLoop || t.poll > 0 || t.clients[0].Store == nil {
+// sampleTwoWrites measures the lower bound of a hand-off in which the next holder takes
+// the lock itself: the releaser writes the record, and the next holder is notified and
+// writes it again. All other clients watch the record, as waiters would.
+func (t *contendedRun) sampleTwoWrites(ctx context.Context) error {
+	if t.loop != handOffLoop || t.poll > 0 || t.clients[0].Store == nil {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -25,7 +25,7 @@ func (t *contest) takeBound(ctx context.Context) error {
 	record, err := releaser.Get(ctx, key)
 	revision := record.Revision
 	if err != nil {
-		if revision, err = releaser.CompareAndSwap(ctx, key, "", floorValue()); err != nil {
+		if revision, err = releaser.CompareAndSwap(ctx, key, "", recordValue()); err != nil {
 			return err
 		}
 	}
@@ -35,21 +35,21 @@ func (t *contest) takeBound(ctx context.Context) error {
 	for _, c := range t.clients[2:] {
 		others.Go(func() { watch(ctx, c.Store, key) })
 	}
-	t.bounds = nil
-	for range boundSamples {
-		if err := pause(ctx, t.c.Hold); err != nil { // as long as a lock is held
+	t.twoWrites = nil
+	for range twoWriteSamples {
+		if err := sleep(ctx, t.c.Hold); err != nil {
 			return err
 		}
 		took, next, err := swapTwice(ctx, releaser, t.clients[1].Store, key, revision)
 		if err != nil {
 			return err
 		}
-		t.bounds, revision = append(t.bounds, took), next
+		t.twoWrites, revision = append(t.twoWrites, took), next
 	}
 	return nil
 }
 
-// watch looks at every change of a record until ctx ends.
+// watch follows the changes of key until ctx is done.
 func watch(ctx context.Context, store lock.Store, key string) {
 	var seen lock.Revision
 	for ctx.Err() == nil {
@@ -60,20 +60,21 @@ func watch(ctx context.Context, store lock.Store, key string) {
 	}
 }
 
-// swapTwice has one client replace a record, and another replace it again as soon as it is told.
-func swapTwice(ctx context.Context, one, another lock.Store, key string, old lock.Revision) (took time.Duration, last lock.Revision, err error) {
-	told := make(chan error, 1)
+// swapTwice times a write by one client followed by a write by another that watches the
+// key.
+func swapTwice(ctx context.Context, first, second lock.Store, key string, old lock.Revision) (took time.Duration, last lock.Revision, err error) {
+	notified := make(chan error, 1)
 	go func() {
-		record, err := another.(lock.Watcher).Wait(ctx, key, old)
+		record, err := second.(lock.Watcher).Wait(ctx, key, old)
 		if err == nil {
-			last, err = another.CompareAndSwap(ctx, key, record.Revision, floorValue())
+			last, err = second.CompareAndSwap(ctx, key, record.Revision, recordValue())
 		}
-		told <- err
+		notified <- err
 	}()
-	began := time.Now()
-	if _, err = one.CompareAndSwap(ctx, key, old, floorValue()); err != nil {
+	start := time.Now()
+	if _, err = first.CompareAndSwap(ctx, key, old, recordValue()); err != nil {
 		return 0, "", err
 	}
-	err = <-told
-	return time.Since(began), last, err
+	err = <-notified
+	return time.Since(start), last, err
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Op is a kind of call to a store.
+// Op is a kind of store operation.
 type Op int
 
-// The kinds of calls. Swap is CompareAndSwap; Put and Remove have no condition.
+// Store operations. OpSwap is CompareAndSwap; OpPut and OpRemove are unconditional.
 const (
 	OpGet Op = iota
 	OpSwap
@@ -24,13 +24,13 @@ const (
 	OpPut
 	OpRemove
 	OpWait
-	ops
+	numOps
 )
 
-// Writes reports whether such a call can change the store.
+// Writes reports whether the operation can modify the store.
 func (o Op) Writes() bool { return o != OpGet && o != OpWait }
 
-// Call is one call to a store, as the client saw it.
+// Call is one store operation, as seen by the client.
 type Call struct {
 	Op       Op
 	Key      string
@@ -39,39 +39,39 @@ type Call struct {
 	Err      error
 }
 
-// Counts are calls to a store.
+// Counts are numbers of store operations.
 type Counts struct {
-	// Requests are all calls but Wait, which on most stores costs no request;
-	// Swaps, Conflicts and Waits are the CompareAndSwaps among them, those of
-	// these that failed for a conflict, and the Waits.
+	// Requests counts all operations but Wait, which needs no request on most stores.
+	// Swaps counts the CompareAndSwaps among them, and Conflicts those that failed with
+	// lock.ErrConflict.
 	Requests, Swaps, Conflicts, Waits int64
 }
 
-// minus returns what came between two readings.
-func (c Counts) minus(before Counts) Counts {
+// Sub returns c - before.
+func (c Counts) Sub(before Counts) Counts {
 	return Counts{c.Requests - before.Requests, c.Swaps - before.Swaps, c.Conflicts - before.Conflicts, c.Waits - before.Waits}
 }
 
-func (c Counts) plus(other Counts) Counts {
+func (c Counts) Add(other Counts) Counts {
 	return Counts{c.Requests + other.Requests, c.Swaps + other.Swaps, c.Conflicts + other.Conflicts, c.Waits + other.Waits}
 }
 
-// watchedStore counts what one client asks of its store, and tells of it.
-type watchedStore struct {
+// countingStore counts and traces the store operations of one client.
+type countingStore struct {
 	subjects.RawStore
-	trace func(Call) // nil: nobody asks
+	trace func(Call) // may be nil
 
-	calls     [ops]atomic.Int64
+	calls     [numOps]atomic.Int64
 	conflicts atomic.Int64
 }
 
 var (
-	_ subjects.RawStore         = (*watchedStore)(nil)
-	_ subjects.ConditionalStore = (*watchedStore)(nil)
-	_ lock.Watcher              = (*watchedStore)(nil)
+	_ subjects.RawStore         = (*countingStore)(nil)
+	_ subjects.ConditionalStore = (*countingStore)(nil)
+	_ lock.Watcher              = (*countingStore)(nil)
 )
 
-func (s *watchedStore) counts() Counts {
+func (s *countingStore) counts() Counts {
 	c := Counts{Swaps: s.calls[OpSwap].Load(), Conflicts: s.conflicts.Load(), Waits: s.calls[OpWait].Load()}
 	for op := range OpWait {
 		c.Requests += s.calls[op].Load()
@@ -79,85 +79,87 @@ func (s *watchedStore) counts() Counts {
 	return c
 }
 
-// Capabilities implements lock.Capable with those of the store itself.
-func (s *watchedStore) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(s.RawStore) }
+// Capabilities implements lock.Capable.
+func (s *countingStore) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(s.RawStore) }
 
 // Get implements lock.Store.
-func (s *watchedStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	begun := s.begin(OpGet)
+func (s *countingStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	start := s.begin(OpGet)
 	record, err := s.RawStore.Get(ctx, key)
-	s.end(OpGet, key, begun, err)
+	s.end(OpGet, key, start, err)
 	return record, err
 }
 
 // CompareAndSwap implements lock.Store.
-func (s *watchedStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	begun := s.begin(OpSwap)
+func (s *countingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	start := s.begin(OpSwap)
 	revision, err := s.RawStore.CompareAndSwap(ctx, key, old, value)
 	if err != nil && errors.Is(err, lock.ErrConflict) {
 		s.conflicts.Add(1)
 	}
-	s.end(OpSwap, key, begun, err)
+	s.end(OpSwap, key, start, err)
 	return revision, err
 }
 
 // Delete implements lock.Store.
-func (s *watchedStore) Delete(ctx context.Context, key string, old lock.Revision) error {
-	begun := s.begin(OpDelete)
+func (s *countingStore) Delete(ctx context.Context, key string, old lock.Revision) error {
+	start := s.begin(OpDelete)
 	err := s.RawStore.Delete(ctx, key, old)
-	s.end(OpDelete, key, begun, err)
+	s.end(OpDelete, key, start, err)
 	return err
 }
 
 // Put implements subjects.RawStore.
-func (s *watchedStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
-	begun := s.begin(OpPut)
+func (s *countingStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
+	start := s.begin(OpPut)
 	revision, err := s.RawStore.Put(ctx, key, value)
-	s.end(OpPut, key, begun, err)
+	s.end(OpPut, key, start, err)
 	return revision, err
 }
 
-// PutIf implements subjects.ConditionalStore if the store itself does. It counts as a compare-and-swap.
-func (s *watchedStore) PutIf(ctx context.Context, key string, value []byte, holds func([]byte) bool) (lock.Revision, error) {
-	begun := s.begin(OpSwap)
+// PutIf implements subjects.ConditionalStore if the underlying store does. It counts as a
+// compare-and-swap.
+func (s *countingStore) PutIf(ctx context.Context, key string, value []byte, holds func([]byte) bool) (lock.Revision, error) {
+	start := s.begin(OpSwap)
 	revision, err := subjects.PutIf(ctx, s.RawStore, key, value, holds)
 	if err != nil && errors.Is(err, lock.ErrConflict) {
 		s.conflicts.Add(1)
 	}
-	s.end(OpSwap, key, begun, err)
+	s.end(OpSwap, key, start, err)
 	return revision, err
 }
 
-// Change implements subjects.ConditionalStore if the store itself does. It counts as a compare-and-swap.
-func (s *watchedStore) Change(ctx context.Context, key string, change func(time.Duration, []byte) ([]byte, bool)) (lock.Record, error) {
-	begun := s.begin(OpSwap)
+// Change implements subjects.ConditionalStore if the underlying store does. It counts as a
+// compare-and-swap.
+func (s *countingStore) Change(ctx context.Context, key string, change func(time.Duration, []byte) ([]byte, bool)) (lock.Record, error) {
+	start := s.begin(OpSwap)
 	record, err := subjects.Change(ctx, s.RawStore, key, change)
-	s.end(OpSwap, key, begun, err)
+	s.end(OpSwap, key, start, err)
 	return record, err
 }
 
 // Remove implements subjects.RawStore.
-func (s *watchedStore) Remove(ctx context.Context, key string) error {
-	begun := s.begin(OpRemove)
+func (s *countingStore) Remove(ctx context.Context, key string) error {
+	start := s.begin(OpRemove)
 	err := s.RawStore.Remove(ctx, key)
-	s.end(OpRemove, key, begun, err)
+	s.end(OpRemove, key, start, err)
 	return err
 }
 
-// Wait implements lock.Watcher; it is called only where the store can watch.
-func (s *watchedStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+// Wait implements lock.Watcher if the underlying store does.
+func (s *countingStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	w, ok := s.RawStore.(lock.Watcher)
 	if !ok {
 		return lock.Record{}, fmt.Errorf("this store cannot watch: %w", lock.ErrRefused)
 	}
-	begun := s.begin(OpWait)
+	start := s.begin(OpWait)
 	record, err := w.Wait(ctx, key, after)
-	s.end(OpWait, key, begun, err)
+	s.end(OpWait, key, start, err)
 	return record, err
 }
 
-// begin reads the clock only if somebody asks for it.
-func (s *watchedStore) begin(op Op) time.Time {
+// begin counts an operation. It reads the clock only when tracing.
+func (s *countingStore) begin(op Op) time.Time {
 	s.calls[op].Add(1)
 	if s.trace == nil {
 		return time.Time{}
@@ -165,57 +167,58 @@ func (s *watchedStore) begin(op Op) time.Time {
 	return time.Now()
 }
 
-func (s *watchedStore) end(op Op, key string, begun time.Time, err error) {
+func (s *countingStore) end(op Op, key string, start time.Time, err error) {
 	if s.trace != nil {
-		s.trace(Call{op, key, begun, time.Now(), err})
+		s.trace(Call{op, key, start, time.Now(), err})
 	}
 }
 
-// rawStore gives a subject the unconditional writes that it needs, or refuses.
+// rawStore adapts store to subjects.RawStore. It fails if the subject needs an operation
+// that store lacks.
 func rawStore(subject subjects.Subject, store lock.Store) (subjects.RawStore, error) {
 	if _, ok := store.(subjects.ConditionalStore); subject.ValueConditions && !ok {
-		return nil, fmt.Errorf("this store offers no writes that depend on the value, which %s uses", subject.Name)
+		return nil, fmt.Errorf("this store does not support writes conditional on the value, which %s needs", subject.Name)
 	}
 	if raw, ok := store.(subjects.RawStore); ok {
 		return raw, nil
 	}
 	if subject.Raw {
-		return nil, fmt.Errorf("this store offers no unconditional writes, which %s uses", subject.Name)
+		return nil, fmt.Errorf("this store does not support unconditional writes, which %s needs", subject.Name)
 	}
-	conditional := conditionalStore{store}
+	conditional := casOnlyStore{store}
 	if w, ok := store.(lock.Watcher); ok {
-		return watchingStore{conditional, w}, nil
+		return casOnlyWatcher{conditional, w}, nil
 	}
 	return conditional, nil
 }
 
-var errConditional = fmt.Errorf("this store offers no unconditional writes: %w", lock.ErrRefused)
+var errCASOnly = fmt.Errorf("this store does not support unconditional writes: %w", lock.ErrRefused)
 
-// conditionalStore is a store without unconditional writes.
-type conditionalStore struct{ lock.Store }
+// casOnlyStore rejects unconditional writes.
+type casOnlyStore struct{ lock.Store }
 
-func (c conditionalStore) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(c.Store) }
+func (c casOnlyStore) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(c.Store) }
 
-func (c conditionalStore) Put(context.Context, string, []byte) (lock.Revision, error) {
-	return "", errConditional
+func (c casOnlyStore) Put(context.Context, string, []byte) (lock.Revision, error) {
+	return "", errCASOnly
 }
 
-func (c conditionalStore) Remove(context.Context, string) error { return errConditional }
+func (c casOnlyStore) Remove(context.Context, string) error { return errCASOnly }
 
-// watchingStore is one that can watch.
-type watchingStore struct {
-	conditionalStore
+// casOnlyWatcher is a casOnlyStore that supports Wait.
+type casOnlyWatcher struct {
+	casOnlyStore
 	lock.Watcher
 }
 
-// chance is a fault.Chooser.
-type chance struct{ random *rand.Rand }
+// randomChooser is a fault.Chooser.
+type randomChooser struct{ random *rand.Rand }
 
-// newChoices makes what proxies and damaged stores draw from. Runs of a
-// benchmark need not repeat: one stream serves all.
+// newChoices returns the random source of a proxy or faulty store. Benchmarks are not
+// replayed, so all streams share one generator.
 func newChoices(seed uint64) *live.SyncChooser {
-	return live.NewSyncChooser(chance{rand.New(rand.NewPCG(seed, 1))})
+	return live.NewSyncChooser(randomChooser{rand.New(rand.NewPCG(seed, 1))})
 }
 
 // Choose implements fault.Chooser.
-func (c chance) Choose(_ string, n uint64) uint64 { return c.random.Uint64N(n) }
+func (c randomChooser) Choose(_ string, n uint64) uint64 { return c.random.Uint64N(n) }

@@ -18,77 +18,73 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// Candidate is a lock to be measured, together with the store that it stands on.
-// Name, Settings and Open are required.
+// Candidate is a lock to benchmark, together with its store. Name, Settings and Open are
+// required.
 type Candidate struct {
-	// Name is the lock's, Backend the store's: words without spaces or slashes.
+	// Name names the lock and Backend the store. Both become part of cell names.
 	Name    string
 	Backend string
-	// Server says what runs there, with its version.
-	Server string
-	// Settings are the lease settings that the lock runs with.
+	// Server describes the store's server and its version.
+	Server   string
 	Settings subjects.Settings
-	// Open makes a client with connections of its own. Of a library that is not
-	// ours it may leave most fields of a Client empty; what needs them is then not
-	// measured.
+	// Open creates a client with its own connections. Measurements that need a Client
+	// field that is left nil are skipped.
 	Open func(ctx context.Context, o ClientOptions) (*Client, error)
-	// Address is where a proxy of a client goes to, host:port; nil or empty
-	// where there is no network that a proxy could stand in.
+	// Address returns the host:port that a client's proxy forwards to. It is nil, or
+	// returns "", if the store is not reached over a network.
 	Address func(client int) string
-	// Faults are what can be done to the server.
+	// Faults are the server faults that can be injected.
 	Faults backend.Faults
-	// Command starts a client as a process of its own, which speaks the subject protocol. reach tells
-	// how that finds the server. Either is nil if there can be no such client.
-	Command []string
-	reach   func(ctx context.Context, client int) (subjects.Server, error)
+	// Command starts a client in a separate process that speaks the subject protocol, and
+	// serverInfo returns what that process needs to connect. If either is nil, Pause and
+	// Kill are unsupported.
+	Command    []string
+	serverInfo func(ctx context.Context, client int) (subjects.Server, error)
 }
 
-// ClientOptions are what a measurement asks of one client.
+// ClientOptions are the arguments of Candidate.Open.
 type ClientOptions struct {
-	// Number is the client's, from 0.
+	// Number identifies the client, from 0.
 	Number int
-	// Via is the address of a proxy to connect through; empty: none.
+	// Via, if set, is the address of a proxy to connect through.
 	Via string
-	// Faults damage the client's calls to the store; nil: none.
+	// Faults, if set, are injected into the client's store operations.
 	Faults *live.StoreFaults
-	// Trace is told of every call to the store when it has returned; nil: calls
-	// are counted and no more. It is called from many goroutines.
+	// Trace, if set, is called after every store operation. It must be safe for concurrent
+	// use.
 	Trace func(Call)
 }
 
-// faultInjectable: the client's runtime and store must be ones that can fail, which
-// costs a microsecond a call.
+// faultInjectable reports whether the client needs a runtime and store that can be killed.
+// They add about a microsecond per operation.
 func (o ClientOptions) faultInjectable() bool { return o.Faults != nil || o.Trace != nil }
 
-// Client is one process's use of a lock. Locker and Close are never nil.
+// Client is one client of a lock. Locker and Close are never nil; the other functions are
+// nil if unsupported.
 type Client struct {
 	Locker subjects.Locker
-	// Now reads the clock that Lease.ValidUntil refers to; nil if the lock gives
-	// no such instant.
+	// Now reads the clock that Lease.ValidUntil refers to.
 	Now func() time.Duration
-	// Floor is target.Connection's: a raw conditional update on the very
-	// connection that the lock uses. Nil if there is none.
-	Floor func(ctx context.Context, key string) (backend.Swap, error)
-	// Store is the one that the lock stands on; nil if that is not ours.
+	// Baseline returns a raw conditional update of key on the lock's own connection.
+	Baseline func(ctx context.Context, key string) (backend.Swap, error)
+	// Store is the lock's store, or nil if the lock does not use a lock.Store.
 	Store lock.Store
-	// Poll is the longest time between two looks of a client that waits; 0 where
-	// it is told of a release.
+	// Poll is the longest poll interval of a waiter, or 0 if waiters are notified.
 	Poll time.Duration
-	// Counts tells how often the store was called so far. Nil if that cannot be
-	// seen.
+	// Counts returns the number of store operations so far.
 	Counts func() Counts
-	// Kill ends the client as a crash ends a process. Nil if that cannot be done.
+	// Kill crashes the client.
 	Kill func()
-	// Stop stops the client for good, with its connections open. Nil unless it is a process.
+	// Stop pauses the client's process indefinitely, leaving its connections open.
 	Stop func()
-	// Close hangs up and waits for what the client started.
+	// Close closes the client's connections and waits for its goroutines.
 	Close func()
 }
 
-// NewCandidate makes a candidate of a subject on a target that is open. Settings
-// that are 0 are the reference lock's for the TTL, which is 10 s if it is 0.
+// NewCandidate returns a candidate for a subject on an open backend. Zero settings are
+// filled in by WithDefaults.
 func NewCandidate(backend string, t backend.Instance, subject subjects.Subject, s subjects.Settings) Candidate {
-	s = withDefaults(s)
+	s = WithDefaults(s)
 	return Candidate{
 		Name: subject.Name, Backend: backend, Server: redact.String(t.Describe()), Settings: s,
 		Open: func(ctx context.Context, o ClientOptions) (*Client, error) {
@@ -103,29 +99,29 @@ func NewCandidate(backend string, t backend.Instance, subject subjects.Subject, 
 	}
 }
 
-// NATSLockSettings are those that natslock v0.1.1 publishes: the bucket's TTL
-// alone, an hour. Its user's loop decides when to ask again; once a second here,
-// and three times in a TTL if that is more often.
+// NATSLockSettings returns the published settings of natslock v0.1.1, a bucket TTL of one
+// hour. The library leaves the retry interval to its user; it is one second here.
 func NATSLockSettings() subjects.Settings {
 	return subjects.Settings{TTL: time.Hour, RenewEvery: time.Second, PollEvery: time.Second, RequestTimeout: 5 * time.Second}
 }
 
-// OpenCandidate finds or starts the server of a backend, makes a container of a
-// random name in it and returns the lock of that name there. close drops the
-// container and stops what was started.
+// OpenCandidate finds or starts the server of a backend, creates a new namespace on it and
+// returns the named lock. closeAll drops the namespace and stops the server if it was
+// started here.
 func OpenCandidate(ctx context.Context, backend, name string, s subjects.Settings) (c Candidate, closeAll func() error, err error) {
-	return OpenCandidateIn(ctx, NewContainer(), backend, name, s)
+	return OpenCandidateIn(ctx, NewNamespace(), backend, name, s)
 }
 
-// NewContainer returns a name that no container has.
-func NewContainer() string { return fmt.Sprintf("lockbench-%016x", lock.SystemRuntime{}.Uint64()) }
+// NewNamespace returns a random namespace name.
+func NewNamespace() string { return fmt.Sprintf("lockbench-%016x", lock.SystemRuntime{}.Uint64()) }
 
-var containerName = regexp.MustCompile(`^lockbench-[0-9a-f]{16}$`)
+var namespacePattern = regexp.MustCompile(`^lockbench-[0-9a-f]{16}$`)
 
-// IsContainer reports whether name has the form that NewContainer returns.
-func IsContainer(name string) bool { return containerName.MatchString(name) }
+// IsNamespace reports whether name could have come from NewNamespace.
+func IsNamespace(name string) bool { return namespacePattern.MatchString(name) }
 
-// OpenCandidateIn is OpenCandidate with a container of that name, which must be new.
+// OpenCandidateIn is like OpenCandidate but creates the given namespace, which must not
+// exist.
 func OpenCandidateIn(ctx context.Context, container, backendName, name string, s subjects.Settings) (c Candidate, closeAll func() error, err error) {
 	kind, err := testbed.Find(backendName)
 	if err != nil {
@@ -135,7 +131,7 @@ func OpenCandidateIn(ctx context.Context, container, backendName, name string, s
 	if err != nil {
 		return c, nil, err
 	}
-	s = withDefaults(s)
+	s = WithDefaults(s)
 	o := backend.Options{
 		Namespace: container,
 		PingEvery: min(max(s.TTL/2, 50*time.Millisecond), 5*time.Second),
@@ -149,26 +145,26 @@ func OpenCandidateIn(ctx context.Context, container, backendName, name string, s
 	}
 	c = NewCandidate(backendName, t, subject, s)
 	if kind.Attach != nil && c.networked() {
-		c.reach = func(ctx context.Context, client int) (subjects.Server, error) {
-			return reach(ctx, t, container, client)
+		c.serverInfo = func(ctx context.Context, client int) (subjects.Server, error) {
+			return serverInfo(ctx, t, container, client)
 		}
 	}
 	return c, t.Close, nil
 }
 
-// Lease is how long the reference lock stays with a holder that has sent its last renewal: the ttl, and the clock
-// drift that is allowed for.
+// Lease returns how long the reference lock stays held after its holder's last renewal:
+// the TTL plus the allowance for clock drift.
 func (c Candidate) Lease() time.Duration {
-	return c.Settings.TTL + c.Settings.TTL/maxPartsPerMillion*time.Duration(c.Settings.MaxClockDriftPPM)
+	return c.Settings.TTL + c.Settings.TTL/million*time.Duration(c.Settings.MaxClockDriftPPM)
 }
 
-// DefaultSettings are those of the reference lock for a ttl, 10 s if it is 0.
+// DefaultSettings returns the reference lock's settings for a TTL, or for 10s if ttl is 0.
 func DefaultSettings(ttl time.Duration) subjects.Settings {
-	return withDefaults(subjects.Settings{TTL: ttl})
+	return WithDefaults(subjects.Settings{TTL: ttl})
 }
 
-// withDefaults fills in what the reference lock would.
-func withDefaults(s subjects.Settings) subjects.Settings {
+// WithDefaults returns s with the reference lock's defaults in its zero fields.
+func WithDefaults(s subjects.Settings) subjects.Settings {
 	c := lock.Config{
 		TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery, RequestTimeout: s.RequestTimeout, MaxClockDriftPPM: s.MaxClockDriftPPM,
 	}.WithDefaults()
@@ -177,11 +173,10 @@ func withDefaults(s subjects.Settings) subjects.Settings {
 	}
 }
 
-// validate refuses a candidate that cannot be measured.
 func (c Candidate) validate() error {
 	switch {
 	case c.Name == "":
-		return errors.New("bench: a candidate without a name")
+		return errors.New("bench: candidate has no name")
 	case c.Open == nil:
 		return fmt.Errorf("bench: candidate %s has no Open", c.Name)
 	case c.Settings.TTL <= 0:
@@ -190,8 +185,8 @@ func (c Candidate) validate() error {
 	return nil
 }
 
-// cell begins a cell's name and labels. The name is that of the backend, then the
-// lock's if it is not the reference, then the rest.
+// cell returns an empty cell named backend/lock/name. The lock is omitted if it is the
+// reference lock.
 func (c Candidate) cell(name string, labels ...Label) Cell {
 	prefix := c.Backend
 	if c.Name != reference.Name {
@@ -207,28 +202,28 @@ func (c Candidate) cell(name string, labels ...Label) Cell {
 	return Cell{Name: prefix + name, Labels: append(all, labels...)}
 }
 
-// NewClient is a client of a subject on a connection, which it closes, also if it
-// fails.
+// NewClient returns a client of a subject. It takes ownership of the connection, even if
+// it fails.
 func NewClient(subject subjects.Subject, connection *backend.Connection, s subjects.Settings, o ClientOptions) (*Client, error) {
 	raw, err := rawStore(subject, connection.Store)
 	if err != nil {
 		connection.Close()
 		return nil, err
 	}
-	watched := &watchedStore{RawStore: raw, trace: o.Trace}
+	counting := &countingStore{RawStore: raw, trace: o.Trace}
 	env := subjects.Env{
-		Client: o.Number, Owner: fmt.Sprintf("c%d", o.Number), Store: watched, Runtime: lock.SystemRuntime{},
-		Monotonic: lock.SystemRuntime{}.Now, Wall: wallClock, Settings: s, Observe: unobserved{},
+		Client: o.Number, Owner: fmt.Sprintf("c%d", o.Number), Store: counting, Runtime: lock.SystemRuntime{},
+		Monotonic: lock.SystemRuntime{}.Now, Wall: wallClock, Settings: s, Observe: nopObserver{},
 	}
-	c := &Client{Now: lock.SystemRuntime{}.Now, Floor: connection.Baseline, Counts: watched.counts, Close: connection.Close}
+	c := &Client{Now: lock.SystemRuntime{}.Now, Baseline: connection.Baseline, Counts: counting.counts, Close: connection.Close}
 	if !subject.Raw {
-		c.Store = watched
+		c.Store = counting
 	}
 	if subject.Raw || !lock.CapabilitiesOf(raw).Watch {
 		c.Poll = s.PollEvery
 	}
 	if o.faultInjectable() {
-		c.makeFaultInjectable(&env, watched, o.Faults)
+		c.makeFaultInjectable(&env, counting, o.Faults)
 	}
 	if c.Locker, err = subject.New(env); err != nil {
 		c.Close()
@@ -237,30 +232,30 @@ func NewClient(subject subjects.Subject, connection *backend.Connection, s subje
 	return c, nil
 }
 
-// makeFaultInjectable puts the client on a runtime and a store that can be killed.
+// makeFaultInjectable gives the client a runtime and a store that can be killed.
 //
-//	lock ── live.Store (faults, death) ── watchedStore (what was sent) ── backend
-func (c *Client) makeFaultInjectable(env *subjects.Env, watched *watchedStore, faults *live.StoreFaults) {
+//	lock ── live.Store (faults, kill) ── countingStore ── backend
+func (c *Client) makeFaultInjectable(env *subjects.Env, counting *countingStore, faults *live.StoreFaults) {
 	if faults == nil {
 		faults = live.NewStoreFaults(env.Owner, newChoices(0))
 	}
-	began := time.Now()
-	clock := live.NewClock(func() time.Duration { return time.Since(began) }, live.ClockConfig{})
+	start := time.Now()
+	clock := live.NewClock(func() time.Duration { return time.Since(start) }, live.ClockConfig{})
 	runtime := live.NewRuntime(clock)
-	store := live.NewStore(watched, faults)
+	store := live.NewStore(counting, faults)
 	env.Store, env.Runtime, env.Monotonic = store, runtime, clock.Monotonic
 	c.Now = runtime.Now
 	c.Kill = func() {
 		runtime.Kill(live.ErrKilled)
 		store.Kill(live.ErrKilled)
 	}
-	kill, hangUp := c.Kill, c.Close
+	kill, closeConn := c.Kill, c.Close
 	var once sync.Once
 	c.Close = func() {
 		once.Do(func() {
 			kill()
-			hangUp()
-			ctx, cancel := context.WithTimeout(context.Background(), goodbye)
+			closeConn()
+			ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 			defer cancel()
 			store.Drain(ctx)
 			_ = runtime.Wait(ctx)
@@ -268,14 +263,14 @@ func (c *Client) makeFaultInjectable(env *subjects.Env, watched *watchedStore, f
 	}
 }
 
-// goodbye bounds how long a client that was ended is waited for.
-const goodbye = 10 * time.Second
+// closeTimeout bounds the wait for the goroutines of a closed client.
+const closeTimeout = 10 * time.Second
 
-// wallClock is the time since 1970.
+// wallClock returns the time since the Unix epoch.
 func wallClock() time.Duration { return time.Duration(time.Now().UnixNano()) }
 
-// unobserved is for locks of which only the outside is looked at.
-type unobserved struct{}
+// nopObserver ignores a subject's renewals.
+type nopObserver struct{}
 
-func (unobserved) RenewInvoked(subjects.Lease)               {}
-func (unobserved) RenewReturned(subjects.Lease, error, bool) {}
+func (nopObserver) RenewInvoked(subjects.Lease)               {}
+func (nopObserver) RenewReturned(subjects.Lease, error, bool) {}

@@ -16,104 +16,102 @@ import (
 
 var noOptions = subjects.Options{}
 
-// loop is how the clients of a contest go on.
+// loop is the way clients generate load.
 type loop string
 
-// The loops.
 const (
 	closedLoop loop = "closed" // a client thinks, acquires, holds and releases
-	openLoop   loop = "open"   // a schedule says when an acquire is due
-	// turnsLoop: as closedLoop, but who released a lock that others wait for comes
-	// back only when one of them has it.
-	turnsLoop loop = "turns"
+	openLoop   loop = "open"   // acquires arrive on a fixed schedule
+	// handOffLoop is like closedLoop, but a client that releases a lock with waiters does
+	// not ask again until one of them has acquired it.
+	handOffLoop loop = "turns"
 )
 
-// contest is one cell with contention.
-type contest struct {
+// contendedRun measures one contended cell.
+type contendedRun struct {
 	c       AcquireConfig
 	loop    loop
-	rate    float64 // acquires a second, of an open loop
+	rate    float64 // acquires per second, in an open loop
 	poll    time.Duration
 	clients []*Client
-	swap    backend.Swap // the first client's; nil: there is none
+	swap    backend.Swap // baseline of the first client; may be nil
 	names   []string
-	locks   []*lockBoard
+	locks   []*lockTracker
 
-	mu     sync.Mutex
-	all    samples
-	late   histogram // an idle client woke up so long after an acquire was due
-	round  samples
-	grants []float64 // by client, within the rounds' time
-	counts Counts
-	asked  Counts // of all clients within the rounds' time, also to release and to renew
-	count  int64  // grants, also those after the time
-	passed int64  // hand-offs within the rounds' time
+	mu            sync.Mutex
+	all           samples
+	wakeUps       Histogram // how late idle clients woke for a scheduled acquire
+	round         samples
+	grants        []float64 // per client, before the end of a round
+	counts        Counts
+	roundCounts   Counts // of all clients during the rounds, including releases and renewals
+	totalGrants   int64  // including those after the end of a round
+	roundHandOffs int64  // before the end of a round
 
-	swaps                        histogram
-	swapped                      []time.Duration // before a round and after it
-	bounds                       []time.Duration // after a round: what a hand-off takes at least that takes two writes
+	baseline                     Histogram
+	lastBaseline                 []time.Duration // latest baseline samples
+	twoWrites                    []time.Duration // latest samples of sampleTwoWrites
 	acquireRatios, handOffRatios []float64
-	boundRatios                  []float64
-	lasted                       time.Duration
-	settled                      time.Time     // what was before it in a round does not count
-	arrival                      atomic.Int64  // the next of the schedule
-	wanted                       int64         // hand-offs that end a round; 0: its time alone does
-	patience                     time.Duration // how long a round may take to have one, if any is wanted
+	twoWriteRatios               []float64
+	elapsed                      time.Duration
+	warmUntil                    time.Time     // grants before this are not recorded
+	arrival                      atomic.Int64  // index of the next scheduled acquire
+	wantHandOffs                 int64         // if not 0, end a round after this many
+	handOffTimeout               time.Duration // see roundOver
 	overlaps                     int64         // grants while another client held the lock
 	offered, unserved            int64
-	waiting, unreleased          int64 // acquires cut short at the end of a round; releases without an answer
-	failure                      error
+	abandoned, unconfirmed       int64 // acquires canceled after a round; releases in doubt
+	err                          error
 }
 
-// samples are the times of a round, or of all.
-type samples struct{ acquires, handOffs, retakes histogram }
+// samples are the latencies of one or more rounds.
+type samples struct{ acquires, handOffs, reacquires Histogram }
 
-func newSamples() samples { return samples{newHistogram(), newHistogram(), newHistogram()} }
+func newSamples() samples { return samples{NewHistogram(), NewHistogram(), NewHistogram()} }
 
 func (s samples) merge(other samples) {
 	s.acquires.Merge(other.acquires.Histogram)
 	s.handOffs.Merge(other.handOffs.Histogram)
-	s.retakes.Merge(other.retakes.Histogram)
+	s.reacquires.Merge(other.reacquires.Histogram)
 }
 
-// sideBySide is how many locks are handed around at a time where clients poll:
-// a hand-off then is mostly sleep, and one lock would give few of them.
-const sideBySide = 10
+// parallelLocks is the number of locks in a hand-off cell if waiters poll. A hand-off is
+// then mostly sleep, and a single lock would yield too few samples.
+const parallelLocks = 10
 
 func (r *acquireRun) contended(ctx context.Context, kind loop, clients, locks int, rate float64) (Cell, error) {
-	if kind == turnsLoop {
+	if kind == handOffLoop {
 		first, _, err := r.client(ctx, 0)
 		if err != nil {
 			return Cell{}, err
 		}
 		if first.Poll > 0 {
-			locks = sideBySide
+			locks = parallelLocks
 		}
 	}
-	t, err := r.newContest(ctx, kind, clients, locks, rate)
+	t, err := r.newContendedRun(ctx, kind, clients, locks, rate)
 	if err != nil {
 		return Cell{}, err
 	}
-	err = t.takeFloor(ctx)
+	err = t.sampleBaseline(ctx)
 	rounds := t.rounds()
 	for round := time.Duration(0); round < rounds && err == nil; round++ {
-		before := t.swapped
-		if err = t.compete(ctx, r.c.Duration/rounds); err != nil {
+		before := t.lastBaseline
+		if err = t.runRound(ctx, r.c.Duration/rounds); err != nil {
 			break
 		}
-		if err = t.takeFloor(ctx); err == nil {
-			err = t.takeBound(ctx)
+		if err = t.sampleBaseline(ctx); err == nil {
+			err = t.sampleTwoWrites(ctx)
 		}
 		if err == nil {
-			t.close(before)
+			t.finishRound(before)
 		}
 	}
-	return t.result(r.c.Candidate), err
+	return t.summarize(r.c.Candidate), err
 }
 
-// newContest connects the clients of a contest.
-func (r *acquireRun) newContest(ctx context.Context, kind loop, clients, locks int, rate float64) (*contest, error) {
-	t := &contest{c: r.c, loop: kind, rate: rate, grants: make([]float64, clients), all: newSamples(), late: newHistogram(), swaps: newHistogram()}
+func (r *acquireRun) newContendedRun(ctx context.Context, kind loop, clients, locks int, rate float64) (*contendedRun, error) {
+	t := &contendedRun{c: r.c, loop: kind, rate: rate, grants: make([]float64, clients), all: newSamples(), wakeUps: NewHistogram(), baseline: NewHistogram()}
 	for i := range clients {
 		s, swap, err := r.client(ctx, i)
 		if err != nil {
@@ -127,136 +125,137 @@ func (r *acquireRun) newContest(ctx context.Context, kind loop, clients, locks i
 	prefix := r.key("contended")
 	for i := range locks {
 		t.names = append(t.names, prefix+"-"+strconv.Itoa(i))
-		t.locks = append(t.locks, &lockBoard{})
+		t.locks = append(t.locks, &lockTracker{})
 	}
 	return t, nil
 }
 
-// floorSamples are taken between two rounds, while nobody competes. The first do
-// not count: the server may still be at work on what was cancelled.
+// The baseline is sampled between rounds, while all clients are idle. The warm-up samples
+// are discarded because the server may still be working on canceled requests.
 const (
-	floorSamples = 30
-	floorWarmUp  = 20
+	baselineSamples = 30
+	baselineWarmUp  = 20
 )
 
-func (t *contest) takeFloor(ctx context.Context) error {
+func (t *contendedRun) sampleBaseline(ctx context.Context) error {
 	if t.swap == nil {
 		return nil
 	}
-	t.swapped = nil
-	value := floorValue()
-	for i := range floorWarmUp + floorSamples {
+	t.lastBaseline = nil
+	value := recordValue()
+	for i := range baselineWarmUp + baselineSamples {
 		d, err := timedSwap(ctx, t.swap, value)
 		if err != nil {
 			return err
 		}
-		if i < floorWarmUp {
+		if i < baselineWarmUp {
 			continue
 		}
-		t.swaps.add(d)
-		t.swapped = append(t.swapped, d)
+		t.baseline.Add(d)
+		t.lastBaseline = append(t.lastBaseline, d)
 	}
 	return nil
 }
 
-// close ends a round: its medians against those of the raw compare-and-swaps
-// before and after it.
-func (t *contest) close(before []time.Duration) {
+// finishRound divides the round's medians by the median baseline from before and after it.
+func (t *contendedRun) finishRound(before []time.Duration) {
 	if t.swap != nil {
-		floor := medianOf(append(append([]time.Duration(nil), before...), t.swapped...))
+		baseline := MedianDuration(append(append([]time.Duration(nil), before...), t.lastBaseline...))
 		if t.round.acquires.TotalCount() > 0 {
-			t.acquireRatios = append(t.acquireRatios, float64(t.round.acquires.ValueAtPercentile(50))/floor)
+			t.acquireRatios = append(t.acquireRatios, float64(t.round.acquires.ValueAtPercentile(50))/baseline)
 		}
 		if t.round.handOffs.TotalCount() > 0 {
-			t.handOffRatios = append(t.handOffRatios, float64(t.round.handOffs.ValueAtPercentile(50))/floor)
-			if len(t.bounds) > 0 {
-				t.boundRatios = append(t.boundRatios, float64(t.round.handOffs.ValueAtPercentile(50))/medianOf(t.bounds))
+			t.handOffRatios = append(t.handOffRatios, float64(t.round.handOffs.ValueAtPercentile(50))/baseline)
+			if len(t.twoWrites) > 0 {
+				t.twoWriteRatios = append(t.twoWriteRatios, float64(t.round.handOffs.ValueAtPercentile(50))/MedianDuration(t.twoWrites))
 			}
 		}
 	}
 }
 
-// compete is one round: the clients run for so long, and then finish what they
-// began, for at most as long again and a second at least. The goroutines end then, or when ctx does; compete waits for them.
-func (t *contest) compete(ctx context.Context, length time.Duration) error {
+// runRound runs the contenders for the given length and waits for them. Acquires still
+// pending at the end get a grace period of the same length, at least one second.
+func (t *contendedRun) runRound(ctx context.Context, length time.Duration) error {
 	t.round = newSamples()
 	t.arrival.Store(0)
-	for _, board := range t.locks {
-		board.begin()
+	for _, tracker := range t.locks {
+		tracker.reset()
 	}
-	begun := time.Now().Add(t.settling())
-	until := begun.Add(length)
-	limited, cancel := context.WithCancel(ctx)
+	start := time.Now().Add(t.warmUp())
+	until := start.Add(length)
+	runCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	acquiring, stop := context.WithDeadlineCause(limited, until.Add(max(length, time.Second, t.patience)), errRoundOver)
+	acquiring, stop := context.WithDeadlineCause(runCtx, until.Add(max(length, time.Second, t.handOffTimeout)), errRoundOver)
 	defer stop()
-	t.settled = begun
+	t.warmUntil = start
 	var all, asking sync.WaitGroup
-	counting, counted := context.WithCancel(limited)
-	asking.Go(func() { t.countRequests(counting, begun, until) })
-	for _, p := range t.competitors() {
+	counting, counted := context.WithCancel(runCtx)
+	asking.Go(func() { t.countRequests(counting, start, until) })
+	for _, p := range t.contenders() {
 		all.Go(func() {
-			if err := t.client(limited, acquiring, p, begun, until); err != nil {
+			if err := t.runContender(runCtx, acquiring, p, start, until); err != nil {
 				t.mu.Lock()
-				if t.failure == nil && limited.Err() == nil {
-					t.failure = err
+				if t.err == nil && runCtx.Err() == nil {
+					t.err = err
 				}
 				t.mu.Unlock()
 				cancel()
 			}
-			if t.wanted > 0 {
-				stop() // there are enough hand-offs: who waits need wait no longer
+			if t.wantHandOffs > 0 {
+				stop() // enough hand-offs; cancel the remaining waiters
 			}
 		})
 	}
 	all.Wait()
 	counted()
 	asking.Wait()
-	if limited.Err() != nil { // cut short
-		until = begun.Add(min(max(0, time.Since(begun)), length))
+	if runCtx.Err() != nil { // ended early
+		until = start.Add(min(max(0, time.Since(start)), length))
 	}
-	t.lasted += until.Sub(begun)
+	t.elapsed += until.Sub(start)
 	t.all.merge(t.round)
 	if t.loop == openLoop {
-		t.strike(begun, until)
+		t.recordUnserved(start, until)
 	}
-	if t.failure != nil {
-		return t.failure
+	if t.err != nil {
+		return t.err
 	}
 	return ctx.Err()
 }
 
-// countRequests adds what all clients ask of the store between two moments, or until ctx ends.
-func (t *contest) countRequests(ctx context.Context, from, until time.Time) {
-	_ = pause(ctx, time.Until(from))
+// countRequests counts the store operations of all clients between from and until, or
+// until ctx is done.
+func (t *contendedRun) countRequests(ctx context.Context, from, until time.Time) {
+	_ = sleep(ctx, time.Until(from))
 	before := t.requests()
-	_ = pause(ctx, time.Until(until))
-	t.asked = t.asked.plus(t.requests().minus(before))
+	_ = sleep(ctx, time.Until(until))
+	t.roundCounts = t.roundCounts.Add(t.requests().Sub(before))
 }
 
-// errRoundOver ends acquires that still wait for a while after a round: with many
-// clients the last one would be granted minutes later.
+// errRoundOver cancels acquires that are still pending after a round's grace period. With
+// many clients, the last could take minutes.
 var errRoundOver = errors.New("the round is over")
 
-// requests are those of all clients so far.
-func (t *contest) requests() Counts {
+// requests sums the counts of all clients.
+func (t *contendedRun) requests() Counts {
 	var sum Counts
 	for _, s := range t.clients {
 		if s.Counts != nil {
-			sum = sum.plus(s.Counts())
+			sum = sum.Add(s.Counts())
 		}
 	}
 	return sum
 }
 
-// client is one of those that compete; acquiring ends some time after the round.
-func (t *contest) client(ctx, acquiring context.Context, p *competitor, begun, until time.Time) error {
-	for !t.over(begun, until) {
-		wanted, ok, err := t.due(ctx, p, begun, until)
+// runContender is the loop of one contender. acquiring is canceled after the round's grace
+// period.
+func (t *contendedRun) runContender(ctx, acquiring context.Context, p *contender, start, until time.Time) error {
+	for !t.roundOver(start, until) {
+		wanted, ok, err := t.nextDue(ctx, p, start, until)
 		if err != nil || !ok {
 			return err
 		}
-		err = t.once(ctx, acquiring, p, wanted, until)
+		err = t.acquireOnce(ctx, acquiring, p, wanted, until)
 		if errors.Is(err, errRoundOver) {
 			return nil
 		}
@@ -267,119 +266,117 @@ func (t *contest) client(ctx, acquiring context.Context, p *competitor, begun, u
 	return nil
 }
 
-// due waits for the next acquire: after thinking in a closed loop, by the
-// schedule in an open one. ok is false if there is none in this round.
-func (t *contest) due(ctx context.Context, p *competitor, begun, until time.Time) (wanted time.Time, ok bool, err error) {
+// nextDue waits for the think time or, in an open loop, for the next scheduled acquire. ok
+// is false if the round has no more acquires.
+func (t *contendedRun) nextDue(ctx context.Context, p *contender, start, until time.Time) (wanted time.Time, ok bool, err error) {
 	if t.loop != openLoop {
-		err := pause(ctx, p.about(t.c.Think))
-		return time.Now(), !t.over(begun, until), err
+		err := sleep(ctx, p.jitter(t.c.Think))
+		return time.Now(), !t.roundOver(start, until), err
 	}
 	n := t.arrival.Add(1) - 1
-	wanted = begun.Add(time.Duration(float64(n) / t.rate * float64(time.Second)))
+	wanted = start.Add(time.Duration(float64(n) / t.rate * float64(time.Second)))
 	if !wanted.Before(until) {
 		return wanted, false, nil
 	}
 	if left := time.Until(wanted); left > 0 {
-		if err := pause(ctx, left); err != nil {
+		if err := sleep(ctx, left); err != nil {
 			return wanted, false, err
 		}
 		late := time.Since(wanted)
 		t.mu.Lock()
-		t.late.add(late)
+		t.wakeUps.Add(late)
 		t.mu.Unlock()
 	}
 	return wanted, true, nil
 }
 
-// once acquires, holds and releases. An acquire that is cut short counts with the
-// time that it had waited.
-func (t *contest) once(ctx, acquiring context.Context, p *competitor, wanted, until time.Time) error {
+// acquireOnce acquires, holds and releases a lock. A canceled acquire is recorded with the
+// time it had waited.
+func (t *contendedRun) acquireOnce(ctx, acquiring context.Context, p *contender, wanted, until time.Time) error {
 	lock := p.locks[p.random.IntN(len(p.locks))]
-	s, board := t.clients[p.client], t.locks[lock]
+	s, tracker := t.clients[p.client], t.locks[lock]
 	var before Counts
 	if s.Counts != nil {
 		before = s.Counts()
 	}
-	board.enter()
+	tracker.enter()
 	l, err := s.Locker.Acquire(acquiring, t.names[lock], noOptions)
 	if err != nil {
-		board.leave()
+		tracker.leave()
 		if ctx.Err() == nil && acquiring.Err() != nil {
 			t.mu.Lock()
 			defer t.mu.Unlock()
-			t.waiting++
-			t.round.acquires.add(time.Since(wanted))
+			t.abandoned++
+			t.round.acquires.Add(time.Since(wanted))
 			return errRoundOver
 		}
 		return fmt.Errorf("acquire %s: %w", t.names[lock], err)
 	}
 	now := time.Now()
-	how, after := board.granted(p.client, now)
+	how, after := tracker.granted(p.client, now)
 	used := Counts{}
 	if s.Counts != nil {
-		used = s.Counts().minus(before)
+		used = s.Counts().Sub(before)
 	}
-	if !now.Before(t.settled) {
-		t.note(p, how, after, now.Sub(wanted), used, now.Before(until))
+	if !now.Before(t.warmUntil) {
+		t.recordGrant(p, how, after, now.Sub(wanted), used, now.Before(until))
 	}
-	held := pause(ctx, t.hold(p))
-	next := board.releasing(p.client, time.Now())
+	held := sleep(ctx, t.hold(p))
+	next := tracker.releasing(p.client, time.Now())
 	confirmed, err := release(ctx, l)
 	if err != nil {
 		return err
 	}
 	if !confirmed {
 		t.mu.Lock()
-		t.unreleased++
+		t.unconfirmed++
 		t.mu.Unlock()
 	}
-	if t.loop == turnsLoop && next != nil {
+	if t.loop == handOffLoop && next != nil {
 		select {
 		case <-next:
-		case <-acquiring.Done(): // those who waited have gone
+		case <-acquiring.Done(): // the waiters have given up
 		}
 	}
 	return held
 }
 
-// note counts a grant.
-func (t *contest) note(p *competitor, how succession, after, took time.Duration, used Counts, inTime bool) {
+func (t *contendedRun) recordGrant(p *contender, how grantKind, after, took time.Duration, used Counts, inTime bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.round.acquires.add(took)
+	t.round.acquires.Add(took)
 	switch how {
 	case handedOff:
-		t.round.handOffs.add(after)
+		t.round.handOffs.Add(after)
 		if inTime {
-			t.passed++
+			t.roundHandOffs++
 		}
-	case takenAgain:
-		t.round.retakes.add(after)
-	case heldByTwo:
+	case reacquired:
+		t.round.reacquires.Add(after)
+	case overlapped:
 		t.overlaps++
 	}
 	if inTime {
 		t.grants[p.client]++
 	}
-	t.counts = t.counts.plus(used)
-	t.count++
+	t.counts = t.counts.Add(used)
+	t.totalGrants++
 }
 
-// strike adds what a round of an open loop left undone: acquires that were
-// wanted and that nobody came to. They count with the time for which they had
-// been waiting when the round ended: that is less than they would have waited.
-func (t *contest) strike(begun, until time.Time) {
+// recordUnserved records the scheduled acquires of an open-loop round that no client
+// started. Their latency is the wait until now, which is a lower bound.
+func (t *contendedRun) recordUnserved(start, until time.Time) {
 	end := time.Now()
-	wanted := int64(math.Ceil(until.Sub(begun).Seconds()*t.rate - 1e-6))
+	wanted := int64(math.Ceil(until.Sub(start).Seconds()*t.rate - 1e-6))
 	t.offered += wanted
 	for n := t.arrival.Load(); n < wanted; n++ {
 		t.unserved++
-		t.all.acquires.add(end.Sub(begun) - time.Duration(float64(n)/t.rate*float64(time.Second)))
+		t.all.acquires.Add(end.Sub(start) - time.Duration(float64(n)/t.rate*float64(time.Second)))
 	}
 }
 
-// pause sleeps, unless there is nothing to sleep for, until ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
+// sleep waits for d or until ctx is done.
+func sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestUnitsAreBegunKilobytes(t *testing.T) {
+func TestRequestUnitsRoundUp(t *testing.T) {
 	for _, c := range []struct {
 		row         int
 		read, write int64
@@ -19,24 +19,23 @@ func TestUnitsAreBegunKilobytes(t *testing.T) {
 	}
 }
 
-// TestCostOfAMonth: a lock that is renewed every two seconds takes 1,800 write
-// units an hour, 1,314,000 in a month of 730 hours; three who poll every 600 ms
-// take 18,000 read units, 13,140,000. At 2 and 0.25 for a million that is
-// 2.628 + 3.285.
-func TestCostOfAMonth(t *testing.T) {
+// Renewing every 2s takes 1,800 write units an hour, or 1,314,000 in a month of 730 hours.
+// Three waiters polling every 600ms take 18,000 read units an hour, or 13,140,000. At 2
+// and 0.25 per million, that is 2.628 + 3.285.
+func TestPricesPerMonth(t *testing.T) {
 	p := Prices{WritePerMillion: 2, ReadPerMillion: 0.25, Date: "2026-01-31"}
-	if got := p.PerMonth(Units{Write: 1800, Read: 18000}); math.Abs(got-5.913) > 1e-9 {
+	if got := p.perMonth(requestUnits{Write: 1800, Read: 18000}); math.Abs(got-5.913) > 1e-9 {
 		t.Errorf("%v a month, want 5.913", got)
 	}
-	if got := (Units{Write: 3600, Read: 7200}).per(2 * time.Hour); got != (Units{Write: 1800, Read: 3600}) {
+	if got := (requestUnits{Write: 3600, Read: 7200}).per(2 * time.Hour); got != (requestUnits{Write: 1800, Read: 3600}) {
 		t.Errorf("%+v in an hour", got)
 	}
-	if got := (Units{Write: 1}).per(0); got != (Units{}) {
-		t.Errorf("%+v of no time at all", got)
+	if got := (requestUnits{Write: 1}).per(0); got != (requestUnits{}) {
+		t.Errorf("per(0) = %+v, want zero", got)
 	}
 }
 
-func TestAPriceNeedsItsDate(t *testing.T) {
+func TestPricesValidate(t *testing.T) {
 	for name, c := range map[string]struct {
 		p  Prices
 		ok bool
@@ -51,7 +50,7 @@ func TestAPriceNeedsItsDate(t *testing.T) {
 		"infinite":    {Prices{ReadPerMillion: math.Inf(1), Date: "2026-01-31"}, false},
 		"not a price": {Prices{ReadPerMillion: math.NaN(), Date: "2026-01-31"}, false},
 	} {
-		if err := c.p.Validate(); (err == nil) != c.ok {
+		if err := c.p.validate(); (err == nil) != c.ok {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -9,36 +9,32 @@ import (
 	"golang.org/x/perf/benchmath"
 )
 
-// DefaultAlpha is the level of significance of a Diff that names none.
+// DefaultAlpha is the default significance level of Diff.
 const DefaultAlpha = 0.05
 
-// DiffOptions are how two results are compared. The zero value works.
+// DiffOptions configures Diff. The zero value is valid.
 type DiffOptions struct {
-	// Alpha is the share of unchanged metrics that may be called changed by
-	// chance, between 0 and 1. Default DefaultAlpha. At 0.05 each side needs at
-	// least 4 samples before anything can be told, at 0.01 at least 5.
+	// Alpha is the significance level, between 0 and 1. Default DefaultAlpha. A test needs
+	// at least 4 samples on each side at 0.05, and 5 at 0.01.
 	Alpha float64
 }
 
-// Verdict is what can be said of a metric in two results.
+// Verdict is the outcome of comparing one metric.
 type Verdict string
 
-// The verdicts.
 const (
-	// Same: no significant change. It may be too small for so few samples.
+	// Same means no significant change. There may be one too small to detect.
 	Same Verdict = "same"
-	// Improved and Regressed: a significant change, in a metric that says which
-	// way is better.
+	// Improved and Regressed are significant changes in a metric that has a Direction.
 	Improved  Verdict = "improved"
 	Regressed Verdict = "regressed"
-	// Changed: a significant change in a metric for information.
+	// Changed is a significant change in an informational metric.
 	Changed Verdict = "changed"
-	// Untold: the results do not hold what it takes to tell; Change.Why says
-	// what is lacking.
-	Untold Verdict = "cannot tell"
+	// Inconclusive means that the metric could not be tested; see Change.Reason.
+	Inconclusive Verdict = "inconclusive"
 )
 
-// Comparison is what Diff found.
+// Comparison is the result of Diff.
 type Comparison struct {
 	Kind  Kind    `json:"kind"`
 	Alpha float64 `json:"alpha"`
@@ -47,10 +43,11 @@ type Comparison struct {
 	Changes []Change `json:"changes"`
 	// Means has one entry for each name and unit of metrics.
 	Means []Mean `json:"means,omitempty"`
-	// OnlyOld and OnlyNew name the cells, or "cell metric", of one result alone.
+	// OnlyOld and OnlyNew list the cells, or "cell metric" pairs, that only one result
+	// has.
 	OnlyOld []string `json:"only_old,omitempty"`
 	OnlyNew []string `json:"only_new,omitempty"`
-	// Warnings say what makes the comparison doubtful as a whole.
+	// Warnings describe differences in the conditions of the two runs.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -64,15 +61,14 @@ type Change struct {
 	// none.
 	Old float64 `json:"old"`
 	New float64 `json:"new"`
-	// Ratio is New / Old; 0 where Old or New is not above 0.
+	// Ratio is New/Old, or 0 unless both are positive.
 	Ratio float64 `json:"ratio,omitempty"`
-	// P is the probability of samples at least so different, had nothing
-	// changed (two-sided Mann-Whitney U test). 1 where it is Untold.
+	// P is the p-value of a two-sided Mann-Whitney U test, or 1 if Inconclusive.
 	P          float64 `json:"p"`
 	OldSamples int     `json:"old_samples"`
 	NewSamples int     `json:"new_samples"`
 	Verdict    Verdict `json:"verdict"`
-	Why        string  `json:"why,omitempty"`
+	Reason     string  `json:"why,omitempty"`
 }
 
 // Mean is the geometric mean of the ratios of all cells in one metric. It tells
@@ -84,33 +80,31 @@ type Mean struct {
 	Cells  int     `json:"cells"`
 }
 
-// Diff compares two results of one kind, cell by cell and metric by metric.
-// Cells are matched by name, metrics by name and unit. Metrics are compared by
-// their samples alone, with the Mann-Whitney U test, which assumes nothing of
-// how they are distributed; a Distribution keeps no samples of rounds and is not
-// compared. It fails if the results are of different kinds or damaged.
+// Diff compares two results of the same kind. It matches cells by name and metrics by name
+// and unit, and applies the Mann-Whitney U test to their samples. Distributions have no
+// per-round samples and are not compared.
 //
-// Each metric is tested by itself: of 100 unchanged ones, 100 x Alpha come out
-// as changed. Gate's threshold is there for these.
+// There is no correction for multiple comparisons: a fraction Alpha of unchanged metrics
+// is reported as changed. Use Gate's threshold to ignore these.
 func Diff(old, current *Result, o DiffOptions) (*Comparison, error) {
 	if old == nil || current == nil {
-		return nil, errors.New("bench: Diff needs two results")
+		return nil, errors.New("two results are required")
 	}
 	if o.Alpha == 0 {
 		o.Alpha = DefaultAlpha
 	}
 	if math.IsNaN(o.Alpha) || o.Alpha < 0 || o.Alpha >= 1 {
-		return nil, fmt.Errorf("bench: DiffOptions.Alpha %v must be above 0 and under 1", o.Alpha)
+		return nil, fmt.Errorf("alpha %v must be between 0 and 1", o.Alpha)
 	}
 	for _, r := range []*Result{old, current} {
 		if err := r.Validate(); err != nil {
-			return nil, fmt.Errorf("bench: %w", err)
+			return nil, err
 		}
 	}
 	if old.Kind != current.Kind {
-		return nil, fmt.Errorf("bench: a result of %q cannot be compared with one of %q", old.Kind, current.Kind)
+		return nil, fmt.Errorf("cannot compare results of kinds %q and %q", old.Kind, current.Kind)
 	}
-	c := &Comparison{Kind: current.Kind, Alpha: o.Alpha, Warnings: doubts(old, current)}
+	c := &Comparison{Kind: current.Kind, Alpha: o.Alpha, Warnings: warnings(old, current)}
 	for _, cell := range current.Cells {
 		i := slices.IndexFunc(old.Cells, func(x Cell) bool { return x.Name == cell.Name })
 		if i < 0 {
@@ -128,14 +122,14 @@ func Diff(old, current *Result, o DiffOptions) (*Comparison, error) {
 	return c, nil
 }
 
-// cell compares two cells of one name.
+// cell compares two cells of the same name.
 func (c *Comparison) cell(old, current Cell) {
 	other := ""
 	if !slices.Equal(old.Labels, current.Labels) {
-		other = fmt.Sprintf("the setting is another one: %v, was %v", current.Labels, old.Labels)
+		other = fmt.Sprintf("the labels differ: %v, was %v", current.Labels, old.Labels)
 	}
 	for _, m := range current.Metrics {
-		before, ok := metricOf(old, m)
+		before, ok := matchingMetric(old, m)
 		if !ok {
 			c.OnlyNew = append(c.OnlyNew, current.Name+" "+m.Name)
 			continue
@@ -143,29 +137,28 @@ func (c *Comparison) cell(old, current Cell) {
 		change := compareMetric(before, m, c.Alpha)
 		change.Cell = current.Name
 		if other != "" {
-			change = change.untold(other)
+			change = change.inconclusive(other)
 		}
 		c.Changes = append(c.Changes, change)
 	}
 	for _, m := range old.Metrics {
-		if _, ok := metricOf(current, m); !ok {
+		if _, ok := matchingMetric(current, m); !ok {
 			c.OnlyOld = append(c.OnlyOld, old.Name+" "+m.Name)
 		}
 	}
 }
 
-// metricOf returns c's metric of the name and the unit of m.
-func metricOf(c Cell, m Metric) (Metric, bool) {
+// matchingMetric returns c's metric with the name and unit of m.
+func matchingMetric(c Cell, m Metric) (Metric, bool) {
 	found, ok := c.Metric(m.Name)
 	return found, ok && found.Unit == m.Unit
 }
 
-func (c Change) untold(why string) Change {
-	c.Verdict, c.Why, c.P = Untold, why, 1
+func (c Change) inconclusive(why string) Change {
+	c.Verdict, c.Reason, c.P = Inconclusive, why, 1
 	return c
 }
 
-// compareMetric judges one metric.
 func compareMetric(old, current Metric, alpha float64) Change {
 	c := Change{
 		Metric: current.Name, Unit: current.Unit, Better: current.Better,
@@ -173,32 +166,32 @@ func compareMetric(old, current Metric, alpha float64) Change {
 	}
 	if len(old.Samples) == 0 || len(current.Samples) == 0 {
 		c.Ratio = ratio(c.Old, c.New)
-		return c.untold("no samples")
+		return c.inconclusive("no samples")
 	}
-	if slices.ContainsFunc(slices.Concat(old.Samples, current.Samples), unfit) {
-		return c.untold("a sample is not a number")
+	if slices.ContainsFunc(slices.Concat(old.Samples, current.Samples), notFinite) {
+		return c.inconclusive("a sample is not a number")
 	}
 	thresholds := benchmath.Thresholds{CompareAlpha: alpha}
 	before := benchmath.NewSample(slices.Clone(old.Samples), &thresholds)
 	after := benchmath.NewSample(slices.Clone(current.Samples), &thresholds)
 	c.Old, c.New = Median(before.Values), Median(after.Values)
 	c.Ratio = ratio(c.Old, c.New)
-	if least := leastP(len(old.Samples), len(current.Samples)); least > alpha {
-		return c.untold(fmt.Sprintf("%d and %d samples: too few to tell anything at a level of %v",
+	if least := minP(len(old.Samples), len(current.Samples)); least > alpha {
+		return c.inconclusive(fmt.Sprintf("%d and %d samples: too few for significance level %v",
 			len(old.Samples), len(current.Samples), alpha))
 	}
 	c.P = benchmath.AssumeNothing.Compare(before, after).P // 1 if all samples are equal
 	c.Verdict = Same
 	if c.P <= alpha && c.New != c.Old {
-		c.Verdict = direction(current.Better, c.New > c.Old)
+		c.Verdict = changeVerdict(current.Better, c.New > c.Old)
 	}
 	return c
 }
 
-func unfit(v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) }
+func notFinite(v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) }
 
-// direction names a significant change.
-func direction(better Direction, rose bool) Verdict {
+// changeVerdict classifies a significant change.
+func changeVerdict(better Direction, rose bool) Verdict {
 	switch better {
 	case LowerIsBetter, HigherIsBetter:
 		if rose == (better == HigherIsBetter) {
@@ -209,9 +202,9 @@ func direction(better Direction, rose bool) Verdict {
 	return Changed
 }
 
-// leastP is the smallest P that the U test can return for so many samples: that
-// of two sets that do not overlap, 2 / (m+n choose m).
-func leastP(m, n int) float64 {
+// minP returns the smallest p-value that the U test can give for m and n samples, that of
+// disjoint sets: 2 / (m+n choose m).
+func minP(m, n int) float64 {
 	p := 2.0
 	for i := 1; i <= m; i++ {
 		p *= float64(i) / float64(n+i)
@@ -220,7 +213,7 @@ func leastP(m, n int) float64 {
 }
 
 func ratio(old, current float64) float64 {
-	if unfit(old) || unfit(current) || old <= 0 || current <= 0 {
+	if notFinite(old) || notFinite(current) || old <= 0 || current <= 0 {
 		return 0
 	}
 	return current / old
@@ -231,7 +224,7 @@ func ratio(old, current float64) float64 {
 func means(changes []Change) []Mean {
 	var all []Mean
 	for _, c := range changes {
-		if c.Ratio == 0 || c.Verdict == Untold {
+		if c.Ratio == 0 || c.Verdict == Inconclusive {
 			continue
 		}
 		i := slices.IndexFunc(all, func(m Mean) bool { return m.Metric == c.Metric && m.Unit == c.Unit })
@@ -249,11 +242,11 @@ func means(changes []Change) []Mean {
 	return all
 }
 
-// doubts says what differs between the circumstances of two results.
-func doubts(old, current *Result) []string {
+// warnings describes how the conditions of two runs differ.
+func warnings(old, current *Result) []string {
 	var all []string
 	if old.Machine != current.Machine {
-		all = append(all, fmt.Sprintf("measured on different machines or with another Go: %v, was %v; only ratios within one run can be compared",
+		all = append(all, fmt.Sprintf("the machine or Go version differs: %v, was %v; only ratios are comparable",
 			current.Machine, old.Machine))
 	}
 	for _, r := range []struct {
@@ -277,44 +270,43 @@ func doubts(old, current *Result) []string {
 	return all
 }
 
-// String is the machine in one line.
+// String describes the machine in one line.
 func (m Machine) String() string {
 	cpu := m.CPU
 	if cpu == "" {
-		cpu = "unnamed processor"
+		cpu = "unknown CPU"
 	}
 	return fmt.Sprintf("%s/%s, %s, %d cores, %s", m.OS, m.Arch, cpu, m.Cores, m.Go)
 }
 
-// Gate returns the changes that should fail a build: significant, and worse by
-// more than threshold. A threshold of 0.1 lets a latency rise by a tenth, and a
-// rate fall to 1/1.1 of what it was. A metric whose better value was 0 fails by
-// any significant rise. What is Untold never fails, so no changes are a pass only
-// if Gated is not 0.
+// Gate returns the significant regressions that exceed threshold. A threshold of 0.1
+// allows a latency to rise by 10% and a rate to fall to 1/1.1. Any significant regression
+// from or to 0 exceeds it. Inconclusive metrics never fail, so an empty result is a pass
+// only if Gated is positive.
 func (c *Comparison) Gate(threshold float64) []Change {
 	var found []Change
 	for _, change := range c.Changes {
-		if change.Verdict == Regressed && change.times() > 1+threshold {
+		if change.Verdict == Regressed && change.regressionFactor() > 1+threshold {
 			found = append(found, change)
 		}
 	}
 	return found
 }
 
-// Gated returns the number of metrics that Gate could have failed: those that have a
-// better direction, and enough samples in both results.
+// Gated returns the number of metrics that Gate checks: those with a Direction and a
+// conclusive verdict.
 func (c *Comparison) Gated() int {
 	n := 0
 	for _, change := range c.Changes {
-		if change.Verdict != Untold && (change.Better == LowerIsBetter || change.Better == HigherIsBetter) {
+		if change.Verdict != Inconclusive && (change.Better == LowerIsBetter || change.Better == HigherIsBetter) {
 			n++
 		}
 	}
 	return n
 }
 
-// times is how many times worse a regressed metric has become.
-func (c Change) times() float64 {
+// regressionFactor returns the factor by which a regressed metric got worse.
+func (c Change) regressionFactor() float64 {
 	switch {
 	case c.Ratio == 0:
 		return math.Inf(1)

@@ -10,11 +10,11 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-var machine = bench.Machine{OS: "linux", Arch: "amd64", Cores: 2, Go: "go1.26.0"}
+var testMachine = bench.Machine{OS: "linux", Arch: "amd64", Cores: 2, Go: "go1.26.0"}
 
-// result has one cell for each metric, called by its name.
-func result(metrics ...bench.Metric) *bench.Result {
-	r := &bench.Result{Schema: bench.Schema, Kind: bench.Acquire, Machine: machine}
+// resultOf returns a result with one cell per metric, named after it.
+func resultOf(metrics ...bench.Metric) *bench.Result {
+	r := &bench.Result{Schema: bench.Schema, Kind: bench.Acquire, Machine: testMachine}
 	for _, m := range metrics {
 		r.Cells = append(r.Cells, bench.Cell{Name: m.Name, Metrics: []bench.Metric{m}})
 	}
@@ -34,7 +34,7 @@ func diff(t *testing.T, old, current *bench.Result) *bench.Comparison {
 	return c
 }
 
-// around are n samples of a latency around center, give or take some percent.
+// around returns n log-normal samples within a few percent of center.
 func around(rnd *rand.Rand, n int, center float64) []float64 {
 	var all []float64
 	for range n {
@@ -43,9 +43,9 @@ func around(rnd *rand.Rand, n int, center float64) []float64 {
 	return all
 }
 
-func TestAKnownRegressionIsCaught(t *testing.T) {
+func TestDiffDetectsRegression(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
-	old, current := result(lower(around(rnd, 10, 100)...)), result(lower(around(rnd, 10, 130)...))
+	old, current := resultOf(lower(around(rnd, 10, 100)...)), resultOf(lower(around(rnd, 10, 130)...))
 	c := diff(t, old, current)
 	caught := c.Gate(0.1)
 	if len(caught) != 1 || caught[0].Verdict != bench.Regressed || caught[0].P > 0.001 {
@@ -58,15 +58,15 @@ func TestAKnownRegressionIsCaught(t *testing.T) {
 		t.Errorf("within a threshold of 50 %%, but the gate fails: %+v", found)
 	}
 	if back := diff(t, current, old); back.Changes[0].Verdict != bench.Improved || len(back.Gate(0)) != 0 {
-		t.Errorf("the way back is an improvement, not %+v", back.Changes[0])
+		t.Errorf("reversed diff = %+v, want an improvement", back.Changes[0])
 	}
 }
 
-func TestARateRegressesByFalling(t *testing.T) {
+func TestDiffHigherIsBetter(t *testing.T) {
 	rate := func(samples ...float64) bench.Metric {
 		return bench.Metric{Name: "rate", Unit: "ops/s", Better: bench.HigherIsBetter, Samples: samples}
 	}
-	fast, slow := result(rate(100, 101, 102, 103, 104)), result(rate(50, 51, 52, 53, 54))
+	fast, slow := resultOf(rate(100, 101, 102, 103, 104)), resultOf(rate(50, 51, 52, 53, 54))
 	if found := diff(t, fast, slow).Gate(0.9); len(found) != 1 {
 		t.Errorf("half the rate is twice as bad, above a threshold of 90 %%; found %+v", found)
 	}
@@ -78,30 +78,30 @@ func TestARateRegressesByFalling(t *testing.T) {
 	}
 }
 
-func TestNoiseIsNotCaught(t *testing.T) {
+func TestGateIgnoresNoise(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(7, 7))
 	significant, failed := 0, 0
 	const runs = 400
 	for range runs {
-		c := diff(t, result(lower(around(rnd, 10, 100)...)), result(lower(around(rnd, 10, 100)...)))
+		c := diff(t, resultOf(lower(around(rnd, 10, 100)...)), resultOf(lower(around(rnd, 10, 100)...)))
 		if c.Changes[0].Verdict != bench.Same {
 			significant++
 		}
 		failed += len(c.Gate(0.1))
 	}
 	if failed != 0 {
-		t.Errorf("the gate failed %d of %d comparisons of nothing", failed, runs)
+		t.Errorf("the gate failed %d of %d comparisons of equal distributions", failed, runs)
 	}
 	if significant == 0 || significant > runs/10 {
-		t.Errorf("%d of %d comparisons of nothing were significant; about %v should be", significant, runs, bench.DefaultAlpha*runs)
+		t.Errorf("%d of %d comparisons of equal distributions were significant; about %v should be", significant, runs, bench.DefaultAlpha*runs)
 	}
 }
 
-func TestAFileAgainstItselfShowsNoChange(t *testing.T) {
+func TestDiffIdenticalResults(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 3))
 	info := bench.Metric{Name: "info", Unit: "requests", Samples: around(rnd, 9, 7)}
 	flat := bench.Metric{Name: "flat", Unit: "ns", Better: bench.LowerIsBetter, Samples: []float64{5, 5, 5, 5, 5}}
-	r := result(lower(around(rnd, 12, 100)...), info, flat)
+	r := resultOf(lower(around(rnd, 12, 100)...), info, flat)
 	c := diff(t, r, r)
 	if len(c.Changes) != 3 || len(c.OnlyOld)+len(c.OnlyNew)+len(c.Warnings) != 0 {
 		t.Fatalf("%+v", c)
@@ -116,43 +116,43 @@ func TestAFileAgainstItselfShowsNoChange(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeToldIsSaid(t *testing.T) {
-	labelled := result(lower(9, 9, 9, 9, 9))
+func TestDiffInconclusive(t *testing.T) {
+	labelled := resultOf(lower(9, 9, 9, 9, 9))
 	labelled.Cells[0].Labels = []bench.Label{{Key: "ttl", Value: "1s"}}
 	bare := bench.Metric{Name: "latency", Unit: "ns", Better: bench.LowerIsBetter, Value: 90}
 	for _, c := range []struct {
 		name         string
 		old, current *bench.Result
-		says         string
+		want         string
 	}{
-		{"no samples", result(bare), result(lower(1, 2, 3, 4, 5)), "no samples"},
-		{"no samples now", result(lower(1, 2, 3, 4, 5)), result(bare), "no samples"},
-		{"three each", result(lower(1, 2, 3)), result(lower(10, 20, 30)), "3 and 3 samples"},
-		{"one against many", result(lower(1)), result(lower(10, 20, 30, 40, 50, 60, 70)), "1 and 7 samples"},
-		{"not a number", result(lower(1, 2, 3, math.NaN())), result(lower(10, 20, 30, 40)), "not a number"},
-		{"another setting", result(lower(1, 1, 1, 1, 1)), labelled, "ttl"},
+		{"no samples", resultOf(bare), resultOf(lower(1, 2, 3, 4, 5)), "no samples"},
+		{"no samples now", resultOf(lower(1, 2, 3, 4, 5)), resultOf(bare), "no samples"},
+		{"three each", resultOf(lower(1, 2, 3)), resultOf(lower(10, 20, 30)), "3 and 3 samples"},
+		{"one against many", resultOf(lower(1)), resultOf(lower(10, 20, 30, 40, 50, 60, 70)), "1 and 7 samples"},
+		{"not a number", resultOf(lower(1, 2, 3, math.NaN())), resultOf(lower(10, 20, 30, 40)), "not a number"},
+		{"another setting", resultOf(lower(1, 1, 1, 1, 1)), labelled, "ttl"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := diff(t, c.old, c.current)
-			if len(d.Changes) != 1 || d.Changes[0].Verdict != bench.Untold || !strings.Contains(d.Changes[0].Why, c.says) {
-				t.Fatalf("want %q, got %+v", c.says, d.Changes)
+			if len(d.Changes) != 1 || d.Changes[0].Verdict != bench.Inconclusive || !strings.Contains(d.Changes[0].Reason, c.want) {
+				t.Fatalf("want %q, got %+v", c.want, d.Changes)
 			}
 			if len(d.Gate(0)) != 0 || len(d.Means) != 0 {
-				t.Error("what cannot be told counts")
+				t.Error("an inconclusive metric failed the gate")
 			}
 		})
 	}
 }
 
-func TestFourSamplesASideAreEnough(t *testing.T) {
-	c := diff(t, result(lower(1, 2, 3, 4)), result(lower(10, 20, 30, 40)))
+func TestDiffMinimumSamples(t *testing.T) {
+	c := diff(t, resultOf(lower(1, 2, 3, 4)), resultOf(lower(10, 20, 30, 40)))
 	if got := c.Changes[0]; got.Verdict != bench.Regressed || math.Abs(got.P-2.0/70) > 1e-9 {
 		t.Errorf("two sets of four that do not overlap have P = 2/70; got %+v", got)
 	}
 }
 
-func TestARiseFromZeroFailsTheGate(t *testing.T) {
-	c := diff(t, result(lower(0, 0, 0, 0, 0)), result(lower(1, 2, 1, 3, 2)))
+func TestGateRiseFromZero(t *testing.T) {
+	c := diff(t, resultOf(lower(0, 0, 0, 0, 0)), resultOf(lower(1, 2, 1, 3, 2)))
 	if len(c.Gate(100)) != 1 {
 		t.Errorf("%+v", c.Changes)
 	}
@@ -161,17 +161,17 @@ func TestARiseFromZeroFailsTheGate(t *testing.T) {
 	}
 }
 
-func TestInformationChangesAndNeverRegresses(t *testing.T) {
+func TestGateIgnoresInformationalMetrics(t *testing.T) {
 	info := func(samples ...float64) bench.Metric {
 		return bench.Metric{Name: "requests", Unit: "requests", Samples: samples}
 	}
-	c := diff(t, result(info(1, 1, 1, 1, 1)), result(info(9, 9, 9, 9, 9)))
+	c := diff(t, resultOf(info(1, 1, 1, 1, 1)), resultOf(info(9, 9, 9, 9, 9)))
 	if c.Changes[0].Verdict != bench.Changed || len(c.Gate(0)) != 0 {
 		t.Errorf("%+v", c.Changes[0])
 	}
 }
 
-func TestUnmatchedCellsAndMetricsAreListed(t *testing.T) {
+func TestDiffListsUnmatched(t *testing.T) {
 	old := &bench.Result{Kind: bench.Acquire, Cells: []bench.Cell{
 		{Name: "gone"},
 		{Name: "both", Metrics: []bench.Metric{{Name: "dropped", Unit: "ns"}, {Name: "unit", Unit: "ns"}}},
@@ -190,7 +190,7 @@ func TestUnmatchedCellsAndMetricsAreListed(t *testing.T) {
 }
 
 func TestDriftOfManyCellsShowsInTheMean(t *testing.T) {
-	old, current := result(), result()
+	old, current := resultOf(), resultOf()
 	for _, name := range []string{"a", "b"} {
 		old.Cells = append(old.Cells, bench.Cell{Name: name, Metrics: []bench.Metric{lower(99, 100, 100, 101)}})
 	}
@@ -203,8 +203,8 @@ func TestDriftOfManyCellsShowsInTheMean(t *testing.T) {
 	}
 }
 
-func TestOtherMachinesAndNotesAreWarnedOf(t *testing.T) {
-	old, current := result(), result()
+func TestDiffWarnings(t *testing.T) {
+	old, current := resultOf(), resultOf()
 	old.Machine.Cores = 64
 	current.Notes, current.Incomplete = []string{"on loopback", "a stand-in for a server"}, true
 	old.Notes = []string{"on loopback"}
@@ -215,23 +215,23 @@ func TestOtherMachinesAndNotesAreWarnedOf(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoComparisonIsRefused(t *testing.T) {
-	other := result()
-	other.Kind = bench.Sweep
-	damaged := result(lower(1), lower(2))
+func TestDiffInvalidInput(t *testing.T) {
+	other := resultOf()
+	other.Kind = bench.Tune
+	damaged := resultOf(lower(1), lower(2))
 	for _, c := range []struct {
 		name         string
 		old, current *bench.Result
 		options      bench.DiffOptions
-		says         string
+		want         string
 	}{
-		{"nothing", nil, result(), bench.DiffOptions{}, "two results"},
-		{"kinds", other, result(), bench.DiffOptions{}, `"sweep"`},
-		{"damaged", result(), damaged, bench.DiffOptions{}, "two cells"},
-		{"alpha", result(), result(), bench.DiffOptions{Alpha: 1}, "Alpha"},
+		{"nothing", nil, resultOf(), bench.DiffOptions{}, "two results"},
+		{"kinds", other, resultOf(), bench.DiffOptions{}, `"sweep"`},
+		{"damaged", resultOf(), damaged, bench.DiffOptions{}, "duplicate cell"},
+		{"alpha", resultOf(), resultOf(), bench.DiffOptions{Alpha: 1}, "alpha"},
 	} {
-		if _, err := bench.Diff(c.old, c.current, c.options); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: want an error with %q, got %v", c.name, c.says, err)
+		if _, err := bench.Diff(c.old, c.current, c.options); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: want an error with %q, got %v", c.name, c.want, err)
 		}
 	}
 }

@@ -13,48 +13,46 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Failure is what happens to a holder.
+// Failure is a way in which a holder fails.
 type Failure string
 
-// The failures. Crash: the process is gone, and its connections with it. The
-// partitions cut the holder off from the store, both ways or one, while it goes on
-// running. Restart: the store's server is stopped for longer than a lease and
-// started again; nothing happens to the holder itself.
+// Crash kills the holder and closes its connections. The partitions cut a running holder
+// off from the store, in both directions or in one. Restart stops the store's server for
+// longer than a lease and starts it again.
 const (
 	Crash             Failure = "crash"
 	Partition         Failure = "partition"
 	PartitionRequests Failure = "partition-requests"
 	PartitionReplies  Failure = "partition-replies"
 	Restart           Failure = "restart"
-	// Pause and Kill are of a process that is stopped or killed by a signal (SIGSTOP, SIGKILL).
+	// Pause and Kill send SIGSTOP and SIGKILL to a holder in a separate process.
 	Pause Failure = "pause"
 	Kill  Failure = "kill"
 )
 
-// bySignal reports whether the holder must be a process of its own.
+// bySignal reports whether the holder must run in a separate process.
 func (f Failure) bySignal() bool { return f == Pause || f == Kill }
 
-// halts reports whether the holder does nothing more after the failure.
+// halts reports whether the failure stops the holder from running.
 func (f Failure) halts() bool { return f == Crash || f.bySignal() }
 
-// Failures lists all kinds that can be asked for.
-func Failures() []Failure {
+func allFailures() []Failure {
 	return []Failure{Crash, Partition, PartitionRequests, PartitionReplies, Restart, Pause, Kill}
 }
 
-// ParseFailures reads kinds separated by commas; "all" are those that c can
-// have.
+// ParseFailures parses a comma-separated list of failures. For "all" it returns nil, which
+// in a FailoverConfig selects all that the candidate supports.
 func ParseFailures(text string, c Candidate) ([]Failure, error) {
 	if text == "all" {
-		return possible(c), nil
+		return supportedFailures(c), nil
 	}
 	var found []Failure
 	for name := range strings.SplitSeq(text, ",") {
 		f := Failure(strings.TrimSpace(name))
-		if !slices.Contains(Failures(), f) {
-			return nil, fmt.Errorf("unknown failure %q; there are %s", f, join(Failures()))
+		if !slices.Contains(allFailures(), f) {
+			return nil, fmt.Errorf("unknown failure %q; there are %s", f, joinFailures(allFailures()))
 		}
-		if err := c.can(f); err != nil {
+		if err := c.checkFailure(f); err != nil {
 			return nil, err
 		}
 		if !slices.Contains(found, f) {
@@ -69,15 +67,15 @@ func ParseFailures(text string, c Candidate) ([]Failure, error) {
 func AnyFailure() Candidate {
 	none := func() error { return nil }
 	return Candidate{
-		Open:    func(context.Context, ClientOptions) (*Client, error) { return nil, errors.New("not a candidate") },
-		Address: func(int) string { return "somewhere" },
-		Faults:  backend.Faults{Stop: none, Start: none},
-		Command: []string{"something"},
-		reach:   func(context.Context, int) (subjects.Server, error) { return subjects.Server{}, nil },
+		Open:       func(context.Context, ClientOptions) (*Client, error) { return nil, errors.New("not a candidate") },
+		Address:    func(int) string { return "somewhere" },
+		Faults:     backend.Faults{Stop: none, Start: none},
+		Command:    []string{"something"},
+		serverInfo: func(context.Context, int) (subjects.Server, error) { return subjects.Server{}, nil },
 	}
 }
 
-func join(failures []Failure) string {
+func joinFailures(failures []Failure) string {
 	names := make([]string, len(failures))
 	for i, f := range failures {
 		names[i] = string(f)
@@ -85,45 +83,43 @@ func join(failures []Failure) string {
 	return strings.Join(names, ", ")
 }
 
-func possible(c Candidate) []Failure {
-	return slices.DeleteFunc(Failures(), func(f Failure) bool { return c.can(f) != nil })
+func supportedFailures(c Candidate) []Failure {
+	return slices.DeleteFunc(allFailures(), func(f Failure) bool { return c.checkFailure(f) != nil })
 }
 
-// can says why a failure cannot be brought about.
-func (c Candidate) can(f Failure) error {
+// checkFailure returns an error if f cannot be injected into c.
+func (c Candidate) checkFailure(f Failure) error {
 	switch {
-	case f.bySignal() && (c.Command == nil || c.reach == nil):
-		return fmt.Errorf("%s: a holder on %s cannot be a process of its own", f, c.Backend)
+	case f.bySignal() && (c.Command == nil || c.serverInfo == nil):
+		return fmt.Errorf("%s: a holder on %s cannot run in a separate process", f, c.Backend)
 	case f == Pause && !live.CanStop:
 		return fmt.Errorf("%s: processes cannot be stopped on this system", f)
 	case f == Restart && (c.Faults.Stop == nil || c.Faults.Start == nil):
-		return fmt.Errorf("%s: the server of %s is not ours to stop, or would lose its data", f, c.Backend)
+		return fmt.Errorf("%s: the %s server cannot be restarted: it was not started here, or would lose its data", f, c.Backend)
 	case f != Crash && f != Restart && !c.networked():
-		return fmt.Errorf("%s: there is no network before %s that could be cut", f, c.Backend)
+		return fmt.Errorf("%s: backend %s has no network to partition", f, c.Backend)
 	}
 	return nil
 }
 
 func (c Candidate) networked() bool { return c.Address != nil && c.Address(0) != "" }
 
-// Network is what a healthy holder must live with.
+// Network describes the network of the healthy holders.
 type Network struct {
-	// Latency is added to each way between client and server, and up to Jitter
-	// more, drawn for each chunk of bytes.
+	// Latency is added in each direction, plus up to Jitter per chunk of bytes.
 	Latency, Jitter time.Duration
-	// LossPerMille of the requests are lost, and as many of the replies. The
-	// caller does not hear of it.
+	// LossPerMille is the fraction of requests, and of responses, that are silently
+	// dropped.
 	LossPerMille int64
 }
 
-// FailoverConfig says what MeasureFailover measures. Candidate is required; what
-// is 0 has the default that is named.
+// FailoverConfig configures MeasureFailover. Candidate is required; other fields have the
+// defaults given below.
 //
-// Each trial has a lock of its own, a holder, and clients that wait for the lock,
-// all on connections of their own. The holder writes to a protected resource
-// every WriteEvery for as long as it believes in its lease, and fails at a random
-// phase of it. The resource is in this process and refuses a token that is lower
-// than one that it has seen, on reads and on writes. Four parts are timed:
+// Each trial has its own lock, holder and waiters, each on its own connections. The holder
+// writes to a protected resource every WriteEvery while it considers its lease valid, and
+// fails at a random phase of the renewal interval. The resource is in this process, and
+// rejects reads and writes with a stale fencing token. Four intervals are timed:
 //
 //	last write   failure        takeover        grant        first write
 //	of the old      │               │             │            of the new
@@ -131,50 +127,43 @@ type Network struct {
 //	                │◄── detect ───►│◄─ acquire ─►│◄──── resume ───►│
 //	    │◄────────────────────── outage ───────────────────────────►│
 //
-//	detect    from the failure until a waiting client sends the write that wins the
-//	          lock
+//	detect    from the failure until a waiter sends the write that wins the lock
 //	acquire   from then until Acquire returns
-//	resume    from then until the new holder has read the resource and written to
-//	          it, with its token
-//	outage    from the moment at which the resource took the last write of the old
-//	          holder to that of the first write of the new one
+//	resume    from then until the new holder has read and written the resource
+//	outage    from the old holder's last write to the new holder's first
 //
-// "failover" is detect and acquire together, and "beyond the lease" what it took
-// longer than the lease itself, which is arithmetic. The old holder's last write comes at
-// most WriteEvery before it failed or ceased to believe; where it went on
-// writing after the failure (a partition), the outage is shorter than the
-// failover. "phase" is how long before the failure the holder had sent its last
-// successful write to the lock's key.
+// "failover" is detect plus acquire, and "beyond the lease" is the failover minus what
+// remained of the lease. "phase" is the age of the holder's last successful write to the
+// lock's key at the time of the failure. A partitioned holder keeps writing until its
+// lease expires, so its outage is shorter than its failover.
 type FailoverConfig struct {
 	Candidate Candidate
-	// Failures: a cell for each. Default: all that the candidate can have.
+	// Failures gives one cell each. Default: all that the candidate supports.
 	Failures []Failure
-	// Trials of a cell. Default 60.
+	// Trials is the number of trials per cell. Default 60.
 	Trials int
-	// Parallel trials at a time. Default 20.
+	// Parallel is the number of concurrent trials. Default 20.
 	Parallel int
-	// Waiters are the clients that wait for one lock. Default 1.
+	// Waiters is the number of waiters per lock. Default 1.
 	Waiters int
-	// WriteEvery is from one protected write of a holder to the next. Default
-	// TTL/200, at least 1 ms.
+	// WriteEvery is the interval between protected writes. Default TTL/200, at least 1ms.
 	WriteEvery time.Duration
 	// ResourceLatency is added to each access of the resource.
 	ResourceLatency time.Duration
-	// Downtime of a server that is restarted. Default 1.5 TTL.
+	// Downtime is how long Restart keeps the server down. Default 1.5 TTL.
 	Downtime time.Duration
-	// Healthy is how long HealthyHolders (default 30) hold locks on a network
-	// that is no worse than Network: how often one loses its lock although it is
-	// well is the price of a short lease. 0: that is not measured.
+	// Healthy is how long HealthyHolders clients (default 30) hold locks over Network, to
+	// count false failovers. Zero skips this cell.
 	Healthy        time.Duration
 	HealthyHolders int
 	Network        Network
-	// Progress is told how much of the time is over, about; nil: nobody is.
+	// Progress, if set, receives estimates of the elapsed and the total time.
 	Progress func(done, total time.Duration)
 }
 
 func (c FailoverConfig) withDefaults() FailoverConfig {
 	if c.Failures == nil {
-		c.Failures = possible(c.Candidate)
+		c.Failures = supportedFailures(c.Candidate)
 	}
 	if c.Trials == 0 {
 		c.Trials = 60
@@ -202,7 +191,6 @@ func (c FailoverConfig) withDefaults() FailoverConfig {
 	return c
 }
 
-// Validate refuses what cannot be measured.
 func (c FailoverConfig) Validate() error {
 	if err := c.Candidate.validate(); err != nil {
 		return err
@@ -212,7 +200,7 @@ func (c FailoverConfig) Validate() error {
 		name        string
 		value, most int
 	}{{"trials", c.Trials, 100_000}, {"parallel", c.Parallel, maxClients}, {"waiters", c.Waiters, maxClients}, {"holders", c.HealthyHolders, maxClients}} {
-		if err := within(n.name, n.value, n.most); err != nil {
+		if err := checkRange(n.name, n.value, n.most); err != nil {
 			return err
 		}
 	}
@@ -229,38 +217,38 @@ func (c FailoverConfig) Validate() error {
 		return fmt.Errorf("loss of %d per mille is not between 0 and 1000", p)
 	}
 	if c.Network.Latency+c.Network.Jitter > 0 && c.Healthy > 0 && !c.Candidate.networked() {
-		return fmt.Errorf("there is no network before %s that could have a latency or jitter", c.Candidate.Backend)
+		return fmt.Errorf("backend %s has no network to add latency or jitter to", c.Candidate.Backend)
 	}
 	for _, f := range c.Failures {
-		if err := c.Candidate.can(f); err != nil {
+		if err := c.Candidate.checkFailure(f); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// failoverRun is one MeasureFailover under way.
+// failoverRun is the state of one MeasureFailover call.
 type failoverRun struct {
 	c      FailoverConfig
 	ttl    time.Duration
 	result *Result
 	seed   uint64
-	trials int    // begun so far
-	prefix string // of locks, where several runs share a store
+	trials int    // started so far
+	prefix string // lock name prefix, for runs that share a store
 	done   time.Duration
 	total  time.Duration
 }
 
-// MeasureFailover measures how long a lock is without a holder that works when
-// one fails, and what that readiness costs: how often a holder that is well loses
-// its lock. When ctx ends it returns what there is, Incomplete, and no error; any
-// other end before all is measured is an error, beside what there is.
+// MeasureFailover measures how long a lock has no working holder after a failure, and how
+// often a healthy holder loses its lock. If ctx is canceled, it returns a partial result
+// marked Incomplete and a nil error. Other failures return the partial result with an
+// error.
 func MeasureFailover(ctx context.Context, c FailoverConfig) (*Result, error) {
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	r := &failoverRun{c: c, ttl: c.Candidate.Settings.TTL, result: Here(Failover), seed: uint64(time.Now().UnixNano())}
+	r := &failoverRun{c: c, ttl: c.Candidate.Settings.TTL, result: New(Failover), seed: uint64(time.Now().UnixNano())}
 	if c.Candidate.Server != "" {
 		r.result.Notes = append(r.result.Notes, c.Candidate.Backend+": "+c.Candidate.Server)
 	}
@@ -276,7 +264,7 @@ func MeasureFailover(ctx context.Context, c FailoverConfig) (*Result, error) {
 	err := r.measure(ctx)
 	if ctx.Err() != nil {
 		r.result.Incomplete = true
-		r.result.Notes = append(r.result.Notes, "interrupted: what had been measured until then")
+		r.result.Notes = append(r.result.Notes, "interrupted: the results are partial")
 		return r.result, nil
 	}
 	return r.result, err

@@ -14,11 +14,11 @@ import (
 
 var failoverParts = []string{"detect", "acquire", "resume", "outage", "failover"}
 
-// checkFailover checks that the parts of a cell fit together.
+// checkFailover checks that the phases of a cell are consistent.
 func checkFailover(t *testing.T, c bench.Cell, trials int, ttl time.Duration) {
 	t.Helper()
 	for _, name := range failoverParts {
-		d := distribution(t, c, name)
+		d := NewDistribution(t, c, name)
 		if d.Count != int64(trials) {
 			t.Errorf("%s: %d of %d trials in %s", c.Name, d.Count, trials, name)
 		}
@@ -28,11 +28,11 @@ func checkFailover(t *testing.T, c bench.Cell, trials int, ttl time.Duration) {
 			t.Errorf("%s: %s is %+v, its median %d ns", c.Name, name, m, q.Value)
 		}
 	}
-	mean := func(name string) float64 { return distribution(t, c, name).Mean }
+	mean := func(name string) float64 { return NewDistribution(t, c, name).Mean }
 	if sum, whole := mean("detect")+mean("acquire"), mean("failover"); math.Abs(sum-whole) > 1 {
 		t.Errorf("%s: detect and acquire are %g together, the failover %g", c.Name, sum, whole)
 	}
-	if phase := distribution(t, c, "phase"); phase.Min < 0 {
+	if phase := NewDistribution(t, c, "phase"); phase.Min < 0 {
 		t.Errorf("%s: a holder failed %d ns before it renewed", c.Name, -phase.Min)
 	}
 	if refused := metric(t, c, "stale accesses refused").Value; refused != 0 {
@@ -40,7 +40,7 @@ func checkFailover(t *testing.T, c bench.Cell, trials int, ttl time.Duration) {
 	}
 }
 
-func TestFailoverOnNATSOfEveryKind(t *testing.T) {
+func TestFailoverAllFailuresOnNATS(t *testing.T) {
 	slow.Test(t)
 	// Long enough for a holder to keep its lock on a busy machine.
 	const ttl, trials = 1500 * time.Millisecond, 6
@@ -54,29 +54,28 @@ func TestFailoverOnNATSOfEveryKind(t *testing.T) {
 	for _, f := range []bench.Failure{bench.Crash, bench.Partition, bench.PartitionRequests, bench.PartitionReplies, bench.Restart} {
 		checkFailover(t, cell(t, r, "nats/"+string(f)), trials, ttl)
 	}
-	// What a failover takes is the rest of the lease, and what comes on top; no
-	// renewal arrives after these failures.
+	// No renewal arrives after these failures, so a failover is the rest of the lease plus
+	// the overhead.
 	for _, f := range []bench.Failure{bench.Crash, bench.Partition, bench.PartitionRequests} {
 		c := cell(t, r, "nats/"+string(f))
-		late := distribution(t, c, bench.LatenessName)
-		rest := float64(ttl+ttl/100) - distribution(t, c, "phase").Mean
-		if sum := rest + late.Mean; late.Count != trials || math.Abs(sum-distribution(t, c, "failover").Mean) > 1 || !strings.Contains(strings.Join(c.Notes, "\n"), "is arithmetic") {
-			t.Errorf("%s: %g ns are left of the lease and %g come on top, but a failover takes %g", f, rest, late.Mean, distribution(t, c, "failover").Mean)
+		late := NewDistribution(t, c, bench.OverheadName)
+		rest := float64(ttl+ttl/100) - NewDistribution(t, c, "phase").Mean
+		if sum := rest + late.Mean; late.Count != trials || math.Abs(sum-NewDistribution(t, c, "failover").Mean) > 1 || !strings.Contains(strings.Join(c.Notes, "\n"), "the rest of the lease") {
+			t.Errorf("%s: rest of lease %g ns + overhead %g, but failover is %g", f, rest, late.Mean, NewDistribution(t, c, "failover").Mean)
 		}
 	}
-	if _, ok := cell(t, r, "nats/partition-replies").Distribution(bench.LatenessName); ok {
-		t.Error("a holder whose requests arrive goes on renewing: nothing is known of its lease")
+	if _, ok := cell(t, r, "nats/partition-replies").Distribution(bench.OverheadName); ok {
+		t.Error("unexpected overhead for partition-replies, where renewals still arrive")
 	}
-	// A holder that is cut off writes on until its lease is over; one that crashed
-	// does not.
-	outage := func(f bench.Failure) float64 { return distribution(t, cell(t, r, "nats/"+string(f)), "outage").Mean }
-	failover := distribution(t, cell(t, r, "nats/partition"), "failover").Mean
-	if outage(bench.Partition) >= failover || outage(bench.Crash) < distribution(t, cell(t, r, "nats/crash"), "failover").Mean {
+	// A partitioned holder keeps writing until its lease expires; a crashed one does not.
+	outage := func(f bench.Failure) float64 { return NewDistribution(t, cell(t, r, "nats/"+string(f)), "outage").Mean }
+	failover := NewDistribution(t, cell(t, r, "nats/partition"), "failover").Mean
+	if outage(bench.Partition) >= failover || outage(bench.Crash) < NewDistribution(t, cell(t, r, "nats/crash"), "failover").Mean {
 		t.Errorf("outages of %g and %g ns, a failover of %g", outage(bench.Partition), outage(bench.Crash), failover)
 	}
-	// Nobody is granted a lock by a server that is down.
-	if down := distribution(t, cell(t, r, "nats/restart"), "failover"); down.Min < int64(ttl+ttl/2) {
-		t.Errorf("granted %s after a server went down that was down for longer", time.Duration(down.Min))
+	// No lock is granted while the server is down.
+	if down := NewDistribution(t, cell(t, r, "nats/restart"), "failover"); down.Min < int64(ttl+ttl/2) {
+		t.Errorf("granted after %s, while the server was still down", time.Duration(down.Min))
 	}
 	if held := metric(t, cell(t, r, "nats/healthy/latency=1ms/jitter=1ms/loss=0"), "held").Value; held <= 0 || held > 60*3 {
 		t.Errorf("three holders held locks for %g s", held)
@@ -86,7 +85,7 @@ func TestFailoverOnNATSOfEveryKind(t *testing.T) {
 	}
 }
 
-func TestWhatIsSlowShowsInItsPart(t *testing.T) {
+func TestFailoverAttributesDelayToPhase(t *testing.T) {
 	slow.Test(t)
 	const ttl, trials, delay = 600 * time.Millisecond, 6, 40 * time.Millisecond
 	// Client 0 of each pair holds, client 1 waits.
@@ -102,7 +101,7 @@ func TestWhatIsSlowShowsInItsPart(t *testing.T) {
 	}
 	slowStore := cell(t, r, "memory/crash")
 	checkFailover(t, slowStore, trials, ttl)
-	if d := distribution(t, slowStore, "acquire"); d.Min < int64(delay) {
+	if d := NewDistribution(t, slowStore, "acquire"); d.Min < int64(delay) {
 		t.Errorf("the store took %s longer, and an acquire %s", delay, time.Duration(d.Min))
 	}
 	r, err = bench.MeasureFailover(t.Context(), bench.FailoverConfig{
@@ -113,12 +112,12 @@ func TestWhatIsSlowShowsInItsPart(t *testing.T) {
 	}
 	slowResource := cell(t, r, "memory/crash")
 	checkFailover(t, slowResource, trials, ttl)
-	if d := distribution(t, slowResource, "resume"); d.Min < int64(2*delay) {
+	if d := NewDistribution(t, slowResource, "resume"); d.Min < int64(2*delay) {
 		t.Errorf("two accesses of the resource took %s each, and to resume %s", delay, time.Duration(d.Min))
 	}
 }
 
-func TestABadNetworkCostsHealthyHoldersTheirLocks(t *testing.T) {
+func TestFalseFailoversOnLossyNetwork(t *testing.T) {
 	r, err := bench.MeasureFailover(t.Context(), bench.FailoverConfig{
 		Candidate: candidate(t, "memory", "reference", subjects.Settings{TTL: 150 * time.Millisecond}), Failures: []bench.Failure{},
 		Healthy: 3 * time.Second, HealthyHolders: 10, Network: bench.Network{LossPerMille: 400},
@@ -136,7 +135,7 @@ func TestABadNetworkCostsHealthyHoldersTheirLocks(t *testing.T) {
 	}
 }
 
-func TestAnInterruptedFailoverTellsWhatThereIs(t *testing.T) {
+func TestFailoverInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	batches := 0
@@ -152,15 +151,15 @@ func TestAnInterruptedFailoverTellsWhatThereIs(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := cell(t, r, "memory/crash")
-	if n := distribution(t, c, "failover").Count; n > 8 || !r.Incomplete || len(c.Notes) == 0 {
+	if n := NewDistribution(t, c, "failover").Count; n > 8 || !r.Incomplete || len(c.Notes) == 0 {
 		t.Errorf("%d trials, incomplete %v, %v", n, r.Incomplete, c.Notes)
 	}
 }
 
-func TestFailuresThatCannotBeBroughtAboutAreRefused(t *testing.T) {
+func TestFailoverInvalidConfig(t *testing.T) {
 	c := candidate(t, "memory", "reference", subjects.Settings{})
 	for text, want := range map[string]string{
-		"partition": "no network", "restart": "not ours to stop", "pause": "a process of its own", "quake": "there are crash",
+		"partition": "no network", "restart": "cannot be restarted", "pause": "a separate process", "quake": "there are crash",
 	} {
 		if _, err := bench.ParseFailures(text, c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", text, err)
@@ -178,8 +177,8 @@ func TestFailuresThatCannotBeBroughtAboutAreRefused(t *testing.T) {
 		"no network":    {Candidate: c, Healthy: time.Second, Network: bench.Network{Latency: time.Second}},
 		"downtime -1s":  {Candidate: c, Downtime: -time.Second},
 		"waiters 9999":  {Candidate: c, Waiters: 9999},
-		"no network b":  {Candidate: c, Failures: []bench.Failure{bench.Partition}},
-		"without a nam": {},
+		"no network to": {Candidate: c, Failures: []bench.Failure{bench.Partition}},
+		"has no name":   {},
 	} {
 		if _, err := bench.MeasureFailover(t.Context(), f); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", want, err)

@@ -11,28 +11,28 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// outcome is what the trials of a cell came to.
-type outcome struct {
-	mu      sync.Mutex
-	times   []times
-	missing int             // the lock did not pass on
-	void    int             // it did so before the failure
-	down    []time.Duration // from the call that stopped a server to the return of that which started it
-	failure error
+// trialResults collects the trials of one cell.
+type trialResults struct {
+	mu         sync.Mutex
+	times      []trialTimes
+	noTakeover int             // trials in which no waiter got the lock
+	invalid    int             // trials in which the lock was lost before the failure
+	downtimes  []time.Duration // from stopping the server until it was up again
+	err        error
 }
 
-func (o *outcome) add(t times, err error) {
+func (o *trialResults) add(t trialTimes, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
 	case err == nil:
 		o.times = append(o.times, t)
 	case errors.Is(err, errNoFailover):
-		o.missing++
-	case errors.Is(err, errVoid):
-		o.void++
-	case o.failure == nil:
-		o.failure = err
+		o.noTakeover++
+	case errors.Is(err, errLostEarly):
+		o.invalid++
+	case o.err == nil:
+		o.err = err
 	}
 }
 
@@ -53,26 +53,26 @@ func (r *failoverRun) newTrials(f Failure, n int) []*trial {
 	return trials
 }
 
-// left is how many trials are still wanted. One that was void is made again, up
-// to as many as there should be: a machine that is too busy must come to an end.
-func (o *outcome) left(wanted int) int {
-	if o.failure != nil || o.void > wanted {
+// remaining returns the number of trials still to run. Invalid trials are repeated, but
+// only up to wanted times, so that a run on an overloaded machine ends.
+func (o *trialResults) remaining(wanted int) int {
+	if o.err != nil || o.invalid > wanted {
 		return 0
 	}
-	return max(0, wanted-len(o.times)-o.missing)
+	return max(0, wanted-len(o.times)-o.noTakeover)
 }
 
-// cell measures one failure, in batches of trials side by side.
+// cell measures one kind of failure in batches of concurrent trials.
 func (r *failoverRun) cell(ctx context.Context, f Failure) error {
-	var o outcome
-	beside, err := r.monitorInterference(ctx)
+	var o trialResults
+	monitor, err := r.monitorInterference(ctx)
 	if err != nil {
 		return err
 	}
-	for o.left(r.c.Trials) > 0 && ctx.Err() == nil {
-		trials := r.newTrials(f, min(o.left(r.c.Trials), r.c.Parallel))
+	for o.remaining(r.c.Trials) > 0 && ctx.Err() == nil {
+		trials := r.newTrials(f, min(o.remaining(r.c.Trials), r.c.Parallel))
 		if f == Restart {
-			beside.stop() // a raw write beside a server that is down says nothing
+			monitor.stop() // the baseline is meaningless while the server is down
 			r.restartBatch(ctx, trials, &o)
 			r.advance(r.c.Downtime)
 		} else {
@@ -80,52 +80,51 @@ func (r *failoverRun) cell(ctx context.Context, f Failure) error {
 		}
 		r.advance(r.ttl + 2*r.c.Candidate.Settings.RenewEvery)
 	}
-	beside.stop()
+	monitor.stop()
 	if len(o.times) > 0 {
-		r.result.Cells = append(r.result.Cells, r.describe(f, &o, beside))
+		r.result.Cells = append(r.result.Cells, r.describe(f, &o, monitor))
 	}
 	if len(o.times) < r.c.Trials {
 		r.result.Incomplete = true
 	}
-	return o.failure
+	return o.err
 }
 
-// batch runs trials side by side and waits for them.
-func (r *failoverRun) batch(ctx context.Context, trials []*trial, o *outcome) {
+// batch runs trials concurrently and waits for them.
+func (r *failoverRun) batch(ctx context.Context, trials []*trial, o *trialResults) {
 	var all sync.WaitGroup
 	for _, t := range trials {
 		all.Go(func() {
-			defer t.disarm()
-			if err := t.arm(ctx); err != nil {
-				o.add(times{}, err)
+			defer t.tearDown()
+			if err := t.setUp(ctx); err != nil {
+				o.add(trialTimes{}, err)
 				return
 			}
-			o.add(t.perform(ctx, t.strikeAlone))
+			o.add(t.run(ctx, t.injectFailure))
 		})
 	}
 	all.Wait()
 }
 
-// restartBatch is a batch that shares one restart of the server: each trial
-// meets it at its own phase. The server is up again when it returns, or the
-// outcome says why not.
-func (r *failoverRun) restartBatch(ctx context.Context, trials []*trial, o *outcome) {
+// restartBatch is like batch, but all trials share one server restart, each at its own
+// phase. When it returns, the server is up or o.err is set.
+func (r *failoverRun) restartBatch(ctx context.Context, trials []*trial, o *trialResults) {
 	var all, ready sync.WaitGroup
-	struck := make(chan struct{}) // closed with the failure
+	serverDown := make(chan struct{}) // closed when the server has been stopped
 	for _, t := range trials {
 		ready.Add(1)
 		all.Go(func() {
-			defer t.disarm()
+			defer t.tearDown()
 			here := sync.OnceFunc(ready.Done)
 			defer here()
-			if err := t.arm(ctx); err != nil {
-				o.add(times{}, err)
+			if err := t.setUp(ctx); err != nil {
+				o.add(trialTimes{}, err)
 				return
 			}
-			o.add(t.perform(ctx, func(ctx context.Context) error {
+			o.add(t.run(ctx, func(ctx context.Context) error {
 				here()
 				select {
-				case <-struck:
+				case <-serverDown:
 					return nil
 				case <-ctx.Done():
 					return context.Cause(ctx)
@@ -134,94 +133,92 @@ func (r *failoverRun) restartBatch(ctx context.Context, trials []*trial, o *outc
 		})
 	}
 	ready.Wait()
-	// Each acquired at a time of its own; one more of them spreads the failure.
-	_ = pause(ctx, time.Duration(rand.Int64N(int64(r.c.Candidate.Settings.RenewEvery))))
+	// The holders acquired at random times; a further random delay spreads their phases.
+	_ = sleep(ctx, time.Duration(rand.Int64N(int64(r.c.Candidate.Settings.RenewEvery))))
 	if ctx.Err() == nil {
 		for _, t := range trials {
-			t.failNow()
+			t.markFailure()
 		}
 		stopped := time.Now()
 		err := r.c.Candidate.Faults.Stop()
-		close(struck)
-		_ = pause(ctx, r.c.Downtime)
+		close(serverDown)
+		_ = sleep(ctx, r.c.Downtime)
 		if err = errors.Join(err, r.c.Candidate.Faults.Start()); err != nil {
-			o.add(times{}, fmt.Errorf("restart of %s: %w", r.c.Candidate.Backend, err))
+			o.add(trialTimes{}, fmt.Errorf("restart of %s: %w", r.c.Candidate.Backend, err))
 		}
-		o.down = append(o.down, time.Since(stopped))
+		o.downtimes = append(o.downtimes, time.Since(stopped))
 	}
 	all.Wait()
 }
 
-// describe makes the cell.
-func (r *failoverRun) describe(f Failure, o *outcome, beside *interferenceMonitor) Cell {
+// describe summarizes the trials.
+func (r *failoverRun) describe(f Failure, o *trialResults, monitor *interferenceMonitor) Cell {
 	c := r.c.Candidate.cell(string(f), Label{"failure", string(f)}, Label{"waiters", fmt.Sprint(r.c.Waiters)})
-	part := func(name string, get func(times) time.Duration, tried bool) {
+	part := func(name string, get func(trialTimes) time.Duration, tried bool) {
 		var all []time.Duration
 		for _, t := range o.times {
-			if !tried || t.tried {
+			if !tried || t.sawTakeover {
 				all = append(all, get(t))
 			}
 		}
-		d, ok := distribution(name, all)
-		c.addDistribution(d, ok)
+		d, ok := NewDistribution(name, all)
+		c.AddDistribution(d, ok)
 		if ok && name != "phase" {
 			c.addShares(d, all, r.ttl)
 		}
 	}
-	part("detect", func(t times) time.Duration { return t.detect }, true)
-	part("acquire", func(t times) time.Duration { return t.acquire }, true)
-	part("resume", func(t times) time.Duration { return t.resume }, false)
-	part("outage", func(t times) time.Duration { return t.outage }, false)
-	part("failover", func(t times) time.Duration { return t.failover }, false)
-	if !f.bySignal() { // the renewals of another process are not seen
-		part("phase", func(t times) time.Duration { return t.phase }, false)
+	part("detect", func(t trialTimes) time.Duration { return t.detect }, true)
+	part("acquire", func(t trialTimes) time.Duration { return t.acquire }, true)
+	part("resume", func(t trialTimes) time.Duration { return t.resume }, false)
+	part("outage", func(t trialTimes) time.Duration { return t.outage }, false)
+	part("failover", func(t trialTimes) time.Duration { return t.failover }, false)
+	if !f.bySignal() { // renewals in another process are not traced
+		part("phase", func(t trialTimes) time.Duration { return t.phase }, false)
 	}
-	r.addLateness(&c, f, o)
+	r.addOverhead(&c, f, o)
 	c.Metrics = append(c.Metrics, Metric{Name: "trials", Unit: "trials", Value: float64(len(o.times))})
-	stale, doubled := int64(0), 0
+	stale, overlaps := int64(0), 0
 	for _, t := range o.times {
 		stale += t.stale
-		if t.doubled {
-			doubled++
+		if t.overlapped {
+			overlaps++
 		}
 	}
 	c.Metrics = append(c.Metrics, Metric{Name: "stale accesses refused", Unit: "accesses", Value: float64(stale), Better: LowerIsBetter},
-		Metric{Name: "two holders", Unit: "trials", Value: float64(doubled), Better: LowerIsBetter})
-	if doubled > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("in %d trials the old holder still believed in its lease when the new one was granted, and went on writing: their outage says nothing", doubled))
+		Metric{Name: "two holders", Unit: "trials", Value: float64(overlaps), Better: LowerIsBetter})
+	if overlaps > 0 {
+		c.Notes = append(c.Notes, fmt.Sprintf("in %d trials the old holder still considered its lease valid at the next grant and kept writing, so their outage is meaningless", overlaps))
 	}
 	if n := len(o.times); n < r.c.Trials {
 		c.Notes = append(c.Notes, fmt.Sprintf("%d of %d trials", n, r.c.Trials))
 	}
-	if o.missing > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("in %d further trials the lock did not pass to another client", o.missing))
+	if o.noTakeover > 0 {
+		c.Notes = append(c.Notes, fmt.Sprintf("in %d further trials the lock did not pass to another client", o.noTakeover))
 	}
-	if o.void > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("%d further trials do not count: the holder lost its lock before it was made to fail, so the machine is too busy, or the ttl too short for it", o.void))
+	if o.invalid > 0 {
+		c.Notes = append(c.Notes, fmt.Sprintf("%d further trials were discarded: the holder lost its lock before the injected failure, so the machine is too busy or the ttl too short", o.invalid))
 	}
 	if f == Restart {
-		c.addDistribution(distribution("downtime", o.down))
-		c.Notes = append(c.Notes, fmt.Sprintf("the server was started again after %s (downtime is until that had been done); up to %d locks met the same restart, so the samples are not quite independent",
+		c.AddDistribution(NewDistribution("downtime", o.downtimes))
+		c.Notes = append(c.Notes, fmt.Sprintf("the server was restarted after %s (downtime includes its startup); up to %d trials shared each restart, so the samples are not independent",
 			r.c.Downtime, r.c.Parallel))
 	}
-	if len(o.times) > 0 && !o.times[0].tried {
-		c.Notes = append(c.Notes, "the requests of this lock cannot be seen: detect and acquire are not told apart")
+	if len(o.times) > 0 && !o.times[0].sawTakeover {
+		c.Notes = append(c.Notes, "this lock's requests are not traced, so the failover is not split into detect and acquire")
 	}
-	beside.describe(&c, r.ttl)
+	monitor.describe(&c, r.ttl)
 	return c
 }
 
-// LatenessName is the distribution of what a failover takes beyond what its lease
+// OverheadName is the distribution of what a failover takes beyond what its lease
 // says.
-const LatenessName = "beyond the lease"
+const OverheadName = "beyond the lease"
 
-// addLateness tells what was measured from what could have been computed. A
-// holder that fails has its lease for the rest of it: the ttl, and the drift that
-// is allowed for, less the age of its last renewal. That is nearly all of a
-// failover, on any machine, and its quantiles are those of the phase. What comes
-// on top is the lock's and the machine's. It is of the failures after which no
-// renewal arrives.
-func (r *failoverRun) addLateness(c *Cell, f Failure, o *outcome) {
+// addOverhead reports the part of each failover that the lease does not explain. Most of a
+// failover is the rest of the lease: Candidate.Lease minus the age of the last renewal, on
+// any machine. Only the excess depends on the implementation and the machine. It is known
+// only for failures after which no renewal reaches the store.
+func (r *failoverRun) addOverhead(c *Cell, f Failure, o *trialResults) {
 	if r.c.Candidate.Name != reference.Name || f != Crash && f != Partition && f != PartitionRequests {
 		return
 	}
@@ -230,13 +227,13 @@ func (r *failoverRun) addLateness(c *Cell, f Failure, o *outcome) {
 	for _, t := range o.times {
 		late = append(late, max(0, t.failover-(lease-t.phase)))
 	}
-	c.addDistribution(distribution(LatenessName, late))
+	c.AddDistribution(NewDistribution(OverheadName, late))
 	c.Notes = append(c.Notes, fmt.Sprintf(
-		"of a failover %s less the age of the last renewal (phase) is arithmetic: the ttl and the clock drift that the lock allows for; %q is what was measured on top", lease, LatenessName))
+		"a failover includes the rest of the lease: %s (the ttl plus the drift allowance) minus the age of the last renewal (phase); %q is the excess", lease, OverheadName))
 }
 
-// addShares gives a part as a share of the ttl: its median with the samples, and
-// its 99th percentile.
+// addTTLRatios adds the median (with its samples) and the p99 of d as fractions of the
+// TTL.
 func (c *Cell) addShares(d Distribution, all []time.Duration, ttl time.Duration) {
 	samples := make([]float64, len(all))
 	for i, t := range all {

@@ -9,53 +9,53 @@ import (
 	"github.com/lockproof/lockproof/live"
 )
 
-// healthy are holders to whom nothing happens but the network.
-type healthy struct {
+// healthyHolders counts the leases lost by holders whose only fault is a bad network.
+type healthyHolders struct {
 	r *failoverRun
 
-	mu      sync.Mutex
-	held    time.Duration // by all together
-	lost    int64
-	failure error
+	mu   sync.Mutex
+	held time.Duration // summed over all holders
+	lost int64
+	err  error
 }
 
-// falseFailovers measures how often a holder that is well loses its lock. Time counts
-// while a lock is held; a holder that lost it acquires it again.
+// falseFailovers measures how often a healthy holder loses its lock, per hour held. A
+// holder that loses its lock acquires it again.
 func (r *failoverRun) falseFailovers(ctx context.Context) error {
-	h := &healthy{r: r}
-	limited, cancel := context.WithCancel(ctx)
+	h := &healthyHolders{r: r}
+	runCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	begun := time.Now()
+	start := time.Now()
 	var all sync.WaitGroup
 	for i := range r.c.HealthyHolders {
 		all.Go(func() {
-			if err := h.holder(limited, i); err != nil && limited.Err() == nil {
+			if err := h.holder(runCtx, i); err != nil && runCtx.Err() == nil {
 				h.mu.Lock()
-				h.failure = err
+				h.err = err
 				h.mu.Unlock()
 				cancel()
 			}
 		})
 	}
-	for ends := begun.Add(r.c.Healthy); time.Now().Before(ends) && limited.Err() == nil; {
+	for ends := start.Add(r.c.Healthy); time.Now().Before(ends) && runCtx.Err() == nil; {
 		step := min(time.Second, max(time.Until(ends), time.Millisecond))
-		_ = pause(limited, step)
+		_ = sleep(runCtx, step)
 		r.advance(step)
 	}
 	cancel()
 	all.Wait()
 	if h.held > 0 {
-		r.result.Cells = append(r.result.Cells, h.cell(time.Since(begun)))
+		r.result.Cells = append(r.result.Cells, h.cell(time.Since(start)))
 	}
-	return h.failure
+	return h.err
 }
 
-// holder holds one lock until ctx ends.
-func (h *healthy) holder(ctx context.Context, i int) error {
+// holder holds one lock until ctx is done.
+func (h *healthyHolders) holder(ctx context.Context, i int) error {
 	c := h.r.c
-	place := ClientOptions{Number: i, Faults: live.NewStoreFaults(fmt.Sprintf("c%d", i), newChoices(h.r.seed+uint64(i)))}
-	place.Faults.AddLoseRequest(c.Network.LossPerMille)
-	place.Faults.AddLoseReply(c.Network.LossPerMille)
+	opts := ClientOptions{Number: i, Faults: live.NewStoreFaults(fmt.Sprintf("c%d", i), newChoices(h.r.seed+uint64(i)))}
+	opts.Faults.AddLoseRequest(c.Network.LossPerMille)
+	opts.Faults.AddLoseReply(c.Network.LossPerMille)
 	if c.Network.Latency+c.Network.Jitter > 0 {
 		proxy, err := live.NewProxy(c.Candidate.Address(i), live.ProxyConfig{Name: fmt.Sprintf("c%d", i), Chooser: newChoices(h.r.seed + uint64(i))})
 		if err != nil {
@@ -66,9 +66,9 @@ func (h *healthy) holder(ctx context.Context, i int) error {
 			proxy.AddLatency(way, c.Network.Latency)
 			proxy.AddJitter(way, c.Network.Jitter)
 		}
-		place.Via = proxy.Addr()
+		opts.Via = proxy.Addr()
 	}
-	client, err := c.Candidate.Open(ctx, place)
+	client, err := c.Candidate.Open(ctx, opts)
 	if err != nil {
 		return err
 	}
@@ -81,13 +81,13 @@ func (h *healthy) holder(ctx context.Context, i int) error {
 	return nil
 }
 
-// holdOnce acquires and holds until the lock is lost or ctx ends.
-func (h *healthy) holdOnce(ctx context.Context, client *Client, name string) error {
+// holdOnce acquires the lock and holds it until it is lost or ctx is done.
+func (h *healthyHolders) holdOnce(ctx context.Context, client *Client, name string) error {
 	l, err := client.Locker.Acquire(ctx, name, noOptions)
 	if err != nil {
 		return fmt.Errorf("acquire %s: %w", name, err)
 	}
-	begun := time.Now()
+	start := time.Now()
 	lost := false
 	select {
 	case <-l.Lost().Done():
@@ -95,19 +95,19 @@ func (h *healthy) holdOnce(ctx context.Context, client *Client, name string) err
 	case <-ctx.Done():
 	}
 	h.mu.Lock()
-	h.held += time.Since(begun)
+	h.held += time.Since(start)
 	if lost {
 		h.lost++
 	}
 	h.mu.Unlock()
 	if !lost && client.Kill != nil {
-		client.Kill() // a release through a bad network would take its time
+		client.Kill() // a release over the bad network would be slow
 	}
 	return nil
 }
 
-// cell gives the rate with its interval, and from how much it was extrapolated.
-func (h *healthy) cell(lasted time.Duration) Cell {
+// cell reports the rate of false failovers with its confidence interval.
+func (h *healthyHolders) cell(elapsed time.Duration) Cell {
 	c, n := h.r.c, h.r.c.Network
 	cell := c.Candidate.cell(fmt.Sprintf("healthy/latency=%s/jitter=%s/loss=%d", n.Latency, n.Jitter, n.LossPerMille),
 		Label{"failure", "none"}, Label{"latency", n.Latency.String()}, Label{"jitter", n.Jitter.String()}, Label{"loss", fmt.Sprintf("%g%%", float64(n.LossPerMille)/10)})
@@ -118,7 +118,7 @@ func (h *healthy) cell(lasted time.Duration) Cell {
 		Metric{Name: "false failovers seen", Unit: "losses", Value: float64(h.lost)},
 		Metric{Name: "held", Unit: "s", Value: h.held.Seconds()})
 	cell.Notes = append(cell.Notes, fmt.Sprintf(
-		"%d holders lost their locks %d times in %s, in which they held them for %s together; that is extrapolated to the hour of one holder as if losses came independently",
-		c.HealthyHolders, h.lost, lasted.Round(time.Second), h.held.Round(time.Second)))
+		"%d holders lost their locks %d times in %s (%s held in total); the rate per holder-hour is extrapolated assuming independent losses",
+		c.HealthyHolders, h.lost, elapsed.Round(time.Second), h.held.Round(time.Second)))
 	return cell
 }

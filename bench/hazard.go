@@ -12,42 +12,42 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// How often a healthy holder loses its lease is not found by waiting for it: a
-// cut a week gives a dozen in 2,000 hours, and three losses or six are chance.
-// What goes wrong, and how often, is known; it is the profile. So each trial
-// begins at a cut, a pause, a sleep or a lost request, at a random phase of the
-// renewal, and only the share of them that cost the lease is simulated:
+// False failovers are too rare to count directly: weekly partitions give a dozen episodes
+// in 2,000 simulated hours, and the few losses among them are noise. But the profile says
+// how often each hazard occurs, so only the probability that it costs the lease needs
+// simulating. Each trial starts with a partition, pause, suspend or lost request at a
+// random phase of the renewal interval:
 //
-//	rate = sum over hazards of (how often it comes) x (how often it costs the lease)
+//	rate = sum over hazards of frequency × P(lease lost)
 //
-// Lengths are taken by doublings, each a hazard of its own, and at even distances
-// within one. That two episodes meet is left out.
+// Episode lengths are stratified: each doubling of the length is a separate hazard,
+// sampled evenly. Overlapping episodes are ignored.
 
-// hazard is one kind of thing that goes wrong, of about one size.
+// hazard is one kind of fault with a narrow range of lengths.
 type hazard struct {
-	kind    fault.Kind // "": requests that are not answered
+	kind    fault.Kind // "" for unanswered requests
 	length  Span
-	calls   int     // not answered, in a row
-	late    bool    // they were carried out, and the answer came too late
-	perHour float64 // how often it comes
-	certain bool    // it costs the lease: not simulated
+	calls   int  // consecutive unanswered requests
+	late    bool // the requests are applied, but the responses time out
+	perHour float64
+	certain bool // assumed to cost the lease; not simulated
 
 	episodes, lost int64
 }
 
-// Estimate is a rate and what bounds it with 95 % confidence.
-type Estimate struct{ Rate, Low, High Frequency }
+// rateEstimate is a rate with its 95% confidence interval.
+type rateEstimate struct{ Rate, Low, High Frequency }
 
-// longestRun bounds the hazards of unanswered requests; a longer run of them is
-// taken to cost the lease. rareRun is how seldom a run may come, in an hour, to be
-// left out likewise: once in ten thousand years.
+// Bursts of unanswered requests are simulated up to a length of maxBurst, and down to
+// minBurstRate per hour (once in ten thousand years). Longer or rarer bursts are assumed
+// to cost the lease.
 const (
-	longestRun = 24
-	rareRun    = 1e-8
+	maxBurst     = 24
+	minBurstRate = 1e-8
 )
 
-// hazards lists what can go wrong for a holder.
-func (c PredictConfig) hazards() []hazard {
+// hazards returns the hazards that the profile implies for a holder.
+func (c predictConfig) hazards() []hazard {
 	var all []hazard
 	for _, e := range c.Profile.episodes() {
 		spans := e.Length.doublings()
@@ -55,29 +55,29 @@ func (c PredictConfig) hazards() []hazard {
 			all = append(all, hazard{kind: e.kind, length: s, perHour: 1 / e.Every.Hours() / float64(len(spans))})
 		}
 	}
-	kept := 1 - float64(c.Profile.LossPPM)/maxPartsPerMillion
-	all = append(all, c.runs(1-kept*kept, false)...)
-	return append(all, c.runs(slower(c.writes(), c.Settings.RequestTimeout), true)...)
+	kept := 1 - float64(c.Profile.LossPPM)/million
+	all = append(all, c.bursts(1-kept*kept, false)...)
+	return append(all, c.bursts(fractionAbove(c.writes(), c.Settings.RequestTimeout), true)...)
 }
 
-// runs are requests in a row that get no answer in time, if that is what becomes
-// of a share of them. Where more than some in a hundred are late the rate is too
-// high: a run that was begun on purpose meets others.
-func (c PredictConfig) runs(share float64, late bool) []hazard {
-	if share == 0 {
+// bursts returns the hazards of consecutive unanswered requests, given the fraction of
+// requests that go unanswered. If more than a few percent are late, it overestimates the
+// rate, because injected bursts run into natural ones.
+func (c predictConfig) bursts(fraction float64, late bool) []hazard {
+	if fraction == 0 {
 		return nil
 	}
 	var all []hazard
-	begin := float64(time.Hour) / float64(c.Settings.RenewEvery) * share // in an hour
-	for k := 1; begin >= rareRun && k <= longestRun; k++ {
-		all = append(all, hazard{calls: k, late: late, perHour: begin * (1 - share)})
-		begin *= share
+	begin := float64(time.Hour) / float64(c.Settings.RenewEvery) * fraction // per hour
+	for k := 1; begin >= minBurstRate && k <= maxBurst; k++ {
+		all = append(all, hazard{calls: k, late: late, perHour: begin * (1 - fraction)})
+		begin *= fraction
 	}
 	return append(all, hazard{perHour: begin, certain: true})
 }
 
-// writes are the quantiles of a compare-and-swap.
-func (c PredictConfig) writes() []time.Duration {
+// writes returns the latency quantiles of a compare-and-swap.
+func (c predictConfig) writes() []time.Duration {
 	switch rtt := c.Profile.RTT; {
 	case rtt.High > 0:
 		return []time.Duration{rtt.Low, rtt.High}
@@ -87,9 +87,9 @@ func (c PredictConfig) writes() []time.Duration {
 	return []time.Duration{time.Millisecond, 3 * time.Millisecond}
 }
 
-// slower is the share above d of what is drawn evenly between neighbours in a
-// table of quantiles.
-func slower(table []time.Duration, d time.Duration) float64 {
+// fractionAbove returns the probability of a latency above d, interpolating linearly in a
+// table of evenly spaced quantiles.
+func fractionAbove(table []time.Duration, d time.Duration) float64 {
 	i := sort.Search(len(table), func(i int) bool { return table[i] > d })
 	switch {
 	case i == len(table):
@@ -102,19 +102,19 @@ func slower(table []time.Duration, d time.Duration) float64 {
 	return 1 - (float64(i-1)+within)/steps
 }
 
-// kindOfEpisode is one of the three.
-type kindOfEpisode struct {
+// faultEpisodes are the episodes of one fault kind.
+type faultEpisodes struct {
 	kind fault.Kind
 	Episodes
 }
 
-// episodes are those that p has.
-func (p Profile) episodes() []kindOfEpisode {
-	all := []kindOfEpisode{{fault.Partition, p.Partition}, {fault.Pause, p.Pause}, {fault.Suspend, p.Suspend}}
-	return slices.DeleteFunc(all, func(e kindOfEpisode) bool { return e.Every <= 0 })
+// episodes returns the kinds of episodes that occur in p.
+func (p Profile) episodes() []faultEpisodes {
+	all := []faultEpisodes{{fault.Partition, p.Partition}, {fault.Pause, p.Pause}, {fault.Suspend, p.Suspend}}
+	return slices.DeleteFunc(all, func(e faultEpisodes) bool { return e.Every <= 0 })
 }
 
-// doublings cuts a span at twice its low end, and so on. Each is as likely.
+// doublings splits s at 2×Low, 4×Low and so on. The parts are equally likely.
 func (s Span) doublings() []Span {
 	var all []Span
 	for low := s.Low; ; low *= 2 {
@@ -126,18 +126,17 @@ func (s Span) doublings() []Span {
 	}
 }
 
-// mostPasses is how often the episodes are repeated where the interval of the
-// rate holds the budget.
-const mostPasses = 16
+// maxPasses limits how often the episodes are repeated while the confidence interval
+// contains the budget.
+const maxPasses = 16
 
-// predictLosses finds how often a healthy holder loses its lease, and how often
-// it would if all episodes lasted twice as long.
-func predictLosses(ctx context.Context, c PredictConfig, p *Prediction) error {
+// predictLosses estimates the false failover rate, and its sensitivity to the profile.
+func predictLosses(ctx context.Context, c predictConfig, p *prediction) error {
 	if c.Episodes == 0 {
 		return nil
 	}
 	var err error
-	if p.hazards, err = c.expose(ctx, "hazard", p); err != nil {
+	if p.hazards, err = c.simulateHazards(ctx, "hazard", p); err != nil {
 		return err
 	}
 	p.FalseFailovers, p.TwiceAsOften = estimate(p.hazards, 1), estimate(p.hazards, 2)
@@ -149,26 +148,26 @@ func predictLosses(ctx context.Context, c PredictConfig, p *Prediction) error {
 	for _, e := range []*Episodes{&longer.Profile.Partition, &longer.Profile.Pause, &longer.Profile.Suspend} {
 		e.Length.Low, e.Length.High = 2*e.Length.Low, 2*e.Length.High
 	}
-	twice, err := longer.expose(ctx, "longer hazard", p)
+	twice, err := longer.simulateHazards(ctx, "longer hazard", p)
 	p.TwiceAsLong = estimate(twice, 1)
 	return err
 }
 
-// expose lets a holder meet each hazard, as often as it takes to tell on which
-// side of the budget the rate is.
-func (c PredictConfig) expose(ctx context.Context, part string, p *Prediction) ([]hazard, error) {
+// simulateHazards simulates each hazard until the estimate is clearly above or below the
+// budget, or for maxPasses.
+func (c predictConfig) simulateHazards(ctx context.Context, part string, p *prediction) ([]hazard, error) {
 	all := c.hazards()
-	for pass := range mostPasses {
+	for pass := range maxPasses {
 		widest := 0.0
 		for _, h := range all {
-			widest = max(widest, h.width())
+			widest = max(widest, h.uncertainty())
 		}
 		for i := range all {
 			h := &all[i]
-			if h.certain || pass > 0 && h.width() < widest/4 {
-				continue // more of it would tell next to nothing
+			if h.certain || pass > 0 && h.uncertainty() < widest/4 {
+				continue // more samples would barely narrow the interval
 			}
-			if err := c.meet(ctx, fmt.Sprintf("%s %d/%d", part, i, pass), h, p); err != nil {
+			if err := c.simulateHazard(ctx, fmt.Sprintf("%s %d/%d", part, i, pass), h, p); err != nil {
 				return nil, err
 			}
 		}
@@ -179,41 +178,41 @@ func (c PredictConfig) expose(ctx context.Context, part string, p *Prediction) (
 	return all, nil
 }
 
-// estimate sums up hazards, if episodes came so many times as often. Its interval
-// is MOVER's (G. Y. Zou and A. Donner, 2008) of Wilson's intervals of the shares.
-func estimate(all []hazard, times float64) Estimate {
+// estimate sums the hazards' rates, with the frequency of episodes multiplied by times. It
+// combines their Wilson intervals by the MOVER method (G. Y. Zou and A. Donner, 2008).
+func estimate(all []hazard, times float64) rateEstimate {
 	rate, below, above := 0.0, 0.0, 0.0
 	for _, h := range all {
 		perHour := h.perHour
 		if h.kind != "" {
 			perHour *= times
 		}
-		share, low, high := h.share()
-		rate += perHour * share
-		below += square(perHour * (share - low))
-		above += square(perHour * (high - share))
+		fraction, low, high := h.lossProbability()
+		rate += perHour * fraction
+		below += square(perHour * (fraction - low))
+		above += square(perHour * (high - fraction))
 	}
-	return Estimate{Frequency(rate), Frequency(max(0, rate-math.Sqrt(below))), Frequency(rate + math.Sqrt(above))}
+	return rateEstimate{Frequency(rate), Frequency(max(0, rate-math.Sqrt(below))), Frequency(rate + math.Sqrt(above))}
 }
 
 func square(x float64) float64 { return x * x }
 
-// width is how much of a rate is open because of this hazard.
-func (h *hazard) width() float64 {
-	_, low, high := h.share()
+// uncertainty returns the width of the confidence interval of the hazard's rate.
+func (h *hazard) uncertainty() float64 {
+	_, low, high := h.lossProbability()
 	return h.perHour * (high - low)
 }
 
-// share is how often it costs the lease.
-func (h *hazard) share() (value, low, high float64) {
+// lossProbability returns the probability that the hazard costs the lease, with its 95%
+// confidence interval.
+func (h *hazard) lossProbability() (value, low, high float64) {
 	if h.certain {
 		return 1, 1, 1
 	}
 	return wilson(h.lost, h.episodes)
 }
 
-// wilson is a share of k in n with its interval of 95 % confidence (E. B. Wilson,
-// 1927).
+// wilson returns k/n and its 95% score interval (E. B. Wilson, 1927).
 func wilson(k, n int64) (value, low, high float64) {
 	if n == 0 {
 		return 0, 0, 1
@@ -226,72 +225,72 @@ func wilson(k, n int64) (value, low, high float64) {
 	return p, min(max(0, middle-d), p), max(min(1, middle+d), p)
 }
 
-// exposure is a holder that meets one hazard again and again.
+// exposure is a holder that is exposed to one hazard repeatedly.
 type exposure struct {
 	h       *hazard
 	holder  *predictClient
 	begins  []time.Duration
 	held    []bool
 	lost    []bool
-	present int // the episode that it is at; -1: before the first
+	current int // index of the episode; -1 before the first
 }
 
-// meet plays c.Episodes of a hazard. The holder is alone: a lease is never taken
-// from a holder that still believes in it.
-func (c PredictConfig) meet(ctx context.Context, part string, h *hazard, p *Prediction) error {
+// simulateHazard simulates c.Episodes occurrences of h. It needs no waiters, since they
+// cannot take a lease that its holder still considers valid.
+func (c predictConfig) simulateHazard(ctx context.Context, part string, h *hazard, p *prediction) error {
 	h2 := c
 	if h.kind == "" && !h.late {
-		h2.Profile.LossPPM = 0 // they are what is counted
+		h2.Profile.LossPPM = 0 // losses are injected explicitly
 	}
 	n := c.Episodes
-	x := &exposure{h: h, held: make([]bool, n), lost: make([]bool, n), present: -1}
+	x := &exposure{h: h, held: make([]bool, n), lost: make([]bool, n), current: -1}
 	w, err := h2.worldWith(part, 1, func(choices sim.Chooser) fault.Plan { return x.plan(choices, h2) })
 	if err != nil {
 		return err
 	}
 	defer w.close()
 	x.holder = w.clients[0]
-	x.holder.lost = func() {
-		if x.present >= 0 {
-			x.lost[x.present] = true
+	x.holder.onLoss = func() {
+		if x.current >= 0 {
+			x.lost[x.current] = true
 		}
 	}
 	for i, at := range x.begins {
 		w.At(at-1, func() { x.begin(i) })
 	}
 	x.holder.start()
-	if err := w.run(ctx, x.begins[n-1]+h.length.High+quiet*c.Settings.TTL, nil); err != nil {
+	if err := w.run(ctx, x.begins[n-1]+h.length.High+quietTTLs*c.Settings.TTL, nil); err != nil {
 		return err
 	}
 	for i, held := range x.held {
 		if !held {
-			continue // the one before still had its effect
+			continue // not yet recovered from the previous episode
 		}
 		h.episodes++
 		if x.lost[i] {
 			h.lost++
 		}
 	}
-	p.account(w)
+	p.addWorld(w)
 	return nil
 }
 
-// begin is the moment before an episode.
+// begin is called just before episode i.
 func (x *exposure) begin(i int) {
-	x.present, x.held[i] = i, x.holder.holding
+	x.current, x.held[i] = i, x.holder.holding
 	x.holder.unanswered, x.holder.late = x.h.calls, x.h.late
 }
 
-// quiet is how many TTLs are left after an episode: one in which the lease can
-// still be lost, one to get it again, and one of calm.
-const quiet = 3
+// quietTTLs is the gap between episodes: one TTL in which the lease can still be lost, one
+// to reacquire it, and one to spare.
+const quietTTLs = 3
 
-// plan has the episodes one after the other, each at a random phase of the
-// renewal, their lengths at even distances.
-func (x *exposure) plan(choices sim.Chooser, c PredictConfig) fault.Plan {
-	plan := c.Profile.drifts(choices, 1, forEver)
+// plan schedules the episodes in sequence, each at a random phase of the renewal interval,
+// with evenly spread lengths.
+func (x *exposure) plan(choices sim.Chooser, c predictConfig) fault.Plan {
+	plan := c.Profile.drifts(choices, 1, forever)
 	n := uint64(c.Episodes)
-	at := quiet * c.Settings.TTL
+	at := quietTTLs * c.Settings.TTL
 	for i := range n {
 		begin := at + time.Duration(choices.Choose("bench/phase", uint64(c.Settings.RenewEvery)))
 		x.begins = append(x.begins, begin)
@@ -302,7 +301,7 @@ func (x *exposure) plan(choices sim.Chooser, c PredictConfig) fault.Plan {
 		if x.h.kind != "" {
 			plan = append(plan, fault.Fault{Kind: x.h.kind, Start: begin, Duration: length})
 		}
-		at = begin + length + quiet*c.Settings.TTL
+		at = begin + length + quietTTLs*c.Settings.TTL
 	}
 	return plan
 }

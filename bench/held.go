@@ -9,19 +9,20 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// held measures what it costs one client to hold many locks. Goroutines and memory are those that the process has more while
-// it holds them than after it has released them, so that the records of an embedded server do not count.
+// held measures the cost of holding many locks in one client. Goroutines and memory are
+// the difference between holding the locks and having released them, which excludes the
+// records of an embedded server.
 func (r *acquireRun) held(ctx context.Context) (Cell, error) {
 	client, _, err := r.client(ctx, 0)
 	if err != nil || client.Counts == nil {
 		return Cell{}, err
 	}
 	leases, acquires, err := r.acquireMany(ctx, client)
-	begun, before := time.Now(), client.Counts()
+	start, before := time.Now(), client.Counts()
 	if err == nil {
-		err = pause(ctx, 3*r.c.Candidate.Settings.RenewEvery)
+		err = sleep(ctx, 3*r.c.Candidate.Settings.RenewEvery)
 	}
-	requests := float64(client.Counts().minus(before).Requests) / time.Since(begun).Seconds()
+	requests := float64(client.Counts().Sub(before).Requests) / time.Since(start).Seconds()
 	goroutines, bytes := inUse()
 	lost := releaseMany(ctx, leases)
 	if err != nil {
@@ -30,7 +31,7 @@ func (r *acquireRun) held(ctx context.Context) (Cell, error) {
 	goroutinesLeft, bytesLeft := inUse()
 	n := float64(r.c.Held)
 	c := r.c.Candidate.cell(fmt.Sprint("held/locks=", r.c.Held))
-	c.addDistribution(distribution("acquire", acquires))
+	c.AddDistribution(NewDistribution("acquire", acquires))
 	c.Metrics = []Metric{
 		{Name: "requests/s", Unit: "requests", Value: requests, Better: LowerIsBetter},
 		{Name: "goroutines/lock", Unit: "goroutines", Value: max(0, goroutines-goroutinesLeft) / n, Better: LowerIsBetter},
@@ -40,40 +41,40 @@ func (r *acquireRun) held(ctx context.Context) (Cell, error) {
 	return c, nil
 }
 
-// acquireMany returns the leases that it has got, also with an error, and how long each took.
+// acquireMany returns the acquired leases and their latencies, even on error.
 func (r *acquireRun) acquireMany(ctx context.Context, client *Client) (leases []subjects.Lease, took []time.Duration, err error) {
 	for range r.c.Held {
-		name, begun := r.key("held"), time.Now()
-		limited, cancel := r.c.Candidate.patiently(ctx)
-		l, err := client.Locker.Acquire(limited, name, noOptions)
+		name, start := r.key("held"), time.Now()
+		runCtx, cancel := r.c.Candidate.withAcquireTimeout(ctx)
+		l, err := client.Locker.Acquire(runCtx, name, noOptions)
 		cancel()
 		if err != nil {
 			return leases, took, fmt.Errorf("acquire %s: %w", name, err)
 		}
-		leases, took = append(leases, l), append(took, time.Since(begun))
+		leases, took = append(leases, l), append(took, time.Since(start))
 	}
 	return leases, took, nil
 }
 
-// releaseMany releases leases and returns how many had been lost. A store that leaves one release without an
-// answer is not waited for again.
+// releaseMany releases the leases and returns how many had been lost. After the first
+// failed release it no longer waits for the store.
 func releaseMany(ctx context.Context, leases []subjects.Lease) (lost int) {
-	ctx, giveUp := context.WithCancel(ctx)
-	defer giveUp()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	for _, l := range leases {
 		if l.Lost().Err() != nil {
 			lost++
 		} else if l.Release(ctx) != nil {
-			giveUp()
+			cancel()
 		}
 	}
 	return lost
 }
 
-// inUse returns the goroutines of this process, and the bytes of their stacks and of what they can reach.
+// inUse returns the number of goroutines and the bytes of live heap and stacks.
 func inUse() (goroutines, bytes float64) {
 	runtime.GC()
-	runtime.GC() // the first leaves what pools and stopped timers still refer to
+	runtime.GC() // the first cycle keeps what pools and stopped timers refer to
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return float64(runtime.NumGoroutine()), float64(m.HeapAlloc + m.StackInuse)

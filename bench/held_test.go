@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-func TestASessionHoldsManyLocksForLess(t *testing.T) {
+func TestHeldLocksAreCheaperWithSessions(t *testing.T) {
 	slow.Test(t)
 	measure := func(name string) map[string]float64 {
 		c, closeAll, err := bench.OpenCandidate(t.Context(), "memory", name, subjects.Settings{TTL: time.Hour, RenewEvery: 700 * time.Millisecond})

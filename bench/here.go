@@ -11,18 +11,17 @@ import (
 	"time"
 )
 
-// Here begins a result: of what was measured, on which machine, with which
-// version of the code, when.
-func Here(kind Kind) *Result {
-	return &Result{Schema: Schema, Kind: kind, Commit: commit(), Date: time.Now().UTC().Truncate(time.Second), Machine: machine()}
+// New returns an empty result stamped with the current commit, time and machine.
+func New(kind Kind) *Result {
+	return &Result{Schema: Schema, Kind: kind, Commit: commit(), Date: time.Now().UTC().Truncate(time.Second), Machine: HostMachine()}
 }
 
-func machine() Machine {
-	return Machine{OS: runtime.GOOS, Arch: runtime.GOARCH, CPU: processor(), Cores: runtime.NumCPU(), Go: runtime.Version()}
+func HostMachine() Machine {
+	return Machine{OS: runtime.GOOS, Arch: runtime.GOARCH, CPU: cpuModel(), Cores: runtime.NumCPU(), Go: runtime.Version()}
 }
 
-// processor is the name that Linux gives it; elsewhere empty.
-func processor() string {
+// cpuModel returns the CPU's model name on Linux, and "" elsewhere.
+func cpuModel() string {
 	file, err := os.Open("/proc/cpuinfo")
 	if err != nil {
 		return ""
@@ -36,8 +35,8 @@ func processor() string {
 	return ""
 }
 
-// commit is what the build was stamped with or, as `go run` stamps nothing, what
-// git says of the folder that the sources are in. "+dirty" marks changes.
+// commit returns the VCS revision of the build, with "+dirty" if it was modified. Since
+// `go run` stamps none, it falls back to asking git about the source directory.
 func commit() string {
 	var revision, dirty string
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -9,23 +9,20 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 )
 
-// interferenceMonitor tells whether trials disturb each other: while they run, one
-// further client, with a lock of nobody, sleeps, looks how late it woke up, and
-// does a raw conditional update. It does so before they begin, too.
+// interferenceMonitor detects whether concurrent trials disturb each other. An extra
+// client samples timer lateness and the baseline, before and during the trials.
 type interferenceMonitor struct {
 	client *Client
-	// cancel ends the goroutine, which stop waits for.
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 	once   sync.Once
 
-	alone  []time.Duration
+	before []time.Duration
 	late   []time.Duration
-	beside []time.Duration
+	during []time.Duration
 }
 
-// watchEvery is from one look to the next.
-const watchEvery = 10 * time.Millisecond
+const monitorInterval = 10 * time.Millisecond
 
 func (r *failoverRun) monitorInterference(ctx context.Context) (*interferenceMonitor, error) {
 	client, err := r.c.Candidate.Open(ctx, ClientOptions{Number: r.trials * (r.c.Waiters + 1)})
@@ -34,45 +31,45 @@ func (r *failoverRun) monitorInterference(ctx context.Context) (*interferenceMon
 	}
 	w := &interferenceMonitor{client: client}
 	var swap backend.Swap = func(context.Context, []byte) error { return nil }
-	if client.Floor != nil {
-		if swap, err = client.Floor(ctx, fmt.Sprintf("watch-%d", r.trials)); err != nil {
+	if client.Baseline != nil {
+		if swap, err = client.Baseline(ctx, fmt.Sprintf("watch-%d", r.trials)); err != nil {
 			client.Close()
 			return nil, fmt.Errorf("raw compare-and-swap: %w", err)
 		}
 	}
-	for range floorSamples {
-		_, d, err := lookOnce(ctx, swap)
+	for range baselineSamples {
+		_, d, err := monitorSample(ctx, swap)
 		if err != nil {
 			client.Close()
 			return nil, err
 		}
-		w.alone = append(w.alone, d)
+		w.before = append(w.before, d)
 	}
 	ctx, w.cancel = context.WithCancel(ctx)
 	w.done.Go(func() {
 		for {
-			late, d, err := lookOnce(ctx, swap)
+			late, d, err := monitorSample(ctx, swap)
 			if err != nil {
 				return
 			}
-			w.late, w.beside = append(w.late, late), append(w.beside, d)
+			w.late, w.during = append(w.late, late), append(w.during, d)
 		}
 	})
 	return w, nil
 }
 
-// lookOnce sleeps and does a raw conditional update.
-func lookOnce(ctx context.Context, swap backend.Swap) (late, took time.Duration, err error) {
-	begun := time.Now()
-	if err := pause(ctx, watchEvery); err != nil {
+// monitorSample sleeps and times one baseline write. It also returns how late it woke.
+func monitorSample(ctx context.Context, swap backend.Swap) (late, took time.Duration, err error) {
+	start := time.Now()
+	if err := sleep(ctx, monitorInterval); err != nil {
 		return 0, 0, err
 	}
-	late = time.Since(begun) - watchEvery
-	took, err = timedSwap(ctx, swap, floorValue())
+	late = time.Since(start) - monitorInterval
+	took, err = timedSwap(ctx, swap, recordValue())
 	return late, took, err
 }
 
-// stop ends the watch; what it saw may be read then.
+// stop stops the monitor and waits for it. Its samples may be read afterwards.
 func (w *interferenceMonitor) stop() {
 	w.once.Do(func() {
 		w.cancel()
@@ -81,22 +78,22 @@ func (w *interferenceMonitor) stop() {
 	})
 }
 
-// lateShare of the ttl is what a late awakening may come to in one of a hundred
-// cases before it is said.
-const lateShare = 0.02
+// maxLateFraction is the p99 timer lateness, as a fraction of the TTL, above which a cell
+// gets a note.
+const maxLateFraction = 0.02
 
-// describe adds what was seen to a cell.
+// describe adds the monitor's samples to c.
 func (w *interferenceMonitor) describe(c *Cell, ttl time.Duration) {
-	if late, ok := distribution("wake-up", w.late); ok {
-		c.addDistribution(late, ok)
-		if q, ok := late.Quantile(0.99); ok && float64(q.Value) > lateShare*float64(ttl) {
-			c.Notes = append(c.Notes, fmt.Sprintf("the machine was busy: one of a hundred timers was more than %s late; fewer parallel trials or a longer ttl would tell more",
+	if late, ok := NewDistribution("wake-up", w.late); ok {
+		c.AddDistribution(late, ok)
+		if q, ok := late.Quantile(0.99); ok && float64(q.Value) > maxLateFraction*float64(ttl) {
+			c.Notes = append(c.Notes, fmt.Sprintf("the machine was busy: 1%% of timers fired more than %s late; use fewer parallel trials or a longer ttl",
 				time.Duration(q.Value).Round(time.Millisecond)))
 		}
 	}
-	if w.client.Floor == nil || len(w.beside) == 0 {
+	if w.client.Baseline == nil || len(w.during) == 0 {
 		return
 	}
-	c.addDistribution(distribution("raw CAS", w.beside))
-	c.Metrics = append(c.Metrics, Metric{Name: "CAS beside trials/alone", Unit: "x", Value: medianOf(w.beside) / medianOf(w.alone)})
+	c.AddDistribution(NewDistribution("raw CAS", w.during))
+	c.Metrics = append(c.Metrics, Metric{Name: "CAS beside trials/alone", Unit: "x", Value: MedianDuration(w.during) / MedianDuration(w.before)})
 }

@@ -2,10 +2,9 @@ package bench
 
 import "slices"
 
-// front returns the indices of the points of which no other is as good or
-// better in each coordinate and better in one; smaller is better. Points that
-// are equal are all on the front. The order is that of the points.
-func front(points [][]float64) []int {
+// paretoFront returns, in order, the indices of the points that no other point dominates.
+// Smaller is better, and equal points do not dominate each other.
+func paretoFront(points [][]float64) []int {
 	var kept []int
 	for i, p := range points {
 		if !slices.ContainsFunc(points, func(other []float64) bool { return dominates(other, p) }) {
@@ -15,7 +14,7 @@ func front(points [][]float64) []int {
 	return kept
 }
 
-// dominates: is a at least as good as b everywhere and better somewhere?
+// dominates reports whether a is at most b in every coordinate and less in one.
 func dominates(a, b []float64) bool {
 	better := false
 	for i := range a {

@@ -7,21 +7,21 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestTheFrontIsWhatNothingDominates(t *testing.T) {
+func TestParetoFront(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		// Few values, so that many are equal.
+		// A small range produces many ties.
 		coordinate := rapid.Map(rapid.IntRange(0, 4), func(i int) float64 { return float64(i) })
 		points := rapid.SliceOfN(rapid.SliceOfN(coordinate, 3, 3), 0, 12).Draw(t, "points")
-		on := front(points)
+		on := paretoFront(points)
 		if len(points) > 0 && len(on) == 0 {
-			t.Fatal("a front of nothing")
+			t.Fatal("empty front")
 		}
 		for i, p := range points {
 			better := slices.IndexFunc(points, func(other []float64) bool { return dominates(other, p) })
 			if slices.Contains(on, i) != (better < 0) {
 				t.Fatalf("%v is on the front: %v; beaten by %d", p, slices.Contains(on, i), better)
 			}
-			// Who is not on the front is beaten by one that is.
+			// Every dominated point is dominated by one on the front.
 			if better >= 0 && !slices.ContainsFunc(on, func(j int) bool { return dominates(points[j], p) }) {
 				t.Fatalf("%v is beaten by none of the front %v", p, on)
 			}
@@ -29,7 +29,7 @@ func TestTheFrontIsWhatNothingDominates(t *testing.T) {
 	})
 }
 
-func TestDominationIsAnOrder(t *testing.T) {
+func TestDominatesIsStrictOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		coordinate := rapid.Map(rapid.IntRange(0, 2), func(i int) float64 { return float64(i) })
 		point := rapid.SliceOfN(coordinate, 3, 3)

@@ -8,29 +8,28 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
-// peerResult is what one measure gave of one peer. Its series have a sample for
-// each round, in the order of the rounds, so that two peers' samples of one round
-// can be divided.
+// peerResult is one benchmark of one peer. Its series have one sample per round, in order,
+// so that two peers can be compared round by round.
 type peerResult struct {
 	series []series
-	// times are all single times of the first series, or distribution has them.
+	// The individual latencies of the first series are in either times or distribution.
 	times        []time.Duration
-	distribution histogram
-	// extra are figures that are not compared with ours.
+	distribution Histogram
+	// extra are metrics that are not compared with the reference lock's.
 	extra []Metric
 	notes []string
 	err   error
 }
 
-// overlapped notes how often two clients held the lock at once.
+// overlapped records how often two clients held the lock at once.
 func (o *peerResult) overlapped(times int64) {
 	o.extra = append(o.extra, Metric{Name: "held by two", Unit: "times", Value: float64(times), Better: LowerIsBetter})
 	if times > 0 {
-		o.notes = append(o.notes, "two held the lock at once "+humanize.Counted(times, "time")+"; its hand-off is that of the other times")
+		o.notes = append(o.notes, "two clients held the lock at once "+humanize.Counted(times, "time")+"; these grants are not counted as hand-offs")
 	}
 }
 
-// slowestFailover is the longest of some failovers, in parts of the lease.
+// slowestFailover returns the largest of the failover/TTL ratios.
 func slowestFailover(parts []float64) Metric {
 	return Metric{Name: "slowest failover/ttl", Unit: "x", Value: slices.Max(parts), Better: LowerIsBetter}
 }
@@ -38,16 +37,16 @@ func slowestFailover(parts []float64) Metric {
 type series struct {
 	name    string
 	samples []float64
-	// unit is "ns", or "x" for parts of the lease.
+	// unit is "ns", or "x" for a fraction of the TTL.
 	unit string
-	// compared: the cell says how many times ours is that of the peer.
+	// compared is set if the cell reports the ratio reference/peer.
 	compared bool
-	// waits: it is how long a client waits that polls or is told.
-	waits bool
+	// includesWait is set if the latency depends on whether waiters poll.
+	includesWait bool
 }
 
-// cells makes one cell of each peer's result. It says how many times ours, with
-// the same kind of settings, is that of the peer, round by round.
+// cells returns one cell per peer, with its ratios to the reference lock of the same
+// preset.
 func (r *peersRun) cells() []Cell {
 	var cells []Cell
 	for i, p := range r.s.Peers {
@@ -64,7 +63,7 @@ func (r *peersRun) cells() []Cell {
 			continue
 		}
 		for _, x := range o.series {
-			cell.Metrics = append(cell.Metrics, medianMetric(x.name, x.unit, x.samples))
+			cell.Metrics = append(cell.Metrics, MedianMetric(x.name, x.unit, x.samples))
 		}
 		cell.Metrics = append(cell.Metrics, o.extra...)
 		compared, why := r.ratios(i)
@@ -73,10 +72,10 @@ func (r *peersRun) cells() []Cell {
 			cell.Notes = append(cell.Notes, why)
 		}
 		if len(o.series) > 0 {
-			cell.addDistribution(distribution(o.series[0].name, o.times))
+			cell.AddDistribution(NewDistribution(o.series[0].name, o.times))
 		}
 		if o.distribution.Histogram != nil {
-			cell.addDistribution(o.distribution.describe(o.series[0].name))
+			cell.AddDistribution(o.distribution.Distribution(o.series[0].name))
 		}
 		cells = append(cells, cell)
 	}
@@ -98,14 +97,14 @@ func (r *peersRun) labels(p Peer) []Label {
 	return all
 }
 
-// ratios are ours / peer of the peer i, or nothing if it is ours. A time that
-// is mostly the sleep between two looks is not divided by one that is work: the
-// ratio would be another on every machine, and with every poll. why says so.
+// ratios returns reference/peer for peer i, or nothing if that is the reference lock. It
+// does not divide a polling latency by a CPU-bound one, since the ratio would depend on
+// the machine and the poll interval; why then explains the omission.
 func (r *peersRun) ratios(i int) (all []Metric, why string) {
 	peer := r.s.Peers[i]
 	name := peer.oursBeside()
 	ours := slices.IndexFunc(r.s.Peers, func(p Peer) bool { return p.Name == name && p.Preset == peer.Preset })
-	if peer.Name == Ours || ours == i || ours < 0 || r.results[ours].err != nil {
+	if peer.Name == ReferencePeer || ours == i || ours < 0 || r.results[ours].err != nil {
 		return nil, ""
 	}
 	us := r.s.Peers[ours]
@@ -113,8 +112,8 @@ func (r *peersRun) ratios(i int) (all []Metric, why string) {
 		if !x.compared {
 			continue
 		}
-		if x.waits && (us.Settings.PollEvery > 0) != (peer.Settings.PollEvery > 0) {
-			why = "no ratio of the " + x.name + ": one of the two waits to be told and the other looks from time to time, so it would be of a processor and a timer"
+		if x.includesWait && (us.Settings.PollEvery > 0) != (peer.Settings.PollEvery > 0) {
+			why = "no " + x.name + " ratio: one lock watches and the other polls"
 			continue
 		}
 		var samples []float64
@@ -122,18 +121,18 @@ func (r *peersRun) ratios(i int) (all []Metric, why string) {
 		for round := range min(len(mine), len(x.samples)) {
 			samples = append(samples, mine[round]/x.samples[round])
 		}
-		all = append(all, medianMetric(Ours+"/peer "+x.name, "x", samples))
+		all = append(all, MedianMetric(ReferencePeer+"/peer "+x.name, "x", samples))
 	}
 	return all, why
 }
 
-// medianMetric is the median of samples with its confidence interval, where there
+// MedianMetric is the median of samples with its confidence interval, where there
 // are enough of them. All our metrics are better if they are lower.
-func medianMetric(name, unit string, samples []float64) Metric {
+func MedianMetric(name, unit string, samples []float64) Metric {
 	m := Metric{Name: name, Unit: unit, Better: LowerIsBetter, Samples: samples}
 	if len(samples) > 0 {
 		m.Value = Median(samples)
-		m.Low, m.High = MedianInterval(samples)
+		m.Low, m.High = medianInterval(samples)
 	}
 	return m
 }

@@ -10,63 +10,59 @@ import (
 	"time"
 )
 
-// Ours is the name of the reference lock among peers.
-const Ours = "lockproof"
+// ReferencePeer is the name of the reference lock among peers.
+const ReferencePeer = "lockproof"
 
-// Preset says whose lease settings a peer has.
+// Preset selects a peer's lease settings.
 type Preset string
 
-// The presets.
 const (
-	// PublishedSettings: what the library does if it is told nothing, or what its
-	// documentation says to tell it.
+	// PublishedSettings are the library's defaults, or those its documentation recommends.
 	PublishedSettings Preset = "published"
-	// SameSettings: the same lease and renewal for all peers of a server.
+	// SameSettings give all peers of a server the same TTL and renewal interval.
 	SameSettings Preset = "same"
 )
 
-// Peer is a lock library with one set of settings, to be compared with others on
-// one server. Where the server tells waiting clients of a change,
-// Settings.PollEvery is 0. Clients need Kill for a failover.
+// Peer is a lock library with one preset. Settings.PollEvery is 0 if its waiters are
+// notified. Measuring failovers requires Client.Kill.
 type Peer struct {
 	Candidate
-	// Module is the library's, with its version.
+	// Module is the library's module path and version.
 	Module string
 	Preset Preset
-	// NoFailover says why the failover is not measured; "" if it is.
+	// NoFailover, if set, is the reason for skipping the failover benchmark.
 	NoFailover string
 	Notes      []string
 	sim        *simPeer // where the server is the simulator
 }
 
-// PeerServer is where peers meet.
+// PeerServer is a running server and the peers to compare on it.
 type PeerServer struct {
 	Name string
-	// Describe is the server's name and version, honest about what it is.
-	Describe string
-	Peers    []Peer
-	Notes    []string
-	// Stop ends the server and removes what it left. It may be called more than
-	// once.
+	// Description gives the server's name and version.
+	Description string
+	Peers       []Peer
+	Notes       []string
+	// Stop stops the server and removes its data. It is idempotent.
 	Stop func() error
 }
 
-// PeersConfig says what MeasurePeers measures. The zero value works.
+// PeersConfig configures MeasurePeers. The zero value is valid.
 type PeersConfig struct {
-	// Rounds is how often all peers take their turns. With fewer than 9 there are
-	// no confidence intervals. Default 10.
+	// Rounds is the number of rounds. Confidence intervals need at least 9. Default 10.
 	Rounds int
-	// Operations is how many free locks each peer takes in each round. Default 20.
+	// Operations is the number of uncontended acquires per peer and round. Default 20.
 	Operations int
-	// Clients are the numbers of clients that contend. Default 2 and 8.
+	// Clients gives one hand-off benchmark per number of clients. Default 2 and 8.
 	Clients []int
-	// HandOffs is how many hand-offs each peer has in a round, at least one for each client, and
-	// HandOffTime how long it has for them. One is waited for whatever it takes. Default 8 and 1 s.
+	// HandOffs is the number of hand-offs per peer and round, raised to one per client,
+	// and HandOffTime the time allowed for them. A round runs late to get at least one.
+	// Default 8 and 1s.
 	HandOffs    int
 	HandOffTime time.Duration
-	// Failovers is how many holders of each peer are killed. Default 12.
+	// Failovers is the number of holders to crash per peer. Default 12.
 	Failovers int
-	// Progress is told what is being measured; nil: nobody is.
+	// Progress, if set, receives a description of each step.
 	Progress func(line string)
 }
 
@@ -95,7 +91,6 @@ func (c PeersConfig) withDefaults() PeersConfig {
 	return c
 }
 
-// Validate refuses what cannot be measured.
 func (c PeersConfig) Validate() error {
 	if c.Rounds < 0 || c.Operations < 0 || c.HandOffs < 0 || c.HandOffTime < 0 || c.Failovers < 0 {
 		return errors.New("a number of rounds, operations, hand-offs or failovers is negative")
@@ -106,20 +101,18 @@ func (c PeersConfig) Validate() error {
 	return nil
 }
 
-// peersRun is one measure of all peers of a server.
+// peersRun is one benchmark of all peers of a server.
 type peersRun struct {
 	c       PeersConfig
 	s       *PeerServer
 	measure string
-	results []peerResult // as s.Peers
+	results []peerResult // indexed like s.Peers
 	clients []*acquireRun
 }
 
-// MeasurePeers lets the peers of a server take turns at free locks and at
-// hand-offs among several clients, and kills holders of all side by side. It
-// returns one cell for each measure and peer. What fails for one peer is a note in
-// its cell. If ctx ends before all is measured, it returns what is there and the
-// cause. Peers in the simulator (Models) are measured one by one, in virtual time.
+// MeasurePeers measures uncontended acquires, hand-offs and failovers of the peers of a
+// server, and returns one cell per benchmark and peer. A peer's failure becomes a note in
+// its cell. If ctx is canceled, MeasurePeers returns the finished cells and the cause.
 func MeasurePeers(ctx context.Context, s *PeerServer, c PeersConfig) ([]Cell, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -158,20 +151,19 @@ func MeasurePeers(ctx context.Context, s *PeerServer, c PeersConfig) ([]Cell, er
 	return cells, measure("failover", (*peersRun).failovers)
 }
 
-// peerWait is for about how long each client waits for a lock before it is released. etcd serves a
-// watch that has just begun up to 100 ms late, which would be measured instead of the hand-off.
+// peerWait is roughly how long each client waits for a lock. etcd serves a new watch up to
+// 100ms late, which would dominate the hand-off after a shorter wait.
 const peerWait = 200 * time.Millisecond
 
-// holdAmong is how long a lock is held that n clients pass around.
-func holdAmong(n int) time.Duration { return max(10*time.Millisecond, peerWait/time.Duration(n-1)) }
+// holdTime returns the hold time that makes each of n clients wait for peerWait.
+func holdTime(n int) time.Duration { return max(10*time.Millisecond, peerWait/time.Duration(n-1)) }
 
-// prefix keeps the locks of two peers apart that are one library with two
-// settings, and those of one measure from the next one's.
+// prefix separates the lock names of different benchmarks and presets.
 func (r *peersRun) prefix(p Peer) string { return r.measure + "-" + string(p.Preset) + "-" }
 
-// turns calls f for each peer, and again in the reverse order, so that what drifts
-// meets all alike: A B C, C B A. A peer that failed has no further turns.
-func (r *peersRun) turns(f func(i int) error) {
+// alternate calls f for each peer and then again in reverse (A B C, C B A), so that drift
+// affects all equally. It skips peers that have failed.
+func (r *peersRun) alternate(f func(i int) error) {
 	for pass := range 2 {
 		for k := range r.results {
 			i := k
@@ -185,16 +177,16 @@ func (r *peersRun) turns(f func(i int) error) {
 	}
 }
 
-// uncontended has one client of each peer take and give back a free lock, half of a
-// round's operations on the way there and half on the way back. The first of all
-// is not counted: it opens connections and makes records.
+// uncontended acquires and releases a free lock with one client per peer, half of a
+// round's operations in each direction of alternate. The first acquire, which opens
+// connections and creates records, is discarded.
 func (r *peersRun) uncontended(ctx context.Context) {
-	free := make([]*pairing, len(r.results))
+	free := make([]*pairedRun, len(r.results))
 	for i, run := range r.clients {
 		client, _, err := run.client(ctx, 0)
 		if err == nil {
 			name := run.key("free")
-			free[i] = &pairing{who: run.c.Candidate, next: func(context.Context) (*Client, string, error) { return client, name, nil }}
+			free[i] = &pairedRun{candidate: run.c.Candidate, next: func(context.Context) (*Client, string, error) { return client, name, nil }}
 			_, err = free[i].round(ctx, 1)
 		}
 		r.results[i].err = err
@@ -202,8 +194,8 @@ func (r *peersRun) uncontended(ctx context.Context) {
 	acquires, both := make([][]float64, len(r.results)), make([][]float64, len(r.results))
 	for round := range r.c.Rounds {
 		r.c.Progress(fmt.Sprintf("%s uncontended: round %d of %d", r.s.Name, round+1, r.c.Rounds))
-		taken := make([]pairs, len(r.results))
-		r.turns(func(i int) error {
+		taken := make([]pairedSamples, len(r.results))
+		r.alternate(func(i int) error {
 			half, err := free[i].round(ctx, max(1, r.c.Operations/2))
 			taken[i].acquires, taken[i].releases = append(taken[i].acquires, half.acquires...), append(taken[i].releases, half.releases...)
 			return err
@@ -216,7 +208,7 @@ func (r *peersRun) uncontended(ctx context.Context) {
 			for k := range sums {
 				sums[k] = t.acquires[k] + t.releases[k]
 			}
-			acquires[i], both[i] = append(acquires[i], medianOf(t.acquires)), append(both[i], medianOf(sums))
+			acquires[i], both[i] = append(acquires[i], MedianDuration(t.acquires)), append(both[i], MedianDuration(sums))
 			r.results[i].times = append(r.results[i].times, t.acquires...)
 		}
 	}
@@ -228,28 +220,28 @@ func (r *peersRun) uncontended(ctx context.Context) {
 	}
 }
 
-var errNobodyWaited = errors.New("two held the lock at once, and nobody waited for a release")
+var errNoWaiter = errors.New("two clients held the lock at once, so no release had a waiter")
 
-// handOffs has n clients of each peer pass one lock around.
+// handOffs passes one lock among n clients of each peer.
 func (r *peersRun) handOffs(ctx context.Context, n int) {
-	contests := make([]*contest, len(r.results))
+	runs := make([]*contendedRun, len(r.results))
 	for i, run := range r.clients {
-		contests[i], r.results[i].err = run.newContest(ctx, turnsLoop, n, 1, 0)
-		if t := contests[i]; t != nil {
-			t.c.Hold = holdAmong(n)
-			t.wanted, t.patience = int64(max(1, r.c.HandOffs/2, n/2)), time.Minute+2*run.c.Candidate.Settings.TTL
+		runs[i], r.results[i].err = run.newContendedRun(ctx, handOffLoop, n, 1, 0)
+		if t := runs[i]; t != nil {
+			t.c.Hold = holdTime(n)
+			t.wantHandOffs, t.handOffTimeout = int64(max(1, r.c.HandOffs/2, n/2)), time.Minute+2*run.c.Candidate.Settings.TTL
 		}
 	}
 	rounds := make([][]float64, len(r.results))
 	for round := range r.c.Rounds {
-		passes := make([]histogram, len(r.results))
-		r.turns(func(i int) error {
+		passes := make([]Histogram, len(r.results))
+		r.alternate(func(i int) error {
 			r.c.Progress(fmt.Sprintf("%s hand-off, %d clients: round %d of %d, %s", r.s.Name, n, round+1, r.c.Rounds, r.s.Peers[i].Name))
-			t := contests[i]
+			t := runs[i]
 			if passes[i].Histogram == nil {
-				passes[i] = newHistogram()
+				passes[i] = NewHistogram()
 			}
-			if err := t.compete(ctx, r.c.HandOffTime/2); err != nil {
+			if err := t.runRound(ctx, r.c.HandOffTime/2); err != nil {
 				return err
 			}
 			passes[i].Merge(t.round.handOffs.Histogram)
@@ -257,9 +249,9 @@ func (r *peersRun) handOffs(ctx context.Context, n int) {
 			case t.round.handOffs.TotalCount() > 0:
 				return nil
 			case t.overlaps > 0:
-				return errNobodyWaited
+				return errNoWaiter
 			}
-			return fmt.Errorf("no hand-off within %s", t.patience)
+			return fmt.Errorf("no hand-off within %s", t.handOffTimeout)
 		})
 		for i := range r.results {
 			if r.results[i].err == nil {
@@ -267,9 +259,9 @@ func (r *peersRun) handOffs(ctx context.Context, n int) {
 			}
 		}
 	}
-	for i, t := range contests {
+	for i, t := range runs {
 		o := &r.results[i]
-		o.series = []series{{name: "handoff", unit: "ns", samples: rounds[i], compared: true, waits: true}}
+		o.series = []series{{name: "handoff", unit: "ns", samples: rounds[i], compared: true, includesWait: true}}
 		if t == nil {
 			continue
 		}
@@ -278,8 +270,8 @@ func (r *peersRun) handOffs(ctx context.Context, n int) {
 	}
 }
 
-// failovers kills holders, all peers' at once: a failover is a matter of seconds of
-// waiting, and side by side they meet the same server.
+// failovers crashes the holders of all peers concurrently. A failover is mostly idle time,
+// and this way all peers see the same server conditions.
 func (r *peersRun) failovers(ctx context.Context) {
 	var all sync.WaitGroup
 	for i, p := range r.s.Peers {
@@ -287,44 +279,44 @@ func (r *peersRun) failovers(ctx context.Context) {
 			r.results[i].notes = []string{"not measured: " + p.NoFailover}
 			continue
 		}
-		all.Go(func() { r.results[i] = failoversOf(ctx, p, r.c.Failovers, r.prefix(p)) })
+		all.Go(func() { r.results[i] = measurePeerFailovers(ctx, p, r.c.Failovers, r.prefix(p)) })
 	}
 	all.Wait()
 }
 
-func failoversOf(ctx context.Context, p Peer, n int, prefix string) peerResult {
+func measurePeerFailovers(ctx context.Context, p Peer, n int, prefix string) peerResult {
 	r := &failoverRun{
 		c:      FailoverConfig{Candidate: p.Candidate, Failures: []Failure{Crash}, Trials: n, Parallel: n}.withDefaults(),
 		ttl:    p.Settings.TTL,
 		seed:   uint64(time.Now().UnixNano()),
 		prefix: prefix,
 	}
-	var o outcome
-	for o.left(n) > 0 && ctx.Err() == nil {
-		r.batch(ctx, r.newTrials(Crash, o.left(n)), &o)
+	var o trialResults
+	for o.remaining(n) > 0 && ctx.Err() == nil {
+		r.batch(ctx, r.newTrials(Crash, o.remaining(n)), &o)
 	}
-	if o.failure == nil && len(o.times) == 0 {
-		o.failure = errNoFailover
-		if o.void > 0 {
-			o.failure = errVoid
+	if o.err == nil && len(o.times) == 0 {
+		o.err = errNoFailover
+		if o.invalid > 0 {
+			o.err = errLostEarly
 		}
 	}
-	if o.failure != nil {
-		return peerResult{err: o.failure}
+	if o.err != nil {
+		return peerResult{err: o.err}
 	}
-	var result peerResult
+	var res peerResult
 	var ns, parts []float64
 	for _, t := range o.times {
-		result.times = append(result.times, t.failover)
+		res.times = append(res.times, t.failover)
 		ns, parts = append(ns, float64(t.failover)), append(parts, float64(t.failover)/float64(r.ttl))
 	}
-	result.series = []series{
+	res.series = []series{
 		{name: "failover", unit: "ns", samples: ns, compared: true},
 		{name: "failover/ttl", unit: "x", samples: parts},
 	}
-	result.extra = []Metric{slowestFailover(parts)}
+	res.extra = []Metric{slowestFailover(parts)}
 	if len(o.times) < n {
-		result.notes = []string{fmt.Sprintf("%d of %d failovers", len(o.times), n)}
+		res.notes = []string{fmt.Sprintf("%d of %d failovers", len(o.times), n)}
 	}
-	return result
+	return res
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-// onMemory is the reference lock under another name.
-func onMemory(store *memory.Store, name string, settings subjects.Settings) bench.Peer {
+// memoryPeer returns the reference lock under another name.
+func memoryPeer(store *memory.Store, name string, settings subjects.Settings) bench.Peer {
 	subject, err := registry.Find(reference.Name)
 	open := func(_ context.Context, o bench.ClientOptions) (*bench.Client, error) {
 		if err != nil {
@@ -28,13 +28,13 @@ func onMemory(store *memory.Store, name string, settings subjects.Settings) benc
 	return bench.Peer{Candidate: bench.Candidate{Name: name, Settings: settings, Open: open}, Preset: bench.SameSettings}
 }
 
-func short() subjects.Settings {
+func shortLease() subjects.Settings {
 	s := bench.DefaultSettings(300 * time.Millisecond)
 	s.PollEvery = 0
 	return s
 }
 
-func few() bench.PeersConfig {
+func smallPeersConfig() bench.PeersConfig {
 	return bench.PeersConfig{Rounds: 9, Operations: 4, Clients: []int{2, 3}, HandOffs: 2, HandOffTime: time.Minute, Failovers: 9}
 }
 
@@ -44,8 +44,8 @@ func measure(t *testing.T, s *bench.PeerServer, o bench.PeersConfig) map[string]
 	if err != nil {
 		t.Fatal(err)
 	}
-	result := bench.Result{Kind: bench.Compare, Cells: cells}
-	if err := result.Validate(); err != nil {
+	res := bench.Result{Kind: bench.Peers, Cells: cells}
+	if err := res.Validate(); err != nil {
 		t.Fatal(err)
 	}
 	all := make(map[string]bench.Cell)
@@ -55,13 +55,13 @@ func measure(t *testing.T, s *bench.PeerServer, o bench.PeersConfig) map[string]
 	return all
 }
 
-func TestEachPeerHasACellForEachMeasure(t *testing.T) {
+func TestPeersCells(t *testing.T) {
 	slow.Test(t)
 	store := memory.New()
 	s := &bench.PeerServer{Name: "memory", Peers: []bench.Peer{
-		onMemory(store, bench.Ours, short()), onMemory(memory.New(), "twin", short()),
+		memoryPeer(store, bench.ReferencePeer, shortLease()), memoryPeer(memory.New(), "twin", shortLease()),
 	}}
-	cells := measure(t, s, few())
+	cells := measure(t, s, smallPeersConfig())
 	if len(cells) != 8 {
 		t.Fatalf("%d cells, want 4 measures of 2 peers", len(cells))
 	}
@@ -80,7 +80,7 @@ func TestEachPeerHasACellForEachMeasure(t *testing.T) {
 		}
 		ours := cells["memory/"+c.measure+"/lock=lockproof/settings=same"]
 		if _, ok := ours.Metric("lockproof/peer " + c.metric); ok {
-			t.Errorf("%s: ours is compared with itself", c.measure)
+			t.Errorf("%s: the reference lock is compared with itself", c.measure)
 		}
 		if len(peer.Notes) != 0 || len(peer.Distributions) != 1 {
 			t.Errorf("%s: notes %v, %d distributions", c.measure, peer.Notes, len(peer.Distributions))
@@ -94,33 +94,32 @@ func TestEachPeerHasACellForEachMeasure(t *testing.T) {
 	}
 }
 
-// A hand-off of who is told of a release is work, one of who looks from time to
-// time is sleep.
-func TestATimerIsNotDividedByAProcessor(t *testing.T) {
-	looks := onMemory(memory.New(), "looks", short())
-	looks.Settings.PollEvery = short().RenewEvery
-	s := &bench.PeerServer{Name: "memory", Peers: []bench.Peer{onMemory(memory.New(), bench.Ours, short()), looks}}
-	o := few()
+// A notified waiter's hand-off is CPU-bound, while a polling waiter's is mostly sleep.
+func TestPeersNoRatioOfPollingToWatching(t *testing.T) {
+	looks := memoryPeer(memory.New(), "looks", shortLease())
+	looks.Settings.PollEvery = shortLease().RenewEvery
+	s := &bench.PeerServer{Name: "memory", Peers: []bench.Peer{memoryPeer(memory.New(), bench.ReferencePeer, shortLease()), looks}}
+	o := smallPeersConfig()
 	o.Rounds, o.Clients = 1, []int{2}
 	cells := measure(t, s, o)
 	handOff := cells["memory/handoff/clients=2/lock=looks/settings=same"]
-	if m, ok := handOff.Metric("lockproof/peer handoff"); ok || !strings.Contains(strings.Join(handOff.Notes, "\n"), "a processor and a timer") {
+	if m, ok := handOff.Metric("lockproof/peer handoff"); ok || !strings.Contains(strings.Join(handOff.Notes, "\n"), "the other polls") {
 		t.Errorf("%+v, notes %q", m, handOff.Notes)
 	}
 	if _, ok := cells["memory/uncontended/lock=looks/settings=same"].Metric("lockproof/peer acquire"); !ok {
-		t.Error("an acquire of a free lock waits for nothing, and was not compared")
+		t.Error("uncontended acquire has no ratio")
 	}
 }
 
-func TestAPeerThatFailsIsANoteAndTheOthersAreMeasured(t *testing.T) {
-	broken := onMemory(memory.New(), "broken", short())
+func TestPeersFailureBecomesNote(t *testing.T) {
+	broken := memoryPeer(memory.New(), "broken", shortLease())
 	broken.Open = func(context.Context, bench.ClientOptions) (*bench.Client, error) {
 		return nil, errors.New("no such thing")
 	}
-	refused := onMemory(memory.New(), "immortal", short())
+	refused := memoryPeer(memory.New(), "immortal", shortLease())
 	refused.NoFailover = "it never dies"
 	s := &bench.PeerServer{Name: "memory", Peers: []bench.Peer{broken, refused}}
-	o := few()
+	o := smallPeersConfig()
 	o.Rounds = 1
 	cells := measure(t, s, o)
 	for _, measure := range []string{"uncontended", "handoff/clients=2", "failover"} {
@@ -137,42 +136,42 @@ func TestAPeerThatFailsIsANoteAndTheOthersAreMeasured(t *testing.T) {
 	}
 }
 
-// anybody grants everything at once.
-type anybody struct{}
+// brokenLocker grants every request immediately.
+type brokenLocker struct{}
 
-func (anybody) Acquire(context.Context, string, subjects.Options) (subjects.Lease, error) {
-	return anyLease{}, nil
+func (brokenLocker) Acquire(context.Context, string, subjects.Options) (subjects.Lease, error) {
+	return brokenLease{}, nil
 }
 
-type anyLease struct{}
+type brokenLease struct{}
 
-func (anyLease) Token() uint64                     { return 0 }
-func (anyLease) ValidUntil() (time.Duration, bool) { return 0, false }
-func (anyLease) Lost() context.Context             { return context.Background() }
-func (anyLease) Release(context.Context) error     { return nil }
+func (brokenLease) Token() uint64                     { return 0 }
+func (brokenLease) ValidUntil() (time.Duration, bool) { return 0, false }
+func (brokenLease) Lost() context.Context             { return context.Background() }
+func (brokenLease) Release(context.Context) error     { return nil }
 
-func TestALockThatTwoHoldIsFoundOut(t *testing.T) {
-	c := onMemory(memory.New(), "anybody", short())
+func TestPeersDetectOverlappingHolders(t *testing.T) {
+	c := memoryPeer(memory.New(), "anybody", shortLease())
 	c.Open = func(context.Context, bench.ClientOptions) (*bench.Client, error) {
-		return &bench.Client{Locker: anybody{}, Kill: func() {}, Close: func() {}}, nil
+		return &bench.Client{Locker: brokenLocker{}, Kill: func() {}, Close: func() {}}, nil
 	}
-	o := few()
+	o := smallPeersConfig()
 	o.Rounds, o.HandOffs, o.HandOffTime, o.Clients = 1, 20, 100*time.Millisecond, []int{3}
 	cells := measure(t, &bench.PeerServer{Name: "memory", Peers: []bench.Peer{c}}, o)
 	two, _ := cells["memory/handoff/clients=3/lock=anybody/settings=same"].Metric("held by two")
 	if two.Value == 0 {
-		t.Error("nobody noticed")
+		t.Error("overlapping holders were not detected")
 	}
 	failover := cells["memory/failover/lock=anybody/settings=same"]
-	if !strings.Contains(strings.Join(failover.Notes, "\n"), "before it was made to fail") {
+	if !strings.Contains(strings.Join(failover.Notes, "\n"), "before the injected failure") {
 		t.Errorf("a failover without a crash: %v", failover.Notes)
 	}
 }
 
-func TestAnEndReturnsWhatIsThere(t *testing.T) {
+func TestPeersInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
-	s := &bench.PeerServer{Name: "memory", Peers: []bench.Peer{onMemory(memory.New(), bench.Ours, short())}}
-	o := few()
+	s := &bench.PeerServer{Name: "memory", Peers: []bench.Peer{memoryPeer(memory.New(), bench.ReferencePeer, shortLease())}}
+	o := smallPeersConfig()
 	enough := errors.New("enough")
 	o.Progress = func(line string) {
 		if strings.Contains(line, "hand-off, 2 clients: round 2") {
@@ -185,7 +184,7 @@ func TestAnEndReturnsWhatIsThere(t *testing.T) {
 	}
 }
 
-func TestOptionsThatMakeNoSenseAreRefused(t *testing.T) {
+func TestPeersInvalidConfig(t *testing.T) {
 	for _, o := range []bench.PeersConfig{{Rounds: -1}, {Failovers: -1}, {Clients: []int{1}}} {
 		if _, err := bench.MeasurePeers(t.Context(), &bench.PeerServer{}, o); err == nil {
 			t.Errorf("%+v", o)

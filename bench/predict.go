@@ -13,95 +13,80 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// StoreModel is the store of a prediction. Its zero value answers within 1 to
-// 3 ms, cannot watch, and does not tell who stood in the way.
+// StoreModel describes the simulated store. The zero value responds in 1 to 3ms, cannot
+// watch, and does not return the current record on a conflict.
 type StoreModel struct {
 	Watch                  bool
 	ConflictReturnsCurrent bool
-	// Reads and Writes are round trips as Calibrate measured them: quantiles at
-	// equal distances of probability. Nil: 1 to 3 ms. A Profile's RTT takes
-	// their place.
+	// Reads and Writes are evenly spaced quantiles of the round-trip time. Nil means 1 to
+	// 3ms. Profile.RTT overrides them.
 	Reads, Writes []time.Duration
 }
 
-// PredictConfig is one cell to be predicted. Settings and Clients are required.
-type PredictConfig struct {
-	// Settings are those of the reference lock; what is 0 takes its default.
+// predictConfig describes one cell to simulate. Settings and Clients are required.
+type predictConfig struct {
+	// Settings are the reference lock's; zero fields take their defaults.
 	Settings subjects.Settings
-	// Clients contend for one lock. At least 1; with 1 nobody takes over, so
-	// Trials must be 0.
+	// Clients is the number of contenders for the lock. Trials require at least 2.
 	Clients int
 	Profile Profile
 	Store   StoreModel
-	// Episodes is how many cuts, pauses, sleeps and lost requests of each size a
-	// holder meets, to see how many of them cost it its lease: up to sixteen times
-	// as many where that is what it takes to say on which side of Budget the rate is.
-	// 0: none.
+	// Episodes is the number of times each hazard is simulated, or 0 to skip false
+	// failovers. Up to maxPasses times as many are used to decide whether the rate is
+	// within Budget.
 	Episodes int
 	Budget   Frequency
-	// Hours of an ordinary day in which the requests of all clients are counted.
-	// 0: they are not.
+	// Hours is how long to count the requests of all clients, or 0 to skip that.
 	Hours int
-	// Trials is how many holders are killed. 0: none.
+	// Trials is the number of holders to crash.
 	Trials int
-	// Seed decides every choice: same config, same Prediction.
+	// Seed makes the prediction reproducible.
 	Seed uint64
 }
 
-// Prediction is what came of a cell in the simulator.
-type Prediction struct {
-	// Failovers are those that followed the death of a holder.
-	Failovers []FailoverTimes
-	// Spoiled are trials whose holder had lost its lease before it was killed.
-	Spoiled int
-	// FalseFailovers is how often, in an hour, a healthy holder loses its lease: a
-	// process that was neither killed nor asked to release. The other two are the
-	// same if cuts, pauses and sleeps came twice as often, or lasted twice as long.
-	FalseFailovers, TwiceAsOften, TwiceAsLong Estimate
-	// Episodes of the profile were met, and Lost of them cost the lease.
+// prediction is the simulated result of one cell.
+type prediction struct {
+	Failovers []failoverTimes
+	// LostEarly counts trials whose holder lost its lease before the crash.
+	LostEarly int
+	// FalseFailovers is the rate at which a healthy holder loses its lease. The other two
+	// assume partitions, pauses and suspends twice as frequent or twice as long.
+	FalseFailovers, TwiceAsOften, TwiceAsLong rateEstimate
+	// Episodes were simulated, and Lost of them cost the lease.
 	Episodes, Lost int64
 	hazards        []hazard
-	// Holder and Waiters are what was asked of the store for one lock in Watched
-	// hours of an ordinary day, with all clients there; Units is the same as
-	// DynamoDB would count it.
+	// Holder and Waiters count the store operations for one lock during Observed. Units is
+	// their cost on DynamoDB.
 	Holder, Waiters Counts
-	Units           Units
-	Watched         time.Duration
-	// Virtual is the true time that was simulated in all.
+	Units           requestUnits
+	Observed        time.Duration
+	// Virtual is the total simulated time.
 	Virtual time.Duration
-	// Hash is over every choice and every event.
+	// Hash combines the trace hashes of all worlds.
 	Hash uint64
 }
 
-// FailoverTimes is one death of a holder, in true time, cut as FailoverConfig
-// cuts a live one:
+// failoverTimes is one simulated failover, divided as in bench.FailoverConfig:
 //
-//	killed      first takeover sent       granted         first effect
+//	crashed     takeover sent             granted         first write
 //	  |---- Detect --------|------ Acquire ------|---- Resume ------|
 //	  |---------------- Failover ----------------|
 //
-// The first effect is an access of the resource to read and one to write, each
-// of which takes as long as a read of the store.
-type FailoverTimes struct{ Detect, Acquire, Resume time.Duration }
+// Resume is one read and one write of the resource, each as slow as a read of the store.
+type failoverTimes struct{ Detect, Acquire, Resume time.Duration }
 
-// Failover is from the death to the grant.
-func (f FailoverTimes) Failover() time.Duration { return f.Detect + f.Acquire }
+// Failover returns the time from the crash to the grant.
+func (f failoverTimes) Failover() time.Duration { return f.Detect + f.Acquire }
 
-// Predict simulates one cell: in some worlds a holder meets what can go wrong, in
-// another one all clients are there and their requests are counted, in further
-// ones holders are killed at random phases of their renewal. It stops early with
-// the cause of ctx's end.
-//
-// False failovers are looked for with the holder alone: a lease is never taken
-// from a holder that still believes in it, so it depends on nobody else whether
-// the belief ends.
-func Predict(ctx context.Context, c PredictConfig) (*Prediction, error) {
-	c.Settings = withDefaults(c.Settings)
+// predict simulates one cell, using separate worlds for false failovers, request rates and
+// failover times. If ctx is canceled, it returns the cause.
+func predict(ctx context.Context, c predictConfig) (*prediction, error) {
+	c.Settings = WithDefaults(c.Settings)
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	p := &Prediction{}
-	for _, part := range []func(context.Context, PredictConfig, *Prediction) error{predictLosses, predictRequests, predictFailovers} {
+	p := &prediction{}
+	for _, part := range []func(context.Context, predictConfig, *prediction) error{predictLosses, predictRequests, predictFailovers} {
 		if err := part(ctx, c, p); err != nil {
 			return nil, err
 		}
@@ -109,16 +94,16 @@ func Predict(ctx context.Context, c PredictConfig) (*Prediction, error) {
 	return p, nil
 }
 
-func (c PredictConfig) validate() error {
+func (c predictConfig) validate() error {
 	switch {
 	case c.Clients < 1 || c.Clients > 4096:
 		return fmt.Errorf("clients %d must be between 1 and 4096", c.Clients)
-	case c.Hours < 0 || c.Trials < 0 || c.Episodes < 0 || c.Episodes > mostEpisodes:
-		return fmt.Errorf("hours %d, trials %d and episodes %d must not be negative, nor the last more than %d", c.Hours, c.Trials, c.Episodes, mostEpisodes)
+	case c.Hours < 0 || c.Trials < 0 || c.Episodes < 0 || c.Episodes > maxEpisodes:
+		return fmt.Errorf("hours %d, trials %d and episodes %d must not be negative, nor the last more than %d", c.Hours, c.Trials, c.Episodes, maxEpisodes)
 	case c.Trials > 0 && c.Clients < 2:
-		return errors.New("with one client nobody takes over: at least 2 are needed")
+		return errors.New("a failover needs at least 2 clients")
 	}
-	// The lock itself says whether it takes the settings.
+	// Let the lock validate its settings.
 	w, err := c.world("check", 1, 0)
 	if err != nil {
 		return err
@@ -128,25 +113,25 @@ func (c PredictConfig) validate() error {
 	return err
 }
 
-// predictWorld is a world with one lock in it.
+// predictWorld is a simulated world with one lock.
 type predictWorld struct {
 	*sim.World
-	c       PredictConfig
+	c       predictConfig
 	clients []*predictClient
 	err     error
 }
 
-// world makes one with so many clients in which faults happen for d.
-func (c PredictConfig) world(part string, clients int, d time.Duration) (*predictWorld, error) {
+// world returns a world in which the profile's faults occur for d.
+func (c predictConfig) world(part string, clients int, d time.Duration) (*predictWorld, error) {
 	return c.worldWith(part, clients, func(choices sim.Chooser) fault.Plan { return c.Profile.plan(choices, clients, d) })
 }
 
-// worldWith makes one with a plan. part names it: each has choices of its own.
-func (c PredictConfig) worldWith(part string, clients int, plan func(sim.Chooser) fault.Plan) (*predictWorld, error) {
+// worldWith returns a world with the given fault plan. part is mixed into its seed.
+func (c predictConfig) worldWith(part string, clients int, plan func(sim.Chooser) fault.Plan) (*predictWorld, error) {
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%d %s %v %d %s", c.Seed, part, c.Settings, clients, c.Profile)
 	choices := sim.NewRandom(h.Sum64())
-	latency := usualLatency()
+	latency := defaultLatency()
 	latency.Reads, latency.Writes = c.Store.Reads, c.Store.Writes
 	if rtt := c.Profile.RTT; rtt.High > 0 {
 		table := []time.Duration{rtt.Low, rtt.High}
@@ -166,14 +151,14 @@ func (c PredictConfig) worldWith(part string, clients int, plan func(sim.Chooser
 	return world, nil
 }
 
-// usualLatency is that of a store of which nothing was measured.
-func usualLatency() sim.LatencyConfig {
+// defaultLatency is the one-way latency of an uncalibrated store.
+func defaultLatency() sim.LatencyConfig {
 	return sim.LatencyConfig{Min: 500 * time.Microsecond, Max: 1500 * time.Microsecond}
 }
 
 func (w *predictWorld) close() { w.Close() }
 
-// lock makes the reference lock of a client.
+// lock returns a reference lock client for p.
 func (w *predictWorld) lock(p *predictClient) (*lock.Client, error) {
 	s := w.c.Settings
 	return lock.New(p, p.node.Runtime(), lock.Config{
@@ -182,22 +167,22 @@ func (w *predictWorld) lock(p *predictClient) (*lock.Client, error) {
 	})
 }
 
-// fail ends the run with an error of the lock itself.
+// fail stops the world with an error from the lock.
 func (w *predictWorld) fail(err error) {
 	w.err = err
 	w.Stop()
 }
 
-// glimpse is how much true time passes between two looks at the context.
-const glimpse = time.Hour
+// ctxCheckInterval is the simulated time between checks for cancellation.
+const ctxCheckInterval = time.Hour
 
-// run lets the world run until end, or until done says so.
+// run advances the world to end, or until done returns true.
 func (w *predictWorld) run(ctx context.Context, end time.Duration, done func() bool) error {
 	for w.Now() < end && (done == nil || !done()) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if err := w.Run(min(w.Now()+glimpse, end)); err != nil {
+		if err := w.Run(min(w.Now()+ctxCheckInterval, end)); err != nil {
 			return err
 		}
 		if w.err != nil {
@@ -207,16 +192,15 @@ func (w *predictWorld) run(ctx context.Context, end time.Duration, done func() b
 	return nil
 }
 
-// account adds what the world was to the prediction.
-func (p *Prediction) account(w *predictWorld) {
+// addWorld adds a finished world's time and trace hash to p.
+func (p *prediction) addWorld(w *predictWorld) {
 	p.Virtual += w.Now()
 	p.Hash = p.Hash*0x9e3779b97f4a7c15 ^ w.Hash()
 }
 
-// plan draws when what goes wrong. In all of it there is only integer
-// arithmetic, so that a seed means the same on every machine. As many episodes
-// happen as there are on average, at even instants: that is the course of a
-// Poisson process of which the count is known.
+// plan returns a random fault plan of length d. It uses integer arithmetic only, so a seed
+// gives the same plan on every platform. It places the expected number of episodes at
+// uniformly random times, which is a Poisson process conditioned on its count.
 func (p Profile) plan(choices sim.Chooser, clients int, d time.Duration) fault.Plan {
 	if d <= 0 {
 		return nil
@@ -240,7 +224,7 @@ func (p Profile) plan(choices sim.Chooser, clients int, d time.Duration) fault.P
 	return plan
 }
 
-// drifts gives each client's clock a rate of its own.
+// drifts gives each client's clock a random rate.
 func (p Profile) drifts(choices sim.Chooser, clients int, d time.Duration) fault.Plan {
 	var plan fault.Plan
 	n := uint64(p.DriftPPM)
@@ -255,7 +239,7 @@ func (p Profile) drifts(choices sim.Chooser, clients int, d time.Duration) fault
 	return plan
 }
 
-// length draws how long an episode is: first which doubling, then where in it.
+// length picks a doubling at random, then a length within it.
 func (e Episodes) length(choices sim.Chooser, stream string) time.Duration {
 	all := e.Length.doublings()
 	s := all[choices.Choose(stream, uint64(len(all)))]

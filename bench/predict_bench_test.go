@@ -7,10 +7,9 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// BenchmarkPredict tells how many hours of four clients and one lock, ttl 6 s,
-// are simulated in a second.
+// BenchmarkPredict reports simulated hours per second, for four clients and a TTL of 6s.
 func BenchmarkPredict(b *testing.B) {
-	p, err := Predict(b.Context(), PredictConfig{
+	p, err := predict(b.Context(), predictConfig{
 		Settings: subjects.Settings{TTL: 6 * time.Second}, Clients: 4, Hours: b.N, Trials: 0,
 		Store: StoreModel{Watch: true, ConflictReturnsCurrent: true}, Profile: Profiles()[1].Profile,
 	})

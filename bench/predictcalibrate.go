@@ -11,40 +11,35 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Calibration is how long a real store takes to answer one client that asks one
-// thing at a time.
-type Calibration struct {
-	// Reads and Writes are round trips, in order.
+// calibration is the latency of a real store for sequential requests from one client.
+type calibration struct {
+	// Reads and Writes are sorted round-trip times.
 	Reads, Writes []time.Duration
-	// Capabilities are those that the store declares.
-	Capabilities lock.Capabilities
+	Capabilities  lock.Capabilities
 }
 
-// warmUp is how many round trips are made before any counts: connections are
-// opened, caches filled.
-const warmUp = 50
+// warmUpRoundTrips are discarded while connections open and caches fill.
+const warmUpRoundTrips = 50
 
-// Calibrate measures n reads and n compare-and-swaps, turn by turn, through the
-// store's package: what a lock on it cannot do without. It leaves nothing
-// behind. What is measured is a quiet store; a profile says what else a client
-// suffers.
-func Calibrate(ctx context.Context, t backend.Instance, n int) (*Calibration, error) {
+// calibrate times n reads and n compare-and-swaps, alternating, on an otherwise idle
+// store. It deletes its key afterwards.
+func calibrate(ctx context.Context, t backend.Instance, n int) (*calibration, error) {
 	if n < 2 {
-		return nil, fmt.Errorf("bench: %d round trips tell nothing of a distribution", n)
+		return nil, fmt.Errorf("calibrate: %d round trips are too few", n)
 	}
 	connection, err := t.Connect(ctx, 0, "")
 	if err != nil {
 		return nil, fmt.Errorf("calibrate: %w", err)
 	}
 	defer connection.Close()
-	c, err := calibrate(ctx, connection.Store, n)
+	c, err := measureRoundTrips(ctx, connection.Store, n)
 	if err != nil {
 		return nil, fmt.Errorf("calibrate %s: %w", t.Describe(), err)
 	}
 	return c, nil
 }
 
-func calibrate(ctx context.Context, store lock.Store, n int) (_ *Calibration, err error) {
+func measureRoundTrips(ctx context.Context, store lock.Store, n int) (_ *calibration, err error) {
 	const key = "lockbench-calibration"
 	value := []byte(`{"v":1,"token":1000,"mode":"exclusive","holders":[{"id":"0123456789abcdef-1000","owner":"bench","ttl_ms":60000,"beat":1}]}`)
 	revision, err := store.CompareAndSwap(ctx, key, "", value)
@@ -52,22 +47,22 @@ func calibrate(ctx context.Context, store lock.Store, n int) (_ *Calibration, er
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, store.Delete(context.WithoutCancel(ctx), key, revision)) }()
-	c := &Calibration{Capabilities: lock.CapabilitiesOf(store)}
-	for i := range n + warmUp {
-		begun := time.Now()
+	c := &calibration{Capabilities: lock.CapabilitiesOf(store)}
+	for i := range n + warmUpRoundTrips {
+		start := time.Now()
 		next, err := store.CompareAndSwap(ctx, key, revision, value)
-		write := time.Since(begun)
+		write := time.Since(start)
 		if err != nil {
 			return nil, err
 		}
 		revision = next
-		begun = time.Now()
+		start = time.Now()
 		if _, err := store.Get(ctx, key); err != nil {
 			return nil, err
 		}
-		if i >= warmUp {
+		if i >= warmUpRoundTrips {
 			c.Writes = append(c.Writes, write)
-			c.Reads = append(c.Reads, time.Since(begun))
+			c.Reads = append(c.Reads, time.Since(start))
 		}
 	}
 	slices.Sort(c.Writes)
@@ -75,27 +70,25 @@ func calibrate(ctx context.Context, store lock.Store, n int) (_ *Calibration, er
 	return c, nil
 }
 
-// tableSteps is how fine the quantiles of a model are. The rarest 0.1 % of round
-// trips are one step.
-const tableSteps = 1000
+// quantileSteps is the resolution of a StoreModel's latency tables.
+const quantileSteps = 1000
 
-// Model returns the store for predictions.
-func (c *Calibration) Model() StoreModel {
+// Model returns a simulated store with the measured latency.
+func (c *calibration) Model() StoreModel {
 	return StoreModel{
 		Watch: c.Capabilities.Watch, ConflictReturnsCurrent: c.Capabilities.ConflictReturnsCurrent,
-		Reads: thin(c.Reads), Writes: thin(c.Writes),
+		Reads: downsample(c.Reads), Writes: downsample(c.Writes),
 	}
 }
 
-// thin keeps the quantiles at equal distances, the smallest and the largest
-// among them.
-func thin(sorted []time.Duration) []time.Duration {
-	if len(sorted) <= tableSteps+1 {
+// downsample returns evenly spaced quantiles of sorted, including its minimum and maximum.
+func downsample(sorted []time.Duration) []time.Duration {
+	if len(sorted) <= quantileSteps+1 {
 		return sorted
 	}
-	table := make([]time.Duration, tableSteps+1)
+	table := make([]time.Duration, quantileSteps+1)
 	for i := range table {
-		table[i] = sorted[i*(len(sorted)-1)/tableSteps]
+		table[i] = sorted[i*(len(sorted)-1)/quantileSteps]
 	}
 	return table
 }

@@ -10,24 +10,24 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// predictClient is one simulated client: its store, which counts what is asked
-// of it and loses requests and replies, and what it does with the lock.
+// predictClient is a simulated client. It is also the client's lock.Store, which counts
+// operations and drops requests and responses.
 type predictClient struct {
 	w       *predictWorld
 	index   int
 	node    *sim.Node
 	store   *sim.ClientStore
-	holding bool // by what it was last told
-	// unanswered is how many of its next requests get no answer, whatever the
-	// profile says; if late, they are carried out.
+	holding bool // as far as the client knows
+	// unanswered is the number of upcoming requests that get no response, regardless of
+	// the profile. If late is set, they are all applied.
 	unanswered int
 	late       bool
 
-	// What it asked of the store as a holder and else.
+	// Store operations by role.
 	asHolder, asWaiter Counts
-	read, write        int64 // request units of DynamoDB
+	read, write        int64 // DynamoDB request units
 
-	swaps, granted, effect, lost func() // what to tell of; nil: nobody listens
+	onSwap, onGrant, onFirstWrite, onLoss func() // optional hooks
 }
 
 var (
@@ -39,16 +39,16 @@ var (
 // predictKey is the lock's name.
 const predictKey = "orders"
 
-// forEver is longer than any world runs.
-const forEver = 100 * 365 * 24 * time.Hour
+// forever is longer than any world runs.
+const forever = 100 * 365 * 24 * time.Hour
 
 func newPredictClient(w *predictWorld, index int) *predictClient {
 	n := w.Node(index)
 	return &predictClient{w: w, index: index, node: n, store: n.Store()}
 }
 
-// start makes the client take the lock and keep it for as long as it can, again
-// and again, and after a crash from the beginning.
+// start runs a loop that acquires the lock and holds it until it is lost. The loop
+// restarts after a crash.
 func (p *predictClient) start() {
 	p.node.OnCrash(func() { p.holding = false })
 	p.node.OnStart(func() {
@@ -70,38 +70,37 @@ func (p *predictClient) hold(client *lock.Client) {
 		if errors.Is(err, lock.ErrRefused) {
 			p.w.fail(err)
 		}
-		_ = p.node.Runtime().Sleep(ctx, p.w.c.Settings.PollEvery) // it ends with the world alone
+		_ = p.node.Runtime().Sleep(ctx, p.w.c.Settings.PollEvery) // ctx is never canceled
 		return
 	}
 	p.holding = true
-	tell(p.granted)
-	if p.effect != nil {
-		for range 2 { // to read and to write
-			_ = p.node.RoundTrip(ctx, func() {}) // ctx never ends
+	callHook(p.onGrant)
+	if p.onFirstWrite != nil {
+		for range 2 { // one read, one write
+			_ = p.node.RoundTrip(ctx, func() {}) // ctx is never canceled
 		}
-		p.effect()
+		p.onFirstWrite()
 	}
-	_ = p.node.Runtime().Sleep(lease.Context(), forEver) // ends with the lease
+	_ = p.node.Runtime().Sleep(lease.Context(), forever) // returns when the lease is lost
 	p.holding = false
-	tell(p.lost)
+	callHook(p.onLoss)
 }
 
-func tell(f func()) {
+func callHook(f func()) {
 	if f != nil {
 		f()
 	}
 }
 
-// count finds the counts of the present role.
-func (p *predictClient) count() *Counts {
+// counts returns the counters of the client's current role.
+func (p *predictClient) counts() *Counts {
 	if p.holding {
 		return &p.asHolder
 	}
 	return &p.asWaiter
 }
 
-// forget begins counting anew.
-func (p *predictClient) forget() {
+func (p *predictClient) resetCounts() {
 	p.asHolder, p.asWaiter, p.read, p.write = Counts{}, Counts{}, 0, 0
 }
 
@@ -110,57 +109,57 @@ func (p *predictClient) Capabilities() lock.Capabilities { return p.store.Capabi
 
 // Get implements lock.Store.
 func (p *predictClient) Get(ctx context.Context, key string) (lock.Record, error) {
-	p.count().Requests++
-	request, reply := p.fate()
+	p.counts().Requests++
+	request, reply := p.drawLoss()
 	if request {
 		p.read++
-		return lock.Record{}, p.silence(ctx)
+		return lock.Record{}, p.awaitTimeout(ctx)
 	}
 	r, err := p.store.Get(ctx, key)
 	p.read += readUnits(rowSize(key, len(r.Value)))
 	if reply {
-		return lock.Record{}, p.silence(ctx)
+		return lock.Record{}, p.awaitTimeout(ctx)
 	}
 	return r, err
 }
 
 // CompareAndSwap implements lock.Store.
 func (p *predictClient) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	c := p.count()
+	c := p.counts()
 	c.Requests++
 	c.Swaps++
 	p.write += writeUnits(rowSize(key, len(value)))
-	tell(p.swaps)
-	request, reply := p.fate()
+	callHook(p.onSwap)
+	request, reply := p.drawLoss()
 	if request {
-		return "", p.silence(ctx)
+		return "", p.awaitTimeout(ctx)
 	}
 	rev, err := p.store.CompareAndSwap(ctx, key, old, value)
 	if errors.Is(err, lock.ErrConflict) {
 		c.Conflicts++
 	}
 	if reply {
-		return "", p.silence(ctx)
+		return "", p.awaitTimeout(ctx)
 	}
 	return rev, err
 }
 
 // Delete implements lock.Store.
 func (p *predictClient) Delete(ctx context.Context, key string, old lock.Revision) error {
-	p.count().Requests++
+	p.counts().Requests++
 	p.write += writeUnits(rowSize(key, 0))
 	return p.store.Delete(ctx, key, old)
 }
 
-// Wait implements lock.Watcher. Real stores tell of a change on a connection
-// that stands, so that is neither a request nor lost.
+// Wait implements lock.Watcher. Real stores push changes over an open connection, so it
+// does not count as a request and is never dropped.
 func (p *predictClient) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
-	p.count().Waits++
+	p.counts().Waits++
 	return p.store.Wait(ctx, key, after)
 }
 
-// fate draws whether a request or its reply gets lost.
-func (p *predictClient) fate() (request, reply bool) {
+// drawLoss decides whether the next request or its response is lost.
+func (p *predictClient) drawLoss() (request, reply bool) {
 	if p.unanswered > 0 {
 		p.unanswered--
 		request = !p.late && p.w.Choose("bench/unanswered", 2) == 0
@@ -170,14 +169,14 @@ func (p *predictClient) fate() (request, reply bool) {
 	if ppm == 0 {
 		return false, false
 	}
-	loses := func() bool { return p.w.Choose("bench/loss", maxPartsPerMillion) < ppm }
+	loses := func() bool { return p.w.Choose("bench/loss", million) < ppm }
 	request = loses()
 	return request, !request && loses()
 }
 
-// silence is what the client of a lost message hears until it gives up. The
-// error is indefinite, as the client cannot know which message it was.
-func (p *predictClient) silence(ctx context.Context) error {
-	_ = p.node.Runtime().Sleep(ctx, forEver) // ends with ctx: the lock bounds every request
-	return fmt.Errorf("no answer: %v", context.Cause(ctx))
+// awaitTimeout blocks until the request times out. The error is not a definite one, since
+// the client cannot tell whether the request was applied.
+func (p *predictClient) awaitTimeout(ctx context.Context) error {
+	_ = p.node.Runtime().Sleep(ctx, forever) // the lock sets a deadline on every request
+	return fmt.Errorf("no response: %v", context.Cause(ctx))
 }

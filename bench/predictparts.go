@@ -6,28 +6,28 @@ import (
 	"time"
 )
 
-// mostRequests are enough to count.
-const mostRequests = 1_000_000
+// maxRequests limits the requests simulated to estimate their rate.
+const maxRequests = 1_000_000
 
-// watchedFor is how long the requests of all clients are counted: whole
-// renewals, and as many of them as are simulated in seconds.
-func (c PredictConfig) watchedFor() time.Duration {
+// observationTime returns how long to count requests: a whole number of renewal intervals,
+// at least ten, otherwise limited by Hours and maxRequests.
+func (c predictConfig) observationTime() time.Duration {
 	s := c.Settings
 	d := time.Duration(c.Hours) * time.Hour
-	// Each waiter asks once a poll or is woken once a renewal.
+	// Each waiter polls, or is woken by every renewal.
 	perHour := time.Hour/s.RenewEvery + time.Duration(c.Clients-1)*(time.Hour/min(s.PollEvery, s.RenewEvery))
 	if perHour > 0 {
-		d = min(d, mostRequests*(time.Hour/time.Microsecond)/perHour*time.Microsecond)
+		d = min(d, maxRequests*(time.Hour/time.Microsecond)/perHour*time.Microsecond)
 	}
 	return max(d.Truncate(s.RenewEvery), 10*s.RenewEvery)
 }
 
-// predictRequests counts requests with all clients there.
-func predictRequests(ctx context.Context, c PredictConfig, p *Prediction) error {
+// predictRequests counts the store operations of one holder and its waiters.
+func predictRequests(ctx context.Context, c predictConfig, p *prediction) error {
 	if c.Hours == 0 {
 		return nil
 	}
-	d := c.watchedFor()
+	d := c.observationTime()
 	warm := 2 * c.Settings.TTL
 	w, err := c.world("requests", c.Clients, warm+d)
 	if err != nil {
@@ -41,32 +41,32 @@ func predictRequests(ctx context.Context, c PredictConfig, p *Prediction) error 
 		return err
 	}
 	for _, client := range w.clients {
-		client.forget()
+		client.resetCounts()
 	}
 	if err := w.run(ctx, warm+d, nil); err != nil {
 		return err
 	}
-	p.Watched = d
+	p.Observed = d
 	for _, client := range w.clients {
-		p.Holder = p.Holder.plus(client.asHolder)
-		p.Waiters = p.Waiters.plus(client.asWaiter)
+		p.Holder = p.Holder.Add(client.asHolder)
+		p.Waiters = p.Waiters.Add(client.asWaiter)
 		p.Units.Read += float64(client.read)
 		p.Units.Write += float64(client.write)
 	}
-	p.account(w)
+	p.addWorld(w)
 	return nil
 }
 
-// trialsPerWorld bounds how long a world with deaths lasts.
+// trialsPerWorld limits the number of crashes in one world.
 const trialsPerWorld = 250
 
-// predictFailovers kills holders.
-func predictFailovers(ctx context.Context, c PredictConfig, p *Prediction) error {
+// predictFailovers crashes holders and times the takeovers.
+func predictFailovers(ctx context.Context, c predictConfig, p *prediction) error {
 	for len(p.Failovers) < c.Trials {
 		before := len(p.Failovers)
 		want := min(trialsPerWorld, c.Trials-before)
-		// Three times as long as it takes if nothing else goes wrong.
-		d := 3 * time.Duration(want) * (rebirth + 3) * c.Settings.TTL
+		// Allow three times the fault-free duration.
+		d := 3 * time.Duration(want) * (restartTTLs + 3) * c.Settings.TTL
 		w, err := c.world(fmt.Sprint("failovers ", before), c.Clients, d)
 		if err != nil {
 			return err
@@ -77,90 +77,90 @@ func predictFailovers(ctx context.Context, c PredictConfig, p *Prediction) error
 			return err
 		}
 		if len(p.Failovers) == before {
-			return nil // no holder lives long enough to be killed; Spoiled says so
+			return nil // every holder lost its lease first; see LostEarly
 		}
 	}
 	return nil
 }
 
-// rebirth is after how many TTLs a killed process starts again: late enough not
-// to be the one that takes over.
-const rebirth = 4
+// restartTTLs is how long a crashed client stays down, long enough not to take over from
+// itself.
+const restartTTLs = 4
 
-// deaths is a world in which holders die.
-type deaths struct {
+// crashRun crashes successive holders in one world.
+type crashRun struct {
 	w         *predictWorld
-	p         *Prediction
-	grants    int // so far: what tells one holder from the next
-	arranged  uint64
+	p         *prediction
+	grants    int // identifies the current holder's tenure
+	scheduled uint64
 	holder    *predictClient
 	dead      bool
 	killedAt  time.Duration
 	sentAt    map[*predictClient]time.Duration // the last write of each client
-	triedAt   time.Duration                    // the write that won
+	triedAt   time.Duration                    // when the winning write was sent
 	grantedAt time.Duration
 }
 
-// killHolders runs a world until so many failovers are known, or until d.
-func killHolders(ctx context.Context, w *predictWorld, d time.Duration, want int, p *Prediction) error {
-	k := &deaths{w: w, p: p, sentAt: map[*predictClient]time.Duration{}}
+// killHolders runs w until p has want failovers, or for d.
+func killHolders(ctx context.Context, w *predictWorld, d time.Duration, want int, p *prediction) error {
+	k := &crashRun{w: w, p: p, sentAt: map[*predictClient]time.Duration{}}
 	for _, client := range w.clients {
-		client.swaps = func() { k.sentAt[client] = w.Now() }
-		client.granted = func() { k.granted(client) }
-		client.effect = func() { k.effect(client, want) }
-		client.lost = func() { k.lost(client) }
+		client.onSwap = func() { k.sentAt[client] = w.Now() }
+		client.onGrant = func() { k.granted(client) }
+		client.onFirstWrite = func() { k.firstWrite(client, want) }
+		client.onLoss = func() { k.lost(client) }
 		client.start()
 	}
 	err := w.run(ctx, d, func() bool { return len(p.Failovers) >= want })
-	p.account(w)
+	p.addWorld(w)
 	return err
 }
 
-func (k *deaths) granted(client *predictClient) {
+func (k *crashRun) granted(client *predictClient) {
 	k.grants++
 	k.holder, k.triedAt, k.grantedAt = client, k.sentAt[client], k.w.Now()
 }
 
-// effect is the first of a new holder, whose death is arranged now: when those
-// that died before are back, at a random phase of its renewal.
-func (k *deaths) effect(client *predictClient, want int) {
+// firstWrite completes the pending failover and schedules the new holder's crash: after
+// crashed clients have restarted, at a random phase of the renewal interval.
+func (k *crashRun) firstWrite(client *predictClient, want int) {
 	if k.holder != client {
 		return
 	}
 	now := k.w.Now()
 	if k.dead && len(k.p.Failovers) < want {
-		k.p.Failovers = append(k.p.Failovers, FailoverTimes{
+		k.p.Failovers = append(k.p.Failovers, failoverTimes{
 			Detect: k.triedAt - k.killedAt, Acquire: k.grantedAt - k.triedAt, Resume: now - k.grantedAt,
 		})
 	}
 	k.dead = false
 	s := k.w.c.Settings
 	grant := k.grants
-	at := now + (rebirth+1)*s.TTL + k.phase(uint64(s.RenewEvery))
+	at := now + (restartTTLs+1)*s.TTL + k.phase(uint64(s.RenewEvery))
 	k.w.At(at, func() {
 		if k.grants != grant || !client.holding {
 			return
 		}
 		k.dead, k.killedAt = true, k.w.Now()
-		client.node.Crash(rebirth * s.TTL)
+		client.node.Crash(restartTTLs * s.TTL)
 	})
 }
 
-// phase is when in a renewal the next holder dies: at random, and as often in
-// each part of it, so that quantiles depend little on chance.
-func (k *deaths) phase(renewal uint64) time.Duration {
-	part := k.arranged % trialsPerWorld
-	k.arranged++
+// phase returns the offset of the next crash in the renewal interval. Offsets are
+// stratified to reduce the variance of quantiles.
+func (k *crashRun) phase(renewal uint64) time.Duration {
+	part := k.scheduled % trialsPerWorld
+	k.scheduled++
 	return time.Duration((renewal*part + k.w.Choose("bench/phase", renewal)) / trialsPerWorld)
 }
 
-// lost spoils the trial: the next grant is not the consequence of a death. Who
-// hears of its loss only after the next grant spoils nothing.
-func (k *deaths) lost(client *predictClient) {
+// lost discards the trial, since the next grant is not caused by a crash. A loss noticed
+// after the next grant is ignored.
+func (k *crashRun) lost(client *predictClient) {
 	if k.holder != client {
 		return
 	}
-	k.p.Spoiled++
+	k.p.LostEarly++
 	k.grants++
 	k.dead = false
 }

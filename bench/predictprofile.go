@@ -8,55 +8,50 @@ import (
 	"time"
 )
 
-// Profile is what clients suffer from: their network, and what stops them. It
-// is an assumption about the place where a lock will run, and a figure that was
-// predicted with it is as good as that.
+// Profile describes the faults that clients are assumed to suffer. A prediction is only as
+// good as its profile.
 type Profile struct {
-	// Name is shown. It has no spaces, slashes or commas.
+	// Name must not contain spaces, slashes or commas.
 	Name string
-	// RTT is the time of a round trip, evenly between its two bounds. If it is
-	// zero, the measured latency of the backend is used instead.
+	// RTT is the range of a uniformly distributed round-trip time. If it is zero, the
+	// backend's measured latency is used.
 	RTT Span
-	// LossPPM is how many requests in a million get lost, and as many replies:
-	// not packets, which a transport sends again, but requests that are never
-	// answered.
+	// LossPPM is the fraction of requests, and of responses, that are lost, in parts per
+	// million. It is not packet loss, which the transport repairs.
 	LossPPM int64
-	// Partition cuts one client off from the store, both ways.
+	// Partition cuts one client off from the store in both directions.
 	Partition Episodes
-	// Pause stops one client's process while its clock runs: a collector of
-	// garbage, a virtual machine that is moved, a disk that hangs.
+	// Pause stops a client while its clock runs, as in a GC pause, a VM migration or a
+	// disk stall.
 	Pause Episodes
-	// Suspend puts one client's machine to sleep.
+	// Suspend suspends a client's machine.
 	Suspend Episodes
-	// DriftPPM bounds by how many parts per million each client's clock is fast
-	// or slow; each keeps a rate of its own, evenly drawn between the bounds.
+	// DriftPPM bounds clock drift. Each client gets a constant, uniformly random rate.
 	DriftPPM int64
 }
 
-// Span is a range of times, both ends included.
+// Span is an inclusive range of durations.
 type Span struct{ Low, High time.Duration }
 
-// Episodes come to each client at random instants.
+// Episodes are faults that hit each client at random times.
 type Episodes struct {
-	// Every is the mean time from one to the next; 0: there are none.
+	// Every is the mean interval between episodes, or 0 for none.
 	Every time.Duration
-	// Length is how long they are: as likely between one and two seconds as
-	// between two and four, within the bounds.
+	// Length is the range of their durations, which are roughly log-uniform: 1 to 2s is as
+	// likely as 2 to 4s.
 	Length Span
 }
 
-// maxPartsPerMillion is certainty.
-const maxPartsPerMillion = 1_000_000
+const million = 1_000_000
 
-// ProfileInfo is a named profile and what it stands for.
+// ProfileInfo is a built-in profile and its description.
 type ProfileInfo struct {
 	Profile Profile
 	Summary string
 }
 
-// Profiles lists the named profiles. But for the latency of those without an
-// RTT they are assumptions, round numbers to start from, and not measurements
-// of anybody's network.
+// Profiles returns the built-in profiles. They are round numbers to start from, not
+// measurements of a real network.
 func Profiles() []ProfileInfo {
 	return []ProfileInfo{
 		{Profile{Name: "calm"}, "measured latency, no faults: comparable with a live measurement"},
@@ -69,7 +64,7 @@ func Profiles() []ProfileInfo {
 			Name: "wan", RTT: Span{60 * time.Millisecond, 180 * time.Millisecond}, LossPPM: 1000, DriftPPM: 50,
 			Partition: Episodes{24 * time.Hour, Span{500 * time.Millisecond, 60 * time.Second}},
 			Pause:     Episodes{24 * time.Hour, Span{100 * time.Millisecond, 5 * time.Second}},
-		}, "a store on another continent, cut off once a day"},
+		}, "a store on another continent; one partition a day"},
 		{Profile{
 			Name: "rough", LossPPM: 5000, DriftPPM: 200,
 			Partition: Episodes{4 * time.Hour, Span{500 * time.Millisecond, 30 * time.Second}},
@@ -82,23 +77,23 @@ func Profiles() []ProfileInfo {
 	}
 }
 
-// Faultless reports whether nothing ever goes wrong in p.
-func (p Profile) Faultless() bool {
+// faultFree reports whether p has no faults.
+func (p Profile) faultFree() bool {
 	return p.LossPPM == 0 && p.DriftPPM == 0 && p.Partition.Every == 0 && p.Pause.Every == 0 && p.Suspend.Every == 0
 }
 
-// ParseProfile reads what String wrote: the name of a profile, changes to it, or
-// both, separated by commas:
+// ParseProfile parses the name of a built-in profile, key=value overrides, or both,
+// separated by commas:
 //
 //	lan
 //	lan,pause=6h:1s-20s,loss=0.1%
 //	rtt=2ms-5ms,drift=50ppm,name=ours
 //
-// An episode is "mean time between two : length of one"; "none" takes away what
-// the named profile has. Without a name at the front the profile begins calm.
+// Episodes are written "mean interval:length", and "none" removes a fault. Without a
+// leading name, the overrides apply to a fault-free profile.
 func ParseProfile(text string) (Profile, error) {
 	parts := strings.Split(text, ",")
-	p, named, err := startProfile(parts[0])
+	p, named, err := baseProfile(parts[0])
 	if err != nil {
 		return p, fmt.Errorf("profile %q: %w", text, err)
 	}
@@ -131,8 +126,8 @@ func ParseProfile(text string) (Profile, error) {
 	return p, nil
 }
 
-// startProfile looks whether the first part names a profile.
-func startProfile(part string) (p Profile, named bool, err error) {
+// baseProfile returns the built-in profile that part names, unless part is an override.
+func baseProfile(part string) (p Profile, named bool, err error) {
 	if strings.Contains(part, "=") {
 		return Profile{}, false, nil
 	}
@@ -143,7 +138,7 @@ func startProfile(part string) (p Profile, named bool, err error) {
 		}
 		names = append(names, info.Profile.Name)
 	}
-	return Profile{}, false, fmt.Errorf("there is no profile %q; there are %s", part, strings.Join(names, ", "))
+	return Profile{}, false, fmt.Errorf("unknown profile %q; there are %s", part, strings.Join(names, ", "))
 }
 
 func (p *Profile) set(key, value string) (err error) {
@@ -151,9 +146,9 @@ func (p *Profile) set(key, value string) (err error) {
 	case "rtt":
 		p.RTT, err = parseSpan(value)
 	case "loss":
-		p.LossPPM, err = parseParts(value)
+		p.LossPPM, err = parsePPM(value)
 	case "drift":
-		p.DriftPPM, err = parseParts(value)
+		p.DriftPPM, err = parsePPM(value)
 	case "partition":
 		p.Partition, err = parseEpisodes(value)
 	case "pause":
@@ -161,13 +156,12 @@ func (p *Profile) set(key, value string) (err error) {
 	case "suspend":
 		p.Suspend, err = parseEpisodes(value)
 	default:
-		err = errors.New("there is no such key; there are rtt, loss, partition, pause, suspend, drift and name")
+		err = errors.New("unknown key; there are rtt, loss, partition, pause, suspend, drift and name")
 	}
 	return err
 }
 
-// String returns what ParseProfile reads: the whole profile, but for the latency
-// that is measured.
+// String formats p for ParseProfile.
 func (p Profile) String() string {
 	for _, info := range Profiles() {
 		if info.Profile == p {
@@ -197,35 +191,35 @@ func (p Profile) String() string {
 	return strings.Join(parts, ",")
 }
 
-// assumes says in words what p assumes.
-func (p Profile) assumes() string {
+// assumptions describes p in prose.
+func (p Profile) assumptions() string {
 	parts := []string{"round trips as measured"}
 	if p.RTT != (Span{}) {
-		parts[0] = "round trips of " + p.RTT.words()
+		parts[0] = "round trips of " + p.RTT.describe()
 	}
 	if p.LossPPM > 0 {
-		parts = append(parts, figure(float64(p.LossPPM))+" requests in a million lost, and as many replies")
+		parts = append(parts, formatNumber(float64(p.LossPPM))+" requests in a million lost, and as many replies")
 	}
 	for _, e := range []struct {
-		does string
+		verb string
 		Episodes
-	}{{"cut off", p.Partition}, {"standing still", p.Pause}, {"asleep", p.Suspend}} {
+	}{{"partitioned", p.Partition}, {"paused", p.Pause}, {"suspended", p.Suspend}} {
 		if e.Every > 0 {
-			parts = append(parts, fmt.Sprintf("%s %s for %s", e.does, Frequency(1/e.Every.Hours()).times(), e.Length.words()))
+			parts = append(parts, fmt.Sprintf("%s %s for %s", e.verb, Frequency(1/e.Every.Hours()).times(), e.Length.describe()))
 		}
 	}
 	return strings.Join(parts, "; ")
 }
 
-// words is a span as people say it.
-func (s Span) words() string {
+// describe formats s for prose.
+func (s Span) describe() string {
 	if s.Low == s.High {
-		return seconds(s.Low)
+		return formatDuration(s.Low)
 	}
-	return seconds(s.Low) + " to " + seconds(s.High)
+	return formatDuration(s.Low) + " to " + formatDuration(s.High)
 }
 
-// String returns "low-high", or one time where the two are the same.
+// String returns "low-high", or a single duration if they are equal.
 func (s Span) String() string {
 	if s.Low == s.High {
 		return s.Low.String()
@@ -245,7 +239,7 @@ func parseSpan(text string) (s Span, err error) {
 		return s, err
 	}
 	if s.Low <= 0 || s.High < s.Low {
-		return s, fmt.Errorf("%q must go from more than 0 to as much or more", text)
+		return s, fmt.Errorf("%q must be an ascending range that starts at more than 0", text)
 	}
 	return s, nil
 }
@@ -270,8 +264,8 @@ func parseEpisodes(text string) (e Episodes, err error) {
 	return e, nil
 }
 
-// parseParts reads a share, as 0.1% or 1000ppm.
-func parseParts(text string) (int64, error) {
+// parsePPM parses a fraction such as "0.1%" or "1000ppm".
+func parsePPM(text string) (int64, error) {
 	if text == "none" {
 		return 0, nil
 	}
@@ -283,7 +277,7 @@ func parseParts(text string) (int64, error) {
 	if err != nil || number == text && f != 0 {
 		return 0, fmt.Errorf("%q is not of the form 0.1%% or 1000ppm", text)
 	}
-	if f = f*unit + 0.5; !(f >= 0.5 && f < maxPartsPerMillion) {
+	if f = f*unit + 0.5; !(f >= 0.5 && f < million) {
 		return 0, fmt.Errorf("%q must be from 0 to under 100%%", text)
 	}
 	return int64(f), nil
@@ -298,11 +292,11 @@ func (p Profile) validate() error {
 			return fmt.Errorf("an episode of up to %s every %s leaves no time in between", e.Length.High, e.Every)
 		}
 	}
-	if most := int64(maxDriftPPM); p.DriftPPM > most {
-		return fmt.Errorf("drift %dppm is beyond what the lock allows for, %dppm: it would promise nothing", p.DriftPPM, most)
+	if limit := int64(maxDriftPPM); p.DriftPPM > limit {
+		return fmt.Errorf("drift %dppm exceeds the lock's drift allowance of %dppm", p.DriftPPM, limit)
 	}
 	return nil
 }
 
-// maxDriftPPM is the lock's default.
+// maxDriftPPM is the default of lock.Config.MaxClockDriftPPM.
 const maxDriftPPM = 10_000

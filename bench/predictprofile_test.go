@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestAProfileSaysWhatItParses(t *testing.T) {
+func TestProfileRoundTrip(t *testing.T) {
 	for _, info := range Profiles() {
 		p, err := ParseProfile(info.Profile.Name)
 		if err != nil || p != info.Profile {
@@ -26,7 +26,7 @@ func TestAProfileSaysWhatItParses(t *testing.T) {
 			low := d(name + " low")
 			return Span{low, low + d(name+" more")}
 		}
-		p := Profile{Name: "x", LossPPM: rapid.Int64Range(0, maxPartsPerMillion-1).Draw(t, "loss"), DriftPPM: rapid.Int64Range(0, maxDriftPPM).Draw(t, "drift")}
+		p := Profile{Name: "x", LossPPM: rapid.Int64Range(0, million-1).Draw(t, "loss"), DriftPPM: rapid.Int64Range(0, maxDriftPPM).Draw(t, "drift")}
 		if rapid.Bool().Draw(t, "rtt") {
 			p.RTT = span("rtt")
 		}
@@ -43,7 +43,7 @@ func TestAProfileSaysWhatItParses(t *testing.T) {
 	})
 }
 
-func TestOwnValuesChangeAProfile(t *testing.T) {
+func TestParseProfileOverrides(t *testing.T) {
 	p, err := ParseProfile("lan,pause=none,loss=0.1%,drift=1%,partition=6h:1s-30s")
 	if err != nil {
 		t.Fatal(err)
@@ -60,12 +60,12 @@ func TestOwnValuesChangeAProfile(t *testing.T) {
 	}
 }
 
-func TestABadProfileIsRefused(t *testing.T) {
+func TestParseProfileErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                      "there is no profile",
+		"":                      "unknown profile",
 		"moon":                  "there are calm, lan",
 		"lan,":                  "key=value",
-		"lan,speed=1":           "there is no such key",
+		"lan,speed=1":           "unknown key",
 		"lan,loss=100%":         "under 100%",
 		"lan,loss=0.1":          "0.1% or 1000ppm",
 		"lan,loss=-1%":          "from 0",
@@ -75,7 +75,7 @@ func TestABadProfileIsRefused(t *testing.T) {
 		"lan,pause=1h":          "every:length",
 		"lan,pause=1h:2h":       "no time in between",
 		"lan,pause=0s:1s":       "more than 0",
-		"lan,drift=2%":          "beyond what the lock allows",
+		"lan,drift=2%":          "drift allowance",
 		"lan,name=a/b":          "slashes",
 		"lan,name=a b":          "spaces",
 		"loss=0.1%,name=a\tb":   "spaces",

@@ -1,9 +1,3 @@
-// Package bench measures locks on real stores: what an acquire costs, how long
-// the gap is when a holder dies, and what a lease setting costs. lockbench is
-// its command.
-//
-// A measurement returns a Result and prints nothing. Whatever can be given as a
-// ratio within one run is: absolute times are those of one machine on one day.
 package bench
 
 import (
@@ -14,42 +8,43 @@ import (
 	"time"
 )
 
-// Schema is the version of a result file.
+// Schema identifies the format of a result file.
 const Schema = "lockproof.bench/v1"
 
-// Kind says what was measured.
+// Kind is the benchmark that produced a result.
 type Kind string
 
-// The kinds of results.
+// Result kinds. The values are fixed by Schema, and two differ from the name of their
+// lockbench command.
 const (
 	Acquire  Kind = "acquire"
 	Failover Kind = "failover"
-	Sweep    Kind = "sweep"
-	Compare  Kind = "compare"
+	Tune     Kind = "sweep"
+	Peers    Kind = "compare"
 	Machines Kind = "machines"
 )
 
-// Result is one run of lockbench, as its JSON file keeps it.
+// Result is one run of lockbench.
 type Result struct {
 	Schema string `json:"schema"`
 	Kind   Kind   `json:"kind"`
-	// Command is what to type to measure the same again.
+	// Command is the command line that repeats the run.
 	Command string    `json:"command"`
 	Commit  string    `json:"commit,omitempty"`
 	Date    time.Time `json:"date"`
 	Machine Machine   `json:"machine"`
 	Cells   []Cell    `json:"cells"`
-	// Notes are what a reader of the figures must know: a stand-in for a server,
-	// a rate that was not reached, an interruption.
+	// Notes are caveats, such as a fake server, a missed rate or an interruption.
 	Notes []string `json:"notes,omitempty"`
-	// Incomplete: it was interrupted, or a cell has fewer samples than were asked
-	// for. The notes say which.
+	// Incomplete is set if the run was interrupted or a cell has fewer samples than
+	// requested. The notes give the reason.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Advice is what follows from a sweep, with its evidence, in one sentence.
+	// Advice is the recommendation of a Tune result, one line per profile and number of
+	// clients.
 	Advice string `json:"advice,omitempty"`
 }
 
-// Machine is where a measurement was made.
+// Machine describes the host of a run.
 type Machine struct {
 	OS    string `json:"os"`
 	Arch  string `json:"arch"`
@@ -58,50 +53,49 @@ type Machine struct {
 	Go    string `json:"go"`
 }
 
-// Cell is one setting, measured.
+// Cell holds the measurements for one combination of parameters.
 type Cell struct {
-	// Name is unique in its Result, and the name of a Go benchmark: words
-	// between slashes, without spaces ("nats/contended/clients=8").
+	// Name is unique within the Result and has the form of a Go sub-benchmark name, such
+	// as "nats/contended/clients=8".
 	Name string `json:"name"`
-	// Labels are the setting, in the order in which they are shown.
+	// Labels are the parameters, in display order.
 	Labels        []Label        `json:"labels,omitempty"`
 	Metrics       []Metric       `json:"metrics,omitempty"`
 	Distributions []Distribution `json:"distributions,omitempty"`
 	Notes         []string       `json:"notes,omitempty"`
 }
 
-// Label is one part of a setting, such as ttl=1s.
+// Label is a parameter, such as ttl=1s.
 type Label struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
 }
 
-// Direction says which way a metric is better.
+// Direction says whether lower or higher values of a metric are better.
 type Direction string
 
-// The directions. A metric without one is for information.
+// A metric with neither direction is informational.
 const (
 	LowerIsBetter  Direction = "lower"
 	HigherIsBetter Direction = "higher"
 )
 
-// Metric is a figure of a cell.
+// Metric is a single measured value.
 type Metric struct {
 	Name string `json:"name"`
 	// Unit is as in Go benchmarks: "ns", "ops/s", "x" for a ratio, "requests".
 	Unit  string  `json:"unit"`
 	Value float64 `json:"value"`
-	// Low and High bound Value with 95 % confidence; both are 0 if there is no
-	// such interval, as with fewer than 9 rounds.
+	// Low and High are the 95% confidence interval of Value. Both are 0 if there is none,
+	// as with fewer than 9 rounds.
 	Low    float64   `json:"low,omitempty"`
 	High   float64   `json:"high,omitempty"`
 	Better Direction `json:"better,omitempty"`
-	// Samples are the values of the rounds that Value was made of, as far as
-	// there were rounds. Two results are compared by them.
+	// Samples are the per-round values behind Value, if any. Diff compares them.
 	Samples []float64 `json:"samples,omitempty"`
 }
 
-// Distribution is how long something took, many times over, in nanoseconds.
+// Distribution is a latency distribution, in nanoseconds.
 type Distribution struct {
 	// Name is what was timed: "acquire", "raw CAS", "detect".
 	Name  string  `json:"name"`
@@ -109,34 +103,34 @@ type Distribution struct {
 	Min   int64   `json:"min"`
 	Max   int64   `json:"max"`
 	Mean  float64 `json:"mean"`
-	// Quantiles rise. One that Count samples do not bound on both sides with 95 %
-	// confidence is not among them: p50 takes 6, p90 36, p99 368, p99.9 3,688.
+	// Quantiles are in ascending order. A quantile is omitted unless Count is large enough
+	// for a two-sided 95% confidence interval: 6 for p50, 36 for p90, 368 for p99 and
+	// 3,688 for p99.9.
 	Quantiles []Quantile `json:"quantiles"`
-	// Curve is the cumulative distribution, for a chart: at most some hundred
-	// points, rising in both coordinates.
+	// Curve is the CDF, as at most 100 points that increase in both coordinates.
 	Curve []Point `json:"curve,omitempty"`
 }
 
-// Quantile is the value below which a share of the samples lies.
+// Quantile is the value below which a fraction of the samples lie.
 type Quantile struct {
-	Share float64 `json:"share"` // 0.5 for the median
-	Value int64   `json:"value"`
-	// Low and High bound it with 95 % confidence; both 0 where they would be the
-	// least and the greatest sample.
+	Fraction float64 `json:"share"` // 0.5 for the median
+	Value    int64   `json:"value"`
+	// Low and High are the 95% confidence interval. Both are 0 if it would span all
+	// samples.
 	Low  int64 `json:"low,omitempty"`
 	High int64 `json:"high,omitempty"`
 }
 
-// Point of a cumulative distribution.
+// Point is a point of a CDF.
 type Point struct {
-	Value int64   `json:"value"`
-	Share float64 `json:"share"`
+	Value    int64   `json:"value"`
+	Fraction float64 `json:"share"`
 }
 
-// Quantile returns the quantile of that share; ok is false if it is not kept.
-func (d Distribution) Quantile(share float64) (q Quantile, ok bool) {
+// Quantile returns the quantile at the given fraction and whether d has it.
+func (d Distribution) Quantile(fraction float64) (q Quantile, ok bool) {
 	for _, q := range d.Quantiles {
-		if q.Share == share {
+		if q.Fraction == fraction {
 			return q, true
 		}
 	}
@@ -153,7 +147,7 @@ func (c Cell) Label(key string) string {
 	return ""
 }
 
-// Metric returns the metric of that name; ok is false if there is none.
+// Metric returns the named metric and whether c has it.
 func (c Cell) Metric(name string) (m Metric, ok bool) {
 	for _, m := range c.Metrics {
 		if m.Name == name {
@@ -163,8 +157,7 @@ func (c Cell) Metric(name string) (m Metric, ok bool) {
 	return Metric{}, false
 }
 
-// Distribution returns the distribution of that name; ok is false if there is
-// none.
+// Distribution returns the named distribution and whether c has it.
 func (c Cell) Distribution(name string) (d Distribution, ok bool) {
 	for _, d := range c.Distributions {
 		if d.Name == name {
@@ -174,50 +167,49 @@ func (c Cell) Distribution(name string) (d Distribution, ok bool) {
 	return Distribution{}, false
 }
 
-// Write writes r as an indented JSON file.
+// Write writes r as indented JSON.
 func (r *Result) Write(w io.Writer) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", " ")
 	return e.Encode(r)
 }
 
-// Read reads a result file. The error says whether it is one at all, and of
-// which version.
+// Read parses and validates a result file.
 func Read(b []byte) (*Result, error) {
 	var head struct {
 		Schema string `json:"schema"`
 	}
 	if err := json.Unmarshal(b, &head); err != nil {
-		return nil, fmt.Errorf("not a result of lockbench: %w", err)
+		return nil, fmt.Errorf("not a lockbench result: %w", err)
 	}
 	if head.Schema != Schema {
-		return nil, fmt.Errorf("a result with schema %q, and this lockbench reads %q", head.Schema, Schema)
+		return nil, fmt.Errorf("unsupported result schema %q, want %q", head.Schema, Schema)
 	}
 	var r Result
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&r); err != nil {
-		return nil, fmt.Errorf("a damaged result of lockbench: %w", err)
+		return nil, fmt.Errorf("malformed lockbench result: %w", err)
 	}
 	return &r, r.Validate()
 }
 
-// Validate says what a result lacks to be shown or compared.
+// Validate checks that r is well-formed enough to display and compare.
 func (r *Result) Validate() error {
 	switch r.Kind {
-	case Acquire, Failover, Sweep, Compare, Machines:
+	case Acquire, Failover, Tune, Peers, Machines:
 	default:
-		return fmt.Errorf("result of an unknown kind %q", r.Kind)
+		return fmt.Errorf("unknown result kind %q", r.Kind)
 	}
 	seen := make(map[string]bool)
 	for _, c := range r.Cells {
 		if c.Name == "" || seen[c.Name] {
-			return fmt.Errorf("result with two cells called %q, or one without a name", c.Name)
+			return fmt.Errorf("empty or duplicate cell name %q", c.Name)
 		}
 		seen[c.Name] = true
 		for _, d := range c.Distributions {
 			if d.Count < 1 || d.Min > d.Max {
-				return fmt.Errorf("cell %s: distribution %q of %d samples from %d to %d", c.Name, d.Name, d.Count, d.Min, d.Max)
+				return fmt.Errorf("cell %s: invalid distribution %q: %d samples from %d to %d", c.Name, d.Name, d.Count, d.Min, d.Max)
 			}
 		}
 	}

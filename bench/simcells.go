@@ -47,17 +47,17 @@ type simWorld struct {
 	*predictWorld
 	p        Peer
 	settings subjects.Settings
-	stores   []*watchedStore
+	stores   []*countingStore
 	over     bool
 }
 
 func newSimWorld(p Peer, clients, round int) (*simWorld, error) {
-	s := withDefaults(p.Settings)
+	s := WithDefaults(p.Settings)
 	store := sim.StoreConfig{Watch: p.sim.watch, Expire: p.sim.subject.Expire}
 	if p.sim.subject.BucketTTL {
 		store.BucketTTL = s.TTL
 	}
-	w, err := sim.New(sim.Config{Chooser: sim.NewRandom(uint64(round)), Clients: clients, Latency: usualLatency(), Store: store})
+	w, err := sim.New(sim.Config{Chooser: sim.NewRandom(uint64(round)), Clients: clients, Latency: defaultLatency(), Store: store})
 	if err != nil {
 		return nil, err
 	}
@@ -65,14 +65,14 @@ func newSimWorld(p Peer, clients, round int) (*simWorld, error) {
 }
 
 // client runs f in a process with a client of the peer.
-func (w *simWorld) client(i int, f func(subjects.Locker, *watchedStore) error) {
+func (w *simWorld) client(i int, f func(subjects.Locker, *countingStore) error) {
 	n := w.Node(i)
-	store := &watchedStore{RawStore: n.Store()}
+	store := &countingStore{RawStore: n.Store()}
 	w.stores = append(w.stores, store)
 	n.Go(func() {
 		locker, err := w.p.sim.subject.New(subjects.Env{
 			Client: i, Owner: n.String(), Store: store, Runtime: n.Runtime(), Monotonic: n.Monotonic, Wall: n.Wall,
-			Settings: w.settings, Observe: unobserved{},
+			Settings: w.settings, Observe: nopObserver{},
 		})
 		if err == nil {
 			err = f(locker, store)
@@ -135,7 +135,7 @@ func requestsMetric(name string, requests int64, times int) Metric {
 const simHold = 20 * time.Millisecond
 
 // simUncontended has one client take and give back a free lock. The first time does not count.
-func simUncontended(ctx context.Context, p Peer, c PeersConfig) (result peerResult) {
+func simUncontended(ctx context.Context, p Peer, c PeersConfig) (res peerResult) {
 	var acquires, both []float64
 	var taking, giving int64
 	for round := range c.Rounds {
@@ -144,14 +144,14 @@ func simUncontended(ctx context.Context, p Peer, c PeersConfig) (result peerResu
 			return peerResult{err: err}
 		}
 		var took, sums []time.Duration
-		w.client(0, func(locker subjects.Locker, store *watchedStore) error {
+		w.client(0, func(locker subjects.Locker, store *countingStore) error {
 			for i := range 1 + c.Operations {
-				asked, begun := store.counts().Requests, w.Now()
+				used, start := store.counts().Requests, w.Now()
 				l, err := w.acquire(0, locker)
 				if err != nil {
 					return err
 				}
-				acquired, granted := w.Now()-begun, store.counts().Requests
+				acquired, granted := w.Now()-start, store.counts().Requests
 				w.sleep(0, simHold)
 				held, releasing := store.counts().Requests, w.Now()
 				if err := l.Release(context.Background()); err != nil {
@@ -159,7 +159,7 @@ func simUncontended(ctx context.Context, p Peer, c PeersConfig) (result peerResu
 				}
 				if i > 0 {
 					took, sums = append(took, acquired), append(sums, acquired+w.Now()-releasing)
-					taking, giving = taking+granted-asked, giving+store.counts().Requests-held
+					taking, giving = taking+granted-used, giving+store.counts().Requests-held
 				}
 			}
 			w.end()
@@ -170,22 +170,22 @@ func simUncontended(ctx context.Context, p Peer, c PeersConfig) (result peerResu
 		if err != nil {
 			return peerResult{err: err}
 		}
-		acquires, both = append(acquires, medianOf(took)), append(both, medianOf(sums))
-		result.times = append(result.times, took...)
+		acquires, both = append(acquires, MedianDuration(took)), append(both, MedianDuration(sums))
+		res.times = append(res.times, took...)
 	}
-	result.series = []series{
+	res.series = []series{
 		{name: "acquire", unit: "ns", samples: acquires, compared: true},
 		{name: "acquire+release", unit: "ns", samples: both, compared: true},
 	}
-	n := len(result.times)
-	result.extra = []Metric{requestsMetric("requests/acquire", taking, n), requestsMetric("requests/acquire+release", taking+giving, n)}
-	return result
+	n := len(res.times)
+	res.extra = []Metric{requestsMetric("requests/acquire", taking, n), requestsMetric("requests/acquire+release", taking+giving, n)}
+	return res
 }
 
 // simContest is a world whose clients pass one lock around.
 type simContest struct {
 	*simWorld
-	board    lockBoard
+	board    lockTracker
 	waiting  []sim.Signal // of those who released, for the next grant
 	wanted   int
 	settling int // hand-offs that do not count: until each client can have had the lock
@@ -199,9 +199,9 @@ type simContest struct {
 const simHandOffsTimes = 5
 
 // simHandOffs has n clients pass one lock around, as MeasurePeers does with those of a real server.
-func simHandOffs(ctx context.Context, p Peer, c PeersConfig, n int) (result peerResult) {
+func simHandOffs(ctx context.Context, p Peer, c PeersConfig, n int) (res peerResult) {
 	var rounds []float64
-	var asked, overlaps int64
+	var used, overlaps int64
 	wanted := simHandOffsTimes * c.HandOffs
 	for round := range c.Rounds {
 		w, err := newSimWorld(p, n, round)
@@ -210,27 +210,27 @@ func simHandOffs(ctx context.Context, p Peer, c PeersConfig, n int) (result peer
 		}
 		t := &simContest{simWorld: w, waiting: make([]sim.Signal, n), wanted: wanted, settling: n}
 		for i := range n {
-			w.client(i, func(locker subjects.Locker, _ *watchedStore) error { return t.compete(i, locker) })
+			w.client(i, func(locker subjects.Locker, _ *countingStore) error { return t.compete(i, locker) })
 		}
 		err = w.finish(ctx, time.Minute+2*time.Duration(n+wanted)*w.settings.TTL)
-		asked += w.requests() - t.asked
+		used += w.requests() - t.asked
 		w.close()
 		overlaps += t.overlaps
 		if err == nil && len(t.handOffs) == 0 {
-			err = errNobodyWaited
+			err = errNoWaiter
 		}
 		if err != nil {
 			failed := peerResult{err: err}
 			failed.overlapped(overlaps)
 			return failed
 		}
-		rounds = append(rounds, medianOf(t.handOffs))
-		result.times = append(result.times, t.handOffs...)
+		rounds = append(rounds, MedianDuration(t.handOffs))
+		res.times = append(res.times, t.handOffs...)
 	}
-	result.series = []series{{name: "handoff", unit: "ns", samples: rounds, compared: true, waits: true}}
-	result.extra = []Metric{requestsMetric("requests/hand-off", asked, len(result.times))}
-	result.overlapped(overlaps)
-	return result
+	res.series = []series{{name: "handoff", unit: "ns", samples: rounds, compared: true, includesWait: true}}
+	res.extra = []Metric{requestsMetric("requests/hand-off", used, len(res.times))}
+	res.overlapped(overlaps)
+	return res
 }
 
 // compete takes and releases the lock again and again. Who released asks again once another has the
@@ -240,7 +240,7 @@ func simHandOffs(ctx context.Context, p Peer, c PeersConfig, n int) (result peer
 //	   |---- others ask ------|------ release ------|
 func (t *simContest) compete(i int, locker subjects.Locker) error {
 	at := func() time.Time { return time.Unix(0, 0).Add(t.Now()) }
-	hold, poll := holdAmong(len(t.waiting)), t.p.Settings.PollEvery
+	hold, poll := holdTime(len(t.waiting)), t.p.Settings.PollEvery
 	for t.sleep(i, time.Duration(i)*simHold); ; {
 		t.sleep(i, t.upTo(poll))
 		t.board.enter()
@@ -270,7 +270,7 @@ func (t *simContest) granted(i int, at time.Time) {
 	}
 	t.grants++
 	switch {
-	case how == heldByTwo:
+	case how == overlapped:
 		t.overlaps++
 	case how == handedOff && t.settling > 0:
 		t.settling--
@@ -278,14 +278,14 @@ func (t *simContest) granted(i int, at time.Time) {
 	case how == handedOff:
 		t.handOffs = append(t.handOffs, after)
 	}
-	if len(t.handOffs) == t.wanted || t.grants > overlapPatience*(t.wanted+len(t.waiting)) {
+	if len(t.handOffs) == t.wanted || t.grants > overlapRounds*(t.wanted+len(t.waiting)) {
 		t.end()
 	}
 }
 
 // simFailovers kills a holder in each world, after one to two renewals, while another client waits. The
 // moments are evenly spread over a renewal.
-func simFailovers(ctx context.Context, p Peer, c PeersConfig) (result peerResult) {
+func simFailovers(ctx context.Context, p Peer, c PeersConfig) (res peerResult) {
 	var ns, parts []float64
 	for trial := range c.Failovers {
 		w, err := newSimWorld(p, 2, trial)
@@ -297,23 +297,23 @@ func simFailovers(ctx context.Context, p Peer, c PeersConfig) (result peerResult
 		if err != nil {
 			return peerResult{err: err}
 		}
-		result.times = append(result.times, took)
+		res.times = append(res.times, took)
 		ns, parts = append(ns, float64(took)), append(parts, float64(took)/float64(w.settings.TTL))
 	}
-	result.series = []series{{name: "failover", unit: "ns", samples: ns, compared: true}, {name: "failover/ttl", unit: "x", samples: parts}}
-	result.extra = []Metric{slowestFailover(parts)}
-	return result
+	res.series = []series{{name: "failover", unit: "ns", samples: ns, compared: true}, {name: "failover/ttl", unit: "x", samples: parts}}
+	res.extra = []Metric{slowestFailover(parts)}
+	return res
 }
 
 // failover is the time from a death in the given part of a renewal to the next grant.
 func (w *simWorld) failover(ctx context.Context, part, of time.Duration) (took time.Duration, err error) {
 	var killed time.Duration
 	renewal := w.settings.RenewEvery
-	w.client(0, func(locker subjects.Locker, _ *watchedStore) error {
+	w.client(0, func(locker subjects.Locker, _ *countingStore) error {
 		if _, err := w.acquire(0, locker); err != nil {
 			return err
 		}
-		w.client(1, func(locker subjects.Locker, _ *watchedStore) error {
+		w.client(1, func(locker subjects.Locker, _ *countingStore) error {
 			w.sleep(1, w.upTo(renewal/2))
 			_, err := w.acquire(1, locker)
 			if killed == 0 {
@@ -325,8 +325,8 @@ func (w *simWorld) failover(ctx context.Context, part, of time.Duration) (took t
 		})
 		w.sleep(0, renewal+(renewal*part+w.upTo(renewal))/of)
 		killed = w.Now()
-		w.Node(0).Crash(forEver)
-		w.sleep(0, forEver)
+		w.Node(0).Crash(forever)
+		w.sleep(0, forever)
 		return nil
 	})
 	return took, w.finish(ctx, 10*w.settings.TTL)

@@ -11,7 +11,7 @@ import (
 )
 
 // oursPolling is the reference lock on a simulated store that does not tell of a release.
-const oursPolling = Ours + "-polling"
+const oursPolling = ReferencePeer + "-polling"
 
 // oursBeside is the name of the reference lock that p is compared with. In the simulator it is one
 // that learns of a release as p does.
@@ -19,7 +19,7 @@ func (p Peer) oursBeside() string {
 	if p.sim != nil && !p.sim.watch {
 		return oursPolling
 	}
-	return Ours
+	return ReferencePeer
 }
 
 // simPeer is how a peer runs in the simulator.
@@ -64,9 +64,9 @@ func (p published) settings(ttl time.Duration) subjects.Settings {
 // those with the same settings.
 func Models(_ context.Context, ttl time.Duration) (*PeerServer, error) {
 	return &PeerServer{
-		Name:     "sim",
-		Describe: "simulated store that answers within 1 to 3 ms; all times are virtual, without those of a processor",
-		Peers:    slices.Concat(simPeers(PublishedSettings, 0), simPeers(SameSettings, ttl)),
+		Name:        "sim",
+		Description: "simulated store that answers within 1 to 3 ms; all times are virtual, without those of a processor",
+		Peers:       slices.Concat(simPeers(PublishedSettings, 0), simPeers(SameSettings, ttl)),
 		Notes: []string{
 			"sim: the locks named -model are our models of published protocols, not the libraries; with the same lease, their renewals and polls are as long in proportion to it as published, and natslock's, which its user decides, are ours",
 			"sim: lockproof is told of a release, as etcd-mutex-model is; lockproof-polling is the same lock on a store that cannot do that, and the locks that poll are compared with it",
@@ -93,7 +93,7 @@ func simPeers(preset Preset, ttl time.Duration) []Peer {
 		return peer(subject.Name+"-model", subject.Source, subject, s)
 	}
 	all := []Peer{
-		peer(Ours, "", reference.Subject(), watching),
+		peer(ReferencePeer, "", reference.Subject(), watching),
 		peer(oursPolling, "", reference.Subject(), polling),
 		model(models.NATSLock(), natslock),
 	}

@@ -23,7 +23,7 @@ func TestModelsRenewAndPollAsTheirCellsSay(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range 2 {
-			w.client(i, func(locker subjects.Locker, _ *watchedStore) error {
+			w.client(i, func(locker subjects.Locker, _ *countingStore) error {
 				w.sleep(i, time.Duration(i)*simHold)
 				_, err := w.acquire(i, locker)
 				return err

@@ -8,44 +8,44 @@ import (
 	"time"
 )
 
-func TestRanksBoundAQuantile(t *testing.T) {
+func TestRankInterval(t *testing.T) {
 	for _, c := range []struct {
 		n         int64
 		share     float64
 		low, high int64
 		ok        bool
 	}{
-		// Tables of order statistics for a median with 95 % confidence.
+		// From published tables of 95% confidence intervals for the median.
 		{5, 0.5, 0, 0, false}, {6, 0.5, 1, 6, true}, {10, 0.5, 2, 9, true}, {20, 0.5, 6, 15, true},
 		{30, 0.5, 10, 21, true}, {60, 0.5, 22, 39, true}, {100, 0.5, 40, 61, true},
 		{0, 0.5, 0, 0, false}, {60, 0.99, 0, 0, false}, {367, 0.99, 0, 0, false}, {368, 0.99, 360, 368, true},
 	} {
-		low, high, ok := RankInterval(c.n, c.share)
+		low, high, ok := rankInterval(c.n, c.share)
 		if ok != c.ok || ok && (low != c.low || high != c.high) {
 			t.Errorf("RankInterval(%d, %g) = %d, %d, %v", c.n, c.share, low, high, ok)
 		}
 	}
 }
 
-func TestRanksCoverWhatTheyPromise(t *testing.T) {
+func TestRankIntervalCoverage(t *testing.T) {
 	for _, n := range []int64{6, 17, 60, 400, 3999, 4001, 100_000} {
-		for _, share := range []float64{0.5, 0.9, 0.99, 0.999} {
-			low, high, ok := RankInterval(n, share)
+		for _, fraction := range []float64{0.5, 0.9, 0.99, 0.999} {
+			low, high, ok := rankInterval(n, fraction)
 			if !ok {
 				continue
 			}
 			covered := 0.0
 			for k := low; k < high; k++ {
-				covered += binomial(n, k, share)
+				covered += binomial(n, k, fraction)
 			}
 			if covered < 0.95 || n > 1000 && covered > 0.99 {
-				t.Errorf("ranks %d and %d of %d bound the quantile %g with %.4f", low, high, n, share, covered)
+				t.Errorf("ranks %d and %d of %d bound the quantile %g with %.4f", low, high, n, fraction, covered)
 			}
 		}
 	}
 }
 
-func TestPoissonIntervalIsExact(t *testing.T) {
+func TestPoissonInterval(t *testing.T) {
 	for _, c := range []struct {
 		k         int64
 		low, high float64
@@ -57,7 +57,7 @@ func TestPoissonIntervalIsExact(t *testing.T) {
 	}
 }
 
-func TestFairness(t *testing.T) {
+func TestJain(t *testing.T) {
 	for _, c := range []struct {
 		xs   []float64
 		want float64
@@ -67,20 +67,20 @@ func TestFairness(t *testing.T) {
 		}
 	}
 	if !math.IsNaN(Jain(nil)) || !math.IsNaN(Median(nil)) {
-		t.Error("nothing has a fairness or a median")
+		t.Error("want NaN for empty input")
 	}
 }
 
-func TestMedianAndItsInterval(t *testing.T) {
+func TestMedian(t *testing.T) {
 	xs := []float64{9, 1, 8, 2, 7, 3, 6, 4, 5, 10}
 	if m := Median(xs); m != 5.5 {
 		t.Errorf("median %g", m)
 	}
-	if low, high := MedianInterval(xs); low != 2 || high != 9 {
+	if low, high := medianInterval(xs); low != 2 || high != 9 {
 		t.Errorf("interval %g to %g", low, high)
 	}
 	for n := range 9 {
-		if low, high := MedianInterval(xs[:n]); low != 0 || high != 0 {
+		if low, high := medianInterval(xs[:n]); low != 0 || high != 0 {
 			t.Errorf("%d samples gave an interval of %g to %g", n, low, high)
 		}
 	}
@@ -89,17 +89,17 @@ func TestMedianAndItsInterval(t *testing.T) {
 	}
 }
 
-func TestAHistogramDescribesAsTheSamplesDo(t *testing.T) {
+func TestHistogramMatchesExactDistribution(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	h := newHistogram()
+	h := NewHistogram()
 	var all []time.Duration
 	for range 20_000 {
 		d := time.Duration(math.Exp(random.NormFloat64()) * float64(time.Millisecond))
-		h.add(d)
+		h.Add(d)
 		all = append(all, d)
 	}
-	exact, ok := distribution("x", all)
-	rough, ok2 := h.describe("x")
+	exact, ok := NewDistribution("x", all)
+	rough, ok2 := h.Distribution("x")
 	if !ok || !ok2 || exact.Count != rough.Count {
 		t.Fatalf("%v %v, %d and %d samples", ok, ok2, exact.Count, rough.Count)
 	}
@@ -107,12 +107,12 @@ func TestAHistogramDescribesAsTheSamplesDo(t *testing.T) {
 	for i, q := range exact.Quantiles {
 		r := rough.Quantiles[i]
 		if !near(q.Value, r.Value) || !near(q.Low, r.Low) || !near(q.High, r.High) {
-			t.Errorf("p%g is %v and %v", 100*q.Share, q, r)
+			t.Errorf("p%g is %v and %v", 100*q.Fraction, q, r)
 		}
 	}
 	for _, d := range []Distribution{exact, rough} {
 		rises := slices.IsSortedFunc(d.Curve, func(a, b Point) int {
-			if a.Value < b.Value && a.Share < b.Share {
+			if a.Value < b.Value && a.Fraction < b.Fraction {
 				return -1
 			}
 			return 1
@@ -123,20 +123,20 @@ func TestAHistogramDescribesAsTheSamplesDo(t *testing.T) {
 	}
 }
 
-func TestNothingHasNoDistribution(t *testing.T) {
-	if _, ok := distribution("x", nil); ok {
-		t.Error("of no samples")
+func TestDistributionOfFewSamples(t *testing.T) {
+	if _, ok := NewDistribution("x", nil); ok {
+		t.Error("got a distribution of no samples")
 	}
-	if _, ok := newHistogram().describe("x"); ok {
-		t.Error("of an empty histogram")
+	if _, ok := NewHistogram().Distribution("x"); ok {
+		t.Error("got a distribution of an empty histogram")
 	}
-	one, _ := distribution("x", []time.Duration{7})
-	if len(one.Quantiles) != 0 || one.Min != 7 || len(one.Curve) != 1 {
-		t.Errorf("one sample gave %+v", one)
+	first, _ := NewDistribution("x", []time.Duration{7})
+	if len(first.Quantiles) != 0 || first.Min != 7 || len(first.Curve) != 1 {
+		t.Errorf("one sample gave %+v", first)
 	}
 }
 
-func TestAQuantileWithoutItsSamplesIsWithheld(t *testing.T) {
+func TestDistributionOmitsUnboundedQuantiles(t *testing.T) {
 	for n, want := range map[int][]float64{
 		5: nil, 6: {0.5}, 35: {0.5, 0.75}, 36: {0.5, 0.75, 0.9}, 367: {0.5, 0.75, 0.9, 0.95}, 368: {0.5, 0.75, 0.9, 0.95, 0.99},
 		3687: {0.5, 0.75, 0.9, 0.95, 0.99}, 3688: {0.5, 0.75, 0.9, 0.95, 0.99, 0.999},
@@ -145,12 +145,12 @@ func TestAQuantileWithoutItsSamplesIsWithheld(t *testing.T) {
 		for i := range samples {
 			samples[i] = time.Duration(i + 1)
 		}
-		d, _ := distribution("x", samples)
+		d, _ := NewDistribution("x", samples)
 		var got []float64
 		for _, q := range d.Quantiles {
-			got = append(got, q.Share)
+			got = append(got, q.Fraction)
 			if q.Low == d.Min && q.High == d.Max {
-				t.Errorf("%d samples: the interval of p%g is all of them", n, 100*q.Share)
+				t.Errorf("%d samples: the interval of p%g is all of them", n, 100*q.Fraction)
 			}
 		}
 		if !slices.Equal(got, want) {

@@ -16,71 +16,69 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// SweepConfig says which lease settings to compare, and where. TTLs, Renewals,
-// Clients and Profiles span the grid and are required; all else has a default.
-type SweepConfig struct {
-	// Backend is the store's name in the result.
-	Backend string
-	// Target is the store whose latency the simulator takes over. Nil: nothing
-	// real; Model is the store. Cells are measured live on another container of
-	// Backend.
-	Target backend.Instance
-	Model  StoreModel
+// Config configures Run. TTLs, Renewals, Clients and Profiles span the grid and are
+// required; other fields have defaults.
+type Config struct {
+	// BackendName labels the cells, and names the backend that live measurements open.
+	BackendName string
+	// Backend is the store whose latency is measured and simulated. If it is nil, Model is
+	// simulated instead.
+	Backend backend.Instance
+	Model   StoreModel
 
 	TTLs     []time.Duration
 	Renewals []Renewal
 	Clients  []int
 	Profiles []Profile
 
-	// Episodes are how many cuts, pauses, sleeps and lost requests of each size are
-	// simulated for each cell. Default 1,000.
+	// Episodes is the number of partitions, pauses, suspends and request losses of each
+	// size to simulate per cell. Default 1,000.
 	Episodes int
-	// Trials is how many holders die in each cell. Default 2,000.
+	// Trials is the number of holders to crash per cell. Default 2,000.
 	Trials int
-	// Live is how many cells are measured live too: those with the shortest ttl,
-	// under the calm profile, which is added to the grid for them.
+	// Live is the number of settings, shortest TTL first, that are also measured on the
+	// real store. They are compared with predictions for the calm profile.
 	Live int
-	// LiveTrials is how many holders die in each of these. Default 50.
+	// LiveTrials is the number of holders to crash per live cell. Default 50.
 	LiveTrials int
-	// RoundTrips are measured for the calibration. Default 2,000 of each kind.
+	// RoundTrips is the number of reads, and of writes, used for calibration. Default
+	// 2,000.
 	RoundTrips int
-	// Prices, if given, turn request units into money.
+	// Prices, if set, add the monthly cost of a lock.
 	Prices Prices
-	// Budget is how many false failovers are acceptable. Default 1 a month.
+	// Budget is the acceptable rate of false failovers. Default one a month.
 	Budget Frequency
-	// Seed decides every choice of the simulator.
+	// Seed seeds the simulator.
 	Seed uint64
-	// Workers is how many cells are simulated at a time. Default: one for each
-	// processor.
+	// Workers is the number of cells simulated concurrently. Default runtime.NumCPU.
 	Workers int
-	// Longest bounds how long the simulation is expected to take; a larger grid
-	// is refused before it begins. Default 30 minutes.
-	Longest time.Duration
-	// Progress is told what is being done, from one goroutine at a time. Nil:
-	// nobody listens.
+	// MaxDuration rejects a grid that is estimated to take longer to simulate. Default
+	// 30m.
+	MaxDuration time.Duration
+	// Progress, if set, receives the current step. It is not called concurrently.
 	Progress func(done, total int, what string)
 }
 
-// The defaults of a sweep.
+// Defaults of Config.
 const (
-	DefaultSweepEpisodes   = 1000
-	DefaultSweepTrials     = 2000
-	DefaultSweepLiveTrials = 50
-	DefaultSweepRoundTrips = 2000
-	DefaultSweepLongest    = 30 * time.Minute
+	DefaultEpisodes    = 1000
+	DefaultTrials      = 2000
+	DefaultLiveTrials  = 50
+	defaultRoundTrips  = 2000
+	DefaultMaxDuration = 30 * time.Minute
 )
 
-// DefaultBudget is one false failover a month.
-const DefaultBudget = Frequency(1.0 / hoursPerMonth)
+// defaultBudget is one false failover a month.
+const defaultBudget = Frequency(1.0 / hoursPerMonth)
 
-// Renewal is how often a lease is renewed: a part of its TTL, or a fixed time.
+// Renewal is a renewal interval, either fixed or a fraction of the TTL.
 type Renewal struct {
-	// Part of Parts of the TTL, if Every is 0.
-	Part, Parts int64
-	Every       time.Duration
+	// The interval is Every or, if that is 0, Numerator/Denominator of the TTL.
+	Numerator, Denominator int64
+	Every                  time.Duration
 }
 
-// ParseRenewal reads a fraction such as 1/3 or a time such as 2s.
+// ParseRenewal parses a fraction such as "1/3" or a duration such as "2s".
 func ParseRenewal(text string) (Renewal, error) {
 	part, parts, isFraction := strings.Cut(text, "/")
 	if !isFraction {
@@ -95,41 +93,41 @@ func ParseRenewal(text string) (Renewal, error) {
 	if errN != nil || errOf != nil || n < 1 || of < 1 {
 		return Renewal{}, fmt.Errorf("%q is not a fraction such as 1/3", text)
 	}
-	return Renewal{Part: n, Parts: of}, nil
+	return Renewal{Numerator: n, Denominator: of}, nil
 }
 
-// Of returns the time from one renewal to the next.
-func (r Renewal) Of(ttl time.Duration) time.Duration {
+// interval returns the renewal interval for a TTL.
+func (r Renewal) interval(ttl time.Duration) time.Duration {
 	if r.Every > 0 {
 		return r.Every
 	}
-	return time.Duration(int64(ttl) / r.Parts * r.Part)
+	return time.Duration(int64(ttl) / r.Denominator * r.Numerator)
 }
 
-// String returns what ParseRenewal reads.
+// String formats r for ParseRenewal.
 func (r Renewal) String() string {
 	if r.Every > 0 {
 		return r.Every.String()
 	}
-	return fmt.Sprintf("%d/%d", r.Part, r.Parts)
+	return fmt.Sprintf("%d/%d", r.Numerator, r.Denominator)
 }
 
-func (c SweepConfig) withDefaults() SweepConfig {
+func (c Config) withDefaults() Config {
 	set := func(n *int, value int) {
 		if *n == 0 {
 			*n = value
 		}
 	}
-	set(&c.Episodes, DefaultSweepEpisodes)
-	set(&c.Trials, DefaultSweepTrials)
-	set(&c.LiveTrials, DefaultSweepLiveTrials)
-	set(&c.RoundTrips, DefaultSweepRoundTrips)
+	set(&c.Episodes, DefaultEpisodes)
+	set(&c.Trials, DefaultTrials)
+	set(&c.LiveTrials, DefaultLiveTrials)
+	set(&c.RoundTrips, defaultRoundTrips)
 	set(&c.Workers, runtime.NumCPU())
 	if c.Budget == 0 {
-		c.Budget = DefaultBudget
+		c.Budget = defaultBudget
 	}
-	if c.Longest == 0 {
-		c.Longest = DefaultSweepLongest
+	if c.MaxDuration == 0 {
+		c.MaxDuration = DefaultMaxDuration
 	}
 	if c.Progress == nil {
 		c.Progress = func(int, int, string) {}
@@ -152,25 +150,25 @@ func (s setting) labels(backend, source string) []Label {
 	return []Label{
 		{"backend", backend}, {"ttl", s.ttl.String()}, {"renew", s.renew.String()},
 		{"clients", strconv.Itoa(s.clients)}, {"profile", s.profile.Name},
-		{sourceLabel, source},
+		{SourceLabel, source},
 	}
 }
 
 func (s setting) settings() subjects.Settings {
-	return withDefaults(subjects.Settings{TTL: s.ttl, RenewEvery: s.renew})
+	return WithDefaults(subjects.Settings{TTL: s.ttl, RenewEvery: s.renew})
 }
 
-// Validate says what is wrong with the grid before anything is started.
-func (c SweepConfig) Validate() error {
+// Validate checks c without starting anything.
+func (c Config) Validate() error {
 	_, err := c.withDefaults().grid()
 	return err
 }
 
-// mostCells bounds a grid whatever time it would take.
-const mostCells = 10_000
+// maxCells limits the size of a grid, regardless of MaxDuration.
+const maxCells = 10_000
 
-// grid lists the cells, profile by profile.
-func (c SweepConfig) grid() ([]setting, error) {
+// grid returns the distinct settings, grouped by profile.
+func (c Config) grid() ([]setting, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
@@ -179,7 +177,7 @@ func (c SweepConfig) grid() ([]setting, error) {
 		for _, clients := range c.Clients {
 			for _, ttl := range c.TTLs {
 				for _, renewal := range c.Renewals {
-					s := setting{ttl, renewal.Of(ttl), clients, profile}
+					s := setting{ttl, renewal.interval(ttl), clients, profile}
 					if err := s.validate(renewal); err != nil {
 						return nil, err
 					}
@@ -193,17 +191,17 @@ func (c SweepConfig) grid() ([]setting, error) {
 	return cells, nil
 }
 
-func (c SweepConfig) validate() error {
+func (c Config) validate() error {
 	for _, list := range []struct {
 		name string
 		n    int
 	}{{"ttl", len(c.TTLs)}, {"renewal", len(c.Renewals)}, {"number of clients", len(c.Clients)}, {"profile", len(c.Profiles)}} {
 		if list.n == 0 {
-			return fmt.Errorf("a sweep without any %s is empty", list.name)
+			return fmt.Errorf("at least one %s is required", list.name)
 		}
 	}
-	if n := len(c.TTLs) * len(c.Renewals) * len(c.Clients) * len(c.Profiles); n > mostCells {
-		return fmt.Errorf("the grid has %d cells; at most %d are taken", n, mostCells)
+	if n := len(c.TTLs) * len(c.Renewals) * len(c.Clients) * len(c.Profiles); n > maxCells {
+		return fmt.Errorf("the grid has %d cells; at most %d are allowed", n, maxCells)
 	}
 	for i, p := range c.Profiles {
 		if err := p.validate(); err != nil {
@@ -211,7 +209,7 @@ func (c SweepConfig) validate() error {
 		}
 		for _, other := range c.Profiles[:i] {
 			if other.Name == p.Name && other != p {
-				return fmt.Errorf("two profiles are called %s; give one another name=", p.Name)
+				return fmt.Errorf("two profiles are named %s; rename one with name=", p.Name)
 			}
 		}
 	}
@@ -224,64 +222,63 @@ func (c SweepConfig) validate() error {
 		}
 	}
 	switch {
-	case c.Trials < trialsOfP99:
-		return fmt.Errorf("trials %d must be at least %d: fewer do not tell a p99", c.Trials, trialsOfP99)
-	case c.Episodes > mostEpisodes:
-		return fmt.Errorf("episodes %d must be at most %d", c.Episodes, mostEpisodes)
+	case c.Trials < minP99Trials:
+		return fmt.Errorf("trials %d must be at least %d: a p99 needs that many", c.Trials, minP99Trials)
+	case c.Episodes > maxEpisodes:
+		return fmt.Errorf("episodes %d must be at most %d", c.Episodes, maxEpisodes)
 	case c.RoundTrips < 100:
 		return fmt.Errorf("%d round trips are too few to calibrate with; at least 100", c.RoundTrips)
 	case c.Budget < 0:
 		return errors.New("the budget of false failovers must be more than 0")
 	case c.Live < 0:
 		return fmt.Errorf("live %d must not be negative", c.Live)
-	case c.Live > 0 && c.Target == nil:
+	case c.Live > 0 && c.Backend == nil:
 		return errors.New("nothing can be measured live on a simulated store")
 	}
-	return c.Prices.Validate()
+	return c.Prices.validate()
 }
 
-// mostEpisodes bounds what is simulated of one hazard, trialsOfP99 are the fewest
-// samples with a p99, and requestHours those in which requests are counted.
+// maxEpisodes limits Config.Episodes, minP99Trials is the fewest samples that bound a p99,
+// and requestHours is how long requests are counted.
 const (
-	mostEpisodes = 1_000_000
-	trialsOfP99  = 368
+	maxEpisodes  = 1_000_000
+	minP99Trials = 368
 	requestHours = 24
 )
 
-// maxSweepTTL bounds a ttl: nobody waits a day for a failover on purpose.
-const maxSweepTTL = 24 * time.Hour
+// maxTTL catches typos.
+const maxTTL = 24 * time.Hour
 
 func (s setting) validate(r Renewal) error {
 	switch {
-	case s.ttl < 10*time.Millisecond || s.ttl > maxSweepTTL || s.ttl%time.Millisecond != 0:
-		return fmt.Errorf("ttl %s must be whole milliseconds from 10ms to %s", s.ttl, maxSweepTTL)
+	case s.ttl < 10*time.Millisecond || s.ttl > maxTTL || s.ttl%time.Millisecond != 0:
+		return fmt.Errorf("ttl %s must be whole milliseconds from 10ms to %s", s.ttl, maxTTL)
 	case s.renew > s.ttl/3:
-		return fmt.Errorf("renew %s with ttl %s: the lock refuses more than a third of the ttl, %s; a fraction such as 1/3 fits every ttl", r, s.ttl, s.ttl/3)
+		return fmt.Errorf("renew %s with ttl %s: the lock allows at most a third of the ttl, %s; a fraction such as 1/3 fits every ttl", r, s.ttl, s.ttl/3)
 	case s.renew < time.Millisecond:
 		return fmt.Errorf("renew %s with ttl %s is %s, and must be at least 1ms", r, s.ttl, s.renew)
 	case s.clients < 2 || s.clients > 1000:
-		return fmt.Errorf("clients %d must be between 2 and 1000: with one alone nobody takes over", s.clients)
+		return fmt.Errorf("clients %d must be between 2 and 1000: a failover needs a waiter", s.clients)
 	}
 	return nil
 }
 
-// MeasureSweep predicts every cell of the grid in the simulator, measures some
-// of them live beside it, and says which setting to take. If ctx ends early, the
-// result holds the cells that were done, and a note that says so; it is an error
-// only if there are none.
-func MeasureSweep(ctx context.Context, c SweepConfig) (*Result, error) {
+// Run simulates every cell of the grid, measures some of them live, and recommends a
+// setting. If ctx is canceled, it returns the finished cells marked Incomplete, or an
+// error if there are none.
+func Run(ctx context.Context, c Config) (*Result, error) {
 	c = c.withDefaults()
 	cells, err := c.grid()
 	if err != nil {
 		return nil, err
 	}
-	r := Here(Sweep)
+	r := New(Tune)
 	model, err := c.model(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if c.Prices.Given() && model.Watch {
-		return nil, fmt.Errorf("prices are for request units of DynamoDB, where a waiting client polls; %s tells its clients of changes, and would be billed for less", c.Backend)
+	if c.Prices.isSet() && model.Watch {
+		return nil, fmt.Errorf("prices are for request units of DynamoDB, whose waiters poll; the waiters of %s are notified instead", c.BackendName)
 	}
 	grid := cells
 	live := c.liveCells(cells)
@@ -291,12 +288,12 @@ func MeasureSweep(ctx context.Context, c SweepConfig) (*Result, error) {
 		}
 	}
 	work := c.predictions(cells, len(grid), model)
-	if err := c.affordable(ctx, work); err != nil {
+	if err := c.checkDuration(ctx, work); err != nil {
 		return nil, err
 	}
-	began := time.Now()
+	start := time.Now()
 	done := c.predictAll(ctx, work)
-	r.collect(c, cells, done, time.Since(began))
+	r.collect(c, cells, done, time.Since(start))
 	if len(r.Cells) == 0 {
 		return nil, errors.Join(errors.New("no cell was finished"), firstError(done), context.Cause(ctx))
 	}
@@ -308,35 +305,35 @@ func MeasureSweep(ctx context.Context, c SweepConfig) (*Result, error) {
 	return r, nil
 }
 
-// model is the store of the predictions: the calibrated one, or the given.
-func (c SweepConfig) model(ctx context.Context, r *Result) (StoreModel, error) {
-	if c.Target == nil {
-		r.note("the store is simulated; without a profile's rtt it answers within 1 to 3 ms")
+// model returns the store to simulate, calibrating it if there is a Backend.
+func (c Config) model(ctx context.Context, r *Result) (StoreModel, error) {
+	if c.Backend == nil {
+		r.Notef("the store is simulated; without a profile's rtt it answers within 1 to 3 ms")
 		return c.Model, nil
 	}
-	c.Progress(0, 1, "measuring the latency of "+redact.String(c.Target.Describe()))
-	calibration, err := Calibrate(ctx, c.Target, c.RoundTrips)
+	c.Progress(0, 1, "measuring the latency of "+redact.String(c.Backend.Describe()))
+	calibration, err := calibrate(ctx, c.Backend, c.RoundTrips)
 	if err != nil {
 		return StoreModel{}, err
 	}
-	r.note("%s answered %d reads and %d compare-and-swaps in %s and %s (median), %s and %s (p99); the simulator draws from these",
-		redact.String(c.Target.Describe()), len(calibration.Reads), len(calibration.Writes),
-		seconds(calibration.Reads[len(calibration.Reads)/2]), seconds(calibration.Writes[len(calibration.Writes)/2]),
-		seconds(calibration.Reads[len(calibration.Reads)*99/100]), seconds(calibration.Writes[len(calibration.Writes)*99/100]))
+	r.Notef("%s answered %d reads and %d compare-and-swaps in %s and %s (median), %s and %s (p99); the simulator draws from these",
+		redact.String(c.Backend.Describe()), len(calibration.Reads), len(calibration.Writes),
+		formatDuration(calibration.Reads[len(calibration.Reads)/2]), formatDuration(calibration.Writes[len(calibration.Writes)/2]),
+		formatDuration(calibration.Reads[len(calibration.Reads)*99/100]), formatDuration(calibration.Writes[len(calibration.Writes)*99/100]))
 	return calibration.Model(), nil
 }
 
-func (r *Result) note(format string, args ...any) {
+func (r *Result) Notef(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
 
-// predicted is what came of one cell.
-type predicted struct {
-	p   *Prediction
+// cellResult is the outcome of simulating one cell.
+type cellResult struct {
+	p   *prediction
 	err error
 }
 
-func firstError(done []predicted) error {
+func firstError(done []cellResult) error {
 	for _, d := range done {
 		if d.err != nil {
 			return d.err
@@ -345,9 +342,9 @@ func firstError(done []predicted) error {
 	return nil
 }
 
-// predictAll predicts cells, several at a time. Its goroutines end with it.
-func (c SweepConfig) predictAll(ctx context.Context, work []PredictConfig) []predicted {
-	results := make([]predicted, len(work))
+// predictAll simulates the cells concurrently and waits for them.
+func (c Config) predictAll(ctx context.Context, work []predictConfig) []cellResult {
+	results := make([]cellResult, len(work))
 	next, finished := 0, 0
 	var mu sync.Mutex
 	var workers sync.WaitGroup
@@ -361,8 +358,8 @@ func (c SweepConfig) predictAll(ctx context.Context, work []PredictConfig) []pre
 				if i >= len(work) {
 					return
 				}
-				p, err := Predict(ctx, work[i])
-				results[i] = predicted{p, err}
+				p, err := predict(ctx, work[i])
+				results[i] = cellResult{p, err}
 				mu.Lock()
 				finished++
 				c.Progress(finished, len(work), "simulating")
@@ -374,12 +371,12 @@ func (c SweepConfig) predictAll(ctx context.Context, work []PredictConfig) []pre
 	return results
 }
 
-// predictions are what is to be simulated. The cells after the first n are there
-// for the live measurement alone, which tells nothing of false failovers.
-func (c SweepConfig) predictions(cells []setting, n int, model StoreModel) []PredictConfig {
-	var all []PredictConfig
+// predictions returns the simulations to run. Cells after the first n exist only for
+// comparison with live measurements, and skip false failovers.
+func (c Config) predictions(cells []setting, n int, model StoreModel) []predictConfig {
+	var all []predictConfig
 	for i, s := range cells {
-		p := PredictConfig{
+		p := predictConfig{
 			Settings: s.settings(), Clients: s.clients, Profile: s.profile, Store: model,
 			Episodes: c.Episodes, Budget: c.Budget, Hours: requestHours, Trials: c.Trials, Seed: c.Seed,
 		}

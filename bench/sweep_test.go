@@ -14,18 +14,18 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// tiny is a sweep of a moment on a simulated store.
-func tiny() SweepConfig {
-	return SweepConfig{
-		Backend: "sim", Model: StoreModel{Watch: true, ConflictReturnsCurrent: true},
-		TTLs: []time.Duration{3 * time.Second, 6 * time.Second}, Renewals: []Renewal{{Part: 1, Parts: 3}}, Clients: []int{2},
-		Profiles: []Profile{calm()}, Episodes: 5, Trials: 368, Seed: 1, Longest: time.Hour,
+// smallConfig returns a quick configuration on a simulated store.
+func smallConfig() Config {
+	return Config{
+		BackendName: "sim", Model: StoreModel{Watch: true, ConflictReturnsCurrent: true},
+		TTLs: []time.Duration{3 * time.Second, 6 * time.Second}, Renewals: []Renewal{{Numerator: 1, Denominator: 3}}, Clients: []int{2},
+		Profiles: []Profile{calm()}, Episodes: 5, Trials: 368, Seed: 1, MaxDuration: time.Hour,
 	}
 }
 
-func sweep(t *testing.T, c SweepConfig) *Result {
+func mustRun(t *testing.T, c Config) *Result {
 	t.Helper()
-	r, err := MeasureSweep(t.Context(), c)
+	r, err := Run(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,12 +35,12 @@ func sweep(t *testing.T, c SweepConfig) *Result {
 	return r
 }
 
-func TestASweepIsItsGrid(t *testing.T) {
+func TestRunCoversGrid(t *testing.T) {
 	slow.Test(t)
-	c := tiny()
-	c.Renewals = append(c.Renewals, Renewal{Every: time.Second}) // 3 s / 3, twice
+	c := smallConfig()
+	c.Renewals = append(c.Renewals, Renewal{Every: time.Second}) // duplicates 1/3 of 3s
 	c.Profiles = append(c.Profiles, Profiles()[3].Profile)
-	r := sweep(t, c)
+	r := mustRun(t, c)
 	var names []string
 	for _, cell := range r.Cells {
 		names = append(names, cell.Name)
@@ -65,51 +65,50 @@ func TestASweepIsItsGrid(t *testing.T) {
 	}
 }
 
-func TestASweepCanBeMadeAgain(t *testing.T) {
+func TestRunIsDeterministic(t *testing.T) {
 	slow.Test(t)
-	c := tiny()
+	c := smallConfig()
 	c.Workers = 2
-	a := sweep(t, c)
+	a := mustRun(t, c)
 	c.Workers = 1
-	b := sweep(t, c)
+	b := mustRun(t, c)
 	if a.Advice != b.Advice || !slices.EqualFunc(a.Cells, b.Cells, func(x, y Cell) bool {
 		return x.Name == y.Name && slices.EqualFunc(x.Metrics, y.Metrics, func(m, n Metric) bool { return m.Name == n.Name && m.Value == n.Value })
 	}) {
-		t.Errorf("two sweeps of one seed:\n%+v\n%+v", a, b)
+		t.Errorf("two runs with the same seed differ:\n%+v\n%+v", a, b)
 	}
 }
 
-func TestAStoreThatBillsRequestsHasAPrice(t *testing.T) {
+func TestRunReportsCost(t *testing.T) {
 	slow.Test(t)
-	c := tiny()
+	c := smallConfig()
 	c.Model.Watch = false
 	c.TTLs = c.TTLs[1:]
 	c.Prices = Prices{WritePerMillion: 2, ReadPerMillion: 0.25, Date: "2026-01-31"}
-	cell := sweep(t, c).Cells[0]
-	write, read, cost := cell.value(WriteUnitsName), cell.value(ReadUnitsName), cell.value(CostName)
+	cell := mustRun(t, c).Cells[0]
+	write, read, cost := cell.Value(WriteUnitsName), cell.Value(ReadUnitsName), cell.Value(CostName)
 	if math.Abs(write-1800) > 1 || math.Abs(read-6000) > 120 || math.Abs(cost-730*(2*write+0.25*read)/1e6) > 1e-9 {
 		t.Errorf("%v write units, %v read units, %v a month", write, read, cost)
 	}
 	c.Model.Watch = true
-	if _, err := MeasureSweep(t.Context(), c); err == nil || !strings.Contains(err.Error(), "request units of DynamoDB") {
+	if _, err := Run(t.Context(), c); err == nil || !strings.Contains(err.Error(), "request units of DynamoDB") {
 		t.Errorf("a price of a store that watches: %v", err)
 	}
 }
 
-// TestTenSeedsGiveOneAdvice: the advice is of the profile, not of chance. By
-// waiting for weekly cuts in 3,000 hours it was one of three settings, depending
-// on the seed.
-func TestTenSeedsGiveOneAdvice(t *testing.T) {
+// The advice must depend on the profile, not on the seed. Counting losses directly over
+// 3,000 hours gave three different answers.
+func TestAdviceIsStableAcrossSeeds(t *testing.T) {
 	slow.Simulation(t)
-	c := tiny()
+	c := smallConfig()
 	c.TTLs = []time.Duration{20 * time.Second, 30 * time.Second}
-	c.Renewals = []Renewal{{Part: 1, Parts: 3}, {Part: 1, Parts: 6}}
+	c.Renewals = []Renewal{{Numerator: 1, Denominator: 3}, {Numerator: 1, Denominator: 6}}
 	c.Profiles, c.Episodes = []Profile{Profiles()[1].Profile}, 150
 	settings := make(map[string]bool)
 	var rates []Metric
 	for seed := range uint64(10) {
 		c.Seed = seed + 1
-		r := sweep(t, c)
+		r := mustRun(t, c)
 		_, advice, _ := strings.Cut(r.Advice, "clients: ")
 		setting, _, _ := strings.Cut(advice, ":")
 		settings[setting] = true
@@ -128,46 +127,46 @@ func TestTenSeedsGiveOneAdvice(t *testing.T) {
 	}
 }
 
-func TestABadGridIsRefused(t *testing.T) {
+func TestRunInvalidConfig(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(*SweepConfig)
+		change func(*Config)
 		want   string
 	}{
-		"few trials":     {func(c *SweepConfig) { c.Trials = 367 }, "fewer do not tell a p99"},
-		"no ttl":         {func(c *SweepConfig) { c.TTLs = nil }, "without any ttl"},
-		"no renewal":     {func(c *SweepConfig) { c.Renewals = nil }, "without any renewal"},
-		"no profile":     {func(c *SweepConfig) { c.Profiles = nil }, "without any profile"},
-		"ttl 0":          {func(c *SweepConfig) { c.TTLs = []time.Duration{0} }, "ttl 0s"},
-		"ttl of days":    {func(c *SweepConfig) { c.TTLs = []time.Duration{48 * time.Hour} }, "24h"},
-		"odd ttl":        {func(c *SweepConfig) { c.TTLs = []time.Duration{time.Second + 1} }, "whole milliseconds"},
-		"half":           {func(c *SweepConfig) { c.Renewals = []Renewal{{Part: 1, Parts: 2}} }, "the lock refuses more than a third of the ttl, 1s"},
-		"a long renewal": {func(c *SweepConfig) { c.Renewals = []Renewal{{Every: 1500 * time.Millisecond}} }, "renew 1.5s with ttl 3s"},
-		"a short one":    {func(c *SweepConfig) { c.Renewals = []Renewal{{Part: 1, Parts: 1_000_000}} }, "at least 1ms"},
-		"alone":          {func(c *SweepConfig) { c.Clients = []int{1} }, "nobody takes over"},
-		"episodes":       {func(c *SweepConfig) { c.Episodes = -1 }, "episodes -1"},
-		"many episodes":  {func(c *SweepConfig) { c.Episodes = math.MaxInt32 }, "at most"},
-		"live":           {func(c *SweepConfig) { c.Live = 1 }, "simulated store"},
-		"two names": {func(c *SweepConfig) {
+		"few trials":     {func(c *Config) { c.Trials = 367 }, "a p99 needs that many"},
+		"no ttl":         {func(c *Config) { c.TTLs = nil }, "at least one ttl"},
+		"no renewal":     {func(c *Config) { c.Renewals = nil }, "at least one renewal"},
+		"no profile":     {func(c *Config) { c.Profiles = nil }, "at least one profile"},
+		"ttl 0":          {func(c *Config) { c.TTLs = []time.Duration{0} }, "ttl 0s"},
+		"ttl of days":    {func(c *Config) { c.TTLs = []time.Duration{48 * time.Hour} }, "24h"},
+		"odd ttl":        {func(c *Config) { c.TTLs = []time.Duration{time.Second + 1} }, "whole milliseconds"},
+		"half":           {func(c *Config) { c.Renewals = []Renewal{{Numerator: 1, Denominator: 2}} }, "the lock allows at most a third of the ttl, 1s"},
+		"a long renewal": {func(c *Config) { c.Renewals = []Renewal{{Every: 1500 * time.Millisecond}} }, "renew 1.5s with ttl 3s"},
+		"a short one":    {func(c *Config) { c.Renewals = []Renewal{{Numerator: 1, Denominator: 1_000_000}} }, "at least 1ms"},
+		"alone":          {func(c *Config) { c.Clients = []int{1} }, "needs a waiter"},
+		"episodes":       {func(c *Config) { c.Episodes = -1 }, "episodes -1"},
+		"many episodes":  {func(c *Config) { c.Episodes = math.MaxInt32 }, "at most"},
+		"live":           {func(c *Config) { c.Live = 1 }, "simulated store"},
+		"two names": {func(c *Config) {
 			c.Profiles = append(c.Profiles, Profile{Name: "calm", LossPPM: 1})
 		}, "two profiles"},
-		"price":   {func(c *SweepConfig) { c.Prices.ReadPerMillion = 1 }, "date"},
-		"cells":   {func(c *SweepConfig) { c.TTLs = slices.Repeat(c.TTLs, 10_000) }, "at most 10000"},
-		"seconds": {func(c *SweepConfig) { c.Trials, c.Longest = 10_000_000, time.Second }, "give fewer values"},
+		"price":   {func(c *Config) { c.Prices.ReadPerMillion = 1 }, "date"},
+		"cells":   {func(c *Config) { c.TTLs = slices.Repeat(c.TTLs, 10_000) }, "at most 10000"},
+		"seconds": {func(c *Config) { c.Trials, c.MaxDuration = 10_000_000, time.Second }, "give fewer values"},
 	} {
-		config := tiny()
+		config := smallConfig()
 		c.change(&config)
-		if _, err := MeasureSweep(t.Context(), config); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Run(t.Context(), config); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}
 }
 
-func TestAnInterruptedSweepTellsWhatItHas(t *testing.T) {
+func TestRunInterrupted(t *testing.T) {
 	slow.Test(t)
 	stop := errors.New("enough")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
-	c := tiny()
+	c := smallConfig()
 	c.TTLs = append(c.TTLs, 30*time.Second)
 	c.Workers = 1
 	c.Progress = func(done, total int, what string) {
@@ -175,7 +174,7 @@ func TestAnInterruptedSweepTellsWhatItHas(t *testing.T) {
 			cancel(stop)
 		}
 	}
-	r, err := MeasureSweep(ctx, c)
+	r, err := Run(ctx, c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,16 +182,16 @@ func TestAnInterruptedSweepTellsWhatItHas(t *testing.T) {
 		t.Errorf("%d cells, %v, %q", len(r.Cells), r.Incomplete, r.Notes)
 	}
 	cancel(stop)
-	if _, err := MeasureSweep(ctx, c); !errors.Is(err, stop) {
+	if _, err := Run(ctx, c); !errors.Is(err, stop) {
 		t.Errorf("interrupted at once: %v", err)
 	}
 }
 
-func TestRenewalsAreFractionsOrTimes(t *testing.T) {
+func TestParseRenewal(t *testing.T) {
 	for text, want := range map[string]time.Duration{"1/3": 2 * time.Second, "2/12": time.Second, "700ms": 700 * time.Millisecond} {
 		r, err := ParseRenewal(text)
-		if err != nil || r.Of(6*time.Second) != want {
-			t.Errorf("%s: %v, %v", text, r.Of(6*time.Second), err)
+		if err != nil || r.interval(6*time.Second) != want {
+			t.Errorf("%s: %v, %v", text, r.interval(6*time.Second), err)
 		}
 		if again, err := ParseRenewal(r.String()); err != nil || again != r {
 			t.Errorf("%s is %s: %+v, %v", text, r, again, err)
@@ -205,8 +204,7 @@ func TestRenewalsAreFractionsOrTimes(t *testing.T) {
 	}
 }
 
-// TestASweepBesideARealStore measures one cell live, on an embedded NATS server.
-func TestASweepBesideARealStore(t *testing.T) {
+func TestRunLiveOnNATS(t *testing.T) {
 	slow.Test(t)
 	kind, err := testbed.Find("nats")
 	if err != nil {
@@ -217,10 +215,10 @@ func TestASweepBesideARealStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	c := tiny()
-	c.Backend, c.Target, c.Live, c.LiveTrials, c.RoundTrips = "nats", store, 1, 10, 100
+	c := smallConfig()
+	c.BackendName, c.Backend, c.Live, c.LiveTrials, c.RoundTrips = "nats", store, 1, 10, 100
 	c.TTLs, c.Profiles = []time.Duration{time.Second}, []Profile{Profiles()[1].Profile}
-	r := sweep(t, c)
+	r := mustRun(t, c)
 	var names []string
 	for _, cell := range r.Cells {
 		names = append(names, cell.Name)
@@ -231,8 +229,8 @@ func TestASweepBesideARealStore(t *testing.T) {
 	}
 	live := r.Cells[2]
 	for _, m := range []string{"failover p50" + ratioSuffix, RequestsName + ratioSuffix, RequestsName} {
-		if live.value(m) <= 0 {
-			t.Errorf("%s is %v", m, live.value(m))
+		if live.Value(m) <= 0 {
+			t.Errorf("%s is %v", m, live.Value(m))
 		}
 	}
 	if d, ok := live.Distribution(FailoverName); !ok || d.Count == 0 {
@@ -246,7 +244,7 @@ func TestASweepBesideARealStore(t *testing.T) {
 	}
 }
 
-func TestCalibrationNeedsAStoreThatAnswers(t *testing.T) {
+func TestCalibrate(t *testing.T) {
 	kind, err := testbed.Find("memory")
 	if err != nil {
 		t.Fatal(err)
@@ -256,20 +254,20 @@ func TestCalibrationNeedsAStoreThatAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	got, err := Calibrate(t.Context(), store, 3000)
+	got, err := calibrate(t.Context(), store, 3000)
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := got.Model()
-	if len(got.Reads) != 3000 || len(m.Reads) != tableSteps+1 || m.Reads[0] != got.Reads[0] || m.Writes[tableSteps] != got.Writes[2999] || !slices.IsSorted(m.Writes) {
+	if len(got.Reads) != 3000 || len(m.Reads) != quantileSteps+1 || m.Reads[0] != got.Reads[0] || m.Writes[quantileSteps] != got.Writes[2999] || !slices.IsSorted(m.Writes) {
 		t.Errorf("%d reads, a table of %d", len(got.Reads), len(m.Reads))
 	}
-	if _, err := Calibrate(t.Context(), store, 1); err == nil {
-		t.Error("one round trip was taken for a distribution")
+	if _, err := calibrate(t.Context(), store, 1); err == nil {
+		t.Error("calibrate accepted a single round trip")
 	}
 	stopped, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Calibrate(stopped, store, 100); !errors.Is(err, context.Canceled) {
+	if _, err := calibrate(stopped, store, 100); !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v", err)
 	}
 }

@@ -31,13 +31,13 @@ const (
 	WriteUnitsName = "write units/lock-hour"
 	CostName       = "cost/month"
 
-	sourceLabel = "source"
-	predictedBy = "predicted"
-	measuredBy  = "measured"
+	SourceLabel     = "source"
+	SourcePredicted = "predicted"
+	SourceMeasured  = "measured"
 )
 
-// collect turns what was predicted into cells.
-func (r *Result) collect(c SweepConfig, cells []setting, done []predicted, took time.Duration) {
+// addPredictions adds a cell to r for each finished prediction.
+func (r *Result) collect(c Config, cells []setting, done []cellResult, took time.Duration) {
 	virtual := 0.0
 	missing := 0
 	for i, s := range cells {
@@ -50,36 +50,36 @@ func (r *Result) collect(c SweepConfig, cells []setting, done []predicted, took 
 	}
 	if missing > 0 {
 		r.Incomplete = true
-		r.note("interrupted: %d of %d cells were predicted", len(cells)-missing, len(cells))
+		r.Notef("interrupted: %d of %d cells were predicted", len(cells)-missing, len(cells))
 	}
-	r.note("%s h were simulated in %s, %s h in a second", figure(virtual), seconds(took), figure(virtual/took.Seconds()))
+	r.Notef("simulated %s h in %s, %s h per second", formatNumber(virtual), formatDuration(took), formatNumber(virtual/took.Seconds()))
 }
 
-// cell describes one prediction.
-func (c SweepConfig) cell(s setting, p *Prediction) Cell {
-	cell := Cell{Name: s.name(), Labels: s.labels(c.Backend, predictedBy)}
-	if whole := s.profile.String(); whole != s.profile.Name { // one of the user's own
+// cell summarizes one prediction.
+func (c Config) cell(s setting, p *prediction) Cell {
+	cell := Cell{Name: s.name(), Labels: s.labels(c.BackendName, SourcePredicted)}
+	if whole := s.profile.String(); whole != s.profile.Name { // a custom profile
 		cell.Notes = append(cell.Notes, "profile "+whole)
 	}
 	for _, part := range []struct {
 		name string
-		of   func(FailoverTimes) time.Duration
+		of   func(failoverTimes) time.Duration
 	}{
-		{FailoverName, FailoverTimes.Failover},
-		{"detect", func(f FailoverTimes) time.Duration { return f.Detect }},
-		{"acquire", func(f FailoverTimes) time.Duration { return f.Acquire }},
-		{"resume", func(f FailoverTimes) time.Duration { return f.Resume }},
+		{FailoverName, failoverTimes.Failover},
+		{"detect", func(f failoverTimes) time.Duration { return f.Detect }},
+		{"acquire", func(f failoverTimes) time.Duration { return f.Acquire }},
+		{"resume", func(f failoverTimes) time.Duration { return f.Resume }},
 	} {
-		cell.addDistribution(distribution(part.name, p.times(part.of)))
+		cell.AddDistribution(NewDistribution(part.name, p.times(part.of)))
 	}
 	cell.addP99(s.ttl)
 	add := func(name, unit string, value float64, better Direction) {
 		cell.Metrics = append(cell.Metrics, Metric{Name: name, Unit: unit, Value: value, Better: better})
 	}
-	if p.Episodes > 0 || s.profile.Faultless() {
+	if p.Episodes > 0 || s.profile.faultFree() {
 		for _, e := range []struct {
 			name string
-			Estimate
+			rateEstimate
 		}{{FalseFailoversName, p.FalseFailovers}, {TwiceAsOftenName, p.TwiceAsOften}, {TwiceAsLongName, p.TwiceAsLong}} {
 			cell.Metrics = append(cell.Metrics, Metric{Name: e.name, Unit: "1/h", Value: float64(e.Rate),
 				Low: float64(e.Low), High: float64(e.High), Better: LowerIsBetter})
@@ -87,43 +87,42 @@ func (c SweepConfig) cell(s setting, p *Prediction) Cell {
 		add("episodes", "episodes", float64(p.Episodes), "")
 		add("leases lost in them", "leases", float64(p.Lost), "")
 	}
-	both := p.Holder.plus(p.Waiters)
-	hourly := func(n int64) float64 { return float64(n) / p.Watched.Hours() }
+	both := p.Holder.Add(p.Waiters)
+	hourly := func(n int64) float64 { return float64(n) / p.Observed.Hours() }
 	add(RequestsName, "requests", hourly(both.Requests), LowerIsBetter)
 	add("requests of the holder", "requests", hourly(p.Holder.Requests), LowerIsBetter)
 	add("requests of those who wait", "requests", hourly(p.Waiters.Requests), LowerIsBetter)
 	if both.Waits > 0 {
 		add("wake-ups of those who wait", "1/h", hourly(both.Waits), LowerIsBetter)
 	} else {
-		units := p.Units.per(p.Watched)
+		units := p.Units.per(p.Observed)
 		add(ReadUnitsName, "units", units.Read, LowerIsBetter)
 		add(WriteUnitsName, "units", units.Write, LowerIsBetter)
-		if c.Prices.Given() {
-			add(CostName, c.Prices.currency(), c.Prices.PerMonth(units), LowerIsBetter)
+		if c.Prices.isSet() {
+			add(CostName, c.Prices.currency(), c.Prices.perMonth(units), LowerIsBetter)
 		}
 	}
 	if n := len(p.Failovers); n < c.Trials {
-		cell.Notes = append(cell.Notes, fmt.Sprintf("%d failovers of %d trials: holders lost their leases before they could be killed", n, c.Trials))
+		cell.Notes = append(cell.Notes, fmt.Sprintf("%d failovers of %d trials: holders lost their leases before the injected crash", n, c.Trials))
 	}
 	return cell
 }
 
-// addP99 says what a failover takes at worst, as a time and as a share of the
-// ttl.
+// addP99 adds the p99 failover to c, as a duration and as a fraction of the TTL.
 func (c *Cell) addP99(ttl time.Duration) {
 	d, _ := c.Distribution(FailoverName)
 	q, ok := d.Quantile(0.99)
 	if !ok {
 		return
 	}
-	share := func(ns int64) float64 { return float64(ns) / float64(ttl) }
+	fraction := func(ns int64) float64 { return float64(ns) / float64(ttl) }
 	c.Metrics = append(c.Metrics,
 		Metric{Name: FailoverP99Name, Unit: "ns", Value: float64(q.Value), Low: float64(q.Low), High: float64(q.High), Better: LowerIsBetter},
-		Metric{Name: "failover p99/ttl", Unit: "x", Value: share(q.Value), Low: share(q.Low), High: share(q.High), Better: LowerIsBetter})
+		Metric{Name: "failover p99/ttl", Unit: "x", Value: fraction(q.Value), Low: fraction(q.Low), High: fraction(q.High), Better: LowerIsBetter})
 }
 
-// times picks a part of each failover.
-func (p *Prediction) times(part func(FailoverTimes) time.Duration) []time.Duration {
+// times returns one part of each failover.
+func (p *prediction) times(part func(failoverTimes) time.Duration) []time.Duration {
 	all := make([]time.Duration, len(p.Failovers))
 	for i, f := range p.Failovers {
 		all[i] = part(f)
@@ -131,32 +130,33 @@ func (p *Prediction) times(part func(FailoverTimes) time.Duration) []time.Durati
 	return all
 }
 
-// value returns a metric's value, or 0.
-func (c Cell) value(name string) float64 {
+// Value returns the value of the named metric, or 0.
+func (c Cell) Value(name string) float64 {
 	m, _ := c.Metric(name)
 	return m.Value
 }
 
-// option is the cell as one to choose; ok is false if no failover was seen.
+// cellOption converts a predicted cell to an option. ok is false if it has no p99
+// failover.
 func (c Cell) option() (o option, ok bool) {
 	ttl, err := time.ParseDuration(c.Label("ttl"))
 	renew, renewErr := time.ParseDuration(c.Label("renew"))
 	p99, ok := c.Metric(FailoverP99Name)
-	estimate := func(name string) Estimate {
+	estimate := func(name string) rateEstimate {
 		m, _ := c.Metric(name)
-		return Estimate{Frequency(m.Value), Frequency(m.Low), Frequency(m.High)}
+		return rateEstimate{Frequency(m.Value), Frequency(m.Low), Frequency(m.High)}
 	}
 	return option{
-		ttl: ttl, renew: renew, failover: time.Duration(p99.Value), requests: c.value(RequestsName),
-		falses: estimate(FalseFailoversName), oftener: estimate(TwiceAsOftenName), longer: estimate(TwiceAsLongName),
+		ttl: ttl, renew: renew, failover: time.Duration(p99.Value), requests: c.Value(RequestsName),
+		falseFailovers: estimate(FalseFailoversName), twiceAsOften: estimate(TwiceAsOftenName), twiceAsLong: estimate(TwiceAsLongName),
 	}, ok && err == nil && renewErr == nil
 }
 
-// conclude finds the front and the advice among the cells of the grid, for each
-// profile and number of clients by itself: nobody chooses those.
-func (r *Result) conclude(c SweepConfig, grid []setting) {
-	if c.Prices.Given() {
-		r.note("prices of %s: %v %s per million write units, %v per million read units", c.Prices.Date,
+// addAdvice marks the Pareto front and recommends a setting, separately for each profile
+// and number of clients, since the user cannot choose those.
+func (r *Result) conclude(c Config, grid []setting) {
+	if c.Prices.isSet() {
+		r.Notef("prices of %s: %v %s per million write units, %v per million read units", c.Prices.Date,
 			c.Prices.WritePerMillion, c.Prices.currency(), c.Prices.ReadPerMillion)
 	}
 	var advice []string
@@ -177,7 +177,7 @@ func (r *Result) conclude(c SweepConfig, grid []setting) {
 					options = append(options, o)
 				}
 			}
-			best := frontOf(options)
+			best := frontIndices(options)
 			for i, cell := range cells {
 				on := 0.0
 				if slices.Contains(best, i) {
@@ -185,7 +185,7 @@ func (r *Result) conclude(c SweepConfig, grid []setting) {
 				}
 				cell.Metrics = append(cell.Metrics, Metric{Name: OnFrontName, Value: on})
 			}
-			line := fmt.Sprintf("profile %s (assumed: %s), %d clients: %s.", profile.Name, profile.assumes(), clients, advise(options, c.Budget))
+			line := fmt.Sprintf("profile %s (assumed: %s), %d clients: %s.", profile.Name, profile.assumptions(), clients, advise(options, c.Budget))
 			if !slices.Contains(advice, line) {
 				advice = append(advice, line)
 			}
@@ -194,36 +194,36 @@ func (r *Result) conclude(c SweepConfig, grid []setting) {
 	r.Advice = strings.Join(advice, "\n")
 }
 
-// affordable refuses a grid that would take too long. How long is told from one
-// cell that is simulated for a moment.
-func (c SweepConfig) affordable(ctx context.Context, work []PredictConfig) error {
+// checkDuration rejects a grid that would exceed MaxDuration, extrapolating from a short
+// simulation of the first cell.
+func (c Config) checkDuration(ctx context.Context, work []predictConfig) error {
 	c.Progress(0, len(work), "estimating")
 	probe := work[0]
 	probe.Episodes, probe.Hours, probe.Trials = min(probe.Episodes, 10), 1, min(probe.Trials, 20)
-	began := time.Now()
-	if _, err := Predict(ctx, probe); err != nil {
+	start := time.Now()
+	if _, err := predict(ctx, probe); err != nil {
 		return err
 	}
-	perRequest := time.Since(began).Seconds() / probe.work()
+	perRequest := time.Since(start).Seconds() / probe.estimatedOps()
 	total := 0.0
 	for _, p := range work {
-		total += p.work()
+		total += p.estimatedOps()
 	}
-	// At most some years, so that it can be counted in nanoseconds.
+	// Cap the estimate so that it fits a time.Duration.
 	expected := min(total*perRequest/float64(min(c.Workers, len(work))), 1e8)
-	if d := time.Duration(expected * float64(time.Second)); d > c.Longest {
-		return fmt.Errorf("%d cells of %d episodes would take about %s to simulate, more than %s: give fewer values, fewer episodes, or more time",
-			len(work), c.Episodes, d.Round(max(time.Second, min(time.Minute, d/100))), c.Longest)
+	if d := time.Duration(expected * float64(time.Second)); d > c.MaxDuration {
+		return fmt.Errorf("%d cells of %d episodes would take about %s to simulate, more than %s: give fewer values or episodes, or raise the limit",
+			len(work), c.Episodes, d.Round(max(time.Second, min(time.Minute, d/100))), c.MaxDuration)
 	}
 	return nil
 }
 
-// work is about how many requests and wake-ups are simulated for a cell.
-func (c PredictConfig) work() float64 {
+// estimatedOps estimates the number of requests and wake-ups simulated for a cell.
+func (c predictConfig) estimatedOps() float64 {
 	s := c.Settings
 	renewals := float64(time.Hour) / float64(s.RenewEvery)
 	waiting := float64(c.Clients-1) * float64(time.Hour) / float64(min(s.PollEvery, s.RenewEvery))
-	trials := float64(c.Trials) * (rebirth + 3) * s.TTL.Hours()
-	alone := 2 * float64(len(c.hazards())*c.Episodes) * (quiet + 1) * s.TTL.Hours()
-	return alone*renewals + (c.watchedFor().Hours()+trials)*(renewals+waiting)
+	trials := float64(c.Trials) * (restartTTLs + 3) * s.TTL.Hours()
+	alone := 2 * float64(len(c.hazards())*c.Episodes) * (quietTTLs + 1) * s.TTL.Hours()
+	return alone*renewals + (c.observationTime().Hours()+trials)*(renewals+waiting)
 }

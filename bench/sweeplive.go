@@ -12,10 +12,9 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// liveCells are the settings that are measured live: those of the grid with the
-// shortest ttl, under the calm profile, for the network of a live measurement
-// is the one that is there.
-func (c SweepConfig) liveCells(cells []setting) []setting {
+// liveCells returns the settings to measure live, shortest TTL first. They use the calm
+// profile because live measurements inject no faults.
+func (c Config) liveCells(cells []setting) []setting {
 	var all []setting
 	for _, s := range cells {
 		s.profile = Profile{Name: "calm"}
@@ -29,14 +28,14 @@ func (c SweepConfig) liveCells(cells []setting) []setting {
 	return all[:min(c.Live, len(all))]
 }
 
-// measureLive measures the cells live and puts each after the one that was
-// predicted. What goes wrong is a note: the predictions stand by themselves.
-func (c SweepConfig) measureLive(ctx context.Context, r *Result, cells []setting) {
+// measureLive inserts each live cell after its prediction. Failures become notes, since
+// the predictions are valid without them.
+func (c Config) measureLive(ctx context.Context, r *Result, cells []setting) {
 	var measured []Cell
 	for i, s := range cells {
 		if ctx.Err() != nil {
 			r.Incomplete = true
-			r.note("interrupted: %d of %d cells were measured live", i, len(cells))
+			r.Notef("interrupted: %d of %d cells were measured live", i, len(cells))
 			break
 		}
 		at := slices.IndexFunc(r.Cells, func(cell Cell) bool { return cell.Name == s.name() })
@@ -47,31 +46,30 @@ func (c SweepConfig) measureLive(ctx context.Context, r *Result, cells []setting
 		live, err := c.live(ctx, s, r.Cells[at])
 		if err != nil {
 			r.Incomplete = true
-			r.note("%s could not be measured live: %v", s.name(), err)
+			r.Notef("%s could not be measured live: %v", s.name(), err)
 			continue
 		}
 		r.Cells = slices.Insert(r.Cells, at+1, live)
 		measured = append(measured, live)
 	}
 	if len(measured) > 0 {
-		r.Notes = append(r.Notes, faithfulness(c.Backend, measured))
+		r.Notes = append(r.Notes, accuracyNote(c.BackendName, measured))
 	}
 }
 
-// ratioSuffix ends the names of the ratios of what was predicted to what was
-// measured.
+// ratioSuffix ends the names of metrics that compare a prediction with a measurement.
 const ratioSuffix = ", predicted/measured"
 
-// live measures one cell, beside the prediction of the same.
-func (c SweepConfig) live(ctx context.Context, s setting, predicted Cell) (_ Cell, err error) {
-	who, closeAll, err := OpenCandidate(ctx, c.Backend, reference.Name, s.settings())
+// live measures one setting on the real store and compares it with its prediction.
+func (c Config) live(ctx context.Context, s setting, predicted Cell) (_ Cell, err error) {
+	candidate, closeAll, err := OpenCandidate(ctx, c.BackendName, reference.Name, s.settings())
 	if err != nil {
 		return Cell{}, err
 	}
 	defer func() { err = errors.Join(err, closeAll()) }()
 	failovers, err := MeasureFailover(ctx, FailoverConfig{
-		Candidate: who, Failures: []Failure{Crash}, Trials: c.LiveTrials, Waiters: s.clients - 1,
-		Parallel: max(1, connections/s.clients),
+		Candidate: candidate, Failures: []Failure{Crash}, Trials: c.LiveTrials, Waiters: s.clients - 1,
+		Parallel: max(1, maxConnections/s.clients),
 	})
 	if err != nil {
 		return Cell{}, err
@@ -80,40 +78,40 @@ func (c SweepConfig) live(ctx context.Context, s setting, predicted Cell) (_ Cel
 		return Cell{}, errors.Join(errors.New("no failover was seen"), context.Cause(ctx))
 	}
 	seen := failovers.Cells[0]
-	cell := Cell{Name: s.name() + "/live", Labels: s.labels(c.Backend, measuredBy), Notes: seen.Notes}
+	cell := Cell{Name: s.name() + "/live", Labels: s.labels(c.BackendName, SourceMeasured), Notes: seen.Notes}
 	for _, name := range []string{FailoverName, "detect", "acquire", "resume"} {
-		cell.addDistribution(seen.Distribution(name))
+		cell.AddDistribution(seen.Distribution(name))
 	}
 	cell.addP99(s.ttl)
 	for _, name := range []string{FailoverName, "detect", "acquire"} {
 		cell.addRatios(name, predicted)
 	}
-	requests, err := liveRequests(ctx, who, s)
+	requests, err := MeasureRequestRate(ctx, candidate, s)
 	if err != nil {
 		return Cell{}, err
 	}
 	cell.Metrics = append(cell.Metrics, Metric{Name: RequestsName, Unit: "requests", Value: requests, Better: LowerIsBetter})
 	if requests > 0 {
-		cell.Metrics = append(cell.Metrics, Metric{Name: RequestsName + ratioSuffix, Unit: "x", Value: predicted.value(RequestsName) / requests})
+		cell.Metrics = append(cell.Metrics, Metric{Name: RequestsName + ratioSuffix, Unit: "x", Value: predicted.Value(RequestsName) / requests})
 	}
 	return cell, nil
 }
 
-// connections are about as many as are open at a time.
-const connections = 60
+// maxConnections roughly limits the clients that are connected at once.
+const maxConnections = 60
 
-// addRatios compares the quantiles of a prediction with those of the cell. The
-// interval is that of the few live samples; the prediction has many.
+// addRatios adds the ratios of predicted to measured quantiles to c. Their intervals
+// reflect only the live samples, which are far fewer.
 func (c *Cell) addRatios(name string, prediction Cell) {
 	predicted, _ := prediction.Distribution(name)
 	live, _ := c.Distribution(name)
-	for _, share := range []float64{0.5, 0.9, 0.99} {
-		p, ok := predicted.Quantile(share)
-		l, seen := live.Quantile(share)
+	for _, fraction := range []float64{0.5, 0.9, 0.99} {
+		p, ok := predicted.Quantile(fraction)
+		l, seen := live.Quantile(fraction)
 		if !ok || !seen || l.Value <= 0 {
 			continue
 		}
-		m := Metric{Name: fmt.Sprintf("%s p%g%s", name, 100*share, ratioSuffix), Unit: "x", Value: float64(p.Value) / float64(l.Value)}
+		m := Metric{Name: fmt.Sprintf("%s p%g%s", name, 100*fraction, ratioSuffix), Unit: "x", Value: float64(p.Value) / float64(l.Value)}
 		if l.Low > 0 {
 			m.Low, m.High = float64(p.Value)/float64(l.High), float64(p.Value)/float64(l.Low)
 		}
@@ -121,9 +119,9 @@ func (c *Cell) addRatios(name string, prediction Cell) {
 	}
 }
 
-// liveRequests counts the requests for one lock that one client holds and the
-// others wait for, over some renewals.
-func liveRequests(ctx context.Context, who Candidate, s setting) (perLockHour float64, err error) {
+// MeasureRequestRate returns the store requests per hour for one lock with one holder and
+// n-1 waiters. The candidate's clients must have Counts.
+func MeasureRequestRate(ctx context.Context, candidate Candidate, s setting) (perLockHour float64, err error) {
 	const lockName = "requests"
 	ctx, cancel := context.WithCancel(ctx)
 	var waiting sync.WaitGroup
@@ -136,13 +134,13 @@ func liveRequests(ctx context.Context, who Candidate, s setting) (perLockHour fl
 		}
 	}()
 	for i := range s.clients {
-		client, err := who.Open(ctx, ClientOptions{Number: i})
+		client, err := candidate.Open(ctx, ClientOptions{Number: i})
 		if err != nil {
 			return 0, err
 		}
 		clients = append(clients, client)
 		if i > 0 {
-			// It ends with ctx, which ends with this function.
+			// Returns when the deferred cancel runs.
 			waiting.Go(func() { _, _ = client.Locker.Acquire(ctx, lockName, noOptions) })
 			continue
 		}
@@ -152,27 +150,27 @@ func liveRequests(ctx context.Context, who Candidate, s setting) (perLockHour fl
 		}
 		defer func() { _ = lease.Release(context.WithoutCancel(ctx)) }()
 	}
-	if err := pause(ctx, s.ttl); err != nil {
+	if err := sleep(ctx, s.ttl); err != nil {
 		return 0, err
 	}
-	// From one renewal to another, and so long that the requests of those who
-	// wait are whole ones, too.
+	// Count over whole renewal intervals, and long enough to average out the waiters'
+	// polls.
 	renewals := max(10, int64(10*time.Second/s.renew))
-	if err := nextRenewal(ctx, clients[0], 1); err != nil {
+	if err := awaitRenewals(ctx, clients[0], 1); err != nil {
 		return 0, err
 	}
-	before, begun := countAll(clients), time.Now()
-	if err := nextRenewal(ctx, clients[0], renewals); err != nil {
+	before, start := countAll(clients), time.Now()
+	if err := awaitRenewals(ctx, clients[0], renewals); err != nil {
 		return 0, err
 	}
-	asked := countAll(clients).minus(before)
-	return float64(asked.Requests) / time.Since(begun).Hours(), nil
+	used := countAll(clients).Sub(before)
+	return float64(used.Requests) / time.Since(start).Hours(), nil
 }
 
-// nextRenewal waits until the holder has sent so many more.
-func nextRenewal(ctx context.Context, holder *Client, n int64) error {
+// awaitRenewals waits until the holder has sent n more renewals.
+func awaitRenewals(ctx context.Context, holder *Client, n int64) error {
 	for target := holder.Counts().Swaps + n; holder.Counts().Swaps < target; {
-		if err := pause(ctx, time.Millisecond); err != nil {
+		if err := sleep(ctx, time.Millisecond); err != nil {
 			return err
 		}
 	}
@@ -182,13 +180,13 @@ func nextRenewal(ctx context.Context, holder *Client, n int64) error {
 func countAll(clients []*Client) Counts {
 	var sum Counts
 	for _, s := range clients {
-		sum = sum.plus(s.Counts())
+		sum = sum.Add(s.Counts())
 	}
 	return sum
 }
 
-// faithfulness says in one sentence how well the predictions did.
-func faithfulness(backend string, cells []Cell) string {
+// accuracyNote summarizes how the predictions compare with the live cells.
+func accuracyNote(backend string, cells []Cell) string {
 	var parts []string
 	for _, m := range []struct{ metric, says string }{
 		{FailoverName + " p50" + ratioSuffix, "the median failover"},
@@ -212,7 +210,7 @@ func faithfulness(backend string, cells []Cell) string {
 	if len(cells) > 1 {
 		where = fmt.Sprintf("in the %d cells that were", len(cells))
 	}
-	return fmt.Sprintf("%s measured live on %s the simulator predicted %s", where, backend, listed(parts))
+	return fmt.Sprintf("%s measured live on %s the simulator predicted %s", where, backend, joinWithAnd(parts))
 }
 
 func ratioRange(low, high float64) string {

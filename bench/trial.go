@@ -23,28 +23,28 @@ type trial struct {
 
 	holder   *Client
 	waiters  []*Client
-	proxy    *live.Proxy // before the holder; nil: none
+	proxy    *live.Proxy // between the holder and the server; may be nil
 	resource *resource
 	lease    subjects.Lease
 
-	mu       sync.Mutex
-	contact  bool      // a waiter has had an answer
-	beatSent time.Time // of the holder's last write to the key that succeeded
-	failedAt time.Time // zero: not yet
-	writes   []Call    // of the waiters, those that met a conflict apart
-	early    bool      // the holder had lost the lock before that
-	doubled  bool      // the holder still believed in its lease at the grant
+	mu          sync.Mutex
+	waiterSeen  bool      // a waiter has completed a store operation
+	lastRenewal time.Time // when the holder sent its last successful write
+	failedAt    time.Time // zero until the failure
+	writes      []Call    // the waiters' writes, except conflicts
+	lostEarly   bool      // the holder lost the lock before the failure
+	overlapped  bool      // the holder still considered its lease valid at the next grant
 }
 
-// times is what came of a trial.
-type times struct {
+// trialTimes is the result of a trial.
+type trialTimes struct {
 	phase, detect, acquire, resume, outage, failover time.Duration
-	tried                                            bool // the write that won was seen, so that detect and acquire are known
-	doubled                                          bool
+	sawTakeover                                      bool // the winning write was traced, so detect and acquire are set
+	overlapped                                       bool
 	stale                                            int64
 }
 
-// resource is what the lock protects.
+// resource is the fenced resource that the lock protects.
 type resource struct {
 	latency time.Duration
 
@@ -53,11 +53,11 @@ type resource struct {
 	refused int64
 }
 
-var errStale = errors.New("the resource has seen a higher token")
+var errStale = errors.New("stale fencing token")
 
-// access reads or writes, and returns when that was done.
+// access checks the token and returns the time of the access.
 func (r *resource) access(ctx context.Context, token uint64) (time.Time, error) {
-	if err := pause(ctx, r.latency); err != nil {
+	if err := sleep(ctx, r.latency); err != nil {
 		return time.Time{}, err
 	}
 	r.mu.Lock()
@@ -70,7 +70,7 @@ func (r *resource) access(ctx context.Context, token uint64) (time.Time, error) 
 	return time.Now(), nil
 }
 
-// update reads and writes, and returns when the write was done.
+// update reads and then writes, and returns the time of the write.
 func (r *resource) update(ctx context.Context, token uint64) (time.Time, error) {
 	if _, err := r.access(ctx, token); err != nil {
 		return time.Time{}, err
@@ -78,37 +78,36 @@ func (r *resource) update(ctx context.Context, token uint64) (time.Time, error) 
 	return r.access(ctx, token)
 }
 
-// arm connects the clients, lets the holder acquire and the others wait, and
-// returns once they do and a renewal is due at a random time from now. What it
-// started ends by disarm.
-func (t *trial) arm(ctx context.Context) error {
-	who := t.c.Candidate
+// setUp connects the clients and acquires the lock for the holder after a random delay.
+// The caller must call tearDown, even on error.
+func (t *trial) setUp(ctx context.Context) error {
+	candidate := t.c.Candidate
 	base := t.number * (t.c.Waiters + 1)
-	via, open := "", who.Open
+	via, open := "", candidate.Open
 	if t.failure.bySignal() {
-		open = who.openProcess
+		open = candidate.openProcess
 	} else if t.failure != Crash && t.failure != Restart {
-		proxy, err := live.NewProxy(who.Address(base), live.ProxyConfig{Name: t.name, Chooser: newChoices(uint64(t.number))})
+		proxy, err := live.NewProxy(candidate.Address(base), live.ProxyConfig{Name: t.name, Chooser: newChoices(uint64(t.number))})
 		if err != nil {
 			return err
 		}
 		t.proxy, via = proxy, proxy.Addr()
 	}
 	var err error
-	if t.holder, err = open(ctx, ClientOptions{Number: base, Via: via, Trace: t.holderCalled}); err != nil {
+	if t.holder, err = open(ctx, ClientOptions{Number: base, Via: via, Trace: t.traceHolder}); err != nil {
 		return err
 	}
 	if t.failure == Crash && t.holder.Kill == nil {
-		return fmt.Errorf("%s: a client of the lock %s cannot be killed", t.failure, who.Name)
+		return fmt.Errorf("%s: a client of the lock %s cannot be killed", t.failure, candidate.Name)
 	}
 	for i := range t.c.Waiters {
-		s, err := who.Open(ctx, ClientOptions{Number: base + 1 + i, Trace: t.waiterCalled})
+		s, err := candidate.Open(ctx, ClientOptions{Number: base + 1 + i, Trace: t.traceWaiter})
 		if err != nil {
 			return err
 		}
 		t.waiters = append(t.waiters, s)
 	}
-	if err := pause(ctx, time.Duration(t.random.Int64N(int64(who.Settings.RenewEvery)))); err != nil {
+	if err := sleep(ctx, time.Duration(t.random.Int64N(int64(candidate.Settings.RenewEvery)))); err != nil {
 		return err
 	}
 	t.lease, err = t.holder.Locker.Acquire(ctx, t.name, noOptions)
@@ -118,8 +117,8 @@ func (t *trial) arm(ctx context.Context) error {
 	return nil
 }
 
-// disarm ends all that the trial started.
-func (t *trial) disarm() {
+// tearDown closes the trial's clients and proxy.
+func (t *trial) tearDown() {
 	var all sync.WaitGroup
 	for _, s := range append([]*Client{t.holder}, t.waiters...) {
 		if s != nil {
@@ -132,31 +131,31 @@ func (t *trial) disarm() {
 	}
 }
 
-// holderCalled sees the holder's calls.
-func (t *trial) holderCalled(c Call) {
+// traceHolder records the holder's last write before the failure.
+func (t *trial) traceHolder(c Call) {
 	if !c.Op.Writes() || c.Err != nil {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.failedAt.IsZero() || c.Invoked.Before(t.failedAt) {
-		t.beatSent = c.Invoked
+		t.lastRenewal = c.Invoked
 	}
 }
 
-// waiterCalled sees the calls of those who wait.
-func (t *trial) waiterCalled(c Call) {
+// traceWaiter records the waiters' writes.
+func (t *trial) traceWaiter(c Call) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.contact = true
+	t.waiterSeen = true
 	if c.Op.Writes() && !errors.Is(c.Err, lock.ErrConflict) {
 		t.writes = append(t.writes, c)
 	}
 }
 
-// winning returns the write that won the lock: the last before the grant. Earlier ones may
-// have stood in a queue.
-func (t *trial) winning(grantedAt time.Time) (won Call, seen bool) {
+// takeoverWrite returns the last write before the grant. Earlier writes may have been
+// queue entries.
+func (t *trial) takeoverWrite(grantedAt time.Time) (won Call, seen bool) {
 	for _, c := range t.writes {
 		if !c.Returned.After(grantedAt) && c.Returned.After(won.Returned) {
 			won, seen = c, true
@@ -165,24 +164,23 @@ func (t *trial) winning(grantedAt time.Time) (won Call, seen bool) {
 	return won, seen
 }
 
-func (t *trial) inContact() bool {
+func (t *trial) sawWaiter() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.contact
+	return t.waiterSeen
 }
 
-// grant is a lock that a waiter got.
+// grant is the result of a waiter's Acquire.
 type grant struct {
 	lease subjects.Lease
 	at    time.Time
 	err   error
 }
 
-// perform lets an armed trial happen. strike brings the failure about when it is
-// called, and returns when it has; undo heals.
-func (t *trial) perform(ctx context.Context, strike func(context.Context) error) (times, error) {
+// run starts the waiters, calls inject to cause the failure, and times the takeover.
+func (t *trial) run(ctx context.Context, inject func(context.Context) error) (trialTimes, error) {
 	s := t.c.Candidate.Settings
-	limited, cancel := context.WithTimeoutCause(ctx, t.patience(), errNoFailover)
+	runCtx, cancel := context.WithTimeoutCause(ctx, t.timeout(), errNoFailover)
 	defer cancel()
 	grants := make(chan grant, len(t.waiters))
 	var all sync.WaitGroup
@@ -190,43 +188,43 @@ func (t *trial) perform(ctx context.Context, strike func(context.Context) error)
 	defer cancel()
 	for _, w := range t.waiters {
 		all.Go(func() {
-			l, err := w.Locker.Acquire(limited, t.name, noOptions)
+			l, err := w.Locker.Acquire(runCtx, t.name, noOptions)
 			grants <- grant{l, time.Now(), err}
 		})
 	}
 	lastWrite := make(chan time.Time, 1)
-	writing, stopWriting := context.WithCancel(limited)
+	writing, stopWriting := context.WithCancel(runCtx)
 	defer stopWriting()
 	all.Go(func() { lastWrite <- t.write(writing) })
-	if err := pause(limited, s.RenewEvery); err != nil {
-		return times{}, err
+	if err := sleep(runCtx, s.RenewEvery); err != nil {
+		return trialTimes{}, err
 	}
-	for t.waiters[0].Counts != nil && !t.inContact() {
-		if err := pause(limited, time.Millisecond); err != nil {
-			return times{}, fmt.Errorf("lock %s: no client came to wait for it: %w", t.name, err)
+	for t.waiters[0].Counts != nil && !t.sawWaiter() {
+		if err := sleep(runCtx, time.Millisecond); err != nil {
+			return trialTimes{}, fmt.Errorf("lock %s: no waiter reached the store: %w", t.name, err)
 		}
 	}
-	if err := strike(limited); err != nil {
-		return times{}, err
+	if err := inject(runCtx); err != nil {
+		return trialTimes{}, err
 	}
 	if t.failure.halts() {
 		stopWriting()
 	}
-	won := firstOf(grants, len(t.waiters))
-	t.doubled = !t.failure.halts() && t.believes()
+	won := firstGrant(grants, len(t.waiters))
+	t.overlapped = !t.failure.halts() && t.leaseValid()
 	if won.err != nil {
-		return times{}, fmt.Errorf("lock %s: %w", t.name, won.err)
+		return trialTimes{}, fmt.Errorf("lock %s: %w", t.name, won.err)
 	}
-	resumed, err := t.resource.update(limited, won.lease.Token())
+	resumed, err := t.resource.update(runCtx, won.lease.Token())
 	if err != nil {
-		return times{}, fmt.Errorf("lock %s: the new holder's write: %w", t.name, err)
+		return trialTimes{}, fmt.Errorf("lock %s: the new holder's write: %w", t.name, err)
 	}
 	stopWriting()
-	return t.account(won, resumed, <-lastWrite)
+	return t.measure(won, resumed, <-lastWrite)
 }
 
-// firstOf returns the first of n that was granted, else the last.
-func firstOf(grants <-chan grant, n int) (g grant) {
+// firstGrant returns the first successful grant of n, or else the last failure.
+func firstGrant(grants <-chan grant, n int) (g grant) {
 	for range n {
 		if g = <-grants; g.err == nil {
 			return g
@@ -237,8 +235,8 @@ func firstOf(grants <-chan grant, n int) (g grant) {
 
 var errNoFailover = errors.New("the lock did not pass to another client")
 
-// patience bounds a trial: what a sound lock needs, three times, and some.
-func (t *trial) patience() time.Duration {
+// timeout returns a generous bound on the duration of a trial.
+func (t *trial) timeout() time.Duration {
 	d := 3*(t.c.Candidate.Settings.TTL+2*t.c.Candidate.Settings.RenewEvery) + 15*time.Second
 	if t.failure == Restart {
 		d += 2 * t.c.Downtime
@@ -246,10 +244,10 @@ func (t *trial) patience() time.Duration {
 	return d
 }
 
-// write is the holder's work: a protected write again and again while it
-// believes in its lease. It returns when the last one succeeded.
+// write updates the resource repeatedly while the holder's lease is valid. It returns the
+// time of the last successful write.
 func (t *trial) write(ctx context.Context) (last time.Time) {
-	for t.believes() {
+	for t.leaseValid() {
 		at, err := t.resource.update(ctx, t.lease.Token())
 		if ctx.Err() != nil || errors.Is(err, errStale) {
 			return last
@@ -257,53 +255,53 @@ func (t *trial) write(ctx context.Context) (last time.Time) {
 		if err == nil {
 			last = at
 		}
-		if pause(ctx, t.c.WriteEvery) != nil {
+		if sleep(ctx, t.c.WriteEvery) != nil {
 			return last
 		}
 	}
 	return last
 }
 
-func (t *trial) believes() bool {
+func (t *trial) leaseValid() bool {
 	until, bounded := t.lease.ValidUntil()
 	return t.lease.Lost().Err() == nil && (!bounded || t.holder.Now == nil || t.holder.Now() < until)
 }
 
-// errVoid: there was no failover to measure.
-var errVoid = errors.New("the holder lost its lock before it was made to fail")
+// errLostEarly marks a trial that had no failover to measure.
+var errLostEarly = errors.New("the holder lost its lock before the injected failure")
 
-// account turns what was seen into times.
-func (t *trial) account(won grant, resumed, lastWrite time.Time) (times, error) {
+// measure computes the trial's intervals.
+func (t *trial) measure(won grant, resumed, lastWrite time.Time) (trialTimes, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	try, tried := t.winning(won.at)
-	if t.early || won.at.Before(t.failedAt) || lastWrite.IsZero() || tried && !try.Invoked.After(t.failedAt) {
-		return times{}, errVoid // the last: the write that won was under way already
+	try, tried := t.takeoverWrite(won.at)
+	if t.lostEarly || won.at.Before(t.failedAt) || lastWrite.IsZero() || tried && !try.Invoked.After(t.failedAt) {
+		return trialTimes{}, errLostEarly // in the last case, the winning write was already in flight
 	}
-	r := times{
-		phase: t.failedAt.Sub(t.beatSent), failover: won.at.Sub(t.failedAt), resume: resumed.Sub(won.at),
-		outage: resumed.Sub(lastWrite), stale: t.resource.refused, doubled: t.doubled,
+	r := trialTimes{
+		phase: t.failedAt.Sub(t.lastRenewal), failover: won.at.Sub(t.failedAt), resume: resumed.Sub(won.at),
+		outage: resumed.Sub(lastWrite), stale: t.resource.refused, overlapped: t.overlapped,
 	}
 	if tried {
-		r.tried, r.detect, r.acquire = true, try.Invoked.Sub(t.failedAt), won.at.Sub(try.Invoked)
+		r.sawTakeover, r.detect, r.acquire = true, try.Invoked.Sub(t.failedAt), won.at.Sub(try.Invoked)
 	}
 	return r, nil
 }
 
-// failNow notes the time of the failure, and whether there is anything to lose.
-func (t *trial) failNow() {
+// markFailure records the time of the failure and whether the lease was still valid.
+func (t *trial) markFailure() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.failedAt = time.Now()
-	t.early = t.early || t.lease == nil || !t.believes()
+	t.lostEarly = t.lostEarly || t.lease == nil || !t.leaseValid()
 }
 
-// strikeAlone is the failure of this trial's holder, at a random phase.
-func (t *trial) strikeAlone(ctx context.Context) error {
-	if err := pause(ctx, time.Duration(t.random.Int64N(int64(t.c.Candidate.Settings.RenewEvery)))); err != nil {
+// injectFailure fails the holder at a random phase of its renewal interval.
+func (t *trial) injectFailure(ctx context.Context) error {
+	if err := sleep(ctx, time.Duration(t.random.Int64N(int64(t.c.Candidate.Settings.RenewEvery)))); err != nil {
 		return err
 	}
-	t.failNow()
+	t.markFailure()
 	switch t.failure {
 	case Crash, Kill:
 		t.holder.Kill()
@@ -316,7 +314,7 @@ func (t *trial) strikeAlone(ctx context.Context) error {
 	case PartitionReplies:
 		t.proxy.Partition(live.Replies)
 	default:
-		return fmt.Errorf("%s is not a failure of one holder", t.failure)
+		return fmt.Errorf("%s cannot be injected into a single holder", t.failure)
 	}
 	return nil
 }

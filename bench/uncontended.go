@@ -8,21 +8,21 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 )
 
-// pairing is how a cell without contention takes its samples: acquire and raw
-// compare-and-swap by turns, so that both meet the same machine.
-type pairing struct {
-	who  Candidate
-	cell Cell
-	swap backend.Swap // nil: there is none
-	// next says which client acquires which lock.
+// pairedRun measures an uncontended cell. It alternates acquires with baseline writes so
+// that both see the same machine load.
+type pairedRun struct {
+	candidate Candidate
+	cell      Cell
+	swap      backend.Swap // baseline; may be nil
+	// next returns the client and the lock of the next acquire.
 	next func(ctx context.Context) (*Client, string, error)
 
-	acquires, releases, swaps histogram
-	ratios                    []float64
-	counts                    Counts
-	counted                   bool
-	grants                    int64
-	unreleased                int64
+	acquires, releases, baseline Histogram
+	ratios                       []float64
+	counts                       Counts
+	counted                      bool
+	grants                       int64
+	unconfirmed                  int64
 }
 
 func (r *acquireRun) uncontended(ctx context.Context) (Cell, error) {
@@ -44,8 +44,7 @@ func (r *acquireRun) reacquire(ctx context.Context) (Cell, error) {
 	return r.paired(ctx, "reacquire", swap, func(context.Context) (*Client, string, error) { return s, name, nil })
 }
 
-// byTurns times the first client; another takes the lock before each of its
-// turns.
+// byTurns times the first client's acquires; a second client takes the lock before each.
 func (r *acquireRun) byTurns(ctx context.Context) (Cell, error) {
 	first, swap, err := r.client(ctx, 0)
 	if err != nil {
@@ -57,7 +56,7 @@ func (r *acquireRun) byTurns(ctx context.Context) (Cell, error) {
 	}
 	name := r.key("turns")
 	return r.paired(ctx, "by-turns", swap, func(ctx context.Context) (*Client, string, error) {
-		ctx, cancel := r.c.Candidate.patiently(ctx)
+		ctx, cancel := r.c.Candidate.withAcquireTimeout(ctx)
 		defer cancel()
 		l, err := second.Locker.Acquire(ctx, name, noOptions)
 		if err != nil {
@@ -68,123 +67,122 @@ func (r *acquireRun) byTurns(ctx context.Context) (Cell, error) {
 	})
 }
 
-// paired measures a cell in rounds. The first round warms up, says how many
-// samples fit into one, and does not count.
+// paired measures a cell in rounds. An unrecorded warm-up round determines the number of
+// samples per round.
 func (r *acquireRun) paired(ctx context.Context, name string, swap backend.Swap, next func(context.Context) (*Client, string, error)) (Cell, error) {
-	p := &pairing{
-		who: r.c.Candidate, cell: r.c.Candidate.cell(name), swap: swap, next: next,
-		acquires: newHistogram(), releases: newHistogram(), swaps: newHistogram(),
+	p := &pairedRun{
+		candidate: r.c.Candidate, cell: r.c.Candidate.cell(name), swap: swap, next: next,
+		acquires: NewHistogram(), releases: NewHistogram(), baseline: NewHistogram(),
 	}
 	const warmUp = 5
-	begun := time.Now()
+	start := time.Now()
 	_, err := p.round(ctx, warmUp)
-	each := max(time.Since(begun)/warmUp, time.Nanosecond)
+	each := max(time.Since(start)/warmUp, time.Nanosecond)
 	samples := min(max(int(r.c.Duration/time.Duration(r.c.Rounds)/each), 5), r.c.Samples)
 	for round := 0; round < r.c.Rounds && err == nil; round++ {
-		var taken pairs
+		var taken pairedSamples
 		if taken, err = p.round(ctx, samples); err == nil {
 			p.add(taken)
 		}
 	}
-	return p.result(r.c.Rounds), err
+	return p.summarize(r.c.Rounds), err
 }
 
-// pairs are the samples of a round.
-type pairs struct {
-	acquires, releases, swaps []time.Duration
-	counts                    Counts
+// pairedSamples are the samples of one round.
+type pairedSamples struct {
+	acquires, releases, baseline []time.Duration
+	counts                       Counts
 }
 
-// round takes samples. Who comes first, acquire or raw compare-and-swap, changes
-// from one sample to the next. A round that is cut short does not count.
-func (p *pairing) round(ctx context.Context, samples int) (r pairs, err error) {
-	value := floorValue()
+// round takes samples, alternating whether the acquire or the baseline goes first. It
+// returns no samples on error.
+func (p *pairedRun) round(ctx context.Context, samples int) (r pairedSamples, err error) {
+	value := recordValue()
 	swap := func() error {
 		d, err := timedSwap(ctx, p.swap, value)
-		r.swaps = append(r.swaps, d)
+		r.baseline = append(r.baseline, d)
 		return err
 	}
 	for i := range samples {
 		if p.swap != nil && i%2 == 0 {
 			if err := swap(); err != nil {
-				return pairs{}, err
+				return pairedSamples{}, err
 			}
 		}
 		client, name, err := p.next(ctx)
 		if err != nil {
-			return pairs{}, err
+			return pairedSamples{}, err
 		}
 		acquired, released, used, err := p.timedAcquire(ctx, client, name)
 		if err != nil {
-			return pairs{}, err
+			return pairedSamples{}, err
 		}
-		r.acquires, r.releases, r.counts = append(r.acquires, acquired), append(r.releases, released), r.counts.plus(used)
+		r.acquires, r.releases, r.counts = append(r.acquires, acquired), append(r.releases, released), r.counts.Add(used)
 		p.counted = client.Counts != nil
 		if p.swap != nil && i%2 == 1 {
 			if err := swap(); err != nil {
-				return pairs{}, err
+				return pairedSamples{}, err
 			}
 		}
 	}
 	return r, nil
 }
 
-// add counts a round.
-func (p *pairing) add(r pairs) {
+func (p *pairedRun) add(r pairedSamples) {
 	for i := range r.acquires {
-		p.acquires.add(r.acquires[i])
-		p.releases.add(r.releases[i])
+		p.acquires.Add(r.acquires[i])
+		p.releases.Add(r.releases[i])
 	}
-	for _, d := range r.swaps {
-		p.swaps.add(d)
+	for _, d := range r.baseline {
+		p.baseline.Add(d)
 	}
-	if len(r.swaps) > 0 {
-		p.ratios = append(p.ratios, medianOf(r.acquires)/medianOf(r.swaps))
+	if len(r.baseline) > 0 {
+		p.ratios = append(p.ratios, MedianDuration(r.acquires)/MedianDuration(r.baseline))
 	}
-	p.counts = p.counts.plus(r.counts)
+	p.counts = p.counts.Add(r.counts)
 	p.grants += int64(len(r.acquires))
 }
 
-// timedAcquire acquires and releases; used is what the acquire alone asked of
-// the store.
-func (p *pairing) timedAcquire(ctx context.Context, s *Client, name string) (acquired, released time.Duration, used Counts, err error) {
-	ctx, cancel := p.who.patiently(ctx)
+// timedAcquire acquires and releases a lock. used counts the store operations of the
+// acquire only.
+func (p *pairedRun) timedAcquire(ctx context.Context, s *Client, name string) (acquired, released time.Duration, used Counts, err error) {
+	ctx, cancel := p.candidate.withAcquireTimeout(ctx)
 	defer cancel()
 	var before Counts
 	if s.Counts != nil {
 		before = s.Counts()
 	}
-	begun := time.Now()
+	start := time.Now()
 	l, err := s.Locker.Acquire(ctx, name, noOptions)
-	acquired = time.Since(begun)
+	acquired = time.Since(start)
 	if err != nil {
 		return 0, 0, used, fmt.Errorf("acquire %s: %w", name, err)
 	}
 	if s.Counts != nil {
-		used = s.Counts().minus(before)
+		used = s.Counts().Sub(before)
 	}
-	begun = time.Now()
+	start = time.Now()
 	confirmed, err := release(ctx, l)
 	if !confirmed {
-		p.unreleased++
+		p.unconfirmed++
 	}
-	return acquired, time.Since(begun), used, err
+	return acquired, time.Since(start), used, err
 }
 
 func timedSwap(ctx context.Context, swap backend.Swap, value []byte) (time.Duration, error) {
-	begun := time.Now()
+	start := time.Now()
 	if err := swap(ctx, value); err != nil {
 		return 0, fmt.Errorf("raw compare-and-swap: %w", err)
 	}
-	return time.Since(begun), nil
+	return time.Since(start), nil
 }
 
-// result is the cell of the rounds that there were.
-func (p *pairing) result(rounds int) Cell {
+// result summarizes the completed rounds.
+func (p *pairedRun) summarize(rounds int) Cell {
 	c := p.cell
-	c.addDistribution(p.acquires.describe("acquire"))
-	c.addDistribution(p.swaps.describe("raw CAS"))
-	c.addDistribution(p.releases.describe("release"))
+	c.AddDistribution(p.acquires.Distribution("acquire"))
+	c.AddDistribution(p.baseline.Distribution("raw CAS"))
+	c.AddDistribution(p.releases.Distribution("release"))
 	c.addRatio("acquire/CAS", p.ratios)
 	if p.grants > 0 {
 		c.Metrics = append(c.Metrics, Metric{Name: "grants", Unit: "grants", Value: float64(p.grants)})
@@ -192,14 +190,14 @@ func (p *pairing) result(rounds int) Cell {
 	if p.counted && p.grants > 0 {
 		c.addCounts(p.counts, p.grants)
 	}
-	c.unreleased(p.unreleased)
+	c.unreleased(p.unconfirmed)
 	if n := len(p.ratios); p.swap != nil && n < rounds {
 		c.Notes = append(c.Notes, fmt.Sprintf("%d of %d rounds", n, rounds))
 	}
 	return c
 }
 
-func (c *Cell) addDistribution(d Distribution, ok bool) {
+func (c *Cell) AddDistribution(d Distribution, ok bool) {
 	if ok {
 		c.Distributions = append(c.Distributions, d)
 	}
@@ -211,7 +209,7 @@ func (c *Cell) addRatio(name string, ratios []float64) {
 	}
 }
 
-// addCounts gives what an acquire asks of the store.
+// addCounts adds the store operations per acquire to c.
 func (c *Cell) addCounts(counts Counts, grants int64) {
 	per := func(n int64) float64 { return float64(n) / float64(grants) }
 	c.Metrics = append(c.Metrics,

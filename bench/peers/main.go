@@ -1,10 +1,11 @@
-// Command peers measures the reference lock and the lock libraries of others on
-// the same servers, turn by turn, and writes a result of lockbench:
+// Command peers benchmarks the reference lock against other lock libraries on the same
+// servers and writes a lockbench result. `lockbench peers` builds and runs it; to use all
+// of its flags, run:
 //
 //	GOWORK=off go run -C bench/peers . [flags]
 //
-// It is a module of its own, so that users of the lock do not get what the
-// peers depend on. Progress goes to standard error if that is a terminal.
+// It is a separate module so that no other module depends on those libraries. Progress
+// goes to standard error if that is a terminal.
 package main
 
 import (
@@ -30,14 +31,14 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
-// Exit codes, those of lockbench.
+// Exit codes, as in lockbench.
 const (
 	exitOK          = 0
 	exitInterrupted = 2
-	exitCannot      = 3
+	exitCannotRun   = 3
 )
 
-// kind is a server that can be started.
+// kind is a server with its peers.
 type kind struct {
 	name  string
 	start func(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error)
@@ -64,7 +65,6 @@ func main() {
 	os.Exit(code)
 }
 
-// parse reads the flags.
 func parse(args []string, errors io.Writer) (settings, error) {
 	var s settings
 	var names []string
@@ -73,15 +73,15 @@ func parse(args []string, errors io.Writer) (settings, error) {
 	}
 	flags := flag.NewFlagSet("peers", flag.ContinueOnError)
 	flags.SetOutput(errors)
-	flags.StringVar(&s.servers, "servers", strings.Join(names, ","), "the servers to compare on, separated by commas")
-	flags.StringVar(&s.file, "json", "-", "the `file` of the result; - is standard output")
-	flags.DurationVar(&s.ttl, "ttl", 3*time.Second, "the lease of the locks with the same settings: whole seconds, at least 2")
+	flags.StringVar(&s.servers, "servers", strings.Join(names, ","), "servers to compare on, comma-separated")
+	flags.StringVar(&s.file, "json", "-", "write the result to this `file`, - for standard output")
+	flags.DurationVar(&s.ttl, "ttl", 3*time.Second, "ttl where all use the same settings: whole seconds, at least 2")
 	flags.BoolVar(&s.quiet, "quiet", false, "no progress on standard error")
-	flags.BoolVar(&s.required, "all", false, "fail if one of the servers cannot be had, instead of going on without it")
-	flags.IntVar(&s.options.Rounds, "rounds", 10, "rounds, in each of which every lock has its turns")
+	flags.BoolVar(&s.required, "all", false, "fail if a server is not installed, instead of skipping it")
+	flags.IntVar(&s.options.Rounds, "rounds", 10, "number of rounds; every lock is measured in each")
 	flags.IntVar(&s.options.Operations, "operations", 20, "acquires of a free lock by each library in a round")
 	flags.IntVar(&s.options.HandOffs, "handoffs", 8, "hand-offs of each library in a round")
-	flags.Func("clients", "the numbers of clients that pass a lock around, separated by commas (default 2,8)", func(list string) (err error) {
+	flags.Func("clients", "numbers of clients that pass a lock around, comma-separated (default 2,8)", func(list string) (err error) {
 		s.options.Clients, err = numbers(list)
 		return err
 	})
@@ -91,7 +91,7 @@ func parse(args []string, errors io.Writer) (settings, error) {
 		return s, err
 	}
 	if flags.NArg() > 0 {
-		return s, fmt.Errorf("%q is no flag; there are no other arguments", flags.Arg(0))
+		return s, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
 	return s, s.validate()
 }
@@ -100,7 +100,7 @@ func numbers(list string) (all []int, err error) {
 	for part := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(part))
 		if err != nil {
-			return nil, fmt.Errorf("%q is no number", part)
+			return nil, fmt.Errorf("%q is not a number", part)
 		}
 		all = append(all, n)
 	}
@@ -109,7 +109,7 @@ func numbers(list string) (all []int, err error) {
 
 func (s settings) validate() error {
 	if s.ttl < 2*time.Second || s.ttl > time.Minute || s.ttl%time.Second != 0 {
-		return fmt.Errorf("-ttl %s must be whole seconds, from 2 to 60: etcd and Kubernetes have no others", s.ttl)
+		return fmt.Errorf("-ttl %s must be whole seconds, from 2 to 60: etcd and Kubernetes support no others", s.ttl)
 	}
 	o := s.options
 	if o.Rounds < 1 || o.Operations < 1 || o.HandOffs < 1 || o.Failovers < 1 || o.HandOffTime <= 0 {
@@ -119,7 +119,7 @@ func (s settings) validate() error {
 	return err
 }
 
-// kinds are the servers that were asked for.
+// kinds returns the servers selected by -servers.
 func (s settings) kinds() ([]kind, error) {
 	var chosen []kind
 	for name := range strings.SplitSeq(s.servers, ",") {
@@ -130,7 +130,7 @@ func (s settings) kinds() ([]kind, error) {
 			}
 		}
 		if !found {
-			return nil, fmt.Errorf("-servers %q: there is no server %q", s.servers, name)
+			return nil, fmt.Errorf("-servers %q: unknown server %q", s.servers, name)
 		}
 	}
 	return chosen, nil
@@ -154,14 +154,14 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	case err == nil:
 		return exitOK
 	case ctx.Err() != nil:
-		_, _ = fmt.Fprintln(errs, "interrupted; the result holds what was measured until then")
+		_, _ = fmt.Fprintln(errs, "interrupted; the result is partial")
 		return exitInterrupted
 	}
 	_, _ = fmt.Fprintln(errs, "peers:", err)
-	return exitCannot
+	return exitCannotRun
 }
 
-// progress returns what prints a line over the last one, on a terminal.
+// progress returns a function that overwrites the status line, if errs is a terminal.
 func progress(s settings, errs io.Writer) func(string) {
 	file, ok := errs.(*os.File)
 	if !ok || s.quiet {
@@ -173,12 +173,12 @@ func progress(s settings, errs io.Writer) func(string) {
 	return func(line string) { _, _ = fmt.Fprintf(file, "\r\x1b[K%s", line) }
 }
 
-// measure goes through the servers. A server that is not installed is a note,
-// unless all are required; what is measured before an error is in the result.
+// measure benchmarks each server in turn. A server that is not installed becomes a note,
+// unless -all is set. The result is valid even on error.
 func measure(ctx context.Context, s settings, chosen []kind, args string, show func(string)) (*bench.Result, error) {
-	result := bench.Here(bench.Compare)
+	result := bench.New(bench.Peers)
 	result.Command = strings.TrimSpace("GOWORK=off go run -C bench/peers . " + args)
-	result.Notes = []string{"on a real server, all clients run in one process, on the machine of the server; a crash closes the client's connections for good"}
+	result.Notes = []string{"all clients run in one process; a crash closes the client's connections permanently"}
 	o := s.options
 	o.Progress = show
 	defer show("")
@@ -194,7 +194,7 @@ func measure(ctx context.Context, s settings, chosen []kind, args string, show f
 			result.Incomplete = true
 			return result, err
 		}
-		result.Notes = append(append(result.Notes, k.name+": "+redact.String(server.Describe)), server.Notes...)
+		result.Notes = append(append(result.Notes, k.name+": "+redact.String(server.Description)), server.Notes...)
 		cells, err := bench.MeasurePeers(ctx, server, o)
 		result.Cells = append(result.Cells, cells...)
 		if err := errors.Join(err, server.Stop()); err != nil {
@@ -206,7 +206,7 @@ func measure(ctx context.Context, s settings, chosen []kind, args string, show f
 	return result, nil
 }
 
-// write writes the result, if there is anything in it.
+// write validates the result and writes it to file, or to out for "-".
 func write(result *bench.Result, file string, out io.Writer) error {
 	if err := result.Validate(); err != nil {
 		return err

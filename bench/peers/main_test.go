@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-func TestOneRoundOnNATSWritesAResult(t *testing.T) {
+func TestRunOnNATS(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "result.json")
 	var out, errs bytes.Buffer
 	args := []string{"-servers", "nats", "-ttl", "2s", "-rounds", "1", "-operations", "2", "-handoffs", "2", "-failovers", "1", "-json", file}
@@ -26,7 +26,7 @@ func TestOneRoundOnNATSWritesAResult(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Kind != bench.Compare || len(r.Cells) != 16 || !strings.Contains(r.Command, "-servers nats") {
+	if r.Kind != bench.Peers || len(r.Cells) != 16 || !strings.Contains(r.Command, "-servers nats") {
 		t.Errorf("%s, %d cells, command %q", r.Kind, len(r.Cells), r.Command)
 	}
 	for _, c := range r.Cells {
@@ -55,10 +55,10 @@ func TestTheModelsAreMeasuredWithoutAServer(t *testing.T) {
 	}
 }
 
-func TestBadFlagsAreNamed(t *testing.T) {
+func TestRunInvalidFlags(t *testing.T) {
 	for _, c := range []struct {
 		args []string
-		says string
+		want string
 	}{
 		{[]string{"-servers", "nats,zookeeper"}, "zookeeper"},
 		{[]string{"-ttl", "1500ms"}, "-ttl"},
@@ -67,13 +67,13 @@ func TestBadFlagsAreNamed(t *testing.T) {
 		{[]string{"-nonsense"}, "-nonsense"},
 	} {
 		var out, errs bytes.Buffer
-		if code := run(t.Context(), c.args, &out, &errs); code != exitCannot || out.Len() != 0 || !strings.Contains(errs.String(), c.says) {
+		if code := run(t.Context(), c.args, &out, &errs); code != exitCannotRun || out.Len() != 0 || !strings.Contains(errs.String(), c.want) {
 			t.Errorf("%v: exit code %d, output %q, errors %q", c.args, code, &out, &errs)
 		}
 	}
 }
 
-func TestAnInterruptedRunWritesWhatItHas(t *testing.T) {
+func TestRunInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var out, errs bytes.Buffer

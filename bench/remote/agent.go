@@ -17,51 +17,53 @@ import (
 )
 
 const (
-	// silence is how long agent and coordinator wait for each other.
-	silence = 5 * time.Second
-	// joinEvery is how often an agent asks for a coordinator, and joinWithin how long it waits for its answer.
-	joinEvery, joinWithin = 250 * time.Millisecond, 2 * time.Second
+	// peerTimeout is how long the agent and the coordinator wait for each other.
+	peerTimeout = 5 * time.Second
+	// An agent sends a join request every joinInterval and waits joinTimeout for the
+	// response.
+	joinInterval, joinTimeout = 250 * time.Millisecond, 2 * time.Second
 )
 
-// Agent runs clients of a measurement.
+// Agent runs clients on behalf of a coordinator.
 type Agent struct {
-	// Conn is used for nothing else. When it ends, so does the agent.
+	// Conn must be dedicated to the agent, which stops when it closes.
 	Conn *natsgo.Conn
-	// Measurement is the name of what it joins, Name its own, for people.
+	// Measurement names the measurement to join. Name identifies the agent in messages.
 	Measurement, Name string
-	// Build must be that of the coordinator.
+	// Build must equal the coordinator's.
 	Build string
-	// Now is the clock of this machine: it is never set, and counts while the machine sleeps.
+	// Now reads a monotonic clock that keeps counting during suspend.
 	Now func() time.Duration
-	// Log is told what happens.
+	// Log receives status messages.
 	Log func(line string)
 
-	asked atomic.Int64 // when the coordinator last asked for the clock, in nanoseconds since began
-	began time.Time
+	lastProbe atomic.Int64 // time of the coordinator's last clock request, in nanoseconds since began
+	began     time.Time
 }
 
-// Run joins a measurement, which may begin later, and returns when that is over. It closes Conn.
+// Run joins the measurement, waiting for it to start if necessary, and returns when it
+// ends. It closes Conn.
 func (a *Agent) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer a.Conn.Close()
 	a.began = time.Now()
 	id := rand.Text()
-	orders, err := a.listen(id, cancel)
+	commands, err := a.listen(id, cancel)
 	if err != nil {
 		return fmt.Errorf("nats: %w", err)
 	}
 	if err := a.join(ctx, id); err != nil {
 		return err
 	}
-	a.asked.Store(int64(time.Since(a.began)))
-	go a.watch(ctx, cancel) // ends with ctx, when Run returns
+	a.lastProbe.Store(int64(time.Since(a.began)))
+	go a.watch(ctx, cancel) // exits when Run returns
 	s := newSession(a.Now)
 	defer s.close()
 	for err == nil {
 		var m *natsgo.Msg
-		if m, err = orders.NextMsgWithContext(ctx); err == nil {
-			err = obey(ctx, s, m)
+		if m, err = commands.NextMsgWithContext(ctx); err == nil {
+			err = handleCommand(ctx, s, m)
 		}
 	}
 	cause := context.Cause(ctx)
@@ -69,51 +71,53 @@ func (a *Agent) Run(ctx context.Context) error {
 	switch {
 	case cause == nil:
 		return fmt.Errorf("nats: %w", err)
-	case errors.As(cause, &ended) && ended.why == "":
+	case errors.As(cause, &ended) && ended.reason == "":
 		return nil
 	}
 	return cause
 }
 
-// listen subscribes to what the coordinator says. All but orders is answered at once, whatever the clients do.
-func (a *Agent) listen(id string, cancel context.CancelCauseFunc) (orders *natsgo.Subscription, err error) {
-	a.Conn.SetClosedHandler(func(c *natsgo.Conn) { cancel(closed(c)) })
-	_, err = a.Conn.Subscribe(agentSubject(a.Measurement, id, aboutClock), func(m *natsgo.Msg) {
-		_ = m.Respond(strconv.AppendInt(nil, int64(a.Now()), 10)) // if it is lost, the coordinator asks again
-		a.asked.Store(int64(time.Since(a.began)))
+// listen subscribes to the coordinator's requests. Clock and end requests are answered
+// immediately, even while a command is running.
+func (a *Agent) listen(id string, cancel context.CancelCauseFunc) (commands *natsgo.Subscription, err error) {
+	a.Conn.SetClosedHandler(func(c *natsgo.Conn) { cancel(closedError(c)) })
+	_, err = a.Conn.Subscribe(agentSubject(a.Measurement, id, topicClock), func(m *natsgo.Msg) {
+		_ = m.Respond(strconv.AppendInt(nil, int64(a.Now()), 10)) // the coordinator retries
+		a.lastProbe.Store(int64(time.Since(a.began)))
 	})
 	if err != nil {
 		return nil, err
 	}
-	_, err = a.Conn.Subscribe(agentSubject(a.Measurement, id, aboutEnd), func(m *natsgo.Msg) {
+	_, err = a.Conn.Subscribe(agentSubject(a.Measurement, id, topicEnd), func(m *natsgo.Msg) {
 		_ = m.Respond(nil)
 		cancel(&endedError{string(m.Data)})
 	})
 	if err != nil {
 		return nil, err
 	}
-	return a.Conn.SubscribeSync(agentSubject(a.Measurement, id, aboutOrder))
+	return a.Conn.SubscribeSync(agentSubject(a.Measurement, id, topicCommand))
 }
 
-// endedError is that the coordinator has said that it is over. why is empty if all was measured.
-type endedError struct{ why string }
+// endedError reports that the coordinator ended the measurement. reason is empty on
+// success.
+type endedError struct{ reason string }
 
-func (e *endedError) Error() string { return "the measurement ended early: " + e.why }
+func (e *endedError) Error() string { return "the measurement ended early: " + e.reason }
 
-// closed says why a connection is closed.
-func closed(c *natsgo.Conn) error {
+// closedError returns the reason why c closed.
+func closedError(c *natsgo.Conn) error {
 	if err := c.LastError(); err != nil {
-		return fmt.Errorf("the connection to the NATS server broke: %w", err)
+		return fmt.Errorf("lost the connection to the NATS server: %w", err)
 	}
-	return errors.New("the connection to the NATS server broke")
+	return errors.New("lost the connection to the NATS server")
 }
 
-// join asks until there is a coordinator.
+// join retries until a coordinator responds.
 func (a *Agent) join(ctx context.Context, id string) error {
-	ask := encode(hello{schema, a.Build, id, a.Name, bench.Here("").Machine})
-	for told := false; ; {
-		within, cancel := context.WithTimeout(ctx, joinWithin)
-		m, err := a.Conn.RequestWithContext(within, joinSubject(a.Measurement), ask)
+	req := encode(joinRequest{schema, a.Build, id, a.Name, bench.New("").Machine})
+	for logged := false; ; {
+		reqCtx, cancel := context.WithTimeout(ctx, joinTimeout)
+		m, err := a.Conn.RequestWithContext(reqCtx, joinSubject(a.Measurement), req)
 		cancel()
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -124,22 +128,22 @@ func (a *Agent) join(ctx context.Context, id string) error {
 		if !errors.Is(err, natsgo.ErrNoResponders) && !errors.Is(err, context.DeadlineExceeded) {
 			return fmt.Errorf("nats: %w", err)
 		}
-		if !told {
-			a.Log("waits for lockbench machines --name " + a.Measurement)
-			told = true
+		if !logged {
+			a.Log("waiting for lockbench machines --name " + a.Measurement)
+			logged = true
 		}
-		if err := pause(ctx, joinEvery); err != nil {
+		if err := sleep(ctx, joinInterval); err != nil {
 			return err
 		}
 	}
 }
 
 func (a *Agent) joined(data []byte) error {
-	var w welcome
+	var w joinResponse
 	if err := json.Unmarshal(data, &w); err != nil {
-		return fmt.Errorf("the answer of the coordinator cannot be read: %w", err)
+		return fmt.Errorf("invalid response from the coordinator: %w", err)
 	}
-	if err := refuse(w.Schema, w.Build, a.Build); err != nil {
+	if err := checkBuild(w.Schema, w.Build, a.Build); err != nil {
 		return fmt.Errorf("the measurement %s is run by %w", a.Measurement, err)
 	}
 	if w.Refused != "" {
@@ -149,30 +153,30 @@ func (a *Agent) joined(data []byte) error {
 	return nil
 }
 
-// watch ends the agent if the coordinator has gone without a word.
+// watch cancels the agent if the coordinator stops sampling its clock.
 func (a *Agent) watch(ctx context.Context, cancel context.CancelCauseFunc) {
-	for pause(ctx, silence/10) == nil {
-		if time.Since(a.began)-time.Duration(a.asked.Load()) > silence {
-			cancel(fmt.Errorf("the coordinator has said nothing for %s", silence))
+	for sleep(ctx, peerTimeout/10) == nil {
+		if time.Since(a.began)-time.Duration(a.lastProbe.Load()) > peerTimeout {
+			cancel(fmt.Errorf("no request from the coordinator for %s", peerTimeout))
 		}
 	}
 }
 
-// obey does what an order says, and answers.
-func obey(ctx context.Context, s *session, m *natsgo.Msg) error {
-	var o order
+// handleCommand executes a command and responds.
+func handleCommand(ctx context.Context, s *session, m *natsgo.Msg) error {
+	var o command
 	if err := json.Unmarshal(m.Data, &o); err != nil {
-		return fmt.Errorf("an order of the coordinator cannot be read: %w", err)
+		return fmt.Errorf("invalid command from the coordinator: %w", err)
 	}
 	done, err := s.do(ctx, o)
 	if err != nil {
-		done = answer{Error: redact.String(err.Error())}
+		done = response{Error: redact.String(err.Error())}
 	}
 	return m.Respond(encode(done))
 }
 
-// pause waits, and returns an error if ctx ends before.
-func pause(ctx context.Context, d time.Duration) error {
+// sleep waits for d or until ctx is done.
+func sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -10,18 +10,19 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// handOffs are what the grants of all agents come to.
+// handOffs classifies the grants of all agents.
 type handOffs struct {
-	clocks   []*Clock // by agent; nil: it has jumped
-	withheld bool
-	between  []Span // from a release to the grant on another machine
-	within   []Span // to that of another client on the same one
-	retaken  int    // to the releaser itself
-	doubled  int    // grants while somebody else certainly held the lock
-	grants   int
+	clocks     []*agentClock // per agent; nil if the clock jumped
+	withheld   bool
+	remote     []interval // from a release to a grant on another machine
+	local      []interval // from a release to a grant to another client on the same machine
+	reacquired int        // grants to the releaser
+	overlaps   int        // grants while another client certainly held the lock
+	grants     int
 }
 
-// add takes the grants of one lock, by agent. Their tokens say in which order they came, whatever the clocks do.
+// add classifies the grants of one lock, given per agent. It orders them by fencing token,
+// not by time.
 func (h *handOffs) add(byAgent [][]grant) {
 	type at struct {
 		grant
@@ -42,53 +43,53 @@ func (h *handOffs) add(byAgent [][]grant) {
 	})
 	for i := 1; i < len(all); i++ {
 		old, next := all[i-1], all[i]
-		here := func(a at, t time.Duration) Span { return h.clocks[a.agent].Here(t) }
+		here := func(a at, t time.Duration) interval { return h.clocks[a.agent].toCoordinator(t) }
 		if old.agent == next.agent {
-			here = func(_ at, t time.Duration) Span { return Span{t, t} } // one clock needs no other
+			here = func(_ at, t time.Duration) interval { return interval{t, t} } // same clock
 		}
-		took := between(here(old, old.Releasing), here(next, next.Granted))
-		waited := between(here(next, next.Asked), here(old, old.Releasing))
+		took := elapsed(here(old, old.Releasing), here(next, next.Granted))
+		waited := elapsed(here(next, next.Asked), here(old, old.Releasing))
 		switch {
 		case took.To < 0:
-			h.doubled++
-		case old.Unconfirmed || waited.From < 0: // it was not released then, or maybe nobody waited
+			h.overlaps++
+		case old.Unconfirmed || waited.From < 0: // release in doubt, or possibly no waiter
 		case old.Client == next.Client:
-			h.retaken++
+			h.reacquired++
 		case old.agent == next.agent:
-			h.within = append(h.within, took)
+			h.local = append(h.local, took)
 		default:
-			h.between = append(h.between, took)
+			h.remote = append(h.remote, took)
 		}
 	}
 }
 
-// failovers are what the crashes and the grants after them come to.
+// failovers matches crashes with the grants that follow them.
 type failovers struct {
-	wanted, void int
-	took         []Span          // from a crash to the grant on another machine
-	phases       []time.Duration // of took
+	wanted, invalid int
+	took            []interval      // from a crash to the grant on another machine
+	phases          []time.Duration // indexed like took
 }
 
-func (f *failovers) add(answers []answer, clocks []*Clock) {
+func (f *failovers) add(responses []response, clocks []*agentClock) {
 	type end struct {
 		crash
 		agent int
 	}
 	crashes := map[int]end{}
-	for agent, a := range answers {
+	for agent, a := range responses {
 		for _, c := range a.Crashes {
 			crashes[c.Trial] = end{c, agent}
 		}
 	}
-	for agent, a := range answers {
+	for agent, a := range responses {
 		for _, t := range a.Takeovers {
 			c, known := crashes[t.Trial]
 			if !known {
 				continue
 			}
-			took := between(clocks[c.agent].Here(c.At), clocks[agent].Here(t.At))
-			if c.Void || took.From < 0 {
-				f.void++
+			took := elapsed(clocks[c.agent].toCoordinator(c.At), clocks[agent].toCoordinator(t.At))
+			if c.Invalid || took.From < 0 {
+				f.invalid++
 				continue
 			}
 			f.took, f.phases = append(f.took, took), append(f.phases, c.Phase)
@@ -96,8 +97,8 @@ func (f *failovers) add(answers []answer, clocks []*Clock) {
 	}
 }
 
-// cell begins a cell of this measurement.
-func (r *run) cell(name string, labels ...bench.Label) bench.Cell {
+// cell returns an empty cell with the run's labels.
+func (r *coordinator) cell(name string, labels ...bench.Label) bench.Cell {
 	c := bench.Cell{Name: r.Candidate.Backend + "/" + name, Labels: []bench.Label{
 		{Key: "backend", Value: r.Candidate.Backend}, {Key: "lock", Value: r.Candidate.Name}, {Key: "ttl", Value: r.Candidate.Settings.TTL.String()},
 		{Key: "agents", Value: strconv.Itoa(r.Agents)},
@@ -106,37 +107,37 @@ func (r *run) cell(name string, labels ...bench.Label) bench.Cell {
 	return c
 }
 
-func (r *run) handOffCell(h *handOffs) bench.Cell {
+func (r *coordinator) handOffCell(h *handOffs) bench.Cell {
 	c := r.cell("hand-off", bench.Label{Key: "clients", Value: strconv.Itoa(r.Clients)}, bench.Label{Key: "hold", Value: r.Hold.String()})
 	if h.withheld {
 		return c
 	}
-	r.addSpans(&c, bench.HandOffName, h.between)
-	r.addSpans(&c, "on one machine", h.within)
+	r.addIntervals(&c, bench.HandOffName, h.remote)
+	r.addIntervals(&c, "on one machine", h.local)
 	c.Metrics = append(c.Metrics,
 		bench.Metric{Name: "grants", Unit: "grants", Value: float64(h.grants)},
-		bench.Metric{Name: bench.RetakenName, Unit: "grants", Value: float64(h.retaken)},
-		bench.Metric{Name: "two holders", Unit: "grants", Value: float64(h.doubled), Better: bench.LowerIsBetter})
-	if h.doubled > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("%d times the lock was granted while another client held it, whatever the clocks' error", h.doubled))
+		bench.Metric{Name: bench.ReacquiredCountName, Unit: "grants", Value: float64(h.reacquired)},
+		bench.Metric{Name: "two holders", Unit: "grants", Value: float64(h.overlaps), Better: bench.LowerIsBetter})
+	if h.overlaps > 0 {
+		c.Notes = append(c.Notes, fmt.Sprintf("%d times the lock was granted while another client held it, even allowing for clock error", h.overlaps))
 	}
 	return c
 }
 
-func (r *run) failoverCell(f *failovers) bench.Cell {
+func (r *coordinator) failoverCell(f *failovers) bench.Cell {
 	c := r.cell("failover", bench.Label{Key: "failure", Value: string(bench.Crash)})
-	r.addSpans(&c, "failover", f.took)
+	r.addIntervals(&c, "failover", f.took)
 	if r.Candidate.Name == reference.Name {
-		late := make([]Span, len(f.took))
+		late := make([]interval, len(f.took))
 		for i, s := range f.took {
 			lease := r.Candidate.Lease() - f.phases[i]
-			late[i] = Span{s.From - lease, s.To - lease}
+			late[i] = interval{s.From - lease, s.To - lease}
 		}
-		r.addSpans(&c, bench.LatenessName, late)
+		r.addIntervals(&c, bench.OverheadName, late)
 	}
 	c.Metrics = append(c.Metrics, bench.Metric{Name: "trials", Unit: "trials", Value: float64(len(f.took))})
-	if f.void > 0 {
-		c.Notes = append(c.Notes, fmt.Sprintf("%d trials do not count: the holder had lost its lock before it crashed", f.void))
+	if f.invalid > 0 {
+		c.Notes = append(c.Notes, fmt.Sprintf("%d trials were discarded: the holder had lost its lock before it crashed", f.invalid))
 	}
 	if len(f.took) < f.wanted {
 		c.Notes = append(c.Notes, fmt.Sprintf("%d of %d trials", len(f.took), f.wanted))
@@ -145,18 +146,18 @@ func (r *run) failoverCell(f *failovers) bench.Cell {
 	return c
 }
 
-// addSpans adds a distribution, unless the error of the clocks would decide its figures.
-func (r *run) addSpans(c *bench.Cell, name string, spans []Span) {
-	if len(spans) == 0 {
+// addIntervals adds a distribution to c, or a note if clock uncertainty dominates it.
+func (r *coordinator) addIntervals(c *bench.Cell, name string, intervals []interval) {
+	if len(intervals) == 0 {
 		return
 	}
-	if figure, doubt, wide := tooWide(spans); wide {
-		c.Notes = append(c.Notes, fmt.Sprintf("%s is withheld: half of the %d are under about %s, and the clocks of the agents agree to %s only", name, len(spans), figure, doubt))
+	if median, uncertainty, wide := tooUncertain(intervals); wide {
+		c.Notes = append(c.Notes, fmt.Sprintf("%s is withheld: the median of %d samples is about %s, but the clock error is %s", name, len(intervals), median, uncertainty))
 		r.result.Incomplete = true
 		return
 	}
-	low, high := make([]time.Duration, len(spans)), make([]time.Duration, len(spans))
-	for i, s := range spans {
+	low, high := make([]time.Duration, len(intervals)), make([]time.Duration, len(intervals))
+	for i, s := range intervals {
 		low[i], high[i] = max(s.From, 0), max(s.To, 0)
 	}
 	if d, ok := bench.DistributionBetween(name, low, high); ok {
@@ -164,29 +165,30 @@ func (r *run) addSpans(c *bench.Cell, name string, spans []Span) {
 	}
 }
 
-// tooWide reports whether the error of a typical span is more than half of it.
-func tooWide(spans []Span) (figure, doubt time.Duration, wide bool) {
-	middles, errors := make([]float64, len(spans)), make([]float64, len(spans))
-	for i, s := range spans {
-		middles[i], errors[i] = float64(s.Middle()), float64(s.Error())
+// tooUncertain reports whether the median uncertainty exceeds half of the median duration.
+func tooUncertain(intervals []interval) (median, uncertainty time.Duration, wide bool) {
+	middles, errors := make([]float64, len(intervals)), make([]float64, len(intervals))
+	for i, s := range intervals {
+		middles[i], errors[i] = float64(s.mid()), float64(s.halfWidth())
 	}
-	figure, doubt = time.Duration(bench.Median(middles)), time.Duration(bench.Median(errors))
-	return figure, doubt, 2*doubt > figure
+	median, uncertainty = time.Duration(bench.Median(middles)), time.Duration(bench.Median(errors))
+	return median, uncertainty, 2*uncertainty > median
 }
 
-// Names of what is known of an agent's clock.
+// Metrics of an agent's clock.
 const (
-	// OffsetName is how far it is ahead of the coordinator's, and ErrorName how far that may be off.
-	OffsetName = "clock ahead"
-	ErrorName  = "clock error"
+	// clockOffsetName is how far it is ahead of the coordinator's, and clockErrorName the
+	// uncertainty of that.
+	ClockOffsetName = "clock ahead"
+	clockErrorName  = "clock error"
 )
 
-// clockCell says how well the clock of an agent is known at the end of the hand-offs.
-func (r *run) clockCell(m *member, clock *Clock) bench.Cell {
+// clockCell reports an agent's clock offset at the end of the hand-offs.
+func (r *coordinator) clockCell(m *member, clock *agentClock) bench.Cell {
 	c := r.cell("agent="+strconv.Itoa(m.number), bench.Label{Key: "agent", Value: strconv.Itoa(m.number)})
-	o := clock.Offset(clock.at[len(clock.at)-1])
+	o := clock.offset(clock.at[len(clock.at)-1])
 	c.Metrics = append(c.Metrics,
-		bench.Metric{Name: OffsetName, Unit: "ns", Value: -float64(o.Middle()), Low: -float64(o.To), High: -float64(o.From)},
-		bench.Metric{Name: ErrorName, Unit: "ns", Value: float64(o.Error()), Better: bench.LowerIsBetter})
+		bench.Metric{Name: ClockOffsetName, Unit: "ns", Value: -float64(o.mid()), Low: -float64(o.To), High: -float64(o.From)},
+		bench.Metric{Name: clockErrorName, Unit: "ns", Value: float64(o.halfWidth()), Better: bench.LowerIsBetter})
 	return c
 }

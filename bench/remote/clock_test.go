@@ -8,14 +8,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-// twoClocks are readings of an agent's clock, and what it really showed: agent[i] when the coordinator's
-// showed here[i].
+// twoClocks are samples of an agent's clock and the ground truth: it read agent[i] when
+// the coordinator's read coordinator[i].
 type twoClocks struct {
-	readings    []Reading
-	agent, here []time.Duration
+	samples            []clockSample
+	agent, coordinator []time.Duration
 }
 
-// drawClocks draws clocks whose rates differ by less than is allowed for, and requests that take their time.
+// drawClocks generates clocks within the drift bound, sampled with random latency.
 func drawClocks(t *rapid.T) twoClocks {
 	length := func(name string, least, most time.Duration) time.Duration {
 		return time.Duration(rapid.Int64Range(int64(least), int64(most)).Draw(t, name))
@@ -26,100 +26,100 @@ func drawClocks(t *rapid.T) twoClocks {
 		here += d
 		ppm := time.Duration(rapid.IntRange(-driftPPM+2, driftPPM-2).Draw(t, "ppm"))
 		agent += d + d*ppm/1_000_000
-		c.agent, c.here = append(c.agent, agent), append(c.here, here)
+		c.agent, c.coordinator = append(c.agent, agent), append(c.coordinator, here)
 	}
 	for range rapid.IntRange(1, 20).Draw(t, "readings") {
 		pass(length("pause", 0, 10*time.Second))
 		sent := here
 		pass(length("there", 0, 50*time.Millisecond))
-		r := Reading{At: agent}
+		r := clockSample{At: agent}
 		pass(length("back", 0, 50*time.Millisecond))
-		r.Here = Span{sent, here}
-		c.readings = append(c.readings, r)
+		r.Coordinator = interval{sent, here}
+		c.samples = append(c.samples, r)
 	}
 	return c
 }
 
-func TestTheTruthLiesWithinTheBounds(t *testing.T) {
+func TestClockBoundsContainTrueTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawClocks(t)
-		clock, err := NewClock(c.readings)
+		clock, err := newAgentClock(c.samples)
 		if err != nil {
-			t.Fatalf("a sound clock is accused: %v", err)
+			t.Fatalf("false jump: %v", err)
 		}
 		for i, at := range c.agent {
-			if got := clock.Here(at); c.here[i] < got.From || c.here[i] > got.To {
-				t.Fatalf("at %d it was %d, which is not in %v", at, c.here[i], got)
+			if got := clock.toCoordinator(at); c.coordinator[i] < got.From || c.coordinator[i] > got.To {
+				t.Fatalf("at %d it was %d, which is not in %v", at, c.coordinator[i], got)
 			}
-			took := between(clock.Here(c.agent[0]), clock.Here(at))
-			if truth := c.here[i] - c.here[0]; truth < took.From || truth > took.To {
+			took := elapsed(clock.toCoordinator(c.agent[0]), clock.toCoordinator(at))
+			if truth := c.coordinator[i] - c.coordinator[0]; truth < took.From || truth > took.To {
 				t.Fatalf("%d passed, which is not in %v", truth, took)
 			}
 		}
 	})
 }
 
-func TestEachReadingBoundsEachInstant(t *testing.T) {
+func TestClockUsesEverySample(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawClocks(t)
-		clock, err := NewClock(c.readings)
+		clock, err := newAgentClock(c.samples)
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The drift is rounded up in each step from one reading to the next.
-		rounding := time.Duration(len(c.readings)+1) * driftPPM
+		// The drift is rounded up between each pair of samples.
+		rounding := time.Duration(len(c.samples)+1) * driftPPM
 		for _, at := range c.agent {
-			got := clock.Offset(at)
-			for _, r := range c.readings {
-				if alone := r.offset().wider(drift((at - r.At).Abs()) + rounding); got.From < alone.From || got.To > alone.To {
-					t.Fatalf("at %d the offset is %v, and a reading at %d alone says %v", at, got, r.At, alone)
+			got := clock.offset(at)
+			for _, r := range c.samples {
+				if alone := r.offset().widen(drift((at - r.At).Abs()) + rounding); got.From < alone.From || got.To > alone.To {
+					t.Fatalf("at %d the offset is %v, and the sample at %d alone gives %v", at, got, r.At, alone)
 				}
 			}
 		}
 	})
 }
 
-func TestAJumpIsNoticedIfItIsLongerThanTheDoubt(t *testing.T) {
+func TestClockDetectsJump(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawClocks(t)
-		n := len(c.readings)
-		c.readings = append(c.readings, c.readings[n-1]) // so that there is one before the jump
+		n := len(c.samples)
+		c.samples = append(c.samples, c.samples[n-1]) // ensure a sample before the jump
 		from := rapid.IntRange(1, n).Draw(t, "from")
-		// The widest doubt: two requests of 100 ms, and the drift of all the time.
-		doubt := 200*time.Millisecond + drift(c.agent[len(c.agent)-1]-c.agent[0]) + time.Duration(n+1)*driftPPM
-		least := doubt + doubt/100
+		// The largest uncertainty: two 100ms round trips plus the total drift.
+		uncertainty := 200*time.Millisecond + drift(c.agent[len(c.agent)-1]-c.agent[0]) + time.Duration(n+1)*driftPPM
+		least := uncertainty + uncertainty/100
 		jump := time.Duration(rapid.Int64Range(int64(least), int64(1000*time.Hour)).Draw(t, "jump"))
 		if rapid.Bool().Draw(t, "back") {
 			jump = -jump
 		}
 		for i := from; i <= n; i++ {
-			c.readings[i].At += jump
+			c.samples[i].At += jump
 		}
-		_, err := NewClock(c.readings)
-		var jumped *JumpError
+		_, err := newAgentClock(c.samples)
+		var jumped *jumpError
 		if !errors.As(err, &jumped) {
 			t.Fatalf("a jump by %s was not noticed: %v", jump, err)
 		}
-		if jumped.Before != c.readings[from-1].At || jumped.Least < 0 != (jump < 0) {
+		if jumped.Before != c.samples[from-1].At || jumped.Min < 0 != (jump < 0) {
 			t.Errorf("a jump by %s after reading %d is reported as %v after %d", jump, from, jumped, jumped.Before)
 		}
 	})
 }
 
-func TestASpanSaysHowFarOffItMayBe(t *testing.T) {
-	s := Span{10, 21}
-	if s.Middle() != 15 || s.Error() != 6 {
-		t.Errorf("middle %d, error %d", s.Middle(), s.Error())
+func TestInterval(t *testing.T) {
+	s := interval{10, 21}
+	if s.mid() != 15 || s.halfWidth() != 6 {
+		t.Errorf("middle %d, error %d", s.mid(), s.halfWidth())
 	}
-	if got := between(Span{10, 20}, Span{40, 41}); got != (Span{20, 31}) {
+	if got := elapsed(interval{10, 20}, interval{40, 41}); got != (interval{20, 31}) {
 		t.Errorf("%v", got)
 	}
 }
 
-func TestAClockThatGoesBackHasJumpedHoweverLittle(t *testing.T) {
-	wide := Span{0, time.Minute}
-	var jumped *JumpError
-	if _, err := NewClock([]Reading{{10, wide}, {9, wide}}); !errors.As(err, &jumped) || jumped.Least != -1 {
+func TestClockDetectsAnyBackwardStep(t *testing.T) {
+	wide := interval{0, time.Minute}
+	var jumped *jumpError
+	if _, err := newAgentClock([]clockSample{{10, wide}, {9, wide}}); !errors.As(err, &jumped) || jumped.Min != -1 {
 		t.Errorf("back by a nanosecond: %v", err)
 	}
 }

@@ -16,30 +16,31 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Config says what Measure measures. All fields are required but Progress.
+// Config configures Measure. All fields but Progress are required.
 type Config struct {
-	// Conn is used for nothing else.
+	// Conn must be dedicated to the measurement.
 	Conn *natsgo.Conn
-	// Name tells measurements on one server apart.
+	// Name distinguishes measurements on one NATS server.
 	Name  string
 	Build string
-	// Agents is how many must join, Clients how many clients they run together.
+	// Agents is the number of agents to wait for, and Clients the total number of clients.
 	Agents, Clients int
-	// Candidate is the lock on a store that all agents reach, and Container where it is there.
+	// Candidate is the lock, on a store that all agents can reach, and Namespace its
+	// namespace there.
 	Candidate bench.Candidate
-	Container string
-	// Duration is that of the hand-offs. Clients hold the lock for about Hold, and wait for about Think before
-	// they ask again.
+	Namespace string
+	// Duration is the length of the hand-off benchmark. Hold and Think are as in
+	// bench.AcquireConfig.
 	Duration, Hold, Think time.Duration
-	// Trials is how many holders crash.
+	// Trials is the number of holders to crash.
 	Trials int
-	// Tell is told who joins and who leaves.
-	Tell func(line string)
-	// Progress is told how much of the time is over, about.
+	// Log receives a message when an agent joins or leaves.
+	Log func(line string)
+	// Progress receives estimates of the elapsed and the total time.
 	Progress func(done, total time.Duration)
 }
 
-// Validate refuses what cannot be measured.
+// Validate checks the name, counts and durations.
 func (c Config) Validate() error {
 	if err := CheckName(c.Name); err != nil {
 		return err
@@ -63,8 +64,8 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// run is one Measure under way.
-type run struct {
+// coordinator is the state of one Measure call.
+type coordinator struct {
 	Config
 	ctx     context.Context
 	result  *bench.Result
@@ -74,18 +75,19 @@ type run struct {
 	done, total time.Duration
 }
 
-// Measure waits for the agents and measures hand-offs and failovers among them. When ctx ends it returns what
-// there is, Incomplete, and no error. If an agent is lost, that is an error beside what there is.
+// Measure waits for the agents and measures hand-offs and failovers between them. If ctx
+// is canceled, it returns a partial result marked Incomplete and a nil error. If an agent
+// is lost, it returns the partial result with an error.
 func Measure(ctx context.Context, c Config) (*bench.Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
 	working, cancel := context.WithCancelCause(ctx)
-	r := &run{Config: c, ctx: working, result: bench.Here(bench.Machines)}
+	r := &coordinator{Config: c, ctx: working, result: bench.New(bench.Machines)}
 	defer r.probes.Wait()
 	defer cancel(nil)
-	c.Conn.SetClosedHandler(func(conn *natsgo.Conn) { cancel(closed(conn)) })
-	err := r.gather()
+	c.Conn.SetClosedHandler(func(conn *natsgo.Conn) { cancel(closedError(conn)) })
+	err := r.waitForAgents()
 	if err == nil {
 		for _, m := range r.members {
 			stop := context.AfterFunc(m.ctx, func() { cancel(context.Cause(m.ctx)) })
@@ -100,36 +102,37 @@ func Measure(ctx context.Context, c Config) (*bench.Result, error) {
 	}
 	if ctx.Err() != nil {
 		why, err = "it was interrupted", nil
-		r.result.Notes = append(r.result.Notes, "interrupted: what had been measured until then")
+		r.result.Notes = append(r.result.Notes, "interrupted: the results are partial")
 	}
-	r.dismiss(why)
+	r.stopAgents(why)
 	return r.result, err
 }
 
-// dismiss tells all agents that it is over, and why if that is early. It does not wait long for one that is gone.
-func (r *run) dismiss(why string) {
-	ctx, cancel := context.WithTimeout(context.Background(), probeWithin)
+// stopAgents ends the measurement on all agents. why is empty on success.
+func (r *coordinator) stopAgents(why string) {
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, m := range r.members {
-		all.Go(func() { _, _ = r.Conn.RequestWithContext(ctx, agentSubject(r.Name, m.ID, aboutEnd), []byte(why)) })
+		all.Go(func() { _, _ = r.Conn.RequestWithContext(ctx, agentSubject(r.Name, m.ID, topicEnd), []byte(why)) })
 	}
 	all.Wait()
 }
 
-// gather waits until as many agents as are wanted have joined. Who leaves before that is replaced.
-func (r *run) gather() error {
-	if err := r.alone(); err != nil {
+// waitForAgents admits agents until there are enough, replacing those that leave
+// meanwhile.
+func (r *coordinator) waitForAgents() error {
+	if err := r.checkNameFree(); err != nil {
 		return err
 	}
 	joins, err := r.Conn.SubscribeSync(joinSubject(r.Name))
 	if err != nil {
 		return fmt.Errorf("nats: %w", err)
 	}
-	r.Tell(fmt.Sprintf("waits for %d agents; on each machine: lockbench agent --name %s", r.Agents, r.Name))
+	r.Log(fmt.Sprintf("waiting for %d agents; on each machine, run: lockbench agent --name %s", r.Agents, r.Name))
 	for len(r.members) < r.Agents {
-		within, cancel := context.WithTimeout(r.ctx, silence/10)
-		m, err := joins.NextMsgWithContext(within)
+		reqCtx, cancel := context.WithTimeout(r.ctx, peerTimeout/10)
+		m, err := joins.NextMsgWithContext(reqCtx)
 		cancel()
 		if r.ctx.Err() != nil {
 			return context.Cause(r.ctx)
@@ -146,106 +149,106 @@ func (r *run) gather() error {
 	for i, m := range r.members {
 		m.number = i + 1
 	}
-	// From here on, who comes late is told so.
-	_, err = r.Conn.Subscribe(joinSubject(r.Name), func(m *natsgo.Msg) { // ends with the connection
-		_ = m.Respond(encode(welcome{schema, r.Build, "it has all its agents; try again later, or give another --name"}))
+	// Reject latecomers.
+	_, err = r.Conn.Subscribe(joinSubject(r.Name), func(m *natsgo.Msg) { // unsubscribed when the connection closes
+		_ = m.Respond(encode(joinResponse{schema, r.Build, "it already has all its agents; try again later, or use another --name"}))
 	})
 	return err
 }
 
-// alone refuses a second coordinator of the same name: agents would listen to both.
-func (r *run) alone() error {
-	ctx, cancel := context.WithTimeout(r.ctx, probeWithin)
+// checkNameFree fails if another coordinator uses the same name.
+func (r *coordinator) checkNameFree() error {
+	ctx, cancel := context.WithTimeout(r.ctx, probeTimeout)
 	defer cancel()
-	_, err := r.Conn.RequestWithContext(ctx, joinSubject(r.Name), encode(hello{Schema: schema, Build: r.Build}))
+	_, err := r.Conn.RequestWithContext(ctx, joinSubject(r.Name), encode(joinRequest{Schema: schema, Build: r.Build}))
 	if errors.Is(err, natsgo.ErrNoResponders) {
 		return nil
 	}
 	if err == nil || errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("another lockbench machines --name %s runs on this server; wait for it, or give another --name", r.Name)
+		return fmt.Errorf("another lockbench machines --name %s is running on this server; wait for it, or use another --name", r.Name)
 	}
 	return fmt.Errorf("nats: %w", err)
 }
 
-// admit answers an agent that wants to join.
-func (r *run) admit(ask *natsgo.Msg) {
-	var h hello
-	if err := json.Unmarshal(ask.Data, &h); err != nil {
-		r.Tell("somebody who wants to join cannot be understood: " + err.Error())
+// admit handles a join request.
+func (r *coordinator) admit(req *natsgo.Msg) {
+	var h joinRequest
+	if err := json.Unmarshal(req.Data, &h); err != nil {
+		r.Log("invalid join request: " + err.Error())
 		return
 	}
-	w := welcome{Schema: schema, Build: r.Build}
+	w := joinResponse{Schema: schema, Build: r.Build}
 	if h.ID == "" {
-		_ = ask.Respond(encode(w)) // another coordinator, which will end
+		_ = req.Respond(encode(w)) // checkNameFree of another coordinator
 		return
 	}
-	if err := refuse(h.Schema, h.Build, r.Build); err != nil {
+	if err := checkBuild(h.Schema, h.Build, r.Build); err != nil {
 		w.Refused = "the builds differ"
-		r.Tell(fmt.Sprintf("refused %s: it is %v", h.Name, err))
-		_ = ask.Respond(encode(w))
+		r.Log(fmt.Sprintf("refused %s: it is %v", h.Name, err))
+		_ = req.Respond(encode(w))
 		return
 	}
 	if slices.ContainsFunc(r.members, func(m *member) bool { return m.ID == h.ID }) {
-		_ = ask.Respond(encode(w)) // it has not waited for the first answer
+		_ = req.Respond(encode(w)) // a retry
 		return
 	}
-	m := &member{hello: h, conn: r.Conn, measurement: r.Name, heard: time.Now()}
+	m := &member{joinRequest: h, conn: r.Conn, measurement: r.Name, lastResponse: time.Now()}
 	m.ctx, m.lost = context.WithCancelCause(r.ctx)
-	if err := ask.Respond(encode(w)); err != nil {
+	if err := req.Respond(encode(w)); err != nil {
 		m.lost(err)
 		return
 	}
 	r.members = append(r.members, m)
-	r.probes.Go(func() { m.watch(m.ctx) }) // ends with r.ctx, or the agent
-	r.Tell(fmt.Sprintf("%s joined, %d of %d", h.Name, len(r.members), r.Agents))
+	r.probes.Go(func() { m.watch(m.ctx) }) // exits with r.ctx or when the agent is lost
+	r.Log(fmt.Sprintf("%s joined, %d of %d", h.Name, len(r.members), r.Agents))
 }
 
-// dropLost forgets agents that have gone before it began.
-func (r *run) dropLost() {
+// dropLost removes agents that left before the start.
+func (r *coordinator) dropLost() {
 	var left []*member
 	for _, m := range r.members {
 		if m.ctx.Err() == nil {
 			left = append(left, m)
 			continue
 		}
-		r.Tell(context.Cause(m.ctx).Error())
+		r.Log(context.Cause(m.ctx).Error())
 	}
 	r.members = left
 }
 
-// together gives each agent its order, and returns the answers when all have come.
-func (r *run) together(of func(m *member) order) ([]answer, error) {
+// broadcast sends each agent its command and waits for all responses.
+func (r *coordinator) broadcast(of func(m *member) command) ([]response, error) {
 	ctx, cancel := context.WithCancelCause(r.ctx)
 	defer cancel(nil)
-	answers := make([]answer, len(r.members))
+	responses := make([]response, len(r.members))
 	var all sync.WaitGroup
 	for i, m := range r.members {
 		all.Go(func() {
 			var err error
-			if answers[i], err = m.ask(ctx, of(m)); err != nil {
+			if responses[i], err = m.send(ctx, of(m)); err != nil {
 				cancel(err)
 			}
 		})
 	}
 	all.Wait()
-	return answers, context.Cause(ctx)
+	return responses, context.Cause(ctx)
 }
 
-// compared measures something between two comparisons of all clocks. The clock of an agent that has jumped is nil, and
-// the error then is a withheldError.
-func (r *run) compared(measure func() error) ([]*Clock, error) {
+// withClockSync calls measure between two bursts of clock samples and returns the agents'
+// clocks. If a clock jumped, its entry is nil and the error is a *withheldError.
+func (r *coordinator) withClockSync(measure func() error) ([]*agentClock, error) {
 	for _, m := range r.members {
-		if err := m.forget(r.ctx); err != nil {
+		if err := m.resetSamples(r.ctx); err != nil {
 			return nil, err
 		}
 	}
 	if err := measure(); err != nil {
 		return nil, err
 	}
-	clocks := make([]*Clock, len(r.members))
+	clocks := make([]*agentClock, len(r.members))
 	var jumps error
 	for i, m := range r.members {
-		if err := m.compare(r.ctx); err != nil {
+		if err := m.sampleBurst(r.ctx); err != nil {
 			return nil, err
 		}
 		var err error
@@ -259,19 +262,19 @@ func (r *run) compared(measure func() error) ([]*Clock, error) {
 	return clocks, nil
 }
 
-// withheldError is why there is no figure, although all was measured.
+// withheldError reports that a measurement completed but cannot be trusted.
 type withheldError struct{ error }
 
-// rollCalled holds a lock while the agents connect, so that one that is on another store is noticed.
-func (r *run) rollCalled(connect func() error) (err error) {
+// withSentinel holds sentinelLock while the agents connect.
+func (r *coordinator) withSentinel(connect func() error) (err error) {
 	c, err := r.Candidate.Open(r.ctx, bench.ClientOptions{Number: r.Clients})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	l, err := c.Locker.Acquire(r.ctx, rollCall, subjects.Options{})
+	l, err := c.Locker.Acquire(r.ctx, sentinelLock, subjects.Options{})
 	if err != nil {
-		return fmt.Errorf("acquire %s: %w", rollCall, err)
+		return fmt.Errorf("acquire %s: %w", sentinelLock, err)
 	}
 	defer func() { err = errors.Join(err, l.Release(context.WithoutCancel(r.ctx))) }()
 	return connect()

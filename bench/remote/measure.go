@@ -10,23 +10,23 @@ import (
 )
 
 const (
-	// leastRounds is how many rounds of hand-offs there are at least, and longestRound keeps the grants of one in
-	// one message.
-	leastRounds  = 10
-	longestRound = time.Second
-	// parallel is how many holders fail side by side.
+	// The hand-off benchmark has at least minRounds rounds. maxRoundLength keeps a round's
+	// grants within one NATS message.
+	minRounds      = 10
+	maxRoundLength = time.Second
+	// parallel is the number of concurrent failover trials.
 	parallel = 20
 )
 
-func (r *run) measure() error {
+func (r *coordinator) measure() error {
 	settings := r.Candidate.Settings
-	rounds := max(leastRounds, int((r.Duration+longestRound-1)/longestRound))
+	rounds := max(minRounds, int((r.Duration+maxRoundLength-1)/maxRoundLength))
 	batch := settings.TTL + 2*settings.RenewEvery
 	r.total = r.Duration + time.Duration((r.Trials+parallel-1)/parallel)*batch
 	for _, m := range r.members {
 		r.result.Notes = append(r.result.Notes, fmt.Sprintf("agent %d: %s, %s/%s, %d cores %s", m.number, m.Name, m.Machine.OS, m.Machine.Arch, m.Machine.Cores, m.Machine.CPU))
 	}
-	if err := r.rollCalled(r.prepare); err != nil {
+	if err := r.withSentinel(r.prepare); err != nil {
 		return err
 	}
 	passed, err := r.handOffs(rounds)
@@ -42,8 +42,8 @@ func (r *run) measure() error {
 	return r.add(r.failoverCell(failed), err)
 }
 
-// add keeps a cell. If its figures are withheld, that is said and no error.
-func (r *run) add(c bench.Cell, err error) error {
+// add adds c to the result unless there was an error. A *withheldError becomes a note.
+func (r *coordinator) add(c bench.Cell, err error) error {
 	var withheld *withheldError
 	if errors.As(err, &withheld) {
 		c.Notes = append(c.Notes, "withheld: "+withheld.Error())
@@ -56,13 +56,13 @@ func (r *run) add(c bench.Cell, err error) error {
 	return err
 }
 
-// prepare gives each agent its share of the clients.
-func (r *run) prepare() error {
+// prepare distributes the clients over the agents.
+func (r *coordinator) prepare() error {
 	s := &spec{
-		Backend: r.Candidate.Backend, Container: r.Container, Lock: r.Candidate.Name, Settings: r.Candidate.Settings, Think: r.Think, Hold: r.Hold,
+		Backend: r.Candidate.Backend, Namespace: r.Namespace, Lock: r.Candidate.Name, Settings: r.Candidate.Settings, Think: r.Think, Hold: r.Hold,
 	}
-	_, err := r.together(func(m *member) order {
-		o := order{Do: doPrepare, Spec: s}
+	_, err := r.broadcast(func(m *member) command {
+		o := command{Do: doPrepare, Spec: s}
 		for n := m.number - 1; n < r.Clients; n += len(r.members) {
 			o.Clients = append(o.Clients, n)
 		}
@@ -71,24 +71,26 @@ func (r *run) prepare() error {
 	return err
 }
 
-func (r *run) advance(d time.Duration) {
+func (r *coordinator) advance(d time.Duration) {
 	r.done = min(r.done+d, r.total)
 	if r.Progress != nil {
 		r.Progress(r.done, r.total)
 	}
 }
 
-// handOffs lets all clients pass a lock around.
-func (r *run) handOffs(rounds int) (*handOffs, error) {
-	all := make([][][]grant, rounds) // by round and agent
+// handOffs passes a lock among all clients.
+func (r *coordinator) handOffs(rounds int) (*handOffs, error) {
+	all := make([][][]grant, rounds) // per round and agent
 	length := r.Duration / time.Duration(rounds)
-	clocks, err := r.compared(func() error {
+	clocks, err := r.withClockSync(func() error {
 		for n := range all {
-			answers, err := r.together(func(*member) order { return order{Do: doRound, Lock: "hand-off-" + strconv.Itoa(n), Length: length} })
+			responses, err := r.broadcast(func(*member) command {
+				return command{Do: doRound, Lock: "hand-off-" + strconv.Itoa(n), Length: length}
+			})
 			if err != nil {
 				return err
 			}
-			for _, a := range answers {
+			for _, a := range responses {
 				all[n] = append(all[n], a.Grants)
 			}
 			r.advance(length)
@@ -105,21 +107,21 @@ func (r *run) handOffs(rounds int) (*handOffs, error) {
 	return h, nil
 }
 
-// failovers crashes holders on all machines, whose locks clients on others wait for.
-func (r *run) failovers(batch time.Duration) (*failovers, error) {
+// failovers crashes holders whose locks have a waiter on another machine.
+func (r *coordinator) failovers(batch time.Duration) (*failovers, error) {
 	f := &failovers{wanted: r.Trials}
 	for first := 0; first < r.Trials; first += parallel {
-		var answers []answer
-		clocks, err := r.compared(func() error {
+		var responses []response
+		clocks, err := r.withClockSync(func() error {
 			hold, wait := r.roles(first, min(first+parallel, r.Trials))
-			steps := []func(m *member) order{
-				func(m *member) order { return order{Do: doHold, Hold: hold[m.number-1], Wait: wait[m.number-1]} },
-				func(*member) order { return order{Do: doWait} },
-				func(*member) order { return order{Do: doFail} },
+			steps := []func(m *member) command{
+				func(m *member) command { return command{Do: doHold, Hold: hold[m.number-1], Wait: wait[m.number-1]} },
+				func(*member) command { return command{Do: doWait} },
+				func(*member) command { return command{Do: doFail} },
 			}
 			for _, step := range steps {
 				var err error
-				if answers, err = r.together(step); err != nil {
+				if responses, err = r.broadcast(step); err != nil {
 					return err
 				}
 			}
@@ -128,14 +130,14 @@ func (r *run) failovers(batch time.Duration) (*failovers, error) {
 		if err != nil {
 			return f, err
 		}
-		f.add(answers, clocks)
+		f.add(responses, clocks)
 		r.advance(batch)
 	}
 	return f, nil
 }
 
-// roles says which agent has the holder of each trial, and which the client that waits: each of the others in turn.
-func (r *run) roles(from, to int) (hold, wait [][]int) {
+// roles assigns the holder and the waiter of each trial to different agents, round-robin.
+func (r *coordinator) roles(from, to int) (hold, wait [][]int) {
 	agents := len(r.members)
 	hold, wait = make([][]int, agents), make([][]int, agents)
 	for n := from; n < to; n++ {

@@ -15,60 +15,60 @@ import (
 )
 
 const (
-	// probeEvery is the time between two readings of an agent's clock: in it, the clocks may drift apart by
-	// probeEvery/1000. probeWithin bounds one.
-	probeEvery, probeWithin = 25 * time.Millisecond, time.Second
-	// burst is how many readings are taken in a row before and after a measurement.
+	// probeInterval is the time between clock samples, over which clocks may drift by
+	// 0.1%. probeTimeout bounds one request.
+	probeInterval, probeTimeout = 25 * time.Millisecond, time.Second
+	// burst is the number of back-to-back samples before and after a measurement.
 	burst = 20
 )
 
-// member is an agent, as the coordinator sees it.
+// member is the coordinator's view of an agent.
 type member struct {
-	hello
+	joinRequest
 	conn        *natsgo.Conn
 	measurement string
-	number      int // from 1
-	// ctx ends with the agent, and its cause says how.
+	number      int // 1-based
+	// ctx is canceled, with the reason, when the agent is lost.
 	ctx  context.Context
 	lost context.CancelCauseFunc
 
-	probing  sync.Mutex // held for a reading, so that they are in order
-	readings []Reading
-	heard    time.Time
+	probing      sync.Mutex // serializes probes so that samples are in order
+	samples      []clockSample
+	lastResponse time.Time
 }
 
 func (m *member) String() string { return "the agent " + m.Name }
 
-// probe takes a reading of the agent's clock. An error means that it is gone.
+// probe samples the agent's clock. An error means that the agent is lost.
 func (m *member) probe(ctx context.Context) error {
 	m.probing.Lock()
 	defer m.probing.Unlock()
-	within, cancel := context.WithTimeout(ctx, probeWithin)
+	reqCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	now := lock.SystemRuntime{}.Now
 	from := now()
-	answer, err := m.conn.RequestWithContext(within, agentSubject(m.measurement, m.ID, aboutClock), nil)
+	msg, err := m.conn.RequestWithContext(reqCtx, agentSubject(m.measurement, m.ID, topicClock), nil)
 	to := now()
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, natsgo.ErrNoResponders):
 		return fmt.Errorf("%s is gone: it was stopped or killed, or has lost its connection", m)
-	case err != nil && time.Since(m.heard) > silence:
-		return fmt.Errorf("%s has not answered for %s", m, silence)
+	case err != nil && time.Since(m.lastResponse) > peerTimeout:
+		return fmt.Errorf("%s has not responded for %s", m, peerTimeout)
 	case err != nil:
-		return nil // once more
+		return nil // retried by the next probe
 	}
-	at, err := strconv.ParseInt(string(answer.Data), 10, 64)
+	at, err := strconv.ParseInt(string(msg.Data), 10, 64)
 	if err != nil {
-		return fmt.Errorf("%s answers %q when it is asked for the time", m, answer.Data)
+		return fmt.Errorf("%s sent the invalid time %q", m, msg.Data)
 	}
-	m.heard = time.Now()
-	m.readings = append(m.readings, Reading{time.Duration(at), Span{from, to}})
+	m.lastResponse = time.Now()
+	m.samples = append(m.samples, clockSample{time.Duration(at), interval{from, to}})
 	return nil
 }
 
-// watch takes readings until the agent is gone or ctx ends.
+// watch samples the clock until the agent is lost or ctx is done.
 func (m *member) watch(ctx context.Context) {
 	for {
 		err := m.probe(ctx)
@@ -76,22 +76,22 @@ func (m *member) watch(ctx context.Context) {
 			m.lost(err)
 			return
 		}
-		if pause(ctx, probeEvery) != nil {
+		if sleep(ctx, probeInterval) != nil {
 			return
 		}
 	}
 }
 
-// forget drops the readings until now, and begins with a few in a row.
-func (m *member) forget(ctx context.Context) error {
+// resetSamples discards all samples and takes a new burst.
+func (m *member) resetSamples(ctx context.Context) error {
 	m.probing.Lock()
-	m.readings = nil
+	m.samples = nil
 	m.probing.Unlock()
-	return m.compare(ctx)
+	return m.sampleBurst(ctx)
 }
 
-// compare takes a few readings in a row: the fastest bounds the clock best.
-func (m *member) compare(ctx context.Context) error {
+// sampleBurst takes several samples in a row; the fastest gives the tightest bound.
+func (m *member) sampleBurst(ctx context.Context) error {
 	for range burst {
 		if err := m.probe(ctx); err != nil {
 			return err
@@ -100,31 +100,31 @@ func (m *member) compare(ctx context.Context) error {
 	return nil
 }
 
-// clock is what the readings since forget say.
-func (m *member) clock() (*Clock, error) {
+// clock builds the agent's clock from the samples since resetSamples.
+func (m *member) clock() (*agentClock, error) {
 	m.probing.Lock()
-	readings := slices.Clone(m.readings)
+	samples := slices.Clone(m.samples)
 	m.probing.Unlock()
-	if len(readings) == 0 {
+	if len(samples) == 0 {
 		return nil, fmt.Errorf("the clock of %s could not be read", m)
 	}
-	c, err := NewClock(readings)
+	c, err := newAgentClock(samples)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m, err)
 	}
 	return c, nil
 }
 
-// ask gives an order and waits until it is carried out.
-func (m *member) ask(ctx context.Context, o order) (answer, error) {
-	reply, err := m.conn.RequestWithContext(ctx, agentSubject(m.measurement, m.ID, aboutOrder), encode(o))
+// send sends a command and waits for its response.
+func (m *member) send(ctx context.Context, o command) (response, error) {
+	reply, err := m.conn.RequestWithContext(ctx, agentSubject(m.measurement, m.ID, topicCommand), encode(o))
 	if ctx.Err() != nil {
-		return answer{}, context.Cause(ctx)
+		return response{}, context.Cause(ctx)
 	}
 	if err != nil {
-		return answer{}, fmt.Errorf("%s: %w", m, err)
+		return response{}, fmt.Errorf("%s: %w", m, err)
 	}
-	a, err := decodeAnswer(reply.Data)
+	a, err := decodeResponse(reply.Data)
 	if err != nil {
 		return a, fmt.Errorf("%s: %w", m, err)
 	}

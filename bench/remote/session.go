@@ -17,15 +17,16 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-// rollCall is a lock that the coordinator holds while agents connect: who gets it is on another store.
-const rollCall = "roll-call"
+// sentinelLock is held by the coordinator while agents connect. An agent that can acquire
+// it is connected to a different store.
+const sentinelLock = "sentinel"
 
-// session is what an agent does in one measurement.
+// session is an agent's state during one measurement.
 type session struct {
 	now     func() time.Duration
 	spec    spec
 	subject subjects.Subject
-	clients map[int]*bench.Client // of the rounds, by number
+	clients map[int]*bench.Client // hand-off clients, by number
 	trials  map[int]*trial
 }
 
@@ -33,37 +34,36 @@ func newSession(now func() time.Duration) *session {
 	return &session{now: now, clients: map[int]*bench.Client{}, trials: map[int]*trial{}}
 }
 
-func (s *session) do(ctx context.Context, o order) (answer, error) {
+func (s *session) do(ctx context.Context, o command) (response, error) {
 	switch o.Do {
 	case doPrepare:
-		return answer{}, s.prepare(ctx, o)
+		return response{}, s.prepare(ctx, o)
 	case doRound:
 		grants, err := s.round(ctx, o.Lock, o.Length)
-		return answer{Grants: grants}, err
+		return response{Grants: grants}, err
 	case doHold:
-		return answer{}, s.arm(ctx, o)
+		return response{}, s.setUpTrials(ctx, o)
 	case doWait:
-		return answer{}, s.wait(ctx)
+		return response{}, s.startWaiters(ctx)
 	case doFail:
 		return s.fail(ctx)
 	}
-	return answer{}, fmt.Errorf("the order %q is unknown", o.Do)
+	return response{}, fmt.Errorf("unknown command %q", o.Do)
 }
 
-// close ends all clients.
 func (s *session) close() {
 	var all sync.WaitGroup
 	for _, c := range s.clients {
 		all.Go(c.Close)
 	}
 	all.Wait()
-	s.disarm()
+	s.closeTrials()
 }
 
-// prepare connects the clients of the rounds.
-func (s *session) prepare(ctx context.Context, o order) (err error) {
+// prepare connects the hand-off clients.
+func (s *session) prepare(ctx context.Context, o command) (err error) {
 	if o.Spec == nil || len(o.Clients) == 0 {
-		return errors.New("the order to prepare names no store or no client")
+		return errors.New("the prepare command has no spec or no clients")
 	}
 	if err := o.Spec.check(); err != nil {
 		return err
@@ -79,11 +79,11 @@ func (s *session) prepare(ctx context.Context, o order) (err error) {
 			return err
 		}
 	}
-	l, err := s.clients[o.Clients[0]].Locker.Acquire(ctx, rollCall, subjects.Options{Try: true})
+	l, err := s.clients[o.Clients[0]].Locker.Acquire(ctx, sentinelLock, subjects.Options{Try: true})
 	if err != nil {
-		return nil // as it should be: the coordinator holds it
+		return nil // expected: the coordinator holds it
 	}
-	return errors.Join(fmt.Errorf("it reaches another %s than the coordinator", s.spec.Backend), l.Release(ctx))
+	return errors.Join(fmt.Errorf("it is connected to a different %s server than the coordinator", s.spec.Backend), l.Release(ctx))
 }
 
 // check refuses a spec that would use this machine's files or credentials for anything
@@ -94,59 +94,59 @@ func (s *spec) check() error {
 	case err != nil:
 		return err
 	case kind.Variable == "":
-		return fmt.Errorf("backend %s is local to this machine", s.Backend)
+		return fmt.Errorf("backend %s is local to this host", s.Backend)
 	case os.Getenv(kind.Variable) == "":
 		return fmt.Errorf("no server of %s is named; set %s", s.Backend, kind.Variable)
-	case !bench.IsContainer(s.Container):
-		return fmt.Errorf("container %q does not belong to a benchmark", s.Container)
+	case !bench.IsNamespace(s.Namespace):
+		return fmt.Errorf("namespace %q does not belong to a benchmark", s.Namespace)
 	case s.Think < 0 || s.Hold < 0:
 		return fmt.Errorf("think time %s and hold time %s must not be negative", s.Think, s.Hold)
 	}
 	return nil
 }
 
-// connect opens a client on the store that the environment of this machine names.
+// connect opens a client on the store that this host's environment names.
 func (s *session) connect(ctx context.Context, number int, trace func(bench.Call)) (*bench.Client, error) {
 	kind, err := connect.Find(s.spec.Backend)
 	if err != nil {
 		return nil, err
 	}
-	store, hangUp, err := kind.Open(ctx, connect.Options{
-		Namespace: s.spec.Container, Existing: true, PingEvery: min(max(s.spec.Settings.TTL/2, 50*time.Millisecond), 5*time.Second),
+	store, closeStore, err := kind.Open(ctx, connect.Options{
+		Namespace: s.spec.Namespace, Existing: true, PingEvery: min(max(s.spec.Settings.TTL/2, 50*time.Millisecond), 5*time.Second),
 	})
 	if errors.Is(err, lock.ErrRefused) {
-		return nil, fmt.Errorf("%s does not have what the coordinator made there; is it the same server? %w", s.spec.Backend, err)
+		return nil, fmt.Errorf("the coordinator's namespace is missing on %s; is it the same server? %w", s.spec.Backend, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.spec.Backend, err)
 	}
-	return bench.NewClient(s.subject, &backend.Connection{Store: store, Close: hangUp}, s.spec.Settings, bench.ClientOptions{Number: number, Trace: trace})
+	return bench.NewClient(s.subject, &backend.Connection{Store: store, Close: closeStore}, s.spec.Settings, bench.ClientOptions{Number: number, Trace: trace})
 }
 
-// patience bounds how long a client waits for a lock that others hold: as long as several leases, and some.
-func (s *session) patience() time.Duration { return 3*s.spec.Settings.TTL + 15*time.Second }
+// acquireTimeout bounds the wait for a held lock.
+func (s *session) acquireTimeout() time.Duration { return 3*s.spec.Settings.TTL + 15*time.Second }
 
-var errNotGranted = errors.New("a lock was not granted for as long as three leases and more")
+var errNotGranted = errors.New("a lock was not granted within three ttls and 15s")
 
-// round lets the clients compete for a lock, and returns their grants.
+// round runs the clients against one lock and returns their grants.
 func (s *session) round(ctx context.Context, name string, length time.Duration) ([]grant, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, length+s.patience(), errNotGranted)
+	ctx, cancel := context.WithTimeoutCause(ctx, length+s.acquireTimeout(), errNotGranted)
 	defer cancel()
 	var mu sync.Mutex
 	var grants []grant
-	var failure error
+	var firstErr error
 	var all sync.WaitGroup
 	until := time.Now().Add(length)
 	for n, c := range s.clients {
-		all.Go(func() { // ends soon after the round, or with ctx
-			for pause(ctx, about(s.spec.Think)) == nil && time.Now().Before(until) {
-				g, err := s.once(ctx, c, name)
+		all.Go(func() { // exits after the round, or with ctx
+			for sleep(ctx, jitter(s.spec.Think)) == nil && time.Now().Before(until) {
+				g, err := s.acquireOnce(ctx, c, name)
 				g.Client = n
 				mu.Lock()
 				if err == nil {
 					grants = append(grants, g)
-				} else if failure == nil {
-					failure = err
+				} else if firstErr == nil {
+					firstErr = err
 				}
 				mu.Unlock()
 				if err != nil {
@@ -157,18 +157,18 @@ func (s *session) round(ctx context.Context, name string, length time.Duration) 
 		})
 	}
 	all.Wait()
-	return grants, failure
+	return grants, firstErr
 }
 
-// once acquires, holds and releases.
-func (s *session) once(ctx context.Context, c *bench.Client, name string) (grant, error) {
+// acquireOnce acquires, holds and releases the lock.
+func (s *session) acquireOnce(ctx context.Context, c *bench.Client, name string) (grant, error) {
 	g := grant{Asked: s.now()}
 	l, err := c.Locker.Acquire(ctx, name, subjects.Options{})
 	if err != nil {
 		return g, fmt.Errorf("acquire %s: %w", name, err)
 	}
 	g.Granted, g.Token = s.now(), l.Token()
-	_ = pause(ctx, about(s.spec.Hold))
+	_ = sleep(ctx, jitter(s.spec.Hold))
 	g.Releasing = s.now()
 	err = l.Release(ctx)
 	if errors.Is(err, lock.ErrRefused) {
@@ -178,5 +178,5 @@ func (s *session) once(ctx context.Context, c *bench.Client, name string) (grant
 	return g, nil
 }
 
-// about draws from half of d to one and a half of it.
-func about(d time.Duration) time.Duration { return d/2 + time.Duration(rand.Int64N(int64(d)+1)) }
+// jitter returns a random duration between d/2 and 3d/2.
+func jitter(d time.Duration) time.Duration { return d/2 + time.Duration(rand.Int64N(int64(d)+1)) }

@@ -13,35 +13,34 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// trial is this agent's side of one failover: the client that holds the lock and will crash, or the one that
-// takes it over.
+// trial is this agent's side of one failover: either the holder or the waiter.
 type trial struct {
-	number int
-	client *bench.Client
-	lease  subjects.Lease // of the holder; nil: this is the other side
-	taken  chan error     // when the other side has the lock; nil: it does not wait yet
-	at     time.Duration  // when that was
+	number   int
+	client   *bench.Client
+	lease    subjects.Lease // nil on the waiter's side
+	acquired chan error     // receives the result of the waiter's Acquire; nil until it starts
+	at       time.Duration  // when Acquire returned
 
-	mu   sync.Mutex
-	beat time.Time // when the last write that succeeded was sent
+	mu          sync.Mutex
+	lastRenewal time.Time // when the last write that succeeded was sent
 }
 
 func (t *trial) lock() string { return "failover-" + strconv.Itoa(t.number) }
 
-// called sees the client's calls to the store.
-func (t *trial) called(c bench.Call) {
+// trace records the client's last successful write.
+func (t *trial) trace(c bench.Call) {
 	if !c.Op.Writes() || c.Err != nil {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.beat = c.Invoked
+	t.lastRenewal = c.Invoked
 }
 
-// arm connects the clients of some trials, and lets the holders acquire.
-func (s *session) arm(ctx context.Context, o order) error {
-	s.disarm()
-	ctx, cancel := context.WithTimeoutCause(ctx, s.patience(), errNotGranted)
+// setUpTrials connects the clients of a batch of trials and acquires the holders' locks.
+func (s *session) setUpTrials(ctx context.Context, o command) error {
+	s.closeTrials()
+	ctx, cancel := context.WithTimeoutCause(ctx, s.acquireTimeout(), errNotGranted)
 	defer cancel()
 	type role struct {
 		number int
@@ -64,7 +63,7 @@ func (s *session) arm(ctx context.Context, o order) error {
 			if !r.holds {
 				client++
 			}
-			if t.client, errs[i] = s.connect(ctx, client, t.called); errs[i] != nil {
+			if t.client, errs[i] = s.connect(ctx, client, t.trace); errs[i] != nil {
 				return
 			}
 			trials[i] = t
@@ -84,8 +83,8 @@ func (s *session) arm(ctx context.Context, o order) error {
 	return errors.Join(errs...)
 }
 
-// disarm ends the clients of the last trials.
-func (s *session) disarm() {
+// closeTrials closes the clients of the previous batch.
+func (s *session) closeTrials() {
 	var all sync.WaitGroup
 	for _, t := range s.trials {
 		all.Go(t.client.Close)
@@ -94,22 +93,22 @@ func (s *session) disarm() {
 	clear(s.trials)
 }
 
-// wait lets the others ask for the locks, and returns when each has sent a request.
-func (s *session) wait(ctx context.Context) error {
+// startWaiters starts the waiters' acquires and returns once each has sent a request.
+func (s *session) startWaiters(ctx context.Context) error {
 	for _, t := range s.trials {
 		if t.lease != nil {
 			continue
 		}
-		t.taken = make(chan error, 1)
-		go func() { // ends with the grant, or when the client is closed
+		t.acquired = make(chan error, 1)
+		go func() { // exits on the grant, or when the client is closed
 			_, err := t.client.Locker.Acquire(ctx, t.lock(), subjects.Options{})
 			t.at = s.now()
-			t.taken <- err
+			t.acquired <- err
 		}()
 	}
 	for _, t := range s.trials {
-		for t.taken != nil && t.client.Counts().Requests == 0 {
-			if err := pause(ctx, time.Millisecond); err != nil {
+		for t.acquired != nil && t.client.Counts().Requests == 0 {
+			if err := sleep(ctx, time.Millisecond); err != nil {
 				return err
 			}
 		}
@@ -117,23 +116,24 @@ func (s *session) wait(ctx context.Context) error {
 	return nil
 }
 
-// fail crashes each holder at a random phase of its renewals, and waits until the others have their locks.
-func (s *session) fail(ctx context.Context) (answer, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.patience(), errNotGranted)
+// fail crashes each holder at a random phase of its renewal interval and waits for the
+// waiters' grants.
+func (s *session) fail(ctx context.Context) (response, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, s.acquireTimeout(), errNotGranted)
 	defer cancel()
 	var mu sync.Mutex
-	var a answer
-	var failure error
+	var a response
+	var firstErr error
 	var all sync.WaitGroup
 	for _, t := range s.trials {
-		all.Go(func() { // ends with ctx at the latest
+		all.Go(func() {
 			var c crash
 			var err error
 			if t.lease != nil {
 				c, err = s.crash(ctx, t)
 			} else {
 				select {
-				case err = <-t.taken:
+				case err = <-t.acquired:
 				case <-ctx.Done():
 					err = context.Cause(ctx)
 				}
@@ -142,7 +142,7 @@ func (s *session) fail(ctx context.Context) (answer, error) {
 			defer mu.Unlock()
 			switch {
 			case err != nil:
-				failure = fmt.Errorf("lock %s: %w", t.lock(), err)
+				firstErr = fmt.Errorf("lock %s: %w", t.lock(), err)
 			case t.lease != nil:
 				a.Crashes = append(a.Crashes, c)
 			default:
@@ -151,18 +151,18 @@ func (s *session) fail(ctx context.Context) (answer, error) {
 		})
 	}
 	all.Wait()
-	return a, failure
+	return a, firstErr
 }
 
 func (s *session) crash(ctx context.Context, t *trial) (crash, error) {
 	renew := int64(s.spec.Settings.RenewEvery)
-	if err := pause(ctx, time.Duration(renew+rand.Int64N(renew))); err != nil {
+	if err := sleep(ctx, time.Duration(renew+rand.Int64N(renew))); err != nil {
 		return crash{}, err
 	}
 	until, bounded := t.lease.ValidUntil()
-	c := crash{Trial: t.number, Void: t.lease.Lost().Err() != nil || bounded && t.client.Now() >= until}
+	c := crash{Trial: t.number, Invalid: t.lease.Lost().Err() != nil || bounded && t.client.Now() >= until}
 	t.mu.Lock()
-	c.Phase = time.Since(t.beat)
+	c.Phase = time.Since(t.lastRenewal)
 	t.mu.Unlock()
 	c.At = s.now()
 	t.client.Kill()

@@ -10,61 +10,61 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-// chart is a figure of the page.
+// chart is one chart of a report.
 type chart struct {
 	ID, Title, Note string
-	// Summary says in words what the chart shows, for who cannot see it.
+	// Summary is the chart's alt text.
 	Summary string
 	Data    chartData
-	// Pictures are those of Data.Views, or one.
-	Pictures []picture
+	// Images has one entry per Data.Views, or a single one.
+	Images []chartImage
 }
 
-// picture is one that was drawn.
-type picture struct {
+// chartImage is a rendered view of a chart.
+type chartImage struct {
 	Name string
 	SVG  template.HTML
 }
 
-// chartData is what a chart shows. Kind says which fields it uses.
+// chartData is the content of a chart. Kind determines which fields are used.
 type chartData struct {
-	Kind  string
-	Views []view
-	Rows  []string
-	Parts []part
-	Whole string // what the spots of stacked bars are of
-	Spots []spot
-	Lines []setting
-	Floor float64
-	Names [2]string  // of the axes
-	Size  [2]float64 // least and greatest figure that a bubble stands for
+	Kind       string
+	Views      []view
+	Rows       []string
+	Segments   []segment
+	Whole      string // the distribution that the markers on stacked bars belong to
+	Markers    []marker
+	Lines      []frontLine
+	ZeroLevel  float64
+	AxisLabels [2]string  // axis labels
+	Size       [2]float64 // range of the values that bubble sizes represent
 }
 
-// view is one of several pictures of a chart.
+// view is one of several images of a chart.
 type view struct {
 	Name string
 	Unit string
-	// Series of a cumulative distribution.
+	// Series are the lines of a CDF.
 	Series []series
-	// Rows and Spots of a chart of figures.
-	Rows  []string
-	Spots []spot
+	// Rows and Markers are the content of a metrics chart.
+	Rows    []string
+	Markers []marker
 }
 
 type series struct {
 	Name   string
-	Color  int // the same cell has the same one
+	Color  int // the cell's index, so that its color is the same in all views
 	Points [][2]float64
 }
 
-// part is a stretch of a stacked bar, by rows.
-type part struct {
+// segment is one segment of a stacked bar, with a value per row.
+type segment struct {
 	Name   string
 	Values []float64
 }
 
-// spot is a value in a row with its range, and what it was made of.
-type spot struct {
+// marker is a value in a row, with its confidence interval and samples.
+type marker struct {
 	Row       int
 	Name      string
 	Value     float64
@@ -72,11 +72,11 @@ type spot struct {
 	Samples   []float64
 }
 
-// charts are all that r has figures for.
+// charts returns all charts that r has data for.
 func charts(r *bench.Result, id string) []chart {
 	var all []chart
-	for _, make := range []func(*bench.Result) (chart, bool){frontChart, partsChart, handOffChart, cdfChart, figuresChart} {
-		if c, ok := make(r); ok {
+	for _, build := range []func(*bench.Result) (chart, bool){frontChart, failoverChart, handOffChart, cdfChart, metricsChart} {
+		if c, ok := build(r); ok {
 			c.ID = fmt.Sprintf("%s-%s", id, c.Data.Kind)
 			all = append(all, c)
 		}
@@ -84,7 +84,7 @@ func charts(r *bench.Result, id string) []chart {
 	return all
 }
 
-// finite is v, or 0 for what is no number and has no place in a chart.
+// finite returns v, or 0 if v is NaN or infinite.
 func finite(v float64) float64 {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return 0
@@ -92,26 +92,25 @@ func finite(v float64) float64 {
 	return v
 }
 
-// curve is a cumulative distribution as far as it is known, in points whose
-// coordinates rise and whose values are above 0, for the axis is logarithmic.
+// curve returns the points of d's CDF, clamped to positive values for a log axis.
 func curve(d bench.Distribution) [][2]float64 {
 	points := d.Curve
 	if len(points) == 0 {
 		points = append(points, bench.Point{Value: d.Min})
 		for _, q := range d.Quantiles {
-			points = append(points, bench.Point{Value: q.Value, Share: q.Share})
+			points = append(points, bench.Point{Value: q.Value, Fraction: q.Fraction})
 		}
-		points = append(points, bench.Point{Value: d.Max, Share: 1})
+		points = append(points, bench.Point{Value: d.Max, Fraction: 1})
 	}
 	var all [][2]float64
 	for _, p := range points {
-		all = append(all, [2]float64{math.Max(float64(p.Value), 1), min(max(finite(p.Share), 0), 1)})
+		all = append(all, [2]float64{math.Max(float64(p.Value), 1), min(max(finite(p.Fraction), 0), 1)})
 	}
 	return all
 }
 
-// distributionNames are those of all cells, in the order in which they come but
-// for the outage, which is first.
+// distributionNames returns the names of all distributions in order of appearance, except
+// that the outage is first.
 func distributionNames(cells []bench.Cell) []string {
 	var all []string
 	for _, c := range cells {
@@ -121,19 +120,18 @@ func distributionNames(cells []bench.Cell) []string {
 			}
 		}
 	}
-	// The whole comes before its parts.
-	slices.SortStableFunc(all, func(a, b string) int { return whole(b) - whole(a) })
+	slices.SortStableFunc(all, func(a, b string) int { return outageRank(b) - outageRank(a) })
 	return all
 }
 
-func whole(name string) int {
+func outageRank(name string) int {
 	if name == nameOutage {
 		return 1
 	}
 	return 0
 }
 
-// cdfChart shows each timing of all cells.
+// cdfChart plots the CDFs of all cells, one view per distribution name.
 func cdfChart(r *bench.Result) (chart, bool) {
 	keys := chartKeys(r.Cells)
 	var views []view
@@ -150,12 +148,12 @@ func cdfChart(r *bench.Result) (chart, bool) {
 		return chart{}, false
 	}
 	return chart{
-		Title: "How many were at most this slow",
-		Note:  "Cumulative: at a height of 99 %, a line is at the p99. Steeper is steadier, further left is faster.",
-		Summary: summary("Cumulative distributions. ", r.Cells, keys, func(c bench.Cell) []string {
+		Title: "Latency distribution",
+		Note:  "Cumulative distribution (CDF). Further left is faster, and steeper is more consistent.",
+		Summary: altText("Cumulative distributions. ", r.Cells, keys, func(c bench.Cell) []string {
 			var words []string
 			for _, d := range c.Distributions {
-				words = append(words, d.Name+" "+spread(d))
+				words = append(words, d.Name+" "+describeQuantiles(d))
 			}
 			return words
 		}),
@@ -163,49 +161,49 @@ func cdfChart(r *bench.Result) (chart, bool) {
 	}, true
 }
 
-// spread is a distribution in words.
-func spread(d bench.Distribution) string {
+// describeQuantiles formats a distribution for alt text.
+func describeQuantiles(d bench.Distribution) string {
 	var words []string
 	for _, q := range d.Quantiles {
-		words = append(words, shareName(q.Share)+" "+ns(q.Value))
+		words = append(words, percentileName(q.Fraction)+" "+ns(q.Value))
 	}
 	return strings.Join(append(words, "at most "+ns(d.Max)), ", ")
 }
 
-// summary reads the figures of each cell.
-func summary(head string, cells []bench.Cell, keys []string, say func(bench.Cell) []string) string {
+// altText describes each cell with say.
+func altText(head string, cells []bench.Cell, keys []string, describe func(bench.Cell) []string) string {
 	var all []string
 	for _, c := range cells {
-		if words := say(c); len(words) > 0 {
+		if words := describe(c); len(words) > 0 {
 			all = append(all, shortName(c, keys)+": "+strings.Join(words, "; ")+".")
 		}
 	}
 	return head + strings.Join(all, " ")
 }
 
-// quantileSpots are the quantiles of a distribution, as far as it keeps them.
-func quantileSpots(row int, d bench.Distribution, shares ...float64) []spot {
-	var all []spot
-	for _, share := range shares {
-		if q, ok := d.Quantile(share); ok {
-			all = append(all, spot{Row: row, Name: shareName(share), Value: float64(q.Value), Low: float64(q.Low), High: float64(q.High)})
+// quantileMarkers returns markers for those of the given quantiles that d has.
+func quantileMarkers(row int, d bench.Distribution, fractions ...float64) []marker {
+	var all []marker
+	for _, fraction := range fractions {
+		if q, ok := d.Quantile(fraction); ok {
+			all = append(all, marker{Row: row, Name: percentileName(fraction), Value: float64(q.Value), Low: float64(q.Low), High: float64(q.High)})
 		}
 	}
 	return all
 }
 
-// partsChart stacks the parts of a failover. Means are stacked because they add up
-// to the mean of the whole; quantiles do not. The marks are of the failover and
-// not of the outage, if there is one: a holder that is cut off goes on working
-// until its lease ends, so that its outage is a small part of the bar.
-func partsChart(r *bench.Result) (chart, bool) {
+// failoverChart stacks the phases of a failover. It uses means because they add up and
+// quantiles do not. The markers show the failover rather than the outage where possible: a
+// partitioned holder keeps working until its lease expires, so its outage is a small part
+// of the bar.
+func failoverChart(r *bench.Result) (chart, bool) {
 	keys := chartKeys(r.Cells)
 	d := chartData{Kind: "parts", Whole: nameOutage}
 	if slices.ContainsFunc(r.Cells, func(c bench.Cell) bool { _, ok := c.Distribution(partFailover); return ok }) {
 		d.Whole = partFailover
 	}
 	for _, name := range []string{partDetect, partAcquire, partResume} {
-		d.Parts = append(d.Parts, part{Name: name})
+		d.Segments = append(d.Segments, segment{Name: name})
 	}
 	var cells []bench.Cell
 	for _, c := range r.Cells {
@@ -214,32 +212,32 @@ func partsChart(r *bench.Result) (chart, bool) {
 			continue
 		}
 		cells = append(cells, c)
-		for i := range d.Parts {
-			one, _ := c.Distribution(d.Parts[i].Name)
-			d.Parts[i].Values = append(d.Parts[i].Values, max(finite(one.Mean), 0))
+		for i := range d.Segments {
+			one, _ := c.Distribution(d.Segments[i].Name)
+			d.Segments[i].Values = append(d.Segments[i].Values, max(finite(one.Mean), 0))
 		}
-		d.Spots = append(d.Spots, quantileSpots(len(d.Rows), whole, 0.5, 0.99)...)
+		d.Markers = append(d.Markers, quantileMarkers(len(d.Rows), whole, 0.5, 0.99)...)
 		d.Rows = append(d.Rows, shortName(c, keys))
 	}
-	note := "Bars are means, which add up. The marks are the p50 and p99 of the whole outage, with 95 % confidence where there is a line."
+	note := "Bars are means. Markers are the p50 and p99 of the outage, with 95 % confidence intervals."
 	if d.Whole == partFailover {
-		note = "Bars are means, which add up. The marks are the p50 and, of enough trials, the p99 of detect and acquire together, with 95 % confidence where there is a line. " +
-			"A holder that is cut off goes on working until its lease ends: the outage, in which nobody works, is shorter than its bar. The table has it."
+		note = "Bars are means. Markers are the p50 and, given enough trials, the p99 of detect plus acquire, with 95 % confidence intervals. " +
+			"A partitioned holder keeps working until its lease expires, so its outage (see the table) is shorter than its bar."
 	}
 	return chart{
-		Title: "From the failure of a holder to the next one at work",
+		Title: "Failover phases",
 		Note:  note,
-		Summary: summary("Stacked bars. ", cells, keys, func(c bench.Cell) []string {
+		Summary: altText("Stacked bars. ", cells, keys, func(c bench.Cell) []string {
 			var words []string
-			for _, p := range d.Parts {
+			for _, p := range d.Segments {
 				if one, ok := c.Distribution(p.Name); ok {
 					words = append(words, p.Name+" "+quantity(one.Mean, "ns")+" on average")
 				}
 			}
 			whole, _ := c.Distribution(d.Whole)
-			words = append(words, d.Whole+" "+spread(whole))
+			words = append(words, d.Whole+" "+describeQuantiles(whole))
 			if outage, _ := c.Distribution(nameOutage); d.Whole != nameOutage {
-				words = append(words, nameOutage+" "+spread(outage))
+				words = append(words, nameOutage+" "+describeQuantiles(outage))
 			}
 			return words
 		}),
@@ -247,7 +245,7 @@ func partsChart(r *bench.Result) (chart, bool) {
 	}, len(cells) > 0
 }
 
-// handOffChart shows where the quantiles of hand-offs lie.
+// handOffChart plots the quantiles of hand-off latency.
 func handOffChart(r *bench.Result) (chart, bool) {
 	keys := chartKeys(r.Cells)
 	d := chartData{Kind: "spread"}
@@ -255,27 +253,26 @@ func handOffChart(r *bench.Result) (chart, bool) {
 	for _, c := range r.Cells {
 		if one, ok := c.Distribution(nameHandOff); ok {
 			cells = append(cells, c)
-			d.Spots = append(d.Spots, quantileSpots(len(d.Rows), one, 0.5, 0.9, 0.99)...)
+			d.Markers = append(d.Markers, quantileMarkers(len(d.Rows), one, 0.5, 0.9, 0.99)...)
 			d.Rows = append(d.Rows, shortName(c, keys))
 		}
 	}
 	return chart{
 		Title: "Hand-off: from a release to the grant to another client",
-		Note:  "Quantiles, each with 95 % confidence where there is a line.",
-		Summary: summary("Quantiles. ", cells, keys, func(c bench.Cell) []string {
+		Note:  "Quantiles with 95 % confidence intervals.",
+		Summary: altText("Quantiles. ", cells, keys, func(c bench.Cell) []string {
 			one, _ := c.Distribution(nameHandOff)
-			return []string{spread(one)}
+			return []string{describeQuantiles(one)}
 		}),
 		Data: d,
 	}, len(cells) > 0
 }
 
-// figuresChart shows the metrics that are known with their uncertainty, ratios
-// first.
-func figuresChart(r *bench.Result) (chart, bool) {
+// metricsChart plots the metrics that have an interval or samples, ratios first.
+func metricsChart(r *bench.Result) (chart, bool) {
 	keys := chartKeys(r.Cells)
 	var ratios, others []view
-	for _, k := range kinds(r.Cells) {
+	for _, k := range distinctMetrics(r.Cells) {
 		v := view{Name: k.Name, Unit: k.Unit}
 		for _, c := range r.Cells {
 			m, ok := c.Metric(k.Name)
@@ -285,11 +282,11 @@ func figuresChart(r *bench.Result) (chart, bool) {
 			if m.Low == 0 && m.High == 0 && len(m.Samples) == 0 {
 				continue
 			}
-			one := spot{Row: len(v.Rows), Name: m.Name, Value: m.Value, Low: finite(m.Low), High: finite(m.High)}
+			one := marker{Row: len(v.Rows), Name: m.Name, Value: m.Value, Low: finite(m.Low), High: finite(m.High)}
 			for _, sample := range m.Samples {
 				one.Samples = append(one.Samples, finite(sample))
 			}
-			v.Spots = append(v.Spots, one)
+			v.Markers = append(v.Markers, one)
 			v.Rows = append(v.Rows, shortName(c, keys))
 		}
 		switch {
@@ -302,9 +299,9 @@ func figuresChart(r *bench.Result) (chart, bool) {
 	}
 	views := slices.Concat(ratios, others)
 	return chart{
-		Title: "Figures with their uncertainty",
-		Note:  "The mark is the figure, the line its 95 % confidence, the faint dots are the rounds.",
-		Summary: summary("Figures. ", r.Cells, keys, func(c bench.Cell) []string {
+		Title: "Metrics with confidence intervals",
+		Note:  "Markers are values, lines are 95 % confidence intervals, and gray dots are single rounds.",
+		Summary: altText("Metrics. ", r.Cells, keys, func(c bench.Cell) []string {
 			var words []string
 			for _, m := range c.Metrics {
 				if e := metricEntry(m); e.Range != "" {

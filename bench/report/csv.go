@@ -10,13 +10,10 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-// CSV writes r as RFC 4180 has it, one row for each figure of each cell: a
-// metric, or a quantile, mean, least or greatest value of a distribution. The
-// columns are cell, one label.KEY for each label, of (metric or timing), name,
-// stat, unit, value, low, high, better, count and samples (of the rounds, between
-// spaces). Text that a spreadsheet would take for a formula has a ' before it.
-// The error is that of w.
-func CSV(w io.Writer, r *bench.Result) error {
+// writeCSV writes r as RFC 4180 CSV, with one row per metric and one per statistic of each
+// distribution. The columns are cell, label.KEY for each label, of ("metric" or "timing"),
+// name, stat, unit, value, low, high, better, count and samples (space-separated).
+func writeCSV(w io.Writer, r *bench.Result) error {
 	out := csv.NewWriter(w)
 	out.UseCRLF = true
 	keys := labelKeys(r.Cells)
@@ -24,12 +21,12 @@ func CSV(w io.Writer, r *bench.Result) error {
 	for _, key := range keys {
 		head = append(head, "label."+key)
 	}
-	// A csv.Writer keeps its first error; Flush has it.
+	// Write errors are sticky and checked after Flush.
 	_ = out.Write(append(head, "of", "name", "stat", "unit", "value", "low", "high", "better", "count", "samples"))
 	for _, c := range r.Cells {
-		cell := []string{inert(c.Name)}
-		for _, v := range values(c, keys) {
-			cell = append(cell, inert(v))
+		cell := []string{escapeFormula(c.Name)}
+		for _, v := range labelValues(c, keys) {
+			cell = append(cell, escapeFormula(v))
 		}
 		for _, row := range csvRows(c) {
 			_ = out.Write(append(cell[:len(cell):len(cell)], row...))
@@ -37,7 +34,7 @@ func CSV(w io.Writer, r *bench.Result) error {
 	}
 	out.Flush()
 	if err := out.Error(); err != nil {
-		return fmt.Errorf("benchreport: write: %w", err)
+		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil
 }
@@ -57,13 +54,13 @@ func csvRows(c bench.Cell) [][]string {
 		if len(samples) > 0 {
 			count = strconv.Itoa(len(samples))
 		}
-		rows = append(rows, []string{"metric", inert(m.Name), "value", inert(m.Unit), decimal(m.Value), low, high,
+		rows = append(rows, []string{"metric", escapeFormula(m.Name), "value", escapeFormula(m.Unit), decimal(m.Value), low, high,
 			string(m.Better), count, strings.Join(samples, " ")})
 	}
 	for _, d := range c.Distributions {
 		count := strconv.FormatInt(d.Count, 10)
 		row := func(stat, value, low, high string) {
-			rows = append(rows, []string{"timing", inert(d.Name), stat, "ns", value, low, high, "", count, ""})
+			rows = append(rows, []string{"timing", escapeFormula(d.Name), stat, "ns", value, low, high, "", count, ""})
 		}
 		row("min", strconv.FormatInt(d.Min, 10), "", "")
 		for _, q := range d.Quantiles {
@@ -71,7 +68,7 @@ func csvRows(c bench.Cell) [][]string {
 			if q.Low != 0 || q.High != 0 {
 				low, high = strconv.FormatInt(q.Low, 10), strconv.FormatInt(q.High, 10)
 			}
-			row(shareName(q.Share), strconv.FormatInt(q.Value, 10), low, high)
+			row(percentileName(q.Fraction), strconv.FormatInt(q.Value, 10), low, high)
 		}
 		row("max", strconv.FormatInt(d.Max, 10), "", "")
 		row("mean", decimal(d.Mean), "", "")
@@ -81,8 +78,9 @@ func csvRows(c bench.Cell) [][]string {
 
 func decimal(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
 
-// inert is text that is no formula to a spreadsheet (OWASP, CSV injection).
-func inert(s string) string {
+// escapeFormula prefixes s with ' if a spreadsheet would evaluate it (OWASP, CSV
+// injection).
+func escapeFormula(s string) string {
 	if s != "" && strings.ContainsAny(s[:1], "=+-@\t\r") {
 		return "'" + s
 	}

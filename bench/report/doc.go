@@ -1,13 +1,12 @@
-// Package report shows what lockbench measured: on a terminal, as a page with
-// charts, as pictures for a document, as CSV and as a Go benchmark for benchstat.
+// Package report renders benchmark results as terminal tables, HTML with charts, SVG, CSV
+// and the Go benchmark format.
 //
-// It follows the Result: cells, labels, metrics and distributions are shown in
-// its order and under its names. Only the charts look for some by name, all of
-// which are listed below; without them a chart is left out. Nothing is computed
-// here that the Result does not say, apart from rounding for the eye.
+// Cells, labels, metrics and distributions appear in the order and under the names that
+// the result gives them. Only the charts look up specific names, and a chart is omitted if
+// they are missing. Apart from rounding, nothing is computed here.
 //
-// Names, labels and notes are foreign text. They are escaped in the page and in
-// pictures, and cannot move the cursor of a terminal.
+// Names, labels and notes are untrusted. They are escaped in HTML and SVG, and stripped of
+// terminal control characters.
 package report
 
 // What the charts look for in a Result.

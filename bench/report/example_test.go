@@ -24,18 +24,18 @@ func ExampleTerminal() {
 		fmt.Println(err)
 	}
 	// Output:
-	// What an acquire costs
+	// Acquire latency
 	//   server   none
 	//   cells    1
 	//   command  lockbench acquire
 	//   machine  2 cores, linux/amd64, go1.26
 	//   date     2026-11-20 09:30 UTC
 	//
-	// Figures
+	// Metrics
 	//  cell                acquire/CAS ↓
 	// ───────────────────────────────────
 	//  memory/uncontended          1.04x
 	//                        1.02x–1.07x
 	//
-	// ↓ lower is better, ↑ higher is better; under a value, where it lies with 95 % confidence.
+	// ↓ lower is better, ↑ higher is better; ranges are 95 % confidence intervals.
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-// The files of a result.
+// File names in a result directory.
 const (
 	JSONFile  = "result.json"
 	TextFile  = "result.txt"
@@ -23,7 +23,7 @@ const (
 // Paths returns every path in dir that WriteFiles may write or remove.
 func Paths(dir string) []string {
 	names := []string{JSONFile, TextFile, CSVFile, BenchFile, HTMLFile}
-	for _, p := range pictures() {
+	for _, p := range allSVGCharts() {
 		names = append(names, p.file())
 	}
 	for i, name := range names {
@@ -32,21 +32,19 @@ func Paths(dir string) []string {
 	return names
 }
 
-// textWidth is how wide a text file is.
+// textWidth is the width of result.txt.
 const textWidth = 100
 
-// WriteFiles writes r into dir in every form, as result.json, result.txt,
-// result.csv, result.bench, report.html and a picture such as cdf.svg for each of
-// SVGs. dir is made if it is missing. Each file is complete or not there at all,
-// and replaces one of the same name; other files of dir are left alone. Pictures
-// that r has no figures for are removed: they would be of an earlier result. All
-// is made before the first file is written, so a result that cannot be shown
-// leaves dir as it was. An error names the file.
+// WriteFiles writes r to dir in every format: result.json, result.txt, result.csv,
+// result.bench, report.html and the SVG charts that r has data for. It creates dir if
+// needed, replaces each file atomically, and removes charts left by an earlier result.
+// Everything is rendered before the first write, so a rendering error leaves dir
+// unchanged.
 func WriteFiles(dir string, r *bench.Result) error {
 	return writeFiles(dir, r, file{JSONFile, r.Write})
 }
 
-// WriteViews is WriteFiles without result.json, for a result that was read from there.
+// WriteViews is like WriteFiles but leaves result.json alone.
 func WriteViews(dir string, r *bench.Result) error { return writeFiles(dir, r) }
 
 type file struct {
@@ -58,14 +56,14 @@ type file struct {
 func writeFiles(dir string, r *bench.Result, files ...file) error {
 	files = append(files, []file{
 		{TextFile, func(w io.Writer) error { return Terminal(w, r, textWidth) }},
-		{CSVFile, func(w io.Writer) error { return CSV(w, r) }},
-		{BenchFile, func(w io.Writer) error { return GoBench(w, r) }},
-		{HTMLFile, func(w io.Writer) error { return HTML(w, r) }},
+		{CSVFile, func(w io.Writer) error { return writeCSV(w, r) }},
+		{BenchFile, func(w io.Writer) error { return writeBenchfmt(w, r) }},
+		{HTMLFile, func(w io.Writer) error { return writeHTML(w, r) }},
 	}...)
-	drawn := make(map[Picture]bool)
-	for _, p := range SVGs(r) {
+	drawn := make(map[svgChart]bool)
+	for _, p := range svgChartsOf(r) {
 		drawn[p] = true
-		files = append(files, file{p.file(), func(w io.Writer) error { return SVG(w, r, p) }})
+		files = append(files, file{p.file(), func(w io.Writer) error { return writeSVG(w, r, p) }})
 	}
 	texts := make([][]byte, len(files))
 	for i, f := range files {
@@ -76,26 +74,25 @@ func writeFiles(dir string, r *bench.Result, files ...file) error {
 		texts[i] = b.Bytes()
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("folder for a result: %w", err)
+		return fmt.Errorf("create result directory: %w", err)
 	}
 	for i, f := range files {
 		if err := writeFile(filepath.Join(dir, f.name), texts[i]); err != nil {
 			return err
 		}
 	}
-	for _, p := range pictures() {
+	for _, p := range allSVGCharts() {
 		if drawn[p] {
 			continue
 		}
 		if err := os.Remove(filepath.Join(dir, p.file())); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("picture of an earlier result: %w", err)
+			return fmt.Errorf("remove stale chart: %w", err)
 		}
 	}
 	return nil
 }
 
-// writeFile puts a complete file in place: it is written beside its place, down
-// to the disk, where a full one is noticed, and then renamed.
+// writeFile replaces path atomically. It syncs before renaming, to detect a full disk.
 func writeFile(path string, text []byte) (err error) {
 	temp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
 	if err != nil {

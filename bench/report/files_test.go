@@ -40,11 +40,11 @@ func TestWriteFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r, err := bench.Read(text); err != nil || !cmp.Equal(r, example(t, "failover")) {
-		t.Errorf("what is read is not what was written: %v", err)
+		t.Errorf("the result changed in a round trip: %v", err)
 	}
 }
 
-func TestAnotherResultReplacesTheFilesAndNothingElse(t *testing.T) {
+func TestWriteFilesReplacesOnlyItsOwn(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "mine.txt"), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -60,8 +60,8 @@ func TestAnotherResultReplacesTheFilesAndNothingElse(t *testing.T) {
 	}
 }
 
-func TestAFileThatCannotBeWrittenIsNamed(t *testing.T) {
-	// A folder stands where a file should be: root may not write there either.
+func TestWriteFilesErrorNamesFile(t *testing.T) {
+	// A directory in the file's place makes the write fail even for root.
 	for _, name := range []string{JSONFile, HTMLFile, "cdf.svg"} {
 		dir := t.TempDir()
 		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
@@ -72,7 +72,7 @@ func TestAFileThatCannotBeWrittenIsNamed(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if slices.ContainsFunc(namesIn(t, dir), func(n string) bool { return strings.HasPrefix(n, ".") }) {
-			t.Errorf("%s: half a file stays: %v", name, namesIn(t, dir))
+			t.Errorf("%s: temporary file left behind: %v", name, namesIn(t, dir))
 		}
 	}
 	path := filepath.Join(t.TempDir(), "file")
@@ -80,18 +80,18 @@ func TestAFileThatCannotBeWrittenIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := WriteFiles(path, example(t, "acquire")); err == nil || !strings.Contains(err.Error(), path) {
-		t.Errorf("a file is taken for a folder: %v", err)
+		t.Errorf("WriteFiles into a regular file: %v", err)
 	}
 }
 
-func TestAResultThatCannotBeWrittenLeavesTheFolder(t *testing.T) {
+func TestWriteFilesRendersBeforeWriting(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "folder")
 	r := example(t, "sweep")
-	r.Cells[0].Metrics[0].Value = math.NaN() // JSON has no word for it
+	r.Cells[0].Metrics[0].Value = math.NaN() // not representable in JSON
 	if err := WriteFiles(dir, r); err == nil || !strings.Contains(err.Error(), JSONFile) {
 		t.Errorf("%v", err)
 	}
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
-		t.Errorf("the folder was made: %v", err)
+		t.Errorf("the directory was created: %v", err)
 	}
 }

@@ -17,10 +17,10 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// parsed reads Go benchmarks as benchstat does.
-func parsed(t *testing.T, r *bench.Result) (results []*benchfmt.Result, units benchfmt.UnitMetadataMap) {
+// parseBenchfmt renders r in the Go benchmark format and parses it as benchstat does.
+func parseBenchfmt(t *testing.T, r *bench.Result) (results []*benchfmt.Result, units benchfmt.UnitMetadataMap) {
 	t.Helper()
-	text := written(t, func(w io.Writer) error { return GoBench(w, r) })
+	text := render(t, func(w io.Writer) error { return writeBenchfmt(w, r) })
 	reader := benchfmt.NewReader(strings.NewReader(text), "result.bench")
 	for reader.Scan() {
 		switch one := reader.Result().(type) {
@@ -36,8 +36,8 @@ func parsed(t *testing.T, r *bench.Result) (results []*benchfmt.Result, units be
 	return results, reader.Units()
 }
 
-func TestBenchstatReadsEveryRound(t *testing.T) {
-	results, units := parsed(t, example(t, "compare"))
+func TestBenchfmtOneLinePerRound(t *testing.T) {
+	results, units := parseBenchfmt(t, example(t, "compare"))
 	count := map[string]int{}
 	for _, one := range results {
 		count[string(one.Name)]++
@@ -57,14 +57,14 @@ func TestBenchstatReadsEveryRound(t *testing.T) {
 	if units.GetBetter("acquire-sec") != -1 {
 		t.Error("benchstat does not know that less time is better")
 	}
-	_, units = parsed(t, example(t, "acquire"))
+	_, units = parseBenchfmt(t, example(t, "acquire"))
 	if units.GetBetter("throughput-ops/s") != 1 {
 		t.Error("benchstat does not know that more throughput is better")
 	}
 }
 
-func TestAFigureThatWasMadeOnceStandsOnce(t *testing.T) {
-	results, _ := parsed(t, example(t, "acquire"))
+func TestBenchfmtUnsampledValueAppearsOnce(t *testing.T) {
+	results, _ := parseBenchfmt(t, example(t, "acquire"))
 	lines, once := 0, 0
 	for _, one := range results {
 		if string(one.Name) != "Acquire/nats/uncontended-2" {
@@ -80,16 +80,16 @@ func TestAFigureThatWasMadeOnceStandsOnce(t *testing.T) {
 	}
 }
 
-func TestBenchstatReadsForeignNames(t *testing.T) {
+func TestBenchfmtHostileNames(t *testing.T) {
 	r := hostile(t)
-	if results, _ := parsed(t, r); len(results) < len(r.Cells) {
+	if results, _ := parseBenchfmt(t, r); len(results) < len(r.Cells) {
 		t.Errorf("%d lines of %d cells", len(results), len(r.Cells))
 	}
 }
 
-func TestCSVHasEveryFigure(t *testing.T) {
+func TestCSVHasEveryValue(t *testing.T) {
 	for _, r := range []*bench.Result{example(t, "acquire"), example(t, "sweep"), hostile(t)} {
-		rows, err := csv.NewReader(strings.NewReader(written(t, func(w io.Writer) error { return CSV(w, r) }))).ReadAll()
+		rows, err := csv.NewReader(strings.NewReader(render(t, func(w io.Writer) error { return writeCSV(w, r) }))).ReadAll()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -110,20 +110,20 @@ func TestCSVHasEveryFigure(t *testing.T) {
 			}
 			for i, field := range row {
 				if i != value && field != "" && strings.ContainsAny(field[:1], "=+@") {
-					t.Errorf("a spreadsheet takes %q for a formula", field)
+					t.Errorf("unescaped formula %q", field)
 				}
 			}
 		}
 	}
 }
 
-func TestLinesFitTheTerminal(t *testing.T) {
+func TestTerminalWidth(t *testing.T) {
 	for _, width := range []int{0, 72, 80, 100, 500} {
-		most := min(max(width, leastWidth), mostWidth)
+		largest := min(max(width, minWidth), maxWidth)
 		for _, r := range []*bench.Result{example(t, "acquire"), example(t, "failover"), example(t, "sweep"), example(t, "compare"), hostile(t)} {
-			text := written(t, func(w io.Writer) error { return Terminal(w, r, width) })
+			text := render(t, func(w io.Writer) error { return Terminal(w, r, width) })
 			for line := range strings.SplitSeq(text, "\n") {
-				if humanize.Columns(line) > most && !strings.HasPrefix(line, "  command ") {
+				if humanize.Columns(line) > largest && !strings.HasPrefix(line, "  command ") {
 					t.Errorf("%s at %d: %d columns: %s", r.Kind, width, humanize.Columns(line), line)
 				}
 			}
@@ -131,8 +131,8 @@ func TestLinesFitTheTerminal(t *testing.T) {
 	}
 }
 
-func TestTheTerminalShowsEveryFigure(t *testing.T) {
-	text := written(t, func(w io.Writer) error { return Terminal(w, example(t, "acquire"), 60) })
+func TestTerminalNarrowShowsEveryValue(t *testing.T) {
+	text := render(t, func(w io.Writer) error { return Terminal(w, example(t, "acquire"), 60) })
 	for _, want := range []string{"9.3x", "8.8x–9.9x", "0.983", "260ms", "30ms", "stand-in"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing", want)
@@ -140,14 +140,14 @@ func TestTheTerminalShowsEveryFigure(t *testing.T) {
 	}
 }
 
-func TestAResultWithoutFiguresIsShown(t *testing.T) {
+func TestRenderEmptyResult(t *testing.T) {
 	for _, r := range []*bench.Result{
 		{Schema: bench.Schema, Kind: bench.Acquire},
-		{Schema: bench.Schema, Kind: bench.Sweep, Cells: []bench.Cell{{Name: "a"}}},
+		{Schema: bench.Schema, Kind: bench.Tune, Cells: []bench.Cell{{Name: "a"}}},
 	} {
 		for name, write := range writers(r) {
-			if text := written(t, write); name == "Terminal" && !strings.Contains(text, "no figures") {
-				t.Errorf("%s does not say so: %s", name, text)
+			if text := render(t, write); name == "Terminal" && !strings.Contains(text, "no measurements") {
+				t.Errorf("%s does not report an empty result: %s", name, text)
 			}
 		}
 	}
@@ -156,12 +156,12 @@ func TestAResultWithoutFiguresIsShown(t *testing.T) {
 func writers(r *bench.Result) map[string]func(io.Writer) error {
 	all := map[string]func(io.Writer) error{
 		"Terminal": func(w io.Writer) error { return Terminal(w, r, 100) },
-		"GoBench":  func(w io.Writer) error { return GoBench(w, r) },
-		"CSV":      func(w io.Writer) error { return CSV(w, r) },
-		"HTML":     func(w io.Writer) error { return HTML(w, r) },
+		"GoBench":  func(w io.Writer) error { return writeBenchfmt(w, r) },
+		"CSV":      func(w io.Writer) error { return writeCSV(w, r) },
+		"HTML":     func(w io.Writer) error { return writeHTML(w, r) },
 	}
-	for _, p := range SVGs(r) {
-		all["SVG "+string(p)] = func(w io.Writer) error { return SVG(w, r, p) }
+	for _, p := range svgChartsOf(r) {
+		all["SVG "+string(p)] = func(w io.Writer) error { return writeSVG(w, r, p) }
 	}
 	return all
 }
@@ -172,7 +172,7 @@ type full struct{}
 
 func (full) Write([]byte) (int, error) { return 0, errFull }
 
-func TestAFailedWriteIsAnError(t *testing.T) {
+func TestRenderReturnsWriteError(t *testing.T) {
 	for _, name := range examples() {
 		for writer, write := range writers(example(t, name)) {
 			if err := write(full{}); !errors.Is(err, errFull) {
@@ -182,7 +182,7 @@ func TestAFailedWriteIsAnError(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoNumberIsNoFigure(t *testing.T) {
+func TestRenderNonFiniteValues(t *testing.T) {
 	r := example(t, "sweep")
 	for i, v := range []float64{math.NaN(), math.Inf(1), math.Inf(-1), -1, 0, math.MaxFloat64, math.SmallestNonzeroFloat64} {
 		for j := range r.Cells[i].Metrics {
@@ -196,15 +196,15 @@ func TestWhatIsNoNumberIsNoFigure(t *testing.T) {
 	}
 	for _, one := range []*bench.Result{r, failing} {
 		for _, write := range writers(one) {
-			written(t, write)
+			render(t, write)
 		}
-		parsed(t, one)
+		parseBenchfmt(t, one)
 	}
 }
 
 func FuzzShow(f *testing.F) {
 	for _, name := range examples() {
-		// Small ones, for all of them are drawn again for each change to one byte.
+		// Keep the seeds small: every input is rendered in every format.
 		r := example(f, name)
 		r.Cells = r.Cells[len(r.Cells)-1:]
 		text, err := json.Marshal(r)
@@ -226,11 +226,11 @@ func FuzzShow(f *testing.F) {
 	})
 }
 
-func TestBenchstatMayIgnoreTheCommitAndNothingElseDiffers(t *testing.T) {
+func TestBenchfmtConfigIsComparableAcrossCommits(t *testing.T) {
 	old, fresh := example(t, "compare"), example(t, "compare")
 	fresh.Commit, fresh.Command, fresh.Machine.Go = "89abcdef", "lockbench compare --rounds 9", "go1.27"
-	a, _ := parsed(t, old)
-	b, _ := parsed(t, fresh)
+	a, _ := parseBenchfmt(t, old)
+	b, _ := parseBenchfmt(t, fresh)
 	for i, key := range a[0].Config {
 		if got := b[0].GetConfig(key.Key); got != string(key.Value) && key.Key != "commit" {
 			t.Errorf("configuration line %d: %s is %q and %q: benchstat would not compare them", i, key.Key, key.Value, got)

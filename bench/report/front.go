@@ -8,8 +8,8 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-// setting is a lease setting with others of one front.
-type setting struct {
+// frontLine is a group of lease settings that share a Pareto front.
+type frontLine struct {
 	Name   string
 	Points []point
 }
@@ -23,30 +23,29 @@ type point struct {
 	Hollow bool // predicted, not measured
 }
 
-// frontChart shows lease settings: how long nobody holds the lock after a death
-// against how often a living holder loses it. A line joins the settings of one
-// front.
+// frontChart plots each lease setting's failover time against its false failover rate, and
+// joins the settings on each Pareto front.
 func frontChart(r *bench.Result) (chart, bool) {
 	lines, cells := fronts(r)
 	if len(cells) == 0 {
 		return chart{}, false
 	}
-	d := chartData{Kind: "front", Lines: lines, Names: [2]string{nameFailover, nameFalse}}
-	least, least2, most := math.Inf(1), math.Inf(1), 0.0
+	d := chartData{Kind: "front", Lines: lines, AxisLabels: [2]string{nameFailover, nameFalse}}
+	minY, minSize, largest := math.Inf(1), math.Inf(1), 0.0
 	for _, line := range lines {
 		for _, p := range line.Points {
 			if p.Y > 0 {
-				least = min(least, p.Y)
+				minY = min(minY, p.Y)
 			}
-			least2, most = min(least2, p.Size), max(most, p.Size)
+			minSize, largest = min(minSize, p.Size), max(largest, p.Size)
 		}
 	}
-	d.Floor, d.Size = floor(least), [2]float64{least2, most}
+	d.ZeroLevel, d.Size = zeroLevel(minY), [2]float64{minSize, largest}
 	return chart{
-		Title: "What a lease setting costs",
+		Title: "Lease setting trade-offs",
 		Note: "Further left and lower is better, and a smaller bubble is cheaper (" + nameRequests +
-			"). A line joins the settings that no other beats in all three. Hollow is predicted, filled is measured. Both axes are logarithmic; a rate of 0 stands on the lowest line.",
-		Summary: summary("Lease settings. ", cells, chartKeys(r.Cells), func(c bench.Cell) []string {
+			"). The line is the Pareto front. Hollow is predicted, filled is measured. Both axes are logarithmic; a rate of 0 is drawn on the lowest line.",
+		Summary: altText("Lease settings. ", cells, chartKeys(r.Cells), func(c bench.Cell) []string {
 			var words []string
 			for _, name := range []string{nameFailover, nameFalse, nameRequests} {
 				m, _ := c.Metric(name)
@@ -61,20 +60,20 @@ func frontChart(r *bench.Result) (chart, bool) {
 	}, true
 }
 
-// floor is where a rate of 0 stands on a logarithmic axis: below all others.
-func floor(least float64) float64 {
-	if math.IsInf(least, 0) {
+// zeroLevel returns the position of a zero rate on a log axis, below the smallest positive
+// rate.
+func zeroLevel(minY float64) float64 {
+	if math.IsInf(minY, 0) {
 		return 0.1
 	}
-	return math.Pow(10, math.Floor(math.Log10(least))-1)
+	return math.Pow(10, math.Floor(math.Log10(minY))-1)
 }
 
-// fronts are the settings that can be drawn, in lines of those that share all
-// labels but ttl, renewal and where the figures come from.
-func fronts(r *bench.Result) ([]setting, []bench.Cell) {
+// fronts returns the plottable settings, grouped by all labels but ttl, renew and source.
+func fronts(r *bench.Result) ([]frontLine, []bench.Cell) {
 	keys := settingKeys(r.Cells)
 	rest := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return k == labelTTL || k == labelRenew || k == labelSource })
-	var lines []setting
+	var lines []frontLine
 	var cells []bench.Cell
 	for _, c := range r.Cells {
 		x, okX := c.Metric(nameFailover)
@@ -88,10 +87,10 @@ func fronts(r *bench.Result) ([]setting, []bench.Cell) {
 		if len(rest) > 0 {
 			name = shortName(c, rest)
 		}
-		i := slices.IndexFunc(lines, func(s setting) bool { return s.Name == name })
+		i := slices.IndexFunc(lines, func(s frontLine) bool { return s.Name == name })
 		if i < 0 {
 			i = len(lines)
-			lines = append(lines, setting{Name: name})
+			lines = append(lines, frontLine{Name: name})
 		}
 		lines[i].Points = append(lines[i].Points, point{Name: settingName(c), X: x.Value, Y: y.Value, Size: max(finite(size.Value), 0),
 			Front: front.Value == 1, Hollow: c.Label(labelSource) == predicted})
@@ -100,7 +99,7 @@ func fronts(r *bench.Result) ([]setting, []bench.Cell) {
 	return lines, cells
 }
 
-// settingName is "ttl 10s, renew 3.3s", or the name of a cell without labels.
+// settingName returns "ttl 10s, renew 3.3s", or the cell's name if it lacks those labels.
 func settingName(c bench.Cell) string {
 	var words []string
 	for _, key := range []string{labelTTL, labelRenew} {

@@ -12,12 +12,12 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-// GoBench writes r in the format of Go benchmarks (golang.org/design/14313), for
+// writeBenchfmt writes r in the format of Go benchmarks (golang.org/design/14313), for
 // benchstat and whatever else reads it. A cell has one line for each round that
 // its metrics kept samples of; figures that were made once stand in the first
 // line alone, so that benchstat does not count them as often as there were
 // rounds. The error is that of w.
-func GoBench(w io.Writer, r *bench.Result) error {
+func writeBenchfmt(w io.Writer, r *bench.Result) error {
 	var b strings.Builder
 	for _, f := range []fact{
 		{"goos", r.Machine.OS}, {"goarch", r.Machine.Arch}, {"cpu", r.Machine.CPU}, {"kind", string(r.Kind)},
@@ -40,7 +40,7 @@ func GoBench(w io.Writer, r *bench.Result) error {
 		}
 	}
 	if _, err := io.WriteString(w, b.String()); err != nil {
-		return fmt.Errorf("benchreport: write: %w", err)
+		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil
 }
@@ -50,7 +50,7 @@ func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 // units says which way is better, once for each unit.
 func units(b *strings.Builder, cells []bench.Cell) {
 	var done []string
-	for _, m := range kinds(cells) {
+	for _, m := range distinctMetrics(cells) {
 		unit := benchUnit(m)
 		if (m.Better == bench.LowerIsBetter || m.Better == bench.HigherIsBetter) && !slices.Contains(done, unit) {
 			done = append(done, unit)
@@ -86,7 +86,7 @@ func field(s string) string {
 
 // benchUnit is a metric as a unit: its name and, unless that is said, its unit.
 func benchUnit(m bench.Metric) string {
-	if m.Unit == "" || m.Unit == unitRatio || said(m) {
+	if m.Unit == "" || m.Unit == unitRatio || nameHasUnit(m) {
 		return field(m.Name)
 	}
 	return field(m.Name + "-" + m.Unit)
@@ -117,7 +117,7 @@ func rounds(c bench.Cell) [][]string {
 	}
 	for _, d := range c.Distributions {
 		for _, q := range d.Quantiles {
-			add(0, float64(q.Value), field(d.Name+"-"+shareName(q.Share)+"-ns"))
+			add(0, float64(q.Value), field(d.Name+"-"+percentileName(q.Fraction)+"-ns"))
 		}
 	}
 	return slices.DeleteFunc(lines, func(line []string) bool { return len(line) == 0 })

@@ -14,9 +14,9 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "update the golden files")
 
-// examples are results that were made up, one of each kind.
+// examples returns the names of the made-up results in testdata.
 func examples() []string { return []string{"acquire", "failover", "sweep", "compare"} }
 
 func example(t testing.TB, name string) *bench.Result {
@@ -32,7 +32,7 @@ func example(t testing.TB, name string) *bench.Result {
 	return r
 }
 
-func written(t testing.TB, write func(io.Writer) error) string {
+func render(t testing.TB, write func(io.Writer) error) string {
 	t.Helper()
 	var b bytes.Buffer
 	if err := write(&b); err != nil {
@@ -55,50 +55,50 @@ func golden(t *testing.T, name, got string) {
 		t.Fatalf("%v; go test ./bench/report -update writes it", err)
 	}
 	if diff := cmp.Diff(string(want), got); diff != "" {
-		t.Errorf("%s differs (-want +got); go test ./bench/report -update writes it anew:\n%s", path, diff)
+		t.Errorf("%s differs (-want +got); go test ./bench/report -update updates it:\n%s", path, diff)
 	}
 }
 
-// The style is the same on every page, and pictures have golden files of their own.
-var elsewhere = regexp.MustCompile(`(?s)<style>.*</style>|<svg.*?</svg>`)
+// The CSS is the same on every page, and charts have their own golden files.
+var styleAndSVG = regexp.MustCompile(`(?s)<style>.*</style>|<svg.*?</svg>`)
 
 func TestGolden(t *testing.T) {
 	for _, name := range examples() {
 		t.Run(name, func(t *testing.T) {
 			r := example(t, name)
-			golden(t, name+".txt", written(t, func(w io.Writer) error { return Terminal(w, r, 100) }))
-			golden(t, name+".csv", written(t, func(w io.Writer) error { return CSV(w, r) }))
-			golden(t, name+".bench", written(t, func(w io.Writer) error { return GoBench(w, r) }))
-			page := written(t, func(w io.Writer) error { return HTML(w, r) })
-			golden(t, name+".html", elsewhere.ReplaceAllString(page, ""))
-			for _, p := range SVGs(r) {
-				golden(t, name+"-"+p.file(), written(t, func(w io.Writer) error { return SVG(w, r, p) }))
+			golden(t, name+".txt", render(t, func(w io.Writer) error { return Terminal(w, r, 100) }))
+			golden(t, name+".csv", render(t, func(w io.Writer) error { return writeCSV(w, r) }))
+			golden(t, name+".bench", render(t, func(w io.Writer) error { return writeBenchfmt(w, r) }))
+			page := render(t, func(w io.Writer) error { return writeHTML(w, r) })
+			golden(t, name+".html", styleAndSVG.ReplaceAllString(page, ""))
+			for _, p := range svgChartsOf(r) {
+				golden(t, name+"-"+p.file(), render(t, func(w io.Writer) error { return writeSVG(w, r, p) }))
 			}
 		})
 	}
 }
 
-func TestExamplesSayThatTheyAreMadeUp(t *testing.T) {
+func TestExamplesAreMarkedMadeUp(t *testing.T) {
 	for _, name := range examples() {
 		r := example(t, name)
 		if len(r.Notes) == 0 || !regexp.MustCompile("^Made up").MatchString(r.Notes[0]) {
-			t.Errorf("%s does not say so first", name)
+			t.Errorf("%s: the first note must begin with \"Made up\"", name)
 		}
 	}
 }
 
-func TestEachKindHasItsPictures(t *testing.T) {
-	for name, want := range map[string][]Picture{
-		"acquire": {PictureCDF}, "failover": {PictureCDF, PictureFailover}, "sweep": {PicturePareto}, "compare": nil,
+func TestSVGChartsPerKind(t *testing.T) {
+	for name, want := range map[string][]svgChart{
+		"acquire": {svgCDF}, "failover": {svgCDF, svgFailover}, "sweep": {svgPareto}, "compare": nil,
 	} {
-		if diff := cmp.Diff(want, SVGs(example(t, name))); diff != "" {
+		if diff := cmp.Diff(want, svgChartsOf(example(t, name))); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
-	if err := SVG(io.Discard, example(t, "sweep"), PictureCDF); err == nil {
-		t.Error("a picture without figures is drawn")
+	if err := writeSVG(io.Discard, example(t, "sweep"), svgCDF); err == nil {
+		t.Error("a chart without data was drawn")
 	}
-	if err := SVG(io.Discard, example(t, "sweep"), "pie"); err == nil {
-		t.Error("an unknown picture is drawn")
+	if err := writeSVG(io.Discard, example(t, "sweep"), "pie"); err == nil {
+		t.Error("an unknown chart was drawn")
 	}
 }

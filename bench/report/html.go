@@ -15,22 +15,21 @@ import (
 //go:embed assets
 var assets embed.FS
 
-// page is what the template shows.
+// page is the data of the HTML template.
 type page struct {
 	Title   string
 	Results []section
 	CSS     template.CSS
 }
 
-// section is one result: each chart stands over the table with its figures.
+// section is one result, with each chart above its table.
 type section struct {
-	Title  string
-	Advice string
-	Facts  []fact
-	// Incomplete: it was interrupted; the notes say more.
+	Title      string
+	Advice     string
+	Facts      []fact
 	Incomplete bool
 	Notes      []string
-	Key        string
+	Legend     string
 	Groups     []group
 }
 
@@ -39,13 +38,12 @@ type group struct {
 	Table  table
 }
 
-// HTML writes r, and further results below it, as one page that needs nothing
-// else: it has no script, and its own content policy forbids it to load anything.
-// The error is that of w, or says what could not be drawn.
-func HTML(w io.Writer, r *bench.Result, more ...*bench.Result) error {
+// writeHTML writes one or more results as a self-contained page. The page has no scripts,
+// and its content security policy forbids loading anything.
+func writeHTML(w io.Writer, r *bench.Result, more ...*bench.Result) error {
 	p := page{Title: title(r)}
 	for i, one := range append([]*bench.Result{r}, more...) {
-		s, err := newSection(cleaned(one), strconv.Itoa(i+1))
+		s, err := newSection(sanitized(one), strconv.Itoa(i+1))
 		if err != nil {
 			return err
 		}
@@ -53,19 +51,19 @@ func HTML(w io.Writer, r *bench.Result, more ...*bench.Result) error {
 	}
 	t, err := template.ParseFS(assets, "assets/page.html.tmpl")
 	if err != nil {
-		return fmt.Errorf("benchreport: template: %w", err)
+		return fmt.Errorf("report: template: %w", err)
 	}
 	css, err := assets.ReadFile("assets/page.css")
 	if err != nil {
-		return fmt.Errorf("benchreport: style: %w", err)
+		return fmt.Errorf("report: style: %w", err)
 	}
-	p.CSS = template.CSS(css) // fixed when the program is built
+	p.CSS = template.CSS(css) // embedded, so trusted
 	var b bytes.Buffer
 	if err := t.Execute(&b, p); err != nil {
-		return fmt.Errorf("benchreport: page: %w", err)
+		return fmt.Errorf("report: page: %w", err)
 	}
 	if _, err := w.Write(b.Bytes()); err != nil {
-		return fmt.Errorf("benchreport: write: %w", err)
+		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil
 }
@@ -77,22 +75,22 @@ func newSection(r *bench.Result, id string) (section, error) {
 	for _, t := range tables(r) {
 		s.Groups = append(s.Groups, group{Table: t})
 	}
-	// A chart stands once: over the timings, if it is of these and they have a
-	// table of their own, or else over the first table.
+	// Each chart appears once: latency charts above the latency table if there is one, all
+	// others above the first table.
 	for _, c := range all {
 		if err := c.draw(); err != nil {
 			return s, err
 		}
 		at := 0
 		if slices.Contains(timed, c.Data.Kind) {
-			at = max(0, slices.IndexFunc(s.Groups, func(g group) bool { return g.Table.Title == timings }))
+			at = max(0, slices.IndexFunc(s.Groups, func(g group) bool { return g.Table.Title == latencyTitle }))
 		}
 		if len(s.Groups) > 0 {
 			s.Groups[at].Charts = append(s.Groups[at].Charts, c)
 		}
 	}
 	if len(s.Groups) > 0 {
-		s.Key = key
+		s.Legend = legend
 	}
 	return s, nil
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-func TestThePageLoadsNothing(t *testing.T) {
+func TestHTMLIsSelfContained(t *testing.T) {
 	for _, name := range examples() {
-		page := written(t, func(w io.Writer) error { return HTML(w, example(t, name)) })
+		page := render(t, func(w io.Writer) error { return writeHTML(w, example(t, name)) })
 		if !strings.Contains(page, `http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'; img-src data:"`) {
-			t.Errorf("%s: the page does not forbid itself to load anything", name)
+			t.Errorf("%s: the content security policy is missing", name)
 		}
 		loads := regexp.MustCompile(`(?i)<\s*(\w+)[^>]*?\s(src|href|srcset|action|data|poster|background|ping|xlink:href)\s*=\s*["']?([^"'\s>]*)`)
 		for _, m := range loads.FindAllStringSubmatch(page, -1) {
@@ -33,9 +33,9 @@ func TestThePageLoadsNothing(t *testing.T) {
 	}
 }
 
-func TestEveryChartHasWordsAndATable(t *testing.T) {
+func TestHTMLChartsHaveAltText(t *testing.T) {
 	for _, name := range examples() {
-		page := written(t, func(w io.Writer) error { return HTML(w, example(t, name), example(t, "acquire")) })
+		page := render(t, func(w io.Writer) error { return writeHTML(w, example(t, name), example(t, "acquire")) })
 		all := regexp.MustCompile(`class="chart" id="([^"]+)" role="img" aria-label="[^"]+" aria-describedby="([^"]+)"`).FindAllStringSubmatch(page, -1)
 		if len(all) < 4 {
 			t.Errorf("%s: %d charts", name, len(all))
@@ -54,7 +54,7 @@ func TestEveryChartHasWordsAndATable(t *testing.T) {
 	}
 }
 
-// hostile is a result in which all text tries to be more than text.
+// hostile returns a result with injection attempts in every string.
 func hostile(t *testing.T) *bench.Result {
 	const evil = "</script><script>alert(1)</script>\x1b[31m\u202e\n\"'<img src=x onerror=alert(2)>\xff&{{.}}"
 	r := example(t, "failover")
@@ -79,19 +79,19 @@ func hostile(t *testing.T) *bench.Result {
 	return r
 }
 
-func TestForeignTextIsOnlyText(t *testing.T) {
+func TestRenderEscapesUntrustedText(t *testing.T) {
 	r := hostile(t)
-	page := written(t, func(w io.Writer) error { return HTML(w, r) })
+	page := render(t, func(w io.Writer) error { return writeHTML(w, r) })
 	for _, bad := range []string{"<script>alert", "<img src=x", "\x1b"} {
 		if strings.Contains(page, bad) {
 			t.Errorf("the page has %q", bad)
 		}
 	}
-	if text := written(t, func(w io.Writer) error { return Terminal(w, r, 100) }); strings.ContainsAny(text, "\x1b\u202e") {
-		t.Error("a terminal gets an escape sequence, or text that runs the other way")
+	if text := render(t, func(w io.Writer) error { return Terminal(w, r, 100) }); strings.ContainsAny(text, "\x1b\u202e") {
+		t.Error("terminal output has an escape sequence or a bidirectional override")
 	}
-	for _, p := range SVGs(r) {
-		svg := written(t, func(w io.Writer) error { return SVG(w, r, p) })
+	for _, p := range svgChartsOf(r) {
+		svg := render(t, func(w io.Writer) error { return writeSVG(w, r, p) })
 		d := xml.NewDecoder(strings.NewReader(svg))
 		for {
 			token, err := d.Token()

@@ -6,7 +6,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-// The labels of a comparison with other locks.
+// Labels of a Peers result.
 const (
 	labelServer  = "server"
 	labelMeasure = "measure"
@@ -14,11 +14,10 @@ const (
 	labelSetting = "settings"
 )
 
-// sideBySide has one table for each server and measure of a comparison, with a
-// line for each lock: what was measured, and the ratios to it that bench/peers
-// calls "lockproof/peer". It is nil for a result that has other labels.
-func sideBySide(r *bench.Result) []table {
-	if r.Kind != bench.Compare {
+// peerTables returns one table per server and benchmark of a Peers result, with one row
+// per lock. It returns nil if r is of another kind or lacks the labels.
+func peerTables(r *bench.Result) []table {
+	if r.Kind != bench.Peers {
 		return nil
 	}
 	var all []table
@@ -35,7 +34,7 @@ func sideBySide(r *bench.Result) []table {
 			at[title] = i
 			all = append(all, table{Title: title, Columns: []column{
 				{Name: "lock"}, {Name: "settings"}, {Name: "ttl"}, {Name: "measured", Number: true},
-				{Name: "ours / this", Number: true}, {Name: "besides"},
+				{Name: "reference / this", Number: true}, {Name: "other"},
 			}})
 		}
 		all[i].Rows = append(all[i].Rows, lockRow(c))
@@ -43,11 +42,11 @@ func sideBySide(r *bench.Result) []table {
 	return all
 }
 
-// lockRow is one lock of a comparison. The first metric and the first ratio are
-// the measure's own; what else there is stands beside them.
+// lockRow returns the row of one lock. Its first metric and first ratio get their own
+// columns; other metrics share the last.
 func lockRow(c bench.Cell) []entry {
 	measured, ratio := entry{Text: none}, entry{Text: none}
-	var besides []string
+	var others []string
 	for _, m := range c.Metrics {
 		isRatio := strings.HasPrefix(m.Name, "lockproof/peer")
 		switch {
@@ -56,14 +55,14 @@ func lockRow(c bench.Cell) []entry {
 		case !isRatio && measured.Text == none:
 			measured = metricEntry(m)
 		case !isRatio:
-			besides = append(besides, m.Name+" "+metricEntry(m).Text)
+			others = append(others, m.Name+" "+metricEntry(m).Text)
 		}
 	}
 	if len(c.Metrics) == 0 && len(c.Notes) > 0 {
-		besides = c.Notes[len(c.Notes)-1:]
+		others = c.Notes[len(c.Notes)-1:]
 	}
 	return []entry{
 		{Text: c.Label(labelLock)}, {Text: c.Label(labelSetting)}, {Text: c.Label(labelTTL)}, measured, ratio,
-		{Text: strings.Join(besides, ", ")},
+		{Text: strings.Join(others, ", ")},
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-func TestLocksStandSideBySide(t *testing.T) {
+func TestPeerTables(t *testing.T) {
 	cell := func(lock string, metrics ...bench.Metric) bench.Cell {
 		return bench.Cell{
 			Name: "etcd/uncontended/lock=" + lock, Metrics: metrics, Notes: []string{"a remark", "not measured: no such lease"},
 			Labels: []bench.Label{{Key: "server", Value: "etcd"}, {Key: "measure", Value: "uncontended"}, {Key: "lock", Value: lock}, {Key: "settings", Value: "same"}, {Key: "ttl", Value: "3s"}},
 		}
 	}
-	r := &bench.Result{Schema: bench.Schema, Kind: bench.Compare, Cells: []bench.Cell{
+	r := &bench.Result{Schema: bench.Schema, Kind: bench.Peers, Cells: []bench.Cell{
 		cell("lockproof", bench.Metric{Name: "acquire", Unit: "ns", Value: 400_000}),
 		cell("etcd-mutex", bench.Metric{Name: "acquire", Unit: "ns", Value: 500_000}, bench.Metric{Name: "held by two", Unit: "times", Value: 0},
 			bench.Metric{Name: "lockproof/peer acquire", Unit: "x", Value: 0.8, Low: 0.7, High: 0.9}),
@@ -31,15 +31,14 @@ func TestLocksStandSideBySide(t *testing.T) {
 		}
 	}
 	r.Cells[0].Labels = nil
-	if sideBySide(r) != nil {
+	if peerTables(r) != nil {
 		t.Error("a result with other labels was taken for one of the peers")
 	}
 }
 
-// A comparison has a table for each server and measure. Its charts are of all of
-// them, and stood over each.
-func TestTheChartsOfAComparisonStandOnce(t *testing.T) {
-	r := &bench.Result{Kind: bench.Compare}
+// A Peers result has a table per server and benchmark, but its charts cover all of them.
+func TestPeerChartsAppearOnce(t *testing.T) {
+	r := &bench.Result{Kind: bench.Peers}
 	for _, server := range []string{"nats", "etcd"} {
 		for _, lock := range []string{"ours", "theirs"} {
 			r.Cells = append(r.Cells, bench.Cell{
@@ -50,16 +49,16 @@ func TestTheChartsOfAComparisonStandOnce(t *testing.T) {
 			})
 		}
 	}
-	page := written(t, func(w io.Writer) error { return HTML(w, r) })
+	page := render(t, func(w io.Writer) error { return writeHTML(w, r) })
 	if n := strings.Count(page, `id="chart-1-figures"`); n != 1 {
-		t.Errorf("the chart of figures stands %d times", n)
+		t.Errorf("the metrics chart appears %d times", n)
 	}
 	for _, row := range []string{"nats, ours", "nats, theirs", "etcd, ours", "etcd, theirs"} {
 		if !strings.Contains(page, ">"+row+"</text>") {
-			t.Errorf("no row of a chart is called %q and no more", row)
+			t.Errorf("no chart row is labeled exactly %q", row)
 		}
 	}
 	if strings.Contains(page, "666.666") || !strings.Contains(page, "667ms") {
-		t.Error("a length of time has more digits than anybody reads")
+		t.Error("a duration label is not rounded")
 	}
 }

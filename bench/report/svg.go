@@ -21,41 +21,39 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// Picture names a picture that SVG can draw.
-type Picture string
+// svgChart names a chart that is also written as a standalone SVG file.
+type svgChart string
 
-// The pictures.
 const (
-	// PictureCDF is the cumulative distribution of one timing, for every cell.
-	PictureCDF Picture = "cdf"
-	// PictureFailover stacks the parts of an outage and marks its quantiles.
-	PictureFailover Picture = "failover"
-	// PicturePareto shows lease settings: failover time against false failovers.
-	PicturePareto Picture = "pareto"
+	// svgCDF is the CDF of one distribution, for every cell.
+	svgCDF svgChart = "cdf"
+	// svgFailover stacks the phases of a failover and marks its quantiles.
+	svgFailover svgChart = "failover"
+	// svgPareto plots failover time against false failovers.
+	svgPareto svgChart = "pareto"
 )
 
-func pictures() []Picture { return []Picture{PictureCDF, PictureFailover, PicturePareto} }
+func allSVGCharts() []svgChart { return []svgChart{svgCDF, svgFailover, svgPareto} }
 
-func (p Picture) file() string { return string(p) + ".svg" }
+func (p svgChart) file() string { return string(p) + ".svg" }
 
-// chart is what a picture shows of a result; ok is false if it has no figures
-// for it.
-func (p Picture) chart(r *bench.Result) (c chart, ok bool) {
+// chart returns the chart for r. ok is false if r has no data for it.
+func (p svgChart) chart(r *bench.Result) (c chart, ok bool) {
 	switch p {
-	case PictureCDF:
+	case svgCDF:
 		return cdfChart(r)
-	case PictureFailover:
-		return partsChart(r)
-	case PicturePareto:
+	case svgFailover:
+		return failoverChart(r)
+	case svgPareto:
 		return frontChart(r)
 	}
 	return chart{}, false
 }
 
-// SVGs are the pictures that r has figures for.
-func SVGs(r *bench.Result) []Picture {
-	var all []Picture
-	for _, p := range pictures() {
+// svgChartsOf returns the standalone charts that r has data for.
+func svgChartsOf(r *bench.Result) []svgChart {
+	var all []svgChart
+	for _, p := range allSVGCharts() {
 		if _, ok := p.chart(r); ok {
 			all = append(all, p)
 		}
@@ -63,25 +61,24 @@ func SVGs(r *bench.Result) []Picture {
 	return all
 }
 
-// SVG draws one picture of r as a file that stands alone, dark on white, for a
-// document. It says in words what it shows, too. The error says that r has no
-// figures for that picture, or is that of w.
-func SVG(w io.Writer, r *bench.Result, p Picture) error {
-	c, ok := p.chart(cleaned(r))
+// writeSVG writes one chart as a standalone SVG with a white background and alt text. It
+// fails if r has no data for the chart.
+func writeSVG(w io.Writer, r *bench.Result, p svgChart) error {
+	c, ok := p.chart(sanitized(r))
 	if !ok {
-		return fmt.Errorf("benchreport: the result has no figures for a picture %q", p)
+		return fmt.Errorf("report: the result has no data for chart %q", p)
 	}
 	text, err := c.svg(0)
 	if err != nil {
 		return err
 	}
-	if _, err := w.Write(described(text, c.Title, c.Summary)); err != nil {
-		return fmt.Errorf("benchreport: write: %w", err)
+	if _, err := w.Write(withAltText(text, c.Title, c.Summary)); err != nil {
+		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil
 }
 
-// draw makes the pictures of a chart for a page.
+// draw renders the chart's images for embedding in HTML.
 func (c *chart) draw() error {
 	names := []string{""}
 	if len(c.Data.Views) > 0 {
@@ -95,13 +92,13 @@ func (c *chart) draw() error {
 		if err != nil {
 			return err
 		}
-		text = text[max(0, bytes.Index(text, []byte("<svg"))):] // without the head of a file
-		c.Pictures = append(c.Pictures, picture{name, template.HTML(text)})
+		text = text[max(0, bytes.Index(text, []byte("<svg"))):] // strip the XML prolog
+		c.Images = append(c.Images, chartImage{name, template.HTML(text)})
 	}
 	return nil
 }
 
-// svg draws one view of a chart, or all of one without views.
+// svg renders view i of a chart, or the whole chart if it has no views.
 func (c chart) svg(i int) ([]byte, error) {
 	d := newDrawing(c.Title)
 	var err error
@@ -109,16 +106,16 @@ func (c chart) svg(i int) ([]byte, error) {
 	case "cdf":
 		err = d.cdf(c.Data.Views[i])
 	case "parts":
-		err = d.parts(c.Data)
+		err = d.stackedBars(c.Data)
 	case "front":
 		err = d.front(c.Data)
 	case "spread":
-		err = d.spread(c.Data)
+		err = d.quantiles(c.Data)
 	case "figures":
-		err = d.figures(c.Data.Views[i])
+		err = d.metrics(c.Data.Views[i])
 	}
 	if err != nil {
-		return nil, fmt.Errorf("benchreport: chart %q: %w", c.Title, err)
+		return nil, fmt.Errorf("report: chart %q: %w", c.Title, err)
 	}
 	return d.render()
 }
@@ -127,11 +124,11 @@ func (c chart) svg(i int) ([]byte, error) {
 type drawing struct {
 	plot   *plot.Plot
 	legend plot.Legend
-	lines  int // of the legend
+	lines  int // legend entries
 	height vg.Length
 }
 
-const pictureWidth = 720 // points
+const imageWidth = 720 // points
 
 func newDrawing(title string) *drawing {
 	d := &drawing{plot: plot.New(), legend: plot.NewLegend(), height: 330}
@@ -156,8 +153,8 @@ func newDrawing(title string) *drawing {
 
 func gray(level uint8) color.Color { return color.RGBA{R: level, G: level, B: level, A: 0xff} }
 
-// ink is the color of a series, as the page has it in the light.
-func ink(i int) color.RGBA {
+// seriesColor returns the color of series i, from the page's light theme.
+func seriesColor(i int) color.RGBA {
 	all := []color.RGBA{
 		{0x2f, 0x6f, 0xc4, 0xff}, {0xc8, 0x64, 0x1b, 0xff}, {0x1f, 0x8f, 0x6b, 0xff}, {0x8a, 0x4f, 0xbf, 0xff},
 		{0xb3, 0x89, 0x2b, 0xff}, {0xc0, 0x3a, 0x5b, 0xff}, {0x3a, 0x94, 0xad, 0xff}, {0x6b, 0x76, 0x86, 0xff},
@@ -165,15 +162,15 @@ func ink(i int) color.RGBA {
 	return all[i%len(all)]
 }
 
-// label is text that is short enough to leave room for a plot.
-func label(s string) string {
-	const most = 44
-	if humanize.Columns(s) <= most {
+// truncateLabel shortens s to leave room for the plot.
+func truncateLabel(s string) string {
+	const largest = 44
+	if humanize.Columns(s) <= largest {
 		return s
 	}
 	short := ""
 	for _, r := range s {
-		if humanize.Columns(short)+humanize.Columns(string(r)) >= most {
+		if humanize.Columns(short)+humanize.Columns(string(r)) >= largest {
 			break
 		}
 		short += string(r)
@@ -182,14 +179,14 @@ func label(s string) string {
 }
 
 func (d *drawing) entry(name string, t ...plot.Thumbnailer) {
-	d.legend.Add(label(name), t...)
+	d.legend.Add(truncateLabel(name), t...)
 	d.lines++
 }
 
 func (d *drawing) render() ([]byte, error) {
 	row := d.legend.TextStyle.FontExtents().Height + d.legend.Padding
 	below := vg.Length(d.lines)*row + 18
-	canvas := vgsvg.New(pictureWidth, d.height+below)
+	canvas := vgsvg.New(imageWidth, d.height+below)
 	area := draw.New(canvas)
 	area.SetColor(color.White)
 	area.Fill(area.Path())
@@ -197,14 +194,14 @@ func (d *drawing) render() ([]byte, error) {
 	d.legend.Draw(draw.Crop(area, 60, 0, 0, below-8-area.Max.Y))
 	var b bytes.Buffer
 	if _, err := canvas.WriteTo(&b); err != nil {
-		return nil, fmt.Errorf("benchreport: picture: %w", err)
+		return nil, fmt.Errorf("report: render chart: %w", err)
 	}
-	// The fonts of other systems that are as wide as those it was laid out for.
+	// Add metric-compatible fallback fonts.
 	return bytes.ReplaceAll(b.Bytes(), []byte("font-family:Liberation Sans;"), []byte("font-family:Liberation Sans,Arial,Helvetica,sans-serif;")), nil
 }
 
-// described puts words into a picture for who cannot see it.
-func described(svg []byte, title, summary string) []byte {
+// withAltText adds a title and a description to an SVG.
+func withAltText(svg []byte, title, summary string) []byte {
 	head := bytes.Index(svg, []byte("<svg"))
 	if head < 0 {
 		return svg
@@ -214,8 +211,8 @@ func described(svg []byte, title, summary string) []byte {
 	return bytes.Join([][]byte{svg[:at], []byte(words), svg[at:]}, nil)
 }
 
-// logTicks marks 1, 2 and 5 of each power of ten on an axis of logarithms, or the
-// powers alone where there are many.
+// logTicks returns ticks for a log10 axis at 1, 2 and 5 times each power of ten, or only
+// at the powers if it spans more than five.
 func logTicks(low, high float64, write func(v float64) string) plot.ConstantTicks {
 	var ticks plot.ConstantTicks
 	steps := []float64{1, 2, 5}
@@ -233,10 +230,10 @@ func logTicks(low, high float64, write func(v float64) string) plot.ConstantTick
 	return ticks
 }
 
-func writeDuration(v float64) string { return quantity(v, "ns") }
+func formatNanoseconds(v float64) string { return quantity(v, "ns") }
 
-// span makes an axis of logarithms wide enough for values above 0.
-func span(axis *plot.Axis, values []float64, write func(v float64) string) {
+// setLogAxis fits a log10 axis to the values, which must be positive.
+func setLogAxis(axis *plot.Axis, values []float64, write func(v float64) string) {
 	low, high := math.Inf(1), math.Inf(-1)
 	for _, v := range values {
 		low, high = min(low, math.Log10(v)), max(high, math.Log10(v))
@@ -246,12 +243,13 @@ func span(axis *plot.Axis, values []float64, write func(v float64) string) {
 	axis.Tick.Marker = logTicks(axis.Min, axis.Max, write)
 }
 
-// rows names the rows of a plot, the first on top, and returns where each stands.
+// rows labels the rows of a plot from the top, and returns a function giving a row's y
+// coordinate.
 func (d *drawing) rows(names []string) func(row int) float64 {
 	at := func(row int) float64 { return float64(len(names) - 1 - row) }
 	var ticks plot.ConstantTicks
 	for i, name := range names {
-		ticks = append(ticks, plot.Tick{Value: at(i), Label: label(name)})
+		ticks = append(ticks, plot.Tick{Value: at(i), Label: truncateLabel(name)})
 	}
 	d.plot.Y.Tick.Marker, d.plot.Y.Tick.Length = ticks, 0
 	d.plot.Y.Min, d.plot.Y.Max = -0.6, float64(len(names))-0.4

@@ -29,26 +29,26 @@ func (d *drawing) cdf(v view) error {
 		if err != nil {
 			return err
 		}
-		line.Color, line.Width = ink(s.Color), 1.75
+		line.Color, line.Width = seriesColor(s.Color), 1.75
 		if s.Color >= 8 {
 			line.Dashes = []vg.Length{5, 3}
 		}
 		d.plot.Add(line)
 		d.entry(s.Name, line)
 	}
-	span(&d.plot.X, values, writeDuration)
+	setLogAxis(&d.plot.X, values, formatNanoseconds)
 	d.plot.Y.Tick.Marker = percentTicks()
 	d.plot.Y.Min, d.plot.Y.Max = 0, 1.02
 	return nil
 }
 
-// parts draws stacked bars and, over them, quantiles with their ranges.
-func (d *drawing) parts(data chartData) error {
+// stackedBars draws stacked bars overlaid with quantiles and their intervals.
+func (d *drawing) stackedBars(data chartData) error {
 	at := d.rows(data.Rows)
-	d.plot.Title.Text += "\n(lines through a mark: 95 % confidence)"
-	d.plot.X.Min, d.plot.X.Tick.Marker = 0, roundTicks{writeDuration}
+	d.plot.Title.Text += "\n(error bars: 95 % confidence)"
+	d.plot.X.Min, d.plot.X.Tick.Marker = 0, roundTicks{formatNanoseconds}
 	var below *plotter.BarChart
-	for i, p := range data.Parts {
+	for i, p := range data.Segments {
 		values := make(plotter.Values, len(data.Rows))
 		for row, v := range p.Values {
 			values[len(values)-1-row] = v
@@ -57,7 +57,7 @@ func (d *drawing) parts(data chartData) error {
 		if err != nil {
 			return err
 		}
-		bars.Horizontal, bars.Color, bars.LineStyle.Width = true, ink(i), 0
+		bars.Horizontal, bars.Color, bars.LineStyle.Width = true, seriesColor(i), 0
 		if below != nil {
 			bars.StackOn(below)
 		}
@@ -65,42 +65,41 @@ func (d *drawing) parts(data chartData) error {
 		d.plot.Add(bars)
 		d.entry(p.Name+", mean", bars)
 	}
-	return d.marks(data.Spots, " of the "+data.Whole, at, len(data.Parts))
+	return d.markers(data.Markers, " of the "+data.Whole, at, len(data.Segments))
 }
 
-// spread draws the quantiles of one timing in each row.
-func (d *drawing) spread(data chartData) error {
-	return d.marks(d.scaled(data.Spots, "ns"), "", d.rows(data.Rows), 0)
+// quantiles draws the quantiles of one distribution per row.
+func (d *drawing) quantiles(data chartData) error {
+	return d.markers(d.scaled(data.Markers, "ns"), "", d.rows(data.Rows), 0)
 }
 
-// figures draws one metric of all cells, and faintly the rounds that it was made
-// of.
-func (d *drawing) figures(v view) error {
+// metrics draws one metric of all cells, with its samples in gray.
+func (d *drawing) metrics(v view) error {
 	d.plot.Title.Text = v.Name
 	at := d.rows(v.Rows)
-	spots := d.scaled(v.Spots, v.Unit)
+	markers := d.scaled(v.Markers, v.Unit)
 	var rounds plotter.XYs
-	for _, s := range spots {
+	for _, s := range markers {
 		for _, x := range s.Samples {
 			rounds = append(rounds, plotter.XY{X: x, Y: at(s.Row)})
 		}
 	}
 	if len(rounds) > 0 {
-		faint, err := plotter.NewScatter(rounds)
+		dots, err := plotter.NewScatter(rounds)
 		if err != nil {
 			return err
 		}
-		faint.GlyphStyle = draw.GlyphStyle{Color: gray(0xb0), Radius: 2, Shape: draw.CircleGlyph{}}
-		d.plot.Add(faint)
+		dots.GlyphStyle = draw.GlyphStyle{Color: gray(0xb0), Radius: 2, Shape: draw.CircleGlyph{}}
+		d.plot.Add(dots)
 	}
-	return d.marks(spots, "", at, 0)
+	return d.markers(markers, "", at, 0)
 }
 
-// scaled sets the axis for spots and returns them as they lie on it: logarithms,
-// unless one of the values has none.
-func (d *drawing) scaled(spots []spot, unit string) []spot {
+// scaled configures the x axis and returns the markers in its coordinates. The axis is
+// logarithmic if all values are positive.
+func (d *drawing) scaled(markers []marker, unit string) []marker {
 	var values []float64
-	for _, s := range spots {
+	for _, s := range markers {
 		values = append(append(values, s.Value), s.Samples...)
 		if s.Low != 0 || s.High != 0 {
 			values = append(values, s.Low, s.High)
@@ -109,10 +108,10 @@ func (d *drawing) scaled(spots []spot, unit string) []spot {
 	write := func(v float64) string { return quantity(v, unit) }
 	if len(values) == 0 || slices.Min(values) <= 0 { // no values: too few samples for a quantile
 		d.plot.X.Min, d.plot.X.Tick.Marker = 0, roundTicks{write}
-		return spots
+		return markers
 	}
-	span(&d.plot.X, values, write)
-	all := slices.Clone(spots)
+	setLogAxis(&d.plot.X, values, write)
+	all := slices.Clone(markers)
 	for i, s := range all {
 		all[i].Value, all[i].Samples = math.Log10(s.Value), nil
 		if s.Low != 0 || s.High != 0 {
@@ -125,33 +124,34 @@ func (d *drawing) scaled(spots []spot, unit string) []spot {
 	return all
 }
 
-// marks draws spots, those of one name alike; about ends their names in the legend.
-func (d *drawing) marks(spots []spot, about string, at func(int) float64, color int) error {
+// markers draws the markers in one style per name. suffix is appended to their legend
+// entries.
+func (d *drawing) markers(markers []marker, suffix string, at func(int) float64, color int) error {
 	var names []string
-	for _, s := range spots {
+	for _, s := range markers {
 		if !slices.Contains(names, s.Name) {
 			names = append(names, s.Name)
 		}
 	}
 	for i, name := range names {
-		if err := d.marksOf(spots, name, name+about, at, ink(color+i), i); err != nil {
+		if err := d.namedMarkers(markers, name, name+suffix, at, seriesColor(color+i), i); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ranges are points with their distances to the ends of their ranges.
-type ranges struct {
+// errorBars are points with their distances to the ends of their intervals.
+type errorBars struct {
 	plotter.XYs
 	plotter.XErrors
 }
 
-// marksOf draws the spots of one name.
-func (d *drawing) marksOf(spots []spot, name, entry string, at func(int) float64, c color.Color, shape int) error {
+// namedMarkers draws the markers with the given name.
+func (d *drawing) namedMarkers(markers []marker, name, entry string, at func(int) float64, c color.Color, shape int) error {
 	var all plotter.XYs
-	var known ranges
-	for _, s := range spots {
+	var known errorBars
+	for _, s := range markers {
 		if s.Name != name {
 			continue
 		}
@@ -180,7 +180,7 @@ func (d *drawing) marksOf(spots []spot, name, entry string, at func(int) float64
 	return nil
 }
 
-// roundTicks marks a linear axis at about six round values.
+// roundTicks puts about six ticks at round values on a linear axis.
 type roundTicks struct{ write func(float64) string }
 
 // Ticks implements plot.Ticker.
@@ -211,18 +211,18 @@ func (r roundTicks) Ticks(low, high float64) []plot.Tick {
 // front draws lease settings as bubbles and joins those on the front.
 func (d *drawing) front(data chartData) error {
 	var xs []float64
-	ys := []float64{data.Floor}
-	y := func(p point) float64 { return math.Log10(max(p.Y, data.Floor)) }
+	ys := []float64{data.ZeroLevel}
+	y := func(p point) float64 { return math.Log10(max(p.Y, data.ZeroLevel)) }
 	for i, line := range data.Lines {
 		var joined plotter.XYs
 		var named plotter.XYLabels
 		for _, p := range line.Points {
-			xs, ys = append(xs, p.X), append(ys, max(p.Y, data.Floor))
+			xs, ys = append(xs, p.X), append(ys, max(p.Y, data.ZeroLevel))
 			if p.Front {
 				at := plotter.XY{X: math.Log10(p.X), Y: y(p)}
 				joined = append(joined, at)
 				short := strings.NewReplacer(labelTTL+" ", "", labelRenew+" ", "", ", ", " / ").Replace(p.Name)
-				named.XYs, named.Labels = append(named.XYs, at), append(named.Labels, label(short))
+				named.XYs, named.Labels = append(named.XYs, at), append(named.Labels, truncateLabel(short))
 			}
 		}
 		slices.SortFunc(joined, func(a, b plotter.XY) int { return cmp.Or(cmp.Compare(a.X, b.X), cmp.Compare(b.Y, a.Y)) })
@@ -231,10 +231,10 @@ func (d *drawing) front(data chartData) error {
 			if err != nil {
 				return err
 			}
-			l.Color, l.Width = ink(i), 1.25
+			l.Color, l.Width = seriesColor(i), 1.25
 			d.plot.Add(l)
 		}
-		if err := d.bubbles(line, data.Size, y, ink(i)); err != nil {
+		if err := d.bubbles(line, data.Size, y, seriesColor(i)); err != nil {
 			return err
 		}
 		if len(joined) > 0 {
@@ -251,20 +251,20 @@ func (d *drawing) front(data chartData) error {
 		}
 	}
 	d.height = 430
-	d.plot.Title.Text += "\n(larger: more requests; ring: predicted; line: what no other setting beats)"
-	span(&d.plot.X, xs, writeDuration)
-	span(&d.plot.Y, ys, func(v float64) string {
-		if v <= data.Floor*1.01 {
+	d.plot.Title.Text += "\n(larger: more requests; ring: predicted; line: Pareto front)"
+	setLogAxis(&d.plot.X, xs, formatNanoseconds)
+	setLogAxis(&d.plot.Y, ys, func(v float64) string {
+		if v <= data.ZeroLevel*1.01 {
 			return "0"
 		}
 		return humanize.Number(v)
 	})
-	d.plot.X.Label.Text, d.plot.Y.Label.Text = data.Names[0], data.Names[1]
+	d.plot.X.Label.Text, d.plot.Y.Label.Text = data.AxisLabels[0], data.AxisLabels[1]
 	return nil
 }
 
-// bubbles draws settings, larger where a setting costs more requests.
-func (d *drawing) bubbles(line setting, size [2]float64, y func(point) float64, c color.RGBA) error {
+// bubbles draws settings, sized by their request rate.
+func (d *drawing) bubbles(line frontLine, size [2]float64, y func(point) float64, c color.RGBA) error {
 	var at plotter.XYs
 	for _, p := range line.Points {
 		at = append(at, plotter.XY{X: math.Log10(p.X), Y: y(p)})

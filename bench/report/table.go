@@ -13,12 +13,12 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// none stands where there is no value.
+// none is the placeholder for a missing value.
 const none = "-"
 
 type fact struct{ Name, Value string }
 
-// table is what a terminal and a page show alike.
+// table is the content of a table, shared by the text and HTML reports.
 type table struct {
 	Title   string
 	Columns []column
@@ -30,24 +30,24 @@ type column struct {
 	Number bool
 }
 
-// entry is a value and, under it, the range in which it lies with 95 % confidence.
+// entry is a value and its 95% confidence interval, which is shown below it.
 type entry struct{ Text, Range string }
 
-// cleaned is r with its foreign text on one line each, without control characters
-// and without what would reorder the text around it.
-func cleaned(r *bench.Result) *bench.Result {
+// sanitized returns a copy of r whose strings have no newlines, control characters or
+// bidirectional overrides.
+func sanitized(r *bench.Result) *bench.Result {
 	c := *r
 	for _, s := range []*string{&c.Command, &c.Commit, &c.Advice, &c.Machine.OS, &c.Machine.Arch, &c.Machine.CPU, &c.Machine.Go} {
 		*s = humanize.Line(*s)
 	}
-	c.Notes = lines(r.Notes)
+	c.Notes = sanitizeAll(r.Notes)
 	c.Cells = slices.Clone(r.Cells)
 	for i := range c.Cells {
 		one := &c.Cells[i]
-		one.Name, one.Notes = humanize.Line(one.Name), lines(one.Notes)
+		one.Name, one.Notes = humanize.Line(one.Name), sanitizeAll(one.Notes)
 		one.Labels, one.Metrics, one.Distributions = slices.Clone(one.Labels), slices.Clone(one.Metrics), slices.Clone(one.Distributions)
 		for j := range one.Labels {
-			one.Labels[j] = bench.Label{Key: humanize.Line(one.Labels[j].Key), Value: readable(humanize.Line(one.Labels[j].Value))}
+			one.Labels[j] = bench.Label{Key: humanize.Line(one.Labels[j].Key), Value: roundDuration(humanize.Line(one.Labels[j].Value))}
 		}
 		for j := range one.Metrics {
 			one.Metrics[j].Name, one.Metrics[j].Unit = humanize.Line(one.Metrics[j].Name), humanize.Line(one.Metrics[j].Unit)
@@ -59,16 +59,15 @@ func cleaned(r *bench.Result) *bench.Result {
 	return &c
 }
 
-// readable is a label as it is or, if it is a length of time, that with three
-// digits: a third of two seconds is 667ms.
-func readable(label string) string {
+// roundDuration rounds a label to three digits if it is a duration.
+func roundDuration(label string) string {
 	if d, err := time.ParseDuration(label); err == nil && d != 0 {
 		return humanize.Duration(d)
 	}
 	return label
 }
 
-func lines(texts []string) []string {
+func sanitizeAll(texts []string) []string {
 	var all []string
 	for _, s := range texts {
 		all = append(all, humanize.Line(s))
@@ -76,39 +75,38 @@ func lines(texts []string) []string {
 	return all
 }
 
-// Titles of results, by their kind.
 func title(r *bench.Result) string {
 	switch r.Kind {
 	case bench.Acquire:
-		return "What an acquire costs"
+		return "Acquire latency"
 	case bench.Failover:
-		return "How long until another client holds the lock of one that failed"
-	case bench.Sweep:
-		return "What a lease setting costs"
-	case bench.Compare:
-		return "Locks side by side"
+		return "Failover time"
+	case bench.Tune:
+		return "Lease setting trade-offs"
+	case bench.Peers:
+		return "Comparison with other lock libraries"
 	case bench.Machines:
-		return "How long a lock takes from one machine to another"
+		return "Hand-off and failover between machines"
 	}
 	return string(r.Kind)
 }
 
-// facts are the head of a report: what all cells have in common, and where they
-// were measured.
+// facts returns the header of a report: the labels that all cells share, and the details
+// of the run.
 func facts(r *bench.Result) []fact {
 	all := commonLabels(r.Cells)
 	all = append(all, fact{"cells", humanize.Count(int64(len(r.Cells)))}, fact{"command", r.Command})
 	if r.Commit != "" {
 		all = append(all, fact{"commit", r.Commit})
 	}
-	all = append(all, fact{"machine", machine(r.Machine)})
+	all = append(all, fact{"machine", describeMachine(r.Machine)})
 	if !r.Date.IsZero() {
 		all = append(all, fact{"date", r.Date.UTC().Format("2006-01-02 15:04 UTC")})
 	}
 	return all
 }
 
-func machine(m bench.Machine) string {
+func describeMachine(m bench.Machine) string {
 	var words []string
 	if m.CPU != "" {
 		words = append(words, m.CPU)
@@ -120,7 +118,7 @@ func machine(m bench.Machine) string {
 	return strings.Join(slices.DeleteFunc(words, func(w string) bool { return w == "" }), ", ")
 }
 
-// labelKeys are the labels of all cells, in the order in which they first come.
+// labelKeys returns the label keys of all cells, in order of appearance.
 func labelKeys(cells []bench.Cell) []string {
 	var keys []string
 	for _, c := range cells {
@@ -133,7 +131,7 @@ func labelKeys(cells []bench.Cell) []string {
 	return keys
 }
 
-// varies tells whether a label differs between cells.
+// varies reports whether a label differs between cells.
 func varies(cells []bench.Cell, key string) bool {
 	return slices.ContainsFunc(cells, func(c bench.Cell) bool { return c.Label(key) != cells[0].Label(key) })
 }
@@ -148,13 +146,13 @@ func commonLabels(cells []bench.Cell) []fact {
 	return common
 }
 
-// settingKeys are the labels that tell the cells apart, or nil if they do not:
-// then only the names of the cells do.
+// settingKeys returns the labels that vary between cells, or nil if they do not identify
+// each cell.
 func settingKeys(cells []bench.Cell) []string {
 	keys := slices.DeleteFunc(labelKeys(cells), func(key string) bool { return !varies(cells, key) })
 	seen := make(map[string]bool)
 	for _, c := range cells {
-		id := fmt.Sprintf("%q", values(c, keys))
+		id := fmt.Sprintf("%q", labelValues(c, keys))
 		if seen[id] {
 			return nil
 		}
@@ -163,14 +161,13 @@ func settingKeys(cells []bench.Cell) []string {
 	return keys
 }
 
-// chartKeys are as many of the settingKeys as tell the cells apart: a chart has
-// little room, and the tables have the rest.
+// chartKeys returns the shortest prefix of settingKeys that identifies each cell.
 func chartKeys(cells []bench.Cell) []string {
 	keys := settingKeys(cells)
 	for len(keys) > 1 {
 		seen := make(map[string]bool)
 		for _, c := range cells {
-			seen[fmt.Sprintf("%q", values(c, keys[:len(keys)-1]))] = true
+			seen[fmt.Sprintf("%q", labelValues(c, keys[:len(keys)-1]))] = true
 		}
 		if len(seen) < len(cells) {
 			break
@@ -180,7 +177,7 @@ func chartKeys(cells []bench.Cell) []string {
 	return keys
 }
 
-func values(c bench.Cell, keys []string) []string {
+func labelValues(c bench.Cell, keys []string) []string {
 	var all []string
 	for _, key := range keys {
 		all = append(all, c.Label(key))
@@ -188,7 +185,7 @@ func values(c bench.Cell, keys []string) []string {
 	return all
 }
 
-// shortName is a cell for the legend of a chart: what tells it apart.
+// shortName names a cell by the given labels, for a legend.
 func shortName(c bench.Cell, keys []string) string {
 	var words []string
 	for _, key := range keys {
@@ -202,8 +199,8 @@ func shortName(c bench.Cell, keys []string) string {
 	return cmp.Or(strings.Join(words, ", "), c.Name)
 }
 
-// begin starts a table with the columns that name a cell.
-func begin(title string, keys []string) table {
+// newTable returns a table with the columns that identify a cell.
+func newTable(title string, keys []string) table {
 	t := table{Title: title}
 	for _, key := range keys {
 		t.Columns = append(t.Columns, column{Name: key})
@@ -214,25 +211,25 @@ func begin(title string, keys []string) table {
 	return t
 }
 
-func names(c bench.Cell, keys []string) []entry {
+func rowLabels(c bench.Cell, keys []string) []entry {
 	if len(keys) == 0 {
 		return []entry{{Text: c.Name}}
 	}
 	var row []entry
-	for _, v := range values(c, keys) {
+	for _, v := range labelValues(c, keys) {
 		row = append(row, entry{Text: cmp.Or(v, none)})
 	}
 	return row
 }
 
-// tables are all figures of a result.
+// tables returns all tables of a result.
 func tables(r *bench.Result) []table {
-	if side := sideBySide(r); side != nil {
+	if side := peerTables(r); side != nil {
 		return side
 	}
 	keys := settingKeys(r.Cells)
 	var all []table
-	for _, t := range []table{metricTable(r, keys), timingTable(r, keys)} {
+	for _, t := range []table{metricTable(r, keys), latencyTable(r, keys)} {
 		if len(t.Rows) > 0 {
 			all = append(all, t)
 		}
@@ -240,8 +237,8 @@ func tables(r *bench.Result) []table {
 	return all
 }
 
-// kinds are the metrics of all cells, as far as they differ in name or unit.
-func kinds(cells []bench.Cell) []bench.Metric {
+// distinctMetrics returns the first metric of each name and unit.
+func distinctMetrics(cells []bench.Cell) []bench.Metric {
 	var all []bench.Metric
 	for _, c := range cells {
 		for _, m := range c.Metrics {
@@ -254,8 +251,8 @@ func kinds(cells []bench.Cell) []bench.Metric {
 }
 
 func metricTable(r *bench.Result, keys []string) table {
-	t := begin("Figures", keys)
-	columns := kinds(r.Cells)
+	t := newTable("Metrics", keys)
+	columns := distinctMetrics(r.Cells)
 	for _, m := range columns {
 		t.Columns = append(t.Columns, column{Name: heading(m), Number: true})
 	}
@@ -263,7 +260,7 @@ func metricTable(r *bench.Result, keys []string) table {
 		if len(c.Metrics) == 0 {
 			continue
 		}
-		row := names(c, keys)
+		row := rowLabels(c, keys)
 		for _, k := range columns {
 			e := entry{Text: none}
 			if m, ok := c.Metric(k.Name); ok && m.Unit == k.Unit {
@@ -276,11 +273,11 @@ func metricTable(r *bench.Result, keys []string) table {
 	return t
 }
 
-// heading is a metric with its unit and which way is better. A unit that each
-// value shows, or that the name says already, is not said again.
+// heading returns a metric's name, unit and direction. It omits a unit that the name or
+// the values already show.
 func heading(m bench.Metric) string {
 	words := m.Name
-	if m.Unit != "" && m.Unit != "ns" && m.Unit != unitRatio && !said(m) {
+	if m.Unit != "" && m.Unit != "ns" && m.Unit != unitRatio && !nameHasUnit(m) {
 		words += " " + m.Unit
 	}
 	switch m.Better {
@@ -292,7 +289,7 @@ func heading(m bench.Metric) string {
 	return words
 }
 
-func said(m bench.Metric) bool {
+func nameHasUnit(m bench.Metric) bool {
 	return strings.Contains(m.Name, m.Unit) || strings.HasPrefix(m.Unit, "1/") && strings.HasSuffix(m.Name, m.Unit[1:])
 }
 
@@ -307,7 +304,7 @@ func metricEntry(m bench.Metric) entry {
 	return e
 }
 
-// quantity writes a value in its unit.
+// quantity formats a value in the given unit.
 func quantity(v float64, unit string) string {
 	switch {
 	case math.IsNaN(v) || math.IsInf(v, 0):
@@ -322,13 +319,14 @@ func quantity(v float64, unit string) string {
 
 func ns(v int64) string { return humanize.Duration(time.Duration(v)) }
 
-// shares are the quantiles that any distribution keeps, rising.
-func shares(cells []bench.Cell) []float64 {
+// quantileFractions returns the quantiles that occur in any distribution, in ascending
+// order.
+func quantileFractions(cells []bench.Cell) []float64 {
 	var all []float64
 	for _, c := range cells {
 		for _, d := range c.Distributions {
 			for _, q := range d.Quantiles {
-				all = append(all, q.Share)
+				all = append(all, q.Fraction)
 			}
 		}
 	}
@@ -336,24 +334,24 @@ func shares(cells []bench.Cell) []float64 {
 	return slices.Compact(all)
 }
 
-// shareName is "p50" for 0.5 and "p99.9" for 0.999.
-func shareName(share float64) string {
-	return "p" + strconv.FormatFloat(math.Round(share*1e8)/1e6, 'f', -1, 64)
+// percentileName returns "p50" for 0.5 and "p99.9" for 0.999.
+func percentileName(fraction float64) string {
+	return "p" + strconv.FormatFloat(math.Round(fraction*1e8)/1e6, 'f', -1, 64)
 }
 
-func timingTable(r *bench.Result, keys []string) table {
-	t := begin(timings, keys)
+func latencyTable(r *bench.Result, keys []string) table {
+	t := newTable(latencyTitle, keys)
 	t.Columns = append(t.Columns, column{Name: "what"}, column{Name: "count", Number: true})
-	quantiles := shares(r.Cells)
-	for _, share := range quantiles {
-		t.Columns = append(t.Columns, column{Name: shareName(share), Number: true})
+	quantiles := quantileFractions(r.Cells)
+	for _, fraction := range quantiles {
+		t.Columns = append(t.Columns, column{Name: percentileName(fraction), Number: true})
 	}
 	t.Columns = append(t.Columns, column{Name: "max", Number: true}, column{Name: "mean", Number: true})
 	for _, c := range r.Cells {
 		for _, d := range c.Distributions {
-			row := append(names(c, keys), entry{Text: d.Name}, entry{Text: humanize.Count(d.Count)})
-			for _, share := range quantiles {
-				q, ok := d.Quantile(share)
+			row := append(rowLabels(c, keys), entry{Text: d.Name}, entry{Text: humanize.Count(d.Count)})
+			for _, fraction := range quantiles {
+				q, ok := d.Quantile(fraction)
 				row = append(row, quantileEntry(q, ok))
 			}
 			t.Rows = append(t.Rows, append(row, entry{Text: ns(d.Max)}, entry{Text: quantity(d.Mean, "ns")}))
@@ -373,7 +371,7 @@ func quantileEntry(q bench.Quantile, ok bool) entry {
 	return e
 }
 
-// notes are those of the result and of its cells.
+// notes returns the notes of the result and of its cells.
 func notes(r *bench.Result) []string {
 	all := slices.Clone(r.Notes)
 	for _, c := range r.Cells {
@@ -384,8 +382,8 @@ func notes(r *bench.Result) []string {
 	return all
 }
 
-// key explains the signs in the tables.
-const key = "↓ lower is better, ↑ higher is better; under a value, where it lies with 95 % confidence."
+// legend explains the notation of the tables.
+const legend = "↓ lower is better, ↑ higher is better; ranges are 95 % confidence intervals."
 
-// timings is the title of the table of distributions.
-const timings = "Timings"
+// latencyTitle is the title of the table of distributions.
+const latencyTitle = "Latencies"

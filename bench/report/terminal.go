@@ -13,23 +13,22 @@ import (
 )
 
 const (
-	leastWidth = 60
-	mostWidth  = 200
-	// between is what the table writer puts around the text of a column.
-	between = 2
-	// narrowest is how narrow a heading may be broken, and longestWord how long a
-	// word in it may be to stay in one piece.
-	narrowest   = 14
-	longestWord = 24
+	minWidth = 60
+	maxWidth = 200
+	// columnPadding is the space that go-pretty adds around a column.
+	columnPadding = 2
+	// A heading is not wrapped to less than minHeadingWidth, and words up to
+	// maxUnbrokenWord are not split.
+	minHeadingWidth = 14
+	maxUnbrokenWord = 24
 )
 
-// Terminal writes r for people, in lines of at most width columns; under 60
-// counts as 60, over 200 as 200. Only a command to paste may be longer, for it
-// is never broken. A table that is too wide is continued in a further one. The
-// error is that of w.
+// Terminal writes r as text. Lines are at most width columns, clamped to between 60 and
+// 200, except for the command line, which is never wrapped. A table that is too wide is
+// split.
 func Terminal(w io.Writer, r *bench.Result, width int) error {
-	r = cleaned(r)
-	t := terminal{width: min(max(width, leastWidth), mostWidth)}
+	r = sanitized(r)
+	t := terminal{width: min(max(width, minWidth), maxWidth)}
 	t.wrapped("", title(r))
 	all := facts(r)
 	label := 0
@@ -53,9 +52,9 @@ func Terminal(w io.Writer, r *bench.Result, width int) error {
 	}
 	t.line("")
 	if len(figures) == 0 {
-		t.wrapped("", "There are no figures in this result.")
+		t.wrapped("", "This result has no measurements.")
 	} else {
-		t.wrapped("", key)
+		t.wrapped("", legend)
 	}
 	for _, note := range notes(r) {
 		t.wrapped("- ", note)
@@ -65,7 +64,7 @@ func Terminal(w io.Writer, r *bench.Result, width int) error {
 		t.wrapped("Advice: ", r.Advice)
 	}
 	if _, err := io.WriteString(w, t.b.String()); err != nil {
-		return fmt.Errorf("benchreport: write: %w", err)
+		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil
 }
@@ -77,8 +76,7 @@ type terminal struct {
 
 func (t *terminal) line(s string) { t.b.WriteString(strings.TrimRight(s, " ") + "\n") }
 
-// wrapped writes text in as many lines as it needs, the first after a head and
-// the others under its beginning.
+// wrapped writes s after head, wrapped with a hanging indent.
 func (t *terminal) wrapped(head, s string) {
 	left := humanize.Columns(head)
 	if left > t.width/2 {
@@ -94,23 +92,22 @@ func (t *terminal) wrapped(head, s string) {
 	}
 }
 
-// brokenHeading writes a heading in lines about as wide as what is under it. The
-// arrow at its end stays beside a word.
-func brokenHeading(s string, width int) string {
+// wrapHeading wraps a heading to about width, keeping its arrow next to the last word.
+func wrapHeading(s string, width int) string {
 	arrow := ""
 	for _, one := range []string{" ↓", " ↑"} {
 		if text, ok := strings.CutSuffix(s, one); ok {
 			s, arrow = text, one
 		}
 	}
-	longest := narrowest
+	longest := minHeadingWidth
 	for word := range strings.FieldsSeq(s) {
 		longest = max(longest, humanize.Columns(word))
 	}
-	return humanize.Wrap(s, max(width-humanize.Columns(arrow), min(longest, longestWord))) + arrow
+	return humanize.Wrap(s, max(width-humanize.Columns(arrow), min(longest, maxUnbrokenWord))) + arrow
 }
 
-// cellText is what stands in a column of a table: a few lines.
+// cellText returns the wrapped text of a table cell.
 func cellText(e entry, width int) string {
 	s := humanize.Wrap(e.Text, width)
 	if e.Range != "" {
@@ -119,16 +116,16 @@ func cellText(e entry, width int) string {
 	return s
 }
 
-func widest(s string) int {
-	most := 0
+func maxLineWidth(s string) int {
+	largest := 0
 	for line := range strings.SplitSeq(s, "\n") {
-		most = max(most, humanize.Columns(line))
+		largest = max(largest, humanize.Columns(line))
 	}
-	return most
+	return largest
 }
 
-// table writes the columns that name a row and as many others as fit beside
-// them, and again with the others until all are written.
+// table writes a table in as many parts as the width requires, repeating the label columns
+// in each.
 func (t *terminal) table(one table) {
 	named := 0
 	for named < len(one.Columns) && !one.Columns[named].Number {
@@ -136,7 +133,7 @@ func (t *terminal) table(one table) {
 	}
 	limit, wide, fits := t.widths(one, named)
 	if !fits {
-		one, named = merged(one, named), 1
+		one, named = mergeLabels(one, named), 1
 		limit, wide, _ = t.widths(one, named)
 	}
 	heading := one.Title
@@ -144,11 +141,11 @@ func (t *terminal) table(one table) {
 		columns := make([]int, 0, len(one.Columns))
 		room := t.width
 		for i := range named {
-			columns, room = append(columns, i), room-wide[i]-between
+			columns, room = append(columns, i), room-wide[i]-columnPadding
 		}
 		to := from
-		for to < len(one.Columns) && (to == from || room >= wide[to]+between) {
-			columns, room = append(columns, to), room-wide[to]-between
+		for to < len(one.Columns) && (to == from || room >= wide[to]+columnPadding) {
+			columns, room = append(columns, to), room-wide[to]-columnPadding
 			to++
 		}
 		t.line(heading)
@@ -158,9 +155,8 @@ func (t *terminal) table(one table) {
 	}
 }
 
-// merged puts all that names a row into one column, for a table with more names
-// than there is room for.
-func merged(one table, named int) table {
+// mergeLabels joins the label columns into one, for when they do not fit.
+func mergeLabels(one table, named int) table {
 	m := table{Title: one.Title, Columns: append([]column{{Name: "setting"}}, one.Columns[named:]...)}
 	for _, row := range one.Rows {
 		var words []string
@@ -174,29 +170,29 @@ func merged(one table, named int) table {
 	return m
 }
 
-// widths are those of the columns, if no value is wider than limit. What names a
-// row takes half of a line at most and is broken to do so, as long as that fits.
+// widths returns the column widths and the limit at which values are wrapped. It lowers
+// the limit until the label columns fit in half a line, and reports whether they do.
 func (t *terminal) widths(one table, named int) (limit int, wide []int, fits bool) {
-	for limit = t.width/2 - between; ; limit = limit * 3 / 4 {
+	for limit = t.width/2 - columnPadding; ; limit = limit * 3 / 4 {
 		wide = make([]int, len(one.Columns))
 		total := 0
 		for i, c := range one.Columns {
 			for _, row := range one.Rows {
-				wide[i] = max(wide[i], widest(cellText(row[i], limit)))
+				wide[i] = max(wide[i], maxLineWidth(cellText(row[i], limit)))
 			}
-			wide[i] = max(wide[i], widest(brokenHeading(c.Name, wide[i])))
+			wide[i] = max(wide[i], maxLineWidth(wrapHeading(c.Name, wide[i])))
 			if i < named {
-				total += wide[i] + between
+				total += wide[i] + columnPadding
 			}
 		}
 		fits = total <= t.width/2
-		if fits || limit <= narrowest {
+		if fits || limit <= minHeadingWidth {
 			return limit, wide, fits
 		}
 	}
 }
 
-// columns writes some of the columns of a table.
+// columns renders the given columns of a table.
 func (t *terminal) columns(one table, columns []int, limit int, wide []int) {
 	w := prettytable.NewWriter()
 	w.SetStyle(prettytable.StyleLight)
@@ -206,7 +202,7 @@ func (t *terminal) columns(one table, columns []int, limit int, wide []int) {
 	var configs []prettytable.ColumnConfig
 	for n, i := range columns {
 		c := one.Columns[i]
-		head = append(head, brokenHeading(c.Name, wide[i]))
+		head = append(head, wrapHeading(c.Name, wide[i]))
 		config := prettytable.ColumnConfig{Number: n + 1, VAlignHeader: text.VAlignBottom}
 		if c.Number {
 			config.Align, config.AlignHeader = text.AlignRight, text.AlignRight

@@ -145,7 +145,7 @@ func TestClocksThatAreHoursApartAreCompared(t *testing.T) {
 	_ = measuring.cmd.Wait()
 	code, says := exitOK, "hand-off"
 	if r, _ := result(t, path); r.Incomplete { // the lock may be faster than what the clocks are known to agree to
-		code, says = exitIncomplete, "hand-off is withheld: half of the"
+		code, says = exitIncomplete, "hand-off is withheld: the median of"
 	}
 	m.ends(measuring, code, says)
 	for _, a := range all {
@@ -155,7 +155,7 @@ func TestClocksThatAreHoursApartAreCompared(t *testing.T) {
 	_, cells := result(t, path)
 	found := map[time.Duration]bool{}
 	for n := range ahead {
-		offset, _ := cells["nats/agent="+strconv.Itoa(n+1)].Metric(remote.OffsetName)
+		offset, _ := cells["nats/agent="+strconv.Itoa(n+1)].Metric(remote.ClockOffsetName)
 		for _, d := range ahead {
 			if offset.Low <= float64(d) && float64(d) <= offset.High && offset.High-offset.Low < float64(time.Second) {
 				found[d] = true
@@ -227,6 +227,6 @@ func TestAnAgentNoticesThatItsCoordinatorWasKilled(t *testing.T) {
 	}
 	_ = coordinator.cmd.Wait()
 	for _, a := range all {
-		m.ends(a, exitCannotRun, "the coordinator has said nothing for 5s")
+		m.ends(a, exitCannotRun, "no request from the coordinator for 5s")
 	}
 }

@@ -233,8 +233,8 @@ func showComparison(w io.Writer, c *bench.Comparison) {
 			ratio = fmt.Sprintf("%.3f", x.Ratio)
 		}
 		verdict := string(x.Verdict)
-		if x.Verdict == bench.Untold {
-			verdict += ": " + x.Why
+		if x.Verdict == bench.Inconclusive {
+			verdict += ": " + x.Reason
 		} else {
 			p = fmt.Sprintf("%.3f", x.P)
 		}

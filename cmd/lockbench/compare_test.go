@@ -18,7 +18,7 @@ func resultWith(t *testing.T, value float64, changes ...func(*bench.Result)) str
 	for i := range 10 {
 		m.Samples = append(m.Samples, value+float64(i))
 	}
-	r := bench.Here(bench.Acquire)
+	r := bench.New(bench.Acquire)
 	r.Cells = []bench.Cell{{Name: "memory/reacquire", Metrics: []bench.Metric{m}}}
 	for _, change := range changes {
 		change(r)

@@ -70,10 +70,10 @@ func (f *machinesFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer conn.Close()
-	c.Conn, c.Build, c.Container = conn, build, bench.NewContainer()
-	c.Tell = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), cli.Line(line)) }
+	c.Conn, c.Build, c.Namespace = conn, build, bench.NewNamespace()
+	c.Log = func(line string) { fmt.Fprintln(cmd.ErrOrStderr(), cli.Line(line)) }
 	var closeAll func() error
-	if c.Candidate, closeAll, err = bench.OpenCandidateIn(cmd.Context(), c.Container, f.lock.backend, f.lock.name, f.lock.settings()); err != nil {
+	if c.Candidate, closeAll, err = bench.OpenCandidateIn(cmd.Context(), c.Namespace, f.lock.backend, f.lock.name, f.lock.settings()); err != nil {
 		return err
 	}
 	bar := out.progress("measuring on " + c.Candidate.Backend)

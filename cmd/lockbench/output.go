@@ -143,7 +143,7 @@ func (o *output) finish(r *bench.Result, errs ...error) error {
 
 // show prints a result. A sweep has a table of its own: a line for each setting.
 func show(w io.Writer, r *bench.Result) error {
-	if r.Kind == bench.Sweep {
+	if r.Kind == bench.Tune {
 		return showSweep(w, r)
 	}
 	return report.Terminal(w, r, width(w))

@@ -72,10 +72,10 @@ func sweepCommand() *cobra.Command {
 	fl.StringVar(&f.renew, "renew", "1/3,1/6", "renewal intervals, comma-separated: fractions of the ttl, or durations")
 	fl.StringVar(&f.clients, "clients", "4", "numbers of clients, comma-separated: one holds the lock, the others wait")
 	fl.StringVar(&f.profiles, "profile", "lan", "profiles, separated by spaces")
-	fl.IntVar(&f.episodes, "episodes", bench.DefaultSweepEpisodes, "number of partitions, pauses, suspends and lost requests of each size to simulate per setting")
-	fl.IntVar(&f.trials, "trials", bench.DefaultSweepTrials, "number of holders to kill per simulated setting")
+	fl.IntVar(&f.episodes, "episodes", bench.DefaultEpisodes, "number of partitions, pauses, suspends and lost requests of each size to simulate per setting")
+	fl.IntVar(&f.trials, "trials", bench.DefaultTrials, "number of holders to kill per simulated setting")
 	fl.IntVar(&f.live, "live", liveByDefault, "number of settings to measure live too, shortest ttl first; 0 on a simulated store")
-	fl.IntVar(&f.liveTrials, "live-trials", bench.DefaultSweepLiveTrials, "number of holders to kill per live measurement")
+	fl.IntVar(&f.liveTrials, "live-trials", bench.DefaultLiveTrials, "number of holders to kill per live measurement")
 	fl.Uint64Var(&f.seed, "seed", 1, "seed of the simulator")
 	fl.StringVar(&f.budget, "max-false-failovers", "1/month", "acceptable rate of false failovers")
 	fl.Float64Var(&f.priceWrite, "price-write", 0, "price of a million DynamoDB write request units")
@@ -83,7 +83,7 @@ func sweepCommand() *cobra.Command {
 	fl.StringVar(&f.priceDate, "price-date", "", "date of these prices, such as 2026-01-31; required with them")
 	fl.StringVar(&f.currency, "currency", "USD", "currency of these prices")
 	fl.IntVar(&f.workers, "workers", min(runtime.GOMAXPROCS(0), mostWorkers), "number of settings to simulate at a time")
-	fl.DurationVar(&f.longest, "longest", bench.DefaultSweepLongest, "refuse settings that would take longer to simulate in all")
+	fl.DurationVar(&f.longest, "longest", bench.DefaultMaxDuration, "refuse settings that would take longer to simulate in all")
 	f.output.register(fl)
 	return cmd
 }
@@ -118,7 +118,7 @@ func (f *sweepFlags) run(cmd *cobra.Command) error {
 	defer out.close()
 	closeAll := func() error { return nil }
 	if !f.simulated() {
-		if c.Target, closeAll, err = openTarget(cmd.Context(), f.backend); err != nil {
+		if c.Backend, closeAll, err = openTarget(cmd.Context(), f.backend); err != nil {
 			return err
 		}
 	}
@@ -127,7 +127,7 @@ func (f *sweepFlags) run(cmd *cobra.Command) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	steps := out.steps()
 	c.Progress = steps.set
-	result, err := bench.MeasureSweep(cmd.Context(), c)
+	result, err := bench.Run(cmd.Context(), c)
 	steps.done()
 	return out.finish(result, err, closeAll())
 }
@@ -135,11 +135,11 @@ func (f *sweepFlags) run(cmd *cobra.Command) error {
 func (f *sweepFlags) simulated() bool { return f.backend == backendSim || f.backend == backendSimPoll }
 
 // config judges all that can be judged without a server.
-func (f *sweepFlags) config(cmd *cobra.Command) (c bench.SweepConfig, err error) {
+func (f *sweepFlags) config(cmd *cobra.Command) (c bench.Config, err error) {
 	given := cmd.Flags().Changed
-	c = bench.SweepConfig{
-		Backend: f.backend, Episodes: f.episodes, Trials: f.trials, Live: f.live, LiveTrials: f.liveTrials, Seed: f.seed,
-		Workers: f.workers, Longest: f.longest,
+	c = bench.Config{
+		BackendName: f.backend, Episodes: f.episodes, Trials: f.trials, Live: f.live, LiveTrials: f.liveTrials, Seed: f.seed,
+		Workers: f.workers, MaxDuration: f.longest,
 		Model:  bench.StoreModel{Watch: f.backend == backendSim, ConflictReturnsCurrent: true},
 		Prices: bench.Prices{ReadPerMillion: f.priceRead, WritePerMillion: f.priceWrite, Date: f.priceDate, Currency: f.currency},
 	}

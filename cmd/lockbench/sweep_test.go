@@ -26,12 +26,12 @@ func TestABadSweepIsRefusedBeforeAnythingIsStarted(t *testing.T) {
 		{[]string{"--ttl", "0s"}, "ttl 0s"},
 		{[]string{"--ttl", "72h"}, "to 24h"},
 		{[]string{"--ttl", "soon"}, `--ttl "soon"`},
-		{[]string{"--renew", "2s"}, "the lock refuses more than a third of the ttl"},
-		{[]string{"--renew", "1/2"}, "the lock refuses more than a third of the ttl"},
+		{[]string{"--renew", "2s"}, "the lock allows at most a third of the ttl"},
+		{[]string{"--renew", "1/2"}, "the lock allows at most a third of the ttl"},
 		{[]string{"--renew", "0"}, "neither a fraction of the ttl"},
-		{[]string{"--clients", "1"}, "nobody takes over"},
+		{[]string{"--clients", "1"}, "needs a waiter"},
 		{[]string{"--clients", "many"}, "--clients"},
-		{[]string{"--profile", " "}, "without any profile"},
+		{[]string{"--profile", " "}, "at least one profile"},
 		{[]string{"--profile", "moon"}, "there are calm, lan"},
 		{[]string{"--profile", "lan,loss=2"}, "--profile"},
 		{[]string{"--episodes", "0"}, "--episodes is 0"},
@@ -61,7 +61,7 @@ func TestASweepPrintsItsTableAndAdvice(t *testing.T) {
 		t.Fatalf("exit code %d\n%s%s", code, stdout, stderr)
 	}
 	for _, want := range []string{
-		"failover p50", "requests/h", "one lock a month", "prices of 2026-01-31", "profile ours (assumed: ", "standing still 12 times a day for 100 ms to 10 s), 4 clients: ",
+		"failover p50", "requests/h", "one lock a month", "prices of 2026-01-31", "profile ours (assumed: ", "paused 12 times a day for 100 ms to 10 s), 4 clients: ",
 		"profile calm (assumed: round trips as measured), 4 clients: ttl 3 s, renew 1 s: p99 failover 3.", "no false failovers", "ttl 6 s, renew 2 s would save",
 	} {
 		if !strings.Contains(stdout, want) {
@@ -69,7 +69,7 @@ func TestASweepPrintsItsTableAndAdvice(t *testing.T) {
 		}
 	}
 	r := resultIn(t, file)
-	if r.Kind != bench.Sweep || len(r.Cells) != 4 || r.Advice == "" || !strings.Contains(r.Command, "--profile 'calm rough,name=ours'") {
+	if r.Kind != bench.Tune || len(r.Cells) != 4 || r.Advice == "" || !strings.Contains(r.Command, "--profile 'calm rough,name=ours'") {
 		t.Errorf("%d cells by %s: %s", len(r.Cells), r.Command, r.Advice)
 	}
 }

@@ -1,7 +1,8 @@
 //go:build unix
 
-// Command scale measures how a sweep grows with its workers, what it costs the server that they share,
-// and from that what a billion seeds take. It runs from the root of the repository, for a minute or two:
+// Command scale measures how a distributed sweep scales with its workers and how much it
+// loads their NATS server, and extrapolates to a billion seeds. Run it from the repository
+// root; it takes a minute or two:
 //
 //	go run -tags lite ./tools/scale -out results/scale.json
 package main
@@ -28,8 +29,8 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-// result is the file.
-type result struct {
+// output is the content of the JSON file.
+type output struct {
 	Schema  string        `json:"schema"`
 	Command string        `json:"command"`
 	Commit  string        `json:"commit"`
@@ -39,7 +40,7 @@ type result struct {
 	Billion billion       `json:"billion"`
 }
 
-// cell is a sweep with a number of workers, each a process with one simulation at a time.
+// cell is one sweep. Each worker is a process that runs one simulation at a time.
 type cell struct {
 	Name              string  `json:"name"`
 	Seeds             int     `json:"seeds"`
@@ -48,7 +49,7 @@ type cell struct {
 	PerSeed           perSeed `json:"per_seed"`
 }
 
-// perSeed is what a seed costs: processor time in nanoseconds, and bytes.
+// perSeed is the cost of one seed, in CPU nanoseconds and bytes.
 type perSeed struct {
 	Worker      float64 `json:"worker_ns"`
 	Server      float64 `json:"server_ns"`
@@ -58,7 +59,7 @@ type perSeed struct {
 	Stored      float64 `json:"stored_bytes"`
 }
 
-// billion is what a billion seeds take on other machines whose cores are like those of this one.
+// billion is the cost of a billion seeds on a fleet with cores like this host's.
 type billion struct {
 	Machines           float64 `json:"machines"`
 	Cores              float64 `json:"cores_of_each"`
@@ -67,7 +68,7 @@ type billion struct {
 	CoreHours float64 `json:"core_hours"`
 	Hours     float64 `json:"hours"`
 	Dollars   float64 `json:"dollars"`
-	// What the server and the coordinator have to keep up with.
+	// The load on the server and the coordinator.
 	SeedsPerSecond   float64 `json:"seeds_per_second"`
 	ReceivedMB       float64 `json:"received_mb_per_second"`
 	SentMB           float64 `json:"sent_mb_per_second"`
@@ -101,15 +102,15 @@ func run(ctx context.Context, out string, seeds int) error {
 	if err := build.Run(); err != nil {
 		return fmt.Errorf("go build: %w", err)
 	}
-	here := bench.Here("")
-	r := result{Schema: "lockproof.scale/v1", Command: "results/make.sh scale", Commit: here.Commit, Date: here.Date, Machine: here.Machine}
+	stamp := bench.New("")
+	r := output{Schema: "lockproof.scale/v1", Command: "results/make.sh scale", Commit: stamp.Commit, Date: stamp.Date, Machine: stamp.Machine}
 	for _, c := range []struct {
 		name           string
 		workers, seeds int
 		flags          []string
 	}{
 		{"workers=1", 1, seeds, nil}, {"workers=2", 2, seeds, nil}, {"workers=4", 4, seeds, nil},
-		// Runs that take a tenth of the time, so that the server and the coordinator have something to do.
+		// Runs a tenth as long, to put measurable load on the server and the coordinator.
 		{"short", 4, 5 * seeds, []string{"--clients", "1"}},
 	} {
 		one := cell{Name: c.name, Seeds: c.seeds}
@@ -127,8 +128,8 @@ func run(ctx context.Context, out string, seeds int) error {
 	return os.WriteFile(out, append(text, '\n'), 0o644)
 }
 
-// extrapolate takes the cost of a seed from a worker that had a core to itself, and that of its result from
-// where results came fast.
+// extrapolate takes the worker cost and traffic from p, a sweep with a single worker, and
+// the server and coordinator cost from short, a sweep with a high rate of results.
 func extrapolate(p, short perSeed) billion {
 	b := billion{Machines: 100, Cores: 8, DollarsPerCoreHour: 0.05}
 	b.CoreHours = 1e9 * p.Worker / float64(time.Hour)
@@ -138,18 +139,19 @@ func extrapolate(p, short perSeed) billion {
 	b.ReceivedMB, b.SentMB = b.SeedsPerSecond*p.Received/1e6, b.SeedsPerSecond*p.Sent/1e6
 	b.ServerCores = b.SeedsPerSecond * short.Server / float64(time.Second)
 	b.CoordinatorCores = b.SeedsPerSecond * short.Coordinator / float64(time.Second)
-	b.StoredGB = p.Stored // 1e9 seeds, in 1e9 bytes
+	b.StoredGB = p.Stored // bytes per seed equal GB per billion seeds
 	return b
 }
 
-// measure runs a sweep on a server in this process, which does nothing else meanwhile.
+// measure runs one sweep. The NATS server is embedded, so this process's CPU time is the
+// server's.
 func (c *cell) measure(ctx context.Context, locksim, dir string, workers int, flags []string) error {
 	token := rand.Text()
 	srv, err := server.NewServer(&server.Options{Authorization: token, Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: filepath.Join(dir, "nats"), NoSigs: true, NoLog: true})
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx) // the coordinator would wait for ever if its workers fail
+	ctx, cancel := context.WithCancel(ctx) // otherwise the coordinator waits forever if its workers fail
 	defer cancel()
 	srv.Start()
 	defer srv.WaitForShutdown()
@@ -157,7 +159,7 @@ func (c *cell) measure(ctx context.Context, locksim, dir string, workers int, fl
 	if !srv.ReadyForConnections(15 * time.Second) {
 		return errors.New("the NATS server did not start")
 	}
-	before, err := used()
+	before, err := selfCPUTime()
 	if err != nil {
 		return err
 	}
@@ -166,17 +168,17 @@ func (c *cell) measure(ctx context.Context, locksim, dir string, workers int, fl
 		cmd.Dir, cmd.Stderr, cmd.Env = dir, stderr, append(os.Environ(), "NATS_URL=nats://"+token+"@"+srv.Addr().String())
 		return cmd
 	}
-	said := &firstWords{ready: make(chan struct{})}
-	coordinator := process(said, append([]string{"start", "--name", "scale", "--seeds", strconv.Itoa(c.Seeds), "--json", "result.json"}, flags...)...)
+	stderrBuf := &readyWriter{ready: make(chan struct{})}
+	coordinator := process(stderrBuf, append([]string{"start", "--name", "scale", "--seeds", strconv.Itoa(c.Seeds), "--json", "result.json"}, flags...)...)
 	if err := coordinator.Start(); err != nil {
 		return err
 	}
 	select {
-	case <-said.ready:
+	case <-stderrBuf.ready:
 	case <-ctx.Done():
 	}
 	var all sync.WaitGroup
-	worked, errs := make([]time.Duration, workers), make([]error, workers)
+	workerCPU, errs := make([]time.Duration, workers), make([]error, workers)
 	for i := range workers {
 		all.Go(func() {
 			cmd := process(nil, "worker", "--name", "scale", "--workers", "1")
@@ -184,31 +186,31 @@ func (c *cell) measure(ctx context.Context, locksim, dir string, workers int, fl
 				cancel()
 				return
 			}
-			worked[i] = processorTime(cmd)
+			workerCPU[i] = cpuTime(cmd)
 		})
 	}
 	all.Wait()
 	if err := errors.Join(append(errs, coordinator.Wait())...); err != nil {
-		return fmt.Errorf("%w\n%s", err, said.text)
+		return fmt.Errorf("%w\n%s", err, stderrBuf.text)
 	}
-	after, err := used()
+	after, err := selfCPUTime()
 	if err != nil {
 		return err
 	}
-	for _, d := range worked {
+	for _, d := range workerCPU {
 		c.PerSeed.Worker += float64(d) / float64(c.Seeds)
 	}
-	c.PerSeed.Server, c.PerSeed.Coordinator = float64(after-before)/float64(c.Seeds), float64(processorTime(coordinator))/float64(c.Seeds)
-	return errors.Join(c.traffic(srv, float64(c.Seeds)), c.speed(filepath.Join(dir, "result.json")))
+	c.PerSeed.Server, c.PerSeed.Coordinator = float64(after-before)/float64(c.Seeds), float64(cpuTime(coordinator))/float64(c.Seeds)
+	return errors.Join(c.readTraffic(srv, float64(c.Seeds)), c.readThroughput(filepath.Join(dir, "result.json")))
 }
 
-// processorTime is that of a process that has ended.
-func processorTime(cmd *exec.Cmd) time.Duration {
+// cpuTime returns the CPU time of an exited process.
+func cpuTime(cmd *exec.Cmd) time.Duration {
 	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 }
 
-// traffic reads what the server has counted.
-func (c *cell) traffic(srv *server.Server, seeds float64) error {
+// readTraffic reads the server's byte counters.
+func (c *cell) readTraffic(srv *server.Server, seeds float64) error {
 	v, err := srv.Varz(nil)
 	if err != nil {
 		return err
@@ -221,8 +223,8 @@ func (c *cell) traffic(srv *server.Server, seeds float64) error {
 	return nil
 }
 
-// speed reads the result of locksim.
-func (c *cell) speed(path string) error {
+// readThroughput reads the throughput from locksim's result file.
+func (c *cell) readThroughput(path string) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -241,22 +243,23 @@ func (c *cell) speed(path string) error {
 	return nil
 }
 
-// used is the processor time of this process.
-func used() (time.Duration, error) {
+// selfCPUTime returns the CPU time of this process.
+func selfCPUTime() (time.Duration, error) {
 	var u syscall.Rusage
 	err := syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano()), err
 }
 
-// firstWords keeps what the coordinator says, and closes ready when it says something: the sweep is there, or an error.
-type firstWords struct {
+// readyWriter buffers the coordinator's stderr and closes ready on the first write, which
+// means that the sweep has started or failed.
+type readyWriter struct {
 	once  sync.Once
 	ready chan struct{}
 	text  []byte
 }
 
 // Write implements io.Writer.
-func (b *firstWords) Write(text []byte) (int, error) {
+func (b *readyWriter) Write(text []byte) (int, error) {
 	b.text = append(b.text, text...)
 	b.once.Do(func() { close(b.ready) })
 	return len(text), nil

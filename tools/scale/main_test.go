@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestABillionSeedsAreArithmetic(t *testing.T) {
+func TestExtrapolate(t *testing.T) {
 	b := extrapolate(perSeed{Worker: 3.6e6, Received: 500, Sent: 1000, Stored: 400}, perSeed{Server: 9e3, Coordinator: 18e3})
 	for name, c := range map[string]struct{ got, want float64 }{
 		"core hours": {b.CoreHours, 1000}, "hours": {b.Hours, 1.25}, "dollars": {b.Dollars, 50}, "seeds/s": {b.SeedsPerSecond, 1e9 / (1.25 * time.Hour.Seconds())},

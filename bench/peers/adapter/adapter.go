@@ -1,6 +1,5 @@
-// Package adapter is what the lock libraries under comparison have in common: a
-// client's connections, which a crash cuts, and renewals for a library that leaves
-// them to its user.
+// Package adapter has the helpers shared by the adapters of lock libraries: connections
+// that a crash can cut, and renewal for libraries that leave it to the caller.
 package adapter
 
 import (
@@ -11,25 +10,24 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-// Library is one process's use of a library.
+// Library is one client of a lock library.
 type Library interface {
 	subjects.Locker
-	// Crash cuts the client's connections for good, as the end of its process
-	// does: nothing is released, and nothing renewed any more.
+	// Crash cuts the client's connections permanently, so that nothing is released or
+	// renewed.
 	Crash()
-	// Close ends the client and all that it started. Leases that it holds may
-	// be left to run out.
+	// Close stops the client and its goroutines. It need not release held leases.
 	Close()
 }
 
-// Client is a client of a library, of which nothing but its locks can be seen.
+// Client wraps a library's client. Its store operations are not counted.
 func Client(l Library, s subjects.Settings) *bench.Client {
 	return &bench.Client{Locker: l, Now: lock.SystemRuntime{}.Now, Poll: s.PollEvery, Kill: l.Crash, Close: l.Close}
 }
 
-// Subject is a client of one of our subjects on a store whose connections are
-// line's. closed hangs up.
-func Subject(name string, store lock.Store, line *Line, closed func(), s subjects.Settings, o bench.ClientOptions) (*bench.Client, error) {
+// Subject returns a client of the named subject on a store that connects through dialer.
+// closed closes the store.
+func Subject(name string, store lock.Store, dialer *Dialer, closed func(), s subjects.Settings, o bench.ClientOptions) (*bench.Client, error) {
 	subject, err := registry.Find(name)
 	if err != nil {
 		closed()
@@ -42,13 +40,13 @@ func Subject(name string, store lock.Store, line *Line, closed func(), s subject
 	if kill := c.Kill; kill != nil {
 		c.Kill = func() {
 			kill()
-			line.Cut()
+			dialer.Cut()
 		}
 	}
 	return c, nil
 }
 
-// Watching are settings where the server tells waiting clients of a change.
+// Watching returns s for a lock whose waiters are notified rather than polling.
 func Watching(s subjects.Settings) subjects.Settings {
 	s.PollEvery = 0
 	return s

@@ -12,38 +12,38 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func TestACutLineClosesAllAndOpensNoMore(t *testing.T) {
+func TestDialerCut(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = listener.Close() })
-	var line adapter.Line
-	closed, err := line.Dial("tcp", listener.Addr().String())
+	var dialer adapter.Dialer
+	closed, err := dialer.Dial("tcp", listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := closed.Close(); err != nil {
 		t.Fatal(err)
 	}
-	open, err := line.DialContext(t.Context(), "tcp", listener.Addr().String())
+	open, err := dialer.DialContext(t.Context(), "tcp", listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	line.Cut()
-	line.Cut()
+	dialer.Cut()
+	dialer.Cut()
 	if _, err := open.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("read on a cut line: %v", err)
+		t.Errorf("read after Cut: %v", err)
 	}
-	if _, err := line.Dial("tcp", listener.Addr().String()); err == nil {
-		t.Error("a cut line was opened")
+	if _, err := dialer.Dial("tcp", listener.Addr().String()); err == nil {
+		t.Error("Dial succeeded after Cut")
 	}
 }
 
-func TestAKeeperRenewsUntilItIsStopped(t *testing.T) {
+func TestRenewerRenewsUntilStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		renewals := 0
-		k := adapter.Keep(3*time.Second, time.Second, func(context.Context) (bool, error) { renewals++; return false, nil })
+		k := adapter.StartRenewer(3*time.Second, time.Second, func(context.Context) (bool, error) { renewals++; return false, nil })
 		time.Sleep(10*time.Second + time.Millisecond)
 		k.Stop()
 		k.Stop()
@@ -53,7 +53,7 @@ func TestAKeeperRenewsUntilItIsStopped(t *testing.T) {
 	})
 }
 
-func TestAKeeperTellsOfTheLoss(t *testing.T) {
+func TestRenewerSignalsLoss(t *testing.T) {
 	failing := func(context.Context) (bool, error) { return false, errors.New("no answer") }
 	for name, c := range map[string]struct {
 		every time.Duration
@@ -69,7 +69,7 @@ func TestAKeeperTellsOfTheLoss(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				begun := time.Now()
-				k := adapter.Keep(3*time.Second, c.every, c.renew)
+				k := adapter.StartRenewer(3*time.Second, c.every, c.renew)
 				defer k.Stop()
 				<-k.Lost().Done()
 				if took := time.Since(begun); took < c.after || took > c.after+c.every {

@@ -7,21 +7,20 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Keeper renews a lease of a library that does not renew by itself, as the
-// documentation of such libraries leaves to their users.
-type Keeper struct {
+// Renewer renews a lease for a library that leaves renewal to the caller.
+type Renewer struct {
 	lost context.Context
 	stop context.CancelFunc
 	done chan struct{}
 }
 
-// Keep calls renew every so often, with a time limit of every, until Stop. It
-// ends Lost as soon as renew returns true, and when no renewal has succeeded
-// for ttl. With every == 0 nothing is renewed, and Lost ends after ttl.
-func Keep(ttl, every time.Duration, renew func(context.Context) (lost bool, err error)) *Keeper {
+// StartRenewer calls renew at the interval every, which is also its timeout, until Stop.
+// The lease is lost when renew returns true, or when no renewal has succeeded for ttl. If
+// every is 0, nothing is renewed.
+func StartRenewer(ttl, every time.Duration, renew func(context.Context) (lost bool, err error)) *Renewer {
 	work, stop := context.WithCancel(context.Background())
 	lost, lose := context.WithCancelCause(context.Background())
-	k := &Keeper{lost: lost, stop: stop, done: make(chan struct{})}
+	k := &Renewer{lost: lost, stop: stop, done: make(chan struct{})}
 	go func() {
 		defer close(k.done)
 		if every == 0 {
@@ -47,17 +46,16 @@ func Keep(ttl, every time.Duration, renew func(context.Context) (lost bool, err 
 	return k
 }
 
-// Lost ends when the lease is lost.
-func (k *Keeper) Lost() context.Context { return k.lost }
+// Lost returns a context that is canceled when the lease is lost.
+func (k *Renewer) Lost() context.Context { return k.lost }
 
-// Stop ends the renewals and waits for the last one. It may be called more than
-// once.
-func (k *Keeper) Stop() {
+// Stop stops renewing and waits for a renewal in flight. It is idempotent.
+func (k *Renewer) Stop() {
 	k.stop()
 	<-k.done
 }
 
-// sleep returns true after d, or false as soon as ctx has ended.
+// sleep waits for d and reports whether ctx is still active.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -8,18 +8,19 @@ import (
 	"time"
 )
 
-// errCut is what a client finds after its line was cut.
-var errCut = errors.New("the line was cut")
+// errCut is returned by a Dialer after Cut.
+var errCut = errors.New("the client's connections were cut")
 
-// Line is all of one client's network connections. The zero value works.
-type Line struct {
+// Dialer tracks the network connections of one client, so that they can be cut. The zero
+// value is ready to use.
+type Dialer struct {
 	mu    sync.Mutex
 	isCut bool
 	conns map[net.Conn]struct{}
 }
 
-// DialContext opens a connection that Cut closes, unless the line is cut.
-func (l *Line) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+// DialContext opens a connection. It fails after Cut.
+func (l *Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	if l.cutOff() {
 		return nil, errCut
 	}
@@ -37,46 +38,46 @@ func (l *Line) DialContext(ctx context.Context, network, address string) (net.Co
 	if l.conns == nil {
 		l.conns = make(map[net.Conn]struct{})
 	}
-	wired := &wire{Conn: conn, line: l}
+	wired := &trackedConn{Conn: conn, dialer: l}
 	l.conns[wired] = struct{}{}
 	return wired, nil
 }
 
-// Dial is DialContext with a time limit of its own.
-func (l *Line) Dial(network, address string) (net.Conn, error) {
+// Dial is DialContext with a timeout of five seconds.
+func (l *Dialer) Dial(network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	return l.DialContext(ctx, network, address)
 }
 
-// Cut closes all connections, and no new one can be opened. The server sees
-// what it sees of a killed process: its system closes the connections.
-func (l *Line) Cut() {
+// Cut closes all connections and refuses new ones. To the server it looks like a killed
+// process.
+func (l *Dialer) Cut() {
 	l.mu.Lock()
 	l.isCut = true
 	conns := l.conns
 	l.conns = nil
 	l.mu.Unlock()
 	for conn := range conns {
-		_ = conn.(*wire).Conn.Close()
+		_ = conn.(*trackedConn).Conn.Close()
 	}
 }
 
-func (l *Line) cutOff() bool {
+func (l *Dialer) cutOff() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.isCut
 }
 
-// wire is a connection that its line knows of while it is open.
-type wire struct {
+// trackedConn is a connection that unregisters from its Dialer when closed.
+type trackedConn struct {
 	net.Conn
-	line *Line
+	dialer *Dialer
 }
 
-func (w *wire) Close() error {
-	w.line.mu.Lock()
-	delete(w.line.conns, w)
-	w.line.mu.Unlock()
+func (w *trackedConn) Close() error {
+	w.dialer.mu.Lock()
+	delete(w.dialer.conns, w)
+	w.dialer.mu.Unlock()
 	return w.Conn.Close()
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// Peers starts a server and names the locks on it. ttl is the lease of those
-// with the same settings: whole seconds, at least 2, which is the least that an
-// etcd with its default election timeout grants.
+// Peers finds or starts a server and returns its peers. ttl applies to bench.SameSettings.
+// It must be whole seconds and at least 2s, the shortest lease that etcd grants with its
+// default election timeout.
 func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	if ttl < 2*time.Second || ttl%time.Second != 0 {
 		return nil, fmt.Errorf("etcd: a lease of %s: it must be whole seconds, at least 2 (a shorter one is granted as 2 s)", ttl)
@@ -27,22 +27,22 @@ func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 		return nil, err
 	}
 	same := adapter.Watching(bench.DefaultSettings(ttl))
-	published := adapter.Watching(bench.DefaultSettings(defaultTTL)) // renewed at a third, too
+	published := adapter.Watching(bench.DefaultSettings(defaultTTL)) // also renewed every TTL/3
 	return &bench.PeerServer{
-		Name: "etcd", Describe: s.Describe(), Stop: s.Stop,
+		Name: "etcd", Description: s.Describe(), Stop: s.Stop,
 		Peers: []bench.Peer{
-			ours(s, bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
+			reference(s, bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
 			mutex(s, bench.PublishedSettings, published),
-			ours(s, bench.SameSettings, same),
+			reference(s, bench.SameSettings, same),
 			mutex(s, bench.SameSettings, same),
 		},
 	}, nil
 }
 
-func ours(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
+func reference(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
 	open := func(_ context.Context, o bench.ClientOptions) (*bench.Client, error) {
-		line := &adapter.Line{}
-		client, err := s.Client(line)
+		dialer := &adapter.Dialer{}
+		client, err := s.Client(dialer)
 		if err != nil {
 			return nil, err
 		}
@@ -54,9 +54,9 @@ func ours(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer
 			store.Close()
 			_ = client.Close()
 		}
-		return adapter.Subject(reference.Name, store, line, hangUp, settings, o)
+		return adapter.Subject(reference.Name, store, dialer, hangUp, settings, o)
 	}
-	return bench.Peer{Candidate: bench.Candidate{Name: bench.Ours, Settings: settings, Open: open}, Preset: preset}
+	return bench.Peer{Candidate: bench.Candidate{Name: bench.ReferencePeer, Settings: settings, Open: open}, Preset: preset}
 }
 
 func mutex(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {

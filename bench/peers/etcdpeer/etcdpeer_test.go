@@ -32,7 +32,7 @@ func TestTheBackendKeepsTheContract(t *testing.T) {
 		}
 	})
 	open := func() *etcd.Store {
-		client, err := s.Client(&adapter.Line{})
+		client, err := s.Client(&adapter.Dialer{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +68,7 @@ func TestPeers(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	t.Log(a.Describe)
+	t.Log(a.Description)
 	for _, c := range a.Peers {
 		if c.Preset == bench.SameSettings {
 			t.Run(c.Name, func(t *testing.T) { peertest.Run(t, c, peertest.Options{}) })
@@ -76,7 +76,7 @@ func TestPeers(t *testing.T) {
 	}
 }
 
-func TestLeasesThatEtcdCannotGrantAreRefused(t *testing.T) {
+func TestPeersInvalidTTL(t *testing.T) {
 	for _, ttl := range []time.Duration{time.Second, 2500 * time.Millisecond} {
 		if _, err := etcdpeer.Peers(t.Context(), ttl); err == nil {
 			t.Errorf("%s", ttl)

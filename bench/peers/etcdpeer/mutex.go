@@ -14,23 +14,21 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// defaultTTL is concurrency's default for a Session (session.go).
+// defaultTTL is the default of concurrency.Session.
 const defaultTTL = 60 * time.Second
 
-// mutexClient is one process with one Session, as etcd's documentation has it:
-// a Session's lease keeps all the keys of its mutexes. The client renews it at
-// a third of its length (client/v3/lease.go).
+// mutexClient is a client with one Session for all of its mutexes, as etcd's documentation
+// recommends. The etcd client renews the session's lease every TTL/3.
 type mutexClient struct {
 	client  *clientv3.Client
-	line    *adapter.Line
+	dialer  *adapter.Dialer
 	session *concurrency.Session
 }
 
-// newMutexClient opens the session. Its length is in whole seconds: etcd's
-// protocol has no others.
+// newMutexClient opens a session. etcd supports only whole seconds as its TTL.
 func newMutexClient(s *Server, settings subjects.Settings) (*mutexClient, error) {
-	line := &adapter.Line{}
-	client, err := s.Client(line)
+	dialer := &adapter.Dialer{}
+	client, err := s.Client(dialer)
 	if err != nil {
 		return nil, err
 	}
@@ -38,19 +36,19 @@ func newMutexClient(s *Server, settings subjects.Settings) (*mutexClient, error)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("etcd: session: %w", err), client.Close())
 	}
-	return &mutexClient{client: client, line: line, session: session}, nil
+	return &mutexClient{client: client, dialer: dialer, session: session}, nil
 }
 
-func (m *mutexClient) Crash() { m.line.Cut() }
+func (m *mutexClient) Crash() { m.dialer.Cut() }
 
 func (m *mutexClient) Close() {
 	m.session.Orphan()
-	_ = m.client.Close() // a crashed client has nothing left to close in good order
+	_ = m.client.Close() // fails after a crash
 }
 
-// Acquire locks a Mutex of its own for each grant: one Mutex must not be used
-// by two goroutines. A second Acquire of one name in one session would be
-// granted at once, for a Mutex belongs to its session.
+// Acquire uses a new Mutex for each call, since a Mutex is not safe for concurrent use. A
+// Mutex belongs to its session, so a second Acquire of the same name by this client would
+// succeed immediately.
 func (m *mutexClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	mutex := concurrency.NewMutex(m.session, "mutex/"+name)
 	if !o.Try {
@@ -79,15 +77,14 @@ type mutexLease struct {
 	token   uint64
 }
 
-// Token is the store's revision at the grant, which rises with every write and
-// so with every grant. The Mutex has no token, but its Header is there for this.
+// Token returns the store's revision at the grant, which etcd suggests as a fencing token.
 func (l *mutexLease) Token() uint64 { return l.token }
 
-// ValidUntil: a Session does not tell until when its lease is good.
+// ValidUntil reports no deadline: a Session does not expose one.
 func (l *mutexLease) ValidUntil() (time.Duration, bool) { return 0, false }
 
-// Lost is the session's context: it ends when the client knows that the lease
-// is gone, or has not been able to renew it for its length.
+// Lost returns the session's context, which is canceled when the lease is revoked or could
+// not be renewed for a TTL.
 func (l *mutexLease) Lost() context.Context { return l.session.Ctx() }
 
 func (l *mutexLease) Release(ctx context.Context) error { return l.mutex.Unlock(ctx) }

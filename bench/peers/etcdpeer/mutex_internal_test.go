@@ -7,7 +7,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-func TestEtcdGrantsNoLeaseUnderTwoSeconds(t *testing.T) {
+func TestEtcdMinimumLease(t *testing.T) {
 	s, err := Start(t.Context())
 	if err != nil {
 		t.Fatal(err)

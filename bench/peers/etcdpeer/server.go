@@ -86,12 +86,12 @@ func (s *Server) Describe() string {
 	return "embedded etcd " + version.Version + ", one member, every write synced"
 }
 
-// Client opens a client of the server whose connections go through line.
-func (s *Server) Client(line *adapter.Line) (*clientv3.Client, error) {
+// Client opens a client of the server whose connections go through dialer.
+func (s *Server) Client(dialer *adapter.Dialer) (*clientv3.Client, error) {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:   []string{s.endpoint},
 		DialTimeout: dialTimeout,
-		DialOptions: []grpc.DialOption{grpc.WithContextDialer(dialer(line)), grpc.WithBlock()}, //nolint:staticcheck // the only way to know that it is connected
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(grpcDialer(dialer)), grpc.WithBlock()}, //nolint:staticcheck // the only way to know that it is connected
 		Logger:      zap.NewNop(),
 	})
 	if err != nil {
@@ -100,10 +100,10 @@ func (s *Server) Client(line *adapter.Line) (*clientv3.Client, error) {
 	return client, nil
 }
 
-// dialer is line's dialer as gRPC wants it.
-func dialer(line *adapter.Line) func(context.Context, string) (net.Conn, error) {
+// dialer is dialer's dialer as gRPC wants it.
+func grpcDialer(dialer *adapter.Dialer) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, address string) (net.Conn, error) {
-		return line.DialContext(ctx, "tcp", address)
+		return dialer.DialContext(ctx, "tcp", address)
 	}
 }
 

@@ -21,20 +21,19 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// electionSettings are the three of LeaderElectionConfig.
+// electionSettings are LeaseDuration, RenewDeadline and RetryPeriod.
 type electionSettings struct {
 	duration, deadline, retry time.Duration
 }
 
-// publishedElection is what the core components use (leaderelection.go names
-// these values as their defaults).
+// publishedElection returns the defaults of the Kubernetes core components.
 func publishedElection() electionSettings {
 	return electionSettings{duration: 15 * time.Second, deadline: 10 * time.Second, retry: 2 * time.Second}
 }
 
-// sameElection are the reference lock's settings as far as they fit: the lease
-// of ttl, renewed every third of it. RenewDeadline must lie between 1.2 x
-// RetryPeriod and LeaseDuration, and LeaseDuration is written in whole seconds.
+// sameElection approximates the reference lock's settings: a lease of ttl, renewed every
+// ttl/3. RenewDeadline must lie between 1.2 × RetryPeriod and LeaseDuration, which is
+// stored in whole seconds.
 func sameElection(ttl time.Duration) (electionSettings, error) {
 	if ttl < 2*time.Second || ttl%time.Second != 0 {
 		return electionSettings{}, fmt.Errorf("kubernetes: a lease of %s: leader election writes it in whole seconds; at least 2 of them here", ttl)
@@ -42,17 +41,17 @@ func sameElection(ttl time.Duration) (electionSettings, error) {
 	return electionSettings{duration: ttl, deadline: ttl * 2 / 3, retry: ttl / 3}, nil
 }
 
-// lease is what the measurements need to know. A candidate waits RetryPeriod
-// and up to 1.2 times that on top (wait.JitterUntil with JitterFactor).
+// lease converts e to lock settings. A candidate polls every RetryPeriod plus a jitter of
+// up to 1.2 times that.
 func (e electionSettings) lease() subjects.Settings {
 	return subjects.Settings{TTL: e.duration, RenewEvery: e.retry, PollEvery: e.retry + e.retry*12/10}
 }
 
-// electionClient is one candidate. A grant is one LeaderElector: Acquire runs it
-// until it leads, Release cancels it and waits for its end.
+// electionClient is one candidate. Acquire runs a new LeaderElector until it leads, and
+// Release cancels it.
 type electionClient struct {
 	client   *clientset.Clientset
-	line     *adapter.Line
+	dialer   *adapter.Dialer
 	owner    string
 	settings electionSettings
 
@@ -62,11 +61,11 @@ type electionClient struct {
 	stops    []context.CancelFunc
 }
 
-func (c *electionClient) Crash() { c.line.Cut() }
+func (c *electionClient) Crash() { c.dialer.Cut() }
 
-// Close ends the electors that still run. What they hold is left to run out.
+// Close stops the remaining electors. Their Leases are left to expire.
 func (c *electionClient) Close() {
-	c.line.Cut()
+	c.dialer.Cut()
 	c.mu.Lock()
 	stops := c.stops
 	c.mu.Unlock()
@@ -76,8 +75,8 @@ func (c *electionClient) Close() {
 	c.running.Wait()
 }
 
-// Acquire: with opts.Try it looks at the Lease first, as leader election has no
-// single try. NoRenewal is not to be had.
+// Acquire emulates Try by reading the Lease first, since leader election cannot try just
+// once. It ignores NoRenewal.
 func (c *electionClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	if o.Try {
 		if err := c.free(ctx, name); err != nil {
@@ -118,10 +117,10 @@ func (c *electionClient) Acquire(ctx context.Context, name string, o subjects.Op
 	}
 }
 
-// objectName returns a name that Kubernetes allows, whatever the lock is called.
+// objectName encodes a lock name as a valid Kubernetes object name.
 func objectName(name string) string { return "election-" + hex.EncodeToString([]byte(name)) }
 
-// free returns nil if nobody holds the Lease, or its holder's time is over.
+// free returns a *lock.HeldError if the Lease is held and has not expired.
 func (c *electionClient) free(ctx context.Context, name string) error {
 	found, err := c.client.CoordinationV1().Leases(namespace).Get(ctx, objectName(name), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -145,7 +144,7 @@ func holderOf(l *coordinationv1.Lease) (holder string, held bool) {
 	return *s.HolderIdentity, time.Now().Before(until)
 }
 
-// start runs an elector with its log switched off.
+// start runs an elector with logging disabled.
 func (c *electionClient) start(elector *leaderelection.LeaderElector) *electionLease {
 	ctx, stop := context.WithCancel(klog.NewContext(context.Background(), logr.Discard()))
 	l := &electionLease{stop: stop, done: make(chan struct{})}
@@ -165,17 +164,16 @@ type electionLease struct {
 	done    chan struct{}
 }
 
-// Token: a Lease counts its transitions, which leader election does not hand to
-// the leader.
+// Token returns 0: leader election does not expose the Lease's transition count.
 func (l *electionLease) Token() uint64 { return 0 }
 
-// ValidUntil: the leader is given no such instant.
+// ValidUntil reports no deadline: leader election does not expose one.
 func (l *electionLease) ValidUntil() (time.Duration, bool) { return 0, false }
 
 func (l *electionLease) Lost() context.Context { return l.leading }
 
-// Release cancels the election and waits until the elector has given the Lease
-// back. Whether that worked, it only logs.
+// Release cancels the elector and waits for it to release the Lease. The elector only logs
+// a failure to do so.
 func (l *electionLease) Release(ctx context.Context) error {
 	l.stop()
 	select {

@@ -1,5 +1,5 @@
-// Package kubepeer has the locks on a Kubernetes API server: the reference
-// lock on its backend, and client-go's leader election.
+// Package kubepeer compares the reference lock with client-go's leader election, on a
+// Kubernetes API server.
 package kubepeer
 
 import (
@@ -22,15 +22,14 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// namespace is where all of them keep their Leases. On a server of the
-// user's it stays behind, with those.
+// namespace holds the peers' Leases. It is left behind on a user's own server.
 const namespace = "lockproof-compare"
 
-// electionModule is as go.mod pins it.
+// electionModule is the version pinned in go.mod.
 const electionModule = "k8s.io/client-go/tools/leaderelection v0.36.3"
 
-// Peers starts a server and names the locks on it. ttl is the lease of those
-// with the same settings: whole seconds, at least 2.
+// Peers finds or starts a server and returns its peers. ttl applies to bench.SameSettings,
+// and must be whole seconds and at least 2s.
 func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	same, err := sameElection(ttl)
 	if err != nil {
@@ -44,18 +43,18 @@ func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 		return nil, errors.Join(err, server.Stop())
 	}
 	return &bench.PeerServer{
-		Name: "kubernetes", Describe: server.Describe(), Stop: server.Stop,
+		Name: "kubernetes", Description: server.Describe(), Stop: server.Stop,
 		Peers: []bench.Peer{
-			ours(server, bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
+			reference(server, bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
 			election(server, bench.PublishedSettings, publishedElection()),
-			ours(server, bench.SameSettings, adapter.Watching(bench.DefaultSettings(ttl))),
+			reference(server, bench.SameSettings, adapter.Watching(bench.DefaultSettings(ttl))),
 			election(server, bench.SameSettings, same),
 		},
 		Notes: []string{"kubernetes: client-go's own limit of 5 requests a second is off for all of them"},
 	}, nil
 }
 
-// prepare makes the namespace.
+// prepare creates the namespace.
 func prepare(ctx context.Context, config *rest.Config) error {
 	client, err := clientset.NewForConfig(config)
 	if err != nil {
@@ -68,41 +67,41 @@ func prepare(ctx context.Context, config *rest.Config) error {
 	return nil
 }
 
-// configFor is the server's configuration for a client whose connections line
-// cuts.
-func configFor(server *servers.Kubernetes, line *adapter.Line) *rest.Config {
+// configFor returns a client configuration that connects through dialer, without rate
+// limiting.
+func configFor(server *servers.Kubernetes, dialer *adapter.Dialer) *rest.Config {
 	config := server.RESTConfig("")
-	config.Dial = line.DialContext
+	config.Dial = dialer.DialContext
 	config.QPS = -1
 	return config
 }
 
-func ours(server *servers.Kubernetes, preset bench.Preset, settings subjects.Settings) bench.Peer {
+func reference(server *servers.Kubernetes, preset bench.Preset, settings subjects.Settings) bench.Peer {
 	open := func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
-		line := &adapter.Line{}
-		store, err := kubernetes.Open(ctx, configFor(server, line), kubernetes.Config{Namespace: namespace})
+		dialer := &adapter.Dialer{}
+		store, err := kubernetes.Open(ctx, configFor(server, dialer), kubernetes.Config{Namespace: namespace})
 		if err != nil {
 			return nil, err
 		}
-		return adapter.Subject(reference.Name, store, line, store.Close, settings, o)
+		return adapter.Subject(reference.Name, store, dialer, store.Close, settings, o)
 	}
-	return bench.Peer{Candidate: bench.Candidate{Name: bench.Ours, Settings: settings, Open: open}, Preset: preset}
+	return bench.Peer{Candidate: bench.Candidate{Name: bench.ReferencePeer, Settings: settings, Open: open}, Preset: preset}
 }
 
 func election(server *servers.Kubernetes, preset bench.Preset, e electionSettings) bench.Peer {
 	open := func(_ context.Context, o bench.ClientOptions) (*bench.Client, error) {
-		line := &adapter.Line{}
-		client, err := clientset.NewForConfig(configFor(server, line))
+		dialer := &adapter.Dialer{}
+		client, err := clientset.NewForConfig(configFor(server, dialer))
 		if err != nil {
 			return nil, err
 		}
-		return adapter.Client(&electionClient{client: client, line: line, owner: fmt.Sprintf("c%d", o.Number), settings: e}, e.lease()), nil
+		return adapter.Client(&electionClient{client: client, dialer: dialer, owner: fmt.Sprintf("c%d", o.Number), settings: e}, e.lease()), nil
 	}
 	return bench.Peer{
 		Candidate: bench.Candidate{Name: "leaderelection", Settings: e.lease(), Open: open}, Preset: preset, Module: electionModule,
 		Notes: []string{
 			fmt.Sprintf("LeaseDuration %s, RenewDeadline %s, RetryPeriod %s, ReleaseOnCancel", e.duration, e.deadline, e.retry),
-			"a candidate that waits looks again after 1 to 2.2 x RetryPeriod",
+			"a waiting candidate polls every 1 to 2.2 x RetryPeriod",
 		},
 	}
 }

@@ -18,7 +18,7 @@ func TestPeers(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	t.Log(a.Describe)
+	t.Log(a.Description)
 	for _, c := range a.Peers {
 		if c.Preset == bench.SameSettings {
 			t.Run(c.Name, func(t *testing.T) {
@@ -29,7 +29,7 @@ func TestPeers(t *testing.T) {
 	}
 }
 
-func TestLeasesThatLeaderElectionCannotWriteAreRefused(t *testing.T) {
+func TestPeersInvalidTTL(t *testing.T) {
 	for _, ttl := range []time.Duration{time.Second, 2500 * time.Millisecond} {
 		if _, err := kubepeer.Peers(t.Context(), ttl); err == nil {
 			t.Errorf("%s", ttl)

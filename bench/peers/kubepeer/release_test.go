@@ -16,12 +16,12 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// gate holds requests back while it is shut, as if the process stood still.
+// gate blocks requests while it is shut, as if the process were paused.
 type gate struct {
 	next http.RoundTripper
 	mu   sync.Mutex
 	shut chan struct{} // closed when the gate opens; nil: it was never shut
-	// passing are the requests that went through before it was shut.
+	// passing counts the in-flight requests that started before it was shut.
 	passing sync.WaitGroup
 }
 
@@ -43,7 +43,8 @@ func (g *gate) RoundTrip(r *http.Request) (*http.Response, error) {
 	return g.next.RoundTrip(r)
 }
 
-// hold shuts the gate once, waits for the requests that have passed it, and returns what opens it.
+// hold shuts the gate, waits for in-flight requests, and returns a function that opens it.
+// It may be called only once.
 func (g *gate) hold() (open func()) {
 	shut := make(chan struct{})
 	g.mu.Lock()
@@ -53,9 +54,10 @@ func (g *gate) hold() (open func()) {
 	return sync.OnceFunc(func() { close(shut) })
 }
 
-// A leader whose requests stood still gives the Lease up when it stops, although another leads by then: it reads
-// the Lease for its version, and compares the holder that it knew before. The model of leader election in package
-// subjects does the same. If this fails, client-go has mended it; say so in results/track-record.md.
+// A paused leader releases the Lease when it stops, even if another candidate leads by
+// then: it rereads the Lease for its resource version, but checks the holder that it had
+// cached. The leaderelection model does the same. If this test fails, client-go has fixed
+// the bug; note that in results/track-record.md.
 //
 //	a  leads ────── held back ─────────── gives up ──► the Lease of b has no holder
 //	b  waits ─────────────────── leads ────────────────────────────────────────────
@@ -85,7 +87,7 @@ func TestLeaderElectionGivesUpTheLeaseOfTheNextLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer changes.Stop()
-	// A renewal of b between the two requests of a would make the second one fail.
+	// A renewal by b between a's read and write would make the write fail.
 	defer atB.hold()()
 	goOn()
 	late := time.After(20 * time.Second)
@@ -103,8 +105,8 @@ func TestLeaderElectionGivesUpTheLeaseOfTheNextLeader(t *testing.T) {
 
 func candidate(t *testing.T, server *servers.Kubernetes, owner string) (*electionClient, *gate) {
 	t.Helper()
-	line, at := &adapter.Line{}, &gate{}
-	config := configFor(server, line)
+	dialer, at := &adapter.Dialer{}, &gate{}
+	config := configFor(server, dialer)
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper {
 		at.next = next
 		return at
@@ -114,9 +116,9 @@ func candidate(t *testing.T, server *servers.Kubernetes, owner string) (*electio
 		t.Fatal(err)
 	}
 	c := &electionClient{
-		client: client, line: line, owner: owner,
-		// a, whose last renewal was at most 200 ms ago, stops trying 300 ms before b leads, and tries to give
-		// the Lease up for four seconds more.
+		client: client, dialer: dialer, owner: owner,
+		// a renewed at most 200ms ago, so it stops renewing 300ms before b leads, and then
+		// tries to release the Lease for four more seconds.
 		settings: electionSettings{duration: 5 * time.Second, deadline: 4500 * time.Millisecond, retry: 200 * time.Millisecond},
 	}
 	t.Cleanup(c.Close)

@@ -17,7 +17,7 @@ import (
 
 // These tests of election.ResourceLock are here because no other module compiles client-go's leader election.
 
-// bubbleRuntime is on the clock of a synctest bubble.
+// bubbleRuntime uses the clock of a synctest bubble.
 type bubbleRuntime struct{ lock.SystemRuntime }
 
 func (bubbleRuntime) Now() time.Duration { return time.Duration(time.Now().UnixNano()) }
@@ -30,7 +30,8 @@ func (bubbleRuntime) Sleep(ctx context.Context, d time.Duration) error {
 	return context.Cause(ctx)
 }
 
-// controller runs client-go's leader election with its usual settings. Its writes take as long as delay says.
+// controller runs client-go's leader election with its default settings. delay stalls its
+// next write.
 type controller struct {
 	lock.Store
 	delay atomic.Int64
@@ -64,7 +65,7 @@ func startController(t *testing.T, store lock.Store, owner string, ttl time.Dura
 	return c
 }
 
-func TestClientGoElectsWithAResourceLock(t *testing.T) {
+func TestResourceLockWithClientGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		var all []*controller
@@ -81,15 +82,15 @@ func TestClientGoElectsWithAResourceLock(t *testing.T) {
 		start("b")
 		after(time.Minute, "the first leads", 1, 0)
 		all[0].delay.Store(int64(time.Minute))
-		after(25*time.Second, "it stands still, and is replaced after one lease", 1, 2)
+		after(25*time.Second, "it pauses, and is replaced after one lease", 1, 2)
 		start("c")
-		after(time.Minute, "it goes on, stops, and leaves the lock of the next one alone", 0, 2, 0)
+		after(time.Minute, "it resumes, stops, and leaves its successor's lock alone", 0, 2, 0)
 		all[1].stop()
-		after(5*time.Second, "who is cancelled releases the lock", 0, 0, 3)
+		after(5*time.Second, "a canceled leader releases the lock", 0, 0, 3)
 	})
 }
 
-func TestClientGoDoesNotLeadWithAShorterLeaseThanItCountsOn(t *testing.T) {
+func TestResourceLockRejectsShortTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if token := startController(t, memory.New(), "a", 5*time.Second).token.Load(); token != 0 {
 			t.Errorf("it leads with token %d", token)

@@ -1,5 +1,4 @@
-// Package natspeer has the locks on an embedded NATS server: the reference
-// lock on its backend, and the model of natslock's protocol.
+// Package natspeer compares the reference lock with the model of natslock, on NATS.
 package natspeer
 
 import (
@@ -21,18 +20,17 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// ourBucket holds the reference lock's records; natslock needs a bucket for each
-// length of a lease, for there the bucket's age limit is the lease.
-const ourBucket = "lockproof"
+// referenceBucket holds the reference lock's records. natslock needs one bucket per TTL,
+// because its lease is the bucket's maximum age.
+const referenceBucket = "lockproof"
 
-// Peers starts a server and names the locks on it. ttl is the lease of those
-// with the same settings.
+// Peers starts a server and returns its peers. ttl applies to bench.SameSettings.
 func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	srv, err := servers.StartNATS(ctx, servers.NATSConfig{})
 	if err != nil {
 		return nil, err
 	}
-	s := &site{srv: srv}
+	s := &server{srv: srv}
 	if err := s.prepare(ctx, ttl); err != nil {
 		return nil, errors.Join(err, srv.Stop())
 	}
@@ -40,25 +38,25 @@ func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	published := s.natslock(bench.PublishedSettings, bench.NATSLockSettings())
 	published.NoFailover = "its documentation gives the bucket a TTL of an hour"
 	return &bench.PeerServer{
-		Name: "nats", Describe: "embedded NATS server " + s.version + ", one server, synced every two minutes (its default)", Stop: srv.Stop,
+		Name: "nats", Description: "embedded NATS server " + s.version + ", one server, synced every two minutes (its default)", Stop: srv.Stop,
 		Peers: []bench.Peer{
-			s.ours(bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
+			s.reference(bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
 			published,
-			s.ours(bench.SameSettings, adapter.Watching(same)),
+			s.reference(bench.SameSettings, adapter.Watching(same)),
 			s.natslock(bench.SameSettings, same),
 		},
 	}, nil
 }
 
-// site is the server with its buckets.
-type site struct {
+// server is a NATS server with the peers' buckets.
+type server struct {
 	srv     *servers.NATS
 	version string
 }
 
-// connect opens a connection that line cuts.
-func (s *site) connect(name string, line *adapter.Line) (*natsgo.Conn, jetstream.JetStream, error) {
-	conn, err := s.srv.Connect(name, natsgo.SetCustomDialer(line))
+// connect opens a connection through dialer.
+func (s *server) connect(name string, dialer *adapter.Dialer) (*natsgo.Conn, jetstream.JetStream, error) {
+	conn, err := s.srv.Connect(name, natsgo.SetCustomDialer(dialer))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -70,14 +68,14 @@ func (s *site) connect(name string, line *adapter.Line) (*natsgo.Conn, jetstream
 	return conn, js, nil
 }
 
-func (s *site) prepare(ctx context.Context, ttl time.Duration) error {
-	conn, js, err := s.connect("prepare", &adapter.Line{})
+func (s *server) prepare(ctx context.Context, ttl time.Duration) error {
+	conn, js, err := s.connect("prepare", &adapter.Dialer{})
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	s.version = conn.ConnectedServerVersion()
-	if err := nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: ourBucket}); err != nil {
+	if err := nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: referenceBucket}); err != nil {
 		return err
 	}
 	for _, d := range []time.Duration{ttl, bench.NATSLockSettings().TTL} {
@@ -92,30 +90,30 @@ func natslockBucket(ttl time.Duration) string {
 	return "natslock-" + strconv.FormatInt(ttl.Milliseconds(), 10)
 }
 
-func (s *site) ours(preset bench.Preset, settings subjects.Settings) bench.Peer {
+func (s *server) reference(preset bench.Preset, settings subjects.Settings) bench.Peer {
 	open := func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
-		line := &adapter.Line{}
-		conn, js, err := s.connect(ownerOf(o), line)
+		dialer := &adapter.Dialer{}
+		conn, js, err := s.connect(connectionName(o), dialer)
 		if err != nil {
 			return nil, err
 		}
-		store, err := nats.Open(ctx, js, nats.Config{Bucket: ourBucket})
+		store, err := nats.Open(ctx, js, nats.Config{Bucket: referenceBucket})
 		if err != nil {
 			conn.Close()
 			return nil, err
 		}
-		return adapter.Subject(reference.Name, store, line, func() {
+		return adapter.Subject(reference.Name, store, dialer, func() {
 			store.Close()
 			conn.Close()
 		}, settings, o)
 	}
-	return bench.Peer{Candidate: bench.Candidate{Name: bench.Ours, Settings: settings, Open: open}, Preset: preset}
+	return bench.Peer{Candidate: bench.Candidate{Name: bench.ReferencePeer, Settings: settings, Open: open}, Preset: preset}
 }
 
-func (s *site) natslock(preset bench.Preset, settings subjects.Settings) bench.Peer {
+func (s *server) natslock(preset bench.Preset, settings subjects.Settings) bench.Peer {
 	open := func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
-		line := &adapter.Line{}
-		conn, js, err := s.connect(ownerOf(o), line)
+		dialer := &adapter.Dialer{}
+		conn, js, err := s.connect(connectionName(o), dialer)
 		if err != nil {
 			return nil, err
 		}
@@ -124,23 +122,22 @@ func (s *site) natslock(preset bench.Preset, settings subjects.Settings) bench.P
 			conn.Close()
 			return nil, err
 		}
-		return adapter.Subject("natslock", &plainBucket{bucket: bucket}, line, conn.Close, settings, o)
+		return adapter.Subject("natslock", &plainBucket{bucket: bucket}, dialer, conn.Close, settings, o)
 	}
 	return bench.Peer{
 		Candidate: bench.Candidate{Name: "natslock", Settings: settings, Open: open}, Preset: preset,
 		Module: "a model of the protocol of natslock v0.1.1, not the library itself",
-		Notes:  []string{"two can hold it at once: Get, then Put without a condition", "the period of its loop is its user's; " + settings.PollEvery.String() + " here"},
+		Notes:  []string{"two clients can hold it at once: it uses Get, then an unconditional Put", "the caller chooses its retry interval; " + settings.PollEvery.String() + " here"},
 	}
 }
 
-// ownerOf names a client's connection in the server's lists.
-func ownerOf(o bench.ClientOptions) string { return "c" + strconv.Itoa(o.Number) }
+// connectionName returns the name of a client's connection.
+func connectionName(o bench.ClientOptions) string { return "c" + strconv.Itoa(o.Number) }
 
-// plainBucket is a bucket as natslock uses it. Its conditional writes are never
-// called.
+// plainBucket is a bucket as natslock uses it, without conditional writes.
 type plainBucket struct{ bucket jetstream.KeyValue }
 
-var errUnconditional = errors.New("natslock does not write with a condition")
+var errUnconditional = errors.New("natslock uses no conditional writes")
 
 func (b *plainBucket) Get(ctx context.Context, key string) (lock.Record, error) {
 	entry, err := b.bucket.Get(ctx, key)

@@ -23,11 +23,11 @@ func TestPeers(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	t.Log(a.Describe)
+	t.Log(a.Description)
 	for _, c := range a.Peers {
 		if c.Preset == bench.SameSettings {
-			// A holder of natslock learns of its loss from the store alone, which a
-			// crashed one cannot reach.
+			// A natslock holder learns of its loss only from the store, which it cannot
+			// reach after a crash.
 			natslock := c.Name == "natslock"
 			t.Run(c.Name, func(t *testing.T) {
 				peertest.Run(t, c, peertest.Options{Unsafe: natslock, NoLossNotice: natslock})

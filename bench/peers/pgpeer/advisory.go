@@ -12,26 +12,26 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// advisoryClient locks with pg_advisory_lock (PostgreSQL, "Advisory Locks"). A lock belongs
-// to a connection, and may be taken again on the same one, so that each has its own.
+// advisoryClient uses pg_advisory_lock. An advisory lock is reentrant within a connection,
+// so each lock gets a connection of its own.
 type advisoryClient struct {
 	pool     *pgxpool.Pool
-	line     *adapter.Line
+	dialer   *adapter.Dialer
 	settings subjects.Settings
 
 	mu   sync.Mutex
-	held map[*pgxpool.Conn]*adapter.Keeper // nil while its lock is not granted
+	held map[*pgxpool.Conn]*adapter.Renewer // the value is nil until the lock is granted
 }
 
-func (c *advisoryClient) Crash() { c.line.Cut() }
+func (c *advisoryClient) Crash() { c.dialer.Cut() }
 
-// Close gives back what a crashed client still holds, for which the pool would wait.
+// Close returns the connections still in use, or closing the pool would block.
 func (c *advisoryClient) Close() {
-	c.line.Cut()
+	c.dialer.Cut()
 	c.mu.Lock()
-	for conn, keeper := range c.held {
-		if keeper != nil {
-			keeper.Stop() // it uses the connection
+	for conn, renewer := range c.held {
+		if renewer != nil {
+			renewer.Stop() // it uses the connection
 		}
 		conn.Release()
 	}
@@ -40,8 +40,8 @@ func (c *advisoryClient) Close() {
 	c.pool.Close()
 }
 
-// giveBack releases a connection, unless Close has done it.
-func (c *advisoryClient) giveBack(conn *pgxpool.Conn) {
+// releaseConn returns a connection to the pool, unless Close already has.
+func (c *advisoryClient) releaseConn(conn *pgxpool.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, held := c.held[conn]; held {
@@ -50,7 +50,7 @@ func (c *advisoryClient) giveBack(conn *pgxpool.Conn) {
 	}
 }
 
-// Acquire waits in the server. If ctx ends first, pgx closes the connection, and with it
+// Acquire blocks in the server. If ctx is canceled, pgx closes the connection, which ends
 // the wait.
 func (c *advisoryClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	conn, err := c.pool.Acquire(ctx)
@@ -59,7 +59,7 @@ func (c *advisoryClient) Acquire(ctx context.Context, name string, o subjects.Op
 	}
 	c.mu.Lock()
 	if c.held == nil {
-		c.held = map[*pgxpool.Conn]*adapter.Keeper{}
+		c.held = map[*pgxpool.Conn]*adapter.Renewer{}
 	}
 	c.held[conn] = nil
 	c.mu.Unlock()
@@ -70,48 +70,48 @@ func (c *advisoryClient) Acquire(ctx context.Context, name string, o subjects.Op
 		_, err = conn.Exec(ctx, "SELECT pg_advisory_lock(hashtextextended($1, 0))", name)
 	}
 	if err != nil || !held {
-		c.giveBack(conn)
+		c.releaseConn(conn)
 		if err == nil {
 			err = &lock.HeldError{Name: name}
 		}
 		return nil, err
 	}
-	keeper := adapter.Keep(c.settings.TTL, c.settings.RenewEvery, func(ctx context.Context) (bool, error) {
+	renewer := adapter.StartRenewer(c.settings.TTL, c.settings.RenewEvery, func(ctx context.Context) (bool, error) {
 		_, err := conn.Exec(ctx, "SELECT 1")
 		return conn.Conn().IsClosed(), err
 	})
 	c.mu.Lock()
 	_, open := c.held[conn]
 	if open {
-		c.held[conn] = keeper
+		c.held[conn] = renewer
 	}
 	c.mu.Unlock()
-	if !open { // by Close, meanwhile
-		keeper.Stop()
+	if !open { // closed concurrently
+		renewer.Stop()
 		return nil, lock.ErrClosed
 	}
-	return &advisoryLease{c: c, conn: conn, name: name, keeper: keeper}, nil
+	return &advisoryLease{c: c, conn: conn, name: name, renewer: renewer}, nil
 }
 
 type advisoryLease struct {
-	c      *advisoryClient
-	conn   *pgxpool.Conn
-	name   string
-	keeper *adapter.Keeper
+	c       *advisoryClient
+	conn    *pgxpool.Conn
+	name    string
+	renewer *adapter.Renewer
 }
 
-// Token: an advisory lock has none.
+// Token returns 0: an advisory lock has no fencing token.
 func (l *advisoryLease) Token() uint64 { return 0 }
 
-// ValidUntil: it has no end.
+// ValidUntil reports no deadline: an advisory lock does not expire.
 func (l *advisoryLease) ValidUntil() (time.Duration, bool) { return 0, false }
 
-// Lost ends when the connection is found to be closed.
-func (l *advisoryLease) Lost() context.Context { return l.keeper.Lost() }
+// Lost returns a context that is canceled when the connection is found closed.
+func (l *advisoryLease) Lost() context.Context { return l.renewer.Lost() }
 
 func (l *advisoryLease) Release(ctx context.Context) error {
-	l.keeper.Stop()
-	defer l.c.giveBack(l.conn)
+	l.renewer.Stop()
+	defer l.c.releaseConn(l.conn)
 	held := false
 	if err := l.conn.QueryRow(ctx, "SELECT pg_advisory_unlock(hashtextextended($1, 0))", l.name).Scan(&held); err != nil {
 		return err

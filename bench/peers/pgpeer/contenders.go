@@ -1,4 +1,4 @@
-// Package pgpeer has the locks on PostgreSQL: ours, and its own advisory locks.
+// Package pgpeer compares the reference lock with PostgreSQL's advisory locks.
 package pgpeer
 
 import (
@@ -16,17 +16,17 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// table holds the records of our lock.
+// table holds the reference lock's records.
 const table = "lockproof_peers"
 
-// Peers starts a server and names the locks on it. ttl is the lease of ours; advisory
-// locks have none.
+// Peers finds or starts a server and returns its peers. ttl applies to the reference lock;
+// advisory locks have no lease.
 func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	server, err := servers.StartPostgres(ctx)
 	if err != nil {
 		return nil, err
 	}
-	pool, err := connect(ctx, server.URL(), &adapter.Line{})
+	pool, err := connect(ctx, server.URL(), &adapter.Dialer{})
 	if err == nil {
 		err = postgres.CreateTable(ctx, pool, table)
 		pool.Close()
@@ -36,26 +36,26 @@ func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	}
 	settings := bench.DefaultSettings(ttl)
 	return &bench.PeerServer{
-		Name: "postgres", Describe: server.Describe(), Stop: server.Stop,
-		Peers: []bench.Peer{ours(server.URL(), adapter.Watching(settings)), advisory(server.URL(), settings)},
+		Name: "postgres", Description: server.Describe(), Stop: server.Stop,
+		Peers: []bench.Peer{reference(server.URL(), adapter.Watching(settings)), advisory(server.URL(), settings)},
 		Notes: []string{"postgres: an advisory lock has no lease. It is free when the server sees its connection end, at once if a process dies, and only after TCP's timeouts if a machine does"},
 	}, nil
 }
 
-// connect opens connections that line can cut.
-func connect(ctx context.Context, url string, line *adapter.Line) (*pgxpool.Pool, error) {
+// connect opens a pool that connects through dialer.
+func connect(ctx context.Context, url string, dialer *adapter.Dialer) (*pgxpool.Pool, error) {
 	config, err := pgxpool.ParseConfig(url)
 	if err != nil {
 		return nil, err
 	}
-	config.ConnConfig.DialFunc = line.DialContext
+	config.ConnConfig.DialFunc = dialer.DialContext
 	return pgxpool.NewWithConfig(ctx, config)
 }
 
-func ours(url string, settings subjects.Settings) bench.Peer {
+func reference(url string, settings subjects.Settings) bench.Peer {
 	open := func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
-		line := &adapter.Line{}
-		pool, err := connect(ctx, url, line)
+		dialer := &adapter.Dialer{}
+		pool, err := connect(ctx, url, dialer)
 		if err != nil {
 			return nil, err
 		}
@@ -64,25 +64,25 @@ func ours(url string, settings subjects.Settings) bench.Peer {
 			pool.Close()
 			return nil, err
 		}
-		return adapter.Subject(reference.Name, store, line, func() {
+		return adapter.Subject(reference.Name, store, dialer, func() {
 			store.Close()
 			pool.Close()
 		}, settings, o)
 	}
-	return bench.Peer{Candidate: bench.Candidate{Name: bench.Ours, Settings: settings, Open: open}, Preset: bench.SameSettings}
+	return bench.Peer{Candidate: bench.Candidate{Name: bench.ReferencePeer, Settings: settings, Open: open}, Preset: bench.SameSettings}
 }
 
 func advisory(url string, settings subjects.Settings) bench.Peer {
 	open := func(ctx context.Context, _ bench.ClientOptions) (*bench.Client, error) {
-		line := &adapter.Line{}
-		pool, err := connect(ctx, url, line)
+		dialer := &adapter.Dialer{}
+		pool, err := connect(ctx, url, dialer)
 		if err != nil {
 			return nil, err
 		}
-		return adapter.Client(&advisoryClient{pool: pool, line: line, settings: settings}, settings), nil
+		return adapter.Client(&advisoryClient{pool: pool, dialer: dialer, settings: settings}, settings), nil
 	}
 	return bench.Peer{
 		Candidate: bench.Candidate{Name: "advisory lock", Settings: settings, Open: open}, Preset: bench.SameSettings,
-		Notes: []string{"a connection for each lock that is held or waited for; the holder asks it every third of the others' lease whether it is there"},
+		Notes: []string{"a connection for each lock that is held or waited for; the holder pings it every ttl/3"},
 	}
 }

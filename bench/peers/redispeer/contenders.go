@@ -12,14 +12,14 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// Modules of the libraries, as go.mod pins them.
+// Library versions, as pinned in go.mod.
 const (
 	redsyncModule   = "github.com/go-redsync/redsync/v4 v4.18.1"
 	redislockModule = "github.com/bsm/redislock v0.9.4"
 )
 
-// Peers starts a server and names the locks on it. ttl is the lease of those
-// with the same settings.
+// Peers finds or starts a server and returns its peers. ttl applies to bench.SameSettings.
+// A server started here keeps nothing on disk.
 func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	s, err := Start(ctx)
 	if err != nil {
@@ -34,11 +34,11 @@ func PeersOn(s *Server, ttl time.Duration) *bench.PeerServer {
 	published := bench.DefaultSettings(redsyncTTL)
 	published.PollEvery = redsyncPoll
 	return &bench.PeerServer{
-		Name: "redis", Describe: s.Describe(), Stop: s.Stop,
+		Name: "redis", Description: s.Describe(), Stop: s.Stop,
 		Peers: []bench.Peer{
-			ours(s, bench.PublishedSettings, bench.DefaultSettings(0)),
+			reference(s, bench.PublishedSettings, bench.DefaultSettings(0)),
 			redsyncOn(s, bench.PublishedSettings, published),
-			ours(s, bench.SameSettings, same),
+			reference(s, bench.SameSettings, same),
 			redsyncOn(s, bench.SameSettings, same),
 			redislockOn(s, same),
 		},
@@ -46,21 +46,21 @@ func PeersOn(s *Server, ttl time.Duration) *bench.PeerServer {
 	}
 }
 
-func ours(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
+func reference(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
 	settings = adapter.Watching(settings)
 	open := func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
-		line := &adapter.Line{}
-		client := s.Client(line)
-		store, err := redis.Open(ctx, client, redis.Config{Unchecked: true}) // miniredis has no such settings
+		dialer := &adapter.Dialer{}
+		client := s.Client(dialer)
+		store, err := redis.Open(ctx, client, redis.Config{Unchecked: true}) // persistence is off, as for the other peers
 		if err != nil {
 			return nil, errors.Join(err, client.Close())
 		}
-		return adapter.Subject(reference.Name, store, line, func() {
+		return adapter.Subject(reference.Name, store, dialer, func() {
 			store.Close()
 			_ = client.Close()
 		}, settings, o)
 	}
-	return bench.Peer{Candidate: bench.Candidate{Name: bench.Ours, Settings: settings, Open: open}, Preset: preset}
+	return bench.Peer{Candidate: bench.Candidate{Name: bench.ReferencePeer, Settings: settings, Open: open}, Preset: preset}
 }
 
 func redsyncOn(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {

@@ -13,28 +13,27 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// redislockClient is redislock. It has no default lease (Obtain takes one), it
-// does not try again unless told how often, and it does not renew: Refresh is
-// called here at a third of the lease.
+// redislockClient adapts redislock, which has no default TTL, no default retry and no
+// automatic renewal. The adapter calls Refresh every TTL/3.
 type redislockClient struct {
 	client *redis.Client
-	line   *adapter.Line
+	dialer *adapter.Dialer
 	locks  *redislock.Client
 	lease  subjects.Settings
 }
 
 func newRedislock(s *Server, l subjects.Settings) *redislockClient {
-	line := &adapter.Line{}
-	client := s.Client(line)
-	return &redislockClient{client: client, line: line, locks: redislock.New(client), lease: l}
+	dialer := &adapter.Dialer{}
+	client := s.Client(dialer)
+	return &redislockClient{client: client, dialer: dialer, locks: redislock.New(client), lease: l}
 }
 
-func (c *redislockClient) Crash() { c.line.Cut() }
+func (c *redislockClient) Crash() { c.dialer.Cut() }
 
 func (c *redislockClient) Close() { _ = c.client.Close() }
 
-// Acquire calls Obtain, again and again unless only one try is wanted: without
-// a deadline in ctx, Obtain gives up after one lease's length.
+// Acquire calls Obtain in a loop: without a deadline in ctx, Obtain gives up after one
+// TTL.
 func (c *redislockClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	options := &redislock.Options{RetryStrategy: redislock.LinearBackoff(c.lease.PollEvery)}
 	if o.Try {
@@ -44,7 +43,7 @@ func (c *redislockClient) Acquire(ctx context.Context, name string, o subjects.O
 		held, err := c.locks.Obtain(ctx, "redislock:"+name, c.lease.TTL, options)
 		switch {
 		case err == nil:
-			return c.keep(held, o), nil
+			return c.startRenewal(held, o), nil
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
 		case o.Try && errors.Is(err, redislock.ErrNotObtained):
@@ -55,33 +54,32 @@ func (c *redislockClient) Acquire(ctx context.Context, name string, o subjects.O
 	}
 }
 
-func (c *redislockClient) keep(held *redislock.Lock, o subjects.Options) *redislockLease {
+func (c *redislockClient) startRenewal(held *redislock.Lock, o subjects.Options) *redislockLease {
 	every := c.lease.RenewEvery
 	if o.NoRenewal {
 		every = 0
 	}
-	return &redislockLease{held: held, keeper: adapter.Keep(c.lease.TTL, every, func(ctx context.Context) (bool, error) {
+	return &redislockLease{held: held, renewer: adapter.StartRenewer(c.lease.TTL, every, func(ctx context.Context) (bool, error) {
 		err := held.Refresh(ctx, c.lease.TTL, nil)
 		return errors.Is(err, redislock.ErrNotObtained), err
 	})}
 }
 
 type redislockLease struct {
-	held   *redislock.Lock
-	keeper *adapter.Keeper
+	held    *redislock.Lock
+	renewer *adapter.Renewer
 }
 
-// Token: redislock's token is a random string that tells holders apart; it does
-// not rise and fences nothing.
+// Token returns 0: redislock's token is random, not a fencing token.
 func (l *redislockLease) Token() uint64 { return 0 }
 
-// ValidUntil: the library gives the holder no such instant but by asking Redis.
+// ValidUntil reports no deadline: the library has none without asking Redis.
 func (l *redislockLease) ValidUntil() (time.Duration, bool) { return 0, false }
 
-func (l *redislockLease) Lost() context.Context { return l.keeper.Lost() }
+func (l *redislockLease) Lost() context.Context { return l.renewer.Lost() }
 
 func (l *redislockLease) Release(ctx context.Context) error {
-	l.keeper.Stop()
+	l.renewer.Stop()
 	err := l.held.Release(ctx)
 	if errors.Is(err, redislock.ErrLockNotHeld) {
 		return lock.ErrLost

@@ -15,34 +15,33 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// redsync's defaults (redsync.go): 8 s, and 32 tries that wait 50 to 250 ms.
+// redsync's defaults: a TTL of 8s, and 32 tries 50 to 250ms apart.
 const (
 	redsyncTTL  = 8 * time.Second
 	redsyncPoll = 250 * time.Millisecond
 )
 
-// redsyncClient is redsync on one Redis. It does not renew; its documentation
-// leaves that to Extend, which is called here at a third of the lease. Lock
-// gives up after 32 tries; it is called again here.
+// redsyncClient adapts redsync on a single Redis. The library does not renew and gives up
+// after 32 tries, so the adapter calls Extend every TTL/3 and retries Lock.
 type redsyncClient struct {
 	client  *redis.Client
-	line    *adapter.Line
+	dialer  *adapter.Dialer
 	sync    *redsync.Redsync
 	lease   subjects.Settings
 	options []redsync.Option
 }
 
 func newRedsync(s *Server, preset bench.Preset, l subjects.Settings) *redsyncClient {
-	line := &adapter.Line{}
-	client := s.Client(line)
-	c := &redsyncClient{client: client, line: line, sync: redsync.New(redsyncredis.NewPool(client)), lease: l}
+	dialer := &adapter.Dialer{}
+	client := s.Client(dialer)
+	c := &redsyncClient{client: client, dialer: dialer, sync: redsync.New(redsyncredis.NewPool(client)), lease: l}
 	if preset == bench.SameSettings {
 		c.options = []redsync.Option{redsync.WithExpiry(l.TTL), redsync.WithRetryDelay(l.PollEvery)}
 	}
 	return c
 }
 
-func (c *redsyncClient) Crash() { c.line.Cut() }
+func (c *redsyncClient) Crash() { c.dialer.Cut() }
 
 func (c *redsyncClient) Close() { _ = c.client.Close() }
 
@@ -57,12 +56,12 @@ func (c *redsyncClient) Acquire(ctx context.Context, name string, o subjects.Opt
 		if err != nil {
 			return nil, err
 		}
-		return c.keep(mutex, o), nil
+		return c.startRenewal(mutex, o), nil
 	}
 	for {
 		err := mutex.LockContext(ctx)
 		if err == nil {
-			return c.keep(mutex, o), nil
+			return c.startRenewal(mutex, o), nil
 		}
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
@@ -74,12 +73,12 @@ func (c *redsyncClient) Acquire(ctx context.Context, name string, o subjects.Opt
 	}
 }
 
-func (c *redsyncClient) keep(mutex *redsync.Mutex, o subjects.Options) *redsyncLease {
+func (c *redsyncClient) startRenewal(mutex *redsync.Mutex, o subjects.Options) *redsyncLease {
 	every := c.lease.RenewEvery
 	if o.NoRenewal {
 		every = 0
 	}
-	return &redsyncLease{mutex: mutex, until: mutex.Until(), keeper: adapter.Keep(c.lease.TTL, every, func(ctx context.Context) (bool, error) {
+	return &redsyncLease{mutex: mutex, until: mutex.Until(), renewer: adapter.StartRenewer(c.lease.TTL, every, func(ctx context.Context) (bool, error) {
 		extended, err := mutex.ExtendContext(ctx)
 		var taken *redsync.ErrTaken
 		gone := !extended && (errors.As(err, &taken) || errors.Is(err, redsync.ErrExtendFailed))
@@ -88,24 +87,24 @@ func (c *redsyncClient) keep(mutex *redsync.Mutex, o subjects.Options) *redsyncL
 }
 
 type redsyncLease struct {
-	mutex  *redsync.Mutex
-	keeper *adapter.Keeper
-	until  time.Time
+	mutex   *redsync.Mutex
+	renewer *adapter.Renewer
+	until   time.Time
 }
 
-// Token: redsync has no fencing token; its values are random.
+// Token returns 0: redsync has no fencing token.
 func (l *redsyncLease) Token() uint64 { return 0 }
 
-// ValidUntil is Mutex.Until at the grant: the lease less 1 % for the drift of
-// clocks, counted from before the request was sent.
+// ValidUntil returns Mutex.Until at the grant: the TTL minus 1% for clock drift, counted
+// from before the request was sent.
 func (l *redsyncLease) ValidUntil() (time.Duration, bool) {
 	return lock.SystemRuntime{}.Now() + time.Until(l.until), true
 }
 
-func (l *redsyncLease) Lost() context.Context { return l.keeper.Lost() }
+func (l *redsyncLease) Lost() context.Context { return l.renewer.Lost() }
 
 func (l *redsyncLease) Release(ctx context.Context) error {
-	l.keeper.Stop()
+	l.renewer.Stop()
 	released, err := l.mutex.UnlockContext(ctx)
 	if err == nil && !released {
 		return lock.ErrLost

@@ -97,11 +97,11 @@ func passTime(ctx context.Context, mini *miniredis.Miniredis) {
 // Describe is the server's name and version, honest about what it is.
 func (s *Server) Describe() string { return s.describe }
 
-// Client opens a client of the server whose connections go through line. The
+// Client opens a client of the server whose connections go through dialer. The
 // client's own retries are off: they would make a conflict of a success.
-func (s *Server) Client(line *adapter.Line) *redis.Client {
+func (s *Server) Client(dialer *adapter.Dialer) *redis.Client {
 	options := s.options()
-	options.Dialer, options.MaxRetries, options.ContextTimeoutEnabled, options.DisableIdentity = line.DialContext, -1, true, true
+	options.Dialer, options.MaxRetries, options.ContextTimeoutEnabled, options.DisableIdentity = dialer.DialContext, -1, true, true
 	return redis.NewClient(options)
 }
 

@@ -1,5 +1,5 @@
-// Package peertest has what every peer of a comparison must do, as a test:
-// an adapter that misuses a library would make its figures worthless.
+// Package peertest checks that a peer's adapter behaves as a lock. Benchmarks of an
+// adapter that misuses its library would be meaningless.
 package peertest
 
 import (
@@ -14,33 +14,33 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// patience is how long something that must happen may take beyond the lease.
-const patience = 60 * time.Second
+// timeout is added to two TTLs to bound each test.
+const timeout = 60 * time.Second
 
-// Options of Run.
+// Options relax the checks of Run.
 type Options struct {
-	// Unsafe: the protocol lets two in, so nothing is counted.
+	// Unsafe skips the mutual exclusion test, for a protocol known to violate it.
 	Unsafe bool
-	// NoLossNotice: a holder is never told that its lease ran out.
+	// NoLossNotice is set if a holder is never told that its lease expired.
 	NoLossNotice bool
 }
 
-// Run tests one peer. It takes about a lease's length.
+// Run tests one peer. It takes a few TTLs.
 func Run(t *testing.T, c bench.Peer, o Options) {
 	t.Helper()
-	t.Run("a held lock is refused to a try, and given back", func(t *testing.T) { tryAndRelease(t, c) })
-	t.Run("waiting ends with its context", func(t *testing.T) { waitingEnds(t, c) })
+	t.Run("try and release", func(t *testing.T) { tryAndRelease(t, c) })
+	t.Run("canceled wait", func(t *testing.T) { waitingEnds(t, c) })
 	t.Run("renewal outlives the lease", func(t *testing.T) { renewal(t, c) })
-	t.Run("a crashed holder is followed", func(t *testing.T) { crash(t, c, o) })
+	t.Run("takeover after crash", func(t *testing.T) { crash(t, c, o) })
 	if !o.Unsafe {
-		t.Run("one at a time", func(t *testing.T) { exclusion(t, c) })
+		t.Run("mutual exclusion", func(t *testing.T) { exclusion(t, c) })
 	}
 }
 
 // open opens a client and closes it after the test.
 func open(t *testing.T, c bench.Peer, number int) *bench.Client {
 	t.Helper()
-	client, err := c.Open(t.Context(), bench.ClientOptions{Number: number, Trace: func(bench.Call) {}}) // with a trace, ours can be killed
+	client, err := c.Open(t.Context(), bench.ClientOptions{Number: number, Trace: func(bench.Call) {}}) // Trace enables Kill for subjects
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,14 +48,14 @@ func open(t *testing.T, c bench.Peer, number int) *bench.Client {
 	return client
 }
 
-// limited is a context for everything that must happen once l.TTL has passed.
-func limited(t *testing.T, c bench.Peer) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), patience+2*c.Settings.TTL)
+// testContext returns a context that outlasts any lease expiry in a test.
+func testContext(t *testing.T, c bench.Peer) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout+2*c.Settings.TTL)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func take(t *testing.T, ctx context.Context, client *bench.Client, name string) subjects.Lease {
+func acquire(t *testing.T, ctx context.Context, client *bench.Client, name string) subjects.Lease {
 	t.Helper()
 	l, err := client.Locker.Acquire(ctx, name, subjects.Options{})
 	if err != nil {
@@ -65,16 +65,16 @@ func take(t *testing.T, ctx context.Context, client *bench.Client, name string) 
 }
 
 func tryAndRelease(t *testing.T, c bench.Peer) {
-	ctx := limited(t, c)
+	ctx := testContext(t, c)
 	a, b := open(t, c, 0), open(t, c, 1)
-	l := take(t, ctx, a, "try")
+	l := acquire(t, ctx, a, "try")
 	if _, err := b.Locker.Acquire(ctx, "try", subjects.Options{Try: true}); !errors.Is(err, lock.ErrHeld) {
 		t.Fatalf("want ErrHeld, got %v", err)
 	}
 	if err := l.Release(ctx); err != nil {
 		t.Fatal(err)
 	}
-	second := take(t, ctx, b, "try")
+	second := acquire(t, ctx, b, "try")
 	if second.Token() != 0 && second.Token() <= l.Token() {
 		t.Errorf("token %d after %d", second.Token(), l.Token())
 	}
@@ -84,9 +84,9 @@ func tryAndRelease(t *testing.T, c bench.Peer) {
 }
 
 func waitingEnds(t *testing.T, c bench.Peer) {
-	ctx := limited(t, c)
+	ctx := testContext(t, c)
 	a, b := open(t, c, 0), open(t, c, 1)
-	l := take(t, ctx, a, "wait")
+	l := acquire(t, ctx, a, "wait")
 	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
 	if _, err := b.Locker.Acquire(short, "wait", subjects.Options{}); err == nil {
@@ -98,9 +98,9 @@ func waitingEnds(t *testing.T, c bench.Peer) {
 }
 
 func renewal(t *testing.T, c bench.Peer) {
-	ctx := limited(t, c)
+	ctx := testContext(t, c)
 	a, b := open(t, c, 0), open(t, c, 1)
-	l := take(t, ctx, a, "renew")
+	l := acquire(t, ctx, a, "renew")
 	for until := time.Now().Add(c.Settings.TTL + c.Settings.TTL/2); time.Now().Before(until); {
 		if _, err := b.Locker.Acquire(ctx, "renew", subjects.Options{Try: true}); !errors.Is(err, lock.ErrHeld) {
 			t.Fatalf("want ErrHeld, got %v", err)
@@ -116,30 +116,31 @@ func renewal(t *testing.T, c bench.Peer) {
 }
 
 func crash(t *testing.T, c bench.Peer, o Options) {
-	ctx := limited(t, c)
+	ctx := testContext(t, c)
 	a, b := open(t, c, 0), open(t, c, 1)
-	l := take(t, ctx, a, "crash")
+	l := acquire(t, ctx, a, "crash")
 	a.Kill()
-	next := take(t, ctx, b, "crash")
+	next := acquire(t, ctx, b, "crash")
 	if err := next.Release(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if o.NoLossNotice || c.Name == bench.Ours { // ours is killed whole, and nobody is left to be told
+	if o.NoLossNotice || c.Name == bench.ReferencePeer { // Kill also stops the reference lock's goroutines
 		return
 	}
 	select {
 	case <-l.Lost().Done():
 	case <-ctx.Done():
-		t.Error("the crashed holder was never told")
+		t.Error("the crashed holder got no loss signal")
 	}
 }
 
-// exclusion counts without any protection but the lock, whose name no server allows as it is.
+// exclusion increments a counter under the lock. The lock's name needs escaping on every
+// server.
 func exclusion(t *testing.T, c bench.Peer) {
 	const clients, rounds = 3, 4
-	ctx := limited(t, c)
+	ctx := testContext(t, c)
 	counter := 0
-	var mu sync.Mutex // for the race detector, held over single accesses only
+	var mu sync.Mutex // guards single accesses only, for the race detector
 	var all sync.WaitGroup
 	for i := range clients {
 		client := open(t, c, i)
