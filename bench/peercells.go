@@ -102,9 +102,8 @@ func (r *peersRun) labels(p Peer) []Label {
 // the machine and the poll interval; why then explains the omission.
 func (r *peersRun) ratios(i int) (all []Metric, why string) {
 	peer := r.s.Peers[i]
-	name := peer.oursBeside()
-	ours := slices.IndexFunc(r.s.Peers, func(p Peer) bool { return p.Name == name && p.Preset == peer.Preset })
-	if peer.Name == ReferencePeer || ours == i || ours < 0 || r.results[ours].err != nil {
+	ours := slices.IndexFunc(r.s.Peers, func(p Peer) bool { return p.Name == ReferencePeer && p.Preset == peer.Preset })
+	if peer.Name == ReferencePeer || ours < 0 || r.results[ours].err != nil {
 		return nil, ""
 	}
 	us := r.s.Peers[ours]

@@ -33,7 +33,6 @@ type Peer struct {
 	// NoFailover, if set, is the reason for skipping the failover benchmark.
 	NoFailover string
 	Notes      []string
-	sim        *simPeer // where the server is the simulator
 }
 
 // PeerServer is a running server and the peers to compare on it.
@@ -118,9 +117,6 @@ func MeasurePeers(ctx context.Context, s *PeerServer, c PeersConfig) ([]Cell, er
 		return nil, err
 	}
 	c = c.withDefaults()
-	if len(s.Peers) > 0 && s.Peers[0].sim != nil {
-		return measureSimulated(ctx, s, c)
-	}
 	var cells []Cell
 	measure := func(name string, step func(*peersRun, context.Context)) error {
 		c.Progress(s.Name + " " + name)

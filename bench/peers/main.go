@@ -45,7 +45,7 @@ type kind struct {
 }
 
 func kinds() []kind {
-	return []kind{{"nats", natspeer.Peers}, {"etcd", etcdpeer.Peers}, {"redis", redispeer.Peers}, {"postgres", pgpeer.Peers}, {"kubernetes", kubepeer.Peers}, {"sim", bench.Models}}
+	return []kind{{"nats", natspeer.Peers}, {"etcd", etcdpeer.Peers}, {"redis", redispeer.Peers}, {"postgres", pgpeer.Peers}, {"kubernetes", kubepeer.Peers}}
 }
 
 // settings are the command's flags.

@@ -41,20 +41,6 @@ func TestRunOnNATS(t *testing.T) {
 	}
 }
 
-func TestTheModelsAreMeasuredWithoutAServer(t *testing.T) {
-	var out, errs bytes.Buffer
-	if code := run(t.Context(), []string{"-servers", "sim", "-all", "-rounds", "1", "-clients", "2", "-failovers", "1"}, &out, &errs); code != exitOK {
-		t.Fatalf("exit code %d, errors %q", code, &errs)
-	}
-	r, err := bench.Read(out.Bytes())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(r.Cells) != 3*2*9 || !strings.Contains(strings.Join(r.Notes, "\n"), "virtual") {
-		t.Errorf("%d cells, want 3 measures of 9 locks with 2 settings; notes %q", len(r.Cells), r.Notes)
-	}
-}
-
 func TestRunInvalidFlags(t *testing.T) {
 	for _, c := range []struct {
 		args []string

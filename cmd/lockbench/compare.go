@@ -43,7 +43,7 @@ func compareCommand() *cobra.Command {
 		Short: "Compare with other lock libraries, or compare two results",
 		Long: "Without files: measures the reference lock and other lock libraries on the same\n" +
 			"servers, taking turns. The libraries are in a module of their own,\n" +
-			peersFolder + ", which is built from a checkout of this\nrepository. The server sim is the simulator, with models of published protocols.\n\n" +
+			peersFolder + ", which is built from a checkout of this\nrepository.\n\n" +
 			"With two result files: shows what changed from the first to the second, and\n" +
 			"whether the change is statistically significant. With --gate, a regression is\n" +
 			"exit code 1; an incomplete result, or no metric that can be compared, is 2.",
@@ -61,7 +61,7 @@ func compareCommand() *cobra.Command {
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.servers, "servers", "nats,etcd,redis,postgres,kubernetes,sim", "servers to compare on, comma-separated")
+	fl.StringVar(&f.servers, "servers", "nats,etcd,redis,postgres,kubernetes", "servers to compare on, comma-separated")
 	fl.StringVar(&f.clients, "clients", "2,8", "numbers of clients that pass a lock around, comma-separated")
 	fl.IntVar(&f.rounds, "rounds", 10, "number of rounds; every lock is measured in each")
 	fl.IntVar(&f.failovers, "failovers", 12, "number of holders of each lock to crash")

@@ -31,15 +31,15 @@ func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	return &bench.PeerServer{
 		Name: "etcd", Description: s.Describe(), Stop: s.Stop,
 		Peers: []bench.Peer{
-			reference(s, bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
+			referencePeer(s, bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
 			mutex(s, bench.PublishedSettings, published),
-			reference(s, bench.SameSettings, same),
+			referencePeer(s, bench.SameSettings, same),
 			mutex(s, bench.SameSettings, same),
 		},
 	}, nil
 }
 
-func reference(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
+func referencePeer(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
 	open := func(_ context.Context, o bench.ClientOptions) (*bench.Client, error) {
 		dialer := &adapter.Dialer{}
 		client, err := s.Client(dialer)

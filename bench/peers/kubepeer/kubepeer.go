@@ -45,9 +45,9 @@ func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	return &bench.PeerServer{
 		Name: "kubernetes", Description: server.Describe(), Stop: server.Stop,
 		Peers: []bench.Peer{
-			reference(server, bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
+			referencePeer(server, bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
 			election(server, bench.PublishedSettings, publishedElection()),
-			reference(server, bench.SameSettings, adapter.Watching(bench.DefaultSettings(ttl))),
+			referencePeer(server, bench.SameSettings, adapter.Watching(bench.DefaultSettings(ttl))),
 			election(server, bench.SameSettings, same),
 		},
 		Notes: []string{"kubernetes: client-go's own limit of 5 requests a second is off for all of them"},
@@ -76,7 +76,7 @@ func configFor(server *servers.Kubernetes, dialer *adapter.Dialer) *rest.Config 
 	return config
 }
 
-func reference(server *servers.Kubernetes, preset bench.Preset, settings subjects.Settings) bench.Peer {
+func referencePeer(server *servers.Kubernetes, preset bench.Preset, settings subjects.Settings) bench.Peer {
 	open := func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
 		dialer := &adapter.Dialer{}
 		store, err := kubernetes.Open(ctx, configFor(server, dialer), kubernetes.Config{Namespace: namespace})

@@ -40,9 +40,9 @@ func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	return &bench.PeerServer{
 		Name: "nats", Description: "embedded NATS server " + s.version + ", one server, synced every two minutes (its default)", Stop: srv.Stop,
 		Peers: []bench.Peer{
-			s.reference(bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
+			s.referencePeer(bench.PublishedSettings, adapter.Watching(bench.DefaultSettings(0))),
 			published,
-			s.reference(bench.SameSettings, adapter.Watching(same)),
+			s.referencePeer(bench.SameSettings, adapter.Watching(same)),
 			s.natslock(bench.SameSettings, same),
 		},
 	}, nil
@@ -90,7 +90,7 @@ func natslockBucket(ttl time.Duration) string {
 	return "natslock-" + strconv.FormatInt(ttl.Milliseconds(), 10)
 }
 
-func (s *server) reference(preset bench.Preset, settings subjects.Settings) bench.Peer {
+func (s *server) referencePeer(preset bench.Preset, settings subjects.Settings) bench.Peer {
 	open := func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
 		dialer := &adapter.Dialer{}
 		conn, js, err := s.connect(connectionName(o), dialer)

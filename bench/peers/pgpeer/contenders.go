@@ -37,7 +37,7 @@ func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	settings := bench.DefaultSettings(ttl)
 	return &bench.PeerServer{
 		Name: "postgres", Description: server.Describe(), Stop: server.Stop,
-		Peers: []bench.Peer{reference(server.URL(), adapter.Watching(settings)), advisory(server.URL(), settings)},
+		Peers: []bench.Peer{referencePeer(server.URL(), adapter.Watching(settings)), advisory(server.URL(), settings)},
 		Notes: []string{"postgres: an advisory lock has no lease. It is free when the server sees its connection end, at once if a process dies, and only after TCP's timeouts if a machine does"},
 	}, nil
 }
@@ -52,7 +52,7 @@ func connect(ctx context.Context, url string, dialer *adapter.Dialer) (*pgxpool.
 	return pgxpool.NewWithConfig(ctx, config)
 }
 
-func reference(url string, settings subjects.Settings) bench.Peer {
+func referencePeer(url string, settings subjects.Settings) bench.Peer {
 	open := func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
 		dialer := &adapter.Dialer{}
 		pool, err := connect(ctx, url, dialer)

@@ -36,9 +36,9 @@ func PeersOn(s *Server, ttl time.Duration) *bench.PeerServer {
 	return &bench.PeerServer{
 		Name: "redis", Description: s.Describe(), Stop: s.Stop,
 		Peers: []bench.Peer{
-			reference(s, bench.PublishedSettings, bench.DefaultSettings(0)),
+			referencePeer(s, bench.PublishedSettings, bench.DefaultSettings(0)),
 			redsyncOn(s, bench.PublishedSettings, published),
-			reference(s, bench.SameSettings, same),
+			referencePeer(s, bench.SameSettings, same),
 			redsyncOn(s, bench.SameSettings, same),
 			redislockOn(s, same),
 		},
@@ -46,7 +46,7 @@ func PeersOn(s *Server, ttl time.Duration) *bench.PeerServer {
 	}
 }
 
-func reference(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
+func referencePeer(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
 	settings = adapter.Watching(settings)
 	open := func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
 		dialer := &adapter.Dialer{}
