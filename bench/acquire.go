@@ -1,12 +1,14 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -135,7 +137,7 @@ func (c AcquireConfig) Validate() error {
 	case len(c.Rates) > 0 && len(c.Clients) == 0:
 		return errors.New("a rate requires clients")
 	}
-	return c.Candidate.validate()
+	return nil
 }
 
 func checkRange(name string, value, limit int) error {
@@ -148,7 +150,7 @@ func checkRange(name string, value, limit int) error {
 // acquireRun is the state of one MeasureAcquire call.
 type acquireRun struct {
 	c         AcquireConfig
-	result    *Result
+	result    *result.Result
 	clients   []*Client // connected on demand
 	baselines []backend.Swap
 	keys      int
@@ -159,12 +161,12 @@ type acquireRun struct {
 // MeasureAcquire measures acquire and hand-off latency. If ctx is canceled, it returns a
 // partial result marked Incomplete and a nil error. Other failures return the partial
 // result with an error.
-func MeasureAcquire(ctx context.Context, c AcquireConfig) (*Result, error) {
+func MeasureAcquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
 	c = c.withDefaults()
-	if err := c.Validate(); err != nil {
+	if err := cmp.Or(c.Validate(), c.Candidate.validate()); err != nil {
 		return nil, err
 	}
-	r := &acquireRun{c: c, result: New(Acquire), begun: time.Now()}
+	r := &acquireRun{c: c, result: result.New(result.Acquire), begun: time.Now()}
 	defer r.close()
 	if c.Candidate.Server != "" {
 		r.result.Notes = append(r.result.Notes, c.Candidate.Backend+": "+c.Candidate.Server)
@@ -181,7 +183,7 @@ func MeasureAcquire(ctx context.Context, c AcquireConfig) (*Result, error) {
 // measure runs all cells, the quick ones first.
 func (r *acquireRun) measure(ctx context.Context) error {
 	done, total := time.Duration(0), r.totalDuration()
-	step := func(measure func(context.Context) (Cell, error)) error {
+	step := func(measure func(context.Context) (result.Cell, error)) error {
 		cell, err := measure(ctx)
 		if len(cell.Distributions) > 0 {
 			r.result.Cells = append(r.result.Cells, cell)
@@ -190,7 +192,7 @@ func (r *acquireRun) measure(ctx context.Context) error {
 		r.c.Progress(done, total)
 		return err
 	}
-	for _, measure := range []func(context.Context) (Cell, error){r.uncontended, r.byTurns, r.reacquire} {
+	for _, measure := range []func(context.Context) (result.Cell, error){r.uncontended, r.byTurns, r.reacquire} {
 		if err := step(measure); err != nil {
 			return err
 		}
@@ -198,19 +200,21 @@ func (r *acquireRun) measure(ctx context.Context) error {
 	// Start with the fewest clients: some stores notify even idle clients of every write.
 	for _, clients := range slices.Sorted(slices.Values(r.c.Clients)) {
 		if clients > 1 {
-			if err := step(func(ctx context.Context) (Cell, error) { return r.contended(ctx, handOffLoop, clients, 1, 0) }); err != nil {
+			if err := step(func(ctx context.Context) (result.Cell, error) { return r.contended(ctx, handOffLoop, clients, 1, 0) }); err != nil {
 				return err
 			}
 		}
 		for _, locks := range r.c.Locks {
-			if err := step(func(ctx context.Context) (Cell, error) { return r.contended(ctx, closedLoop, clients, locks, 0) }); err != nil {
+			if err := step(func(ctx context.Context) (result.Cell, error) { return r.contended(ctx, closedLoop, clients, locks, 0) }); err != nil {
 				return err
 			}
 		}
 	}
 	for _, rate := range r.c.Rates {
-		clients, locks := largest(r.c.Clients), largest(r.c.Locks)
-		if err := step(func(ctx context.Context) (Cell, error) { return r.contended(ctx, openLoop, clients, locks, rate) }); err != nil {
+		clients, locks := slices.Max(r.c.Clients), slices.Max(r.c.Locks)
+		if err := step(func(ctx context.Context) (result.Cell, error) {
+			return r.contended(ctx, openLoop, clients, locks, rate)
+		}); err != nil {
 			return err
 		}
 	}
@@ -228,14 +232,6 @@ func (r *acquireRun) totalDuration() time.Duration {
 		}
 	}
 	return time.Duration(cells) * r.c.Duration
-}
-
-func largest(xs []int) int {
-	limit := xs[0]
-	for _, x := range xs {
-		limit = max(limit, x)
-	}
-	return limit
 }
 
 // client returns the client with the given number and its baseline, connecting it on first
@@ -297,7 +293,7 @@ func release(ctx context.Context, l subjects.Lease) (confirmed bool, err error) 
 }
 
 // noteUnconfirmed adds a note to c if n releases were in doubt.
-func (c *Cell) unreleased(n int64) {
+func noteUnconfirmed(c *result.Cell, n int64) {
 	if n > 0 {
 		c.Notes = append(c.Notes, fmt.Sprintf("%d releases were not confirmed by the store, so the next holder may have waited for the lease to expire", n))
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -51,7 +52,7 @@ func TestAcquireRealStores(t *testing.T) {
 }
 
 // checkContended checks that the metrics of a contended cell are consistent.
-func checkContended(t *testing.T, c bench.Cell, clients float64) {
+func checkContended(t *testing.T, c result.Cell, clients float64) {
 	t.Helper()
 	acquires := NewDistribution(t, c, "acquire")
 	if grants := metric(t, c, "grants").Value; len(c.Notes) == 0 && grants != float64(acquires.Count) || grants < 1 {
@@ -64,7 +65,7 @@ func checkContended(t *testing.T, c bench.Cell, clients float64) {
 	if requests < 1 || conflicts > requests-1+1e-9 {
 		t.Errorf("%g requests and %g conflicts per acquire", requests, conflicts)
 	}
-	if handed, reacquires := metric(t, c, bench.HandOffCountName).Value, metric(t, c, bench.ReacquiredCountName).Value; handed+reacquires > metric(t, c, "grants").Value {
+	if handed, reacquires := metric(t, c, result.HandOffCountName).Value, metric(t, c, result.ReacquiredCountName).Value; handed+reacquires > metric(t, c, "grants").Value {
 		t.Errorf("%g hand-offs and %g taken again of %g grants", handed, reacquires, metric(t, c, "grants").Value)
 	}
 	if metric(t, c, "throughput").Value <= 0 || len(metric(t, c, "acquire/CAS").Samples) == 0 {
@@ -73,13 +74,13 @@ func checkContended(t *testing.T, c bench.Cell, clients float64) {
 }
 
 // checkHandOff checks that the lock passed to another client after every release.
-func checkHandOff(t *testing.T, c bench.Cell) {
+func checkHandOff(t *testing.T, c result.Cell) {
 	t.Helper()
-	handed := metric(t, c, bench.HandOffCountName).Value
-	if handOffs := NewDistribution(t, c, bench.HandOffName); handed < 1 || float64(handOffs.Count) != handed {
+	handed := metric(t, c, result.HandOffCountName).Value
+	if handOffs := NewDistribution(t, c, result.HandOffName); handed < 1 || float64(handOffs.Count) != handed {
 		t.Errorf("%g hand-offs but %d samples", handed, handOffs.Count)
 	}
-	if reacquires := metric(t, c, bench.ReacquiredCountName).Value; reacquires != 0 {
+	if reacquires := metric(t, c, result.ReacquiredCountName).Value; reacquires != 0 {
 		t.Errorf("the releaser reacquired the lock %g times in a hand-off loop", reacquires)
 	}
 	if metric(t, c, "requests/hand-off").Value < 2 || len(metric(t, c, "hand-off/CAS").Samples) == 0 {
@@ -125,16 +126,16 @@ func TestHandOffExcludesReacquire(t *testing.T) {
 		t.Fatal(err)
 	}
 	free := cell(t, r, "memory/contended/clients=2/locks=1")
-	handed, reacquires := metric(t, free, bench.HandOffCountName).Value, metric(t, free, bench.ReacquiredCountName).Value
-	if reacquires < 3*handed || NewDistribution(t, free, bench.ReacquiredName).Count != int64(reacquires) {
+	handed, reacquires := metric(t, free, result.HandOffCountName).Value, metric(t, free, result.ReacquiredCountName).Value
+	if reacquires < 3*handed || NewDistribution(t, free, result.ReacquiredName).Count != int64(reacquires) {
 		t.Errorf("%g handed on, %g taken again", handed, reacquires)
 	}
 	if !strings.Contains(strings.Join(free.Notes, "\n"), "the releaser reacquired the lock") {
 		t.Errorf("notes %q", free.Notes)
 	}
 	turns := cell(t, r, "memory/hand-off/clients=2")
-	q, ok := NewDistribution(t, turns, bench.HandOffName).Quantile(0.5)
-	if !ok || time.Duration(q.Value) < poll/20 || metric(t, turns, bench.ReacquiredCountName).Value != 0 {
+	q, ok := NewDistribution(t, turns, result.HandOffName).Quantile(0.5)
+	if !ok || time.Duration(q.Value) < poll/20 || metric(t, turns, result.ReacquiredCountName).Value != 0 {
 		t.Errorf("median hand-off with poll interval %s = %s", poll, time.Duration(q.Value))
 	}
 	for _, m := range []string{"hand-off/CAS", "acquire/CAS"} {

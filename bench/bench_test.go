@@ -9,6 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -35,7 +36,7 @@ func candidate(t *testing.T, backend, name string, s subjects.Settings) bench.Ca
 }
 
 // cell validates r and returns the named cell.
-func cell(t *testing.T, r *bench.Result, name string) bench.Cell {
+func cell(t *testing.T, r *result.Result, name string) result.Cell {
 	t.Helper()
 	if err := r.Validate(); err != nil {
 		t.Fatal(err)
@@ -48,10 +49,10 @@ func cell(t *testing.T, r *bench.Result, name string) bench.Cell {
 		names = append(names, c.Name)
 	}
 	t.Fatalf("there is no cell %s in %v", name, names)
-	return bench.Cell{}
+	return result.Cell{}
 }
 
-func metric(t *testing.T, c bench.Cell, name string) bench.Metric {
+func metric(t *testing.T, c result.Cell, name string) result.Metric {
 	t.Helper()
 	m, ok := c.Metric(name)
 	if !ok {
@@ -60,7 +61,7 @@ func metric(t *testing.T, c bench.Cell, name string) bench.Metric {
 	return m
 }
 
-func NewDistribution(t *testing.T, c bench.Cell, name string) bench.Distribution {
+func NewDistribution(t *testing.T, c result.Cell, name string) result.Distribution {
 	t.Helper()
 	d, ok := c.Distribution(name)
 	if !ok {
@@ -83,7 +84,7 @@ func TestAcquireResultRoundTrip(t *testing.T) {
 	if err := r.Write(&file); err != nil {
 		t.Fatal(err)
 	}
-	read, err := bench.Read(file.Bytes())
+	read, err := result.Read(file.Bytes())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,22 +174,4 @@ func pollingCandidate(t *testing.T, s subjects.Settings) bench.Candidate {
 		t.Fatal(err)
 	}
 	return bench.NewCandidate("memory", pollingBackend{opened}, subject, s)
-}
-
-func FuzzRead(f *testing.F) {
-	f.Add([]byte(`{"schema":"lockproof.bench/v1","kind":"acquire","date":"2026-01-01T00:00:00Z","machine":{"os":"linux","arch":"amd64","cores":2,"go":"go1.26"},"cells":[{"name":"nats/reacquire","metrics":[{"name":"acquire/CAS","unit":"x","value":1.1}]}]}`))
-	f.Add([]byte(`{"schema":"lockproof.bench/v2"}`))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		r, err := bench.Read(b)
-		if err != nil {
-			return
-		}
-		var file bytes.Buffer
-		if err := r.Write(&file); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := bench.Read(file.Bytes()); err != nil {
-			t.Fatal(err)
-		}
-	})
 }

@@ -52,6 +52,7 @@ func (c Counts) Sub(before Counts) Counts {
 	return Counts{c.Requests - before.Requests, c.Swaps - before.Swaps, c.Conflicts - before.Conflicts, c.Waits - before.Waits}
 }
 
+// Add returns c + other.
 func (c Counts) Add(other Counts) Counts {
 	return Counts{c.Requests + other.Requests, c.Swaps + other.Swaps, c.Conflicts + other.Conflicts, c.Waits + other.Waits}
 }

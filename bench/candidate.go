@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/live"
@@ -155,7 +156,7 @@ func OpenCandidateIn(ctx context.Context, container, backendName, name string, s
 // Lease returns how long the reference lock stays held after its holder's last renewal:
 // the TTL plus the allowance for clock drift.
 func (c Candidate) Lease() time.Duration {
-	return c.Settings.TTL + c.Settings.TTL/million*time.Duration(c.Settings.MaxClockDriftPPM)
+	return c.Settings.TTL + c.Settings.TTL/1_000_000*time.Duration(c.Settings.MaxClockDriftPPM)
 }
 
 // DefaultSettings returns the reference lock's settings for a TTL, or for 10s if ttl is 0.
@@ -187,7 +188,7 @@ func (c Candidate) validate() error {
 
 // cell returns an empty cell named backend/lock/name. The lock is omitted if it is the
 // reference lock.
-func (c Candidate) cell(name string, labels ...Label) Cell {
+func (c Candidate) cell(name string, labels ...result.Label) result.Cell {
 	prefix := c.Backend
 	if c.Name != reference.Name {
 		if prefix != "" {
@@ -198,8 +199,8 @@ func (c Candidate) cell(name string, labels ...Label) Cell {
 	if prefix != "" {
 		prefix += "/"
 	}
-	all := []Label{{"backend", c.Backend}, {"lock", c.Name}, {"ttl", c.Settings.TTL.String()}, {"renew", c.Settings.RenewEvery.String()}}
-	return Cell{Name: prefix + name, Labels: append(all, labels...)}
+	all := []result.Label{{Key: "backend", Value: c.Backend}, {Key: "lock", Value: c.Name}, {Key: "ttl", Value: c.Settings.TTL.String()}, {Key: "renew", Value: c.Settings.RenewEvery.String()}}
+	return result.Cell{Name: prefix + name, Labels: append(all, labels...)}
 }
 
 // NewClient returns a client of a subject. It takes ownership of the connection, even if

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -40,7 +41,7 @@ type contendedRun struct {
 
 	mu            sync.Mutex
 	all           samples
-	wakeUps       Histogram // how late idle clients woke for a scheduled acquire
+	wakeUps       result.Histogram // how late idle clients woke for a scheduled acquire
 	round         samples
 	grants        []float64 // per client, before the end of a round
 	counts        Counts
@@ -48,7 +49,7 @@ type contendedRun struct {
 	totalGrants   int64  // including those after the end of a round
 	roundHandOffs int64  // before the end of a round
 
-	baseline                     Histogram
+	baseline                     result.Histogram
 	lastBaseline                 []time.Duration // latest baseline samples
 	twoWrites                    []time.Duration // latest samples of sampleTwoWrites
 	acquireRatios, handOffRatios []float64
@@ -65,9 +66,11 @@ type contendedRun struct {
 }
 
 // samples are the latencies of one or more rounds.
-type samples struct{ acquires, handOffs, reacquires Histogram }
+type samples struct{ acquires, handOffs, reacquires result.Histogram }
 
-func newSamples() samples { return samples{NewHistogram(), NewHistogram(), NewHistogram()} }
+func newSamples() samples {
+	return samples{result.NewHistogram(), result.NewHistogram(), result.NewHistogram()}
+}
 
 func (s samples) merge(other samples) {
 	s.acquires.Merge(other.acquires.Histogram)
@@ -79,11 +82,11 @@ func (s samples) merge(other samples) {
 // then mostly sleep, and a single lock would yield too few samples.
 const parallelLocks = 10
 
-func (r *acquireRun) contended(ctx context.Context, kind loop, clients, locks int, rate float64) (Cell, error) {
+func (r *acquireRun) contended(ctx context.Context, kind loop, clients, locks int, rate float64) (result.Cell, error) {
 	if kind == handOffLoop {
 		first, _, err := r.client(ctx, 0)
 		if err != nil {
-			return Cell{}, err
+			return result.Cell{}, err
 		}
 		if first.Poll > 0 {
 			locks = parallelLocks
@@ -91,7 +94,7 @@ func (r *acquireRun) contended(ctx context.Context, kind loop, clients, locks in
 	}
 	t, err := r.newContendedRun(ctx, kind, clients, locks, rate)
 	if err != nil {
-		return Cell{}, err
+		return result.Cell{}, err
 	}
 	err = t.sampleBaseline(ctx)
 	rounds := t.rounds()
@@ -111,7 +114,7 @@ func (r *acquireRun) contended(ctx context.Context, kind loop, clients, locks in
 }
 
 func (r *acquireRun) newContendedRun(ctx context.Context, kind loop, clients, locks int, rate float64) (*contendedRun, error) {
-	t := &contendedRun{c: r.c, loop: kind, rate: rate, grants: make([]float64, clients), all: newSamples(), wakeUps: NewHistogram(), baseline: NewHistogram()}
+	t := &contendedRun{c: r.c, loop: kind, rate: rate, grants: make([]float64, clients), all: newSamples(), wakeUps: result.NewHistogram(), baseline: result.NewHistogram()}
 	for i := range clients {
 		s, swap, err := r.client(ctx, i)
 		if err != nil {
@@ -160,14 +163,14 @@ func (t *contendedRun) sampleBaseline(ctx context.Context) error {
 // finishRound divides the round's medians by the median baseline from before and after it.
 func (t *contendedRun) finishRound(before []time.Duration) {
 	if t.swap != nil {
-		baseline := MedianDuration(append(append([]time.Duration(nil), before...), t.lastBaseline...))
+		baseline := result.MedianDuration(append(append([]time.Duration(nil), before...), t.lastBaseline...))
 		if t.round.acquires.TotalCount() > 0 {
 			t.acquireRatios = append(t.acquireRatios, float64(t.round.acquires.ValueAtPercentile(50))/baseline)
 		}
 		if t.round.handOffs.TotalCount() > 0 {
 			t.handOffRatios = append(t.handOffRatios, float64(t.round.handOffs.ValueAtPercentile(50))/baseline)
 			if len(t.twoWrites) > 0 {
-				t.twoWriteRatios = append(t.twoWriteRatios, float64(t.round.handOffs.ValueAtPercentile(50))/MedianDuration(t.twoWrites))
+				t.twoWriteRatios = append(t.twoWriteRatios, float64(t.round.handOffs.ValueAtPercentile(50))/result.MedianDuration(t.twoWrites))
 			}
 		}
 	}
@@ -227,25 +230,14 @@ func (t *contendedRun) runRound(ctx context.Context, length time.Duration) error
 // until ctx is done.
 func (t *contendedRun) countRequests(ctx context.Context, from, until time.Time) {
 	_ = sleep(ctx, time.Until(from))
-	before := t.requests()
+	before := countAll(t.clients)
 	_ = sleep(ctx, time.Until(until))
-	t.roundCounts = t.roundCounts.Add(t.requests().Sub(before))
+	t.roundCounts = t.roundCounts.Add(countAll(t.clients).Sub(before))
 }
 
 // errRoundOver cancels acquires that are still pending after a round's grace period. With
 // many clients, the last could take minutes.
 var errRoundOver = errors.New("the round is over")
-
-// requests sums the counts of all clients.
-func (t *contendedRun) requests() Counts {
-	var sum Counts
-	for _, s := range t.clients {
-		if s.Counts != nil {
-			sum = sum.Add(s.Counts())
-		}
-	}
-	return sum
-}
 
 // runContender is the loop of one contender. acquiring is canceled after the round's grace
 // period.

@@ -4,43 +4,33 @@ import (
 	"fmt"
 	"strconv"
 	"time"
-)
 
-// Names of what a contest counts.
-const (
-	// HandOffName is the distribution from a release that somebody waits for to
-	// the grant to another client.
-	HandOffName = "hand-off"
-	// ReacquiredName is the same to the grant to the releaser itself.
-	ReacquiredName = "taken again"
-	// HandOffCountName and ReacquiredCountName are how often these were seen.
-	HandOffCountName    = "handed to another"
-	ReacquiredCountName = "taken again by its releaser"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // cell returns an empty cell with the run's name and labels.
-func (t *contendedRun) cell(candidate Candidate) Cell {
+func (t *contendedRun) cell(candidate Candidate) result.Cell {
 	clients, locks := strconv.Itoa(len(t.clients)), strconv.Itoa(len(t.names))
-	labels := []Label{{"loop", string(t.loop)}, {"clients", clients}, {"locks", locks}}
-	hold := Label{"hold", t.c.Hold.String()}
+	labels := []result.Label{{Key: "loop", Value: string(t.loop)}, {Key: "clients", Value: clients}, {Key: "locks", Value: locks}}
+	hold := result.Label{Key: "hold", Value: t.c.Hold.String()}
 	switch t.loop {
 	case openLoop:
 		rate := strconv.FormatFloat(t.rate, 'f', -1, 64)
-		return candidate.cell("open/clients="+clients+"/locks="+locks+"/rate="+rate, append(labels, Label{"rate", rate}, hold)...)
+		return candidate.cell("open/clients="+clients+"/locks="+locks+"/rate="+rate, append(labels, result.Label{Key: "rate", Value: rate}, hold)...)
 	case handOffLoop:
 		if t.poll > 0 {
 			hold.Value += " and up to a poll"
 		}
-		return candidate.cell("hand-off/clients="+clients, append(labels, Label{"think", t.c.Think.String()}, hold)...)
+		return candidate.cell("hand-off/clients="+clients, append(labels, result.Label{Key: "think", Value: t.c.Think.String()}, hold)...)
 	}
-	return candidate.cell("contended/clients="+clients+"/locks="+locks, append(labels, Label{"think", t.c.Think.String()}, hold)...)
+	return candidate.cell("contended/clients="+clients+"/locks="+locks, append(labels, result.Label{Key: "think", Value: t.c.Think.String()}, hold)...)
 }
 
 // result summarizes the completed rounds.
-func (t *contendedRun) summarize(candidate Candidate) Cell {
+func (t *contendedRun) summarize(candidate Candidate) result.Cell {
 	c := t.cell(candidate)
-	c.AddDistribution(t.all.handOffs.Distribution(HandOffName))
-	c.AddDistribution(t.all.reacquires.Distribution(ReacquiredName))
+	c.AddDistribution(t.all.handOffs.Distribution(result.HandOffName))
+	c.AddDistribution(t.all.reacquires.Distribution(result.ReacquiredName))
 	if t.loop != handOffLoop { // in a hand-off loop, acquire latency is mostly the others' hold time
 		c.AddDistribution(t.all.acquires.Distribution("acquire"))
 	}
@@ -51,12 +41,12 @@ func (t *contendedRun) summarize(candidate Candidate) Cell {
 	}
 	handed, reacquires := t.all.handOffs.TotalCount(), t.all.reacquires.TotalCount()
 	c.Metrics = append(c.Metrics,
-		Metric{Name: HandOffCountName, Unit: "grants", Value: float64(handed)},
-		Metric{Name: ReacquiredCountName, Unit: "grants", Value: float64(reacquires)},
-		Metric{Name: "grants", Unit: "grants", Value: float64(t.totalGrants)})
+		result.Metric{Name: result.HandOffCountName, Unit: "grants", Value: float64(handed)},
+		result.Metric{Name: result.ReacquiredCountName, Unit: "grants", Value: float64(reacquires)},
+		result.Metric{Name: "grants", Unit: "grants", Value: float64(t.totalGrants)})
 	if t.loop == handOffLoop {
 		if t.clients[0].Counts != nil && t.roundHandOffs > 0 {
-			c.Metrics = append(c.Metrics, Metric{Name: "requests/hand-off", Unit: "requests", Value: float64(t.roundCounts.Requests) / float64(t.roundHandOffs), Better: LowerIsBetter})
+			c.Metrics = append(c.Metrics, result.Metric{Name: "requests/hand-off", Unit: "requests", Value: float64(t.roundCounts.Requests) / float64(t.roundHandOffs), Better: result.LowerIsBetter})
 		}
 		t.addNotes(&c)
 		return c
@@ -66,12 +56,12 @@ func (t *contendedRun) summarize(candidate Candidate) Cell {
 		inTime += n
 	}
 	throughput := inTime / t.elapsed.Seconds()
-	c.Metrics = append(c.Metrics, Metric{Name: "throughput", Unit: "ops/s", Value: throughput, Better: HigherIsBetter})
+	c.Metrics = append(c.Metrics, result.Metric{Name: "throughput", Unit: "ops/s", Value: throughput, Better: result.HigherIsBetter})
 	if t.clients[0].Counts != nil {
-		c.addCounts(t.counts, t.totalGrants)
+		addCounts(&c, t.counts, t.totalGrants)
 	}
 	if len(t.grants) > 1 && inTime > 0 {
-		c.Metrics = append(c.Metrics, Metric{Name: "fairness", Unit: "Jain", Value: Jain(t.grants), Better: HigherIsBetter})
+		c.Metrics = append(c.Metrics, result.Metric{Name: "fairness", Unit: "Jain", Value: result.Jain(t.grants), Better: result.HigherIsBetter})
 	}
 	t.addNotes(&c)
 	if 10*reacquires > handed+reacquires {
@@ -87,26 +77,26 @@ func (t *contendedRun) summarize(candidate Candidate) Cell {
 
 // addRatios divides CPU-bound latencies by the baseline and, if waiters poll, the hand-off
 // by the poll interval.
-func (t *contendedRun) addRatios(c *Cell) {
+func (t *contendedRun) addRatios(c *result.Cell) {
 	if t.poll > 0 {
-		d, _ := c.Distribution(HandOffName)
+		d, _ := c.Distribution(result.HandOffName)
 		if q, ok := d.Quantile(0.5); ok && t.loop == handOffLoop {
 			poll := float64(t.poll)
-			c.Metrics = append(c.Metrics, Metric{Name: "hand-off/poll", Unit: "x", Value: float64(q.Value) / poll,
-				Low: float64(q.Low) / poll, High: float64(q.High) / poll, Better: LowerIsBetter})
+			c.Metrics = append(c.Metrics, result.Metric{Name: "hand-off/poll", Unit: "x", Value: float64(q.Value) / poll,
+				Low: float64(q.Low) / poll, High: float64(q.High) / poll, Better: result.LowerIsBetter})
 		}
 		return
 	}
 	if t.loop == handOffLoop {
-		c.addRatio("hand-off/CAS", t.handOffRatios)
-		c.addRatio("hand-off/two writes", t.twoWriteRatios)
+		addRatio(c, "hand-off/CAS", t.handOffRatios)
+		addRatio(c, "hand-off/two writes", t.twoWriteRatios)
 	} else if t.c.Hold == 0 {
-		c.addRatio("acquire/CAS", t.acquireRatios)
+		addRatio(c, "acquire/CAS", t.acquireRatios)
 	}
 }
 
-func (t *contendedRun) addNotes(c *Cell) {
-	c.unreleased(t.unconfirmed)
+func (t *contendedRun) addNotes(c *result.Cell) {
+	noteUnconfirmed(c, t.unconfirmed)
 	if t.overlaps > 0 {
 		c.Notes = append(c.Notes, fmt.Sprintf("%d times the lock was granted while another client held it", t.overlaps))
 	}
@@ -120,9 +110,9 @@ func (t *contendedRun) addNotes(c *Cell) {
 
 // checkOfferedRate reports the offered rate of an open loop, and adds notes if the
 // latencies are unreliable because the lock was overloaded or timers fired late.
-func (t *contendedRun) checkOfferedRate(c *Cell, throughput float64) {
+func (t *contendedRun) checkOfferedRate(c *result.Cell, throughput float64) {
 	offered := float64(t.offered) / t.elapsed.Seconds()
-	c.Metrics = append(c.Metrics, Metric{Name: "offered", Unit: "ops/s", Value: offered})
+	c.Metrics = append(c.Metrics, result.Metric{Name: "offered", Unit: "ops/s", Value: offered})
 	c.AddDistribution(t.wakeUps.Distribution("wake-up"))
 	if throughput < 0.95*offered {
 		c.Notes = append(c.Notes, fmt.Sprintf(

@@ -2,15 +2,13 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/live"
-	"github.com/lockproof/lockproof/subjects"
 )
 
 // Failure is a way in which a holder fails.
@@ -42,9 +40,9 @@ func allFailures() []Failure {
 
 // ParseFailures parses a comma-separated list of failures. For "all" it returns nil, which
 // in a FailoverConfig selects all that the candidate supports.
-func ParseFailures(text string, c Candidate) ([]Failure, error) {
+func ParseFailures(text string) ([]Failure, error) {
 	if text == "all" {
-		return supportedFailures(c), nil
+		return nil, nil
 	}
 	var found []Failure
 	for name := range strings.SplitSeq(text, ",") {
@@ -52,27 +50,11 @@ func ParseFailures(text string, c Candidate) ([]Failure, error) {
 		if !slices.Contains(allFailures(), f) {
 			return nil, fmt.Errorf("unknown failure %q; there are %s", f, joinFailures(allFailures()))
 		}
-		if err := c.checkFailure(f); err != nil {
-			return nil, err
-		}
 		if !slices.Contains(found, f) {
 			found = append(found, f)
 		}
 	}
 	return found, nil
-}
-
-// AnyFailure stands for a candidate that is not known yet: what it is refused, all
-// are.
-func AnyFailure() Candidate {
-	none := func() error { return nil }
-	return Candidate{
-		Open:       func(context.Context, ClientOptions) (*Client, error) { return nil, errors.New("not a candidate") },
-		Address:    func(int) string { return "somewhere" },
-		Faults:     backend.Faults{Stop: none, Start: none},
-		Command:    []string{"something"},
-		serverInfo: func(context.Context, int) (subjects.Server, error) { return subjects.Server{}, nil },
-	}
 }
 
 func joinFailures(failures []Failure) string {
@@ -231,7 +213,7 @@ func (c FailoverConfig) Validate() error {
 type failoverRun struct {
 	c      FailoverConfig
 	ttl    time.Duration
-	result *Result
+	result *result.Result
 	seed   uint64
 	trials int    // started so far
 	prefix string // lock name prefix, for runs that share a store
@@ -243,12 +225,12 @@ type failoverRun struct {
 // often a healthy holder loses its lock. If ctx is canceled, it returns a partial result
 // marked Incomplete and a nil error. Other failures return the partial result with an
 // error.
-func MeasureFailover(ctx context.Context, c FailoverConfig) (*Result, error) {
+func MeasureFailover(ctx context.Context, c FailoverConfig) (*result.Result, error) {
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	r := &failoverRun{c: c, ttl: c.Candidate.Settings.TTL, result: New(Failover), seed: uint64(time.Now().UnixNano())}
+	r := &failoverRun{c: c, ttl: c.Candidate.Settings.TTL, result: result.New(result.Failover), seed: uint64(time.Now().UnixNano())}
 	if c.Candidate.Server != "" {
 		r.result.Notes = append(r.result.Notes, c.Candidate.Backend+": "+c.Candidate.Server)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -15,7 +16,7 @@ import (
 var failoverParts = []string{"detect", "acquire", "resume", "outage", "failover"}
 
 // checkFailover checks that the phases of a cell are consistent.
-func checkFailover(t *testing.T, c bench.Cell, trials int, ttl time.Duration) {
+func checkFailover(t *testing.T, c result.Cell, trials int, ttl time.Duration) {
 	t.Helper()
 	for _, name := range failoverParts {
 		d := NewDistribution(t, c, name)
@@ -58,13 +59,13 @@ func TestFailoverAllFailuresOnNATS(t *testing.T) {
 	// the overhead.
 	for _, f := range []bench.Failure{bench.Crash, bench.Partition, bench.PartitionRequests} {
 		c := cell(t, r, "nats/"+string(f))
-		late := NewDistribution(t, c, bench.OverheadName)
+		late := NewDistribution(t, c, result.OverheadName)
 		rest := float64(ttl+ttl/100) - NewDistribution(t, c, "phase").Mean
 		if sum := rest + late.Mean; late.Count != trials || math.Abs(sum-NewDistribution(t, c, "failover").Mean) > 1 || !strings.Contains(strings.Join(c.Notes, "\n"), "the rest of the lease") {
 			t.Errorf("%s: rest of lease %g ns + overhead %g, but failover is %g", f, rest, late.Mean, NewDistribution(t, c, "failover").Mean)
 		}
 	}
-	if _, ok := cell(t, r, "nats/partition-replies").Distribution(bench.OverheadName); ok {
+	if _, ok := cell(t, r, "nats/partition-replies").Distribution(result.OverheadName); ok {
 		t.Error("unexpected overhead for partition-replies, where renewals still arrive")
 	}
 	// A partitioned holder keeps writing until its lease expires; a crashed one does not.
@@ -150,6 +151,9 @@ func TestFailoverInterrupted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if len(r.Cells) != 1 {
+		t.Errorf("got %d cells, want only the crash that memory supports", len(r.Cells))
+	}
 	c := cell(t, r, "memory/crash")
 	if n := NewDistribution(t, c, "failover").Count; n > 8 || !r.Incomplete || len(c.Notes) == 0 {
 		t.Errorf("%d trials, incomplete %v, %v", n, r.Incomplete, c.Notes)
@@ -158,27 +162,25 @@ func TestFailoverInterrupted(t *testing.T) {
 
 func TestFailoverInvalidConfig(t *testing.T) {
 	c := candidate(t, "memory", "reference", subjects.Settings{})
-	for text, want := range map[string]string{
-		"partition": "no network", "restart": "cannot be restarted", "pause": "a separate process", "quake": "there are crash",
-	} {
-		if _, err := bench.ParseFailures(text, c); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", text, err)
-		}
+	if _, err := bench.ParseFailures("quake"); err == nil || !strings.Contains(err.Error(), "there are crash") {
+		t.Errorf("unknown failure: %v", err)
 	}
-	if all, err := bench.ParseFailures("all", c); err != nil || len(all) != 1 || all[0] != bench.Crash {
-		t.Errorf("all failures of memory are %v, %v", all, err)
+	if all, err := bench.ParseFailures("all"); err != nil || all != nil {
+		t.Errorf("all = %v, %v; want nil", all, err)
 	}
-	if two, err := bench.ParseFailures("partition, crash,crash", bench.AnyFailure()); err != nil || len(two) != 2 {
+	if two, err := bench.ParseFailures("partition, crash,crash"); err != nil || len(two) != 2 {
 		t.Errorf("%v, %v", two, err)
 	}
 	for want, f := range map[string]bench.FailoverConfig{
-		"trials -1":     {Candidate: c, Trials: -1},
-		"loss of 2000":  {Candidate: c, Network: bench.Network{LossPerMille: 2000}},
-		"no network":    {Candidate: c, Healthy: time.Second, Network: bench.Network{Latency: time.Second}},
-		"downtime -1s":  {Candidate: c, Downtime: -time.Second},
-		"waiters 9999":  {Candidate: c, Waiters: 9999},
-		"no network to": {Candidate: c, Failures: []bench.Failure{bench.Partition}},
-		"has no name":   {},
+		"cannot be restarted": {Candidate: c, Failures: []bench.Failure{bench.Restart}},
+		"a separate process":  {Candidate: c, Failures: []bench.Failure{bench.Pause}},
+		"trials -1":           {Candidate: c, Trials: -1},
+		"loss of 2000":        {Candidate: c, Network: bench.Network{LossPerMille: 2000}},
+		"no network":          {Candidate: c, Healthy: time.Second, Network: bench.Network{Latency: time.Second}},
+		"downtime -1s":        {Candidate: c, Downtime: -time.Second},
+		"waiters 9999":        {Candidate: c, Waiters: 9999},
+		"no network to":       {Candidate: c, Failures: []bench.Failure{bench.Partition}},
+		"has no name":         {},
 	} {
 		if _, err := bench.MeasureFailover(t.Context(), f); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", want, err)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -152,8 +153,8 @@ func (r *failoverRun) restartBatch(ctx context.Context, trials []*trial, o *tria
 }
 
 // describe summarizes the trials.
-func (r *failoverRun) describe(f Failure, o *trialResults, monitor *interferenceMonitor) Cell {
-	c := r.c.Candidate.cell(string(f), Label{"failure", string(f)}, Label{"waiters", fmt.Sprint(r.c.Waiters)})
+func (r *failoverRun) describe(f Failure, o *trialResults, monitor *interferenceMonitor) result.Cell {
+	c := r.c.Candidate.cell(string(f), result.Label{Key: "failure", Value: string(f)}, result.Label{Key: "waiters", Value: fmt.Sprint(r.c.Waiters)})
 	part := func(name string, get func(trialTimes) time.Duration, tried bool) {
 		var all []time.Duration
 		for _, t := range o.times {
@@ -161,10 +162,10 @@ func (r *failoverRun) describe(f Failure, o *trialResults, monitor *interference
 				all = append(all, get(t))
 			}
 		}
-		d, ok := NewDistribution(name, all)
+		d, ok := result.NewDistribution(name, all)
 		c.AddDistribution(d, ok)
 		if ok && name != "phase" {
-			c.addShares(d, all, r.ttl)
+			addTTLRatios(&c, d, all, r.ttl)
 		}
 	}
 	part("detect", func(t trialTimes) time.Duration { return t.detect }, true)
@@ -176,7 +177,7 @@ func (r *failoverRun) describe(f Failure, o *trialResults, monitor *interference
 		part("phase", func(t trialTimes) time.Duration { return t.phase }, false)
 	}
 	r.addOverhead(&c, f, o)
-	c.Metrics = append(c.Metrics, Metric{Name: "trials", Unit: "trials", Value: float64(len(o.times))})
+	c.Metrics = append(c.Metrics, result.Metric{Name: "trials", Unit: "trials", Value: float64(len(o.times))})
 	stale, overlaps := int64(0), 0
 	for _, t := range o.times {
 		stale += t.stale
@@ -184,8 +185,8 @@ func (r *failoverRun) describe(f Failure, o *trialResults, monitor *interference
 			overlaps++
 		}
 	}
-	c.Metrics = append(c.Metrics, Metric{Name: "stale accesses refused", Unit: "accesses", Value: float64(stale), Better: LowerIsBetter},
-		Metric{Name: "two holders", Unit: "trials", Value: float64(overlaps), Better: LowerIsBetter})
+	c.Metrics = append(c.Metrics, result.Metric{Name: "stale accesses refused", Unit: "accesses", Value: float64(stale), Better: result.LowerIsBetter},
+		result.Metric{Name: "two holders", Unit: "trials", Value: float64(overlaps), Better: result.LowerIsBetter})
 	if overlaps > 0 {
 		c.Notes = append(c.Notes, fmt.Sprintf("in %d trials the old holder still considered its lease valid at the next grant and kept writing, so their outage is meaningless", overlaps))
 	}
@@ -199,7 +200,7 @@ func (r *failoverRun) describe(f Failure, o *trialResults, monitor *interference
 		c.Notes = append(c.Notes, fmt.Sprintf("%d further trials were discarded: the holder lost its lock before the injected failure, so the machine is too busy or the ttl too short", o.invalid))
 	}
 	if f == Restart {
-		c.AddDistribution(NewDistribution("downtime", o.downtimes))
+		c.AddDistribution(result.NewDistribution("downtime", o.downtimes))
 		c.Notes = append(c.Notes, fmt.Sprintf("the server was restarted after %s (downtime includes its startup); up to %d trials shared each restart, so the samples are not independent",
 			r.c.Downtime, r.c.Parallel))
 	}
@@ -210,15 +211,11 @@ func (r *failoverRun) describe(f Failure, o *trialResults, monitor *interference
 	return c
 }
 
-// OverheadName is the distribution of what a failover takes beyond what its lease
-// says.
-const OverheadName = "beyond the lease"
-
 // addOverhead reports the part of each failover that the lease does not explain. Most of a
 // failover is the rest of the lease: Candidate.Lease minus the age of the last renewal, on
 // any machine. Only the excess depends on the implementation and the machine. It is known
 // only for failures after which no renewal reaches the store.
-func (r *failoverRun) addOverhead(c *Cell, f Failure, o *trialResults) {
+func (r *failoverRun) addOverhead(c *result.Cell, f Failure, o *trialResults) {
 	if r.c.Candidate.Name != reference.Name || f != Crash && f != Partition && f != PartitionRequests {
 		return
 	}
@@ -227,14 +224,14 @@ func (r *failoverRun) addOverhead(c *Cell, f Failure, o *trialResults) {
 	for _, t := range o.times {
 		late = append(late, max(0, t.failover-(lease-t.phase)))
 	}
-	c.AddDistribution(NewDistribution(OverheadName, late))
+	c.AddDistribution(result.NewDistribution(result.OverheadName, late))
 	c.Notes = append(c.Notes, fmt.Sprintf(
-		"a failover includes the rest of the lease: %s (the ttl plus the drift allowance) minus the age of the last renewal (phase); %q is the excess", lease, OverheadName))
+		"a failover includes the rest of the lease: %s (the ttl plus the drift allowance) minus the age of the last renewal (phase); %q is the excess", lease, result.OverheadName))
 }
 
 // addTTLRatios adds the median (with its samples) and the p99 of d as fractions of the
 // TTL.
-func (c *Cell) addShares(d Distribution, all []time.Duration, ttl time.Duration) {
+func addTTLRatios(c *result.Cell, d result.Distribution, all []time.Duration, ttl time.Duration) {
 	samples := make([]float64, len(all))
 	for i, t := range all {
 		samples[i] = float64(t) / float64(ttl)
@@ -248,9 +245,9 @@ func (c *Cell) addShares(d Distribution, all []time.Duration, ttl time.Duration)
 		if !ok {
 			continue
 		}
-		c.Metrics = append(c.Metrics, Metric{
+		c.Metrics = append(c.Metrics, result.Metric{
 			Name: d.Name + m.name, Unit: "x", Value: float64(q.Value) / float64(ttl),
-			Low: float64(q.Low) / float64(ttl), High: float64(q.High) / float64(ttl), Better: LowerIsBetter, Samples: m.samples,
+			Low: float64(q.Low) / float64(ttl), High: float64(q.High) / float64(ttl), Better: result.LowerIsBetter, Samples: m.samples,
 		})
 	}
 }

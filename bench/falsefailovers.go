@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/live"
 )
 
@@ -107,16 +108,16 @@ func (h *healthyHolders) holdOnce(ctx context.Context, client *Client, name stri
 }
 
 // cell reports the rate of false failovers with its confidence interval.
-func (h *healthyHolders) cell(elapsed time.Duration) Cell {
+func (h *healthyHolders) cell(elapsed time.Duration) result.Cell {
 	c, n := h.r.c, h.r.c.Network
 	cell := c.Candidate.cell(fmt.Sprintf("healthy/latency=%s/jitter=%s/loss=%d", n.Latency, n.Jitter, n.LossPerMille),
-		Label{"failure", "none"}, Label{"latency", n.Latency.String()}, Label{"jitter", n.Jitter.String()}, Label{"loss", fmt.Sprintf("%g%%", float64(n.LossPerMille)/10)})
+		result.Label{Key: "failure", Value: "none"}, result.Label{Key: "latency", Value: n.Latency.String()}, result.Label{Key: "jitter", Value: n.Jitter.String()}, result.Label{Key: "loss", Value: fmt.Sprintf("%g%%", float64(n.LossPerMille)/10)})
 	hours := h.held.Hours()
-	low, high := PoissonInterval(h.lost)
+	low, high := result.PoissonInterval(h.lost)
 	cell.Metrics = append(cell.Metrics,
-		Metric{Name: "false failovers", Unit: "per-hour", Value: float64(h.lost) / hours, Low: low / hours, High: high / hours, Better: LowerIsBetter},
-		Metric{Name: "false failovers seen", Unit: "losses", Value: float64(h.lost)},
-		Metric{Name: "held", Unit: "s", Value: h.held.Seconds()})
+		result.Metric{Name: "false failovers", Unit: "per-hour", Value: float64(h.lost) / hours, Low: low / hours, High: high / hours, Better: result.LowerIsBetter},
+		result.Metric{Name: "false failovers seen", Unit: "losses", Value: float64(h.lost)},
+		result.Metric{Name: "held", Unit: "s", Value: h.held.Seconds()})
 	cell.Notes = append(cell.Notes, fmt.Sprintf(
 		"%d holders lost their locks %d times in %s (%s held in total); the rate per holder-hour is extrapolated assuming independent losses",
 		c.HealthyHolders, h.lost, elapsed.Round(time.Second), h.held.Round(time.Second)))

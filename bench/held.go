@@ -6,16 +6,17 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/subjects"
 )
 
 // held measures the cost of holding many locks in one client. Goroutines and memory are
 // the difference between holding the locks and having released them, which excludes the
 // records of an embedded server.
-func (r *acquireRun) held(ctx context.Context) (Cell, error) {
+func (r *acquireRun) held(ctx context.Context) (result.Cell, error) {
 	client, _, err := r.client(ctx, 0)
 	if err != nil || client.Counts == nil {
-		return Cell{}, err
+		return result.Cell{}, err
 	}
 	leases, acquires, err := r.acquireMany(ctx, client)
 	start, before := time.Now(), client.Counts()
@@ -26,17 +27,17 @@ func (r *acquireRun) held(ctx context.Context) (Cell, error) {
 	goroutines, bytes := inUse()
 	lost := releaseMany(ctx, leases)
 	if err != nil {
-		return Cell{}, err
+		return result.Cell{}, err
 	}
 	goroutinesLeft, bytesLeft := inUse()
 	n := float64(r.c.Held)
 	c := r.c.Candidate.cell(fmt.Sprint("held/locks=", r.c.Held))
-	c.AddDistribution(NewDistribution("acquire", acquires))
-	c.Metrics = []Metric{
-		{Name: "requests/s", Unit: "requests", Value: requests, Better: LowerIsBetter},
-		{Name: "goroutines/lock", Unit: "goroutines", Value: max(0, goroutines-goroutinesLeft) / n, Better: LowerIsBetter},
-		{Name: "bytes/lock", Unit: "bytes", Value: max(0, bytes-bytesLeft) / n, Better: LowerIsBetter},
-		{Name: "leases lost", Unit: "leases", Value: float64(lost), Better: LowerIsBetter},
+	c.AddDistribution(result.NewDistribution("acquire", acquires))
+	c.Metrics = []result.Metric{
+		{Name: "requests/s", Unit: "requests", Value: requests, Better: result.LowerIsBetter},
+		{Name: "goroutines/lock", Unit: "goroutines", Value: max(0, goroutines-goroutinesLeft) / n, Better: result.LowerIsBetter},
+		{Name: "bytes/lock", Unit: "bytes", Value: max(0, bytes-bytesLeft) / n, Better: result.LowerIsBetter},
+		{Name: "leases lost", Unit: "leases", Value: float64(lost), Better: result.LowerIsBetter},
 	}
 	return c, nil
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 )
 
@@ -83,8 +84,8 @@ func (w *interferenceMonitor) stop() {
 const maxLateFraction = 0.02
 
 // describe adds the monitor's samples to c.
-func (w *interferenceMonitor) describe(c *Cell, ttl time.Duration) {
-	if late, ok := NewDistribution("wake-up", w.late); ok {
+func (w *interferenceMonitor) describe(c *result.Cell, ttl time.Duration) {
+	if late, ok := result.NewDistribution("wake-up", w.late); ok {
 		c.AddDistribution(late, ok)
 		if q, ok := late.Quantile(0.99); ok && float64(q.Value) > maxLateFraction*float64(ttl) {
 			c.Notes = append(c.Notes, fmt.Sprintf("the machine was busy: 1%% of timers fired more than %s late; use fewer parallel trials or a longer ttl",
@@ -94,6 +95,6 @@ func (w *interferenceMonitor) describe(c *Cell, ttl time.Duration) {
 	if w.client.Baseline == nil || len(w.during) == 0 {
 		return
 	}
-	c.AddDistribution(NewDistribution("raw CAS", w.during))
-	c.Metrics = append(c.Metrics, Metric{Name: "CAS beside trials/alone", Unit: "x", Value: MedianDuration(w.during) / MedianDuration(w.before)})
+	c.AddDistribution(result.NewDistribution("raw CAS", w.during))
+	c.Metrics = append(c.Metrics, result.Metric{Name: "CAS beside trials/alone", Unit: "x", Value: result.MedianDuration(w.during) / result.MedianDuration(w.before)})
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 )
@@ -14,24 +15,24 @@ type peerResult struct {
 	series []series
 	// The individual latencies of the first series are in either times or distribution.
 	times        []time.Duration
-	distribution Histogram
+	distribution result.Histogram
 	// extra are metrics that are not compared with the reference lock's.
-	extra []Metric
+	extra []result.Metric
 	notes []string
 	err   error
 }
 
 // overlapped records how often two clients held the lock at once.
 func (o *peerResult) overlapped(times int64) {
-	o.extra = append(o.extra, Metric{Name: "held by two", Unit: "times", Value: float64(times), Better: LowerIsBetter})
+	o.extra = append(o.extra, result.Metric{Name: "held by two", Unit: "times", Value: float64(times), Better: result.LowerIsBetter})
 	if times > 0 {
 		o.notes = append(o.notes, "two clients held the lock at once "+humanize.Counted(times, "time")+"; these grants are not counted as hand-offs")
 	}
 }
 
 // slowestFailover returns the largest of the failover/TTL ratios.
-func slowestFailover(parts []float64) Metric {
-	return Metric{Name: "slowest failover/ttl", Unit: "x", Value: slices.Max(parts), Better: LowerIsBetter}
+func slowestFailover(parts []float64) result.Metric {
+	return result.Metric{Name: "slowest failover/ttl", Unit: "x", Value: slices.Max(parts), Better: result.LowerIsBetter}
 }
 
 type series struct {
@@ -47,11 +48,11 @@ type series struct {
 
 // cells returns one cell per peer, with its ratios to the reference lock of the same
 // preset.
-func (r *peersRun) cells() []Cell {
-	var cells []Cell
+func (r *peersRun) cells() []result.Cell {
+	var cells []result.Cell
 	for i, p := range r.s.Peers {
 		o := r.results[i]
-		cell := Cell{
+		cell := result.Cell{
 			Name:   r.s.Name + "/" + r.measure + "/lock=" + p.Name + "/settings=" + string(p.Preset),
 			Labels: r.labels(p),
 			Notes:  slices.Concat(p.Notes, o.notes),
@@ -63,7 +64,7 @@ func (r *peersRun) cells() []Cell {
 			continue
 		}
 		for _, x := range o.series {
-			cell.Metrics = append(cell.Metrics, MedianMetric(x.name, x.unit, x.samples))
+			cell.Metrics = append(cell.Metrics, result.MedianMetric(x.name, x.unit, x.samples))
 		}
 		cell.Metrics = append(cell.Metrics, o.extra...)
 		compared, why := r.ratios(i)
@@ -72,7 +73,7 @@ func (r *peersRun) cells() []Cell {
 			cell.Notes = append(cell.Notes, why)
 		}
 		if len(o.series) > 0 {
-			cell.AddDistribution(NewDistribution(o.series[0].name, o.times))
+			cell.AddDistribution(result.NewDistribution(o.series[0].name, o.times))
 		}
 		if o.distribution.Histogram != nil {
 			cell.AddDistribution(o.distribution.Distribution(o.series[0].name))
@@ -82,17 +83,17 @@ func (r *peersRun) cells() []Cell {
 	return cells
 }
 
-func (r *peersRun) labels(p Peer) []Label {
+func (r *peersRun) labels(p Peer) []result.Label {
 	poll := "watch"
 	if p.Settings.PollEvery > 0 {
 		poll = p.Settings.PollEvery.String()
 	}
-	all := []Label{
-		{"server", r.s.Name}, {"measure", r.measure}, {"lock", p.Name}, {"settings", string(p.Preset)},
-		{"ttl", p.Settings.TTL.String()}, {"renew", p.Settings.RenewEvery.Round(time.Millisecond).String()}, {"poll", poll},
+	all := []result.Label{
+		{Key: "server", Value: r.s.Name}, {Key: "measure", Value: r.measure}, {Key: "lock", Value: p.Name}, {Key: "settings", Value: string(p.Preset)},
+		{Key: "ttl", Value: p.Settings.TTL.String()}, {Key: "renew", Value: p.Settings.RenewEvery.Round(time.Millisecond).String()}, {Key: "poll", Value: poll},
 	}
 	if p.Module != "" {
-		all = append(all, Label{"module", p.Module})
+		all = append(all, result.Label{Key: "module", Value: p.Module})
 	}
 	return all
 }
@@ -100,7 +101,7 @@ func (r *peersRun) labels(p Peer) []Label {
 // ratios returns reference/peer for peer i, or nothing if that is the reference lock. It
 // does not divide a polling latency by a CPU-bound one, since the ratio would depend on
 // the machine and the poll interval; why then explains the omission.
-func (r *peersRun) ratios(i int) (all []Metric, why string) {
+func (r *peersRun) ratios(i int) (all []result.Metric, why string) {
 	peer := r.s.Peers[i]
 	ours := slices.IndexFunc(r.s.Peers, func(p Peer) bool { return p.Name == ReferencePeer && p.Preset == peer.Preset })
 	if peer.Name == ReferencePeer || ours < 0 || r.results[ours].err != nil {
@@ -120,18 +121,7 @@ func (r *peersRun) ratios(i int) (all []Metric, why string) {
 		for round := range min(len(mine), len(x.samples)) {
 			samples = append(samples, mine[round]/x.samples[round])
 		}
-		all = append(all, MedianMetric(ReferencePeer+"/peer "+x.name, "x", samples))
+		all = append(all, result.MedianMetric(ReferencePeer+"/peer "+x.name, "x", samples))
 	}
 	return all, why
-}
-
-// MedianMetric is the median of samples with its confidence interval, where there
-// are enough of them. All our metrics are better if they are lower.
-func MedianMetric(name, unit string, samples []float64) Metric {
-	m := Metric{Name: name, Unit: unit, Better: LowerIsBetter, Samples: samples}
-	if len(samples) > 0 {
-		m.Value = Median(samples)
-		m.Low, m.High = medianInterval(samples)
-	}
-	return m
 }

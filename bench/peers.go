@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // ReferencePeer is the name of the reference lock among peers.
@@ -112,12 +114,12 @@ type peersRun struct {
 // MeasurePeers measures uncontended acquires, hand-offs and failovers of the peers of a
 // server, and returns one cell per benchmark and peer. A peer's failure becomes a note in
 // its cell. If ctx is canceled, MeasurePeers returns the finished cells and the cause.
-func MeasurePeers(ctx context.Context, s *PeerServer, c PeersConfig) ([]Cell, error) {
+func MeasurePeers(ctx context.Context, s *PeerServer, c PeersConfig) ([]result.Cell, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
 	c = c.withDefaults()
-	var cells []Cell
+	var cells []result.Cell
 	measure := func(name string, step func(*peersRun, context.Context)) error {
 		c.Progress(s.Name + " " + name)
 		r := &peersRun{c: c, s: s, measure: name, results: make([]peerResult, len(s.Peers))}
@@ -204,7 +206,7 @@ func (r *peersRun) uncontended(ctx context.Context) {
 			for k := range sums {
 				sums[k] = t.acquires[k] + t.releases[k]
 			}
-			acquires[i], both[i] = append(acquires[i], MedianDuration(t.acquires)), append(both[i], MedianDuration(sums))
+			acquires[i], both[i] = append(acquires[i], result.MedianDuration(t.acquires)), append(both[i], result.MedianDuration(sums))
 			r.results[i].times = append(r.results[i].times, t.acquires...)
 		}
 	}
@@ -230,12 +232,12 @@ func (r *peersRun) handOffs(ctx context.Context, n int) {
 	}
 	rounds := make([][]float64, len(r.results))
 	for round := range r.c.Rounds {
-		passes := make([]Histogram, len(r.results))
+		passes := make([]result.Histogram, len(r.results))
 		r.alternate(func(i int) error {
 			r.c.Progress(fmt.Sprintf("%s hand-off, %d clients: round %d of %d, %s", r.s.Name, n, round+1, r.c.Rounds, r.s.Peers[i].Name))
 			t := runs[i]
 			if passes[i].Histogram == nil {
-				passes[i] = NewHistogram()
+				passes[i] = result.NewHistogram()
 			}
 			if err := t.runRound(ctx, r.c.HandOffTime/2); err != nil {
 				return err
@@ -310,7 +312,7 @@ func measurePeerFailovers(ctx context.Context, p Peer, n int, prefix string) pee
 		{name: "failover", unit: "ns", samples: ns, compared: true},
 		{name: "failover/ttl", unit: "x", samples: parts},
 	}
-	res.extra = []Metric{slowestFailover(parts)}
+	res.extra = []result.Metric{slowestFailover(parts)}
 	if len(o.times) < n {
 		res.notes = []string{fmt.Sprintf("%d of %d failovers", len(o.times), n)}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects"
@@ -38,17 +39,17 @@ func smallPeersConfig() bench.PeersConfig {
 	return bench.PeersConfig{Rounds: 9, Operations: 4, Clients: []int{2, 3}, HandOffs: 2, HandOffTime: time.Minute, Failovers: 9}
 }
 
-func measure(t *testing.T, s *bench.PeerServer, o bench.PeersConfig) map[string]bench.Cell {
+func measure(t *testing.T, s *bench.PeerServer, o bench.PeersConfig) map[string]result.Cell {
 	t.Helper()
 	cells, err := bench.MeasurePeers(t.Context(), s, o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	res := bench.Result{Kind: bench.Peers, Cells: cells}
+	res := result.Result{Kind: result.Peers, Cells: cells}
 	if err := res.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	all := make(map[string]bench.Cell)
+	all := make(map[string]result.Cell)
 	for _, c := range cells {
 		all[c.Name] = c
 	}

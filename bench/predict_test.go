@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -243,7 +244,7 @@ func TestPredictMatchesDirectCount(t *testing.T) {
 		config := predictConfig{Settings: lease(c.ttl, c.renew), Clients: c.clients, Profile: profile, Store: instant(), Episodes: 200, Seed: 1}
 		e := mustPredict(t, config).FalseFailovers
 		lost := countLosses(t, config, c.clients, c.hours)
-		low, high := PoissonInterval(lost)
+		low, high := result.PoissonInterval(lost)
 		// The 95% intervals must overlap, allowing 5% for overlapping episodes.
 		if h := float64(c.hours); float64(e.High)*h < 0.95*low || float64(e.Low)*h > 1.05*high || lost < 10 {
 			t.Errorf("%s, ttl %s: %.1f (%.1f to %.1f) in %d h by episodes, %d (%.1f to %.1f) by waiting",

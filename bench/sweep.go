@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/subjects"
@@ -146,11 +147,11 @@ func (s setting) name() string {
 	return fmt.Sprintf("sweep/ttl=%s/renew=%s/clients=%d/profile=%s", s.ttl, s.renew, s.clients, s.profile.Name)
 }
 
-func (s setting) labels(backend, source string) []Label {
-	return []Label{
-		{"backend", backend}, {"ttl", s.ttl.String()}, {"renew", s.renew.String()},
-		{"clients", strconv.Itoa(s.clients)}, {"profile", s.profile.Name},
-		{SourceLabel, source},
+func (s setting) labels(backend, source string) []result.Label {
+	return []result.Label{
+		{Key: "backend", Value: backend}, {Key: "ttl", Value: s.ttl.String()}, {Key: "renew", Value: s.renew.String()},
+		{Key: "clients", Value: strconv.Itoa(s.clients)}, {Key: "profile", Value: s.profile.Name},
+		{Key: result.SourceLabel, Value: source},
 	}
 }
 
@@ -266,13 +267,13 @@ func (s setting) validate(r Renewal) error {
 // Run simulates every cell of the grid, measures some of them live, and recommends a
 // setting. If ctx is canceled, it returns the finished cells marked Incomplete, or an
 // error if there are none.
-func Run(ctx context.Context, c Config) (*Result, error) {
+func Run(ctx context.Context, c Config) (*result.Result, error) {
 	c = c.withDefaults()
 	cells, err := c.grid()
 	if err != nil {
 		return nil, err
 	}
-	r := New(Tune)
+	r := result.New(result.Tune)
 	model, err := c.model(ctx, r)
 	if err != nil {
 		return nil, err
@@ -293,7 +294,7 @@ func Run(ctx context.Context, c Config) (*Result, error) {
 	}
 	start := time.Now()
 	done := c.predictAll(ctx, work)
-	r.collect(c, cells, done, time.Since(start))
+	c.addPredictions(r, cells, done, time.Since(start))
 	if len(r.Cells) == 0 {
 		return nil, errors.Join(errors.New("no cell was finished"), firstError(done), context.Cause(ctx))
 	}
@@ -301,12 +302,12 @@ func Run(ctx context.Context, c Config) (*Result, error) {
 		return nil, err
 	}
 	c.measureLive(ctx, r, live)
-	r.conclude(c, grid)
+	c.addAdvice(r, grid)
 	return r, nil
 }
 
 // model returns the store to simulate, calibrating it if there is a Backend.
-func (c Config) model(ctx context.Context, r *Result) (StoreModel, error) {
+func (c Config) model(ctx context.Context, r *result.Result) (StoreModel, error) {
 	if c.Backend == nil {
 		r.Notef("the store is simulated; without a profile's rtt it answers within 1 to 3 ms")
 		return c.Model, nil
@@ -321,10 +322,6 @@ func (c Config) model(ctx context.Context, r *Result) (StoreModel, error) {
 		formatDuration(calibration.Reads[len(calibration.Reads)/2]), formatDuration(calibration.Writes[len(calibration.Writes)/2]),
 		formatDuration(calibration.Reads[len(calibration.Reads)*99/100]), formatDuration(calibration.Writes[len(calibration.Writes)*99/100]))
 	return calibration.Model(), nil
-}
-
-func (r *Result) Notef(format string, args ...any) {
-	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
 
 // cellResult is the outcome of simulating one cell.

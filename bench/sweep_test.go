@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed"
@@ -23,7 +24,7 @@ func smallConfig() Config {
 	}
 }
 
-func mustRun(t *testing.T, c Config) *Result {
+func mustRun(t *testing.T, c Config) *result.Result {
 	t.Helper()
 	r, err := Run(t.Context(), c)
 	if err != nil {
@@ -47,7 +48,7 @@ func TestRunCoversGrid(t *testing.T) {
 		if cell.Label("source") != "predicted" || cell.Label("ttl") == "" {
 			t.Errorf("labels %v", cell.Labels)
 		}
-		for _, m := range []string{FailoverP99Name, FalseFailoversName, RequestsName, OnFrontName} {
+		for _, m := range []string{result.FailoverP99Name, result.FalseFailoversName, result.RequestsName, result.OnFrontName} {
 			if _, ok := cell.Metric(m); !ok {
 				t.Errorf("%s has no %s", cell.Name, m)
 			}
@@ -72,8 +73,8 @@ func TestRunIsDeterministic(t *testing.T) {
 	a := mustRun(t, c)
 	c.Workers = 1
 	b := mustRun(t, c)
-	if a.Advice != b.Advice || !slices.EqualFunc(a.Cells, b.Cells, func(x, y Cell) bool {
-		return x.Name == y.Name && slices.EqualFunc(x.Metrics, y.Metrics, func(m, n Metric) bool { return m.Name == n.Name && m.Value == n.Value })
+	if a.Advice != b.Advice || !slices.EqualFunc(a.Cells, b.Cells, func(x, y result.Cell) bool {
+		return x.Name == y.Name && slices.EqualFunc(x.Metrics, y.Metrics, func(m, n result.Metric) bool { return m.Name == n.Name && m.Value == n.Value })
 	}) {
 		t.Errorf("two runs with the same seed differ:\n%+v\n%+v", a, b)
 	}
@@ -86,7 +87,7 @@ func TestRunReportsCost(t *testing.T) {
 	c.TTLs = c.TTLs[1:]
 	c.Prices = Prices{WritePerMillion: 2, ReadPerMillion: 0.25, Date: "2026-01-31"}
 	cell := mustRun(t, c).Cells[0]
-	write, read, cost := cell.Value(WriteUnitsName), cell.Value(ReadUnitsName), cell.Value(CostName)
+	write, read, cost := cell.Value(result.WriteUnitsName), cell.Value(result.ReadUnitsName), cell.Value(result.CostName)
 	if math.Abs(write-1800) > 1 || math.Abs(read-6000) > 120 || math.Abs(cost-730*(2*write+0.25*read)/1e6) > 1e-9 {
 		t.Errorf("%v write units, %v read units, %v a month", write, read, cost)
 	}
@@ -105,14 +106,14 @@ func TestAdviceIsStableAcrossSeeds(t *testing.T) {
 	c.Renewals = []Renewal{{Numerator: 1, Denominator: 3}, {Numerator: 1, Denominator: 6}}
 	c.Profiles, c.Episodes = []Profile{Profiles()[1].Profile}, 150
 	settings := make(map[string]bool)
-	var rates []Metric
+	var rates []result.Metric
 	for seed := range uint64(10) {
 		c.Seed = seed + 1
 		r := mustRun(t, c)
 		_, advice, _ := strings.Cut(r.Advice, "clients: ")
 		setting, _, _ := strings.Cut(advice, ":")
 		settings[setting] = true
-		m, _ := r.Cells[0].Metric(FalseFailoversName)
+		m, _ := r.Cells[0].Metric(result.FalseFailoversName)
 		rates = append(rates, m)
 	}
 	if len(settings) != 1 || !settings["ttl 20 s, renew 6.67 s"] {
@@ -228,12 +229,12 @@ func TestRunLiveOnNATS(t *testing.T) {
 		t.Fatalf("cells %q", names)
 	}
 	live := r.Cells[2]
-	for _, m := range []string{"failover p50" + ratioSuffix, RequestsName + ratioSuffix, RequestsName} {
+	for _, m := range []string{"failover p50" + ratioSuffix, result.RequestsName + ratioSuffix, result.RequestsName} {
 		if live.Value(m) <= 0 {
 			t.Errorf("%s is %v", m, live.Value(m))
 		}
 	}
-	if d, ok := live.Distribution(FailoverName); !ok || d.Count == 0 {
+	if d, ok := live.Distribution(result.FailoverName); !ok || d.Count == 0 {
 		t.Errorf("%d failovers were seen live", d.Count)
 	}
 	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, "the simulator predicted the median failover at") }) {

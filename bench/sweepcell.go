@@ -6,38 +6,12 @@ import (
 	"slices"
 	"strings"
 	"time"
-)
 
-// Names of what a cell of a sweep holds, for those who read a result. A cell has
-// the label "source", which is "predicted" or "measured".
-const (
-	// FailoverName is the distribution from a holder's death to the next grant.
-	FailoverName = "failover"
-	// FailoverP99Name is the metric of its 99th percentile.
-	FailoverP99Name = "failover p99"
-	// FalseFailoversName is the metric of leases that healthy holders lost.
-	FalseFailoversName = "false failovers/h"
-	// TwiceAsOftenName and TwiceAsLongName are those if cuts, pauses and sleeps were
-	// another thing than the profile says.
-	TwiceAsOftenName = FalseFailoversName + ", episodes twice as often"
-	TwiceAsLongName  = FalseFailoversName + ", episodes twice as long"
-	// RequestsName is the metric of requests for one lock.
-	RequestsName = "requests/lock-hour"
-	// OnFrontName is the metric that is 1 on the Pareto front and 0 elsewhere.
-	OnFrontName = "on front"
-	// ReadUnitsName, WriteUnitsName and CostName are the metrics of a store that
-	// bills requests as DynamoDB does.
-	ReadUnitsName  = "read units/lock-hour"
-	WriteUnitsName = "write units/lock-hour"
-	CostName       = "cost/month"
-
-	SourceLabel     = "source"
-	SourcePredicted = "predicted"
-	SourceMeasured  = "measured"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // addPredictions adds a cell to r for each finished prediction.
-func (r *Result) collect(c Config, cells []setting, done []cellResult, took time.Duration) {
+func (c Config) addPredictions(r *result.Result, cells []setting, done []cellResult, took time.Duration) {
 	virtual := 0.0
 	missing := 0
 	for i, s := range cells {
@@ -56,8 +30,8 @@ func (r *Result) collect(c Config, cells []setting, done []cellResult, took time
 }
 
 // cell summarizes one prediction.
-func (c Config) cell(s setting, p *prediction) Cell {
-	cell := Cell{Name: s.name(), Labels: s.labels(c.BackendName, SourcePredicted)}
+func (c Config) cell(s setting, p *prediction) result.Cell {
+	cell := result.Cell{Name: s.name(), Labels: s.labels(c.BackendName, result.SourcePredicted)}
 	if whole := s.profile.String(); whole != s.profile.Name { // a custom profile
 		cell.Notes = append(cell.Notes, "profile "+whole)
 	}
@@ -65,41 +39,41 @@ func (c Config) cell(s setting, p *prediction) Cell {
 		name string
 		of   func(failoverTimes) time.Duration
 	}{
-		{FailoverName, failoverTimes.Failover},
+		{result.FailoverName, failoverTimes.Failover},
 		{"detect", func(f failoverTimes) time.Duration { return f.Detect }},
 		{"acquire", func(f failoverTimes) time.Duration { return f.Acquire }},
 		{"resume", func(f failoverTimes) time.Duration { return f.Resume }},
 	} {
-		cell.AddDistribution(NewDistribution(part.name, p.times(part.of)))
+		cell.AddDistribution(result.NewDistribution(part.name, p.times(part.of)))
 	}
-	cell.addP99(s.ttl)
-	add := func(name, unit string, value float64, better Direction) {
-		cell.Metrics = append(cell.Metrics, Metric{Name: name, Unit: unit, Value: value, Better: better})
+	addP99(&cell, s.ttl)
+	add := func(name, unit string, value float64, better result.Direction) {
+		cell.Metrics = append(cell.Metrics, result.Metric{Name: name, Unit: unit, Value: value, Better: better})
 	}
 	if p.Episodes > 0 || s.profile.faultFree() {
 		for _, e := range []struct {
 			name string
 			rateEstimate
-		}{{FalseFailoversName, p.FalseFailovers}, {TwiceAsOftenName, p.TwiceAsOften}, {TwiceAsLongName, p.TwiceAsLong}} {
-			cell.Metrics = append(cell.Metrics, Metric{Name: e.name, Unit: "1/h", Value: float64(e.Rate),
-				Low: float64(e.Low), High: float64(e.High), Better: LowerIsBetter})
+		}{{result.FalseFailoversName, p.FalseFailovers}, {result.TwiceAsOftenName, p.TwiceAsOften}, {result.TwiceAsLongName, p.TwiceAsLong}} {
+			cell.Metrics = append(cell.Metrics, result.Metric{Name: e.name, Unit: "1/h", Value: float64(e.Rate),
+				Low: float64(e.Low), High: float64(e.High), Better: result.LowerIsBetter})
 		}
 		add("episodes", "episodes", float64(p.Episodes), "")
 		add("leases lost in them", "leases", float64(p.Lost), "")
 	}
 	both := p.Holder.Add(p.Waiters)
 	hourly := func(n int64) float64 { return float64(n) / p.Observed.Hours() }
-	add(RequestsName, "requests", hourly(both.Requests), LowerIsBetter)
-	add("requests of the holder", "requests", hourly(p.Holder.Requests), LowerIsBetter)
-	add("requests of those who wait", "requests", hourly(p.Waiters.Requests), LowerIsBetter)
+	add(result.RequestsName, "requests", hourly(both.Requests), result.LowerIsBetter)
+	add("requests of the holder", "requests", hourly(p.Holder.Requests), result.LowerIsBetter)
+	add("requests of those who wait", "requests", hourly(p.Waiters.Requests), result.LowerIsBetter)
 	if both.Waits > 0 {
-		add("wake-ups of those who wait", "1/h", hourly(both.Waits), LowerIsBetter)
+		add("wake-ups of those who wait", "1/h", hourly(both.Waits), result.LowerIsBetter)
 	} else {
 		units := p.Units.per(p.Observed)
-		add(ReadUnitsName, "units", units.Read, LowerIsBetter)
-		add(WriteUnitsName, "units", units.Write, LowerIsBetter)
+		add(result.ReadUnitsName, "units", units.Read, result.LowerIsBetter)
+		add(result.WriteUnitsName, "units", units.Write, result.LowerIsBetter)
 		if c.Prices.isSet() {
-			add(CostName, c.Prices.currency(), c.Prices.perMonth(units), LowerIsBetter)
+			add(result.CostName, c.Prices.currency(), c.Prices.perMonth(units), result.LowerIsBetter)
 		}
 	}
 	if n := len(p.Failovers); n < c.Trials {
@@ -109,16 +83,16 @@ func (c Config) cell(s setting, p *prediction) Cell {
 }
 
 // addP99 adds the p99 failover to c, as a duration and as a fraction of the TTL.
-func (c *Cell) addP99(ttl time.Duration) {
-	d, _ := c.Distribution(FailoverName)
+func addP99(c *result.Cell, ttl time.Duration) {
+	d, _ := c.Distribution(result.FailoverName)
 	q, ok := d.Quantile(0.99)
 	if !ok {
 		return
 	}
 	fraction := func(ns int64) float64 { return float64(ns) / float64(ttl) }
 	c.Metrics = append(c.Metrics,
-		Metric{Name: FailoverP99Name, Unit: "ns", Value: float64(q.Value), Low: float64(q.Low), High: float64(q.High), Better: LowerIsBetter},
-		Metric{Name: "failover p99/ttl", Unit: "x", Value: fraction(q.Value), Low: fraction(q.Low), High: fraction(q.High), Better: LowerIsBetter})
+		result.Metric{Name: result.FailoverP99Name, Unit: "ns", Value: float64(q.Value), Low: float64(q.Low), High: float64(q.High), Better: result.LowerIsBetter},
+		result.Metric{Name: "failover p99/ttl", Unit: "x", Value: fraction(q.Value), Low: fraction(q.Low), High: fraction(q.High), Better: result.LowerIsBetter})
 }
 
 // times returns one part of each failover.
@@ -130,31 +104,25 @@ func (p *prediction) times(part func(failoverTimes) time.Duration) []time.Durati
 	return all
 }
 
-// Value returns the value of the named metric, or 0.
-func (c Cell) Value(name string) float64 {
-	m, _ := c.Metric(name)
-	return m.Value
-}
-
 // cellOption converts a predicted cell to an option. ok is false if it has no p99
 // failover.
-func (c Cell) option() (o option, ok bool) {
+func cellOption(c result.Cell) (o option, ok bool) {
 	ttl, err := time.ParseDuration(c.Label("ttl"))
 	renew, renewErr := time.ParseDuration(c.Label("renew"))
-	p99, ok := c.Metric(FailoverP99Name)
+	p99, ok := c.Metric(result.FailoverP99Name)
 	estimate := func(name string) rateEstimate {
 		m, _ := c.Metric(name)
 		return rateEstimate{Frequency(m.Value), Frequency(m.Low), Frequency(m.High)}
 	}
 	return option{
-		ttl: ttl, renew: renew, failover: time.Duration(p99.Value), requests: c.Value(RequestsName),
-		falseFailovers: estimate(FalseFailoversName), twiceAsOften: estimate(TwiceAsOftenName), twiceAsLong: estimate(TwiceAsLongName),
+		ttl: ttl, renew: renew, failover: time.Duration(p99.Value), requests: c.Value(result.RequestsName),
+		falseFailovers: estimate(result.FalseFailoversName), twiceAsOften: estimate(result.TwiceAsOftenName), twiceAsLong: estimate(result.TwiceAsLongName),
 	}, ok && err == nil && renewErr == nil
 }
 
 // addAdvice marks the Pareto front and recommends a setting, separately for each profile
 // and number of clients, since the user cannot choose those.
-func (r *Result) conclude(c Config, grid []setting) {
+func (c Config) addAdvice(r *result.Result, grid []setting) {
 	if c.Prices.isSet() {
 		r.Notef("prices of %s: %v %s per million write units, %v per million read units", c.Prices.Date,
 			c.Prices.WritePerMillion, c.Prices.currency(), c.Prices.ReadPerMillion)
@@ -162,17 +130,17 @@ func (r *Result) conclude(c Config, grid []setting) {
 	var advice []string
 	for _, profile := range c.Profiles {
 		for _, clients := range c.Clients {
-			var cells []*Cell
+			var cells []*result.Cell
 			var options []option
 			for _, s := range grid {
 				if s.profile != profile || s.clients != clients {
 					continue
 				}
-				at := slices.IndexFunc(r.Cells, func(cell Cell) bool { return cell.Name == s.name() })
+				at := slices.IndexFunc(r.Cells, func(cell result.Cell) bool { return cell.Name == s.name() })
 				if at < 0 {
 					continue
 				}
-				if o, ok := r.Cells[at].option(); ok {
+				if o, ok := cellOption(r.Cells[at]); ok {
 					cells = append(cells, &r.Cells[at])
 					options = append(options, o)
 				}
@@ -183,7 +151,7 @@ func (r *Result) conclude(c Config, grid []setting) {
 				if slices.Contains(best, i) {
 					on = 1
 				}
-				cell.Metrics = append(cell.Metrics, Metric{Name: OnFrontName, Value: on})
+				cell.Metrics = append(cell.Metrics, result.Metric{Name: result.OnFrontName, Value: on})
 			}
 			line := fmt.Sprintf("profile %s (assumed: %s), %d clients: %s.", profile.Name, profile.assumptions(), clients, advise(options, c.Budget))
 			if !slices.Contains(advice, line) {

@@ -6,9 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
-	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -30,15 +29,15 @@ func (c Config) liveCells(cells []setting) []setting {
 
 // measureLive inserts each live cell after its prediction. Failures become notes, since
 // the predictions are valid without them.
-func (c Config) measureLive(ctx context.Context, r *Result, cells []setting) {
-	var measured []Cell
+func (c Config) measureLive(ctx context.Context, r *result.Result, cells []setting) {
+	var measured []result.Cell
 	for i, s := range cells {
 		if ctx.Err() != nil {
 			r.Incomplete = true
 			r.Notef("interrupted: %d of %d cells were measured live", i, len(cells))
 			break
 		}
-		at := slices.IndexFunc(r.Cells, func(cell Cell) bool { return cell.Name == s.name() })
+		at := slices.IndexFunc(r.Cells, func(cell result.Cell) bool { return cell.Name == s.name() })
 		if at < 0 {
 			continue // interrupted before it was predicted
 		}
@@ -61,10 +60,10 @@ func (c Config) measureLive(ctx context.Context, r *Result, cells []setting) {
 const ratioSuffix = ", predicted/measured"
 
 // live measures one setting on the real store and compares it with its prediction.
-func (c Config) live(ctx context.Context, s setting, predicted Cell) (_ Cell, err error) {
+func (c Config) live(ctx context.Context, s setting, predicted result.Cell) (_ result.Cell, err error) {
 	candidate, closeAll, err := OpenCandidate(ctx, c.BackendName, reference.Name, s.settings())
 	if err != nil {
-		return Cell{}, err
+		return result.Cell{}, err
 	}
 	defer func() { err = errors.Join(err, closeAll()) }()
 	failovers, err := MeasureFailover(ctx, FailoverConfig{
@@ -72,27 +71,27 @@ func (c Config) live(ctx context.Context, s setting, predicted Cell) (_ Cell, er
 		Parallel: max(1, maxConnections/s.clients),
 	})
 	if err != nil {
-		return Cell{}, err
+		return result.Cell{}, err
 	}
 	if len(failovers.Cells) == 0 {
-		return Cell{}, errors.Join(errors.New("no failover was seen"), context.Cause(ctx))
+		return result.Cell{}, errors.Join(errors.New("no failover was seen"), context.Cause(ctx))
 	}
 	seen := failovers.Cells[0]
-	cell := Cell{Name: s.name() + "/live", Labels: s.labels(c.BackendName, SourceMeasured), Notes: seen.Notes}
-	for _, name := range []string{FailoverName, "detect", "acquire", "resume"} {
+	cell := result.Cell{Name: s.name() + "/live", Labels: s.labels(c.BackendName, result.SourceMeasured), Notes: seen.Notes}
+	for _, name := range []string{result.FailoverName, "detect", "acquire", "resume"} {
 		cell.AddDistribution(seen.Distribution(name))
 	}
-	cell.addP99(s.ttl)
-	for _, name := range []string{FailoverName, "detect", "acquire"} {
-		cell.addRatios(name, predicted)
+	addP99(&cell, s.ttl)
+	for _, name := range []string{result.FailoverName, "detect", "acquire"} {
+		addRatios(&cell, name, predicted)
 	}
-	requests, err := MeasureRequestRate(ctx, candidate, s)
+	requests, err := MeasureRequestRate(ctx, candidate, s.clients)
 	if err != nil {
-		return Cell{}, err
+		return result.Cell{}, err
 	}
-	cell.Metrics = append(cell.Metrics, Metric{Name: RequestsName, Unit: "requests", Value: requests, Better: LowerIsBetter})
+	cell.Metrics = append(cell.Metrics, result.Metric{Name: result.RequestsName, Unit: "requests", Value: requests, Better: result.LowerIsBetter})
 	if requests > 0 {
-		cell.Metrics = append(cell.Metrics, Metric{Name: RequestsName + ratioSuffix, Unit: "x", Value: predicted.Value(RequestsName) / requests})
+		cell.Metrics = append(cell.Metrics, result.Metric{Name: result.RequestsName + ratioSuffix, Unit: "x", Value: predicted.Value(result.RequestsName) / requests})
 	}
 	return cell, nil
 }
@@ -102,7 +101,7 @@ const maxConnections = 60
 
 // addRatios adds the ratios of predicted to measured quantiles to c. Their intervals
 // reflect only the live samples, which are far fewer.
-func (c *Cell) addRatios(name string, prediction Cell) {
+func addRatios(c *result.Cell, name string, prediction result.Cell) {
 	predicted, _ := prediction.Distribution(name)
 	live, _ := c.Distribution(name)
 	for _, fraction := range []float64{0.5, 0.9, 0.99} {
@@ -111,7 +110,7 @@ func (c *Cell) addRatios(name string, prediction Cell) {
 		if !ok || !seen || l.Value <= 0 {
 			continue
 		}
-		m := Metric{Name: fmt.Sprintf("%s p%g%s", name, 100*fraction, ratioSuffix), Unit: "x", Value: float64(p.Value) / float64(l.Value)}
+		m := result.Metric{Name: fmt.Sprintf("%s p%g%s", name, 100*fraction, ratioSuffix), Unit: "x", Value: float64(p.Value) / float64(l.Value)}
 		if l.Low > 0 {
 			m.Low, m.High = float64(p.Value)/float64(l.High), float64(p.Value)/float64(l.Low)
 		}
@@ -119,79 +118,13 @@ func (c *Cell) addRatios(name string, prediction Cell) {
 	}
 }
 
-// MeasureRequestRate returns the store requests per hour for one lock with one holder and
-// n-1 waiters. The candidate's clients must have Counts.
-func MeasureRequestRate(ctx context.Context, candidate Candidate, s setting) (perLockHour float64, err error) {
-	const lockName = "requests"
-	ctx, cancel := context.WithCancel(ctx)
-	var waiting sync.WaitGroup
-	var clients []*Client
-	defer func() {
-		cancel()
-		waiting.Wait()
-		for _, client := range clients {
-			client.Close()
-		}
-	}()
-	for i := range s.clients {
-		client, err := candidate.Open(ctx, ClientOptions{Number: i})
-		if err != nil {
-			return 0, err
-		}
-		clients = append(clients, client)
-		if i > 0 {
-			// Returns when the deferred cancel runs.
-			waiting.Go(func() { _, _ = client.Locker.Acquire(ctx, lockName, noOptions) })
-			continue
-		}
-		lease, err := client.Locker.Acquire(ctx, lockName, noOptions)
-		if err != nil {
-			return 0, fmt.Errorf("acquire %s: %w", lockName, err)
-		}
-		defer func() { _ = lease.Release(context.WithoutCancel(ctx)) }()
-	}
-	if err := sleep(ctx, s.ttl); err != nil {
-		return 0, err
-	}
-	// Count over whole renewal intervals, and long enough to average out the waiters'
-	// polls.
-	renewals := max(10, int64(10*time.Second/s.renew))
-	if err := awaitRenewals(ctx, clients[0], 1); err != nil {
-		return 0, err
-	}
-	before, start := countAll(clients), time.Now()
-	if err := awaitRenewals(ctx, clients[0], renewals); err != nil {
-		return 0, err
-	}
-	used := countAll(clients).Sub(before)
-	return float64(used.Requests) / time.Since(start).Hours(), nil
-}
-
-// awaitRenewals waits until the holder has sent n more renewals.
-func awaitRenewals(ctx context.Context, holder *Client, n int64) error {
-	for target := holder.Counts().Swaps + n; holder.Counts().Swaps < target; {
-		if err := sleep(ctx, time.Millisecond); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func countAll(clients []*Client) Counts {
-	var sum Counts
-	for _, s := range clients {
-		sum = sum.Add(s.Counts())
-	}
-	return sum
-}
-
 // accuracyNote summarizes how the predictions compare with the live cells.
-func accuracyNote(backend string, cells []Cell) string {
+func accuracyNote(backend string, cells []result.Cell) string {
 	var parts []string
 	for _, m := range []struct{ metric, says string }{
-		{FailoverName + " p50" + ratioSuffix, "the median failover"},
-		{FailoverName + " p99" + ratioSuffix, "the p99 failover"},
-		{RequestsName + ratioSuffix, "the requests"},
+		{result.FailoverName + " p50" + ratioSuffix, "the median failover"},
+		{result.FailoverName + " p99" + ratioSuffix, "the p99 failover"},
+		{result.RequestsName + ratioSuffix, "the requests"},
 	} {
 		low, high, n := 0.0, 0.0, 0
 		for _, c := range cells {

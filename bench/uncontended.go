@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 )
 
@@ -12,12 +13,12 @@ import (
 // that both see the same machine load.
 type pairedRun struct {
 	candidate Candidate
-	cell      Cell
+	cell      result.Cell
 	swap      backend.Swap // baseline; may be nil
 	// next returns the client and the lock of the next acquire.
 	next func(ctx context.Context) (*Client, string, error)
 
-	acquires, releases, baseline Histogram
+	acquires, releases, baseline result.Histogram
 	ratios                       []float64
 	counts                       Counts
 	counted                      bool
@@ -25,34 +26,34 @@ type pairedRun struct {
 	unconfirmed                  int64
 }
 
-func (r *acquireRun) uncontended(ctx context.Context) (Cell, error) {
+func (r *acquireRun) uncontended(ctx context.Context) (result.Cell, error) {
 	s, swap, err := r.client(ctx, 0)
 	if err != nil {
-		return Cell{}, err
+		return result.Cell{}, err
 	}
 	return r.paired(ctx, "uncontended", swap, func(context.Context) (*Client, string, error) {
 		return s, r.key("new"), nil
 	})
 }
 
-func (r *acquireRun) reacquire(ctx context.Context) (Cell, error) {
+func (r *acquireRun) reacquire(ctx context.Context) (result.Cell, error) {
 	s, swap, err := r.client(ctx, 0)
 	if err != nil {
-		return Cell{}, err
+		return result.Cell{}, err
 	}
 	name := r.key("again")
 	return r.paired(ctx, "reacquire", swap, func(context.Context) (*Client, string, error) { return s, name, nil })
 }
 
 // byTurns times the first client's acquires; a second client takes the lock before each.
-func (r *acquireRun) byTurns(ctx context.Context) (Cell, error) {
+func (r *acquireRun) byTurns(ctx context.Context) (result.Cell, error) {
 	first, swap, err := r.client(ctx, 0)
 	if err != nil {
-		return Cell{}, err
+		return result.Cell{}, err
 	}
 	second, _, err := r.client(ctx, 1)
 	if err != nil {
-		return Cell{}, err
+		return result.Cell{}, err
 	}
 	name := r.key("turns")
 	return r.paired(ctx, "by-turns", swap, func(ctx context.Context) (*Client, string, error) {
@@ -69,10 +70,10 @@ func (r *acquireRun) byTurns(ctx context.Context) (Cell, error) {
 
 // paired measures a cell in rounds. An unrecorded warm-up round determines the number of
 // samples per round.
-func (r *acquireRun) paired(ctx context.Context, name string, swap backend.Swap, next func(context.Context) (*Client, string, error)) (Cell, error) {
+func (r *acquireRun) paired(ctx context.Context, name string, swap backend.Swap, next func(context.Context) (*Client, string, error)) (result.Cell, error) {
 	p := &pairedRun{
 		candidate: r.c.Candidate, cell: r.c.Candidate.cell(name), swap: swap, next: next,
-		acquires: NewHistogram(), releases: NewHistogram(), baseline: NewHistogram(),
+		acquires: result.NewHistogram(), releases: result.NewHistogram(), baseline: result.NewHistogram(),
 	}
 	const warmUp = 5
 	start := time.Now()
@@ -137,7 +138,7 @@ func (p *pairedRun) add(r pairedSamples) {
 		p.baseline.Add(d)
 	}
 	if len(r.baseline) > 0 {
-		p.ratios = append(p.ratios, MedianDuration(r.acquires)/MedianDuration(r.baseline))
+		p.ratios = append(p.ratios, result.MedianDuration(r.acquires)/result.MedianDuration(r.baseline))
 	}
 	p.counts = p.counts.Add(r.counts)
 	p.grants += int64(len(r.acquires))
@@ -178,42 +179,36 @@ func timedSwap(ctx context.Context, swap backend.Swap, value []byte) (time.Durat
 }
 
 // result summarizes the completed rounds.
-func (p *pairedRun) summarize(rounds int) Cell {
+func (p *pairedRun) summarize(rounds int) result.Cell {
 	c := p.cell
 	c.AddDistribution(p.acquires.Distribution("acquire"))
 	c.AddDistribution(p.baseline.Distribution("raw CAS"))
 	c.AddDistribution(p.releases.Distribution("release"))
-	c.addRatio("acquire/CAS", p.ratios)
+	addRatio(&c, "acquire/CAS", p.ratios)
 	if p.grants > 0 {
-		c.Metrics = append(c.Metrics, Metric{Name: "grants", Unit: "grants", Value: float64(p.grants)})
+		c.Metrics = append(c.Metrics, result.Metric{Name: "grants", Unit: "grants", Value: float64(p.grants)})
 	}
 	if p.counted && p.grants > 0 {
-		c.addCounts(p.counts, p.grants)
+		addCounts(&c, p.counts, p.grants)
 	}
-	c.unreleased(p.unconfirmed)
+	noteUnconfirmed(&c, p.unconfirmed)
 	if n := len(p.ratios); p.swap != nil && n < rounds {
 		c.Notes = append(c.Notes, fmt.Sprintf("%d of %d rounds", n, rounds))
 	}
 	return c
 }
 
-func (c *Cell) AddDistribution(d Distribution, ok bool) {
-	if ok {
-		c.Distributions = append(c.Distributions, d)
-	}
-}
-
-func (c *Cell) addRatio(name string, ratios []float64) {
+func addRatio(c *result.Cell, name string, ratios []float64) {
 	if len(ratios) > 0 {
-		c.Metrics = append(c.Metrics, ratioMetric(name, ratios))
+		c.Metrics = append(c.Metrics, result.MedianMetric(name, "x", ratios))
 	}
 }
 
 // addCounts adds the store operations per acquire to c.
-func (c *Cell) addCounts(counts Counts, grants int64) {
+func addCounts(c *result.Cell, counts Counts, grants int64) {
 	per := func(n int64) float64 { return float64(n) / float64(grants) }
 	c.Metrics = append(c.Metrics,
-		Metric{Name: "requests/acquire", Unit: "requests", Value: per(counts.Requests), Better: LowerIsBetter},
-		Metric{Name: "conflicts/acquire", Unit: "conflicts", Value: per(counts.Conflicts), Better: LowerIsBetter},
-		Metric{Name: "waits/acquire", Unit: "waits", Value: per(counts.Waits)})
+		result.Metric{Name: "requests/acquire", Unit: "requests", Value: per(counts.Requests), Better: result.LowerIsBetter},
+		result.Metric{Name: "conflicts/acquire", Unit: "conflicts", Value: per(counts.Conflicts), Better: result.LowerIsBetter},
+		result.Metric{Name: "waits/acquire", Unit: "waits", Value: per(counts.Waits)})
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/lockproof/lockproof/bench/peers/natspeer"
 	"github.com/lockproof/lockproof/bench/peers/pgpeer"
 	"github.com/lockproof/lockproof/bench/peers/redispeer"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
@@ -175,8 +176,8 @@ func progress(s settings, errs io.Writer) func(string) {
 
 // measure benchmarks each server in turn. A server that is not installed becomes a note,
 // unless -all is set. The result is valid even on error.
-func measure(ctx context.Context, s settings, chosen []kind, args string, show func(string)) (*bench.Result, error) {
-	result := bench.New(bench.Peers)
+func measure(ctx context.Context, s settings, chosen []kind, args string, show func(string)) (*result.Result, error) {
+	result := result.New(result.Peers)
 	result.Command = strings.TrimSpace("GOWORK=off go run -C bench/peers . " + args)
 	result.Notes = []string{"all clients run in one process; a crash closes the client's connections permanently"}
 	o := s.options
@@ -207,7 +208,7 @@ func measure(ctx context.Context, s settings, chosen []kind, args string, show f
 }
 
 // write validates the result and writes it to file, or to out for "-".
-func write(result *bench.Result, file string, out io.Writer) error {
+func write(result *result.Result, file string, out io.Writer) error {
 	if err := result.Validate(); err != nil {
 		return err
 	}

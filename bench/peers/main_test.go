@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 func TestRunOnNATS(t *testing.T) {
@@ -22,11 +22,11 @@ func TestRunOnNATS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := bench.Read(text)
+	r, err := result.Read(text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Kind != bench.Peers || len(r.Cells) != 16 || !strings.Contains(r.Command, "-servers nats") {
+	if r.Kind != result.Peers || len(r.Cells) != 16 || !strings.Contains(r.Command, "-servers nats") {
 		t.Errorf("%s, %d cells, command %q", r.Kind, len(r.Cells), r.Command)
 	}
 	for _, c := range r.Cells {
@@ -36,7 +36,7 @@ func TestRunOnNATS(t *testing.T) {
 			}
 		}
 	}
-	if d, err := bench.Diff(r, r, bench.DiffOptions{}); err != nil || len(d.Gate(0)) != 0 {
+	if d, err := result.Diff(r, r, result.DiffOptions{}); err != nil || len(d.Gate(0)) != 0 {
 		t.Errorf("the result against itself: %+v, %v", d, err)
 	}
 }
@@ -66,7 +66,7 @@ func TestRunInterrupted(t *testing.T) {
 	if code := run(ctx, []string{"-servers", "nats"}, &out, &errs); code != exitInterrupted {
 		t.Fatalf("exit code %d, errors %q", code, &errs)
 	}
-	if _, err := bench.Read(out.Bytes()); err != nil {
+	if _, err := result.Read(out.Bytes()); err != nil {
 		t.Error(err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	natsgo "github.com/nats-io/nats.go"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
@@ -114,7 +114,7 @@ func closedError(c *natsgo.Conn) error {
 
 // join retries until a coordinator responds.
 func (a *Agent) join(ctx context.Context, id string) error {
-	req := encode(joinRequest{schema, a.Build, id, a.Name, bench.New("").Machine})
+	req := encode(joinRequest{schema, a.Build, id, a.Name, result.HostMachine()})
 	for logged := false; ; {
 		reqCtx, cancel := context.WithTimeout(ctx, joinTimeout)
 		m, err := a.Conn.RequestWithContext(reqCtx, joinSubject(a.Measurement), req)

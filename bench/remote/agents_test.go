@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
@@ -157,9 +158,9 @@ func TestHandOffsOrderedByToken(t *testing.T) {
 }
 
 func TestUncertainDistributionIsWithheld(t *testing.T) {
-	r := &coordinator{result: &bench.Result{}}
+	r := &coordinator{result: &result.Result{}}
 	for known, shown := range map[time.Duration]bool{4 * time.Millisecond: true, 6 * time.Millisecond: false} {
-		var c bench.Cell
+		var c result.Cell
 		intervals := slices.Repeat([]interval{{10*time.Millisecond - known, 10*time.Millisecond + known}}, 9)
 		r.addIntervals(&c, "hand-off", intervals)
 		if d, ok := c.Distribution("hand-off"); ok != shown || shown != (len(c.Notes) == 0) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -98,8 +99,8 @@ func (f *failovers) add(responses []response, clocks []*agentClock) {
 }
 
 // cell returns an empty cell with the run's labels.
-func (r *coordinator) cell(name string, labels ...bench.Label) bench.Cell {
-	c := bench.Cell{Name: r.Candidate.Backend + "/" + name, Labels: []bench.Label{
+func (r *coordinator) cell(name string, labels ...result.Label) result.Cell {
+	c := result.Cell{Name: r.Candidate.Backend + "/" + name, Labels: []result.Label{
 		{Key: "backend", Value: r.Candidate.Backend}, {Key: "lock", Value: r.Candidate.Name}, {Key: "ttl", Value: r.Candidate.Settings.TTL.String()},
 		{Key: "agents", Value: strconv.Itoa(r.Agents)},
 	}}
@@ -107,25 +108,25 @@ func (r *coordinator) cell(name string, labels ...bench.Label) bench.Cell {
 	return c
 }
 
-func (r *coordinator) handOffCell(h *handOffs) bench.Cell {
-	c := r.cell("hand-off", bench.Label{Key: "clients", Value: strconv.Itoa(r.Clients)}, bench.Label{Key: "hold", Value: r.Hold.String()})
+func (r *coordinator) handOffCell(h *handOffs) result.Cell {
+	c := r.cell("hand-off", result.Label{Key: "clients", Value: strconv.Itoa(r.Clients)}, result.Label{Key: "hold", Value: r.Hold.String()})
 	if h.withheld {
 		return c
 	}
-	r.addIntervals(&c, bench.HandOffName, h.remote)
+	r.addIntervals(&c, result.HandOffName, h.remote)
 	r.addIntervals(&c, "on one machine", h.local)
 	c.Metrics = append(c.Metrics,
-		bench.Metric{Name: "grants", Unit: "grants", Value: float64(h.grants)},
-		bench.Metric{Name: bench.ReacquiredCountName, Unit: "grants", Value: float64(h.reacquired)},
-		bench.Metric{Name: "two holders", Unit: "grants", Value: float64(h.overlaps), Better: bench.LowerIsBetter})
+		result.Metric{Name: "grants", Unit: "grants", Value: float64(h.grants)},
+		result.Metric{Name: result.ReacquiredCountName, Unit: "grants", Value: float64(h.reacquired)},
+		result.Metric{Name: "two holders", Unit: "grants", Value: float64(h.overlaps), Better: result.LowerIsBetter})
 	if h.overlaps > 0 {
 		c.Notes = append(c.Notes, fmt.Sprintf("%d times the lock was granted while another client held it, even allowing for clock error", h.overlaps))
 	}
 	return c
 }
 
-func (r *coordinator) failoverCell(f *failovers) bench.Cell {
-	c := r.cell("failover", bench.Label{Key: "failure", Value: string(bench.Crash)})
+func (r *coordinator) failoverCell(f *failovers) result.Cell {
+	c := r.cell("failover", result.Label{Key: "failure", Value: string(bench.Crash)})
 	r.addIntervals(&c, "failover", f.took)
 	if r.Candidate.Name == reference.Name {
 		late := make([]interval, len(f.took))
@@ -133,9 +134,9 @@ func (r *coordinator) failoverCell(f *failovers) bench.Cell {
 			lease := r.Candidate.Lease() - f.phases[i]
 			late[i] = interval{s.From - lease, s.To - lease}
 		}
-		r.addIntervals(&c, bench.OverheadName, late)
+		r.addIntervals(&c, result.OverheadName, late)
 	}
-	c.Metrics = append(c.Metrics, bench.Metric{Name: "trials", Unit: "trials", Value: float64(len(f.took))})
+	c.Metrics = append(c.Metrics, result.Metric{Name: "trials", Unit: "trials", Value: float64(len(f.took))})
 	if f.invalid > 0 {
 		c.Notes = append(c.Notes, fmt.Sprintf("%d trials were discarded: the holder had lost its lock before it crashed", f.invalid))
 	}
@@ -147,7 +148,7 @@ func (r *coordinator) failoverCell(f *failovers) bench.Cell {
 }
 
 // addIntervals adds a distribution to c, or a note if clock uncertainty dominates it.
-func (r *coordinator) addIntervals(c *bench.Cell, name string, intervals []interval) {
+func (r *coordinator) addIntervals(c *result.Cell, name string, intervals []interval) {
 	if len(intervals) == 0 {
 		return
 	}
@@ -160,7 +161,7 @@ func (r *coordinator) addIntervals(c *bench.Cell, name string, intervals []inter
 	for i, s := range intervals {
 		low[i], high[i] = max(s.From, 0), max(s.To, 0)
 	}
-	if d, ok := bench.DistributionBetween(name, low, high); ok {
+	if d, ok := result.DistributionBetween(name, low, high); ok {
 		c.Distributions = append(c.Distributions, d)
 	}
 }
@@ -171,7 +172,7 @@ func tooUncertain(intervals []interval) (median, uncertainty time.Duration, wide
 	for i, s := range intervals {
 		middles[i], errors[i] = float64(s.mid()), float64(s.halfWidth())
 	}
-	median, uncertainty = time.Duration(bench.Median(middles)), time.Duration(bench.Median(errors))
+	median, uncertainty = time.Duration(result.Median(middles)), time.Duration(result.Median(errors))
 	return median, uncertainty, 2*uncertainty > median
 }
 
@@ -184,11 +185,11 @@ const (
 )
 
 // clockCell reports an agent's clock offset at the end of the hand-offs.
-func (r *coordinator) clockCell(m *member, clock *agentClock) bench.Cell {
-	c := r.cell("agent="+strconv.Itoa(m.number), bench.Label{Key: "agent", Value: strconv.Itoa(m.number)})
+func (r *coordinator) clockCell(m *member, clock *agentClock) result.Cell {
+	c := r.cell("agent="+strconv.Itoa(m.number), result.Label{Key: "agent", Value: strconv.Itoa(m.number)})
 	o := clock.offset(clock.at[len(clock.at)-1])
 	c.Metrics = append(c.Metrics,
-		bench.Metric{Name: ClockOffsetName, Unit: "ns", Value: -float64(o.mid()), Low: -float64(o.To), High: -float64(o.From)},
-		bench.Metric{Name: clockErrorName, Unit: "ns", Value: float64(o.halfWidth()), Better: bench.LowerIsBetter})
+		result.Metric{Name: ClockOffsetName, Unit: "ns", Value: -float64(o.mid()), Low: -float64(o.To), High: -float64(o.From)},
+		result.Metric{Name: clockErrorName, Unit: "ns", Value: float64(o.halfWidth()), Better: result.LowerIsBetter})
 	return c
 }

@@ -12,6 +12,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -68,7 +69,7 @@ func (c Config) Validate() error {
 type coordinator struct {
 	Config
 	ctx     context.Context
-	result  *bench.Result
+	result  *result.Result
 	members []*member
 	probes  sync.WaitGroup
 
@@ -78,12 +79,12 @@ type coordinator struct {
 // Measure waits for the agents and measures hand-offs and failovers between them. If ctx
 // is canceled, it returns a partial result marked Incomplete and a nil error. If an agent
 // is lost, it returns the partial result with an error.
-func Measure(ctx context.Context, c Config) (*bench.Result, error) {
+func Measure(ctx context.Context, c Config) (*result.Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
 	working, cancel := context.WithCancelCause(ctx)
-	r := &coordinator{Config: c, ctx: working, result: bench.New(bench.Machines)}
+	r := &coordinator{Config: c, ctx: working, result: result.New(result.Machines)}
 	defer r.probes.Wait()
 	defer cancel(nil)
 	c.Conn.SetClosedHandler(func(conn *natsgo.Conn) { cancel(closedError(conn)) })

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 const (
@@ -43,7 +43,7 @@ func (r *coordinator) measure() error {
 }
 
 // add adds c to the result unless there was an error. A *withheldError becomes a note.
-func (r *coordinator) add(c bench.Cell, err error) error {
+func (r *coordinator) add(c result.Cell, err error) error {
 	var withheld *withheldError
 	if errors.As(err, &withheld) {
 		c.Notes = append(c.Notes, "withheld: "+withheld.Error())

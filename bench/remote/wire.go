@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -39,11 +39,11 @@ func CheckName(name string) error {
 
 // joinRequest is sent by an agent. Without an ID, it only probes for a coordinator.
 type joinRequest struct {
-	Schema  string        `json:"schema"`
-	Build   string        `json:"build"`
-	ID      string        `json:"id"`
-	Name    string        `json:"name"` // for messages
-	Machine bench.Machine `json:"machine"`
+	Schema  string         `json:"schema"`
+	Build   string         `json:"build"`
+	ID      string         `json:"id"`
+	Name    string         `json:"name"` // for messages
+	Machine result.Machine `json:"machine"`
 }
 
 type joinResponse struct {

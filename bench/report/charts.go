@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // chart is one chart of a report.
@@ -73,9 +73,9 @@ type marker struct {
 }
 
 // charts returns all charts that r has data for.
-func charts(r *bench.Result, id string) []chart {
+func charts(r *result.Result, id string) []chart {
 	var all []chart
-	for _, build := range []func(*bench.Result) (chart, bool){frontChart, failoverChart, handOffChart, cdfChart, metricsChart} {
+	for _, build := range []func(*result.Result) (chart, bool){frontChart, failoverChart, handOffChart, cdfChart, metricsChart} {
 		if c, ok := build(r); ok {
 			c.ID = fmt.Sprintf("%s-%s", id, c.Data.Kind)
 			all = append(all, c)
@@ -93,14 +93,14 @@ func finite(v float64) float64 {
 }
 
 // curve returns the points of d's CDF, clamped to positive values for a log axis.
-func curve(d bench.Distribution) [][2]float64 {
+func curve(d result.Distribution) [][2]float64 {
 	points := d.Curve
 	if len(points) == 0 {
-		points = append(points, bench.Point{Value: d.Min})
+		points = append(points, result.Point{Value: d.Min})
 		for _, q := range d.Quantiles {
-			points = append(points, bench.Point{Value: q.Value, Fraction: q.Fraction})
+			points = append(points, result.Point{Value: q.Value, Fraction: q.Fraction})
 		}
-		points = append(points, bench.Point{Value: d.Max, Fraction: 1})
+		points = append(points, result.Point{Value: d.Max, Fraction: 1})
 	}
 	var all [][2]float64
 	for _, p := range points {
@@ -111,7 +111,7 @@ func curve(d bench.Distribution) [][2]float64 {
 
 // distributionNames returns the names of all distributions in order of appearance, except
 // that the outage is first.
-func distributionNames(cells []bench.Cell) []string {
+func distributionNames(cells []result.Cell) []string {
 	var all []string
 	for _, c := range cells {
 		for _, d := range c.Distributions {
@@ -132,7 +132,7 @@ func outageRank(name string) int {
 }
 
 // cdfChart plots the CDFs of all cells, one view per distribution name.
-func cdfChart(r *bench.Result) (chart, bool) {
+func cdfChart(r *result.Result) (chart, bool) {
 	keys := chartKeys(r.Cells)
 	var views []view
 	for _, name := range distributionNames(r.Cells) {
@@ -150,7 +150,7 @@ func cdfChart(r *bench.Result) (chart, bool) {
 	return chart{
 		Title: "Latency distribution",
 		Note:  "Cumulative distribution (CDF). Further left is faster, and steeper is more consistent.",
-		Summary: altText("Cumulative distributions. ", r.Cells, keys, func(c bench.Cell) []string {
+		Summary: altText("Cumulative distributions. ", r.Cells, keys, func(c result.Cell) []string {
 			var words []string
 			for _, d := range c.Distributions {
 				words = append(words, d.Name+" "+describeQuantiles(d))
@@ -162,7 +162,7 @@ func cdfChart(r *bench.Result) (chart, bool) {
 }
 
 // describeQuantiles formats a distribution for alt text.
-func describeQuantiles(d bench.Distribution) string {
+func describeQuantiles(d result.Distribution) string {
 	var words []string
 	for _, q := range d.Quantiles {
 		words = append(words, percentileName(q.Fraction)+" "+ns(q.Value))
@@ -171,7 +171,7 @@ func describeQuantiles(d bench.Distribution) string {
 }
 
 // altText describes each cell with say.
-func altText(head string, cells []bench.Cell, keys []string, describe func(bench.Cell) []string) string {
+func altText(head string, cells []result.Cell, keys []string, describe func(result.Cell) []string) string {
 	var all []string
 	for _, c := range cells {
 		if words := describe(c); len(words) > 0 {
@@ -182,7 +182,7 @@ func altText(head string, cells []bench.Cell, keys []string, describe func(bench
 }
 
 // quantileMarkers returns markers for those of the given quantiles that d has.
-func quantileMarkers(row int, d bench.Distribution, fractions ...float64) []marker {
+func quantileMarkers(row int, d result.Distribution, fractions ...float64) []marker {
 	var all []marker
 	for _, fraction := range fractions {
 		if q, ok := d.Quantile(fraction); ok {
@@ -196,16 +196,16 @@ func quantileMarkers(row int, d bench.Distribution, fractions ...float64) []mark
 // quantiles do not. The markers show the failover rather than the outage where possible: a
 // partitioned holder keeps working until its lease expires, so its outage is a small part
 // of the bar.
-func failoverChart(r *bench.Result) (chart, bool) {
+func failoverChart(r *result.Result) (chart, bool) {
 	keys := chartKeys(r.Cells)
 	d := chartData{Kind: "parts", Whole: nameOutage}
-	if slices.ContainsFunc(r.Cells, func(c bench.Cell) bool { _, ok := c.Distribution(partFailover); return ok }) {
+	if slices.ContainsFunc(r.Cells, func(c result.Cell) bool { _, ok := c.Distribution(partFailover); return ok }) {
 		d.Whole = partFailover
 	}
 	for _, name := range []string{partDetect, partAcquire, partResume} {
 		d.Segments = append(d.Segments, segment{Name: name})
 	}
-	var cells []bench.Cell
+	var cells []result.Cell
 	for _, c := range r.Cells {
 		whole, ok := c.Distribution(d.Whole)
 		if _, both := c.Distribution(nameOutage); !ok || !both {
@@ -227,7 +227,7 @@ func failoverChart(r *bench.Result) (chart, bool) {
 	return chart{
 		Title: "Failover phases",
 		Note:  note,
-		Summary: altText("Stacked bars. ", cells, keys, func(c bench.Cell) []string {
+		Summary: altText("Stacked bars. ", cells, keys, func(c result.Cell) []string {
 			var words []string
 			for _, p := range d.Segments {
 				if one, ok := c.Distribution(p.Name); ok {
@@ -246,10 +246,10 @@ func failoverChart(r *bench.Result) (chart, bool) {
 }
 
 // handOffChart plots the quantiles of hand-off latency.
-func handOffChart(r *bench.Result) (chart, bool) {
+func handOffChart(r *result.Result) (chart, bool) {
 	keys := chartKeys(r.Cells)
 	d := chartData{Kind: "spread"}
-	var cells []bench.Cell
+	var cells []result.Cell
 	for _, c := range r.Cells {
 		if one, ok := c.Distribution(nameHandOff); ok {
 			cells = append(cells, c)
@@ -260,7 +260,7 @@ func handOffChart(r *bench.Result) (chart, bool) {
 	return chart{
 		Title: "Hand-off: from a release to the grant to another client",
 		Note:  "Quantiles with 95 % confidence intervals.",
-		Summary: altText("Quantiles. ", cells, keys, func(c bench.Cell) []string {
+		Summary: altText("Quantiles. ", cells, keys, func(c result.Cell) []string {
 			one, _ := c.Distribution(nameHandOff)
 			return []string{describeQuantiles(one)}
 		}),
@@ -269,7 +269,7 @@ func handOffChart(r *bench.Result) (chart, bool) {
 }
 
 // metricsChart plots the metrics that have an interval or samples, ratios first.
-func metricsChart(r *bench.Result) (chart, bool) {
+func metricsChart(r *result.Result) (chart, bool) {
 	keys := chartKeys(r.Cells)
 	var ratios, others []view
 	for _, k := range distinctMetrics(r.Cells) {
@@ -301,7 +301,7 @@ func metricsChart(r *bench.Result) (chart, bool) {
 	return chart{
 		Title: "Metrics with confidence intervals",
 		Note:  "Markers are values, lines are 95 % confidence intervals, and gray dots are single rounds.",
-		Summary: altText("Metrics. ", r.Cells, keys, func(c bench.Cell) []string {
+		Summary: altText("Metrics. ", r.Cells, keys, func(c result.Cell) []string {
 			var words []string
 			for _, m := range c.Metrics {
 				if e := metricEntry(m); e.Range != "" {

@@ -7,13 +7,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // writeCSV writes r as RFC 4180 CSV, with one row per metric and one per statistic of each
 // distribution. The columns are cell, label.KEY for each label, of ("metric" or "timing"),
 // name, stat, unit, value, low, high, better, count and samples (space-separated).
-func writeCSV(w io.Writer, r *bench.Result) error {
+func writeCSV(w io.Writer, r *result.Result) error {
 	out := csv.NewWriter(w)
 	out.UseCRLF = true
 	keys := labelKeys(r.Cells)
@@ -39,7 +39,7 @@ func writeCSV(w io.Writer, r *bench.Result) error {
 	return nil
 }
 
-func csvRows(c bench.Cell) [][]string {
+func csvRows(c result.Cell) [][]string {
 	var rows [][]string
 	for _, m := range c.Metrics {
 		low, high := "", ""

@@ -5,19 +5,19 @@ import (
 	"os"
 	"time"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/report"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 func ExampleTerminal() {
-	r := &bench.Result{
-		Schema: bench.Schema, Kind: bench.Acquire, Command: "lockbench acquire",
+	r := &result.Result{
+		Schema: result.Schema, Kind: result.Acquire, Command: "lockbench acquire",
 		Date:    time.Date(2026, 11, 20, 9, 30, 0, 0, time.UTC),
-		Machine: bench.Machine{OS: "linux", Arch: "amd64", Cores: 2, Go: "go1.26"},
-		Cells: []bench.Cell{{
+		Machine: result.Machine{OS: "linux", Arch: "amd64", Cores: 2, Go: "go1.26"},
+		Cells: []result.Cell{{
 			Name:    "memory/uncontended",
-			Labels:  []bench.Label{{Key: "server", Value: "none"}},
-			Metrics: []bench.Metric{{Name: "acquire/CAS", Unit: "x", Value: 1.04, Low: 1.02, High: 1.07, Better: bench.LowerIsBetter}},
+			Labels:  []result.Label{{Key: "server", Value: "none"}},
+			Metrics: []result.Metric{{Name: "acquire/CAS", Unit: "x", Value: 1.04, Low: 1.02, High: 1.07, Better: result.LowerIsBetter}},
 		}},
 	}
 	if err := report.Terminal(os.Stdout, r, 100); err != nil {

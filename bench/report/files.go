@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // File names in a result directory.
@@ -40,12 +40,12 @@ const textWidth = 100
 // needed, replaces each file atomically, and removes charts left by an earlier result.
 // Everything is rendered before the first write, so a rendering error leaves dir
 // unchanged.
-func WriteFiles(dir string, r *bench.Result) error {
+func WriteFiles(dir string, r *result.Result) error {
 	return writeFiles(dir, r, file{JSONFile, r.Write})
 }
 
 // WriteViews is like WriteFiles but leaves result.json alone.
-func WriteViews(dir string, r *bench.Result) error { return writeFiles(dir, r) }
+func WriteViews(dir string, r *result.Result) error { return writeFiles(dir, r) }
 
 type file struct {
 	name  string
@@ -53,7 +53,7 @@ type file struct {
 }
 
 // writeFiles writes the given files and then the views of r.
-func writeFiles(dir string, r *bench.Result, files ...file) error {
+func writeFiles(dir string, r *result.Result, files ...file) error {
 	files = append(files, []file{
 		{TextFile, func(w io.Writer) error { return Terminal(w, r, textWidth) }},
 		{CSVFile, func(w io.Writer) error { return writeCSV(w, r) }},

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 func namesIn(t *testing.T, dir string) []string {
@@ -39,7 +39,7 @@ func TestWriteFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, err := bench.Read(text); err != nil || !cmp.Equal(r, example(t, "failover")) {
+	if r, err := result.Read(text); err != nil || !cmp.Equal(r, example(t, "failover")) {
 		t.Errorf("the result changed in a round trip: %v", err)
 	}
 }

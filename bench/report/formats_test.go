@@ -13,12 +13,12 @@ import (
 
 	"golang.org/x/perf/benchfmt"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // parseBenchfmt renders r in the Go benchmark format and parses it as benchstat does.
-func parseBenchfmt(t *testing.T, r *bench.Result) (results []*benchfmt.Result, units benchfmt.UnitMetadataMap) {
+func parseBenchfmt(t *testing.T, r *result.Result) (results []*benchfmt.Result, units benchfmt.UnitMetadataMap) {
 	t.Helper()
 	text := render(t, func(w io.Writer) error { return writeBenchfmt(w, r) })
 	reader := benchfmt.NewReader(strings.NewReader(text), "result.bench")
@@ -88,7 +88,7 @@ func TestBenchfmtHostileNames(t *testing.T) {
 }
 
 func TestCSVHasEveryValue(t *testing.T) {
-	for _, r := range []*bench.Result{example(t, "acquire"), example(t, "sweep"), hostile(t)} {
+	for _, r := range []*result.Result{example(t, "acquire"), example(t, "sweep"), hostile(t)} {
 		rows, err := csv.NewReader(strings.NewReader(render(t, func(w io.Writer) error { return writeCSV(w, r) }))).ReadAll()
 		if err != nil {
 			t.Fatal(err)
@@ -120,7 +120,7 @@ func TestCSVHasEveryValue(t *testing.T) {
 func TestTerminalWidth(t *testing.T) {
 	for _, width := range []int{0, 72, 80, 100, 500} {
 		largest := min(max(width, minWidth), maxWidth)
-		for _, r := range []*bench.Result{example(t, "acquire"), example(t, "failover"), example(t, "sweep"), example(t, "compare"), hostile(t)} {
+		for _, r := range []*result.Result{example(t, "acquire"), example(t, "failover"), example(t, "sweep"), example(t, "compare"), hostile(t)} {
 			text := render(t, func(w io.Writer) error { return Terminal(w, r, width) })
 			for line := range strings.SplitSeq(text, "\n") {
 				if humanize.Columns(line) > largest && !strings.HasPrefix(line, "  command ") {
@@ -141,9 +141,9 @@ func TestTerminalNarrowShowsEveryValue(t *testing.T) {
 }
 
 func TestRenderEmptyResult(t *testing.T) {
-	for _, r := range []*bench.Result{
-		{Schema: bench.Schema, Kind: bench.Acquire},
-		{Schema: bench.Schema, Kind: bench.Tune, Cells: []bench.Cell{{Name: "a"}}},
+	for _, r := range []*result.Result{
+		{Schema: result.Schema, Kind: result.Acquire},
+		{Schema: result.Schema, Kind: result.Tune, Cells: []result.Cell{{Name: "a"}}},
 	} {
 		for name, write := range writers(r) {
 			if text := render(t, write); name == "Terminal" && !strings.Contains(text, "no measurements") {
@@ -153,7 +153,7 @@ func TestRenderEmptyResult(t *testing.T) {
 	}
 }
 
-func writers(r *bench.Result) map[string]func(io.Writer) error {
+func writers(r *result.Result) map[string]func(io.Writer) error {
 	all := map[string]func(io.Writer) error{
 		"Terminal": func(w io.Writer) error { return Terminal(w, r, 100) },
 		"GoBench":  func(w io.Writer) error { return writeBenchfmt(w, r) },
@@ -194,7 +194,7 @@ func TestRenderNonFiniteValues(t *testing.T) {
 	for i := range failing.Cells[0].Distributions {
 		failing.Cells[0].Distributions[i].Mean = math.NaN()
 	}
-	for _, one := range []*bench.Result{r, failing} {
+	for _, one := range []*result.Result{r, failing} {
 		for _, write := range writers(one) {
 			render(t, write)
 		}
@@ -214,7 +214,7 @@ func FuzzShow(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		r, err := bench.Read(text)
+		r, err := result.Read(text)
 		if err != nil {
 			return
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // frontLine is a group of lease settings that share a Pareto front.
@@ -25,7 +25,7 @@ type point struct {
 
 // frontChart plots each lease setting's failover time against its false failover rate, and
 // joins the settings on each Pareto front.
-func frontChart(r *bench.Result) (chart, bool) {
+func frontChart(r *result.Result) (chart, bool) {
 	lines, cells := fronts(r)
 	if len(cells) == 0 {
 		return chart{}, false
@@ -45,7 +45,7 @@ func frontChart(r *bench.Result) (chart, bool) {
 		Title: "Lease setting trade-offs",
 		Note: "Further left and lower is better, and a smaller bubble is cheaper (" + nameRequests +
 			"). The line is the Pareto front. Hollow is predicted, filled is measured. Both axes are logarithmic; a rate of 0 is drawn on the lowest line.",
-		Summary: altText("Lease settings. ", cells, chartKeys(r.Cells), func(c bench.Cell) []string {
+		Summary: altText("Lease settings. ", cells, chartKeys(r.Cells), func(c result.Cell) []string {
 			var words []string
 			for _, name := range []string{nameFailover, nameFalse, nameRequests} {
 				m, _ := c.Metric(name)
@@ -70,11 +70,11 @@ func zeroLevel(minY float64) float64 {
 }
 
 // fronts returns the plottable settings, grouped by all labels but ttl, renew and source.
-func fronts(r *bench.Result) ([]frontLine, []bench.Cell) {
+func fronts(r *result.Result) ([]frontLine, []result.Cell) {
 	keys := settingKeys(r.Cells)
 	rest := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return k == labelTTL || k == labelRenew || k == labelSource })
 	var lines []frontLine
-	var cells []bench.Cell
+	var cells []result.Cell
 	for _, c := range r.Cells {
 		x, okX := c.Metric(nameFailover)
 		y, okY := c.Metric(nameFalse)
@@ -100,7 +100,7 @@ func fronts(r *bench.Result) ([]frontLine, []bench.Cell) {
 }
 
 // settingName returns "ttl 10s, renew 3.3s", or the cell's name if it lacks those labels.
-func settingName(c bench.Cell) string {
+func settingName(c result.Cell) string {
 	var words []string
 	for _, key := range []string{labelTTL, labelRenew} {
 		if v := c.Label(key); v != "" {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // writeBenchfmt writes r in the format of Go benchmarks (golang.org/design/14313), for
@@ -17,7 +17,7 @@ import (
 // its metrics kept samples of; figures that were made once stand in the first
 // line alone, so that benchstat does not count them as often as there were
 // rounds. The error is that of w.
-func writeBenchfmt(w io.Writer, r *bench.Result) error {
+func writeBenchfmt(w io.Writer, r *result.Result) error {
 	var b strings.Builder
 	for _, f := range []fact{
 		{"goos", r.Machine.OS}, {"goarch", r.Machine.Arch}, {"cpu", r.Machine.CPU}, {"kind", string(r.Kind)},
@@ -48,11 +48,11 @@ func writeBenchfmt(w io.Writer, r *bench.Result) error {
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 // units says which way is better, once for each unit.
-func units(b *strings.Builder, cells []bench.Cell) {
+func units(b *strings.Builder, cells []result.Cell) {
 	var done []string
 	for _, m := range distinctMetrics(cells) {
 		unit := benchUnit(m)
-		if (m.Better == bench.LowerIsBetter || m.Better == bench.HigherIsBetter) && !slices.Contains(done, unit) {
+		if (m.Better == result.LowerIsBetter || m.Better == result.HigherIsBetter) && !slices.Contains(done, unit) {
 			done = append(done, unit)
 			fmt.Fprintf(b, "Unit %s better=%s\n", unit, m.Better)
 		}
@@ -61,7 +61,7 @@ func units(b *strings.Builder, cells []bench.Cell) {
 
 // benchName is the name of a benchmark, with the number of processors behind it
 // as the testing package writes it.
-func benchName(r *bench.Result, c bench.Cell) string {
+func benchName(r *result.Result, c result.Cell) string {
 	kind := []rune(string(r.Kind))
 	if len(kind) > 0 {
 		kind[0] = unicode.ToUpper(kind[0])
@@ -85,7 +85,7 @@ func field(s string) string {
 }
 
 // benchUnit is a metric as a unit: its name and, unless that is said, its unit.
-func benchUnit(m bench.Metric) string {
+func benchUnit(m result.Metric) string {
 	if m.Unit == "" || m.Unit == unitRatio || nameHasUnit(m) {
 		return field(m.Name)
 	}
@@ -93,7 +93,7 @@ func benchUnit(m bench.Metric) string {
 }
 
 // rounds are the values of a cell with their units, a line for each round.
-func rounds(c bench.Cell) [][]string {
+func rounds(c result.Cell) [][]string {
 	var lines [][]string
 	add := func(round int, v float64, unit string) {
 		if math.IsNaN(v) || math.IsInf(v, 0) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 var update = flag.Bool("update", false, "update the golden files")
@@ -19,13 +19,13 @@ var update = flag.Bool("update", false, "update the golden files")
 // examples returns the names of the made-up results in testdata.
 func examples() []string { return []string{"acquire", "failover", "sweep", "compare"} }
 
-func example(t testing.TB, name string) *bench.Result {
+func example(t testing.TB, name string) *result.Result {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", name+".json"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := bench.Read(text)
+	r, err := result.Read(text)
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}

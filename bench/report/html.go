@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 //go:embed assets
@@ -40,9 +40,9 @@ type group struct {
 
 // writeHTML writes one or more results as a self-contained page. The page has no scripts,
 // and its content security policy forbids loading anything.
-func writeHTML(w io.Writer, r *bench.Result, more ...*bench.Result) error {
+func writeHTML(w io.Writer, r *result.Result, more ...*result.Result) error {
 	p := page{Title: title(r)}
-	for i, one := range append([]*bench.Result{r}, more...) {
+	for i, one := range append([]*result.Result{r}, more...) {
 		s, err := newSection(sanitized(one), strconv.Itoa(i+1))
 		if err != nil {
 			return err
@@ -68,7 +68,7 @@ func writeHTML(w io.Writer, r *bench.Result, more ...*bench.Result) error {
 	return nil
 }
 
-func newSection(r *bench.Result, id string) (section, error) {
+func newSection(r *result.Result, id string) (section, error) {
 	s := section{Title: title(r), Advice: r.Advice, Facts: facts(r), Incomplete: r.Incomplete, Notes: notes(r)}
 	timed := []string{"parts", "spread", "cdf"}
 	all := charts(r, "chart-"+id)

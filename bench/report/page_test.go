@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 func TestHTMLIsSelfContained(t *testing.T) {
@@ -55,7 +55,7 @@ func TestHTMLChartsHaveAltText(t *testing.T) {
 }
 
 // hostile returns a result with injection attempts in every string.
-func hostile(t *testing.T) *bench.Result {
+func hostile(t *testing.T) *result.Result {
 	const evil = "</script><script>alert(1)</script>\x1b[31m\u202e\n\"'<img src=x onerror=alert(2)>\xff&{{.}}"
 	r := example(t, "failover")
 	r.Command, r.Commit, r.Advice = evil, evil, evil
@@ -68,8 +68,8 @@ func hostile(t *testing.T) *bench.Result {
 		c := &r.Cells[i]
 		c.Name += evil
 		c.Notes = []string{evil}
-		c.Labels = append(c.Labels, bench.Label{Key: evil, Value: "=1+1" + evil})
-		c.Metrics = append(c.Metrics, bench.Metric{Name: evil, Unit: evil, Value: 1, Low: 1, High: 2, Better: evil})
+		c.Labels = append(c.Labels, result.Label{Key: evil, Value: "=1+1" + evil})
+		c.Metrics = append(c.Metrics, result.Metric{Name: evil, Unit: evil, Value: 1, Low: 1, High: 2, Better: evil})
 		for j := range c.Distributions {
 			d := c.Distributions[j]
 			d.Name += evil

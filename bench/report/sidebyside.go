@@ -3,7 +3,7 @@ package report
 import (
 	"strings"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // Labels of a Peers result.
@@ -16,8 +16,8 @@ const (
 
 // peerTables returns one table per server and benchmark of a Peers result, with one row
 // per lock. It returns nil if r is of another kind or lacks the labels.
-func peerTables(r *bench.Result) []table {
-	if r.Kind != bench.Peers {
+func peerTables(r *result.Result) []table {
+	if r.Kind != result.Peers {
 		return nil
 	}
 	var all []table
@@ -44,7 +44,7 @@ func peerTables(r *bench.Result) []table {
 
 // lockRow returns the row of one lock. Its first metric and first ratio get their own
 // columns; other metrics share the last.
-func lockRow(c bench.Cell) []entry {
+func lockRow(c result.Cell) []entry {
 	measured, ratio := entry{Text: none}, entry{Text: none}
 	var others []string
 	for _, m := range c.Metrics {

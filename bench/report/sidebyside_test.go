@@ -5,20 +5,20 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 func TestPeerTables(t *testing.T) {
-	cell := func(lock string, metrics ...bench.Metric) bench.Cell {
-		return bench.Cell{
+	cell := func(lock string, metrics ...result.Metric) result.Cell {
+		return result.Cell{
 			Name: "etcd/uncontended/lock=" + lock, Metrics: metrics, Notes: []string{"a remark", "not measured: no such lease"},
-			Labels: []bench.Label{{Key: "server", Value: "etcd"}, {Key: "measure", Value: "uncontended"}, {Key: "lock", Value: lock}, {Key: "settings", Value: "same"}, {Key: "ttl", Value: "3s"}},
+			Labels: []result.Label{{Key: "server", Value: "etcd"}, {Key: "measure", Value: "uncontended"}, {Key: "lock", Value: lock}, {Key: "settings", Value: "same"}, {Key: "ttl", Value: "3s"}},
 		}
 	}
-	r := &bench.Result{Schema: bench.Schema, Kind: bench.Peers, Cells: []bench.Cell{
-		cell("lockproof", bench.Metric{Name: "acquire", Unit: "ns", Value: 400_000}),
-		cell("etcd-mutex", bench.Metric{Name: "acquire", Unit: "ns", Value: 500_000}, bench.Metric{Name: "held by two", Unit: "times", Value: 0},
-			bench.Metric{Name: "lockproof/peer acquire", Unit: "x", Value: 0.8, Low: 0.7, High: 0.9}),
+	r := &result.Result{Schema: result.Schema, Kind: result.Peers, Cells: []result.Cell{
+		cell("lockproof", result.Metric{Name: "acquire", Unit: "ns", Value: 400_000}),
+		cell("etcd-mutex", result.Metric{Name: "acquire", Unit: "ns", Value: 500_000}, result.Metric{Name: "held by two", Unit: "times", Value: 0},
+			result.Metric{Name: "lockproof/peer acquire", Unit: "x", Value: 0.8, Low: 0.7, High: 0.9}),
 		cell("other"),
 	}}
 	var b strings.Builder
@@ -38,14 +38,14 @@ func TestPeerTables(t *testing.T) {
 
 // A Peers result has a table per server and benchmark, but its charts cover all of them.
 func TestPeerChartsAppearOnce(t *testing.T) {
-	r := &bench.Result{Kind: bench.Peers}
+	r := &result.Result{Kind: result.Peers}
 	for _, server := range []string{"nats", "etcd"} {
 		for _, lock := range []string{"ours", "theirs"} {
-			r.Cells = append(r.Cells, bench.Cell{
+			r.Cells = append(r.Cells, result.Cell{
 				Name: server + "/uncontended/lock=" + lock,
-				Labels: []bench.Label{{Key: labelServer, Value: server}, {Key: labelMeasure, Value: "uncontended"}, {Key: labelLock, Value: lock},
+				Labels: []result.Label{{Key: labelServer, Value: server}, {Key: labelMeasure, Value: "uncontended"}, {Key: labelLock, Value: lock},
 					{Key: "renew", Value: "666.666666ms"}, {Key: "module", Value: "example.com/" + server + "/" + lock}},
-				Metrics: []bench.Metric{{Name: "acquire", Unit: "ns", Value: 1000, Low: 900, High: 1100}},
+				Metrics: []result.Metric{{Name: "acquire", Unit: "ns", Value: 1000, Low: 900, High: 1100}},
 			})
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"gonum.org/v1/plot/vg/draw"
 	"gonum.org/v1/plot/vg/vgsvg"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -38,7 +38,7 @@ func allSVGCharts() []svgChart { return []svgChart{svgCDF, svgFailover, svgParet
 func (p svgChart) file() string { return string(p) + ".svg" }
 
 // chart returns the chart for r. ok is false if r has no data for it.
-func (p svgChart) chart(r *bench.Result) (c chart, ok bool) {
+func (p svgChart) chart(r *result.Result) (c chart, ok bool) {
 	switch p {
 	case svgCDF:
 		return cdfChart(r)
@@ -51,7 +51,7 @@ func (p svgChart) chart(r *bench.Result) (c chart, ok bool) {
 }
 
 // svgChartsOf returns the standalone charts that r has data for.
-func svgChartsOf(r *bench.Result) []svgChart {
+func svgChartsOf(r *result.Result) []svgChart {
 	var all []svgChart
 	for _, p := range allSVGCharts() {
 		if _, ok := p.chart(r); ok {
@@ -63,7 +63,7 @@ func svgChartsOf(r *bench.Result) []svgChart {
 
 // writeSVG writes one chart as a standalone SVG with a white background and alt text. It
 // fails if r has no data for the chart.
-func writeSVG(w io.Writer, r *bench.Result, p svgChart) error {
+func writeSVG(w io.Writer, r *result.Result, p svgChart) error {
 	c, ok := p.chart(sanitized(r))
 	if !ok {
 		return fmt.Errorf("report: the result has no data for chart %q", p)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -35,7 +35,7 @@ type entry struct{ Text, Range string }
 
 // sanitized returns a copy of r whose strings have no newlines, control characters or
 // bidirectional overrides.
-func sanitized(r *bench.Result) *bench.Result {
+func sanitized(r *result.Result) *result.Result {
 	c := *r
 	for _, s := range []*string{&c.Command, &c.Commit, &c.Advice, &c.Machine.OS, &c.Machine.Arch, &c.Machine.CPU, &c.Machine.Go} {
 		*s = humanize.Line(*s)
@@ -47,7 +47,7 @@ func sanitized(r *bench.Result) *bench.Result {
 		one.Name, one.Notes = humanize.Line(one.Name), sanitizeAll(one.Notes)
 		one.Labels, one.Metrics, one.Distributions = slices.Clone(one.Labels), slices.Clone(one.Metrics), slices.Clone(one.Distributions)
 		for j := range one.Labels {
-			one.Labels[j] = bench.Label{Key: humanize.Line(one.Labels[j].Key), Value: roundDuration(humanize.Line(one.Labels[j].Value))}
+			one.Labels[j] = result.Label{Key: humanize.Line(one.Labels[j].Key), Value: roundDuration(humanize.Line(one.Labels[j].Value))}
 		}
 		for j := range one.Metrics {
 			one.Metrics[j].Name, one.Metrics[j].Unit = humanize.Line(one.Metrics[j].Name), humanize.Line(one.Metrics[j].Unit)
@@ -75,17 +75,17 @@ func sanitizeAll(texts []string) []string {
 	return all
 }
 
-func title(r *bench.Result) string {
+func title(r *result.Result) string {
 	switch r.Kind {
-	case bench.Acquire:
+	case result.Acquire:
 		return "Acquire latency"
-	case bench.Failover:
+	case result.Failover:
 		return "Failover time"
-	case bench.Tune:
+	case result.Tune:
 		return "Lease setting trade-offs"
-	case bench.Peers:
+	case result.Peers:
 		return "Comparison with other lock libraries"
-	case bench.Machines:
+	case result.Machines:
 		return "Hand-off and failover between machines"
 	}
 	return string(r.Kind)
@@ -93,7 +93,7 @@ func title(r *bench.Result) string {
 
 // facts returns the header of a report: the labels that all cells share, and the details
 // of the run.
-func facts(r *bench.Result) []fact {
+func facts(r *result.Result) []fact {
 	all := commonLabels(r.Cells)
 	all = append(all, fact{"cells", humanize.Count(int64(len(r.Cells)))}, fact{"command", r.Command})
 	if r.Commit != "" {
@@ -106,7 +106,7 @@ func facts(r *bench.Result) []fact {
 	return all
 }
 
-func describeMachine(m bench.Machine) string {
+func describeMachine(m result.Machine) string {
 	var words []string
 	if m.CPU != "" {
 		words = append(words, m.CPU)
@@ -119,7 +119,7 @@ func describeMachine(m bench.Machine) string {
 }
 
 // labelKeys returns the label keys of all cells, in order of appearance.
-func labelKeys(cells []bench.Cell) []string {
+func labelKeys(cells []result.Cell) []string {
 	var keys []string
 	for _, c := range cells {
 		for _, l := range c.Labels {
@@ -132,11 +132,11 @@ func labelKeys(cells []bench.Cell) []string {
 }
 
 // varies reports whether a label differs between cells.
-func varies(cells []bench.Cell, key string) bool {
-	return slices.ContainsFunc(cells, func(c bench.Cell) bool { return c.Label(key) != cells[0].Label(key) })
+func varies(cells []result.Cell, key string) bool {
+	return slices.ContainsFunc(cells, func(c result.Cell) bool { return c.Label(key) != cells[0].Label(key) })
 }
 
-func commonLabels(cells []bench.Cell) []fact {
+func commonLabels(cells []result.Cell) []fact {
 	var common []fact
 	for _, key := range labelKeys(cells) {
 		if !varies(cells, key) {
@@ -148,7 +148,7 @@ func commonLabels(cells []bench.Cell) []fact {
 
 // settingKeys returns the labels that vary between cells, or nil if they do not identify
 // each cell.
-func settingKeys(cells []bench.Cell) []string {
+func settingKeys(cells []result.Cell) []string {
 	keys := slices.DeleteFunc(labelKeys(cells), func(key string) bool { return !varies(cells, key) })
 	seen := make(map[string]bool)
 	for _, c := range cells {
@@ -162,7 +162,7 @@ func settingKeys(cells []bench.Cell) []string {
 }
 
 // chartKeys returns the shortest prefix of settingKeys that identifies each cell.
-func chartKeys(cells []bench.Cell) []string {
+func chartKeys(cells []result.Cell) []string {
 	keys := settingKeys(cells)
 	for len(keys) > 1 {
 		seen := make(map[string]bool)
@@ -177,7 +177,7 @@ func chartKeys(cells []bench.Cell) []string {
 	return keys
 }
 
-func labelValues(c bench.Cell, keys []string) []string {
+func labelValues(c result.Cell, keys []string) []string {
 	var all []string
 	for _, key := range keys {
 		all = append(all, c.Label(key))
@@ -186,7 +186,7 @@ func labelValues(c bench.Cell, keys []string) []string {
 }
 
 // shortName names a cell by the given labels, for a legend.
-func shortName(c bench.Cell, keys []string) string {
+func shortName(c result.Cell, keys []string) string {
 	var words []string
 	for _, key := range keys {
 		if v := c.Label(key); v != "" {
@@ -211,7 +211,7 @@ func newTable(title string, keys []string) table {
 	return t
 }
 
-func rowLabels(c bench.Cell, keys []string) []entry {
+func rowLabels(c result.Cell, keys []string) []entry {
 	if len(keys) == 0 {
 		return []entry{{Text: c.Name}}
 	}
@@ -223,7 +223,7 @@ func rowLabels(c bench.Cell, keys []string) []entry {
 }
 
 // tables returns all tables of a result.
-func tables(r *bench.Result) []table {
+func tables(r *result.Result) []table {
 	if side := peerTables(r); side != nil {
 		return side
 	}
@@ -238,11 +238,11 @@ func tables(r *bench.Result) []table {
 }
 
 // distinctMetrics returns the first metric of each name and unit.
-func distinctMetrics(cells []bench.Cell) []bench.Metric {
-	var all []bench.Metric
+func distinctMetrics(cells []result.Cell) []result.Metric {
+	var all []result.Metric
 	for _, c := range cells {
 		for _, m := range c.Metrics {
-			if !slices.ContainsFunc(all, func(k bench.Metric) bool { return k.Name == m.Name && k.Unit == m.Unit }) {
+			if !slices.ContainsFunc(all, func(k result.Metric) bool { return k.Name == m.Name && k.Unit == m.Unit }) {
 				all = append(all, m)
 			}
 		}
@@ -250,7 +250,7 @@ func distinctMetrics(cells []bench.Cell) []bench.Metric {
 	return all
 }
 
-func metricTable(r *bench.Result, keys []string) table {
+func metricTable(r *result.Result, keys []string) table {
 	t := newTable("Metrics", keys)
 	columns := distinctMetrics(r.Cells)
 	for _, m := range columns {
@@ -275,25 +275,25 @@ func metricTable(r *bench.Result, keys []string) table {
 
 // heading returns a metric's name, unit and direction. It omits a unit that the name or
 // the values already show.
-func heading(m bench.Metric) string {
+func heading(m result.Metric) string {
 	words := m.Name
 	if m.Unit != "" && m.Unit != "ns" && m.Unit != unitRatio && !nameHasUnit(m) {
 		words += " " + m.Unit
 	}
 	switch m.Better {
-	case bench.LowerIsBetter:
+	case result.LowerIsBetter:
 		words += " ↓"
-	case bench.HigherIsBetter:
+	case result.HigherIsBetter:
 		words += " ↑"
 	}
 	return words
 }
 
-func nameHasUnit(m bench.Metric) bool {
+func nameHasUnit(m result.Metric) bool {
 	return strings.Contains(m.Name, m.Unit) || strings.HasPrefix(m.Unit, "1/") && strings.HasSuffix(m.Name, m.Unit[1:])
 }
 
-func metricEntry(m bench.Metric) entry {
+func metricEntry(m result.Metric) entry {
 	if m.Name == nameFront && (m.Value == 0 || m.Value == 1) {
 		return entry{Text: map[float64]string{0: "no", 1: "yes"}[m.Value]}
 	}
@@ -321,7 +321,7 @@ func ns(v int64) string { return humanize.Duration(time.Duration(v)) }
 
 // quantileFractions returns the quantiles that occur in any distribution, in ascending
 // order.
-func quantileFractions(cells []bench.Cell) []float64 {
+func quantileFractions(cells []result.Cell) []float64 {
 	var all []float64
 	for _, c := range cells {
 		for _, d := range c.Distributions {
@@ -339,7 +339,7 @@ func percentileName(fraction float64) string {
 	return "p" + strconv.FormatFloat(math.Round(fraction*1e8)/1e6, 'f', -1, 64)
 }
 
-func latencyTable(r *bench.Result, keys []string) table {
+func latencyTable(r *result.Result, keys []string) table {
 	t := newTable(latencyTitle, keys)
 	t.Columns = append(t.Columns, column{Name: "what"}, column{Name: "count", Number: true})
 	quantiles := quantileFractions(r.Cells)
@@ -360,7 +360,7 @@ func latencyTable(r *bench.Result, keys []string) table {
 	return t
 }
 
-func quantileEntry(q bench.Quantile, ok bool) entry {
+func quantileEntry(q result.Quantile, ok bool) entry {
 	if !ok {
 		return entry{Text: none}
 	}
@@ -372,7 +372,7 @@ func quantileEntry(q bench.Quantile, ok bool) entry {
 }
 
 // notes returns the notes of the result and of its cells.
-func notes(r *bench.Result) []string {
+func notes(r *result.Result) []string {
 	all := slices.Clone(r.Notes)
 	for _, c := range r.Cells {
 		for _, note := range c.Notes {

@@ -8,7 +8,7 @@ import (
 	prettytable "github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -26,7 +26,7 @@ const (
 // Terminal writes r as text. Lines are at most width columns, clamped to between 60 and
 // 200, except for the command line, which is never wrapped. A table that is too wide is
 // split.
-func Terminal(w io.Writer, r *bench.Result, width int) error {
+func Terminal(w io.Writer, r *result.Result, width int) error {
 	r = sanitized(r)
 	t := terminal{width: min(max(width, minWidth), maxWidth)}
 	t.wrapped("", title(r))

@@ -85,7 +85,6 @@ func (f *acquireFlags) run(cmd *cobra.Command) error {
 		}
 		c.Rates = nil
 	}
-	c.Candidate = f.lock.placeholder()
 	if err := c.Validate(); err != nil {
 		return err
 	}

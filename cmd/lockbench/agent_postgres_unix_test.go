@@ -30,7 +30,7 @@ func TestTheStoreMayBeAnotherThanTheServerOfTheAgents(t *testing.T) {
 	for _, a := range all {
 		m.ends(a, exitOK, "")
 	}
-	if _, cells := result(t, path); len(cells["postgres/hand-off"].Distributions) == 0 {
+	if _, cells := readCells(t, path); len(cells["postgres/hand-off"].Distributions) == 0 {
 		t.Errorf("no hand-offs in %v", cells)
 	}
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/remote"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
@@ -110,18 +110,18 @@ func (m *machines) wantNothingLeft() {
 	}
 }
 
-// result reads what a measurement wrote.
-func result(t *testing.T, path string) (*bench.Result, map[string]bench.Cell) {
+// readCells reads a result file and indexes its cells by name.
+func readCells(t *testing.T, path string) (*result.Result, map[string]result.Cell) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := bench.Read(b)
+	r, err := result.Read(b)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cells := map[string]bench.Cell{}
+	cells := map[string]result.Cell{}
 	for _, c := range r.Cells {
 		cells[c.Name] = c
 	}
@@ -144,7 +144,7 @@ func TestClocksThatAreHoursApartAreCompared(t *testing.T) {
 	measuring := m.start("", measured(path)...)
 	_ = measuring.cmd.Wait()
 	code, says := exitOK, "hand-off"
-	if r, _ := result(t, path); r.Incomplete { // the lock may be faster than what the clocks are known to agree to
+	if r, _ := readCells(t, path); r.Incomplete { // the lock may be faster than what the clocks are known to agree to
 		code, says = exitIncomplete, "hand-off is withheld: the median of"
 	}
 	m.ends(measuring, code, says)
@@ -152,7 +152,7 @@ func TestClocksThatAreHoursApartAreCompared(t *testing.T) {
 		m.ends(a, exitOK, "joined the measurement")
 	}
 	m.wantNothingLeft()
-	_, cells := result(t, path)
+	_, cells := readCells(t, path)
 	found := map[time.Duration]bool{}
 	for n := range ahead {
 		offset, _ := cells["nats/agent="+strconv.Itoa(n+1)].Metric(remote.ClockOffsetName)
@@ -178,7 +178,7 @@ func TestAClockThatJumpsIsNoticed(t *testing.T) {
 	m.ends(m.start("", measured(path)...), exitIncomplete, "withheld: the agent")
 	m.ends(jumping, exitOK, "")
 	m.ends(steady, exitOK, "")
-	r, cells := result(t, path)
+	r, cells := readCells(t, path)
 	handOff := cells["nats/hand-off"]
 	if notes := strings.Join(handOff.Notes, "\n"); !r.Incomplete || len(handOff.Distributions) > 0 || !strings.Contains(notes, "its clock jumped ahead by at least 59.") && !strings.Contains(notes, "by at least 1m") {
 		t.Errorf("incomplete %v: %+v", r.Incomplete, handOff)

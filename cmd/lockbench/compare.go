@@ -17,7 +17,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/checkout"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/resultfile"
@@ -67,7 +67,7 @@ func compareCommand() *cobra.Command {
 	fl.IntVar(&f.failovers, "failovers", 12, "number of holders of each lock to crash")
 	fl.DurationVar(&f.ttl, "ttl", 3*time.Second, "lease length where all use the same settings, in whole seconds")
 	fl.StringVar(&f.gate, "gate", "", "with two files: fail on a significant regression larger than this, such as 10%")
-	fl.Float64Var(&f.alpha, "alpha", bench.DefaultAlpha, "with two files: significance level")
+	fl.Float64Var(&f.alpha, "alpha", result.DefaultAlpha, "with two files: significance level")
 	f.output.register(fl)
 	return cmd
 }
@@ -115,7 +115,7 @@ func peersModule() (string, error) {
 // runPeers builds the module's command and runs it. What it could measure before
 // it was interrupted comes with the error. It is not run by `go run`, which does
 // not pass an interrupt on.
-func runPeers(ctx context.Context, module string, stderr io.Writer, args ...string) (*bench.Result, error) {
+func runPeers(ctx context.Context, module string, stderr io.Writer, args ...string) (*result.Result, error) {
 	dir, err := tempdir.New("peers")
 	if err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func runPeers(ctx context.Context, module string, stderr io.Writer, args ...stri
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = time.Minute
 	ran := cmd.Run()
-	result, err := bench.Read(stdout.Bytes())
+	result, err := result.Read(stdout.Bytes())
 	switch {
 	case ctx.Err() != nil && err == nil:
 		result.Incomplete = true
@@ -165,7 +165,7 @@ func (f *compareFlags) files(cmd *cobra.Command, oldPath, newPath string) error 
 	if err != nil {
 		return err
 	}
-	c, err := bench.Diff(before, after, bench.DiffOptions{Alpha: f.alpha})
+	c, err := result.Diff(before, after, result.DiffOptions{Alpha: f.alpha})
 	if err != nil {
 		return err
 	}
@@ -204,19 +204,19 @@ func (f *compareFlags) threshold() (float64, error) {
 // maxResultSize bounds a result file, in bytes. Ours are a few megabytes at most.
 const maxResultSize = 256 << 20
 
-func readResult(path string) (*bench.Result, error) {
+func readResult(path string) (*result.Result, error) {
 	b, err := resultfile.ReadFile(path, maxResultSize)
 	if err != nil {
 		return nil, err
 	}
-	r, err := bench.Read(b)
+	r, err := result.Read(b)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return r, nil
 }
 
-func showComparison(w io.Writer, c *bench.Comparison) {
+func showComparison(w io.Writer, c *result.Comparison) {
 	for _, warning := range c.Warnings {
 		fmt.Fprintln(w, "warning:", humanize.Line(warning))
 	}
@@ -233,7 +233,7 @@ func showComparison(w io.Writer, c *bench.Comparison) {
 			ratio = fmt.Sprintf("%.3f", x.Ratio)
 		}
 		verdict := string(x.Verdict)
-		if x.Verdict == bench.Inconclusive {
+		if x.Verdict == result.Inconclusive {
 			verdict += ": " + x.Reason
 		} else {
 			p = fmt.Sprintf("%.3f", x.P)

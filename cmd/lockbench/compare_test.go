@@ -6,20 +6,20 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/report"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // resultWith writes a result whose one metric, lower being better, has samples
 // around value.
-func resultWith(t *testing.T, value float64, changes ...func(*bench.Result)) string {
+func resultWith(t *testing.T, value float64, changes ...func(*result.Result)) string {
 	t.Helper()
-	m := bench.Metric{Name: "acquire", Unit: "ns", Value: value, Better: bench.LowerIsBetter}
+	m := result.Metric{Name: "acquire", Unit: "ns", Value: value, Better: result.LowerIsBetter}
 	for i := range 10 {
 		m.Samples = append(m.Samples, value+float64(i))
 	}
-	r := bench.New(bench.Acquire)
-	r.Cells = []bench.Cell{{Name: "memory/reacquire", Metrics: []bench.Metric{m}}}
+	r := result.New(result.Acquire)
+	r.Cells = []result.Cell{{Name: "memory/reacquire", Metrics: []result.Metric{m}}}
 	for _, change := range changes {
 		change(r)
 	}
@@ -57,12 +57,12 @@ func TestCompareTellsARegressionFromNone(t *testing.T) {
 }
 
 func TestCompareGateNeedsEvidence(t *testing.T) {
-	for name, change := range map[string]func(*bench.Result){
-		"other cell":   func(r *bench.Result) { r.Cells[0].Name = "nats/reacquire" },
-		"other unit":   func(r *bench.Result) { r.Cells[0].Metrics[0].Unit = "requests" },
-		"one sample":   func(r *bench.Result) { r.Cells[0].Metrics[0].Samples = []float64{9000} },
-		"no direction": func(r *bench.Result) { r.Cells[0].Metrics[0].Better = "" },
-		"incomplete":   func(r *bench.Result) { r.Incomplete = true },
+	for name, change := range map[string]func(*result.Result){
+		"other cell":   func(r *result.Result) { r.Cells[0].Name = "nats/reacquire" },
+		"other unit":   func(r *result.Result) { r.Cells[0].Metrics[0].Unit = "requests" },
+		"one sample":   func(r *result.Result) { r.Cells[0].Metrics[0].Samples = []float64{9000} },
+		"no direction": func(r *result.Result) { r.Cells[0].Metrics[0].Better = "" },
+		"incomplete":   func(r *result.Result) { r.Incomplete = true },
 	} {
 		code, stdout, stderr := lockbench("compare", resultWith(t, 1000), resultWith(t, 1000, change), "--gate", "10%")
 		if code != exitIncomplete || !strings.Contains(stdout, "unknown: ") {

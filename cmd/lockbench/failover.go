@@ -66,13 +66,17 @@ func (f *failoverFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	failures, err := bench.ParseFailures(f.failures)
+	if err != nil {
+		return fmt.Errorf("--failures: %w", err)
+	}
 	out, err := f.output.open(cmd)
 	if err != nil {
 		return err
 	}
 	defer out.close()
 	c := bench.FailoverConfig{
-		Trials: f.trials, Parallel: f.parallel, Waiters: f.waiters, Downtime: f.downtime, ResourceLatency: f.resource,
+		Failures: failures, Trials: f.trials, Parallel: f.parallel, Waiters: f.waiters, Downtime: f.downtime, ResourceLatency: f.resource,
 		Healthy: f.healthy, HealthyHolders: f.holders,
 		Network: bench.Network{Latency: f.latency, Jitter: f.jitter, LossPerMille: loss},
 	}
@@ -82,10 +86,6 @@ func (f *failoverFlags) run(cmd *cobra.Command) error {
 	}
 	if c.Candidate.Address(0) == "" && !cmd.Flags().Changed("latency") && !cmd.Flags().Changed("jitter") {
 		c.Network.Latency, c.Network.Jitter = 0, 0 // no network, so none by default
-	}
-	c.Failures, err = bench.ParseFailures(f.failures, c.Candidate)
-	if err != nil {
-		return out.finish(nil, fmt.Errorf("--failures: %w", err), closeAll())
 	}
 	bar := out.progress("measuring on " + c.Candidate.Backend)
 	c.Progress = bar.set
@@ -116,13 +116,6 @@ func (f *failoverFlags) check(cmd *cobra.Command) (lossPerMille int64, err error
 	}{{"resource-latency", f.resource}, {"healthy", f.healthy}, {"latency", f.latency}, {"jitter", f.jitter}} {
 		if d.value < 0 {
 			return 0, fmt.Errorf("--%s is %s and must not be negative", d.flag, d.value)
-		}
-	}
-	if f.failures != "all" {
-		// A candidate that can have every failure tells the names that exist from
-		// those that do not.
-		if _, err := bench.ParseFailures(f.failures, bench.AnyFailure()); err != nil {
-			return 0, fmt.Errorf("--failures: %w", err)
 		}
 	}
 	return perMille(f.loss)

@@ -68,18 +68,7 @@ func (f *lockFlags) settings() subjects.Settings {
 	return subjects.Settings{TTL: f.ttl, RenewEvery: f.renew}
 }
 
-// placeholder stands for the lock until it is opened, so that all other flags can
-// be judged before a server is started.
-func (f *lockFlags) placeholder() bench.Candidate {
-	return bench.Candidate{
-		Name: f.name, Backend: f.backend, Settings: f.settings(),
-		Open: func(context.Context, bench.ClientOptions) (*bench.Client, error) {
-			return nil, fmt.Errorf("not opened")
-		},
-	}
-}
-
-// open replaces the placeholder.
+// open opens the lock's backend and sets c.
 func (f *lockFlags) open(ctx context.Context, c *bench.Candidate) (closeAll func() error, err error) {
 	command, err := clientcmd.Line(f.backend, f.name)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/report"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
@@ -148,11 +148,11 @@ func TestAcquireWritesItsResult(t *testing.T) {
 	if code != exitOK || !strings.Contains(stderr, "reacquire") {
 		t.Fatalf("exit code %d\n%s%s", code, stdout, stderr)
 	}
-	r, err := bench.Read([]byte(stdout))
+	r, err := result.Read([]byte(stdout))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Kind != bench.Acquire || len(r.Cells) != 6 || strings.Contains(r.Command, "--out") ||
+	if r.Kind != result.Acquire || len(r.Cells) != 6 || strings.Contains(r.Command, "--out") ||
 		!strings.HasPrefix(r.Command, "lockbench acquire --backend memory --clients 2") {
 		t.Errorf("%d cells by %s", len(r.Cells), r.Command)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 	"golang.org/x/term"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/report"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
@@ -117,7 +117,7 @@ func (o *output) close() {
 }
 
 // finish tells what there is, and then what went wrong.
-func (o *output) finish(r *bench.Result, errs ...error) error {
+func (o *output) finish(r *result.Result, errs ...error) error {
 	if r != nil && len(r.Cells) > 0 {
 		r.Command = o.command
 		errs = append(errs, show(o.stdout, r))
@@ -142,8 +142,8 @@ func (o *output) finish(r *bench.Result, errs ...error) error {
 }
 
 // show prints a result. A sweep has a table of its own: a line for each setting.
-func show(w io.Writer, r *bench.Result) error {
-	if r.Kind == bench.Tune {
+func show(w io.Writer, r *result.Result) error {
+	if r.Kind == result.Tune {
 		return showSweep(w, r)
 	}
 	return report.Terminal(w, r, width(w))

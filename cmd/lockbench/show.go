@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/report"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
@@ -50,7 +50,7 @@ func showCommand() *cobra.Command {
 }
 
 // writerFor returns a function that fills dir without overwriting input.
-func writerFor(dir, input string) (func(string, *bench.Result) error, error) {
+func writerFor(dir, input string) (func(string, *result.Result) error, error) {
 	write := report.WriteFiles
 	for _, path := range report.Paths(dir) {
 		switch {

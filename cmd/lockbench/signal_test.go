@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
@@ -100,7 +100,7 @@ func checkInterrupted(t *testing.T, path, cell string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := bench.Read(b)
+	r, err := result.Read(b)
 	if err != nil {
 		t.Fatal(err)
 	}

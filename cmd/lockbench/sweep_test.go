@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
@@ -69,7 +70,7 @@ func TestASweepPrintsItsTableAndAdvice(t *testing.T) {
 		}
 	}
 	r := resultIn(t, file)
-	if r.Kind != bench.Tune || len(r.Cells) != 4 || r.Advice == "" || !strings.Contains(r.Command, "--profile 'calm rough,name=ours'") {
+	if r.Kind != result.Tune || len(r.Cells) != 4 || r.Advice == "" || !strings.Contains(r.Command, "--profile 'calm rough,name=ours'") {
 		t.Errorf("%d cells by %s: %s", len(r.Cells), r.Command, r.Advice)
 	}
 }
@@ -83,13 +84,13 @@ func TestTheHelpOfASweepListsItsProfiles(t *testing.T) {
 	}
 }
 
-func resultIn(t *testing.T, file string) *bench.Result {
+func resultIn(t *testing.T, file string) *result.Result {
 	t.Helper()
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := bench.Read(b)
+	r, err := result.Read(b)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // showSweep prints a sweep as a table, with the advice at its end.
-func showSweep(w io.Writer, r *bench.Result) error {
+func showSweep(w io.Writer, r *result.Result) error {
 	for _, note := range r.Notes {
 		fmt.Fprintln(w, humanize.Line(note))
 	}
@@ -21,24 +22,24 @@ func showSweep(w io.Writer, r *bench.Result) error {
 	fmt.Fprintln(t, "profile\tclients\tttl\trenew\t\tfailover p50\tp99\t\tfalse failovers\tat most (95 %)\ttwice as often\ttwice as long\trequests/h\tfront")
 	slowest := 1.0
 	for _, c := range r.Cells {
-		slowest = max(slowest, valueOf(c, bench.FailoverP99Name))
+		slowest = max(slowest, valueOf(c, result.FailoverP99Name))
 	}
 	for _, c := range r.Cells {
 		falses, most, oftener, longer, front := "", "", "", "", ""
-		if m, ok := c.Metric(bench.FalseFailoversName); ok {
+		if m, ok := c.Metric(result.FalseFailoversName); ok {
 			falses, most = bench.Frequency(m.Value).String(), bench.Frequency(m.High).String()
-			oftener = bench.Frequency(valueOf(c, bench.TwiceAsOftenName)).String()
-			longer = bench.Frequency(valueOf(c, bench.TwiceAsLongName)).String()
+			oftener = bench.Frequency(valueOf(c, result.TwiceAsOftenName)).String()
+			longer = bench.Frequency(valueOf(c, result.TwiceAsLongName)).String()
 		}
-		if valueOf(c, bench.OnFrontName) > 0 {
+		if valueOf(c, result.OnFrontName) > 0 {
 			front = "*"
 		}
 		label := func(key string) string { return humanize.Line(c.Label(key)) }
-		p99 := valueOf(c, bench.FailoverP99Name)
+		p99 := valueOf(c, result.FailoverP99Name)
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.0f\t%s\n",
 			label("profile"), label("clients"), label("ttl"), period(label("renew")), label("source"),
 			median(c), short(int64(p99)), strings.Repeat("█", int(12*p99/slowest)),
-			falses, most, oftener, longer, valueOf(c, bench.RequestsName), front)
+			falses, most, oftener, longer, valueOf(c, result.RequestsName), front)
 	}
 	fmt.Fprintln(t)
 	showCosts(t, r)
@@ -54,22 +55,22 @@ func showSweep(w io.Writer, r *bench.Result) error {
 }
 
 // valueOf is a metric's value, or 0.
-func valueOf(c bench.Cell, name string) float64 {
+func valueOf(c result.Cell, name string) float64 {
 	m, _ := c.Metric(name)
 	return m.Value
 }
 
-func median(c bench.Cell) string {
-	d, _ := c.Distribution(bench.FailoverName)
+func median(c result.Cell) string {
+	d, _ := c.Distribution(result.FailoverName)
 	q, _ := d.Quantile(0.5)
 	return short(q.Value)
 }
 
 // showCosts prints what a store that bills requests would bill, if it is one.
-func showCosts(w io.Writer, r *bench.Result) {
+func showCosts(w io.Writer, r *result.Result) {
 	head := false
 	for _, c := range r.Cells {
-		write, billed := c.Metric(bench.WriteUnitsName)
+		write, billed := c.Metric(result.WriteUnitsName)
 		if !billed {
 			continue
 		}
@@ -78,10 +79,10 @@ func showCosts(w io.Writer, r *bench.Result) {
 			fmt.Fprintln(w, "cell\twrite units/h\tread units/h\tone lock a month")
 		}
 		cost := "no price was given"
-		if m, ok := c.Metric(bench.CostName); ok {
+		if m, ok := c.Metric(result.CostName); ok {
 			cost = fmt.Sprintf("%.4f %s", m.Value, humanize.Line(m.Unit))
 		}
-		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%s\n", humanize.Line(c.Name), write.Value, valueOf(c, bench.ReadUnitsName), cost)
+		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%s\n", humanize.Line(c.Name), write.Value, valueOf(c, result.ReadUnitsName), cost)
 	}
 	if head {
 		fmt.Fprintln(w)

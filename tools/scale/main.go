@@ -26,18 +26,18 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
 // output is the content of the JSON file.
 type output struct {
-	Schema  string        `json:"schema"`
-	Command string        `json:"command"`
-	Commit  string        `json:"commit"`
-	Date    time.Time     `json:"date"`
-	Machine bench.Machine `json:"machine"`
-	Cells   []cell        `json:"cells"`
-	Billion billion       `json:"billion"`
+	Schema  string         `json:"schema"`
+	Command string         `json:"command"`
+	Commit  string         `json:"commit"`
+	Date    time.Time      `json:"date"`
+	Machine result.Machine `json:"machine"`
+	Cells   []cell         `json:"cells"`
+	Billion billion        `json:"billion"`
 }
 
 // cell is one sweep. Each worker is a process that runs one simulation at a time.
@@ -102,7 +102,7 @@ func run(ctx context.Context, out string, seeds int) error {
 	if err := build.Run(); err != nil {
 		return fmt.Errorf("go build: %w", err)
 	}
-	stamp := bench.New("")
+	stamp := result.New("")
 	r := output{Schema: "lockproof.scale/v1", Command: "results/make.sh scale", Commit: stamp.Commit, Date: stamp.Date, Machine: stamp.Machine}
 	for _, c := range []struct {
 		name           string

@@ -1,4 +1,6 @@
-package bench
+// Package result defines the file format of lockbench, the statistics that fill it, and
+// the comparison of two results.
+package result
 
 import (
 	"bytes"
@@ -214,4 +216,22 @@ func (r *Result) Validate() error {
 		}
 	}
 	return nil
+}
+
+// AddDistribution appends d if ok, which lets it take the results of NewDistribution.
+func (c *Cell) AddDistribution(d Distribution, ok bool) {
+	if ok {
+		c.Distributions = append(c.Distributions, d)
+	}
+}
+
+// Value returns the value of the named metric, or 0.
+func (c Cell) Value(name string) float64 {
+	m, _ := c.Metric(name)
+	return m.Value
+}
+
+// Notef appends a formatted note.
+func (r *Result) Notef(format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }

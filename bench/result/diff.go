@@ -1,4 +1,4 @@
-package bench
+package result
 
 import (
 	"errors"
@@ -41,8 +41,6 @@ type Comparison struct {
 	// Changes has one entry for each metric that both results have, in the
 	// order of the new result.
 	Changes []Change `json:"changes"`
-	// Means has one entry for each name and unit of metrics.
-	Means []Mean `json:"means,omitempty"`
 	// OnlyOld and OnlyNew list the cells, or "cell metric" pairs, that only one result
 	// has.
 	OnlyOld []string `json:"only_old,omitempty"`
@@ -69,15 +67,6 @@ type Change struct {
 	NewSamples int     `json:"new_samples"`
 	Verdict    Verdict `json:"verdict"`
 	Reason     string  `json:"why,omitempty"`
-}
-
-// Mean is the geometric mean of the ratios of all cells in one metric. It tells
-// of a drift that is too small to be significant in any one of them.
-type Mean struct {
-	Metric string  `json:"metric"`
-	Unit   string  `json:"unit"`
-	Ratio  float64 `json:"ratio"`
-	Cells  int     `json:"cells"`
 }
 
 // Diff compares two results of the same kind. It matches cells by name and metrics by name
@@ -118,7 +107,6 @@ func Diff(old, current *Result, o DiffOptions) (*Comparison, error) {
 			c.OnlyOld = append(c.OnlyOld, cell.Name)
 		}
 	}
-	c.Means = means(c.Changes)
 	return c, nil
 }
 
@@ -219,29 +207,6 @@ func ratio(old, current float64) float64 {
 	return current / old
 }
 
-// means returns the geometric mean of each metric that has a ratio in two cells
-// or more, in the order of their first appearance.
-func means(changes []Change) []Mean {
-	var all []Mean
-	for _, c := range changes {
-		if c.Ratio == 0 || c.Verdict == Inconclusive {
-			continue
-		}
-		i := slices.IndexFunc(all, func(m Mean) bool { return m.Metric == c.Metric && m.Unit == c.Unit })
-		if i < 0 {
-			i = len(all)
-			all = append(all, Mean{Metric: c.Metric, Unit: c.Unit})
-		}
-		all[i].Ratio += math.Log(c.Ratio)
-		all[i].Cells++
-	}
-	all = slices.DeleteFunc(all, func(m Mean) bool { return m.Cells < 2 })
-	for i := range all {
-		all[i].Ratio = math.Exp(all[i].Ratio / float64(all[i].Cells))
-	}
-	return all
-}
-
 // warnings describes how the conditions of two runs differ.
 func warnings(old, current *Result) []string {
 	var all []string
@@ -268,15 +233,6 @@ func warnings(old, current *Result) []string {
 		}
 	}
 	return all
-}
-
-// String describes the machine in one line.
-func (m Machine) String() string {
-	cpu := m.CPU
-	if cpu == "" {
-		cpu = "unknown CPU"
-	}
-	return fmt.Sprintf("%s/%s, %s, %d cores, %s", m.OS, m.Arch, cpu, m.Cores, m.Go)
 }
 
 // Gate returns the significant regressions that exceed threshold. A threshold of 0.1

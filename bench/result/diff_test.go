@@ -1,4 +1,4 @@
-package bench_test
+package result_test
 
 import (
 	"encoding/json"
@@ -7,27 +7,27 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/result"
 )
 
-var testMachine = bench.Machine{OS: "linux", Arch: "amd64", Cores: 2, Go: "go1.26.0"}
+var testMachine = result.Machine{OS: "linux", Arch: "amd64", Cores: 2, Go: "go1.26.0"}
 
 // resultOf returns a result with one cell per metric, named after it.
-func resultOf(metrics ...bench.Metric) *bench.Result {
-	r := &bench.Result{Schema: bench.Schema, Kind: bench.Acquire, Machine: testMachine}
+func resultOf(metrics ...result.Metric) *result.Result {
+	r := &result.Result{Schema: result.Schema, Kind: result.Acquire, Machine: testMachine}
 	for _, m := range metrics {
-		r.Cells = append(r.Cells, bench.Cell{Name: m.Name, Metrics: []bench.Metric{m}})
+		r.Cells = append(r.Cells, result.Cell{Name: m.Name, Metrics: []result.Metric{m}})
 	}
 	return r
 }
 
-func lower(samples ...float64) bench.Metric {
-	return bench.Metric{Name: "latency", Unit: "ns", Better: bench.LowerIsBetter, Samples: samples}
+func lower(samples ...float64) result.Metric {
+	return result.Metric{Name: "latency", Unit: "ns", Better: result.LowerIsBetter, Samples: samples}
 }
 
-func diff(t *testing.T, old, current *bench.Result) *bench.Comparison {
+func diff(t *testing.T, old, current *result.Result) *result.Comparison {
 	t.Helper()
-	c, err := bench.Diff(old, current, bench.DiffOptions{})
+	c, err := result.Diff(old, current, result.DiffOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestDiffDetectsRegression(t *testing.T) {
 	old, current := resultOf(lower(around(rnd, 10, 100)...)), resultOf(lower(around(rnd, 10, 130)...))
 	c := diff(t, old, current)
 	caught := c.Gate(0.1)
-	if len(caught) != 1 || caught[0].Verdict != bench.Regressed || caught[0].P > 0.001 {
+	if len(caught) != 1 || caught[0].Verdict != result.Regressed || caught[0].P > 0.001 {
 		t.Fatalf("30 %% more latency: %+v", c.Changes)
 	}
 	if r := caught[0].Ratio; r < 1.15 || r > 1.45 {
@@ -57,14 +57,14 @@ func TestDiffDetectsRegression(t *testing.T) {
 	if found := c.Gate(0.5); len(found) != 0 {
 		t.Errorf("within a threshold of 50 %%, but the gate fails: %+v", found)
 	}
-	if back := diff(t, current, old); back.Changes[0].Verdict != bench.Improved || len(back.Gate(0)) != 0 {
+	if back := diff(t, current, old); back.Changes[0].Verdict != result.Improved || len(back.Gate(0)) != 0 {
 		t.Errorf("reversed diff = %+v, want an improvement", back.Changes[0])
 	}
 }
 
 func TestDiffHigherIsBetter(t *testing.T) {
-	rate := func(samples ...float64) bench.Metric {
-		return bench.Metric{Name: "rate", Unit: "ops/s", Better: bench.HigherIsBetter, Samples: samples}
+	rate := func(samples ...float64) result.Metric {
+		return result.Metric{Name: "rate", Unit: "ops/s", Better: result.HigherIsBetter, Samples: samples}
 	}
 	fast, slow := resultOf(rate(100, 101, 102, 103, 104)), resultOf(rate(50, 51, 52, 53, 54))
 	if found := diff(t, fast, slow).Gate(0.9); len(found) != 1 {
@@ -84,7 +84,7 @@ func TestGateIgnoresNoise(t *testing.T) {
 	const runs = 400
 	for range runs {
 		c := diff(t, resultOf(lower(around(rnd, 10, 100)...)), resultOf(lower(around(rnd, 10, 100)...)))
-		if c.Changes[0].Verdict != bench.Same {
+		if c.Changes[0].Verdict != result.Same {
 			significant++
 		}
 		failed += len(c.Gate(0.1))
@@ -93,21 +93,21 @@ func TestGateIgnoresNoise(t *testing.T) {
 		t.Errorf("the gate failed %d of %d comparisons of equal distributions", failed, runs)
 	}
 	if significant == 0 || significant > runs/10 {
-		t.Errorf("%d of %d comparisons of equal distributions were significant; about %v should be", significant, runs, bench.DefaultAlpha*runs)
+		t.Errorf("%d of %d comparisons of equal distributions were significant; about %v should be", significant, runs, result.DefaultAlpha*runs)
 	}
 }
 
 func TestDiffIdenticalResults(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 3))
-	info := bench.Metric{Name: "info", Unit: "requests", Samples: around(rnd, 9, 7)}
-	flat := bench.Metric{Name: "flat", Unit: "ns", Better: bench.LowerIsBetter, Samples: []float64{5, 5, 5, 5, 5}}
+	info := result.Metric{Name: "info", Unit: "requests", Samples: around(rnd, 9, 7)}
+	flat := result.Metric{Name: "flat", Unit: "ns", Better: result.LowerIsBetter, Samples: []float64{5, 5, 5, 5, 5}}
 	r := resultOf(lower(around(rnd, 12, 100)...), info, flat)
 	c := diff(t, r, r)
 	if len(c.Changes) != 3 || len(c.OnlyOld)+len(c.OnlyNew)+len(c.Warnings) != 0 {
 		t.Fatalf("%+v", c)
 	}
 	for _, change := range c.Changes {
-		if change.Verdict != bench.Same || change.Ratio != 1 || change.P != 1 {
+		if change.Verdict != result.Same || change.Ratio != 1 || change.P != 1 {
 			t.Errorf("%+v", change)
 		}
 	}
@@ -118,11 +118,11 @@ func TestDiffIdenticalResults(t *testing.T) {
 
 func TestDiffInconclusive(t *testing.T) {
 	labelled := resultOf(lower(9, 9, 9, 9, 9))
-	labelled.Cells[0].Labels = []bench.Label{{Key: "ttl", Value: "1s"}}
-	bare := bench.Metric{Name: "latency", Unit: "ns", Better: bench.LowerIsBetter, Value: 90}
+	labelled.Cells[0].Labels = []result.Label{{Key: "ttl", Value: "1s"}}
+	bare := result.Metric{Name: "latency", Unit: "ns", Better: result.LowerIsBetter, Value: 90}
 	for _, c := range []struct {
 		name         string
-		old, current *bench.Result
+		old, current *result.Result
 		want         string
 	}{
 		{"no samples", resultOf(bare), resultOf(lower(1, 2, 3, 4, 5)), "no samples"},
@@ -134,10 +134,10 @@ func TestDiffInconclusive(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := diff(t, c.old, c.current)
-			if len(d.Changes) != 1 || d.Changes[0].Verdict != bench.Inconclusive || !strings.Contains(d.Changes[0].Reason, c.want) {
+			if len(d.Changes) != 1 || d.Changes[0].Verdict != result.Inconclusive || !strings.Contains(d.Changes[0].Reason, c.want) {
 				t.Fatalf("want %q, got %+v", c.want, d.Changes)
 			}
-			if len(d.Gate(0)) != 0 || len(d.Means) != 0 {
+			if len(d.Gate(0)) != 0 {
 				t.Error("an inconclusive metric failed the gate")
 			}
 		})
@@ -146,7 +146,7 @@ func TestDiffInconclusive(t *testing.T) {
 
 func TestDiffMinimumSamples(t *testing.T) {
 	c := diff(t, resultOf(lower(1, 2, 3, 4)), resultOf(lower(10, 20, 30, 40)))
-	if got := c.Changes[0]; got.Verdict != bench.Regressed || math.Abs(got.P-2.0/70) > 1e-9 {
+	if got := c.Changes[0]; got.Verdict != result.Regressed || math.Abs(got.P-2.0/70) > 1e-9 {
 		t.Errorf("two sets of four that do not overlap have P = 2/70; got %+v", got)
 	}
 }
@@ -162,22 +162,22 @@ func TestGateRiseFromZero(t *testing.T) {
 }
 
 func TestGateIgnoresInformationalMetrics(t *testing.T) {
-	info := func(samples ...float64) bench.Metric {
-		return bench.Metric{Name: "requests", Unit: "requests", Samples: samples}
+	info := func(samples ...float64) result.Metric {
+		return result.Metric{Name: "requests", Unit: "requests", Samples: samples}
 	}
 	c := diff(t, resultOf(info(1, 1, 1, 1, 1)), resultOf(info(9, 9, 9, 9, 9)))
-	if c.Changes[0].Verdict != bench.Changed || len(c.Gate(0)) != 0 {
+	if c.Changes[0].Verdict != result.Changed || len(c.Gate(0)) != 0 {
 		t.Errorf("%+v", c.Changes[0])
 	}
 }
 
 func TestDiffListsUnmatched(t *testing.T) {
-	old := &bench.Result{Kind: bench.Acquire, Cells: []bench.Cell{
+	old := &result.Result{Kind: result.Acquire, Cells: []result.Cell{
 		{Name: "gone"},
-		{Name: "both", Metrics: []bench.Metric{{Name: "dropped", Unit: "ns"}, {Name: "unit", Unit: "ns"}}},
+		{Name: "both", Metrics: []result.Metric{{Name: "dropped", Unit: "ns"}, {Name: "unit", Unit: "ns"}}},
 	}}
-	current := &bench.Result{Kind: bench.Acquire, Cells: []bench.Cell{
-		{Name: "both", Metrics: []bench.Metric{{Name: "added", Unit: "ns"}, {Name: "unit", Unit: "ms"}}},
+	current := &result.Result{Kind: result.Acquire, Cells: []result.Cell{
+		{Name: "both", Metrics: []result.Metric{{Name: "added", Unit: "ns"}, {Name: "unit", Unit: "ms"}}},
 		{Name: "fresh"},
 	}}
 	c := diff(t, old, current)
@@ -186,20 +186,6 @@ func TestDiffListsUnmatched(t *testing.T) {
 	}
 	if got := strings.Join(c.OnlyNew, ","); got != "both added,both unit,fresh" {
 		t.Errorf("only new: %s", got)
-	}
-}
-
-func TestDriftOfManyCellsShowsInTheMean(t *testing.T) {
-	old, current := resultOf(), resultOf()
-	for _, name := range []string{"a", "b"} {
-		old.Cells = append(old.Cells, bench.Cell{Name: name, Metrics: []bench.Metric{lower(99, 100, 100, 101)}})
-	}
-	current.Cells = append(current.Cells,
-		bench.Cell{Name: "a", Metrics: []bench.Metric{lower(199, 200, 200, 201)}},
-		bench.Cell{Name: "b", Metrics: []bench.Metric{lower(799, 800, 800, 801)}})
-	c := diff(t, old, current)
-	if len(c.Means) != 1 || c.Means[0].Cells != 2 || math.Abs(c.Means[0].Ratio-4) > 1e-9 {
-		t.Errorf("the geometric mean of 2 and 8 is 4: %+v", c.Means)
 	}
 }
 
@@ -217,20 +203,20 @@ func TestDiffWarnings(t *testing.T) {
 
 func TestDiffInvalidInput(t *testing.T) {
 	other := resultOf()
-	other.Kind = bench.Tune
+	other.Kind = result.Tune
 	damaged := resultOf(lower(1), lower(2))
 	for _, c := range []struct {
 		name         string
-		old, current *bench.Result
-		options      bench.DiffOptions
+		old, current *result.Result
+		options      result.DiffOptions
 		want         string
 	}{
-		{"nothing", nil, resultOf(), bench.DiffOptions{}, "two results"},
-		{"kinds", other, resultOf(), bench.DiffOptions{}, `"sweep"`},
-		{"damaged", resultOf(), damaged, bench.DiffOptions{}, "duplicate cell"},
-		{"alpha", resultOf(), resultOf(), bench.DiffOptions{Alpha: 1}, "alpha"},
+		{"nothing", nil, resultOf(), result.DiffOptions{}, "two results"},
+		{"kinds", other, resultOf(), result.DiffOptions{}, `"sweep"`},
+		{"damaged", resultOf(), damaged, result.DiffOptions{}, "duplicate cell"},
+		{"alpha", resultOf(), resultOf(), result.DiffOptions{Alpha: 1}, "alpha"},
 	} {
-		if _, err := bench.Diff(c.old, c.current, c.options); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := result.Diff(c.old, c.current, c.options); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: want an error with %q, got %v", c.name, c.want, err)
 		}
 	}

@@ -1,7 +1,8 @@
-package bench
+package result
 
 import (
 	"bufio"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ func New(kind Kind) *Result {
 	return &Result{Schema: Schema, Kind: kind, Commit: commit(), Date: time.Now().UTC().Truncate(time.Second), Machine: HostMachine()}
 }
 
+// HostMachine describes the host.
 func HostMachine() Machine {
 	return Machine{OS: runtime.GOOS, Arch: runtime.GOARCH, CPU: cpuModel(), Cores: runtime.NumCPU(), Go: runtime.Version()}
 }
@@ -67,4 +69,13 @@ func commit() string {
 		dirty = "+dirty"
 	}
 	return revision + dirty
+}
+
+// String describes the machine in one line.
+func (m Machine) String() string {
+	cpu := m.CPU
+	if cpu == "" {
+		cpu = "unknown CPU"
+	}
+	return fmt.Sprintf("%s/%s, %s, %d cores, %s", m.OS, m.Arch, cpu, m.Cores, m.Go)
 }

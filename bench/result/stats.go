@@ -1,4 +1,4 @@
-package bench
+package result
 
 import (
 	"math"
@@ -216,8 +216,10 @@ func DistributionBetween(name string, low, high []time.Duration) (d Distribution
 // constant space.
 type Histogram struct{ *hdrhistogram.Histogram }
 
+// NewHistogram returns an empty Histogram.
 func NewHistogram() Histogram { return Histogram{hdrhistogram.New(1, int64(time.Hour), 3)} }
 
+// Add records d, clamped to the histogram's range.
 func (h Histogram) Add(d time.Duration) {
 	_ = h.RecordValue(min(max(int64(d), 1), int64(time.Hour))) // cannot fail after clamping
 }
@@ -251,8 +253,13 @@ func MedianDuration(samples []time.Duration) float64 {
 	return Median(xs)
 }
 
-// ratioMetric is the median of the ratios of the rounds.
-func ratioMetric(name string, ratios []float64) Metric {
-	low, high := medianInterval(ratios)
-	return Metric{Name: name, Unit: "x", Value: Median(ratios), Low: low, High: high, Better: LowerIsBetter, Samples: ratios}
+// MedianMetric returns a lower-is-better metric: the median of samples, with a confidence
+// interval if there are enough of them.
+func MedianMetric(name, unit string, samples []float64) Metric {
+	m := Metric{Name: name, Unit: unit, Better: LowerIsBetter, Samples: samples}
+	if len(samples) > 0 {
+		m.Value = Median(samples)
+		m.Low, m.High = medianInterval(samples)
+	}
+	return m
 }
