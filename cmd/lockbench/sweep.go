@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/bench"
+	"github.com/lockproof/lockproof/bench/tune"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
@@ -72,10 +72,10 @@ func sweepCommand() *cobra.Command {
 	fl.StringVar(&f.renew, "renew", "1/3,1/6", "renewal intervals, comma-separated: fractions of the ttl, or durations")
 	fl.StringVar(&f.clients, "clients", "4", "numbers of clients, comma-separated: one holds the lock, the others wait")
 	fl.StringVar(&f.profiles, "profile", "lan", "profiles, separated by spaces")
-	fl.IntVar(&f.episodes, "episodes", bench.DefaultEpisodes, "number of partitions, pauses, suspends and lost requests of each size to simulate per setting")
-	fl.IntVar(&f.trials, "trials", bench.DefaultTrials, "number of holders to kill per simulated setting")
+	fl.IntVar(&f.episodes, "episodes", tune.DefaultEpisodes, "number of partitions, pauses, suspends and lost requests of each size to simulate per setting")
+	fl.IntVar(&f.trials, "trials", tune.DefaultTrials, "number of holders to kill per simulated setting")
 	fl.IntVar(&f.live, "live", liveByDefault, "number of settings to measure live too, shortest ttl first; 0 on a simulated store")
-	fl.IntVar(&f.liveTrials, "live-trials", bench.DefaultLiveTrials, "number of holders to kill per live measurement")
+	fl.IntVar(&f.liveTrials, "live-trials", tune.DefaultLiveTrials, "number of holders to kill per live measurement")
 	fl.Uint64Var(&f.seed, "seed", 1, "seed of the simulator")
 	fl.StringVar(&f.budget, "max-false-failovers", "1/month", "acceptable rate of false failovers")
 	fl.Float64Var(&f.priceWrite, "price-write", 0, "price of a million DynamoDB write request units")
@@ -83,7 +83,7 @@ func sweepCommand() *cobra.Command {
 	fl.StringVar(&f.priceDate, "price-date", "", "date of these prices, such as 2026-01-31; required with them")
 	fl.StringVar(&f.currency, "currency", "USD", "currency of these prices")
 	fl.IntVar(&f.workers, "workers", min(runtime.GOMAXPROCS(0), mostWorkers), "number of settings to simulate at a time")
-	fl.DurationVar(&f.longest, "longest", bench.DefaultMaxDuration, "refuse settings that would take longer to simulate in all")
+	fl.DurationVar(&f.longest, "longest", tune.DefaultMaxDuration, "refuse settings that would take longer to simulate in all")
 	f.output.register(fl)
 	return cmd
 }
@@ -92,7 +92,7 @@ func sweepCommand() *cobra.Command {
 func profileHelp() string {
 	var b strings.Builder
 	b.WriteString("Profiles (assumptions, not measurements of your network):\n")
-	for _, p := range bench.Profiles() {
+	for _, p := range tune.Profiles() {
 		fmt.Fprintf(&b, "  %-7s %s\n", p.Profile.Name, p.Summary)
 	}
 	b.WriteString("Override values after a comma, or start from none:\n" +
@@ -127,7 +127,7 @@ func (f *sweepFlags) run(cmd *cobra.Command) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	steps := out.steps()
 	c.Progress = steps.set
-	result, err := bench.Run(cmd.Context(), c)
+	result, err := tune.Run(cmd.Context(), c)
 	steps.done()
 	return out.finish(result, err, closeAll())
 }
@@ -135,13 +135,13 @@ func (f *sweepFlags) run(cmd *cobra.Command) error {
 func (f *sweepFlags) simulated() bool { return f.backend == backendSim || f.backend == backendSimPoll }
 
 // config judges all that can be judged without a server.
-func (f *sweepFlags) config(cmd *cobra.Command) (c bench.Config, err error) {
+func (f *sweepFlags) config(cmd *cobra.Command) (c tune.Config, err error) {
 	given := cmd.Flags().Changed
-	c = bench.Config{
+	c = tune.Config{
 		BackendName: f.backend, Episodes: f.episodes, Trials: f.trials, Live: f.live, LiveTrials: f.liveTrials, Seed: f.seed,
 		Workers: f.workers, MaxDuration: f.longest,
-		Model:  bench.StoreModel{Watch: f.backend == backendSim, ConflictReturnsCurrent: true},
-		Prices: bench.Prices{ReadPerMillion: f.priceRead, WritePerMillion: f.priceWrite, Date: f.priceDate, Currency: f.currency},
+		Model:  tune.StoreModel{Watch: f.backend == backendSim, ConflictReturnsCurrent: true},
+		Prices: tune.Prices{ReadPerMillion: f.priceRead, WritePerMillion: f.priceWrite, Date: f.priceDate, Currency: f.currency},
 	}
 	for _, n := range []struct {
 		flag  string
@@ -171,20 +171,20 @@ func (f *sweepFlags) config(cmd *cobra.Command) (c bench.Config, err error) {
 	if c.TTLs, err = listOf("--ttl", f.ttl, time.ParseDuration); err != nil {
 		return c, err
 	}
-	if c.Renewals, err = listOf("--renew", f.renew, bench.ParseRenewal); err != nil {
+	if c.Renewals, err = listOf("--renew", f.renew, tune.ParseRenewal); err != nil {
 		return c, err
 	}
 	if c.Clients, err = listOf("--clients", f.clients, strconv.Atoi); err != nil {
 		return c, err
 	}
 	for text := range strings.FieldsSeq(f.profiles) {
-		p, err := bench.ParseProfile(text)
+		p, err := tune.ParseProfile(text)
 		if err != nil {
 			return c, fmt.Errorf("--profile: %w", err)
 		}
 		c.Profiles = append(c.Profiles, p)
 	}
-	if c.Budget, err = bench.ParseFrequency(f.budget); err != nil {
+	if c.Budget, err = tune.ParseFrequency(f.budget); err != nil {
 		return c, fmt.Errorf("--max-false-failovers: %w", err)
 	}
 	check := c

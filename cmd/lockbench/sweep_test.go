@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/bench/tune"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
@@ -77,7 +77,7 @@ func TestASweepPrintsItsTableAndAdvice(t *testing.T) {
 
 func TestTheHelpOfASweepListsItsProfiles(t *testing.T) {
 	_, stdout, _ := lockbench("sweep", "--help")
-	for _, p := range bench.Profiles() {
+	for _, p := range tune.Profiles() {
 		if !strings.Contains(stdout, "  "+p.Profile.Name+" ") {
 			t.Errorf("%s is missing in\n%s", p.Profile.Name, stdout)
 		}

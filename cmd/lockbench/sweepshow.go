@@ -7,8 +7,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/bench/tune"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -27,9 +27,9 @@ func showSweep(w io.Writer, r *result.Result) error {
 	for _, c := range r.Cells {
 		falses, most, oftener, longer, front := "", "", "", "", ""
 		if m, ok := c.Metric(result.FalseFailoversName); ok {
-			falses, most = bench.Frequency(m.Value).String(), bench.Frequency(m.High).String()
-			oftener = bench.Frequency(valueOf(c, result.TwiceAsOftenName)).String()
-			longer = bench.Frequency(valueOf(c, result.TwiceAsLongName)).String()
+			falses, most = tune.Frequency(m.Value).String(), tune.Frequency(m.High).String()
+			oftener = tune.Frequency(valueOf(c, result.TwiceAsOftenName)).String()
+			longer = tune.Frequency(valueOf(c, result.TwiceAsLongName)).String()
 		}
 		if valueOf(c, result.OnFrontName) > 0 {
 			front = "*"

@@ -1,4 +1,4 @@
-package bench
+package tune
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -61,13 +62,13 @@ const ratioSuffix = ", predicted/measured"
 
 // live measures one setting on the real store and compares it with its prediction.
 func (c Config) live(ctx context.Context, s setting, predicted result.Cell) (_ result.Cell, err error) {
-	candidate, closeAll, err := OpenCandidate(ctx, c.BackendName, reference.Name, s.settings())
+	candidate, closeAll, err := bench.OpenCandidate(ctx, c.BackendName, reference.Name, s.settings())
 	if err != nil {
 		return result.Cell{}, err
 	}
 	defer func() { err = errors.Join(err, closeAll()) }()
-	failovers, err := MeasureFailover(ctx, FailoverConfig{
-		Candidate: candidate, Failures: []Failure{Crash}, Trials: c.LiveTrials, Waiters: s.clients - 1,
+	failovers, err := bench.MeasureFailover(ctx, bench.FailoverConfig{
+		Candidate: candidate, Failures: []bench.Failure{bench.Crash}, Trials: c.LiveTrials, Waiters: s.clients - 1,
 		Parallel: max(1, maxConnections/s.clients),
 	})
 	if err != nil {
@@ -85,7 +86,7 @@ func (c Config) live(ctx context.Context, s setting, predicted result.Cell) (_ r
 	for _, name := range []string{result.FailoverName, "detect", "acquire"} {
 		addRatios(&cell, name, predicted)
 	}
-	requests, err := MeasureRequestRate(ctx, candidate, s.clients)
+	requests, err := bench.MeasureRequestRate(ctx, candidate, s.clients)
 	if err != nil {
 		return result.Cell{}, err
 	}

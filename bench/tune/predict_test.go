@@ -1,4 +1,4 @@
-package bench
+package tune
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/sim"
@@ -120,7 +121,7 @@ func TestPredictOneRequestPerRenewal(t *testing.T) {
 	for _, renew := range []time.Duration{2 * time.Second, 500 * time.Millisecond} {
 		p := mustPredict(t, predictConfig{Settings: lease(6*time.Second, renew), Clients: 1, Profile: calm(), Store: instant(), Hours: 4, Seed: 1})
 		want := int64(p.Observed / renew)
-		if p.Holder.Requests != want || p.Holder.Swaps != want || p.Waiters != (Counts{}) {
+		if p.Holder.Requests != want || p.Holder.Swaps != want || p.Waiters != (bench.Counts{}) {
 			t.Errorf("renewing every %v: %+v and %+v in %v, want %d", renew, p.Holder, p.Waiters, p.Observed, want)
 		}
 		if p.Units != (requestUnits{Write: float64(want)}) {
@@ -205,7 +206,7 @@ func TestPredictShortTTLOnBadNetwork(t *testing.T) {
 func countLosses(t *testing.T, c predictConfig, clients, hours int) (lost int64) {
 	t.Helper()
 	d := time.Duration(hours) * time.Hour
-	c.Settings = WithDefaults(c.Settings)
+	c.Settings = bench.WithDefaults(c.Settings)
 	w, err := c.world("wait", clients, d)
 	if err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-package bench
+package tune
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -24,7 +25,7 @@ type predictClient struct {
 	late       bool
 
 	// Store operations by role.
-	asHolder, asWaiter Counts
+	asHolder, asWaiter bench.Counts
 	read, write        int64 // DynamoDB request units
 
 	onSwap, onGrant, onFirstWrite, onLoss func() // optional hooks
@@ -93,7 +94,7 @@ func callHook(f func()) {
 }
 
 // counts returns the counters of the client's current role.
-func (p *predictClient) counts() *Counts {
+func (p *predictClient) counts() *bench.Counts {
 	if p.holding {
 		return &p.asHolder
 	}
@@ -101,7 +102,7 @@ func (p *predictClient) counts() *Counts {
 }
 
 func (p *predictClient) resetCounts() {
-	p.asHolder, p.asWaiter, p.read, p.write = Counts{}, Counts{}, 0, 0
+	p.asHolder, p.asWaiter, p.read, p.write = bench.Counts{}, bench.Counts{}, 0, 0
 }
 
 // Capabilities implements lock.Capable.

@@ -1,4 +1,4 @@
-package bench
+package tune
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/redact"
@@ -156,7 +157,7 @@ func (s setting) labels(backend, source string) []result.Label {
 }
 
 func (s setting) settings() subjects.Settings {
-	return WithDefaults(subjects.Settings{TTL: s.ttl, RenewEvery: s.renew})
+	return bench.WithDefaults(subjects.Settings{TTL: s.ttl, RenewEvery: s.renew})
 }
 
 // Validate checks c without starting anything.

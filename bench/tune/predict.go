@@ -1,4 +1,4 @@
-package bench
+package tune
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 	"time"
 
+	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
@@ -57,7 +58,7 @@ type prediction struct {
 	hazards        []hazard
 	// Holder and Waiters count the store operations for one lock during Observed. Units is
 	// their cost on DynamoDB.
-	Holder, Waiters Counts
+	Holder, Waiters bench.Counts
 	Units           requestUnits
 	Observed        time.Duration
 	// Virtual is the total simulated time.
@@ -81,7 +82,7 @@ func (f failoverTimes) Failover() time.Duration { return f.Detect + f.Acquire }
 // predict simulates one cell, using separate worlds for false failovers, request rates and
 // failover times. If ctx is canceled, it returns the cause.
 func predict(ctx context.Context, c predictConfig) (*prediction, error) {
-	c.Settings = WithDefaults(c.Settings)
+	c.Settings = bench.WithDefaults(c.Settings)
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
