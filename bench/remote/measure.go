@@ -3,10 +3,13 @@ package remote
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/result"
+	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 const (
@@ -146,4 +149,187 @@ func (r *coordinator) roles(from, to int) (hold, wait [][]int) {
 		hold[holder], wait[waiter] = append(hold[holder], n), append(wait[waiter], n)
 	}
 	return hold, wait
+}
+
+// handOffs classifies the grants of all agents.
+type handOffs struct {
+	clocks     []*agentClock // per agent; nil if the clock jumped
+	withheld   bool
+	remote     []interval // from a release to a grant on another machine
+	local      []interval // from a release to a grant to another client on the same machine
+	reacquired int        // grants to the releaser
+	overlaps   int        // grants while another client certainly held the lock
+	grants     int
+}
+
+// add classifies the grants of one lock, given per agent. It orders them by fencing token,
+// not by time.
+func (h *handOffs) add(byAgent [][]grant) {
+	type at struct {
+		grant
+		agent int
+	}
+	var all []at
+	for agent, grants := range byAgent {
+		for _, g := range grants {
+			all = append(all, at{g, agent})
+		}
+	}
+	h.grants += len(all)
+	slices.SortFunc(all, func(a, b at) int {
+		if a.Token < b.Token {
+			return -1
+		}
+		return 1
+	})
+	for i := 1; i < len(all); i++ {
+		old, next := all[i-1], all[i]
+		here := func(a at, t time.Duration) interval { return h.clocks[a.agent].toCoordinator(t) }
+		if old.agent == next.agent {
+			here = func(_ at, t time.Duration) interval { return interval{t, t} } // same clock
+		}
+		took := elapsed(here(old, old.Releasing), here(next, next.Granted))
+		waited := elapsed(here(next, next.Asked), here(old, old.Releasing))
+		switch {
+		case took.To < 0:
+			h.overlaps++
+		case old.Unconfirmed || waited.From < 0: // release in doubt, or possibly no waiter
+		case old.Client == next.Client:
+			h.reacquired++
+		case old.agent == next.agent:
+			h.local = append(h.local, took)
+		default:
+			h.remote = append(h.remote, took)
+		}
+	}
+}
+
+// failovers matches crashes with the grants that follow them.
+type failovers struct {
+	wanted, invalid int
+	took            []interval      // from a crash to the grant on another machine
+	phases          []time.Duration // indexed like took
+}
+
+func (f *failovers) add(responses []response, clocks []*agentClock) {
+	type end struct {
+		crash
+		agent int
+	}
+	crashes := map[int]end{}
+	for agent, a := range responses {
+		for _, c := range a.Crashes {
+			crashes[c.Trial] = end{c, agent}
+		}
+	}
+	for agent, a := range responses {
+		for _, t := range a.Takeovers {
+			c, known := crashes[t.Trial]
+			if !known {
+				continue
+			}
+			took := elapsed(clocks[c.agent].toCoordinator(c.At), clocks[agent].toCoordinator(t.At))
+			if c.Invalid || took.From < 0 {
+				f.invalid++
+				continue
+			}
+			f.took, f.phases = append(f.took, took), append(f.phases, c.Phase)
+		}
+	}
+}
+
+// cell returns an empty cell with the run's labels.
+func (r *coordinator) cell(name string, labels ...result.Label) result.Cell {
+	c := result.Cell{Name: r.Candidate.Backend + "/" + name, Labels: []result.Label{
+		{Key: "backend", Value: r.Candidate.Backend}, {Key: "lock", Value: r.Candidate.Name}, {Key: "ttl", Value: r.Candidate.Settings.TTL.String()},
+		{Key: "agents", Value: strconv.Itoa(r.Agents)},
+	}}
+	c.Labels = append(c.Labels, labels...)
+	return c
+}
+
+func (r *coordinator) handOffCell(h *handOffs) result.Cell {
+	c := r.cell("hand-off", result.Label{Key: "clients", Value: strconv.Itoa(r.Clients)}, result.Label{Key: "hold", Value: r.Hold.String()})
+	if h.withheld {
+		return c
+	}
+	r.addIntervals(&c, result.HandOffName, h.remote)
+	r.addIntervals(&c, "on one machine", h.local)
+	c.Metrics = append(c.Metrics,
+		result.Metric{Name: "grants", Unit: "grants", Value: float64(h.grants)},
+		result.Metric{Name: result.ReacquiredCountName, Unit: "grants", Value: float64(h.reacquired)},
+		result.Metric{Name: "two holders", Unit: "grants", Value: float64(h.overlaps), Better: result.LowerIsBetter})
+	if h.overlaps > 0 {
+		c.Notes = append(c.Notes, fmt.Sprintf("%d times the lock was granted while another client held it, even allowing for clock error", h.overlaps))
+	}
+	return c
+}
+
+func (r *coordinator) failoverCell(f *failovers) result.Cell {
+	c := r.cell("failover", result.Label{Key: "failure", Value: string(bench.Crash)})
+	r.addIntervals(&c, "failover", f.took)
+	if r.Candidate.Name == reference.Name {
+		late := make([]interval, len(f.took))
+		for i, s := range f.took {
+			lease := r.Candidate.Lease() - f.phases[i]
+			late[i] = interval{s.From - lease, s.To - lease}
+		}
+		r.addIntervals(&c, result.OverheadName, late)
+	}
+	c.Metrics = append(c.Metrics, result.Metric{Name: "trials", Unit: "trials", Value: float64(len(f.took))})
+	if f.invalid > 0 {
+		c.Notes = append(c.Notes, fmt.Sprintf("%d trials were discarded: the holder had lost its lock before it crashed", f.invalid))
+	}
+	if len(f.took) < f.wanted {
+		c.Notes = append(c.Notes, fmt.Sprintf("%d of %d trials", len(f.took), f.wanted))
+		r.result.Incomplete = true
+	}
+	return c
+}
+
+// addIntervals adds a distribution to c, or a note if clock uncertainty dominates it.
+func (r *coordinator) addIntervals(c *result.Cell, name string, intervals []interval) {
+	if len(intervals) == 0 {
+		return
+	}
+	if median, uncertainty, wide := tooUncertain(intervals); wide {
+		c.Notes = append(c.Notes, fmt.Sprintf("%s is withheld: the median of %d samples is about %s, but the clock error is %s", name, len(intervals), median, uncertainty))
+		r.result.Incomplete = true
+		return
+	}
+	low, high := make([]time.Duration, len(intervals)), make([]time.Duration, len(intervals))
+	for i, s := range intervals {
+		low[i], high[i] = max(s.From, 0), max(s.To, 0)
+	}
+	if d, ok := result.DistributionBetween(name, low, high); ok {
+		c.Distributions = append(c.Distributions, d)
+	}
+}
+
+// tooUncertain reports whether the median uncertainty exceeds half of the median duration.
+func tooUncertain(intervals []interval) (median, uncertainty time.Duration, wide bool) {
+	middles, errors := make([]float64, len(intervals)), make([]float64, len(intervals))
+	for i, s := range intervals {
+		middles[i], errors[i] = float64(s.mid()), float64(s.halfWidth())
+	}
+	median, uncertainty = time.Duration(result.Median(middles)), time.Duration(result.Median(errors))
+	return median, uncertainty, 2*uncertainty > median
+}
+
+// Metrics of an agent's clock.
+const (
+	// clockOffsetName is how far it is ahead of the coordinator's, and clockErrorName the
+	// uncertainty of that.
+	ClockOffsetName = "clock ahead"
+	clockErrorName  = "clock error"
+)
+
+// clockCell reports an agent's clock offset at the end of the hand-offs.
+func (r *coordinator) clockCell(m *member, clock *agentClock) result.Cell {
+	c := r.cell("agent="+strconv.Itoa(m.number), result.Label{Key: "agent", Value: strconv.Itoa(m.number)})
+	o := clock.offset(clock.at[len(clock.at)-1])
+	c.Metrics = append(c.Metrics,
+		result.Metric{Name: ClockOffsetName, Unit: "ns", Value: -float64(o.mid()), Low: -float64(o.To), High: -float64(o.From)},
+		result.Metric{Name: clockErrorName, Unit: "ns", Value: float64(o.halfWidth()), Better: result.LowerIsBetter})
+	return c
 }

@@ -125,7 +125,7 @@ func distributionNames(cells []result.Cell) []string {
 }
 
 func outageRank(name string) int {
-	if name == nameOutage {
+	if name == result.OutageName {
 		return 1
 	}
 	return 0
@@ -198,17 +198,17 @@ func quantileMarkers(row int, d result.Distribution, fractions ...float64) []mar
 // of the bar.
 func failoverChart(r *result.Result) (chart, bool) {
 	keys := chartKeys(r.Cells)
-	d := chartData{Kind: "parts", Whole: nameOutage}
-	if slices.ContainsFunc(r.Cells, func(c result.Cell) bool { _, ok := c.Distribution(partFailover); return ok }) {
-		d.Whole = partFailover
+	d := chartData{Kind: "parts", Whole: result.OutageName}
+	if slices.ContainsFunc(r.Cells, func(c result.Cell) bool { _, ok := c.Distribution(result.FailoverName); return ok }) {
+		d.Whole = result.FailoverName
 	}
-	for _, name := range []string{partDetect, partAcquire, partResume} {
+	for _, name := range []string{result.DetectName, result.AcquireName, result.ResumeName} {
 		d.Segments = append(d.Segments, segment{Name: name})
 	}
 	var cells []result.Cell
 	for _, c := range r.Cells {
 		whole, ok := c.Distribution(d.Whole)
-		if _, both := c.Distribution(nameOutage); !ok || !both {
+		if _, both := c.Distribution(result.OutageName); !ok || !both {
 			continue
 		}
 		cells = append(cells, c)
@@ -220,7 +220,7 @@ func failoverChart(r *result.Result) (chart, bool) {
 		d.Rows = append(d.Rows, shortName(c, keys))
 	}
 	note := "Bars are means. Markers are the p50 and p99 of the outage, with 95 % confidence intervals."
-	if d.Whole == partFailover {
+	if d.Whole == result.FailoverName {
 		note = "Bars are means. Markers are the p50 and, given enough trials, the p99 of detect plus acquire, with 95 % confidence intervals. " +
 			"A partitioned holder keeps working until its lease expires, so its outage (see the table) is shorter than its bar."
 	}
@@ -236,8 +236,8 @@ func failoverChart(r *result.Result) (chart, bool) {
 			}
 			whole, _ := c.Distribution(d.Whole)
 			words = append(words, d.Whole+" "+describeQuantiles(whole))
-			if outage, _ := c.Distribution(nameOutage); d.Whole != nameOutage {
-				words = append(words, nameOutage+" "+describeQuantiles(outage))
+			if outage, _ := c.Distribution(result.OutageName); d.Whole != result.OutageName {
+				words = append(words, result.OutageName+" "+describeQuantiles(outage))
 			}
 			return words
 		}),
@@ -251,7 +251,7 @@ func handOffChart(r *result.Result) (chart, bool) {
 	d := chartData{Kind: "spread"}
 	var cells []result.Cell
 	for _, c := range r.Cells {
-		if one, ok := c.Distribution(nameHandOff); ok {
+		if one, ok := c.Distribution(result.HandOffName); ok {
 			cells = append(cells, c)
 			d.Markers = append(d.Markers, quantileMarkers(len(d.Rows), one, 0.5, 0.9, 0.99)...)
 			d.Rows = append(d.Rows, shortName(c, keys))
@@ -261,7 +261,7 @@ func handOffChart(r *result.Result) (chart, bool) {
 		Title: "Hand-off: from a release to the grant to another client",
 		Note:  "Quantiles with 95 % confidence intervals.",
 		Summary: altText("Quantiles. ", cells, keys, func(c result.Cell) []string {
-			one, _ := c.Distribution(nameHandOff)
+			one, _ := c.Distribution(result.HandOffName)
 			return []string{describeQuantiles(one)}
 		}),
 		Data: d,
@@ -312,4 +312,109 @@ func metricsChart(r *result.Result) (chart, bool) {
 		}),
 		Data: chartData{Kind: "figures", Views: views},
 	}, len(views) > 0
+}
+
+// frontLine is a group of lease settings that share a Pareto front.
+type frontLine struct {
+	Name   string
+	Points []point
+}
+
+type point struct {
+	Name   string
+	X      float64
+	Y      float64
+	Size   float64
+	Front  bool
+	Hollow bool // predicted, not measured
+}
+
+// frontChart plots each lease setting's failover time against its false failover rate, and
+// joins the settings on each Pareto front.
+func frontChart(r *result.Result) (chart, bool) {
+	lines, cells := fronts(r)
+	if len(cells) == 0 {
+		return chart{}, false
+	}
+	d := chartData{Kind: "front", Lines: lines, AxisLabels: [2]string{result.FailoverP99Name, result.FalseFailoversName}}
+	minY, minSize, largest := math.Inf(1), math.Inf(1), 0.0
+	for _, line := range lines {
+		for _, p := range line.Points {
+			if p.Y > 0 {
+				minY = min(minY, p.Y)
+			}
+			minSize, largest = min(minSize, p.Size), max(largest, p.Size)
+		}
+	}
+	d.ZeroLevel, d.Size = zeroLevel(minY), [2]float64{minSize, largest}
+	return chart{
+		Title: "Lease setting trade-offs",
+		Note: "Further left and lower is better, and a smaller bubble is cheaper (" + result.RequestsName +
+			"). The line is the Pareto front. Hollow is predicted, filled is measured. Both axes are logarithmic; a rate of 0 is drawn on the lowest line.",
+		Summary: altText("Lease settings. ", cells, chartKeys(r.Cells), func(c result.Cell) []string {
+			var words []string
+			for _, name := range []string{result.FailoverP99Name, result.FalseFailoversName, result.RequestsName} {
+				m, _ := c.Metric(name)
+				words = append(words, name+" "+quantity(m.Value, m.Unit))
+			}
+			if m, _ := c.Metric(result.OnFrontName); m.Value == 1 {
+				words = append(words, result.OnFrontName)
+			}
+			return words
+		}),
+		Data: d,
+	}, true
+}
+
+// zeroLevel returns the position of a zero rate on a log axis, below the smallest positive
+// rate.
+func zeroLevel(minY float64) float64 {
+	if math.IsInf(minY, 0) {
+		return 0.1
+	}
+	return math.Pow(10, math.Floor(math.Log10(minY))-1)
+}
+
+// fronts returns the plottable settings, grouped by all labels but ttl, renew and source.
+func fronts(r *result.Result) ([]frontLine, []result.Cell) {
+	keys := settingKeys(r.Cells)
+	rest := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return k == labelTTL || k == labelRenew || k == result.SourceLabel })
+	var lines []frontLine
+	var cells []result.Cell
+	for _, c := range r.Cells {
+		x, okX := c.Metric(result.FailoverP99Name)
+		y, okY := c.Metric(result.FalseFailoversName)
+		if !okX || !okY || x.Value <= 0 || y.Value < 0 || math.IsInf(x.Value+y.Value, 0) || math.IsNaN(x.Value+y.Value) {
+			continue
+		}
+		size, _ := c.Metric(result.RequestsName)
+		front, _ := c.Metric(result.OnFrontName)
+		name := ""
+		if len(rest) > 0 {
+			name = shortName(c, rest)
+		}
+		i := slices.IndexFunc(lines, func(s frontLine) bool { return s.Name == name })
+		if i < 0 {
+			i = len(lines)
+			lines = append(lines, frontLine{Name: name})
+		}
+		lines[i].Points = append(lines[i].Points, point{Name: settingName(c), X: x.Value, Y: y.Value, Size: max(finite(size.Value), 0),
+			Front: front.Value == 1, Hollow: c.Label(result.SourceLabel) == result.SourcePredicted})
+		cells = append(cells, c)
+	}
+	return lines, cells
+}
+
+// settingName returns "ttl 10s, renew 3.3s", or the cell's name if it lacks those labels.
+func settingName(c result.Cell) string {
+	var words []string
+	for _, key := range []string{labelTTL, labelRenew} {
+		if v := c.Label(key); v != "" {
+			words = append(words, key+" "+v)
+		}
+	}
+	if len(words) == 0 {
+		return c.Name
+	}
+	return strings.Join(words, ", ")
 }

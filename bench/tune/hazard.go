@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"sort"
 	"time"
 
@@ -100,30 +99,6 @@ func fractionAbove(table []time.Duration, d time.Duration) float64 {
 	steps := float64(len(table) - 1)
 	within := float64(d-table[i-1]) / float64(table[i]-table[i-1])
 	return 1 - (float64(i-1)+within)/steps
-}
-
-// faultEpisodes are the episodes of one fault kind.
-type faultEpisodes struct {
-	kind fault.Kind
-	Episodes
-}
-
-// episodes returns the kinds of episodes that occur in p.
-func (p Profile) episodes() []faultEpisodes {
-	all := []faultEpisodes{{fault.Partition, p.Partition}, {fault.Pause, p.Pause}, {fault.Suspend, p.Suspend}}
-	return slices.DeleteFunc(all, func(e faultEpisodes) bool { return e.Every <= 0 })
-}
-
-// doublings splits s at 2×Low, 4×Low and so on. The parts are equally likely.
-func (s Span) doublings() []Span {
-	var all []Span
-	for low := s.Low; ; low *= 2 {
-		if high := low * 2; high < s.High {
-			all = append(all, Span{low, high})
-			continue
-		}
-		return append(all, Span{low, s.High})
-	}
 }
 
 // maxPasses limits how often the episodes are repeated while the confidence interval

@@ -79,11 +79,11 @@ func (c Config) live(ctx context.Context, s setting, predicted result.Cell) (_ r
 	}
 	seen := failovers.Cells[0]
 	cell := result.Cell{Name: s.name() + "/live", Labels: s.labels(c.BackendName, result.SourceMeasured), Notes: seen.Notes}
-	for _, name := range []string{result.FailoverName, "detect", "acquire", "resume"} {
+	for _, name := range []string{result.FailoverName, result.DetectName, result.AcquireName, result.ResumeName} {
 		cell.AddDistribution(seen.Distribution(name))
 	}
 	addP99(&cell, s.ttl)
-	for _, name := range []string{result.FailoverName, "detect", "acquire"} {
+	for _, name := range []string{result.FailoverName, result.DetectName, result.AcquireName} {
 		addRatios(&cell, name, predicted)
 	}
 	requests, err := bench.MeasureRequestRate(ctx, candidate, s.clients)

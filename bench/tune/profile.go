@@ -3,9 +3,13 @@ package tune
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/sim"
 )
 
 // Profile describes the faults that clients are assumed to suffer. A prediction is only as
@@ -300,3 +304,75 @@ func (p Profile) validate() error {
 
 // maxDriftPPM is the default of lock.Config.MaxClockDriftPPM.
 const maxDriftPPM = 10_000
+
+// plan returns a random fault plan of length d. It uses integer arithmetic only, so a seed
+// gives the same plan on every platform. It places the expected number of episodes at
+// uniformly random times, which is a Poisson process conditioned on its count.
+func (p Profile) plan(choices sim.Chooser, clients int, d time.Duration) fault.Plan {
+	if d <= 0 {
+		return nil
+	}
+	plan := p.drifts(choices, clients, d)
+	for i := range clients {
+		for _, e := range p.episodes() {
+			stream := "bench/" + string(e.kind)
+			n := d / e.Every
+			if time.Duration(choices.Choose(stream, uint64(e.Every))) < d%e.Every {
+				n++
+			}
+			for range n {
+				plan = append(plan, fault.Fault{
+					Kind: e.kind, Target: i, Start: time.Duration(choices.Choose(stream, uint64(d))),
+					Duration: e.length(choices, stream),
+				})
+			}
+		}
+	}
+	return plan
+}
+
+// drifts gives each client's clock a random rate.
+func (p Profile) drifts(choices sim.Chooser, clients int, d time.Duration) fault.Plan {
+	var plan fault.Plan
+	n := uint64(p.DriftPPM)
+	for i := range clients {
+		if n == 0 {
+			break
+		}
+		if ppm := int64(choices.Choose("bench/drift", 2*n+1)) - int64(n); ppm != 0 {
+			plan = append(plan, fault.Fault{Kind: fault.ClockRate, Target: i, Duration: d, Amount: ppm})
+		}
+	}
+	return plan
+}
+
+// length picks a doubling at random, then a length within it.
+func (e Episodes) length(choices sim.Chooser, stream string) time.Duration {
+	all := e.Length.doublings()
+	s := all[choices.Choose(stream, uint64(len(all)))]
+	return s.Low + time.Duration(choices.Choose(stream, uint64(s.High-s.Low)+1))
+}
+
+// faultEpisodes are the episodes of one fault kind.
+type faultEpisodes struct {
+	kind fault.Kind
+	Episodes
+}
+
+// episodes returns the kinds of episodes that occur in p.
+func (p Profile) episodes() []faultEpisodes {
+	all := []faultEpisodes{{fault.Partition, p.Partition}, {fault.Pause, p.Pause}, {fault.Suspend, p.Suspend}}
+	return slices.DeleteFunc(all, func(e faultEpisodes) bool { return e.Every <= 0 })
+}
+
+// doublings splits s at 2×Low, 4×Low and so on. The parts are equally likely.
+func (s Span) doublings() []Span {
+	var all []Span
+	for low := s.Low; ; low *= 2 {
+		if high := low * 2; high < s.High {
+			all = append(all, Span{low, high})
+			continue
+		}
+		return append(all, Span{low, s.High})
+	}
+}
