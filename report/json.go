@@ -12,7 +12,7 @@ import (
 )
 
 // runSchema identifies the format that JSON writes. The package comment describes it.
-const Schema = "lockproof.run/v1"
+const runSchema = "lockproof.run/v1"
 
 type jsonDocument struct {
 	Schema   string   `json:"schema"`
@@ -104,7 +104,7 @@ type jsonRatios struct {
 // JSON writes one indented object followed by a newline. Several sections are combined,
 // and listed individually in "runs". errs are errors that belong to no section.
 func JSON(w io.Writer, errs []string, sections ...Section) error {
-	doc := jsonDocument{Schema: Schema, ExitCode: ExitCode(errs, sections...), Errors: errs}
+	doc := jsonDocument{Schema: runSchema, ExitCode: ExitCode(errs, sections...), Errors: errs}
 	runs := runsOf(sections)
 	if len(runs) == 1 {
 		doc.jsonRun = runs[0]

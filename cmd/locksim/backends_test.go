@@ -14,12 +14,11 @@ func TestBackendsAreDescribed(t *testing.T) {
 		}
 	}
 	if describeBackend("paper") != "" || checkBackend("paper") == nil {
-		t.Error("there is a backend of paper")
+		t.Error("an unknown backend is accepted")
 	}
 }
 
-// A scenario may name what no command knows; then it says what there is.
-func TestAnUnknownNameIsAnsweredWithThoseThereAre(t *testing.T) {
+func TestUnknownNameListsAlternatives(t *testing.T) {
 	for _, c := range []struct {
 		s    harness.Scenario
 		want []string

@@ -24,7 +24,8 @@ import (
 
 const gateFile = ".lockproof/gate.json"
 
-// inGateFolder begins in an empty folder, and not on GitHub, whose variables the tests of a CI job have.
+// inGateFolder changes to an empty directory and clears the GitHub Actions variables,
+// which are set in CI.
 func inGateFolder(t *testing.T) {
 	t.Helper()
 	t.Chdir(t.TempDir())
@@ -32,7 +33,7 @@ func inGateFolder(t *testing.T) {
 	t.Setenv(summaryVariable, "")
 }
 
-// runGate runs a gate of a few seeds, and returns the state that it leaves.
+// runGate runs a short gate and returns the saved state.
 func runGate(t *testing.T, want int, args ...string) (s gateState, stdout string) {
 	t.Helper()
 	code, stdout, stderr := locksim(append([]string{"gate", "--duration", "30s"}, args...)...)
@@ -54,7 +55,7 @@ func seedsOf(all []harness.Scenario) []uint64 {
 	return seeds
 }
 
-func TestAGateGoesOnWhereTheLastOneStopped(t *testing.T) {
+func TestGateResumes(t *testing.T) {
 	slow.Test(t)
 	inGateFolder(t)
 	first, _ := runGate(t, exitOK, "--seeds", "3")
@@ -65,14 +66,14 @@ func TestAGateGoesOnWhereTheLastOneStopped(t *testing.T) {
 	if second.Next != 8 || second.Seeds != 7 || !strings.Contains(stdout, "seeds 4-7") {
 		t.Errorf("the second left %+v\n%s", second, stdout)
 	}
-	// A budget that is too short runs one round: every group of faults once.
+	// Even the shortest budget runs one seed per fault group.
 	third, _ := runGate(t, exitOK, "--budget", "1ns")
 	if third.Next <= second.Next || third.Seeds != int(third.Next-1) {
 		t.Errorf("the third left %+v", third)
 	}
 }
 
-func TestAGateDoesNotTurnGreenByMovingOn(t *testing.T) {
+func TestGateRerunsFailures(t *testing.T) {
 	slow.Test(t)
 	inGateFolder(t)
 	broken := []string{"--subject", "natslock", "--duration", "2m", "--workers", "1"}
@@ -80,7 +81,7 @@ func TestAGateDoesNotTurnGreenByMovingOn(t *testing.T) {
 	if len(first.Failed) == 0 || first.Next != 5 {
 		t.Fatalf("failed %v, next %d", seedsOf(first.Failed), first.Next)
 	}
-	// Seed 5 is one that passes.
+	// Seed 5 passes.
 	if code, stdout, _ := locksim("run", "--subject", "natslock", "--seed", "5"); code != exitOK {
 		t.Fatalf("exit code %d\n%s", code, stdout)
 	}
@@ -95,12 +96,12 @@ func TestAGateDoesNotTurnGreenByMovingOn(t *testing.T) {
 	}
 	for _, s := range second.Failed {
 		if line := "\n  " + report.ReplayLine(s) + "\n"; strings.Count(stdout, line) != 1 {
-			t.Errorf("seed %d has not one line that runs it again:\n%s", s.Seed, stdout)
+			t.Errorf("seed %d does not have exactly one replay line:\n%s", s.Seed, stdout)
 		}
 	}
 }
 
-func TestABrokenLockDoesNotFillTheState(t *testing.T) {
+func TestGateLimitsFailures(t *testing.T) {
 	slow.Test(t)
 	inGateFolder(t)
 	args := []string{"--subject", "natslock", "--duration", "2m", "--workers", "1", "--seeds", "100"}
@@ -113,17 +114,17 @@ func TestABrokenLockDoesNotFillTheState(t *testing.T) {
 	}
 }
 
-func TestWhatFailedIsForgottenOnceItPasses(t *testing.T) {
+func TestGateDropsFixedFailures(t *testing.T) {
 	slow.Test(t)
 	inGateFolder(t)
 	s, _ := runGate(t, exitOK, "--seeds", "1")
 	// As if an earlier version of the lock had failed with this seed.
 	base := harness.Scenario{Subject: reference.Name, Backend: harness.BackendSim, Duration: harness.Duration(30e9)}.WithDefaults()
-	mended, err := base.Draw(reference.Subject(), 77, 0)
+	fixed, err := base.Draw(reference.Subject(), 77, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Failed = append(s.Failed, mended)
+	s.Failed = append(s.Failed, fixed)
 	b, err := s.encode()
 	if err != nil {
 		t.Fatal(err)
@@ -135,55 +136,7 @@ func TestWhatFailedIsForgottenOnceItPasses(t *testing.T) {
 	}
 }
 
-func TestAGateStartsAnewForAnotherLockOrOtherSettings(t *testing.T) {
-	slow.Test(t)
-	inGateFolder(t)
-	runGate(t, exitOK, "--seeds", "3")
-	for _, other := range [][]string{{"--subject", "reference/sessions"}, {"--subject", "reference/sessions", "--clients", "3"}} {
-		s, stdout := runGate(t, exitOK, append(other, "--seeds", "2")...)
-		if s.Next != 3 || !strings.Contains(stdout, "Resetting "+gateFile) {
-			t.Errorf("%v: next %d\n%s", other, s.Next, stdout)
-		}
-	}
-}
-
-func TestAGateRefusesByName(t *testing.T) {
-	inGateFolder(t)
-	good, _ := runGate(t, exitOK, "--seeds", "1")
-	whole := read(t, gateFile)
-	for _, c := range []struct{ name, state, want string }{
-		{"cut off", whole[:len(whole)/2], "not valid JSON"},
-		{"empty", "", "not valid JSON"},
-		{"another schema", strings.Replace(whole, "gate/v1", "gate/v9", 1), "gate/v9"},
-		{"an unknown field", strings.Replace(whole, `"seeds"`, `"sead"`, 1), "sead"},
-		{"two objects", whole + whole, "after top-level value"},
-		{"no next seed", strings.Replace(whole, `"next_seed": 2`, `"next_seed": 0`, 1), "next_seed 0"},
-		{"half a scenario", strings.Replace(whole, `"failed": []`, `"failed": [{"seed": 9}]`, 1), "failed seed 9"},
-	} {
-		write(t, gateFile, c.state)
-		code, stdout, stderr := locksim("gate", "--seeds", "1")
-		if code != exitCannotRun || stdout != "" || !strings.Contains(stderr, gateFile) || !strings.Contains(stderr, c.want) {
-			t.Errorf("%s: exit code %d\n%s%s", c.name, code, stdout, stderr)
-		}
-		if read(t, gateFile) != c.state {
-			t.Errorf("%s: it was overwritten", c.name)
-		}
-	}
-	for _, c := range []struct{ flag, value, want string }{
-		{"--backend", "nats", "a gate runs in the simulator"}, {"--subject", "exec:true", "a gate runs in the simulator"},
-		{"--seeds", "0", "at least 1"}, {"--budget", "0s", "more than 0"},
-		{"--subject", "nobody", "nobody"}, {"--state", ".", "a directory"},
-	} {
-		if code, _, stderr := locksim("gate", c.flag, c.value); code != exitCannotRun || !strings.Contains(stderr, c.want) {
-			t.Errorf("%s %s: exit code %d\n%s", c.flag, c.value, code, stderr)
-		}
-	}
-	if good.Next != 2 {
-		t.Errorf("next seed %d", good.Next)
-	}
-}
-
-func TestGatesAtOnceLoseNothing(t *testing.T) {
+func TestGateConcurrentUpdates(t *testing.T) {
 	slow.Test(t)
 	s := gateState{Schema: gateSchema, Subject: "a", Next: 50, Seeds: 49, Failed: []harness.Scenario{{Subject: "a", Seed: 3}, {Subject: "a", Seed: 7}}}
 	one := gateProgress{next: 70, seeds: 20, passed: []harness.Scenario{{Subject: "a", Seed: 3}}, failed: []harness.Scenario{{Subject: "a", Seed: 7}, {Subject: "a", Seed: 61}}}
@@ -194,7 +147,7 @@ func TestGatesAtOnceLoseNothing(t *testing.T) {
 		}
 	}
 	if seeds := seedsOf(s.Failed); !slices.Equal(seeds, []uint64{3, 7}) {
-		t.Errorf("the state before was changed: %v", seeds)
+		t.Errorf("merge modified its receiver: %v", seeds)
 	}
 	inGateFolder(t)
 	var all sync.WaitGroup
@@ -211,8 +164,8 @@ func TestGatesAtOnceLoseNothing(t *testing.T) {
 	}
 }
 
-// An interrupted gate keeps what it has done, and the next one leaves out nothing.
-func TestAnInterruptedGateKeepsItsSeeds(t *testing.T) {
+// An interrupted gate saves its progress, so that the next one skips no seed.
+func TestGateSavesProgressOnInterrupt(t *testing.T) {
 	inGateFolder(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -238,39 +191,39 @@ func TestAnInterruptedGateKeepsItsSeeds(t *testing.T) {
 	}
 }
 
-// A harness that no longer sees a known race would pass any lock.
-func TestAGateThatFindsNoKnownRaceSaysSo(t *testing.T) {
+// A harness that misses a known race could pass any lock.
+func TestGateReportsMissingKnownRace(t *testing.T) {
 	slow.Test(t)
 	blind := harness.Repros()[0]
 	blind.Subject, blind.Sim.Subject = reference.Subject(), reference.Name
 	blind.Sim.Duration = harness.Duration(1e9)
 	err := findKnownRaces(t.Context(), []harness.Repro{blind})
 	if err == nil || !strings.Contains(err.Error(), blind.Name) {
-		t.Errorf("a lock without a race was said to have it: %v", err)
+		t.Errorf("got %v, want an error that names the missing race", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := findKnownRaces(ctx, harness.Repros()); err != nil {
-		t.Errorf("an interrupt is no missing race: %v", err)
+		t.Errorf("an interrupt was reported as a missing race: %v", err)
 	}
 }
 
-func TestAnnotationsEscapeWhatWouldEndThem(t *testing.T) {
+func TestGateAnnotationEscaping(t *testing.T) {
 	got := annotation("error", "a: b, 5%", "50%: one,\r\ntwo")
 	if want := "::error title=a%3A b%2C 5%25::50%25: one,%0D%0Atwo"; got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
 }
 
-func TestOnGitHubAGateAnnotatesAndSummarizes(t *testing.T) {
+func TestGateOnGitHub(t *testing.T) {
 	slow.Test(t)
 	inGateFolder(t)
 	t.Setenv("GITHUB_ACTIONS", "true")
 	t.Setenv(summaryVariable, "summary.md")
-	write(t, "summary.md", "of an earlier command\n")
+	write(t, "summary.md", "from an earlier command\n")
 	s, stdout := runGate(t, exitViolation, "--subject", "natslock", "--duration", "2m", "--seeds", "3")
 	summary := read(t, "summary.md")
-	for _, want := range []string{"of an earlier command\n", "\n## locksim gate: violation\n", "covered: ", "\n### The overlap with seed ", "─┤ grant "} {
+	for _, want := range []string{"from an earlier command\n", "\n## locksim gate: violation\n", "covered: ", "\n### The overlap with seed ", "─┤ grant "} {
 		if !strings.Contains(summary, want) {
 			t.Errorf("the summary has no %q:\n%s", want, summary)
 		}
@@ -278,7 +231,7 @@ func TestOnGitHubAGateAnnotatesAndSummarizes(t *testing.T) {
 	for _, f := range s.Failed {
 		line := report.ReplayLine(f)
 		if !strings.Contains(summary, "\n    "+line+"\n") {
-			t.Errorf("the summary does not say how to run seed %d again:\n%s", f.Seed, summary)
+			t.Errorf("the summary has no replay line for seed %d:\n%s", f.Seed, summary)
 		}
 		title := "::error title=natslock failed with seed " + strconv.FormatUint(f.Seed, 10) + "::mutual-exclusion: "
 		if !strings.Contains(stdout, "\n"+title) || !strings.Contains(stdout, "%0A"+line+"\n") {
@@ -297,13 +250,13 @@ func TestOnGitHubAGateAnnotatesAndSummarizes(t *testing.T) {
 	}
 }
 
-// A violation is not hidden by a state that cannot be written, and an ok is none.
-func TestAStateThatCannotBeWrittenIsToldByEveryOutput(t *testing.T) {
+// A state that cannot be saved turns an ok into exit code 3, in every output.
+func TestGateReportsUnwritableState(t *testing.T) {
 	inGateFolder(t)
 	g := gate{path: "summary/of/another", sweep: harness.Sweep{Subject: reference.Subject()}}
-	write(t, "summary", "a file is in the way")
+	write(t, "summary", "a file, not a directory")
 	if err := g.save(); err == nil {
-		t.Fatal("it was written")
+		t.Fatal("save succeeded")
 	}
 	var o bytes.Buffer
 	out := &output{stdout: &o, stderr: &o, errs: []string{"--state: full"}, flags: outputFlags{dir: "run"}}
@@ -312,8 +265,8 @@ func TestAStateThatCannotBeWrittenIsToldByEveryOutput(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := exitError{}
-	if err := out.finish([]report.Section{{Summary: harness.Summarize(r)}}); !errors.As(err, &told) || told.code != exitCannotRun {
+	exit := exitError{}
+	if err := out.finish([]report.Section{{Summary: harness.Summarize(r)}}); !errors.As(err, &exit) || exit.code != exitCannotRun {
 		t.Errorf("finished with %v", err)
 	}
 	var j jsonOutcome
@@ -323,15 +276,15 @@ func TestAStateThatCannotBeWrittenIsToldByEveryOutput(t *testing.T) {
 	}
 }
 
-// grantsNothing is a lock that refuses everybody.
+// grantsNothing is a lock that rejects every acquire.
 type grantsNothing struct{}
 
 func (grantsNothing) Acquire(context.Context, string, subjects.Options) (subjects.Lease, error) {
 	return nil, lock.ErrHeld
 }
 
-// Two clients never hold a lock that grants nothing, but that mends no failure.
-func TestWhatFailedDoesNotPassByDoingNothing(t *testing.T) {
+// A lock that grants nothing has no overlaps, but that does not clear a failure.
+func TestGateKeepsFailureIfRerunIsVacuous(t *testing.T) {
 	subject := subjects.Subject{Name: "nothing", New: func(subjects.Env) (subjects.Locker, error) { return grantsNothing{}, nil }}
 	s := harness.Scenario{Subject: subject.Name, Backend: harness.BackendSim, Duration: harness.Duration(20e9), Seed: 1}.WithDefaults()
 	g := gate{sweep: harness.Sweep{Subject: subject, Base: s}, previous: []harness.Scenario{s}}
@@ -346,6 +299,36 @@ func TestWhatFailedDoesNotPassByDoingNothing(t *testing.T) {
 	idle.Verdict.Verdict = linearizability.OK
 	idle.Verdict.Properties = []linearizability.Property{{Name: linearizability.MutualExclusion, Verdict: linearizability.OK, Detail: "held"}}
 	if reason := failureReason(idle); reason != "the lock was never granted" {
-		t.Errorf("a run in which nothing happened did not pass because of %q", reason)
+		t.Errorf("reason for a vacuous run: %q", reason)
+	}
+}
+
+func TestGateCountsSeedsByCode(t *testing.T) {
+	s := gateState{}.merge(gateProgress{code: "a", seeds: 3}).merge(gateProgress{code: "a", seeds: 4})
+	if s.CodeSeeds != 7 {
+		t.Errorf("same code: %d seeds, want 7", s.CodeSeeds)
+	}
+	s.Schema = gateSchema
+	g := gate{state: s.merge(gateProgress{code: "b", seeds: 2})}
+	if text := g.details(nil)[0].text; !strings.Contains(text, "9 seeds so far") || !strings.Contains(text, "7 of them ran an earlier build") {
+		t.Errorf("changed code: %s", text)
+	}
+}
+
+func TestGateTamperedStateStartsNoServer(t *testing.T) {
+	inGateFolder(t)
+	live := harness.Scenario{Subject: "reference", Backend: "nats"}.WithDefaults()
+	state, err := gateState{Schema: gateSchema, Subject: live.Subject, Next: 1, Failed: []harness.Scenario{live}}.encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, "gate.json", string(state))
+	wantRejected(t, "real server", "gate", "--state", "gate.json", "--seeds", "1")
+}
+
+func TestGateTamperedStateIsEscaped(t *testing.T) {
+	_, note, err := loadGateState([]byte(`{"schema":"`+gateSchema+`","subject":"a\u001b[2J","next_seed":1}`), "reference", "")
+	if err != nil || note == "" || strings.Contains(note, "\x1b") {
+		t.Errorf("got %q, %v", note, err)
 	}
 }

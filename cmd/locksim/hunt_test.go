@@ -37,7 +37,7 @@ func TestAHuntSaysWhatItDidNotFind(t *testing.T) {
 func TestAHuntThatCannotRunWritesNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "file", "")
-	for args, says := range map[string]string{
+	for args, want := range map[string]string{
 		"--budget 0s":         "--budget is 0s and must be more than 0 and at most 1h",
 		"--budget 2h":         "--budget is 2h0m0s and must be",
 		"--subject nothing":   `no known mistake of a lock "nothing"; there are those of place-too-many,`,
@@ -45,7 +45,7 @@ func TestAHuntThatCannotRunWritesNothing(t *testing.T) {
 		"--out file/results":  "--out: file/results cannot be a folder",
 	} {
 		code, _, stderr := locksim(append([]string{"hunt"}, strings.Fields(args)...)...)
-		if code != exitCannotRun || !strings.Contains(stderr, says) {
+		if code != exitCannotRun || !strings.Contains(stderr, want) {
 			t.Errorf("hunt %s: exit code %d\n%s", args, code, stderr)
 		}
 	}

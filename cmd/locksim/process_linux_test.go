@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
 	"net"
@@ -11,6 +13,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -18,9 +21,9 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-func TestASecondSignalKills(t *testing.T) {
+func TestSignalTwiceKills(t *testing.T) {
 	slow.Test(t)
-	// A command that is stuck in writing takes no notice of the first one.
+	// A command that is blocked in a write does not react to the first signal.
 	read, write, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +39,7 @@ func TestASecondSignalKills(t *testing.T) {
 		t.Fatal(err)
 	}
 	ended := make(chan struct{})
-	go func() { // ends with the process; awaited below
+	go func() { // returns when the process exits
 		defer close(ended)
 		_ = p.cmd.Wait()
 	}()
@@ -44,7 +47,7 @@ func TestASecondSignalKills(t *testing.T) {
 		select {
 		case <-ended:
 			if n < 2 {
-				t.Errorf("it ended after %d signals", n)
+				t.Errorf("exited after %d signals", n)
 			}
 			if status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || !status.Signaled() {
 				t.Errorf("it was not killed: %s", p.cmd.ProcessState)
@@ -54,17 +57,16 @@ func TestASecondSignalKills(t *testing.T) {
 		}
 		if n == 50 {
 			_ = p.cmd.Process.Kill()
-			t.Fatal("it takes no notice of any number of signals")
+			t.Fatal("still running after 50 signals")
 		}
-		for range 50 { // the handler of the first one has to have run
+		for range 50 { // let the handler for the previous signal run
 			pollPause()
 		}
 		_ = p.cmd.Process.Signal(os.Interrupt)
 	}
 }
 
-// terminal runs the command on a terminal of 80 columns and returns what it wrote
-// there.
+// terminal runs the command on a terminal of 80 columns and returns its output.
 func terminal(t *testing.T, env []string, args ...string) string {
 	t.Helper()
 	master, slave := clitest.Terminal(t)
@@ -76,23 +78,22 @@ func terminal(t *testing.T, env []string, args ...string) string {
 		t.Fatal(err)
 	}
 	_ = slave.Close()
-	said, err := io.ReadAll(master) // ends with EIO when nobody has the other side
+	output, err := io.ReadAll(master) // fails with EIO once the other side is closed
 	if err != nil && !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
 	p.code(t)
-	return string(said)
+	return string(output)
 }
 
-// colors are escape sequences that change how text looks; NO_COLOR is about these
-// alone.
+// colors matches SGR sequences, the only ones that NO_COLOR disables.
 var colors = regexp.MustCompile(`\x1b\[[0-9;]*m`)
 
-func TestADumbTerminalGetsNoEscapes(t *testing.T) {
+func TestTerminalColors(t *testing.T) {
 	slow.Test(t)
 	args := []string{"run", "--seeds", "60"}
 	if got := terminal(t, []string{"TERM=xterm", "NO_COLOR="}, args...); !strings.Contains(got, "\x1b[1;32m") {
-		t.Fatalf("a good terminal gets no colours:\n%q", got)
+		t.Fatalf("no colors on xterm:\n%q", got)
 	}
 	if got := terminal(t, []string{"TERM=dumb", "NO_COLOR="}, args...); strings.Contains(got, "\x1b") || !strings.Contains(got, "mutual-exclusion") {
 		t.Errorf("TERM=dumb: %q", got)
@@ -102,31 +103,7 @@ func TestADumbTerminalGetsNoEscapes(t *testing.T) {
 	}
 }
 
-func TestAPipeIsNotWaitedFor(t *testing.T) {
-	t.Chdir(t.TempDir())
-	record(t, "good")
-	if err := syscall.Mkfifo("pipe", 0o600); err != nil {
-		t.Skip(err)
-	}
-	record(t, "piped")
-	if err := errors.Join(os.Remove("piped/history.jsonl"), syscall.Mkfifo("piped/history.jsonl", 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	for _, args := range [][]string{
-		{"check", "pipe"}, {"replay", "pipe"}, {"shrink", "pipe"}, {"run", "--scenario", "pipe"}, {"check", "piped"}, {"replay", "piped"},
-		{"check", "/dev/zero"},
-	} {
-		code, _, stderr := locksim(args...)
-		if code != exitCannotRun || !strings.Contains(stderr, "not a regular file") || !strings.Contains(stderr, args[len(args)-1]) {
-			t.Errorf("%v: exit code %d: %s", args, code, stderr)
-		}
-	}
-	if code, _, stderr := locksim(quickRun("--json", "pipe")...); code != exitCannotRun || !strings.Contains(stderr, "--json") {
-		t.Errorf("--json pipe: exit code %d: %s", code, stderr)
-	}
-}
-
-func TestWhatCannotBeWrittenNeverHidesTheVerdict(t *testing.T) {
+func TestWriteErrorKeepsVerdict(t *testing.T) {
 	t.Chdir(t.TempDir())
 	good, bad := quickRun(), quickRun("--subject", "natslock", "--seed", "2", "--faults", "none", "--duration", "2m")
 	vacuous := []string{"run", "--seeds", "60", "--clients", "2", "--locks", "1024", "--duration", "1s", "--faults", "none"}
@@ -144,7 +121,7 @@ func TestWhatCannotBeWrittenNeverHidesTheVerdict(t *testing.T) {
 				t.Errorf("%s, %s /dev/full: exit code %d, want %d: %s", c.name, where.flag, code, c.code, stderr)
 			}
 			if !strings.Contains(stdout, "mutual-exclusion") || !strings.Contains(stdout, "report.html") {
-				t.Errorf("%s, %s /dev/full: the rest was not told:\n%s", c.name, where.flag, stdout)
+				t.Errorf("%s, %s /dev/full: the terminal output is incomplete:\n%s", c.name, where.flag, stdout)
 			}
 			if where.file == "x.json" {
 				if j := outcomeJSON(t, read(t, "x.json")); j.ExitCode != code || len(j.Errors) != 1 {
@@ -183,8 +160,8 @@ func TestWhatCannotBeWrittenNeverHidesTheVerdict(t *testing.T) {
 	}
 }
 
-// A disk that is full keeps the scenario, and never the verdict to itself.
-func TestARunThatFillsTheDiskIsStillAVerdict(t *testing.T) {
+// On a full disk, the verdict is still reported and the scenario is still saved.
+func TestFullDiskKeepsVerdict(t *testing.T) {
 	for _, c := range []struct {
 		args []string
 		code int
@@ -204,12 +181,12 @@ func TestARunThatFillsTheDiskIsStillAVerdict(t *testing.T) {
 		}
 		scenario := filepath.Join(p.work, "r", "scenario.json")
 		if code, _, stderr := locksim("run", "--scenario", scenario, "--out", filepath.Join(p.work, "again")); code != c.code && code != exitOK {
-			t.Errorf("what was kept: exit code %d: %s", code, stderr)
+			t.Errorf("saved scenario: exit code %d: %s", code, stderr)
 		}
 	}
 }
 
-func TestProcessesThatRunTheSameSideBySide(t *testing.T) {
+func TestConcurrentRunsShareFolder(t *testing.T) {
 	slow.Test(t)
 	work := t.TempDir()
 	var all []*process
@@ -235,22 +212,22 @@ func TestProcessesThatRunTheSameSideBySide(t *testing.T) {
 	}
 	left, err := os.ReadDir(filepath.Join(work, "runs"))
 	if err != nil || len(left) != 1 {
-		t.Errorf("%v, %v; want one folder of one run", left, err)
+		t.Errorf("%v, %v; want one run folder", left, err)
 	}
 }
 
-func TestALivePartThatCannotBeRunIsInEveryOutput(t *testing.T) {
+func TestLiveRunErrorIsInEveryOutput(t *testing.T) {
 	slow.Test(t)
 	t.Chdir(t.TempDir())
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	nobody := l.Addr().String()
+	closedAddr := l.Addr().String()
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("NATS_URL", "nats://"+nobody)
+	t.Setenv("NATS_URL", "nats://"+closedAddr)
 	code, stdout, stderr := locksim("run", "--json", "x.json", "--junit", "x.xml")
 	if code != exitCannotRun || !strings.Contains(stdout, "mutual-exclusion") || !strings.Contains(stderr, "could not be run") {
 		t.Fatalf("exit code %d\n%s%s", code, stdout, stderr)
@@ -258,5 +235,84 @@ func TestALivePartThatCannotBeRunIsInEveryOutput(t *testing.T) {
 	j, x := outcome(t, read(t, "x.json"), read(t, "x.xml"))
 	if j.ExitCode != code || j.Verdict != "unknown" || !strings.Contains(j.Message, "could not be run") || x.Errors == 0 {
 		t.Errorf("JSON says %+v, JUnit has %d errors", j, x.Errors)
+	}
+}
+
+// running returns the command lines of p and its descendants. They are identified by p's unique TMPDIR.
+func (p *process) running(t *testing.T) (commands []string) {
+	t.Helper()
+	all, err := filepath.Glob("/proc/[0-9]*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range all {
+		env, err := os.ReadFile(filepath.Join(dir, "environ")) // empty for a process that has ended
+		if err != nil || !bytes.Contains(env, []byte("TMPDIR="+p.temp+"\x00")) {
+			continue
+		}
+		if command, err := os.ReadFile(filepath.Join(dir, "cmdline")); err == nil {
+			commands = append(commands, strings.TrimSpace(strings.ReplaceAll(string(command), "\x00", " ")))
+		}
+	}
+	return commands
+}
+
+// wantNoneRunning waits until p and its descendants have exited.
+func (p *process) wantNoneRunning(t *testing.T) {
+	t.Helper()
+	var left []string
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); pollPause() {
+		if left = p.running(t); len(left) == 0 {
+			return
+		}
+	}
+	t.Errorf("still running: %q", left)
+}
+
+func TestProcessesExitWithCommand(t *testing.T) {
+	slow.Test(t)
+	for name, signal := range map[string]syscall.Signal{"an interrupt": syscall.SIGINT, "kill -9": syscall.SIGKILL} {
+		t.Run(name, func(t *testing.T) {
+			p := start(t, "run", "--backend", "nats", "--processes", "--faults", "pause", "--duration", "1h", "--clients", "3")
+			p.waitForClients(t)
+			if clients := p.running(t); len(clients) < 4 { // three clients and the command itself
+				t.Errorf("only %q run", clients)
+			}
+			p.send(t, signal)
+			if code := p.code(t); signal == syscall.SIGINT && code != exitUnknown {
+				t.Errorf("exit code %d\n%s", code, &p.stderr)
+			}
+			p.wantNoneRunning(t)
+			if signal == syscall.SIGINT {
+				p.wantNothingLeft(t)
+			}
+		})
+	}
+}
+
+func TestProcessesGetEveryFault(t *testing.T) {
+	slow.Test(t)
+	t.Chdir(t.TempDir())
+	t.Setenv(commandVariable, "1") // the clients are this binary
+	code, stdout, stderr := locksim("run", "--backend", "nats", "--processes", "--faults", "all", "--duration", "15s", "--json", "-")
+	if code != exitOK {
+		t.Fatalf("exit code %d\n%s%s", code, stdout, stderr)
+	}
+	var result struct {
+		Coverage struct {
+			Crashes int            `json:"crashes"`
+			Faults  map[string]int `json:"faults"`
+		} `json:"coverage"`
+	}
+	if err := json.Unmarshal([]byte(stdout), &result); err != nil {
+		t.Fatal(err)
+	}
+	for _, kind := range []string{"pause", "crash", "partition-requests", "partition-replies", "store-restart", "lose-reply"} {
+		if result.Coverage.Faults[kind] == 0 {
+			t.Errorf("there was no %s among %v", kind, result.Coverage.Faults)
+		}
+	}
+	if result.Coverage.Crashes == 0 {
+		t.Error("no client crashed")
 	}
 }

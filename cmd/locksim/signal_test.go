@@ -19,38 +19,38 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-// process is a locksim of its own, with a temporary folder of its own.
+// process is a locksim child process with its own working and temporary directories.
 type process struct {
 	cmd        *exec.Cmd
 	work, temp string
 	stdout     bytes.Buffer
-	stderr     spoken
+	stderr     syncBuffer
 }
 
-// spoken can be read while a process writes it.
-type spoken struct {
+// syncBuffer is a buffer that is safe for concurrent use.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (o *spoken) Write(b []byte) (int, error) {
+func (o *syncBuffer) Write(b []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.Write(b)
 }
 
-func (o *spoken) String() string {
+func (o *syncBuffer) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.String()
 }
 
-// says waits until the process has written text to its standard error.
-func (p *process) says(t *testing.T, text string) {
+// waitForStderr waits until the process has written text to standard error.
+func (p *process) waitForStderr(t *testing.T, text string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !strings.Contains(p.stderr.String(), text); pollPause() {
 		if time.Now().After(deadline) {
-			t.Fatalf("it did not say %q within a minute, but %s", text, &p.stderr)
+			t.Fatalf("no %q on standard error within a minute:\n%s", text, &p.stderr)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func prepare(t *testing.T, args ...string) *process {
 	return prepareFor(t, 2*time.Minute, args...)
 }
 
-// prepareFor is prepare for a process that is killed if it takes longer than that.
+// prepareFor is like prepare, but the process is killed after limit.
 func prepareFor(t *testing.T, limit time.Duration, args ...string) *process {
 	t.Helper()
 	p := &process{work: t.TempDir(), temp: t.TempDir()}
@@ -82,7 +82,6 @@ func prepareFor(t *testing.T, limit time.Duration, args ...string) *process {
 	return p
 }
 
-// send sends a signal, as a terminal does for Ctrl-C and when it is closed.
 func (p *process) send(t *testing.T, signal os.Signal) {
 	t.Helper()
 	if err := p.cmd.Process.Signal(signal); err != nil {
@@ -101,8 +100,7 @@ func (p *process) code(t *testing.T) int {
 	return p.cmd.ProcessState.ExitCode()
 }
 
-// wantNothingLeft checks that the process has left no temporary folder and no
-// process of its group.
+// wantNothingLeft checks that no temporary directory and no process of p's group remains.
 func (p *process) wantNothingLeft(t *testing.T) {
 	t.Helper()
 	if left, err := filepath.Glob(filepath.Join(p.temp, "*")); err != nil || len(left) > 0 {
@@ -116,9 +114,9 @@ func (p *process) wantNothingLeft(t *testing.T) {
 	}
 }
 
-// ready waits until the embedded server has the run's bucket, and a moment more:
-// the clients have begun.
-func (p *process) ready(t *testing.T) {
+// waitForClients waits until the embedded server has the run's bucket, and a little longer
+// for the clients to start.
+func (p *process) waitForClients(t *testing.T) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		if found, _ := filepath.Glob(filepath.Join(p.temp, "*", "jetstream", "*", "streams", "*", "msgs", "*")); len(found) > 0 {
@@ -129,7 +127,7 @@ func (p *process) ready(t *testing.T) {
 		}
 		pollPause()
 	}
-	t.Fatal("it has not started a server within a minute")
+	t.Fatal("no server started within a minute")
 }
 
 // pollPause lets the other process run.
@@ -138,7 +136,7 @@ func pollPause() {
 	<-timer.C
 }
 
-func TestASignalInTheMiddle(t *testing.T) {
+func TestSignalDuringRun(t *testing.T) {
 	slow.Test(t)
 	for _, c := range []struct {
 		name  string
@@ -147,17 +145,17 @@ func TestASignalInTheMiddle(t *testing.T) {
 		live  bool
 		says  string
 	}{
-		{"of a live run", []string{"run", "--backend", "nats", "--duration", "1h", "--json", "result.json"}, []int{exitUnknown}, true, "mutual-exclusion"},
-		{"of the default run", []string{"run"}, []int{exitUnknown}, true, "mutual-exclusion"},
-		{"of a race", []string{"repro", "nats-get-put"}, []int{exitOK, exitUnknown}, true, "In the simulator"},
-		{"of a sweep", []string{"run", "--seeds", "100000000", "--out", "found"}, []int{exitUnknown}, false, "mutual-exclusion"},
-		{"of a failing sweep", []string{"run", "--seeds", "100000000", "--subject", "natslock"}, []int{exitViolation}, false, "VIOLATION"},
-		{"of one long seed", []string{"run", "--seed", "1", "--duration", "720h", "--ttl", "30ms", "--faults", "none"}, []int{exitUnknown}, false, ""},
+		{"live run", []string{"run", "--backend", "nats", "--duration", "1h", "--json", "result.json"}, []int{exitUnknown}, true, "mutual-exclusion"},
+		{"default run", []string{"run"}, []int{exitUnknown}, true, "mutual-exclusion"},
+		{"repro", []string{"repro", "nats-get-put"}, []int{exitOK, exitUnknown}, true, "In the simulator"},
+		{"sweep", []string{"run", "--seeds", "100000000", "--out", "found"}, []int{exitUnknown}, false, "mutual-exclusion"},
+		{"failing sweep", []string{"run", "--seeds", "100000000", "--subject", "natslock"}, []int{exitViolation}, false, "VIOLATION"},
+		{"long seed", []string{"run", "--seed", "1", "--duration", "720h", "--ttl", "30ms", "--faults", "none"}, []int{exitUnknown}, false, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := start(t, c.args...)
 			if c.live {
-				p.ready(t)
+				p.waitForClients(t)
 			} else {
 				for range 100 {
 					pollPause()
@@ -180,14 +178,14 @@ func TestASignalInTheMiddle(t *testing.T) {
 	}
 }
 
-// wantInterrupted checks that the outputs say what the exit code says.
-func (p *process) wantInterrupted(t *testing.T, says string) {
+// wantInterrupted checks that the exit code and all outputs report an interrupt.
+func (p *process) wantInterrupted(t *testing.T, want string) {
 	t.Helper()
 	if code := p.code(t); code != exitUnknown {
 		t.Fatalf("exit code %d\n%s\n%s", code, &p.stdout, &p.stderr)
 	}
-	if text := p.stdout.String(); !strings.HasPrefix(text, "UNKNOWN") || !strings.Contains(text, says) {
-		t.Errorf("the headline does not say %q:\n%s", says, text)
+	if text := p.stdout.String(); !strings.HasPrefix(text, "UNKNOWN") || !strings.Contains(text, want) {
+		t.Errorf("the headline does not say %q:\n%s", want, text)
 	}
 	j, x := outcome(t, read(t, filepath.Join(p.work, "x.json")), read(t, filepath.Join(p.work, "x.xml")))
 	if j.Verdict != "unknown" || j.ExitCode != exitUnknown || !j.Interrupted || !strings.Contains(j.Message, "interrupted") {
@@ -198,7 +196,7 @@ func (p *process) wantInterrupted(t *testing.T, says string) {
 	}
 }
 
-func TestWhatIsInterruptedSaysSoInEveryOutput(t *testing.T) {
+func TestSignalIsReportedInEveryOutput(t *testing.T) {
 	slow.Test(t)
 	for _, c := range []struct {
 		name string
@@ -214,7 +212,7 @@ func TestWhatIsInterruptedSaysSoInEveryOutput(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p := start(t, append(c.args, "--json", "x.json", "--junit", "x.xml")...)
 			if c.live {
-				p.ready(t)
+				p.waitForClients(t)
 			} else {
 				for range 100 {
 					pollPause()
@@ -227,25 +225,25 @@ func TestWhatIsInterruptedSaysSoInEveryOutput(t *testing.T) {
 	}
 }
 
-func TestAClosedTerminalEndsARunAsAnInterruptDoes(t *testing.T) {
+func TestSignalHangupInterrupts(t *testing.T) {
 	slow.Test(t)
-	// A child of a process that ignores the signal, as under nohup, ignores it too.
-	heard := make(chan os.Signal, 1)
-	signal.Notify(heard, syscall.SIGHUP)
+	// Handle SIGHUP here: if this process ignores it, as under nohup, the child would too.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
 	p := start(t, "run", "--backend", "nats", "--duration", "1h", "--json", "x.json", "--junit", "x.xml")
-	signal.Stop(heard)
-	p.ready(t)
+	signal.Stop(hangups)
+	p.waitForClients(t)
 	p.send(t, syscall.SIGHUP)
 	p.wantInterrupted(t, "interrupted after")
 	p.wantNothingLeft(t)
 }
 
-func TestUnderNohupAClosedTerminalEndsNothing(t *testing.T) {
+func TestSignalHangupIgnoredUnderNohup(t *testing.T) {
 	slow.Test(t)
-	signal.Ignore(syscall.SIGHUP) // what is ignored is ignored by children too
+	signal.Ignore(syscall.SIGHUP) // children inherit this
 	p := start(t, "run", "--backend", "nats", "--duration", "1h", "--json", "x.json", "--junit", "x.xml")
 	signal.Reset(syscall.SIGHUP)
-	p.ready(t)
+	p.waitForClients(t)
 	p.send(t, syscall.SIGHUP)
 	for range 50 {
 		pollPause()
@@ -254,8 +252,8 @@ func TestUnderNohupAClosedTerminalEndsNothing(t *testing.T) {
 	p.wantInterrupted(t, "interrupted after")
 }
 
-// A command that reads standard input, to which nobody writes, ends at once.
-func TestASignalEndsTheReadingOfStandardInput(t *testing.T) {
+// A signal interrupts a command that is blocked on standard input.
+func TestSignalInterruptsStdinRead(t *testing.T) {
 	slow.Test(t)
 	for _, args := range [][]string{{"check", "-"}, {"replay", "-"}, {"run", "--scenario", "-"}} {
 		read, write, err := os.Pipe()
@@ -279,14 +277,44 @@ func TestASignalEndsTheReadingOfStandardInput(t *testing.T) {
 	}
 }
 
-func TestDoctorThatIsInterruptedCallsNothingBroken(t *testing.T) {
+func TestSignalDuringDoctor(t *testing.T) {
 	slow.Test(t)
 	p := start(t, "doctor", "--start", "nats", "nats", "nats", "nats", "nats", "nats", "nats", "nats", "nats", "nats")
-	p.ready(t)
+	p.waitForClients(t)
 	p.send(t, os.Interrupt)
 	code := p.code(t)
 	if code != exitUnknown || strings.Contains(p.stdout.String(), "broken") || !strings.Contains(p.stdout.String(), "not run") {
 		t.Errorf("exit code %d\n%s\n%s", code, &p.stdout, &p.stderr)
 	}
 	p.wantNothingLeft(t)
+}
+
+func TestSignalLeavesOldMatrix(t *testing.T) {
+	slow.Test(t)
+	p := prepare(t, "matrix", "--seeds", "1000000", "--out", "old")
+	old := filepath.Join(p.work, "old", "safety-matrix.md")
+	if err := os.Mkdir(filepath.Dir(old), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	write(t, old, "an older matrix")
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	created := filepath.Join(p.work, "old", "safety-matrix.json")
+	for _, err := os.Stat(created); err != nil; _, err = os.Stat(created) {
+		pollPause()
+	}
+	p.send(t, os.Interrupt)
+	if code := p.code(t); code != exitUnknown || !strings.Contains(p.stderr.String(), "interrupted") {
+		t.Errorf("exit code %d\n%s", code, &p.stderr)
+	}
+	if got := read(t, old); got != "an older matrix" {
+		t.Errorf("the old matrix is now %q", got)
+	}
+	if _, err := os.Stat(created); err == nil {
+		t.Error("an empty file was left behind")
+	}
+	if _, err := os.Stat(filepath.Join(p.work, "old", "safety-matrix")); err == nil {
+		t.Error("an empty folder was left behind")
+	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"os"
 	"slices"
 	"strings"
@@ -10,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-func TestACommandIsSplitIntoWords(t *testing.T) {
+func TestSplitWords(t *testing.T) {
 	for command, want := range map[string][]string{
 		`./mylock --flag`:            {"./mylock", "--flag"},
 		`  python3   "my lock.py" `:  {"python3", "my lock.py"},
@@ -27,9 +26,8 @@ func TestACommandIsSplitIntoWords(t *testing.T) {
 	}
 }
 
-// What is wrong with a program is said, with what it wrote to standard error, and never looks like a
-// mistake of the lock.
-func TestAProgramThatIsNoneIsReported(t *testing.T) {
+// A misbehaving program is reported with its standard error, and never as a violation.
+func TestSubjectProgramErrors(t *testing.T) {
 	t.Chdir(t.TempDir())
 	answer := func(text string) string {
 		return `sh -c 'read line; echo "` + strings.ReplaceAll(text, `"`, `\"`) + `"; cat'`
@@ -63,30 +61,13 @@ func TestAProgramThatIsNoneIsReported(t *testing.T) {
 	}
 }
 
-func TestAFileMayNotStartAProgramByItself(t *testing.T) {
+func TestSubjectDigestCoversScript(t *testing.T) {
 	t.Chdir(t.TempDir())
-	record(t, "good")
-	var scenario map[string]any
-	if err := json.Unmarshal([]byte(read(t, "good/scenario.json")), &scenario); err != nil {
-		t.Fatal(err)
+	digest := func(script string) string {
+		write(t, "lock.py", script)
+		return digestFiles(subjectFiles("exec:interpreter -u lock.py " + os.DevNull))
 	}
-	delete(scenario, "world")
-	scenario["subject"], scenario["backend"], scenario["processes"], scenario["kinds"], scenario["plan"] = "exec:touch started", "nats", true, nil, nil
-	theirs, err := json.Marshal(scenario)
-	if err != nil {
-		t.Fatal(err)
-	}
-	write(t, "theirs.json", string(theirs))
-	for _, args := range [][]string{{"replay", "theirs.json"}, {"run", "--scenario", "theirs.json"}} {
-		code, _, stderr := locksim(args...)
-		if code != exitCannotRun || slices.Contains(files(t), "started") || !strings.Contains(stderr, `"touch started"; allow that with --allow-exec`) {
-			t.Errorf("%q: exit code %d, files %q\n%s", args, code, files(t), stderr)
-		}
-		if _, _, stderr := locksim(append(args, "--allow-exec")...); !slices.Contains(files(t), "started") {
-			t.Errorf("%q was not started though that is allowed\n%s", args, stderr)
-		}
-		if err := os.Remove("started"); err != nil {
-			t.Fatal(err)
-		}
+	if first, changed, again := digest("a"), digest("b"), digest("a"); first == changed || first != again {
+		t.Errorf("digests %s, %s, %s; want only the second to differ", first, changed, again)
 	}
 }

@@ -241,8 +241,8 @@ of locksim. It may be killed at any time; its seeds then go to another worker.`,
 			defer cancel()
 			go cancelOnEOF(os.Stdin, cancel) // returns when the parent exits
 			err := f.work(ctx, cmd)
-			var told *fleet.AbortError
-			if ctx.Err() != nil || errors.As(err, &told) {
+			var exit *fleet.AbortError
+			if ctx.Err() != nil || errors.As(err, &exit) {
 				return nil // the parent is gone or interrupted, or reads the reason from the server
 			}
 			return err

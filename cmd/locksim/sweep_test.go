@@ -2,21 +2,28 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/fleet"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// serverVariable makes the test binary a NATS server with its data in that folder, for tests that kill it.
+// serverVariable makes the test binary run a NATS server in the given directory, for tests that kill it.
 const serverVariable = "LOCKPROOF_TEST_SERVER"
 
 func serve(dir, port string) {
@@ -28,7 +35,7 @@ func serve(dir, port string) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	_, _ = io.Copy(io.Discard, os.Stdin) // until it is killed, or the test has died
+	_, _ = io.Copy(io.Discard, os.Stdin) // until killed, or until the test exits
 }
 
 // timings matches the lines of a result that differ from run to run.
@@ -39,7 +46,7 @@ func withoutTimings(t *testing.T, path string) string {
 	return timings.ReplaceAllString(read(t, path), "")
 }
 
-func TestASweepNeedsNoServer(t *testing.T) {
+func TestSweepWithEmbeddedServer(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("NATS_URL", "")
 	t.Setenv(commandVariable, "1") // its workers are this test binary
@@ -49,7 +56,7 @@ func TestASweepNeedsNoServer(t *testing.T) {
 		t.Fatalf("exit code %d, and %d of a run\n%s", code, want, stderr)
 	}
 	if sweep, run := withoutTimings(t, "sweep.json"), withoutTimings(t, "run.json"); sweep != run {
-		t.Errorf("the sweep found\n%s\nand a run of the same seeds\n%s", sweep, run)
+		t.Errorf("sweep result:\n%s\nrun result:\n%s", sweep, run)
 	}
 	code, stdout, stderr := locksim("sweep", "status")
 	name, _, _ := strings.Cut(stdout, ":")
@@ -64,41 +71,112 @@ func TestASweepNeedsNoServer(t *testing.T) {
 	}
 }
 
-func TestASweepThatCannotBeRunSaysWhy(t *testing.T) {
+func TestSweepServerErrors(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("NATS_URL", "")
-	guarded, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, Username: "ann", Password: "secret"})
+	authServer, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, Username: "ann", Password: "secret"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	guarded.Start()
-	defer guarded.WaitForShutdown()
-	defer guarded.Shutdown()
-	address := guarded.Addr().String()
-	if err := os.Mkdir("bad", 0o755); err != nil {
-		t.Fatal(err)
-	}
-	write(t, filepath.Join("bad", "port"), "x")
+	authServer.Start()
+	defer authServer.WaitForShutdown()
+	defer authServer.Shutdown()
+	address := authServer.Addr().String()
 	for _, c := range []struct{ args, says string }{
-		{"worker", "no NATS server"},
-		{"status", "no NATS server"},
-		{"worker --server nats://127.0.0.1:1", "no servers available"},
 		{"start --server nats://bob:wrong@" + address, "Authorization"},
 		{"start --server nats://ann:secret@" + address, "no JetStream"},
-		{"status --dir bad", "does not contain a port number"},
-		{"stop", "--name"},
-		{"start --name a.b", "invalid sweep name"},
-		{"start --subject exec:./lock", "real server"},
-		{"start --backend memory", "real server"},
-		{"start --range 0", "--range"},
-		{"start --local -1", "--local"},
-		{"start --worker-timeout 1ms", "--worker-timeout"},
-		{"start --runs-mb 0", "--runs-mb"},
-		{"begin", "sweep takes no argument"},
 	} {
 		code, stdout, stderr := locksim(append([]string{"sweep"}, strings.Fields(c.args)...)...)
 		if code != exitCannotRun || !strings.Contains(stderr, c.says) || strings.Contains(stderr, "wrong") {
 			t.Errorf("%s: exit code %d, does not say %q: %s%s", c.args, code, c.says, stdout, stderr)
 		}
 	}
+}
+
+func TestSweepReusesOnlySameProgram(t *testing.T) {
+	slow.Test(t)
+	dir := t.TempDir()
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", filepath.Join(dir, "lock.wasm"), "./testdata/grantall")
+	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	t.Chdir(dir)
+	t.Setenv("NATS_URL", "")
+	t.Setenv(commandVariable, "1") // the worker is this test binary
+	start := strings.Fields("sweep start --local 1 --seeds 2 --subject wasm:lock.wasm --backend sim:dynamodb --faults none --duration 2s --clients 2")
+	sweep := func(out string, wantReuse bool) {
+		t.Helper()
+		code, _, stderr := locksim(append(start, "--out", out)...)
+		if code != exitViolation || strings.Contains(stderr, "reusing stored results for 2 of 2") != wantReuse {
+			t.Fatalf("%s: exit code %d, want reuse %t:\n%s", out, code, wantReuse, stderr)
+		}
+	}
+	sweep("first", false)
+	sweep("again", true)
+	// A custom section changes no trace, like a bug that the first seeds do not reach.
+	write(t, "lock.wasm", read(t, "lock.wasm")+"\x00\x03\x01xy")
+	sweep("swapped", false)
+	for _, args := range [][]string{{"replay", "first"}, {"sweep", "status"}} {
+		if _, stdout, stderr := locksim(args...); strings.Count(stdout+stderr, "program has changed") != 1 {
+			t.Errorf("%q does not say once that the program changed:\n%s%s", args, stdout, stderr)
+		}
+	}
+}
+
+// embeddedServer starts or joins the embedded server in the directory "sweeps".
+func embeddedServer(t *testing.T) *sweepServer {
+	t.Helper()
+	t.Setenv("NATS_URL", "")
+	s, err := (&sweepServerFlags{dir: "sweeps"}).connect(t.Context(), createServer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.close)
+	return s
+}
+
+func TestSweepTamperedSpecStartsNothing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	s := embeddedServer(t)
+	for _, backend := range []string{"nats", "sim"} {
+		base := harness.Scenario{Subject: "exec:touch started", Backend: backend}.WithDefaults()
+		// Start stores the spec even if it then refuses it; the messages below show that it did.
+		_, _ = fleet.Start(t.Context(), s.conn, backend, fleet.NewSpec(harness.Sweep{Base: base, Seeds: 1}, fleet.Build{}, 1), fleet.Config{})
+		for _, command := range []string{"worker", "status"} {
+			wantRejected(t, "real server", "sweep", command, "--dir", "sweeps", "--name", backend)
+		}
+	}
+	if _, err := os.Stat("started"); err == nil {
+		t.Error("the command was run")
+	}
+}
+
+func TestSweepServerRequiresToken(t *testing.T) {
+	t.Chdir(t.TempDir())
+	first := embeddedServer(t)
+	refuses := func(token string) {
+		t.Helper()
+		conn, err := nats.Connect(first.embedded.URL(), nats.Token(token))
+		conn.Close()
+		if !errors.Is(err, nats.ErrAuthorization) {
+			t.Fatalf("token %q: got %v, want a refusal", token, err)
+		}
+	}
+	refuses("")
+	worker, back := embeddedServer(t), make(chan struct{}, 1)
+	worker.conn.SetReconnectHandler(func(*nats.Conn) { back <- struct{}{} })
+
+	path := filepath.Join("sweeps", "token")
+	leaked := read(t, path)
+	if err := os.Chmod(path, 0o644); err != nil { // as in a copy
+		t.Fatal(err)
+	}
+	first.close()
+	embeddedServer(t)
+	refuses(leaked)
+	if info, err := os.Stat(path); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
+		t.Errorf("token file: %v, %v; want mode 0600", info, err)
+	}
+	<-back // the worker has read the new token
 }

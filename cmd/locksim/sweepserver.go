@@ -18,7 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/pflag"
 
-	userstores "github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/statefile"
@@ -36,7 +36,7 @@ func (f *sweepServerFlags) register(fl *pflag.FlagSet) {
 // sweepConnectOptions returns options for a connection that survives a server restart. It
 // gives up after about five minutes, so that workers exit if the server is gone for good.
 func sweepConnectOptions() []nats.Option {
-	return append(userstores.NATSOptions(5*time.Second), nats.ReconnectWait(250*time.Millisecond), nats.MaxReconnects(1200))
+	return append(connect.NATSOptions(5*time.Second), nats.ReconnectWait(250*time.Millisecond), nats.MaxReconnects(1200))
 }
 
 // sweepServer is a connection to the server of a sweep.
@@ -73,7 +73,7 @@ func (f *sweepServerFlags) connect(ctx context.Context, mode serverMode) (*sweep
 		if url == "" {
 			url = servers.NATSURL()
 		}
-		conn, err := userstores.NATS(url, sweepConnectOptions()...)
+		conn, err := connect.NATS(url, sweepConnectOptions()...)
 		return &sweepServer{conn: conn, url: url}, err
 	}
 	return f.connectLocal(ctx, mode)
