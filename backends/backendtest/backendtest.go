@@ -82,7 +82,7 @@ func (o Options) validate() error {
 	case o.Rounds < 0:
 		return fmt.Errorf("backendtest: Options.Rounds %d is negative", o.Rounds)
 	case o.Timeout < 0:
-		return fmt.Errorf("backendtest: Options.Patience %v is negative", o.Timeout)
+		return fmt.Errorf("backendtest: Options.Timeout %v is negative", o.Timeout)
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func Cases() []Case {
 }
 
 // errCaseTimeout is the context cause when a case times out.
-var errCaseTimeout = errors.New("the case took longer than six times Options.Patience")
+var errCaseTimeout = errors.New("the case took longer than six times Options.Timeout")
 
 // randomID returns a random key component, so that runs can share a store.
 func randomID() string { return rand.Text()[:12] }

@@ -1,9 +1,11 @@
 package backendtest_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -314,4 +316,266 @@ func (s *checkThenWrite) CompareAndSwap(ctx context.Context, key string, old loc
 	s.gap.Lock()
 	defer s.gap.Unlock()
 	return s.Put(ctx, key, value)
+}
+
+// dropsFirstWrite acknowledges the first write of each key and drops it.
+type dropsFirstWrite struct {
+	*memory.Store
+	once sync.Map
+}
+
+func (s *dropsFirstWrite) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if _, again := s.once.LoadOrStore(key, true); !again {
+		return "1", nil
+	}
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+// missingAsEmpty reads a missing key as an empty record.
+type missingAsEmpty struct{ *memory.Store }
+
+func (s missingAsEmpty) Get(ctx context.Context, key string) (lock.Record, error) {
+	record, err := s.Store.Get(ctx, key)
+	if errors.Is(err, lock.ErrNotFound) {
+		err = nil
+	}
+	return record, err
+}
+
+// constantRevision gives every version of a key the revision of the first.
+type constantRevision struct {
+	*memory.Store
+	first sync.Map
+}
+
+func (s *constantRevision) Get(ctx context.Context, key string) (lock.Record, error) {
+	record, err := s.Store.Get(ctx, key)
+	if first, ok := s.first.Load(key); ok {
+		record.Revision = first.(lock.Revision)
+	}
+	return record, err
+}
+
+func (s *constantRevision) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if first, ok := s.first.Load(key); ok && first == old {
+		_, err := s.Put(ctx, key, value)
+		return old, err
+	}
+	revision, err := s.Store.CompareAndSwap(ctx, key, old, value)
+	if err == nil {
+		s.first.LoadOrStore(key, revision)
+	}
+	return revision, err
+}
+
+// tombstones makes a deleted key conflict forever, like a bucket whose delete
+// markers count as records.
+type tombstones struct {
+	*memory.Store
+	dead sync.Map
+}
+
+func (s *tombstones) Delete(ctx context.Context, key string, old lock.Revision) error {
+	err := s.Store.Delete(ctx, key, old)
+	if err == nil {
+		s.dead.Store(key, true)
+	}
+	return err
+}
+
+func (s *tombstones) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if _, dead := s.dead.Load(key); dead {
+		return "", &lock.ConflictError{Known: true}
+	}
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+// missesEarlierChange reports only changes made after Wait was called.
+type missesEarlierChange struct{ *memory.Store }
+
+func (s missesEarlierChange) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	record, err := s.Get(ctx, key)
+	if err == nil {
+		after = record.Revision
+	}
+	return s.Store.Wait(ctx, key, after)
+}
+
+// caseInsensitive treats keys that differ only in case as equal.
+type caseInsensitive struct{ *memory.Store }
+
+func (s caseInsensitive) Get(ctx context.Context, key string) (lock.Record, error) {
+	return s.Store.Get(ctx, strings.ToLower(key))
+}
+
+func (s caseInsensitive) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	return s.Store.CompareAndSwap(ctx, strings.ToLower(key), old, value)
+}
+
+func (s caseInsensitive) Delete(ctx context.Context, key string, old lock.Revision) error {
+	return s.Store.Delete(ctx, strings.ToLower(key), old)
+}
+
+type cStrings struct{ *memory.Store }
+
+func (s cStrings) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	value, _, _ = bytes.Cut(value, []byte{0})
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+// neverWakes returns from Wait only if the revision already differs.
+type neverWakes struct{ *memory.Store }
+
+func (s neverWakes) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	record, err := s.Get(ctx, key)
+	switch {
+	case err == nil && record.Revision != after:
+		return record, nil
+	case errors.Is(err, lock.ErrNotFound) && after != "":
+		return lock.Record{}, err
+	}
+	<-ctx.Done()
+	return lock.Record{}, context.Cause(ctx)
+}
+
+// wakesOne passes one waiter at a time to the store. The others never wake.
+type wakesOne struct {
+	*memory.Store
+	turn chan struct{}
+}
+
+func newWakesOne() wakesOne { return wakesOne{memory.New(), make(chan struct{}, 1)} }
+
+func (s wakesOne) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+		return s.Store.Wait(ctx, key, after)
+	default:
+		return neverWakes{s.Store}.Wait(ctx, key, after)
+	}
+}
+
+type missesDeletes struct{ *memory.Store }
+
+func (s missesDeletes) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	if _, err := s.Get(ctx, key); errors.Is(err, lock.ErrNotFound) {
+		return s.Store.Wait(ctx, key, after)
+	}
+	record, err := s.Store.Wait(ctx, key, after)
+	if errors.Is(err, lock.ErrNotFound) {
+		return s.Store.Wait(ctx, key, "")
+	}
+	return record, err
+}
+
+// wakesOnOtherKeys ends the case's two waits at the first delete of any key,
+// returning the unchanged record. The delete blocks until both have woken, so
+// scheduling does not matter.
+type wakesOnOtherKeys struct {
+	*memory.Store
+	first   sync.Once
+	deleted chan struct{}
+}
+
+func newWakesOnOtherKeys() *wakesOnOtherKeys {
+	return &wakesOnOtherKeys{Store: memory.New(), deleted: make(chan struct{})}
+}
+
+func (s *wakesOnOtherKeys) Delete(ctx context.Context, key string, old lock.Revision) error {
+	err := s.Store.Delete(ctx, key, old)
+	s.first.Do(func() {
+		for range 2 {
+			s.deleted <- struct{}{}
+		}
+	})
+	return err
+}
+
+func (s *wakesOnOtherKeys) Wait(ctx context.Context, key string, _ lock.Revision) (lock.Record, error) {
+	record, err := s.Get(ctx, key)
+	<-s.deleted
+	return record, err
+}
+
+type waitIgnoresCancel struct{ *memory.Store }
+
+func (s waitIgnoresCancel) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	return s.Store.Wait(context.WithoutCancel(ctx), key, after)
+}
+
+type hidesCause struct{ *memory.Store }
+
+func (s hidesCause) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	record, err := s.Store.Wait(ctx, key, after)
+	if ctx.Err() != nil {
+		err = ctx.Err()
+	}
+	return record, err
+}
+
+// leaky starts a goroutine for each Wait that only the test stops.
+type leaky struct {
+	*memory.Store
+	stop <-chan struct{}
+}
+
+func (s leaky) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	go func() { <-s.stop }()
+	return s.Store.Wait(ctx, key, after)
+}
+
+// plain is a store with no capability at all.
+type plain struct{ store *memory.Store }
+
+func (s plain) Get(ctx context.Context, key string) (lock.Record, error) {
+	return s.store.Get(ctx, key)
+}
+
+func (s plain) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	return s.store.CompareAndSwap(ctx, key, old, value)
+}
+
+func (s plain) Delete(ctx context.Context, key string, old lock.Revision) error {
+	return s.store.Delete(ctx, key, old)
+}
+
+type falseWatcher struct{ plain }
+
+func (falseWatcher) Capabilities() lock.Capabilities { return lock.Capabilities{Watch: true} }
+
+// listsDeleted lists every key that ever existed.
+type listsDeleted struct {
+	*memory.Store
+	mu   sync.Mutex
+	keys []string
+}
+
+func (s *listsDeleted) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if old == "" {
+		s.keys = append(s.keys, key)
+	}
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+func (s *listsDeleted) List(_ context.Context, prefix string) ([]string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var keys []string
+	for _, key := range s.keys {
+		if strings.HasPrefix(key, prefix) {
+			keys = append(keys, key)
+		}
+	}
+	return keys, nil
+}
+
+// onePage lists only the first page of keys.
+type onePage struct{ *memory.Store }
+
+func (s onePage) List(ctx context.Context, prefix string) ([]string, error) {
+	keys, err := s.Store.List(ctx, prefix)
+	return keys[:min(len(keys), 100)], err
 }

@@ -52,6 +52,7 @@ import (
 var (
 	_ lock.Store   = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
+	_ lock.Lister  = (*Store)(nil)
 )
 
 // Defaults of Config and TableConfig.
@@ -272,11 +273,11 @@ func (s *Store) put(ctx context.Context, key string, value []byte, condition fun
 	if err := checkKey(key); err != nil {
 		return "", err
 	}
-	item, revision := s.encode(key, value)
+	attributes, revision := s.encode(key, value)
 	if err := s.checkSize(key, revision, value); err != nil {
 		return "", err
 	}
-	input := &dynamodb.PutItemInput{TableName: &s.config.Table, Item: item}
+	input := &dynamodb.PutItemInput{TableName: &s.config.Table, Item: attributes}
 	condition(input)
 	if _, err := call(ctx, s.client.PutItem, input); err != nil {
 		return "", err
@@ -295,4 +296,47 @@ func truncate(key string) string {
 		return key
 	}
 	return key[:256] + "..."
+}
+
+// List returns the keys that begin with prefix. It scans the whole table, 1 MB at a
+// time, which consumes read capacity and needs the dynamodb:Scan permission.
+func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
+	input := &dynamodb.ScanInput{
+		TableName:                 &s.config.Table,
+		ConsistentRead:            aws.Bool(true),
+		ProjectionExpression:      aws.String("#k"),
+		FilterExpression:          aws.String("attribute_exists(#r)"),
+		ExpressionAttributeNames:  map[string]string{"#k": s.config.PartitionKey, "#r": attributeRevision},
+		ExpressionAttributeValues: item{},
+	}
+	filter := func(condition, name, attribute, placeholder, value string) {
+		*input.FilterExpression += " AND " + condition
+		input.ExpressionAttributeNames[name] = attribute
+		input.ExpressionAttributeValues[placeholder] = &types.AttributeValueMemberS{Value: value}
+	}
+	if prefix != "" {
+		filter("begins_with(#k, :prefix)", "#k", s.config.PartitionKey, ":prefix", prefix)
+	}
+	if s.config.SortKey != "" {
+		filter("#s = :sort", "#s", s.config.SortKey, ":sort", s.config.SortValue)
+	}
+	if len(input.ExpressionAttributeValues) == 0 {
+		input.ExpressionAttributeValues = nil // DynamoDB rejects an empty map
+	}
+	var keys []string
+	for {
+		page, err := call(ctx, s.client.Scan, input)
+		if err != nil {
+			return nil, fmt.Errorf("dynamodb: table %q: list: %w", s.config.Table, err)
+		}
+		for _, found := range page.Items {
+			if key, ok := found[s.config.PartitionKey].(*types.AttributeValueMemberS); ok {
+				keys = append(keys, key.Value)
+			}
+		}
+		if len(page.LastEvaluatedKey) == 0 {
+			return keys, nil
+		}
+		input.ExclusiveStartKey = page.LastEvaluatedKey
+	}
 }

@@ -198,3 +198,12 @@ func (s *Store) checkWritable() error {
 	}
 	return nil
 }
+
+// fsKind classifies file systems.
+type fsKind int
+
+const (
+	local fsKind = iota
+	network
+	volatile
+)

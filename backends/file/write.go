@@ -163,7 +163,7 @@ func (s *Store) read(key string) (lock.Record, error) {
 		err = fmt.Errorf("it holds the key %.200q", found)
 	}
 	if err != nil {
-		return lock.Record{}, fmt.Errorf("%w: %s cannot be used: %w; if nobody holds this lock, move the file away", lock.ErrRefused, s.join(name), err)
+		return lock.Record{}, fmt.Errorf("%w: %s cannot be used: %w; if no client holds this lock, move the file away", lock.ErrRefused, s.join(name), err)
 	}
 	return record, nil
 }

@@ -61,6 +61,9 @@ package kubernetes
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
 
 	"k8s.io/client-go/rest"
 
@@ -72,6 +75,7 @@ var (
 	_ lock.Store   = (*Store)(nil)
 	_ lock.Watcher = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
+	_ lock.Lister  = (*Store)(nil)
 )
 
 // Store keeps lock records in a cluster. It is safe for concurrent use.
@@ -199,4 +203,49 @@ func connect(config *rest.Config) (*api, error) {
 		return nil, fmt.Errorf("%w: cannot create a client from the configuration: %w", lock.ErrRefused, err)
 	}
 	return a, nil
+}
+
+// pageSize is the number of objects per list request.
+const pageSize = 500
+
+// List returns the keys that begin with prefix. The server sends all objects that hold records.
+func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
+	var keys []string
+	path, selector, value := s.layout.watched()
+	params := map[string]string{selector: value, "limit": strconv.Itoa(pageSize)}
+	for {
+		var list struct {
+			Metadata struct {
+				Continue string `json:"continue"`
+			} `json:"metadata"`
+			Items []*object `json:"items"`
+		}
+		r := request{verb: http.MethodGet, path: path, params: params, accept: acceptList}
+		if err := s.api.do(ctx, r, &list); err != nil {
+			return nil, fmt.Errorf("kubernetes: %v: list: %w", s.layout, err)
+		}
+		for _, o := range list.Items {
+			for _, quoted := range s.layout.keys(o) {
+				if key, err := strconv.Unquote(quoted); err == nil && strings.HasPrefix(key, prefix) {
+					keys = append(keys, key)
+				}
+			}
+		}
+		if list.Metadata.Continue == "" {
+			return keys, nil
+		}
+		params["continue"] = list.Metadata.Continue
+	}
+}
+
+func (l *leases) keys(o *object) []string { return []string{o.Metadata.Annotations[annotationLock]} }
+
+func (l *annotations) keys(o *object) []string {
+	var keys []string
+	for name, stamp := range o.Metadata.Annotations {
+		if _, quoted, ok := strings.Cut(stamp, " "); ok && strings.HasPrefix(name, prefixRevision) {
+			keys = append(keys, quoted)
+		}
+	}
+	return keys
 }

@@ -60,6 +60,7 @@ import (
 var (
 	_ lock.Store   = (*Store)(nil)
 	_ lock.Capable = (*Store)(nil)
+	_ lock.Lister  = (*Store)(nil)
 	_ lock.Watcher = (*Store)(nil)
 )
 
@@ -245,4 +246,17 @@ func checkKey(key string) error {
 		return fmt.Errorf("%w: the key has %d bytes, more than %d", lock.ErrRefused, len(key), maxKey)
 	}
 	return nil
+}
+
+// List returns the keys that begin with prefix. The server reads the whole table.
+func (s *Store) List(ctx context.Context, prefix string) ([]string, error) {
+	var found [][]byte
+	if err := s.query(ctx, s.sql.list, []any{[]byte(prefix)}, &found); err != nil {
+		return nil, fmt.Errorf("postgres: table %q: list: %w", s.table, err)
+	}
+	keys := make([]string, len(found))
+	for i, key := range found {
+		keys[i] = string(key)
+	}
+	return keys, nil
 }

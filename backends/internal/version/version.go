@@ -14,6 +14,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/base64"
 	"fmt"
 	"strconv"
 	"strings"
@@ -159,4 +160,23 @@ func poll(ctx context.Context, after lock.Revision, read func(context.Context) (
 			return Version{}, lock.CauseOf(ctx)
 		}
 	}
+}
+
+var encoding = base64.RawStdEncoding
+
+// Notice returns the change notification for key, which is the key in base64.
+//
+// It carries no record. On PostgreSQL and Redis, a user with no access to the records
+// can both read and send such messages.
+func Notice(key string) string { return encoding.EncodeToString([]byte(key)) }
+
+// Deliver wakes the waiters of the notice's key, or all waiters if the notice is
+// malformed. They then read the store, so a forged notice costs only a read.
+func Deliver(session *watch.Session[Version], notice string) {
+	key, err := encoding.DecodeString(notice)
+	if err != nil {
+		session.WakeAll()
+		return
+	}
+	session.Wake(string(key))
 }

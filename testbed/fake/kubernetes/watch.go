@@ -20,7 +20,7 @@ const (
 type Waiter interface {
 	// Wait returns after d, or earlier if Wake is called or ctx is done.
 	Wait(ctx context.Context, d time.Duration)
-	// Wake makes the current or next Wait return.
+	// Wake ends a Wait early.
 	Wake()
 }
 

@@ -115,10 +115,10 @@ func TestBlackholeCostsOneRequest(t *testing.T) {
 	}
 }
 
-// BenchmarkSilence measures how long reads fail after the connections are
+// BenchmarkBlackhole measures how long reads fail after the connections are
 // blackholed, for this package's transport and for client-go's. Each read has a
 // timeout of half a second.
-func BenchmarkSilence(b *testing.B) {
+func BenchmarkBlackhole(b *testing.B) {
 	namespace := freshNamespace(b, server(b))
 	measure := func(b *testing.B, open func(config *rest.Config) func(ctx context.Context) error) {
 		var total time.Duration

@@ -21,10 +21,10 @@ const (
 const (
 	maxKey       = 2048
 	maxSortValue = 1024
-	maxRow       = 400 << 10
+	maxItem      = 400 << 10
 )
 
-type row = map[string]types.AttributeValue
+type item = map[string]types.AttributeValue
 
 // checkKey rejects an invalid partition key. Invalid UTF-8 would be sent with
 // replacement characters, so two such keys could collide.
@@ -45,14 +45,14 @@ func (s *Store) checkSize(key string, revision lock.Revision, value []byte) erro
 	c := s.config
 	size := len(c.PartitionKey) + len(key) + len(c.SortKey) + len(c.SortValue) +
 		len(attributeRevision) + len(revision) + len(attributeValue) + len(value)
-	if size > maxRow {
-		return fmt.Errorf("%w: the item would have %d bytes, more than %d", lock.ErrRefused, size, maxRow)
+	if size > maxItem {
+		return fmt.Errorf("%w: the item would have %d bytes, more than %d", lock.ErrRefused, size, maxItem)
 	}
 	return nil
 }
 
-func (s *Store) key(key string) row {
-	r := row{s.config.PartitionKey: &types.AttributeValueMemberS{Value: key}}
+func (s *Store) key(key string) item {
+	r := item{s.config.PartitionKey: &types.AttributeValueMemberS{Value: key}}
 	if s.config.SortKey != "" {
 		r[s.config.SortKey] = &types.AttributeValueMemberS{Value: s.config.SortValue}
 	}
@@ -60,7 +60,7 @@ func (s *Store) key(key string) row {
 }
 
 // encode returns the item for a new version, and its revision.
-func (s *Store) encode(key string, value []byte) (row, lock.Revision) {
+func (s *Store) encode(key string, value []byte) (item, lock.Revision) {
 	r, revision := s.key(key), rand.Text() // 26 characters, over 128 bits
 	r[attributeRevision] = &types.AttributeValueMemberS{Value: revision}
 	if utf8.Valid(value) {
@@ -73,7 +73,7 @@ func (s *Store) encode(key string, value []byte) (row, lock.Revision) {
 
 // decode parses an item. It rejects one that was not written by a Store, because
 // the item may protect something else.
-func decode(r row) (lock.Record, error) {
+func decode(r item) (lock.Record, error) {
 	revision, ok := r[attributeRevision].(*types.AttributeValueMemberS)
 	if !ok || revision.Value == "" {
 		return lock.Record{}, errForeign
@@ -94,8 +94,8 @@ var errForeign = fmt.Errorf("%w: the item was not written by this package: it ne
 	lock.ErrRefused, attributeRevision, attributeValue)
 
 // conditionValues returns the attribute values for the condition "#r = :old".
-func conditionValues(old lock.Revision) row {
-	return row{":old": &types.AttributeValueMemberS{Value: string(old)}}
+func conditionValues(old lock.Revision) item {
+	return item{":old": &types.AttributeValueMemberS{Value: string(old)}}
 }
 
 // asConflict converts a failed condition to a conflict with the returned item. It
