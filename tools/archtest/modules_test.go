@@ -15,7 +15,7 @@ type requirements struct {
 	direct   []string // what the code and its tests import
 	indirect []string // allowed indirect requirements; nil allows any
 	why      string
-	outside  string // why it is not in go.work; .ci/run must name such a module
+	outside  string // why it is not in go.work; a script or .ci/run must test it
 }
 
 // testLibraries are allowed in every module.
@@ -123,7 +123,7 @@ func TestModuleRequirements(t *testing.T) {
 	}
 }
 
-// A module that is neither in the workspace nor named by .ci/run would never be tested.
+// A module that is neither in the workspace nor named by a script or .ci/run would never be tested.
 func TestEveryModuleIsChecked(t *testing.T) {
 	work, err := os.ReadFile("../../go.work")
 	if err != nil {
@@ -142,8 +142,9 @@ func TestEveryModuleIsChecked(t *testing.T) {
 		if used != (r.outside == "") {
 			t.Errorf("%s: used by go.work: %v; the rule says why not: %q", r.dir, used, r.outside)
 		}
-		if !used && !strings.Contains(string(check), r.dir) {
-			t.Errorf("%s is not in the workspace, and .ci/run does not name it", r.dir)
+		_, noScript := os.Stat("../../tests/e2e/scripts/testdata/" + r.dir + ".txtar")
+		if !used && noScript != nil && !strings.Contains(string(check), r.dir) {
+			t.Errorf("%s is not in the workspace, has no script in tests/e2e/scripts, and .ci/run does not name it", r.dir)
 		}
 	}
 }
