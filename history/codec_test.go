@@ -15,9 +15,9 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-const goodHeader = `{"schema":"lockproof.history/v1"}` + "\n"
+const minimalHeader = `{"schema":"lockproof.history/v1"}` + "\n"
 
-func TestReadNamesTheLineAndWhatIsWrongWithIt(t *testing.T) {
+func TestReadErrors(t *testing.T) {
 	const event = `{"at":1,"client":0,"process":0,"op":"acquire","phase":"invoke","lock":"a"}`
 	for _, test := range []struct{ name, file, says string }{
 		{"empty", "", "line 1: empty: no header"},
@@ -25,43 +25,43 @@ func TestReadNamesTheLineAndWhatIsWrongWithIt(t *testing.T) {
 		{"another version", `{"schema":"lockproof.history/v2"}` + "\n", `line 1: schema "lockproof.history/v2" is not supported; this version reads "lockproof.history/v1"`},
 		{"no schema", `{"ttl":"1s"}` + "\n", `line 1: schema "" is not supported`},
 		{"unknown parameter", `{"schema":"lockproof.history/v1","lease":"1s"}` + "\n", `line 1: json: unknown field "lease"`},
-		{"ttl is no duration", `{"schema":"lockproof.history/v1","ttl":"soon"}` + "\n", "line 1: "},
+		{"invalid duration", `{"schema":"lockproof.history/v1","ttl":"soon"}` + "\n", "line 1: "},
 		{"negative ttl", `{"schema":"lockproof.history/v1","ttl":"-1s"}` + "\n", "line 1: ttl -1s is out of range"},
-		{"absurd bound", `{"schema":"lockproof.history/v1","ttl":"87600h","liveness_ttls":999999}` + "\n", "line 1: liveness_ttls 999999 x ttl"},
+		{"bound overflows", `{"schema":"lockproof.history/v1","ttl":"87600h","liveness_ttls":999999}` + "\n", "line 1: liveness_ttls 999999 x ttl"},
 		{"pause ends before it starts", `{"schema":"lockproof.history/v1","faulty":[{"client":0,"from":"2s","to":"1s"}]}` + "\n", "line 1: invalid faulty interval of client 0"},
-		{"cut inside a line", goodHeader + event[:30], "line 2: truncated: the file ends inside a line"},
-		{"cut between lines", `{"schema":"lockproof.history/v1","events":3}` + "\n" + event + "\n", "line 2: truncated: the header announces 3 events, but the file ends after 1"},
+		{"truncated inside a line", minimalHeader + event[:30], "line 2: truncated: the file ends inside a line"},
+		{"truncated between lines", `{"schema":"lockproof.history/v1","events":3}` + "\n" + event + "\n", "line 2: truncated: the header announces 3 events, but the file ends after 1"},
 		{"more than announced", `{"schema":"lockproof.history/v1","events":0}` + "\n" + event + "\n", "the header announces 0 events, but the file has 1"},
-		{"blank line", goodHeader + "\n", "line 2: not a complete JSON object"},
-		{"unknown field", goodHeader + `{"at":1,"op":"acquire","phase":"invoke","lock":"a","color":"red"}` + "\n", `line 2: json: unknown field "color"`},
-		{"unknown op", goodHeader + event + "\n" + strings.Replace(event, "acquire", "steal", 1) + "\n", `line 3: unknown op "steal"`},
-		{"unknown phase", goodHeader + strings.Replace(event, "invoke", "begin", 1) + "\n", `line 2: unknown phase "begin"`},
-		{"unknown mode", goodHeader + strings.Replace(event, `"lock"`, `"mode":"upgrade","lock"`, 1) + "\n", `line 2: unknown mode "upgrade"`},
-		{"negative time", goodHeader + strings.Replace(event, `"at":1`, `"at":-1`, 1) + "\n", "line 2: time -1 is out of range"},
-		{"absurd time", goodHeader + strings.Replace(event, `"at":1`, `"at":9000000000000000000`, 1) + "\n", "line 2: time 9000000000000000000 is out of range"},
-		{"absurd client", goodHeader + strings.Replace(event, `"client":0`, `"client":99999999`, 1) + "\n", "line 2: client 99999999 is out of range"},
-		{"time is text", goodHeader + strings.Replace(event, `"at":1`, `"at":"1"`, 1) + "\n", "line 2: json: cannot unmarshal"},
-		{"two values", goodHeader + event + event + "\n", "line 2: more than one JSON value"},
-		{"no lock", goodHeader + strings.Replace(event, `"lock":"a"`, `"lock":""`, 1) + "\n", "line 2: no lock is named"},
-		{"grant on an invoke", goodHeader + strings.Replace(event, `"lock"`, `"grant":1,"lock"`, 1) + "\n", "line 2: acquire invoke with grant 1"},
-		{"holder on an invoke", goodHeader + strings.Replace(event, `"lock"`, `"holder":1,"lock"`, 1) + "\n", "line 2: acquire invoke names a holder"},
-		{"no time", goodHeader + strings.Replace(event, `"at":1,`, "", 1) + "\n", "line 2: at is missing"},
-		{"no client", goodHeader + strings.Replace(event, `"client":0,`, "", 1) + "\n", "line 2: client is missing"},
-		{"no process", goodHeader + strings.Replace(event, `"process":0,`, "", 1) + "\n", "line 2: process is missing"},
-		{"a key twice", goodHeader + strings.Replace(event, `"client":0`, `"client":0,"client":1`, 1) + "\n", `line 2: duplicate key "client"`},
-		{"a key twice but for its case", goodHeader + strings.Replace(event, `"at":1`, `"at":1,"AT":2`, 1) + "\n", `line 2: duplicate key "AT"`},
-		{"a parameter twice", `{"schema":"lockproof.history/v1","ttl":"1s","ttl":"2s"}` + "\n", `line 1: duplicate key "ttl"`},
-		{"a key twice inside", `{"schema":"lockproof.history/v1","faulty":[{"client":0,"from":"1s","from":"2s","to":"3s"}]}` + "\n", `line 1: duplicate key "from"`},
+		{"blank line", minimalHeader + "\n", "line 2: not a complete JSON object"},
+		{"unknown field", minimalHeader + `{"at":1,"op":"acquire","phase":"invoke","lock":"a","color":"red"}` + "\n", `line 2: json: unknown field "color"`},
+		{"unknown op", minimalHeader + event + "\n" + strings.Replace(event, "acquire", "steal", 1) + "\n", `line 3: unknown op "steal"`},
+		{"unknown phase", minimalHeader + strings.Replace(event, "invoke", "begin", 1) + "\n", `line 2: unknown phase "begin"`},
+		{"unknown mode", minimalHeader + strings.Replace(event, `"lock"`, `"mode":"upgrade","lock"`, 1) + "\n", `line 2: unknown mode "upgrade"`},
+		{"negative time", minimalHeader + strings.Replace(event, `"at":1`, `"at":-1`, 1) + "\n", "line 2: time -1 is out of range"},
+		{"time too large", minimalHeader + strings.Replace(event, `"at":1`, `"at":9000000000000000000`, 1) + "\n", "line 2: time 9000000000000000000 is out of range"},
+		{"client too large", minimalHeader + strings.Replace(event, `"client":0`, `"client":99999999`, 1) + "\n", "line 2: client 99999999 is out of range"},
+		{"time is text", minimalHeader + strings.Replace(event, `"at":1`, `"at":"1"`, 1) + "\n", "line 2: json: cannot unmarshal"},
+		{"two values", minimalHeader + event + event + "\n", "line 2: more than one JSON value"},
+		{"no lock", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":""`, 1) + "\n", "line 2: no lock is named"},
+		{"grant on an invoke", minimalHeader + strings.Replace(event, `"lock"`, `"grant":1,"lock"`, 1) + "\n", "line 2: acquire invoke with grant 1"},
+		{"holder on an invoke", minimalHeader + strings.Replace(event, `"lock"`, `"holder":1,"lock"`, 1) + "\n", "line 2: acquire invoke names a holder"},
+		{"no time", minimalHeader + strings.Replace(event, `"at":1,`, "", 1) + "\n", "line 2: at is missing"},
+		{"no client", minimalHeader + strings.Replace(event, `"client":0,`, "", 1) + "\n", "line 2: client is missing"},
+		{"no process", minimalHeader + strings.Replace(event, `"process":0,`, "", 1) + "\n", "line 2: process is missing"},
+		{"duplicate key", minimalHeader + strings.Replace(event, `"client":0`, `"client":0,"client":1`, 1) + "\n", `line 2: duplicate key "client"`},
+		{"duplicate key in another case", minimalHeader + strings.Replace(event, `"at":1`, `"at":1,"AT":2`, 1) + "\n", `line 2: duplicate key "AT"`},
+		{"duplicate parameter", `{"schema":"lockproof.history/v1","ttl":"1s","ttl":"2s"}` + "\n", `line 1: duplicate key "ttl"`},
+		{"duplicate nested key", `{"schema":"lockproof.history/v1","faulty":[{"client":0,"from":"1s","from":"2s","to":"3s"}]}` + "\n", `line 1: duplicate key "from"`},
 		{"end before the last event", `{"schema":"lockproof.history/v1","end":"1ns"}` + "\n" + event + "\n" + strings.Replace(event, `"at":1,"client":0,"process":0`, `"at":2,"client":1,"process":1`, 1) + "\n",
 			"line 3: the event is at 2ns, after the end of the run in the header, 1ns"},
-		{"lock is no UTF-8", goodHeader + event + "\n" + strings.Replace(event, `"lock":"a"`, "\"lock\":\"a\xff\"", 1) + "\n", `line 3: the lock's name is not UTF-8: "\"a\xff\""`},
-		{"lock has a lone surrogate", goodHeader + strings.Replace(event, `"lock":"a"`, `"lock":"a\ud800"`, 1) + "\n", `line 2: the lock's name has a lone surrogate: "a\ud800"`},
-		{"surrogates in the wrong order", goodHeader + strings.Replace(event, `"lock":"a"`, `"lock":"\udc00\ud800"`, 1) + "\n", "line 2: the lock's name has a lone surrogate"},
-		{"promises in the old way and the new", `{"schema":"lockproof.history/v1","tokens":true,"promises":{"release":"held"}}` + "\n", "line 1: promises_notice and tokens belong inside promises"},
+		{"lock is not UTF-8", minimalHeader + event + "\n" + strings.Replace(event, `"lock":"a"`, "\"lock\":\"a\xff\"", 1) + "\n", `line 3: the lock's name is not UTF-8: "\"a\xff\""`},
+		{"lock has a lone surrogate", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"a\ud800"`, 1) + "\n", `line 2: the lock's name has a lone surrogate: "a\ud800"`},
+		{"surrogates in the wrong order", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"\udc00\ud800"`, 1) + "\n", "line 2: the lock's name has a lone surrogate"},
+		{"promises and legacy fields", `{"schema":"lockproof.history/v1","tokens":true,"promises":{"release":"held"}}` + "\n", "line 1: promises_notice and tokens belong inside promises"},
 		{"unknown proof", `{"schema":"lockproof.history/v1","promises":{"release":"maybe"}}` + "\n", `line 1: release proves "maybe"`},
 		{"negative promise", `{"schema":"lockproof.history/v1","promises":{"release":"held","call_limit":"-1s"}}` + "\n", "line 1: promises: call_limit -1s is out of range"},
 		{"stall ends before it starts", `{"schema":"lockproof.history/v1","stalls":[{"from":"2s","to":"1s"}]}` + "\n", "line 1: invalid stall: 2s to 1s"},
-		{"too long a line", goodHeader + `{"detail":"` + strings.Repeat("x", 1<<20) + `"}` + "\n", "line 2: longer than 1048576 bytes"},
+		{"line too long", minimalHeader + `{"detail":"` + strings.Repeat("x", 1<<20) + `"}` + "\n", "line 2: longer than 1048576 bytes"},
 	} {
 		_, _, err := history.Read(strings.NewReader(test.file))
 		if err == nil || !strings.Contains(err.Error(), test.says) || strings.Contains(err.Error(), "\n") {
@@ -73,7 +73,7 @@ func TestReadNamesTheLineAndWhatIsWrongWithIt(t *testing.T) {
 func TestReadLimits(t *testing.T) {
 	header := func(fields string) string { return `{"schema":"lockproof.history/v1",` + fields + "}\n" }
 	const tamper = `{"at":2,"op":"tamper","phase":"info","lock":"a"}` + "\n"
-	with := func(fields string) string { return goodHeader + strings.Replace(tamper, `"a"`, fields, 1) }
+	with := func(fields string) string { return minimalHeader + strings.Replace(tamper, `"a"`, fields, 1) }
 	for text, want := range map[string]string{
 		header(`"end":"2ns","events":1`) + tamper:                          "",
 		header(`"end":"1ns"`) + tamper:                                     "line 2: the event is at 2ns",
@@ -83,9 +83,9 @@ func TestReadLimits(t *testing.T) {
 		header(`"stalls":[{"to":"1s"},{"to":"1s"}],"ttl":"1s","end":"1s"`): "",
 		header(`"stalls":[{"to":"1s","TO":"1s"}]`):                         "duplicate key",
 		header(`"stalls":[],"promises":{},"stalls":[]`):                    "duplicate key",
-		goodHeader + tamper + "{":                                          "line 3: truncated",
-		goodHeader + "{\n":                                                 "line 2: not a complete",
-		goodHeader + "\n":                                                  "line 2: not a complete",
+		minimalHeader + tamper + "{":                                       "line 3: truncated",
+		minimalHeader + "{\n":                                              "line 2: not a complete",
+		minimalHeader + "\n":                                               "line 2: not a complete",
 		with(`"a","client":0`):                                             "process is missing",
 		with(`"a","process":0`):                                            "client is missing",
 		with(`"a","mode":"any"`):                                           "unknown mode",
@@ -101,16 +101,16 @@ func TestReadLimits(t *testing.T) {
 			t.Errorf("%s: %v, error %v, want %q", text, h, err, want)
 		}
 	}
-	if _, _, err := history.Read(io.MultiReader(strings.NewReader(goodHeader+"{"), iotest.ErrReader(io.ErrClosedPipe))); !errors.Is(err, io.ErrClosedPipe) {
+	if _, _, err := history.Read(io.MultiReader(strings.NewReader(minimalHeader+"{"), iotest.ErrReader(io.ErrClosedPipe))); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("a failed read: %v", err)
 	}
 }
 
-// The fast reader must agree with encoding/json wherever it does not decline.
-func TestFastLinesAreReadAsTheSlowOnesAre(t *testing.T) {
+// The fast path must agree with encoding/json on every line that it accepts.
+func TestFastPathMatchesEncodingJSON(t *testing.T) {
 	p, h := historytest.Contended(3, 2000, 7)
 	plain := historytest.Encode(p, h)
-	// A space after each colon is beyond the fast reader.
+	// A space after each colon forces the slow path.
 	lines := strings.SplitAfter(plain, "\n")
 	for i := 1; i < len(lines); i++ {
 		lines[i] = strings.ReplaceAll(lines[i], `":`, `": `)
@@ -131,20 +131,20 @@ func TestFastLinesAreReadAsTheSlowOnesAre(t *testing.T) {
 	}
 }
 
-func TestLockNamesKeepEveryPairOfSurrogates(t *testing.T) {
+func TestReadSurrogatePairs(t *testing.T) {
 	for _, test := range []struct{ escaped, want string }{
 		{`\ud83d\udd12`, "\U0001f512"}, {`\\ud800`, `\ud800`}, {`x\ud83d\udd12\ud83d\udd13`, "x\U0001f512\U0001f513"}, {"\ufffd", "\ufffd"},
 	} {
 		line := `{"at":1,"client":0,"process":0,"op":"acquire","phase":"invoke","lock":"` + test.escaped + `"}` + "\n"
-		_, h, err := history.Read(strings.NewReader(goodHeader + line))
+		_, h, err := history.Read(strings.NewReader(minimalHeader + line))
 		if err != nil || h[0].Lock != test.want {
 			t.Errorf("%s: %v, %v", test.escaped, h, err)
 		}
 	}
 }
 
-// A header from before there were promises means what it meant then.
-func TestOldHeadersAreReadWithThePromisesOfTheirTime(t *testing.T) {
+// A header without promises implies LeasePromises.
+func TestReadLegacyHeader(t *testing.T) {
 	expire := `{"at":1,"client":0,"process":0,"op":"acquire","phase":"invoke","lock":"a"}
 {"at":2,"client":0,"process":0,"op":"acquire","phase":"ok","lock":"a","grant":1}
 {"at":3,"client":0,"process":0,"op":"expire","phase":"info","lock":"a","grant":1}
@@ -160,7 +160,7 @@ func TestOldHeadersAreReadWithThePromisesOfTheirTime(t *testing.T) {
 		{"ttl alone", `"ttl":"10s","max_clock_drift_ppm":10000`, "", plain},
 		{"tokens", `"ttl":"10s","max_clock_drift_ppm":10000,"tokens":true`, "", fenced},
 		{"notice", `"ttl":"10s","max_clock_drift_ppm":10000,"promises_notice":true`, "", told},
-		{"an end of validity", `"ttl":"10s","max_clock_drift_ppm":10000`, expire, told},
+		{"expiry implies loss notice", `"ttl":"10s","max_clock_drift_ppm":10000`, expire, told},
 		{"no ttl", `"clients":3`, "", history.Promises{Release: history.ReleaseProvesHeld, NoRetake: true, EndIsFinal: true}},
 		{"none", `"ttl":"10s","promises":{"release":"nothing"}`, expire, history.Promises{}},
 	} {
@@ -174,8 +174,8 @@ func TestOldHeadersAreReadWithThePromisesOfTheirTime(t *testing.T) {
 	}
 }
 
-// Two names that JSON cannot tell apart must not become one lock.
-func TestLockNamesThatAreNoTextAreNotWritten(t *testing.T) {
+// Replacing invalid bytes could merge two locks.
+func TestWriteRejectsInvalidLockName(t *testing.T) {
 	h := history.Events{{Client: 1, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a\xff"}}
 	var b bytes.Buffer
 	if err := history.Write(&b, history.Params{}, h); err == nil || !strings.Contains(err.Error(), "line 2: the lock's name is not UTF-8") {
@@ -183,7 +183,7 @@ func TestLockNamesThatAreNoTextAreNotWritten(t *testing.T) {
 	}
 }
 
-func TestTextThatJSONCannotCarryIsReplaced(t *testing.T) {
+func TestWriteReplacesInvalidUTF8InDetail(t *testing.T) {
 	h := history.Events{{Client: 1, Op: history.OpCrash, Phase: history.Info, Detail: "a\xffb\x00\u2028\"\\\n"}}
 	_, got, err := history.Read(strings.NewReader(historytest.Encode(history.Params{}, h)))
 	if err != nil {

@@ -46,13 +46,13 @@ type eventJSON struct {
 
 // Reader reads a history file one event at a time.
 type Reader struct {
-	params   Params
-	promised bool // the header has promises
-	want     *int // events announced by the header
-	lines    *bufio.Reader
-	events   decoder
-	read     int
-	last     int64 // time of the last event
+	params      Params
+	hasPromises bool
+	want        *int // event count in the header, if any
+	lines       *bufio.Reader
+	events      decoder
+	read        int
+	last        int64 // time of the last event
 }
 
 // NewReader reads the header of a history written by Write.
@@ -66,19 +66,19 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, lineError(1, err)
 	}
-	return &Reader{params: p, promised: header.Promises != nil, want: header.Events, lines: lines}, nil
+	return &Reader{params: p, hasPromises: header.Promises != nil, want: header.Events, lines: lines}, nil
 }
 
-// Params returns the facts in the header. Without promises there, a lock whose leases were seen
-// to end by their holder's clock is assumed to promise notice of a loss.
+// Params returns the parameters in the header. If the header has no promises, LossNotice is
+// assumed once an OpExpire has been read.
 func (r *Reader) Params() Params { return r.params }
 
-// Next returns the next event. After the last one it returns io.EOF, or an error if the file is
-// not complete. An error names the line, counted from 1.
+// Next returns the next event. After the last one it returns io.EOF, or an error if the file does
+// not match its header. Errors include the 1-based line number.
 func (r *Reader) Next() (Event, error) {
 	line, err := readLine(r.lines)
 	if errors.Is(err, io.EOF) {
-		if err := r.complete(); err != nil {
+		if err := r.checkComplete(); err != nil {
 			return Event{}, err
 		}
 		return Event{}, io.EOF
@@ -92,14 +92,14 @@ func (r *Reader) Next() (Event, error) {
 	}
 	r.read++
 	r.last = e.At
-	if e.Op == OpExpire && !r.promised {
+	if e.Op == OpExpire && !r.hasPromises {
 		r.params.Promises.LossNotice = true
 	}
 	return e, nil
 }
 
-// complete compares the events that were read with what the header says of them.
-func (r *Reader) complete() error {
+// checkComplete checks the event count and end time against the header.
+func (r *Reader) checkComplete() error {
 	n, end := r.read, int64(r.params.End)
 	if n > 0 && end > 0 && end < r.last {
 		return lineError(n+1,
@@ -114,8 +114,8 @@ func (r *Reader) complete() error {
 	return nil
 }
 
-// Read reads a history written by Write. It checks each event separately; Validate checks
-// whether they form a valid history. An error names the line, counted from 1.
+// Read reads a history written by Write. It validates each event on its own; use
+// linearizability.Validate to check the sequence. Errors include the 1-based line number.
 func Read(r io.Reader) (Params, Events, error) {
 	in, err := NewReader(r)
 	if err != nil {
@@ -176,7 +176,7 @@ func decodeHeader(line []byte) (Params, *headerJSON, error) {
 		return Params{}, nil, fmt.Errorf("schema %q is not supported; this version reads %q", version.Schema, Schema)
 	}
 	var j headerJSON
-	if err := strictJSON(line, &j); err != nil {
+	if err := unmarshalStrict(line, &j); err != nil {
 		return Params{}, nil, err
 	}
 	if err := j.check(); err != nil {
@@ -189,7 +189,7 @@ func decodeHeader(line []byte) (Params, *headerJSON, error) {
 	return p, &j, nil
 }
 
-// decoder decodes events, sharing one copy of each lock name.
+// decoder decodes events and interns lock names.
 type decoder struct {
 	names map[string]string
 }
@@ -198,7 +198,7 @@ func (d *decoder) event(line []byte) (Event, error) {
 	e, ok := d.fastEvent(line)
 	if !ok {
 		var j eventJSON
-		if err := strictJSON(line, &j); err != nil {
+		if err := unmarshalStrict(line, &j); err != nil {
 			return Event{}, err
 		}
 		var err error
@@ -213,19 +213,19 @@ func (d *decoder) event(line []byte) (Event, error) {
 }
 
 func (d *decoder) fromJSON(j *eventJSON) (Event, error) {
-	op, ok := opNamed(j.Op)
+	op, ok := parseOp(j.Op)
 	if !ok {
 		return Event{}, fmt.Errorf("unknown op %q", j.Op)
 	}
-	phase, ok := phaseNamed(j.Phase)
+	phase, ok := parsePhase(j.Phase)
 	if !ok {
 		return Event{}, fmt.Errorf("unknown phase %q", j.Phase)
 	}
-	mode, ok := modeNamed(j.Mode)
+	mode, ok := parseMode(j.Mode)
 	if !ok {
 		return Event{}, fmt.Errorf("unknown mode %q", j.Mode)
 	}
-	if err := j.complete(op); err != nil {
+	if err := j.checkRequired(op); err != nil {
 		return Event{}, err
 	}
 	return Event{
@@ -235,9 +235,9 @@ func (d *decoder) fromJSON(j *eventJSON) (Event, error) {
 	}, nil
 }
 
-// complete refuses an event without a required field, which would otherwise read as 0. An
-// OpTamper has no client.
-func (j *eventJSON) complete(op Op) error {
+// checkRequired rejects an event that lacks a required field, which would otherwise decode as 0.
+// An OpTamper needs no client or process.
+func (j *eventJSON) checkRequired(op Op) error {
 	zero := 0
 	if op == OpTamper && j.Client == nil && j.Process == nil {
 		j.Client, j.Process = &zero, &zero
@@ -264,7 +264,7 @@ func (d *decoder) intern(s string) string {
 	return s
 }
 
-func opNamed(s string) (Op, bool) {
+func parseOp(s string) (Op, bool) {
 	for i := OpAcquire; int(i) < len(opNames); i++ {
 		if opNames[i] == s {
 			return i, true
@@ -273,7 +273,7 @@ func opNamed(s string) (Op, bool) {
 	return OpInvalid, false
 }
 
-func phaseNamed(s string) (Phase, bool) {
+func parsePhase(s string) (Phase, bool) {
 	for i := Invoke; int(i) < len(phaseNames); i++ {
 		if phaseNames[i] == s {
 			return i, true
@@ -282,7 +282,7 @@ func phaseNamed(s string) (Phase, bool) {
 	return PhaseInvalid, false
 }
 
-func modeNamed(s string) (Mode, bool) {
+func parseMode(s string) (Mode, bool) {
 	switch s {
 	case "", "exclusive":
 		return Exclusive, true
@@ -292,9 +292,9 @@ func modeNamed(s string) (Mode, bool) {
 	return Exclusive, false
 }
 
-// strictJSON decodes a single object. It refuses unknown and duplicate fields and trailing
+// unmarshalStrict decodes a single object. It rejects unknown fields, duplicate keys and trailing
 // data.
-func strictJSON(line []byte, into any) error {
+func unmarshalStrict(line []byte, into any) error {
 	dec := json.NewDecoder(bytes.NewReader(line))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(into); err != nil {
@@ -309,8 +309,8 @@ func strictJSON(line []byte, into any) error {
 	return checkKeys(json.NewDecoder(bytes.NewReader(line)))
 }
 
-// checkKeys refuses duplicate keys, of which encoding/json would use the last. Like
-// encoding/json it ignores case.
+// checkKeys rejects duplicate keys, of which encoding/json would keep the last. Like
+// encoding/json, it ignores case.
 func checkKeys(dec *json.Decoder) error {
 	type level struct {
 		keys   map[string]bool // nil in a list
@@ -351,8 +351,8 @@ func checkKeys(dec *json.Decoder) error {
 	}
 }
 
-// lockName is a name in JSON. It must be valid UTF-8: encoding/json replaces invalid bytes,
-// which could make two names equal.
+// lockName is a lock name in JSON. It must be valid UTF-8, because encoding/json replaces invalid
+// bytes, which could make two names collide.
 type lockName string
 
 func (n *lockName) UnmarshalJSON(b []byte) error {

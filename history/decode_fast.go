@@ -2,19 +2,19 @@ package history
 
 import "math"
 
-// fastEvent decodes a line in the form in which Write writes it: known keys, no spaces, no
-// escapes, each key once. For anything else it returns false, and encoding/json is used. It
-// makes reading a long history ten times faster.
+// fastEvent decodes a line in the exact form that Write produces: known keys, each once, with no
+// spaces or escapes. For anything else it returns false, and the caller falls back to
+// encoding/json, which is several times slower.
 func (d *decoder) fastEvent(line []byte) (Event, bool) {
 	var e Event
 	s := scanner{b: line}
-	if !s.skip('{') {
+	if !s.consume('{') {
 		return e, false
 	}
 	var seen uint32
 	for {
-		key, ok := s.text()
-		if !ok || !s.skip(':') {
+		key, ok := s.str()
+		if !ok || !s.consume(':') {
 			return e, false
 		}
 		bit, ok := d.field(&e, &s, key)
@@ -22,11 +22,11 @@ func (d *decoder) fastEvent(line []byte) (Event, bool) {
 			return e, false
 		}
 		seen |= bit
-		if s.skip(',') {
+		if s.consume(',') {
 			continue
 		}
 		const needed = 1<<5 - 1
-		return e, s.skip('}') && s.at == len(line) && seen&needed == needed
+		return e, s.consume('}') && s.pos == len(line) && seen&needed == needed
 	}
 }
 
@@ -47,15 +47,15 @@ func (d *decoder) field(e *Event, s *scanner, key []byte) (uint32, bool) {
 		e.Process = int(n)
 		return 1 << 2, ok
 	case "op":
-		text, _ := s.text()
-		e.Op, ok = opNamed(string(text))
+		text, _ := s.str()
+		e.Op, ok = parseOp(string(text))
 		return 1 << 3, ok
 	case "phase":
-		text, _ := s.text()
-		e.Phase, ok = phaseNamed(string(text))
+		text, _ := s.str()
+		e.Phase, ok = parsePhase(string(text))
 		return 1 << 4, ok
 	case "lock":
-		text, ok := s.text()
+		text, ok := s.str()
 		if known, found := d.names[string(text)]; found {
 			e.Lock = known
 		} else if ok {
@@ -81,12 +81,12 @@ func (d *decoder) field(e *Event, s *scanner, key []byte) (uint32, bool) {
 		e.Requests = int32(n)
 		return 1 << 11, ok && n >= math.MinInt32 && n <= math.MaxInt32
 	}
-	return e.flag(key), s.word("true")
+	return e.setFlag(key), s.literal("true")
 }
 
-// flag sets the field of e that is called key and is only ever written as true. It
-// returns the key's bit, or 0 if there is none.
-func (e *Event) flag(key []byte) uint32 {
+// setFlag sets the boolean field named key, which Write only emits as true. It returns the key's
+// bit, or 0 for an unknown key.
+func (e *Event) setFlag(key []byte) uint32 {
 	var field *bool
 	var bit uint32
 	switch string(key) {
@@ -113,36 +113,36 @@ func (e *Event) flag(key []byte) uint32 {
 
 // scanner reads one line.
 type scanner struct {
-	b  []byte
-	at int
+	b   []byte
+	pos int
 }
 
-func (s *scanner) skip(c byte) bool {
-	if s.at < len(s.b) && s.b[s.at] == c {
-		s.at++
+func (s *scanner) consume(c byte) bool {
+	if s.pos < len(s.b) && s.b[s.pos] == c {
+		s.pos++
 		return true
 	}
 	return false
 }
 
-func (s *scanner) word(w string) bool {
-	if len(s.b)-s.at >= len(w) && string(s.b[s.at:s.at+len(w)]) == w {
-		s.at += len(w)
+func (s *scanner) literal(w string) bool {
+	if len(s.b)-s.pos >= len(w) && string(s.b[s.pos:s.pos+len(w)]) == w {
+		s.pos += len(w)
 		return true
 	}
 	return false
 }
 
-// text reads a string of printable ASCII without escapes.
-func (s *scanner) text() ([]byte, bool) {
-	if !s.skip('"') {
+// str reads a string of printable ASCII without escapes.
+func (s *scanner) str() ([]byte, bool) {
+	if !s.consume('"') {
 		return nil, false
 	}
-	for i := s.at; i < len(s.b); i++ {
+	for i := s.pos; i < len(s.b); i++ {
 		switch c := s.b[i]; {
 		case c == '"':
-			text := s.b[s.at:i]
-			s.at = i + 1
+			text := s.b[s.pos:i]
+			s.pos = i + 1
 			return text, true
 		case c == '\\' || c < ' ' || c >= 0x7f:
 			return nil, false
@@ -153,17 +153,17 @@ func (s *scanner) text() ([]byte, bool) {
 
 // number reads a JSON integer of at most 18 digits.
 func (s *scanner) number() (int64, bool) {
-	negative := s.skip('-')
-	start := s.at
+	negative := s.consume('-')
+	start := s.pos
 	var n int64
-	for s.at < len(s.b) && s.b[s.at] >= '0' && s.b[s.at] <= '9' {
-		n = n*10 + int64(s.b[s.at]-'0')
-		s.at++
-		if s.at-start > 18 {
+	for s.pos < len(s.b) && s.b[s.pos] >= '0' && s.b[s.pos] <= '9' {
+		n = n*10 + int64(s.b[s.pos]-'0')
+		s.pos++
+		if s.pos-start > 18 {
 			return 0, false
 		}
 	}
-	digits := s.at - start
+	digits := s.pos - start
 	if digits == 0 || digits > 1 && s.b[start] == '0' || negative && n == 0 {
 		return 0, false
 	}

@@ -21,7 +21,7 @@ func TestEventJSON(t *testing.T) {
 			t.Errorf("%s: fast path %v, %#v", line, ok, got)
 		}
 		var j eventJSON
-		if err := strictJSON(line, &j); err != nil {
+		if err := unmarshalStrict(line, &j); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := d.fromJSON(&j); err != nil || got != want {
@@ -37,26 +37,26 @@ func TestEventJSON(t *testing.T) {
 	}
 }
 
-// TestFastPathRefusesDamagedLines truncates a line, and removes or repeats each part of it.
-func TestFastPathRefusesDamagedLines(t *testing.T) {
+// TestFastPathRejectsCorruptLines truncates a line, and removes or repeats each part of it.
+func TestFastPathRejectsCorruptLines(t *testing.T) {
 	const line = `{"at":10,"client":2,"process":3,"op":"ask","phase":"ok","lock":"a","grant":4,"holder":5,"token":0,"value":-6,"requests":7,"try":true}`
-	damaged := []string{line + "x"}
+	corrupt := []string{line + "x"}
 	for i := range len(line) {
-		damaged = append(damaged, line[:i], line[:i]+line[i+1:], line[:i]+"x"+line[i+1:])
+		corrupt = append(corrupt, line[:i], line[:i]+line[i+1:], line[:i]+"x"+line[i+1:])
 		for _, insert := range []string{"0", "-", "\\", "\x1f", "\xff", "9999999999", "999999999999999999"} {
-			damaged = append(damaged, line[:i]+insert+line[i:])
+			corrupt = append(corrupt, line[:i]+insert+line[i:])
 		}
 	}
 	for field := range strings.SplitSeq(line[1:len(line)-1], ",") {
 		key, _, _ := strings.Cut(field, ":")
-		damaged = append(damaged, "{"+field+","+line[1:], strings.Replace(line, field+",", "", 1),
+		corrupt = append(corrupt, "{"+field+","+line[1:], strings.Replace(line, field+",", "", 1),
 			strings.Replace(line, field, key+":", 1), strings.Replace(line, field, key+":-1", 1))
 	}
-	for _, text := range damaged {
+	for _, text := range corrupt {
 		var d decoder
 		var j eventJSON
 		if got, ok := d.fastEvent([]byte(text)); ok {
-			syntax := strictJSON([]byte(text), &j)
+			syntax := unmarshalStrict([]byte(text), &j)
 			if want, err := d.fromJSON(&j); syntax != nil || err != nil || got != want {
 				t.Errorf("%q was read as %#v: %v, %v", text, got, syntax, err)
 			}

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// Schema names the format of a history file.
+// Schema identifies the file format and its version.
 const Schema = "lockproof.history/v1"
 
 type headerJSON struct {
@@ -19,9 +19,8 @@ type headerJSON struct {
 	paramsJSON
 }
 
-// Write writes a history as JSON lines: a header with p, then one event per line. Invalid
-// UTF-8 is replaced in a detail. In the name of a lock it is an error, because the name could
-// become that of another lock.
+// Write writes a history as JSON Lines: a header with p, then one event per line. Invalid UTF-8
+// is replaced in Event.Detail, but is an error in a lock name, because two names could collide.
 func Write(w io.Writer, p Params, h Events) error {
 	n := len(h)
 	header, err := json.Marshal(headerJSON{Schema: Schema, Events: &n, paramsJSON: p.toJSON()})
@@ -61,7 +60,7 @@ func appendEvent(b []byte, e *Event) []byte {
 	b = append(b, '"')
 	if e.Lock != "" {
 		b = append(b, `,"lock":`...)
-		b = appendText(b, e.Lock)
+		b = appendString(b, e.Lock)
 	}
 	if e.Mode == Shared {
 		b = append(b, `,"mode":"shared"`...)
@@ -99,7 +98,7 @@ func appendEvent(b []byte, e *Event) []byte {
 	}
 	if e.Detail != "" {
 		b = append(b, `,"detail":`...)
-		b = appendText(b, e.Detail)
+		b = appendString(b, e.Detail)
 	}
 	return append(b, '}')
 }
@@ -111,8 +110,8 @@ func appendNumber(b []byte, key string, n int64) []byte {
 	return strconv.AppendInt(append(b, key...), n, 10)
 }
 
-// appendText appends s as a JSON string.
-func appendText(b []byte, s string) []byte {
+// appendString appends s as a JSON string.
+func appendString(b []byte, s string) []byte {
 	const hex = "0123456789abcdef"
 	b = append(b, '"')
 	for _, r := range s {

@@ -17,53 +17,52 @@ type Op uint8
 const (
 	OpInvalid Op = iota
 	// OpAcquire requests the lock: invoke, then ok (granted, with Token and Grant), fail
-	// (certainly not granted; Holder is the client in the way, if the lock named it) or info
-	// (unknown outcome).
+	// (definitely not granted; Holder is the current holder, if the lock reported one) or info
+	// (outcome unknown).
 	OpAcquire
 	// OpRenew renews Grant: invoke, then ok, fail or info.
 	OpRenew
-	// OpRelease releases Grant: invoke, then ok, fail (the client no longer held the lock)
-	// or info. The client's belief ends at the invoke.
+	// OpRelease releases Grant: invoke, then ok, fail (the client no longer held the lock) or
+	// info. The client stops believing that it holds the lock at the invoke.
 	OpRelease
-	// OpExpire (info): Grant has ended by the client's own clock.
+	// OpExpire (info) records that Grant expired by the client's own clock.
 	OpExpire
-	// OpLost (info): the lock told the client that Grant is lost.
+	// OpLost (info) records that the lock notified the client of the loss of Grant.
 	OpLost
-	// OpCrash (info): the client crashed with all its processes, which ends every belief
-	// and open operation.
+	// OpCrash (info) records that the client crashed. All its processes stop, with their open
+	// operations, and it no longer believes that it holds any lock.
 	OpCrash
-	// OpRead and OpWrite (ok or fail) are accesses to the protected resource, at the instant
-	// at which the resource performed or rejected them. Fenced tells whether the resource
-	// compared tokens. The resource is a counter: Value is what was read or written, and a
-	// write of v follows a read of v-1.
+	// OpRead and OpWrite (ok or fail) access the protected resource, and are recorded at the
+	// instant the resource accepted or rejected them. Fenced says whether it compared tokens. The
+	// resource is a counter: Value is the value read or written, and a write of v follows a read
+	// of v-1.
 	OpRead
 	OpWrite
-	// OpResume (info): the client considers Grant valid again after its OpExpire, because
-	// the lease turned out to be intact.
+	// OpResume (info) records that the client considers Grant valid again after an OpExpire,
+	// because the lease turned out to be intact.
 	OpResume
-	// OpGiveUp (info): the caller of this process's open acquire of Lock gave up: it
+	// OpGiveUp (info) records that the caller abandoned this process's open acquire of Lock: it
 	// cancelled the context, reached its wait limit, or closed the client.
 	OpGiveUp
-	// OpAsk (ok): the client asked its lease of Grant how long it is valid. Value is the
-	// answer in ns of the client's clock; 0 or less means not valid.
+	// OpAsk (ok) queries the remaining validity of Grant. Value is the result in nanoseconds on
+	// the client's clock; 0 or less means not valid.
 	OpAsk
-	// OpInspect asks who holds Lock without requesting it: invoke, then ok (Holder is 1 +
-	// the index of the holder, or 0 if the lock is reported free), fail or info.
+	// OpInspect queries the holder of Lock without acquiring it: invoke, then ok (Holder is 1 +
+	// the holder's client index, or 0 if the lock is reported free), fail or info.
 	OpInspect
-	// OpTamper (info): something other than a client changed or removed the record of Lock.
-	// All current grants may be lost from then on.
+	// OpTamper (info) records that something other than a client modified or deleted the record
+	// of Lock. Any current grant may be lost from then on.
 	OpTamper
-	// OpClose closes the process's client: invoke, then ok, fail or info. It gives up every
-	// open acquire of the client. What it does to the client's grants is recorded as their
-	// releases.
+	// OpClose closes the process's client: invoke, then ok, fail or info. It abandons every open
+	// acquire of the client. Its effect on the client's grants is recorded as releases.
 	OpClose
-	// OpTasks: a closed client without calls in progress has running tasks: invoke, then ok
-	// when the last of them has ended.
+	// OpTasks records that a closed client with no calls in progress still has tasks running:
+	// invoke, then ok when the last one exits.
 	OpTasks
-	// OpLoad (ok): the holder of Grant found Value in the data that the lock keeps. OpStore:
-	// it changed that data to Value: invoke when it told the lock, which stores the data with
-	// one of its next writes, and ok when the lock confirmed that it is stored.
+	// OpLoad (ok) records that the holder of Grant read Value from the data stored with the lock.
 	OpLoad
+	// OpStore sets that data to Value: invoke when the holder passes it to the lock, which
+	// persists it with a later write, and ok when the lock confirms that it is stored.
 	OpStore
 )
 
@@ -77,7 +76,7 @@ func (o Op) String() string {
 	return fmt.Sprintf("op(%d)", uint8(o))
 }
 
-// Phase is the phase of an operation, in Jepsen's terms.
+// Phase is the stage of an operation that an event records: Jepsen's :type.
 type Phase uint8
 
 // The phases.
@@ -114,44 +113,47 @@ func (m Mode) String() string {
 	return "exclusive"
 }
 
-// Events is the events of one run, in the order of true time.
+// Events is the history of one run, ordered by true time (as opposed to any client's clock).
 type Events []Event
 
-// Event is one line of a history.
+// Event is one entry of a history.
 type Event struct {
 	// At is the true time in nanoseconds since the start of the run.
 	At int64
-	// Since is optional. On the ok of an acquire or renew it is the true time at which the
-	// successful request was sent, if that is known to be later than the invoke (a waiting
-	// acquire sends many). The lease counts from it. 0 means the invoke. On the ok of an ask
-	// it is when the question was asked; 0 means At. On a loss it is the last time at which
-	// the holder had certainly not been told, and At the first at which it certainly had;
-	// 0 means that it was told at At.
+	// Since is an optional earlier true time; its meaning depends on the event.
+	//   - On the ok of an acquire or renew: when the successful request was sent, if known to be
+	//     after the invoke (a waiting acquire sends many). The lease starts then. 0 means the
+	//     invoke.
+	//   - On the ok of an ask: when the query began. 0 means At.
+	//   - On a loss: the last time the holder had definitely not been notified; At is the first time
+	//     it definitely had. 0 means that it was notified at At.
 	Since int64
-	// Until is optional, on the info of an acquire or a release: the true time by which the
-	// write was applied, if ever. 0 means unknown: it may be applied up to the end of the
-	// history, but excuses the end of other grants for a limited time only (docs/evidence.md).
-	// Negative means that it will never be applied.
+	// Until is optional on the info of an acquire or release. It is the true time by which the
+	// in-doubt write was applied, if at all. Negative means never applied. 0 means unknown: the
+	// write may be applied at any later time, but excuses the early end of other grants for a
+	// limited time only (docs/evidence.md).
 	Until int64
-	// Client is the index of the client. Process gets a new number after each unknown
-	// outcome and each crash: a process does nothing after an info.
-	Client  int
+	// Client is the index of the client.
+	Client int
+	// Process identifies a sequence of operations of one client. As in Jepsen, the client
+	// continues as a new process after an unknown outcome or a crash.
 	Process int
-	Lock    string
+	// Lock is the name of the lock.
+	Lock string
 	// Token is the fencing token of the grant; 0 if the lock has none.
 	Token uint64
 	// Grant numbers the successful acquires of a run from 1. It is 0 on the invoke and fail
 	// of an acquire, and set on all events that refer to a grant.
 	Grant int64
-	// Holder is set on a failed acquire and on the ok of an inspect: 1 + the index of the
-	// client that the lock named as the holder, or 0 if it named none.
+	// Holder is set on the fail of an acquire and the ok of an inspect. It is 1 + the index of
+	// the client reported as the holder, or 0 if none was reported.
 	Holder int
-	// Value is set for OpRead, OpWrite, OpAsk, OpLoad and OpStore. On an acquire that failed because another
-	// client holds the lock, it is the time, in ns of the client's clock, after which the
-	// lock said that it may be free unless it is renewed. On the ok of a shared acquire that is a
-	// downgrade, it is the token of the exclusive grant that was exchanged for it.
+	// Value is set for OpRead, OpWrite, OpAsk, OpLoad and OpStore. On an acquire that failed
+	// because the lock is held, it is the reported time until the lease expires unless renewed,
+	// in nanoseconds on the client's clock. On the ok of a shared acquire that is a downgrade, it
+	// is the token of the exclusive grant that it replaces.
 	Value int64
-	// Detail is for people. Checkers may quote it, but do not depend on it.
+	// Detail is free text. Checkers may quote it, but no verdict depends on it.
 	Detail string
 	// Requests is set on the return of an acquire, renew or release: the number of requests
 	// that the call sent to the store, or 0 if unknown.
@@ -161,25 +163,25 @@ type Event struct {
 	Phase  Phase
 	Mode   Mode
 	Fenced bool
-	// Held, on the fail of an acquire: it was refused because another client holds the lock.
+	// Held, on the fail of an acquire, means that another client holds the lock.
 	Held bool
-	// Refused, on the fail or info of a call: the store refused a request permanently, for
-	// example for lack of permission, so that retrying is useless.
+	// Refused, on the fail or info of a call, means that the store rejected a request with a
+	// non-retryable error, such as permission denied.
 	Refused bool
-	// Unsure, on the fail of an acquire: one of its writes had no reply, and neither had any
-	// request after it.
+	// Unsure, on the fail of an acquire, means that one of its writes is in doubt: neither that
+	// write nor any later request got a response.
 	Unsure bool
-	// Limit, on a give-up: the acquire reached its wait limit. On the fail or info of an
-	// acquire: the lock gave that as the reason.
+	// Limit, on a give-up, means that the acquire reached its wait limit. On the fail or info of
+	// an acquire it means that the lock gave that as the reason.
 	Limit bool
-	// Try, on the invoke of an acquire: it does not wait if the lock is held.
+	// Try, on the invoke of an acquire, means that it does not wait if the lock is held.
 	Try bool
-	// Renews, on the ok of an acquire: the lock renews this grant automatically. On the
-	// invoke of a renew: this is such an automatic renewal.
+	// Renews, on the ok of an acquire, means that the lock renews the grant automatically. On the
+	// invoke of a renew it marks such an automatic renewal.
 	Renews bool
 }
 
-// String returns the event as one line: when, who, and what happened.
+// String formats the event as one line with its time and client.
 //
 //	39.801s c2 acquired lock-0 (grant 14, token 14)
 func (e Event) String() string {
@@ -189,20 +191,20 @@ func (e Event) String() string {
 	return humanize.Exact(e.At) + " c" + strconv.Itoa(e.Client) + " " + e.Text()
 }
 
-// Text says what happened, without the time and the client.
+// Text describes the event without its time and client.
 func (e *Event) Text() string {
-	text := e.words()
+	text := e.describe()
 	if e.Detail != "" {
 		text += ": " + e.Detail
 	}
 	return text
 }
 
-func (e *Event) words() string {
+func (e *Event) describe() string {
 	grant := "grant " + strconv.FormatInt(e.Grant, 10)
 	switch e.Op {
 	case OpAcquire:
-		return e.acquireWords()
+		return e.describeAcquire()
 	case OpRenew:
 		return e.byPhase("renews "+grant, "renewed "+grant, "failed to renew "+grant+": it no longer holds the lock", "renewal of "+grant)
 	case OpRelease:
@@ -216,7 +218,7 @@ func (e *Event) words() string {
 	case OpCrash:
 		return "crashed"
 	case OpRead, OpWrite:
-		return e.accessWords()
+		return e.describeAccess()
 	case OpGiveUp:
 		return "gave up waiting for " + e.Lock
 	case OpAsk:
@@ -243,7 +245,7 @@ func (e *Event) words() string {
 	return fmt.Sprintf("%v %v %s", e.Op, e.Phase, e.Lock)
 }
 
-func (e *Event) acquireWords() string {
+func (e *Event) describeAcquire() string {
 	name := e.Lock
 	if e.Mode == Shared {
 		name += ", shared"
@@ -259,8 +261,8 @@ func (e *Event) acquireWords() string {
 	return e.byPhase("requests "+name, granted+")", refused, "acquire of "+name)
 }
 
-// accessWords describes an access to the protected resource.
-func (e *Event) accessWords() string {
+// describeAccess describes an access to the protected resource.
+func (e *Event) describeAccess() string {
 	with := "grant " + strconv.FormatInt(e.Grant, 10)
 	if e.Token != 0 {
 		with = "token " + strconv.FormatUint(e.Token, 10)
@@ -277,8 +279,8 @@ func (e *Event) accessWords() string {
 	return fmt.Sprintf("wrote %d (%s)", e.Value, with)
 }
 
-// byPhase returns the words for the event's phase. what names the operation if its
-// outcome is unknown.
+// byPhase selects the text for the event's phase. what names the operation if its outcome is
+// unknown.
 func (e *Event) byPhase(invoke, ok, fail, what string) string {
 	switch e.Phase {
 	case Invoke:
@@ -304,7 +306,8 @@ const MaxClients = 1 << 20
 // maxLockLen is the maximum length of a lock name in bytes.
 const maxLockLen = 1 << 10
 
-// Validate validates a single event.
+// Validate returns an error if a field of e is out of range or not allowed for its operation and
+// phase. linearizability.Validate checks a whole history.
 func (e *Event) Validate() error {
 	switch {
 	case e.At < 0 || e.At > maxTime:
@@ -333,7 +336,7 @@ func (e *Event) Validate() error {
 	if err := e.checkPhase(); err != nil {
 		return err
 	}
-	return e.checkBounds()
+	return e.checkOptional()
 }
 
 func (e *Event) checkPhase() error {
@@ -356,9 +359,9 @@ func (e *Event) checkPhase() error {
 		if e.Phase != Info {
 			return fmt.Errorf("%v %v: it can only be info", e.Op, e.Phase)
 		}
-		return e.checkGrantless()
+		return e.checkNoGrant()
 	case OpInspect, OpClose, OpTasks:
-		return e.checkGrantless()
+		return e.checkNoGrant()
 	case OpAsk, OpLoad:
 		if e.Phase != OK {
 			return fmt.Errorf("%v %v: it can only be ok", e.Op, e.Phase)
@@ -380,8 +383,8 @@ func (e *Event) checkPhase() error {
 	return nil
 }
 
-// checkBounds checks the fields that only some events may have.
-func (e *Event) checkBounds() error {
+// checkOptional checks the fields that only some events may set.
+func (e *Event) checkOptional() error {
 	if e.Holder != 0 && (e.Op != OpAcquire || e.Phase != Fail) && (e.Op != OpInspect || e.Phase != OK) {
 		return fmt.Errorf("%v %v names a holder: only a failed acquire and the ok of an inspect can", e.Op, e.Phase)
 	}
@@ -422,8 +425,8 @@ func (e *Event) checkBounds() error {
 	return nil
 }
 
-// checkGrantless returns an error if an event has a grant but must not.
-func (e *Event) checkGrantless() error {
+// checkNoGrant returns an error if an event other than a crash has a grant.
+func (e *Event) checkNoGrant() error {
 	if e.Grant > 0 && e.Op != OpCrash {
 		return fmt.Errorf("%v %v with grant %d: it must not have one", e.Op, e.Phase, e.Grant)
 	}

@@ -128,14 +128,14 @@ func TestEventString(t *testing.T) {
 	}
 }
 
-func TestNames(t *testing.T) {
+func TestConstantStrings(t *testing.T) {
 	got := fmt.Sprint(history.OpStore, history.OpStore+1, history.Info, history.Info+1, history.Exclusive, history.Shared, history.ReleaseProvesHeld, history.ReleaseProvesHeld+1)
 	if want := "store op(18) info phase(5) exclusive shared held proof(3)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
-func TestEventsReadAsSentences(t *testing.T) {
+func TestEventStringByPhase(t *testing.T) {
 	const at = 39_801_000_000
 	for _, c := range []struct {
 		e    history.Event
@@ -162,11 +162,11 @@ func TestEventsReadAsSentences(t *testing.T) {
 	}
 }
 
-func TestEveryOperationHasWordsOfItsOwn(t *testing.T) {
+func TestEventTextCoversEveryOp(t *testing.T) {
 	for op := history.OpAcquire; op <= history.OpClose; op++ {
 		e := history.Event{Op: op, Phase: history.Info, Lock: "job"}
 		if text := e.Text(); text == fmt.Sprintf("%v %v %s", e.Op, e.Phase, e.Lock) {
-			t.Errorf("%v has none", op)
+			t.Errorf("%v has no text", op)
 		}
 	}
 }

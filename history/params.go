@@ -8,58 +8,59 @@ import (
 	"time"
 )
 
-// AllClients is the Client of an interval that applies to all clients.
+// AllClients is the Client of an Interval that applies to every client.
 const AllClients = -1
 
-// Params are the facts about a run, other than events, that a verdict depends on. With the
-// zero value, leases never expire, and properties that need a missing number are n/a.
+// Params are the inputs of a verdict other than the events. With the zero value, leases never
+// expire, and properties that need an unset field are n/a.
 type Params struct {
-	// TTL is the length of a lease. 0: a grant never expires.
+	// TTL is the lease duration. 0 means that grants never expire.
 	TTL time.Duration
-	// MaxClockDriftPPM is the greatest error of a clock's rate that the lock must tolerate,
-	// in parts per million.
+	// MaxClockDriftPPM is the largest clock rate error that the lock must tolerate, in parts per
+	// million.
 	MaxClockDriftPPM int64
-	// Promises are what the lock is judged by.
+	// Promises are the guarantees that the lock is checked against.
 	Promises Promises
-	// HealAt and End are true times since the start of the run: from HealAt on no fault is
-	// active, and at End recording stopped. End 0: the last event.
+	// HealAt and End are true times since the start of the run. No fault is active from HealAt
+	// on, and recording stopped at End. End 0 means the time of the last event.
 	HealAt time.Duration
 	End    time.Duration
-	// LivenessTTLs is how long a requested lock may go without a grant after HealAt, in
-	// multiples of TTL. 0: the bound is derived from RoundTrip and PollEvery, if set.
+	// LivenessTTLs is how long a requested lock may go without a grant after HealAt, in multiples
+	// of TTL. If 0, the bound is derived from RoundTrip and PollEvery, if set.
 	LivenessTTLs int
-	// RoundTrip is the longest round trip to the store without faults, and PollEvery the
-	// longest time between two reads of a waiting contender.
+	// RoundTrip is the longest round trip to the store without faults, and PollEvery the longest
+	// interval between two reads by a waiter.
 	RoundTrip time.Duration
 	PollEvery time.Duration
-	// NoticeSlack is how late a running holder may be told that its lease has ended.
+	// NoticeSlack is how late a running holder may be notified that its lease has ended.
 	NoticeSlack time.Duration
-	// Clients is how many clients there are. 0: unknown.
+	// Clients is the number of clients, or 0 if unknown.
 	Clients int
-	// Faulty lists when clients were stopped (paused or suspended).
+	// Faulty lists the intervals in which a client was paused or suspended.
 	Faulty []Interval
-	// Disturbed lists when a fault or its aftermath may have kept a client from the store;
-	// Client -1 stands for all clients. If empty, all were disturbed up to HealAt.
+	// Disturbed lists the intervals in which a fault or its aftermath may have cut a client off
+	// from the store; Client may be AllClients. If empty, every client counts as disturbed until
+	// HealAt.
 	Disturbed []Interval
-	// Stalls are the times in which the host was stalled, and with it every client and
-	// timer. Lateness is the longest delay of a timer or goroutine outside of them. Both
-	// extend every bound.
+	// Stalls lists the intervals in which the host stalled, and with it every client and timer.
+	// Lateness is the longest scheduling delay of a timer or goroutine outside those intervals.
+	// Both extend every deadline.
 	Stalls   []Stall
 	Lateness time.Duration
-	// StoreContractBroken: faults made the store break its contract, so every property may
-	// fail for any lock.
+	// StoreContractBroken means that faults made the store violate its own guarantees, so any
+	// lock may violate any property.
 	StoreContractBroken bool
 }
 
-// Interval is a part of the run that concerns one client: From included, To excluded, both
-// true times since the start of the run.
+// Interval is the half-open interval [From, To) of one client, in true time since the start of
+// the run.
 type Interval struct {
 	Client   int
 	From, To time.Duration
 }
 
-// Stall is a part of the run in which the host was stalled: From included, To excluded, both
-// true times since the start of the run.
+// Stall is a half-open interval [From, To) in which the host stalled, in true time since the
+// start of the run.
 type Stall struct {
 	From, To time.Duration
 }
@@ -74,10 +75,11 @@ func scalePPM(d, ppm int64) int64 {
 	return d/1e6*ppm + (d%1e6*ppm+1e6-1)/1e6
 }
 
-// maxTime is the maximum of all times and durations of a history, about 36 years. Sums of a
-// few of them cannot overflow.
+// maxTime bounds every time and duration in a history (about 36 years), so that sums of a few
+// cannot overflow.
 const maxTime = int64(1) << 60
 
+// Validate returns an error if a parameter or promise is out of range.
 func (p *Params) Validate() error {
 	for _, d := range []struct {
 		name string
@@ -118,70 +120,70 @@ func (p *Params) Validate() error {
 	return p.Promises.Validate()
 }
 
-// span is a duration that is written as "10s" in JSON.
-type span time.Duration
+// duration is a time.Duration that is encoded as a JSON string, such as "10s".
+type duration time.Duration
 
-func (s span) MarshalText() ([]byte, error) { return []byte(time.Duration(s).String()), nil }
+func (s duration) MarshalText() ([]byte, error) { return []byte(time.Duration(s).String()), nil }
 
-func (s *span) UnmarshalText(b []byte) error {
+func (s *duration) UnmarshalText(b []byte) error {
 	d, err := time.ParseDuration(string(b))
-	*s = span(d)
+	*s = duration(d)
 	return err
 }
 
 type intervalJSON struct {
-	Client int  `json:"client"`
-	From   span `json:"from"`
-	To     span `json:"to"`
+	Client int      `json:"client"`
+	From   duration `json:"from"`
+	To     duration `json:"to"`
 }
 
 type stallJSON struct {
-	From span `json:"from"`
-	To   span `json:"to"`
+	From duration `json:"from"`
+	To   duration `json:"to"`
 }
 
 // paramsJSON is Params as written in a header line.
 type paramsJSON struct {
-	TTL                 span           `json:"ttl,omitzero"`
+	TTL                 duration       `json:"ttl,omitzero"`
 	MaxClockDriftPPM    int64          `json:"max_clock_drift_ppm,omitempty"`
-	HealAt              span           `json:"heal_at,omitzero"`
-	End                 span           `json:"end,omitzero"`
+	HealAt              duration       `json:"heal_at,omitzero"`
+	End                 duration       `json:"end,omitzero"`
 	LivenessTTLs        int            `json:"liveness_ttls,omitempty"`
-	RoundTrip           span           `json:"round_trip,omitzero"`
-	PollEvery           span           `json:"poll_every,omitzero"`
-	NoticeSlack         span           `json:"notice_slack,omitzero"`
+	RoundTrip           duration       `json:"round_trip,omitzero"`
+	PollEvery           duration       `json:"poll_every,omitzero"`
+	NoticeSlack         duration       `json:"notice_slack,omitzero"`
 	Clients             int            `json:"clients,omitempty"`
 	Faulty              []intervalJSON `json:"faulty,omitempty"`
 	Disturbed           []intervalJSON `json:"disturbed,omitempty"`
 	Stalls              []stallJSON    `json:"stalls,omitempty"`
-	Lateness            span           `json:"lateness,omitzero"`
+	Lateness            duration       `json:"lateness,omitzero"`
 	StoreContractBroken bool           `json:"store_contract_broken,omitempty"`
 	Promises            *promisesJSON  `json:"promises,omitempty"`
-	// Fields of headers without promises. They are read, but not written.
+	// Legacy fields of headers without promises. They are read but never written.
 	PromisesNotice bool `json:"promises_notice,omitempty"`
 	Tokens         bool `json:"tokens,omitempty"`
 }
 
 func (p Params) toJSON() paramsJSON {
 	j := paramsJSON{
-		TTL: span(p.TTL), MaxClockDriftPPM: p.MaxClockDriftPPM, HealAt: span(p.HealAt), End: span(p.End),
-		LivenessTTLs: p.LivenessTTLs, RoundTrip: span(p.RoundTrip), PollEvery: span(p.PollEvery),
-		NoticeSlack: span(p.NoticeSlack), Lateness: span(p.Lateness), Clients: p.Clients,
+		TTL: duration(p.TTL), MaxClockDriftPPM: p.MaxClockDriftPPM, HealAt: duration(p.HealAt), End: duration(p.End),
+		LivenessTTLs: p.LivenessTTLs, RoundTrip: duration(p.RoundTrip), PollEvery: duration(p.PollEvery),
+		NoticeSlack: duration(p.NoticeSlack), Lateness: duration(p.Lateness), Clients: p.Clients,
 		StoreContractBroken: p.StoreContractBroken, Promises: p.Promises.toJSON(),
 	}
 	for _, f := range p.Faulty {
-		j.Faulty = append(j.Faulty, intervalJSON{Client: f.Client, From: span(f.From), To: span(f.To)})
+		j.Faulty = append(j.Faulty, intervalJSON{Client: f.Client, From: duration(f.From), To: duration(f.To)})
 	}
 	for _, f := range p.Disturbed {
-		j.Disturbed = append(j.Disturbed, intervalJSON{Client: f.Client, From: span(f.From), To: span(f.To)})
+		j.Disturbed = append(j.Disturbed, intervalJSON{Client: f.Client, From: duration(f.From), To: duration(f.To)})
 	}
 	for _, s := range p.Stalls {
-		j.Stalls = append(j.Stalls, stallJSON{span(s.From), span(s.To)})
+		j.Stalls = append(j.Stalls, stallJSON{duration(s.From), duration(s.To)})
 	}
 	return j
 }
 
-// check refuses a header that has promises and the old fields for them.
+// check rejects a header that has both promises and the legacy fields.
 func (j *paramsJSON) check() error {
 	if j.Promises != nil && (j.PromisesNotice || j.Tokens) {
 		return errors.New("promises_notice and tokens belong inside promises")
@@ -230,11 +232,12 @@ func (p *Params) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Set sets one field by its name in the header of a history file, as in ttl=10s,
-// notice_slack=500ms, promises.tokens=true or promises.requests.acquire=3.
+// Set sets a field by its name in the file header, as in ttl=10s, notice_slack=500ms,
+// promises.tokens=true or promises.requests.acquire=3.
 //
-// ShortestLease and ShortestBelief follow a change of ttl or max_clock_drift_ppm if they were
-// those of LeasePromises, or Forever for a lock that now has a ttl. Other promises are kept.
+// Setting ttl or max_clock_drift_ppm also updates ShortestLease and ShortestBelief if they had
+// the values of LeasePromises, or were Forever and the lock now has a ttl. Other promises are
+// unchanged.
 func (p *Params) Set(name, value string) error {
 	fields, err := toMap(p.toJSON())
 	if err != nil {
@@ -255,7 +258,7 @@ func (p *Params) Set(name, value string) error {
 		return err
 	}
 	var j paramsJSON
-	if err := strictJSON(text, &j); err != nil {
+	if err := unmarshalStrict(text, &j); err != nil {
 		return fmt.Errorf("%s=%s: %w", name, value, err)
 	}
 	changed := j.params()
@@ -285,7 +288,7 @@ func toMap(v any) (map[string]any, error) {
 	return m, json.Unmarshal(text, &m)
 }
 
-// literal returns a number or boolean if text is one, and otherwise the text.
+// literal parses text as a JSON number or boolean, and otherwise returns it as a string.
 func literal(text string) any {
 	var v any
 	if json.Unmarshal([]byte(text), &v) == nil {

@@ -29,7 +29,7 @@ func TestParamsJSON(t *testing.T) {
 		t.Errorf("%s became %+v, error %v", b, promises, err)
 	}
 	if b, _ := json.Marshal(history.Promises{}); string(b) != `{"release":"nothing"}` {
-		t.Errorf("no promises are %s", b)
+		t.Errorf("zero Promises encode as %s", b)
 	}
 	for text, into := range map[string]any{
 		`{"ttl":"soon"}`: &got, `{"promises":{},"tokens":true}`: &got, `{"promises":{},"promises_notice":true}`: &got,
@@ -44,7 +44,7 @@ func TestParamsJSON(t *testing.T) {
 	}
 }
 
-func TestParamsAreSetByTheirNames(t *testing.T) {
+func TestSet(t *testing.T) {
 	p := history.Params{Promises: history.LeasePromises(0, 0)}
 	p.Promises.Tokens = true
 	for _, s := range []string{
@@ -85,7 +85,7 @@ func TestSetKeepsOtherPromises(t *testing.T) {
 	}
 }
 
-func TestParamsThatCannotBeAreRefusedByName(t *testing.T) {
+func TestSetErrors(t *testing.T) {
 	for _, c := range []struct{ name, value, want string }{
 		{"tt", "10s", `unknown field "tt"`},
 		{"ttl", "10", "ttl=10"},
@@ -102,7 +102,7 @@ func TestParamsThatCannotBeAreRefusedByName(t *testing.T) {
 			t.Errorf("%s=%s: error %v, want one with %q", c.name, c.value, err, c.want)
 		}
 		if p.TTL != time.Second || p.Promises != (history.Promises{}) {
-			t.Errorf("%s=%s: refused, and left %+v", c.name, c.value, p)
+			t.Errorf("%s=%s: rejected, but params are now %+v", c.name, c.value, p)
 		}
 	}
 }

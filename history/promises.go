@@ -13,96 +13,96 @@ import (
 // ReleaseProof is what a successful release proves.
 type ReleaseProof uint8
 
-// The proofs.
+// The proofs, from weakest to strongest.
 const (
-	// ReleaseProvesNothing: a release may also return nil if the lease was lost long before,
-	// or if the request never reached the store.
+	// ReleaseProvesNothing means that a release may succeed even if the lease was lost long
+	// before, or the request never reached the store.
 	ReleaseProvesNothing ReleaseProof = iota
-	// ReleaseProvesGone: the grant no longer holds the lock. It may have been lost before
-	// the release.
+	// ReleaseProvesGone means that the grant no longer holds the lock. It may have been lost
+	// before the release.
 	ReleaseProvesGone
-	// ReleaseProvesHeld: the grant held the lock until this release.
+	// ReleaseProvesHeld means that the grant held the lock until the release.
 	ReleaseProvesHeld
 )
 
-// Promises are what a lock under test guarantees, and so what it is judged by: a property
-// for which it promises nothing is n/a. The zero value promises only mutual exclusion.
-// Durations are in true time and apply to a holder that is running.
+// Promises are the guarantees that a lock under test claims, and is checked against. A property
+// that it does not promise is n/a. The zero value promises only mutual exclusion. Durations are
+// in true time and apply to a holder that is running.
 type Promises struct {
-	// Holders is how many clients can hold the lock at once, and no more: a semaphore has several
-	// places. All clients in shared mode share one. 0 means 1. Properties that are about a single
-	// holder are n/a if there can be more.
+	// Holders is the maximum number of concurrent holders: the permits of a semaphore. All shared
+	// holders together take one permit. 0 means 1. Properties that assume a single holder are n/a
+	// if it is greater than 1.
 	Holders int
-	// ShortestLease is the minimum time for which a grant excludes others after the last
-	// request that extended it was sent, unless its holder releases it. 0: a lease may end
-	// at any time. Forever: a grant never expires.
+	// ShortestLease is the minimum time for which an unreleased grant excludes others, measured
+	// from when the last request that extended it was sent. 0 means that a lease may end at any
+	// time, Forever that it never expires.
 	ShortestLease time.Duration
-	// ShortestBelief is the minimum time after that request before a running holder considers
-	// its lease expired by its own clock. What it reports about the lease before then comes
-	// from the store. 0: it may do so at any time.
+	// ShortestBelief is the minimum time, measured from the same request, before a running holder
+	// considers its lease expired by its own clock. Any loss reported earlier must come from the
+	// store. 0 means no minimum.
 	ShortestBelief time.Duration
 	// Release is what a successful release proves.
 	Release ReleaseProof
-	// NoRetake: a client is never granted a lock that it holds. Without it, a client may be
-	// granted its own lease again, and the release of either grant may end both.
+	// NoRetake promises that a client is never granted a lock that it already holds. Without it,
+	// a client may reacquire its own lease, and releasing either grant may end both.
 	NoRetake bool
-	// EndIsFinal: a lease that has ended for its holder never becomes valid again. Without
-	// it, a holder may continue if its lease turns out to be intact.
+	// EndIsFinal promises that a lease that has ended for its holder never becomes valid again.
+	// Without it, a holder may resume if its lease turns out to be intact.
 	EndIsFinal bool
-	// LossNotice: a holder is told of every loss, even if its lease has no end of validity.
+	// LossNotice promises that a holder is notified of every loss, even if its lease has no local
+	// expiry.
 	LossNotice bool
-	// Tokens: grants have fencing tokens that increase with every grant.
+	// Tokens promises fencing tokens that increase with every grant.
 	Tokens bool
-	// KeepsTrying: a waiting acquire fails only if its caller gives up or the store refuses
-	// a request permanently.
+	// KeepsTrying promises that a waiting acquire fails only if its caller gives up or the store
+	// returns a non-retryable error.
 	KeepsTrying bool
-	// GrantsFree: a free lock is never refused.
+	// GrantsFree promises that a free lock is never refused as held.
 	GrantsFree bool
-	// CallLimit is the longest duration of a release, a renewal and a close, and of an
-	// acquire after its caller gave up. 0: no limit.
+	// CallLimit is the maximum duration of a release, renewal or close, and of an acquire after
+	// its caller gave up. 0 means no limit.
 	CallLimit time.Duration
-	// RenewEvery is the longest time between renewals that a running client sends for a lease
-	// that is renewed automatically. 0: no limit.
+	// RenewEvery is the maximum interval between a running client's renewals of an automatically
+	// renewed lease. 0 means no limit.
 	RenewEvery time.Duration
-	// WaitGrants is the maximum number of grants of a lock to other clients while one client
-	// waits for it without faults. 0: no limit.
+	// WaitGrants is the maximum number of grants to other clients while one client waits, in the
+	// absence of faults. 0 means no limit.
 	WaitGrants int
-	// FairAfter: an undisturbed client that waits for a lock is not passed by an acquire that
-	// began this much later. 0: anybody may be granted a lock first.
+	// FairAfter promises that an undisturbed waiter is not overtaken by an acquire that began at
+	// least this much later. 0 means no fairness.
 	FairAfter time.Duration
-	// RenewalOff: a lease can be acquired without renewal, and then ends by its holder's own
-	// clock. Without it, the workload lets no lease expire.
+	// RenewalOff promises that a lease can be acquired without automatic renewal, and then
+	// expires by its holder's clock. Without it, the workload lets no lease expire.
 	RenewalOff bool
-	// FencedOnly weakens mutual exclusion: a holder that was cut off may learn of its loss
-	// late, and consider its lease valid while another client holds the lock. This is the
-	// case, for example, if holders rely on notices and not on a clock. Overlapping beliefs are
-	// shown, but are no violation. It needs Tokens, as then only a resource that compares them is
-	// protected, or a ShortestLease, for which at least the store grants the lock to nobody else.
+	// FencedOnly weakens mutual exclusion: a partitioned holder may learn of its loss late, and
+	// consider its lease valid while another client holds the lock, for example if it relies on
+	// notifications instead of a clock. Such overlaps are reported but do not affect the verdict.
+	// It requires Tokens, which protect a resource that compares them, or a ShortestLease, during
+	// which the store grants the lock to no other client.
 	FencedOnly bool
-	// Requests are the maximum numbers of requests per call. Zero fields: no limit.
+	// Requests limits the number of requests per call. A zero field means no limit.
 	Requests RequestBudget
-	// HandOff is the longest time for which an undisturbed client waits for a free lock. It
-	// counts from the release, or from when another client gave up its own acquire. 0: no
-	// limit.
+	// HandOff is the maximum time an undisturbed client waits for a free lock, measured from the
+	// release or from when another client abandoned its acquire. 0 means no limit.
 	HandOff time.Duration
-	// Exact: refused acquires and inspects report the holder with its token and the longest
-	// time for which it can hold the lock, and a lease reports its remaining validity.
-	// Without it, these answers may be missing or rounded.
+	// Exact promises that refused acquires and inspects report the holder, its token and an upper
+	// bound on its remaining lease, and that a lease reports its remaining validity. Without it,
+	// these may be missing or rounded.
 	Exact bool
-	// TasksEnd is the longest time for which tasks of a closed client keep running after all
-	// of its calls have returned. 0: no limit.
+	// TasksEnd is the maximum time that a closed client's tasks keep running after all its calls
+	// have returned. 0 means no limit.
 	TasksEnd time.Duration
 }
 
 // RequestBudget is the maximum number of requests of undisturbed calls.
 type RequestBudget struct {
-	// Acquire applies to an acquire that need not wait, Renew and Release to one call each.
+	// Acquire applies to an uncontended acquire, Renew and Release to one call each.
 	Acquire, Renew, Release int
 	// Wait is the number of additional requests of a waiting acquire for each grant to
 	// another client and each poll interval.
 	Wait int
 	// Contention is the number of additional requests of a renewal or release for each other
-	// grant or acquire of the lock since one lease before, whose write may be in its way.
+	// grant or acquire of the lock within the preceding TTL, whose write may conflict with it.
 	Contention int
 }
 
@@ -137,6 +137,7 @@ func (r *ReleaseProof) UnmarshalText(b []byte) error {
 	return fmt.Errorf("release proves %q: it must be nothing, gone or held", b)
 }
 
+// Validate returns an error if a promise is out of range or contradicts another.
 func (p *Promises) Validate() error {
 	for _, d := range []struct {
 		name string
@@ -177,8 +178,8 @@ func (p *Promises) Validate() error {
 // promisesJSON is Promises as written in a header line.
 type promisesJSON struct {
 	Holders        int          `json:"holders,omitempty"`
-	ShortestLease  span         `json:"shortest_lease,omitzero"`
-	ShortestBelief span         `json:"shortest_belief,omitzero"`
+	ShortestLease  duration     `json:"shortest_lease,omitzero"`
+	ShortestBelief duration     `json:"shortest_belief,omitzero"`
 	Release        ReleaseProof `json:"release"`
 	NoRetake       bool         `json:"no_retake,omitempty"`
 	EndIsFinal     bool         `json:"end_is_final,omitempty"`
@@ -186,16 +187,16 @@ type promisesJSON struct {
 	Tokens         bool         `json:"tokens,omitempty"`
 	KeepsTrying    bool         `json:"keeps_trying,omitempty"`
 	GrantsFree     bool         `json:"grants_free,omitempty"`
-	CallLimit      span         `json:"call_limit,omitzero"`
-	RenewEvery     span         `json:"renew_every,omitzero"`
+	CallLimit      duration     `json:"call_limit,omitzero"`
+	RenewEvery     duration     `json:"renew_every,omitzero"`
 	WaitGrants     int          `json:"wait_grants,omitempty"`
-	FairAfter      span         `json:"fair_after,omitzero"`
+	FairAfter      duration     `json:"fair_after,omitzero"`
 	RenewalOff     bool         `json:"renewal_off,omitempty"`
 	FencedOnly     bool         `json:"fenced_only,omitempty"`
 	Requests       *budgetJSON  `json:"requests,omitempty"`
-	HandOff        span         `json:"hand_off,omitzero"`
+	HandOff        duration     `json:"hand_off,omitzero"`
 	Exact          bool         `json:"exact,omitempty"`
-	TasksEnd       span         `json:"tasks_end,omitzero"`
+	TasksEnd       duration     `json:"tasks_end,omitzero"`
 }
 
 type budgetJSON struct {
@@ -209,11 +210,11 @@ type budgetJSON struct {
 
 func (p Promises) toJSON() *promisesJSON {
 	j := &promisesJSON{
-		Holders: p.Holders, ShortestLease: span(p.ShortestLease), ShortestBelief: span(p.ShortestBelief), Release: p.Release,
+		Holders: p.Holders, ShortestLease: duration(p.ShortestLease), ShortestBelief: duration(p.ShortestBelief), Release: p.Release,
 		NoRetake: p.NoRetake, EndIsFinal: p.EndIsFinal, LossNotice: p.LossNotice, Tokens: p.Tokens,
-		KeepsTrying: p.KeepsTrying, GrantsFree: p.GrantsFree, CallLimit: span(p.CallLimit),
-		RenewEvery: span(p.RenewEvery), WaitGrants: p.WaitGrants, RenewalOff: p.RenewalOff, FencedOnly: p.FencedOnly,
-		FairAfter: span(p.FairAfter), HandOff: span(p.HandOff), TasksEnd: span(p.TasksEnd), Exact: p.Exact,
+		KeepsTrying: p.KeepsTrying, GrantsFree: p.GrantsFree, CallLimit: duration(p.CallLimit),
+		RenewEvery: duration(p.RenewEvery), WaitGrants: p.WaitGrants, RenewalOff: p.RenewalOff, FencedOnly: p.FencedOnly,
+		FairAfter: duration(p.FairAfter), HandOff: duration(p.HandOff), TasksEnd: duration(p.TasksEnd), Exact: p.Exact,
 	}
 	if p.Requests != (RequestBudget{}) {
 		b := budgetJSON(p.Requests)
@@ -239,19 +240,19 @@ func (j *promisesJSON) promises() Promises {
 // MarshalJSON writes the promises as in the header of a history.
 func (p Promises) MarshalJSON() ([]byte, error) { return json.Marshal(p.toJSON()) }
 
-// UnmarshalJSON reads what MarshalJSON writes, and checks it.
+// UnmarshalJSON reads what MarshalJSON writes, and validates it.
 func (p *Promises) UnmarshalJSON(b []byte) error {
 	var j promisesJSON
-	if err := strictJSON(b, &j); err != nil {
+	if err := unmarshalStrict(b, &j); err != nil {
 		return err
 	}
 	*p = j.promises()
 	return p.Validate()
 }
 
-// LeasePromises returns the promises of a simple lease lock on clocks whose rates are wrong
-// by at most driftPPM: a contender waits for ttl on its own clock, a holder believes for ttl
-// x (1 - drift) on its own, and answers come from the store. They apply to a header without
+// LeasePromises returns the promises of a simple lease lock whose clocks drift by at most
+// driftPPM: a contender waits for ttl on its own clock, a holder trusts its lease for ttl x (1 -
+// drift) on its own, and responses come from the store. They are the default for a header without
 // promises.
 func LeasePromises(ttl time.Duration, driftPPM int64) Promises {
 	if ttl == 0 {
@@ -262,7 +263,7 @@ func LeasePromises(ttl time.Duration, driftPPM int64) Promises {
 		Release: ReleaseProvesHeld, NoRetake: true, EndIsFinal: true}
 }
 
-// String lists the promises for people.
+// String returns the promises as a comma-separated list in English.
 func (p Promises) String() string {
 	all := []string{"mutual exclusion"}
 	switch {
@@ -273,33 +274,33 @@ func (p Promises) String() string {
 	case p.FencedOnly:
 		all[0] = "no mutual exclusion of holders that learn late of their loss"
 	}
-	say := func(is bool, format string, args ...any) {
-		if is {
+	add := func(promised bool, format string, args ...any) {
+		if promised {
 			all = append(all, fmt.Sprintf(format, args...))
 		}
 	}
-	lasting := p.ShortestLease < Forever
-	say(p.ShortestLease > 0 && lasting, "leases of %s at the least", humanize.Time(int64(p.ShortestLease)))
-	say(!lasting, "grants that do not end by themselves")
-	say(p.ShortestBelief > 0 && p.ShortestBelief < Forever, "belief of %s at the least", humanize.Time(int64(p.ShortestBelief)))
-	say(p.Release == ReleaseProvesHeld, "a release that succeeds proves that the lock was held")
-	say(p.Release == ReleaseProvesGone, "a release that succeeds proves that the grant is over")
-	say(p.NoRetake, "no grant to a client that holds the lock")
-	say(p.EndIsFinal, "no belief that comes back")
-	say(p.LossNotice, "notice of every loss")
-	say(p.Tokens, "fencing tokens")
-	say(p.KeepsTrying, "waiting until granted or given up")
-	say(p.GrantsFree, "a free lock is not refused")
-	say(p.RenewalOff, "leases without renewal")
-	say(p.CallLimit > 0, "calls that end within %s", humanize.Time(int64(p.CallLimit)))
-	say(p.RenewEvery > 0, "a renewal every %s", humanize.Time(int64(p.RenewEvery)))
-	say(p.WaitGrants > 0, "at most %s to others while one waits", humanize.Counted(p.WaitGrants, "grant"))
-	say(p.FairAfter > 0, "no waiting client passed by one who came %s later", humanize.Time(int64(p.FairAfter)))
-	say(p.HandOff > 0, "a free lock granted to who waits within %s", humanize.Time(int64(p.HandOff)))
-	say(p.Exact, "exact answers about leases")
-	say(p.TasksEnd > 0, "no task left %s after a close", humanize.Time(int64(p.TasksEnd)))
+	expires := p.ShortestLease < Forever
+	add(p.ShortestLease > 0 && expires, "leases of %s at the least", humanize.Time(int64(p.ShortestLease)))
+	add(!expires, "grants that do not end by themselves")
+	add(p.ShortestBelief > 0 && p.ShortestBelief < Forever, "belief of %s at the least", humanize.Time(int64(p.ShortestBelief)))
+	add(p.Release == ReleaseProvesHeld, "a release that succeeds proves that the lock was held")
+	add(p.Release == ReleaseProvesGone, "a release that succeeds proves that the grant is over")
+	add(p.NoRetake, "no grant to a client that holds the lock")
+	add(p.EndIsFinal, "no belief that comes back")
+	add(p.LossNotice, "notice of every loss")
+	add(p.Tokens, "fencing tokens")
+	add(p.KeepsTrying, "waiting until granted or given up")
+	add(p.GrantsFree, "a free lock is not refused")
+	add(p.RenewalOff, "leases without renewal")
+	add(p.CallLimit > 0, "calls that end within %s", humanize.Time(int64(p.CallLimit)))
+	add(p.RenewEvery > 0, "a renewal every %s", humanize.Time(int64(p.RenewEvery)))
+	add(p.WaitGrants > 0, "at most %s to others while one waits", humanize.Counted(p.WaitGrants, "grant"))
+	add(p.FairAfter > 0, "no waiting client passed by one who came %s later", humanize.Time(int64(p.FairAfter)))
+	add(p.HandOff > 0, "a free lock granted to who waits within %s", humanize.Time(int64(p.HandOff)))
+	add(p.Exact, "exact answers about leases")
+	add(p.TasksEnd > 0, "no task left %s after a close", humanize.Time(int64(p.TasksEnd)))
 	if b := p.Requests; b != (RequestBudget{}) {
-		say(true, "requests within acquire %d, renew %d, release %d, wait %d, contention %d", b.Acquire, b.Renew, b.Release, b.Wait, b.Contention)
+		add(true, "requests within acquire %d, renew %d, release %d, wait %d, contention %d", b.Acquire, b.Renew, b.Release, b.Wait, b.Contention)
 	}
 	return strings.Join(all, ", ")
 }

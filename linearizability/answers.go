@@ -9,9 +9,8 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// validAnswers compares what a lease says about its validity with its holder's belief: a
-// lease is valid exactly as long as the belief lasts. A loss may be recorded up to
-// NoticeSlack after the lease itself knows of it.
+// validAnswers checks that a lease reports itself valid exactly as long as its holder believes
+// that it is. A loss may be recorded up to NoticeSlack after the lease reports it.
 //
 //	belief  |==================|
 //	ask          no (wrong)        yes (wrong)
@@ -19,10 +18,10 @@ func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	asked, count := 0, 0
 	property := Property{}
-	stands := x.standings(p)
+	tracker := x.newValidityTracker(p)
 	for i := range x.h {
 		e := &x.h[i]
-		stands.follow(e)
+		tracker.observe(e)
 		if e.Op != history.OpAsk {
 			continue
 		}
@@ -37,10 +36,10 @@ func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 		if e.Value > 0 {
 			wrong = x.validAfterEnd(i, at, g, since)
 		} else {
-			wrong = x.invalidWithin(i, at, g, since, int64(p.NoticeSlack))
+			wrong = x.invalidWhileHeld(i, at, g, since, int64(p.NoticeSlack))
 		}
 		if wrong.Verdict != Violation {
-			wrong = stands.judge(i, at, since)
+			wrong = tracker.check(i, at, since)
 		}
 		if wrong.Verdict != Violation {
 			continue
@@ -63,19 +62,19 @@ func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 	return property
 }
 
-// validAfterEnd judges the answer of event i, which was asked for at since, that a lease is
-// valid. A released lease ends when the release returns.
+// validAfterEnd checks event i, a query begun at since that reported the lease valid. A released
+// lease ends when the release returns.
 func (x *index) validAfterEnd(i int, at int32, g *grant, since int64) Property {
-	end, endAt := g.beliefEnd, g.endAt
+	end, endAt := g.beliefEnd, g.endEvent
 	if g.endOp == history.OpRelease {
 		if end = never; g.releasePhase != history.Invoke {
 			end = g.released
 		}
 	}
-	if since < g.believes { // asked before the belief was resumed
-		for _, b := range x.beliefs {
-			if b.grant == at && b.to < since && x.h[b.resumeAt].At > x.h[i].At {
-				end, endAt = b.to, b.endAt
+	if since < g.beliefStart { // asked before the belief was resumed
+		for _, b := range x.resumed {
+			if b.grant == at && b.to < since && x.h[b.resumeEvent].At > x.h[i].At {
+				end, endAt = b.to, b.endEvent
 			}
 		}
 	}
@@ -84,12 +83,12 @@ func (x *index) validAfterEnd(i int, at int32, g *grant, since int64) Property {
 	}
 	e := &x.h[i]
 	detail := fmt.Sprintf("c%d's lease of %s (grant %d) said at %s that it is valid for %s, but it ended at %s (%s)",
-		g.client, e.Lock, g.id, humanize.Time(e.At), humanize.Time(e.Value), humanize.Time(end), endWords(x.h[endAt].Op))
+		g.client, e.Lock, g.id, humanize.Time(e.At), humanize.Time(e.Value), humanize.Time(end), endReason(x.h[endAt].Op))
 	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: e.At, Size: since - end,
-		Events: rising([]int{int(g.okAt), int(endAt), i})}
+		Events: sortedUnique([]int{int(g.okEvent), int(endAt), i})}
 }
 
-func endWords(o history.Op) string {
+func endReason(o history.Op) string {
 	switch o {
 	case history.OpExpire:
 		return "by its holder's clock"
@@ -101,35 +100,35 @@ func endWords(o history.Op) string {
 	return o.String()
 }
 
-// invalidWithin judges the answer that a lease is not valid. It is wrong if the holder's
-// belief lasted for more than slack after it.
-func (x *index) invalidWithin(i int, at int32, g *grant, since, slack int64) Property {
+// invalidWhileHeld checks event i, a query that reported the lease invalid. That is wrong if the
+// holder's belief lasted more than slack longer.
+func (x *index) invalidWhileHeld(i int, at int32, g *grant, since, slack int64) Property {
 	e := &x.h[i]
 	within := func(from, to int64) bool {
 		switch {
 		case from > since || to <= e.At+slack:
 		case x.end <= e.At+slack:
 			x.tally.count(exemptRunEnded)
-		case min(to, x.end) <= x.due(g.client, e.At, slack):
+		case min(to, x.end) <= x.deadline(g.client, e.At, slack):
 			x.tally.count(exemptStalled)
 		default:
 			return true
 		}
 		return false
 	}
-	believed := within(g.believes, g.beliefEnd) ||
-		slices.ContainsFunc(x.beliefs, func(b belief) bool { return b.grant == at && within(b.from, b.to) })
+	believed := within(g.beliefStart, g.beliefEnd) ||
+		slices.ContainsFunc(x.resumed, func(b belief) bool { return b.grant == at && within(b.from, b.to) })
 	if !believed {
 		return Property{}
 	}
 	until := "the end of the run"
-	events := []int{int(g.okAt), i}
-	if g.endAt >= 0 {
+	events := []int{int(g.okEvent), i}
+	if g.endEvent >= 0 {
 		until = humanize.Time(g.beliefEnd)
-		events = append(events, int(g.endAt))
+		events = append(events, int(g.endEvent))
 	}
 	detail := fmt.Sprintf("c%d's lease of %s (grant %d) said at %s that it is not valid, but its holder considered it valid until %s",
 		g.client, e.Lock, g.id, humanize.Time(e.At), until)
 	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: e.At,
-		Size: min(g.beliefEnd, x.end) - e.At, Events: rising(events)}
+		Size: min(g.beliefEnd, x.end) - e.At, Events: sortedUnique(events)}
 }

@@ -8,12 +8,12 @@ import (
 
 // call is one operation from its invoke to its return.
 type call struct {
-	at, ret int32 // events; ret is -1 where it did not return
+	at, ret int32 // events; ret is -1 if it did not return
 	gaveUp  int32 // the event at which the caller gave up an acquire, -1 if it did not
 }
 
-// closing is the last close of a client.
-type closing struct {
+// closeCall is the invoke of a close.
+type closeCall struct {
 	at      int32 // event, -1 if there was none
 	process int
 }
@@ -30,17 +30,17 @@ func (o *openCalls) remove(k int) {
 	o.events, o.clients = slices.Delete(o.events, k, k+1), slices.Delete(o.clients, k, k+1)
 }
 
-func (x *index) returned(at, ret, gaveUp int32) {
+func (x *index) addCall(at, ret, gaveUp int32) {
 	x.calls = append(x.calls, call{at: at, ret: ret, gaveUp: gaveUp})
 }
 
-// neverReturned adds a call that a crash ended or that is open at the end of the history.
-func (x *index) neverReturned(at, gaveUp int32) {
+// addUnfinished adds a call that was ended by a crash or is still open at the end of the history.
+func (x *index) addUnfinished(at, gaveUp int32) {
 	if crash := x.crashAfter(at); crash >= 0 {
 		x.aborted = append(x.aborted, call{at: at, ret: crash, gaveUp: gaveUp})
 		return
 	}
-	x.returned(at, -1, gaveUp)
+	x.addCall(at, -1, gaveUp)
 }
 
 // crashAfter returns the first crash of an event's client after that event, or -1.
@@ -75,8 +75,8 @@ func (x *index) timeOrEnd(event int32) int64 {
 // waitEnd returns the time at which the caller of an acquire stopped waiting for the lock.
 func (x *index) waitEnd(k *call) int64 { return min(x.timeOrEnd(k.ret), x.timeOrEnd(k.gaveUp)) }
 
-// waitsBefore returns the time before which the caller of an acquire was certainly waiting. A
-// wait that is open at the end of the recording outlasts the last event.
+// waitsBefore returns the time before which the caller of an acquire was definitely waiting. It
+// is never for a wait that is still open at the end of the history.
 func (x *index) waitsBefore(k *call) int64 {
 	if k.ret < 0 && k.gaveUp < 0 {
 		return never
@@ -84,8 +84,8 @@ func (x *index) waitsBefore(k *call) int64 {
 	return x.waitEnd(k)
 }
 
-// unmeasured says why the duration of a wait proves nothing. If the server was slow without a
-// fault, the return of the call has no count of requests.
+// unmeasured returns exemptNotMeasured if the duration of a wait proves nothing. A call has no
+// request count if the server was slow although no fault was injected.
 func (x *index) unmeasured(k *call) exemption {
 	if x.cutShort(k.ret) == notExempt && !x.measured(k.ret) {
 		return exemptNotMeasured
@@ -93,13 +93,13 @@ func (x *index) unmeasured(k *call) exemption {
 	return notExempt
 }
 
-// measured reports whether the store may be taken to have answered the call that returned with
-// event ret in time. A history without any request counts, such as that of a program, has only
-// Params.Disturbed to say otherwise.
-func (x *index) measured(ret int32) bool { return !x.counted || x.h[ret].Requests > 0 }
+// measured reports whether the store can be assumed to have responded promptly to the call that
+// returned with event ret. If the history has no request counts at all, as for an external
+// program, only Params.Disturbed can say otherwise.
+func (x *index) measured(ret int32) bool { return !x.hasRequestCounts || x.h[ret].Requests > 0 }
 
-// waits yields the acquires that wait for their lock, with their invokes. In a part of a
-// history it leaves the open ones to the next part.
+// waits yields each blocking acquire with its invoke. In a partial history it skips the open
+// ones, which the next part checks.
 func (x *index) waits(yield func(*call, *history.Event) bool) {
 	for k := range x.allCalls {
 		if e := &x.h[k.at]; e.Op == history.OpAcquire && !e.Try && (k.ret >= 0 || !x.partial) && !yield(k, e) {
@@ -108,8 +108,8 @@ func (x *index) waits(yield func(*call, *history.Event) bool) {
 	}
 }
 
-// cutShort says why there is no answer if something ended with the given event, which is -1
-// for the end of the recording.
+// cutShort returns the exemption for an operation that was ended by the given event: a crash, or
+// -1 for the end of the history.
 func (x *index) cutShort(event int32) exemption {
 	switch {
 	case event < 0:
@@ -120,23 +120,22 @@ func (x *index) cutShort(event int32) exemption {
 	return notExempt
 }
 
-// giveUp notes that the caller of an acquire gave up. It has no effect if the acquire has
+// giveUp records that the caller abandoned an acquire. It has no effect if the acquire has
 // already returned.
 func (x *index) giveUp(i int, e *history.Event, p *process) {
-	lock := x.lockNamed(e.Lock)
-	at := p.openOf(lock)
+	lock := x.lockID(e.Lock)
+	at := p.findOpen(lock)
 	if at >= 0 && p.open[at].gaveUp < 0 {
 		p.open[at].gaveUp = int32(i)
 	}
 }
 
-// gaveUpBy returns the event at which the caller of an acquire that ends with e gave it up,
-// or -1. That is a give-up or the close of the client.
-func (x *index) gaveUpBy(o *openAcquire, e *history.Event) int32 {
-	if o.gaveUp >= 0 || e.Client >= len(x.closing) {
+// giveUpEvent returns the give-up or close event that abandoned the acquire ending with e, or -1.
+func (x *index) giveUpEvent(o *openAcquire, e *history.Event) int32 {
+	if o.gaveUp >= 0 || e.Client >= len(x.lastClose) {
 		return o.gaveUp
 	}
-	switch c := x.closing[e.Client]; {
+	switch c := x.lastClose[e.Client]; {
 	case c.at > o.at:
 		return c.at
 	case c.at >= 0 && c.process == e.Process:
@@ -145,8 +144,8 @@ func (x *index) gaveUpBy(o *openAcquire, e *history.Event) int32 {
 	return -1
 }
 
-// ask handles the events of an inspect or a close.
-func (x *index) ask(i int, e *history.Event) error {
+// inspectOrClose handles an event of an inspect or a close.
+func (x *index) inspectOrClose(i int, e *history.Event) error {
 	k := slices.IndexFunc(x.open.events, func(at int32) bool {
 		o := &x.h[at]
 		return o.Op == e.Op && o.Process == e.Process && o.Lock == e.Lock
@@ -156,13 +155,13 @@ func (x *index) ask(i int, e *history.Event) error {
 			return malformed(i, e, "process %d has no open %v", e.Process, e.Op)
 		}
 		call := x.open.events[k]
-		x.returned(call, int32(i), -1)
+		x.addCall(call, int32(i), -1)
 		x.open.remove(k)
 		if e.Holder > 0 {
-			// It names a holder, like a refused acquire.
-			l := &x.locks[x.lockNamed(e.Lock)]
-			l.tries = append(l.tries, try{call: x.h[call].At, ret: e.At, answered: e.At, client: int32(e.Client),
-				holder: int32(e.Holder) - 1, callAt: call, retAt: int32(i), failed: true, inspect: true})
+			// It reports a holder, like a refused acquire.
+			l := &x.locks[x.lockID(e.Lock)]
+			l.attempts = append(l.attempts, attempt{call: x.h[call].At, ret: e.At, finished: e.At, client: int32(e.Client),
+				holder: int32(e.Holder) - 1, callEvent: call, retEvent: int32(i), failed: true, inspect: true})
 		}
 		return nil
 	}
@@ -171,28 +170,28 @@ func (x *index) ask(i int, e *history.Event) error {
 	}
 	x.open.events, x.open.clients = append(x.open.events, int32(i)), append(x.open.clients, e.Client)
 	if e.Lock != "" {
-		x.lockNamed(e.Lock) // it may never be acquired
+		x.lockID(e.Lock) // it may never be acquired
 	}
 	if e.Op == history.OpClose {
-		for len(x.closing) <= e.Client {
-			x.closing = append(x.closing, closing{at: -1})
+		for len(x.lastClose) <= e.Client {
+			x.lastClose = append(x.lastClose, closeCall{at: -1})
 		}
-		x.closing[e.Client] = closing{at: int32(i), process: e.Process}
-		x.closeUntold(e)
+		x.lastClose[e.Client] = closeCall{at: int32(i), process: e.Process}
+		x.closeUnnotified(e)
 	}
 	return nil
 }
 
-// closeUntold marks the client's expired leases whose loss has not been reported yet: after
-// the close it need not be.
-func (x *index) closeUntold(e *history.Event) {
-	if e.Client >= len(x.untold) {
+// closeUnnotified marks the client's expired leases whose loss has not been reported. No
+// notification is required after a close.
+func (x *index) closeUnnotified(e *history.Event) {
+	if e.Client >= len(x.unnotified) {
 		return
 	}
-	for _, at := range x.untold[e.Client] {
+	for _, at := range x.unnotified[e.Client] {
 		if g := &x.grants[at]; g.closed == unset {
 			g.closed = e.At
 		}
 	}
-	x.untold[e.Client] = x.untold[e.Client][:0]
+	x.unnotified[e.Client] = x.unnotified[e.Client][:0]
 }

@@ -81,8 +81,8 @@ func describes(result string, p Property, h history.Events) bool {
 	status, witness := resultText(p, h)
 	want := strings.Split(result, " | ")
 	ok := p.Detail != "" && (want[0] == status || want[0] == p.Verdict.String())
-	for _, part := range want[1:] {
-		ok = ok && (part == witness || strings.Contains(p.Detail+"$", part))
+	for _, sub := range want[1:] {
+		ok = ok && (sub == witness || strings.Contains(p.Detail+"$", sub))
 	}
 	return ok
 }
@@ -166,10 +166,10 @@ func TestCasesInParts(t *testing.T) {
 			return // these excuse earlier events, but a Stream does not take a violation back
 		}
 		v, coverage, s := eventByEvent(p, h)
-		if diff := differs(Check(t.Context(), p, h), v, s.why != ""); diff != "" {
+		if diff := differs(Check(t.Context(), p, h), v, s.gaveUp != ""); diff != "" {
 			t.Errorf("%s: %s\n%s", c.where, c.script, diff)
 		}
-		if want := CoverageOf(p, h).counts(); s.why == "" && !reflect.DeepEqual(coverage, want) {
+		if want := CoverageOf(p, h).counts(); s.gaveUp == "" && !reflect.DeepEqual(coverage, want) {
 			t.Errorf("%s: coverage %+v, want %+v", c.where, coverage, want)
 		}
 	})

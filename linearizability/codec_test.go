@@ -34,10 +34,10 @@ func FuzzRead(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again := historytest.Encode(p, h)
-		p2, h2, err := history.Read(strings.NewReader(again))
+		reacquired := historytest.Encode(p, h)
+		p2, h2, err := history.Read(strings.NewReader(reacquired))
 		if err != nil {
-			t.Fatalf("what was read cannot be read again: %v\n%s", err, again)
+			t.Fatalf("what was read cannot be read again: %v\n%s", err, reacquired)
 		}
 		if diff := cmp.Diff(p, p2); diff != "" {
 			t.Fatal(diff)

@@ -6,79 +6,79 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// reach returns how long before a call, or before now, an event can be that a checker looks at
-// when it judges them, apart from the grants and calls that last until then.
-func reach(p *history.Params) int64 {
+// lookback returns how far before a call, or before the current time, a checker may look, not
+// counting grants and calls that are still in progress then.
+func lookback(p *history.Params) int64 {
 	ttl := int64(p.TTL)
 	lease := ttl + 2*int64(p.MaxDrift()) + int64(p.NoticeSlack) + 2*int64(p.RoundTrip)
-	return 2*max(lease, livenessBound(p), int64(p.Promises.HandOff), int64(p.Promises.FairAfter), int64(p.Promises.CallLimit),
-		int64(p.Promises.RenewEvery), int64(p.Promises.TasksEnd), int64(p.PollEvery)) + lateTimers*int64(p.Lateness)
+	return 2*max(lease, progressBound(p), int64(p.Promises.HandOff), int64(p.Promises.FairAfter), int64(p.Promises.CallLimit),
+		int64(p.Promises.RenewEvery), int64(p.Promises.TasksEnd), int64(p.PollEvery)) + timerChain*int64(p.Lateness)
 }
 
-// selection chooses the context of the part that follows the one in x.
-type selection struct {
+// contextBuilder selects the context of the part that follows the one in x.
+type contextBuilder struct {
 	x *index
 	p *history.Params
-	// For each lock, and last for the calls without one: what follows may depend on all calls
-	// that return at near or later, and these on all events from since on.
+	// Indexed by lock, with a last entry for calls without one. The next part may depend on every
+	// call that returns at or after near, and those calls on every event at or after since.
 	near, since []int64
 	keep        []bool // events
-	grants      []keeping
+	grants      []retention
 }
 
-// keeping says which events of a grant are kept.
-type keeping uint8
+// retention says which events of a grant are kept.
+type retention uint8
 
 const (
-	nothing keeping = iota
-	// itsCalls: not what it did with the resource and the data.
-	itsCalls
-	allEvents
+	keepNone retention = iota
+	// keepCalls omits accesses to the resource and to the lock's data.
+	keepCalls
+	keepAll
 )
 
-// context appends to h the events that what follows may depend on, in their order. All events of
-// the given time before the end are among them.
-func (c *Checker) context(h history.Events, p *history.Params, back int64) history.Events {
+// appendContext appends to h, in order, the events that the next part may depend on. These
+// include all events in the last back nanoseconds.
+func (c *Checker) appendContext(h history.Events, p *history.Params, back int64) history.Events {
 	x := &c.index
-	s := selection{x: x, p: p, keep: make([]bool, len(x.h)), grants: make([]keeping, len(x.grants))}
-	s.times(back)
-	s.holders()
-	s.kinds()
-	s.data()
-	s.accesses()
-	s.calls()
-	s.others()
-	s.crashes()
+	s := contextBuilder{x: x, p: p, keep: make([]bool, len(x.h)), grants: make([]retention, len(x.grants))}
+	s.setWindows(back)
+	s.keepHolders()
+	s.keepRenewalModes()
+	s.keepData()
+	s.keepAccesses()
+	s.keepOpenCalls()
+	s.keepOthers()
+	s.keepCrashes()
 	for i, keep := range s.keep {
 		if keep {
-			h = append(h, s.judged(&x.h[i]))
+			h = append(h, s.strip(&x.h[i]))
 		}
 	}
 	return h
 }
 
 // lockOf returns the position of an event's lock in near and since.
-func (s *selection) lockOf(e *history.Event) int32 {
+func (s *contextBuilder) lockOf(e *history.Event) int32 {
 	if e.Lock == "" {
 		return int32(len(s.x.locks))
 	}
-	return s.x.lockNamed(e.Lock)
+	return s.x.lockID(e.Lock)
 }
 
-// times determines near and since.
+// setWindows computes near and since.
 //
 //	c0  |--acquire--|                                not kept
-//	c1         |--acquire--|=======|                 kept, but not judged again
+//	c1         |--acquire--|=======|                 kept, but not checked again
 //	c2                          |--acquire - - -     open
 //	         since       near  <-back->          end
-func (s *selection) times(back int64) {
+func (s *contextBuilder) setWindows(back int64) {
 	x := s.x
-	s.near = slices.Repeat([]int64{x.before(x.end, back)}, len(x.locks)+1)
+	s.near = slices.Repeat([]int64{x.rewind(x.end, back)}, len(x.locks)+1)
 	for i := range x.calls {
 		if c := &x.calls[i]; c.ret < 0 {
 			e := &x.h[c.at]
 			lock := s.lockOf(e)
-			s.near[lock] = min(s.near[lock], x.before(e.At, back))
+			s.near[lock] = min(s.near[lock], x.rewind(e.At, back))
 		}
 	}
 	s.since = slices.Clone(s.near)
@@ -91,21 +91,20 @@ func (s *selection) times(back int64) {
 	}
 }
 
-// before returns a time that is at least the given one before at, not counting the time in which
-// clients were stopped or the host was stalled.
-func (x *index) before(at, d int64) int64 {
+// rewind returns a time at least d before at, not counting client pauses and host stalls.
+func (x *index) rewind(at, d int64) int64 {
 	from := at - d
-	for i := len(x.lost) - 1; i >= 0; i-- {
-		if l := &x.lost[i]; int64(l.From) < at && int64(l.To) > from {
+	for i := len(x.pauses) - 1; i >= 0; i-- {
+		if l := &x.pauses[i]; int64(l.From) < at && int64(l.To) > from {
 			from -= min(int64(l.To), at) - int64(l.From)
 		}
 	}
 	return from
 }
 
-// holders keeps the grants that may still hold their lock, that have recent events, or that have
-// the greatest tokens.
-func (s *selection) holders() {
+// keepHolders keeps the grants that may still hold their lock, have recent events, or have the
+// greatest tokens.
+func (s *contextBuilder) keepHolders() {
 	x := s.x
 	latest := make([]int64, len(x.grants)) // time of the last event
 	for i := range x.h {
@@ -123,7 +122,7 @@ func (s *selection) holders() {
 			if g.mode == history.Exclusive && g.ok < since {
 				taken = max(taken, g.sent)
 			}
-			if g.ok >= since || x.locks[lock].tamperedFrom(g.sent) != unset {
+			if g.ok >= since || x.locks[lock].nextTamper(g.sent) != unset {
 				continue
 			}
 			if top < 0 || g.token >= x.grants[top].token {
@@ -139,29 +138,29 @@ func (s *selection) holders() {
 			// A later grant of a semaphore may be that of another permit.
 			permit := s.p.Promises.Holders > 1 && g.hold(at, &s.p.Promises).endLo >= since
 			if max(latest[at], g.releaseSettled) >= since || g.beliefEnd == never || !free && taken <= g.ok || permit {
-				s.grants[at] = allEvents
+				s.grants[at] = keepAll
 			}
 		}
 		for _, at := range []int32{top, topExclusive} {
 			if at >= 0 {
-				s.grants[at] = max(s.grants[at], itsCalls)
+				s.grants[at] = max(s.grants[at], keepCalls)
 			}
 		}
 		if top < 0 || !s.p.Promises.Tokens {
 			continue
 		}
-		// Grants whose token nobody was told: that of a later one must be greater by so many.
+		// Each grant with an unknown token raises the minimum token of later grants.
 		for _, at := range grants {
 			if g := &x.grants[at]; g.token == 0 && (x.grants[top].token == 0 || g.ok >= x.grants[top].ok) {
-				s.grants[at] = max(s.grants[at], itsCalls)
+				s.grants[at] = max(s.grants[at], keepCalls)
 			}
 		}
 	}
 }
 
-// kinds keeps a grant that is renewed automatically and one that is not, if possible one that was
-// renewed all the same: renewalOff judges those only beside each other.
-func (s *selection) kinds() {
+// keepRenewalModes keeps one grant with automatic renewal and one without, preferably one that
+// was renewed anyway. renewalOff checks only histories that have both.
+func (s *contextBuilder) keepRenewalModes() {
 	if !s.p.Promises.RenewalOff {
 		return
 	}
@@ -178,16 +177,16 @@ func (s *selection) kinds() {
 	}
 	for _, at := range []int{renewing, other} {
 		if at >= 0 {
-			s.grants[at] = max(s.grants[at], itsCalls)
+			s.grants[at] = max(s.grants[at], keepCalls)
 		}
 	}
 }
 
-// data keeps what the data of each lock may be: the last grant that shows it before the grants
-// that are kept, and all that changed it since.
-func (s *selection) data() {
+// keepData keeps the grants that determine each lock's data: the last one that establishes its
+// value before the kept grants, and all that used it since.
+func (s *contextBuilder) keepData() {
 	for _, uses := range s.x.dataUses() {
-		first := slices.IndexFunc(uses, func(u dataUse) bool { return s.grants[u.grant] == allEvents })
+		first := slices.IndexFunc(uses, func(u dataUse) bool { return s.grants[u.grant] == keepAll })
 		if first < 0 {
 			first = len(uses)
 		}
@@ -199,15 +198,15 @@ func (s *selection) data() {
 		}
 		for _, u := range uses[first:] {
 			if u.foundAt >= 0 || len(u.changes) > 0 {
-				s.grants[u.grant] = allEvents
+				s.grants[u.grant] = keepAll
 			}
 		}
 	}
 }
 
-// accesses keeps the last access to each resource before since, and the last one of a writer:
-// they show its value, and the newest grants that it has seen.
-func (s *selection) accesses() {
+// keepAccesses keeps the last access to each resource before since, and the last by a writer.
+// They establish its value and the newest grants that it has seen.
+func (s *contextBuilder) keepAccesses() {
 	type resource struct {
 		lock              int32
 		fenced, exclusive bool
@@ -232,28 +231,28 @@ func (s *selection) accesses() {
 	}
 	for _, i := range last {
 		at, _ := s.x.byGrant.get(s.x.h[i].Grant)
-		s.keep[i], s.grants[at] = true, max(s.grants[at], itsCalls)
+		s.keep[i], s.grants[at] = true, max(s.grants[at], keepCalls)
 	}
 }
 
-// calls keeps the calls of grants that are kept, those that returned recently or have not
-// returned, and acquires that may still take the lock.
-func (s *selection) calls() {
+// keepOpenCalls keeps the calls of kept grants, calls that are open or returned recently, and
+// acquires that may still take effect.
+func (s *contextBuilder) keepOpenCalls() {
 	x := s.x
 	for _, at := range x.reconnects {
-		s.grants[at] = max(s.grants[at], itsCalls)
+		s.grants[at] = max(s.grants[at], keepCalls)
 	}
 	for i := range x.grants {
-		if s.grants[i] != nothing {
-			s.keep[x.grants[i].invokeAt] = true
+		if s.grants[i] != keepNone {
+			s.keep[x.grants[i].invokeEvent] = true
 		}
 	}
 	for lock := range x.locks {
-		for _, t := range x.locks[lock].tries {
+		for _, t := range x.locks[lock].attempts {
 			if !t.failed && (t.until == 0 || t.settled >= s.since[lock]) {
-				s.keep[t.callAt] = true
-				if t.retAt >= 0 {
-					s.keep[t.retAt] = true
+				s.keep[t.callEvent] = true
+				if t.retEvent >= 0 {
+					s.keep[t.retEvent] = true
 				}
 			}
 		}
@@ -273,10 +272,10 @@ func (s *selection) calls() {
 		case keep || e.Op == history.OpAcquire && c.ret >= 0 && x.h[c.ret].Phase == history.OK:
 		case c.ret < 0:
 			keep = true
-		case e.Op == history.OpInspect: // it excuses nothing, so it is kept only to be judged
+		case e.Op == history.OpInspect: // it excuses nothing, so it is kept only to be checked
 			keep = x.h[c.ret].At >= s.near[s.lockOf(e)]
 		default:
-			keep = x.h[c.ret].At >= s.since[s.lockOf(e)] || e.Op == history.OpClose && x.closing[e.Client].at == c.at
+			keep = x.h[c.ret].At >= s.since[s.lockOf(e)] || e.Op == history.OpClose && x.lastClose[e.Client].at == c.at
 		}
 		if keep {
 			s.keep[c.at] = true
@@ -289,8 +288,8 @@ func (s *selection) calls() {
 	}
 }
 
-// others keeps the events of the grants that are kept, and those that belong to no call.
-func (s *selection) others() {
+// keepOthers keeps the events of kept grants, and those that belong to no call.
+func (s *contextBuilder) keepOthers() {
 	x := s.x
 	noLock := len(x.locks)
 	tasks := map[int]int{}    // those that are running, by process
@@ -314,7 +313,7 @@ func (s *selection) others() {
 		default:
 			at, _ := x.byGrant.get(e.Grant)
 			data := e.Op == history.OpLoad || e.Op == history.OpStore
-			s.keep[i] = s.grants[at] == allEvents || s.grants[at] == itsCalls && !data
+			s.keep[i] = s.grants[at] == keepAll || s.grants[at] == keepCalls && !data
 		}
 	}
 	for _, i := range tasks {
@@ -322,24 +321,24 @@ func (s *selection) others() {
 	}
 }
 
-// crashes keeps the first crash of a client after each of its events that are kept.
-func (s *selection) crashes() {
-	lives := map[int]bool{}
+// keepCrashes keeps the first crash of a client after each of its kept events.
+func (s *contextBuilder) keepCrashes() {
+	incarnation := map[int]bool{}
 	for i := range s.x.h {
 		switch e := &s.x.h[i]; {
 		case e.Op != history.OpCrash:
 			if s.keep[i] {
-				lives[e.Client] = true
+				incarnation[e.Client] = true
 			}
-		case lives[e.Client]:
-			s.keep[i], lives[e.Client] = true, false
+		case incarnation[e.Client]:
+			s.keep[i], incarnation[e.Client] = true, false
 		}
 	}
 }
 
-// judged returns an event as what follows needs it. What a call says about others, and how many
-// requests it sent, has been judged, and may depend on events that are not kept.
-func (s *selection) judged(e *history.Event) history.Event {
+// strip returns e as the next part needs it. An old call loses its claims about other clients and
+// its request count: they were already checked, and may depend on discarded events.
+func (s *contextBuilder) strip(e *history.Event) history.Event {
 	of := *e
 	if e.At < s.near[s.lockOf(e)] && e.Phase != history.Invoke {
 		of.Requests, of.Holder, of.Held, of.Unsure = 0, 0, false, false

@@ -8,42 +8,42 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// requestBudget checks that undisturbed calls send no more requests to the store than
-// promised. Calls count from one lease after HealAt on. A waiting acquire may send Wait
-// more for each overlapping grant or acquire of others, and for each poll interval; a
-// renewal or release may send Contention more for each, and again if that ended during the call: it
-// then changed the record before and in the middle of it.
+// requestBudget checks that undisturbed calls send no more requests to the store than promised,
+// starting one TTL after HealAt. A blocking acquire may send Wait more for each overlapping grant
+// or acquire of another client, and for each poll interval. A renewal or release may send
+// Contention more for each, and twice that for one that ended during the call, which changed the
+// record both before and during it.
 func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if p.Promises.Requests == (history.RequestBudget{}) {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a call may send any number of requests"}
 	}
-	judged, count, worst := 0, 0, 0
-	property, met := Property{}, int32(-1)
+	checked, count, worst := 0, 0, 0
+	property, loaded := Property{}, int32(-1)
 	for i := range x.calls {
 		k := &x.calls[i]
 		if k.ret < 0 || x.h[k.at].Op == history.OpClose || x.h[k.at].Op == history.OpInspect {
 			continue
 		}
 		e, ret := &x.h[k.at], &x.h[k.ret]
-		if why := x.costExcused(e, ret, p); why != notExempt {
+		if why := x.budgetExemption(e, ret, p); why != notExempt {
 			x.tally.count(why)
 			continue
 		}
-		if lock := x.byName[e.Lock]; lock != met {
-			met = lock
-			x.gather(&c.way, &x.locks[lock], &p.Promises)
+		if lock := x.byName[e.Lock]; lock != loaded {
+			loaded = lock
+			x.collectBusy(&c.busy, &x.locks[lock], &p.Promises)
 		}
 		from, ended := e.At, 0
 		if e.Op != history.OpAcquire {
 			from -= int64(p.TTL) // since the lease's last write, which its next one replaces
-			ended = c.way.ended(e.At, ret.At)
+			ended = c.busy.endedIn(e.At, ret.At)
 		}
-		budget := callBudget(p, e.Op, ret.At-e.At, c.way.during(from, ret.At)-1+ended)
+		budget := callBudget(p, e.Op, ret.At-e.At, c.busy.overlapping(from, ret.At)-1+ended)
 		if budget == 0 {
 			continue
 		}
-		judged++
+		checked++
 		x.tally.count(notExempt)
 		over := int(ret.Requests) - budget
 		if over <= 0 {
@@ -51,16 +51,16 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 		}
 		if count++; over > worst {
 			worst = over
-			property = Property{Verdict: Violation, Lock: e.Lock, At: ret.At, Events: rising([]int{int(k.at), int(k.ret)}),
+			property = Property{Verdict: Violation, Lock: e.Lock, At: ret.At, Events: sortedUnique([]int{int(k.at), int(k.ret)}),
 				Detail: fmt.Sprintf("c%d's undisturbed %v of %s (%s-%s) sent %s, budget %d",
 					e.Client, e.Op, e.Lock, humanize.Time(e.At), humanize.Time(ret.At), humanize.Counted(int(ret.Requests), "request"), budget)}
 		}
 	}
 	switch {
-	case judged == 0:
+	case checked == 0:
 		return Property{Verdict: NotApplicable, Detail: "no requests were counted for an undisturbed call"}
 	case count == 0:
-		return Property{Verdict: OK, Detail: humanize.Counted(judged, "undisturbed call") + " stayed within their request budgets"}
+		return Property{Verdict: OK, Detail: humanize.Counted(checked, "undisturbed call") + " stayed within their request budgets"}
 	}
 	if property.Count = count; count > 1 {
 		property.Detail += fmt.Sprintf(" (the worst of %d)", count)
@@ -68,15 +68,15 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 	return property
 }
 
-// costExcused says why a call may have sent any number of requests.
-func (x *index) costExcused(e, ret *history.Event, p *history.Params) exemption {
+// budgetExemption returns why a call may have sent any number of requests.
+func (x *index) budgetExemption(e, ret *history.Event, p *history.Params) exemption {
 	switch {
 	case e.At < int64(p.HealAt+p.TTL):
 		// Requests in progress when the faults were healed may still disturb later calls.
 		return exemptDisturbed
 	case ret.Requests == 0:
 		return exemptNotMeasured
-	case !x.undisturbed(int32(e.Client), e.At, ret.At):
+	case !x.neverPaused(int32(e.Client), e.At, ret.At):
 		return exemptStalled
 	case x.damagedDuring(e.Lock, e.At, ret.At):
 		return exemptTampered

@@ -9,10 +9,10 @@ import (
 )
 
 // Coverage counts what a history exercised, so that an uneventful run is not mistaken for a
-// successful one.
+// passing one.
 type Coverage struct {
-	// Acquires counts the requests for a lock, Grants those granted, and Failed those
-	// certainly not granted.
+	// Acquires counts acquire calls, Grants those that succeeded, and Failed those that
+	// definitely failed.
 	Acquires int `json:"acquires"`
 	Grants   int `json:"grants"`
 	Failed   int `json:"failed"`
@@ -30,22 +30,23 @@ type Coverage struct {
 	// Indefinite counts acquires, renewals and releases with an unknown outcome.
 	Indefinite int `json:"indefinite"`
 	Crashes    int `json:"crashes"`
-	// Rejected counts accesses refused by the resource because of their token.
+	// Accesses counts accesses to the resource, Rejected those rejected for a stale token.
 	Accesses int `json:"accesses"`
 	Rejected int `json:"rejected"`
 
-	// Uncontended and ContendedWait are the durations of granted acquires. An uncontended one
-	// found nobody who held the lock or waited for it, but may have been delayed by faults or
-	// by the record of a dead holder.
+	// Uncontended and ContendedWait are the latencies of successful acquires. An uncontended one
+	// found no holder and no waiter, but may have been delayed by faults or by a dead holder's
+	// record.
 	Uncontended []time.Duration `json:"-"`
-	// Calm are those of Uncontended that were invoked after all faults were over.
+	// Calm is the subset of Uncontended invoked after all faults had healed.
 	Calm          []time.Duration `json:"-"`
 	ContendedWait []time.Duration `json:"-"`
-	// Failover are the times from the end of service of a grant that was not released (the
-	// crash of its holder or, without one, its last renewal or else the grant itself) to the
-	// next conflicting grant of another client.
+	// Failover lists the times from the last sign of life of an unreleased grant (its holder's
+	// crash, else its last renewal, else the grant itself) to the next conflicting grant to
+	// another client.
 	Failover []time.Duration `json:"-"`
-	// Handoff are the times from a release to the next grant, if that client was waiting.
+	// Handoff lists the times from a release to the next grant, if that client was already
+	// waiting.
 	Handoff []time.Duration `json:"-"`
 }
 
@@ -56,22 +57,22 @@ func CoverageOf(p history.Params, h history.Events) Coverage {
 	return c.Coverage(p, h)
 }
 
-// Coverage is like CoverageOf, but reuses the checker's memory.
+// Coverage is like [CoverageOf], but reuses c's buffers.
 func (c *Checker) Coverage(p history.Params, h history.Events) Coverage {
-	// Check reports the error; what was read until then still counts.
+	// Check reports the error. The events before it still count.
 	_ = c.index.build(&p, h)
-	return c.covered(&p)
+	return c.loadedCoverage(&p)
 }
 
-// covered returns the coverage of the history that was loaded.
-func (c *Checker) covered(p *history.Params) Coverage {
+// loadedCoverage returns the coverage of the loaded history.
+func (c *Checker) loadedCoverage(p *history.Params) Coverage {
 	x := &c.index
 	h := x.h
 	var v Coverage
 	believers := make([]int, len(x.locks))
 	crashes := x.crashes
 	contended := make(map[int32]struct{})
-	waiting := newWaiting(len(x.locks))
+	waiting := newWaiters(len(x.locks))
 	for i := range h {
 		e := &h[i]
 		v.count(e)
@@ -96,7 +97,7 @@ func (c *Checker) covered(p *history.Params) Coverage {
 			if believers[lock] >= max(1, p.Promises.Holders) {
 				v.Contended++
 			}
-			if believers[lock]+waiting.on[lock] > 0 {
+			if believers[lock]+waiting.byLock[lock] > 0 {
 				contended[int32(i)] = struct{}{}
 			}
 			waiting.begin(e, lock)
@@ -113,42 +114,42 @@ func (c *Checker) covered(p *history.Params) Coverage {
 			}
 		}
 	}
-	v.samples(x, contended, p)
+	v.addLatencies(x, contended, p)
 	return v
 }
 
-// waiting counts the acquires in progress of each lock.
-type waiting struct {
-	on        []int
-	processes map[int]openAcquireOf
+// waiters counts the acquires in progress on each lock.
+type waiters struct {
+	byLock    []int
+	processes map[int]waiter
 }
 
-type openAcquireOf struct {
+type waiter struct {
 	client int
 	lock   int32
 }
 
-func newWaiting(locks int) *waiting {
-	return &waiting{make([]int, locks), map[int]openAcquireOf{}}
+func newWaiters(locks int) *waiters {
+	return &waiters{make([]int, locks), map[int]waiter{}}
 }
 
-func (w *waiting) begin(e *history.Event, lock int32) {
-	w.processes[e.Process] = openAcquireOf{e.Client, lock}
-	w.on[lock]++
+func (w *waiters) begin(e *history.Event, lock int32) {
+	w.processes[e.Process] = waiter{e.Client, lock}
+	w.byLock[lock]++
 }
 
-func (w *waiting) end(e *history.Event) {
+func (w *waiters) end(e *history.Event) {
 	if a, open := w.processes[e.Process]; open {
 		delete(w.processes, e.Process)
-		w.on[a.lock]--
+		w.byLock[a.lock]--
 	}
 }
 
-func (w *waiting) crash(client int) {
+func (w *waiters) crash(client int) {
 	for process, a := range w.processes {
 		if a.client == client {
 			delete(w.processes, process)
-			w.on[a.lock]--
+			w.byLock[a.lock]--
 		}
 	}
 }
@@ -190,8 +191,8 @@ func (v *Coverage) count(e *history.Event) {
 	}
 }
 
-// samples measures the grants of each lock in order.
-func (v *Coverage) samples(x *index, contended map[int32]struct{}, p *history.Params) {
+// addLatencies measures the grants of each lock in order.
+func (v *Coverage) addLatencies(x *index, contended map[int32]struct{}, p *history.Params) {
 	for i := range x.locks {
 		if p.Promises.Holders > 1 {
 			v.Takeovers += x.permitTakeovers(&x.locks[i], p.Promises.Holders)
@@ -200,7 +201,7 @@ func (v *Coverage) samples(x *index, contended map[int32]struct{}, p *history.Pa
 		for _, at := range x.locks[i].grants {
 			g := &x.grants[at]
 			wait := time.Duration(g.ok - g.invoke)
-			if _, was := contended[g.invokeAt]; was {
+			if _, was := contended[g.invokeEvent]; was {
 				v.ContendedWait = append(v.ContendedWait, wait)
 			} else {
 				v.Uncontended = append(v.Uncontended, wait)
@@ -212,8 +213,8 @@ func (v *Coverage) samples(x *index, contended map[int32]struct{}, p *history.Pa
 			if g.mode == history.Shared {
 				before = lastExclusive
 			}
-			if before != nil && p.Promises.Holders <= 1 { // else it may have held another place
-				v.succession(before, g, &p.Promises)
+			if before != nil && p.Promises.Holders <= 1 { // else it may have held another permit
+				v.addTransition(before, g, &p.Promises)
 			}
 			last = g
 			if g.mode == history.Exclusive {
@@ -227,8 +228,8 @@ func (v *Coverage) samples(x *index, contended map[int32]struct{}, p *history.Pa
 	}
 }
 
-// permitTakeovers counts the grants of a semaphore that were made while none of its permits had
-// been released. Each replaces the holder that stopped believing first.
+// permitTakeovers counts the grants of a semaphore made while none of its permits had been
+// released. Each replaces the holder whose belief ended first.
 func (x *index) permitTakeovers(l *lockIndex, permits int) int {
 	var held []*grant
 	n := 0
@@ -248,8 +249,8 @@ func (x *index) permitTakeovers(l *lockIndex, permits int) int {
 	return n
 }
 
-// succession measures the change from one grant to the next.
-func (v *Coverage) succession(before, next *grant, p *history.Promises) {
+// addTransition measures the transition from one grant to the next.
+func (v *Coverage) addTransition(before, next *grant, p *history.Promises) {
 	// Some locks report every release as a success, even that of a lease that was lost.
 	lost := before.lost != unset && before.lost <= before.release && p.Release == history.ReleaseProvesNothing
 	if before.releasePhase == history.OK && before.release <= next.ok && !lost {
@@ -260,7 +261,7 @@ func (v *Coverage) succession(before, next *grant, p *history.Promises) {
 		return
 	}
 	v.Takeovers++
-	served := max(before.ok, before.renewSent) // not its invoke: it may have waited for long
+	served := max(before.ok, before.renewSent) // not its invoke, which may be much earlier
 	if before.crash != unset {
 		served = before.crash
 	}
@@ -275,8 +276,8 @@ func (v Coverage) counts() Coverage {
 	return v
 }
 
-// uncount subtracts the counts of a history that is part of this one. The durations remain.
-func (v *Coverage) uncount(o *Coverage) {
+// subtract subtracts the counts of a history contained in this one. The durations are unchanged.
+func (v *Coverage) subtract(o *Coverage) {
 	v.Acquires -= o.Acquires
 	v.Grants -= o.Grants
 	v.Failed -= o.Failed

@@ -22,7 +22,7 @@ func judge(t *testing.T, p history.Params, h history.Events) {
 	t.Helper()
 	var c Checker
 	v := c.Check(context.Background(), p, h)
-	if len(v.Properties) != propertyCount {
+	if len(v.Properties) != numProperties {
 		t.Fatalf("%d properties", len(v.Properties))
 	}
 	for _, property := range v.Properties {
@@ -96,7 +96,7 @@ func TestCheckerThatIsStoppedIsUnknown(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-token-order-falls.jsonl")
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
-	if v := Check(ended, p, h); v.Verdict != Unknown || len(v.Properties) != propertyCount {
+	if v := Check(ended, p, h); v.Verdict != Unknown || len(v.Properties) != numProperties {
 		t.Errorf("%+v", v)
 	}
 }
@@ -234,7 +234,7 @@ func TestVisualizeShowsTheConflict(t *testing.T) {
 
 func TestVisualizeEndsOpenOperations(t *testing.T) {
 	steps := []step{{call: 1, ret: 2}, {call: 9, ret: never}, {call: 3, ret: never}}
-	if (&index{end: 5}).clampForever(steps); steps[0].ret != 2 || steps[1].ret != 10 || steps[2].ret != 10 {
+	if (&index{end: 5}).clampOpenSteps(steps); steps[0].ret != 2 || steps[1].ret != 10 || steps[2].ret != 10 {
 		t.Errorf("got %+v", steps)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// stored is a value that a holder changed the data of a lock to, and the event.
+// stored is a value that a holder wrote to a lock's data, with the index of the event.
 type stored struct {
 	value int64
 	at    int
@@ -20,55 +20,56 @@ type stored struct {
 type dataUse struct {
 	grant   int32
 	found   int64
-	foundAt int // event, -1 if it did not look
-	// changes are what it may have stored: the first certainly or, if not sure, none or any.
+	foundAt int // event, -1 if it did not read
+	// changes are the values that it may have stored. If sure is set, the first was definitely
+	// stored.
 	changes []stored
 	sure    bool
 }
 
-// dataKept checks that a holder finds what those before it have stored with the lock: the last
-// value that was certainly stored, or one that may have been stored since.
+// dataKept checks that a holder reads what earlier holders stored with the lock: the last value
+// that was definitely stored, or one that may have been stored since.
 //
 //	c0 changes the data to 1, renews, changes it to 2 and crashes      c1 may find 1 or 2
 //
-// The order of the grants is that of their tokens or, without tokens, of their returns.
+// Grants are ordered by token or, without tokens, by return.
 func (c *Checker) dataKept(_ context.Context, _ *history.Params) Property {
 	x := &c.index
-	looked := 0
+	reads := 0
 	for lock, uses := range x.dataUses() {
-		var may []stored // nothing is known of what was stored before the first look
+		var possible []stored // the value is unknown before the first read
 		l, epoch := &x.locks[lock], 0
 		for _, use := range uses {
 			g := &x.grants[use.grant]
 			if x.damagedDuring(l.name, g.sent, g.ok) {
 				x.tally.count(exemptTampered)
-				may = may[:0]
+				possible = possible[:0]
 				continue
 			}
 			if now := l.epoch(g.ok); now != epoch {
-				may, epoch = may[:0], now
+				possible, epoch = possible[:0], now
 			}
 			if use.foundAt >= 0 {
-				if looked++; len(may) > 0 {
+				if reads++; len(possible) > 0 {
 					x.tally.count(notExempt)
 				}
-				if len(may) > 0 && !slices.ContainsFunc(may, func(s stored) bool { return s.value == use.found }) {
-					return x.dataProperty(lock, &use, may[0])
+				if len(possible) > 0 && !slices.ContainsFunc(possible, func(s stored) bool { return s.value == use.found }) {
+					return x.dataViolation(lock, &use, possible[0])
 				}
-				may = append(may[:0], stored{use.found, use.foundAt})
+				possible = append(possible[:0], stored{use.found, use.foundAt})
 			}
 			if use.sure {
-				may = may[:0]
+				possible = possible[:0]
 			}
-			if use.sure || len(may) > 0 {
-				may = append(may, use.changes...)
+			if use.sure || len(possible) > 0 {
+				possible = append(possible, use.changes...)
 			}
 		}
 	}
-	if looked == 0 {
+	if reads == 0 {
 		return Property{Verdict: NotApplicable, Detail: "no holder looked at the data of its lock"}
 	}
-	return Property{Verdict: OK, Detail: fmt.Sprintf("%s found the data that was stored before", humanize.Counted(looked, "holder"))}
+	return Property{Verdict: OK, Detail: fmt.Sprintf("%s found the data that was stored before", humanize.Counted(reads, "holder"))}
 }
 
 // dataUses returns the grants of each lock that used its data, in their order.
@@ -119,10 +120,10 @@ func (u *dataUse) add(i int, e *history.Event) {
 	}
 }
 
-func (x *index) dataProperty(lock int, use *dataUse, last stored) Property {
+func (x *index) dataViolation(lock int, use *dataUse, last stored) Property {
 	e, before := &x.h[use.foundAt], &x.h[last.at]
 	return Property{
-		Verdict: Violation, Lock: x.locks[lock].name, At: e.At, Events: rising([]int{last.at, use.foundAt}),
+		Verdict: Violation, Lock: x.locks[lock].name, At: e.At, Events: sortedUnique([]int{last.at, use.foundAt}),
 		Detail: fmt.Sprintf("c%d found %d in the data of %s at %s (grant %d), but it was %d since c%d had the lock (grant %d)",
 			e.Client, e.Value, e.Lock, humanize.Time(e.At), e.Grant, last.value, before.Client, before.Grant),
 	}

@@ -10,13 +10,13 @@ import (
 
 // effects summarizes the accesses to the resources of all locks.
 type effects struct {
-	accesses, rejected         int
-	staleReads, staleWrites    int
-	lost                       int
-	broken                     bool // the resource did not return the last value written
-	first, firstCause          int  // events of the first witness
-	brokenAt                   int
-	detail, brokenDetail, lock string
+	accesses, rejected               int
+	staleReads, staleWrites          int
+	lost                             int
+	inconsistent                     bool // the resource did not return the last value written
+	first, firstCause                int  // events of the first violation
+	inconsistentAt                   int
+	detail, inconsistentDetail, lock string
 }
 
 // resource is the state of one lock's resource as its accesses are replayed.
@@ -35,14 +35,14 @@ func (c *Checker) fencedEffect(_ context.Context, p *history.Params) Property {
 	if !p.Promises.Tokens {
 		return Property{Verdict: NotApplicable, Detail: "not promised: grants carry no tokens"}
 	}
-	return c.effectProperty(true, p.Promises.Tokens)
+	return c.protectedEffect(true, p.Promises.Tokens)
 }
 
 func (c *Checker) unfencedEffect(_ context.Context, p *history.Params) Property {
-	return c.effectProperty(false, p.Promises.Tokens)
+	return c.protectedEffect(false, p.Promises.Tokens)
 }
 
-func (c *Checker) effectProperty(fenced, tokens bool) Property {
+func (c *Checker) protectedEffect(fenced, tokens bool) Property {
 	f := c.index.effects(fenced, tokens)
 	if f.accesses == 0 {
 		return Property{Verdict: NotApplicable, Detail: "no access was recorded"}
@@ -50,14 +50,14 @@ func (c *Checker) effectProperty(fenced, tokens bool) Property {
 	bad := f.staleReads + f.staleWrites + f.lost
 	summary := fmt.Sprintf("%d accesses, %d rejected", f.accesses, f.rejected)
 	switch {
-	case f.broken:
-		return Property{Verdict: Unknown, Detail: "the resource is inconsistent: " + f.brokenDetail,
-			At: c.index.h[f.brokenAt].At, Events: []int{f.brokenAt}}
+	case f.inconsistent:
+		return Property{Verdict: Unknown, Detail: "the resource is inconsistent: " + f.inconsistentDetail,
+			At: c.index.h[f.inconsistentAt].At, Events: []int{f.inconsistentAt}}
 	case bad > 0:
 		detail := fmt.Sprintf("%s, %s, %s in %s; first: %s", humanize.Counted(f.lost, "lost update"),
 			humanize.Counted(f.staleWrites, "stale write"), humanize.Counted(f.staleReads, "stale read"), summary, f.detail)
 		return Property{Verdict: Violation, Detail: detail, Lock: f.lock, At: c.index.h[f.first].At, Count: bad,
-			Events: rising([]int{f.firstCause, f.first})}
+			Events: sortedUnique([]int{f.firstCause, f.first})}
 	}
 	return Property{Verdict: OK, Detail: "no stale access and no lost update in " + summary}
 }
@@ -99,7 +99,7 @@ func (x *index) access(f *effects, r *resource, g *grant, i int, e *history.Even
 	}
 	stale := rival != nil && rival.newerThan(g, tokens)
 	if stale {
-		f.witness(x, i, rivalAt, "c%d's %v with grant %d of %s was accepted at %s, after c%d's access with grant %d at %s",
+		f.recordFirst(x, i, rivalAt, "c%d's %v with grant %d of %s was accepted at %s, after c%d's access with grant %d at %s",
 			g.client, e.Op, g.id, e.Lock, humanize.Time(e.At), rival.client, rival.id, humanize.Time(x.h[rivalAt].At))
 	}
 	switch {
@@ -110,14 +110,14 @@ func (x *index) access(f *effects, r *resource, g *grant, i int, e *history.Even
 	}
 	switch {
 	case e.Op == history.OpRead && r.touched && e.Value != r.value:
-		if !f.broken {
-			f.broken, f.brokenAt = true, i
-			f.brokenDetail = fmt.Sprintf("c%d read %d from the resource of %s at %s, but the last value written was %d",
+		if !f.inconsistent {
+			f.inconsistent, f.inconsistentAt = true, i
+			f.inconsistentDetail = fmt.Sprintf("c%d read %d from the resource of %s at %s, but the last value written was %d",
 				g.client, e.Value, e.Lock, humanize.Time(e.At), r.value)
 		}
 	case e.Op == history.OpWrite && r.touched && e.Value-1 != r.value:
 		f.lost++
-		f.witness(x, i, r.valueAt, "c%d wrote %d to the resource of %s at %s, replacing %d: the updates in between are lost",
+		f.recordFirst(x, i, r.valueAt, "c%d wrote %d to the resource of %s at %s, replacing %d: the updates in between are lost",
 			g.client, e.Value, e.Lock, humanize.Time(e.At), r.value)
 	}
 	if e.Op == history.OpWrite || !r.touched {
@@ -131,8 +131,8 @@ func (x *index) access(f *effects, r *resource, g *grant, i int, e *history.Even
 	}
 }
 
-// witness records the first violation.
-func (f *effects) witness(x *index, i, cause int, format string, args ...any) {
+// recordFirst records the first violation.
+func (f *effects) recordFirst(x *index, i, cause int, format string, args ...any) {
 	if f.first >= 0 {
 		return
 	}

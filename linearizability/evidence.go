@@ -8,19 +8,19 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// Evidence says how much the result for a property rests on. Its unit is a case: a grant, a
-// call or an answer, depending on the property. docs/evidence.md lists the units, the reasons
-// for an exemption, and how far each reaches.
+// Evidence counts the cases that a property's result is based on. A case is a grant, a call or a
+// response, depending on the property. docs/evidence.md lists the units, the reasons for an
+// exemption, and the bound of each.
 type Evidence struct {
 	// Checked is the number of cases that could have violated the property, including those
 	// that did. A property is never OK if it is 0.
 	Checked int `json:"checked"`
-	// Exempted is the number of cases that got the benefit of the doubt, wholly or in part, by
-	// the name of the reason. It is nil if there were none.
+	// Exempted is the number of cases that were wholly or partly exempt from the check, by
+	// reason. It is nil if there were none.
 	Exempted map[string]int `json:"exempted,omitempty"`
 }
 
-// Plus returns the sum of e and o. It changes neither.
+// Plus returns the sum of e and o without modifying either.
 func (e Evidence) Plus(o Evidence) Evidence {
 	sum := Evidence{Checked: e.Checked + o.Checked, Exempted: maps.Clone(e.Exempted)}
 	for reason, n := range o.Exempted {
@@ -29,7 +29,7 @@ func (e Evidence) Plus(o Evidence) Evidence {
 	return sum
 }
 
-// minus returns what e has in excess of o.
+// minus returns e - o, with each count clamped at 0.
 func (e Evidence) minus(o Evidence) Evidence {
 	rest := Evidence{Checked: max(0, e.Checked-o.Checked)}
 	for reason, n := range e.Exempted {
@@ -61,8 +61,7 @@ func (e Evidence) Counts() string {
 	return text
 }
 
-// exemption is a reason to give a lock the benefit of the doubt. Each has a row in
-// docs/evidence.md.
+// exemption is a reason not to count a case against the lock. Each has a row in docs/evidence.md.
 type exemption uint8
 
 const (
@@ -82,10 +81,10 @@ const (
 	exemptStoreRefused
 	exemptClientLeft
 	exemptRunEnded
-	exemptions // their number
+	numExemptions
 )
 
-var exemptionNames = [exemptions]string{
+var exemptionNames = [numExemptions]string{
 	exemptSameTime:       "same-time",
 	exemptNeverValid:     "never-valid",
 	exemptOwnLease:       "own-lease",
@@ -103,11 +102,10 @@ var exemptionNames = [exemptions]string{
 	exemptRunEnded:       "run-ended",
 }
 
-// tally counts the cases of one property by their exemption. Those that are notExempt were
-// checked.
-type tally [exemptions]int
+// tally counts the cases of one property by exemption. Index notExempt counts the checked cases.
+type tally [numExemptions]int
 
-// count counts one case, and reports whether it is to be checked.
+// count records one case and reports whether it must be checked.
 func (t *tally) count(why exemption) bool {
 	t[why]++
 	return why == notExempt
@@ -115,13 +113,14 @@ func (t *tally) count(why exemption) bool {
 
 func (t *tally) evidence() Evidence {
 	e := Evidence{Checked: t[notExempt]}
-	for why := notExempt + 1; why < exemptions; why++ {
+	for why := notExempt + 1; why < numExemptions; why++ {
 		e.exempt(exemptionNames[why], t[why])
 	}
 	return e
 }
 
-// conclude withdraws each OK that rests on no checked case, and sets the verdict.
+// conclude downgrades each OK without a checked case to NotApplicable, and sets the overall
+// verdict.
 func (v *Verdict) conclude() {
 	for i := range v.Properties {
 		switch p := &v.Properties[i]; {
@@ -143,9 +142,9 @@ func (p Property) Promised() bool {
 	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
 }
 
-// Conclude returns the verdict on the properties of one history, or on the worst results of
-// many: the worst status of those that are not informational. If that is neither Violation nor
-// Unknown but no safety property among them is OK, the verdict is Unknown and vacuous says why.
+// Conclude returns the overall verdict for the properties of one history, or for the worst
+// results of many: the worst status among those that are not informational. If that would be OK
+// but no safety property is OK, the verdict is Unknown and vacuous gives the reason.
 func Conclude(properties []Property) (verdict Status, vacuous string) {
 	verdict, safe := OK, false
 	for i := range properties {

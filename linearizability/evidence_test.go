@@ -185,7 +185,7 @@ func TestExemptionBounds(t *testing.T) {
 			}
 			for size := 1; size < len(h); size++ {
 				parts, _, s := streamed(p, h, size)
-				if diff := differs(v, parts, false); diff != "" && s.why == "" {
+				if diff := differs(v, parts, false); diff != "" && s.gaveUp == "" {
 					t.Errorf("in parts of %d: %s", size, diff)
 				}
 			}

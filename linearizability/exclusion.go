@@ -13,10 +13,10 @@ import (
 
 // mutualExclusion checks that the belief intervals of conflicting grants do not overlap.
 //
-// A belief begins when the acquire or resume returns ok, and ends with the first of:
-// release invoked, end of validity, loss reported, crash, record changed from outside. Without
-// these it outlasts the recording. The intervals are sorted by start, so the longest overlap of
-// one with an earlier one is with the one that ends last:
+// A belief starts when the acquire returns or the lease is resumed. It ends at the first of:
+// release invoked, local expiry, loss reported, crash, record modified externally. Otherwise it
+// outlasts the history. With the intervals sorted by start, the longest overlap with an earlier
+// interval is with the one that ends last:
 //
 //	c1 |=======================|          <- furthest end so far
 //	c2      |====|
@@ -25,20 +25,20 @@ import (
 // It reports the first overlap, because later ones may be its consequences.
 func (c *Checker) mutualExclusion(_ context.Context, p *history.Params) Property {
 	if p.Promises.Holders > 1 {
-		return c.fewHolders(p)
+		return c.semaphoreExclusion(p)
 	}
 	x := &c.index
 	first := noOverlap
 	count, grants := 0, 0
 	for i := range x.locks {
 		grants += len(x.locks[i].grants)
-		c.stretches = x.stretchesOf(c.stretches[:0], int32(i))
-		x.countContenders(&x.locks[i], c.stretches, p.Promises.NoRetake)
-		o := x.firstOverlap(c.stretches, p.Promises.NoRetake)
+		c.spans = x.beliefSpans(c.spans[:0], int32(i))
+		x.countContenders(&x.locks[i], c.spans, p.Promises.NoRetake)
+		o := x.firstOverlap(c.spans, p.Promises.NoRetake)
 		if o == noOverlap {
 			continue
 		}
-		count += c.countOverlaps(c.stretches, p.Promises.NoRetake)
+		count += c.countOverlaps(c.spans, p.Promises.NoRetake)
 		if first == noOverlap || o.second.from < first.second.from {
 			first = o
 		}
@@ -46,32 +46,32 @@ func (c *Checker) mutualExclusion(_ context.Context, p *history.Params) Property
 	if first == noOverlap {
 		return Property{Verdict: OK, Detail: "no overlap in " + humanize.Counted(grants, "grant")}
 	}
-	return x.overlapProperty(first, count)
+	return x.overlapViolation(first, count)
 }
 
-// stretch is the interval of one belief; to is excluded. If from equals to, it is an instant,
-// and overlaps with the beliefs that begin before it and end after it.
-type stretch struct {
+// span is the half-open interval [from, to) of one belief. If from equals to, it is an instant,
+// and overlaps the beliefs that start before it and end after it.
+type span struct {
 	from, to int64
 	grant    int32
 	client   int32
 	mode     history.Mode
 }
 
-// overlap is the time for which two beliefs overlapped.
+// overlap is the intersection of two beliefs.
 type overlap struct {
-	first, second stretch
+	first, second span
 	size          int64
 }
 
 // noOverlap differs from every overlap, even one of an instant.
 var noOverlap = overlap{size: -1}
 
-// stretchesOf appends the beliefs of a lock, sorted by start, instants first.
-func (x *index) stretchesOf(stretches []stretch, lock int32) []stretch {
+// beliefSpans appends the beliefs of a lock, sorted by start, instants first.
+func (x *index) beliefSpans(spans []span, lock int32) []span {
 	for _, at := range x.locks[lock].grants {
 		g := &x.grants[at]
-		from, to := g.believes, min(g.beliefEnd, orNever(g.tampered))
+		from, to := g.beliefStart, min(g.beliefEnd, orNever(g.tampered))
 		switch {
 		case to < g.beliefEnd:
 			if x.tally.count(exemptTampered); to <= from {
@@ -81,27 +81,27 @@ func (x *index) stretchesOf(stretches []stretch, lock int32) []stretch {
 			x.tally.count(exemptNeverValid)
 			continue
 		}
-		stretches = append(stretches, stretch{from, to, at, g.client, g.mode})
+		spans = append(spans, span{from, to, at, g.client, g.mode})
 	}
-	for _, b := range x.beliefs {
+	for _, b := range x.resumed {
 		if g := &x.grants[b.grant]; g.lock == lock && b.to > b.from {
-			stretches = append(stretches, stretch{b.from, b.to, b.grant, g.client, g.mode})
+			spans = append(spans, span{b.from, b.to, b.grant, g.client, g.mode})
 		}
 	}
-	if !slices.IsSortedFunc(stretches, byStart) {
-		slices.SortStableFunc(stretches, byStart)
+	if !slices.IsSortedFunc(spans, byStart) {
+		slices.SortStableFunc(spans, byStart)
 	}
-	return stretches
+	return spans
 }
 
-func byStart(a, b stretch) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to)) }
+func byStart(a, b span) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to)) }
 
-// furthest holds the two beliefs of different clients that end last among those seen.
-type furthest struct {
-	first, second stretch
+// lastEnding tracks the two beliefs of different clients that end last among those seen.
+type lastEnding struct {
+	first, second span
 }
 
-func (f *furthest) add(s stretch) {
+func (f *lastEnding) add(s span) {
 	switch {
 	case s.to <= f.first.to && (s.client == f.first.client || s.to <= f.second.to):
 	case s.to <= f.first.to:
@@ -113,37 +113,37 @@ func (f *furthest) add(s stretch) {
 	}
 }
 
-// rival returns the belief that ends last. If a client may be granted its own lease again,
-// it must belong to a different client than s.
-func (f *furthest) rival(s stretch, noRetake bool) stretch {
+// rival returns the belief that ends last. If a client may reacquire its own lease, it must
+// belong to a different client than s.
+func (f *lastEnding) rival(s span, noRetake bool) span {
 	if !noRetake && f.first.client == s.client {
 		return f.second
 	}
 	return f.first
 }
 
-// rivals finds, among the beliefs seen, the one that conflicts with another for longest.
-type rivals struct{ all, exclusive furthest }
+// rivals finds, among the beliefs seen, the conflicting one that ends last.
+type rivals struct{ all, exclusive lastEnding }
 
-func (r *rivals) add(s stretch) {
+func (r *rivals) add(s span) {
 	r.all.add(s)
 	if s.mode == history.Exclusive {
 		r.exclusive.add(s)
 	}
 }
 
-func (r *rivals) of(s stretch, noRetake bool) stretch {
+func (r *rivals) of(s span, noRetake bool) span {
 	if s.mode == history.Shared {
 		return r.exclusive.rival(s, noRetake)
 	}
 	return r.all.rival(s, noRetake)
 }
 
-// countContenders counts as checked the acquires that the lock could have granted wrongly:
-// those in progress during one of held, which are sorted by start, that conflicts with them.
-func (x *index) countContenders(l *lockIndex, held []stretch, noRetake bool) {
+// countContenders tallies the acquires that the lock could have granted wrongly: those in
+// progress during a conflicting span of held, which is sorted by start.
+func (x *index) countContenders(l *lockIndex, held []span, noRetake bool) {
 	seen, rest := rivals{}, held
-	count := func(call stretch) {
+	count := func(call span) {
 		for ; len(rest) > 0 && rest[0].from < call.to; rest = rest[1:] {
 			seen.add(rest[0])
 		}
@@ -153,20 +153,20 @@ func (x *index) countContenders(l *lockIndex, held []stretch, noRetake bool) {
 	}
 	for _, at := range l.grants {
 		g := &x.grants[at]
-		count(stretch{from: g.invoke, to: g.ok, client: g.client, mode: g.mode})
+		count(span{from: g.invoke, to: g.ok, client: g.client, mode: g.mode})
 	}
 	seen, rest = rivals{}, held
-	for i := range l.tries {
-		if t := &l.tries[i]; !t.inspect {
-			count(stretch{from: t.call, to: t.answered, client: t.client, mode: t.mode})
+	for i := range l.attempts {
+		if t := &l.attempts[i]; !t.inspect {
+			count(span{from: t.call, to: t.finished, client: t.client, mode: t.mode})
 		}
 	}
 }
 
-func (x *index) firstOverlap(stretches []stretch, noRetake bool) overlap {
+func (x *index) firstOverlap(spans []span, noRetake bool) overlap {
 	first := noOverlap
 	var seen rivals
-	for _, s := range stretches {
+	for _, s := range spans {
 		switch rival := seen.of(s, noRetake); {
 		case rival.to > s.from:
 			if first == noOverlap {
@@ -174,7 +174,7 @@ func (x *index) firstOverlap(stretches []stretch, noRetake bool) overlap {
 			}
 		case seen.of(s, true).to > s.from:
 			x.tally.count(exemptOwnLease)
-		case rival.to == s.from && rival != stretch{}:
+		case rival.to == s.from && rival != span{}:
 			x.tally.count(exemptSameTime)
 		}
 		seen.add(s)
@@ -182,43 +182,43 @@ func (x *index) firstOverlap(stretches []stretch, noRetake bool) overlap {
 	return first
 }
 
-// countOverlaps counts the conflicting pairs: those that overlap, except two readers, and
-// except two of one client if it may be granted its own lease again.
-func (c *Checker) countOverlaps(stretches []stretch, noRetake bool) int {
-	pairs := c.countConflicts(stretches)
+// countOverlaps counts the overlapping pairs, except pairs of readers, and pairs of one client if
+// it may reacquire its own lease.
+func (c *Checker) countOverlaps(spans []span, noRetake bool) int {
+	pairs := c.countConflicts(spans)
 	if noRetake {
 		return pairs
 	}
-	stretches = slices.Clone(stretches)
-	slices.SortStableFunc(stretches, func(a, b stretch) int { return cmp.Compare(a.client, b.client) })
-	for len(stretches) > 0 {
-		n := slices.IndexFunc(stretches, func(s stretch) bool { return s.client != stretches[0].client })
+	spans = slices.Clone(spans)
+	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(a.client, b.client) })
+	for len(spans) > 0 {
+		n := slices.IndexFunc(spans, func(s span) bool { return s.client != spans[0].client })
 		if n < 0 {
-			n = len(stretches)
+			n = len(spans)
 		}
-		pairs -= c.countConflicts(stretches[:n])
-		stretches = stretches[n:]
+		pairs -= c.countConflicts(spans[:n])
+		spans = spans[n:]
 	}
 	return pairs
 }
 
-func (c *Checker) countConflicts(stretches []stretch) int {
-	return c.countPairs(stretches, func(history.Mode) bool { return true }) -
-		c.countPairs(stretches, func(m history.Mode) bool { return m == history.Shared })
+func (c *Checker) countConflicts(spans []span) int {
+	return c.countPairs(spans, func(history.Mode) bool { return true }) -
+		c.countPairs(spans, func(m history.Mode) bool { return m == history.Shared })
 }
 
 // countPairs counts the pairs of overlapping beliefs among those for which counts is true.
 // For each belief these are the ones that started earlier, minus those that had ended.
-func (c *Checker) countPairs(stretches []stretch, counts func(history.Mode) bool) int {
+func (c *Checker) countPairs(spans []span, counts func(history.Mode) bool) int {
 	c.ends = c.ends[:0]
-	for _, s := range stretches {
+	for _, s := range spans {
 		if counts(s.mode) && s.to > s.from {
 			c.ends = append(c.ends, s.to)
 		}
 	}
 	slices.Sort(c.ends)
 	pairs, started := 0, 0
-	for _, s := range stretches {
+	for _, s := range spans {
 		if counts(s.mode) {
 			ended := sort.Search(len(c.ends), func(i int) bool { return c.ends[i] > s.from })
 			pairs += started - ended
@@ -230,13 +230,13 @@ func (c *Checker) countPairs(stretches []stretch, counts func(history.Mode) bool
 	return pairs
 }
 
-func (x *index) overlapProperty(o overlap, count int) Property {
+func (x *index) overlapViolation(o overlap, count int) Property {
 	a, b := &x.grants[o.first.grant], &x.grants[o.second.grant]
 	until := "-" + humanize.Time(o.first.to)
 	if o.first.to == never {
 		until = " to the end of the run"
 	}
-	event, acquired := b.okAt, "acquired it"
+	event, acquired := b.okEvent, "acquired it"
 	if o.second.from != b.ok {
 		event, acquired = x.resumedAt(o.second), "considered it valid again"
 	}
@@ -250,24 +250,24 @@ func (x *index) overlapProperty(o overlap, count int) Property {
 	if count > 1 {
 		detail += fmt.Sprintf(" (the first of %d)", count)
 	}
-	events := []int{int(a.okAt), int(b.okAt), int(event)}
-	for _, end := range []int32{a.endAt, b.endAt} {
+	events := []int{int(a.okEvent), int(b.okEvent), int(event)}
+	for _, end := range []int32{a.endEvent, b.endEvent} {
 		if end >= 0 {
 			events = append(events, int(end))
 		}
 	}
 	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[a.lock].name, At: o.second.from, Count: count,
-		Size: o.size, Events: rising(events)}
+		Size: o.size, Events: sortedUnique(events)}
 }
 
 // resumedAt returns the event that resumed a belief.
-func (x *index) resumedAt(s stretch) int32 {
-	for _, b := range x.beliefs {
-		if b.grant == s.grant && x.h[b.resumeAt].At == s.from {
-			return b.resumeAt
+func (x *index) resumedAt(s span) int32 {
+	for _, b := range x.resumed {
+		if b.grant == s.grant && x.h[b.resumeEvent].At == s.from {
+			return b.resumeEvent
 		}
 	}
-	return x.grants[s.grant].okAt
+	return x.grants[s.grant].okEvent
 }
 
 func modeNote(m history.Mode) string {
@@ -277,8 +277,8 @@ func modeNote(m history.Mode) string {
 	return ""
 }
 
-// rising sorts event positions and removes duplicates.
-func rising(events []int) []int {
+// sortedUnique sorts event indexes and removes duplicates.
+func sortedUnique(events []int) []int {
 	slices.Sort(events)
 	return slices.Compact(events)
 }

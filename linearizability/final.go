@@ -19,17 +19,17 @@ func (c *Checker) endIsFinal(_ context.Context, p *history.Params) Property {
 			x.tally.count(notExempt)
 		}
 	}
-	if len(x.beliefs) == 0 {
+	if len(x.resumed) == 0 {
 		return Property{Verdict: OK, Detail: "no lease became valid again after its end"}
 	}
-	first := &x.beliefs[0]
+	first := &x.resumed[0]
 	g := &x.grants[first.grant]
-	resumed := x.h[first.resumeAt].At
+	resumed := x.h[first.resumeEvent].At
 	detail := fmt.Sprintf("c%d's lease of %s (grant %d) ended at %s by its own clock, but became valid again at %s",
 		g.client, x.locks[g.lock].name, g.id, humanize.Time(first.to), humanize.Time(resumed))
-	if len(x.beliefs) > 1 {
-		detail += fmt.Sprintf(" (the first of %d)", len(x.beliefs))
+	if len(x.resumed) > 1 {
+		detail += fmt.Sprintf(" (the first of %d)", len(x.resumed))
 	}
-	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: resumed, Count: len(x.beliefs),
-		Size: resumed - first.to, Events: rising([]int{int(g.okAt), int(first.endAt), int(first.resumeAt)})}
+	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: resumed, Count: len(x.resumed),
+		Size: resumed - first.to, Events: sortedUnique([]int{int(g.okEvent), int(first.endEvent), int(first.resumeEvent)})}
 }

@@ -10,43 +10,42 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// inTheWay counts the grants and acquires that overlap with an interval, that is, whether
-// a lock may have been held or requested in it.
-type inTheWay struct {
+// intervalSet counts the intervals that overlap a given one.
+type intervalSet struct {
 	from, to []int64 // both sorted
 }
 
-func (w *inTheWay) reset() { w.from, w.to = w.from[:0], w.to[:0] }
+func (w *intervalSet) reset() { w.from, w.to = w.from[:0], w.to[:0] }
 
-func (w *inTheWay) add(from, to int64) {
+func (w *intervalSet) add(from, to int64) {
 	w.from, w.to = append(w.from, from), append(w.to, to)
 }
 
-func (w *inTheWay) sort() {
+func (w *intervalSet) sort() {
 	slices.Sort(w.from)
 	slices.Sort(w.to)
 }
 
-// during counts the intervals that overlap with [from, to].
-func (w *inTheWay) during(from, to int64) int {
+// overlapping counts the intervals that overlap with [from, to].
+func (w *intervalSet) overlapping(from, to int64) int {
 	began := sort.Search(len(w.from), func(i int) bool { return w.from[i] > to })
 	over := sort.Search(len(w.to), func(i int) bool { return w.to[i] >= from })
 	return began - over
 }
 
-// ended counts the intervals that ended within [from, to).
-func (w *inTheWay) ended(from, to int64) int {
+// endedIn counts the intervals that ended within [from, to).
+func (w *intervalSet) endedIn(from, to int64) int {
 	before := func(at int64) int { return sort.Search(len(w.to), func(i int) bool { return w.to[i] >= at }) }
 	return before(to) - before(from)
 }
 
-// freeGranted checks that a lock is not refused as held if nobody can have held it during
-// the call. Other acquires in progress may have held it without knowing, and so may those
-// that never got an answer.
+// noSpuriousRefusal checks that a lock is not refused as held if no client can have held it
+// during the call. Concurrent acquires may have held it without knowing, as may those that never
+// returned.
 //
 //	c0  |--acquire--|=======|-release-|
 //	c1                                   |-try: held-|   wrong
-func (c *Checker) freeGranted(_ context.Context, p *history.Params) Property {
+func (c *Checker) noSpuriousRefusal(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	switch {
 	case !p.Promises.GrantsFree:
@@ -58,23 +57,23 @@ func (c *Checker) freeGranted(_ context.Context, p *history.Params) Property {
 	property := Property{}
 	for lock := range x.locks {
 		l := &x.locks[lock]
-		x.gather(&c.way, l, &p.Promises)
+		x.collectBusy(&c.busy, l, &p.Promises)
 		for _, at := range l.grants {
-			if g := &x.grants[at]; c.way.during(g.invoke, g.ok) == 1 {
+			if g := &x.grants[at]; c.busy.overlapping(g.invoke, g.ok) == 1 {
 				x.tally.count(notExempt) // it was free, and was granted
 			}
 		}
-		for i := range l.tries {
-			t := &l.tries[i]
+		for i := range l.attempts {
+			t := &l.attempts[i]
 			if !t.held {
 				continue
 			}
 			refused++
-			if !x.tally.count(x.refusalExcused(&c.way, l, t)) {
+			if !x.tally.count(x.refusalExemption(&c.busy, l, t)) {
 				continue
 			}
 			if count == 0 {
-				property = x.refusedProperty(l, t)
+				property = x.refusalViolation(l, t)
 			}
 			count++
 		}
@@ -88,10 +87,10 @@ func (c *Checker) freeGranted(_ context.Context, p *history.Params) Property {
 	return property
 }
 
-// refusalExcused says why a lock may not have been free when it refused an acquire.
-func (x *index) refusalExcused(w *inTheWay, l *lockIndex, t *try) exemption {
+// refusalExemption returns why a lock may not have been free when it refused an acquire.
+func (x *index) refusalExemption(w *intervalSet, l *lockIndex, t *attempt) exemption {
 	switch {
-	case w.during(t.call, t.ret) > 1: // the refused acquire counts too
+	case w.overlapping(t.call, t.ret) > 1: // the refused acquire counts too
 		return exemptMayBeHeld
 	case x.damagedDuring(l.name, t.call, t.ret):
 		return exemptTampered
@@ -99,8 +98,8 @@ func (x *index) refusalExcused(w *inTheWay, l *lockIndex, t *try) exemption {
 	return notExempt
 }
 
-// gather collects the intervals in which a lock may have been held or was requested.
-func (x *index) gather(w *inTheWay, l *lockIndex, p *history.Promises) {
+// collectBusy fills w with the intervals in which a lock may have been held or was requested.
+func (x *index) collectBusy(w *intervalSet, l *lockIndex, p *history.Promises) {
 	w.reset()
 	gone := x.writersAfter(l)
 	for _, at := range l.grants {
@@ -111,21 +110,21 @@ func (x *index) gather(w *inTheWay, l *lockIndex, p *history.Promises) {
 		}
 		w.add(g.invoke, max(to, g.ok))
 	}
-	for i := range l.tries {
-		t := &l.tries[i]
+	for i := range l.attempts {
+		t := &l.attempts[i]
 		switch {
 		case t.inspect:
 		case t.failed:
 			w.add(t.call, t.ret)
 		default:
-			w.add(t.call, max(gone(t.appliedBy()), t.answered))
+			w.add(t.call, max(gone(t.appliedBy()), t.finished))
 		}
 	}
 	w.sort()
 }
 
-// writersAfter returns a function from a time to the first answer of an exclusive grant
-// requested after it. By then, all previous holders have lost the lock.
+// writersAfter returns a function from a time to the earliest return of an exclusive grant
+// requested after it. By then, every earlier holder has lost the lock.
 func (x *index) writersAfter(l *lockIndex) func(int64) int64 {
 	var writers []*grant
 	for _, at := range l.grants {
@@ -144,12 +143,12 @@ func (x *index) writersAfter(l *lockIndex) func(int64) int64 {
 	}
 }
 
-func (x *index) refusedProperty(l *lockIndex, t *try) Property {
+func (x *index) refusalViolation(l *lockIndex, t *attempt) Property {
 	detail := fmt.Sprintf("c%d was refused %s between %s and %s as held", t.client, l.name, humanize.Time(t.call), humanize.Time(t.ret))
 	if t.holder >= 0 {
 		detail += fmt.Sprintf(" by c%d", t.holder)
 	}
-	events := []int{int(t.callAt), int(t.retAt)}
+	events := []int{int(t.callEvent), int(t.retEvent)}
 	var last *grant
 	for _, at := range l.grants {
 		if g := &x.grants[at]; g.ok <= t.call {
@@ -160,7 +159,7 @@ func (x *index) refusedProperty(l *lockIndex, t *try) Property {
 		detail += ", but nobody had acquired it yet"
 	} else {
 		detail += fmt.Sprintf(", but nobody can have held it: c%d released it at %s (grant %d)", last.client, humanize.Time(last.released), last.id)
-		events = append(events, int(last.okAt), int(last.releaseAt))
+		events = append(events, int(last.okEvent), int(last.releaseEvent))
 	}
-	return Property{Verdict: Violation, Detail: detail, Lock: l.name, At: t.ret, Size: t.ret - t.call, Events: rising(events)}
+	return Property{Verdict: Violation, Detail: detail, Lock: l.name, At: t.ret, Size: t.ret - t.call, Events: sortedUnique(events)}
 }

@@ -6,65 +6,65 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// conflict is where and why an order could not be completed. It proves nothing: it
-// tells porcupine where to look, and explains its answer.
+// conflict is where and why a linearization could not be completed. It proves nothing: it tells
+// porcupine where to search, and is used to explain a violation.
 type conflict struct {
-	why     conflictKind
-	at      int // position in holds
-	blocker int // position in holds of the hold in the way, -1 if none
-	naming  int // position in named
+	kind        conflictKind
+	at          int // position in holds
+	blocker     int // position in holds of the blocking hold, or -1
+	observation int // position in observed
 }
 
 type conflictKind uint8
 
 const (
 	noConflict conflictKind = iota
-	// takenTooEarly: the lock was granted before the blocker can have ended.
+	// takenTooEarly means that the lock was granted before the blocker could have ended.
 	takenTooEarly
-	// tokenNotAbove: the grant's token is not greater than the previous one.
-	tokenNotAbove
-	// endedTooEarly: the lock answered that the grant was over before it can have
-	// been, or that it was held when it can no longer have been.
+	// tokenNotGreater means that the grant's token is not greater than the previous one.
+	tokenNotGreater
+	// endedTooEarly means that the lock reported the grant as ended before it could have ended,
+	// or as held after it must have ended.
 	endedTooEarly
-	// namedWrongly: an answer names a client that cannot have held the lock.
-	namedWrongly
+	// wrongHolder means that a response reports a holder that cannot have held the lock.
+	wrongHolder
 )
 
-// greedyOrder tries to schedule part's holds in their given order, and to explain
-// each answer that names a holder. It assumes that no indeterminate acquire took
-// effect. If it returns noConflict, such an order exists, which is a proof.
-func (l *linearizer) greedyOrder(part *lockPart) conflict {
-	if found := part.schedule(); found.why != noConflict {
+// greedyOrder tries to schedule the holds in their given order and to explain each observation.
+// It assumes that no indeterminate acquire took effect. A result of noConflict proves that the
+// subhistory is linearizable.
+func (l *linearizer) greedyOrder(sub *subhistory) conflict {
+	if found := sub.schedule(); found.kind != noConflict {
 		return found
 	}
-	if len(part.named) == 0 {
+	if len(sub.observed) == 0 {
 		return conflict{}
 	}
-	l.byClient(part)
+	l.byClient(sub)
 	moved := false
-	for i := range part.named {
-		switch l.place(part, &part.named[i]) {
-		case nowhere:
-			return conflict{why: namedWrongly, at: part.near(part.named[i].hi), blocker: -1, naming: i}
-		case ifMoved:
+	for i := range sub.observed {
+		switch l.place(sub, &sub.observed[i]) {
+		case unexplained:
+			return conflict{kind: wrongHolder, at: sub.lastTakenBy(sub.observed[i].hi), blocker: -1, observation: i}
+		case explainedIfNarrowed:
 			moved = true
 		}
 	}
 	if !moved {
 		return conflict{}
 	}
-	return part.schedule()
+	return sub.schedule()
 }
 
-// schedule gives each hold the earliest times that its place in the order allows:
-// after the previous holds have taken the lock, and after those that exclude it have
-// ended. For a given order the earliest times are best: coming later never helps.
-func (part *lockPart) schedule() conflict {
+// schedule assigns each hold the earliest times that its position allows: after the previous
+// holds have taken the lock, and after those that exclude it have ended. For a fixed order, the
+// earliest times are optimal.
+func (sub *subhistory) schedule() conflict {
 	var lastTake, freeOfAll, freeOfWriters int64
 	byAll, byWriters, byTake := -1, -1, -1
-	before := part.before
-	for i := range part.holds {
-		s := &part.holds[i]
+	before := sub.before
+	for i := range sub.holds {
+		s := &sub.holds[i]
 		free, blocker := freeOfWriters, byWriters
 		if s.mode == history.Exclusive {
 			free, blocker = freeOfAll, byAll
@@ -74,12 +74,12 @@ func (part *lockPart) schedule() conflict {
 		}
 		s.take = max(s.takeLo, free)
 		if s.take > s.takeHi {
-			return conflict{why: takenTooEarly, at: i, blocker: blocker}
+			return conflict{kind: takenTooEarly, at: i, blocker: blocker}
 		}
-		if part.tokens {
+		if sub.tokens {
 			var ok bool
-			if before, ok = before.next(s.token, s.mode, s.again); !ok {
-				return conflict{why: tokenNotAbove, at: i, blocker: i - 1}
+			if before, ok = before.next(s.token, s.mode, s.reacquired); !ok {
+				return conflict{kind: tokenNotGreater, at: i, blocker: i - 1}
 			}
 		}
 		s.end = max(s.take, s.endLo)
@@ -87,7 +87,7 @@ func (part *lockPart) schedule() conflict {
 			s.end = s.gapHi
 		}
 		if s.end > s.endHi {
-			return conflict{why: endedTooEarly, at: i, blocker: -1}
+			return conflict{kind: endedTooEarly, at: i, blocker: -1}
 		}
 		lastTake, byTake = s.take, i
 		if s.end > freeOfAll || byAll < 0 {
@@ -101,25 +101,25 @@ func (part *lockPart) schedule() conflict {
 }
 
 // byClient lists the holds of each client in order. The lists share one array.
-func (l *linearizer) byClient(part *lockPart) {
+func (l *linearizer) byClient(sub *subhistory) {
 	clients := int32(0)
-	for i := range part.holds {
-		clients = max(clients, part.holds[i].client+1)
+	for i := range sub.holds {
+		clients = max(clients, sub.holds[i].client+1)
 	}
 	l.starts = append(l.starts[:0], make([]int32, clients+1)...)
-	for i := range part.holds {
-		l.starts[part.holds[i].client+1]++
+	for i := range sub.holds {
+		l.starts[sub.holds[i].client+1]++
 	}
 	for c := range clients {
 		l.starts[c+1] += l.starts[c]
 	}
 	l.next = append(l.next[:0], l.starts[:clients]...)
-	if cap(l.ofClient) < len(part.holds) {
-		l.ofClient = make([]int32, len(part.holds))
+	if cap(l.ofClient) < len(sub.holds) {
+		l.ofClient = make([]int32, len(sub.holds))
 	}
-	l.ofClient = l.ofClient[:len(part.holds)]
-	for i := range part.holds {
-		c := part.holds[i].client
+	l.ofClient = l.ofClient[:len(sub.holds)]
+	for i := range sub.holds {
+		c := sub.holds[i].client
 		l.ofClient[l.next[c]] = int32(i)
 		l.next[c]++
 	}
@@ -132,57 +132,58 @@ func (l *linearizer) holdsOf(client int32) []int32 {
 	return l.ofClient[l.starts[client]:l.starts[client+1]]
 }
 
-type placing uint8
+type placement uint8
 
 const (
-	nowhere placing = iota
-	// asItIs: a hold certainly overlaps the answer's interval.
-	asItIs
-	// ifMoved: a hold was narrowed so that it does; the order must be scheduled again.
-	ifMoved
+	unexplained placement = iota
+	// explainedAsIs means that a hold overlaps the observation wherever it is scheduled.
+	explainedAsIs
+	// explainedIfNarrowed means that a hold was narrowed to overlap it, so the holds must be
+	// scheduled again.
+	explainedIfNarrowed
 )
 
-// place finds a hold of the named client that explains an answer. It prefers one that
-// overlaps the answer wherever it is scheduled. Otherwise it takes the latest one that
-// may overlap, and narrows it: taken by hi and ended no earlier than lo.
-func (l *linearizer) place(part *lockPart, n *naming) placing {
+// place finds a hold of the observed client that explains n. It prefers one that overlaps n
+// wherever it is scheduled. Otherwise it narrows the latest one that may overlap, so that it is
+// taken by hi and ends no earlier than lo.
+func (l *linearizer) place(sub *subhistory, n *observation) placement {
 	const lookBack = 16
 	of := l.holdsOf(n.client)
-	k := sort.Search(len(of), func(i int) bool { return part.holds[of[i]].take > n.hi })
+	k := sort.Search(len(of), func(i int) bool { return sub.holds[of[i]].take > n.hi })
 	candidate := int32(-1)
 	for i := k - 1; i >= 0 && i >= k-lookBack; i-- {
-		s := &part.holds[of[i]]
+		s := &sub.holds[of[i]]
 		if s.takeHi <= n.hi && s.endLo >= n.lo {
-			return asItIs
+			return explainedAsIs
 		}
-		if candidate < 0 && s.take <= n.hi && s.endHi >= n.lo && part.mayLast(of[i], n.lo) {
+		if candidate < 0 && s.take <= n.hi && s.endHi >= n.lo && sub.mayLast(of[i], n.lo) {
 			candidate = of[i]
 		}
 	}
 	if candidate < 0 {
-		return nowhere
+		return unexplained
 	}
-	s := &part.holds[candidate]
+	s := &sub.holds[candidate]
 	s.takeHi = min(s.takeHi, n.hi)
 	s.endLo = max(s.endLo, n.lo)
-	return ifMoved
+	return explainedIfNarrowed
 }
 
-// mayLast reports whether a hold can last until the given time: no hold that it excludes was
-// certainly taken before. It looks only at the next ones.
-func (part *lockPart) mayLast(at int32, until int64) bool {
-	const most = 256
-	s := &part.holds[at]
-	for k := at + 1; int(k) < len(part.holds) && k <= at+most && part.holds[k].take <= until; k++ {
-		if next := &part.holds[k]; next.takeHi < until && (s.mode == history.Exclusive || next.mode == history.Exclusive) {
+// mayLast reports whether a hold can last until the given time, that is, no conflicting hold was
+// definitely taken earlier. It looks ahead a bounded number of holds.
+func (sub *subhistory) mayLast(at int32, until int64) bool {
+	const limit = 256
+	s := &sub.holds[at]
+	for k := at + 1; int(k) < len(sub.holds) && k <= at+limit && sub.holds[k].take <= until; k++ {
+		if next := &sub.holds[k]; next.takeHi < until && (s.mode == history.Exclusive || next.mode == history.Exclusive) {
 			return false
 		}
 	}
 	return true
 }
 
-// near returns the last hold, in order, that was taken by the given time.
-func (part *lockPart) near(at int64) int {
-	k := sort.Search(len(part.holds), func(i int) bool { return part.holds[i].take > at })
+// lastTakenBy returns the last hold, in order, that was taken by the given time.
+func (sub *subhistory) lastTakenBy(at int64) int {
+	k := sort.Search(len(sub.holds), func(i int) bool { return sub.holds[i].take > at })
 	return max(k-1, 0)
 }

@@ -10,10 +10,9 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// handOff checks that an undisturbed client that waits for a free lock is granted it
-// within HandOff. A lease that was not released keeps the lock until the next grant, and
-// so may an acquire that was disturbed and ended with an unknown outcome. An undisturbed
-// one has HandOff to release what it may have acquired:
+// handOff checks that an undisturbed waiter is granted a free lock within HandOff. An unreleased
+// lease occupies the lock until the next grant, as may a disturbed acquire with an unknown
+// outcome. An undisturbed one has HandOff to release what it may have acquired:
 //
 //	c0  |=======|-release-|
 //	c1       |-----waits----- - - - HandOff|                       due by here
@@ -25,9 +24,9 @@ func (c *Checker) handOff(_ context.Context, p *history.Params) Property {
 	if p.Promises.HandOff == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: a free lock may be granted late"}
 	}
-	f := handOffs{x: x, p: p, limit: int64(p.Promises.HandOff), lost: x.disturbances(p)}
-	f.faults = f.lost
-	if !x.counted && len(p.Disturbed) > 0 {
+	f := handOffChecker{x: x, p: p, limit: int64(p.Promises.HandOff), excluded: x.disturbances(p)}
+	f.faults = f.excluded
+	if !x.hasRequestCounts && len(p.Disturbed) > 0 {
 		// Stalls extend the deadline. Those long enough to make a request fail are in Disturbed too.
 		f.faults = slices.Concat(p.Faulty, p.Disturbed)
 	}
@@ -38,7 +37,7 @@ func (c *Checker) handOff(_ context.Context, p *history.Params) Property {
 	for k, e := range x.waits {
 		// A prompt grant of a lock that was free all along says nothing about hand-offs.
 		before := f.count
-		if why := f.judge(k, e); why != notExempt || f.count > before || x.handedOver(k, e) {
+		if why := f.checkWait(k, e); why != notExempt || f.count > before || x.handedOver(k, e) {
 			x.tally.count(why)
 		}
 	}
@@ -56,7 +55,7 @@ func (c *Checker) handOff(_ context.Context, p *history.Params) Property {
 // one that was released during the wait.
 func (x *index) handedOver(k *call, e *history.Event) bool {
 	grants := x.locks[x.byName[e.Lock]].grants
-	i, granted := slices.BinarySearchFunc(grants, k.ret, func(g, ret int32) int { return cmp.Compare(x.grants[g].okAt, ret) })
+	i, granted := slices.BinarySearchFunc(grants, k.ret, func(g, ret int32) int { return cmp.Compare(x.grants[g].okEvent, ret) })
 	if !granted || i == 0 {
 		return false
 	}
@@ -64,9 +63,9 @@ func (x *index) handedOver(k *call, e *history.Event) bool {
 	return previous.releasePhase == history.OK && previous.release >= e.At && (previous.mode == history.Exclusive || e.Mode == history.Exclusive)
 }
 
-// disturbances returns the intervals that do not count for a client, sorted by start.
+// disturbances returns the pauses, stalls and disturbed intervals, sorted by start.
 func (x *index) disturbances(p *history.Params) []history.Interval {
-	lost := slices.Clone(x.lost)
+	lost := slices.Clone(x.pauses)
 	if len(p.Disturbed) == 0 {
 		lost = append(lost, history.Interval{Client: history.AllClients, To: p.HealAt + p.TTL})
 	}
@@ -75,21 +74,21 @@ func (x *index) disturbances(p *history.Params) []history.Interval {
 	return lost
 }
 
-// handOffs finds clients that wait for a free lock.
-type handOffs struct {
-	x      *index
-	p      *history.Params
-	limit  int64
-	lost   []history.Interval // extend deadlines
-	faults []history.Interval // may have made requests fail
-	free   [][]period         // of each lock
-	count  int
-	worst  Property
+// handOffChecker finds clients that wait for a free lock.
+type handOffChecker struct {
+	x        *index
+	p        *history.Params
+	limit    int64
+	excluded []history.Interval // extend deadlines
+	faults   []history.Interval // may have made requests fail
+	free     [][]period         // of each lock
+	count    int
+	worst    Property
 }
 
-// judge compares one wait with the intervals in which its lock was free. If it cannot tell
-// whether the wait was too long, it says why.
-func (f *handOffs) judge(k *call, e *history.Event) exemption {
+// checkWait compares one wait with the intervals in which its lock was free. It returns an
+// exemption if it cannot tell whether the wait was too long.
+func (f *handOffChecker) checkWait(k *call, e *history.Event) exemption {
 	x := f.x
 	if why := x.unmeasured(k); why != notExempt {
 		return why
@@ -98,7 +97,7 @@ func (f *handOffs) judge(k *call, e *history.Event) exemption {
 	switch {
 	case x.damagedDuring(e.Lock, e.At, until):
 		why = exemptTampered
-	case !f.calm(int32(e.Client), e.At, until):
+	case !f.undisturbed(int32(e.Client), e.At, until):
 		why = exemptDisturbed
 	}
 	times := f.free[x.byName[e.Lock]]
@@ -108,7 +107,7 @@ func (f *handOffs) judge(k *call, e *history.Event) exemption {
 			break
 		}
 		since, to := max(e.At, free.from), min(until, free.to)
-		due := running(f.lost, e.Client, since, f.limit+x.late)
+		due := afterRunning(f.excluded, e.Client, since, f.limit+x.timerSlack)
 		if to <= due {
 			continue
 		}
@@ -116,24 +115,24 @@ func (f *handOffs) judge(k *call, e *history.Event) exemption {
 		if f.count++; to-due <= f.worst.Size {
 			continue
 		}
-		f.worst = Property{Verdict: Violation, Lock: e.Lock, At: due, Size: to - due, Events: rising([]int{int(k.at), int(max(k.at, k.ret))}),
+		f.worst = Property{Verdict: Violation, Lock: e.Lock, At: due, Size: to - due, Events: sortedUnique([]int{int(k.at), int(max(k.at, k.ret))}),
 			Detail: fmt.Sprintf("c%d waited for %s from %s to %s although nobody held it, limit %s%s", e.Client, e.Lock,
-				humanize.Time(since), humanize.Time(to), humanize.Time(f.limit), x.stalledNote(since, to))}
+				humanize.Time(since), humanize.Time(to), humanize.Time(f.limit), x.stallNote(since, to))}
 	}
 	return why
 }
 
 // freeTimes returns, in order, the intervals longer than HandOff in which a lock was
 // certainly free.
-func (f *handOffs) freeTimes(l *lockIndex) []period {
+func (f *handOffChecker) freeTimes(l *lockIndex) []period {
 	x := f.x
-	taken := make([]period, 0, len(l.grants)+len(l.tries)+1) // when it may have been held
+	taken := make([]period, 0, len(l.grants)+len(l.attempts)+1) // when it may have been held
 	taken = append(taken, l.damaged...)
 	for k := range l.grants {
 		taken = append(taken, f.held(l, k))
 	}
-	for i := range l.tries {
-		if t := &l.tries[i]; !t.inspect {
+	for i := range l.attempts {
+		if t := &l.attempts[i]; !t.inspect {
 			taken = append(taken, f.mayHold(l, t))
 		}
 	}
@@ -153,18 +152,18 @@ func (f *handOffs) freeTimes(l *lockIndex) []period {
 	return free
 }
 
-// held returns the interval in which grant k may have held the lock, apart from the moment
-// before its client learned of it. A grant that was not released counts until the next
-// one, because a client that waits for it to expire may have only just begun to count.
-func (f *handOffs) held(l *lockIndex, k int) period {
+// held returns the interval in which grant k may have held the lock, except for the moment before
+// its client learned of it. An unreleased grant counts until the next one, because a client that
+// waits for it to expire may have only just started its timer.
+func (f *handOffChecker) held(l *lockIndex, k int) period {
 	g := &f.x.grants[l.grants[k]]
 	from := g.sent // it may have acquired and lost the lock before without knowing it
-	if f.heard(g.client, g.sent, g.okAt) {
+	if f.responsive(g.client, g.sent, g.okEvent) {
 		from = g.ok
 	}
 	// Even a release that proves nothing must free the lock if nothing kept it from the store.
 	// A client that may have retaken its own lease unknowingly may have to release it more than once.
-	if g.releasePhase == history.OK && (!g.again || !g.loose) && (f.p.Promises.Release != history.ReleaseProvesNothing || f.calm(g.client, g.release, g.released)) {
+	if g.releasePhase == history.OK && (!g.reacquired || !g.mayEndEarly) && (f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.client, g.release, g.released)) {
 		return period{from, g.released}
 	}
 	if k+1 < len(l.grants) && f.p.Promises.Tokens {
@@ -178,50 +177,52 @@ func (f *handOffs) held(l *lockIndex, k int) period {
 
 // takenAfter returns the time of the first exclusive grant that certainly took the lock after
 // the given time.
-func (f *handOffs) takenAfter(l *lockIndex, at int64) int64 {
+func (f *handOffChecker) takenAfter(l *lockIndex, at int64) int64 {
 	k, _ := slices.BinarySearchFunc(l.grants, at, func(g int32, at int64) int { return cmp.Compare(f.x.grants[g].ok, at) })
 	for _, g := range l.grants[k:] {
 		g := &f.x.grants[g]
 		if g.mode == history.Shared {
 			continue
 		}
-		if from := g.ok - f.limit; g.sent > at || from > at && f.heard(g.client, from, g.okAt) {
+		if from := g.ok - f.limit; g.sent > at || from > at && f.responsive(g.client, from, g.okEvent) {
 			return g.ok
 		}
 	}
 	return never
 }
 
-// mayHold returns the interval in which an acquire that was not granted may have held the
-// lock. A failed one may have acquired and lost it without ever knowing. Whatever it wrote
-// reaches the store before the disturbance is over.
-func (f *handOffs) mayHold(l *lockIndex, t *try) period {
+// mayHold returns the interval in which an acquire that was not granted may have held the lock. A
+// failed one may have acquired and lost it without knowing. Any write of it reaches the store
+// before the disturbance ends.
+func (f *handOffChecker) mayHold(l *lockIndex, t *attempt) period {
 	switch {
-	case t.failed && f.heard(t.client, t.call, t.retAt):
-		return period{t.answered, t.answered}
+	case t.failed && f.responsive(t.client, t.call, t.retEvent):
+		return period{t.finished, t.finished}
 	case t.failed:
-		return period{t.call, t.answered}
-	case t.retAt < 0 && (t.answered < f.x.end || !f.x.partial) && f.calm(t.client, t.call, t.answered):
+		return period{t.call, t.finished}
+	case t.retEvent < 0 && (t.finished < f.x.end || !f.x.partial) && f.undisturbed(t.client, t.call, t.finished):
 		// It never returned, but would have if it had taken the lock earlier.
-		return period{max(t.call, t.answered-f.limit), f.takenAfter(l, running(f.lost, int(t.client), t.answered, f.limit))}
-	case t.retAt < 0 || !f.heard(t.client, t.answered, t.retAt) || !f.calm(t.client, t.answered, t.answered+f.limit):
-		return period{t.call, f.takenAfter(l, running(f.lost, int(t.client), t.answered, f.limit))}
-	case !f.calm(t.client, t.call, t.answered):
-		return period{t.call, t.answered + f.limit}
+		return period{max(t.call, t.finished-f.limit), f.takenAfter(l, afterRunning(f.excluded, int(t.client), t.finished, f.limit))}
+	case t.retEvent < 0 || !f.responsive(t.client, t.finished, t.retEvent) || !f.undisturbed(t.client, t.finished, t.finished+f.limit):
+		return period{t.call, f.takenAfter(l, afterRunning(f.excluded, int(t.client), t.finished, f.limit))}
+	case !f.undisturbed(t.client, t.call, t.finished):
+		return period{t.call, t.finished + f.limit}
 	}
-	return period{max(t.call, t.answered-f.limit), t.answered + f.limit}
+	return period{max(t.call, t.finished-f.limit), t.finished + f.limit}
 }
 
-// heard reports whether a client was undisturbed during a call that began at from and
+// responsive reports whether a client was undisturbed during a call that began at from and
 // returned with event at.
-func (f *handOffs) heard(client int32, from int64, at int32) bool {
-	return f.x.measured(at) && f.calm(client, from, f.x.h[at].At)
+func (f *handOffChecker) responsive(client int32, from int64, at int32) bool {
+	return f.x.measured(at) && f.undisturbed(client, from, f.x.h[at].At)
 }
 
-func (f *handOffs) calm(client int32, from, to int64) bool { return calm(f.faults, client, from, to) }
+func (f *handOffChecker) undisturbed(client int32, from, to int64) bool {
+	return undisturbed(f.faults, client, from, to)
+}
 
-// calm reports whether none of the disturbances affected the client between two times.
-func calm(lost []history.Interval, client int32, from, to int64) bool {
+// undisturbed reports whether none of the intervals affects the client in [from, to].
+func undisturbed(lost []history.Interval, client int32, from, to int64) bool {
 	return !slices.ContainsFunc(lost, func(l history.Interval) bool {
 		return (l.Client == history.AllClients || l.Client == int(client)) && int64(l.From) <= to && int64(l.To) >= from
 	})

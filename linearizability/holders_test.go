@@ -16,7 +16,7 @@ import (
 // readers share one place, and the beliefs of one client may be one lease.
 func plainlyTooMany(beliefs []plainBelief, at int64, places int, retakes bool) bool {
 	writers, readers := map[int64]bool{}, map[int64]bool{}
-	who := func(b plainBelief) int64 {
+	holder := func(b plainBelief) int64 {
 		if retakes {
 			return int64(b.client)
 		}
@@ -26,9 +26,9 @@ func plainlyTooMany(beliefs []plainBelief, at int64, places int, retakes bool) b
 		switch {
 		case b.from > at || b.to <= at:
 		case b.mode == history.Exclusive:
-			writers[who(b)] = true
+			writers[holder(b)] = true
 		default:
-			readers[who(b)] = true
+			readers[holder(b)] = true
 		}
 	}
 	n := len(writers)
@@ -70,13 +70,13 @@ func TestTheHoldersOfASemaphoreAreCounted(t *testing.T) {
 			}
 		}
 		found[want]++
-		if got := c.fewHolders(&p); got.Verdict != want {
+		if got := c.semaphoreExclusion(&p); got.Verdict != want {
 			t.Fatalf("%v (%s), counted: %v\n%s", got.Verdict, got.Detail, want, historytest.Encode(p, h))
 		}
 		if p.Promises.Holders > 1 {
 			return
 		}
-		if one, got := c.mutualExclusion(context.Background(), &p), c.fewHolders(&p); one.Verdict != got.Verdict || one.Size != got.Size {
+		if one, got := c.mutualExclusion(context.Background(), &p), c.semaphoreExclusion(&p); one.Verdict != got.Verdict || one.Size != got.Size {
 			t.Fatalf("one holder: %s; a semaphore for one: %s\n%s", one.Detail, got.Detail, historytest.Encode(p, h))
 		}
 	})

@@ -7,47 +7,46 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// hold is one grant, or one acquire that may have been granted, as the search for an
-// order sees it: it takes the lock at some time from takeLo to takeHi, and ends at
-// some time from endLo to endHi, but not inside the gap.
+// hold is a grant, or an acquire that may have been granted, as the search sees it. It takes the
+// lock at some time in [takeLo, takeHi] and ends at some time in [endLo, endHi], but not inside
+// the gap.
 //
 //	takeLo      takeHi    endLo   gapLo  gapHi      endHi
 //	  |- - -take- - -|      |- -end- -|xxxx|- -end- - -|
 //
-// A release that succeeded must be the end. Otherwise the hold ends because the lease
-// expires or because an indeterminate release took effect, and it may never end.
-// Since it may end arbitrarily late, requiring an end is no restriction.
+// A successful release must be the end. Otherwise the hold ends when the lease expires or an
+// indeterminate release takes effect, or never. Since it may end arbitrarily late, requiring an
+// end loses no generality.
 //
-// Successful renewals are part of endLo: a grant never comes back, so it was held all
-// the time up to its last renewal. A renewal that proved the loss is part of endHi.
+// Successful renewals raise endLo: a lost grant never comes back, so it was held continuously up
+// to its last renewal. A renewal that proved the loss lowers endHi.
 type hold struct {
 	takeLo, takeHi int64
 	endLo, endHi   int64
-	gapLo, gapHi   int64 // gapLo is never where there is no gap
-	// over is the time by which an answer shows that it had ended, never if none does.
-	// An answer requested at the very moment of the take does not count: it may come
-	// before the take in an order.
-	over  int64
-	token uint64
-	// grant is its position in the index; -1 for an indeterminate acquire, whose try is at.
-	grant, at int32
-	client    int32
-	mode      history.Mode
-	again     bool // it may be the lease that its client already had
+	gapLo, gapHi   int64 // gapLo is never if there is no gap
+	// endedBy is the time by which a response shows that the hold had ended, or never. A call
+	// invoked at the instant of the take does not count, because it may be linearized first.
+	endedBy int64
+	token   uint64
+	// grant is the position in index.grants. For an indeterminate acquire it is -1, and attempt
+	// is the position in lockIndex.attempts.
+	grant, attempt int32
+	client         int32
+	mode           history.Mode
+	reacquired     bool // the client may have held this lease already
 
 	// Set by schedule.
 	take, end int64
 }
 
-// hold derives the intervals of a grant. Where something is unknown, the intervals of
-// operations become longer, never shorter.
+// hold derives the intervals of a grant. Uncertainty only ever widens them.
 func (g *grant) hold(at int32, p *history.Promises) hold {
 	expiry := g.expiry
-	s := hold{takeLo: g.sent, takeHi: g.ok, endLo: expiry, endHi: never, gapLo: never, gapHi: never, over: never,
-		token: g.token, grant: at, at: -1, client: g.client, mode: g.mode, again: g.again}
+	s := hold{takeLo: g.sent, takeHi: g.ok, endLo: expiry, endHi: never, gapLo: never, gapHi: never, endedBy: never,
+		token: g.token, grant: at, attempt: -1, client: g.client, mode: g.mode, reacquired: g.reacquired}
 	if g.merged {
-		// From here on its client holds the lock by another grant, and an answer about
-		// one may apply to both.
+		// From here on its client holds the lock through another grant, and a response about one
+		// may apply to both.
 		s.endLo = max(g.sent, min(expiry, g.retaken, orNever(g.release)))
 		return s
 	}
@@ -64,7 +63,7 @@ func (g *grant) hold(at int32, p *history.Promises) hold {
 	case history.Fail:
 		// An earlier attempt of the same release may have ended the grant.
 		s.endLo = max(g.extended, min(g.release, expiry))
-		if g.answeredByLock(p) {
+		if g.releaseFailedInStore(p) {
 			s.endHi = g.released
 		}
 	case history.Info, history.Invoke:
@@ -76,36 +75,36 @@ func (g *grant) hold(at int32, p *history.Promises) hold {
 		}
 	}
 	if g.releasePhase == history.OK && s.endHi < never || g.release > g.ok {
-		s.over = s.endHi
+		s.endedBy = s.endHi
 	}
 	if g.renewFail != unset {
 		s.endHi = min(s.endHi, g.renewFail)
 		if g.renewFailCall > g.ok {
-			s.over = min(s.over, g.renewFail)
+			s.endedBy = min(s.endedBy, g.renewFail)
 		}
 	}
 	return s
 }
 
-// ending is when a hold can end.
-type ending struct {
+// endRange is the interval in which a hold can end.
+type endRange struct {
 	lo, hi int64
 }
 
-// ties returns the alternative ends of a hold that took the lock at the very moment of
-// its answer. A renewal or release called at that same moment that failed may precede
-// the take in an order, and then says nothing about the end.
-func (g *grant) ties(h *hold, p *history.Promises) []ending {
+// ties returns the alternative ends of a hold that took the lock at the instant its acquire
+// returned. A failed renewal or release invoked at that same instant may be linearized before the
+// take, and then says nothing about the end.
+func (g *grant) ties(h *hold, p *history.Promises) []endRange {
 	if g.merged {
 		return nil
 	}
 	renew := g.renewFail != unset && g.renewFailCall <= g.ok
-	release := g.releasePhase == history.Fail && g.release <= g.ok && g.answeredByLock(p)
+	release := g.releasePhase == history.Fail && g.release <= g.ok && g.releaseFailedInStore(p)
 	if !renew && !release {
 		return nil
 	}
-	without := func(renewToo, releaseToo bool) ending {
-		e := ending{lo: h.endLo, hi: never}
+	without := func(renewToo, releaseToo bool) endRange {
+		e := endRange{lo: h.endLo, hi: never}
 		if releaseToo {
 			e.lo = max(g.extended, g.expiry)
 		} else {
@@ -116,7 +115,7 @@ func (g *grant) ties(h *hold, p *history.Promises) []ending {
 		}
 		return e
 	}
-	var all []ending
+	var all []endRange
 	if renew {
 		all = append(all, without(true, false))
 	}
@@ -129,11 +128,11 @@ func (g *grant) ties(h *hold, p *history.Promises) []ending {
 	return all
 }
 
-// releasedBy returns the time by which the answer to a release proves that the grant
-// had ended, or never if it proves nothing.
+// releasedBy returns the time by which the response to a release proves that the grant had ended,
+// or never if it proves nothing.
 func (g *grant) releasedBy(p *history.Promises) int64 {
 	switch {
-	case g.releasePhase == history.Fail && g.answeredByLock(p):
+	case g.releasePhase == history.Fail && g.releaseFailedInStore(p):
 		return g.released
 	case g.releasePhase == history.OK && g.proof(p) == history.ReleaseProvesHeld:
 		return g.released
@@ -143,56 +142,53 @@ func (g *grant) releasedBy(p *history.Promises) int64 {
 	return never
 }
 
-// answeredByLock reports whether a failed release must be the store's answer, because
-// the lease was not yet over by the client's own clock.
-func (g *grant) answeredByLock(p *history.Promises) bool {
+// releaseFailedInStore reports whether the failure of a release must have come from the store,
+// because the lease had not yet expired locally.
+func (g *grant) releaseFailedInStore(p *history.Promises) bool {
 	return g.released < g.extended+orForever(p.ShortestBelief) && (g.expire == unset || g.expire > g.released)
 }
 
-// indeterminate returns the hold that an acquire with an unknown outcome may have led
-// to. It may end at any time: a lock that abandons an acquire may release in the
-// background what it took.
-func (t *try) indeterminate(at int32) hold {
+// indeterminate returns the hold that an acquire with an unknown outcome may have produced. It
+// may end at any time, because a lock may release an abandoned acquire in the background.
+func (t *attempt) indeterminate(at int32) hold {
 	s := hold{takeLo: t.call, takeHi: never, endLo: t.call, endHi: never,
-		gapLo: never, gapHi: never, over: never, grant: -1, at: at, client: t.client, mode: t.mode}
+		gapLo: never, gapHi: never, endedBy: never, grant: -1, attempt: at, client: t.client, mode: t.mode}
 	if t.until > 0 {
 		s.takeHi = t.until
 	}
 	return s
 }
 
-// lockPart is the part of one lock's history that is being judged: its grants in
-// the order in which they are tried, the indeterminate acquires, and the answers that
-// name a holder.
-type lockPart struct {
+// subhistory is the history of one lock, or a segment of it: its grants in the order in which
+// they are tried, its indeterminate acquires, and its observations.
+type subhistory struct {
 	holds         []hold
 	indeterminate []hold
-	named         []naming
+	observed      []observation
 	tokens        bool
-	// ordered: the tokens allow only one order, that of holds. Otherwise holds are in
-	// the order of their answers.
+	// ordered means that the tokens allow only one order, that of holds. Otherwise holds are in
+	// order of return.
 	ordered bool
-	// before holds the tokens that this part starts from.
-	before tokens
+	// before is the token state at the start of the subhistory.
+	before tokenState
 	// ties are, by grant, the alternative ends of a hold that took the lock at takeHi.
-	// Only searchPartOf sets them.
-	ties map[int32][]ending
+	// Only projectPruned sets them.
+	ties map[int32][]endRange
 
-	lastNamed []int64 // per client, scratch
+	lastObserved []int64 // per client, scratch
 }
 
-// tokens are the greatest that a lock has issued: to any holder, and to a writer.
-type tokens struct {
+// tokenState holds the greatest tokens that a lock has issued, to any holder and to a writer.
+type tokenState struct {
 	any, exclusive uint64
 }
 
-// next reports whether a grant with this token may come next, and returns the tokens
-// after it. An unknown token of a lock that has tokens is taken as the smallest
-// possible one. A grant that may be a lease its client already had (again) may carry the
-// same token.
-func (t tokens) next(token uint64, mode history.Mode, again bool) (tokens, bool) {
+// next reports whether a grant with this token may come next, and returns the state after it. An
+// unknown token (0) is assumed to be the smallest possible one. A reacquired lease may keep its
+// token.
+func (t tokenState) next(token uint64, mode history.Mode, reacquired bool) (tokenState, bool) {
 	switch {
-	case again && token != 0 && token == t.any:
+	case reacquired && token != 0 && token == t.any:
 		return t, true
 	case token == 0 && mode == history.Shared:
 		token = max(t.any, t.exclusive+1)
@@ -208,80 +204,79 @@ func (t tokens) next(token uint64, mode history.Mode, again bool) (tokens, bool)
 	return t, true
 }
 
-// naming is an answer that names a holder: that client held the lock at some time from
-// lo to hi.
-type naming struct {
-	lo, hi int64
-	client int32 // the holder named
-	at     int32 // try
+// observation is a response that reports a holder: that client held the lock at some time in [lo,
+// hi].
+type observation struct {
+	lo, hi  int64
+	client  int32 // the reported holder
+	attempt int32 // position in lockIndex.attempts
 }
 
-// partOf derives one lock's holds. If all tokens are known they allow only one order;
-// otherwise the order of the answers is tried.
-func (x *index) partOf(part *lockPart, lock int32, p *history.Params) {
+// project fills sub with the history of one lock. If all tokens are known, the holds are sorted
+// by token; otherwise they stay in order of return.
+func (x *index) project(sub *subhistory, lock int32, p *history.Params) {
 	l := &x.locks[lock]
-	part.holds, part.indeterminate, part.named = part.holds[:0], part.indeterminate[:0], part.named[:0]
-	part.tokens, part.before = p.Promises.Tokens && len(l.tampered) == 0, tokens{}
-	all := part.tokens
-	part.holds = slices.Grow(part.holds, len(l.grants))
+	sub.holds, sub.indeterminate, sub.observed = sub.holds[:0], sub.indeterminate[:0], sub.observed[:0]
+	sub.tokens, sub.before = p.Promises.Tokens && len(l.tampered) == 0, tokenState{}
+	all := sub.tokens
+	sub.holds = slices.Grow(sub.holds, len(l.grants))
 	for _, at := range l.grants {
 		g := &x.grants[at]
 		all = all && g.token != 0
-		part.holds = append(part.holds, g.hold(at, &p.Promises))
+		sub.holds = append(sub.holds, g.hold(at, &p.Promises))
 	}
-	part.reserve(l.tries)
-	for at := range l.tries {
-		t := &l.tries[at]
+	sub.reserve(l.attempts)
+	for at := range l.attempts {
+		t := &l.attempts[at]
 		switch {
 		case t.failed && t.holder < 0:
 		case t.failed:
-			part.named = append(part.named, naming{lo: t.call, hi: t.ret, client: t.holder, at: int32(at)})
+			sub.observed = append(sub.observed, observation{lo: t.call, hi: t.ret, client: t.holder, attempt: int32(at)})
 		default:
-			part.indeterminate = append(part.indeterminate, t.indeterminate(int32(at)))
+			sub.indeterminate = append(sub.indeterminate, t.indeterminate(int32(at)))
 		}
 	}
-	part.ordered = all
+	sub.ordered = all
 	if all {
 		byToken := func(a, b hold) int {
 			return cmp.Or(cmp.Compare(a.token, b.token), cmp.Compare(a.takeHi, b.takeHi))
 		}
-		if !slices.IsSortedFunc(part.holds, byToken) {
-			slices.SortStableFunc(part.holds, byToken)
+		if !slices.IsSortedFunc(sub.holds, byToken) {
+			slices.SortStableFunc(sub.holds, byToken)
 		}
 	}
 }
 
-// reserve makes room for the tries of a long history.
-func (part *lockPart) reserve(tries []try) {
-	indeterminate, named := 0, 0
-	for i := range tries {
+// reserve preallocates for the attempts of a long history.
+func (sub *subhistory) reserve(attempts []attempt) {
+	indeterminate, observed := 0, 0
+	for i := range attempts {
 		switch {
-		case !tries[i].failed:
+		case !attempts[i].failed:
 			indeterminate++
-		case tries[i].holder >= 0:
-			named++
+		case attempts[i].holder >= 0:
+			observed++
 		}
 	}
-	part.indeterminate, part.named = slices.Grow(part.indeterminate, indeterminate), slices.Grow(part.named, named)
+	sub.indeterminate, sub.observed = slices.Grow(sub.indeterminate, indeterminate), slices.Grow(sub.observed, observed)
 }
 
-// searchPartOf is partOf for a search: it removes answers that prove nothing and
-// indeterminate acquires that explain nothing. greedyOrder does not need this: it
-// assumes that no indeterminate acquire took effect, and an answer too many can only
-// make it fail.
-func (x *index) searchPartOf(part *lockPart, lock int32, p *history.Params) {
-	x.partOf(part, lock, p)
-	part.ties = nil
-	for i := range part.holds {
-		h := &part.holds[i]
+// projectPruned is like project, but removes observations that prove nothing and indeterminate
+// acquires that explain nothing. greedyOrder does not need this: it assumes that no indeterminate
+// acquire took effect, and an extra observation can only make it fail.
+func (x *index) projectPruned(sub *subhistory, lock int32, p *history.Params) {
+	x.project(sub, lock, p)
+	sub.ties = nil
+	for i := range sub.holds {
+		h := &sub.holds[i]
 		if all := x.grants[h.grant].ties(h, &p.Promises); all != nil {
-			if part.ties == nil {
-				part.ties = map[int32][]ending{}
+			if sub.ties == nil {
+				sub.ties = map[int32][]endRange{}
 			}
-			part.ties[h.grant] = all
+			sub.ties[h.grant] = all
 		}
 	}
-	part.pruneUnderWay(x, &x.locks[lock])
-	part.pruneExplained()
-	part.pruneIndeterminate()
+	sub.pruneInFlight(x, &x.locks[lock])
+	sub.pruneExplained()
+	sub.pruneIndeterminate()
 }

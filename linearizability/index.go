@@ -12,28 +12,28 @@ import (
 // never is later than every event.
 const never = int64(1) << 62
 
-// unset marks the time of something that did not happen. Times count from 0.
+// unset is the time of something that did not happen. Real times are not negative.
 const unset = int64(-1)
 
-// grant contains what a history says about one successful acquire.
+// grant collects everything that a history records about one successful acquire.
 type grant struct {
 	id    int64
 	token uint64
 	// invoke and ok are the times of the acquire's invoke and return; sent is the later of
 	// invoke and Since.
 	invoke, sent, ok int64
-	// believes is the start of the holder's last belief: ok, or a resume. beliefEnd is its
-	// end, or never.
-	believes, beliefEnd int64
-	// expiry is the earliest time at which the grant may have expired. retaken is when its
-	// own client may have been granted the same lease again, or unset.
+	// beliefStart and beliefEnd bound the holder's last belief interval. It starts at ok or at a
+	// resume; beliefEnd is never if it did not end.
+	beliefStart, beliefEnd int64
+	// expiry is the earliest time at which the grant may have expired. retaken is when its client
+	// may have reacquired the same lease, or unset.
 	expiry, retaken int64
-	// tampered is when the record was changed from outside after the grant was last
-	// extended, or unset.
+	// tampered is the first external modification of the record after the last extension, or
+	// unset.
 	tampered int64
-	// extended is when the last request was sent that certainly extended the lease: that of
-	// the acquire or of a successful renewal. renewSent is when the last renewal was sent,
-	// whatever its outcome.
+	// extended is the send time of the last request that definitely extended the lease: the
+	// acquire or a successful renewal. renewSent is that of the last renewal, whatever its
+	// outcome.
 	extended  int64
 	renewSent int64
 	// renewOpen is the invoke of the renewal in progress, or unset.
@@ -41,58 +41,58 @@ type grant struct {
 	// renewFailCall and renewFail are the invoke and return of the first renewal that proved
 	// the loss.
 	renewFailCall, renewFail int64
-	// release is the invoke, released the return, releaseUntil its Until.
+	// release and released are the invoke and return of the release, and releaseUntil its Until.
 	release, released, releaseUntil int64
 	// releaseSettled is the last time at which the release may take effect.
 	releaseSettled      int64
 	expire, lost, crash int64
-	// closed is when the client was closed after the lease had ended by its own clock.
+	// closed is when the client was closed after the lease had expired locally.
 	closed int64
 
-	client, lock               int32
-	invokeAt, okAt             int32 // events
-	endAt, renewedAt           int32 // events, -1 if none
-	believingAt                int32 // position in index.believing of its client
-	renewOpenAt, renewFailedAt int32
-	releaseAt                  int32
-	mode                       history.Mode
-	endOp                      history.Op    // what ended the belief, OpInvalid if nothing did
-	releasePhase               history.Phase // PhaseInvalid: not released; Invoke: still open
-	again                      bool          // it may be a lease that its client already had
-	merged                     bool          // it may have been retaken before the last answer about it
-	loose                      bool          // something other than its own release may have ended it
-	doubt                      exemption     // why it may have ended before its lease did and before its release
-	renews                     bool          // the lock renews it automatically
+	client, lock                   int32
+	invokeEvent, okEvent           int32 // indexes into the history
+	endEvent, renewedEvent         int32 // -1 if none
+	believingPos                   int32 // position in index.believing[client]
+	renewOpenEvent, renewFailEvent int32
+	releaseEvent                   int32
+	mode                           history.Mode
+	endOp                          history.Op    // what ended the belief, OpInvalid if nothing did
+	releasePhase                   history.Phase // PhaseInvalid: not released; Invoke: still open
+	reacquired                     bool          // the client may have held this lease already
+	merged                         bool          // it may have been retaken before its last response
+	mayEndEarly                    bool          // something other than its own release may have ended it
+	doubt                          exemption     // why it may have ended before both its expiry and its release
+	renews                         bool          // the lock renews it automatically
 }
 
-// try is an acquire that failed or is indeterminate, or an inspect.
-type try struct {
+// attempt is an acquire that failed or is indeterminate, or an inspect that reported a holder.
+type attempt struct {
 	call, ret int64 // ret is never if the outcome is unknown
-	answered  int64 // when the client got an answer or stopped waiting for one
+	finished  int64 // when the call returned or its caller stopped waiting
 	until     int64
 	settled   int64 // if the outcome is unknown: when it can no longer affect other calls
 	client    int32
 	holder    int32 // client, -1 if none
-	callAt    int32
-	retAt     int32 // event, -1 if none
-	gaveUp    int32 // if retAt is -1: the event at which its caller gave up, or -1
+	callEvent int32
+	retEvent  int32 // -1 if none
+	gaveUp    int32 // if retEvent is -1: the give-up event, or -1
 	mode      history.Mode
 	failed    bool
 	held      bool // it failed because another client holds the lock
-	inspect   bool // it is an inspect
+	inspect   bool
 }
 
-// appliedBy returns the time by which an indeterminate acquire took the lock, if it did.
-func (t *try) appliedBy() int64 { return cmp.Or(t.until, t.settled) }
+// appliedBy returns the time by which an indeterminate acquire took effect, if it did.
+func (t *attempt) appliedBy() int64 { return cmp.Or(t.until, t.settled) }
 
-// lockIndex is the part of the history that concerns one lock, in the order of returns.
+// lockIndex holds the operations on one lock, in order of return.
 type lockIndex struct {
-	name   string
-	grants []int32
-	tries  []try
-	// tampered are the times at which its record was changed from outside.
+	name     string
+	grants   []int32
+	attempts []attempt
+	// tampered lists the times at which the record was modified externally.
 	tampered []int64
-	// damaged has the period that each of these changes may affect.
+	// damaged lists the period that each modification may affect.
 	damaged []period
 }
 
@@ -106,17 +106,17 @@ type process struct {
 	crashed bool
 	ended   bool // an acquire or a release ended with info
 	open    []openAcquire
-	// many maps a lock to its position in open, once open is too long to search.
-	many map[int32]int32
+	// byLock maps a lock to its position in open, once open is too long for a linear search.
+	byLock map[int32]int32
 }
 
-// fewOpen is the number of open acquires of one process up to which open is searched.
-const fewOpen = 32
+// maxLinearSearch is the number of open acquires above which a process indexes them.
+const maxLinearSearch = 32
 
-// openOf returns the position in open of the acquire of a lock, or -1.
-func (p *process) openOf(lock int32) int {
-	if p.many != nil {
-		if at, ok := p.many[lock]; ok {
+// findOpen returns the position in open of the acquire of a lock, or -1.
+func (p *process) findOpen(lock int32) int {
+	if p.byLock != nil {
+		if at, ok := p.byLock[lock]; ok {
 			return int(at)
 		}
 		return -1
@@ -124,42 +124,42 @@ func (p *process) openOf(lock int32) int {
 	return slices.IndexFunc(p.open, func(o openAcquire) bool { return o.lock == lock })
 }
 
-func (p *process) opened(o openAcquire) {
+func (p *process) addOpen(o openAcquire) {
 	p.open = append(p.open, o)
 	switch {
-	case p.many != nil:
-		p.many[o.lock] = int32(len(p.open) - 1)
-	case len(p.open) > fewOpen:
-		p.many = make(map[int32]int32, 2*len(p.open))
+	case p.byLock != nil:
+		p.byLock[o.lock] = int32(len(p.open) - 1)
+	case len(p.open) > maxLinearSearch:
+		p.byLock = make(map[int32]int32, 2*len(p.open))
 		for i, o := range p.open {
-			p.many[o.lock] = int32(i)
+			p.byLock[o.lock] = int32(i)
 		}
 	}
 }
 
-// closed removes the acquire at the given position from open. The last one takes its place.
-func (p *process) closed(at int) {
+// removeOpen removes open[at] by moving the last element into its position.
+func (p *process) removeOpen(at int) {
 	last := len(p.open) - 1
-	if p.many != nil {
-		delete(p.many, p.open[at].lock)
+	if p.byLock != nil {
+		delete(p.byLock, p.open[at].lock)
 		if at != last {
-			p.many[p.open[last].lock] = int32(at)
+			p.byLock[p.open[last].lock] = int32(at)
 		}
 	}
 	p.open[at] = p.open[last]
 	p.open = p.open[:last]
 }
 
-// crashEffect is a belief or, if belief is false, an open acquire that a crash ended.
+// crashEffect is a belief or, if belief is false, an open acquire that was ended by a crash.
 type crashEffect struct {
 	event, lock int32
 	belief      bool
 }
 
-// index is a history in the form that the checkers use. It is built and validated in one
-// pass, and its memory is reused.
+// index is a history in the form that the checkers use. It is built and validated in one pass,
+// and its buffers are reused.
 type index struct {
-	counted bool // some call has a count of its requests
+	hasRequestCounts bool // at least one call has a request count
 
 	h         history.Events
 	grants    []grant
@@ -168,52 +168,52 @@ type index struct {
 	crashes   []crashEffect
 	// end is when recording stopped.
 	end int64
-	// partial: the history continues after end, so open calls may still return.
+	// partial means that the history continues after end, so open calls may still return.
 	partial bool
 
-	byGrant   table
-	byProcess table
+	byGrant   idMap
+	byProcess idMap
 	byName    map[string]int32
 	lastLock  int32
-	// believing lists the grants that each client currently believes in, and living its
-	// processes since its last crash.
-	believing, living [][]int32
-	// untold lists the grants of each client that ended by its own clock before their loss
-	// was reported.
-	untold  [][]int32
-	clients int
-	// shortestBelief is that of the promises.
+	// believing lists, per client, the grants that it currently believes it holds, and
+	// liveProcesses its processes since its last crash.
+	believing, liveProcesses [][]int32
+	// unnotified lists, per client, the grants that expired locally before their loss was
+	// reported.
+	unnotified [][]int32
+	clients    int
+	// shortestBelief is Promises.ShortestBelief, or never for Forever.
 	shortestBelief int64
-	// keeps is how long after an extension a lease can certainly not be lost.
-	keeps int64
+	// minValidity is how long after an extension a lease cannot be lost.
+	minValidity int64
 	// crashed lists the crash events of each client.
 	crashed [][]int32
-	// early are the losses reported before the lease can have ended.
-	early []earlyLoss
-	// lost are the intervals in which clients were stopped or the host was stalled, sorted by
-	// start. late is the tolerance for late timers.
-	lost []history.Interval
-	late int64
+	// earlyLosses are the losses reported before the lease could have ended.
+	earlyLosses []earlyLoss
+	// pauses are the intervals in which a client was paused or the host stalled, sorted by start.
+	// timerSlack is the allowance for late timers.
+	pauses     []history.Interval
+	timerSlack int64
 	// calls are all calls that returned, followed by those that did not.
 	calls []call
 	// aborted are the calls that a crash ended. Their ret is the crash.
 	aborted []call
-	// reconnects are the grants by which a call with an unknown outcome is settled.
+	// reconnects are the grants that settle a call with an unknown outcome.
 	reconnects []int32
-	// tally is that of the property that is being checked.
+	// tally counts the cases of the property being checked.
 	tally tally
-	// beliefs are those that ended and were resumed later.
-	beliefs []belief
-	// closing is each client's last close.
-	closing []closing
-	open    openCalls
+	// resumed are the beliefs that ended and were later resumed.
+	resumed []belief
+	// lastClose is each client's last close.
+	lastClose []closeCall
+	open      openCalls
 }
 
 func (x *index) reset() {
 	x.grants = x.grants[:0]
 	for i := range x.locks {
 		x.locks[i].grants = x.locks[i].grants[:0]
-		x.locks[i].tries = x.locks[i].tries[:0]
+		x.locks[i].attempts = x.locks[i].attempts[:0]
 		x.locks[i].tampered = x.locks[i].tampered[:0]
 	}
 	x.locks = x.locks[:0]
@@ -223,15 +223,15 @@ func (x *index) reset() {
 	x.processes = x.processes[:0]
 	x.crashes = x.crashes[:0]
 	x.calls = x.calls[:0]
-	x.beliefs = x.beliefs[:0]
-	x.closing = x.closing[:0]
-	x.early = x.early[:0]
+	x.resumed = x.resumed[:0]
+	x.lastClose = x.lastClose[:0]
+	x.earlyLosses = x.earlyLosses[:0]
 	x.crashed = resetLists(x.crashed)
 	x.aborted, x.reconnects = x.aborted[:0], x.reconnects[:0]
 	x.open.reset()
-	x.believing, x.living = resetLists(x.believing), resetLists(x.living)
-	for i := range x.untold {
-		x.untold[i] = x.untold[i][:0]
+	x.believing, x.liveProcesses = resetLists(x.believing), resetLists(x.liveProcesses)
+	for i := range x.unnotified {
+		x.unnotified[i] = x.unnotified[i][:0]
 	}
 	x.byGrant.reset()
 	x.byProcess.reset()
@@ -239,15 +239,15 @@ func (x *index) reset() {
 	x.lastLock = -1
 }
 
-// build indexes h. It returns the error of Validate.
+// build indexes h. It returns an error if h is malformed; see Validate.
 func (x *index) build(p *history.Params, h history.Events) error {
 	x.reset()
 	x.h = h
 	x.clients = p.Clients
 	x.shortestBelief = orForever(p.Promises.ShortestBelief)
-	x.keeps = min(x.shortestBelief, orForever(p.Promises.ShortestLease))
-	x.counted = slices.ContainsFunc(h, func(e history.Event) bool { return e.Requests > 0 })
-	x.hostLost(p)
+	x.minValidity = min(x.shortestBelief, orForever(p.Promises.ShortestLease))
+	x.hasRequestCounts = slices.ContainsFunc(h, func(e history.Event) bool { return e.Requests > 0 })
+	x.collectPauses(p)
 	x.reserve(h)
 	last := int64(0)
 	for i := range h {
@@ -265,12 +265,12 @@ func (x *index) build(p *history.Params, h history.Events) error {
 	}
 	x.end = max(last, int64(p.End))
 	x.finish()
-	x.leases(p)
+	x.deriveExpiries(p)
 	return nil
 }
 
-// reserve allocates the memory for the grants and calls of a long history at once. Growing
-// the slices would leave as much garbage as data.
+// reserve preallocates the grants and calls of a long history. Growing the slices would produce
+// as much garbage as data.
 func (x *index) reserve(h history.Events) {
 	if len(h) < 1<<12 {
 		return
@@ -296,8 +296,8 @@ func resetLists(lists [][]int32) [][]int32 {
 	return lists[:0]
 }
 
-// listOf returns the list of a client, growing lists to hold it.
-func listOf(lists [][]int32, client int) [][]int32 {
+// growLists extends lists so that it has an entry for client.
+func growLists(lists [][]int32, client int) [][]int32 {
 	for len(lists) <= client {
 		if cap(lists) > len(lists) {
 			lists = lists[:len(lists)+1]
@@ -313,12 +313,12 @@ func (x *index) add(i int, e *history.Event) error {
 		return malformed(i, e, "there are only %s", humanize.Counted(x.clients, "client"))
 	}
 	if e.Op == history.OpTamper {
-		l := &x.locks[x.lockNamed(e.Lock)]
+		l := &x.locks[x.lockID(e.Lock)]
 		l.tampered = append(l.tampered, e.At)
 		return nil
 	}
 	if e.Op == history.OpTasks {
-		return nil // judged from the events
+		return nil // noTaskLeak reads these events directly
 	}
 	p := x.process(e)
 	if int(p.client) != e.Client {
@@ -338,7 +338,7 @@ func (x *index) add(i int, e *history.Event) error {
 		x.giveUp(i, e, p)
 		return nil
 	case history.OpInspect, history.OpClose:
-		return x.ask(i, e)
+		return x.inspectOrClose(i, e)
 	}
 	at, ok := x.byGrant.get(e.Grant)
 	if !ok {
@@ -357,21 +357,21 @@ func (x *index) add(i int, e *history.Event) error {
 	case history.OpRelease:
 		return x.release(i, e, g, p)
 	case history.OpExpire:
-		g.expired(e.At)
-		for len(x.untold) <= e.Client {
-			x.untold = append(x.untold, nil)
+		g.setExpired(e.At)
+		for len(x.unnotified) <= e.Client {
+			x.unnotified = append(x.unnotified, nil)
 		}
-		x.untold[e.Client] = append(x.untold[e.Client], at)
+		x.unnotified[e.Client] = append(x.unnotified[e.Client], at)
 		x.stopBelieving(i, e, g)
 	case history.OpResume:
 		return x.resume(i, e, g, at)
 	case history.OpLost:
-		x.reportedLost(i, e, g)
+		x.recordLoss(i, e, g)
 		if g.lost == unset {
-			g.lost = toldSince(e)
+			g.lost = earliestNotice(e)
 		}
 		x.stopBelieving(i, e, g)
-		g.beliefEnd = min(g.beliefEnd, max(g.believes, toldSince(e)))
+		g.beliefEnd = min(g.beliefEnd, max(g.beliefStart, earliestNotice(e)))
 	}
 	return nil
 }
@@ -388,15 +388,15 @@ func (x *index) process(e *history.Event) *process {
 		} else {
 			x.processes = append(x.processes, process{client: int32(e.Client)})
 		}
-		x.living = listOf(x.living, e.Client)
-		x.living[e.Client] = append(x.living[e.Client], at)
+		x.liveProcesses = growLists(x.liveProcesses, e.Client)
+		x.liveProcesses[e.Client] = append(x.liveProcesses[e.Client], at)
 	}
-	x.believing = listOf(x.believing, e.Client)
+	x.believing = growLists(x.believing, e.Client)
 	return &x.processes[at]
 }
 
-// lockNamed returns a lock's position, adding it if it is new.
-func (x *index) lockNamed(name string) int32 {
+// lockID returns the position of a lock in x.locks, adding it if it is new.
+func (x *index) lockID(name string) int32 {
 	if x.lastLock >= 0 && x.locks[x.lastLock].name == name {
 		return x.lastLock
 	}
@@ -418,26 +418,26 @@ func (x *index) lockNamed(name string) int32 {
 	return at
 }
 
-// Validate returns an error if h is malformed. Checkers judge only valid histories, because
-// a malformed one would look like a broken lock.
+// Validate returns an error if h is malformed. Only valid histories are checked, because a
+// malformed one would look like a broken lock. In a valid history:
 //
-//   - Times never decrease. Phases fit their operation.
-//   - Each ok, fail and info follows its invoke. A process has at most one open
-//     acquire per lock, and one open renew and release per grant; while an
-//     acquire of a lock is open it does not release that lock.
-//   - Grants have unique numbers. Events on a grant refer to an existing one, with the
-//     same client and lock.
-//   - A process belongs to one client. It invokes no acquire after an acquire or release
-//     that ended with info. After a crash it has no events at all, except accesses to the
-//     resource that were still in progress.
+//   - Times never decrease, and each phase is allowed for its operation.
+//   - Each ok, fail and info follows its invoke. A process has at most one open acquire per lock,
+//     and one open renew and release per grant. It does not release a lock while it has an open
+//     acquire of that lock.
+//   - Grant numbers are unique. An event that refers to a grant comes after it, and has the same
+//     client and lock.
+//   - A process belongs to one client. It invokes no acquire after an acquire or release that
+//     ended with info. After a crash it has no events, except for resource accesses that were in
+//     flight.
 func Validate(h history.Events) error {
 	var x index
 	return x.build(&history.Params{}, h)
 }
 
-// malformedError says what is wrong with an event of a history.
+// malformedError describes an invalid event.
 type malformedError struct {
-	at   int // position of the event
+	at   int // index of the event
 	what string
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 func TestTableIsAMap(t *testing.T) {
-	var numbers table
+	var numbers idMap
 	ids := []int64{1 << 30, denseLimit + 1, denseLimit + 2, denseLimit + 4, 3, 0, 4, denseLimit - 1, denseLimit + 3}
 	for range 2 {
 		for n, id := range ids {
@@ -18,8 +18,8 @@ func TestTableIsAMap(t *testing.T) {
 				}
 			}
 		}
-		if len(numbers.rest) != 2 {
-			t.Errorf("the map has %v, want only the numbers beyond the slice", numbers.rest)
+		if len(numbers.sparse) != 2 {
+			t.Errorf("the map has %v, want only the numbers beyond the slice", numbers.sparse)
 		}
 		numbers.reset()
 	}
@@ -29,17 +29,17 @@ func TestProcessWithManyOpenAcquires(t *testing.T) {
 	var p process
 	r, open := rand.New(rand.NewPCG(1, 1)), map[int32]bool{}
 	for range 1000 {
-		lock := r.Int32N(3 * fewOpen)
-		switch at := p.openOf(lock); {
+		lock := r.Int32N(3 * maxLinearSearch)
+		switch at := p.findOpen(lock); {
 		case at >= 0 != open[lock] || at >= 0 && p.open[at].lock != lock:
 			t.Fatalf("lock %d is at %d of %v", lock, at, p.open)
 		case at >= 0:
-			p.closed(at)
+			p.removeOpen(at)
 		default:
-			p.opened(openAcquire{lock: lock})
+			p.addOpen(openAcquire{lock: lock})
 		}
-		if open[lock] = !open[lock]; len(p.open) > fewOpen && len(p.many) != len(p.open) {
-			t.Fatalf("%d of %d open acquires are indexed", len(p.many), len(p.open))
+		if open[lock] = !open[lock]; len(p.open) > maxLinearSearch && len(p.byLock) != len(p.open) {
+			t.Fatalf("%d of %d open acquires are indexed", len(p.byLock), len(p.open))
 		}
 	}
 }
@@ -49,9 +49,9 @@ func TestLongHistoryIsReservedAtOnce(t *testing.T) {
 	const n = 512
 	x := index{}
 	x.reserve(slices.Repeat(events("acquire c0 1-2; release c0 3-4; acquire c1 5-6 fail; inspect c1 7-8"), n))
-	var part lockPart
-	part.reserve(slices.Repeat([]try{{holder: -1}, {failed: true}, {failed: true, holder: -1}}, n))
-	for i, got := range []int{cap(x.grants), cap(x.calls) / 4, cap(part.indeterminate), cap(part.named)} {
+	var sub subhistory
+	sub.reserve(slices.Repeat([]attempt{{holder: -1}, {failed: true}, {failed: true, holder: -1}}, n))
+	for i, got := range []int{cap(x.grants), cap(x.calls) / 4, cap(sub.indeterminate), cap(sub.observed)} {
 		if got < n || got >= 2*n {
 			t.Errorf("slice %d has room for %d rounds, want %d", i, got, n)
 		}

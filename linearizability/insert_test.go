@@ -11,32 +11,33 @@ import (
 
 const second = int64(1e9)
 
-// reader is a hold of a client whose acquire was answered, or is indeterminate, and that may end at any time.
+// reader is a hold of a client whose acquire was answered, or is indeterminate, and that may end
+// at any time.
 func reader(client int32, from, by int64) hold {
-	return hold{client: client, mode: history.Shared, takeLo: from, takeHi: by, endLo: from, endHi: never, gapLo: never, gapHi: never, over: never}
+	return hold{client: client, mode: history.Shared, takeLo: from, takeHi: by, endLo: from, endHi: never, gapLo: never, gapHi: never, endedBy: never}
 }
 
 // TestManyReadersWithUnknownOutcomes: a store that refuses requests leaves many acquires
 // indeterminate. Trying each of them everywhere takes too many steps.
 func TestManyReadersWithUnknownOutcomes(t *testing.T) {
-	part := &lockPart{ordered: true}
+	sub := &subhistory{ordered: true}
 	for c := range int32(16) {
 		from := int64(c) * second
-		part.holds = append(part.holds, reader(c, from, from+second/2))
+		sub.holds = append(sub.holds, reader(c, from, from+second/2))
 		for k := range int64(12) {
 			asked := from + (2+5*k)*second
-			part.indeterminate = append(part.indeterminate, reader(c, asked, never))
-			part.named = append(part.named, naming{client: c, lo: asked + second/4, hi: asked + second, at: int32(len(part.named))})
+			sub.indeterminate = append(sub.indeterminate, reader(c, asked, never))
+			sub.observed = append(sub.observed, observation{client: c, lo: asked + second/4, hi: asked + second, attempt: int32(len(sub.observed))})
 		}
 	}
 	writer := reader(16, 200*second, 201*second)
 	writer.mode = history.Exclusive
-	part.holds = append(part.holds, writer)
-	if found, steps := part.order(); found.why == noConflict {
+	sub.holds = append(sub.holds, writer)
+	if found, steps := sub.order(); found.kind == noConflict {
 		t.Errorf("ordering needs only %d steps here: this test shows nothing", steps)
 	}
 	var l linearizer
-	if !l.orderWithIndeterminate(part) {
+	if !l.orderWithIndeterminate(sub) {
 		t.Error("no order was found")
 	}
 }
@@ -65,20 +66,20 @@ func TestAnIndeterminateAcquireIsInsertedWhereItFits(t *testing.T) {
 		{"after a writer that came after an earlier hold", []hold{reader(0, second, second), writer(5*second, 6*second)}, 8 * second, 9 * second, true},
 		{"before it was asked for", nil, 0, second / 2, false},
 	} {
-		part := &lockPart{ordered: true, holds: c.holds, indeterminate: []hold{reader(0, second, never)},
-			named: []naming{{client: 0, lo: c.lo, hi: c.hi}}}
+		sub := &subhistory{ordered: true, holds: c.holds, indeterminate: []hold{reader(0, second, never)},
+			observed: []observation{{client: 0, lo: c.lo, hi: c.hi}}}
 		var l linearizer
-		if got := l.orderWithIndeterminate(part); got != c.want {
+		if got := l.orderWithIndeterminate(sub); got != c.want {
 			t.Errorf("%s: order found: %v, want %v", c.name, got, c.want)
 		}
-		if found, _ := part.order(); (found.why == noConflict) != c.want {
+		if found, _ := sub.order(); (found.kind == noConflict) != c.want {
 			t.Errorf("%s: the whole search disagrees: %+v", c.name, found)
 		}
 	}
 }
 
-// The same as a history: who reads the lock is named long after its lease, each time after an acquire without an
-// answer.
+// The same as a history: who reads the lock is named long after its lease, each time after an
+// acquire without an answer.
 func TestManyReadersWithUnknownOutcomesAreJudged(t *testing.T) {
 	const clients, observer = 16, 16
 	var h history.Events
@@ -116,14 +117,14 @@ func TestManyReadersWithUnknownOutcomesAreJudged(t *testing.T) {
 // TestInsertionOutOfStepsProvesNothing has far more answers than its acquires can explain.
 func TestInsertionOutOfStepsProvesNothing(t *testing.T) {
 	const answers = 1 << 16
-	part := &lockPart{}
+	sub := &subhistory{}
 	for client := range int32(answers) {
-		part.named = append(part.named, naming{client: client, lo: 1, hi: 2})
+		sub.observed = append(sub.observed, observation{client: client, lo: 1, hi: 2})
 		if client < 2*insertSteps/answers {
-			part.indeterminate = append(part.indeterminate, reader(client, 0, never))
+			sub.indeterminate = append(sub.indeterminate, reader(client, 0, never))
 		}
 	}
-	if new(linearizer).orderWithIndeterminate(part) {
+	if new(linearizer).orderWithIndeterminate(sub) {
 		t.Error("an order was found")
 	}
 }

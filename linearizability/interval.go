@@ -8,9 +8,9 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// renewalInterval checks that a lease that is renewed automatically has a renewal request
-// at least every RenewEvery while its holder considers it valid. A renewal in progress
-// counts. Time in which the client or the host was stopped does not.
+// renewalInterval checks that an automatically renewed lease has a renewal request at least every
+// RenewEvery while its holder considers it valid. A renewal in flight counts. Client pauses and
+// host stalls do not.
 //
 //	ok   renew   renew
 //	|-----|-|-----|-|----------------- expire
@@ -25,14 +25,14 @@ func (c *Checker) renewalInterval(_ context.Context, p *history.Params) Property
 		r.last = append(r.last, x.grants[i].ok)
 	}
 	r.resumed = map[int32][]belief{}
-	for _, b := range x.beliefs {
+	for _, b := range x.resumed {
 		r.resumed[b.grant] = append(r.resumed[b.grant], b)
 	}
 	for i := range x.h {
 		if e := &x.h[i]; e.Op == history.OpRenew {
 			at, _ := x.byGrant.get(e.Grant)
 			if e.Phase == history.Invoke {
-				r.gap(at, e.At, i)
+				r.checkGap(at, e.At, i)
 			}
 			r.last[at] = e.At
 		}
@@ -40,53 +40,53 @@ func (c *Checker) renewalInterval(_ context.Context, p *history.Params) Property
 	for i := range x.grants {
 		g := &x.grants[i]
 		if g.renewOpen == unset || g.renewOpen < g.ok {
-			r.gap(int32(i), x.end, -1)
+			r.checkGap(int32(i), x.end, -1)
 		}
 	}
 	c.ends = r.last
 	switch {
-	case r.judged == 0:
+	case r.checked == 0:
 		return Property{Verdict: NotApplicable, Detail: "no self-renewing lease was held"}
 	case r.count == 0:
 		return Property{Verdict: OK, Detail: fmt.Sprintf("no lease went without a renewal for more than %s", humanize.Time(r.every))}
 	}
-	return r.property()
+	return r.violation()
 }
 
 // renewals tracks when each grant was last renewed.
 type renewals struct {
-	x             *index
-	every         int64
-	last          []int64            // of each grant: the last renewal request or reply
-	resumed       map[int32][]belief // of each grant: those before its last
-	judged, count int
-	grant         int32
-	from, to, due int64
-	next          int
+	x              *index
+	every          int64
+	last           []int64            // per grant: the last renewal request or response
+	resumed        map[int32][]belief // per grant: the beliefs before its last
+	checked, count int
+	grant          int32
+	from, to, due  int64
+	next           int
 }
 
-// gap judges the time from a grant's last renewal to the next one, which event i invokes,
-// or to the end of the belief.
-func (r *renewals) gap(at int32, now int64, i int) {
+// checkGap checks the time from a grant's last renewal to the next, which event i invokes, or to
+// the end of the belief.
+func (r *renewals) checkGap(at int32, now int64, i int) {
 	for _, b := range r.resumed[at] {
-		r.gapWithin(b, now, i)
+		r.checkGapWithin(b, now, i)
 	}
 	g := &r.x.grants[at]
-	r.gapWithin(belief{from: g.believes, to: g.beliefEnd, grant: at}, now, i)
+	r.checkGapWithin(belief{from: g.beliefStart, to: g.beliefEnd, grant: at}, now, i)
 }
 
-// gapWithin is gap for the part of that time that lies within one belief.
-func (r *renewals) gapWithin(b belief, now int64, i int) {
+// checkGapWithin is checkGap restricted to one belief.
+func (r *renewals) checkGapWithin(b belief, now int64, i int) {
 	at, g := b.grant, &r.x.grants[b.grant]
 	from, to := max(r.last[at], b.from), min(now, b.to)
 	if !g.renews || to-from <= 0 {
 		return
 	}
-	r.judged++
+	r.checked++
 	if to-from <= r.every && (i < 0 || to < now) {
 		return // the belief ended before a renewal was due
 	}
-	due, missed := r.x.overdue(g.client, from, to, r.every, notExempt)
+	due, missed := r.x.checkDeadline(g.client, from, to, r.every, notExempt)
 	if !missed {
 		return
 	}
@@ -95,23 +95,23 @@ func (r *renewals) gapWithin(b belief, now int64, i int) {
 	}
 }
 
-func (r *renewals) property() Property {
+func (r *renewals) violation() Property {
 	x := r.x
 	g := &x.grants[r.grant]
-	events := []int{int(g.okAt)}
+	events := []int{int(g.okEvent)}
 	end := "held until " + humanize.Time(r.to)
 	switch {
 	case r.next >= 0 && x.h[r.next].At == r.to:
 		end = "next renewed at " + humanize.Time(r.to)
 		events = append(events, r.next)
-	case g.endAt >= 0:
-		events = append(events, int(g.endAt))
+	case g.endEvent >= 0:
+		events = append(events, int(g.endEvent))
 	}
 	detail := fmt.Sprintf("c%d held %s (grant %d) for %s without a renewal, limit %s: granted or renewed at %s, %s%s",
-		g.client, x.locks[g.lock].name, g.id, humanize.Time(r.to-r.from), humanize.Time(r.every), humanize.Time(r.from), end, x.stalledNote(r.from, r.to))
+		g.client, x.locks[g.lock].name, g.id, humanize.Time(r.to-r.from), humanize.Time(r.every), humanize.Time(r.from), end, x.stallNote(r.from, r.to))
 	if r.count > 1 {
 		detail += fmt.Sprintf(" (the worst of %d)", r.count)
 	}
 	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: r.due, Count: r.count,
-		Size: r.to - r.due, Events: rising(events)}
+		Size: r.to - r.due, Events: sortedUnique(events)}
 }

@@ -8,41 +8,41 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// belief is a belief that ended by the holder's clock and was resumed later.
+// belief is an interval in which a client believed that it held a grant.
 type belief struct {
-	from, to        int64
-	grant           int32
-	endAt, resumeAt int32 // events
+	from, to              int64
+	grant                 int32
+	endEvent, resumeEvent int32 // events
 }
 
-// resume is called when a holder considers its lease valid again.
+// resume handles an OpResume.
 func (x *index) resume(i int, e *history.Event, g *grant, at int32) error {
 	if g.endOp != history.OpExpire || g.lost != unset || g.release != unset || g.crash != unset {
 		return malformed(i, e, "grant %d did not end by its holder's own clock", g.id)
 	}
-	x.beliefs = append(x.beliefs, belief{from: g.believes, to: g.beliefEnd, grant: at, endAt: g.endAt, resumeAt: int32(i)})
-	g.believes, g.beliefEnd, g.endAt, g.endOp, g.expire = e.At, never, -1, history.OpInvalid, unset
-	g.believingAt = int32(len(x.believing[e.Client]))
+	x.resumed = append(x.resumed, belief{from: g.beliefStart, to: g.beliefEnd, grant: at, endEvent: g.endEvent, resumeEvent: int32(i)})
+	g.beliefStart, g.beliefEnd, g.endEvent, g.endOp, g.expire = e.At, never, -1, history.OpInvalid, unset
+	g.believingPos = int32(len(x.believing[e.Client]))
 	x.believing[e.Client] = append(x.believing[e.Client], at)
 	return nil
 }
 
 // endsBelief reports whether a belief in g ended with event i.
 func (x *index) endsBelief(i int, g *grant) bool {
-	if g.endAt == int32(i) {
+	if g.endEvent == int32(i) {
 		return true
 	}
-	k, found := slices.BinarySearchFunc(x.beliefs, int32(i), func(b belief, at int32) int { return cmp.Compare(b.endAt, at) })
-	return found && x.beliefs[k].endAt == int32(i)
+	k, found := slices.BinarySearchFunc(x.resumed, int32(i), func(b belief, at int32) int { return cmp.Compare(b.endEvent, at) })
+	return found && x.resumed[k].endEvent == int32(i)
 }
 
-// leases derives the earliest time at which each grant may have ended without its release:
-// after the shortest lease promised, when the record was changed from outside, or through
-// another call of its own client.
-func (x *index) leases(p *history.Params) {
-	slices.SortFunc(x.beliefs, func(a, b belief) int { return cmp.Compare(a.endAt, b.endAt) })
+// deriveExpiries computes the earliest time at which each grant may have ended without being
+// released: after the shortest promised lease, on an external modification of the record, or
+// through another call of the same client.
+func (x *index) deriveExpiries(p *history.Params) {
+	slices.SortFunc(x.resumed, func(a, b belief) int { return cmp.Compare(a.endEvent, b.endEvent) })
 	lease := orForever(p.Promises.ShortestLease)
-	lost := slices.Concat(x.lost, p.Disturbed)
+	lost := slices.Concat(x.pauses, p.Disturbed)
 	slices.SortFunc(lost, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
 	for i := range x.locks {
 		l := &x.locks[i]
@@ -51,35 +51,35 @@ func (x *index) leases(p *history.Params) {
 		for _, at := range l.grants {
 			g := &x.grants[at]
 			g.expiry = min(never, g.extended+lease)
-			if g.tampered = l.tamperedFrom(g.extended); g.tampered != unset && g.tampered <= x.lastAnswer(g) {
+			if g.tampered = l.nextTamper(g.extended); g.tampered != unset && g.tampered <= x.lastResponse(g) {
 				g.mayEnd(g.tampered, exemptTampered)
 			}
 		}
 		if !p.Promises.NoRetake {
-			x.retakes(l, &p.Promises)
+			x.findRetakes(l, &p.Promises)
 		}
 	}
 }
 
-// settle bounds the time in which the acquires and releases of a lock that have an unknown
-// outcome may affect other calls: for one TTL of undisturbed time after the caller stopped
-// waiting. If the history does not say who was disturbed, the client counts as disturbed until
-// its next grant or HealAt, whichever is first. Without a TTL the bound is its next grant.
+// settle bounds how long a lock's indeterminate acquires and releases may affect other calls: one
+// TTL of undisturbed time after the caller stopped waiting. If Params.Disturbed is empty, the
+// client counts as disturbed until its next grant or HealAt, whichever is first. Without a TTL,
+// the bound is its next grant.
 func (x *index) settle(l *lockIndex, p *history.Params, lost []history.Interval) {
 	settled := func(client int32, from int64) int64 {
 		switch {
 		case p.TTL == 0:
-			from = x.reconnected(l, client, from, x.end)
+			from = x.reconnectedAt(l, client, from, x.end)
 		case len(p.Disturbed) == 0:
-			from = x.reconnected(l, client, from, int64(p.HealAt))
+			from = x.reconnectedAt(l, client, from, int64(p.HealAt))
 		}
-		return running(lost, int(client), from, int64(p.TTL)+x.late)
+		return afterRunning(lost, int(client), from, int64(p.TTL)+x.timerSlack)
 	}
-	for i := range l.tries {
-		if t := &l.tries[i]; !t.failed {
-			from := max(t.answered, t.until)
-			if t.retAt < 0 {
-				from = x.abandoned(l, t.callAt, t.gaveUp)
+	for i := range l.attempts {
+		if t := &l.attempts[i]; !t.failed {
+			from := max(t.finished, t.until)
+			if t.retEvent < 0 {
+				from = x.abandonedAt(l, t.callEvent, t.gaveUp)
 			}
 			t.settled = settled(t.client, from)
 		}
@@ -87,7 +87,7 @@ func (x *index) settle(l *lockIndex, p *history.Params, lost []history.Interval)
 	for _, at := range l.grants {
 		switch g := &x.grants[at]; {
 		case g.releasePhase == history.Invoke:
-			g.releaseSettled = settled(g.client, x.abandoned(l, g.releaseAt, -1))
+			g.releaseSettled = settled(g.client, x.abandonedAt(l, g.releaseEvent, -1))
 		case g.releasePhase != history.Info:
 			g.releaseSettled = g.released
 		case g.releaseUntil == 0:
@@ -98,23 +98,23 @@ func (x *index) settle(l *lockIndex, p *history.Params, lost []history.Interval)
 	}
 }
 
-// abandoned returns when the caller of a call that never returned stopped waiting for it. For a
-// call that is open at the end of the history, that is its give-up or else its client's next
-// grant: otherwise one stuck call would excuse all later grants of that client.
-func (x *index) abandoned(l *lockIndex, invoke, gaveUp int32) int64 {
+// abandonedAt returns when the caller stopped waiting for a call that never returned. For a call
+// still open at the end of the history, that is its give-up, or else its client's next grant.
+// Otherwise one stuck call would excuse all later grants of that client.
+func (x *index) abandonedAt(l *lockIndex, invoke, gaveUp int32) int64 {
 	if crash := x.crashAfter(invoke); crash >= 0 || x.partial {
 		return x.timeOrEnd(crash)
 	}
 	if gaveUp >= 0 {
 		return x.h[gaveUp].At
 	}
-	return x.reconnected(l, int32(x.h[invoke].Client), x.h[invoke].At, x.end)
+	return x.reconnectedAt(l, int32(x.h[invoke].Client), x.h[invoke].At, x.end)
 }
 
-// reconnected returns when a client was first granted a lock that it requested at from or
-// later, but no time after limit or before from.
-func (x *index) reconnected(l *lockIndex, client int32, from, limit int64) int64 {
-	for _, at := range l.grants[x.answeredBefore(l, from):] {
+// reconnectedAt returns when a client was first granted an acquire that it sent at or after from.
+// The result is at most limit, unless that is before from.
+func (x *index) reconnectedAt(l *lockIndex, client int32, from, limit int64) int64 {
+	for _, at := range l.grants[x.grantsBefore(l, from):] {
 		g := &x.grants[at]
 		if g.ok >= limit {
 			break
@@ -127,71 +127,71 @@ func (x *index) reconnected(l *lockIndex, client int32, from, limit int64) int64
 	return max(from, limit)
 }
 
-// lastAnswer returns the time of the last answer about a grant that was released, after which
-// nothing can excuse it. For other grants it returns never.
-func (x *index) lastAnswer(g *grant) int64 {
+// lastResponse returns the time of the last response about a released grant; nothing later can
+// excuse it. For other grants it returns never.
+func (x *index) lastResponse(g *grant) int64 {
 	if g.releasePhase != history.OK {
 		return never
 	}
-	return max(g.released, x.confirmed(g))
+	return max(g.released, x.confirmedAt(g))
 }
 
-// confirmed returns when the request sent at g.extended was answered.
-func (x *index) confirmed(g *grant) int64 { return x.h[max(g.okAt, g.renewedAt)].At }
+// confirmedAt returns the response time of the request sent at g.extended.
+func (x *index) confirmedAt(g *grant) int64 { return x.h[max(g.okEvent, g.renewedEvent)].At }
 
-// mayEnd notes that something other than its release may have ended g from a given time on.
+// mayEnd records that something other than its release may have ended g at or after from.
 func (g *grant) mayEnd(from int64, why exemption) {
-	g.doubted(from, why)
-	g.expiry, g.loose = min(g.expiry, from), true
+	g.setDoubt(from, why)
+	g.expiry, g.mayEndEarly = min(g.expiry, from), true
 }
 
-// mayBeRetaken notes that g's client may have acquired the same lease again from a given time on.
+// mayBeRetaken records that g's client may have reacquired the same lease at or after from.
 func (g *grant) mayBeRetaken(from int64, why exemption) {
-	g.doubted(from, why)
+	g.setDoubt(from, why)
 	g.retaken = min(orNever(g.retaken), from)
 }
 
-// doubted records the reason for a doubt that begins while g would otherwise exclude others.
-func (g *grant) doubted(from int64, why exemption) {
+// setDoubt records why g is in doubt, if the doubt begins while g would otherwise exclude others.
+func (g *grant) setDoubt(from int64, why exemption) {
 	if from < min(g.expiry, orNever(g.retaken), orNever(g.release)) {
 		g.doubt = why
 	}
 }
 
-// retakes finds the grants that may be a lease that their client already had. From then on
-// the two are one lease: a release of the older grant may end the newer one too.
+// findRetakes finds the grants that may be a lease that their client already held. From then on
+// both grants are one lease, so releasing the older one may also end the newer one.
 //
 //	grant 1  |======= paused ... - - - - release|
 //	grant 2                |=====================?
-func (x *index) retakes(l *lockIndex, p *history.Promises) {
-	grants, unknown := map[int32][]*grant{}, map[int32][]*try{}
+func (x *index) findRetakes(l *lockIndex, p *history.Promises) {
+	grants, unknown := map[int32][]*grant{}, map[int32][]*attempt{}
 	for _, at := range l.grants {
 		g := &x.grants[at]
 		grants[g.client] = append(grants[g.client], g)
 	}
-	for i := range l.tries {
-		if t := &l.tries[i]; !t.failed {
+	for i := range l.attempts {
+		if t := &l.attempts[i]; !t.failed {
 			unknown[t.client] = append(unknown[t.client], t)
 		}
 	}
 	for client, own := range grants { // clients do not affect each other, so any order will do
 		var older []*grant // may be the same lease as g, and have a release that may affect it
-		firstSent := firstRequests(own)
+		firstSent := earliestSends(own)
 		for k, g := range own {
 			older = slices.DeleteFunc(older, func(o *grant) bool { return o.releaseSettled < firstSent[k] })
 			over := k+1 == len(own) || g.releasePhase == history.OK && p.Release >= history.ReleaseProvesGone && x.releasedBefore(g, own[k+1])
 			if !over {
 				g.mayBeRetaken(own[k+1].sent, exemptOwnLease)
-				own[k+1].again = true
+				own[k+1].reacquired = true
 			}
-			// A successful renewal clears the doubts before it, unless it may have renewed a
-			// lease that the client acquired since.
-			x.ownCalls(g, g.extended, older, unknown[client])
-			if orNever(g.retaken) <= x.confirmed(g) {
-				x.ownCalls(g, g.sent, older, unknown[client])
+			// A successful renewal clears earlier doubts, unless it may have renewed a lease that
+			// the client reacquired.
+			x.applyOwnCalls(g, g.extended, older, unknown[client])
+			if orNever(g.retaken) <= x.confirmedAt(g) {
+				x.applyOwnCalls(g, g.sent, older, unknown[client])
 			}
-			// A retake after the last answer about g may end it, but casts no doubt on the answers.
-			if g.merged = orNever(g.retaken) <= max(x.confirmed(g), g.renewFail, g.released); !g.merged {
+			// A retake after the last response about g may end it, but casts no doubt on the responses.
+			if g.merged = orNever(g.retaken) <= max(x.confirmedAt(g), g.renewFail, g.released); !g.merged {
 				g.expiry = min(g.expiry, orNever(g.retaken))
 			}
 			if older = append(older, g); over {
@@ -201,8 +201,8 @@ func (x *index) retakes(l *lockIndex, p *history.Promises) {
 	}
 }
 
-// firstRequests returns, for each k, the earliest request among grants[k:].
-func firstRequests(grants []*grant) []int64 {
+// earliestSends returns, for each k, the earliest send time in grants[k:].
+func earliestSends(grants []*grant) []int64 {
 	first, at := make([]int64, len(grants)), never
 	for k, g := range slices.Backward(grants) {
 		at = min(at, g.sent)
@@ -211,21 +211,21 @@ func firstRequests(grants []*grant) []int64 {
 	return first
 }
 
-// releasedBefore reports whether the release of older was answered before g was requested. The
-// calls of one process are ordered even if they have the same timestamp.
+// releasedBefore reports whether the release of older returned before g was requested. The calls
+// of one process are ordered even if they have the same timestamp.
 func (x *index) releasedBefore(older, g *grant) bool {
 	if older.releasePhase != history.OK && older.releasePhase != history.Fail {
 		return false
 	}
-	sequential := older.releaseAt < g.invokeAt && x.h[older.releaseAt].Process == x.h[g.invokeAt].Process
+	sequential := older.releaseEvent < g.invokeEvent && x.h[older.releaseEvent].Process == x.h[g.invokeEvent].Process
 	return older.released < g.sent || older.released == g.sent && sequential
 }
 
-// ownCalls lets g end early because of calls of its client that may take effect at since or
-// later: the release of an older grant, or an acquire with an unknown outcome, which may take
-// the same lease and release it in the background.
-func (x *index) ownCalls(g *grant, since int64, older []*grant, unknown []*try) {
-	last := x.lastAnswer(g)
+// applyOwnCalls lets g end early because of calls by its client that may take effect at or after
+// since: the release of an older grant, or an indeterminate acquire, which may take the same
+// lease and release it in the background.
+func (x *index) applyOwnCalls(g *grant, since int64, older []*grant, unknown []*attempt) {
+	last := x.lastResponse(g)
 	for _, o := range older {
 		if o.releaseSettled >= since && o.release <= last && !x.releasedBefore(o, g) {
 			g.mayEnd(max(o.release, g.sent), exemptOwnLease)
@@ -234,14 +234,14 @@ func (x *index) ownCalls(g *grant, since int64, older []*grant, unknown []*try) 
 	for _, t := range unknown {
 		if t.settled >= since && t.call <= last {
 			g.mayBeRetaken(max(t.call, g.sent), exemptUnknownOutcome)
-			g.again, g.loose = g.again || t.call <= g.ok, true
+			g.reacquired, g.mayEndEarly = g.reacquired || t.call <= g.ok, true
 		}
 	}
 }
 
 // proof returns what a successful release of g proves.
 func (g *grant) proof(p *history.Promises) history.ReleaseProof {
-	if g.loose {
+	if g.mayEndEarly {
 		return min(p.Release, history.ReleaseProvesGone)
 	}
 	return p.Release

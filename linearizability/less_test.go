@@ -128,9 +128,9 @@ func genPromises(t *rapid.T, of history.Promises) (much, less history.Promises) 
 		n := rapid.IntRange(0, 2).Draw(t, name)
 		return n > 0, n > 1
 	}
-	bound := func(name string, most int64) (int64, int64) {
-		tight := rapid.Int64Range(0, most).Draw(t, name)
-		loose := tight + rapid.Int64Range(0, most).Draw(t, name+" slack")
+	bound := func(name string, limit int64) (int64, int64) {
+		tight := rapid.Int64Range(0, limit).Draw(t, name)
+		loose := tight + rapid.Int64Range(0, limit).Draw(t, name+" slack")
 		if tight == 0 || rapid.IntRange(0, 3).Draw(t, name+" none") == 0 {
 			loose = 0
 		}

@@ -8,66 +8,65 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// stall tracks one lock after the faults were healed: how long a client has requested it
-// while nobody held it.
+// lockProgress tracks how long a lock has been requested but not held, after faults have healed.
 //
 //	c0 |====|                     believes
 //	c1    |------------------ok   wants
 //	        |<---- stall ---->|
 //
-// Each client's demand counts separately, because only a client that keeps watching can
-// find out that a holder is dead. A client that is refused and tries again keeps watching,
-// unless more than half of the bound lies between two tries.
-type stall struct {
+// Each client's demand counts separately, because only a client that keeps watching can detect a
+// dead holder. A client that retries after a refusal counts as watching, unless its attempts are
+// more than half the bound apart.
+type lockProgress struct {
 	believers int
 	// free is the time since which nobody holds the lock, freeAt the event that ended the
 	// last belief.
 	free    int64
 	freeAt  int
-	granted bool // there was a grant after the healing
+	granted bool // there was a grant after HealAt
 	wanted  bool
-	idle    idlePlace
-	demands []int32 // positions in watch.demands
+	idle    idlePermit
+	demands []int32 // positions in progressChecker.demands
 }
 
-// demand is one client's demand for one lock: the number of open acquires, the time since
-// which it wants the lock, and the time since which it has no open acquire.
+// demand is one client's demand for one lock: its number of open acquires, when the demand
+// started, and when its last acquire returned.
 type demand struct {
-	open       int
-	from, idle int64
-	fromAt     int
-	lock       int32
-	lives      int32 // how often the client had begun anew when the demand began
+	open        int
+	from, idle  int64
+	fromAt      int
+	lock        int32
+	incarnation int32 // the client's incarnation when the demand started
 }
 
-// longStall is a stall that is longer than the bound.
+// longStall is a period without a grant that exceeds the bound.
 type longStall struct {
 	lock     int32
 	from, to int64
 	events   []int
-	place    bool // of a semaphore, of which others may have been granted
+	permit   bool // of one permit of a semaphore; others may have been granted
 }
 
-// watch is the state of the liveness checker.
-type watch struct {
-	x           *index
-	heal, bound int64
-	holders     int
-	stalls      []stall // by lock
-	demands     []demand
-	byPair      map[[2]int32]int32 // finds a demand by lock and client
-	lives       []int32            // by client, how often it began anew
+// progressChecker is the state of the progress check.
+type progressChecker struct {
+	x            *index
+	heal, bound  int64
+	holders      int
+	locks        []lockProgress // by lock
+	demands      []demand
+	byPair       map[[2]int32]int32 // finds a demand by lock and client
+	incarnations []int32            // per client, the number of crashes and closes
 }
 
-// liveness checks that no lock stalls for longer than the bound after HealAt. Time in which
-// the host was stalled does not count.
-func (c *Checker) liveness(_ context.Context, p *history.Params) Property {
-	bound := livenessBound(p)
+// progress checks that after HealAt no lock stays requested and free for longer than the bound.
+// Host stalls do not count.
+func (c *Checker) progress(_ context.Context, p *history.Params) Property {
+	bound := progressBound(p)
 	if bound == 0 {
 		return Property{Verdict: NotApplicable, Detail: "ttl or liveness bound not given"}
 	}
 	x := &c.index
-	w := watch{x: x, heal: int64(p.HealAt), bound: bound, holders: p.Promises.Holders, stalls: make([]stall, len(x.locks)),
+	w := progressChecker{x: x, heal: int64(p.HealAt), bound: bound, holders: p.Promises.Holders, locks: make([]lockProgress, len(x.locks)),
 		byPair: map[[2]int32]int32{}}
 	crashes := x.crashes
 	for i := range x.h {
@@ -76,63 +75,63 @@ func (c *Checker) liveness(_ context.Context, p *history.Params) Property {
 		case history.OpRead, history.OpWrite, history.OpRenew, history.OpGiveUp, history.OpAsk, history.OpInspect, history.OpTamper, history.OpTasks, history.OpLoad, history.OpStore:
 			continue
 		case history.OpClose:
-			w.forgets(e.Client)
+			w.restart(e.Client)
 			continue
 		case history.OpCrash:
 			for ; len(crashes) > 0 && crashes[0].event == int32(i); crashes = crashes[1:] {
-				s := &w.stalls[crashes[0].lock]
+				s := &w.locks[crashes[0].lock]
 				if crashes[0].belief {
-					s.disbelieve(i, e.At)
+					s.endBelief(i, e.At)
 				} else {
 					d := w.demand(crashes[0].lock, e.Client)
-					if found := w.long(d, e.At); found != nil {
-						return w.property(found)
+					if found := w.overdue(d, e.At); found != nil {
+						return w.violation(found)
 					}
 					d.stop(e.At)
 					s.idle.open--
 				}
-				if found := w.idles(crashes[0].lock, i, e.At); found != nil {
-					return w.property(found)
+				if found := w.updatePermits(crashes[0].lock, i, e.At); found != nil {
+					return w.violation(found)
 				}
 			}
-			w.forgets(e.Client)
+			w.restart(e.Client)
 			continue
 		}
 		found := w.advance(i, e)
 		if found == nil {
-			found = w.idles(x.byName[e.Lock], i, e.At)
+			found = w.updatePermits(x.byName[e.Lock], i, e.At)
 		}
 		if found != nil {
-			return w.property(found)
+			return w.violation(found)
 		}
 	}
-	return w.judge()
+	return w.finish()
 }
 
-// advance updates the stalls with event i.
-func (w *watch) advance(i int, e *history.Event) *longStall {
+// advance applies event i.
+func (w *progressChecker) advance(i int, e *history.Event) *longStall {
 	lock := w.x.byName[e.Lock]
-	s := &w.stalls[lock]
+	s := &w.locks[lock]
 	if e.Op != history.OpAcquire {
 		// Each belief ends only once, at the event noted in the index.
 		at, _ := w.x.byGrant.get(e.Grant)
 		switch g := &w.x.grants[at]; {
 		case e.Op == history.OpResume:
-			return w.taken(lock, e.At)
+			return w.startBelief(lock, e.At)
 		case w.x.endsBelief(i, g):
-			s.disbelieve(i, e.At)
+			s.endBelief(i, e.At)
 		}
 		return nil
 	}
 	d := w.demand(lock, e.Client)
 	if e.Phase == history.Invoke {
-		d.start(i, e.At, w.bound, w.livesOf(e.Client))
+		d.start(i, e.At, w.bound, w.incarnationOf(e.Client))
 		s.idle.open++
 		return nil
 	}
-	found := w.long(d, e.At)
+	found := w.overdue(d, e.At)
 	if found != nil {
-		found.events = rising(append(found.events, i))
+		found.events = sortedUnique(append(found.events, i))
 		return found
 	}
 	s.wanted = s.wanted || e.At >= w.heal
@@ -147,18 +146,18 @@ func (w *watch) advance(i int, e *history.Event) *longStall {
 		w.x.tally.count(notExempt)
 		s.granted = true
 	}
-	return w.taken(lock, e.At)
+	return w.startBelief(lock, e.At)
 }
 
-// taken notes the start of a belief. That ends the stall of all who wait for the lock, and it
-// returns one that was longer than the bound.
-func (w *watch) taken(lock int32, now int64) *longStall {
-	s := &w.stalls[lock]
+// startBelief records the start of a belief, which ends the stall of every waiter. It returns a
+// stall that exceeded the bound, if any.
+func (w *progressChecker) startBelief(lock int32, now int64) *longStall {
+	s := &w.locks[lock]
 	for _, at := range s.demands {
 		if now-s.free <= w.bound {
 			break
 		}
-		if found := w.long(&w.demands[at], now); found != nil {
+		if found := w.overdue(&w.demands[at], now); found != nil {
 			return found
 		}
 	}
@@ -166,36 +165,37 @@ func (w *watch) taken(lock int32, now int64) *longStall {
 	return nil
 }
 
-func (w *watch) demand(lock int32, client int) *demand {
+func (w *progressChecker) demand(lock int32, client int) *demand {
 	pair := [2]int32{lock, int32(client)}
 	at, ok := w.byPair[pair]
 	if !ok {
 		at = int32(len(w.demands))
 		w.byPair[pair] = at
-		w.stalls[lock].demands = append(w.stalls[lock].demands, at)
+		w.locks[lock].demands = append(w.locks[lock].demands, at)
 		w.demands = append(w.demands, demand{from: unset, lock: lock})
 	}
 	return &w.demands[at]
 }
 
-// forgets notes a crash or a close: the client's successor has to watch each lock again.
-func (w *watch) forgets(client int) {
-	for len(w.lives) <= client {
-		w.lives = append(w.lives, 0)
+// restart records a crash or a close. The client's next incarnation has to start watching each
+// lock again.
+func (w *progressChecker) restart(client int) {
+	for len(w.incarnations) <= client {
+		w.incarnations = append(w.incarnations, 0)
 	}
-	w.lives[client]++
+	w.incarnations[client]++
 }
 
-func (w *watch) livesOf(client int) int32 {
-	if client >= len(w.lives) {
+func (w *progressChecker) incarnationOf(client int) int32 {
+	if client >= len(w.incarnations) {
 		return 0
 	}
-	return w.lives[client]
+	return w.incarnations[client]
 }
 
-func (d *demand) start(i int, at, bound int64, lives int32) {
-	if d.open == 0 && (d.from == unset || d.lives != lives || at-d.idle > bound/2) {
-		d.from, d.fromAt, d.lives = at, i, lives
+func (d *demand) start(i int, at, bound int64, incarnation int32) {
+	if d.open == 0 && (d.from == unset || d.incarnation != incarnation || at-d.idle > bound/2) {
+		d.from, d.fromAt, d.incarnation = at, i, incarnation
 	}
 	d.open++
 }
@@ -205,17 +205,17 @@ func (d *demand) stop(at int64) {
 	d.idle = at
 }
 
-// disbelieve notes the end of a belief.
-func (s *stall) disbelieve(i int, at int64) {
+// endBelief records the end of a belief.
+func (s *lockProgress) endBelief(i int, at int64) {
 	s.believers--
 	if s.believers == 0 {
 		s.free, s.freeAt = at, i
 	}
 }
 
-// long returns the stall of an open demand if it is longer than the bound.
-func (w *watch) long(d *demand, now int64) *longStall {
-	s := &w.stalls[d.lock]
+// overdue returns the stall of an open demand if it exceeds the bound.
+func (w *progressChecker) overdue(d *demand, now int64) *longStall {
+	s := &w.locks[d.lock]
 	if s.believers > 0 || d.open == 0 {
 		return nil
 	}
@@ -227,94 +227,93 @@ func (w *watch) long(d *demand, now int64) *longStall {
 	if now-from <= w.bound {
 		return nil
 	}
-	if _, missed := w.x.overdue(history.AllClients, from, now, w.bound, notExempt); !missed {
+	if _, missed := w.x.checkDeadline(history.AllClients, from, now, w.bound, notExempt); !missed {
 		return nil
 	}
 	return &longStall{lock: d.lock, from: from, to: now, events: []int{at}}
 }
 
-// judge judges the demands that were still open when the recording stopped.
-func (w *watch) judge() Property {
+// finish checks the demands that are still open at the end of the history.
+func (w *progressChecker) finish() Property {
 	x := w.x
 	for i := range w.demands {
 		d := &w.demands[i]
-		if found := w.long(d, x.end); found != nil {
-			return w.property(found)
+		if found := w.overdue(d, x.end); found != nil {
+			return w.violation(found)
 		}
-		s := &w.stalls[d.lock]
+		s := &w.locks[d.lock]
 		s.wanted = s.wanted || d.open > 0
 		x.tally[exemptRunEnded] += d.open
 	}
-	judged, short := 0, int32(-1)
-	for at := range w.stalls {
-		if found := w.idles(int32(at), -1, x.end); found != nil {
-			return w.property(found)
+	checked, short := 0, int32(-1)
+	for at := range w.locks {
+		if found := w.updatePermits(int32(at), -1, x.end); found != nil {
+			return w.violation(found)
 		}
-		switch s := &w.stalls[at]; {
+		switch s := &w.locks[at]; {
 		case s.granted:
-			judged++
+			checked++
 		case s.wanted && short < 0:
 			short = int32(at)
 		}
 	}
 	switch {
-	case judged == 0 && short >= 0:
+	case checked == 0 && short >= 0:
 		return Property{Verdict: Unknown, Lock: x.locks[short].name, Detail: fmt.Sprintf(
 			"%s was requested after %s and not granted, but the run ended at %s, before the limit of %s%s%s",
 			x.locks[short].name, humanize.Time(w.heal), humanize.Time(x.end), humanize.Time(w.bound),
-			x.stalledNote(w.heal, x.end), x.errorNote(short))}
-	case judged == 0:
-		return Property{Verdict: Unknown, Detail: "no lock was requested after " + humanize.Time(w.heal) + x.stalledNote(w.heal, x.end)}
+			x.stallNote(w.heal, x.end), x.errorNote(short))}
+	case checked == 0:
+		return Property{Verdict: Unknown, Detail: "no lock was requested after " + humanize.Time(w.heal) + x.stallNote(w.heal, x.end)}
 	}
 	return Property{Verdict: OK, Detail: fmt.Sprintf("%s granted after %s, none stalled for more than %s%s",
-		humanize.Counted(judged, "lock"), humanize.Time(w.heal), humanize.Time(w.bound), x.stalledNote(w.heal, x.end))}
+		humanize.Counted(checked, "lock"), humanize.Time(w.heal), humanize.Time(w.bound), x.stallNote(w.heal, x.end))}
 }
 
-func (w *watch) property(s *longStall) Property {
+func (w *progressChecker) violation(s *longStall) Property {
 	x, size, free := w.x, s.to-s.from, "free"
-	if s.place {
+	if s.permit {
 		free = fmt.Sprintf("held by fewer than %d", w.holders)
 	}
 	return Property{Verdict: Violation, Lock: x.locks[s.lock].name, At: s.from, Size: size, Events: s.events,
 		Detail: fmt.Sprintf("%s was %s and requested for %s (%s-%s) without being granted, limit %s%s%s",
 			x.locks[s.lock].name, free, humanize.Time(size), humanize.Time(s.from), humanize.Time(s.to), humanize.Time(w.bound),
-			x.stalledNote(s.from, s.to), x.errorNote(s.lock))}
+			x.stallNote(s.from, s.to), x.errorNote(s.lock))}
 }
 
-// errorNote returns the most frequent error of a lock's acquires if it was never granted:
-// that error is probably the cause.
+// errorNote returns a message suffix with the most frequent acquire error of a lock that was
+// never granted. That error is the likely cause.
 func (x *index) errorNote(lock int32) string {
 	const distinct = 1000 // limits the memory if every error is different
 	if len(x.locks[lock].grants) > 0 {
 		return ""
 	}
-	all, most, text := 0, 0, ""
+	all, limit, text := 0, 0, ""
 	seen := map[string]int{}
-	for i := range x.locks[lock].tries {
-		t := &x.locks[lock].tries[i]
-		if t.retAt < 0 || t.inspect {
+	for i := range x.locks[lock].attempts {
+		t := &x.locks[lock].attempts[i]
+		if t.retEvent < 0 || t.inspect {
 			continue
 		}
 		all++
-		detail := x.h[t.retAt].Detail
+		detail := x.h[t.retEvent].Detail
 		if _, known := seen[detail]; detail == "" || !known && len(seen) >= distinct {
 			continue
 		}
 		seen[detail]++
-		if seen[detail] > most {
-			most, text = seen[detail], detail
+		if seen[detail] > limit {
+			limit, text = seen[detail], detail
 		}
 	}
-	if most == 0 {
+	if limit == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; it was never granted: %d of %s ended with %q", most, humanize.Counted(all, "acquire"), text)
+	return fmt.Sprintf("; it was never granted: %d of %s ended with %q", limit, humanize.Counted(all, "acquire"), text)
 }
 
-// livenessBound returns LivenessTTLs leases or, if only the round trip is known, the
-// protocol's bound on failover: ttl x (1 + 2 drift) + two round trips + one poll. 0 means
-// that there is no bound to check.
-func livenessBound(p *history.Params) int64 {
+// progressBound returns LivenessTTLs x ttl or, if only the round trip is known, the failover
+// bound: ttl x (1 + 2 drift) + two round trips + one poll. 0 means that there is no bound.
+func progressBound(p *history.Params) int64 {
 	ttl := int64(p.TTL)
 	switch {
 	case ttl == 0:

@@ -9,38 +9,39 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// lateTimers is how many timers in sequence a bound may depend on: each may be late.
-const lateTimers = 4
+// timerChain is the number of consecutive timers that a deadline may depend on. Each may fire
+// late.
+const timerChain = 4
 
-// hostLost collects the intervals by which every bound is extended.
-func (x *index) hostLost(p *history.Params) {
-	x.lost = append(x.lost[:0], p.Faulty...)
+// collectPauses collects the intervals that extend every deadline.
+func (x *index) collectPauses(p *history.Params) {
+	x.pauses = append(x.pauses[:0], p.Faulty...)
 	for _, s := range p.Stalls {
-		x.lost = append(x.lost, history.Interval{Client: history.AllClients, From: s.From, To: s.To})
+		x.pauses = append(x.pauses, history.Interval{Client: history.AllClients, From: s.From, To: s.To})
 	}
-	slices.SortFunc(x.lost, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
-	x.late = min(lateTimers*int64(p.Lateness), int64(history.Forever))
+	slices.SortFunc(x.pauses, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
+	x.timerSlack = min(timerChain*int64(p.Lateness), int64(history.Forever))
 }
 
-// due returns the deadline of a client that has the time d from a given time on. Time in
-// which the client was stopped or the host was stalled does not count.
+// deadline returns the time at which a client has run for d since from, plus the timer slack.
+// Client pauses and host stalls do not count.
 //
 //	from
 //	  |-----d-----|                         running
 //	  |--[ paused ]--[ host stalled ]---|   both in between
-func (x *index) due(client int32, from, d int64) int64 {
-	return running(x.lost, int(client), from, min(d, int64(history.Forever))+x.late)
+func (x *index) deadline(client int32, from, d int64) int64 {
+	return afterRunning(x.pauses, int(client), from, min(d, int64(history.Forever))+x.timerSlack)
 }
 
-// overdue counts one case of something that a client had the time d for, and that lasted from
-// one time to another. It returns the deadline and whether that was missed. If it took no more
-// than d, the case is counted as early says.
-func (x *index) overdue(client int32, from, to, d int64, early exemption) (due int64, missed bool) {
+// checkDeadline tallies one case that a client had to finish within d, and that lasted from one
+// time to another. It returns the deadline and whether it was missed. A case that took at most d
+// is tallied under early.
+func (x *index) checkDeadline(client int32, from, to, d int64, early exemption) (due int64, missed bool) {
 	if to-from <= d {
 		x.tally.count(early)
 		return from + d, false
 	}
-	if due = x.due(client, from, d); to <= due {
+	if due = x.deadline(client, from, d); to <= due {
 		x.tally.count(exemptStalled)
 		return due, false
 	}
@@ -48,10 +49,10 @@ func (x *index) overdue(client int32, from, to, d int64, early exemption) (due i
 	return due, true
 }
 
-// stalled returns for how long the host was stalled between two times.
-func (x *index) stalled(from, to int64) int64 {
+// stallTime returns how long the host was stalled between two times.
+func (x *index) stallTime(from, to int64) int64 {
 	sum := int64(0)
-	for _, s := range x.lost {
+	for _, s := range x.pauses {
 		if s.Client != history.AllClients {
 			continue
 		}
@@ -62,18 +63,17 @@ func (x *index) stalled(from, to int64) int64 {
 	return sum
 }
 
-// stalledNote says for how long the host was stalled, if it was.
-func (x *index) stalledNote(from, to int64) string {
-	if lost := x.stalled(from, to); lost > 0 {
+// stallNote returns a message suffix with the stall time, or "" if there was none.
+func (x *index) stallNote(from, to int64) string {
+	if lost := x.stallTime(from, to); lost > 0 {
 		return fmt.Sprintf("; the host was stalled for %s of it", humanize.Time(lost))
 	}
 	return ""
 }
 
-// undisturbed reports whether neither the client was stopped nor the host stalled between
-// two times.
-func (x *index) undisturbed(client int32, from, to int64) bool {
-	return !slices.ContainsFunc(x.lost, func(l history.Interval) bool {
+// neverPaused reports whether no pause of the client and no host stall touches [from, to].
+func (x *index) neverPaused(client int32, from, to int64) bool {
+	return !slices.ContainsFunc(x.pauses, func(l history.Interval) bool {
 		return (l.Client == history.AllClients || l.Client == int(client)) && int64(l.From) <= to && int64(l.To) >= from
 	})
 }

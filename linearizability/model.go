@@ -14,38 +14,38 @@ import (
 type stepKind uint8
 
 const (
-	// stepTake: the lock is free for the mode, and the grant holds it from here on.
+	// stepTake requires the lock to be free for the mode, and makes the grant a holder.
 	stepTake stepKind = iota
-	// stepMaybeTake: stepTake, or nothing.
+	// stepMaybeTake is stepTake or a no-op.
 	stepMaybeTake
-	// stepRelease: the grant holds the lock, and stops holding it.
+	// stepRelease requires the grant to hold the lock, and removes it.
 	stepRelease
-	// stepEnd: the grant stops holding the lock if it holds it. It is the end of a
-	// lease, or a release that may have had no effect.
+	// stepEnd removes the grant if it holds the lock. It models an expiry, or a release that may
+	// have had no effect.
 	stepEnd
-	// stepMaybeEnd: stepEnd, or nothing: a release that is applied by then or never.
+	// stepMaybeEnd is stepEnd or a no-op. It models a release that is applied by then or never.
 	stepMaybeEnd
-	// stepHeld: the grant holds the lock.
+	// stepHeld requires the grant to hold the lock.
 	stepHeld
-	// stepGone: the grant does not hold the lock.
+	// stepGone requires the grant not to hold the lock.
 	stepGone
-	// stepNamed: the client holds the lock.
-	stepNamed
+	// stepObserved requires the client to hold the lock.
+	stepObserved
 )
 
 // step is one operation of the model, with the interval in which it took effect.
 type step struct {
-	kind      stepKind
-	mode      history.Mode
-	client    int32
-	holder    holderID
-	token     uint64
-	call, ret int64
-	again     bool  // of a take: it may be the lease that the client already had
-	event     int32 // its return, or its invoke if it did not return; -1 for the end of a lease
+	kind       stepKind
+	mode       history.Mode
+	client     int32
+	holder     holderID
+	token      uint64
+	call, ret  int64
+	reacquired bool  // of a take: the client may have held this lease already
+	event      int32 // its return, or its invoke if it did not return; -1 for the end of a lease
 }
 
-// holderID identifies a grant or an indeterminate acquire within one part.
+// holderID identifies a grant or an indeterminate acquire within one subhistory.
 type holderID int32
 
 // lockState is the state of the model. It must be comparable with ==, so the set of
@@ -53,16 +53,16 @@ type holderID int32
 type lockState struct {
 	writer       holderID // -1: none
 	writerClient int32
-	tokens       tokens
+	tokens       tokenState
 	readers      string // 8 bytes each, sorted: holder, client
 }
 
 // lockModel is porcupine's model of one lock. An indeterminate operation has two
 // outcomes and needs a nondeterministic model. Without one, the plain model is faster.
-func lockModel(part *lockPart, steps []step) porcupine.Model {
+func lockModel(sub *subhistory, steps []step) porcupine.Model {
 	indeterminate := slices.ContainsFunc(steps, func(s step) bool { return s.kind == stepMaybeTake || s.kind == stepMaybeEnd })
-	initial := lockState{writer: -1, tokens: part.before}
-	checked := part.tokens
+	initial := lockState{writer: -1, tokens: sub.before}
+	checked := sub.tokens
 	if !indeterminate {
 		return porcupine.Model{
 			Init: func() any { return initial },
@@ -95,11 +95,11 @@ func lockModel(part *lockPart, steps []step) porcupine.Model {
 	return model.ToModel()
 }
 
-// apply performs one step. ok is false if the lock cannot have given that answer.
+// apply performs one step. ok is false if the step is illegal in this state.
 func (s lockState) apply(in *step, checkTokens bool) (next lockState, ok bool) {
 	switch in.kind {
 	case stepTake, stepMaybeTake:
-		return s.taken(in, checkTokens)
+		return s.take(in, checkTokens)
 	case stepRelease:
 		return s.without(in.holder), s.heldBy(in.holder)
 	case stepEnd, stepMaybeEnd:
@@ -108,19 +108,19 @@ func (s lockState) apply(in *step, checkTokens bool) (next lockState, ok bool) {
 		return s, s.heldBy(in.holder)
 	case stepGone:
 		return s, !s.heldBy(in.holder)
-	case stepNamed:
+	case stepObserved:
 		return s, s.heldByClient(in.client)
 	}
 	return s, false
 }
 
-func (s lockState) taken(in *step, checkTokens bool) (lockState, bool) {
+func (s lockState) take(in *step, checkTokens bool) (lockState, bool) {
 	if s.writer >= 0 || in.mode == history.Exclusive && s.readers != "" {
 		return s, false
 	}
 	if checkTokens {
 		var ok bool
-		if s.tokens, ok = s.tokens.next(in.token, in.mode, in.again); !ok {
+		if s.tokens, ok = s.tokens.next(in.token, in.mode, in.reacquired); !ok {
 			return s, false
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// notices summarizes the losses and when they were reported.
+// notices collects the late loss notifications.
 type notices struct {
 	late          int
 	worst, taker  *grant
@@ -17,10 +17,9 @@ type notices struct {
 	worstDeadline int64
 }
 
-// lossNotice checks that a holder is told of its loss at most NoticeSlack after its lease
-// ended by its own clock or, if the lock has no such end, after another client acquired the
-// lock. Time in which the client is stopped does not count. A holder that has released the
-// lock, closed its client or crashed need not be told.
+// lossNotice checks that a holder is notified within NoticeSlack after its lease expired locally
+// or, if it has no local expiry, after another client acquired the lock. Pauses do not count. A
+// holder that has released the lock, closed its client or crashed need not be notified.
 //
 //	expire         deadline
 //	  |--slack-----|              running
@@ -47,7 +46,7 @@ func (c *Checker) lossNotice(_ context.Context, p *history.Params) Property {
 				rivals = laterExclusive
 			}
 			if loss, taker := x.loss(g, g.successor(rivals, p.Promises.Tokens)); loss != unset {
-				n.judge(x, g, taker, loss, int64(p.NoticeSlack))
+				n.check(x, g, taker, loss, int64(p.NoticeSlack))
 			}
 			later = append(later, g)
 			if g.mode == history.Exclusive {
@@ -62,11 +61,11 @@ func (c *Checker) lossNotice(_ context.Context, p *history.Params) Property {
 		}
 		return Property{Verdict: OK, Detail: detail}
 	}
-	return n.property(x)
+	return n.violation(x)
 }
 
-// successor returns the last of rivals, which were answered after g, or nil. It skips those that
-// held the lock before g and whose reply was late, as their token and lease show.
+// successor returns the last element of rivals, all of which returned after g, or nil. It skips
+// those whose token and lease show that they held the lock before g and only responded late.
 func (g *grant) successor(rivals []*grant, tokens bool) *grant {
 	for _, r := range slices.Backward(rivals) {
 		if earlier := tokens && r.token != 0 && r.token < g.token && r.expiry <= g.ok; !earlier {
@@ -76,15 +75,15 @@ func (g *grant) successor(rivals []*grant, tokens bool) *grant {
 	return nil
 }
 
-// loss returns when g was lost, or unset if its holder need not be told. That is the end of
-// its validity or, without one, the time of the next conflicting grant, its rival.
+// loss returns when g was lost, or unset if its holder need not be notified. That is its local
+// expiry or, without one, the time of rival, the next conflicting grant.
 func (x *index) loss(g, rival *grant) (at int64, taker *grant) {
 	if at = g.expire; at == unset && rival != nil {
 		at, taker = rival.ok, rival
 	}
 	switch {
 	case orNever(earliest(g.release, g.crash)) <= at:
-	case taker != nil && taker.again && taker.client == g.client:
+	case taker != nil && taker.reacquired && taker.client == g.client:
 		x.tally.count(exemptOwnLease)
 	case taker != nil && orNever(g.tampered) <= at:
 		x.tally.count(exemptTampered) // the holder learns of that when it renews
@@ -94,53 +93,53 @@ func (x *index) loss(g, rival *grant) (at int64, taker *grant) {
 	return unset, nil
 }
 
-func (n *notices) judge(x *index, g, taker *grant, loss, slack int64) {
-	told, early := earliest(g.lost, g.release, g.crash, g.closed), exemptClientLeft
-	switch told {
+func (n *notices) check(x *index, g, taker *grant, loss, slack int64) {
+	explained, early := earliest(g.lost, g.release, g.crash, g.closed), exemptClientLeft
+	switch explained {
 	case unset:
-		told, early = x.end, exemptRunEnded
+		explained, early = x.end, exemptRunEnded
 	case g.lost:
 		early = notExempt
 	}
-	deadline, missed := x.overdue(g.client, loss, told, slack, early)
+	deadline, missed := x.checkDeadline(g.client, loss, explained, slack, early)
 	if !missed {
 		return
 	}
 	n.late++
-	size := told - deadline
+	size := explained - deadline
 	if n.worst == nil || size > n.worstSize {
 		n.worst, n.taker, n.worstSize, n.worstDeadline = g, taker, size, deadline
 	}
 }
 
-func (n *notices) property(x *index) Property {
+func (n *notices) violation(x *index) Property {
 	g := n.worst
 	why := "its lease ended at " + humanize.Time(g.expire) + " by its own clock"
 	if n.taker != nil {
 		why = fmt.Sprintf("c%d acquired the lock at %s (grant %d)", n.taker.client, humanize.Time(n.taker.ok), n.taker.id)
 	}
-	told := "was never told of its loss"
+	explained := "was never told of its loss"
 	if g.lost != unset {
-		told = fmt.Sprintf("was told of its loss at %s, %s late", humanize.Time(g.lost), humanize.Time(g.lost-n.worstDeadline))
+		explained = fmt.Sprintf("was told of its loss at %s, %s late", humanize.Time(g.lost), humanize.Time(g.lost-n.worstDeadline))
 	}
 	detail := fmt.Sprintf("c%d held %s (grant %d) and %s: %s, notice was due by %s",
-		g.client, x.locks[g.lock].name, g.id, told, why, humanize.Time(n.worstDeadline))
+		g.client, x.locks[g.lock].name, g.id, explained, why, humanize.Time(n.worstDeadline))
 	if n.late > 1 {
 		detail += fmt.Sprintf(" (the worst of %d)", n.late)
 	}
-	events := []int{int(g.okAt)}
-	if g.endAt >= 0 {
-		events = append(events, int(g.endAt))
+	events := []int{int(g.okEvent)}
+	if g.endEvent >= 0 {
+		events = append(events, int(g.endEvent))
 	}
 	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: n.worstDeadline,
-		Count: n.late, Size: n.worstSize, Events: rising(events)}
+		Count: n.late, Size: n.worstSize, Events: sortedUnique(events)}
 }
 
-// running returns the time at which the client has run for d since from, given all intervals
-// in which clients were stopped or the host was stalled, sorted by start.
-func running(faulty []history.Interval, client int, from, d int64) int64 {
+// afterRunning returns the time at which the client has run for d since from. pauses must be
+// sorted by start.
+func afterRunning(pauses []history.Interval, client int, from, d int64) int64 {
 	end := from + d
-	for _, f := range faulty {
+	for _, f := range pauses {
 		if f.Client != client && f.Client != history.AllClients || int64(f.To) <= from {
 			continue
 		}

@@ -69,9 +69,9 @@ func TestDenseHistoriesAgainstPlainChecker(t *testing.T) {
 }
 
 // densePart returns a part with up to four holds, and the given number of answers that name a holder.
-func densePart(r *rand.Rand, named int) *lockPart {
-	part := &lockPart{tokens: r.IntN(2) == 0}
-	part.ordered = part.tokens && r.IntN(3) > 0
+func densePart(r *rand.Rand, observed int) *subhistory {
+	sub := &subhistory{tokens: r.IntN(2) == 0}
+	sub.ordered = sub.tokens && r.IntN(3) > 0
 	newHold := func(at int64) hold {
 		h := reader(r.Int32N(2), at, at+r.Int64N(5))
 		h.mode, h.grant = history.Mode(r.IntN(2)), -1
@@ -81,30 +81,30 @@ func densePart(r *rand.Rand, named int) *lockPart {
 	for i := range holds {
 		h := newHold(2*i + r.Int64N(2))
 		h.grant, h.endLo = int32(i), h.takeLo+r.Int64N(4)
-		if token += 1 + r.Uint64N(3); part.ordered || r.IntN(2) == 0 {
+		if token += 1 + r.Uint64N(3); sub.ordered || r.IntN(2) == 0 {
 			h.token = token
 		}
 		switch r.IntN(3) {
 		case 0:
 			h.endHi = h.endLo + r.Int64N(3)
-			h.over = h.endHi
+			h.endedBy = h.endHi
 		case 1:
 			h.gapLo = h.endLo + r.Int64N(2)
 			h.gapHi = h.gapLo + 3
 		}
-		part.holds = append(part.holds, h)
+		sub.holds = append(sub.holds, h)
 	}
-	if !part.ordered {
-		slices.SortStableFunc(part.holds, func(a, b hold) int { return cmp.Compare(a.takeHi, b.takeHi) })
+	if !sub.ordered {
+		slices.SortStableFunc(sub.holds, func(a, b hold) int { return cmp.Compare(a.takeHi, b.takeHi) })
 	}
-	for range named {
+	for range observed {
 		lo := r.Int64N(2*holds + 4)
-		part.named = append(part.named, naming{lo: lo, hi: lo + r.Int64N(3), client: r.Int32N(2)})
+		sub.observed = append(sub.observed, observation{lo: lo, hi: lo + r.Int64N(3), client: r.Int32N(2)})
 		if r.IntN(3) > 0 {
-			part.indeterminate = append(part.indeterminate, newHold(r.Int64N(lo+1)))
+			sub.indeterminate = append(sub.indeterminate, newHold(r.Int64N(lo+1)))
 		}
 	}
-	return part
+	return sub
 }
 
 // exhaustive is a state of the search for an order that tries every hold next, with every end
@@ -112,18 +112,18 @@ func densePart(r *rand.Rand, named int) *lockPart {
 type exhaustive struct {
 	placed, explained int      // sets of bits
 	free              [2]int64 // by mode
-	tokens            tokens
+	tokens            tokenState
 }
 
-func hasOrder(part *lockPart) bool {
-	return exhaustive{tokens: part.before}.complete(part, slices.Concat(part.holds, part.indeterminate))
+func hasOrder(sub *subhistory) bool {
+	return exhaustive{tokens: sub.before}.complete(sub, slices.Concat(sub.holds, sub.indeterminate))
 }
 
-func (s exhaustive) complete(part *lockPart, all []hold) bool {
-	if needed := 1<<len(part.holds) - 1; s.placed&needed == needed && s.explained == 1<<len(part.named)-1 {
+func (s exhaustive) complete(sub *subhistory, all []hold) bool {
+	if needed := 1<<len(sub.holds) - 1; s.placed&needed == needed && s.explained == 1<<len(sub.observed)-1 {
 		return true
 	}
-	for i, h := range part.holds {
+	for i, h := range sub.holds {
 		if s.placed&(1<<i) == 0 && s.free[h.mode] > h.takeHi {
 			return false
 		}
@@ -131,7 +131,7 @@ func (s exhaustive) complete(part *lockPart, all []hold) bool {
 	for i, h := range all {
 		take := max(h.takeLo, s.free[h.mode])
 		after, rises := s.tokens.next(h.token, h.mode, false)
-		if s.placed&(1<<i) != 0 || take > h.takeHi || part.tokens && !rises {
+		if s.placed&(1<<i) != 0 || take > h.takeHi || sub.tokens && !rises {
 			continue
 		}
 		tried := -1
@@ -140,7 +140,7 @@ func (s exhaustive) complete(part *lockPart, all []hold) bool {
 			if h.mode == history.Shared {
 				next.free[history.Shared] = take
 			}
-			for k, n := range part.named {
+			for k, n := range sub.observed {
 				if n.client == h.client && take <= n.hi && end >= n.lo {
 					next.explained |= 1 << k
 				}
@@ -148,7 +148,7 @@ func (s exhaustive) complete(part *lockPart, all []hold) bool {
 			if next.explained == tried || end > h.gapLo && end < h.gapHi {
 				continue
 			}
-			if tried = next.explained; next.complete(part, all) {
+			if tried = next.explained; next.complete(sub, all) {
 				return true
 			}
 		}
@@ -160,24 +160,24 @@ func TestOrderAgainstExhaustiveSearch(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	var l linearizer
 	for i := range slow.Size(8_000, 100_000) {
-		part := densePart(r, i%5)
-		want := hasOrder(part)
-		found, _ := part.order()
-		if (found.why == noConflict) != want {
-			t.Fatalf("order: %+v, but has an order: %v\n%+v", found, want, part)
+		sub := densePart(r, i%5)
+		want := hasOrder(sub)
+		found, _ := sub.order()
+		if (found.kind == noConflict) != want {
+			t.Fatalf("order: %+v, but has an order: %v\n%+v", found, want, sub)
 		}
-		if got := !slices.ContainsFunc(part.split(), func(p *lockPart) bool { return !hasOrder(p) }); got != want {
-			t.Fatalf("the pieces have orders: %v, the whole: %v\n%+v", got, want, part)
+		if got := !slices.ContainsFunc(sub.split(), func(p *subhistory) bool { return !hasOrder(p) }); got != want {
+			t.Fatalf("the pieces have orders: %v, the whole: %v\n%+v", got, want, sub)
 		}
-		if l.orderWithIndeterminate(part) && !want {
-			t.Fatalf("the greedy search found an order that does not exist\n%+v", part)
+		if l.orderWithIndeterminate(sub) && !want {
+			t.Fatalf("the greedy search found an order that does not exist\n%+v", sub)
 		}
-		if part.ordered && len(part.named) == 0 && part.schedule() != found {
-			t.Fatalf("with nothing to choose, schedule finds %+v and order %+v\n%+v", part.schedule(), found, part)
+		if sub.ordered && len(sub.observed) == 0 && sub.schedule() != found {
+			t.Fatalf("with nothing to choose, schedule finds %+v and order %+v\n%+v", sub.schedule(), found, sub)
 		}
-		part.pruneExplained()
-		if part.pruneIndeterminate(); hasOrder(part) != want {
-			t.Fatalf("pruning changed the result from %v\n%+v", want, part)
+		sub.pruneExplained()
+		if sub.pruneIndeterminate(); hasOrder(sub) != want {
+			t.Fatalf("pruning changed the result from %v\n%+v", want, sub)
 		}
 	}
 }

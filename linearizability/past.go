@@ -2,24 +2,24 @@ package linearizability
 
 import "github.com/lockproof/lockproof/history"
 
-// past is what a Stream remembers of the events that it no longer has, so that it refuses the
-// same malformed histories as Validate.
-type past struct {
-	over      table // grants
-	byProcess table
-	processes []pastProcess
+// streamValidator remembers enough about discarded events for a Stream to reject the same
+// malformed histories as Validate.
+type streamValidator struct {
+	discarded idMap // grants
+	byProcess idMap
+	processes []processState
 	crashes   []int32 // of each client
 }
 
-type pastProcess struct {
+type processState struct {
 	client  int32
 	crashes int32 // of its client when it began
 	ended   bool  // an acquire or a release ended with info
 }
 
-// follow notes event i of the whole history. It returns an error if the event contradicts an
-// earlier one, and whether it concerns a grant that is over.
-func (s *past) follow(i int, e *history.Event) (over bool, err error) {
+// add records event i of the whole history. It returns an error if the event contradicts an
+// earlier one, and reports whether it refers to a discarded grant.
+func (s *streamValidator) add(i int, e *history.Event) (over bool, err error) {
 	invalid := e.Process < 0 || e.Grant < 0 || e.Client < 0 || e.Client >= history.MaxClients // reported with its part
 	if invalid || e.Op == history.OpTamper || e.Op == history.OpTasks {
 		return false, nil
@@ -31,7 +31,7 @@ func (s *past) follow(i int, e *history.Event) (over bool, err error) {
 	if !known {
 		at = int32(len(s.processes))
 		s.byProcess.put(int64(e.Process), at)
-		s.processes = append(s.processes, pastProcess{client: int32(e.Client), crashes: s.crashes[e.Client]})
+		s.processes = append(s.processes, processState{client: int32(e.Client), crashes: s.crashes[e.Client]})
 	}
 	p := &s.processes[at]
 	switch {
@@ -49,18 +49,18 @@ func (s *past) follow(i int, e *history.Event) (over bool, err error) {
 	if e.Op == history.OpCrash {
 		return false, nil // it may name any grant
 	}
-	if _, over = s.over.get(e.Grant); over && e.Op == history.OpAcquire {
+	if _, over = s.discarded.get(e.Grant); over && e.Op == history.OpAcquire {
 		return false, malformed(i, e, "grant %d already exists", e.Grant)
 	}
 	return over, nil
 }
 
-// forget notes the grants that were in one part and are not in the next.
-func (s *past) forget(before, next *index) {
+// discard records the grants that are in one part but not in the next.
+func (s *streamValidator) discard(before, next *index) {
 	for i := range before.grants {
 		id := before.grants[i].id
 		if _, kept := next.byGrant.get(id); !kept {
-			s.over.put(id, 0)
+			s.discarded.put(id, 0)
 		}
 	}
 }

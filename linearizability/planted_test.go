@@ -30,7 +30,7 @@ type planting struct {
 	params history.Params
 	slots  []history.Events
 	plants []plant
-	// partSize is the size of the parts in which the noisy histories are also checked.
+	// defaultPartSize is the size of the parts in which the noisy histories are also checked.
 	partSize int
 }
 
@@ -195,7 +195,7 @@ func (g planting) verify(t rapid.TB) {
 			}
 			h := g.with(plant.noisy, slot)
 			parts, _, s := streamed(p, h, g.partSize)
-			if got, _ := parts.Property(plant.property); got.Verdict != Violation && s.why == "" {
+			if got, _ := parts.Property(plant.property); got.Verdict != Violation && s.gaveUp == "" {
 				t.Fatalf("%s before slot %d, in parts of %d: %+v\n%s", plant.name, slot, g.partSize, got, historytest.Encode(p, h))
 			}
 		}

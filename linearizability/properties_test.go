@@ -42,26 +42,26 @@ func compareWithPlain(t rapid.TB, p history.Params, h history.Events) Status {
 	if got.Verdict != want {
 		t.Fatalf("plainly %v, the checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
 	}
-	if want == OK && c.lin.searched > 0 {
+	if want == OK && c.search.porcupineCalls > 0 {
 		t.Fatalf("porcupine had to be asked for an order\n%s", historytest.Encode(p, h))
 	}
 	if len(c.index.locks) == 0 {
 		return want
 	}
-	x, part := &c.index, &c.lin.part
-	x.partOf(part, 0, &p)
-	if c.lin.greedyOrder(part).why == noConflict {
+	x, sub := &c.index, &c.search.sub
+	x.project(sub, 0, &p)
+	if c.search.greedyOrder(sub).kind == noConflict {
 		if want != OK {
 			t.Fatalf("greedyOrder found an order where there is none\n%s", historytest.Encode(p, h))
 		}
 	}
-	x.searchPartOf(part, 0, &p)
-	if at, _ := part.order(); (at.why == noConflict) != (want == OK) {
+	x.projectPruned(sub, 0, &p)
+	if at, _ := sub.order(); (at.kind == noConflict) != (want == OK) {
 		t.Fatalf("the plain checker says %v, and the conflict of the order is %v\n%s", want, at, historytest.Encode(p, h))
 	}
 	limit := newBudget(context.Background())
-	all := part.everything()
-	result := limit.check(part, x.steps(part, 0, all, &p))
+	all := sub.selectAll()
+	result := limit.check(sub, x.steps(sub, 0, all, &p))
 	if result != porcupine.Unknown && (result == porcupine.Ok) != (want == OK) {
 		t.Fatalf("the plain checker says %v, and porcupine %v\n%s", want, result, historytest.Encode(p, h))
 	}
@@ -212,7 +212,7 @@ func TestRunningTimeSkipsPauses(t *testing.T) {
 		{"another client", []history.Interval{{1, 11e9, 13e9}}, 10, 15},
 		{"paused after", []history.Interval{{0, 16e9, 17e9}}, 10, 15},
 	} {
-		if got := running(test.faulty, 0, test.from*s, 5*s); got != test.to*s {
+		if got := afterRunning(test.faulty, 0, test.from*s, 5*s); got != test.to*s {
 			t.Errorf("%s: %s, want %ds", test.name, humanize.Time(got), test.to)
 		}
 	}

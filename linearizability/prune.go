@@ -5,42 +5,41 @@ import (
 	"slices"
 )
 
-// pruneUnderWay removes the answers that name a client whose own acquire was under way
-// at the time. Such an acquire may have taken the lock without knowing it, because the
-// reply was lost, and have gone on trying after that lease expired. So its own outcome
-// says nothing about what it held in between. If it never got an answer, it is an
-// indeterminate acquire.
+// pruneInFlight removes the observations of a client whose own acquire was in flight at the time.
+// That acquire may have taken the lock without knowing, because the response was lost, and kept
+// retrying after the lease expired. Its final outcome therefore says nothing about what it held
+// in between. If it never returned, it is an indeterminate acquire.
 //
 //	c1  |--acquire-----(taken, reply lost)-----(expired)------ok--|
 //	c2                     |-acquire: fail, c1 has it-|
-func (part *lockPart) pruneUnderWay(x *index, l *lockIndex) {
-	if len(part.named) == 0 {
+func (sub *subhistory) pruneInFlight(x *index, l *lockIndex) {
+	if len(sub.observed) == 0 {
 		return
 	}
 	type acquire struct {
 		client    int32
 		call, ret int64
 	}
-	all := make([]acquire, 0, len(l.grants)+len(l.tries))
+	all := make([]acquire, 0, len(l.grants)+len(l.attempts))
 	for _, at := range l.grants {
 		g := &x.grants[at]
 		all = append(all, acquire{g.client, g.invoke, g.ok})
 	}
-	for i := range l.tries {
-		t := &l.tries[i]
+	for i := range l.attempts {
+		t := &l.attempts[i]
 		if t.inspect {
 			continue
 		}
-		all = append(all, acquire{t.client, t.call, t.answered})
+		all = append(all, acquire{t.client, t.call, t.finished})
 	}
 	slices.SortFunc(all, func(a, b acquire) int { return cmp.Compare(b.ret, a.ret) })
-	slices.SortFunc(part.named, func(a, b naming) int { return cmp.Compare(b.lo, a.lo) })
-	// asked is, for each client, the first invoke of its acquires that end at lo or
-	// later: if that is no later than hi, one of them was under way.
+	slices.SortFunc(sub.observed, func(a, b observation) int { return cmp.Compare(b.lo, a.lo) })
+	// asked is, per client, the earliest invoke among its acquires that end at or after lo. If
+	// that is at most hi, one of them was in flight.
 	asked := map[int32]int64{}
 	k := 0
-	kept := part.named[:0]
-	for _, n := range part.named {
+	kept := sub.observed[:0]
+	for _, n := range sub.observed {
 		for ; k < len(all) && all[k].ret >= n.lo; k++ {
 			if call, ok := asked[all[k].client]; !ok || all[k].call < call {
 				asked[all[k].client] = all[k].call
@@ -50,29 +49,29 @@ func (part *lockPart) pruneUnderWay(x *index, l *lockIndex) {
 			kept = append(kept, n)
 		}
 	}
-	x.tally[exemptMayBeHeld] += len(part.named) - len(kept)
-	part.named = kept
-	slices.SortFunc(part.named, func(a, b naming) int { return cmp.Compare(a.at, b.at) })
+	x.tally[exemptMayBeHeld] += len(sub.observed) - len(kept)
+	sub.observed = kept
+	slices.SortFunc(sub.observed, func(a, b observation) int { return cmp.Compare(a.attempt, b.attempt) })
 }
 
-// pruneExplained removes the answers that every order explains, because a grant of the
-// named client has taken the lock by then in each order and cannot have ended before.
-func (part *lockPart) pruneExplained() {
-	if len(part.named) == 0 {
+// pruneExplained removes the observations that hold in every linearization, because a grant of
+// the observed client has taken the lock by then and cannot have ended yet.
+func (sub *subhistory) pruneExplained() {
+	if len(sub.observed) == 0 {
 		return
 	}
-	taken := make([]int32, len(part.holds))
+	taken := make([]int32, len(sub.holds))
 	for i := range taken {
 		taken[i] = int32(i)
 	}
-	slices.SortFunc(taken, func(a, b int32) int { return cmp.Compare(part.holds[a].takeHi, part.holds[b].takeHi) })
-	slices.SortFunc(part.named, func(a, b naming) int { return cmp.Compare(a.hi, b.hi) })
+	slices.SortFunc(taken, func(a, b int32) int { return cmp.Compare(sub.holds[a].takeHi, sub.holds[b].takeHi) })
+	slices.SortFunc(sub.observed, func(a, b observation) int { return cmp.Compare(a.hi, b.hi) })
 	lasts := map[int32]int64{} // for each client, the earliest end of its grants taken by hi
 	k := 0
-	kept := part.named[:0]
-	for _, n := range part.named {
-		for ; k < len(taken) && part.holds[taken[k]].takeHi <= n.hi; k++ {
-			s := &part.holds[taken[k]]
+	kept := sub.observed[:0]
+	for _, n := range sub.observed {
+		for ; k < len(taken) && sub.holds[taken[k]].takeHi <= n.hi; k++ {
+			s := &sub.holds[taken[k]]
 			if end, ok := lasts[s.client]; !ok || end < s.endLo {
 				lasts[s.client] = s.endLo
 			}
@@ -81,30 +80,30 @@ func (part *lockPart) pruneExplained() {
 			kept = append(kept, n)
 		}
 	}
-	part.named = kept
-	slices.SortFunc(part.named, func(a, b naming) int { return cmp.Compare(a.at, b.at) })
+	sub.observed = kept
+	slices.SortFunc(sub.observed, func(a, b observation) int { return cmp.Compare(a.attempt, b.attempt) })
 }
 
-// pruneIndeterminate removes the indeterminate acquires that explain no answer. One that
-// took the lock only excludes other grants, unless an answer names its client, and it
-// need not have taken the lock after the last such answer.
-func (part *lockPart) pruneIndeterminate() {
-	if len(part.indeterminate) == 0 {
+// pruneIndeterminate removes the indeterminate acquires that explain no observation. Unless its
+// client is observed, one that took effect can only block other grants, and it need not take
+// effect after the last such observation.
+func (sub *subhistory) pruneIndeterminate() {
+	if len(sub.indeterminate) == 0 {
 		return
 	}
-	part.lastNamed = part.lastNamed[:0]
-	for i := range part.named {
-		n := &part.named[i]
-		for len(part.lastNamed) <= int(n.client) {
-			part.lastNamed = append(part.lastNamed, unset)
+	sub.lastObserved = sub.lastObserved[:0]
+	for i := range sub.observed {
+		n := &sub.observed[i]
+		for len(sub.lastObserved) <= int(n.client) {
+			sub.lastObserved = append(sub.lastObserved, unset)
 		}
-		part.lastNamed[n.client] = max(part.lastNamed[n.client], n.hi)
+		sub.lastObserved[n.client] = max(sub.lastObserved[n.client], n.hi)
 	}
-	part.indeterminate = slices.DeleteFunc(part.indeterminate, func(m hold) bool {
-		return int(m.client) >= len(part.lastNamed) || part.lastNamed[m.client] < m.takeLo
+	sub.indeterminate = slices.DeleteFunc(sub.indeterminate, func(m hold) bool {
+		return int(m.client) >= len(sub.lastObserved) || sub.lastObserved[m.client] < m.takeLo
 	})
-	for i := range part.indeterminate {
-		m := &part.indeterminate[i]
-		m.takeHi = min(m.takeHi, part.lastNamed[m.client])
+	for i := range sub.indeterminate {
+		m := &sub.indeterminate[i]
+		m.takeHi = min(m.takeHi, sub.lastObserved[m.client])
 	}
 }

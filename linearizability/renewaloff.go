@@ -8,26 +8,26 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// renewalOff checks that the lock does not renew a lease whose renewal was switched off.
-// Otherwise a program that relies on the lease to expire would wait forever.
+// renewalOff checks that the lock does not renew a lease acquired with renewal disabled. A
+// program that relies on such a lease to expire would wait forever.
 func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if !p.Promises.RenewalOff {
 		return Property{Verdict: NotApplicable, Detail: "not promised: renewal cannot be switched off"}
 	}
-	judged, count := 0, 0
+	checked, count := 0, 0
 	for i := range x.grants {
 		if !x.grants[i].renews {
-			judged++
+			checked++
 		}
 	}
-	if judged == 0 || judged == len(x.grants) {
-		// Where no lease is said to renew itself, nobody may have written it down.
-		x.tally[exemptNotMeasured] = judged
+	if checked == 0 || checked == len(x.grants) {
+		// If no grant has Renews set, the recorder may not support the field.
+		x.tally[exemptNotMeasured] = checked
 		return Property{Verdict: NotApplicable, Detail: "no lease was taken without renewal, beside others"}
 	}
-	x.tally[notExempt] = judged
-	property := Property{Verdict: OK, Detail: humanize.Counted(judged, "lease") + " without renewal, none renewed by the lock"}
+	x.tally[notExempt] = checked
+	property := Property{Verdict: OK, Detail: humanize.Counted(checked, "lease") + " without renewal, none renewed by the lock"}
 	for i := range x.h {
 		e := &x.h[i]
 		if e.Op != history.OpRenew || !e.Renews {
@@ -39,7 +39,7 @@ func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
 			continue
 		}
 		if count++; count == 1 {
-			property = Property{Verdict: Violation, Lock: e.Lock, At: e.At, Events: []int{int(g.okAt), i},
+			property = Property{Verdict: Violation, Lock: e.Lock, At: e.At, Events: []int{int(g.okEvent), i},
 				Detail: fmt.Sprintf("c%d acquired %s without renewal (grant %d), but the lock renewed it at %s", g.client, e.Lock, g.id, humanize.Time(e.At))}
 		}
 	}

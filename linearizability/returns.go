@@ -8,9 +8,8 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// callReturns checks that calls return within CallLimit: a release, a renewal and a close
-// after their invoke, an acquire after its caller gave it up. Time in which the client or
-// the host was stopped does not count.
+// callReturns checks that calls return within CallLimit: a release, renewal or close after its
+// invoke, and an acquire after its caller gave up. Client pauses and host stalls do not count.
 //
 //	acquire |--------give-up - - - limit|          due by here
 //	release |- - - limit|                          due by here
@@ -22,17 +21,17 @@ func (c *Checker) callReturns(_ context.Context, p *history.Params) Property {
 	limit := int64(p.Promises.CallLimit)
 	w := worstCall{}
 	for k := range x.allCalls {
-		from, bounded := x.keptUntil(k)
+		from, bounded := x.limitStart(k)
 		if !bounded {
 			continue
 		}
 		until := x.timeOrEnd(k.ret)
-		if due, missed := x.overdue(int32(x.h[k.at].Client), from, until, limit, x.cutShort(k.ret)); missed {
+		if due, missed := x.checkDeadline(int32(x.h[k.at].Client), from, until, limit, x.cutShort(k.ret)); missed {
 			w.add(k, until-due, due)
 		}
 	}
 	if w.count > 0 {
-		return x.callProperty(&w, p)
+		return x.lateCallViolation(&w, p)
 	}
 	if x.tally[notExempt] == 0 {
 		return Property{Verdict: NotApplicable, Detail: "no call was due before the run ended"}
@@ -40,7 +39,7 @@ func (c *Checker) callReturns(_ context.Context, p *history.Params) Property {
 	return Property{Verdict: OK, Detail: fmt.Sprintf("%s returned within %s", humanize.Counted(x.tally[notExempt], "call"), humanize.Time(limit))}
 }
 
-// worstCall collects the late calls and keeps the latest.
+// worstCall counts the late calls and keeps the most overdue.
 type worstCall struct {
 	count     int
 	call      *call
@@ -54,8 +53,8 @@ func (w *worstCall) add(k *call, late, due int64) {
 	}
 }
 
-// keptUntil returns the time from which the limit of a call counts, if it has one.
-func (x *index) keptUntil(k *call) (from int64, bounded bool) {
+// limitStart returns the time from which a call's limit runs, if it has one.
+func (x *index) limitStart(k *call) (from int64, bounded bool) {
 	switch e := &x.h[k.at]; e.Op {
 	case history.OpAcquire:
 		if k.gaveUp < 0 {
@@ -68,9 +67,9 @@ func (x *index) keptUntil(k *call) (from int64, bounded bool) {
 	return 0, false
 }
 
-func (x *index) callProperty(w *worstCall, p *history.Params) Property {
+func (x *index) lateCallViolation(w *worstCall, p *history.Params) Property {
 	e := &x.h[w.call.at]
-	from, _ := x.keptUntil(w.call)
+	from, _ := x.limitStart(w.call)
 	what := fmt.Sprintf("c%d's %v at %s", e.Client, e.Op, humanize.Time(e.At))
 	if e.Lock != "" {
 		what = fmt.Sprintf("c%d's %v of %s at %s", e.Client, e.Op, e.Lock, humanize.Time(e.At))
@@ -92,9 +91,9 @@ func (x *index) callProperty(w *worstCall, p *history.Params) Property {
 		events = append(events, int(w.call.gaveUp))
 	}
 	detail := fmt.Sprintf("%s %s, %s late, limit %s%s", what, end, humanize.Time(w.late),
-		humanize.Time(int64(p.Promises.CallLimit)), x.stalledNote(from, until))
+		humanize.Time(int64(p.Promises.CallLimit)), x.stallNote(from, until))
 	if w.count > 1 {
 		detail += fmt.Sprintf(" (the worst of %d)", w.count)
 	}
-	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: w.due, Count: w.count, Size: w.late, Events: rising(events)}
+	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: w.due, Count: w.count, Size: w.late, Events: sortedUnique(events)}
 }

@@ -9,79 +9,78 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// The limits of porcupine's search in one history, the same on every machine.
+// The limits of porcupine's search in one history. They are the same on every machine.
 const (
-	// searchSteps is the maximum number of calls of the model.
+	// searchSteps is the maximum number of model steps in total.
 	searchSteps = 4_000_000
-	// pieceSteps is the maximum for one set of operations.
-	pieceSteps = 1_000_000
-	// pieceBytes is the memory for one set of operations: each step taken costs
-	// porcupine a bit for each operation, and some bytes for the state.
-	pieceBytes = 128 << 20
+	// callSteps is the maximum for one call to porcupine.
+	callSteps = 1_000_000
+	// callBytes is the memory limit for one call. Each step costs porcupine one bit per
+	// operation, plus stateBytes per state.
+	callBytes  = 128 << 20
 	stateBytes = 256
-	// pieceOperations is the maximum number of operations in one set.
-	pieceOperations = 30_000
+	// callOperations is the maximum number of operations in one call.
+	callOperations = 30_000
 )
 
-// budget is what is left of those limits. Nothing in it is measured in seconds, because
-// then the verdict would depend on the machine. To stop earlier, cancel the context.
+// budget is what remains of those limits. It has no timeout, which would make the verdict depend
+// on the machine. To stop earlier, cancel the context.
 type budget struct {
 	ctx   context.Context
 	steps int
-	// bytes is for each set of operations.
+	// bytes applies to each call.
 	bytes int64
-	// why says which limit was reached, "" if none was.
-	why string
+	// exceeded names the limit that was reached, if any.
+	exceeded string
 }
 
 func newBudget(ctx context.Context) *budget {
-	return &budget{ctx: ctx, steps: searchSteps, bytes: pieceBytes}
+	return &budget{ctx: ctx, steps: searchSteps, bytes: callBytes}
 }
 
-// check asks porcupine for an order of steps within the budget.
-func (b *budget) check(part *lockPart, steps []step) porcupine.CheckResult {
-	b.why = ""
+// check runs porcupine on steps within the budget.
+func (b *budget) check(sub *subhistory, steps []step) porcupine.CheckResult {
+	b.exceeded = ""
 	switch {
-	case len(steps) > pieceOperations:
-		b.why = fmt.Sprintf("too many operations for one search: %d", len(steps))
+	case len(steps) > callOperations:
+		b.exceeded = fmt.Sprintf("too many operations for one search: %d", len(steps))
 	case b.ctx.Err() != nil:
-		b.why = "the checker was stopped"
+		b.exceeded = "the checker was stopped"
 	case b.steps <= 0:
-		b.why = "the search took too many steps"
+		b.exceeded = "the search took too many steps"
 	}
-	if b.why != "" {
+	if b.exceeded != "" {
 		return porcupine.Unknown
 	}
-	result := porcupine.CheckOperationsTimeout(b.limited(lockModel(part, steps), len(steps)), operations(steps), 0)
-	if b.why != "" {
-		// From then on the model refused every step, so finding no order means nothing.
+	result := porcupine.CheckOperationsTimeout(b.limited(lockModel(sub, steps), len(steps)), operations(steps), 0)
+	if b.exceeded != "" {
+		// The model rejected every step after the limit, so Illegal means nothing.
 		return porcupine.Unknown
 	}
 	return result
 }
 
-// limited returns a model that refuses every step once the budget is used up, so that
-// porcupine stops at once. porcupine calls the model from a single goroutine, and waits
-// for it.
+// limited returns a model that rejects every step once the budget is exhausted, so that porcupine
+// stops promptly. porcupine calls the model from a single goroutine and waits for it.
 func (b *budget) limited(m porcupine.Model, operations int) porcupine.Model {
-	steps, bytes := min(b.steps, pieceSteps), b.bytes
+	steps, bytes := min(b.steps, callSteps), b.bytes
 	m.StepContext = nil
 	inner := m.Step
 	m.Step = func(state, input, output any) (bool, any) {
-		if b.why != "" {
+		if b.exceeded != "" {
 			return false, state
 		}
 		states, before := statesIn(state), b.steps
 		steps, b.steps = steps-states, b.steps-states
 		switch {
 		case steps < 0:
-			b.why = "the search took too many steps"
+			b.exceeded = "the search took too many steps"
 		case bytes < 0:
-			b.why = "the search took too much memory"
+			b.exceeded = "the search took too much memory"
 		case before>>10 != b.steps>>10 && b.ctx.Err() != nil:
-			b.why = "the checker was stopped"
+			b.exceeded = "the checker was stopped"
 		}
-		if b.why != "" {
+		if b.exceeded != "" {
 			return false, state
 		}
 		ok, next := inner(state, input, output)
@@ -93,7 +92,7 @@ func (b *budget) limited(m porcupine.Model, operations int) porcupine.Model {
 	return m
 }
 
-// statesIn returns how many states of the lock one state of porcupine's represents.
+// statesIn returns the number of lock states in one of porcupine's states.
 func statesIn(state any) int {
 	if all, ok := state.([]any); ok {
 		return len(all)
@@ -101,18 +100,17 @@ func statesIn(state any) int {
 	return 1
 }
 
-// search lets porcupine search what surrounds the conflict, and then more and more. A
-// part without an order proves that the whole has none. Only the whole can prove that
-// it has one.
-func (x *index) search(part *lockPart, lock int32, found conflict, p *history.Params, limit *budget) (Status, chosen) {
+// runPorcupine runs porcupine on a growing window around the conflict. A window that is not
+// linearizable proves that the subhistory is not. Only the whole subhistory can prove that it is.
+func (x *index) runPorcupine(sub *subhistory, lock int32, found conflict, p *history.Params, limit *budget) (Status, selection) {
 	for width := 4; ; width *= 4 {
 		lo, hi := found.at-width, found.at+width/2+1
-		whole := lo <= 0 && hi >= len(part.holds)
-		c := part.everything()
+		whole := lo <= 0 && hi >= len(sub.holds)
+		c := sub.selectAll()
 		if !whole {
-			c = part.around(lo, hi, found)
+			c = sub.selectAround(lo, hi, found)
 		}
-		switch limit.check(part, x.steps(part, lock, c, p)) {
+		switch limit.check(sub, x.steps(sub, lock, c, p)) {
 		case porcupine.Illegal:
 			return Violation, c
 		case porcupine.Unknown:

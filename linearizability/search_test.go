@@ -9,29 +9,29 @@ import (
 )
 
 // wholeLock returns all steps of the only lock of a history.
-func wholeLock(t *testing.T, file string) (*lockPart, []step) {
+func wholeLock(t *testing.T, file string) (*subhistory, []step) {
 	t.Helper()
 	p, h := readTestdata(t, file)
 	var c Checker
 	if err := c.load(&p, h); err != nil {
 		t.Fatal(err)
 	}
-	c.index.searchPartOf(&c.lin.part, 0, &p)
-	return &c.lin.part, c.index.steps(&c.lin.part, 0, c.lin.part.everything(), &p)
+	c.index.projectPruned(&c.search.sub, 0, &p)
+	return &c.search.sub, c.index.steps(&c.search.sub, 0, c.search.sub.selectAll(), &p)
 }
 
 func TestSearchGivesUpAtTheSameStepEverywhere(t *testing.T) {
-	part, steps := wholeLock(t, "testdata/good-indeterminate-each-seen.jsonl")
+	sub, steps := wholeLock(t, "testdata/good-indeterminate-each-seen.jsonl")
 	left := map[int]bool{}
 	for range 3 {
 		b := newBudget(context.Background())
 		b.steps = 50_000
-		if got := b.check(part, steps); got != porcupine.Unknown || b.why != "the search took too many steps" {
-			t.Errorf("%v, %q", got, b.why)
+		if got := b.check(sub, steps); got != porcupine.Unknown || b.exceeded != "the search took too many steps" {
+			t.Errorf("%v, %q", got, b.exceeded)
 		}
 		left[b.steps] = true
-		if got := b.check(part, steps); got != porcupine.Unknown || b.why == "" {
-			t.Errorf("with nothing left: %v, %q", got, b.why)
+		if got := b.check(sub, steps); got != porcupine.Unknown || b.exceeded == "" {
+			t.Errorf("with nothing left: %v, %q", got, b.exceeded)
 		}
 	}
 	if len(left) != 1 {
@@ -39,22 +39,22 @@ func TestSearchGivesUpAtTheSameStepEverywhere(t *testing.T) {
 	}
 	b := newBudget(context.Background())
 	b.bytes = 1 << 20
-	if got := b.check(part, steps); got != porcupine.Unknown || b.why != "the search took too much memory" {
-		t.Errorf("%v, %q", got, b.why)
+	if got := b.check(sub, steps); got != porcupine.Unknown || b.exceeded != "the search took too much memory" {
+		t.Errorf("%v, %q", got, b.exceeded)
 	}
 	if used := searchSteps - b.steps; used > 100_000 {
 		t.Errorf("%d steps in a megabyte", used)
 	}
-	if got := newBudget(context.Background()).check(part, make([]step, pieceOperations+1)); got != porcupine.Unknown {
+	if got := newBudget(context.Background()).check(sub, make([]step, callOperations+1)); got != porcupine.Unknown {
 		t.Errorf("too many operations: %v", got)
 	}
 }
 
 func TestSearchEndsWithItsContext(t *testing.T) {
-	part, steps := wholeLock(t, "testdata/good-indeterminate-each-seen.jsonl")
+	sub, steps := wholeLock(t, "testdata/good-indeterminate-each-seen.jsonl")
 	ctx, cancel := context.WithCancel(context.Background())
 	b := newBudget(ctx)
-	m := lockModel(part, steps)
+	m := lockModel(sub, steps)
 	inner := m.Step
 	asked := 0
 	m.Step = func(state, input, output any) (bool, any) {
@@ -64,8 +64,8 @@ func TestSearchEndsWithItsContext(t *testing.T) {
 		return inner(state, input, output)
 	}
 	porcupine.CheckOperationsTimeout(b.limited(m, len(steps)), operations(steps), 0)
-	if b.why != "the checker was stopped" || asked > 12_000 {
-		t.Errorf("%q after %d steps", b.why, asked)
+	if b.exceeded != "the checker was stopped" || asked > 12_000 {
+		t.Errorf("%q after %d steps", b.exceeded, asked)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestSearchThatGivesUpAccusesNobody(t *testing.T) {
 		if p, _ := readTestdata(t, file); p.Promises.Holders > 1 {
 			continue // no single lock gives the answers of a semaphore
 		}
-		part, steps := wholeLock(t, file)
+		sub, steps := wholeLock(t, file)
 		want := porcupine.Ok
 		if strings.HasPrefix(name, "bad-") {
 			want = porcupine.Illegal
@@ -87,7 +87,7 @@ func TestSearchThatGivesUpAccusesNobody(t *testing.T) {
 		for limit := range 60 {
 			b := newBudget(context.Background())
 			b.steps = limit
-			switch got := b.check(part, steps); got {
+			switch got := b.check(sub, steps); got {
 			case porcupine.Unknown:
 				unknown++
 			case want:

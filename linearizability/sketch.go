@@ -6,43 +6,43 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// sketch is a partial order: as much of it as the remaining holds depend on.
-type sketch struct {
+// prefix summarizes a partial linearization: the state that the remaining holds depend on.
+type prefix struct {
 	last, freeOfAll, freeOfWriters int64
 	byLast, byAll, byWriters       int32 // positions in holds, -1 for none
-	tokens                         tokens
+	tokens                         tokenState
 	first                          int32   // the first hold that is not placed
-	ahead                          []int32 // later holds that are placed, rising
-	told                           []int32 // how many answers are explained, by slot
-	used                           []int32 // indeterminate acquires, rising
+	ahead                          []int32 // later holds that are placed, ascending
+	explained                      []int32 // number of observations explained, by slot
+	used                           []int32 // indeterminate acquires, ascending
 }
 
-// keep adds n to a front, unless a sketch there covers it, and removes those that n
-// covers.
-func (o *ordering) keep(front *[]sketch, n sketch) {
-	o.steps += len(*front)
-	for k := range *front {
-		if o.covers(&(*front)[k], &n) {
+// keep adds n to a frontier unless a prefix there dominates it. In the next frontier it also
+// removes those that n dominates.
+func (o *orderSearch) keep(frontier *[]prefix, n prefix) {
+	o.steps += len(*frontier)
+	for k := range *frontier {
+		if o.dominates(&(*frontier)[k], &n) {
 			return
 		}
 	}
-	if front == &o.next {
-		*front = slices.DeleteFunc(*front, func(s sketch) bool { return o.covers(&n, &s) })
+	if frontier == &o.next {
+		*frontier = slices.DeleteFunc(*frontier, func(s prefix) bool { return o.dominates(&n, &s) })
 	}
-	if len(*front) < maxSketches {
-		*front = append(*front, n)
+	if len(*frontier) < maxFrontier {
+		*frontier = append(*frontier, n)
 	}
 }
 
-// covers reports whether whatever completes b also completes a.
-func (o *ordering) covers(a, b *sketch) bool {
+// dominates reports whether every completion of b also completes a.
+func (o *orderSearch) dominates(a, b *prefix) bool {
 	if a.last > b.last || a.freeOfAll > b.freeOfAll || a.freeOfWriters > b.freeOfWriters ||
 		a.tokens.any > b.tokens.any || a.tokens.exclusive > b.tokens.exclusive ||
 		a.first != b.first || !slices.Equal(a.ahead, b.ahead) {
 		return false
 	}
-	for slot := range a.told {
-		if a.told[slot] < b.told[slot] {
+	for slot := range a.explained {
+		if a.explained[slot] < b.explained[slot] {
 			return false
 		}
 	}
@@ -54,9 +54,9 @@ func (o *ordering) covers(a, b *sketch) bool {
 	return true
 }
 
-// freeFor returns the time from which a hold of the given mode can take the lock, and the
-// hold that is in the way until then.
-func (s *sketch) freeFor(mode history.Mode) (int64, int32) {
+// freeFor returns the time from which a hold of the given mode can take the lock, and the hold
+// that blocks it until then.
+func (s *prefix) freeFor(mode history.Mode) (int64, int32) {
 	free, by := s.freeOfWriters, s.byWriters
 	if mode == history.Exclusive {
 		free, by = s.freeOfAll, s.byAll
@@ -67,8 +67,8 @@ func (s *sketch) freeFor(mode history.Mode) (int64, int32) {
 	return free, by
 }
 
-// placed marks hold i as placed.
-func (s *sketch) placed(i int32, holds int) {
+// markPlaced marks hold i as placed.
+func (s *prefix) markPlaced(i int32, holds int) {
 	if i != s.first {
 		k, _ := slices.BinarySearch(s.ahead, i)
 		s.ahead = slices.Insert(slices.Clone(s.ahead), k, i)
@@ -84,8 +84,8 @@ func (s *sketch) placed(i int32, holds int) {
 	}
 }
 
-// ended notes when the hold that was placed last ends.
-func (s *sketch) ended(mode history.Mode, end int64) {
+// setEnd records when the last placed hold ends.
+func (s *prefix) setEnd(mode history.Mode, end int64) {
 	if end > s.freeOfAll || s.byAll < 0 {
 		s.freeOfAll, s.byAll = max(s.freeOfAll, end), s.byLast
 	}

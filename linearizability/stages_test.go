@@ -18,30 +18,30 @@ func loaded(t *testing.T, text string) (*Checker, *history.Params) {
 	if err := c.load(&p, h); err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
-	c.index.searchPartOf(&c.lin.part, 0, &p)
+	c.index.projectPruned(&c.search.sub, 0, &p)
 	return c, &p
 }
 
 // stages describe the intermediate results of the search for an order. A later stage hides most
 // bugs of an earlier one on a short history, but reaches its limits on a long one.
-var stages = map[string]func(c *Checker, part *lockPart, p *history.Params) []string{
+var stages = map[string]func(c *Checker, sub *subhistory, p *history.Params) []string{
 	// When each hold can end, and by when an answer shows that it has.
-	"ends": func(_ *Checker, part *lockPart, _ *history.Params) (all []string) {
-		for _, h := range part.holds {
-			all = append(all, fmt.Sprintf("%d-%d gap %d-%d over %d ties %v", h.endLo, h.endHi, h.gapLo, h.gapHi, h.over, part.ties[h.grant]))
+	"ends": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
+		for _, h := range sub.holds {
+			all = append(all, fmt.Sprintf("%d-%d gap %d-%d over %d ties %v", h.endLo, h.endHi, h.gapLo, h.gapHi, h.endedBy, sub.ties[h.grant]))
 		}
 		return all
 	},
 	// The number of holds, indeterminate acquires and answers of each piece.
-	"pieces": func(_ *Checker, part *lockPart, _ *history.Params) (all []string) {
-		for _, p := range part.split() {
-			all = append(all, fmt.Sprintf("%d/%d/%d", len(p.holds), len(p.indeterminate), len(p.named)))
+	"pieces": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
+		for _, p := range sub.split() {
+			all = append(all, fmt.Sprintf("%d/%d/%d", len(p.holds), len(p.indeterminate), len(p.observed)))
 		}
 		return all
 	},
 	// The operations for porcupine, other than acquires that were granted.
-	"steps": func(c *Checker, part *lockPart, p *history.Params) (all []string) {
-		for _, op := range operations(c.index.steps(part, 0, part.everything(), p)) {
+	"steps": func(c *Checker, sub *subhistory, p *history.Params) (all []string) {
+		for _, op := range operations(c.index.steps(sub, 0, sub.selectAll(), p)) {
 			if s := op.Input.(*step); s.kind != stepTake && op.ClientId == int(s.client) {
 				all = append(all, fmt.Sprintf("%v %d-%d", s, op.Call, op.Return))
 			}
@@ -49,48 +49,48 @@ var stages = map[string]func(c *Checker, part *lockPart, p *history.Params) []st
 		return all
 	},
 	// When the greedy search lets each hold begin and end.
-	"greedy": func(c *Checker, part *lockPart, p *history.Params) (all []string) {
-		c.index.partOf(part, 0, p)
-		if found := c.lin.greedyOrder(part); found.why != noConflict {
+	"greedy": func(c *Checker, sub *subhistory, p *history.Params) (all []string) {
+		c.index.project(sub, 0, p)
+		if found := c.search.greedyOrder(sub); found.kind != noConflict {
 			return []string{conflictText(found)}
 		}
-		for _, h := range part.holds {
+		for _, h := range sub.holds {
 			all = append(all, fmt.Sprintf("%d-%d", h.take, h.end))
 		}
 		return all
 	},
 	// The position of the indeterminate acquire that explains the first answer.
-	"insert": func(_ *Checker, part *lockPart, _ *history.Params) (all []string) {
-		part.schedule()
-		part.insertFor(&part.named[0])
-		for _, h := range part.holds {
+	"insert": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
+		sub.schedule()
+		sub.insertFor(&sub.observed[0])
+		for _, h := range sub.holds {
 			all = append(all, fmt.Sprint("c", h.client))
 		}
 		return all
 	},
-	"order": func(_ *Checker, part *lockPart, _ *history.Params) []string {
-		found, _ := part.order()
+	"order": func(_ *Checker, sub *subhistory, _ *history.Params) []string {
+		found, _ := sub.order()
 		return []string{conflictText(found)}
 	},
 	// The holds, indeterminate acquires and answers that are searched with the second hold.
-	"around": func(_ *Checker, part *lockPart, _ *history.Params) []string {
-		found, _ := part.order()
-		if found.why == noConflict {
+	"around": func(_ *Checker, sub *subhistory, _ *history.Params) []string {
+		found, _ := sub.order()
+		if found.kind == noConflict {
 			found.blocker = -1
 		}
-		return []string{fmt.Sprint(part.around(1, 2, found))}
+		return []string{fmt.Sprint(sub.selectAround(1, 2, found))}
 	},
 }
 
 func conflictText(c conflict) string {
-	return fmt.Sprintf("%s hold %d blocker %d answer %d", []string{"none", "taken", "token", "ended", "named"}[c.why], c.at, c.blocker, c.naming)
+	return fmt.Sprintf("%s hold %d blocker %d answer %d", []string{"none", "taken", "token", "ended", "named"}[c.kind], c.at, c.blocker, c.observation)
 }
 
 func TestSearchStages(t *testing.T) {
 	for _, c := range readCases(t, "stages") {
 		checker, p := loaded(t, c.script)
 		stage, want, _ := strings.Cut(c.want, ": ")
-		got := strings.Join(stages[stage](checker, &checker.lin.part, p), ", ")
+		got := strings.Join(stages[stage](checker, &checker.search.sub, p), ", ")
 		if got = strings.ReplaceAll(got, fmt.Sprint(never), "never"); got != want {
 			t.Errorf("%s: %s\n got %s\nwant %s", c.where, c.script, got, want)
 		}
@@ -109,7 +109,7 @@ func TestSearchWidensUntilItHasAProof(t *testing.T) {
 		want      Status
 	}{{overlap, 11, 7, Violation}, {overlap, 17, 25, Violation}, {overlap, 30, 31, Violation}, {overlap, 0, 31, Violation}, {"", 11, 30, OK}} {
 		checker, p := loaded(t, text+c.more)
-		got, searched := checker.index.search(&checker.lin.part, 0, conflict{at: c.at, blocker: -1}, p, newBudget(t.Context()))
+		got, searched := checker.index.runPorcupine(&checker.search.sub, 0, conflict{at: c.at, blocker: -1}, p, newBudget(t.Context()))
 		if got != c.want || len(searched.holds) != c.holds {
 			t.Errorf("from hold %d: %v with %d holds, want %v with %d", c.at, got, len(searched.holds), c.want, c.holds)
 		}
@@ -129,7 +129,7 @@ func TestSearchBudgetIsExact(t *testing.T) {
 		steps  int
 	}{{budget{steps: 3, bytes: 1 << 20}, 3}, {budget{steps: 9, bytes: bytes}, 3}, {budget{steps: 9, bytes: bytes - 1}, 2}} {
 		c.budget.ctx = t.Context()
-		model := c.budget.limited(lockModel(&lockPart{}, nil), 80)
+		model := c.budget.limited(lockModel(&subhistory{}, nil), 80)
 		for i := range 5 {
 			if ok, _ := model.Step(model.Init(), &step{kind: stepEnd}, nil); ok != (i < c.steps) {
 				t.Errorf("%+v: step %d allowed: %v", c.budget, i, ok)
@@ -141,27 +141,27 @@ func TestSearchBudgetIsExact(t *testing.T) {
 // TestSketchDominance checks that a sketch that is worse in any one respect is dropped, whichever
 // of the two comes first, and that sketches of different holds are both kept.
 func TestSketchDominance(t *testing.T) {
-	best := sketch{told: []int32{1, 1}, used: []int32{0}}
+	best := prefix{explained: []int32{1, 1}, used: []int32{0}}
 	for i, c := range []struct {
-		change func(*sketch)
+		change func(*prefix)
 		kept   int
 	}{
-		{func(*sketch) {}, 1},
-		{func(s *sketch) { s.last++ }, 1},
-		{func(s *sketch) { s.last, s.used = 1, nil }, 1}, // too late for the acquire that it saved
-		{func(s *sketch) { s.freeOfAll++ }, 1},
-		{func(s *sketch) { s.freeOfWriters++ }, 1},
-		{func(s *sketch) { s.tokens.any++ }, 1},
-		{func(s *sketch) { s.tokens.exclusive++ }, 1},
-		{func(s *sketch) { s.told = []int32{1, 0} }, 1},
-		{func(s *sketch) { s.used = []int32{0, 1} }, 1},
-		{func(s *sketch) { s.first++ }, 2},
-		{func(s *sketch) { s.ahead = []int32{2} }, 2},
+		{func(*prefix) {}, 1},
+		{func(s *prefix) { s.last++ }, 1},
+		{func(s *prefix) { s.last, s.used = 1, nil }, 1}, // too late for the acquire that it saved
+		{func(s *prefix) { s.freeOfAll++ }, 1},
+		{func(s *prefix) { s.freeOfWriters++ }, 1},
+		{func(s *prefix) { s.tokens.any++ }, 1},
+		{func(s *prefix) { s.tokens.exclusive++ }, 1},
+		{func(s *prefix) { s.explained = []int32{1, 0} }, 1},
+		{func(s *prefix) { s.used = []int32{0, 1} }, 1},
+		{func(s *prefix) { s.first++ }, 2},
+		{func(s *prefix) { s.ahead = []int32{2} }, 2},
 	} {
 		other := best
 		c.change(&other)
-		for _, pair := range [][2]sketch{{best, other}, {other, best}} {
-			o := ordering{part: &lockPart{indeterminate: make([]hold, 2)}, next: []sketch{{first: 9}}}
+		for _, pair := range [][2]prefix{{best, other}, {other, best}} {
+			o := orderSearch{part: &subhistory{indeterminate: make([]hold, 2)}, next: []prefix{{first: 9}}}
 			o.keep(&o.next, pair[0])
 			o.keep(&o.next, pair[1])
 			if kept := o.next[1:]; len(kept) != c.kept || c.kept == 1 && fmt.Sprint(kept[0]) != fmt.Sprint(best) {
@@ -169,8 +169,8 @@ func TestSketchDominance(t *testing.T) {
 			}
 		}
 	}
-	o := ordering{next: make([]sketch, maxSketches)}
-	if o.keep(&o.next, sketch{first: 1}); len(o.next) != maxSketches || o.steps != maxSketches {
+	o := orderSearch{next: make([]prefix, maxFrontier)}
+	if o.keep(&o.next, prefix{first: 1}); len(o.next) != maxFrontier || o.steps != maxFrontier {
 		t.Errorf("%d sketches after %d steps", len(o.next), o.steps)
 	}
 }

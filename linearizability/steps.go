@@ -10,19 +10,19 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// chosen are the holds and answers of a part that are searched together.
+// selection is a subset of a subhistory that porcupine searches.
 //
-// Any subset of the grants can prove a violation: without a grant, a valid order is
-// still valid, since the lock was merely free for longer. Answers that name a holder
-// are included only together with every grant that may explain them.
-type chosen struct {
-	holds         []int // positions, rising
+// Any subset of the grants can prove a violation: removing a grant keeps a linearization valid,
+// since the lock is merely free for longer. An observation is included only together with every
+// grant that may explain it.
+type selection struct {
+	holds         []int // positions, ascending
 	indeterminate []int
-	named         []int
+	observed      []int
 }
 
-// everything chooses the whole part.
-func (part *lockPart) everything() chosen {
+// selectAll selects the whole subhistory.
+func (sub *subhistory) selectAll() selection {
 	count := func(n int) []int {
 		all := make([]int, n)
 		for i := range all {
@@ -30,46 +30,46 @@ func (part *lockPart) everything() chosen {
 		}
 		return all
 	}
-	return chosen{holds: count(len(part.holds)), indeterminate: count(len(part.indeterminate)), named: count(len(part.named))}
+	return selection{holds: count(len(sub.holds)), indeterminate: count(len(sub.indeterminate)), observed: count(len(sub.observed))}
 }
 
-// around chooses the holds from position lo up to hi and the blocker, the answers that
-// only they can explain, and the indeterminate acquires that those answers may refer to.
-func (part *lockPart) around(lo, hi int, found conflict) chosen {
-	var c chosen
-	in := make([]bool, len(part.holds))
-	for i := range part.holds {
+// selectAround selects holds[lo:hi] and the blocker, the observations that only they can explain,
+// and the indeterminate acquires that those observations may refer to.
+func (sub *subhistory) selectAround(lo, hi int, found conflict) selection {
+	var c selection
+	in := make([]bool, len(sub.holds))
+	for i := range sub.holds {
 		if in[i] = i >= lo && i < hi || i == found.blocker; in[i] {
 			c.holds = append(c.holds, i)
 		}
 	}
 	from, to := never, unset
 	for _, i := range c.holds {
-		from, to = min(from, part.holds[i].takeLo), max(to, part.holds[i].takeHi)
+		from, to = min(from, sub.holds[i].takeLo), max(to, sub.holds[i].takeHi)
 	}
 	candidates := map[int32][]int{}
-	for i := range part.holds {
-		client := part.holds[i].client
+	for i := range sub.holds {
+		client := sub.holds[i].client
 		candidates[client] = append(candidates[client], i)
 	}
 	clients := map[int32]bool{}
-	for i := range part.named {
-		n := &part.named[i]
-		aimed := found.why == namedWrongly && i == found.naming
-		if !aimed && (n.hi < from || n.lo > to) {
+	for i := range sub.observed {
+		n := &sub.observed[i]
+		targeted := found.kind == wrongHolder && i == found.observation
+		if !targeted && (n.hi < from || n.lo > to) {
 			continue
 		}
 		explained := !slices.ContainsFunc(candidates[n.client], func(k int) bool {
-			s := &part.holds[k]
+			s := &sub.holds[k]
 			return !in[k] && s.takeLo <= n.hi && s.latestEnd() >= n.lo
 		})
 		if explained {
-			c.named = append(c.named, i)
+			c.observed = append(c.observed, i)
 			clients[n.client] = true
 		}
 	}
-	for i := range part.indeterminate {
-		if clients[part.indeterminate[i].client] {
+	for i := range sub.indeterminate {
+		if clients[sub.indeterminate[i].client] {
 			c.indeterminate = append(c.indeterminate, i)
 		}
 	}
@@ -80,27 +80,26 @@ func (part *lockPart) around(lo, hi int, found conflict) chosen {
 // contradicts its release.
 func (h *hold) latestEnd() int64 { return max(h.endHi, h.endLo) }
 
-// steps returns the chosen holds and answers as operations of the model. They are built
-// from what was recorded and not from the intervals of holds, so that the search does
-// not depend on that derivation.
-func (x *index) steps(part *lockPart, lock int32, c chosen, p *history.Params) []step {
-	steps := make([]step, 0, 3*len(c.holds)+2*len(c.indeterminate)+len(c.named))
+// steps converts a selection to operations of the model. It uses the recorded times, not the
+// derived intervals of holds, so that porcupine's result does not depend on that derivation.
+func (x *index) steps(sub *subhistory, lock int32, c selection, p *history.Params) []step {
+	steps := make([]step, 0, 3*len(c.holds)+2*len(c.indeterminate)+len(c.observed))
 	for _, i := range c.holds {
-		steps = x.grantSteps(steps, &x.grants[part.holds[i].grant], holderID(i), p)
+		steps = x.grantSteps(steps, &x.grants[sub.holds[i].grant], holderID(i), p)
 	}
 	for _, i := range c.indeterminate {
-		m := &part.indeterminate[i]
-		id := holderID(len(part.holds) + i)
-		event := x.locks[lock].tries[m.at].callAt
+		m := &sub.indeterminate[i]
+		id := holderID(len(sub.holds) + i)
+		event := x.locks[lock].attempts[m.attempt].callEvent
 		steps = append(steps, step{kind: stepMaybeTake, mode: m.mode, client: m.client, holder: id, call: m.takeLo, ret: m.takeHi, event: event})
 		if m.endLo < never {
 			steps = append(steps, step{kind: stepEnd, mode: m.mode, client: m.client, holder: id, call: m.endLo, ret: never, event: -1})
 		}
 	}
-	for _, i := range c.named {
-		n := &part.named[i]
-		t := &x.locks[lock].tries[n.at]
-		steps = append(steps, step{kind: stepNamed, client: n.client, call: n.lo, ret: n.hi, event: t.retAt})
+	for _, i := range c.observed {
+		n := &sub.observed[i]
+		t := &x.locks[lock].attempts[n.attempt]
+		steps = append(steps, step{kind: stepObserved, client: n.client, call: n.lo, ret: n.hi, event: t.retEvent})
 	}
 	return boundEnds(steps)
 }
@@ -112,40 +111,40 @@ func (x *index) grantSteps(steps []step, g *grant, id holderID, p *history.Param
 		s.kind, s.call, s.ret, s.event = kind, call, ret, event
 		steps = append(steps, s)
 	}
-	base.again = g.again
-	add(stepTake, g.sent, g.ok, g.okAt)
+	base.reacquired = g.reacquired
+	add(stepTake, g.sent, g.ok, g.okEvent)
 	if g.merged {
 		add(stepEnd, max(g.sent, min(g.expiry, g.retaken, orNever(g.release))), never, -1)
 		return steps
 	}
-	if g.renewedAt >= 0 {
-		add(stepHeld, g.extended, x.h[g.renewedAt].At, g.renewedAt)
+	if g.renewedEvent >= 0 {
+		add(stepHeld, g.extended, x.h[g.renewedEvent].At, g.renewedEvent)
 	}
 	if g.renewFail != unset {
-		add(stepGone, g.renewFailCall, g.renewFail, g.renewFailedAt)
+		add(stepGone, g.renewFailCall, g.renewFail, g.renewFailEvent)
 	}
 	expiry := g.expiry
 	switch g.releasePhase {
 	case history.OK:
 		switch g.proof(&p.Promises) {
 		case history.ReleaseProvesHeld:
-			add(stepRelease, g.release, g.released, g.releaseAt)
+			add(stepRelease, g.release, g.released, g.releaseEvent)
 			return steps
 		case history.ReleaseProvesGone:
-			add(stepEnd, min(expiry, g.release), g.released, g.releaseAt)
+			add(stepEnd, min(expiry, g.release), g.released, g.releaseEvent)
 			return steps
 		}
 		expiry = min(expiry, g.release)
 	case history.Fail:
-		if g.answeredByLock(&p.Promises) {
-			add(stepEnd, g.release, g.released, g.releaseAt)
+		if g.releaseFailedInStore(&p.Promises) {
+			add(stepEnd, g.release, g.released, g.releaseEvent)
 		} else {
 			expiry = min(expiry, g.release)
 		}
 	case history.Info, history.Invoke:
 		switch {
 		case g.releaseUntil > 0:
-			add(stepMaybeEnd, g.release, g.releaseUntil, g.releaseAt)
+			add(stepMaybeEnd, g.release, g.releaseUntil, g.releaseEvent)
 		case g.releaseUntil == 0:
 			expiry = min(expiry, g.release)
 		}
@@ -156,10 +155,10 @@ func (x *index) grantSteps(steps []step, g *grant, id holderID, p *history.Param
 	return steps
 }
 
-// boundEnds narrows the ends that may come at any time, each of which doubles the
-// search. A grant has ended by the time a conflicting one, requested after its answer,
-// is granted, or an answer says that it is over. An end after that has no effect, and
-// may as well come at that moment. An end that cannot come so early is left out.
+// boundEnds narrows the ends that may occur at any time, each of which doubles the search space.
+// A grant has ended once a conflicting grant requested after it returns, or a response reports it
+// gone. A later end has no effect and can be moved to that time. An end that cannot occur so
+// early is dropped.
 func boundEnds(steps []step) []step {
 	var takes []int
 	for i := range steps {
@@ -188,8 +187,8 @@ func boundEnds(steps []step) []step {
 		case stepTake, stepMaybeTake:
 			taken[s.holder] = s.ret
 		case stepGone:
-			// An answer requested at the very moment of the take may precede it in an
-			// order, and then proves nothing.
+			// A call invoked at the instant of the take may be linearized first, and then proves
+			// nothing.
 			if s.call > taken[s.holder] {
 				gone[s.holder] = s.ret
 			}

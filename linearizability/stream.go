@@ -10,82 +10,81 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// partSize is the usual size of the parts in which a Stream judges a history, in events. A part
-// grows with its context, up to mostParts times that.
+// defaultPartSize is the usual size of the parts in which a Stream judges a history, in events. A part
+// grows with its context, up to maxPartGrowth times that.
+// defaultPartSize is the initial size of a Stream's parts, in events. A part grows with its
+// context, up to maxPartGrowth times its initial size.
 const (
-	partSize  = 1 << 18
-	mostParts = 8
+	defaultPartSize = 1 << 18
+	maxPartGrowth   = 8
 )
 
-// Stream judges a history of any length in limited memory: one part after the other, with the
-// same checkers. Each part begins with its context, which are the earlier events that later
-// ones may depend on: whoever holds the lock or waits for it, the last tokens, and everything
-// of the last few lease lengths.
+// Stream checks a history of any length in bounded memory, by running the checkers on overlapping
+// parts. Each part starts with its context, the earlier events that later ones may depend on:
+// current holders and waiters, the latest tokens, and everything in the last few TTLs.
 //
 //	part 1  |==========================|
 //	part 2                  |--context-|==========================|
 //	part 3                                             |--context-|=======
 //
-// A property is violated if it is violated in one part. If the context of a part would be too
-// large, because too many events depend on each other, the rest of the history is not judged,
-// and nothing is ok.
+// A property is violated if it is violated in any part. If a context grows too large, because too
+// many events depend on each other, the rest of the history is not checked and no property is ok.
 //
-// Besides the parts, a Stream remembers 4 bytes for each grant and 16 for each process.
+// Besides the parts, a Stream retains 4 bytes per grant and 16 per process.
 type Stream struct {
-	params         history.Params
-	size, most     int // of a part, in events
-	checker, other Checker
-	part, spare    history.Events
-	read           int // events of the whole history
-	parts          int
-	past           past
+	params                  history.Params
+	size, maxSize           int // of a part, in events
+	checker, contextChecker Checker
+	part, spare             history.Events
+	read                    int // events of the whole history
+	parts                   int
+	validator               streamValidator
 	// properties are the worst results so far.
 	properties []Property
-	// evidence is the sum of the parts so far, and repeated that of their contexts, which it
-	// contains twice.
-	evidence, repeated [propertyCount]Evidence
+	// evidence is the sum over the parts so far, and repeated the sum over their contexts, which
+	// evidence counts twice.
+	evidence, repeated [numProperties]Evidence
 	coverage           Coverage
-	// malformed and why say why the rest of the history is not judged, "" if it is.
-	malformed, why string
+	// malformed or gaveUp is the reason why the rest of the history is not checked, if any.
+	malformed, gaveUp string
 	// sample is the part in which a property was first found violated.
 	sample       history.Events
 	sampleParams history.Params
-	sampled      int // its number
+	samplePart   int // its number
 }
 
-// NewStream returns a Stream for a history with these parameters. It judges about size events at
-// a time; 0 means 262,144.
+// NewStream returns a Stream that checks about size events at a time. A size of 0 means 262,144.
 func NewStream(p history.Params, size int) *Stream {
 	if size == 0 {
-		size = partSize
+		size = defaultPartSize
 	}
-	return &Stream{params: p, size: size, most: mostParts * size}
+	return &Stream{params: p, size: size, maxSize: maxPartGrowth * size}
 }
 
-// Add adds the next event. It returns false if the events that follow cannot change the verdict
-// any more: the history is malformed or cannot be judged further, or ctx has ended.
+// Add adds the next event. It returns false if further events cannot change the verdict: the
+// history is malformed, the Stream gave up, or ctx is done.
 func (s *Stream) Add(ctx context.Context, e history.Event) bool {
 	if n := len(s.part); n >= s.size && s.part[n-1].At < e.At {
-		// Events with the same time belong together.
-		s.judge(ctx, false)
+		// Events with the same timestamp stay in one part.
+		s.checkPart(ctx, false)
 	}
-	if s.over() || ctx.Err() != nil {
+	if s.done() || ctx.Err() != nil {
 		return false
 	}
-	ended, err := s.past.follow(s.read, &e)
+	ended, err := s.validator.add(s.read, &e)
 	switch {
 	case err != nil:
 		if s.load(&s.params) { // else an earlier event is malformed
 			s.malformed = err.Error()
 		}
 	case ended:
-		s.why = fmt.Sprintf("c%d's %v of %s at %s concerns grant %d, which had ended long before", e.Client, e.Op, e.Lock, humanize.Time(e.At), e.Grant)
+		s.gaveUp = fmt.Sprintf("c%d's %v of %s at %s concerns grant %d, which had ended long before", e.Client, e.Op, e.Lock, humanize.Time(e.At), e.Grant)
 	case e.Op == history.OpTamper && s.parts > 0:
-		s.why = fmt.Sprintf("the record of %s was changed from outside at %s, which may excuse what happened long before", e.Lock, humanize.Time(e.At))
-	case len(s.part) >= 2*s.most:
-		s.why = "too many events have the same time, " + humanize.Time(e.At)
+		s.gaveUp = fmt.Sprintf("the record of %s was changed from outside at %s, which may excuse what happened long before", e.Lock, humanize.Time(e.At))
+	case len(s.part) >= 2*s.maxSize:
+		s.gaveUp = "too many events have the same time, " + humanize.Time(e.At)
 	}
-	if s.over() {
+	if s.done() {
 		return false
 	}
 	s.part = append(s.part, e)
@@ -93,20 +92,20 @@ func (s *Stream) Add(ctx context.Context, e history.Event) bool {
 	return true
 }
 
-// over reports whether the events that follow cannot change the verdict any more.
-func (s *Stream) over() bool { return s.why != "" || s.malformed != "" }
+// done reports whether further events cannot change the verdict.
+func (s *Stream) done() bool { return s.gaveUp != "" || s.malformed != "" }
 
-// Finish judges the last part, and returns the verdict on the whole history and its coverage,
-// without the durations.
+// Finish checks the last part and returns the verdict and coverage of the whole history. The
+// coverage has no durations.
 func (s *Stream) Finish(ctx context.Context) (Verdict, Coverage) {
 	if s.malformed == "" {
-		s.judge(ctx, true)
+		s.checkPart(ctx, true)
 	}
 	v := Verdict{StoreContractBroken: s.params.StoreContractBroken, Malformed: s.malformed}
 	for i, of := range properties {
 		p := Property{Name: of.name, Class: of.class, Detail: "malformed history: " + s.malformed}
 		if s.malformed == "" {
-			p = s.whole(s.properties[i])
+			p = s.overall(s.properties[i])
 			p.Evidence = s.evidence[i].minus(s.repeated[i])
 		}
 		v.add(p, &s.params.Promises)
@@ -115,22 +114,21 @@ func (s *Stream) Finish(ctx context.Context) (Verdict, Coverage) {
 	return v, s.coverage
 }
 
-// whole turns the worst result for a property into that for the whole history.
-func (s *Stream) whole(p Property) Property {
+// overall turns the worst result of a property into its result for the whole history.
+func (s *Stream) overall(p Property) Property {
 	switch {
-	case s.why != "" && p.Verdict != Violation:
-		return Property{Name: p.Name, Class: p.Class, Detail: fmt.Sprintf("undecided after %s: %s", humanize.Counted(s.read, "event"), s.why)}
+	case s.gaveUp != "" && p.Verdict != Violation:
+		return Property{Name: p.Name, Class: p.Class, Detail: fmt.Sprintf("undecided after %s: %s", humanize.Counted(s.read, "event"), s.gaveUp)}
 	case p.Verdict == Unknown:
-		p.Events = nil // positions in a part that is not kept
+		p.Events = nil // indexes into a discarded part
 	case p.Verdict == OK && s.parts > 1:
 		p.Detail = fmt.Sprintf("held in %s, judged in %d parts", humanize.Counted(s.read, "event"), s.parts)
 	}
 	return p
 }
 
-// Sample returns the part of the history in which a property was first found violated, and its
-// parameters; nil if there was none. Only the witnesses found in this part have Events, which are
-// positions in it.
+// Sample returns the first part with a violation, and its parameters, or nil if there was none.
+// Only counterexamples found in this part have Events, which are indexes into it.
 func (s *Stream) Sample() (history.Params, history.Events) { return s.sampleParams, s.sample }
 
 // load loads the part, and reports whether it is well formed.
@@ -146,29 +144,29 @@ func (s *Stream) load(p *history.Params) bool {
 	return false
 }
 
-// judge judges the part and, if it is not the last, prepares the next one.
-func (s *Stream) judge(ctx context.Context, last bool) {
+// checkPart checks the current part and, unless it is the last, starts the next one.
+func (s *Stream) checkPart(ctx context.Context, last bool) {
 	p := s.params
-	partial := !last || s.why != ""
-	s.checker.index.partial, s.other.index.partial = partial, true
+	partial := !last || s.gaveUp != ""
+	s.checker.index.partial, s.contextChecker.index.partial = partial, true
 	if partial {
-		p.End = 0 // with the last event of the part
+		p.End = 0 // the part ends with its last event
 	}
 	if !s.load(&p) {
 		return
 	}
 	v := Verdict{}
-	s.checker.judge(ctx, &p, &v)
+	s.checker.checkAll(ctx, &p, &v)
 	s.parts++
-	counted := s.checker.covered(&p)
+	counted := s.checker.loadedCoverage(&p)
 	s.coverage.Add(counted.counts())
 	s.merge(&p, v.Properties, last)
 	if !last && ctx.Err() == nil {
-		s.proceed(ctx, &p)
+		s.nextPart(ctx, &p)
 	}
 }
 
-// endOfPart corrects what is said of the end, where a part ends before the run does.
+// endOfPart rewords messages about the end of the run for a part that ends earlier.
 var endOfPart = strings.NewReplacer("the end of the run", "the end of this part", "the run ended", "this part ended")
 
 // merge keeps the worse result for each property.
@@ -183,7 +181,7 @@ func (s *Stream) merge(p *history.Params, found []Property, last bool) {
 		if now.Name == TokenOrder && now.Verdict == OK && !last && len(s.checker.index.grants) == 0 {
 			now.Verdict = Unknown // later grants may all be without a token
 		}
-		if !first && s.weight(now) <= s.weight(before) {
+		if !first && s.rank(now) <= s.rank(before) {
 			continue
 		}
 		*before = *now
@@ -194,23 +192,23 @@ func (s *Stream) merge(p *history.Params, found []Property, last bool) {
 			before.Detail = endOfPart.Replace(before.Detail)
 		}
 		if s.sample == nil {
-			s.sample, s.sampleParams, s.sampled = s.part, *p, s.parts
+			s.sample, s.sampleParams, s.samplePart = s.part, *p, s.parts
 		}
-		if s.sampled != s.parts {
+		if s.samplePart != s.parts {
 			before.Events = nil
 		}
 	}
 }
 
-// weight orders the results for a property in different parts as they count for the whole.
-func (s *Stream) weight(p *Property) int {
+// rank orders the results of a property in different parts. The highest is the overall result.
+func (s *Stream) rank(p *Property) int {
 	switch {
 	case p.Verdict == Violation:
 		return 4
 	case p.Verdict == Unknown && len(p.Events) > 0:
 		return 5 // an inconsistent resource proves nothing, whatever else it shows
 	case p.Verdict == Unknown && (p.Name == Progress || p.Name == TokenOrder):
-		return 1 // this part has nothing to judge
+		return 1 // this part has nothing to check
 	case p.Verdict == Unknown:
 		return 3
 	case p.Verdict == OK:
@@ -219,43 +217,43 @@ func (s *Stream) weight(p *Property) int {
 	return 0
 }
 
-// proceed begins the next part with its context. If something is missing in a context, an
-// innocent lock may look guilty: then these events, judged by themselves, violate a property
-// that was not violated before, and more of them are taken.
-func (s *Stream) proceed(ctx context.Context, p *history.Params) {
-	for back := reach(p); ; back = min(4*back, int64(history.Forever)) {
-		next := s.checker.context(s.spare[:0], p, back)
+// nextPart starts the next part with its context. A context that is too short can cause a false
+// positive. To detect that, nextPart checks the context on its own, and widens it if it shows a
+// violation that was not found before.
+func (s *Stream) nextPart(ctx context.Context, p *history.Params) {
+	for back := lookback(p); ; back = min(4*back, int64(history.Forever)) {
+		next := s.checker.appendContext(s.spare[:0], p, back)
 		s.spare = next
-		if len(next) > s.most/2 {
-			s.why = fmt.Sprintf("more than %s up to %s depend on each other", humanize.Counted(s.most/2, "event"), humanize.Time(s.checker.index.end))
+		if len(next) > s.maxSize/2 {
+			s.gaveUp = fmt.Sprintf("more than %s up to %s depend on each other", humanize.Counted(s.maxSize/2, "event"), humanize.Time(s.checker.index.end))
 			s.part = nil
 			return
 		}
 		whole := len(next) == len(s.part)
-		if s.other.load(p, next) != nil && !whole {
+		if s.contextChecker.load(p, next) != nil && !whole {
 			continue
 		}
 		v := Verdict{}
-		if s.other.judge(ctx, p, &v); s.accuses(v.Properties) && !whole {
+		if s.contextChecker.checkAll(ctx, p, &v); s.hasNewViolation(v.Properties) && !whole {
 			continue
 		}
 		for i := range v.Properties {
 			s.repeated[i] = s.repeated[i].Plus(v.Properties[i].Evidence)
 		}
-		counted := s.other.covered(p)
-		s.coverage.uncount(&counted)
-		s.past.forget(&s.checker.index, &s.other.index)
+		counted := s.contextChecker.loadedCoverage(p)
+		s.coverage.subtract(&counted)
+		s.validator.discard(&s.checker.index, &s.contextChecker.index)
 		s.spare = s.part
 		if len(s.sample) > 0 && &s.sample[0] == &s.part[0] {
 			s.spare = nil
 		}
-		s.part, s.size = next, min(s.most, max(s.size, 4*len(next)))
+		s.part, s.size = next, min(s.maxSize, max(s.size, 4*len(next)))
 		return
 	}
 }
 
-// accuses reports whether a violation is among these that was not found before.
-func (s *Stream) accuses(found []Property) bool {
+// hasNewViolation reports whether found violates a property that was not violated before.
+func (s *Stream) hasNewViolation(found []Property) bool {
 	for i := range found {
 		if found[i].Verdict == Violation && s.properties[i].Verdict != Violation {
 			return true

@@ -66,12 +66,12 @@ func TestAHistoryInPartsIsJudgedAsTheWhole(t *testing.T) {
 		p.Promises.Release = genProof(t)
 		whole := Check(context.Background(), p, h)
 		v, _, s := streamed(p, h, rapid.IntRange(5, 40).Draw(t, "size"))
-		if diff := differs(whole, v, s.why != ""); diff != "" {
+		if diff := differs(whole, v, s.gaveUp != ""); diff != "" {
 			t.Fatalf("%s\n%s", diff, historytest.Encode(p, h))
 		}
 		parts[s.parts]++
-		if s.why != "" {
-			gaveUp[s.why]++
+		if s.gaveUp != "" {
+			gaveUp[s.gaveUp]++
 		}
 		for _, name := range violations(v) {
 			violated[name]++
@@ -84,7 +84,7 @@ func TestALongContendedHistoryIsJudgedInParts(t *testing.T) {
 	p, h := historytest.Contended(5, slow.Size(8_000, 20_000), 1)
 	v, c, s := streamed(p, h, 1000)
 	if diff := differs(Check(context.Background(), p, h), v, false); diff != "" || s.parts < 10 {
-		t.Errorf("%d parts: %s %s", s.parts, diff, s.why)
+		t.Errorf("%d parts: %s %s", s.parts, diff, s.gaveUp)
 	}
 	if diff := cmp.Diff(CoverageOf(p, h).counts(), c); diff != "" {
 		t.Error(diff)
@@ -102,17 +102,17 @@ func TestViolationsAcrossABorderAreFound(t *testing.T) {
 		whole := Check(context.Background(), p, h)
 		for size := 1; size < min(len(h), slow.Size(12, 100)); size++ {
 			s := NewStream(p, size)
-			s.most = 1000
+			s.maxSize = 1000
 			for _, e := range h {
 				if !s.Add(context.Background(), e) {
 					break
 				}
 			}
 			v, _ := s.Finish(context.Background())
-			if diff := differs(whole, v, s.why != ""); diff != "" {
+			if diff := differs(whole, v, s.gaveUp != ""); diff != "" {
 				t.Errorf("%s in parts of %d: %s", name, size, diff)
 			}
-			if s.why != "" {
+			if s.gaveUp != "" {
 				gaveUp++
 			}
 			for _, property := range violations(v) {
@@ -121,8 +121,8 @@ func TestViolationsAcrossABorderAreFound(t *testing.T) {
 		}
 	}
 	t.Logf("gave up %d times, violated %v", gaveUp, found)
-	if len(found) < propertyCount {
-		t.Errorf("only %d of %d properties were violated", len(found), propertyCount)
+	if len(found) < numProperties {
+		t.Errorf("only %d of %d properties were violated", len(found), numProperties)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestContextKeeps(t *testing.T) {
 			t.Fatalf("%s: %v", c.where, err)
 		}
 		var kept []string
-		for _, e := range checker.context(nil, &p, 10) {
+		for _, e := range checker.appendContext(nil, &p, 10) {
 			at := fmt.Sprint(e.At)
 			if !slices.Contains(h, e) {
 				at += "'"
@@ -159,8 +159,8 @@ func TestContextReach(t *testing.T) {
 		"TTL=100 LivenessTTLs=3 Lateness=5":                        2*300 + 20,
 		"TTL=100 CallLimit=400":                                    800,
 	} {
-		if p, _ := historytest.Parse(fields); reach(&p) != want {
-			t.Errorf("%s: %d, want %d", fields, reach(&p), want)
+		if p, _ := historytest.Parse(fields); lookback(&p) != want {
+			t.Errorf("%s: %d, want %d", fields, lookback(&p), want)
 		}
 	}
 }
@@ -183,8 +183,8 @@ func TestStreamGivesUp(t *testing.T) {
 		added int
 		why   string
 	}{
-		{0, 2 * mostParts, "undecided after 16 events: too many events have the same time"},
-		{1, mostParts, "undecided after 8 events: more than 4 events up to 7ns depend on each other"},
+		{0, 2 * maxPartGrowth, "undecided after 16 events: too many events have the same time"},
+		{1, maxPartGrowth, "undecided after 8 events: more than 4 events up to 7ns depend on each other"},
 	} {
 		s, n := NewStream(history.Params{TTL: 10, LivenessTTLs: 1, End: 900}, 1), 0
 		for n < 100 && s.Add(t.Context(), history.Event{At: c.step * int64(n), Process: n, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"}) {
@@ -205,12 +205,12 @@ func TestStreamRanksResults(t *testing.T) {
 	rising := []Property{{Verdict: NotApplicable}, {Name: Progress}, {Verdict: OK}, {Name: LockLinearizability}, {Verdict: Violation}, {Events: []int{0}}}
 	var s Stream
 	for i := range rising[1:] {
-		if s.weight(&rising[i]) >= s.weight(&rising[i+1]) {
+		if s.rank(&rising[i]) >= s.rank(&rising[i+1]) {
 			t.Errorf("%+v does not outweigh %+v", rising[i+1], rising[i])
 		}
 	}
 	s.properties = []Property{{Verdict: Violation}, {Verdict: OK}}
-	if s.accuses(s.properties) || !s.accuses([]Property{{Verdict: OK}, {Verdict: Violation}}) {
+	if s.hasNewViolation(s.properties) || !s.hasNewViolation([]Property{{Verdict: OK}, {Verdict: Violation}}) {
 		t.Error("only a new violation shows that a context is too short")
 	}
 }

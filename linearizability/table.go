@@ -1,30 +1,30 @@
 package linearizability
 
-// table maps the numbers of processes or grants to positions. They are usually small and
-// dense, so it uses a slice. Large numbers, as in a part of a longer history, go into a map.
-type table struct {
-	dense []int32 // position + 1
-	rest  map[int64]int32
+// idMap maps process or grant numbers to positions. The numbers are usually small and dense, so
+// it uses a slice. Large ones, as in a part of a longer history, go into a map.
+type idMap struct {
+	dense  []int32 // position + 1
+	sparse map[int64]int32
 }
 
 const denseLimit = 1 << 16
 
-func (t *table) reset() {
+func (t *idMap) reset() {
 	clear(t.dense)
 	t.dense = t.dense[:0]
-	t.rest = nil
+	t.sparse = nil
 }
 
-func (t *table) get(id int64) (int32, bool) {
+func (t *idMap) get(id int64) (int32, bool) {
 	if id < int64(len(t.dense)) {
 		v := t.dense[id]
 		return v - 1, v != 0
 	}
-	v, ok := t.rest[id]
+	v, ok := t.sparse[id]
 	return v, ok
 }
 
-func (t *table) put(id int64, at int32) {
+func (t *idMap) put(id int64, at int32) {
 	if id < int64(len(t.dense)) {
 		t.dense[id] = at + 1
 		return
@@ -33,17 +33,17 @@ func (t *table) put(id int64, at int32) {
 		for int64(len(t.dense)) <= id {
 			t.dense = append(t.dense, 0)
 		}
-		for k, v := range t.rest {
+		for k, v := range t.sparse {
 			if k < int64(len(t.dense)) {
 				t.dense[k] = v + 1
-				delete(t.rest, k)
+				delete(t.sparse, k)
 			}
 		}
 		t.dense[id] = at + 1
 		return
 	}
-	if t.rest == nil {
-		t.rest = map[int64]int32{}
+	if t.sparse == nil {
+		t.sparse = map[int64]int32{}
 	}
-	t.rest[id] = at
+	t.sparse[id] = at
 }

@@ -5,20 +5,20 @@ import (
 	"sort"
 )
 
-// period is an interval of true time, with both ends included.
+// period is a closed interval of true time.
 type period struct{ from, to int64 }
 
-// tamperedFrom returns the first time, at or after the given one, at which the lock's record
-// was changed from outside, or unset.
-func (l *lockIndex) tamperedFrom(at int64) int64 {
+// nextTamper returns the first external modification of the record at or after the given time, or
+// unset.
+func (l *lockIndex) nextTamper(at int64) int64 {
 	if k := l.epoch(at); k < len(l.tampered) {
 		return l.tampered[k]
 	}
 	return unset
 }
 
-// epoch returns how often the lock's record was changed from outside before the given time.
-// Tokens and data are comparable only within one epoch.
+// epoch returns the number of external modifications of the record before the given time. Tokens
+// and data are comparable only within one epoch.
 func (l *lockIndex) epoch(at int64) int {
 	k, _ := slices.BinarySearch(l.tampered, at)
 	return k
@@ -29,9 +29,9 @@ func (l *lockIndex) inEpoch(g *grant, epoch int) bool {
 	return l.epoch(g.sent) == epoch && l.epoch(g.ok+1) == epoch
 }
 
-// findDamage sets the periods in which the lock's record may not be one that its clients wrote.
-// Each covers a change from outside and the grants in progress then, and ends with the first
-// exclusive grant that was requested after these.
+// findDamage computes the periods in which the lock's record may not have been written by its
+// clients. Each covers an external modification and the grants in flight at that time, and ends
+// with the first exclusive grant requested after them.
 func (x *index) findDamage(l *lockIndex) {
 	l.damaged = l.damaged[:0]
 	if len(l.tampered) == 0 {
@@ -52,7 +52,7 @@ func (x *index) findDamage(l *lockIndex) {
 	}
 }
 
-// damagedDuring reports whether a change from outside may have affected a lock between two times.
+// damagedDuring reports whether an external modification may have affected a lock in [from, to].
 func (x *index) damagedDuring(lock string, from, to int64) bool {
 	all := x.locks[x.byName[lock]].damaged
 	k := sort.Search(len(all), func(k int) bool { return all[k].to >= from })

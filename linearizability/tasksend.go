@@ -9,9 +9,9 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// tasksEnd checks that no task of a closed client is left TasksEnd after its last call has
-// returned. Such a task could still write to the store, and would be a leak.
-func (c *Checker) tasksEnd(_ context.Context, p *history.Params) Property {
+// noTaskLeak checks that a closed client's tasks exit within Promises.TasksEnd after its last
+// call returned. A leaked task could still write to the store.
+func (c *Checker) noTaskLeak(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if p.Promises.TasksEnd == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: tasks of a closed client may keep running"}
@@ -23,14 +23,14 @@ func (c *Checker) tasksEnd(_ context.Context, p *history.Params) Property {
 	worst := Property{}
 	judge := func(l left, end int32) {
 		e, to := &x.h[l.at], x.timeOrEnd(end)
-		due, missed := x.overdue(int32(e.Client), e.At, to, int64(p.Promises.TasksEnd), x.cutShort(end))
+		due, missed := x.checkDeadline(int32(e.Client), e.At, to, int64(p.Promises.TasksEnd), x.cutShort(end))
 		if !missed {
 			return
 		}
 		if count++; to-due > worst.Size {
 			worst = Property{Verdict: Violation, At: due, Size: to - due, Events: []int{l.closed, l.at},
 				Detail: fmt.Sprintf("c%d was closed and its last call had returned at %s, but its lock had tasks running until %s, limit %s%s",
-					e.Client, humanize.Time(e.At), humanize.Time(to), humanize.Time(int64(p.Promises.TasksEnd)), x.stalledNote(e.At, to))}
+					e.Client, humanize.Time(e.At), humanize.Time(to), humanize.Time(int64(p.Promises.TasksEnd)), x.stallNote(e.At, to))}
 		}
 	}
 	for i := range x.h {

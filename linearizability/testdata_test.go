@@ -33,11 +33,11 @@ func testdataNamed(t testing.TB, prefix string) map[string]string {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no %s histories: %v", prefix, err)
 	}
-	named := map[string]string{}
+	observed := map[string]string{}
 	for _, file := range files {
-		named[strings.TrimSuffix(filepath.Base(file), ".jsonl")] = file
+		observed[strings.TrimSuffix(filepath.Base(file), ".jsonl")] = file
 	}
-	return named
+	return observed
 }
 
 // violations names the properties that are violated, in order.
@@ -56,7 +56,7 @@ func TestKnownGoodHistoriesPass(t *testing.T) {
 		p, h := readTestdata(t, file)
 		var c Checker
 		v := c.Check(context.Background(), p, h)
-		if c.lin.searched > 0 {
+		if c.search.porcupineCalls > 0 {
 			t.Errorf("%s: porcupine had to be asked for an order", name)
 		}
 		for _, property := range v.Properties {
@@ -280,20 +280,20 @@ func TestSearchAloneJudgesEveryHistory(t *testing.T) {
 	for name, file := range testdataNamed(t, "*") {
 		p, h := readTestdata(t, file)
 		var c Checker
-		if c.load(&p, h) != nil || nothingToAnswerFor(&p) != "" || p.Promises.Holders > 1 {
+		if c.load(&p, h) != nil || whyUncheckable(&p) != "" || p.Promises.Holders > 1 {
 			continue
 		}
 		want := !slices.Contains(badHistories[name].violated, LockLinearizability)
-		x, part := &c.index, &c.lin.part
+		x, sub := &c.index, &c.search.sub
 		ordered, searched := true, true
 		for lock := range x.locks {
-			x.searchPartOf(part, int32(lock), &p)
-			f, _ := part.order()
-			ordered = ordered && f.why == noConflict
+			x.projectPruned(sub, int32(lock), &p)
+			f, _ := sub.order()
+			ordered = ordered && f.kind == noConflict
 			if strings.HasPrefix(name, "good-indeterminate") {
 				continue // too much for porcupine: that is why it is kept
 			}
-			result := newBudget(context.Background()).check(part, x.steps(part, int32(lock), part.everything(), &p))
+			result := newBudget(context.Background()).check(sub, x.steps(sub, int32(lock), sub.selectAll(), &p))
 			if result == porcupine.Unknown {
 				t.Errorf("%s: porcupine gave up", name)
 			}
@@ -379,7 +379,7 @@ func TestMalformedHistoriesAreRefusedWithTheirReason(t *testing.T) {
 		if reasons[name] == "" || !strings.Contains(v.Malformed, reasons[name]) {
 			t.Errorf("%s: %q, want %q", name, v.Malformed, reasons[name])
 		}
-		if v.Verdict != Unknown || len(v.Properties) != propertyCount {
+		if v.Verdict != Unknown || len(v.Properties) != numProperties {
 			t.Errorf("%s: verdict %v on %d properties", name, v.Verdict, len(v.Properties))
 		}
 		if err := Validate(h); err == nil && name != "malformed-too-many-clients" {

@@ -11,8 +11,8 @@ import (
 )
 
 // tokenOrder checks that tokens increase in real time: a grant requested after another one
-// was answered has a greater token, and no two grants have the same one, except readers. No token
-// lies between the two of a downgrade.
+// returned has a greater token, and only readers share a token. No writer's token lies between
+// the two tokens of a downgrade.
 func (c *Checker) tokenOrder(_ context.Context, p *history.Params) Property {
 	if !p.Promises.Tokens {
 		return Property{Verdict: NotApplicable, Detail: "not promised: grants carry no tokens"}
@@ -30,9 +30,9 @@ func (c *Checker) tokenOrder(_ context.Context, p *history.Params) Property {
 	}
 	for i := range x.locks {
 		for _, grants := range x.comparableTokens(&x.locks[i]) {
-			for _, find := range []func([]int32) (int32, int32, bool){c.fallingToken, c.sharedToken} {
+			for _, find := range []func([]int32) (int32, int32, bool){c.decreasingToken, c.duplicateToken} {
 				if a, b, found := find(grants); found {
-					return x.tokenProperty(&x.grants[a], &x.grants[b])
+					return x.tokenViolation(&x.grants[a], &x.grants[b])
 				}
 			}
 			if p, found := c.grantWithinDowngrade(grants); found {
@@ -47,8 +47,8 @@ func (c *Checker) tokenOrder(_ context.Context, p *history.Params) Property {
 	return Property{Verdict: OK, Detail: detail}
 }
 
-// comparableTokens returns and counts the grants of a lock that have a token, by epoch: removing
-// a record resets its tokens.
+// comparableTokens tallies the grants of a lock that have a token and groups them by epoch,
+// because deleting a record resets its tokens.
 func (x *index) comparableTokens(l *lockIndex) [][]int32 {
 	epochs := make([][]int32, len(l.tampered)+1)
 	for _, at := range l.grants {
@@ -71,8 +71,8 @@ func (x *index) comparableTokens(l *lockIndex) [][]int32 {
 	return epochs
 }
 
-// tokensBy returns the grants sorted by key.
-func (c *Checker) tokensBy(grants []int32, key func(*grant) int64) []int32 {
+// sortGrants returns the grants sorted by key.
+func (c *Checker) sortGrants(grants []int32, key func(*grant) int64) []int32 {
 	x := &c.index
 	c.order = append(c.order[:0], grants...)
 	by := func(a, b int32) int { return cmp.Compare(key(&x.grants[a]), key(&x.grants[b])) }
@@ -82,14 +82,13 @@ func (c *Checker) tokensBy(grants []int32, key func(*grant) int64) []int32 {
 	return c.order
 }
 
-// fallingToken returns two grants of which the later one does not have a greater token. It
-// goes through the grants in the order of their requests and keeps track of the greatest
-// token that had been answered before each.
-func (c *Checker) fallingToken(grants []int32) (before, after int32, found bool) {
+// decreasingToken returns two grants of which the later does not have a greater token. It visits
+// the grants in order of request, and tracks the greatest token returned before each.
+func (c *Checker) decreasingToken(grants []int32) (before, after int32, found bool) {
 	x := &c.index
 	answered := 0
 	top, topExclusive := int32(-1), int32(-1)
-	for _, at := range c.tokensBy(grants, func(g *grant) int64 { return g.sent }) {
+	for _, at := range c.sortGrants(grants, func(g *grant) int64 { return g.sent }) {
 		g := &x.grants[at]
 		for ; answered < len(grants) && x.grants[grants[answered]].ok < g.sent; answered++ {
 			a := &x.grants[grants[answered]]
@@ -110,9 +109,10 @@ func (c *Checker) fallingToken(grants []int32) (before, after int32, found bool)
 	return 0, 0, false
 }
 
-func (c *Checker) sharedToken(grants []int32) (a, b int32, found bool) {
+// duplicateToken returns two conflicting grants with the same token.
+func (c *Checker) duplicateToken(grants []int32) (a, b int32, found bool) {
 	x := &c.index
-	order := c.tokensBy(grants, func(g *grant) int64 { return int64(g.token) })
+	order := c.sortGrants(grants, func(g *grant) int64 { return int64(g.token) })
 	for i := 0; i < len(order); {
 		first := i
 		exclusive := -1
@@ -133,20 +133,20 @@ func (c *Checker) sharedToken(grants []int32) (a, b int32, found bool) {
 	return 0, 0, false
 }
 
-// grantWithinDowngrade finds an exclusive grant that came between a writer and the reader that it became.
+// grantWithinDowngrade finds an exclusive grant between the two tokens of a downgrade.
 func (c *Checker) grantWithinDowngrade(grants []int32) (_ Property, found bool) {
 	x := &c.index
 	var writer *grant // the last one, by tokens
-	for _, at := range c.tokensBy(grants, func(g *grant) int64 { return int64(g.token) }) {
+	for _, at := range c.sortGrants(grants, func(g *grant) int64 { return int64(g.token) }) {
 		g := &x.grants[at]
 		if g.mode == history.Exclusive {
 			writer = g
-		} else if from := uint64(x.h[g.okAt].Value); from != 0 && writer != nil && writer.token > from {
+		} else if from := uint64(x.h[g.okEvent].Value); from != 0 && writer != nil && writer.token > from {
 			name := x.locks[g.lock].name
 			detail := fmt.Sprintf("c%d downgraded %s from token %d to %d at %s (grant %d), but c%d held it in between, with token %d (grant %d)",
 				g.client, name, from, g.token, humanize.Time(g.ok), g.id, writer.client, writer.token, writer.id)
 			return Property{Verdict: Violation, Detail: detail, Lock: name, At: max(g.ok, writer.ok),
-				Events: rising([]int{int(g.invokeAt), int(writer.okAt), int(g.okAt)})}, true
+				Events: sortedUnique([]int{int(g.invokeEvent), int(writer.okEvent), int(g.okEvent)})}, true
 		}
 	}
 	return Property{}, false
@@ -155,7 +155,7 @@ func (c *Checker) grantWithinDowngrade(grants []int32) (_ Property, found bool) 
 // sameLease reports whether g may be the lease of an older grant that the same client
 // acquired again.
 func (g *grant) sameLease(older *grant) bool {
-	return g.again && g.client == older.client && g.token == older.token
+	return g.reacquired && g.client == older.client && g.token == older.token
 }
 
 // oneLease reports whether grants with the same token may all be one lease that the same
@@ -170,7 +170,7 @@ func (x *index) oneLease(grants []int32) bool {
 	return true
 }
 
-func (x *index) tokenProperty(a, b *grant) Property {
+func (x *index) tokenViolation(a, b *grant) Property {
 	var detail string
 	if a.token == b.token {
 		detail = fmt.Sprintf("c%d acquired %s at %s (grant %d) and c%d at %s (grant %d) with the same token %d",
@@ -180,5 +180,5 @@ func (x *index) tokenProperty(a, b *grant) Property {
 			a.client, x.locks[a.lock].name, a.token, humanize.Time(a.ok), a.id, b.client, humanize.Time(b.sent), b.token, b.id)
 	}
 	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[a.lock].name, At: b.ok,
-		Events: rising([]int{int(a.okAt), int(b.invokeAt), int(b.okAt)})}
+		Events: sortedUnique([]int{int(a.okEvent), int(b.invokeEvent), int(b.okEvent)})}
 }

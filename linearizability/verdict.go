@@ -8,20 +8,20 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// Status is the result of a checker. The zero value is Unknown, so that a missing result is
-// never ok.
+// Status is the result of a check. The zero value is Unknown, so that a missing result is never
+// ok.
 type Status uint8
 
 // The statuses.
 const (
-	// Unknown: the checker gave up, or the history does not contain the answer.
+	// Unknown means that the checker gave up, or that the history cannot decide the property.
 	Unknown Status = iota
-	// OK: the property held in this history, and had the chance to fail.
+	// OK means that the property held in this history and could have failed.
 	OK
-	// Violation: the property did not hold; there is a witness.
+	// Violation means that the property did not hold. There is a counterexample.
 	Violation
-	// NotApplicable: the lock does not promise the property, or the history has nothing to
-	// check it with.
+	// NotApplicable means that the lock does not promise the property, or that the history did
+	// not exercise it.
 	NotApplicable
 )
 
@@ -73,16 +73,14 @@ func Worst(a, b Status) Status {
 	return a
 }
 
-// Class is the class of a property. Reports keep the classes apart: a slow or expensive lock
-// is not an unsafe one.
+// Class is a category of properties. Reports keep the classes apart, because a slow or expensive
+// lock is not an unsafe one.
 type Class string
 
 // The classes.
 const (
-	Safety Class = "safety"
-	// Notice: what a holder is told about its lease.
-	Notice Class = "notice"
-	// Liveness: things happen in time.
+	Safety   Class = "safety"
+	Notice   Class = "notice"
 	Liveness Class = "liveness"
 	Cost     Class = "cost"
 )
@@ -113,7 +111,7 @@ const (
 	RequestBudget           = "request-budget"
 )
 
-// properties lists all properties in the order of Verdict.Properties.
+// properties lists the checkers in the order of Verdict.Properties.
 var properties = [...]struct {
 	name  string
 	class Class
@@ -131,50 +129,50 @@ var properties = [...]struct {
 	{ValidAnswers, Notice, (*Checker).validAnswers},
 	{HolderAnswers, Notice, (*Checker).holderAnswers},
 	{RenewalOff, Notice, (*Checker).renewalOff},
-	{Progress, Liveness, (*Checker).liveness},
+	{Progress, Liveness, (*Checker).progress},
 	{CallReturns, Liveness, (*Checker).callReturns},
 	{AcquirePersists, Liveness, (*Checker).acquirePersists},
-	{NoSpuriousRefusal, Liveness, (*Checker).freeGranted},
+	{NoSpuriousRefusal, Liveness, (*Checker).noSpuriousRefusal},
 	{HandOff, Liveness, (*Checker).handOff},
-	{NoTaskLeak, Liveness, (*Checker).tasksEnd},
+	{NoTaskLeak, Liveness, (*Checker).noTaskLeak},
 	{Starvation, Liveness, (*Checker).starvation},
 	{Fairness, Liveness, (*Checker).fairness},
 	{RenewalInterval, Liveness, (*Checker).renewalInterval},
 	{RequestBudget, Cost, (*Checker).requestBudget},
 }
 
-const propertyCount = len(properties)
+const numProperties = len(properties)
 
 // Property is the result for one property.
 type Property struct {
 	Name    string `json:"name"`
 	Class   Class  `json:"class,omitempty"`
 	Verdict Status `json:"verdict"`
-	// Informational: the verdict of the history does not depend on this property.
+	// Informational means that the overall verdict does not depend on this property.
 	Informational bool `json:"informational,omitempty"`
-	// Detail is one sentence: who, when and by how much, or why not.
+	// Detail explains the verdict in one sentence.
 	Detail string `json:"detail"`
 	Evidence
-	// Lock and At (true time, ns) locate the witness, the evidence of a violation.
+	// Lock and At (true time in nanoseconds) locate the counterexample.
 	Lock string `json:"lock,omitempty"`
 	At   int64  `json:"at,omitempty"`
-	// Count is the number of witnesses, if the checker counts them.
+	// Count is the number of violations, if the checker counts them.
 	Count int `json:"count,omitempty"`
-	// Size is the duration of the overlap, delay or stall, in ns.
+	// Size is the duration of the overlap, delay or stall in nanoseconds.
 	Size int64 `json:"size_ns,omitempty"`
-	// Events are the events of the witness: positions in the history, rising.
+	// Events are the indexes of the counterexample's events in the history, in ascending order.
 	Events []int `json:"events,omitempty"`
 }
 
 // Verdict is the result for a history. See Conclude for how it follows from the properties.
 type Verdict struct {
 	Verdict Status `json:"verdict"`
-	// Malformed says why the history could not be judged.
+	// Malformed is the reason why the history could not be checked, if any.
 	Malformed string `json:"malformed,omitempty"`
-	// Vacuous says why the verdict is Unknown although no property is.
+	// Vacuous is the reason why the verdict is Unknown although no property is.
 	Vacuous string `json:"vacuous,omitempty"`
-	// StoreContractBroken: faults made the store break its contract, so a violation may not
-	// be the lock's fault.
+	// StoreContractBroken means that faults made the store violate its own guarantees, so a
+	// violation may not be a bug in the lock.
 	StoreContractBroken bool `json:"store_contract_broken,omitempty"`
 	// Properties always contains all properties, in the order of the package comment.
 	Properties []Property `json:"properties"`
@@ -190,26 +188,27 @@ func (v *Verdict) Property(name string) (Property, bool) {
 	return Property{}, false
 }
 
-// Checker judges one history after another and reuses its memory. It is not safe for
+// Checker checks histories one after another and reuses its buffers. It is not safe for
 // concurrent use. The zero value is ready to use.
 type Checker struct {
-	index     index
-	lin       linearizer
-	stretches []stretch
-	ends      []int64
-	way       inTheWay
-	order     []int32
+	index  index
+	search linearizer
+	spans  []span
+	ends   []int64
+	busy   intervalSet
+	order  []int32
 }
 
-// Check judges h. Properties that are not decided when ctx ends are Unknown.
+// Check checks every property of h against the promises in p. Properties that are undecided when
+// ctx is done are Unknown.
 func Check(ctx context.Context, p history.Params, h history.Events) Verdict {
 	var c Checker
 	return c.Check(ctx, p, h)
 }
 
-// Check judges h. Properties that are not decided when ctx ends are Unknown.
+// Check is like the function [Check], but reuses c's buffers.
 func (c *Checker) Check(ctx context.Context, p history.Params, h history.Events) Verdict {
-	v := Verdict{StoreContractBroken: p.StoreContractBroken, Properties: make([]Property, 0, propertyCount)}
+	v := Verdict{StoreContractBroken: p.StoreContractBroken, Properties: make([]Property, 0, numProperties)}
 	if err := c.load(&p, h); err != nil {
 		v.Malformed = err.Error()
 		for _, property := range properties {
@@ -217,17 +216,17 @@ func (c *Checker) Check(ctx context.Context, p history.Params, h history.Events)
 		}
 		return v
 	}
-	c.judge(ctx, &p, &v)
+	c.checkAll(ctx, &p, &v)
 	v.conclude()
 	return v
 }
 
-// judge adds the properties of the history that was loaded to v.
-func (c *Checker) judge(ctx context.Context, p *history.Params, v *Verdict) {
+// checkAll checks the loaded history and adds the results to v.
+func (c *Checker) checkAll(ctx context.Context, p *history.Params, v *Verdict) {
 	for _, of := range properties {
 		property := Property{Detail: "not judged: the checker was stopped"}
 		switch {
-		case p.Promises.Holders > 1 && ofOneHolder(of.name):
+		case p.Promises.Holders > 1 && assumesOneHolder(of.name):
 			why := "not promised"
 			if explicitlyPromised(&p.Promises, of.name) {
 				why = "cannot be checked"
@@ -243,9 +242,9 @@ func (c *Checker) judge(ctx context.Context, p *history.Params, v *Verdict) {
 	}
 }
 
-// ofOneHolder reports whether a property is about a lock that one client holds at a time, and so
-// says nothing of a semaphore.
-func ofOneHolder(property string) bool {
+// assumesOneHolder reports whether a property assumes a single holder, and so does not apply to a
+// semaphore.
+func assumesOneHolder(property string) bool {
 	switch property {
 	case ProtectedEffectFenced, ProtectedEffectUnfenced, DataKept, HolderAnswers,
 		NoSpuriousRefusal, HandOff, Fairness, RequestBudget:
@@ -254,7 +253,8 @@ func ofOneHolder(property string) bool {
 	return false
 }
 
-// explicitlyPromised reports whether a property that is ofOneHolder has a promise of its own, and p makes it.
+// explicitlyPromised reports whether p makes the promise that corresponds to a single-holder
+// property. It is false for those without a promise of their own.
 func explicitlyPromised(p *history.Promises, property string) bool {
 	return map[string]bool{
 		HolderAnswers: p.Exact, NoSpuriousRefusal: p.GrantsFree, HandOff: p.HandOff > 0, Fairness: p.FairAfter > 0,

@@ -11,13 +11,12 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// visualized is the maximum number of grants in a picture, so that it stays readable.
-const visualized = 40
+// maxVisualized is the maximum number of grants in a visualization, to keep it readable.
+const maxVisualized = 40
 
-// Visualize writes porcupine's visualization of one lock's answers, a self-contained
-// HTML page. A longer history is cut down to the surroundings of the place where no
-// order was found, or to its start. It returns an error if h is malformed or has no such
-// lock, or if w does.
+// Visualize writes porcupine's visualization of one lock's operations as a self-contained HTML
+// page. A long history is trimmed to the region where linearization failed, or else to its start.
+// It returns an error if h is malformed or has no such lock, or if writing fails.
 func Visualize(w io.Writer, p history.Params, h history.Events, lock string) error {
 	var c Checker
 	x := &c.index
@@ -28,20 +27,20 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	if !ok {
 		return fmt.Errorf("the history has no lock %q", lock)
 	}
-	l := &c.lin
-	x.searchPartOf(&l.part, at, &p)
-	found, _ := l.part.order()
-	lo := max(0, found.at-visualized/2)
-	chosen := l.part.around(lo, lo+visualized, found)
-	if len(l.part.holds) <= visualized {
-		chosen = l.part.everything()
+	l := &c.search
+	x.projectPruned(&l.sub, at, &p)
+	found, _ := l.sub.order()
+	lo := max(0, found.at-maxVisualized/2)
+	chosen := l.sub.selectAround(lo, lo+maxVisualized, found)
+	if len(l.sub.holds) <= maxVisualized {
+		chosen = l.sub.selectAll()
 	}
-	steps := x.steps(&l.part, at, chosen, &p)
+	steps := x.steps(&l.sub, at, chosen, &p)
 	if len(steps) == 0 {
 		return errors.New("nothing to show: the lock was never granted")
 	}
-	x.clampForever(steps)
-	model := lockModel(&l.part, steps)
+	x.clampOpenSteps(steps)
+	model := lockModel(&l.sub, steps)
 	limited := newBudget(context.Background()).limited(model, len(steps))
 	_, info := porcupine.CheckOperationsVerbose(limited, operations(steps), 0)
 	if err := porcupine.Visualize(model, info, w); err != nil {
@@ -50,9 +49,8 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	return nil
 }
 
-// clampForever lets open operations end shortly after everything else, because a
-// picture has to end somewhere.
-func (x *index) clampForever(steps []step) {
+// clampOpenSteps ends open operations just after the last event, so that they can be drawn.
+func (x *index) clampOpenSteps(steps []step) {
 	last := x.end
 	for i := range steps {
 		last = max(last, steps[i].call)

@@ -11,7 +11,7 @@ import (
 )
 
 // parseEDN calls add for each operation of a history in EDN.
-func parseEDN(text []byte, add func(table) error) error {
+func parseEDN(text []byte, add func(object) error) error {
 	r := &reader{in: bytes.NewReader(text), line: 1}
 	for {
 		v, err := r.value(0)
@@ -28,9 +28,9 @@ func parseEDN(text []byte, add func(table) error) error {
 }
 
 // operations calls add for a map, or for each map of a vector.
-func (r *reader) operations(v any, add func(table) error) error {
+func (r *reader) operations(v any, add func(object) error) error {
 	switch v := v.(type) {
-	case table:
+	case object:
 		return add(v)
 	case []any:
 		for _, element := range v {
@@ -43,25 +43,25 @@ func (r *reader) operations(v any, add func(table) error) error {
 	return r.errorf("%T where an operation was to come", v)
 }
 
-// deepest bounds how far values may lie within each other.
-const deepest = 100
+// maxDepth limits the nesting of values.
+const maxDepth = 100
 
-// errEnd: the input ended where a value could have begun.
+// errEnd is returned at the end of the input, between values.
 var errEnd = errors.New("the file ends")
 
-// closing is a bracket that closes, where a value could have begun.
-type closing byte
+// closer is a closing bracket found in place of a value.
+type closer byte
 
-// reader reads one value after the other. See https://github.com/edn-format/edn.
+// reader parses a sequence of EDN values. See https://github.com/edn-format/edn.
 //
-// A value is nil, a bool, an int64, a float64, a string (also for keywords and symbols), a
-// []any (for lists, vectors and sets) or a table. Tags are ignored.
+// A value is nil, a bool, an int64, a float64, a string (also for keywords and symbols), a []any
+// (for lists, vectors and sets) or an object. Tags are ignored.
 type reader struct {
 	in   *bytes.Reader
 	line int // of the next character, from 1
 }
 
-// errorf says where.
+// errorf returns an error that includes the current line.
 func (r *reader) errorf(format string, args ...any) error {
 	return fmt.Errorf("line %d: "+format, append([]any{r.line}, args...)...)
 }
@@ -74,25 +74,25 @@ func (r *reader) next() (byte, error) {
 	return c, err
 }
 
-func (r *reader) back(c byte) {
+func (r *reader) unread(c byte) {
 	if c == '\n' {
 		r.line--
 	}
 	_ = r.in.UnreadByte() // a byte was read just now
 }
 
-// value returns the next value, errEnd, or what is wrong with it.
+// value returns the next value, or errEnd if there is none.
 func (r *reader) value(depth int) (any, error) {
-	v, err := r.any(depth)
-	if b, ok := v.(closing); ok && err == nil {
+	v, err := r.valueOrCloser(depth)
+	if b, ok := v.(closer); ok && err == nil {
 		return nil, r.errorf("%q closes nothing", string(b))
 	}
 	return v, err
 }
 
-func (r *reader) any(depth int) (any, error) {
-	if depth > deepest {
-		return nil, r.errorf("more than %d brackets within each other", deepest)
+func (r *reader) valueOrCloser(depth int) (any, error) {
+	if depth > maxDepth {
+		return nil, r.errorf("more than %d brackets within each other", maxDepth)
 	}
 	c, err := r.skip()
 	if err != nil {
@@ -100,22 +100,22 @@ func (r *reader) any(depth int) (any, error) {
 	}
 	switch c {
 	case '{':
-		return r.table(depth + 1)
+		return r.object(depth + 1)
 	case '[':
 		return r.list(']', depth+1)
 	case '(':
 		return r.list(')', depth+1)
 	case ']', ')', '}':
-		return closing(c), nil
+		return closer(c), nil
 	case '"':
-		return r.text()
+		return r.str()
 	case '#':
 		return r.dispatch(depth)
 	case '\\':
 		word, err := r.word()
 		return word, err
 	}
-	r.back(c)
+	r.unread(c)
 	word, err := r.word()
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (r *reader) skip() (byte, error) {
 	}
 }
 
-// dispatch reads what follows a #: a set, a value to be left out, or a tag.
+// dispatch reads what follows a #: a set, a discarded value or a tag.
 func (r *reader) dispatch(depth int) (any, error) {
 	c, err := r.next()
 	switch {
@@ -151,22 +151,22 @@ func (r *reader) dispatch(depth int) (any, error) {
 	case c == '{':
 		return r.list('}', depth+1)
 	case c == '_':
-		if _, err := r.inner(depth + 1); err != nil {
+		if _, err := r.required(depth + 1); err != nil {
 			return nil, err
 		}
-		return r.any(depth + 1)
+		return r.valueOrCloser(depth + 1)
 	case c == '#': // ##Inf, ##NaN
-		return r.inner(depth + 1)
+		return r.required(depth + 1)
 	}
-	r.back(c)
+	r.unread(c)
 	if _, err := r.word(); err != nil {
 		return nil, err
 	}
-	return r.inner(depth + 1)
+	return r.required(depth + 1)
 }
 
-// inner is a value that has to be there.
-func (r *reader) inner(depth int) (any, error) {
+// required is like value, but the end of the input is an error.
+func (r *reader) required(depth int) (any, error) {
 	v, err := r.value(depth)
 	if errors.Is(err, errEnd) {
 		return nil, r.errorf("the file ends inside a value: it was cut")
@@ -177,8 +177,8 @@ func (r *reader) inner(depth int) (any, error) {
 func (r *reader) list(end byte, depth int) ([]any, error) {
 	l := []any{}
 	for {
-		v, err := r.any(depth)
-		switch b, closes := v.(closing); {
+		v, err := r.valueOrCloser(depth)
+		switch b, closes := v.(closer); {
 		case errors.Is(err, errEnd):
 			return nil, r.errorf("the file ends before %q: it was cut", string(end))
 		case err != nil:
@@ -192,8 +192,8 @@ func (r *reader) list(end byte, depth int) ([]any, error) {
 	}
 }
 
-func (r *reader) table(depth int) (table, error) {
-	t := table{line: r.line, fields: map[string]any{}}
+func (r *reader) object(depth int) (object, error) {
+	t := object{line: r.line, fields: map[string]any{}}
 	l, err := r.list('}', depth)
 	if err != nil {
 		return t, err
@@ -207,7 +207,7 @@ func (r *reader) table(depth int) (table, error) {
 	return t, nil
 }
 
-func (r *reader) text() (string, error) {
+func (r *reader) str() (string, error) {
 	var b strings.Builder
 	for {
 		c, err := r.next()
@@ -234,7 +234,7 @@ func (r *reader) text() (string, error) {
 	}
 }
 
-// word reads up to what cannot be part of a number, a keyword or a symbol.
+// word reads a number, keyword or symbol, up to the next delimiter.
 func (r *reader) word() (string, error) {
 	var b strings.Builder
 	for {
@@ -246,7 +246,7 @@ func (r *reader) word() (string, error) {
 			return "", err
 		}
 		if c <= ' ' || strings.IndexByte(`,;"()[]{}`, c) >= 0 {
-			r.back(c)
+			r.unread(c)
 			break
 		}
 		b.WriteByte(c)

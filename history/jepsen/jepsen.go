@@ -38,11 +38,11 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// TheLock is the name of the lock where the history names none.
-const TheLock = "mutex"
+// defaultLock is the lock name used if the history has no keys.
+const defaultLock = "mutex"
 
-// latest bounds a time, in nanoseconds: some 36 years.
-const latest = int64(1) << 60
+// maxTime bounds a timestamp in nanoseconds (about 36 years).
+const maxTime = int64(1) << 60
 
 var (
 	ednStart  = regexp.MustCompile(`^[\s,]*([\[(;#]|\{[\s,]*:)`)
@@ -57,9 +57,9 @@ func Detect(prefix []byte) bool {
 	return ednStart.Match(prefix) || jsonKeyF.Match(prefix) && !bytes.Contains(first, []byte(history.Schema))
 }
 
-// Read reads a history, with the parameters of a lock without leases: grants end with
-// their release, and carry fencing tokens if one of them does. Errors and the Detail of
-// each event name the line, counted from 1.
+// Read reads a history and returns it with the parameters of a lock without leases: a grant lasts
+// until it is released, and tokens are promised if any grant has one. Errors and the Detail of
+// each event include the 1-based line number.
 func Read(in io.Reader) (history.Params, history.Events, error) {
 	h, err := read(in)
 	if err != nil {
@@ -70,7 +70,7 @@ func Read(in io.Reader) (history.Params, history.Events, error) {
 	for i := range h {
 		p.Promises.Tokens = p.Promises.Tokens || h[i].Token > 0
 	}
-	// Where two hold the lock at the last event, they do so for a moment at least.
+	// End just after the last event, so that an overlap starting there has a nonzero length.
 	p.End = time.Duration(h[len(h)-1].At + 1)
 	return p, h, nil
 }
@@ -88,21 +88,21 @@ func read(in io.Reader) (history.Events, error) {
 	if err := parse(text, c.add); err != nil {
 		return nil, err
 	}
-	h := c.history()
+	h := c.events()
 	if len(h) == 0 {
 		return nil, errors.New("no operation of a mutex is in it")
 	}
 	return h, nil
 }
 
-// table is a map in either format, with the line on which it begins.
-type table struct {
+// object is an EDN map or a JSON object, with the line on which it starts.
+type object struct {
 	line   int
 	fields map[string]any
 }
 
 // String omits the line, so that equal maps name the same lock.
-func (t table) String() string { return fmt.Sprint(t.fields) }
+func (t object) String() string { return fmt.Sprint(t.fields) }
 
 // converter turns operations into events.
 type converter struct {
@@ -141,28 +141,28 @@ var functions = map[string]history.Op{
 	"release": history.OpRelease, "unlock": history.OpRelease,
 }
 
-// name returns a keyword or string without its colon, which some JSON exports keep.
-func name(v any) string {
+// keyword returns a keyword or string without the leading colon, which some JSON exports keep.
+func keyword(v any) string {
 	s, _ := v.(string)
 	return strings.TrimPrefix(s, ":")
 }
 
 // add converts one operation.
-func (c *converter) add(t table) error {
+func (c *converter) add(t object) error {
 	if err := c.convert(t); err != nil {
 		return fmt.Errorf("line %d: %w", t.line, err)
 	}
 	return nil
 }
 
-func (c *converter) convert(t table) error {
+func (c *converter) convert(t object) error {
 	process, ok := t.fields["process"].(int64)
 	if !ok {
-		// Neither a user of the lock nor a number in quotes is the nemesis: ignoring them could
+		// A process that uses the lock, or a quoted number, is not the nemesis. Ignoring it could
 		// hide a violation.
-		_, ofMutex := functions[name(t.fields["f"])]
-		usesLock := ofMutex && name(t.fields["type"]) != "info"
-		if !usesLock && strings.Trim(name(t.fields["process"]), "0123456789") != "" {
+		_, isMutexOp := functions[keyword(t.fields["f"])]
+		usesLock := isMutexOp && keyword(t.fields["type"]) != "info"
+		if !usesLock && strings.Trim(keyword(t.fields["process"]), "0123456789") != "" {
 			return nil
 		}
 		return errors.New("an operation without a :process number")
@@ -171,15 +171,15 @@ func (c *converter) convert(t table) error {
 	if err != nil {
 		return err
 	}
-	phase, ok := phases[name(t.fields["type"])]
+	phase, ok := phases[keyword(t.fields["type"])]
 	if !ok {
 		return fmt.Errorf("the :type of an operation is %v: there are :invoke, :ok, :fail and :info", t.fields["type"])
 	}
-	op, ok := functions[name(t.fields["f"])]
+	op, ok := functions[keyword(t.fields["f"])]
 	if !ok {
 		return fmt.Errorf("the :f of an operation is %v: those of a mutex are :acquire and :release", t.fields["f"])
 	}
-	lock, value := TheLock, t.fields["value"]
+	lock, value := defaultLock, t.fields["value"]
 	if pair, ok := value.([]any); ok && len(pair) == 2 {
 		lock, value = fmt.Sprint(pair[0]), pair[1]
 	}
@@ -201,7 +201,7 @@ func (c *converter) convert(t table) error {
 }
 
 // time returns the time of an operation, which is later than that of the previous one.
-func (c *converter) time(t table) (int64, error) {
+func (c *converter) time(t object) (int64, error) {
 	at, timed := t.fields["time"].(int64)
 	if v := t.fields["time"]; v != nil && !timed {
 		return 0, fmt.Errorf("the :time %v is not an integer", v)
@@ -210,13 +210,13 @@ func (c *converter) time(t table) (int64, error) {
 		return 0, errors.New("some operations have a :time and this has none, or the other way round")
 	}
 	c.last, c.timed = max(at, c.last+1), timed
-	if at < 0 || c.last >= latest {
+	if at < 0 || c.last >= maxTime {
 		return 0, fmt.Errorf("the time %d is out of range", at)
 	}
 	return c.last, nil
 }
 
-// client numbers processes in the order in which they appear.
+// client returns the client of a Jepsen process. Clients are numbered in order of appearance.
 func (c *converter) client(process int64) *client {
 	if c.clients[process] == nil {
 		c.clients[process] = &client{index: len(c.clients), process: c.newProcess(), held: map[string]int64{}}
@@ -255,7 +255,7 @@ func (c *converter) complete(cl *client, e history.Event, value any) error {
 		return errors.New("ends what it has not invoked")
 	case k.op != e.Op:
 		return fmt.Errorf("invoked %v and ends %v", k.op, e.Op)
-	case e.Lock != k.lock && e.Lock != TheLock && e.Phase == history.OK && !release:
+	case e.Lock != k.lock && e.Lock != defaultLock && e.Phase == history.OK && !release:
 		return fmt.Errorf("names the key %s only when its acquire ends", e.Lock)
 	case release && k.grant == 0 && e.Phase == history.OK:
 		return errors.New("released the lock, :ok, without having been granted it")
@@ -263,7 +263,7 @@ func (c *converter) complete(cl *client, e history.Event, value any) error {
 	cl.open, e.Lock, e.Grant = nil, k.lock, k.grant
 	switch {
 	case release && e.Phase == history.Fail:
-		// In Lockproof's format a failed release says that the grant is gone. One that did
+		// In Lockproof's format a failed release means that the grant is gone. A release that did
 		// not take effect is an info that is never applied.
 		k.failed, e.Phase, e.Until = true, history.Info, -1
 	case release:
@@ -282,8 +282,8 @@ func (c *converter) complete(cl *client, e history.Event, value any) error {
 	return nil
 }
 
-// setToken sets the fencing token of a grant if value is a number. It refuses a number that an
-// Event cannot carry: dropping it would hide a reset, an overflow or a token that falls.
+// setToken sets the fencing token of a grant if value is a number. It rejects a number that an
+// Event cannot represent, because dropping it would hide a reset, an overflow or a decrease.
 func (c *converter) setToken(e *history.Event, value any) error {
 	switch token := value.(type) {
 	case float64, json.Number:
@@ -298,9 +298,9 @@ func (c *converter) setToken(e *history.Event, value any) error {
 	return nil
 }
 
-// history returns the events, with at most one release for each grant: the one that may have
-// taken effect or, if all failed, the first.
-func (c *converter) history() history.Events {
+// events returns the events, with at most one release per grant: the one that may have taken
+// effect or, if all failed, the first.
+func (c *converter) events() history.Events {
 	releases := map[int64]*call{}
 	for _, k := range c.calls {
 		if k.grant != 0 && (releases[k.grant] == nil || !k.failed) {

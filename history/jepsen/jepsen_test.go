@@ -13,8 +13,8 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// judged judges a history as that of a lock without leases, as Jepsen's models do.
-func judged(t *testing.T, text string) lin.Verdict {
+// check checks a history as that of a lock without leases, like Jepsen's mutex models.
+func check(t *testing.T, text string) lin.Verdict {
 	t.Helper()
 	p, h, err := jepsen.Read(strings.NewReader(text))
 	if err != nil {
@@ -23,7 +23,7 @@ func judged(t *testing.T, text string) lin.Verdict {
 	return lin.Check(t.Context(), p, h)
 }
 
-func TestHistoriesOfJepsenAreJudged(t *testing.T) {
+func TestCheckTestdata(t *testing.T) {
 	for name, want := range map[string][]string{
 		"ok.edn":           nil,
 		"vector.edn":       nil,
@@ -35,7 +35,7 @@ func TestHistoriesOfJepsenAreJudged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		v := judged(t, string(text))
+		v := check(t, string(text))
 		if v.Malformed != "" {
 			t.Errorf("%s: %s", name, v.Malformed)
 		}
@@ -50,9 +50,9 @@ func TestHistoriesOfJepsenAreJudged(t *testing.T) {
 	}
 }
 
-func TestOperationsAreTakenAsTheyAreMeant(t *testing.T) {
+func TestReadConvertsOperations(t *testing.T) {
 	_, h, err := jepsen.Read(strings.NewReader(`
-; a comment, and what is read over
+; a comment, and a discarded value
 #_{:type :invoke} #jepsen.history.Op{:process 7, :type :invoke, :f :lock, :value ["a" nil], :time 5, :tags #{:x (1 2)}}
 {:process :nemesis, :type :info, :f :start-partition, :value [:majority {"n1" #{"n2"}}], :time 6}
 {:process 7, :type :ok, :f :lock, :value ["a" 33], :time 7, :error nil, :ratio 1.5e3, :c \a, :o #object[T 0x1f "t"]}
@@ -84,15 +84,15 @@ func TestOperationsAreTakenAsTheyAreMeant(t *testing.T) {
 	}
 }
 
-func TestWhereThereAreNoTimesTheOrderCounts(t *testing.T) {
-	v := judged(t, `[{:process 0 :type :invoke :f :acquire} {:process 0 :type :ok :f :acquire}
+func TestReadWithoutTimesUsesFileOrder(t *testing.T) {
+	v := check(t, `[{:process 0 :type :invoke :f :acquire} {:process 0 :type :ok :f :acquire}
 		{:process 1 :type :invoke :f :acquire} {:process 1 :type :ok :f :acquire}]`)
 	if p, _ := v.Property(lin.MutualExclusion); p.Verdict != lin.Violation {
 		t.Errorf("%v: %s", p.Verdict, p.Detail)
 	}
 }
 
-func TestWhatIsNoHistoryOfAMutexIsRefusedByLine(t *testing.T) {
+func TestReadErrors(t *testing.T) {
 	const acquired = "{:process 0 :type :invoke :f :acquire :time 1}\n{:process 0 :type :ok :f :acquire :time 2}\n"
 	for text, want := range map[string]string{
 		"":                                      "no operation of a mutex",
@@ -181,13 +181,13 @@ func TestVerdictInEveryFormat(t *testing.T) {
 		"1 invoke acquire, 1 info acquire, " + next + ", 0 invoke acquire, 0 fail acquire": lin.OK,
 		"0 invoke acquire, 0 ok acquire, 0 invoke release, " + next + ", 0 fail release":   lin.Violation,
 
-		// The order of lines counts, whatever the times say.
+		// File order takes precedence over timestamps.
 		"0 invoke acquire 2, 1 invoke acquire 1, 0 ok acquire 10, 0 invoke release 30, 1 ok acquire 20": lin.OK,
 		"0 invoke acquire 2, 1 invoke acquire 1, 0 ok acquire 10, 1 ok acquire 30, 0 invoke release 20": lin.Violation,
 		"0 invoke acquire 5, 1 invoke acquire 5, 0 ok acquire 5, 1 ok acquire 5, 0 invoke release 5":    lin.Violation,
 	} {
 		for format, text := range formats(ops) {
-			if v := judged(t, text); v.Verdict != want || !jepsen.Detect([]byte(text)) {
+			if v := check(t, text); v.Verdict != want || !jepsen.Detect([]byte(text)) {
 				t.Errorf("%s as %s: %v %s, want %v; detected: %v", ops, format, v.Verdict, v.Malformed, want, jepsen.Detect([]byte(text)))
 			}
 		}
@@ -250,7 +250,7 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		p, h, err := jepsen.Read(strings.NewReader(text))
 		if err == nil && len(h) == 0 {
-			t.Error("nothing was read, and that is no error")
+			t.Error("Read returned no events and no error")
 		}
 		if v := lin.Check(t.Context(), p, h); err == nil && v.Malformed != "" {
 			t.Errorf("Read returned a malformed history: %s", v.Malformed)

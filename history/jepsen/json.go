@@ -10,7 +10,7 @@ import (
 
 // parseJSON calls add for each operation of a history in JSON: an array of objects, or a
 // sequence of them.
-func parseJSON(text []byte, add func(table) error) error {
+func parseJSON(text []byte, add func(object) error) error {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber() // times and tokens do not fit a float64
 	line, counted := 1, 0
@@ -26,7 +26,7 @@ func parseJSON(text []byte, add func(table) error) error {
 		}
 	}
 	for dec.More() {
-		t := table{line: nextLine()}
+		t := object{line: nextLine()}
 		if err := dec.Decode(&t.fields); err != nil {
 			return fmt.Errorf("line %d: %w", t.line, err)
 		}
