@@ -1,12 +1,7 @@
 package linearizability
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,25 +11,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
 )
-
-// judge runs everything that takes a history, with little patience.
-func judge(t *testing.T, p history.Params, h history.Events) {
-	t.Helper()
-	var c Checker
-	v := c.Check(context.Background(), p, h)
-	if len(v.Properties) != numProperties {
-		t.Fatalf("%d properties", len(v.Properties))
-	}
-	for _, property := range v.Properties {
-		if property.Verdict == Violation {
-			checkWitness(t, property.Name, property, h)
-		}
-	}
-	if (Validate(h) == nil) != (v.Malformed == "") && v.Malformed == "" {
-		t.Fatal("a malformed history was judged")
-	}
-	c.Coverage(p, h)
-}
 
 func TestCoverageCountsWhatHappened(t *testing.T) {
 	p, h := readTestdata(t, "testdata/good-crash-failover.jsonl")
@@ -72,50 +48,6 @@ func TestCoverageAddIsTheSum(t *testing.T) {
 	sum.Add(one)
 	if sum.Grants != 2*one.Grants || len(sum.Handoff) != 2*len(one.Handoff) {
 		t.Error("twice is not the double")
-	}
-}
-
-func TestPictureShowsTheLockThatWasAskedFor(t *testing.T) {
-	for name, file := range testdataNamed(t, "bad") {
-		p, h := readTestdata(t, file)
-		var page strings.Builder
-		err := Visualize(&page, p, h, "a")
-		if err != nil && !strings.Contains(err.Error(), "never granted") {
-			t.Errorf("%s: %v", name, err)
-		}
-		if err == nil && !strings.Contains(page.String(), "<html") {
-			t.Errorf("%s: no page", name)
-		}
-		if err := Visualize(&page, p, h, "nobody"); err == nil {
-			t.Errorf("%s: a picture of a lock that is not there", name)
-		}
-	}
-}
-
-func TestCheckerThatIsStoppedIsUnknown(t *testing.T) {
-	p, h := readTestdata(t, "testdata/bad-token-order-falls.jsonl")
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	if v := Check(ended, p, h); v.Verdict != Unknown || len(v.Properties) != numProperties {
-		t.Errorf("%+v", v)
-	}
-}
-
-func TestVerdictOutweighsInTheRightOrder(t *testing.T) {
-	order := []Status{NotApplicable, OK, Unknown, Violation}
-	for i, a := range order {
-		for j, b := range order {
-			if got := Worst(a, b); got != order[max(i, j)] {
-				t.Errorf("Worst(%v, %v) = %v", a, b, got)
-			}
-		}
-	}
-	for _, s := range order {
-		b, err := s.MarshalText()
-		var back Status
-		if err != nil || back.UnmarshalText(b) != nil || back != s {
-			t.Errorf("%v does not survive its own text %q", s, b)
-		}
 	}
 }
 
@@ -201,69 +133,5 @@ func TestCoverageCases(t *testing.T) {
 		if fmt.Sprintf("%+v", sum) != got {
 			t.Errorf("%s: added to nothing it is %+v", c.where, sum)
 		}
-	}
-}
-
-func TestVisualizeShowsTheConflict(t *testing.T) {
-	var h history.Events
-	for i := range int64(90) {
-		h = appendAt(h, events("acquire c0 0-1; release c0 2-3"), 1+4*i)
-	}
-	h = slices.Delete(h, 4*49+2, 4*50) // token 50 is never released
-	p, _ := historytest.Parse("ShortestLease=forever Release=held NoRetake Tokens")
-	for _, c := range []struct {
-		h           history.Events
-		first, last int
-	}{{h, 31, 70}, {h[:4*45], 1, 40}, {h[4*11 : 4*50+2], 12, 51}} {
-		var page strings.Builder
-		if err := Visualize(&page, p, c.h, "a"); err != nil {
-			t.Fatal(err)
-		}
-		for _, token := range []int{c.first - 1, c.first, c.last, c.last + 1} {
-			if shown := strings.Contains(page.String(), fmt.Sprintf(`\u003e token %d"`, token)); shown != (c.first <= token && token <= c.last) {
-				t.Errorf("token %d shown: %v, want %d to %d", token, shown, c.first, c.last)
-			}
-		}
-	}
-	for text, want := range map[string]string{"acquire c0 1-2 fail": "never granted", "acquire c0 1-2; renew c0 3": "malformed"} {
-		if err := Visualize(new(strings.Builder), p, events("%s", text), "a"); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: error %v, want %q", text, err, want)
-		}
-	}
-}
-
-func TestVisualizeEndsOpenOperations(t *testing.T) {
-	steps := []step{{call: 1, ret: 2}, {call: 9, ret: never}, {call: 3, ret: never}}
-	if (&index{end: 5}).clampOpenSteps(steps); steps[0].ret != 2 || steps[1].ret != 10 || steps[2].ret != 10 {
-		t.Errorf("got %+v", steps)
-	}
-}
-
-func TestStatusText(t *testing.T) {
-	if got, want := fmt.Sprint(NotApplicable, NotApplicable+1), "n/a status(4)"; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-	if json.Unmarshal([]byte(`"fine"`), new(Status)) == nil {
-		t.Error("accepted an unknown status")
-	}
-	if b, err := json.Marshal(Status(4)); err == nil {
-		t.Errorf("wrote %s", b)
-	}
-}
-
-func TestVisualizeWriteError(t *testing.T) {
-	r, closed := io.Pipe()
-	if err := r.Close(); err != nil {
-		t.Fatal(err)
-	}
-	p, h := historytest.Parse("acquire c0 1-2")
-	if err := Visualize(closed, p, h, "a"); !errors.Is(err, io.ErrClosedPipe) {
-		t.Errorf("got %v, want %v", err, io.ErrClosedPipe)
-	}
-}
-
-func TestCheckRejectsInvalidParams(t *testing.T) {
-	if v := Check(t.Context(), history.Params{TTL: -1}, nil); !strings.HasPrefix(v.Malformed, "params: ttl") {
-		t.Errorf("malformed: %q", v.Malformed)
 	}
 }

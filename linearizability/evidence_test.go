@@ -278,3 +278,18 @@ func TestEvidenceIsDocumented(t *testing.T) {
 		check(p, withMore(t, h))
 	})
 }
+
+func TestEvidenceText(t *testing.T) {
+	one := Evidence{Checked: 1, Exempted: map[string]int{"stalled": 2}}
+	sum := one.Plus(Evidence{Checked: 3, Exempted: map[string]int{"stalled": 1, "disturbed": 1}})
+	for want, e := range map[string]Evidence{
+		"checked 1; exempted 2 stalled":              one,
+		"checked 4; exempted 1 disturbed, 3 stalled": sum,
+		"checked 3; exempted 1 disturbed, 1 stalled": sum.minus(one),
+		"checked 0": one.minus(sum),
+	} {
+		if e.Counts() != want {
+			t.Errorf("got %q, want %q", e.Counts(), want)
+		}
+	}
+}

@@ -274,3 +274,117 @@ func (w *world) answer(i int, c *genClient) {
 		c.has = false
 	}
 }
+
+func genProof(t *rapid.T) history.ReleaseProof {
+	return rapid.SampledFrom([]history.ReleaseProof{history.ReleaseProvesHeld, history.ReleaseProvesGone, history.ReleaseProvesNothing}).Draw(t, "proof")
+}
+
+// withMore puts what genHistory leaves out into a history: whatever may happen beside
+// acquires, renewals and releases, at random places.
+func withMore(t *rapid.T, h history.Events) history.Events {
+	var out history.Events
+	type ended struct{ e history.Event }
+	var expired []ended
+	asked := map[int]bool{} // processes with an inspect open
+	for _, e := range h {
+		out = append(out, with(t, e))
+		if e.Op == history.OpCrash {
+			expired = slices.DeleteFunc(expired, func(x ended) bool { return x.e.Client == e.Client })
+			continue
+		}
+		if e.Op == history.OpExpire {
+			expired = append(expired, ended{e})
+		}
+		if rapid.IntRange(0, 2).Draw(t, "more") > 0 {
+			continue
+		}
+		more := history.Event{At: e.At, Client: e.Client, Process: e.Process, Lock: e.Lock, Phase: history.Info}
+		switch rapid.IntRange(0, 4).Draw(t, "which") {
+		case 0:
+			more.Op = history.OpGiveUp
+		case 1:
+			more.Op = history.OpTamper
+		case 2:
+			if e.Grant == 0 {
+				continue
+			}
+			more.Op, more.Phase, more.Grant = history.OpAsk, history.OK, e.Grant
+			more.Value = rapid.Int64Range(-1, 2).Draw(t, "valid for")
+		case 3:
+			more.Op, more.Phase = history.OpInspect, history.Invoke
+			if asked[e.Process] {
+				more.Phase, more.Holder = history.OK, rapid.IntRange(0, 3).Draw(t, "inspected")
+			}
+			asked[e.Process] = !asked[e.Process]
+		case 4:
+			if len(expired) == 0 {
+				continue
+			}
+			x := expired[0].e
+			expired = expired[1:]
+			more = x
+			more.At, more.Op = e.At, history.OpResume
+		}
+		out = append(out, more)
+	}
+	return out
+}
+
+// with adds what an event may say besides.
+func with(t *rapid.T, e history.Event) history.Event {
+	switch {
+	case e.Op == history.OpAcquire && e.Phase == history.Invoke:
+		e.Try = rapid.Bool().Draw(t, "try")
+	case e.Op == history.OpAcquire && e.Phase == history.OK:
+		e.Renews = rapid.Bool().Draw(t, "renews")
+	case e.Op == history.OpAcquire && e.Phase == history.Fail:
+		e.Held = rapid.Bool().Draw(t, "held")
+	}
+	if (e.Op == history.OpAcquire || e.Op == history.OpRenew || e.Op == history.OpRelease) && e.Phase != history.Invoke {
+		e.Requests = rapid.Int32Range(0, 9).Draw(t, "requests")
+	}
+	return e
+}
+
+// genPromises draws promises, and others that promise nothing more.
+func genPromises(t *rapid.T, of history.Promises) (much, less history.Promises) {
+	flag := func(name string) (bool, bool) {
+		n := rapid.IntRange(0, 2).Draw(t, name)
+		return n > 0, n > 1
+	}
+	bound := func(name string, limit int64) (int64, int64) {
+		tight := rapid.Int64Range(0, limit).Draw(t, name)
+		loose := tight + rapid.Int64Range(0, limit).Draw(t, name+" slack")
+		if tight == 0 || rapid.IntRange(0, 3).Draw(t, name+" none") == 0 {
+			loose = 0
+		}
+		return tight, loose
+	}
+	much, less = of, of
+	much.Holders = rapid.IntRange(0, 3).Draw(t, "holders")
+	less.Holders = much.Holders // more holders are not less: each place is to be granted
+	much.ShortestLease = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "lease"))
+	less.ShortestLease = time.Duration(rapid.Int64Range(0, int64(much.ShortestLease)).Draw(t, "less lease"))
+	much.ShortestBelief = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "belief"))
+	less.ShortestBelief = time.Duration(rapid.Int64Range(0, int64(much.ShortestBelief)).Draw(t, "less belief"))
+	much.Release = genProof(t)
+	less.Release = history.ReleaseProof(rapid.IntRange(0, int(much.Release)).Draw(t, "less proof"))
+	much.NoRetake, less.NoRetake = flag("no retake")
+	much.EndIsFinal, less.EndIsFinal = flag("end is final")
+	much.LossNotice, less.LossNotice = flag("loss notice")
+	much.Tokens, less.Tokens = flag("has tokens")
+	much.KeepsTrying, less.KeepsTrying = flag("keeps trying")
+	much.GrantsFree, less.GrantsFree = flag("grants free")
+	limit, slack := bound("call limit", genTTL)
+	much.CallLimit, less.CallLimit = time.Duration(limit), time.Duration(slack)
+	limit, slack = bound("renew every", genTTL)
+	much.RenewEvery, less.RenewEvery = time.Duration(limit), time.Duration(slack)
+	limit, slack = bound("wait grants", 4)
+	much.WaitGrants, less.WaitGrants = int(limit), int(slack)
+	limit, slack = bound("fair after", genTTL)
+	much.FairAfter, less.FairAfter = time.Duration(limit), time.Duration(slack)
+	limit, slack = bound("requests", 5)
+	much.Requests, less.Requests = history.RequestBudget{Acquire: int(limit), Wait: 1, Renew: int(limit), Release: int(limit)},
+		history.RequestBudget{Acquire: int(slack), Wait: 1, Renew: int(slack), Release: int(slack)}
+	return much, less
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -418,23 +419,6 @@ func (x *index) lockID(name string) int32 {
 	return at
 }
 
-// Validate returns an error if h is malformed. Only valid histories are checked, because a
-// malformed one would look like a broken lock. In a valid history:
-//
-//   - Times never decrease, and each phase is allowed for its operation.
-//   - Each ok, fail and info follows its invoke. A process has at most one open acquire per lock,
-//     and one open renew and release per grant. It does not release a lock while it has an open
-//     acquire of that lock.
-//   - Grant numbers are unique. An event that refers to a grant comes after it, and has the same
-//     client and lock.
-//   - A process belongs to one client. It invokes no acquire after an acquire or release that
-//     ended with info. After a crash it has no events, except for resource accesses that were in
-//     flight.
-func Validate(h history.Events) error {
-	var x index
-	return x.build(&history.Params{}, h)
-}
-
 // malformedError describes an invalid event.
 type malformedError struct {
 	at   int // index of the event
@@ -448,4 +432,545 @@ func (e *malformedError) Error() string {
 // malformed returns an error about event i.
 func malformed(i int, e *history.Event, format string, args ...any) error {
 	return &malformedError{i, fmt.Sprintf("%s c%d %v %v): %s", humanize.Exact(e.At), e.Client, e.Op, e.Phase, fmt.Sprintf(format, args...))}
+}
+
+func (x *index) acquire(i int, e *history.Event, p *process) error {
+	lock := x.lockID(e.Lock)
+	at := p.findOpen(lock)
+	if e.Phase == history.Invoke {
+		switch {
+		case at >= 0:
+			return malformed(i, e, "process %d already has an open acquire of lock %s", e.Process, e.Lock)
+		case p.ended:
+			return malformed(i, e, "process %d ended with an info; the client must continue as a new process", e.Process)
+		case x.releasing(int32(e.Client), e.Process, lock):
+			return malformed(i, e, "process %d is releasing lock %s", e.Process, e.Lock)
+		}
+		p.addOpen(openAcquire{lock: lock, at: int32(i), gaveUp: -1})
+		return nil
+	}
+	if at < 0 {
+		return malformed(i, e, "process %d has no open acquire of lock %s", e.Process, e.Lock)
+	}
+	call := p.open[at].at
+	x.addCall(call, int32(i), x.giveUpEvent(&p.open[at], e))
+	p.removeOpen(at)
+	invoke := &x.h[call]
+	if invoke.Mode != e.Mode {
+		return malformed(i, e, "mode %v, invoked as %v", e.Mode, invoke.Mode)
+	}
+	l := &x.locks[lock]
+	t := attempt{call: invoke.At, ret: e.At, finished: e.At, client: int32(e.Client), holder: int32(e.Holder) - 1,
+		callEvent: call, retEvent: int32(i), mode: e.Mode}
+	switch e.Phase {
+	case history.OK:
+		return x.addGrant(i, e, call, lock)
+	case history.Fail:
+		t.failed, t.held = true, e.Held || e.Holder > 0
+		l.attempts = append(l.attempts, t)
+	case history.Info:
+		p.ended = true
+		if e.Until > 0 && e.Until < invoke.At {
+			return malformed(i, e, "until is before its invoke")
+		}
+		if e.Until >= 0 {
+			t.until, t.ret = e.Until, never
+			l.attempts = append(l.attempts, t)
+		}
+	}
+	return nil
+}
+
+// releasing reports whether the process has an open release of the lock. Only the latest grants
+// need to be searched.
+func (x *index) releasing(client int32, proc int, lock int32) bool {
+	gs := x.locks[lock].grants
+	for k := len(gs) - 1; k >= 0 && k >= len(gs)-8; k-- {
+		g := &x.grants[gs[k]]
+		if g.client == client && g.releasePhase == history.Invoke && x.h[g.releaseEvent].Process == proc {
+			return true
+		}
+	}
+	return false
+}
+
+func (x *index) addGrant(i int, e *history.Event, call, lock int32) error {
+	if _, known := x.byGrant.get(e.Grant); known {
+		return malformed(i, e, "grant %d already exists", e.Grant)
+	}
+	invoke := x.h[call].At
+	if e.Since != 0 && e.Since < invoke {
+		return malformed(i, e, "since is before its invoke")
+	}
+	sent := max(invoke, e.Since)
+	at := int32(len(x.grants))
+	x.byGrant.put(e.Grant, at)
+	x.grants = append(x.grants, grant{
+		id: e.Grant, token: e.Token, invoke: invoke, sent: sent, ok: e.At, beliefStart: e.At, beliefEnd: never, retaken: unset, tampered: unset,
+		extended: sent, renewSent: unset, renewOpen: unset, renewFailCall: unset, renewFail: unset,
+		release: unset, released: unset, expire: unset, lost: unset, crash: unset, closed: unset,
+		client: int32(e.Client), lock: lock, invokeEvent: call, okEvent: int32(i), endEvent: -1, renewedEvent: -1,
+		renewOpenEvent: -1, renewFailEvent: -1, releaseEvent: -1, mode: e.Mode, believingPos: int32(len(x.believing[e.Client])),
+		renews: e.Renews,
+	})
+	x.locks[lock].grants = append(x.locks[lock].grants, at)
+	x.believing[e.Client] = append(x.believing[e.Client], at)
+	return nil
+}
+
+func (x *index) renew(i int, e *history.Event, g *grant) error {
+	if e.Phase == history.Invoke {
+		if g.renewOpen != unset {
+			return malformed(i, e, "a renew of grant %d is already open", g.id)
+		}
+		g.renewOpen, g.renewOpenEvent, g.renewSent = e.At, int32(i), e.At
+		return nil
+	}
+	if g.renewOpen == unset {
+		return malformed(i, e, "no renew of grant %d is open", g.id)
+	}
+	call := g.renewOpen
+	if e.Since != 0 && e.Since < call {
+		return malformed(i, e, "since is before its invoke")
+	}
+	g.renewOpen = unset
+	x.addCall(g.renewOpenEvent, int32(i), -1)
+	switch e.Phase {
+	case history.OK:
+		g.extended, g.renewedEvent = max(g.extended, call, e.Since), int32(i)
+	case history.Fail:
+		x.recordLoss(i, e, g)
+		// If the lease may have expired locally, the failure need not come from the store. A
+		// failure invoked no later than the grant proves less, so a later one replaces it.
+		first := g.renewFail == unset || g.renewFailCall <= g.ok
+		if first && g.expire == unset && e.At < g.extended+x.shortestBelief {
+			g.renewFailCall, g.renewFail, g.renewFailEvent = call, e.At, int32(i)
+		}
+	}
+	return nil
+}
+
+func (x *index) release(i int, e *history.Event, g *grant, p *process) error {
+	if e.Phase == history.Invoke {
+		switch {
+		case g.releasePhase == history.Invoke:
+			return malformed(i, e, "a release of grant %d is already open", g.id)
+		case g.releasePhase != history.PhaseInvalid:
+			return malformed(i, e, "grant %d was already released", g.id)
+		case p.findOpen(g.lock) >= 0:
+			return malformed(i, e, "process %d already has an open acquire of lock %s", e.Process, e.Lock)
+		}
+		g.release, g.releaseEvent, g.releasePhase = e.At, int32(i), history.Invoke
+		x.stopBelieving(i, e, g)
+		return nil
+	}
+	if g.releasePhase != history.Invoke {
+		return malformed(i, e, "no release of grant %d is open", g.id)
+	}
+	if e.Until > 0 && e.Until < g.release {
+		return malformed(i, e, "until is before its invoke")
+	}
+	g.released, g.releasePhase, g.releaseUntil = e.At, e.Phase, e.Until
+	x.addCall(g.releaseEvent, int32(i), -1)
+	if e.Phase == history.Info {
+		p.ended = true
+	}
+	return nil
+}
+
+// setExpired records a local expiry. A renewal that failed at the same instant may have failed
+// for that reason, so it proves nothing.
+func (g *grant) setExpired(at int64) {
+	if g.expire == unset {
+		g.expire = at
+	}
+	if g.renewFail == at {
+		g.renewFailCall, g.renewFail, g.renewFailEvent = unset, unset, -1
+	}
+}
+
+func (x *index) stopBelieving(i int, e *history.Event, g *grant) {
+	if g.beliefEnd != never {
+		return
+	}
+	g.beliefEnd, g.endEvent, g.endOp = e.At, int32(i), e.Op
+	// Swap-remove g from the list.
+	live := x.believing[g.client]
+	last := live[len(live)-1]
+	live[g.believingPos] = last
+	x.grants[last].believingPos = g.believingPos
+	x.believing[g.client] = live[:len(live)-1]
+}
+
+// crash ends every belief and process of the client. Their open acquires become
+// indeterminate, and losses need no longer be reported.
+func (x *index) crash(i int, e *history.Event) {
+	if e.Client < len(x.unnotified) {
+		for _, at := range x.unnotified[e.Client] {
+			if g := &x.grants[at]; g.lost == unset && g.release == unset {
+				g.crash = e.At
+			}
+		}
+		x.unnotified[e.Client] = x.unnotified[e.Client][:0]
+	}
+	for _, at := range x.believing[e.Client] {
+		g := &x.grants[at]
+		g.beliefEnd, g.endEvent, g.endOp, g.crash = e.At, int32(i), history.OpCrash, e.At
+		x.crashes = append(x.crashes, crashEffect{event: int32(i), lock: g.lock, belief: true})
+	}
+	x.believing[e.Client] = x.believing[e.Client][:0]
+	x.crashed = growLists(x.crashed, e.Client)
+	x.crashed[e.Client] = append(x.crashed[e.Client], int32(i))
+	for k := len(x.open.clients) - 1; k >= 0; k-- {
+		if x.open.clients[k] == e.Client {
+			x.addUnfinished(x.open.events[k], -1)
+			x.open.remove(k)
+		}
+	}
+	for _, at := range x.liveProcesses[e.Client] {
+		p := &x.processes[at]
+		p.crashed = true
+		for _, o := range p.open {
+			x.crashes = append(x.crashes, crashEffect{event: int32(i), lock: o.lock})
+			x.addUnfinished(o.at, x.giveUpEvent(&o, &x.h[o.at]))
+		}
+		x.abandon(p, e.At)
+	}
+	x.liveProcesses[e.Client] = x.liveProcesses[e.Client][:0]
+}
+
+// finish adds the calls that were still open at the end of the history.
+func (x *index) finish() {
+	for i := range x.processes {
+		p := &x.processes[i]
+		for _, o := range p.open {
+			x.addCall(o.at, -1, x.giveUpEvent(&o, &x.h[o.at]))
+		}
+		x.abandon(p, x.end)
+	}
+	for i := range x.grants {
+		g := &x.grants[i]
+		// After a release, a renewal of the grant need not return any more.
+		if g.renewOpen != unset && g.releasePhase == history.PhaseInvalid {
+			x.addUnfinished(g.renewOpenEvent, -1)
+		}
+		if g.releasePhase == history.Invoke {
+			x.addUnfinished(g.releaseEvent, -1)
+		}
+	}
+	for _, at := range x.open.events {
+		x.addCall(at, -1, -1)
+	}
+}
+
+// abandon turns the open acquires of a process into indeterminate ones. at is when the caller
+// stopped waiting.
+func (x *index) abandon(p *process, at int64) {
+	for _, o := range p.open {
+		invoke := &x.h[o.at]
+		l := &x.locks[o.lock]
+		l.attempts = append(l.attempts, attempt{call: invoke.At, ret: never, finished: at, client: int32(invoke.Client), holder: -1,
+			callEvent: o.at, retEvent: -1, gaveUp: x.giveUpEvent(&o, invoke), mode: invoke.Mode})
+	}
+	p.open, p.byLock = p.open[:0], nil
+}
+
+// belief is an interval in which a client believed that it held a grant.
+type belief struct {
+	from, to              int64
+	grant                 int32
+	endEvent, resumeEvent int32 // events
+}
+
+// resume handles an OpResume.
+func (x *index) resume(i int, e *history.Event, g *grant, at int32) error {
+	if g.endOp != history.OpExpire || g.lost != unset || g.release != unset || g.crash != unset {
+		return malformed(i, e, "grant %d did not end by its holder's own clock", g.id)
+	}
+	x.resumed = append(x.resumed, belief{from: g.beliefStart, to: g.beliefEnd, grant: at, endEvent: g.endEvent, resumeEvent: int32(i)})
+	g.beliefStart, g.beliefEnd, g.endEvent, g.endOp, g.expire = e.At, never, -1, history.OpInvalid, unset
+	g.believingPos = int32(len(x.believing[e.Client]))
+	x.believing[e.Client] = append(x.believing[e.Client], at)
+	return nil
+}
+
+// endsBelief reports whether a belief in g ended with event i.
+func (x *index) endsBelief(i int, g *grant) bool {
+	if g.endEvent == int32(i) {
+		return true
+	}
+	k, found := slices.BinarySearchFunc(x.resumed, int32(i), func(b belief, at int32) int { return cmp.Compare(b.endEvent, at) })
+	return found && x.resumed[k].endEvent == int32(i)
+}
+
+// call is one operation from its invoke to its return.
+type call struct {
+	at, ret int32 // events; ret is -1 if it did not return
+	gaveUp  int32 // the event at which the caller gave up an acquire, -1 if it did not
+}
+
+// closeCall is the invoke of a close.
+type closeCall struct {
+	at      int32 // event, -1 if there was none
+	process int
+}
+
+// openCalls are the inspects and closes in progress. There are few at a time.
+type openCalls struct {
+	events  []int32
+	clients []int
+}
+
+func (o *openCalls) reset() { o.events, o.clients = o.events[:0], o.clients[:0] }
+
+func (o *openCalls) remove(k int) {
+	o.events, o.clients = slices.Delete(o.events, k, k+1), slices.Delete(o.clients, k, k+1)
+}
+
+func (x *index) addCall(at, ret, gaveUp int32) {
+	x.calls = append(x.calls, call{at: at, ret: ret, gaveUp: gaveUp})
+}
+
+// addUnfinished adds a call that was ended by a crash or is still open at the end of the history.
+func (x *index) addUnfinished(at, gaveUp int32) {
+	if crash := x.crashAfter(at); crash >= 0 {
+		x.aborted = append(x.aborted, call{at: at, ret: crash, gaveUp: gaveUp})
+		return
+	}
+	x.addCall(at, -1, gaveUp)
+}
+
+// crashAfter returns the first crash of an event's client after that event, or -1.
+func (x *index) crashAfter(at int32) int32 {
+	if client := x.h[at].Client; client < len(x.crashed) {
+		if k, _ := slices.BinarySearch(x.crashed[client], at); k < len(x.crashed[client]) {
+			return x.crashed[client][k]
+		}
+	}
+	return -1
+}
+
+// allCalls yields every call, including those that a crash ended.
+func (x *index) allCalls(yield func(*call) bool) {
+	for _, calls := range [][]call{x.calls, x.aborted} {
+		for i := range calls {
+			if !yield(&calls[i]) {
+				return
+			}
+		}
+	}
+}
+
+// timeOrEnd returns the time of an event or, for -1, the end of the recording.
+func (x *index) timeOrEnd(event int32) int64 {
+	if event < 0 {
+		return x.end
+	}
+	return x.h[event].At
+}
+
+// waitEnd returns the time at which the caller of an acquire stopped waiting for the lock.
+func (x *index) waitEnd(k *call) int64 { return min(x.timeOrEnd(k.ret), x.timeOrEnd(k.gaveUp)) }
+
+// waitsBefore returns the time before which the caller of an acquire was definitely waiting. It
+// is never for a wait that is still open at the end of the history.
+func (x *index) waitsBefore(k *call) int64 {
+	if k.ret < 0 && k.gaveUp < 0 {
+		return never
+	}
+	return x.waitEnd(k)
+}
+
+// unmeasured returns exemptNotMeasured if the duration of a wait proves nothing. A call has no
+// request count if the server was slow although no fault was injected.
+func (x *index) unmeasured(k *call) exemption {
+	if x.cutShort(k.ret) == notExempt && !x.measured(k.ret) {
+		return exemptNotMeasured
+	}
+	return notExempt
+}
+
+// measured reports whether the store can be assumed to have responded promptly to the call that
+// returned with event ret. If the history has no request counts at all, as for an external
+// program, only Params.Disturbed can say otherwise.
+func (x *index) measured(ret int32) bool { return !x.hasRequestCounts || x.h[ret].Requests > 0 }
+
+// waits yields each blocking acquire with its invoke. In a partial history it skips the open
+// ones, which the next part checks.
+func (x *index) waits(yield func(*call, *history.Event) bool) {
+	for k := range x.allCalls {
+		if e := &x.h[k.at]; e.Op == history.OpAcquire && !e.Try && (k.ret >= 0 || !x.partial) && !yield(k, e) {
+			return
+		}
+	}
+}
+
+// cutShort returns the exemption for an operation that was ended by the given event: a crash, or
+// -1 for the end of the history.
+func (x *index) cutShort(event int32) exemption {
+	switch {
+	case event < 0:
+		return exemptRunEnded
+	case x.h[event].Op == history.OpCrash:
+		return exemptClientLeft
+	}
+	return notExempt
+}
+
+// giveUp records that the caller abandoned an acquire. It has no effect if the acquire has
+// already returned.
+func (x *index) giveUp(i int, e *history.Event, p *process) {
+	lock := x.lockID(e.Lock)
+	at := p.findOpen(lock)
+	if at >= 0 && p.open[at].gaveUp < 0 {
+		p.open[at].gaveUp = int32(i)
+	}
+}
+
+// giveUpEvent returns the give-up or close event that abandoned the acquire ending with e, or -1.
+func (x *index) giveUpEvent(o *openAcquire, e *history.Event) int32 {
+	if o.gaveUp >= 0 || e.Client >= len(x.lastClose) {
+		return o.gaveUp
+	}
+	switch c := x.lastClose[e.Client]; {
+	case c.at > o.at:
+		return c.at
+	case c.at >= 0 && c.process == e.Process:
+		return o.at // invoked after the client was closed
+	}
+	return -1
+}
+
+// inspectOrClose handles an event of an inspect or a close.
+func (x *index) inspectOrClose(i int, e *history.Event) error {
+	k := slices.IndexFunc(x.open.events, func(at int32) bool {
+		o := &x.h[at]
+		return o.Op == e.Op && o.Process == e.Process && o.Lock == e.Lock
+	})
+	if e.Phase != history.Invoke {
+		if k < 0 {
+			return malformed(i, e, "process %d has no open %v", e.Process, e.Op)
+		}
+		call := x.open.events[k]
+		x.addCall(call, int32(i), -1)
+		x.open.remove(k)
+		if e.Holder > 0 {
+			// It reports a holder, like a refused acquire.
+			l := &x.locks[x.lockID(e.Lock)]
+			l.attempts = append(l.attempts, attempt{call: x.h[call].At, ret: e.At, finished: e.At, client: int32(e.Client),
+				holder: int32(e.Holder) - 1, callEvent: call, retEvent: int32(i), failed: true, inspect: true})
+		}
+		return nil
+	}
+	if k >= 0 {
+		return malformed(i, e, "process %d already has an open %v", e.Process, e.Op)
+	}
+	x.open.events, x.open.clients = append(x.open.events, int32(i)), append(x.open.clients, e.Client)
+	if e.Lock != "" {
+		x.lockID(e.Lock) // it may never be acquired
+	}
+	if e.Op == history.OpClose {
+		for len(x.lastClose) <= e.Client {
+			x.lastClose = append(x.lastClose, closeCall{at: -1})
+		}
+		x.lastClose[e.Client] = closeCall{at: int32(i), process: e.Process}
+		x.closeUnnotified(e)
+	}
+	return nil
+}
+
+// closeUnnotified marks the client's expired leases whose loss has not been reported. No
+// notification is required after a close.
+func (x *index) closeUnnotified(e *history.Event) {
+	if e.Client >= len(x.unnotified) {
+		return
+	}
+	for _, at := range x.unnotified[e.Client] {
+		if g := &x.grants[at]; g.closed == unset {
+			g.closed = e.At
+		}
+	}
+	x.unnotified[e.Client] = x.unnotified[e.Client][:0]
+}
+
+// grantsBefore returns the number of grants of a lock that returned before the given time.
+func (x *index) grantsBefore(l *lockIndex, at int64) int {
+	known, _ := slices.BinarySearchFunc(l.grants, at, func(g int32, at int64) int { return cmp.Compare(x.grants[g].ok, at) })
+	return known
+}
+
+// grantsIn returns the range of a lock's grants that returned in (from, to).
+func (x *index) grantsIn(lock string, from, to int64) (lo, hi int) {
+	grants := x.locks[x.byName[lock]].grants
+	lo = sort.Search(len(grants), func(i int) bool { return x.grants[grants[i]].ok > from })
+	hi = sort.Search(len(grants), func(i int) bool { return x.grants[grants[i]].ok >= to })
+	return lo, max(lo, hi)
+}
+
+// writersAfter returns a function from a time to the earliest return of an exclusive grant
+// requested after it. By then, every earlier holder has lost the lock.
+func (x *index) writersAfter(l *lockIndex) func(int64) int64 {
+	var writers []*grant
+	for _, at := range l.grants {
+		if g := &x.grants[at]; g.mode == history.Exclusive {
+			writers = append(writers, g)
+		}
+	}
+	slices.SortFunc(writers, func(a, b *grant) int { return int(min(1, max(-1, a.sent-b.sent))) })
+	first := make([]int64, len(writers)+1)
+	first[len(writers)] = never
+	for k := len(writers) - 1; k >= 0; k-- {
+		first[k] = min(first[k+1], writers[k].ok)
+	}
+	return func(at int64) int64 {
+		return first[sort.Search(len(writers), func(k int) bool { return writers[k].sent > at })]
+	}
+}
+
+// idMap maps process or grant numbers to positions. The numbers are usually small and dense, so
+// it uses a slice. Large ones, as in a part of a longer history, go into a map.
+type idMap struct {
+	dense  []int32 // position + 1
+	sparse map[int64]int32
+}
+
+const denseLimit = 1 << 16
+
+func (t *idMap) reset() {
+	clear(t.dense)
+	t.dense = t.dense[:0]
+	t.sparse = nil
+}
+
+func (t *idMap) get(id int64) (int32, bool) {
+	if id < int64(len(t.dense)) {
+		v := t.dense[id]
+		return v - 1, v != 0
+	}
+	v, ok := t.sparse[id]
+	return v, ok
+}
+
+func (t *idMap) put(id int64, at int32) {
+	if id < int64(len(t.dense)) {
+		t.dense[id] = at + 1
+		return
+	}
+	if id < denseLimit || id < 4*int64(len(t.dense)) {
+		for int64(len(t.dense)) <= id {
+			t.dense = append(t.dense, 0)
+		}
+		for k, v := range t.sparse {
+			if k < int64(len(t.dense)) {
+				t.dense[k] = v + 1
+				delete(t.sparse, k)
+			}
+		}
+		t.dense[id] = at + 1
+		return
+	}
+	if t.sparse == nil {
+		t.sparse = map[int64]int32{}
+	}
+	t.sparse[id] = at
 }

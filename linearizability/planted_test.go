@@ -2,8 +2,6 @@ package linearizability
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,13 +55,6 @@ func safetyPromises() []history.Promises {
 		}
 	}
 	return all
-}
-
-func oneOf(t *rapid.T, choices ...string) string { return rapid.SampledFrom(choices).Draw(t, "choice") }
-
-func events(format string, args ...any) history.Events {
-	_, h := historytest.Parse(fmt.Sprintf(format, args...))
-	return h
 }
 
 // genPlanting adds a random subset of the other promises to the given ones.
@@ -130,32 +121,6 @@ func genNoise(t *rapid.T, client, lock string, idle bool) history.Events {
 	return events("%s", strings.NewReplacer("C", client, "L", "Lock="+lock).Replace(oneOf(t, choices...)))
 }
 
-// appendAt returns h merged with more, which is delayed and gets new processes and grants and
-// greater tokens.
-func appendAt(h, more history.Events, delay int64) history.Events {
-	var top history.Event
-	for _, e := range h {
-		top.Process, top.Grant, top.Token = max(top.Process, e.Process+1), max(top.Grant, e.Grant), max(top.Token, e.Token)
-	}
-	raise := func(n *int64, by int64) {
-		if *n > 0 {
-			*n += by
-		}
-	}
-	all := slices.Concat(h, more)
-	for i := len(h); i < len(all); i++ {
-		e := &all[i]
-		e.At, e.Process = e.At+delay, e.Process+top.Process
-		raise(&e.Grant, top.Grant)
-		raise(&e.Since, delay)
-		raise(&e.Until, delay)
-		if e.Token > 0 && delay > 0 {
-			e.Token += top.Token
-		}
-	}
-	return historytest.Sort(all)
-}
-
 // with returns the history with a violation before the given slot.
 func (g planting) with(violation history.Events, slot int) history.Events {
 	var h history.Events
@@ -212,29 +177,4 @@ func TestPlantedViolationsUnderAllSafetyPromises(t *testing.T) {
 	for seed := range len(all) * slow.Size(1, 10) {
 		rapid.Custom(func(t *rapid.T) planting { return genPlanting(t, all[seed%len(all)]) }).Example(seed).verify(t)
 	}
-}
-
-// TestUnrelatedEventsKeepViolations adds to a random history calls on another lock at any time,
-// and calls on the same lock after it.
-func TestUnrelatedEventsKeepViolations(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		p, h := genRetakes(t, rapid.IntRange(2, 30).Draw(t, "events"))
-		h = withMore(t, h)
-		p.NoticeSlack, p.LivenessTTLs = time.Second, 1
-		p.Promises, _ = genPromises(t, p.Promises)
-		end, more := h[len(h)-1].At, h
-		for range 3 {
-			client := oneOf(t, "c0", "c1", "c2")
-			more = appendAt(more, genNoise(t, client, "b", false), 1+rapid.Int64Range(0, end/genTick).Draw(t, "at")*genTick)
-			// A change from outside is not unrelated: it may explain earlier answers.
-			later := slices.DeleteFunc(genNoise(t, client, "a", true), func(e history.Event) bool { return e.Op == history.OpTamper })
-			more = appendAt(more, later, more[len(more)-1].At+genTick)
-		}
-		before, after := Check(context.Background(), p, h), Check(context.Background(), p, more)
-		for i, was := range before.Properties {
-			if now := after.Properties[i]; was.Verdict == Violation && now.Verdict != Violation {
-				t.Fatalf("%s: %s\nbecame %v: %s\n%s", was.Name, was.Detail, now.Verdict, now.Detail, historytest.Encode(p, more))
-			}
-		}
-	})
 }

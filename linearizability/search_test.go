@@ -1,102 +1,394 @@
 package linearizability
 
 import (
-	"context"
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/anishathalye/porcupine"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/slow"
 )
 
-// wholeLock returns all steps of the only lock of a history.
-func wholeLock(t *testing.T, file string) (*subhistory, []step) {
-	t.Helper()
-	p, h := readTestdata(t, file)
-	var c Checker
-	if err := c.load(&p, h); err != nil {
-		t.Fatal(err)
-	}
-	c.index.projectPruned(&c.search.sub, 0, &p)
-	return &c.search.sub, c.index.steps(&c.search.sub, 0, c.search.sub.selectAll(), &p)
+const second = int64(1e9)
+
+// reader is a hold of a client whose acquire was answered, or is indeterminate, and that may end
+// at any time.
+func reader(client int32, from, by int64) hold {
+	return hold{client: client, mode: history.Shared, takeLo: from, takeHi: by, endLo: from, endHi: never, gapLo: never, gapHi: never, endedBy: never}
 }
 
-func TestSearchGivesUpAtTheSameStepEverywhere(t *testing.T) {
-	sub, steps := wholeLock(t, "testdata/good-indeterminate-each-seen.jsonl")
-	left := map[int]bool{}
-	for range 3 {
-		b := newBudget(context.Background())
-		b.steps = 50_000
-		if got := b.check(sub, steps); got != porcupine.Unknown || b.exceeded != "the search took too many steps" {
-			t.Errorf("%v, %q", got, b.exceeded)
+// TestManyReadersWithUnknownOutcomes: a store that refuses requests leaves many acquires
+// indeterminate. Trying each of them everywhere takes too many steps.
+func TestManyReadersWithUnknownOutcomes(t *testing.T) {
+	sub := &subhistory{ordered: true}
+	for c := range int32(16) {
+		from := int64(c) * second
+		sub.holds = append(sub.holds, reader(c, from, from+second/2))
+		for k := range int64(12) {
+			asked := from + (2+5*k)*second
+			sub.indeterminate = append(sub.indeterminate, reader(c, asked, never))
+			sub.observed = append(sub.observed, observation{client: c, lo: asked + second/4, hi: asked + second, attempt: int32(len(sub.observed))})
 		}
-		left[b.steps] = true
-		if got := b.check(sub, steps); got != porcupine.Unknown || b.exceeded == "" {
-			t.Errorf("with nothing left: %v, %q", got, b.exceeded)
-		}
 	}
-	if len(left) != 1 {
-		t.Errorf("the steps that were left differ: %v", left)
+	writer := reader(16, 200*second, 201*second)
+	writer.mode = history.Exclusive
+	sub.holds = append(sub.holds, writer)
+	if found, steps := sub.order(); found.kind == noConflict {
+		t.Errorf("ordering needs only %d steps here: this test shows nothing", steps)
 	}
-	b := newBudget(context.Background())
-	b.bytes = 1 << 20
-	if got := b.check(sub, steps); got != porcupine.Unknown || b.exceeded != "the search took too much memory" {
-		t.Errorf("%v, %q", got, b.exceeded)
-	}
-	if used := searchSteps - b.steps; used > 100_000 {
-		t.Errorf("%d steps in a megabyte", used)
-	}
-	if got := newBudget(context.Background()).check(sub, make([]step, callOperations+1)); got != porcupine.Unknown {
-		t.Errorf("too many operations: %v", got)
+	var l linearizer
+	if !l.orderWithIndeterminate(sub) {
+		t.Error("no order was found")
 	}
 }
 
-func TestSearchEndsWithItsContext(t *testing.T) {
-	sub, steps := wholeLock(t, "testdata/good-indeterminate-each-seen.jsonl")
-	ctx, cancel := context.WithCancel(context.Background())
-	b := newBudget(ctx)
-	m := lockModel(sub, steps)
-	inner := m.Step
-	asked := 0
-	m.Step = func(state, input, output any) (bool, any) {
-		if asked++; asked == 10_000 {
-			cancel()
-		}
-		return inner(state, input, output)
+func TestAnIndeterminateAcquireIsInsertedWhereItFits(t *testing.T) {
+	writer := func(from, to int64) hold {
+		w := reader(1, from, from)
+		w.mode, w.endLo, w.endHi = history.Exclusive, to, to
+		return w
 	}
-	porcupine.CheckOperationsTimeout(b.limited(m, len(steps)), operations(steps), 0)
-	if b.exceeded != "the checker was stopped" || asked > 12_000 {
-		t.Errorf("%q after %d steps", b.exceeded, asked)
+	late := writer(5*second, 6*second)
+	late.takeHi = 8 * second
+	late.endHi = 9 * second
+	for _, c := range []struct {
+		name  string
+		holds []hold
+		lo    int64
+		hi    int64
+		want  bool
+	}{
+		{"while nobody holds the lock", nil, 2 * second, 3 * second, true},
+		{"before a writer", []hold{writer(5*second, 9*second)}, 2 * second, 6 * second, true},
+		{"after a writer", []hold{writer(2*second, 4*second)}, 3 * second, 5 * second, true},
+		{"beside a writer", []hold{writer(2*second, 9*second)}, 3 * second, 5 * second, false},
+		{"before a writer that may come later", []hold{late}, 7 * second, 7 * second, true},
+		{"after a writer that came after an earlier hold", []hold{reader(0, second, second), writer(5*second, 6*second)}, 8 * second, 9 * second, true},
+		{"before it was asked for", nil, 0, second / 2, false},
+	} {
+		sub := &subhistory{ordered: true, holds: c.holds, indeterminate: []hold{reader(0, second, never)},
+			observed: []observation{{client: 0, lo: c.lo, hi: c.hi}}}
+		var l linearizer
+		if got := l.orderWithIndeterminate(sub); got != c.want {
+			t.Errorf("%s: order found: %v, want %v", c.name, got, c.want)
+		}
+		if found, _ := sub.order(); (found.kind == noConflict) != c.want {
+			t.Errorf("%s: the whole search disagrees: %+v", c.name, found)
+		}
 	}
 }
 
-// TestSearchThatGivesUpAccusesNobody cuts the search short at every length.
-func TestSearchThatGivesUpAccusesNobody(t *testing.T) {
-	for name, file := range testdataNamed(t, "*") {
-		if !strings.HasPrefix(name, "good-") && !strings.HasPrefix(name, "bad-lock-linearizability") {
+// The same as a history: who reads the lock is named long after its lease, each time after an
+// acquire without an answer.
+func TestManyReadersWithUnknownOutcomesAreJudged(t *testing.T) {
+	const clients, observer = 16, 16
+	var h history.Events
+	add := func(at int64, client, process int, phase history.Phase, holder int) {
+		h = append(h, history.Event{At: at, Client: client, Process: process, Lock: "a", Op: history.OpAcquire, Phase: phase, Mode: history.Shared, Holder: holder, Held: holder > 0})
+	}
+	for c := range clients {
+		from := int64(c) * second
+		add(from, c, 100*c, history.Invoke, 0)
+		add(from+second/2, c, 100*c, history.OK, 0)
+		h[len(h)-1].Grant = int64(c + 1)
+		for i, phase := range []history.Phase{history.Invoke, history.OK} {
+			add(from+second*int64(6+i)/10, c, 100*c, phase, 0)
+			h[len(h)-1].Op, h[len(h)-1].Grant = history.OpRelease, int64(c+1)
+		}
+		for k := range 12 {
+			asked, process := from+int64(2+5*k)*second, 100*c+k+1
+			add(asked, c, process, history.Invoke, 0)
+			add(asked+second/8, c, process, history.Info, 0)
+			add(asked+second/4, observer+c, 100*(observer+c), history.Invoke, 0)
+			add(asked+second, observer+c, 100*(observer+c), history.Fail, c+1)
+		}
+	}
+	add(290*second, 2*clients, 10_000, history.Invoke, 0)
+	add(291*second, 2*clients, 10_000, history.OK, 0)
+	h[len(h)-2].Mode, h[len(h)-1].Mode, h[len(h)-1].Grant = history.Exclusive, history.Exclusive, clients+1
+	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
+	p := history.Params{TTL: time.Second, End: 300 * time.Second, Promises: history.LeasePromises(time.Second, 0)}
+	v := new(Checker).Check(t.Context(), p, h)
+	if got, _ := v.Property(LockLinearizability); got.Verdict == Unknown || got.Verdict == Violation {
+		t.Errorf("%s: %s", got.Verdict, got.Detail)
+	}
+}
+
+// TestInsertionOutOfStepsProvesNothing has far more answers than its acquires can explain.
+func TestInsertionOutOfStepsProvesNothing(t *testing.T) {
+	const answers = 1 << 16
+	sub := &subhistory{}
+	for client := range int32(answers) {
+		sub.observed = append(sub.observed, observation{client: client, lo: 1, hi: 2})
+		if client < 2*insertSteps/answers {
+			sub.indeterminate = append(sub.indeterminate, reader(client, 0, never))
+		}
+	}
+	if new(linearizer).orderWithIndeterminate(sub) {
+		t.Error("an order was found")
+	}
+}
+
+// densePart returns a part with up to four holds, and the given number of answers that name a holder.
+func densePart(r *rand.Rand, observed int) *subhistory {
+	sub := &subhistory{tokens: r.IntN(2) == 0}
+	sub.ordered = sub.tokens && r.IntN(3) > 0
+	newHold := func(at int64) hold {
+		h := reader(r.Int32N(2), at, at+r.Int64N(5))
+		h.mode, h.grant = history.Mode(r.IntN(2)), -1
+		return h
+	}
+	token, holds := uint64(0), r.Int64N(5)
+	for i := range holds {
+		h := newHold(2*i + r.Int64N(2))
+		h.grant, h.endLo = int32(i), h.takeLo+r.Int64N(4)
+		if token += 1 + r.Uint64N(3); sub.ordered || r.IntN(2) == 0 {
+			h.token = token
+		}
+		switch r.IntN(3) {
+		case 0:
+			h.endHi = h.endLo + r.Int64N(3)
+			h.endedBy = h.endHi
+		case 1:
+			h.gapLo = h.endLo + r.Int64N(2)
+			h.gapHi = h.gapLo + 3
+		}
+		sub.holds = append(sub.holds, h)
+	}
+	if !sub.ordered {
+		slices.SortStableFunc(sub.holds, func(a, b hold) int { return cmp.Compare(a.takeHi, b.takeHi) })
+	}
+	for range observed {
+		lo := r.Int64N(2*holds + 4)
+		sub.observed = append(sub.observed, observation{lo: lo, hi: lo + r.Int64N(3), client: r.Int32N(2)})
+		if r.IntN(3) > 0 {
+			sub.indeterminate = append(sub.indeterminate, newHold(r.Int64N(lo+1)))
+		}
+	}
+	return sub
+}
+
+// exhaustive is a state of the search for an order that tries every hold next, with every end
+// that explains another answer.
+type exhaustive struct {
+	placed, explained int      // sets of bits
+	free              [2]int64 // by mode
+	tokens            tokenState
+}
+
+func hasOrder(sub *subhistory) bool {
+	return exhaustive{tokens: sub.before}.complete(sub, slices.Concat(sub.holds, sub.indeterminate))
+}
+
+func (s exhaustive) complete(sub *subhistory, all []hold) bool {
+	if needed := 1<<len(sub.holds) - 1; s.placed&needed == needed && s.explained == 1<<len(sub.observed)-1 {
+		return true
+	}
+	for i, h := range sub.holds {
+		if s.placed&(1<<i) == 0 && s.free[h.mode] > h.takeHi {
+			return false
+		}
+	}
+	for i, h := range all {
+		take := max(h.takeLo, s.free[h.mode])
+		after, rises := s.tokens.next(h.token, h.mode, false)
+		if s.placed&(1<<i) != 0 || take > h.takeHi || sub.tokens && !rises {
 			continue
 		}
-		if p, _ := readTestdata(t, file); p.Promises.Holders > 1 {
-			continue // no single lock gives the answers of a semaphore
-		}
-		sub, steps := wholeLock(t, file)
-		want := porcupine.Ok
-		if strings.HasPrefix(name, "bad-") {
-			want = porcupine.Illegal
-		}
-		unknown := 0
-		for limit := range 60 {
-			b := newBudget(context.Background())
-			b.steps = limit
-			switch got := b.check(sub, steps); got {
-			case porcupine.Unknown:
-				unknown++
-			case want:
-			default:
-				t.Errorf("%s: %v after %d steps, want %v", name, got, limit, want)
+		tried := -1
+		for end := max(take, h.endLo); end <= min(h.endHi, 16); end++ {
+			next := exhaustive{s.placed | 1<<i, s.explained, [2]int64{max(s.free[history.Exclusive], end), end}, after}
+			if h.mode == history.Shared {
+				next.free[history.Shared] = take
+			}
+			for k, n := range sub.observed {
+				if n.client == h.client && take <= n.hi && end >= n.lo {
+					next.explained |= 1 << k
+				}
+			}
+			if next.explained == tried || end > h.gapLo && end < h.gapHi {
+				continue
+			}
+			if tried = next.explained; next.complete(sub, all) {
+				return true
 			}
 		}
-		if unknown == 0 {
-			t.Errorf("%s: it never gave up", name)
+	}
+	return false
+}
+
+func TestOrderAgainstExhaustiveSearch(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	var l linearizer
+	for i := range slow.Size(8_000, 100_000) {
+		sub := densePart(r, i%5)
+		want := hasOrder(sub)
+		found, _ := sub.order()
+		if (found.kind == noConflict) != want {
+			t.Fatalf("order: %+v, but has an order: %v\n%+v", found, want, sub)
 		}
+		if got := !slices.ContainsFunc(sub.split(), func(p *subhistory) bool { return !hasOrder(p) }); got != want {
+			t.Fatalf("the pieces have orders: %v, the whole: %v\n%+v", got, want, sub)
+		}
+		if l.orderWithIndeterminate(sub) && !want {
+			t.Fatalf("the greedy search found an order that does not exist\n%+v", sub)
+		}
+		if sub.ordered && len(sub.observed) == 0 && sub.schedule() != found {
+			t.Fatalf("with nothing to choose, schedule finds %+v and order %+v\n%+v", sub.schedule(), found, sub)
+		}
+		sub.pruneExplained()
+		if sub.pruneIndeterminate(); hasOrder(sub) != want {
+			t.Fatalf("pruning changed the result from %v\n%+v", want, sub)
+		}
+	}
+}
+
+// loaded returns a checker with the only lock of a script prepared for a search.
+func loaded(t *testing.T, text string) (*Checker, *history.Params) {
+	t.Helper()
+	p, h := historytest.Parse(text)
+	c := &Checker{}
+	if err := c.load(&p, h); err != nil {
+		t.Fatalf("%s: %v", text, err)
+	}
+	c.index.projectPruned(&c.search.sub, 0, &p)
+	return c, &p
+}
+
+// stages describe the intermediate results of the search for an order. A later stage hides most
+// bugs of an earlier one on a short history, but reaches its limits on a long one.
+var stages = map[string]func(c *Checker, sub *subhistory, p *history.Params) []string{
+	// When each hold can end, and by when an answer shows that it has.
+	"ends": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
+		for _, h := range sub.holds {
+			all = append(all, fmt.Sprintf("%d-%d gap %d-%d over %d ties %v", h.endLo, h.endHi, h.gapLo, h.gapHi, h.endedBy, sub.ties[h.grant]))
+		}
+		return all
+	},
+	// The number of holds, indeterminate acquires and answers of each piece.
+	"pieces": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
+		for _, p := range sub.split() {
+			all = append(all, fmt.Sprintf("%d/%d/%d", len(p.holds), len(p.indeterminate), len(p.observed)))
+		}
+		return all
+	},
+	// The operations for porcupine, other than acquires that were granted.
+	"steps": func(c *Checker, sub *subhistory, p *history.Params) (all []string) {
+		for _, op := range operations(c.index.steps(sub, 0, sub.selectAll(), p)) {
+			if s := op.Input.(*step); s.kind != stepTake && op.ClientId == int(s.client) {
+				all = append(all, fmt.Sprintf("%v %d-%d", s, op.Call, op.Return))
+			}
+		}
+		return all
+	},
+	// When the greedy search lets each hold begin and end.
+	"greedy": func(c *Checker, sub *subhistory, p *history.Params) (all []string) {
+		c.index.project(sub, 0, p)
+		if found := c.search.greedyOrder(sub); found.kind != noConflict {
+			return []string{conflictText(found)}
+		}
+		for _, h := range sub.holds {
+			all = append(all, fmt.Sprintf("%d-%d", h.take, h.end))
+		}
+		return all
+	},
+	// The position of the indeterminate acquire that explains the first answer.
+	"insert": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
+		sub.schedule()
+		sub.insertFor(&sub.observed[0])
+		for _, h := range sub.holds {
+			all = append(all, fmt.Sprint("c", h.client))
+		}
+		return all
+	},
+	"order": func(_ *Checker, sub *subhistory, _ *history.Params) []string {
+		found, _ := sub.order()
+		return []string{conflictText(found)}
+	},
+	// The holds, indeterminate acquires and answers that are searched with the second hold.
+	"around": func(_ *Checker, sub *subhistory, _ *history.Params) []string {
+		found, _ := sub.order()
+		if found.kind == noConflict {
+			found.blocker = -1
+		}
+		return []string{fmt.Sprint(sub.selectAround(1, 2, found))}
+	},
+}
+
+func conflictText(c conflict) string {
+	return fmt.Sprintf("%s hold %d blocker %d answer %d", []string{"none", "taken", "token", "ended", "named"}[c.kind], c.at, c.blocker, c.observation)
+}
+
+func TestSearchStages(t *testing.T) {
+	for _, c := range readCases(t, "stages") {
+		checker, p := loaded(t, c.script)
+		stage, want, _ := strings.Cut(c.want, ": ")
+		got := strings.Join(stages[stage](checker, &checker.search.sub, p), ", ")
+		if got = strings.ReplaceAll(got, fmt.Sprint(never), "never"); got != want {
+			t.Errorf("%s: %s\n got %s\nwant %s", c.where, c.script, got, want)
+		}
+	}
+}
+
+// TestSketchDominance checks that a sketch that is worse in any one respect is dropped, whichever
+// of the two comes first, and that sketches of different holds are both kept.
+func TestSketchDominance(t *testing.T) {
+	best := prefix{explained: []int32{1, 1}, used: []int32{0}}
+	for i, c := range []struct {
+		change func(*prefix)
+		kept   int
+	}{
+		{func(*prefix) {}, 1},
+		{func(s *prefix) { s.last++ }, 1},
+		{func(s *prefix) { s.last, s.used = 1, nil }, 1}, // too late for the acquire that it saved
+		{func(s *prefix) { s.freeOfAll++ }, 1},
+		{func(s *prefix) { s.freeOfWriters++ }, 1},
+		{func(s *prefix) { s.tokens.any++ }, 1},
+		{func(s *prefix) { s.tokens.exclusive++ }, 1},
+		{func(s *prefix) { s.explained = []int32{1, 0} }, 1},
+		{func(s *prefix) { s.used = []int32{0, 1} }, 1},
+		{func(s *prefix) { s.first++ }, 2},
+		{func(s *prefix) { s.ahead = []int32{2} }, 2},
+	} {
+		other := best
+		c.change(&other)
+		for _, pair := range [][2]prefix{{best, other}, {other, best}} {
+			o := orderSearch{part: &subhistory{indeterminate: make([]hold, 2)}, next: []prefix{{first: 9}}}
+			o.keep(&o.next, pair[0])
+			o.keep(&o.next, pair[1])
+			if kept := o.next[1:]; len(kept) != c.kept || c.kept == 1 && fmt.Sprint(kept[0]) != fmt.Sprint(best) {
+				t.Errorf("case %d: kept %+v", i, kept)
+			}
+		}
+	}
+	o := orderSearch{next: make([]prefix, maxFrontier)}
+	if o.keep(&o.next, prefix{first: 1}); len(o.next) != maxFrontier || o.steps != maxFrontier {
+		t.Errorf("%d sketches after %d steps", len(o.next), o.steps)
+	}
+}
+
+func TestNextToken(t *testing.T) {
+	before := tokenState{any: 5, exclusive: 3}
+	for _, c := range []struct {
+		token uint64
+		mode  history.Mode
+		again bool
+		want  tokenState // zero if the token cannot come next
+	}{
+		{6, history.Exclusive, false, tokenState{6, 6}}, {5, history.Exclusive, false, tokenState{}}, {0, history.Exclusive, false, tokenState{6, 6}},
+		{6, history.Shared, false, tokenState{6, 3}}, {5, history.Shared, false, before}, {4, history.Shared, false, tokenState{}}, {0, history.Shared, false, before},
+		{5, history.Exclusive, true, before}, {4, history.Exclusive, true, tokenState{}},
+	} {
+		if got, ok := before.next(c.token, c.mode, c.again); ok != (c.want != tokenState{}) || ok && got != c.want {
+			t.Errorf("%+v: got %v, %v", c, got, ok)
+		}
+	}
+	if got := before.after([]hold{{token: 6}, {token: 7, mode: history.Shared}}); got != (tokenState{7, 6}) {
+		t.Errorf("after a writer and a reader: %v", got)
 	}
 }

@@ -1,9 +1,9 @@
 package linearizability
 
 import (
-	"context"
-	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/lockproof/lockproof/history"
 )
@@ -111,38 +111,6 @@ const (
 	RequestBudget           = "request-budget"
 )
 
-// properties lists the checkers in the order of Verdict.Properties.
-var properties = [...]struct {
-	name  string
-	class Class
-	check func(*Checker, context.Context, *history.Params) Property
-}{
-	{MutualExclusion, Safety, (*Checker).mutualExclusion},
-	{LockLinearizability, Safety, (*Checker).lockLinearizability},
-	{ProtectedEffectFenced, Safety, (*Checker).fencedEffect},
-	{ProtectedEffectUnfenced, Safety, (*Checker).unfencedEffect},
-	{TokenOrder, Safety, (*Checker).tokenOrder},
-	{DataKept, Safety, (*Checker).dataKept},
-	{LossNotice, Notice, (*Checker).lossNotice},
-	{LeaseKept, Notice, (*Checker).leaseKept},
-	{EndIsFinal, Notice, (*Checker).endIsFinal},
-	{ValidAnswers, Notice, (*Checker).validAnswers},
-	{HolderAnswers, Notice, (*Checker).holderAnswers},
-	{RenewalOff, Notice, (*Checker).renewalOff},
-	{Progress, Liveness, (*Checker).progress},
-	{CallReturns, Liveness, (*Checker).callReturns},
-	{AcquirePersists, Liveness, (*Checker).acquirePersists},
-	{NoSpuriousRefusal, Liveness, (*Checker).noSpuriousRefusal},
-	{HandOff, Liveness, (*Checker).handOff},
-	{NoTaskLeak, Liveness, (*Checker).noTaskLeak},
-	{Starvation, Liveness, (*Checker).starvation},
-	{Fairness, Liveness, (*Checker).fairness},
-	{RenewalInterval, Liveness, (*Checker).renewalInterval},
-	{RequestBudget, Cost, (*Checker).requestBudget},
-}
-
-const numProperties = len(properties)
-
 // Property is the result for one property.
 type Property struct {
 	Name    string `json:"name"`
@@ -188,94 +156,68 @@ func (v *Verdict) Property(name string) (Property, bool) {
 	return Property{}, false
 }
 
-// Checker checks histories one after another and reuses its buffers. It is not safe for
-// concurrent use. The zero value is ready to use.
-type Checker struct {
-	index  index
-	search linearizer
-	spans  []span
-	ends   []int64
-	busy   intervalSet
-	order  []int32
-}
-
-// Check checks every property of h against the promises in p. Properties that are undecided when
-// ctx is done are Unknown.
-func Check(ctx context.Context, p history.Params, h history.Events) Verdict {
-	var c Checker
-	return c.Check(ctx, p, h)
-}
-
-// Check is like the function [Check], but reuses c's buffers.
-func (c *Checker) Check(ctx context.Context, p history.Params, h history.Events) Verdict {
-	v := Verdict{StoreContractBroken: p.StoreContractBroken, Properties: make([]Property, 0, numProperties)}
-	if err := c.load(&p, h); err != nil {
-		v.Malformed = err.Error()
-		for _, property := range properties {
-			v.add(Property{Name: property.name, Class: property.class, Detail: "malformed history: " + err.Error()}, &p.Promises)
-		}
-		return v
-	}
-	c.checkAll(ctx, &p, &v)
-	v.conclude()
-	return v
-}
-
-// checkAll checks the loaded history and adds the results to v.
-func (c *Checker) checkAll(ctx context.Context, p *history.Params, v *Verdict) {
-	for _, of := range properties {
-		property := Property{Detail: "not judged: the checker was stopped"}
-		switch {
-		case p.Promises.Holders > 1 && assumesOneHolder(of.name):
-			why := "not promised"
-			if explicitlyPromised(&p.Promises, of.name) {
-				why = "cannot be checked"
-			}
-			property = Property{Verdict: NotApplicable, Detail: fmt.Sprintf("%s: %d clients can hold the lock at once", why, p.Promises.Holders)}
-		case ctx.Err() == nil:
-			c.index.tally = tally{}
-			property = of.check(c, ctx, p)
-			property.Evidence = c.index.tally.evidence()
-		}
-		property.Name, property.Class = of.name, of.class
-		v.add(property, &p.Promises)
-	}
-}
-
-// assumesOneHolder reports whether a property assumes a single holder, and so does not apply to a
-// semaphore.
-func assumesOneHolder(property string) bool {
-	switch property {
-	case ProtectedEffectFenced, ProtectedEffectUnfenced, DataKept, HolderAnswers,
-		NoSpuriousRefusal, HandOff, Fairness, RequestBudget:
-		return true
-	}
-	return false
-}
-
-// explicitlyPromised reports whether p makes the promise that corresponds to a single-holder
-// property. It is false for those without a promise of their own.
-func explicitlyPromised(p *history.Promises, property string) bool {
-	return map[string]bool{
-		HolderAnswers: p.Exact, NoSpuriousRefusal: p.GrantsFree, HandOff: p.HandOff > 0, Fairness: p.FairAfter > 0,
-		RequestBudget: p.Requests != history.RequestBudget{},
-	}[property]
-}
-
-func (c *Checker) load(p *history.Params, h history.Events) error {
-	if err := p.Validate(); err != nil {
-		return fmt.Errorf("params: %w", err)
-	}
-	if len(h) > maxEvents {
-		return errors.New("too many events")
-	}
-	return c.index.build(p, h)
-}
-
-// maxEvents is the number of events that an index can address.
-const maxEvents = 1<<31 - 1
-
 func (v *Verdict) add(p Property, promised *history.Promises) {
 	p.Informational = p.Name == ProtectedEffectUnfenced || p.Name == MutualExclusion && promised.FencedOnly
 	v.Properties = append(v.Properties, p)
+}
+
+// conclude downgrades each OK without a checked case to NotApplicable, and sets the overall
+// verdict.
+func (v *Verdict) conclude() {
+	for i := range v.Properties {
+		switch p := &v.Properties[i]; {
+		case p.Verdict == Violation:
+			p.Checked = max(p.Checked, 1)
+		case p.Verdict == OK && p.Checked == 0:
+			p.Verdict, p.Detail = NotApplicable, "nothing happened that could have violated it"
+			if len(p.Exempted) > 0 {
+				p.Detail += ", apart from exempt cases"
+			}
+		}
+	}
+	v.Verdict, v.Vacuous = Conclude(v.Properties)
+}
+
+// Promised reports whether the lock promises the property. If it does and the verdict is
+// NotApplicable, the property was not checked.
+func (p Property) Promised() bool {
+	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
+}
+
+// Conclude returns the overall verdict for the properties of one history, or for the worst
+// results of many: the worst status among those that are not informational. If that would be OK
+// but no safety property is OK, the verdict is Unknown and vacuous gives the reason.
+func Conclude(properties []Property) (verdict Status, vacuous string) {
+	verdict, safe := OK, false
+	for i := range properties {
+		if p := &properties[i]; !p.Informational {
+			verdict = Worst(verdict, p.Verdict)
+			safe = safe || p.Class == Safety && p.Verdict == OK
+		}
+	}
+	if verdict == OK && !safe {
+		return Unknown, "no safety property had the chance to fail"
+	}
+	return verdict, ""
+}
+
+// sortedUnique sorts event indexes and removes duplicates.
+func sortedUnique(events []int) []int {
+	slices.Sort(events)
+	return slices.Compact(events)
+}
+
+func modeNote(m history.Mode) string {
+	if m == history.Shared {
+		return " (shared)"
+	}
+	return ""
+}
+
+// detailSuffix formats an event's detail as a message suffix.
+func detailSuffix(detail string) string {
+	if detail == "" {
+		return ""
+	}
+	return ": " + detail
 }

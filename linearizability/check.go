@@ -1,0 +1,145 @@
+package linearizability
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/lockproof/lockproof/history"
+)
+
+// Checker checks histories one after another and reuses its buffers. It is not safe for
+// concurrent use. The zero value is ready to use.
+type Checker struct {
+	index  index
+	search linearizer
+	spans  []span
+	ends   []int64
+	busy   intervalSet
+	order  []int32
+}
+
+// Check checks every property of h against the promises in p. Properties that are undecided when
+// ctx is done are Unknown.
+func Check(ctx context.Context, p history.Params, h history.Events) Verdict {
+	var c Checker
+	return c.Check(ctx, p, h)
+}
+
+// Check is like the function [Check], but reuses c's buffers.
+func (c *Checker) Check(ctx context.Context, p history.Params, h history.Events) Verdict {
+	v := Verdict{StoreContractBroken: p.StoreContractBroken, Properties: make([]Property, 0, numProperties)}
+	if err := c.load(&p, h); err != nil {
+		v.Malformed = err.Error()
+		for _, property := range properties {
+			v.add(Property{Name: property.name, Class: property.class, Detail: "malformed history: " + err.Error()}, &p.Promises)
+		}
+		return v
+	}
+	c.checkAll(ctx, &p, &v)
+	v.conclude()
+	return v
+}
+
+// Validate returns an error if h is malformed. Only valid histories are checked, because a
+// malformed one would look like a broken lock. In a valid history:
+//
+//   - Times never decrease, and each phase is allowed for its operation.
+//   - Each ok, fail and info follows its invoke. A process has at most one open acquire per lock,
+//     and one open renew and release per grant. It does not release a lock while it has an open
+//     acquire of that lock.
+//   - Grant numbers are unique. An event that refers to a grant comes after it, and has the same
+//     client and lock.
+//   - A process belongs to one client. It invokes no acquire after an acquire or release that
+//     ended with info. After a crash it has no events, except for resource accesses that were in
+//     flight.
+func Validate(h history.Events) error {
+	var x index
+	return x.build(&history.Params{}, h)
+}
+
+// properties lists the checkers in the order of Verdict.Properties.
+var properties = [...]struct {
+	name  string
+	class Class
+	check func(*Checker, context.Context, *history.Params) Property
+}{
+	{MutualExclusion, Safety, (*Checker).mutualExclusion},
+	{LockLinearizability, Safety, (*Checker).lockLinearizability},
+	{ProtectedEffectFenced, Safety, (*Checker).fencedEffect},
+	{ProtectedEffectUnfenced, Safety, (*Checker).unfencedEffect},
+	{TokenOrder, Safety, (*Checker).tokenOrder},
+	{DataKept, Safety, (*Checker).dataKept},
+	{LossNotice, Notice, (*Checker).lossNotice},
+	{LeaseKept, Notice, (*Checker).leaseKept},
+	{EndIsFinal, Notice, (*Checker).endIsFinal},
+	{ValidAnswers, Notice, (*Checker).validAnswers},
+	{HolderAnswers, Notice, (*Checker).holderAnswers},
+	{RenewalOff, Notice, (*Checker).renewalOff},
+	{Progress, Liveness, (*Checker).progress},
+	{CallReturns, Liveness, (*Checker).callReturns},
+	{AcquirePersists, Liveness, (*Checker).acquirePersists},
+	{NoSpuriousRefusal, Liveness, (*Checker).noSpuriousRefusal},
+	{HandOff, Liveness, (*Checker).handOff},
+	{NoTaskLeak, Liveness, (*Checker).noTaskLeak},
+	{Starvation, Liveness, (*Checker).starvation},
+	{Fairness, Liveness, (*Checker).fairness},
+	{RenewalInterval, Liveness, (*Checker).renewalInterval},
+	{RequestBudget, Cost, (*Checker).requestBudget},
+}
+
+const numProperties = len(properties)
+
+func (c *Checker) load(p *history.Params, h history.Events) error {
+	if err := p.Validate(); err != nil {
+		return fmt.Errorf("params: %w", err)
+	}
+	if len(h) > maxEvents {
+		return errors.New("too many events")
+	}
+	return c.index.build(p, h)
+}
+
+// maxEvents is the number of events that an index can address.
+const maxEvents = 1<<31 - 1
+
+// checkAll checks the loaded history and adds the results to v.
+func (c *Checker) checkAll(ctx context.Context, p *history.Params, v *Verdict) {
+	for _, of := range properties {
+		property := Property{Detail: "not judged: the checker was stopped"}
+		switch {
+		case p.Promises.Holders > 1 && assumesOneHolder(of.name):
+			why := "not promised"
+			if explicitlyPromised(&p.Promises, of.name) {
+				why = "cannot be checked"
+			}
+			property = Property{Verdict: NotApplicable, Detail: fmt.Sprintf("%s: %d clients can hold the lock at once", why, p.Promises.Holders)}
+		case ctx.Err() == nil:
+			c.index.tally = tally{}
+			property = of.check(c, ctx, p)
+			property.Evidence = c.index.tally.evidence()
+		}
+		property.Name, property.Class = of.name, of.class
+		v.add(property, &p.Promises)
+	}
+}
+
+// assumesOneHolder reports whether a property assumes a single holder, and so does not apply to a
+// semaphore.
+func assumesOneHolder(property string) bool {
+	switch property {
+	case ProtectedEffectFenced, ProtectedEffectUnfenced, DataKept, HolderAnswers,
+		NoSpuriousRefusal, HandOff, Fairness, RequestBudget:
+		return true
+	}
+	return false
+}
+
+// explicitlyPromised reports whether p makes the promise that corresponds to a single-holder
+// property. It is false for those without a promise of their own.
+func explicitlyPromised(p *history.Promises, property string) bool {
+	return map[string]bool{
+		HolderAnswers: p.Exact, NoSpuriousRefusal: p.GrantsFree, HandOff: p.HandOff > 0, Fairness: p.FairAfter > 0,
+		RequestBudget: p.Requests != history.RequestBudget{},
+	}[property]
+}

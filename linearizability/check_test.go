@@ -1,0 +1,343 @@
+package linearizability
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
+)
+
+func TestKnownGoodHistoriesPass(t *testing.T) {
+	for name, file := range testdataNamed(t, "good") {
+		p, h := readTestdata(t, file)
+		var c Checker
+		v := c.Check(context.Background(), p, h)
+		if c.search.porcupineCalls > 0 {
+			t.Errorf("%s: porcupine had to be asked for an order", name)
+		}
+		for _, property := range v.Properties {
+			// Whoever writes a good history is not asked to end it in a liveness phase.
+			bad := property.Verdict == Violation && !property.Informational ||
+				property.Verdict == Unknown && property.Name != Progress
+			if bad {
+				t.Errorf("%s: %s is %v: %s", name, property.Name, property.Verdict, property.Detail)
+			}
+		}
+		if strings.HasPrefix(name, "good-progress") && (v.Verdict != OK && v.Vacuous == "") {
+			t.Errorf("%s: verdict %v", name, v.Verdict)
+		}
+	}
+}
+
+// badHistories says what is found in each known-bad history: the properties that
+// are violated, all others being not, and what the first one says.
+var badHistories = map[string]struct {
+	violated []string
+	says     string
+}{
+	"bad-mutual-exclusion-by-one-nanosecond": {[]string{MutualExclusion},
+		"c0 held a 1s-5s (grant 1); c1 acquired it at 5s (grant 2): overlap 1ns"},
+	"bad-mutual-exclusion-three-holders-of-two": {[]string{MutualExclusion},
+		"3 clients held a for 1s, limit 2: c0 from 1s (grant 1), c1 from 2s (grant 2), c2 from 5s (grant 3)"},
+	"bad-progress-a-place-is-lost": {[]string{Progress},
+		"a was held by fewer than 2 and requested for 8."},
+	"bad-mutual-exclusion-holder-outlives-lease": {[]string{MutualExclusion},
+		"c0 held a 100ms-20s (grant 1); c1 acquired it at 10.5s (grant 2): overlap 1.5s"},
+	"bad-mutual-exclusion-reader-and-writer": {[]string{MutualExclusion},
+		"c0 held a (shared) 1s-6s (grant 1); c1 acquired it at 4s (grant 2): overlap 1s"},
+	"bad-lock-linearizability-lost-release": {[]string{LockLinearizability},
+		"c1 was told between 2s and 2.1s that c0 holds a, but c0 cannot have held it then: it released grant 1 at 1s"},
+	"bad-lock-linearizability-held-by-nobody": {[]string{LockLinearizability},
+		"c0 was told between 1s and 1.1s that c2 holds a"},
+	"bad-lock-linearizability-lease-cut-short": {[]string{LockLinearizability},
+		"c1 acquired a at 5s (grant 2), but c0 still held it (grant 1): last renewed at 3s, it could not expire before 13s"},
+	"bad-lock-linearizability-foreign-release": {[]string{LockLinearizability},
+		"c0 still held it (grant 1): it was not released until 11s"},
+	"bad-lock-linearizability-renewed-after-takeover": {[]string{LockLinearizability},
+		"c0 still held it (grant 1): last renewed at 11s"},
+	"bad-lock-linearizability-named-one-that-never-was": {[]string{LockLinearizability},
+		"c1 was told between 2s and 2.1s that c0 holds a"},
+	"bad-lock-linearizability-named-after-failed-release": {[]string{LockLinearizability},
+		"c1 was told between 2s and 2.1s that c0 holds a, but c0 cannot have held it then: it released grant 1 at 1s"},
+	"bad-lock-linearizability-renewed-and-taken": {[]string{LockLinearizability},
+		"c0 still held it (grant 1): last renewed at 8s, it could not expire before 18s"},
+	"bad-lock-linearizability-renewed-after-it-was-taken": {[]string{LockLinearizability},
+		"c1 acquired a at 2.5s (grant 2), but c0 still held it (grant 1)"},
+	"bad-lock-linearizability-lost-before-its-end": {[]string{LockLinearizability, LeaseKept},
+		"a renewal reported it lost at 2.1s, before it can have ended"},
+	"bad-lock-linearizability-named-before-it-asked": {[]string{LockLinearizability},
+		"c1 was told between 2s and 2.1s that c0 holds a, but c0 cannot have held it then"},
+	"bad-lock-linearizability-indeterminate-acquire-seen-twice": {[]string{LockLinearizability},
+		"c1 was told between 5s and 5.1s that c0 holds a, but c0 cannot have held it then"},
+	"bad-token-order-shared-by-concurrent-grants": {[]string{LockLinearizability, TokenOrder},
+		"c1 acquired a at 1.2s (grant 2) with token 7"},
+	"bad-token-order-writer-within-a-downgrade": {[]string{TokenOrder},
+		"c0 downgraded a from token 7 to 9 at 900ms (grant 3), but c1 held it in between, with token 8"},
+	"bad-token-order-falls": {[]string{LockLinearizability, TokenOrder},
+		"c1 acquired a at 2.1s (grant 2) with token 6, although token 7 had already been issued"},
+	"bad-token-order-duplicate": {[]string{LockLinearizability, TokenOrder},
+		"c1 acquired a at 2.1s (grant 2) with token 7, although token 7 had already been issued"},
+	"bad-token-order-reader-shares-with-writer": {[]string{LockLinearizability, TokenOrder},
+		"c1 acquired a (shared) at 2.1s (grant 2) with token 7"},
+	"bad-protected-effect-fenced-guard-on-writes-alone": {[]string{ProtectedEffectFenced},
+		"1 lost update, 1 stale write, 0 stale reads"},
+	"bad-protected-effect-fenced-stale-read": {[]string{ProtectedEffectFenced},
+		"c0's read with grant 1 of a was accepted at 11.5s, after c1's access with grant 2 at 11s"},
+	"bad-loss-notice-late": {[]string{LossNotice},
+		"c0 held a (grant 1) and was told of its loss at 12s, 1.5s late: its lease ended at 10s by its own clock, notice was due by 10.5s"},
+	"bad-loss-notice-closed-too-late": {[]string{LossNotice},
+		"was never told of its loss: its lease ended at 9.9s by its own clock, notice was due by 10.4s"},
+	"bad-loss-notice-never": {[]string{LossNotice},
+		"was never told of its loss: its lease ended at 10s by its own clock, notice was due by 10.5s"},
+	"bad-loss-notice-after-pause": {[]string{LossNotice},
+		"was told of its loss at 11.6s, 100ms late"},
+	"bad-progress-never-granted": {[]string{Progress},
+		"a was free and requested for 40s (20s-60s) without being granted, limit 10s"},
+	"bad-progress-refused-while-another-crashes": {[]string{Progress},
+		"a was free and requested for 10.1s (21s-31.1s) without being granted"},
+	"bad-progress-every-try-refused": {[]string{Progress},
+		"a was free and requested for 10.1s (21s-31.1s)"},
+	"bad-progress-host-stood-still-for-less": {[]string{Progress},
+		"(21s-45s) without being granted, limit 10s; the host was stalled for 8s of it"},
+	"bad-progress-always-errs": {[]string{Progress},
+		`it was never granted: 20 of 30 acquires ended with "denied"`},
+	"bad-loss-notice-late-though-host-stood-still": {[]string{LossNotice},
+		"was told of its loss at 14s, 500ms late"},
+	"bad-acquire-persists-failed": {[]string{AcquirePersists},
+		"c1 waited for a from 1s and did not give up, but its acquire ended at 3s: the store said no"},
+	"bad-acquire-persists-no-answer": {[]string{AcquirePersists}, "ended at 3s: timeout"},
+	"bad-call-returns-acquire-after-give-up": {[]string{CallReturns},
+		"c1's acquire of a at 1s, given up at 2s, returned at 20s, 13s late, limit 5s"},
+	"bad-call-returns-close": {[]string{CallReturns}, "c0's close at 2s returned at 9s, 2s late"},
+	"bad-call-returns-release-never": {[]string{CallReturns},
+		"c0's release of a at 1s had not returned when the run ended at 60s, 54s late"},
+	"bad-end-is-final-came-back": {[]string{EndIsFinal},
+		"c0's lease of a (grant 1) ended at 9.9s by its own clock, but became valid again at 10.2s"},
+	"bad-no-spurious-refusal-after-a-release": {[]string{NoSpuriousRefusal},
+		"c1 was refused a between 2s and 2.1s as held, but nobody can have held it: c0 released it at 1.1s (grant 1)"},
+	"bad-no-spurious-refusal-after-a-takeover": {[]string{NoSpuriousRefusal}, "c1 released it at 11.1s (grant 2)"},
+	"bad-no-spurious-refusal-names-who-released": {[]string{LockLinearizability, NoSpuriousRefusal},
+		"c1 was told between 2s and 2.1s that c0 holds a"},
+	"bad-no-spurious-refusal-nobody-yet": {[]string{NoSpuriousRefusal}, "but nobody had acquired it yet"},
+	"bad-lease-kept-one-nanosecond-early": {[]string{LeaseKept},
+		"was reported lost at 9.8s although nobody else had acquired the lock: extended at 0s, it was valid until at least 9.8s"},
+	"bad-lease-kept-renewal-refused": {[]string{LockLinearizability, LeaseKept}, "a renewal reported it lost at 3.1s"},
+	"bad-lease-kept-told-lost":       {[]string{LeaseKept}, "was reported lost at 5s"},
+	"bad-lock-linearizability-inspect-names-who-released": {[]string{LockLinearizability},
+		"c1 was told between 3s and 3.1s that c0 holds a"},
+	"bad-lock-linearizability-own-lease-taken-again": {[]string{MutualExclusion, LockLinearizability, LossNotice},
+		"c0 held a 100ms-7.2s (grant 1); c0 acquired it at 5.1s (grant 2)"},
+	"bad-lock-linearizability-released-what-it-had-lost": {[]string{LockLinearizability},
+		"but c0 still held it (grant 1): it was not released until 11s"},
+	"bad-lock-linearizability-renewed-though-gone": {[]string{LockLinearizability},
+		"it was released at 2.1s, but renewed at 2.5s"},
+	"bad-lock-linearizability-retake-is-for-its-own-client": {[]string{MutualExclusion, LockLinearizability, LossNotice},
+		"c0 held a 7.1s to the end of the run (grant 3); c1 acquired it at 7.4s (grant 4)"},
+	"bad-lock-linearizability-taken-before-the-shortest-lease": {[]string{LockLinearizability},
+		"last renewed at 900ms, it could not expire before 10.8s"},
+	"bad-mutual-exclusion-belief-came-back": {[]string{MutualExclusion},
+		"c1 held a 10.5s-13s (grant 2); c0 considered it valid again at 11s (grant 1): overlap 2s"},
+	"bad-mutual-exclusion-in-the-first-of-two-beliefs": {[]string{MutualExclusion},
+		"c0 held a 100ms-9.9s (grant 1); c1 acquired it at 9.8s (grant 2): overlap 100ms"},
+	"bad-mutual-exclusion-tampered-before": {[]string{MutualExclusion}, "c1 acquired it at 3.1s (grant 2): overlap 900ms"},
+	"bad-renewal-interval-never": {[]string{RenewalInterval},
+		"for 9.8s without a renewal, limit 3s: granted or renewed at 100ms, held until 9.9s"},
+	"bad-renewal-interval-once-too-late": {[]string{RenewalInterval},
+		"for 5.9s without a renewal, limit 3s: granted or renewed at 2.1s, next renewed at 8s"},
+	"bad-request-budget-acquire": {[]string{RequestBudget},
+		"c0's undisturbed acquire of a (11s-11.1s) sent 4 requests, budget 3"},
+	"bad-request-budget-release": {[]string{RequestBudget}, "c0's undisturbed release of a (12s-12.1s) sent 2 requests, budget 1"},
+	"bad-request-budget-renew":   {[]string{RequestBudget}, "c0's undisturbed renew of a (12s-12.1s) sent 2 requests, budget 1"},
+	"bad-request-budget-wait":    {[]string{RequestBudget}, "sent 16 requests, budget 15"},
+	"bad-starvation-four-times": {[]string{Starvation},
+		"c1 waited for a from 11s to 20s while 4 grants went to others, limit 3"},
+	"bad-starvation-never": {[]string{Starvation}, "from 10s to the end of the run while 5 grants went to others"},
+	"bad-valid-answers-not-valid-while-held": {[]string{ValidAnswers},
+		"c0's lease of a (grant 1) said at 2s that it is not valid, but its holder considered it valid until 8s"},
+	"bad-valid-answers-valid-when-over": {[]string{ValidAnswers},
+		"said at 10.2s that it is valid for 5s, but it ended at 9.9s (by its holder's clock)"},
+	"bad-valid-answers-longer-than-the-lease": {[]string{ValidAnswers},
+		"said at 4s that it is valid for 9s, which should be at most"},
+	"bad-holder-answers-token-of-before": {[]string{HolderAnswers},
+		"reported token 7, but c3 had acquired it with token 8 at 7.1s (grant 2)"},
+	"bad-holder-answers-no-token": {[]string{HolderAnswers}, "reported that c0 holds it, but no token"},
+	"bad-holder-answers-free-in-longer-than-a-lease": {[]string{HolderAnswers},
+		"told that the lock may be free in 300s, but no lease is longer than 10s"},
+	"bad-holder-answers-failed-though-nobody-knows": {[]string{HolderAnswers}, "although one of its writes may still be applied: store unavailable"},
+	"bad-holder-answers-limit-without-the-holder": {[]string{HolderAnswers},
+		"reached its wait limit and did not report that c0 held the lock all the time (grant 1)"},
+	"bad-holder-answers-free-while-held":          {[]string{HolderAnswers}, "reported it free, but c0 had held it since 1.1s (grant 1)"},
+	"bad-holder-answers-inspect-fails":            {[]string{HolderAnswers}, "failed although it was undisturbed: no such key"},
+	"bad-holder-answers-a-close-is-no-wait-limit": {[]string{HolderAnswers}, "reported its wait limit before reaching it"},
+	"bad-data-kept-not-released": {[]string{DataKept},
+		"c1 found 0 in the data of a at 2.2s (grant 2), but it was 5 since c0 had the lock (grant 1)"},
+	"bad-data-kept-confirmed-and-gone": {[]string{DataKept}, "c1 found 0 in the data of a at 15.2s (grant 2), but it was 5 since c0"},
+	"bad-renewal-off-renewed":          {[]string{RenewalOff}, "c0 acquired a without renewal (grant 1), but the lock renewed it at 3s"},
+	"bad-no-task-leak-late": {[]string{NoTaskLeak},
+		"c0 was closed and its last call had returned at 1.1s, but its lock had tasks running until 2.2s, limit 1s"},
+	"bad-no-task-leak-never": {[]string{NoTaskLeak}, "had tasks running until 60s, limit 1s"},
+	"bad-hand-off-after-a-release": {[]string{HandOff},
+		"c1 waited for a from 5.1s to 8.2s although nobody held it, limit 3s"},
+	"bad-hand-off-an-abandoned-acquire-keeps-it": {[]string{HandOff},
+		"c1 waited for a from 9.02s to 16.2s although nobody held it"},
+	"bad-fairness-passed-by-a-latecomer": {[]string{Fairness},
+		"c1 waited for a from 2s to 13.2s, but c2, which asked for it at 12s, was granted it at 12.7s (grant 2)"},
+	"bad-fairness-reader-joins-while-a-writer-waits": {[]string{Fairness},
+		"c1 waited for a from 2s to 14.2s, but c2, which asked for it at 12s, was granted it at 12.1s (grant 2)"},
+	"bad-valid-answers-valid-when-released": {[]string{ValidAnswers}, "but it ended at 1.1s (released)"},
+}
+
+func TestKnownBadHistoriesFailInTheirPropertyAlone(t *testing.T) {
+	files := testdataNamed(t, "bad")
+	for name := range badHistories {
+		if files[name] == "" {
+			t.Errorf("%s: no such file", name)
+		}
+	}
+	for name, file := range files {
+		want, known := badHistories[name]
+		if !known {
+			t.Errorf("%s: nobody says what is wrong with it", name)
+			continue
+		}
+		p, h := readTestdata(t, file)
+		v := Check(context.Background(), p, h)
+		if v.Verdict != Violation || v.Malformed != "" {
+			t.Errorf("%s: verdict %v %s", name, v.Verdict, v.Malformed)
+		}
+		if got := violations(v); !slices.Equal(got, want.violated) {
+			t.Errorf("%s: violated %v, want %v", name, got, want.violated)
+		}
+		property, _ := v.Property(want.violated[0])
+		if !strings.Contains(property.Detail, want.says) {
+			t.Errorf("%s says\n  %s\nwant\n  %s", name, property.Detail, want.says)
+		}
+		checkWitness(t, name, property, h)
+	}
+}
+
+func TestUnfencedLossIsForInformationOnly(t *testing.T) {
+	for _, name := range []string{"info-protected-effect-unfenced-lost-update", "good-paused-holder-unfenced-loses"} {
+		p, h := readTestdata(t, "testdata/"+name+".jsonl")
+		v := Check(context.Background(), p, h)
+		if got := violations(v); !slices.Equal(got, []string{ProtectedEffectUnfenced}) || v.Verdict == Violation {
+			t.Errorf("%s: violated %v, verdict %v", name, got, v.Verdict)
+		}
+		property, _ := v.Property(ProtectedEffectUnfenced)
+		if !property.Informational || property.Count != 2 {
+			t.Errorf("%s: %+v", name, property)
+		}
+	}
+}
+
+func TestMalformedHistoriesAreRefusedWithTheirReason(t *testing.T) {
+	reasons := map[string]string{
+		"malformed-time-runs-backwards":            "event 1 (line 3 of its file: 4s c0 acquire ok): time runs backwards: the previous event is at 5s",
+		"malformed-ok-without-invoke":              "process 0 has no open acquire of lock a",
+		"malformed-two-open-acquires":              "process 0 already has an open acquire of lock a",
+		"malformed-grant-made-twice":               "grant 1 already exists",
+		"malformed-unknown-grant":                  "grant 2 is unknown",
+		"malformed-grant-of-another-client":        "grant 1 belongs to c0",
+		"malformed-grant-of-another-lock":          "grant 1 is of lock a",
+		"malformed-after-crash":                    "process 0 has crashed",
+		"malformed-after-crash-of-another-process": "process 1 has crashed",
+		"malformed-after-indefinite-acquire":       "process 0 ended with an info",
+		"malformed-process-of-two-clients":         "process 0 belongs to c0",
+		"malformed-release-while-acquiring":        "process 0 already has an open acquire of lock a",
+		"malformed-released-twice":                 "grant 1 was already released",
+		"malformed-too-many-clients":               "there are only 4 clients",
+		"malformed-renew-without-invoke":           "no renew of grant 1 is open",
+		"malformed-resume-without-an-end":          "grant 1 did not end by its holder's own clock",
+		"malformed-resume-after-the-loss":          "grant 1 did not end by its holder's own clock",
+		"malformed-inspect-without-invoke":         "process 0 has no open inspect",
+		"malformed-two-open-closes":                "process 0 already has an open close",
+	}
+	for name, file := range testdataNamed(t, "malformed") {
+		p, h := readTestdata(t, file)
+		v := Check(context.Background(), p, h)
+		if reasons[name] == "" || !strings.Contains(v.Malformed, reasons[name]) {
+			t.Errorf("%s: %q, want %q", name, v.Malformed, reasons[name])
+		}
+		if v.Verdict != Unknown || len(v.Properties) != numProperties {
+			t.Errorf("%s: verdict %v on %d properties", name, v.Verdict, len(v.Properties))
+		}
+		if err := Validate(h); err == nil && name != "malformed-too-many-clients" {
+			t.Errorf("%s: Validate accepts it", name)
+		}
+	}
+}
+
+// TestVerdictsAreWordForWord compares all that is said of each history in testdata
+// with testdata/verdicts. The other tests ask whether the right property is violated;
+// this one notices a number, an event or a sentence that has changed. Run it with
+// -rewrite after a change that means to, and read the difference.
+func TestVerdictsAreWordForWord(t *testing.T) {
+	known := testdataNamed(t, "*")
+	datadriven.RunTest(t, "testdata/verdicts", func(t *testing.T, d *datadriven.TestData) string {
+		file := known[d.Cmd]
+		delete(known, d.Cmd)
+		if file == "" {
+			t.Fatalf("there is no history %s", d.Cmd)
+		}
+		p, h := readTestdata(t, file)
+		return verdictText(Check(context.Background(), p, h), CoverageOf(p, h))
+	})
+	for name := range known {
+		t.Errorf("testdata/verdicts does not have %s: add that line, ---- and an empty line, and run with -rewrite", name)
+	}
+}
+
+// verdictText is all of a verdict and of the coverage, a property a line.
+func verdictText(v Verdict, c Coverage) string {
+	var b strings.Builder
+	fmt.Fprintln(&b, v.Verdict, v.Malformed)
+	for _, p := range v.Properties {
+		if p.Verdict == NotApplicable && p.Exempted == nil || v.Malformed != "" {
+			continue
+		}
+		fmt.Fprintf(&b, "%s %v: %s (%s)", p.Name, p.Verdict, p.Detail, p.Counts())
+		if len(p.Events) > 0 {
+			fmt.Fprintf(&b, " [lock %q, at %d, count %d, size %d, events %v]", p.Lock, p.At, p.Count, p.Size, p.Events)
+		}
+		b.WriteString("\n")
+	}
+	fmt.Fprintf(&b, "%+v\n", c)
+	return b.String()
+}
+
+func TestCheckerThatIsStoppedIsUnknown(t *testing.T) {
+	p, h := readTestdata(t, "testdata/bad-token-order-falls.jsonl")
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	if v := Check(ended, p, h); v.Verdict != Unknown || len(v.Properties) != numProperties {
+		t.Errorf("%+v", v)
+	}
+}
+
+func TestCheckRejectsInvalidParams(t *testing.T) {
+	if v := Check(t.Context(), history.Params{TTL: -1}, nil); !strings.HasPrefix(v.Malformed, "params: ttl") {
+		t.Errorf("malformed: %q", v.Malformed)
+	}
+}
+
+// TestValidateSequences also checks each history in parts, where earlier events are forgotten.
+func TestValidateSequences(t *testing.T) {
+	const later = "; acquire c2 20-21; release c2 22-23; acquire c2 24-25; release c2 26-27; inspect c2 28-29;"
+	for _, c := range readCases(t, "malformed") {
+		p, h := historytest.Parse(strings.ReplaceAll(c.script, "...", later))
+		whole := Check(t.Context(), p, h)
+		if c.want == "valid" && whole.Malformed != "" || c.want != "valid" && !strings.Contains(whole.Malformed, c.want) {
+			t.Errorf("%s: %q, want %q", c.where, whole.Malformed, c.want)
+		}
+		parts, _, _ := eventByEvent(p, h)
+		if parts.Malformed != whole.Malformed || whole.Malformed != "" && fmt.Sprint(parts) != fmt.Sprint(whole) {
+			t.Errorf("%s: in parts %+v, whole %+v", c.where, parts, whole)
+		}
+	}
+}

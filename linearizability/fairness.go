@@ -1,0 +1,154 @@
+package linearizability
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+)
+
+// starvation checks that no client waits while more than WaitGrants grants go to other clients,
+// once faults have healed.
+func (c *Checker) starvation(_ context.Context, p *history.Params) Property {
+	x := &c.index
+	limit := p.Promises.WaitGrants
+	if limit == 0 {
+		return Property{Verdict: NotApplicable, Detail: "not promised: any number of grants may go to others first"}
+	}
+	checked, count, worst := 0, 0, 0
+	var worstCall *call
+	for k := range x.allCalls {
+		e := &x.h[k.at]
+		if e.Op != history.OpAcquire || e.Try {
+			continue
+		}
+		from, to := max(e.At, int64(p.HealAt)), x.waitEnd(k)
+		if from > e.At {
+			x.tally.count(exemptDisturbed)
+		}
+		if to <= from {
+			continue
+		}
+		checked++
+		n := x.grantsToOthers(e, from, x.waitsBefore(k), limit)
+		if n > 0 {
+			x.tally.count(notExempt)
+		}
+		if n > limit {
+			count++
+			if n > worst {
+				worst, worstCall = n, k
+			}
+		}
+	}
+	switch {
+	case checked == 0:
+		return Property{Verdict: NotApplicable, Detail: "nobody waited after " + humanize.Time(int64(p.HealAt))}
+	case count == 0:
+		return Property{Verdict: OK, Detail: fmt.Sprintf("nobody waited while more than %s went to others", humanize.Counted(limit, "grant"))}
+	}
+	e := &x.h[worstCall.at]
+	from, to, end := max(e.At, int64(p.HealAt)), x.end, "to the end of the run"
+	events := []int{int(worstCall.at)}
+	if worstCall.ret >= 0 {
+		to = x.h[worstCall.ret].At
+		end = "to " + humanize.Time(to)
+		events = append(events, int(worstCall.ret))
+	}
+	detail := fmt.Sprintf("c%d waited for %s from %s %s while %s went to others, limit %d",
+		e.Client, e.Lock, humanize.Time(from), end, humanize.Counted(worst, "grant"), limit)
+	if count > 1 {
+		detail += fmt.Sprintf(" (the worst of %d)", count)
+	}
+	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: from, Count: count, Size: to - from, Events: sortedUnique(events)}
+}
+
+// grantsToOthers counts the grants of e's lock to other clients between two times. The count is
+// exact only if there are more than limit grants in total.
+func (x *index) grantsToOthers(e *history.Event, from, to int64, limit int) int {
+	lo, hi := x.grantsIn(e.Lock, from, to)
+	if hi-lo <= limit {
+		return hi - lo
+	}
+	n := 0
+	for _, at := range x.locks[x.byName[e.Lock]].grants[lo:hi] {
+		if int(x.grants[at].client) != e.Client {
+			n++
+		}
+	}
+	return n
+}
+
+// fairness checks that after a release, an undisturbed waiter is not overtaken by an acquire that
+// began FairAfter later. Readers do not overtake each other, because they hold the lock together.
+// Non-blocking acquires may overtake. After an expiry, the client that has watched the lease
+// longest may take over first. A wait is exempt if more than one other client was disturbed
+// during it: if every waiter ahead is silent, those behind may lose their order.
+//
+//	c0  |==== holds ====|
+//	c1     |------waits------------------ - -
+//	c2     FairAfter      |-acquire-|====        wrong
+func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
+	x := &c.index
+	after := int64(p.Promises.FairAfter)
+	if after == 0 {
+		return Property{Verdict: NotApplicable, Detail: "not promised: anybody may be granted a lock first"}
+	}
+	lost := x.disturbances(p)
+	checked, count := 0, 0
+	property := Property{}
+	for k, e := range x.waits {
+		until := x.waitEnd(k)
+		if until <= e.At+after {
+			continue
+		}
+		why := x.unmeasured(k)
+		switch {
+		case x.damagedDuring(e.Lock, e.At, until):
+			why = exemptTampered
+		case !undisturbed(lost, int32(e.Client), e.At, until) || countDisturbed(lost, e.At, until) > 1:
+			why = exemptDisturbed
+		}
+		if !x.tally.count(why) {
+			continue
+		}
+		checked++
+		g := x.overtakenBy(e, e.At+after, x.waitsBefore(k))
+		if g == nil {
+			continue
+		}
+		if count++; until-e.At <= property.Size {
+			continue
+		}
+		property = Property{Verdict: Violation, Lock: e.Lock, At: g.ok, Size: until - e.At,
+			Events: sortedUnique([]int{int(k.at), int(g.invokeEvent), int(g.okEvent), int(max(k.at, k.ret))}),
+			Detail: fmt.Sprintf("c%d waited for %s from %s to %s, but c%d, which asked for it at %s, was granted it at %s (grant %d)",
+				e.Client, e.Lock, humanize.Time(e.At), humanize.Time(until), g.client, humanize.Time(g.invoke), humanize.Time(g.ok), g.id)}
+	}
+	switch {
+	case checked == 0:
+		return Property{Verdict: NotApplicable, Detail: "no undisturbed client waited for longer than " + humanize.Time(after)}
+	case count == 0:
+		return Property{Verdict: OK, Detail: humanize.Counted(checked, "long wait") + ", nobody passed by one who came later"}
+	}
+	if property.Count = count; count > 1 {
+		property.Detail += fmt.Sprintf(" (the longest of %d)", count)
+	}
+	return property
+}
+
+// overtakenBy returns a grant of e's lock whose blocking acquire was invoked at or after from and
+// returned before until, or nil.
+func (x *index) overtakenBy(e *history.Event, from, until int64) *grant {
+	lo, hi := x.grantsIn(e.Lock, from, until)
+	all := x.locks[x.byName[e.Lock]].grants
+	for i := max(lo, 1); i < hi; i++ {
+		g, before := &x.grants[all[i]], &x.grants[all[i-1]]
+		if g.invoke >= from && !x.h[g.invokeEvent].Try && (g.mode == history.Exclusive || e.Mode == history.Exclusive) &&
+			(before.mode == history.Shared && g.mode == history.Shared || before.mode == history.Exclusive && before.releasePhase == history.OK && before.released <= g.ok) {
+			return g
+		}
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+package linearizability
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
+)
+
+// FuzzRead: whatever the bytes, Read returns, what it accepts it writes and reads
+// again to the same, and the checkers take it.
+func FuzzRead(f *testing.F) {
+	files, err := filepath.Glob("testdata/*.jsonl")
+	if err != nil || len(files) == 0 {
+		f.Fatal("no seeds", err)
+	}
+	for _, file := range files {
+		b, err := os.ReadFile(file)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(b)
+	}
+	f.Add([]byte(`{"schema":"lockproof.history/v1"}` + "\n"))
+	f.Add([]byte(`{"schema":"lockproof.history/v1","ttl":"1h2m3.000000004s","faulty":[{"client":3,"from":"1ns","to":"2ns"}]}` + "\n"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		p, h, err := history.Read(bytes.NewReader(b))
+		if err != nil {
+			return
+		}
+		reacquired := historytest.Encode(p, h)
+		p2, h2, err := history.Read(strings.NewReader(reacquired))
+		if err != nil {
+			t.Fatalf("what was read cannot be read again: %v\n%s", err, reacquired)
+		}
+		if diff := cmp.Diff(p, p2); diff != "" {
+			t.Fatal(diff)
+		}
+		if diff := cmp.Diff(h, h2); diff != "" {
+			t.Fatal(diff)
+		}
+		if len(h) <= 64 {
+			judge(t, p, h)
+		}
+	})
+}
+
+// judge runs everything that takes a history, with little patience.
+func judge(t *testing.T, p history.Params, h history.Events) {
+	t.Helper()
+	var c Checker
+	v := c.Check(context.Background(), p, h)
+	if len(v.Properties) != numProperties {
+		t.Fatalf("%d properties", len(v.Properties))
+	}
+	for _, property := range v.Properties {
+		if property.Verdict == Violation {
+			checkWitness(t, property.Name, property, h)
+		}
+	}
+	if (Validate(h) == nil) != (v.Malformed == "") && v.Malformed == "" {
+		t.Fatal("a malformed history was judged")
+	}
+	c.Coverage(p, h)
+}
+
+func TestWriteThenReadIsTheSame(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		p, h := genHistory(t, rapid.IntRange(1, 40).Draw(t, "events"))
+		for i := range h {
+			h[i].Detail = rapid.String().Draw(t, "detail")
+			if h[i].Op != history.OpCrash {
+				h[i].Lock = rapid.StringN(1, 5, 20).Draw(t, "lock")
+			}
+		}
+		p.Faulty = []history.Interval{{Client: 1, From: 1, To: 1234567890123}}
+		p.MaxClockDriftPPM = rapid.Int64Range(0, 999_999).Draw(t, "drift")
+		gotP, gotH, err := history.Read(bytes.NewReader([]byte(historytest.Encode(p, h))))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(p, gotP); diff != "" {
+			t.Fatal(diff)
+		}
+		if diff := cmp.Diff(h, gotH); diff != "" {
+			t.Fatal(diff)
+		}
+	})
+}

@@ -1,0 +1,210 @@
+package linearizability
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/slow"
+)
+
+// TestDecisionIsThatOfThePlainChecker compares the checker, porcupine on all that
+// the checker would give it, and the order alone with a checker that is slow and
+// shares nothing with them.
+func TestDecisionIsThatOfThePlainChecker(t *testing.T) {
+	found := map[Status]int{}
+	rapid.Check(t, func(t *rapid.T) {
+		p, h := genHistory(t, rapid.IntRange(2, slow.Size(20, 28)).Draw(t, "events"))
+		p.Promises.Release = genProof(t)
+		found[compareWithPlain(t, p, h)]++
+	})
+	t.Log(found)
+}
+
+func compareWithPlain(t rapid.TB, p history.Params, h history.Events) Status {
+	var c Checker
+	if err := c.load(&p, h); err != nil {
+		t.Fatalf("the generator made %v\n%s", err, historytest.Encode(p, h))
+	}
+	want := plainVerdict(p, h)
+	if want == Unknown {
+		return want
+	}
+	got := c.lockLinearizability(context.Background(), &p)
+	if got.Verdict != want {
+		t.Fatalf("plainly %v, the checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
+	}
+	if want == OK && c.search.porcupineCalls > 0 {
+		t.Fatalf("porcupine had to be asked for an order\n%s", historytest.Encode(p, h))
+	}
+	if len(c.index.locks) == 0 {
+		return want
+	}
+	x, sub := &c.index, &c.search.sub
+	x.project(sub, 0, &p)
+	if c.search.greedyOrder(sub).kind == noConflict {
+		if want != OK {
+			t.Fatalf("greedyOrder found an order where there is none\n%s", historytest.Encode(p, h))
+		}
+	}
+	x.projectPruned(sub, 0, &p)
+	if at, _ := sub.order(); (at.kind == noConflict) != (want == OK) {
+		t.Fatalf("the plain checker says %v, and the conflict of the order is %v\n%s", want, at, historytest.Encode(p, h))
+	}
+	limit := newBudget(context.Background())
+	all := sub.selectAll()
+	result := limit.check(sub, x.steps(sub, 0, all, &p))
+	if result != porcupine.Unknown && (result == porcupine.Ok) != (want == OK) {
+		t.Fatalf("the plain checker says %v, and porcupine %v\n%s", want, result, historytest.Encode(p, h))
+	}
+	return want
+}
+
+// denseScript returns a few calls within a few nanoseconds, so that most times coincide with a
+// boundary of something else.
+func denseScript(r *rand.Rand) string {
+	pick := func(choices ...string) string { return choices[r.IntN(len(choices))] }
+	s := "TTL=4 NoRetake ShortestLease=4 ShortestBelief=" + pick("2", "9") + " Release=" + pick("held", "gone", "nothing") + pick("", " Tokens")
+	now := 0
+	span := func() string {
+		from := now + r.IntN(2)
+		now = from + r.IntN(3)
+		return fmt.Sprintf(" %d-%d", from, now)
+	}
+	until := func() string { return pick("", " Until=-1", fmt.Sprint(" Until=", now+1)) }
+	for i := range 1 + r.IntN(3) {
+		c := pick(" c0", " c1")
+		s += "; acquire" + c + span() + pick("", "", " shared") + fmt.Sprint(" Token=", max(0, 2*i+r.IntN(4)))
+		if r.IntN(3) == 0 {
+			s += "; renew" + c + span() + pick("", " fail")
+		}
+		if r.IntN(4) > 0 {
+			failed := r.IntN(3) == 0
+			if !failed {
+				now++ // else the plain checker lets the release precede its own grant
+			}
+			if s += "; release" + c + span(); failed {
+				s += " fail"
+			} else {
+				s += pick("", " info"+until())
+			}
+		}
+		now = max(0, now+1-r.IntN(4))
+	}
+	end := now + 2
+	for range r.IntN(3) {
+		now = r.IntN(1 + end/2)
+		s += "; acquire" + pick(" c0", " c1") + span()
+		s += " info" + pick("", " shared") + until()
+	}
+	for range r.IntN(3) {
+		now = r.IntN(end)
+		s += "; acquire c2" + span() + " fail Holder=" + pick("1", "2")
+	}
+	return s
+}
+
+func TestDenseHistoriesAgainstPlainChecker(t *testing.T) {
+	r, found := rand.New(rand.NewPCG(1, 1)), map[Status]int{}
+	n := slow.Size(2_000, 20_000)
+	for range n {
+		p, h := historytest.Parse(denseScript(r))
+		found[compareWithPlain(t, p, h)]++
+	}
+	if found[OK] < n/5 || found[Violation] < n/5 {
+		t.Errorf("the histories are one-sided: %v", found)
+	}
+}
+
+// TestOwnLeasesTakenAgainAreNeverWronglyAccused: where the checker finds that no order
+// of the answers fits, there plainly is none. The other way round it is lenient.
+func TestOwnLeasesTakenAgainAreNeverWronglyAccused(t *testing.T) {
+	found := map[[2]Status]int{}
+	rapid.Check(t, func(t *rapid.T) {
+		p, h := genRetakes(t, rapid.IntRange(2, 20).Draw(t, "events"))
+		// The plain checker lets a call with an unknown outcome take effect at any time.
+		p.Disturbed = []history.Interval{{Client: history.AllClients, To: history.Forever}}
+		p.Promises.Release = genProof(t)
+		var c Checker
+		if err := c.load(&p, h); err != nil {
+			t.Fatalf("the generator made %v\n%s", err, historytest.Encode(p, h))
+		}
+		want := plainVerdict(p, h)
+		got := c.lockLinearizability(context.Background(), &p)
+		found[[2]Status{want, got.Verdict}]++
+		if got.Verdict == Violation && want == OK {
+			t.Fatalf("plainly %v, the checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
+		}
+		if got.Verdict == Unknown {
+			t.Fatalf("unknown: %s\n%s", got.Detail, historytest.Encode(p, h))
+		}
+	})
+	t.Logf("plain, checker: %v", found)
+}
+
+// TestSearchAloneJudgesEveryHistory gives each lock of each history to porcupine whole,
+// whatever an order says of it, and to the order alone.
+func TestSearchAloneJudgesEveryHistory(t *testing.T) {
+	for name, file := range testdataNamed(t, "*") {
+		p, h := readTestdata(t, file)
+		var c Checker
+		if c.load(&p, h) != nil || whyUncheckable(&p) != "" || p.Promises.Holders > 1 {
+			continue
+		}
+		want := !slices.Contains(badHistories[name].violated, LockLinearizability)
+		x, sub := &c.index, &c.search.sub
+		ordered, searched := true, true
+		for lock := range x.locks {
+			x.projectPruned(sub, int32(lock), &p)
+			f, _ := sub.order()
+			ordered = ordered && f.kind == noConflict
+			if strings.HasPrefix(name, "good-indeterminate") {
+				continue // too much for porcupine: that is why it is kept
+			}
+			result := newBudget(context.Background()).check(sub, x.steps(sub, int32(lock), sub.selectAll(), &p))
+			if result == porcupine.Unknown {
+				t.Errorf("%s: porcupine gave up", name)
+			}
+			searched = searched && result == porcupine.Ok
+		}
+		if ordered != want || searched != want {
+			t.Errorf("%s: an order was found: %v, porcupine finds one: %v, there is one: %v", name, ordered, searched, want)
+		}
+	}
+}
+
+func TestContendedHistoryIsJudgedByTheWitness(t *testing.T) {
+	p, h := historytest.Contended(5, 20_000, 1)
+	v := Check(context.Background(), p, h)
+	if v.Verdict != OK {
+		t.Fatalf("%+v", v)
+	}
+}
+
+// c2 waits all the time, so an order may put its grant anywhere. But the lease that c1 stole is c0's.
+func TestViolationNamesHolderNotWaiter(t *testing.T) {
+	var h history.Events
+	add := func(second int64, client int, op history.Op, phase history.Phase, grant int64) {
+		h = append(h, history.Event{At: second * 1e9, Client: client, Process: client, Lock: "k", Op: op, Phase: phase, Grant: grant})
+	}
+	add(1, 2, history.OpAcquire, history.Invoke, 0)
+	add(2, 0, history.OpAcquire, history.Invoke, 0)
+	add(3, 0, history.OpAcquire, history.OK, 1)
+	add(4, 1, history.OpAcquire, history.Invoke, 0)
+	add(5, 1, history.OpAcquire, history.OK, 2)
+	add(40, 2, history.OpAcquire, history.OK, 3)
+	p := history.Params{TTL: 10 * time.Second, End: time.Minute, Clients: 3, Promises: history.Promises{ShortestLease: 10 * time.Second}}
+	v := Check(t.Context(), p, h)
+	if got, _ := v.Property(LockLinearizability); !strings.Contains(got.Detail, "but c0 still held it") {
+		t.Errorf("%s%s", got.Detail, v.Malformed)
+	}
+}

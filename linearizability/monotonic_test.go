@@ -1,0 +1,94 @@
+package linearizability
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
+)
+
+// TestPromisingLessIsNeverAccusedMore: a history that breaks a promise breaks every
+// stronger one.
+func TestPromisingLessIsNeverAccusedMore(t *testing.T) {
+	broken := map[string]int{}
+	rapid.Check(t, func(t *rapid.T) {
+		gen := genHistory
+		if rapid.Bool().Draw(t, "retakes") {
+			gen = genRetakes
+		}
+		p, h := gen(t, rapid.IntRange(2, 40).Draw(t, "events"))
+		h = withMore(t, h)
+		p.NoticeSlack, p.PollEvery, p.LivenessTTLs = time.Second, time.Second, 2
+		if rapid.Bool().Draw(t, "stalls") {
+			p.Stalls = []history.Stall{{From: time.Second, To: 3 * time.Second}}
+		}
+		q := p
+		p.Promises, q.Promises = genPromises(t, p.Promises)
+		much, less := Check(context.Background(), p, h), Check(context.Background(), q, h)
+		if much.Malformed != "" || less.Malformed != "" {
+			t.Fatalf("%s%s\n%s", much.Malformed, less.Malformed, historytest.Encode(p, h))
+		}
+		for i, property := range less.Properties {
+			if property.Verdict != Violation {
+				continue
+			}
+			broken[property.Name]++
+			checkProperty(t, property, h)
+			if before := much.Properties[i]; before.Verdict != Violation && before.Verdict != Unknown {
+				t.Fatalf("%s: %v, and for less %s\n%s%s", property.Name, before, property.Detail, historytest.Encode(p, h), historytest.Encode(q, h))
+			}
+		}
+	})
+	t.Log(broken)
+}
+
+// TestTheHostsLossesNeverAccuse: whatever stood still, no property that was kept is
+// broken by it.
+func TestTheHostsLossesNeverAccuse(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		p, h := genHistory(t, rapid.IntRange(2, 40).Draw(t, "events"))
+		h = withMore(t, h)
+		p.NoticeSlack, p.LivenessTTLs = time.Second, 1
+		p.Promises, _ = genPromises(t, p.Promises)
+		q := p
+		from := rapid.Int64Range(0, 20).Draw(t, "from")
+		q.Stalls = []history.Stall{{time.Duration(from) * time.Second, time.Duration(from+rapid.Int64Range(0, 9).Draw(t, "for")) * time.Second}}
+		q.Lateness = time.Duration(rapid.Int64Range(0, int64(time.Second)).Draw(t, "late"))
+		kept, stalled := Check(context.Background(), p, h), Check(context.Background(), q, h)
+		for i, property := range stalled.Properties {
+			if property.Verdict == Violation && kept.Properties[i].Verdict != Violation {
+				t.Fatalf("%s: %s\n%s", property.Name, property.Detail, historytest.Encode(q, h))
+			}
+		}
+	})
+}
+
+// TestUnrelatedEventsKeepViolations adds to a random history calls on another lock at any time,
+// and calls on the same lock after it.
+func TestUnrelatedEventsKeepViolations(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		p, h := genRetakes(t, rapid.IntRange(2, 30).Draw(t, "events"))
+		h = withMore(t, h)
+		p.NoticeSlack, p.LivenessTTLs = time.Second, 1
+		p.Promises, _ = genPromises(t, p.Promises)
+		end, more := h[len(h)-1].At, h
+		for range 3 {
+			client := oneOf(t, "c0", "c1", "c2")
+			more = appendAt(more, genNoise(t, client, "b", false), 1+rapid.Int64Range(0, end/genTick).Draw(t, "at")*genTick)
+			// A change from outside is not unrelated: it may explain earlier answers.
+			later := slices.DeleteFunc(genNoise(t, client, "a", true), func(e history.Event) bool { return e.Op == history.OpTamper })
+			more = appendAt(more, later, more[len(more)-1].At+genTick)
+		}
+		before, after := Check(context.Background(), p, h), Check(context.Background(), p, more)
+		for i, was := range before.Properties {
+			if now := after.Properties[i]; was.Verdict == Violation && now.Verdict != Violation {
+				t.Fatalf("%s: %s\nbecame %v: %s\n%s", was.Name, was.Detail, now.Verdict, now.Detail, historytest.Encode(p, more))
+			}
+		}
+	})
+}

@@ -1,0 +1,207 @@
+package linearizability
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
+)
+
+// plainBelief is one interval of belief, read straight from the events.
+type plainBelief struct {
+	from, to int64
+	client   int
+	mode     history.Mode
+	grant    int64
+}
+
+// plainBeliefs lists the beliefs of a history.
+func plainBeliefs(h history.Events) []plainBelief {
+	var all []plainBelief
+	open := map[int64]int{} // grant -> position + 1
+	end := func(grant, at int64) {
+		if k := open[grant]; k > 0 {
+			all[k-1].to = at
+			delete(open, grant)
+		}
+	}
+	modes := map[int64]history.Mode{}
+	for _, e := range h {
+		switch {
+		case e.Op == history.OpAcquire && e.Phase == history.OK, e.Op == history.OpResume:
+			if e.Op == history.OpAcquire {
+				modes[e.Grant] = e.Mode
+			}
+			all = append(all, plainBelief{from: e.At, to: never, client: e.Client, mode: modes[e.Grant], grant: e.Grant})
+			open[e.Grant] = len(all)
+		case e.Op == history.OpExpire, e.Op == history.OpLost, e.Op == history.OpRelease && e.Phase == history.Invoke:
+			if k := open[e.Grant]; k > 0 && e.Op != history.OpRelease && all[k-1].from == e.At {
+				all[k-1].from = never // it was never valid
+			}
+			end(e.Grant, e.At)
+		case e.Op == history.OpCrash:
+			for grant, k := range open {
+				if all[k-1].client == e.Client {
+					end(grant, e.At)
+				}
+			}
+		}
+	}
+	return slices.DeleteFunc(all, func(b plainBelief) bool { return b.from == never })
+}
+
+// TestSweepIsThatOfAllPairs compares the sweep over beliefs with every pair.
+func TestSweepIsThatOfAllPairs(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		retakes := rapid.Bool().Draw(t, "retakes")
+		gen := genHistory
+		if retakes {
+			gen = genRetakes
+		}
+		p, h := gen(t, rapid.IntRange(2, 60).Draw(t, "events"))
+		h = withMore(t, h)
+		h = slices.DeleteFunc(h, func(e history.Event) bool { return e.Op == history.OpTamper })
+		var c Checker
+		if err := c.load(&p, h); err != nil {
+			t.Fatalf("%v\n%s", err, historytest.Encode(p, h))
+		}
+		first, count := int64(0), 0
+		overlaps := map[[2]int64]bool{} // by start and size
+		beliefs := plainBeliefs(h)
+		for i, a := range beliefs {
+			for _, b := range beliefs[:i] {
+				if a.mode == history.Shared && b.mode == history.Shared || retakes && a.client == b.client {
+					continue
+				}
+				if a.from < b.to && b.from < a.to {
+					at := max(a.from, b.from)
+					overlaps[[2]int64{at, min(a.to, b.to, h[len(h)-1].At) - at}] = true
+					if count++; count == 1 || at < first {
+						first = at
+					}
+				}
+			}
+		}
+		got := c.mutualExclusion(context.Background(), &p)
+		if got.At != first || count > 0 && !overlaps[[2]int64{got.At, got.Size}] || got.Count != count || (got.Verdict == Violation) != (count > 0) {
+			t.Fatalf("sweep: %d overlaps, first at %d (%v); pairs: %d, %d\n%s", got.Count, got.At, got.Verdict, count, first, historytest.Encode(p, h))
+		}
+	})
+}
+
+// A lock that excludes by its tokens alone is not accused of beliefs that overlap, and
+// is of what its tokens let through.
+func TestOverlapsCountUnlessTheLockIsFencedOnly(t *testing.T) {
+	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-in-the-first-of-two-beliefs.jsonl")
+	if v := Check(context.Background(), p, h); v.Verdict != Violation {
+		t.Fatalf("verdict %v", v.Verdict)
+	}
+	p.Promises.Tokens, p.Promises.FencedOnly = true, true
+	v := Check(context.Background(), p, h)
+	if property, _ := v.Property(MutualExclusion); !property.Informational || property.Verdict != Violation || v.Verdict == Violation {
+		t.Errorf("verdict %v, %+v", v.Verdict, property)
+	}
+	p.Promises.Tokens, p.Promises.ShortestLease = false, 0
+	if v := Check(context.Background(), p, h); !strings.Contains(v.Malformed, "fenced_only needs tokens") {
+		t.Errorf("without tokens nothing is excluded, and it says %q", v.Malformed)
+	}
+	p.Promises.ShortestLease = 1
+	if v := Check(context.Background(), p, h); v.Malformed != "" || v.Verdict == Violation {
+		t.Errorf("with a shortest lease: verdict %v, malformed %q", v.Verdict, v.Malformed)
+	}
+}
+
+// plainlyTooMany reports whether more beliefs conflict at one moment than there are places. All
+// readers share one place, and the beliefs of one client may be one lease.
+func plainlyTooMany(beliefs []plainBelief, at int64, places int, retakes bool) bool {
+	writers, readers := map[int64]bool{}, map[int64]bool{}
+	holder := func(b plainBelief) int64 {
+		if retakes {
+			return int64(b.client)
+		}
+		return b.grant
+	}
+	for _, b := range beliefs {
+		switch {
+		case b.from > at || b.to <= at:
+		case b.mode == history.Exclusive:
+			writers[holder(b)] = true
+		default:
+			readers[holder(b)] = true
+		}
+	}
+	n := len(writers)
+	for r := range readers {
+		if !writers[r] {
+			return n+1 > places
+		}
+	}
+	return n > places
+}
+
+// The sweep for a semaphore finds what a count at each moment finds, and that for one holder too.
+func TestTheHoldersOfASemaphoreAreCounted(t *testing.T) {
+	found := map[Status]int{}
+	rapid.Check(t, func(t *rapid.T) {
+		retakes := rapid.Bool().Draw(t, "retakes")
+		gen := genHistory
+		if retakes {
+			gen = genRetakes
+		}
+		p, h := gen(t, rapid.IntRange(2, 60).Draw(t, "events"))
+		h = withMore(t, h)
+		h = slices.DeleteFunc(h, func(e history.Event) bool { return e.Op == history.OpTamper })
+		p.Promises.Holders = rapid.IntRange(1, 3).Draw(t, "holders")
+		var c Checker
+		if err := c.load(&p, h); err != nil {
+			t.Fatalf("%v\n%s", err, historytest.Encode(p, h))
+		}
+		beliefs, want := plainBeliefs(h), OK
+		for _, b := range beliefs {
+			among := beliefs
+			if b.to == b.from { // an instant meets only the beliefs that began before it
+				among = slices.DeleteFunc(slices.Clone(beliefs), func(o plainBelief) bool { return o.from >= b.from })
+				b.to++
+				among = append(among, b)
+			}
+			if plainlyTooMany(among, b.from, p.Promises.Holders, retakes) {
+				want = Violation
+			}
+		}
+		found[want]++
+		if got := c.semaphoreExclusion(&p); got.Verdict != want {
+			t.Fatalf("%v (%s), counted: %v\n%s", got.Verdict, got.Detail, want, historytest.Encode(p, h))
+		}
+		if p.Promises.Holders > 1 {
+			return
+		}
+		if one, got := c.mutualExclusion(context.Background(), &p), c.semaphoreExclusion(&p); one.Verdict != got.Verdict || one.Size != got.Size {
+			t.Fatalf("one holder: %s; a semaphore for one: %s\n%s", one.Detail, got.Detail, historytest.Encode(p, h))
+		}
+	})
+	t.Log(found)
+}
+
+func TestASemaphoreIsNotJudgedAsALockWithOneHolder(t *testing.T) {
+	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-by-one-nanosecond.jsonl")
+	p.Promises.Holders, p.Promises.Tokens = 2, true
+	v := Check(context.Background(), p, h)
+	for _, name := range []string{ProtectedEffectFenced, DataKept, HolderAnswers, NoSpuriousRefusal, HandOff, Fairness, RequestBudget} {
+		if property, _ := v.Property(name); property.Verdict != NotApplicable || !strings.Contains(property.Detail, "2 clients can hold the lock") {
+			t.Errorf("%s: %v: %s", name, property.Verdict, property.Detail)
+		}
+	}
+	if property, _ := v.Property(MutualExclusion); property.Verdict == Violation {
+		t.Errorf("two holders of two: %s", property.Detail)
+	}
+	p.Promises.Tokens = false
+	p.Promises.FencedOnly, p.Promises.ShortestLease = true, 1
+	if v := Check(context.Background(), p, h); !strings.Contains(v.Malformed, "one holder") {
+		t.Errorf("fenced only: %q", v.Malformed)
+	}
+}

@@ -1,0 +1,40 @@
+package linearizability
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+)
+
+// TestLivenessBoundIsTheOneThatIsPromised pins the numbers: a bound ten times too
+// large would make every stall pass.
+func TestLivenessBoundIsTheOneThatIsPromised(t *testing.T) {
+	for _, test := range []struct {
+		name string
+		p    history.Params
+		want time.Duration
+	}{
+		{"no ttl", history.Params{LivenessTTLs: 5, RoundTrip: time.Second}, 0},
+		{"nothing to measure by", history.Params{TTL: 10 * time.Second}, 0},
+		{"leases", history.Params{TTL: 10 * time.Second, LivenessTTLs: 4, RoundTrip: time.Second}, 40 * time.Second},
+		{"failover: ttl x (1 + 2 drift) + two round trips + one poll",
+			history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, RoundTrip: 30 * time.Millisecond, PollEvery: time.Second},
+			10*time.Second + 200*time.Millisecond + 60*time.Millisecond + time.Second},
+	} {
+		if got := time.Duration(progressBound(&test.p)); got != test.want {
+			t.Errorf("%s: %v, want %v", test.name, got, test.want)
+		}
+	}
+}
+
+func TestLivenessThatCannotBeJudgedIsUnknown(t *testing.T) {
+	for name, file := range testdataNamed(t, "unknown-progress") {
+		p, h := readTestdata(t, file)
+		v := Check(context.Background(), p, h)
+		if property, _ := v.Property(Progress); property.Verdict != Unknown || v.Verdict != Unknown {
+			t.Errorf("%s: %v, verdict %v: %s", name, property.Verdict, v.Verdict, property.Detail)
+		}
+	}
+}

@@ -1,0 +1,156 @@
+package linearizability
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+)
+
+// renewalOff checks that the lock does not renew a lease acquired with renewal disabled. A
+// program that relies on such a lease to expire would wait forever.
+func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
+	x := &c.index
+	if !p.Promises.RenewalOff {
+		return Property{Verdict: NotApplicable, Detail: "not promised: renewal cannot be switched off"}
+	}
+	checked, count := 0, 0
+	for i := range x.grants {
+		if !x.grants[i].renews {
+			checked++
+		}
+	}
+	if checked == 0 || checked == len(x.grants) {
+		// If no grant has Renews set, the recorder may not support the field.
+		x.tally[exemptNotMeasured] = checked
+		return Property{Verdict: NotApplicable, Detail: "no lease was taken without renewal, beside others"}
+	}
+	x.tally[notExempt] = checked
+	property := Property{Verdict: OK, Detail: humanize.Counted(checked, "lease") + " without renewal, none renewed by the lock"}
+	for i := range x.h {
+		e := &x.h[i]
+		if e.Op != history.OpRenew || !e.Renews {
+			continue
+		}
+		at, _ := x.byGrant.get(e.Grant)
+		g := &x.grants[at]
+		if g.renews {
+			continue
+		}
+		if count++; count == 1 {
+			property = Property{Verdict: Violation, Lock: e.Lock, At: e.At, Events: []int{int(g.okEvent), i},
+				Detail: fmt.Sprintf("c%d acquired %s without renewal (grant %d), but the lock renewed it at %s", g.client, e.Lock, g.id, humanize.Time(e.At))}
+		}
+	}
+	property.Count = count
+	return property
+}
+
+// renewalInterval checks that an automatically renewed lease has a renewal request at least every
+// RenewEvery while its holder considers it valid. A renewal in flight counts. Client pauses and
+// host stalls do not.
+//
+//	ok   renew   renew
+//	|-----|-|-----|-|----------------- expire
+//	                 <-- too long --->
+func (c *Checker) renewalInterval(_ context.Context, p *history.Params) Property {
+	x := &c.index
+	if p.Promises.RenewEvery == 0 {
+		return Property{Verdict: NotApplicable, Detail: "not promised: a lease may be renewed at any interval"}
+	}
+	r := renewals{x: x, every: int64(p.Promises.RenewEvery), last: c.ends[:0]}
+	for i := range x.grants {
+		r.last = append(r.last, x.grants[i].ok)
+	}
+	r.resumed = map[int32][]belief{}
+	for _, b := range x.resumed {
+		r.resumed[b.grant] = append(r.resumed[b.grant], b)
+	}
+	for i := range x.h {
+		if e := &x.h[i]; e.Op == history.OpRenew {
+			at, _ := x.byGrant.get(e.Grant)
+			if e.Phase == history.Invoke {
+				r.checkGap(at, e.At, i)
+			}
+			r.last[at] = e.At
+		}
+	}
+	for i := range x.grants {
+		g := &x.grants[i]
+		if g.renewOpen == unset || g.renewOpen < g.ok {
+			r.checkGap(int32(i), x.end, -1)
+		}
+	}
+	c.ends = r.last
+	switch {
+	case r.checked == 0:
+		return Property{Verdict: NotApplicable, Detail: "no self-renewing lease was held"}
+	case r.count == 0:
+		return Property{Verdict: OK, Detail: fmt.Sprintf("no lease went without a renewal for more than %s", humanize.Time(r.every))}
+	}
+	return r.violation()
+}
+
+// renewals tracks when each grant was last renewed.
+type renewals struct {
+	x              *index
+	every          int64
+	last           []int64            // per grant: the last renewal request or response
+	resumed        map[int32][]belief // per grant: the beliefs before its last
+	checked, count int
+	grant          int32
+	from, to, due  int64
+	next           int
+}
+
+// checkGap checks the time from a grant's last renewal to the next, which event i invokes, or to
+// the end of the belief.
+func (r *renewals) checkGap(at int32, now int64, i int) {
+	for _, b := range r.resumed[at] {
+		r.checkGapWithin(b, now, i)
+	}
+	g := &r.x.grants[at]
+	r.checkGapWithin(belief{from: g.beliefStart, to: g.beliefEnd, grant: at}, now, i)
+}
+
+// checkGapWithin is checkGap restricted to one belief.
+func (r *renewals) checkGapWithin(b belief, now int64, i int) {
+	at, g := b.grant, &r.x.grants[b.grant]
+	from, to := max(r.last[at], b.from), min(now, b.to)
+	if !g.renews || to-from <= 0 {
+		return
+	}
+	r.checked++
+	if to-from <= r.every && (i < 0 || to < now) {
+		return // the belief ended before a renewal was due
+	}
+	due, missed := r.x.checkDeadline(g.client, from, to, r.every, notExempt)
+	if !missed {
+		return
+	}
+	if r.count++; r.count == 1 || to-due > r.to-r.due {
+		r.grant, r.from, r.to, r.due, r.next = at, from, to, due, i
+	}
+}
+
+func (r *renewals) violation() Property {
+	x := r.x
+	g := &x.grants[r.grant]
+	events := []int{int(g.okEvent)}
+	end := "held until " + humanize.Time(r.to)
+	switch {
+	case r.next >= 0 && x.h[r.next].At == r.to:
+		end = "next renewed at " + humanize.Time(r.to)
+		events = append(events, r.next)
+	case g.endEvent >= 0:
+		events = append(events, int(g.endEvent))
+	}
+	detail := fmt.Sprintf("c%d held %s (grant %d) for %s without a renewal, limit %s: granted or renewed at %s, %s%s",
+		g.client, x.locks[g.lock].name, g.id, humanize.Time(r.to-r.from), humanize.Time(r.every), humanize.Time(r.from), end, x.stallNote(r.from, r.to))
+	if r.count > 1 {
+		detail += fmt.Sprintf(" (the worst of %d)", r.count)
+	}
+	return Property{Verdict: Violation, Detail: detail, Lock: x.locks[g.lock].name, At: r.due, Count: r.count,
+		Size: r.to - r.due, Events: sortedUnique(events)}
+}

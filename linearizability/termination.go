@@ -1,0 +1,208 @@
+package linearizability
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+)
+
+// callReturns checks that calls return within CallLimit: a release, renewal or close after its
+// invoke, and an acquire after its caller gave up. Client pauses and host stalls do not count.
+//
+//	acquire |--------give-up - - - limit|          due by here
+//	release |- - - limit|                          due by here
+func (c *Checker) callReturns(_ context.Context, p *history.Params) Property {
+	x := &c.index
+	if p.Promises.CallLimit == 0 {
+		return Property{Verdict: NotApplicable, Detail: "not promised: a call may take any time"}
+	}
+	limit := int64(p.Promises.CallLimit)
+	w := worstCall{}
+	for k := range x.allCalls {
+		from, bounded := x.limitStart(k)
+		if !bounded {
+			continue
+		}
+		until := x.timeOrEnd(k.ret)
+		if due, missed := x.checkDeadline(int32(x.h[k.at].Client), from, until, limit, x.cutShort(k.ret)); missed {
+			w.add(k, until-due, due)
+		}
+	}
+	if w.count > 0 {
+		return x.lateCallViolation(&w, p)
+	}
+	if x.tally[notExempt] == 0 {
+		return Property{Verdict: NotApplicable, Detail: "no call was due before the run ended"}
+	}
+	return Property{Verdict: OK, Detail: fmt.Sprintf("%s returned within %s", humanize.Counted(x.tally[notExempt], "call"), humanize.Time(limit))}
+}
+
+// worstCall counts the late calls and keeps the most overdue.
+type worstCall struct {
+	count     int
+	call      *call
+	late, due int64
+}
+
+func (w *worstCall) add(k *call, late, due int64) {
+	w.count++
+	if w.call == nil || late > w.late {
+		w.call, w.late, w.due = k, late, due
+	}
+}
+
+// limitStart returns the time from which a call's limit runs, if it has one.
+func (x *index) limitStart(k *call) (from int64, bounded bool) {
+	switch e := &x.h[k.at]; e.Op {
+	case history.OpAcquire:
+		if k.gaveUp < 0 {
+			return 0, false
+		}
+		return max(e.At, x.h[k.gaveUp].At), true
+	case history.OpRelease, history.OpRenew, history.OpClose:
+		return e.At, true
+	}
+	return 0, false
+}
+
+func (x *index) lateCallViolation(w *worstCall, p *history.Params) Property {
+	e := &x.h[w.call.at]
+	from, _ := x.limitStart(w.call)
+	what := fmt.Sprintf("c%d's %v at %s", e.Client, e.Op, humanize.Time(e.At))
+	if e.Lock != "" {
+		what = fmt.Sprintf("c%d's %v of %s at %s", e.Client, e.Op, e.Lock, humanize.Time(e.At))
+	}
+	if e.Op == history.OpAcquire {
+		what += ", given up at " + humanize.Time(from) + ","
+	}
+	events, until := []int{int(w.call.at)}, x.end
+	end := "had not returned when the run ended at " + humanize.Time(x.end)
+	if w.call.ret >= 0 {
+		until = x.h[w.call.ret].At
+		end = "returned at " + humanize.Time(until)
+		if x.h[w.call.ret].Op == history.OpCrash {
+			end = "had not returned when its client crashed at " + humanize.Time(until)
+		}
+		events = append(events, int(w.call.ret))
+	}
+	if w.call.gaveUp >= 0 && x.h[w.call.gaveUp].Lock == e.Lock {
+		events = append(events, int(w.call.gaveUp))
+	}
+	detail := fmt.Sprintf("%s %s, %s late, limit %s%s", what, end, humanize.Time(w.late),
+		humanize.Time(int64(p.Promises.CallLimit)), x.stallNote(from, until))
+	if w.count > 1 {
+		detail += fmt.Sprintf(" (the worst of %d)", w.count)
+	}
+	return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: w.due, Count: w.count, Size: w.late, Events: sortedUnique(events)}
+}
+
+// acquirePersists checks that a blocking acquire keeps retrying until it is granted or abandoned,
+// even if requests fail or responses are lost. It may fail on a non-retryable store error.
+func (c *Checker) acquirePersists(_ context.Context, p *history.Params) Property {
+	x := &c.index
+	if !p.Promises.KeepsTrying {
+		return Property{Verdict: NotApplicable, Detail: "not promised: a waiting acquire may fail"}
+	}
+	checked, count := 0, 0
+	var first *call
+	for i := range x.calls {
+		k := &x.calls[i]
+		e := &x.h[k.at]
+		if e.Op != history.OpAcquire || e.Try || k.ret < 0 {
+			continue
+		}
+		why, ret := notExempt, &x.h[k.ret]
+		persisted := ret.Phase == history.OK || k.gaveUp >= 0
+		switch {
+		case persisted:
+		case ret.Refused:
+			why = exemptStoreRefused
+		case x.damagedDuring(e.Lock, e.At, ret.At):
+			why = exemptTampered // the lock may return an error for a foreign record
+		}
+		if !x.tally.count(why) || persisted {
+			checked++
+			continue
+		}
+		if count == 0 {
+			first = k
+		}
+		count++
+	}
+	switch {
+	case count > 0:
+		e, ret := &x.h[first.at], &x.h[first.ret]
+		detail := fmt.Sprintf("c%d waited for %s from %s and did not give up, but its acquire ended at %s%s",
+			e.Client, e.Lock, humanize.Time(e.At), humanize.Time(ret.At), detailSuffix(ret.Detail))
+		if count > 1 {
+			detail += fmt.Sprintf(" (the first of %d)", count)
+		}
+		return Property{Verdict: Violation, Detail: detail, Lock: e.Lock, At: ret.At, Count: count,
+			Size: ret.At - e.At, Events: sortedUnique([]int{int(first.at), int(first.ret)})}
+	case checked == 0:
+		return Property{Verdict: NotApplicable, Detail: "no acquire waited"}
+	}
+	return Property{Verdict: OK, Detail: humanize.Counted(checked, "waiting acquire") + " ended only when granted or given up"}
+}
+
+// noTaskLeak checks that a closed client's tasks exit within Promises.TasksEnd after its last
+// call returned. A leaked task could still write to the store.
+func (c *Checker) noTaskLeak(_ context.Context, p *history.Params) Property {
+	x := &c.index
+	if p.Promises.TasksEnd == 0 {
+		return Property{Verdict: NotApplicable, Detail: "not promised: tasks of a closed client may keep running"}
+	}
+	type left struct{ closed, at int }
+	var open []left
+	closes := map[int]int{} // the last of each client
+	count, clean := 0, 0    // clean: closes that left no tasks
+	worst := Property{}
+	judge := func(l left, end int32) {
+		e, to := &x.h[l.at], x.timeOrEnd(end)
+		due, missed := x.checkDeadline(int32(e.Client), e.At, to, int64(p.Promises.TasksEnd), x.cutShort(end))
+		if !missed {
+			return
+		}
+		if count++; to-due > worst.Size {
+			worst = Property{Verdict: Violation, At: due, Size: to - due, Events: []int{l.closed, l.at},
+				Detail: fmt.Sprintf("c%d was closed and its last call had returned at %s, but its lock had tasks running until %s, limit %s%s",
+					e.Client, humanize.Time(e.At), humanize.Time(to), humanize.Time(int64(p.Promises.TasksEnd)), x.stallNote(e.At, to))}
+		}
+	}
+	for i := range x.h {
+		switch e := &x.h[i]; {
+		case e.Op == history.OpClose && e.Phase != history.Invoke:
+			closes[e.Client] = i
+			clean++
+		case e.Op == history.OpTasks && e.Phase == history.Invoke:
+			open = append(open, left{closes[e.Client], i})
+			clean--
+		case e.Op == history.OpTasks, e.Op == history.OpCrash:
+			open = slices.DeleteFunc(open, func(l left) bool {
+				of := &x.h[l.at]
+				ends := of.Client == e.Client && (e.Op == history.OpCrash || of.Process == e.Process)
+				if ends {
+					judge(l, int32(i))
+				}
+				return ends
+			})
+		}
+	}
+	for _, l := range open {
+		judge(l, -1)
+	}
+	x.tally[notExempt] += max(0, clean)
+	switch {
+	case len(closes) == 0:
+		return Property{Verdict: NotApplicable, Detail: "no client was closed"}
+	case count == 0:
+		return Property{Verdict: OK, Detail: fmt.Sprintf("no closed client had tasks running for more than %s", humanize.Time(int64(p.Promises.TasksEnd)))}
+	}
+	if worst.Count = count; count > 1 {
+		worst.Detail += fmt.Sprintf(" (the worst of %d)", count)
+	}
+	return worst
+}

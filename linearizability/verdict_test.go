@@ -1,0 +1,52 @@
+package linearizability
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/lockproof/lockproof/internal/historytest"
+)
+
+func TestVerdictOutweighsInTheRightOrder(t *testing.T) {
+	order := []Status{NotApplicable, OK, Unknown, Violation}
+	for i, a := range order {
+		for j, b := range order {
+			if got := Worst(a, b); got != order[max(i, j)] {
+				t.Errorf("Worst(%v, %v) = %v", a, b, got)
+			}
+		}
+	}
+	for _, s := range order {
+		b, err := s.MarshalText()
+		var back Status
+		if err != nil || back.UnmarshalText(b) != nil || back != s {
+			t.Errorf("%v does not survive its own text %q", s, b)
+		}
+	}
+}
+
+func TestStatusText(t *testing.T) {
+	if got, want := fmt.Sprint(NotApplicable, NotApplicable+1), "n/a status(4)"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if json.Unmarshal([]byte(`"fine"`), new(Status)) == nil {
+		t.Error("accepted an unknown status")
+	}
+	if b, err := json.Marshal(Status(4)); err == nil {
+		t.Errorf("wrote %s", b)
+	}
+}
+
+func TestPropertyPromised(t *testing.T) {
+	p, h := historytest.Parse("Tokens StoreContractBroken; acquire c0 1-2; acquire c1 3-4 fail")
+	v := Check(t.Context(), p, h)
+	for name, want := range map[string]bool{MutualExclusion: true, TokenOrder: true, Fairness: false} {
+		if got, found := v.Property(name); !found || got.Promised() != want {
+			t.Errorf("%s: promised: %v, want %v", name, got.Promised(), want)
+		}
+	}
+	if _, found := v.Property("speed"); found || !v.StoreContractBroken {
+		t.Errorf("found an unknown property: %v; store contract broken: %v", found, v.StoreContractBroken)
+	}
+}

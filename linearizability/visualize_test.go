@@ -1,0 +1,76 @@
+package linearizability
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
+)
+
+func TestPictureShowsTheLockThatWasAskedFor(t *testing.T) {
+	for name, file := range testdataNamed(t, "bad") {
+		p, h := readTestdata(t, file)
+		var page strings.Builder
+		err := Visualize(&page, p, h, "a")
+		if err != nil && !strings.Contains(err.Error(), "never granted") {
+			t.Errorf("%s: %v", name, err)
+		}
+		if err == nil && !strings.Contains(page.String(), "<html") {
+			t.Errorf("%s: no page", name)
+		}
+		if err := Visualize(&page, p, h, "nobody"); err == nil {
+			t.Errorf("%s: a picture of a lock that is not there", name)
+		}
+	}
+}
+
+func TestVisualizeShowsTheConflict(t *testing.T) {
+	var h history.Events
+	for i := range int64(90) {
+		h = appendAt(h, events("acquire c0 0-1; release c0 2-3"), 1+4*i)
+	}
+	h = slices.Delete(h, 4*49+2, 4*50) // token 50 is never released
+	p, _ := historytest.Parse("ShortestLease=forever Release=held NoRetake Tokens")
+	for _, c := range []struct {
+		h           history.Events
+		first, last int
+	}{{h, 31, 70}, {h[:4*45], 1, 40}, {h[4*11 : 4*50+2], 12, 51}} {
+		var page strings.Builder
+		if err := Visualize(&page, p, c.h, "a"); err != nil {
+			t.Fatal(err)
+		}
+		for _, token := range []int{c.first - 1, c.first, c.last, c.last + 1} {
+			if shown := strings.Contains(page.String(), fmt.Sprintf(`\u003e token %d"`, token)); shown != (c.first <= token && token <= c.last) {
+				t.Errorf("token %d shown: %v, want %d to %d", token, shown, c.first, c.last)
+			}
+		}
+	}
+	for text, want := range map[string]string{"acquire c0 1-2 fail": "never granted", "acquire c0 1-2; renew c0 3": "malformed"} {
+		if err := Visualize(new(strings.Builder), p, events("%s", text), "a"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestVisualizeEndsOpenOperations(t *testing.T) {
+	steps := []step{{call: 1, ret: 2}, {call: 9, ret: never}, {call: 3, ret: never}}
+	if (&index{end: 5}).clampOpenSteps(steps); steps[0].ret != 2 || steps[1].ret != 10 || steps[2].ret != 10 {
+		t.Errorf("got %+v", steps)
+	}
+}
+
+func TestVisualizeWriteError(t *testing.T) {
+	r, closed := io.Pipe()
+	if err := r.Close(); err != nil {
+		t.Fatal(err)
+	}
+	p, h := historytest.Parse("acquire c0 1-2")
+	if err := Visualize(closed, p, h, "a"); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("got %v, want %v", err, io.ErrClosedPipe)
+	}
+}
