@@ -1,6 +1,8 @@
 package report
 
 import (
+	"bytes"
+	"context"
 	"flag"
 	"os"
 	"path/filepath"
@@ -198,4 +200,55 @@ func promises(driftPPM int64) history.Promises {
 	p := history.LeasePromises(10*time.Second, driftPPM)
 	p.Tokens = true
 	return p
+}
+
+// measured returns realistic coverage.
+func measured() lin.Coverage {
+	c := lin.Coverage{Acquires: 12_345, Grants: 11_000, Failed: 345, Contended: 9_876, Renews: 40_000, Releases: 10_500,
+		Expired: 321, Lost: 300, Takeovers: 250, Handoffs: 8_000, Indefinite: 700, Crashes: 60, Accesses: 88_000, Rejected: 12}
+	for i := range 200 {
+		n := time.Duration(i + 1)
+		c.Uncontended = append(c.Uncontended, n*100*time.Microsecond)
+		c.ContendedWait = append(c.ContendedWait, n*50*time.Millisecond)
+		c.Handoff = append(c.Handoff, n*70*time.Microsecond)
+		c.Failover = append(c.Failover, 10*time.Second+n*time.Millisecond)
+	}
+	return c
+}
+
+func sampleSections() map[string][]Section {
+	failed := sweep(violating())
+	failed.Coverage = measured()
+	failed.Latencies = harness.LatenciesOf(&failed.Coverage)
+	good := sweep()
+	good.Coverage = measured()
+	good.Latencies = harness.LatenciesOf(&good.Coverage)
+	vacuous := sweep()
+	vacuous.Verdict, vacuous.Vacuous = lin.Unknown, "no lock was taken over in 300 runs"
+	live := passing()
+	live.Coverage = measured()
+	undecided := sweep()
+	undecided.Verdict, undecided.UndecidedCount, undecided.Undecided = lin.Unknown, 2, []*harness.Result{undecidedRun(58)}
+	undecided.Properties = undecided.Undecided[0].Verdict.Properties
+	interrupted := sweep()
+	interrupted.Verdict, interrupted.Interrupted, interrupted.Requested = lin.Unknown, true, 100_000
+	folders := map[uint64]string{42: "runs/reference 42"}
+	return map[string][]Section{
+		"violation": {{Summary: failed, Folders: folders}},
+		"single":    {{Result: violating()}},
+		"default":   {{Summary: good, ReportPath: "runs/reference-sim-1/report.html"}, {Result: live, ReportPath: "runs/reference-nats-1/report.html"}},
+		"vacuous":   {{Summary: vacuous}},
+		"undecided": {{Summary: undecided}},
+		"interrupted": {{Summary: interrupted}, {NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: context.Canceled,
+			Interrupted: true}}},
+	}
+}
+
+func render(t *testing.T, write func(b *bytes.Buffer) error) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	if err := write(&b); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
 }

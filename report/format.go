@@ -49,3 +49,18 @@ func hexHash(h uint64) string {
 	digits := strconv.FormatUint(h, 16)
 	return strings.Repeat("0", 16-len(digits)) + digits
 }
+
+func plural(n int, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return strconv.Itoa(n) + " " + many
+}
+
+func joinKinds(kinds []fault.Kind) string {
+	words := make([]string, len(kinds))
+	for i, k := range kinds {
+		words[i] = string(k)
+	}
+	return strings.Join(words, ", ")
+}

@@ -171,3 +171,14 @@ func BenchmarkHTMLLongHistory(b *testing.B) {
 		}
 	}
 }
+
+func TestHTMLInterruptedRun(t *testing.T) {
+	r := passing()
+	r.Interrupted, r.Verdict.Verdict = true, lin.Unknown
+	got := string(htmlOf(t, r))
+	for _, want := range []string{`class="verdict unknown"`, "interrupted after 24s of"} {
+		if !bytes.Contains([]byte(got), []byte(want)) {
+			t.Errorf("the page does not say %q", want)
+		}
+	}
+}

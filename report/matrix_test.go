@@ -3,6 +3,7 @@ package report
 import (
 	"encoding/json"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -141,4 +142,35 @@ func excerpt(m *Matrix) string {
 		text += " | " + l.Documented + " |\n"
 	}
 	return text
+}
+
+func TestMatrixRemovesStaleScenarios(t *testing.T) {
+	dir := t.TempDir()
+	folder := filepath.Join(dir, MatrixFolder)
+	if err := os.Mkdir(folder, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"older.json", "notes.txt"} {
+		if err := os.WriteFile(filepath.Join(folder, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := matrix().WriteScenarios(dir); err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	files, err := os.ReadDir(folder)
+	for _, f := range files {
+		names = append(names, f.Name())
+	}
+	if got := strings.Join(names, " "); err != nil || got != "natslock-none-mutual-exclusion.json notes.txt reference-lost-write-mutual-exclusion.json" {
+		t.Errorf("%s, %v", got, err)
+	}
+	text, err := os.ReadFile(filepath.Join(folder, names[0]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s, err := harness.DecodeScenario(text); err != nil || s.Subject != models.NATSLock().Name || s.Clients != 2 {
+		t.Errorf("%s with %d clients, %v", s.Subject, s.Clients, err)
+	}
 }

@@ -2,14 +2,9 @@ package report
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/subjects/models"
 )
 
 func matrixPageOf(t *testing.T, m *Matrix) []byte {
@@ -68,36 +63,5 @@ func TestMatrixHTMLLoadsNothing(t *testing.T) {
 		if !within && m[1] != "data:," && !strings.HasPrefix(m[1], MatrixFolder+"/") {
 			t.Errorf("a link to %s", m[1])
 		}
-	}
-}
-
-func TestMatrixRemovesStaleScenarios(t *testing.T) {
-	dir := t.TempDir()
-	folder := filepath.Join(dir, MatrixFolder)
-	if err := os.Mkdir(folder, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"older.json", "notes.txt"} {
-		if err := os.WriteFile(filepath.Join(folder, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := matrix().WriteScenarios(dir); err != nil {
-		t.Fatal(err)
-	}
-	var names []string
-	files, err := os.ReadDir(folder)
-	for _, f := range files {
-		names = append(names, f.Name())
-	}
-	if got := strings.Join(names, " "); err != nil || got != "natslock-none-mutual-exclusion.json notes.txt reference-lost-write-mutual-exclusion.json" {
-		t.Errorf("%s, %v", got, err)
-	}
-	text, err := os.ReadFile(filepath.Join(folder, names[0]))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s, err := harness.DecodeScenario(text); err != nil || s.Subject != models.NATSLock().Name || s.Clients != 2 {
-		t.Errorf("%s with %d clients, %v", s.Subject, s.Clients, err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -177,5 +178,39 @@ func (t *terminal) footer(v *view) {
 	}
 	if len(v.failures) > 0 && v.failures[0].Replay != "" {
 		t.unwrapped("replay", v.failures[0].Replay)
+	}
+}
+
+// mechanisms writes each failure mechanism with its number of seeds.
+func (t *terminal) mechanisms(all []mechanism) {
+	if len(all) == 0 {
+		return
+	}
+	t.line("")
+	t.line(indent + "how they failed")
+	width := 0
+	for _, m := range all {
+		width = max(width, len(strconv.Itoa(m.Seeds)))
+	}
+	for _, m := range all {
+		head := fmt.Sprintf("%s%*d x  ", indent, width, m.Seeds)
+		t.hanging(head, len(head), m.String())
+	}
+}
+
+// steps writes the store operations and events that led to a violation.
+func (t *terminal) steps(r *harness.Result) {
+	if r == nil || r.Scenario.Subject == "" {
+		return
+	}
+	steps := harness.Steps(r)
+	if len(steps) == 0 {
+		return
+	}
+	t.line("")
+	t.line(indent + "what happened with " + r.Scenario.Label())
+	for _, s := range steps {
+		head := fmt.Sprintf("%s%11.6fs  %-6s", indent, s.At.Seconds(), s.Who())
+		t.hanging(head, len(head), s.Text)
 	}
 }

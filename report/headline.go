@@ -2,11 +2,7 @@ package report
 
 import (
 	"fmt"
-	"sort"
-	"strconv"
-	"strings"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
@@ -76,13 +72,6 @@ func countOK(properties []lin.Property) int {
 	return n
 }
 
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return strconv.Itoa(n) + " " + many
-}
-
 const storeBrokenText = "Store contract broken: a fault made the store break its contract. " +
 	"A violation is caused by the store, not by the lock."
 
@@ -108,14 +97,6 @@ func overloadWarning(c harness.Counters) []string {
 		"so a slow one can pass. Repeat the run on an idle machine.", humanize.Duration(c.Stalled), humanize.Duration(c.Virtual))}
 }
 
-func joinKinds(kinds []fault.Kind) string {
-	words := make([]string, len(kinds))
-	for i, k := range kinds {
-		words[i] = string(k)
-	}
-	return strings.Join(words, ", ")
-}
-
 // backendName returns the display name of a run's backend, or "" for a bare history.
 func backendName(r *harness.Result) string {
 	if r.Scenario.Backend == "" {
@@ -131,86 +112,41 @@ func worldName(backend string) string {
 	return backend
 }
 
-// ReplayLine returns the command that repeats a scenario from its flags. The scenario
-// must have been drawn from its seed (see harness.Result.Seeded); any other can only be
-// replayed from a file.
-func ReplayLine(s harness.Scenario) string {
-	d := harness.Scenario{}.WithDefaults()
-	words := []string{"locksim run --subject " + shellQuote(s.Subject)}
-	add := func(differs bool, flag, value string) {
-		if differs {
-			words = append(words, flag+" "+shellQuote(value))
-		}
+// summaryHeadline returns the headline of a sweep.
+func summaryHeadline(s *harness.Summary) headline {
+	seeds := humanize.Counted(int64(s.Seeds), "seed")
+	found := decidedBy(s.Verdict, sweepProperties(s))
+	switch {
+	case s.Interrupted:
+		return interruptedHeadline(s)
+	case s.Verdict == lin.Violation && s.Failed > 0 && s.Seeds > 1:
+		return headline{humanize.Count(int64(s.Failed)) + " of " + seeds + " failed", found}
+	case s.Vacuous != "":
+		return headline{lead: "no violation in " + seeds + ", but that proves nothing: " + s.Vacuous}
+	case s.Verdict == lin.OK:
+		return headline{lead: "no violation in " + seeds}
+	case s.Seeds == 1 && found != "":
+		return headline{found: found}
+	case s.UndecidedCount > 0:
+		return headline{humanize.Count(int64(s.UndecidedCount)) + " of " + seeds + " ended unknown", found}
 	}
-	words = append(words, "--backend "+shellQuote(s.Backend))
-	if s.Processes && !s.StartsCommand() && !harness.Simulated(s.Backend) {
-		words = append(words, "--processes")
-	}
-	add(s.Clients != d.Clients, "--clients", strconv.Itoa(s.Clients))
-	add(s.Locks != d.Locks, "--locks", strconv.Itoa(s.Locks))
-	server := s.Backend != harness.BackendSim // servers have other defaults
-	add(server || s.TTL != d.TTL, "--ttl", s.TTL.String())
-	add(server || s.Duration != d.Duration, "--duration", s.Duration.String())
-	add(s.RenewEvery.D() != s.TTL.D()/3, "--renew", s.RenewEvery.String())
-	add(s.MaxClockDriftPPM != d.MaxClockDriftPPM, "--max-clock-drift", fmt.Sprintf("%dppm", s.MaxClockDriftPPM))
-	words = append(words, "--faults "+shellQuote(faultsFlag(s.Kinds)))
-	var workload []string
-	for _, w := range s.ChangedWorkload() {
-		workload = append(workload, w.Name+"="+w.Text(&s.Workload))
-	}
-	add(len(workload) > 0, "--workload", strings.Join(workload, ","))
-	add(s.ClockRatePPM != 0, "--clock-rate", fmt.Sprintf("%+dppm", s.ClockRatePPM))
-	words = append(words, "--seed "+strconv.FormatUint(s.Seed, 10))
-	return strings.Join(words, " ")
+	return headline{"nothing was proved in " + seeds, found}
 }
 
-// faultsFlag returns the shortest value of --faults for the kinds.
-func faultsFlag(kinds []fault.Kind) string {
-	if len(kinds) == 0 {
-		return "none"
+// interruptedHeadline returns the headline of an interrupted sweep.
+func interruptedHeadline(s *harness.Summary) headline {
+	text := "interrupted after " + humanize.Counted(int64(s.Seeds), "seed")
+	if s.Requested > 0 {
+		text = "interrupted after " + humanize.Count(int64(s.Seeds)) + " of " + humanize.Counted(int64(s.Requested), "seed")
 	}
-	words := []string{}
-	rest := map[fault.Kind]bool{}
-	for _, k := range kinds {
-		rest[k] = true
+	found := decidedBy(s.Verdict, sweepProperties(s))
+	switch {
+	case s.Seeds == 0:
+		return headline{lead: text}
+	case s.Failed > 0:
+		return headline{text + ", of which " + humanize.Count(int64(s.Failed)) + " failed", found}
+	case s.UndecidedCount > 0:
+		return headline{text + ", of which " + humanize.Count(int64(s.UndecidedCount)) + " ended unknown", found}
 	}
-	replace := func(word string, group []fault.Kind) {
-		for _, k := range group {
-			if !rest[k] {
-				return
-			}
-		}
-		if len(group) == 0 {
-			return
-		}
-		words = append(words, word)
-		for _, k := range group {
-			delete(rest, k)
-		}
-	}
-	all, _ := fault.ParseKinds("all")
-	replace("all", all)
-	for _, g := range fault.Groups() {
-		members, _ := fault.ParseKinds(string(g))
-		replace(string(g), members)
-	}
-	var single []string
-	for k := range rest {
-		single = append(single, string(k))
-	}
-	sort.Strings(single)
-	return strings.Join(append(words, single...), ",")
-}
-
-// shellQuote quotes s if a shell would not take it as one literal word.
-func shellQuote(s string) string {
-	simple := s != ""
-	for _, r := range s {
-		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
-		simple = simple && (letter || strings.ContainsRune("-_./,:=+@%~", r))
-	}
-	if simple && s[0] != '~' {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	return headline{lead: text + "; no violation until then"}
 }

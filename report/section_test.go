@@ -8,10 +8,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lockproof/lockproof/harness"
-	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -109,17 +107,6 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 	}
 }
 
-func TestHTMLInterruptedRun(t *testing.T) {
-	r := passing()
-	r.Interrupted, r.Verdict.Verdict = true, lin.Unknown
-	got := string(htmlOf(t, r))
-	for _, want := range []string{`class="verdict unknown"`, "interrupted after 24s of"} {
-		if !bytes.Contains([]byte(got), []byte(want)) {
-			t.Errorf("the page does not say %q", want)
-		}
-	}
-}
-
 func TestClassesInAllFormats(t *testing.T) {
 	r := passing()
 	for i := range r.Verdict.Properties {
@@ -159,21 +146,25 @@ func TestClassesInAllFormats(t *testing.T) {
 	}
 }
 
-// A run whose requests are not observed must not claim that all were answered.
-func TestTerminalCountsUnansweredOnlyIfObserved(t *testing.T) {
-	for backend, want := range map[string]bool{harness.BackendSim: true, "nats": true, "nats with processes": false, "sim:nats": false} {
-		r := &harness.Result{Scenario: scenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
-		r.Scenario.Backend, r.Scenario.Processes = strings.CutSuffix(backend, " with processes")
-		r.Counters.StoreOps, r.Verdict.Verdict = 5, lin.OK
-		var b strings.Builder
-		if err := Terminal(&b, TerminalOptions{Verbose: true}, Section{Result: r}); err != nil {
-			t.Fatal(err)
-		}
-		if got := strings.Contains(b.String(), "unanswered"); got != want {
-			t.Errorf("%s: %s", backend, &b)
-		}
-		if got := strings.Contains(strings.Join(covered(&view{backend: r.Scenario.Backend, processes: r.Scenario.Processes, coverage: &lin.Coverage{}, counters: r.Counters}), " "), "unanswered"); got != want {
-			t.Errorf("%s, in short: %t", backend, got)
-		}
+func TestEmptyReportIsUnknown(t *testing.T) {
+	if got := Worst(); got != lin.Unknown {
+		t.Errorf("worst of nothing is %v", got)
+	}
+	got := render(t, func(b *bytes.Buffer) error { return JSON(b, nil) })
+	if !strings.Contains(string(got), `"verdict": "unknown"`) {
+		t.Errorf("%s", got)
+	}
+}
+
+func TestInformationalViolationIsNotFailure(t *testing.T) {
+	r := passing()
+	r.Verdict.Properties[3].Verdict = lin.Violation
+	got := string(render(t, func(b *bytes.Buffer) error { return JUnit(b, nil, Section{Result: r}) }))
+	if strings.Contains(got, "<failure") {
+		t.Errorf("%s", got)
+	}
+	got = string(render(t, func(b *bytes.Buffer) error { return JSON(b, nil, Section{Result: r}) }))
+	if !strings.Contains(got, `"failures": []`) {
+		t.Errorf("%s", got)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
@@ -306,54 +307,6 @@ func (p Section) replay(r *harness.Result) string {
 	return ReplayLine(r.Scenario)
 }
 
-// replayFolderLine returns the command that repeats the run of a folder.
-func replayFolderLine(dir string, s harness.Scenario) string {
-	line := "locksim replay " + shellQuote(dir)
-	if s.StartsCommand() {
-		line += " --allow-exec"
-	}
-	return line
-}
-
-// summaryHeadline returns the headline of a sweep.
-func summaryHeadline(s *harness.Summary) headline {
-	seeds := humanize.Counted(int64(s.Seeds), "seed")
-	found := decidedBy(s.Verdict, sweepProperties(s))
-	switch {
-	case s.Interrupted:
-		return interruptedHeadline(s)
-	case s.Verdict == lin.Violation && s.Failed > 0 && s.Seeds > 1:
-		return headline{humanize.Count(int64(s.Failed)) + " of " + seeds + " failed", found}
-	case s.Vacuous != "":
-		return headline{lead: "no violation in " + seeds + ", but that proves nothing: " + s.Vacuous}
-	case s.Verdict == lin.OK:
-		return headline{lead: "no violation in " + seeds}
-	case s.Seeds == 1 && found != "":
-		return headline{found: found}
-	case s.UndecidedCount > 0:
-		return headline{humanize.Count(int64(s.UndecidedCount)) + " of " + seeds + " ended unknown", found}
-	}
-	return headline{"nothing was proved in " + seeds, found}
-}
-
-// interruptedHeadline returns the headline of an interrupted sweep.
-func interruptedHeadline(s *harness.Summary) headline {
-	text := "interrupted after " + humanize.Counted(int64(s.Seeds), "seed")
-	if s.Requested > 0 {
-		text = "interrupted after " + humanize.Count(int64(s.Seeds)) + " of " + humanize.Counted(int64(s.Requested), "seed")
-	}
-	found := decidedBy(s.Verdict, sweepProperties(s))
-	switch {
-	case s.Seeds == 0:
-		return headline{lead: text}
-	case s.Failed > 0:
-		return headline{text + ", of which " + humanize.Count(int64(s.Failed)) + " failed", found}
-	case s.UndecidedCount > 0:
-		return headline{text + ", of which " + humanize.Count(int64(s.UndecidedCount)) + " ended unknown", found}
-	}
-	return headline{lead: text + "; no violation until then"}
-}
-
 // title describes the section in one line, without its verdict.
 func (v *view) title() string {
 	text := v.subject
@@ -424,4 +377,46 @@ func ExitCode(errs []string, sections ...Section) int {
 		return ExitUnknown
 	}
 	return ExitOK
+}
+
+// mechanism groups the runs of a sweep that failed in the same way.
+type mechanism struct {
+	Property string `json:"property"`
+	// Cause is a clause that explains the violation, or "" if only the property is known.
+	Cause string `json:"cause,omitempty"`
+	Seeds int    `json:"seeds"`
+	First uint64 `json:"first_seed"`
+	// Faults lists the fault kinds of the shrunk run. It is nil if no run was shrunk, and
+	// empty if no fault is needed.
+	Faults []fault.Kind `json:"faults"`
+}
+
+// mechanismsOf returns the failure mechanisms of a sweep, most frequent first.
+func mechanismsOf(s *harness.Summary) []mechanism {
+	var all []mechanism
+	for _, m := range s.Mechanisms {
+		one := mechanism{Property: m.Property, Cause: m.Cause, Seeds: m.Seeds, First: m.Run.Scenario.Seed}
+		if m.Shrunk != nil {
+			one.Faults = append([]fault.Kind{}, m.Shrunk.Scenario.Plan.Kinds()...)
+		}
+		all = append(all, one)
+	}
+	slices.SortStableFunc(all, func(a, b mechanism) int { return cmp.Compare(b.Seeds, a.Seeds) })
+	return all
+}
+
+func (m mechanism) String() string {
+	text := m.Property
+	if m.Cause != "" {
+		text += ": " + m.Cause
+	}
+	text += "; seed " + strconv.FormatUint(m.First, 10)
+	switch {
+	case m.Faults == nil:
+	case len(m.Faults) == 0:
+		text += ", shrunk to no faults"
+	default:
+		text += ", shrunk to " + joinKinds(m.Faults)
+	}
+	return text
 }
