@@ -2,10 +2,13 @@ package lock_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
+	"hash/fnv"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,14 +16,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func wantCalls(t *testing.T, s *testStore, what string, want ...string) {
-	t.Helper()
-	if got := s.taken(); !slices.Equal(got, want) {
-		t.Errorf("%s: the store was asked %v, want %v", what, got, want)
-	}
-}
-
-func TestUncontendedAcquireIsOneRoundTrip(t *testing.T) {
+func TestAcquireUncontendedIsOneRoundTrip(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
@@ -35,7 +31,7 @@ func TestUncontendedAcquireIsOneRoundTrip(t *testing.T) {
 	})
 }
 
-func TestFirstAcquireReadsWhereAConflictTellsNothing(t *testing.T) {
+func TestAcquireReadsFirstIfConflictsOmitRecord(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		b := newStore(a.store.Store)
@@ -49,7 +45,7 @@ func TestFirstAcquireReadsWhereAConflictTellsNothing(t *testing.T) {
 	})
 }
 
-func TestFirstAcquireOfAnExistingFreeLockIsTwoRoundTrips(t *testing.T) {
+func TestAcquireOfExistingRecordIsTwoRoundTrips(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
@@ -59,180 +55,7 @@ func TestFirstAcquireOfAnExistingFreeLockIsTwoRoundTrips(t *testing.T) {
 	})
 }
 
-func TestTryAcquireSaysWhoHasIt(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		mem := memory.New()
-		a, b := newParty(t, mem, "alice"), newParty(t, mem, "bob")
-		l := mustAcquire(t, a.Client, "k")
-		time.Sleep(time.Second)
-		if _, err := b.TryAcquire(t.Context(), "k"); err == nil {
-			t.Fatal("got a held lock")
-		}
-		time.Sleep(time.Second)
-		_, err := b.TryAcquire(t.Context(), "k")
-		var held *lock.HeldError
-		if !errors.As(err, &held) || !errors.Is(err, lock.ErrHeld) || errors.Is(err, lock.ErrWaitLimit) {
-			t.Fatal(err)
-		}
-		want := lock.HeldError{Name: "k", Owner: "alice", Token: l.Token(), TTL: ttl, FreeIn: takenAfter - time.Second}
-		if *held != want {
-			t.Errorf("got %+v, want %+v", *held, want)
-		}
-		if text := `lock "k" is held by "alice" with token 1; without a renewal it is free in 8.09s`; err.Error() != text {
-			t.Errorf("got %q, want %q", err, text)
-		}
-	})
-}
-
-func TestTryAcquireAgainAndAgainTakesOverFromTheDead(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
-		first := mustAcquire(t, a.Client, "k")
-		a.store.always(loseRequest)
-		began := fakeNow()
-		for {
-			l, err := b.TryAcquire(t.Context(), "k")
-			if err == nil {
-				wantNear(t, "taken over after", fakeNow()-began, takenAfter, 100*time.Millisecond)
-				if l.Token() <= first.Token() {
-					t.Errorf("token %d after %d", l.Token(), first.Token())
-				}
-				return
-			}
-			if !errors.Is(err, lock.ErrHeld) {
-				t.Fatal(err)
-			}
-			time.Sleep(100 * time.Millisecond)
-		}
-	})
-}
-
-// allCaps are the capabilities of all kinds of stores.
-var allCaps = map[string]lock.Capabilities{
-	"watch and current": {Watch: true, ConflictReturnsCurrent: true},
-	"watch":             {Watch: true},
-	"current":           {ConflictReturnsCurrent: true},
-	"neither":           {},
-}
-
-func TestAWaiterTakesOverFromTheDead(t *testing.T) {
-	for name, caps := range allCaps {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				a := newParty(t, memory.New(), "a")
-				s := newStore(a.store.Store)
-				s.caps = caps
-				b := newClientOn(t, s, bareRuntime{fakeRuntime{}}, config("b"))
-				first := mustAcquire(t, a.Client, "k")
-				time.Sleep(renewEvery + time.Second) // one renewal
-				a.store.always(loseRequest)
-				began := fakeNow()
-				l := mustAcquire(t, b, "k")
-				wantNear(t, "taken over after", fakeNow()-began, takenAfter, 0)
-				if first.Valid() || context.Cause(first.Context()) == nil || l.Token() != first.Token()+1 {
-					t.Errorf("first valid: %t, cause %v; token %d", first.Valid(), context.Cause(first.Context()), l.Token())
-				}
-			})
-		})
-	}
-}
-
-func TestAWaiterIsHandedTheLock(t *testing.T) {
-	for name, caps := range allCaps {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				a := newParty(t, memory.New(), "a")
-				s := newStore(a.store.Store)
-				s.caps = caps
-				b := newClient(t, s, config("b"))
-				l := mustAcquire(t, a.Client, "k")
-				under := acquire(t.Context(), b, "k")
-				time.Sleep(30 * time.Second)
-				if under.ended() {
-					t.Fatal("granted while held")
-				}
-				released := fakeNow()
-				mustRelease(t, l)
-				slack := time.Duration(0)
-				if !caps.Watch {
-					slack = ttl / 10 * 5 / 4
-				}
-				wantNear(t, "handed over after", under.wait(t)-released, 0, slack)
-			})
-		})
-	}
-}
-
-func TestAWatchThatFailsIsReplacedByPolling(t *testing.T) {
-	for _, e := range []effect{breakReply, unavailable, refuse, loseReply} {
-		inBubble(t, func(t *testing.T) {
-			mem := memory.New()
-			a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
-			a.store.set(nil)
-			mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-			b.store.always(e, "wait")
-			began := fakeNow()
-			mustRelease(t, mustAcquire(t, b.Client, "k"))
-			wantNear(t, "taken over after", fakeNow()-began, takenAfter, 0)
-			if calls := b.store.taken(); len(calls) > 40 {
-				t.Errorf("%d requests in one lease", len(calls))
-			}
-		})
-	}
-}
-
-func TestWaitLimit(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
-		mustAcquire(t, a.Client, "k")
-		began := fakeNow()
-		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(20*time.Second))
-		wantNear(t, "gave up after", fakeNow()-began, 20*time.Second, 0)
-		var held *lock.HeldError
-		if !errors.Is(err, lock.ErrWaitLimit) || !errors.Is(err, lock.ErrHeld) || !errors.As(err, &held) || held.Owner != "a" || !held.Waited {
-			t.Errorf("got %v", err)
-		}
-		if !strings.HasPrefix(err.Error(), "wait limit reached: lock ") {
-			t.Errorf("got %q", err)
-		}
-		if got := record(t, a.store); strings.Contains(got, "queue") {
-			t.Errorf("after the limit: %s", got)
-		}
-	})
-}
-
-func TestWaitLimitOnASilentStore(t *testing.T) {
-	for name, first := range map[string]effect{"at once": loseRequest, "after a look": pass} {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				mem := memory.New()
-				a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
-				mustAcquire(t, a.Client, "k")
-				a.store.always(loseRequest)
-				b.store.set(func(c call) effect {
-					if c.op == "cas" && c.count > 0 {
-						return loseRequest // the takeover
-					}
-					return first
-				})
-				_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(takenAfter+time.Second))
-				if !errors.Is(err, lock.ErrWaitLimit) {
-					t.Errorf("got %v", err)
-				}
-			})
-		})
-	}
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(-1)); err == nil || !strings.Contains(err.Error(), "-1ns is negative") {
-			t.Error(err)
-		}
-	})
-}
-
-func TestAcquireEndsWithTheCauseOfItsContext(t *testing.T) {
+func TestAcquireReturnsCancelCause(t *testing.T) {
 	for name, caps := range allCaps {
 		for _, silent := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
@@ -263,7 +86,7 @@ func TestAcquireEndsWithTheCauseOfItsContext(t *testing.T) {
 	}
 }
 
-func TestARefusalEndsAnAcquire(t *testing.T) {
+func TestAcquireFailsOnRefusal(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		a.store.always(refuse)
@@ -283,14 +106,7 @@ func TestARefusalEndsAnAcquire(t *testing.T) {
 	})
 }
 
-func fmtErr(err error) string {
-	if err == nil {
-		return "<nil>"
-	}
-	return err.Error()
-}
-
-func TestAnUnavailableStoreIsTriedAgain(t *testing.T) {
+func TestAcquireRetriesUnavailableStore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		a.store.always(unavailable)
@@ -315,7 +131,7 @@ func TestAnUnavailableStoreIsTriedAgain(t *testing.T) {
 	})
 }
 
-func TestAForeignRecordIsLeftAlone(t *testing.T) {
+func TestAcquireLeavesForeignRecordUnchanged(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		rev, err := a.store.Put(t.Context(), "k", []byte("mine"))
@@ -337,57 +153,231 @@ func TestAForeignRecordIsLeftAlone(t *testing.T) {
 	})
 }
 
-func TestInspect(t *testing.T) {
+func TestAcquireRetriesIfReplyComesAfterExpiry(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newStore(memory.New())
+		cfg := config("a")
+		cfg.TTL, cfg.RequestTimeout = time.Second, time.Second
+		c := newClient(t, s, cfg)
+		s.once(slow, "cas") // one second, of which the lease is 0.99
+		l := mustAcquire(t, c, "k", lock.ManualRenewal())
+		if !l.Valid() {
+			t.Error("granted a lease that is over")
+		}
+		wantCalls(t, s, "granted by the second write", "cas", "cas")
+	})
+}
+
+// clonedRuntime draws the same random numbers as its clone until the two diverge.
+type clonedRuntime struct {
+	fakeRuntime
+	drawn  *atomic.Uint64
+	parted *atomic.Bool
+	name   string
+}
+
+func (r clonedRuntime) Uint64() uint64 {
+	h := fnv.New64a()
+	_ = binary.Write(h, binary.BigEndian, r.drawn.Add(1))
+	if r.parted.Load() {
+		_, _ = h.Write([]byte(r.name))
+	}
+	return h.Sum64()
+}
+
+// A process is cloned while it waits for the lock. From then on each clone draws
+// its own random numbers.
+func TestAcquireByClonesUsesDistinctIDs(t *testing.T) {
+	for name, caps := range allCaps {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				mem := memory.New()
+				a := newParty(t, mem, "a")
+				parted := &atomic.Bool{}
+				var stores [2]*testStore
+				var clients [2]*lock.Client
+				for i, name := range []string{"original", "clone"} {
+					stores[i] = newStore(mem)
+					stores[i].caps = caps
+					clients[i] = newClientOn(t, stores[i], clonedRuntime{drawn: &atomic.Uint64{}, parted: parted, name: name}, config("b"))
+				}
+				l := mustAcquire(t, a.Client, "k")
+				var under [2]*acquiring
+				for i, c := range clients {
+					under[i] = acquire(t.Context(), c, "k")
+				}
+				time.Sleep(time.Second)
+				parted.Store(true)
+				for _, s := range stores { // both writes are sent before one is applied
+					s.always(slow, "cas")
+				}
+				mustRelease(t, l)
+				time.Sleep(ttl)
+				if under[0].ended() && under[1].ended() {
+					t.Errorf("both were granted the lock, with tokens %d and %d", under[0].lease.Token(), under[1].lease.Token())
+					return
+				}
+				first, second := 0, 1
+				if under[1].ended() {
+					first, second = 1, 0
+				}
+				under[first].wait(t)
+				if err := under[first].lease.Release(context.Background()); err != nil {
+					t.Error(err)
+				}
+				under[second].wait(t)
+				if under[second].err != nil || under[second].lease.Token() <= under[first].lease.Token() {
+					t.Errorf("then: %v", under[second].err)
+				}
+			})
+		})
+	}
+}
+
+// Two clients that take turns both learn that the other has been there, and no longer send a write that must fail.
+func TestAcquireReadsFirstAfterRecordChanged(t *testing.T) {
+	for name, caps := range allCaps {
+		inBubble(t, func(t *testing.T) {
+			mem := memory.New()
+			stores := [2]*testStore{newStore(mem), newStore(mem)}
+			var clients [2]*lock.Client
+			for i := range clients {
+				stores[i].caps = caps
+				clients[i] = newClient(t, stores[i], config(fmt.Sprint(i)))
+			}
+			for turn := range 8 {
+				who := turn % 2
+				time.Sleep(time.Minute) // nobody has waited lately
+				stores[who].taken()
+				l := mustAcquire(t, clients[who], "k", lock.ManualRenewal())
+				if calls := stores[who].taken(); turn >= 4 && !slices.Equal(calls, []string{"get", "cas"}) {
+					t.Errorf("%s, turn %d: %v", name, turn, calls)
+				}
+				mustRelease(t, l)
+			}
+			time.Sleep(time.Minute)
+			for turn := range 3 {
+				stores[1].taken()
+				l := mustAcquire(t, clients[1], "k", lock.ManualRenewal())
+				if calls := stores[1].taken(); turn == 2 && !slices.Equal(calls, []string{"cas"}) {
+					t.Errorf("%s, alone: %v", name, calls)
+				}
+				mustRelease(t, l)
+			}
+		})
+	}
+}
+
+func TestAcquireResendsThrottledWriteWithoutRead(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		a.store.once(unavailable, "cas")
+		mustAcquire(t, a.Client, "k")
+		wantCalls(t, a.store, "an acquire that was throttled", "cas", "cas")
+	})
+}
+
+// A conflict without the current record does not tell whether the lease is gone.
+type speechlessStore struct{ *testStore }
+
+func (s speechlessStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	rev, err := s.testStore.CompareAndSwap(ctx, key, old, value)
+	if errors.Is(err, lock.ErrConflict) {
+		err = &lock.ConflictError{}
+	}
+	return rev, err
+}
+
+func TestAcquireReadsAfterConflictWithoutRecord(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
-		if info, err := b.Inspect(t.Context(), "k"); err != nil || info.Held() || info.Token != 0 || info.Revision != "" {
-			t.Errorf("never granted: %+v, %v", info, err)
-		}
-		l := mustAcquire(t, a.Client, "k")
-		time.Sleep(renewEvery + time.Second)
-		info, err := b.Inspect(t.Context(), "k")
-		if err != nil || !info.Held() || len(info.Holders) != 1 || info.Mode != lock.Exclusive || info.Token != l.Token() {
-			t.Fatalf("held: %+v, %v", info, err)
-		}
-		if h := info.Holders[0]; h.Owner != "a" || h.TTL != ttl || h.Seq != 1 || h.ID == "" {
-			t.Errorf("holder %+v", h)
-		}
-		mustRelease(t, l)
-		if info, err := b.Inspect(t.Context(), "k"); err != nil || info.Held() || info.Mode != "" || info.Token != l.Token() {
-			t.Errorf("released: %+v, %v", info, err)
-		}
-		b.store.always(unavailable)
-		if _, err := b.Inspect(t.Context(), "k"); !errors.Is(err, lock.ErrUnavailable) {
+		holder := newParty(t, mem, "holder")
+		mustAcquire(t, holder.Client, "k")
+		s := newStore(mem)
+		c := newClient(t, speechlessStore{s}, config("a"))
+		var held *lock.HeldError
+		if _, err := c.TryAcquire(t.Context(), "k"); !errors.As(err, &held) || held.Owner != "holder" {
 			t.Error(err)
+		}
+		wantCalls(t, s, "a try", "cas", "get")
+	})
+}
+
+func TestTryAcquireNamesHolder(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "alice"), newParty(t, mem, "bob")
+		l := mustAcquire(t, a.Client, "k")
+		time.Sleep(time.Second)
+		if _, err := b.TryAcquire(t.Context(), "k"); err == nil {
+			t.Fatal("got a held lock")
+		}
+		time.Sleep(time.Second)
+		_, err := b.TryAcquire(t.Context(), "k")
+		var held *lock.HeldError
+		if !errors.As(err, &held) || !errors.Is(err, lock.ErrHeld) || errors.Is(err, lock.ErrWaitLimit) {
+			t.Fatal(err)
+		}
+		want := lock.HeldError{Name: "k", Owner: "alice", Token: l.Token(), TTL: ttl, FreeIn: takenAfter - time.Second}
+		if *held != want {
+			t.Errorf("got %+v, want %+v", *held, want)
+		}
+		if text := `lock "k" is held by "alice" with token 1; without a renewal it is free in 8.09s`; err.Error() != text {
+			t.Errorf("got %q, want %q", err, text)
 		}
 	})
 }
 
-func TestAHundredGoroutinesCountWithoutAnAtomic(t *testing.T) {
+func TestTryAcquireBoundsRetries(t *testing.T) {
+	for e, want := range map[effect]int{unavailable: 4, breakRequest: 3} {
+		inBubble(t, func(t *testing.T) {
+			a := newParty(t, memory.New(), "a")
+			a.store.always(e)
+			_, err := a.TryAcquire(t.Context(), "k")
+			if err == nil || errors.Is(err, lock.ErrHeld) {
+				t.Error(err)
+			}
+			// Four of the try, and perhaps the first look of the task that gives back.
+			if calls := a.store.taken(); len(calls) < want || len(calls) > 5 {
+				t.Errorf("effect %d: %v", e, calls)
+			}
+		})
+	}
+}
+
+func TestTryAcquireFailsAfterFourFailures(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		mem := memory.New()
-		clients := []party{newParty(t, mem, "a"), newParty(t, mem, "b"), newParty(t, mem, "c")}
-		counter, last := 0, uint64(0)
-		var all sync.WaitGroup
-		for i := range 100 {
-			all.Go(func() {
-				err := clients[i%3].Do(context.Background(), "k", func(_ context.Context, l *lock.Lease) error {
-					counter++
-					if l.Token() <= last {
-						t.Errorf("token %d after %d", l.Token(), last)
-					}
-					last = l.Token()
-					return nil
-				})
-				if err != nil {
-					t.Error(err)
-				}
-			})
+		s := newStore(memory.New())
+		s.caps.ConflictReturnsCurrent = false
+		s.always(unavailable, "cas")
+		if _, err := newClient(t, s, config("a")).TryAcquire(t.Context(), "k"); err == nil {
+			t.Error("it was granted")
 		}
-		all.Wait()
-		if counter != 100 {
-			t.Errorf("counted %d", counter)
+		// A look of the background may follow: what was throttled may have a copy.
+		if got := s.taken(); len(got) < 5 || !slices.Equal(got[:5], []string{"get", "cas", "cas", "cas", "cas"}) {
+			t.Errorf("the store was asked %v", got)
 		}
 	})
+}
+
+// The store serves reads, but writes get no reply: every read succeeds and none
+// resolves the write.
+func TestTryAcquireFailsIfOnlyReadsWork(t *testing.T) {
+	for name, caps := range allCaps {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				s := newStore(memory.New())
+				s.caps = caps
+				c := newClient(t, s, config("a"))
+				s.always(breakRequest, "cas")
+				began := fakeNow()
+				if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, errBroken) {
+					t.Errorf("error %v, want the store's", err)
+				}
+				if took := fakeNow() - began; took > 2*time.Second {
+					t.Errorf("a try took %s", took)
+				}
+			})
+		})
+	}
 }

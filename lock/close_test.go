@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func TestCloseGivesBackEveryLease(t *testing.T) {
+func TestCloseReleasesAllLeases(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
@@ -51,7 +54,7 @@ func TestCloseGivesBackEveryLease(t *testing.T) {
 	})
 }
 
-func TestCloseEndsAcquiresUnderWay(t *testing.T) {
+func TestCloseCancelsPendingAcquires(t *testing.T) {
 	for name, caps := range allCaps {
 		for _, e := range []effect{pass, loseRequest} {
 			t.Run(fmt.Sprint(name, ", effect ", e), func(t *testing.T) {
@@ -79,7 +82,7 @@ func TestCloseEndsAcquiresUnderWay(t *testing.T) {
 }
 
 // The write is in flight when the client is closed. If it wins, the lock is released.
-func TestAGrantThatMeetsACloseIsGivenBack(t *testing.T) {
+func TestCloseReleasesConcurrentGrant(t *testing.T) {
 	for _, e := range []effect{slow, loseReply} {
 		inBubble(t, func(t *testing.T) {
 			mem := memory.New()
@@ -105,7 +108,7 @@ func TestAGrantThatMeetsACloseIsGivenBack(t *testing.T) {
 	}
 }
 
-func TestCloseLetsAbandonedAcquiresBeGivenBack(t *testing.T) {
+func TestCloseWaitsForRollback(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
@@ -132,7 +135,7 @@ func TestCloseLetsAbandonedAcquiresBeGivenBack(t *testing.T) {
 	})
 }
 
-func TestCloseOnASilentStoreEndsWithItsContext(t *testing.T) {
+func TestCloseOnUnresponsiveStoreHonorsContext(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		mustAcquire(t, a.Client, "k")
@@ -153,7 +156,7 @@ func TestCloseOnASilentStoreEndsWithItsContext(t *testing.T) {
 	})
 }
 
-func TestCloseOnASilentStoreTakesOneLeaseForAnyNumberOfLocks(t *testing.T) {
+func TestCloseOnUnresponsiveStoreTakesOneTTL(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		for i := range 100 {
@@ -177,7 +180,7 @@ func (s distant) CompareAndSwap(ctx context.Context, key string, old lock.Revisi
 }
 
 // Nothing is cut short where the store answers, however long that takes.
-func TestCloseReleasesAllLocksOfASlowStore(t *testing.T) {
+func TestCloseReleasesAllLocksOnSlowStore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newClient(t, distant{mem}, config("a")), newParty(t, mem, "b")
@@ -195,7 +198,7 @@ func TestCloseReleasesAllLocksOfASlowStore(t *testing.T) {
 	})
 }
 
-func TestCloseAfterALoss(t *testing.T) {
+func TestCloseAfterLoss(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
@@ -208,7 +211,7 @@ func TestCloseAfterALoss(t *testing.T) {
 	})
 }
 
-func TestCloseWhileEverybodyIsBusy(t *testing.T) {
+func TestCloseUnderLoad(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
@@ -245,68 +248,366 @@ func TestCloseWhileEverybodyIsBusy(t *testing.T) {
 	})
 }
 
-func TestConfigIsRefusedWithAReason(t *testing.T) {
-	const year = 366 * 24 * time.Hour
-	for _, c := range []struct {
-		cfg  lock.Config
-		want string
-	}{
-		{lock.Config{TTL: -time.Second}, "lock: TTL -1s must be whole milliseconds, more than 0 and at most 8784h0m0s"},
-		{lock.Config{TTL: 1500 * time.Microsecond}, "lock: TTL 1.5ms must be whole milliseconds, more than 0 and at most 8784h0m0s"},
-		{lock.Config{TTL: 10_000 * time.Hour}, "lock: TTL 10000h0m0s must be whole milliseconds, more than 0 and at most 8784h0m0s"},
-		{lock.Config{LockDelay: -time.Second}, "lock: LockDelay -1s must be whole milliseconds, not negative, and with TTL 10s at most 8784h0m0s"},
-		{lock.Config{LockDelay: 1500 * time.Microsecond}, "lock: LockDelay 1.5ms must be whole milliseconds, not negative, and with TTL 10s at most 8784h0m0s"},
-		{lock.Config{TTL: year - time.Second, LockDelay: time.Second + time.Millisecond}, "lock: LockDelay 1.001s must be whole milliseconds, not negative, and with TTL 8783h59m59s at most 8784h0m0s"},
-		{lock.Config{RenewEvery: -1}, "lock: RenewEvery -1ns, PollEvery 1s and RequestTimeout 1.666666666s must not be negative"},
-		{lock.Config{PollEvery: -1}, "lock: RenewEvery 3.333333333s, PollEvery -1ns and RequestTimeout 1.666666666s must not be negative"},
-		{lock.Config{RequestTimeout: -1}, "lock: RenewEvery 3.333333333s, PollEvery 1s and RequestTimeout -1ns must not be negative"},
-		{lock.Config{RenewEvery: 4 * time.Second}, "lock: RenewEvery 4s must be at most a third of TTL 10s"},
-		{lock.Config{RequestTimeout: 11 * time.Second}, "lock: RequestTimeout 11s must not be over TTL 10s"},
-		{lock.Config{MaxClockDriftPPM: -1}, "lock: MaxClockDriftPPM -1 must be between 0 and 500000"},
-		{lock.Config{MaxClockDriftPPM: 500_001}, "lock: MaxClockDriftPPM 500001 must be between 0 and 500000"},
-	} {
-		if _, err := lock.New(memory.New(), lock.SystemRuntime{}, c.cfg); fmtErr(err) != c.want {
-			t.Errorf("got  %v\nwant %s", err, c.want)
+func TestCloseDeletesSession(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		cfg := config("a")
+		cfg.Sessions = true
+		var names []string
+		s := newStore(mem)
+		s.set(func(c call) effect { names = append(names, c.key); return pass })
+		a := newClient(t, s, cfg)
+		mustAcquire(t, a, "k")
+		if err := a.Close(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-	}
-	for _, cfg := range []lock.Config{{}, {TTL: time.Millisecond}, {TTL: year}, {TTL: year - time.Second, LockDelay: time.Second}, {MaxClockDriftPPM: 500_000}} {
-		if _, err := lock.New(memory.New(), lock.SystemRuntime{}, cfg); err != nil {
-			t.Errorf("%+v: %v", cfg, err)
+		for _, name := range names {
+			if rec, err := mem.Get(t.Context(), name); strings.HasPrefix(name, "session.") && !errors.Is(err, lock.ErrNotFound) {
+				t.Errorf("%s: %s, %v", name, rec.Value, err)
+			}
 		}
-	}
-	if _, err := lock.New(nil, lock.SystemRuntime{}, lock.Config{}); err == nil {
-		t.Error("no store")
-	}
-	if _, err := lock.New(memory.New(), nil, lock.Config{}); err == nil {
-		t.Error("no runtime")
+	})
+}
+
+func TestCloseWaitsForPendingRelease(t *testing.T) {
+	for name, lost := range map[string]bool{"a lease": false, "a lease that ran out": true} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				a := newParty(t, memory.New(), "a")
+				l := mustAcquire(t, a.Client, "k")
+				if lost {
+					a.store.always(loseRequest)
+					<-l.Context().Done()
+					synctest.Wait()
+				}
+				a.store.always(slow)
+				first := releasing(context.Background(), l)
+				began := fakeNow()
+				if err := a.Close(t.Context()); err != nil {
+					t.Error(err)
+				}
+				wantNear(t, "closed after", fakeNow()-began, time.Second, 0)
+				if got := record(t, a.store); got != `{"v":1,"token":1}` {
+					t.Errorf("closed, and the record is %s", got)
+				}
+				if err := <-first; err != nil {
+					t.Error(err)
+				}
+			})
+		})
 	}
 }
 
-func TestErrorsAreWhatTheySay(t *testing.T) {
-	conflict := &lock.ConflictError{Known: true}
-	for err, want := range map[error]string{
-		conflict: "conflict: the record does not exist",
-		&lock.ConflictError{Known: true, Current: lock.Record{Revision: "7"}}: "conflict: the record has revision 7",
-		&lock.ConflictError{}: "conflict: the record has another revision",
-		&lock.LostError{Name: "k", Token: 3, Reason: lock.LostTaken}: `lease of lock "k" with token 3 lost: taken over`,
-	} {
-		if err.Error() != want {
-			t.Errorf("got %q, want %q", err, want)
+func TestCloseReportsFailedPendingRelease(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k")
+		a.store.always(breakRequest)
+		first := releasing(context.Background(), l)
+		err := a.Close(t.Context())
+		if own := <-first; own == nil || !errors.Is(err, own) {
+			t.Errorf("Close: %v, Release: %v", err, own)
 		}
-	}
-	for _, err := range []error{conflict, lock.ErrNotFound, lock.ErrRefused, lock.ErrUnavailable, &lock.FormatError{}} {
-		if !lock.Definite(fmt.Errorf("wrapped: %w", err)) {
-			t.Errorf("%v is definite", err)
+	})
+}
+
+func TestCloseReleasesAdoptedLeaseInOrder(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b")
+		h := mustAcquire(t, p[0].Client, "adopted").Abandon()
+		mustAcquire(t, p[1].Client, "acquired")
+		if _, err := p[1].Adopt(t.Context(), h); err != nil {
+			t.Fatal(err)
 		}
-	}
-	for _, err := range []error{nil, errBroken, context.Canceled, &lock.HeldError{}, lock.ErrUnconfirmed} {
-		if lock.Definite(err) {
-			t.Errorf("%v is not definite", err)
+		var released []string
+		p[1].store.set(func(c call) effect {
+			released = append(released, c.key)
+			return pass
+		})
+		if err := p[1].Close(t.Context()); err != nil || !slices.Equal(released, []string{"acquired", "adopted"}) {
+			t.Errorf("released %v; %v", released, err)
 		}
-	}
-	if caps := lock.CapabilitiesOf(plainStore{}); caps != (lock.Capabilities{}) {
-		t.Errorf("a store that declares nothing can %+v", caps)
+	})
+}
+
+func TestCloseWithdrawsWaiters(t *testing.T) {
+	for _, holder := range []string{"own holder", "other holder"} {
+		withAndWithoutSessions(t, holder, func(t *testing.T, cfg lock.Config) {
+			s := newRemote()
+			c := newClient(t, s, cfg)
+			if holder == "own holder" {
+				mustAcquire(t, c, "k", shared())
+			} else {
+				mustAcquire(t, newClient(t, s.Store, config("b")), "k", shared())
+			}
+			for range 30 { // more than can leave one by one within RequestTimeout
+				acquire(t.Context(), c, "k")
+				time.Sleep(200 * time.Millisecond)
+			}
+			if err := c.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+			wantNoTrace(t, s.Store, "")
+		})
 	}
 }
 
-type plainStore struct{ lock.Store }
+func TestCloseReportsWaiterLeftBehind(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b")
+		mustAcquire(t, p[1].Client, "k")
+		acquire(t.Context(), p[0].Client, "k")
+		time.Sleep(ttl)
+		p[0].store.always(breakRequest)
+		if err := p[0].Close(t.Context()); !errors.Is(err, errBroken) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestCloseKeepsLockUntilDoReturns(t *testing.T) {
+	for _, drain := range []time.Duration{time.Second, 5 * ttl} {
+		withAndWithoutSessions(t, drain.String(), func(t *testing.T, cfg lock.Config) {
+			mem := memory.New()
+			c := newClient(t, mem, cfg)
+			var returnedAt time.Duration
+			done := make(chan error)
+			go func() {
+				done <- c.Do(t.Context(), "k", func(ctx context.Context, _ *lock.Lease) error {
+					<-ctx.Done()
+					time.Sleep(drain)
+					returnedAt = fakeNow()
+					return context.Cause(ctx)
+				})
+			}()
+			synctest.Wait()
+			next := acquire(t.Context(), newClient(t, mem, config("b")), "k")
+			began := fakeNow()
+			if err := c.Close(t.Context()); (err == nil) != (drain < ttl) {
+				t.Errorf("Close: %v", err)
+			}
+			wantNear(t, "Close returned after", fakeNow()-began, min(drain, ttl), 0)
+			if err := <-done; !errors.Is(err, lock.ErrClosed) || errors.Is(err, lock.ErrLost) {
+				t.Errorf("Do: %v", err)
+			}
+			wantNear(t, "next grant", next.wait(t), returnedAt, 0)
+			wantNoTrace(t, mem, "")
+		})
+	}
+}
+
+func TestCloseInsideDo(t *testing.T) {
+	withAndWithoutSessions(t, "returns", func(t *testing.T, cfg lock.Config) {
+		mem := memory.New()
+		c := newClient(t, mem, cfg)
+		err := c.Do(t.Context(), "k", func(ctx context.Context, l *lock.Lease) error {
+			if err := c.Close(ctx); err == nil || !l.Valid() {
+				t.Errorf("Close: %v; valid: %t", err, l.Valid())
+			}
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+		wantNoTrace(t, mem, "")
+	})
+}
+
+// Abandon cannot take the lease out of its session, so releasing the session would free the lock.
+func TestCloseKeepsSessionOfAbandonedLease(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s, cfg := newStore(memory.New()), config("a")
+		cfg.Sessions = true
+		c := newClient(t, s, cfg)
+		l := mustAcquire(t, c, "k")
+		s.always(unavailable, "get")
+		l.Abandon()
+		if err := c.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		mustAcquire(t, newClient(t, s.Store, config("b")), "k")
+		if early := l.ValidUntil() - fakeNow(); early > 0 {
+			t.Errorf("taken over %s before the abandoned lease ended", early)
+		}
+	})
+}
+
+func TestCloseKeepsLockUntilUnlock(t *testing.T) {
+	withAndWithoutSessions(t, "Locker", func(t *testing.T, cfg lock.Config) {
+		mem := memory.New()
+		c := newClient(t, mem, cfg)
+		m := c.Locker("k")
+		m.Lock()
+		next := acquire(t.Context(), newClient(t, mem, config("b")), "k")
+		unlockAt := fakeNow() + time.Second
+		time.AfterFunc(time.Second, m.Unlock)
+		if err := c.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		wantNear(t, "next grant", next.wait(t), unlockAt, 0)
+		wantNoTrace(t, mem, "")
+	})
+}
+
+// Close may be called between the end of an Acquire and its clean-up.
+func TestCloseDuringRollbackStart(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		rt := countingTasks()
+		rt.lag = time.Millisecond
+		s := newStore(memory.New())
+		var c *lock.Client
+		var closer sync.WaitGroup
+		var closing atomic.Bool
+		rt.onGo = func() {
+			if closing.Swap(false) {
+				closer.Go(func() { _ = c.Close(context.Background()) })
+				time.Sleep(time.Millisecond)
+			}
+		}
+		c = newClientOn(t, s, rt, config("a"))
+		s.always(loseRequest)
+		ctx, cancel := context.WithCancel(t.Context())
+		under := acquire(ctx, c, "k")
+		time.Sleep(100 * time.Millisecond)
+		closing.Store(true) // the next task that starts is the background task
+		cancel()
+		began := fakeNow()
+		wantNear(t, "the acquire ended", under.wait(t)-began, ttl/6, ttl/9) // it cleans up for RequestTimeout
+		closer.Wait()
+		if n := rt.tasks.Load(); n != 0 {
+			t.Errorf("%d tasks are left", n)
+		}
+		s.taken()
+		time.Sleep(time.Minute)
+		wantCalls(t, s, "after Close")
+	})
+}
+
+func TestCloseReleasesInGrantOrder(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		holder, a := newParty(t, mem, "holder"), newParty(t, mem, "a")
+		var want []string
+		for i := range 12 {
+			name := fmt.Sprint("mine-", i)
+			mustAcquire(t, a.Client, name)
+			want = append(want, name)
+		}
+		var waiting []*acquiring
+		for i := range 4 {
+			name := fmt.Sprint("theirs-", i)
+			mustAcquire(t, holder.Client, name)
+			waiting = append(waiting, acquire(t.Context(), a.Client, name))
+		}
+		time.Sleep(time.Second)
+		var order []string
+		a.store.set(func(c call) effect {
+			if c.op == "cas" {
+				order = append(order, c.key)
+			}
+			return pass
+		})
+		if err := a.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if !slices.Equal(order, want) {
+			t.Errorf("released %v, want %v", order, want)
+		}
+		for i, w := range waiting {
+			if !w.ended() || !errors.Is(w.err, lock.ErrClosed) {
+				t.Errorf("acquire %d after Close: ended %v, %v", i, w.ended(), w.err)
+			}
+		}
+	})
+}
+
+func TestCloseWaitsForAllBackgroundTasks(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		rt := countingTasks()
+		s := newStore(memory.New())
+		c := newClientOn(t, s, rt, config("a"))
+		s.set(func(call call) effect {
+			if call.op == "cas" {
+				return loseRequest
+			}
+			return unavailable
+		})
+		for i := range 3 {
+			if _, err := c.Acquire(t.Context(), fmt.Sprint("k", i), lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+				t.Fatal(err)
+			}
+		}
+		began := fakeNow()
+		if err := c.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		wantNear(t, "Close took", fakeNow()-began, ttl/6, 0)
+		if n := rt.tasks.Load(); n != 0 {
+			t.Errorf("%d tasks are left after Close", n)
+		}
+	})
+}
+
+func TestCloseReturnsWhenBackgroundTasksEnd(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a.store.set(func(c call) effect {
+			if c.op == "get" {
+				return slow
+			}
+			return loseRequest
+		})
+		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+			t.Fatal(err)
+		}
+		mustAcquire(t, b.Client, "k") // what a wrote can land no more
+		began := fakeNow()
+		if err := a.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		wantNear(t, "Close took", fakeNow()-began, time.Second, 0)
+	})
+}
+
+// deaf ignores that its context is done.
+type deaf struct {
+	*testStore
+	sleep *atomic.Int64
+}
+
+func (s deaf) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	time.Sleep(time.Duration(s.sleep.Swap(0)))
+	return s.testStore.CompareAndSwap(ctx, key, old, value)
+}
+
+// watchExpiry has returned with the lease, but a renewal is still running: Close waits
+// for it.
+func TestCloseWaitsForRenewalOfLostLease(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := deaf{newStore(memory.New()), new(atomic.Int64)}
+		c := newClient(t, s, config("a"))
+		l := mustAcquire(t, c, "k")
+		s.sleep.Store(int64(10 * time.Second)) // of the renewal at 3 s
+		<-l.Context().Done()
+		time.Sleep(time.Second)
+		began := fakeNow()
+		if err := c.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		wantNear(t, "Close took", fakeNow()-began, 13*time.Second-leaseLasts-time.Second, 0)
+	})
+}
+
+func TestClosedClientSendsNothing(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		if err := a.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := a.Acquire(t.Context(), "k"); !errors.Is(err, lock.ErrClosed) {
+			t.Error(err)
+		}
+		wantCalls(t, a.store, "after Close")
+	})
+}

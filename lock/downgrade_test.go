@@ -10,19 +10,6 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func TestADowngradeLetsNoWriterInBetween(t *testing.T) {
-	fates := map[string]effect{
-		"answered": pass, "request lost": loseRequest, "reply lost": loseReply, "late": land, "throttled": unavailable, "sent twice": retried,
-	}
-	for name, fate := range fates {
-		t.Run(name, func(t *testing.T) {
-			for _, sessions := range []bool{false, true} {
-				inBubble(t, func(t *testing.T) { downgradeBeforeAWriter(t, fate, sessions) })
-			}
-		})
-	}
-}
-
 func downgradeBeforeAWriter(t *testing.T, fate effect, sessions bool) {
 	mem := memory.New()
 	store := newStore(mem)
@@ -47,7 +34,20 @@ func downgradeBeforeAWriter(t *testing.T, fate effect, sessions bool) {
 	}
 }
 
-func TestADowngradeIsOneWriteAndLetsReadersIn(t *testing.T) {
+func TestDowngradeIsAtomic(t *testing.T) {
+	fates := map[string]effect{
+		"answered": pass, "request lost": loseRequest, "reply lost": loseReply, "late": land, "throttled": unavailable, "sent twice": retried,
+	}
+	for name, fate := range fates {
+		t.Run(name, func(t *testing.T) {
+			for _, sessions := range []bool{false, true} {
+				inBubble(t, func(t *testing.T) { downgradeBeforeAWriter(t, fate, sessions) })
+			}
+		})
+	}
+}
+
+func TestDowngradeIsOneWriteAndAdmitsReaders(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a := newParty(t, mem, "a")
@@ -76,7 +76,7 @@ func TestADowngradeIsOneWriteAndLetsReadersIn(t *testing.T) {
 	})
 }
 
-func TestALockThatAnotherHasHeldIsNotDowngraded(t *testing.T) {
+func TestDowngradeAfterTakeoverIsLoss(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		writer := mustAcquire(t, newParty(t, mem, "a").Client, "k", lock.ManualRenewal())
@@ -87,7 +87,7 @@ func TestALockThatAnotherHasHeldIsNotDowngraded(t *testing.T) {
 	})
 }
 
-func TestADowngradeThatFailsKeepsNothing(t *testing.T) {
+func TestDowngradeFailureReleasesLock(t *testing.T) {
 	for _, fate := range []effect{refuse, loseRequest, loseReply} {
 		inBubble(t, func(t *testing.T) {
 			mem := memory.New()
@@ -103,7 +103,7 @@ func TestADowngradeThatFailsKeepsNothing(t *testing.T) {
 	}
 }
 
-func TestAReaderIsRefusedOnlyTheLockThatItHolds(t *testing.T) {
+func TestUpgradeIsRefusedOnlyForHeldLock(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		reader := mustAcquire(t, a.Client, "k", lock.InMode(lock.Shared))

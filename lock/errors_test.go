@@ -14,18 +14,34 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// withAndWithoutSessions runs f in a bubble for each value of Config.Sessions.
-func withAndWithoutSessions(t *testing.T, name string, f func(*testing.T, lock.Config)) {
-	for _, sessions := range []bool{false, true} {
-		t.Run(fmt.Sprintf("%s/sessions=%t", name, sessions), func(t *testing.T) {
-			cfg := config("a")
-			cfg.Sessions = sessions
-			inBubble(t, func(t *testing.T) { f(t, cfg) })
-		})
+type plainStore struct{ lock.Store }
+
+func TestErrorMessagesAndDefinite(t *testing.T) {
+	conflict := &lock.ConflictError{Known: true}
+	for err, want := range map[error]string{
+		conflict: "conflict: the record does not exist",
+		&lock.ConflictError{Known: true, Current: lock.Record{Revision: "7"}}: "conflict: the record has revision 7",
+		&lock.ConflictError{}: "conflict: the record has another revision",
+		&lock.LostError{Name: "k", Token: 3, Reason: lock.LostTaken}: `lease of lock "k" with token 3 lost: taken over`,
+	} {
+		if err.Error() != want {
+			t.Errorf("got %q, want %q", err, want)
+		}
+	}
+	for _, err := range []error{conflict, lock.ErrNotFound, lock.ErrRefused, lock.ErrUnavailable, &lock.FormatError{}} {
+		if !lock.Definite(fmt.Errorf("wrapped: %w", err)) {
+			t.Errorf("%v is definite", err)
+		}
+	}
+	for _, err := range []error{nil, errBroken, context.Canceled, &lock.HeldError{}, lock.ErrUnconfirmed} {
+		if lock.Definite(err) {
+			t.Errorf("%v is not definite", err)
+		}
+	}
+	if caps := lock.CapabilitiesOf(plainStore{}); caps != (lock.Capabilities{}) {
+		t.Errorf("a store that declares nothing can %+v", caps)
 	}
 }
-
-func errOf[T any](_ T, err error) error { return err }
 
 func TestStoreErrorInAcquire(t *testing.T) {
 	names := []string{"k", "l"}
@@ -103,4 +119,69 @@ func TestStoreErrorInLossAndLog(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The cause of a context may be an error of a request for another lock.
+func TestCancelCauseIsNotDefinite(t *testing.T) {
+	for _, cause := range []error{
+		&lock.HeldError{Name: "other", Waited: true}, lock.ErrWaitLimit, lock.ErrRefused, lock.ErrConflict,
+	} {
+		inBubble(t, func(t *testing.T) {
+			a := newParty(t, memory.New(), "a")
+			ctx, cancel := context.WithCancelCause(t.Context())
+			a.store.set(func(c call) effect {
+				if c.op == "cas" && c.count == 0 {
+					return land
+				}
+				return pass
+			})
+			under := acquire(ctx, a.Client, "k")
+			time.Sleep(time.Second)
+			cancel(cause)
+			under.wait(t)
+			if under.err == nil || lock.Definite(under.err) || errors.Is(under.err, lock.ErrHeld) {
+				t.Errorf("cause %v, a write on its way: %v", cause, under.err)
+			}
+		})
+	}
+}
+
+func TestHeldErrorIs(t *testing.T) {
+	held := &lock.HeldError{Waited: true}
+	if !errors.Is(held, lock.ErrWaitLimit) || !errors.Is(held, lock.ErrHeld) || errors.Is(held, lock.ErrClosed) {
+		t.Error("a HeldError after a wait is another error")
+	}
+}
+
+// Some stores return ErrNotFound for a record that was removed.
+type notFoundStore struct{ *testStore }
+
+func (s notFoundStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	rev, err := s.testStore.CompareAndSwap(ctx, key, old, value)
+	if errors.Is(err, lock.ErrConflict) {
+		err = lock.ErrNotFound
+	}
+	return rev, err
+}
+
+func TestNotFoundIsConflict(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		s := newStore(mem)
+		s.caps.ConflictReturnsCurrent = false
+		c := newClient(t, notFoundStore{s}, config("a"))
+		mustRelease(t, mustAcquire(t, c, "k"))
+		tamper(t, s, `{"v":1,"token":7}`) // another was granted it and gave it back
+		s.taken()
+		began := fakeNow()
+		l := mustAcquire(t, c, "k", lock.ManualRenewal())
+		if l.Token() != 8 || fakeNow() != began {
+			t.Errorf("token %d after %s", l.Token(), fakeNow()-began)
+		}
+		wantCalls(t, s, "an acquire that knew an old revision", "cas", "get", "cas")
+		tamper(t, s, heldBy("b-1", 9, 0))
+		if err := l.Renew(t.Context()); lostBecause(err) != lock.LostTaken {
+			t.Errorf("a renewal of a lock that was taken over: %v", err)
+		}
+	})
 }

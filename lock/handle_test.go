@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func TestAnotherProcessAdoptsAnAbandonedLease(t *testing.T) {
+func TestAdoptAbandonedLease(t *testing.T) {
 	for _, e := range []effect{pass, breakReply, breakRequest} {
 		inBubble(t, func(t *testing.T) {
 			p, _ := parties(t, "a b c")
@@ -44,22 +44,7 @@ func TestAnotherProcessAdoptsAnAbandonedLease(t *testing.T) {
 	}
 }
 
-func TestAnAbandonedLeaseExpiresIfNobodyAdoptsIt(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
-		h := mustAcquire(t, p[0].Client, "k").Abandon()
-		taken := mustAcquire(t, p[1].Client, "k")
-		if _, err := p[0].Adopt(t.Context(), h); !errors.Is(err, lock.ErrLost) {
-			t.Errorf("adopting a lease that was taken over: %v", err)
-		}
-		mustRelease(t, taken)
-		if _, err := p[0].Adopt(t.Context(), h); !errors.Is(err, lock.ErrLost) {
-			t.Errorf("adopting a lease whose lock is free: %v", err)
-		}
-	})
-}
-
-func TestAdoptEndsWithItsContextAndItsClient(t *testing.T) {
+func TestAdoptHonorsContextAndClose(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a b")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
@@ -80,7 +65,7 @@ func TestAdoptEndsWithItsContextAndItsClient(t *testing.T) {
 }
 
 // The machine was suspended while the reply was on its way.
-func TestAnAdoptedLeaseIsValid(t *testing.T) {
+func TestAdoptRetriesIfReplyComesAtExpiry(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, mem := parties(t, "a")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
@@ -97,7 +82,7 @@ func TestAnAdoptedLeaseIsValid(t *testing.T) {
 	})
 }
 
-func TestALeaseThatIsAdoptedWhileTheClientIsClosedIsNotReturned(t *testing.T) {
+func TestAdoptDuringCloseReturnsErrClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a b")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
@@ -116,7 +101,7 @@ func TestALeaseThatIsAdoptedWhileTheClientIsClosedIsNotReturned(t *testing.T) {
 
 // Without jitter the pause is three quarters of PollEvery (900 ms) in the end, and half as long after each failure
 // before the fifth.
-func TestAdoptIsTriedLessAndLessOften(t *testing.T) {
+func TestAdoptBackoff(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newStore(memory.New())
 		c := newClientOn(t, s, evenRuntime{}, config("a"))
@@ -133,131 +118,8 @@ func TestAdoptIsTriedLessAndLessOften(t *testing.T) {
 	})
 }
 
-func TestCloseReleasesAnAdoptedLeaseInItsTurn(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
-		h := mustAcquire(t, p[0].Client, "adopted").Abandon()
-		mustAcquire(t, p[1].Client, "acquired")
-		if _, err := p[1].Adopt(t.Context(), h); err != nil {
-			t.Fatal(err)
-		}
-		var released []string
-		p[1].store.set(func(c call) effect {
-			released = append(released, c.key)
-			return pass
-		})
-		if err := p[1].Close(t.Context()); err != nil || !slices.Equal(released, []string{"acquired", "adopted"}) {
-			t.Errorf("released %v; %v", released, err)
-		}
-	})
-}
-
-func TestEnsureRenewsOnlyWhatWouldEndTooSoon(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a")
-		l := mustAcquire(t, p[0].Client, "k", lock.ManualRenewal())
-		p[0].store.taken()
-		if err := l.Ensure(t.Context(), leaseLasts); err != nil {
-			t.Fatal(err)
-		}
-		wantCalls(t, p[0].store, "it lasts for exactly as long")
-		time.Sleep(time.Second)
-		if err := l.Ensure(t.Context(), 5*time.Second); err != nil {
-			t.Fatal(err)
-		}
-		wantCalls(t, p[0].store, "it lasts for longer")
-		if err := l.Ensure(t.Context(), leaseLasts); err != nil || l.Remaining() != leaseLasts {
-			t.Errorf("valid for %s, %v", l.Remaining(), err)
-		}
-		if err := l.Ensure(t.Context(), ttl); err == nil {
-			t.Errorf("Ensure promises a whole %s", ttl)
-		}
-	})
-}
-
-func TestForceReleaseFreesThatGrantAndNoLaterOne(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a operator b")
-		l := mustAcquire(t, p[0].Client, "k")
-		if err := p[1].ForceRelease(t.Context(), "k", l.Token()+1); !errors.Is(err, lock.ErrConflict) {
-			t.Errorf("another grant's token: %v", err)
-		}
-		if err := p[1].ForceRelease(t.Context(), "k", l.Token()); err != nil {
-			t.Fatal(err)
-		}
-		next := mustAcquire(t, p[2].Client, "k")
-		if next.Token() <= l.Token() {
-			t.Errorf("token %d after %d", next.Token(), l.Token())
-		}
-		time.Sleep(renewEvery + time.Second)
-		if cause := context.Cause(l.Context()); !errors.Is(cause, lock.ErrLost) {
-			t.Errorf("the old holder was told: %v", cause)
-		}
-	})
-}
-
-func TestAWarningComesThoughTheRenewalHangs(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a")
-		var warned []time.Duration
-		l := mustAcquire(t, p[0].Client, "k", lock.Warn(2*time.Second, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
-		time.Sleep(3 * ttl)
-		if len(warned) != 0 {
-			t.Errorf("warned of a lease that is renewed, %v before its end", warned)
-		}
-		p[0].store.always(loseRequest, "cas")
-		<-l.Context().Done()
-		if len(warned) != 1 || warned[0] != 2*time.Second {
-			t.Errorf("warned %v before the end, want 2s", warned)
-		}
-	})
-}
-
-// A slow renewal moves the next warning to a moment after this one.
-func TestTheNextWarningIsNotLate(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a")
-		const left = 5500 * time.Millisecond
-		var warned []time.Duration
-		l := mustAcquire(t, p[0].Client, "k", lock.Warn(left, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
-		p[0].store.always(slow, "cas")
-		time.Sleep(5 * time.Second)
-		p[0].store.always(loseRequest)
-		<-l.Context().Done()
-		if len(warned) != 2 || warned[1] < left-left/8 {
-			t.Errorf("warned %v before the end, want %s", warned, left)
-		}
-	})
-}
-
-func TestHooksTellOfEveryStep(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, mem := parties(t, "a")
-		var told []string
-		cfg := config("b")
-		cfg.Hooks = lock.Hooks{
-			Waiting: func(e *lock.HeldError) { told = append(told, "waits for "+e.Owner) },
-			Granted: func(*lock.Lease) { told = append(told, "granted") },
-			Lost:    func(_ *lock.Lease, e *lock.LostError) { told = append(told, "lost: "+string(e.Reason)) },
-		}
-		s := newStore(mem)
-		b := newClient(t, s, cfg)
-		held := mustAcquire(t, p[0].Client, "k")
-		waiting := acquire(t.Context(), b, "k")
-		time.Sleep(2 * ttl)
-		mustRelease(t, held)
-		waiting.wait(t)
-		s.always(loseRequest)
-		<-waiting.lease.Context().Done()
-		synctest.Wait()
-		if want := []string{"waits for a", "granted", "lost: expired"}; !equal(told, want) {
-			t.Errorf("told %q, want %q", told, want)
-		}
-	})
-}
-
 // Whoever saw the heartbeat of the old holder must see a new one.
-func TestAnAdoptedLeaseIsNotTakenOverForItsOldHeartbeat(t *testing.T) {
+func TestAdoptAdvancesHeartbeat(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a b c")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
@@ -275,7 +137,7 @@ func TestAnAdoptedLeaseIsNotTakenOverForItsOldHeartbeat(t *testing.T) {
 	})
 }
 
-func TestAnAdoptedLeaseKeepsItsMode(t *testing.T) {
+func TestAdoptKeepsMode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a b")
 		h := mustAcquire(t, p[0].Client, "k", lock.InMode(lock.Shared)).Abandon()
@@ -287,7 +149,7 @@ func TestAnAdoptedLeaseKeepsItsMode(t *testing.T) {
 }
 
 // Tokens begin again at 1 when the record is removed.
-func TestALeaseWhoseRecordWasRemovedCannotBeAdopted(t *testing.T) {
+func TestAdoptOfDeletedRecordIsLoss(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, mem := parties(t, "a b")
 		mustRelease(t, mustAcquire(t, p[0].Client, "k"))
@@ -304,14 +166,17 @@ func TestALeaseWhoseRecordWasRemovedCannotBeAdopted(t *testing.T) {
 	})
 }
 
-func TestAListThatFailsIsNoEmptyList(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	c, err := lock.New(memory.New(), lock.SystemRuntime{}, config("a"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if names, err := c.List(ctx, ""); err == nil {
-		t.Errorf("with a context that has ended the locks are %q", names)
-	}
+func TestAbandonedLeaseExpires(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b")
+		h := mustAcquire(t, p[0].Client, "k").Abandon()
+		taken := mustAcquire(t, p[1].Client, "k")
+		if _, err := p[0].Adopt(t.Context(), h); !errors.Is(err, lock.ErrLost) {
+			t.Errorf("adopting a lease that was taken over: %v", err)
+		}
+		mustRelease(t, taken)
+		if _, err := p[0].Adopt(t.Context(), h); !errors.Is(err, lock.ErrLost) {
+			t.Errorf("adopting a lease whose lock is free: %v", err)
+		}
+	})
 }

@@ -1,10 +1,15 @@
 package lock_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -362,5 +367,327 @@ func wantNear(t testing.TB, what string, got, want, slack time.Duration) {
 	t.Helper()
 	if got < want || got > want+slack {
 		t.Errorf("%s: %s, want %s to %s", what, got, want, want+slack)
+	}
+}
+
+func wantCalls(t *testing.T, s *testStore, what string, want ...string) {
+	t.Helper()
+	if got := s.taken(); !slices.Equal(got, want) {
+		t.Errorf("%s: the store was asked %v, want %v", what, got, want)
+	}
+}
+
+// allCaps are the capabilities of all kinds of stores.
+var allCaps = map[string]lock.Capabilities{
+	"watch and current": {Watch: true, ConflictReturnsCurrent: true},
+	"watch":             {Watch: true},
+	"current":           {ConflictReturnsCurrent: true},
+	"neither":           {},
+}
+
+func fmtErr(err error) string {
+	if err == nil {
+		return "<nil>"
+	}
+	return err.Error()
+}
+
+// tamper replaces the record of k.
+func tamper(t *testing.T, s *testStore, record string) {
+	t.Helper()
+	if _, err := s.Put(t.Context(), "k", []byte(record)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func heldBy(id string, token uint64, seq int) string {
+	return fmt.Sprintf(`{"v":1,"token":%d,"mode":"exclusive","holders":[{"id":%q,"owner":"x","ttl_ms":9000,"beat":%d}]}`, token, id, seq)
+}
+
+func lostBecause(err error) lock.LostReason {
+	var lost *lock.LostError
+	if !errors.Is(err, lock.ErrLost) || !errors.As(err, &lost) {
+		return lock.LostReason(fmt.Sprintf("not an ErrLost: %v", err))
+	}
+	return lost.Reason
+}
+
+type contextKey struct{}
+
+// record reads the record directly, without faults.
+func record(t *testing.T, s *testStore) string {
+	t.Helper()
+	rec, err := s.Store.Get(context.Background(), "k")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(rec.Value)
+}
+
+func newSessions(t *testing.T, mem *memory.Store, owner string) party {
+	t.Helper()
+	cfg := config(owner)
+	cfg.Sessions = true
+	s := newStore(mem)
+	return party{newClient(t, s, cfg), s}
+}
+
+// shared is the option of a reader.
+func shared() lock.AcquireOption { return lock.InMode(lock.Shared) }
+
+func parties(t *testing.T, names string) (all []party, mem *memory.Store) {
+	mem = memory.New()
+	for _, name := range strings.Fields(names) {
+		all = append(all, newParty(t, mem, name))
+	}
+	return all, mem
+}
+
+// farStore answers after twice the time of a message, and tells little.
+type farStore struct {
+	*memory.Store
+	oneWay time.Duration
+}
+
+func (farStore) Capabilities() lock.Capabilities { return lock.Capabilities{Watch: true} }
+
+func (s farStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	time.Sleep(s.oneWay)
+	defer time.Sleep(s.oneWay)
+	return s.Store.Get(ctx, key)
+}
+
+func (s farStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	time.Sleep(s.oneWay)
+	defer time.Sleep(s.oneWay)
+	rev, err := s.Store.CompareAndSwap(ctx, key, old, value)
+	if errors.Is(err, lock.ErrConflict) {
+		err = lock.ErrConflict
+	}
+	return rev, err
+}
+
+// releasing is a Release in progress.
+func releasing(ctx context.Context, l *lock.Lease) <-chan error {
+	done := make(chan error, 1)
+	go func() { done <- l.Release(ctx) }()
+	synctest.Wait()
+	return done
+}
+
+func dataOf(t *testing.T, c *lock.Client) string {
+	t.Helper()
+	info, err := c.Inspect(t.Context(), "k")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(info.Data) + " " + info.Attributes["step"]
+}
+
+// withAndWithoutSessions runs f in a bubble for each value of Config.Sessions.
+func withAndWithoutSessions(t *testing.T, name string, f func(*testing.T, lock.Config)) {
+	for _, sessions := range []bool{false, true} {
+		t.Run(fmt.Sprintf("%s/sessions=%t", name, sessions), func(t *testing.T) {
+			cfg := config("a")
+			cfg.Sessions = sessions
+			inBubble(t, func(t *testing.T) { f(t, cfg) })
+		})
+	}
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+// grants lets n clients acquire, hold and release one lock again and again, and returns how often each had
+// it in the second half of the given time.
+func grants(t *testing.T, store lock.Store, n int, hold, during time.Duration, half func()) []int {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	begun := fakeNow()
+	times := make([]int, n)
+	var all sync.WaitGroup
+	for i := range n {
+		c := newClient(t, store, config(fmt.Sprint(i)))
+		all.Go(func() {
+			for {
+				l, err := c.Acquire(ctx, "k")
+				if err != nil {
+					return
+				}
+				if fakeNow()-begun > during/2 {
+					times[i]++
+				}
+				time.Sleep(hold)
+				mustRelease(t, l)
+			}
+		})
+	}
+	time.Sleep(during / 2)
+	half()
+	time.Sleep(during / 2)
+	cancel()
+	all.Wait()
+	return times
+}
+
+// remoteStore takes 50 ms to deliver a request, and drops it if its context ends before.
+type remoteStore struct {
+	*memory.Store
+	down atomic.Bool
+}
+
+func (s *remoteStore) deliver(ctx context.Context) error {
+	if (fakeRuntime{}).Sleep(ctx, 50*time.Millisecond) != nil || s.down.Load() {
+		return errBroken
+	}
+	return nil
+}
+
+func (s *remoteStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	if err := s.deliver(ctx); err != nil {
+		return lock.Record{}, err
+	}
+	return s.Store.Get(ctx, key)
+}
+
+func (s *remoteStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if err := s.deliver(ctx); err != nil {
+		return "", err
+	}
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+func newRemote() *remoteStore { return &remoteStore{Store: memory.New()} }
+
+// wantNoTrace checks that no record names owner "a" as a holder or a waiter.
+func wantNoTrace(t *testing.T, mem *memory.Store, prefix string) {
+	t.Helper()
+	keys, err := mem.List(t.Context(), prefix)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range keys {
+		if rec, err := mem.Get(t.Context(), key); err != nil || strings.Contains(string(rec.Value), `"owner":"a"`) {
+			t.Errorf("record %s: %.200s, %v", key, rec.Value, err)
+		}
+	}
+}
+
+// waiting is a party that waits for the lock, or has it.
+type waiting struct {
+	party
+	*acquiring
+}
+
+// evenRuntime draws the middle of every range, so that pauses have no jitter.
+type evenRuntime struct{ fakeRuntime }
+
+func (evenRuntime) Uint64() uint64 { return 0 }
+
+// intervals returns the times between consecutive requests.
+func intervals(at []time.Duration) (gaps []time.Duration) {
+	for i := range at[1:] {
+		gaps = append(gaps, at[i+1]-at[i])
+	}
+	return gaps
+}
+
+// pauses returns the times between consecutive requests to the store.
+func pauses(s *testStore, decide func(call) effect) (gaps func() []time.Duration) {
+	var at []time.Duration
+	s.set(func(c call) effect {
+		at = append(at, fakeNow())
+		return decide(c)
+	})
+	return func() []time.Duration { return intervals(at) }
+}
+
+// gaps returns the times between consecutive requests of a waiting Acquire.
+func gaps(t *testing.T, s *testStore, cfg lock.Config, decide func(call) effect) []time.Duration {
+	t.Helper()
+	got := pauses(s, decide)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	c := newClientOn(t, s, evenRuntime{}, cfg)
+	if _, err := c.Acquire(ctx, "k"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Error(err)
+	}
+	return got()
+}
+
+// unwatched is a client that has to poll.
+func unwatched(t *testing.T, mem *memory.Store) party {
+	t.Helper()
+	s := newStore(mem)
+	s.caps.Watch = false
+	return party{newClient(t, s, config("b")), s}
+}
+
+// taskRuntime counts its tasks. It hides WithTimeoutCause, so that every
+// request has a task of its own.
+type taskRuntime struct {
+	lock.Runtime
+	tasks, started *atomic.Int64
+	onGo           func()
+	lag            time.Duration // how long a task takes to be gone: who waits for it can be told
+}
+
+func (r taskRuntime) Go(f func()) (join func()) {
+	if r.onGo != nil {
+		r.onGo()
+	}
+	r.tasks.Add(1)
+	r.started.Add(1)
+	lag := r.lag * time.Duration(r.started.Load()) // no two are gone at once
+	return r.Runtime.Go(func() {
+		defer r.tasks.Add(-1)
+		f()
+		time.Sleep(lag)
+	})
+}
+
+func countingTasks() taskRuntime {
+	return taskRuntime{Runtime: bareRuntime{fakeRuntime{}}, tasks: new(atomic.Int64), started: new(atomic.Int64)}
+}
+
+// logged returns what a client logs at all levels.
+func logged(t *testing.T, mem *memory.Store, owner string) (party, func() string) {
+	t.Helper()
+	var mu sync.Mutex
+	var out bytes.Buffer
+	write := writer(func(p []byte) (int, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		return out.Write(p)
+	})
+	s := newStore(mem)
+	cfg := config(owner)
+	cfg.Logger = slog.New(slog.NewTextHandler(write, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	return party{newClient(t, s, cfg), s}, func() string {
+		synctest.Wait()
+		mu.Lock()
+		defer mu.Unlock()
+		defer out.Reset()
+		return out.String()
+	}
+}
+
+type writer func([]byte) (int, error)
+
+func (w writer) Write(p []byte) (int, error) { return w(p) }
+
+// aheadRuntime has a clock that can be advanced without firing timers, as after a
+// suspend.
+type aheadRuntime struct {
+	fakeRuntime
+	by *atomic.Int64
+}
+
+func (r aheadRuntime) Now() time.Duration { return fakeNow() + time.Duration(r.by.Load()) }
+
+// wantTakeoverAfterExpiry waits for the contender's grant, and checks that l has ended by then.
+func wantTakeoverAfterExpiry(t *testing.T, l *lock.Lease, contender *acquiring) {
+	t.Helper()
+	if contender.wait(t); contender.err != nil || l.Valid() {
+		t.Fatalf("takeover (%v) with %s left of the old lease", contender.err, l.Remaining())
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,67 +14,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// tamper replaces the record of k.
-func tamper(t *testing.T, s *testStore, record string) {
-	t.Helper()
-	if _, err := s.Put(t.Context(), "k", []byte(record)); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func heldBy(id string, token uint64, seq int) string {
-	return fmt.Sprintf(`{"v":1,"token":%d,"mode":"exclusive","holders":[{"id":%q,"owner":"x","ttl_ms":9000,"beat":%d}]}`, token, id, seq)
-}
-
-func lostBecause(err error) lock.LostReason {
-	var lost *lock.LostError
-	if !errors.Is(err, lock.ErrLost) || !errors.As(err, &lost) {
-		return lock.LostReason(fmt.Sprintf("not an ErrLost: %v", err))
-	}
-	return lost.Reason
-}
-
-func TestTheHeartbeatKeepsTheLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
-		l := mustAcquire(t, a.Client, "k")
-		under := acquire(t.Context(), b.Client, "k")
-		for range 100 {
-			time.Sleep(ttl)
-			if left := l.Remaining(); left < leaseLasts-renewEvery || left > leaseLasts {
-				t.Fatalf("%s left", left)
-			}
-		}
-		if under.ended() {
-			t.Fatal("b got the lock")
-		}
-		if n := len(a.store.taken()); n != 1+100*3+1 {
-			t.Errorf("%d requests, want one each third of a lease, and one more when b joined the queue", n)
-		}
-		mustRelease(t, l)
-		under.wait(t)
-	})
-}
-
-func TestARenewalCountsFromWhenItWasSent(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		a.store.always(slow)
-		sent := fakeNow()
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		wantNear(t, "granted after", fakeNow()-sent, time.Second, 0)
-		wantNear(t, "the grant's end", l.ValidUntil(), sent+leaseLasts, 0)
-		time.Sleep(time.Second)
-		sent = fakeNow()
-		if err := l.Renew(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		wantNear(t, "the renewal's end", l.ValidUntil(), sent+leaseLasts, 0)
-	})
-}
-
-func TestALeaseIsLostWhenTheRecordSaysSo(t *testing.T) {
+func TestLeaseIsLostWhenRecordChanges(t *testing.T) {
 	for _, c := range []struct {
 		name, record string
 		want         lock.LostReason
@@ -119,7 +59,7 @@ func TestALeaseIsLostWhenTheRecordSaysSo(t *testing.T) {
 	}
 }
 
-func TestALeaseEndsInTimeWhateverTheStoreDoes(t *testing.T) {
+func TestLeaseExpiresOnTimeDespiteFaults(t *testing.T) {
 	for _, e := range []effect{loseRequest, breakRequest, unavailable, land, refuse} {
 		t.Run(fmt.Sprint("effect ", e), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -144,7 +84,7 @@ func TestALeaseEndsInTimeWhateverTheStoreDoes(t *testing.T) {
 	}
 }
 
-func TestALeaseOutlivesAnOutageShorterThanItself(t *testing.T) {
+func TestLeaseSurvivesShortOutage(t *testing.T) {
 	for _, e := range []effect{loseRequest, loseReply, breakReply, unavailable, refuse} {
 		t.Run(fmt.Sprint("effect ", e), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -166,123 +106,7 @@ func TestALeaseOutlivesAnOutageShorterThanItself(t *testing.T) {
 	}
 }
 
-func TestManualRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		for range 5 {
-			time.Sleep(leaseLasts - 1)
-			if err := l.Renew(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			wantNear(t, "left", l.Remaining(), leaseLasts, 0)
-		}
-		a.store.taken()
-		time.Sleep(leaseLasts)
-		synctest.Wait()
-		wantCalls(t, a.store, "without being asked")
-		if why := lostBecause(context.Cause(l.Context())); why != lock.LostExpired {
-			t.Errorf("cause %s", why)
-		}
-		if why := lostBecause(l.Renew(t.Context())); why != lock.LostExpired {
-			t.Errorf("renewed: %s", why)
-		}
-		wantCalls(t, a.store, "renewing a lease that is over")
-	})
-}
-
-func TestRenewAfterReleaseIsRefused(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k")
-		mustRelease(t, l)
-		if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrReleased) || errors.Is(err, lock.ErrLost) {
-			t.Error(err)
-		}
-	})
-}
-
-func TestARenewalWhoseContextEndsLeavesTheLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		a.store.always(loseRequest)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := l.Renew(ctx); err == nil || errors.Is(err, lock.ErrLost) {
-			t.Error(err)
-		}
-		if !l.Valid() {
-			t.Error("lost")
-		}
-		a.store.set(nil)
-		if err := l.Renew(t.Context()); err != nil {
-			t.Error(err)
-		}
-	})
-}
-
-func TestManyRenewAtOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k")
-		var all sync.WaitGroup
-		for i := range 10 {
-			all.Go(func() {
-				for j := range 50 {
-					if err := l.Renew(context.Background()); err != nil {
-						t.Error(err)
-					}
-					time.Sleep(time.Duration(i*j) * time.Millisecond)
-				}
-			})
-		}
-		all.Wait()
-		info, err := a.Inspect(t.Context(), "k")
-		if err != nil || len(info.Holders) != 1 || !l.Valid() {
-			t.Errorf("%+v, %v, valid %t", info, err, l.Valid())
-		}
-		mustRelease(t, l)
-	})
-}
-
-func TestHooksSeeEachRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		s := newStore(memory.New())
-		var mu sync.Mutex
-		var seen []string
-		note := func(format string, args ...any) {
-			mu.Lock()
-			defer mu.Unlock()
-			seen = append(seen, fmt.Sprintf(format, args...))
-		}
-		cfg := config("a")
-		cfg.Hooks = lock.Hooks{
-			RenewStart: func(l *lock.Lease) { note("start %s", l.Name()) },
-			RenewEnd:   func(_ *lock.Lease, err error) { note("end %t %t", err == nil, errors.Is(err, lock.ErrLost)) },
-		}
-		c := newClient(t, s, cfg)
-		mustAcquire(t, c, "k")
-		time.Sleep(renewEvery + time.Second)
-		s.always(breakRequest)
-		time.Sleep(renewEvery - time.Second)
-		synctest.Wait()
-		s.always(unavailable)
-		s.set(nil)
-		tamper(t, s, heldBy("b-1", 2, 0))
-		time.Sleep(time.Minute)
-		mu.Lock()
-		defer mu.Unlock()
-		want := []string{"start k", "end true false", "start k", "end false false", "start k", "end false true"}
-		if fmt.Sprint(seen) != fmt.Sprint(want) {
-			t.Errorf("got %q, want %q", seen, want)
-		}
-	})
-}
-
-type contextKey struct{}
-
-func TestALeaseContextCarriesValuesAndNotTheEnd(t *testing.T) {
+func TestLeaseContextKeepsValuesNotCancellation(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		ctx, cancel := context.WithCancel(context.WithValue(t.Context(), contextKey{}, 42))
@@ -298,19 +122,6 @@ func TestALeaseContextCarriesValuesAndNotTheEnd(t *testing.T) {
 		mustRelease(t, l)
 		if cause := context.Cause(l.Context()); !errors.Is(cause, lock.ErrReleased) {
 			t.Errorf("cause %v", cause)
-		}
-	})
-}
-
-func TestReleaseFromWhoWatchesTheContext(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k")
-		released := make(chan error, 1)
-		context.AfterFunc(l.Context(), func() { released <- l.Release(context.Background()) })
-		tamper(t, a.store, heldBy("b-1", 2, 0))
-		if why := lostBecause(<-released); why != lock.LostTaken {
-			t.Error(why)
 		}
 	})
 }
@@ -331,7 +142,7 @@ func (r countingRuntime) Go(f func()) (join func()) {
 
 func (r countingRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
 
-func TestALossEndsEveryTaskAtOnce(t *testing.T) {
+func TestLeaseLossStopsAllTasks(t *testing.T) {
 	for name, lose := range map[string]func(*testing.T, *testStore){
 		"taken over":   func(t *testing.T, s *testStore) { tamper(t, s, heldBy("b-1", 2, 0)) },
 		"silent store": func(_ *testing.T, s *testStore) { s.always(loseRequest) },
@@ -353,4 +164,109 @@ func TestALossEndsEveryTaskAtOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLeaseExpiresBeforeTimersFire(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		rt := aheadRuntime{by: new(atomic.Int64)}
+		s := newStore(memory.New())
+		l := mustAcquire(t, newClientOn(t, s, rt, config("a")), "k")
+		synctest.Wait() // until its heartbeat sleeps
+		rt.by.Store(int64(leaseLasts - 1))
+		if !l.Valid() || l.Remaining() != 1 {
+			t.Errorf("a nanosecond before the end: valid %v for %s", l.Valid(), l.Remaining())
+		}
+		for _, later := range []time.Duration{0, 1, time.Hour} {
+			rt.by.Store(int64(leaseLasts + later))
+			if l.Valid() || l.Remaining() != 0 {
+				t.Errorf("%s after the end: valid %v for %s", later, l.Valid(), l.Remaining())
+			}
+		}
+		s.taken()
+		var lost *lock.LostError
+		if err := l.Renew(t.Context()); !errors.As(err, &lost) || *lost != (lock.LostError{Name: "k", Token: 1, Reason: lock.LostExpired}) {
+			t.Errorf("a renewal after the end: %v", err)
+		}
+		wantCalls(t, s, "a renewal after the end")
+	})
+}
+
+func TestLeaseKeepsFirstLossReasonUnlessExpired(t *testing.T) {
+	for _, c := range []struct{ first, second, want lock.LostReason }{
+		{lock.LostTaken, lock.LostFreed, lock.LostTaken},
+		{lock.LostTaken, lock.LostExpired, lock.LostTaken},
+		{lock.LostFreed, lock.LostTaken, lock.LostFreed},
+		{lock.LostExpired, lock.LostTaken, lock.LostTaken},
+	} {
+		inBubble(t, func(t *testing.T) {
+			a, said := logged(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+			said()
+			l.Lose(c.first)
+			l.Lose(c.second)
+			var lost *lock.LostError
+			if err := l.Renew(t.Context()); !errors.As(err, &lost) || *lost != (lock.LostError{Name: "k", Token: 1, Reason: c.want}) {
+				t.Errorf("%s, then %s: %v", c.first, c.second, err)
+			}
+			if got := said(); strings.Count(got, "lease lost") != 1 {
+				t.Errorf("%s, then %s, is logged as\n%s", c.first, c.second, got)
+			}
+		})
+	}
+}
+
+func TestLeaseLossDuringReleaseIsNotReported(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a, said := logged(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		said()
+		a.store.always(slow, "cas")
+		released := make(chan error)
+		go func() { released <- l.Release(context.Background()) }()
+		synctest.Wait()
+		l.Lose(lock.LostTaken)
+		if err := <-released; err != nil {
+			t.Error(err)
+		}
+		if cause := context.Cause(l.Context()); !errors.Is(cause, lock.ErrReleased) {
+			t.Errorf("the context ended with %v", cause)
+		}
+		if got := said(); strings.Contains(got, "lease lost") {
+			t.Errorf("a lease that was given back is logged as\n%s", got)
+		}
+	})
+}
+
+func TestWarnFiresWhileRenewalHangs(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a")
+		var warned []time.Duration
+		l := mustAcquire(t, p[0].Client, "k", lock.Warn(2*time.Second, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
+		time.Sleep(3 * ttl)
+		if len(warned) != 0 {
+			t.Errorf("warned of a lease that is renewed, %v before its end", warned)
+		}
+		p[0].store.always(loseRequest, "cas")
+		<-l.Context().Done()
+		if len(warned) != 1 || warned[0] != 2*time.Second {
+			t.Errorf("warned %v before the end, want 2s", warned)
+		}
+	})
+}
+
+// A slow renewal moves the next warning to a moment after this one.
+func TestWarnFiresAgainOnTime(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a")
+		const left = 5500 * time.Millisecond
+		var warned []time.Duration
+		l := mustAcquire(t, p[0].Client, "k", lock.Warn(left, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
+		p[0].store.always(slow, "cas")
+		time.Sleep(5 * time.Second)
+		p[0].store.always(loseRequest)
+		<-l.Context().Done()
+		if len(warned) != 2 || warned[1] < left-left/8 {
+			t.Errorf("warned %v before the end, want %s", warned, left)
+		}
+	})
 }

@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +11,17 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func TestALeaseMayHaveItsOwnTTLAndOwner(t *testing.T) {
+func TestOptionsRejectUnknownMode(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a")
+		if _, err := p[0].Acquire(t.Context(), "k", lock.InMode("update")); err == nil || !strings.Contains(err.Error(), `mode "update"`) {
+			t.Errorf("got %v", err)
+		}
+		wantCalls(t, p[0].store, "nothing was asked")
+	})
+}
+
+func TestOptionsOverrideTTLAndOwner(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		c := newClient(t, mem, lock.Config{Owner: "a", TTL: time.Hour, Sessions: true})
@@ -28,7 +39,7 @@ func TestALeaseMayHaveItsOwnTTLAndOwner(t *testing.T) {
 	})
 }
 
-func TestOptionsThatMakeNoSenseAreRefusedByName(t *testing.T) {
+func TestOptionsValidation(t *testing.T) {
 	for want, options := range map[string][]lock.AcquireOption{
 		"TTL -1s must be":        {lock.WithTTL(-time.Second)},
 		"TTL 1.5ms must be":      {lock.WithTTL(1500 * time.Microsecond)},
@@ -45,7 +56,18 @@ func TestOptionsThatMakeNoSenseAreRefusedByName(t *testing.T) {
 	}
 }
 
-func TestMinHoldPutsTheReleaseOff(t *testing.T) {
+func TestOptionsCombine(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.WaitLimit(time.Second), lock.ManualRenewal())
+		time.Sleep(takenAfter)
+		if !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
+			t.Error("it was renewed")
+		}
+	})
+}
+
+func TestMinHoldDelaysRelease(t *testing.T) {
 	for name, c := range map[string]struct {
 		meanwhile func(party, context.CancelFunc)
 		ends      time.Duration
@@ -70,7 +92,7 @@ func TestMinHoldPutsTheReleaseOff(t *testing.T) {
 	}
 }
 
-func TestMinHoldDoesNotOutlastTheContextOfDo(t *testing.T) {
+func TestMinHoldEndsWithContextOfDo(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -3,8 +3,10 @@ package lock_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,17 +15,20 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// record reads the record directly, without faults.
-func record(t *testing.T, s *testStore) string {
-	t.Helper()
-	rec, err := s.Store.Get(context.Background(), "k")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(rec.Value)
+func TestReleaseFromContextAfterFunc(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k")
+		released := make(chan error, 1)
+		context.AfterFunc(l.Context(), func() { released <- l.Release(context.Background()) })
+		tamper(t, a.store, heldBy("b-1", 2, 0))
+		if why := lostBecause(<-released); why != lock.LostTaken {
+			t.Error(why)
+		}
+	})
 }
 
-func TestReleaseFreesTheRecordAndKeepsTheRest(t *testing.T) {
+func TestReleaseKeepsTokenAndData(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		tamper(t, a.store, `{"v":1,"token":41,"data":"AQI=","attributes":{"zone":"b"}}`)
@@ -55,7 +60,7 @@ func TestReleaseIsIdempotent(t *testing.T) {
 	})
 }
 
-func TestReleaseFindsOutWhatBecameOfIt(t *testing.T) {
+func TestReleaseResolvesOutcome(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		effect  effect
@@ -119,7 +124,7 @@ func TestReleaseFindsOutWhatBecameOfIt(t *testing.T) {
 	}
 }
 
-func TestReleaseMeetsALateRenewal(t *testing.T) {
+func TestReleaseAfterDelayedRenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
@@ -133,7 +138,7 @@ func TestReleaseMeetsALateRenewal(t *testing.T) {
 	})
 }
 
-func TestReleaseOnASilentStoreEndsWithItsContextOrTheLease(t *testing.T) {
+func TestReleaseOnUnresponsiveStoreIsBounded(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		for _, limit := range []time.Duration{time.Second, time.Hour} {
@@ -153,7 +158,7 @@ func TestReleaseOnASilentStoreEndsWithItsContextOrTheLease(t *testing.T) {
 }
 
 // The last write was definitely not applied, but an earlier one got no reply.
-func TestAReleaseWithAnOpenRequestIsNotDefinitelyFailed(t *testing.T) {
+func TestReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
 	for _, last := range []effect{unavailable, refuse} {
 		inBubble(t, func(t *testing.T) {
 			a := newParty(t, memory.New(), "a")
@@ -179,27 +184,7 @@ func TestAReleaseWithAnOpenRequestIsNotDefinitelyFailed(t *testing.T) {
 	}
 }
 
-func TestARenewalWhoseLookFailsIsNotDefinitelyFailed(t *testing.T) {
-	for _, look := range []effect{unavailable, refuse} {
-		inBubble(t, func(t *testing.T) {
-			a := newParty(t, memory.New(), "a")
-			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-			a.store.set(func(c call) effect {
-				if c.op == "cas" {
-					return breakReply
-				}
-				return look
-			})
-			if err := l.Renew(t.Context()); err == nil || lock.Definite(err) {
-				t.Errorf("applied, and: %v", err)
-			}
-			a.store.set(nil)
-			mustRelease(t, l)
-		})
-	}
-}
-
-func TestAReleaseThatIsNeverAppliedSaysSo(t *testing.T) {
+func TestReleaseNeverAppliedReturnsStoreError(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
@@ -214,7 +199,7 @@ func TestAReleaseThatIsNeverAppliedSaysSo(t *testing.T) {
 	})
 }
 
-func TestNothingIsSentAfterARelease(t *testing.T) {
+func TestReleaseStopsAllRequests(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newParty(t, memory.New(), "a")
 		for i := range 20 {
@@ -231,92 +216,539 @@ func TestNothingIsSentAfterARelease(t *testing.T) {
 	})
 }
 
-func TestDo(t *testing.T) {
-	why := errors.New("why")
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		ctx := context.WithValue(t.Context(), contextKey{}, 42)
-		err := a.Do(ctx, "k", func(ctx context.Context, l *lock.Lease) error {
-			if !l.Valid() || ctx.Value(contextKey{}) != 42 {
-				t.Error("no lease, or another context")
+func TestReleaseConcurrentCallsShareResult(t *testing.T) {
+	for e, want := range map[effect]error{slow: nil, breakRequest: errBroken, refuse: lock.ErrRefused} {
+		inBubble(t, func(t *testing.T) {
+			a := newParty(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k")
+			a.store.always(e)
+			first := releasing(context.Background(), l)
+			if len(first) > 0 && e == slow {
+				t.Fatal("the first release has finished already")
 			}
-			return why
-		})
-		if !errors.Is(err, why) {
-			t.Error(err)
-		}
-		wantCalls(t, a.store, "do", "cas", "cas")
-	})
-}
-
-func TestDoReleasesWhenItsFunctionPanics(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		func() {
-			defer func() {
-				if recover() != "why" {
-					t.Error("the panic was lost")
+			second, third := releasing(context.Background(), l), releasing(context.Background(), l)
+			if e == slow && len(second)+len(third) > 0 {
+				t.Error("a release returned before the first had finished")
+			}
+			own := <-first
+			if !errors.Is(own, want) {
+				t.Errorf("effect %d: the first release: %v", e, own)
+			}
+			others := []error{<-second, <-third}
+			if e != breakRequest { // after which a later call tries again
+				others = append(others, l.Release(t.Context()))
+			}
+			for _, err := range others {
+				if err != own {
+					t.Errorf("effect %d: first %v, another %v", e, own, err)
 				}
-			}()
-			_ = a.Do(t.Context(), "k", func(context.Context, *lock.Lease) error { panic("why") })
-		}()
-		if got := record(t, a.store); got != `{"v":1,"token":1}` {
-			t.Errorf("the record is %s", got)
-		}
-	})
-}
-
-func TestDoTellsItsFunctionOfTheLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		why := errors.New("why")
-		err := a.Do(t.Context(), "k", func(ctx context.Context, _ *lock.Lease) error {
-			tamper(t, a.store, heldBy("b-1", 2, 0))
-			<-ctx.Done()
-			if reason := lostBecause(context.Cause(ctx)); reason != lock.LostTaken {
-				t.Error(reason)
 			}
-			return why
 		})
-		if !errors.Is(err, lock.ErrLost) || !errors.Is(err, why) {
+	}
+}
+
+func TestReleaseWaitingForAnotherHonorsContext(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k")
+		a.store.always(loseRequest)
+		first := releasing(context.Background(), l)
+		for _, cause := range []error{errors.New("why"), lock.ErrRefused} {
+			ctx, cancel := context.WithCancelCause(t.Context())
+			second := releasing(ctx, l)
+			cancel(cause)
+			synctest.Wait()
+			if len(second) == 0 {
+				t.Fatal("the second release goes on")
+			}
+			err := <-second
+			if err == nil || lock.Definite(err) || !lock.Definite(cause) && !errors.Is(err, cause) {
+				t.Errorf("cause %v: %v", cause, err)
+			}
+		}
+		a.store.set(nil)
+		if err := <-first; err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-func TestDoEndsWithItsContextAndReleases(t *testing.T) {
+// tardyRuntime is preempted right after it has started a task.
+type tardyRuntime struct {
+	fakeRuntime
+	off time.Duration
+}
+
+func (r tardyRuntime) Go(f func()) (join func()) {
+	join = r.fakeRuntime.Go(f)
+	time.Sleep(r.off)
+	return join
+}
+
+func (r tardyRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
+
+// The first renewal is due before Acquire has returned, and its hook passes the
+// lease to a goroutine that releases it.
+func TestReleaseFromHookBeforeAcquireReturns(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		why := errors.New("why")
-		ctx, cancel := context.WithCancelCause(t.Context())
-		err := a.Do(ctx, "k", func(ctx context.Context, _ *lock.Lease) error {
-			cancel(why)
-			<-ctx.Done()
-			return context.Cause(ctx)
-		})
-		if !errors.Is(err, why) || errors.Is(err, lock.ErrLost) {
+		s := newStore(memory.New())
+		var released <-chan error
+		hookEnded := false
+		cfg := config("a")
+		cfg.Hooks.RenewStart = func(l *lock.Lease) {
+			done := make(chan error, 1)
+			go func() {
+				err := l.Release(context.Background())
+				if !hookEnded {
+					t.Error("released while the heartbeat was at work")
+				}
+				done <- err
+			}()
+			released = done
+			time.Sleep(2 * time.Second)
+			hookEnded = true
+		}
+		c := newClientOn(t, s, tardyRuntime{off: renewEvery + time.Second}, cfg)
+		l := mustAcquire(t, c, "k")
+		if err := <-released; err != nil {
 			t.Error(err)
 		}
+		if l.Valid() {
+			t.Error("valid after the release")
+		}
+		if got := record(t, s); got != `{"v":1,"token":1}` {
+			t.Errorf("the record is %s", got)
+		}
+		s.taken()
+		time.Sleep(ttl)
+		wantCalls(t, s, "after the release")
+		if err := c.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func canceled() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}
+
+func TestReleaseWithDoneContext(t *testing.T) {
+	for name, free := range map[string]func(*lock.Client, *lock.Lease) error{
+		"canceled":          func(_ *lock.Client, l *lock.Lease) error { return l.Release(canceled()) },
+		"own context":       func(_ *lock.Client, l *lock.Lease) error { return l.Release(l.Context()) },
+		"close canceled":    func(c *lock.Client, _ *lock.Lease) error { return c.Close(canceled()) },
+		"close own context": func(c *lock.Client, l *lock.Lease) error { return c.Close(l.Context()) },
+		"downgrade own context": func(_ *lock.Client, l *lock.Lease) error {
+			reader, err := l.Downgrade(l.Context())
+			if err != nil {
+				return err
+			}
+			return reader.Release(reader.Context())
+		},
+		"downgrade canceled": func(_ *lock.Client, l *lock.Lease) error {
+			if _, err := l.Downgrade(canceled()); !errors.Is(err, context.Canceled) {
+				return errors.Join(errors.New("not canceled"), err)
+			}
+			return nil
+		},
+	} {
+		withAndWithoutSessions(t, name, func(t *testing.T, cfg lock.Config) {
+			s := newRemote()
+			c := newClient(t, s, cfg)
+			if err := free(c, mustAcquire(t, c, "k")); err != nil {
+				t.Error(err)
+			}
+			wantNoTrace(t, s.Store, "k")
+		})
+	}
+}
+
+func TestReleaseWithDoneContextIsBounded(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k")
+		mustAcquire(t, a.Client, "other")
+		a.store.always(loseRequest)
+		for _, free := range []func(context.Context) error{l.Release, a.Close} {
+			began := fakeNow()
+			if free(canceled()) == nil {
+				t.Error("confirmed by a silent store")
+			}
+			wantNear(t, "returned after", fakeNow()-began, 2*ttl/6, 0)
+		}
+	})
+}
+
+func within(t *testing.T, d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func TestReleaseRetry(t *testing.T) {
+	for _, calls := range []string{"release release", "release close", "close release", "close close"} {
+		withAndWithoutSessions(t, calls, func(t *testing.T, cfg lock.Config) {
+			s := newRemote()
+			c := newClient(t, s, cfg)
+			l := mustAcquire(t, c, "k")
+			l.SetData([]byte("kept"))
+			free := map[string]func(context.Context) error{"release": l.Release, "close": c.Close}
+			first, second, _ := strings.Cut(calls, " ")
+			if free[first](within(t, time.Millisecond)) == nil {
+				t.Fatal("confirmed before the request arrived")
+			}
+			if err := free[second](t.Context()); err != nil {
+				t.Error(err)
+			}
+			wantNoTrace(t, s.Store, "k")
+			if got := dataOf(t, c); got != "kept " {
+				t.Errorf("data %q", got)
+			}
+		})
+	}
+}
+
+func TestReleaseRetryLeavesNextHolderAlone(t *testing.T) {
+	withAndWithoutSessions(t, "outage", func(t *testing.T, cfg lock.Config) {
+		s := newRemote()
+		l := mustAcquire(t, newClient(t, s, cfg), "k")
+		s.down.Store(true)
+		_ = l.Release(t.Context())
+		next := mustAcquire(t, newClient(t, s.Store, config("b")), "k")
+		s.down.Store(false)
+		if err := l.Release(t.Context()); !errors.Is(err, lock.ErrUnconfirmed) {
+			t.Errorf("retry: %v", err)
+		}
+		if err := next.Renew(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestReleaseContinuesInterruptedCall(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newRemote()
+		l := mustAcquire(t, newClient(t, s, config("a")), "k")
+		releasing(within(t, time.Millisecond), l)
+		mustRelease(t, l)
+		wantNoTrace(t, s.Store, "k")
+	})
+}
+
+func TestReleaseOfDeletedRecord(t *testing.T) {
+	for e, want := range map[effect]lock.LostReason{pass: lock.LostFreed, breakRequest: ""} {
+		inBubble(t, func(t *testing.T) {
+			a := newParty(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+			if err := a.store.Remove(t.Context(), "k"); err != nil {
+				t.Fatal(err)
+			}
+			a.store.once(e, "cas")
+			err := l.Release(t.Context())
+			if want == "" && err != nil || want != "" && lostBecause(err) != want {
+				t.Errorf("effect %d: %v", e, err)
+			}
+		})
+	}
+}
+
+// busyStore records whether two writes of one client were ever in flight at once.
+type busyStore struct {
+	*testStore
+	writing, most *atomic.Int64
+}
+
+func (s busyStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	s.most.Store(max(s.most.Load(), s.writing.Add(1)))
+	defer s.writing.Add(-1)
+	return s.testStore.CompareAndSwap(ctx, key, old, value)
+}
+
+func TestReleaseWaitsForPendingRenewal(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newStore(memory.New())
+		busy := busyStore{s, new(atomic.Int64), new(atomic.Int64)}
+		l := mustAcquire(t, newClient(t, busy, config("a")), "k")
+		s.always(slow, "cas")
+		time.Sleep(renewEvery + 100*time.Millisecond)
+		if busy.writing.Load() != 1 {
+			t.Fatal("no renewal is under way")
+		}
+		mustRelease(t, l)
+		if n := busy.most.Load(); n != 1 {
+			t.Errorf("%d writes were under way at once", n)
+		}
+	})
+}
+
+// change replaces the record with text, or removes it if text is "-".
+func change(t *testing.T, s *testStore, text string) {
+	t.Helper()
+	if text != "-" {
+		tamper(t, s, text)
+		return
+	}
+	if err := s.Remove(t.Context(), "k"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The first requests of a release fail, and later ones determine its result.
+func TestReleaseInDoubtIsNotLoss(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		effects []effect
+		after   string // what the record becomes before the second write
+		want    []string
+		lost    lock.LostReason
+	}{
+		// The first write may be the one that freed it; the conflict proves nothing else.
+		{"no answer, then taken over", []effect{breakRequest, pass}, heldBy("b-1", 2, 0), []string{"cas", "get"}, ""},
+		{"conflict, removed", []effect{pass}, "-", []string{"cas"}, lock.LostFreed},
+		{"no answer, removed", []effect{breakRequest}, "-", []string{"cas", "get"}, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				a := newParty(t, memory.New(), "a")
+				l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+				a.store.taken()
+				n := 0
+				if c.effects[0] == pass {
+					change(t, a.store, c.after)
+				}
+				a.store.set(func(call call) effect {
+					switch call.op {
+					case "cas":
+						n++
+						return c.effects[min(n, len(c.effects))-1]
+					case "get":
+						if n == 1 && c.effects[0] != pass {
+							change(t, a.store, c.after)
+						}
+					}
+					return pass
+				})
+				err := l.Release(t.Context())
+				if c.lost == "" && err != nil || c.lost != "" && lostBecause(err) != c.lost {
+					t.Errorf("error %v, want a loss: %q", err, c.lost)
+				}
+				if calls := a.store.taken(); !slices.Equal(calls, c.want) {
+					t.Errorf("asked %v, want %v", calls, c.want)
+				}
+			})
+		})
+	}
+}
+
+// The next Acquire reuses what the release learned about the record.
+func TestReleaseInDoubtUpdatesCache(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		a.store.caps.ConflictReturnsCurrent = false
+		l := mustAcquire(t, a.Client, "k")
+		a.store.once(breakReply, "cas")
+		mustRelease(t, l)
+		a.store.taken()
+		mustAcquire(t, a.Client, "k")
+		wantCalls(t, a.store, "the next acquire", "cas")
+	})
+}
+
+// Without jitter the pause is three quarters of PollEvery (900 ms), halved five
+// times, and once less after each consecutive failure.
+func TestReleaseBackoff(t *testing.T) {
+	const at = time.Duration(0)
+	for _, c := range []struct {
+		name   string
+		decide func(call) effect
+		want   []time.Duration
+	}{
+		{"where nothing works", func(call) effect { return unavailable }, []time.Duration{
+			at, 21093750, at, 42187500, at, 84375000, at, 168750000, at, 337500000, at, 675000000, at, 675000000,
+		}},
+		{"where reads work", func(c call) effect {
+			if c.op == "cas" {
+				return breakRequest
+			}
+			return pass
+		}, []time.Duration{at, at, at, at, at, at, at, 168750000, at, 337500000, at, 675000000, at, 675000000}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				s := newStore(memory.New())
+				l := mustAcquire(t, newClientOn(t, s, evenRuntime{}, config("a")), "k", lock.ManualRenewal())
+				got := pauses(s, c.decide)
+				if err := l.Release(t.Context()); err == nil {
+					t.Error("it was released")
+				}
+				if gaps := got(); len(gaps) < len(c.want) || !slices.Equal(gaps[:len(c.want)], c.want) {
+					t.Errorf("pauses %v, want %v", gaps, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestReleaseOnUnavailableStoreBoundsRequests(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		a.store.taken()
+		a.store.always(unavailable)
+		began := fakeNow()
+		if err := l.Release(t.Context()); err == nil || lock.Definite(err) {
+			t.Error("it says what became of the lock")
+		}
+		wantNear(t, "Release took", fakeNow()-began, ttl, 2*time.Second)
+		if n := len(a.store.taken()); n < 20 || n > 80 {
+			t.Errorf("%d requests", n)
+		}
+	})
+}
+
+// A release that begins after the end of the lease is still tried twice.
+func TestReleaseAfterExpiryRetriesOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		time.Sleep(2 * ttl)
+		a.store.once(breakRequest, "cas")
+		mustRelease(t, l)
 		if got := record(t, a.store); got != `{"v":1,"token":1}` {
 			t.Errorf("the record is %s", got)
 		}
-		ran := false
-		err = a.Do(ctx, "k", func(context.Context, *lock.Lease) error { ran = true; return nil })
-		if !errors.Is(err, why) || ran {
-			t.Errorf("with an ended context: %v, ran %t", err, ran)
+	})
+}
+
+func TestReleaseAfterExpiryStopsAfterTwoTries(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		time.Sleep(2 * ttl)
+		a.store.taken()
+		a.store.always(breakRequest, "cas")
+		if err := l.Release(t.Context()); err == nil {
+			t.Error("it was released")
+		}
+		wantCalls(t, a.store, "the release", "cas", "get", "cas", "get")
+	})
+}
+
+// odd returns an older record for some reads, and ErrNotFound for some swaps, as
+// often as its counts say.
+type odd struct {
+	*testStore
+	old     lock.Record
+	olds    int
+	missing int
+}
+
+func (s *odd) Get(ctx context.Context, key string) (lock.Record, error) {
+	rec, err := s.testStore.Get(ctx, key)
+	if s.olds > 0 && err == nil {
+		s.olds--
+		return s.old, nil
+	}
+	return rec, err
+}
+
+func (s *odd) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	rev, err := s.testStore.CompareAndSwap(ctx, key, old, value)
+	if s.missing > 0 && errors.Is(err, lock.ErrConflict) {
+		s.missing--
+		return "", lock.ErrNotFound
+	}
+	return rev, err
+}
+
+func newOdd() *odd {
+	s := &odd{testStore: newStore(memory.New())}
+	s.caps.ConflictReturnsCurrent = false
+	return s
+}
+
+// A conflict after a write without a reply may be caused by that write, even if
+// others have replaced it since.
+func TestReleaseStaysInDoubtAfterConflict(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newOdd()
+		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.ManualRenewal())
+		writes := 0
+		s.set(func(c call) effect {
+			if c.op != "cas" {
+				return pass
+			}
+			if writes++; writes == 1 {
+				return breakRequest
+			}
+			if writes == 2 {
+				tamper(t, s.testStore, heldBy("b-1", 2, 0))
+			}
+			return pass
+		})
+		if err := l.Release(t.Context()); err != nil {
+			t.Errorf("error %v: nobody could take it over yet, so it was released", err)
 		}
 	})
 }
 
-func TestDoReportsARelease(t *testing.T) {
+// A stale read from before the grant does not tell the result of the release.
+func TestReleaseIgnoresStaleRecord(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		err := a.Do(t.Context(), "k", func(context.Context, *lock.Lease) error {
-			a.store.always(refuse)
-			return nil
-		})
-		if !errors.Is(err, lock.ErrRefused) {
-			t.Error(err)
+		s := newOdd()
+		c := newClient(t, s, config("a"))
+		mustRelease(t, mustAcquire(t, c, "k"))
+		old, err := s.Store.Get(t.Context(), "k")
+		if err != nil {
+			t.Fatal(err)
 		}
+		l := mustAcquire(t, c, "k", lock.ManualRenewal())
+		s.taken()
+		s.old, s.olds = old, 1
+		s.once(breakRequest, "cas")
+		mustRelease(t, l)
+		wantCalls(t, s.testStore, "the release", "cas", "get", "cas")
+		if info, err := c.Inspect(t.Context(), "k"); err != nil || info.Held() {
+			t.Errorf("%v, held %t after the release", err, info.Held())
+		}
+	})
+}
+
+// ErrNotFound is definite: the write was not applied, and the record was removed.
+func TestReleaseNotFoundIsLoss(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newOdd()
+		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.ManualRenewal())
+		if err := s.Remove(t.Context(), "k"); err != nil {
+			t.Fatal(err)
+		}
+		s.missing = 1
+		if err := l.Release(t.Context()); lostBecause(err) != lock.LostFreed {
+			t.Errorf("error %v, want a loss: %q", err, lock.LostFreed)
+		}
+	})
+}
+
+// If every write was definitely not applied, the client released nothing.
+func TestReleaseErrorIsDefiniteIfNoWriteApplied(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newOdd()
+		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.ManualRenewal())
+		rec, err := s.Store.Get(t.Context(), "k")
+		if err == nil {
+			_, err = s.Store.CompareAndSwap(t.Context(), "k", rec.Revision, rec.Value)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.always(unavailable, "get")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := l.Release(ctx); !errors.Is(err, lock.ErrConflict) || !lock.Definite(err) {
+			t.Errorf("error %v, want a definite conflict", err)
+		}
+		s.set(nil) // Close tries again
 	})
 }

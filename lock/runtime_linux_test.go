@@ -2,7 +2,7 @@ package lock
 
 import "testing"
 
-func TestAKernelWithoutThatClockHasAnother(t *testing.T) {
+func TestReadClockFallsBack(t *testing.T) {
 	before, got, after := sinceStart(), readClock(999), sinceStart()
 	if got < before || got > after {
 		t.Errorf("%s, want the time since this process started, %s to %s", got, before, after)

@@ -1,38 +1,130 @@
-package lock
+package lock_test
 
 import (
-	"sync/atomic"
+	"context"
+	"errors"
+	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/lock"
 )
 
-// Timers stop while the machine is suspended, so a long sleep looks at the clock in between.
-func TestASleepLooksAtTheClockFourTimesASecond(t *testing.T) {
-	const look = 250 * time.Millisecond
-	for left, want := range map[time.Duration]time.Duration{-1: 0, 0: 0, 1: 1, look - 1: look - 1, look: look, look + 1: look, time.Hour: look} {
-		if got := timerSlice(left); got != want {
-			t.Errorf("with %s left it looks after %s, want %s", left, got, want)
+func TestSystemClockIsMonotonic(t *testing.T) {
+	var rt lock.SystemRuntime
+	var all sync.WaitGroup
+	for range 4 {
+		all.Go(func() {
+			last := rt.Now()
+			for range 10_000 {
+				now := rt.Now()
+				if now < last {
+					t.Errorf("%d after %d", now, last)
+				}
+				last = now
+			}
+		})
+	}
+	all.Wait()
+}
+
+func TestSystemSleepDuration(t *testing.T) {
+	var rt lock.SystemRuntime
+	for _, d := range []time.Duration{-time.Hour, 0, 1, time.Millisecond, 20 * time.Millisecond, 260 * time.Millisecond} {
+		began := rt.Now()
+		if err := rt.Sleep(t.Context(), d); err != nil {
+			t.Fatal(err)
+		}
+		if slept := rt.Now() - began; slept < d {
+			t.Errorf("slept %s of %s", slept, d)
 		}
 	}
 }
 
-// A task that begins within a second runs once, whether or not somebody waits for it before.
-func TestATaskThatBeginsLaterRunsOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, joinedAfter := range []time.Duration{0, 10 * time.Second} {
-			var runs atomic.Int64
-			join := SystemRuntime{}.GoWithin(time.Second, func() { runs.Add(1) })
-			time.Sleep(joinedAfter)
-			if began := runs.Load() > 0; began != (joinedAfter > 0) {
-				t.Errorf("after %s the task has begun: %v", joinedAfter, began)
-			}
-			join()
-			join()
-			time.Sleep(10 * time.Second)
-			if runs.Load() != 1 {
-				t.Errorf("joined after %s, the task ran %d times", joinedAfter, runs.Load())
-			}
+func TestSystemSleepReturnsCancelCause(t *testing.T) {
+	var rt lock.SystemRuntime
+	why := errors.New("why")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	join := rt.Go(func() {
+		if err := rt.Sleep(ctx, time.Hour); !errors.Is(err, why) {
+			t.Error(err)
 		}
 	})
+	cancel(why)
+	join()
+	for _, d := range []time.Duration{-1, 0, time.Hour} {
+		if err := rt.Sleep(ctx, d); !errors.Is(err, why) {
+			t.Errorf("with an ended context: %v", err)
+		}
+	}
+}
+
+func TestSystemGoJoinIsIdempotent(t *testing.T) {
+	var rt lock.SystemRuntime
+	ran := false
+	join := rt.Go(func() { ran = true })
+	var all sync.WaitGroup
+	for range 10 {
+		all.Go(func() {
+			join()
+			if !ran {
+				t.Error("joined before it ran")
+			}
+		})
+	}
+	all.Wait()
+	join()
+}
+
+func TestSystemUint64IsDistinct(t *testing.T) {
+	var rt lock.SystemRuntime
+	seen := map[uint64]bool{}
+	for range 10_000 {
+		n := rt.Uint64()
+		if seen[n] {
+			t.Fatalf("%d twice", n)
+		}
+		seen[n] = true
+	}
+}
+
+func TestSystemTimeoutHasCause(t *testing.T) {
+	why := errors.New("why")
+	ctx, cancel := lock.SystemRuntime{}.WithTimeoutCause(t.Context(), 0, why)
+	defer cancel()
+	if <-ctx.Done(); !errors.Is(context.Cause(ctx), why) {
+		t.Error(context.Cause(ctx))
+	}
+}
+
+// The lock on the real clock. No duration is asserted.
+func TestSystemRuntimeRunsLock(t *testing.T) {
+	store := memory.New()
+	counter := 0
+	var all sync.WaitGroup
+	for range 4 {
+		c, err := lock.New(store, lock.SystemRuntime{}, lock.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		all.Go(func() {
+			for range 50 {
+				err := c.Do(context.Background(), "k", func(context.Context, *lock.Lease) error {
+					counter++
+					return nil
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			}
+			if err := c.Close(context.Background()); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	if counter != 200 {
+		t.Errorf("counted %d", counter)
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -16,15 +15,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func newSessions(t *testing.T, mem *memory.Store, owner string) party {
-	t.Helper()
-	cfg := config(owner)
-	cfg.Sessions = true
-	s := newStore(mem)
-	return party{newClient(t, s, cfg), s}
-}
-
-func TestManyLocksOfASessionCostOneRenewal(t *testing.T) {
+func TestSessionRenewsManyLocksWithOneRequest(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
@@ -49,7 +40,7 @@ func TestManyLocksOfASessionCostOneRenewal(t *testing.T) {
 }
 
 // The locks of a client that died are free after a quarter of a lease more, all at once.
-func TestTheLocksOfADeadSessionAreTakenOver(t *testing.T) {
+func TestSessionLocksAreTakenOverAfterDeath(t *testing.T) {
 	for name, caps := range allCaps {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -78,7 +69,7 @@ func TestTheLocksOfADeadSessionAreTakenOver(t *testing.T) {
 }
 
 // The record of a lock with a session does not change while the lock is held.
-func TestALockIsHandedOnByALiveSession(t *testing.T) {
+func TestSessionLockIsReleasedToWaiter(t *testing.T) {
 	for name, caps := range allCaps {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -100,7 +91,7 @@ func TestALockIsHandedOnByALiveSession(t *testing.T) {
 }
 
 // A client whose session was lost begins another.
-func TestALostSessionEndsAllItsLeases(t *testing.T) {
+func TestSessionLossEndsAllLeases(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newSessions(t, memory.New(), "a")
 		l1, l2 := mustAcquire(t, a.Client, "k1"), mustAcquire(t, a.Client, "k2")
@@ -127,7 +118,7 @@ func TestALostSessionEndsAllItsLeases(t *testing.T) {
 }
 
 // While the session lives, the record of a release that failed would hold the lock for ever.
-func TestAReleaseThatFailedIsMadeUpForLater(t *testing.T) {
+func TestSessionRetriesFailedReleaseInBackground(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
@@ -153,7 +144,7 @@ func TestAReleaseThatFailedIsMadeUpForLater(t *testing.T) {
 	})
 }
 
-func TestDataOfASessionsLockIsStoredByRenew(t *testing.T) {
+func TestSessionDataIsStoredByRenew(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
@@ -168,30 +159,9 @@ func TestDataOfASessionsLockIsStoredByRenew(t *testing.T) {
 	})
 }
 
-func TestCloseLeavesNoSessionBehind(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		mem := memory.New()
-		cfg := config("a")
-		cfg.Sessions = true
-		var names []string
-		s := newStore(mem)
-		s.set(func(c call) effect { names = append(names, c.key); return pass })
-		a := newClient(t, s, cfg)
-		mustAcquire(t, a, "k")
-		if err := a.Close(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range names {
-			if rec, err := mem.Get(t.Context(), name); strings.HasPrefix(name, "session.") && !errors.Is(err, lock.ErrNotFound) {
-				t.Errorf("%s: %s, %v", name, rec.Value, err)
-			}
-		}
-	})
-}
-
 // The record of an abandoned lease must not depend on the session of its old holder, which may
 // end at once or go on for ever.
-func TestAnAbandonedLeaseLeavesItsSession(t *testing.T) {
+func TestSessionIsLeftByAbandon(t *testing.T) {
 	for _, e := range []effect{pass, breakReply, breakRequest, loseReply, loseRequest} {
 		inBubble(t, func(t *testing.T) {
 			mem := memory.New()
@@ -218,7 +188,7 @@ func TestAnAbandonedLeaseLeavesItsSession(t *testing.T) {
 	}
 }
 
-func TestALeaseLeavesItsSessionOnce(t *testing.T) {
+func TestSessionIsLeftOnlyOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newSessions(t, memory.New(), "a")
 		l, released := mustAcquire(t, a.Client, "k"), mustAcquire(t, a.Client, "released")
@@ -233,7 +203,7 @@ func TestALeaseLeavesItsSessionOnce(t *testing.T) {
 }
 
 // A process that restarts adopts a lease that it has not abandoned.
-func TestAnAdoptedLeaseIsNotBoundToTheOldSession(t *testing.T) {
+func TestSessionIsLeftByAdopt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b, c := newSessions(t, mem, "a"), newParty(t, mem, "b"), newParty(t, mem, "c")
@@ -255,7 +225,7 @@ func TestAnAdoptedLeaseIsNotBoundToTheOldSession(t *testing.T) {
 }
 
 // A write that was lost for good must not be watched for as long as the session lives.
-func TestAnAcquireThatWasCancelledIsNotWatchedForEver(t *testing.T) {
+func TestSessionRollbackIsBounded(t *testing.T) {
 	for _, known := range []bool{false, true} {
 		inBubble(t, func(t *testing.T) {
 			mem := memory.New()
@@ -291,7 +261,7 @@ func TestAnAcquireThatWasCancelledIsNotWatchedForEver(t *testing.T) {
 }
 
 // A late request may create a record that was removed. No session may keep it.
-func TestARecordThatWasCreatedAgainExpires(t *testing.T) {
+func TestSessionDoesNotKeepRecreatedRecord(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
@@ -316,7 +286,7 @@ func TestARecordThatWasCreatedAgainExpires(t *testing.T) {
 
 // The client remembers a limited number of records, and a lock that others wait for must not
 // depend on them.
-func TestADeadSessionIsNoticedByAClientWithManyLocks(t *testing.T) {
+func TestSessionTakeoverSurvivesCacheEviction(t *testing.T) {
 	slowtest.Test(t)
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
@@ -338,29 +308,8 @@ func TestADeadSessionIsNoticedByAClientWithManyLocks(t *testing.T) {
 	})
 }
 
-// A session is nothing that the user has asked for.
-func TestHooksTellOfNoSession(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		cfg := config("a")
-		cfg.Sessions = true
-		var told []string
-		cfg.Hooks = lock.Hooks{
-			Granted: func(l *lock.Lease) { told = append(told, "granted "+l.Name()) },
-			Lost:    func(l *lock.Lease, _ *lock.LostError) { told = append(told, "lost "+l.Name()) },
-		}
-		s := newStore(memory.New())
-		l := mustAcquire(t, newClient(t, s, cfg), "k")
-		s.always(loseRequest)
-		<-l.Context().Done()
-		synctest.Wait()
-		if want := []string{"granted k", "lost k"}; !equal(told, want) {
-			t.Errorf("told %q, want %q", told, want)
-		}
-	})
-}
-
 // Nobody needs to release a lost lease.
-func TestALostLeaseOfASessionIsForgotten(t *testing.T) {
+func TestSessionLostMemberIsUntracked(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a := newSessions(t, mem, "a")
@@ -377,7 +326,7 @@ func TestALostLeaseOfASessionIsForgotten(t *testing.T) {
 }
 
 // The holder of a lock that has a session does not look at its record.
-func TestAnOperatorReleasesTheSession(t *testing.T) {
+func TestSessionForceRelease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
@@ -396,7 +345,7 @@ func TestAnOperatorReleasesTheSession(t *testing.T) {
 	})
 }
 
-func TestATryWithASessionReturnsWhileTheStoreIsDown(t *testing.T) {
+func TestSessionTryAcquireReturnsDuringOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newSessions(t, memory.New(), "a")
 		a.store.always(unavailable)
@@ -409,7 +358,7 @@ func TestATryWithASessionReturnsWhileTheStoreIsDown(t *testing.T) {
 }
 
 // The holder may notice the end just before a late renewal of the session is confirmed.
-func TestALeaseThatExpiredIsNotKeptByItsSession(t *testing.T) {
+func TestSessionEndsWhenMemberExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
@@ -426,7 +375,7 @@ func TestALeaseThatExpiredIsNotKeptByItsSession(t *testing.T) {
 }
 
 // With the widest drift that can be set, a lease lasts for half of its ttl at best.
-func TestASessionOnVeryBadClocks(t *testing.T) {
+func TestSessionWithMaximumDrift(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		cfg := config("a")
 		cfg.Sessions, cfg.MaxClockDriftPPM = true, 500_000
@@ -443,7 +392,7 @@ func TestASessionOnVeryBadClocks(t *testing.T) {
 }
 
 // A reader that has not looked at the session of another must not take it for dead.
-func TestASessionsReadersAreNotDropped(t *testing.T) {
+func TestSessionReadersAreNotDropped(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b, w := newSessions(t, mem, "a"), newSessions(t, mem, "b"), newParty(t, mem, "w")
@@ -480,7 +429,7 @@ func (f onLog) WithAttrs([]slog.Attr) slog.Handler { return f }
 func (f onLog) WithGroup(string) slog.Handler { return f }
 
 // The session may be lost between the grant and the return of Acquire, when it does not know of the lease yet.
-func TestALeaseWhoseSessionWasLostMeanwhileIsLost(t *testing.T) {
+func TestSessionLostDuringAcquireLosesLease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var first *lock.Lease
 		cfg := config("a")
@@ -498,23 +447,7 @@ func TestALeaseWhoseSessionWasLostMeanwhileIsLost(t *testing.T) {
 	})
 }
 
-func TestAListNamesLocksAndNoSessions(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		mem := memory.New()
-		a := newSessions(t, mem, "a")
-		mustAcquire(t, a.Client, "k2")
-		mustAcquire(t, a.Client, "k1")
-		if names, err := a.List(t.Context(), ""); err != nil || !slices.Equal(names, []string{"k1", "k2"}) {
-			t.Errorf("%q, %v", names, err)
-		}
-		silent := struct{ lock.Store }{mem}
-		if names, err := newClient(t, silent, config("b")).List(t.Context(), ""); !errors.Is(err, lock.ErrRefused) {
-			t.Errorf("of a store that cannot name its keys: %q, %v", names, err)
-		}
-	})
-}
-
-func TestALeaseOfASessionWarns(t *testing.T) {
+func TestSessionMemberWarns(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newSessions(t, memory.New(), "a")
 		var warned []time.Duration
@@ -528,7 +461,7 @@ func TestALeaseOfASessionWarns(t *testing.T) {
 }
 
 // Somebody has removed one lock by force, and the client goes on with the others.
-func TestALeaseThatIsTakenDoesNotEndItsSession(t *testing.T) {
+func TestSessionSurvivesTakenMember(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a := newSessions(t, memory.New(), "a")
 		taken, kept := mustAcquire(t, a.Client, "k1"), mustAcquire(t, a.Client, "k2")
@@ -573,4 +506,35 @@ func TestSessionTakeoverWithoutWaiting(t *testing.T) {
 			}
 		})
 	}
+}
+
+// frozenStore answers every read of a key with the first record that it returned for it.
+type frozenStore struct {
+	*testStore
+	first map[string]lock.Record
+}
+
+func (s frozenStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	rec, err := s.testStore.Get(ctx, key)
+	if _, seen := s.first[key]; !seen && err == nil {
+		s.first[key] = rec
+	}
+	return s.first[key], err
+}
+
+func TestSessionSurvivesStaleReads(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := frozenStore{newStore(memory.New()), map[string]lock.Record{}}
+		l := mustAcquire(t, newClient(t, s.Store, lock.Config{TTL: ttl, Sessions: true}), "k")
+		b := newClient(t, s, config("b"))
+		for range 3 {
+			if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) || !l.Valid() {
+				t.Fatalf("TryAcquire: %v; the holder's lease is valid: %t", err, l.Valid())
+			}
+			if calls := s.taken(); len(calls) > 4 {
+				t.Errorf("requests of one try: %v", calls)
+			}
+			time.Sleep(takenAfter)
+		}
+	})
 }

@@ -7,22 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/lock"
 )
 
-// shared is the option of a reader.
-func shared() lock.AcquireOption { return lock.InMode(lock.Shared) }
-
-func parties(t *testing.T, names string) (all []party, mem *memory.Store) {
-	mem = memory.New()
-	for _, name := range strings.Fields(names) {
-		all = append(all, newParty(t, mem, name))
-	}
-	return all, mem
-}
-
-func TestReadersHoldTheLockTogetherWithOneToken(t *testing.T) {
+func TestSharedHoldersHaveOneToken(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a b w")
 		a, b := mustAcquire(t, p[0].Client, "k", shared()), mustAcquire(t, p[1].Client, "k", shared())
@@ -50,7 +38,7 @@ func TestReadersHoldTheLockTogetherWithOneToken(t *testing.T) {
 }
 
 // A reader that died delays a writer by no more than its lease, however long others read.
-func TestADeadReaderHoldsNobodyUpForLongerThanItsLease(t *testing.T) {
+func TestSharedDeadReaderBlocksForOneTTL(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "dead b w")
 		mustAcquire(t, p[0].Client, "k", shared(), lock.ManualRenewal())
@@ -64,7 +52,7 @@ func TestADeadReaderHoldsNobodyUpForLongerThanItsLease(t *testing.T) {
 }
 
 // Each of them has just started when it joins, and cannot know who has died.
-func TestReadersThatDiedDoNotPileUp(t *testing.T) {
+func TestSharedDeadReadersAreDropped(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, mem := parties(t, "stays")
 		stays := mustAcquire(t, p[0].Client, "k", shared())
@@ -82,7 +70,7 @@ func TestReadersThatDiedDoNotPileUp(t *testing.T) {
 }
 
 // Nobody but the first reader is there for long enough to see that the writer is dead.
-func TestAReaderRemovesADeadWriterFromTheQueue(t *testing.T) {
+func TestSharedRenewalDropsDeadWriter(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, mem := parties(t, "a dead")
 		mustAcquire(t, p[0].Client, "k", shared())
@@ -100,7 +88,7 @@ func TestAReaderRemovesADeadWriterFromTheQueue(t *testing.T) {
 }
 
 // A reader that is refused is told of the writer, and not that the lock is free at once.
-func TestAReaderIsToldOfTheWriterInItsWay(t *testing.T) {
+func TestSharedHeldErrorNamesWaitingWriter(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a w b")
 		a := mustAcquire(t, p[0].Client, "k", shared())
@@ -121,7 +109,7 @@ func TestAReaderIsToldOfTheWriterInItsWay(t *testing.T) {
 	})
 }
 
-func TestAWaitingWriterStopsNewReaders(t *testing.T) {
+func TestSharedWaitingWriterBlocksNewReaders(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a w b c")
 		a := mustAcquire(t, p[0].Client, "k", shared())
@@ -146,7 +134,7 @@ func TestAWaitingWriterStopsNewReaders(t *testing.T) {
 }
 
 // A writer that dies while it waits must not keep readers out for as long as others read.
-func TestADeadWriterInTheQueueStopsReadersForOneLease(t *testing.T) {
+func TestSharedDeadWriterBlocksForOneTTL(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a dead b")
 		a := mustAcquire(t, p[0].Client, "k", shared())
@@ -166,7 +154,7 @@ func TestADeadWriterInTheQueueStopsReadersForOneLease(t *testing.T) {
 }
 
 // Those who only ever try do not wait until it is dropped.
-func TestADeadWriterInTheQueueStopsReadersThatTryForOneLease(t *testing.T) {
+func TestSharedDeadWriterBlocksTryAcquireForOneTTL(t *testing.T) {
 	for name, hold := range map[string]time.Duration{"one stays": 10 * ttl, "all come and go": ttl / 4} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -197,81 +185,4 @@ func TestADeadWriterInTheQueueStopsReadersThatTryForOneLease(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestWaitersAreServedInTheOrderOfTheirArrival(t *testing.T) {
-	for name, caps := range allCaps {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				p, _ := parties(t, "holder a b c d")
-				var waiting []*acquiring
-				held := mustAcquire(t, p[0].Client, "k")
-				for _, next := range p[1:] {
-					next.store.caps = caps
-					client := newClient(t, next.store, config("waits"))
-					waiting = append(waiting, acquire(t.Context(), client, "k"))
-					time.Sleep(ttl) // so that it has a place before the next one comes
-				}
-				for i, w := range waiting {
-					mustRelease(t, held)
-					w.wait(t)
-					for _, later := range waiting[i+1:] {
-						if later.ended() {
-							t.Fatalf("waiter %d was passed", i)
-						}
-					}
-					held = w.lease
-				}
-				mustRelease(t, held)
-			})
-		})
-	}
-}
-
-// Two clients that take turns need no queue: their requests are those of a lock without
-// one.
-func TestTwoClientsThatTakeTurnsWriteNoQueue(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
-		held := mustAcquire(t, p[0].Client, "k")
-		for i := range 6 {
-			next := acquire(t.Context(), p[(i+1)%2].Client, "k")
-			time.Sleep(time.Second)
-			if got := record(t, p[0].store); strings.Contains(got, "queue") {
-				t.Fatalf("after %d turns: %s", i, got)
-			}
-			mustRelease(t, held)
-			next.wait(t)
-			held = next.lease
-		}
-	})
-}
-
-func TestWhoGivesUpLeavesTheQueue(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
-		mustAcquire(t, p[0].Client, "k")
-		ctx, cancel := context.WithCancel(t.Context())
-		waiting := acquire(ctx, p[1].Client, "k")
-		time.Sleep(ttl)
-		if got := record(t, p[0].store); !strings.Contains(got, `"queue":[{`) {
-			t.Fatalf("after a long wait: %s", got)
-		}
-		cancel()
-		waiting.wait(t)
-		time.Sleep(time.Second)
-		if got := record(t, p[0].store); strings.Contains(got, "queue") {
-			t.Errorf("after giving up: %s", got)
-		}
-	})
-}
-
-func TestAModeThatThereIsNotIsRefused(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a")
-		if _, err := p[0].Acquire(t.Context(), "k", lock.InMode("update")); err == nil || !strings.Contains(err.Error(), `mode "update"`) {
-			t.Errorf("got %v", err)
-		}
-		wantCalls(t, p[0].store, "nothing was asked")
-	})
 }

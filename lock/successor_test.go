@@ -11,12 +11,6 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// waiting is a party that waits for the lock, or has it.
-type waiting struct {
-	party
-	*acquiring
-}
-
 // passOver lets two clients wait for a lock that a third releases. It returns who got the lock, and who was
 // passed over, and so wrote a place in the queue a second ago.
 func passOver(t *testing.T) (holder, next waiting) {
@@ -38,7 +32,7 @@ func passOver(t *testing.T) (holder, next waiting) {
 	return holder, next
 }
 
-func TestAReleaseHandsTheLockToWhoHasJustCome(t *testing.T) {
+func TestHandOffToRecentWaiter(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		holder, next := passOver(t)
 		held := holder.lease
@@ -58,7 +52,24 @@ func TestAReleaseHandsTheLockToWhoHasJustCome(t *testing.T) {
 	})
 }
 
-func TestAHolderNamesItsSuccessor(t *testing.T) {
+// a is handed the lock at once, but hears of it only seconds later. b counts from the hand-off.
+func TestHandOffCountsFromQueueEntry(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "reader a b")
+		reader := mustAcquire(t, p[0].Client, "k", shared())
+		p[1].store.always(loseRequest, "wait")
+		a := acquire(t.Context(), p[1].Client, "k", lock.ManualRenewal())
+		time.Sleep(time.Millisecond)
+		mustRelease(t, reader)
+		b := acquire(t.Context(), p[2].Client, "k")
+		if at := a.wait(t); a.err != nil || at < time.Second {
+			t.Fatalf("a returned at %s: %v", at, a.err)
+		}
+		wantTakeoverAfterExpiry(t, a.lease, b)
+	})
+}
+
+func TestNameSuccessor(t *testing.T) {
 	for name, cfg := range map[string]lock.Config{"": {}, "with sessions": {Sessions: true}} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -103,7 +114,7 @@ func TestAHolderNamesItsSuccessor(t *testing.T) {
 	}
 }
 
-func TestASuccessorThatGivesUpIsPassed(t *testing.T) {
+func TestNameSuccessorSkipsCanceledWaiter(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a b c")
 		held := mustAcquire(t, p[0].Client, "k")
@@ -121,7 +132,7 @@ func TestASuccessorThatGivesUpIsPassed(t *testing.T) {
 	})
 }
 
-func TestWhoCannotNameASuccessor(t *testing.T) {
+func TestNameSuccessorErrors(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		p, _ := parties(t, "a b")
 		if err := mustAcquire(t, p[0].Client, "read", shared()).NameSuccessor(t.Context(), "b"); !errors.Is(err, lock.ErrRefused) {

@@ -3,6 +3,7 @@ package lock_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,13 +12,63 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
+func TestWaitLimit(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		mustAcquire(t, a.Client, "k")
+		began := fakeNow()
+		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(20*time.Second))
+		wantNear(t, "gave up after", fakeNow()-began, 20*time.Second, 0)
+		var held *lock.HeldError
+		if !errors.Is(err, lock.ErrWaitLimit) || !errors.Is(err, lock.ErrHeld) || !errors.As(err, &held) || held.Owner != "a" || !held.Waited {
+			t.Errorf("got %v", err)
+		}
+		if !strings.HasPrefix(err.Error(), "wait limit reached: lock ") {
+			t.Errorf("got %q", err)
+		}
+		if got := record(t, a.store); strings.Contains(got, "queue") {
+			t.Errorf("after the limit: %s", got)
+		}
+	})
+}
+
+func TestWaitLimitOnUnresponsiveStore(t *testing.T) {
+	for name, first := range map[string]effect{"at once": loseRequest, "after a look": pass} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				mem := memory.New()
+				a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+				mustAcquire(t, a.Client, "k")
+				a.store.always(loseRequest)
+				b.store.set(func(c call) effect {
+					if c.op == "cas" && c.count > 0 {
+						return loseRequest // the takeover
+					}
+					return first
+				})
+				_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(takenAfter+time.Second))
+				if !errors.Is(err, lock.ErrWaitLimit) {
+					t.Errorf("got %v", err)
+				}
+			})
+		})
+	}
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(-1)); err == nil || !strings.Contains(err.Error(), "-1ns is negative") {
+			t.Error(err)
+		}
+	})
+}
+
 // b's takeover is in flight when b reaches its wait limit: b must not report that
 // the lock was not acquired, because the takeover may still be applied.
 //
 //	a    holds, cut off
 //	b    ............ takeover sent ... read: still a's, try: throttled ... limit
 //	store                                                                  takeover lands
-func TestAWaitLimitDoesNotDenyATakeoverThatIsOnItsWay(t *testing.T) {
+func TestWaitLimitWithTakeoverInDoubtIsNotDefinite(t *testing.T) {
 	for name, lastly := range map[string]effect{"throttled since": unavailable, "nothing since": pass} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -67,31 +118,6 @@ func TestAWaitLimitDoesNotDenyATakeoverThatIsOnItsWay(t *testing.T) {
 	}
 }
 
-// The cause of a context may be an error of a request for another lock.
-func TestTheCauseOfAnEndIsNoAnswerAboutTheLock(t *testing.T) {
-	for _, cause := range []error{
-		&lock.HeldError{Name: "other", Waited: true}, lock.ErrWaitLimit, lock.ErrRefused, lock.ErrConflict,
-	} {
-		inBubble(t, func(t *testing.T) {
-			a := newParty(t, memory.New(), "a")
-			ctx, cancel := context.WithCancelCause(t.Context())
-			a.store.set(func(c call) effect {
-				if c.op == "cas" && c.count == 0 {
-					return land
-				}
-				return pass
-			})
-			under := acquire(ctx, a.Client, "k")
-			time.Sleep(time.Second)
-			cancel(cause)
-			under.wait(t)
-			if under.err == nil || lock.Definite(under.err) || errors.Is(under.err, lock.ErrHeld) {
-				t.Errorf("cause %v, a write on its way: %v", cause, under.err)
-			}
-		})
-	}
-}
-
 // A process dies with one goroutine holding the lock and two in the queue.
 func TestWaitLimitTakesOverPastDeadWaiters(t *testing.T) {
 	for name, caps := range allCaps {
@@ -116,4 +142,121 @@ func TestWaitLimitTakesOverPastDeadWaiters(t *testing.T) {
 			t.Error(err)
 		})
 	}
+}
+
+// wantNoHolder checks that err matches ErrWaitLimit and names no holder.
+func wantNoHolder(t *testing.T, err error) {
+	t.Helper()
+	if !errors.Is(err, lock.ErrWaitLimit) {
+		t.Errorf("error %v, want an ErrWaitLimit", err)
+	}
+	if held := (*lock.HeldError)(nil); errors.As(err, &held) {
+		t.Errorf("%q is said to have the lock", held.Owner)
+	}
+}
+
+func TestWaitLimitIgnoresCachedHolder(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		l := mustAcquire(t, a.Client, "k")
+		if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
+			t.Fatal(err)
+		}
+		mustRelease(t, l) // b does not know
+		b.store.always(unavailable, "get", "cas")
+		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(3*time.Second))
+		wantNoHolder(t, err)
+		if strings.Contains(err.Error(), "not known to have failed") {
+			t.Errorf("nothing was written, and b is told: %v", err)
+		}
+	})
+}
+
+func TestWaitLimitAfterOnlyConflictsNamesNoHolder(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		mustRelease(t, mustAcquire(t, a.Client, "k"))
+		// Whenever b writes, a was faster and has released again.
+		b.store.set(func(c call) effect {
+			if c.op == "cas" {
+				rec, err := mem.Get(context.Background(), "k")
+				if err == nil {
+					_, err = mem.CompareAndSwap(context.Background(), "k", rec.Revision, rec.Value)
+				}
+				if err != nil {
+					t.Error(err)
+				}
+			}
+			return pass
+		})
+		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(3*time.Second))
+		wantNoHolder(t, err)
+		if strings.Contains(err.Error(), "not known to have failed") {
+			t.Errorf("every write met a later one, and b is told: %v", err)
+		}
+	})
+}
+
+func TestWaitLimitReportsWriteInDoubt(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		a.store.always(loseRequest)
+		_, err := a.Acquire(t.Context(), "k", lock.WaitLimit(3*time.Second))
+		wantNoHolder(t, err)
+		if !strings.Contains(err.Error(), "not known to have failed") {
+			t.Errorf("a write is on its way, and a is told: %v", err)
+		}
+	})
+}
+
+// The end of the caller's context is not the wait limit, even if its cause is
+// ErrWaitLimit.
+func TestWaitLimitAsCancelCauseNamesNoHolder(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		mustAcquire(t, a.Client, "k")
+		ctx, cancel := context.WithCancelCause(t.Context())
+		under := acquire(ctx, b.Client, "k")
+		time.Sleep(time.Second)
+		cancel(lock.ErrWaitLimit)
+		under.wait(t)
+		wantNoHolder(t, under.err)
+	})
+}
+
+// staleStore answers the first Wait from a stale cache, and no later one.
+type staleStore struct {
+	*testStore
+	old   lock.Record
+	asked bool
+}
+
+func (s *staleStore) Wait(ctx context.Context, _ string, _ lock.Revision) (lock.Record, error) {
+	if !s.asked {
+		s.asked = true
+		return s.old, nil
+	}
+	return lock.Record{}, silence(ctx)
+}
+
+// A Wait may be answered from a cache, so it may name a holder from before the
+// Acquire began.
+func TestWaitLimitIgnoresHolderFromStaleWatch(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		before, now := newParty(t, mem, "before"), newParty(t, mem, "now")
+		l := mustAcquire(t, before.Client, "k")
+		old, err := mem.Get(t.Context(), "k")
+		if err != nil {
+			t.Fatal(err)
+		}
+		mustRelease(t, l)
+		mustAcquire(t, now.Client, "k")
+		s := &staleStore{testStore: newStore(mem), old: old}
+		_, err = newClient(t, s, config("b")).Acquire(t.Context(), "k", lock.WaitLimit(time.Second))
+		wantNoHolder(t, err)
+	})
 }

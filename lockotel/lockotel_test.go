@@ -78,7 +78,7 @@ func newClient(t *testing.T, store lock.Store, owner string, hooks lock.Hooks) *
 	return c
 }
 
-func TestEveryStepIsCounted(t *testing.T) {
+func TestHooksRecordMetrics(t *testing.T) {
 	for _, names := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			reader := sdkmetric.NewManualReader()

@@ -50,7 +50,7 @@ func (bubbleRuntime) Sleep(ctx context.Context, d time.Duration) error {
 	return context.Cause(ctx)
 }
 
-func TestOutageIsNotConflict(t *testing.T) {
+func TestAcquireOutageIsNotConflict(t *testing.T) {
 	for name, o := range map[string]options{
 		"try":       {lock: "a", semaphore: 1, try: true},
 		"wait":      {lock: "a", semaphore: 1, wait: time.Minute},

@@ -4,123 +4,20 @@ package main
 
 import (
 	"context"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/backends/memory"
-	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// site is a real server, and how to reach it.
-type site struct {
-	backend string
-	address string // host:port
-	scheme  string
-	stop    func()
-	restart func(t testing.TB)
-}
-
-// flags name the server, or a proxy before it.
-func (s site) flags(via string, more ...string) []string {
-	if via == "" {
-		via = s.address
-	}
-	return append([]string{"--backend", s.backend, "--server", s.scheme + "://" + via, "--lock", "nightly"}, more...)
-}
-
-func (s site) kind(t testing.TB) connect.Kind {
-	t.Helper()
-	k, err := connect.Find(s.backend)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return k
-}
-
-func natsSite(t testing.TB) site {
-	t.Helper()
-	server, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := server.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	return site{
-		backend: "nats", address: strings.TrimPrefix(server.URL(), "nats://"), scheme: "nats", stop: server.Shutdown,
-		restart: func(t testing.TB) {
-			t.Helper()
-			if err := server.Start(context.Background()); err != nil {
-				t.Fatal(err)
-			}
-		},
-	}
-}
-
-func eachSite(t *testing.T, f func(t *testing.T, s site)) {
-	slow.Test(t)
-	t.Run("nats", func(t *testing.T) { f(t, natsSite(t)) })
-	t.Run("dynamodb", func(t *testing.T) { f(t, dynamodbSite(t)) })
-}
-
-func proxied(t *testing.T, s site) *live.Proxy {
-	t.Helper()
-	p, err := live.NewProxy(s.address, live.ProxyConfig{Name: "p", Chooser: live.NewSyncChooser(sim.NewRandom(1))})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = p.Close() })
-	return p
-}
-
-// work is the end of a command line that runs a job of the given kind.
-func work(dir, how string) []string { return []string{"--", os.Args[0], jobArgument, dir, how} }
-
-// A lease of an hour ends by a release or not at all, as far as a test can tell.
-const endless = "--ttl=1h"
-
-// short is a lease that runs out in a test. A tenth of it is for a busy machine.
-const short = "--ttl=5s"
-
-// The job's first process is killed while its child goes on working.
-func TestALockIsFreeWhenItsJobIsKilled(t *testing.T) {
-	eachSite(t, func(t *testing.T, s site) {
-		dir := t.TempDir()
-		holder := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "family"))...)...)
-		await(t, dir, "work")
-		next := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "once"))...)...)
-		kill(t, await(t, dir, "parent").pid, syscall.SIGKILL)
-		holder.want(t, exitSignal+int(syscall.SIGKILL))
-		next.want(t, exitOK)
-		wantTurns(t, dir, 2)
-	})
-}
-
-func TestNoJobOutlivesItsLockrun(t *testing.T) {
-	eachSite(t, func(t *testing.T, s site) {
-		dir := t.TempDir()
-		holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "family"))...)...)
-		await(t, dir, "work")
-		kill(t, holder.cmd.Process.Pid, syscall.SIGKILL)
-		start(t, s.flags("", slices.Concat([]string{short}, work(dir, "once"))...)...).want(t, exitOK)
-		wantTurns(t, dir, 2)
-		_, _ = holder.wait(t)
-	})
-}
-
 // A lockrun that stands still renews nothing, and cannot end its job.
-func TestNoJobGoesOnWhileItsLockrunStandsStill(t *testing.T) {
+func TestLossWhileLockrunIsStopped(t *testing.T) {
 	eachSite(t, func(t *testing.T, s site) {
 		dir := t.TempDir()
 		holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "family"))...)...)
@@ -133,7 +30,17 @@ func TestNoJobGoesOnWhileItsLockrunStandsStill(t *testing.T) {
 	})
 }
 
-func TestAJobEndsBeforeALeaseThatTheNetworkKeepsFromRenewal(t *testing.T) {
+func proxied(t *testing.T, s site) *live.Proxy {
+	t.Helper()
+	p, err := live.NewProxy(s.address, live.ProxyConfig{Name: "p", Chooser: live.NewSyncChooser(sim.NewRandom(1))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = p.Close() })
+	return p
+}
+
+func TestLossByPartition(t *testing.T) {
 	eachSite(t, func(t *testing.T, s site) {
 		for _, how := range []string{"family", "obey"} {
 			dir, network := t.TempDir(), proxied(t, s)
@@ -148,7 +55,7 @@ func TestAJobEndsBeforeALeaseThatTheNetworkKeepsFromRenewal(t *testing.T) {
 	})
 }
 
-func TestAJobEndsWhenTheServerDoes(t *testing.T) {
+func TestLossByServerOutage(t *testing.T) {
 	eachSite(t, func(t *testing.T, s site) {
 		dir := t.TempDir()
 		holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "family"))...)...)
@@ -168,7 +75,7 @@ func TestAJobEndsWhenTheServerDoes(t *testing.T) {
 	})
 }
 
-func TestOutageIsNamedWhenJobIsToldToEnd(t *testing.T) {
+func TestLossMessageIncludesStoreError(t *testing.T) {
 	life, fail := context.WithCancel(t.Context())
 	client, err := lock.New(mortalStore{memory.New(), life}, lock.SystemRuntime{}, lock.Config{TTL: time.Hour})
 	if err != nil {
@@ -183,5 +90,19 @@ func TestOutageIsNamedWhenJobIsToldToEnd(t *testing.T) {
 	_ = lease.Renew(t.Context())
 	if got := renewalFailure(lease); !strings.Contains(got, errOutage.Error()) {
 		t.Errorf("got %q, want the store's error", got)
+	}
+}
+
+func TestScheduleLeavesTimeToRenewAndKill(t *testing.T) {
+	for _, ttl := range []time.Duration{minTTL, defaultTTL, time.Hour} {
+		config := (&options{ttl: ttl}).config(lock.Hooks{}).WithDefaults()
+		s := schedule{ttl: ttl, grace: ttl / maxGraceDivisor}
+		end := ttl - ttl*time.Duration(config.MaxClockDriftPPM)/1_000_000
+		if at := s.terminateAt(end); at < config.RenewEvery+config.RequestTimeout {
+			t.Errorf("ttl %s: SIGTERM after %s, but one failed renewal takes until %s", ttl, at, config.RenewEvery+config.RequestTimeout)
+		}
+		if !(s.killAt(end) < s.watcherAt(end) && s.watcherAt(end) < end) {
+			t.Errorf("ttl %s: %s, %s, %s are not in order", ttl, s.killAt(end), s.watcherAt(end), end)
+		}
 	}
 }

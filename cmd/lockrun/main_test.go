@@ -27,7 +27,7 @@ func TestHelpFits80Columns(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongIsSaidBeforeAnythingIsStarted(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	for _, c := range []struct{ line, says string }{
 		{"", "there is no command"},
 		{"--backend nats --lock a ./job", "put -- before the command: -- ./job"},

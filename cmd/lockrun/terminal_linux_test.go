@@ -24,39 +24,6 @@ type typist struct {
 	seen   []byte
 }
 
-// sit starts p on a terminal of its own, as a session of its own.
-func sit(t *testing.T, p *process) *typist {
-	t.Helper()
-	master, slave := clitest.Terminal(t)
-	defer slave.Close()
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = slave, slave, slave
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	y := &typist{master: master}
-	done := make(chan struct{})
-	go func() { // ends when master is closed, or nobody has the other side
-		defer close(done)
-		b := make([]byte, 4096)
-		for {
-			n, err := master.Read(b)
-			y.mu.Lock()
-			y.seen = append(y.seen, b[:n]...)
-			y.mu.Unlock()
-			if err != nil {
-				return
-			}
-		}
-	}()
-	t.Cleanup(func() {
-		_ = p.cmd.Process.Kill()
-		_ = master.Close()
-		<-done
-	})
-	return y
-}
-
 func (y *typist) write(t *testing.T, text string) {
 	t.Helper()
 	if _, err := y.master.WriteString(text); err != nil {
@@ -92,9 +59,42 @@ func (y *typist) awaitOther(t *testing.T, group int) {
 	t.Fatal("the shell keeps the terminal to itself")
 }
 
+// sit starts p on a terminal of its own, as a session of its own.
+func sit(t *testing.T, p *process) *typist {
+	t.Helper()
+	master, slave := clitest.Terminal(t)
+	defer slave.Close()
+	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = slave, slave, slave
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	y := &typist{master: master}
+	done := make(chan struct{})
+	go func() { // ends when master is closed, or nobody has the other side
+		defer close(done)
+		b := make([]byte, 4096)
+		for {
+			n, err := master.Read(b)
+			y.mu.Lock()
+			y.seen = append(y.seen, b[:n]...)
+			y.mu.Unlock()
+			if err != nil {
+				return
+			}
+		}
+	}()
+	t.Cleanup(func() {
+		_ = p.cmd.Process.Kill()
+		_ = master.Close()
+		<-done
+	})
+	return y
+}
+
 const ctrlC, ctrlZ = "\x03", "\x1a"
 
-func TestCtrlC(t *testing.T) {
+func TestTerminalCtrlC(t *testing.T) {
 	t.Parallel()
 	s := natsSite(t)
 	for _, how := range []string{"read", "work"} {
@@ -128,7 +128,7 @@ func shell(t *testing.T, s site) (*process, *typist) {
 	return p, sit(t, p)
 }
 
-func TestAShellStopsAndContinuesLockrun(t *testing.T) {
+func TestTerminalSuspendAndResume(t *testing.T) {
 	t.Parallel()
 	s := natsSite(t)
 	for _, how := range []string{"read", "work"} { // with the terminal, and without it
@@ -153,7 +153,7 @@ func TestAShellStopsAndContinuesLockrun(t *testing.T) {
 	}
 }
 
-func TestAPagerGetsTheTerminal(t *testing.T) {
+func TestTerminalStaysWithPager(t *testing.T) {
 	t.Parallel()
 	_, y := shell(t, natsSite(t))
 	y.write(t, `$L echo from the job | sh -c 'cat; read x </dev/tty; echo pager got $x'`+"\n")
@@ -163,7 +163,7 @@ func TestAPagerGetsTheTerminal(t *testing.T) {
 	y.read(t, "pager got a key")
 }
 
-func TestAScriptGetsItsTerminalBack(t *testing.T) {
+func TestTerminalReturnsToScript(t *testing.T) {
 	t.Parallel()
 	_, y := shell(t, natsSite(t))
 	y.write(t, `bash -c "$L sh -c 'read x; echo job got \$x'; read x; echo script got \$x"`+"\n")
@@ -189,7 +189,7 @@ func TestTerminalReturnsFromInteractiveJob(t *testing.T) {
 }
 
 // A job must not sleep through the end of its lease and then go on.
-func TestAJobThatIsStoppedForTooLongIsKilled(t *testing.T) {
+func TestTerminalSuspendPastExpiryKillsJob(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s, dir := natsSite(t), t.TempDir()
@@ -203,38 +203,4 @@ func TestAJobThatIsStoppedForTooLongIsKilled(t *testing.T) {
 	y.write(t, "echo code $?\n")
 	y.read(t, "code "+strconv.Itoa(exitLost))
 	wantTurns(t, dir, 2)
-}
-
-func TestTheKernelKillsTheJobOfALockrunWithoutAWatcher(t *testing.T) {
-	t.Parallel()
-	s, dir := natsSite(t), t.TempDir()
-	p := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "work"))...)...)
-	group, err := syscall.Getpgid(await(t, dir, "work").pid)
-	if err != nil {
-		t.Fatal(err)
-	}
-	kill(t, p.cmd.Process.Pid, syscall.SIGSTOP) // or it would kill the job itself
-	kill(t, group, syscall.SIGKILL)
-	kill(t, p.cmd.Process.Pid, syscall.SIGKILL)
-	awaitIdle(t, dir)
-	_, _ = p.wait(t)
-}
-
-func TestAJobCanReadTheEndOfItsLease(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	script := `first=$(cat $LOCKPROOF_LEASE_END_FILE); test $first = $LOCKPROOF_LEASE_END || exit 2
-		while test $(cat $LOCKPROOF_LEASE_END_FILE) = $first; do sleep 0.1; done
-		cat $LOCKPROOF_LEASE_END_FILE; cut -d' ' -f1 /proc/uptime`
-	p := start(t, natsSite(t).flags("", short, "--", "sh", "-c", script)...)
-	p.want(t, exitOK)
-	said := strings.Fields(p.stdout.String())
-	if len(said) != 2 {
-		t.Fatalf("%q", &p.stdout)
-	}
-	end, err := strconv.ParseFloat(said[0], 64)
-	now, notNumber := strconv.ParseFloat(said[1], 64)
-	if left := end - now; err != nil || notNumber != nil || left > 5 {
-		t.Errorf("%q: %v s are left of a lease of 5 s", said, left)
-	}
 }

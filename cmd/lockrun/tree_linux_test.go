@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -135,4 +137,38 @@ func TestInheritedChildrenAreSpared(t *testing.T) {
 		t.Fatal("the helper was killed")
 	}
 	kill(t, await(t, dir, "work").pid, syscall.SIGKILL)
+}
+
+func TestJobDiesWithWatcherAndLockrun(t *testing.T) {
+	t.Parallel()
+	s, dir := natsSite(t), t.TempDir()
+	p := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "work"))...)...)
+	group, err := syscall.Getpgid(await(t, dir, "work").pid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	kill(t, p.cmd.Process.Pid, syscall.SIGSTOP) // or it would kill the job itself
+	kill(t, group, syscall.SIGKILL)
+	kill(t, p.cmd.Process.Pid, syscall.SIGKILL)
+	awaitIdle(t, dir)
+	_, _ = p.wait(t)
+}
+
+func TestJobReadsLeaseExpiry(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	script := `first=$(cat $LOCKPROOF_LEASE_END_FILE); test $first = $LOCKPROOF_LEASE_END || exit 2
+		while test $(cat $LOCKPROOF_LEASE_END_FILE) = $first; do sleep 0.1; done
+		cat $LOCKPROOF_LEASE_END_FILE; cut -d' ' -f1 /proc/uptime`
+	p := start(t, natsSite(t).flags("", short, "--", "sh", "-c", script)...)
+	p.want(t, exitOK)
+	said := strings.Fields(p.stdout.String())
+	if len(said) != 2 {
+		t.Fatalf("%q", &p.stdout)
+	}
+	end, err := strconv.ParseFloat(said[0], 64)
+	now, notNumber := strconv.ParseFloat(said[1], 64)
+	if left := end - now; err != nil || notNumber != nil || left > 5 {
+		t.Errorf("%q: %v s are left of a lease of 5 s", said, left)
+	}
 }

@@ -13,58 +13,7 @@ import (
 	"github.com/lockproof/lockproof/lock/election"
 )
 
-func TestATermEndsGraceBeforeItsLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		own := &link{Store: memory.New()}
-		e := open(t, own, "a")
-		term, err := e.Campaign(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(10 * ttl)
-		if term.Context().Err() != nil {
-			t.Error("a term that is renewed has ended")
-		}
-		synctest.Wait()
-		own.cut.Store(true)
-		<-term.Context().Done()
-		if left := term.ValidUntil() - (fakeRuntime{}).Now(); left != grace || !errors.Is(context.Cause(term.Context()), lock.ErrLost) {
-			t.Errorf("%s are left: %v", left, context.Cause(term.Context()))
-		}
-		own.cut.Store(false)
-		time.Sleep(ttl)
-		if err := term.Resign(t.Context()); err != nil {
-			t.Errorf("the lock was kept until the leader resigned: %v", err)
-		}
-	})
-}
-
-func TestATermKeepsTheValuesOfItsContextAndNotItsEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		type key struct{}
-		ctx, cancel := context.WithCancel(context.WithValue(t.Context(), key{}, "value"))
-		term, err := open(t, memory.New(), "a").Campaign(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
-		cancel()
-		derived, stop := context.WithCancel(term.Context())
-		defer stop()
-		if derived.Err() != nil || derived.Value(key{}) != "value" || election.FromContext(derived) != term {
-			t.Error(derived.Err(), derived.Value(key{}))
-		}
-		if election.FromContext(ctx) != nil {
-			t.Error("a term outside of it")
-		}
-		for range 2 {
-			if err := term.Resign(t.Context()); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-}
-
-func TestCampaignEndsWithItsContext(t *testing.T) {
+func TestCampaignHonorsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		term, err := open(t, store, "a").Campaign(t.Context())
@@ -80,7 +29,7 @@ func TestCampaignEndsWithItsContext(t *testing.T) {
 	})
 }
 
-func TestNewNamesWhatIsWrong(t *testing.T) {
+func TestNewValidation(t *testing.T) {
 	rt := fakeRuntime{}
 	for _, c := range []struct {
 		store lock.Store
@@ -101,4 +50,29 @@ func TestNewNamesWhatIsWrong(t *testing.T) {
 	if _, err := election.New(memory.New(), rt, "x", election.Config{Grace: 6566 * time.Millisecond}); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestCloseFailsDuringRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDiary()
+		e := open(t, memory.New(), "a")
+		a := start(e, leads(d, "a", 0))
+		synctest.Wait()
+		if err := e.Close(t.Context()); err == nil {
+			t.Error("closed while Run is in progress")
+		}
+		want(t, d, "0s a starts")
+		if err := a.stop(); err != nil {
+			t.Error(err)
+		}
+		if err := e.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if err := e.Run(t.Context(), leads(d, "a", 0)); !errors.Is(err, lock.ErrClosed) {
+			t.Error(err)
+		}
+		if _, err := e.Campaign(t.Context()); !errors.Is(err, lock.ErrClosed) {
+			t.Error(err)
+		}
+	})
 }

@@ -3,11 +3,13 @@ package election_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -155,4 +157,37 @@ func leads(d *diary, identity string, drain time.Duration) election.LeaderCallba
 		},
 		OnStoppedLeading: func() { d.add("%s stopped", identity) },
 	}
+}
+
+func want(t *testing.T, d *diary, lines ...string) {
+	t.Helper()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if diff := cmp.Diff(lines, d.lines); diff != "" {
+		t.Errorf("what happened (-want +got):\n%s", diff)
+	}
+}
+
+// elect returns a term and how long the campaign took.
+func elect(t *testing.T, e *election.Election) (*election.Term, time.Duration) {
+	t.Helper()
+	began := time.Now()
+	term, err := e.Campaign(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return term, time.Since(began)
+}
+
+// starts returns who began to lead, in order.
+func (d *diary) starts() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var all []string
+	for _, line := range d.lines {
+		if words := strings.Fields(line); words[2] == "starts" {
+			all = append(all, words[1])
+		}
+	}
+	return strings.Join(all, " ")
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/lock/election"
 )
 
-func TestAnObserverSeesEachTerm(t *testing.T) {
+func TestObserveSeesEachTerm(t *testing.T) {
 	for name, store := range map[string]lock.Store{"watched": memory.New(), "polled": pollingStore{memory.New()}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestAnObserverSeesEachTerm(t *testing.T) {
 	}
 }
 
-func TestAnObserverWaitsOutAnOutage(t *testing.T) {
+func TestObserveWaitsOutOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		own := &link{Store: store}
@@ -70,7 +70,7 @@ func TestAnObserverWaitsOutAnOutage(t *testing.T) {
 	})
 }
 
-func TestAnObserverSaysThatTokensBeganAgain(t *testing.T) {
+func TestObserveReportsTokenReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		e := open(t, store, "a")
@@ -103,7 +103,7 @@ func TestAnObserverSaysThatTokensBeganAgain(t *testing.T) {
 	})
 }
 
-func TestAnObserverEndsIfItIsRefused(t *testing.T) {
+func TestObserveEndsOnRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		if _, err := store.Put(t.Context(), "scheduler", []byte("no record of ours")); err != nil {

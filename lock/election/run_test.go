@@ -8,23 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
 )
 
-func want(t *testing.T, d *diary, lines ...string) {
-	t.Helper()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if diff := cmp.Diff(lines, d.lines); diff != "" {
-		t.Errorf("what happened (-want +got):\n%s", diff)
-	}
-}
-
-func TestTheNextLeaderStartsWhenTheCallbackHasReturned(t *testing.T) {
+func TestRunReleasesAfterCallbackReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), newDiary()
 		callbacks := leads(d, "a", 2*time.Second)
@@ -45,7 +34,7 @@ func TestTheNextLeaderStartsWhenTheCallbackHasReturned(t *testing.T) {
 }
 
 // OnStoppedLeading often ends the process, so the lock must be free by then.
-func TestTheLockIsFreeWhenOnStoppedLeadingIsCalled(t *testing.T) {
+func TestRunReleasesBeforeOnStoppedLeading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		other := open(t, store, "b")
@@ -71,7 +60,7 @@ func TestTheLockIsFreeWhenOnStoppedLeadingIsCalled(t *testing.T) {
 	})
 }
 
-func TestNobodyElseLeadsWhileACallbackDoesNotReturn(t *testing.T) {
+func TestRunKeepsLockWhileCallbackRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), newDiary()
 		a := start(open(t, store, "a"), leads(d, "a", 10*ttl))
@@ -89,7 +78,7 @@ func TestNobodyElseLeadsWhileACallbackDoesNotReturn(t *testing.T) {
 	})
 }
 
-func TestALeaderThatIsCutOffStopsBeforeTheNextOneStarts(t *testing.T) {
+func TestRunStopsBeforeTakeoverWhenPartitioned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), newDiary()
 		own := &link{Store: store}
@@ -109,7 +98,7 @@ func TestALeaderThatIsCutOffStopsBeforeTheNextOneStarts(t *testing.T) {
 	})
 }
 
-func TestACallbackThatOutlivesTheLeaseIsReported(t *testing.T) {
+func TestRunReportsOverrun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), newDiary()
 		own := &link{Store: store}
@@ -126,7 +115,7 @@ func TestACallbackThatOutlivesTheLeaseIsReported(t *testing.T) {
 	})
 }
 
-func TestWithoutReleaseOnCancelTheLockIsLeftToExpire(t *testing.T) {
+func TestRunWithoutReleaseOnCancelLetsLeaseExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), newDiary()
 		a := start(open(t, eager{store}, "a", func(c *election.Config) { c.ReleaseOnCancel = false }), election.LeaderCallbacks{
@@ -147,7 +136,7 @@ func TestWithoutReleaseOnCancelTheLockIsLeftToExpire(t *testing.T) {
 }
 
 // The caller's context may be that of another lease or term.
-func TestTheCauseOfTheContextDoesNotMatter(t *testing.T) {
+func TestRunIgnoresCancelCause(t *testing.T) {
 	for _, cause := range []error{lock.ErrReleased, lock.ErrLost} {
 		synctest.Test(t, func(t *testing.T) {
 			store, d := memory.New(), newDiary()
@@ -168,7 +157,7 @@ func TestTheCauseOfTheContextDoesNotMatter(t *testing.T) {
 	}
 }
 
-func TestALeaderCanResignWithinRun(t *testing.T) {
+func TestRunResign(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := open(t, memory.New(), "a", func(c *election.Config) { c.ReleaseOnCancel = false })
 		for token := uint64(1); token <= 2; token++ {
@@ -193,7 +182,7 @@ func TestALeaderCanResignWithinRun(t *testing.T) {
 	})
 }
 
-func TestOnStoppedLeadingIsCalledWithoutEverLeading(t *testing.T) {
+func TestRunCallsOnStoppedLeadingWithoutLeading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), newDiary()
 		leader, err := open(t, store, "b").Campaign(t.Context())
@@ -210,54 +199,7 @@ func TestOnStoppedLeadingIsCalledWithoutEverLeading(t *testing.T) {
 	})
 }
 
-func TestOnNewLeaderIsCalledForEachOtherLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
-		leader := func(identity string) *election.Term {
-			term, err := open(t, store, identity).Campaign(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(time.Second)
-			return term
-		}
-		first := leader("b")
-		callbacks := leads(newDiary(), "a", 0)
-		callbacks.OnNewLeader = func(identity string) { d.add("%s", identity) }
-		a := start(open(t, store, "a"), callbacks)
-		time.Sleep(time.Second)
-		_ = first.Resign(t.Context())
-		time.Sleep(time.Second)
-		if err := a.stop(); err != nil {
-			t.Error(err)
-		}
-		want(t, d, "1s b", "2s a")
-	})
-}
-
-func TestOnNewLeaderIsNotCalledAgainForTheSameLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
-		// An observer that cannot win: its requests to write are lost.
-		callbacks := leads(newDiary(), "a", 0)
-		callbacks.OnNewLeader = func(identity string) { d.add("%s", identity) }
-		a := start(open(t, readOnly{store}, "a"), callbacks)
-		for _, identity := range []string{"b", "b", "c", "b"} {
-			term, err := open(t, store, identity).Campaign(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(time.Second)
-			_ = term.Resign(t.Context())
-		}
-		if err := a.stop(); err != nil {
-			t.Error(err)
-		}
-		want(t, d, "0s b", "2s c", "3s b")
-	})
-}
-
-func TestRunReportsWhatTheStoreRefuses(t *testing.T) {
+func TestRunReturnsRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, d := memory.New(), newDiary()
 		if _, err := store.Put(t.Context(), "scheduler", []byte("no record of ours")); err != nil {
@@ -272,32 +214,7 @@ func TestRunReportsWhatTheStoreRefuses(t *testing.T) {
 	})
 }
 
-func TestAnElectionIsNotClosedUnderARunningLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := newDiary()
-		e := open(t, memory.New(), "a")
-		a := start(e, leads(d, "a", 0))
-		synctest.Wait()
-		if err := e.Close(t.Context()); err == nil {
-			t.Error("closed while Run is in progress")
-		}
-		want(t, d, "0s a starts")
-		if err := a.stop(); err != nil {
-			t.Error(err)
-		}
-		if err := e.Close(t.Context()); err != nil {
-			t.Error(err)
-		}
-		if err := e.Run(t.Context(), leads(d, "a", 0)); !errors.Is(err, lock.ErrClosed) {
-			t.Error(err)
-		}
-		if _, err := e.Campaign(t.Context()); !errors.Is(err, lock.ErrClosed) {
-			t.Error(err)
-		}
-	})
-}
-
-func TestRunNeedsItsCallbacks(t *testing.T) {
+func TestRunRequiresCallbacks(t *testing.T) {
 	e := open(t, memory.New(), "a")
 	for _, c := range []election.LeaderCallbacks{{}, {OnStartedLeading: func(context.Context) {}}, {OnStoppedLeading: func() {}}} {
 		if err := e.Run(t.Context(), c); err == nil {
@@ -337,7 +254,7 @@ func (s *halting) CompareAndSwap(ctx context.Context, key string, old lock.Revis
 
 // b is handed the leadership, learns of it late and cannot renew its lease. It must not be told that it leads
 // when others can: only of the next term, once the store answers again.
-func TestATermThatIsOverBeforeItBeginsIsNotLed(t *testing.T) {
+func TestRunSkipsExpiredTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		common := memory.New()
 		behind := &halting{Store: common}
@@ -375,5 +292,69 @@ func TestATermThatIsOverBeforeItBeginsIsNotLed(t *testing.T) {
 		if len(led) != 1 || led[0] < 2*ttl {
 			t.Errorf("b led after %s, want once, when it can write again", led)
 		}
+	})
+}
+
+func TestRunWithoutReleaseOnCancelLeavesGrace(t *testing.T) {
+	for _, sessions := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := memory.New()
+			e := open(t, store, "a", func(c *election.Config) { c.ReleaseOnCancel, c.Lock.Sessions = false, sessions })
+			run := start(e, leads(newDiary(), "a", 0))
+			time.Sleep(time.Second)
+			if err := errors.Join(run.stop(), e.Close(t.Context())); err != nil {
+				t.Error(err)
+			}
+			if _, took := elect(t, open(t, store, "b")); took < grace {
+				t.Errorf("sessions %t: next leader after %s", sessions, took)
+			}
+		})
+	}
+}
+
+func TestOnNewLeaderReportsEachLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, d := memory.New(), newDiary()
+		leader := func(identity string) *election.Term {
+			term, err := open(t, store, identity).Campaign(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+			return term
+		}
+		first := leader("b")
+		callbacks := leads(newDiary(), "a", 0)
+		callbacks.OnNewLeader = func(identity string) { d.add("%s", identity) }
+		a := start(open(t, store, "a"), callbacks)
+		time.Sleep(time.Second)
+		_ = first.Resign(t.Context())
+		time.Sleep(time.Second)
+		if err := a.stop(); err != nil {
+			t.Error(err)
+		}
+		want(t, d, "1s b", "2s a")
+	})
+}
+
+func TestOnNewLeaderSkipsSameLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, d := memory.New(), newDiary()
+		// An observer that cannot win: its requests to write are lost.
+		callbacks := leads(newDiary(), "a", 0)
+		callbacks.OnNewLeader = func(identity string) { d.add("%s", identity) }
+		a := start(open(t, readOnly{store}, "a"), callbacks)
+		for _, identity := range []string{"b", "b", "c", "b"} {
+			term, err := open(t, store, identity).Campaign(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+			_ = term.Resign(t.Context())
+		}
+		if err := a.stop(); err != nil {
+			t.Error(err)
+		}
+		want(t, d, "0s b", "2s c", "3s b")
 	})
 }

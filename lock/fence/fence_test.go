@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/lock/fence"
 )
 
-func TestAGuardRejectsSmallerTokens(t *testing.T) {
+func TestGuardRejectsSmallerTokens(t *testing.T) {
 	var g fence.Guard
 	failed := errors.New("failed")
 	for _, c := range []struct {
@@ -33,7 +33,7 @@ func TestAGuardRejectsSmallerTokens(t *testing.T) {
 	}
 }
 
-func TestAGreaterTokenWaitsForAccessesInProgress(t *testing.T) {
+func TestGuardGreaterTokenWaitsForAccesses(t *testing.T) {
 	var g fence.Guard
 	var wg sync.WaitGroup
 	inside := make([]int, 101) // accesses in progress, by token
@@ -145,7 +145,7 @@ func play(t *testing.T, seed uint64, writesOnly bool) linearizability.Property {
 
 // The checker that judges every lock under test finds nothing behind a Guard, and lost
 // updates behind one that checks writes alone.
-func TestTheCheckerOfProtectedEffectsAgrees(t *testing.T) {
+func TestGuardAgreesWithChecker(t *testing.T) {
 	lost := 0
 	for seed := range uint64(200) {
 		if p := play(t, seed, false); p.Verdict != linearizability.OK {
@@ -160,7 +160,7 @@ func TestTheCheckerOfProtectedEffectsAgrees(t *testing.T) {
 	}
 }
 
-func TestOnlyPlainTableNamesAreTaken(t *testing.T) {
+func TestTableRejectsUnsafeNames(t *testing.T) {
 	for _, name := range []fence.Table{"", ".", "a.", "1a", "a b", "a;b", `a"`, "a.b.c", "ä"} {
 		if err := name.Create(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "table name") {
 			t.Errorf("%q: %v", name, err)

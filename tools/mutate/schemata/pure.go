@@ -23,7 +23,7 @@ func isComparable(typ, text string) bool {
 var harmless = map[string]bool{
 	"len": true, "cap": true, "min": true, "max": true, "int": true, "int32": true, "int64": true, "uint32": true, "uint64": true,
 	"errors.Is": true, "time.Duration": true, "Definite": true, "contains": true, "driftOver": true, "string": true,
-	"string.HasPrefix": true, "sameHeartbeat": true, "standingOf": true,
+	"string.HasPrefix": true, "sameHeartbeat": true, "statusOf": true,
 }
 
 func pure(e ast.Expr) bool {

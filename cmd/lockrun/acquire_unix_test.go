@@ -1,0 +1,135 @@
+//go:build unix
+
+package main
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/slow"
+)
+
+// Who shares a lock, or has a place of a semaphore, runs beside others, and no more than may.
+func TestAcquireSharedAndSemaphore(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	for _, c := range []struct {
+		how  []string
+		most int
+		code int // of one more that holds the lock alone, or that finds no place
+		more []string
+	}{
+		{[]string{"--shared"}, 3, exitNotGranted, nil},
+		{[]string{"--semaphore", "2"}, 2, exitNotGranted, []string{"--semaphore", "2"}},
+	} {
+		s := natsSite(t)
+		var running []*process
+		for range c.most {
+			out := filepath.Join(t.TempDir(), "out")
+			p := start(t, s.flags("", append(c.how, "--", "sh", "-c", "echo ready >"+out+"; exec sleep 1000")...)...)
+			awaitText(t, out, "ready")
+			running = append(running, p)
+		}
+		start(t, s.flags("", append(c.more, "--try", "--", "true")...)...).want(t, c.code)
+		kill(t, running[0].cmd.Process.Pid, syscall.SIGTERM)
+		running[0].want(t, 143)
+		if len(c.more) > 0 {
+			start(t, s.flags("", append(c.more, "--", "true")...)...).want(t, exitOK)
+		}
+		for _, p := range running[1:] {
+			kill(t, p.cmd.Process.Pid, syscall.SIGTERM)
+			p.want(t, 143)
+		}
+	}
+}
+
+// A job that is over at once must not run again where a clock is a little late.
+func TestAtLeastHoldsLock(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	s, out := natsSite(t), filepath.Join(t.TempDir(), "out")
+	first := start(t, s.flags("", endless, "--at-least=1h", "--", "sh", "-c", "echo over >"+out)...)
+	awaitText(t, out, "over")
+	start(t, s.flags("", "--try", "--", "true")...).want(t, exitNotGranted)
+	kill(t, first.cmd.Process.Pid, syscall.SIGTERM)
+	first.want(t, exitOK)
+	start(t, s.flags("", "--try", "--at-least=1ms", "--", "true")...).want(t, exitOK)
+}
+
+// Who comes and goes within a lease must take over from the dead, and not from the living.
+func TestTakeoverWithShortWaitOnlyFromDeadHolder(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	s := natsSite(t)
+	for _, impatience := range []string{"--try", "--wait=100ms"} {
+		dir := t.TempDir()
+		holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "work"))...)...)
+		await(t, dir, "work")
+		start(t, s.flags("", slices.Concat([]string{impatience}, work(dir, "once"))...)...).want(t, exitNotGranted)
+		silent := start(t, s.flags("", slices.Concat([]string{impatience, "-E", "0"}, work(dir, "once"))...)...)
+		silent.want(t, exitOK)
+		if silent.stderr.Len() > 0 {
+			t.Errorf("-E 0: %s", &silent.stderr)
+		}
+		wantTurns(t, dir, 1)
+		kill(t, holder.cmd.Process.Pid, syscall.SIGKILL)
+		_, _ = holder.wait(t)
+		start(t, s.flags("", slices.Concat([]string{impatience}, work(dir, "once"))...)...).want(t, exitOK)
+		wantTurns(t, dir, 2)
+	}
+}
+
+// Those who wait for more than half a lease stand in the lock's record, too, and must not pass
+// for a holder.
+func TestTakeoverByManyShortWaits(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	s, dir := natsSite(t), t.TempDir()
+	holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "work"))...)...)
+	await(t, dir, "work")
+	kill(t, holder.cmd.Process.Pid, syscall.SIGKILL)
+	_, _ = holder.wait(t)
+	var crowd sync.WaitGroup
+	defer crowd.Wait()
+	granted := make(chan struct{}, 1)
+	for range 60 { // one comes every half second, for six lease lengths
+		p := prepare(t, s.flags("", slices.Concat([]string{"--ttl=1s", "--wait=700ms"}, work(dir, "once"))...)...)
+		crowd.Go(func() {
+			if p.cmd.Run() == nil {
+				select {
+				case granted <- struct{}{}:
+				default:
+				}
+			}
+		})
+		for range 50 {
+			pollPause()
+		}
+		select {
+		case <-granted:
+			return
+		default:
+		}
+	}
+	t.Error("the lock of the dead is never granted")
+}
+
+func TestSecretsStayOutOfErrors(t *testing.T) {
+	for _, kind := range connect.All() {
+		if !strings.HasSuffix(kind.Variable, "_URL") && !strings.HasSuffix(kind.Variable, "_URI") {
+			continue
+		}
+		for _, password := range []string{"S3CRET%zz", "ab/S3CRET", "S3CRET/ab"} {
+			t.Setenv(kind.Variable, kind.Name+"://u:"+password+"@127.0.0.1:1")
+			p := start(t, "--backend", kind.Name, "--lock", "a", "--", "true")
+			if code, _ := p.wait(t); code != exitInternal || strings.Contains(p.stderr.String(), "S3CRET") {
+				t.Errorf("%s: exit code %d: %s", kind.Name, code, &p.stderr)
+			}
+		}
+	}
+}

@@ -1,0 +1,320 @@
+//go:build unix
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/testbed/servers"
+)
+
+// commandVariable makes the test binary the command itself.
+const commandVariable = "LOCKPROOF_TEST_COMMAND"
+
+func TestMain(m *testing.M) {
+	switch {
+	case len(os.Args) > 2 && os.Args[1] == jobArgument:
+		testJob(os.Args[2], os.Args[3:])
+	case os.Getenv(commandVariable) != "":
+		main()
+	default:
+		os.Exit(m.Run())
+	}
+}
+
+// jobArgument makes the test binary a job:
+//
+//	__job DIR family      starts "__job DIR heavy" as a child, and waits for it
+//	__job DIR work        works until it is killed, and is deaf to SIGTERM
+//	__job DIR heavy       does the same with so much memory that it takes time to die
+//	__job DIR obey        works until SIGTERM
+//	__job DIR read        says what it reads, and works until it is killed
+//	__job DIR once        works for a moment
+const jobArgument = "__job"
+
+// testJob works alone, or notes that it does not: while it works it holds a lock of the kernel on
+// a file, which ends exactly when its process does.
+func testJob(dir string, how []string) {
+	note := func(what string) {
+		f, err := os.OpenFile(filepath.Join(dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+		if err != nil {
+			panic(err)
+		}
+		fmt.Fprintf(f, "%s %s %d\n", what, os.Getenv("LOCKPROOF_TOKEN"), os.Getpid())
+		_ = f.Close()
+	}
+	if how[0] == "family" {
+		signal.Ignore(syscall.SIGTERM)
+		note("parent")
+		child := exec.Command(os.Args[0], jobArgument, dir, "heavy")
+		if err := child.Run(); err != nil {
+			os.Exit(1)
+		}
+		return
+	}
+	var load []byte
+	if how[0] == "heavy" {
+		load = bytes.Repeat([]byte("x"), slow.Size(32, 256)<<20)
+	}
+	alone, err := os.OpenFile(filepath.Join(dir, "alone"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		panic(err)
+	}
+	if err := syscall.Flock(int(alone.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		note("overlap")
+	}
+	if how[0] == "read" {
+		var word string
+		_, err := fmt.Scan(&word)
+		fmt.Println("got", word, err)
+	}
+	told := make(chan os.Signal, 1)
+	signal.Notify(told, syscall.SIGTERM)
+	note("work")
+	for how[0] != "once" {
+		<-told
+		note("told")
+		if how[0] == "obey" {
+			break
+		}
+	}
+	runtime.KeepAlive(load)
+	_ = alone.Close()
+}
+
+// process is a lockrun of its own.
+type process struct {
+	cmd            *exec.Cmd
+	stdout, stderr bytes.Buffer
+}
+
+// patience is for a busy machine; nothing is measured against it.
+const patience = 2 * time.Minute
+
+func prepare(t testing.TB, args ...string) *process {
+	t.Helper()
+	p := &process{}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	t.Cleanup(cancel)
+	p.cmd = exec.CommandContext(ctx, os.Args[0], args...)
+	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
+	p.cmd.WaitDelay = patience // a process that survives keeps the pipes open
+	p.cmd.Env = append(os.Environ(), commandVariable+"=1")
+	return p
+}
+
+func start(t testing.TB, args ...string) *process {
+	t.Helper()
+	p := prepare(t, args...)
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// wait returns the exit code, or 128 and the number of the signal that killed it, and whether
+// one did.
+func (p *process) wait(t testing.TB) (code int, killed bool) {
+	t.Helper()
+	err := p.cmd.Wait()
+	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
+		t.Fatal(err)
+	}
+	status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	if ok && status.Signaled() {
+		return exitSignal + int(status.Signal()), true
+	}
+	return p.cmd.ProcessState.ExitCode(), false
+}
+
+func (p *process) want(t testing.TB, want int) {
+	t.Helper()
+	if code, _ := p.wait(t); code != want {
+		t.Errorf("exit code %d, want %d\n%s%s", code, want, &p.stdout, &p.stderr)
+	}
+}
+
+// entry is a line of the jobs' log.
+type entry struct {
+	what  string
+	token uint64
+	pid   int
+}
+
+func entries(t testing.TB, dir string) []entry {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, "log"))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		t.Fatal(err)
+	}
+	var all []entry
+	for line := range strings.Lines(string(text)) {
+		var e entry
+		if _, err := fmt.Sscanf(line, "%s %d %d\n", &e.what, &e.token, &e.pid); err != nil {
+			t.Fatalf("%q: %v", line, err)
+		}
+		all = append(all, e)
+	}
+	return all
+}
+
+// await returns the last entry of that kind, once there is one.
+func await(t testing.TB, dir, what string) entry {
+	t.Helper()
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); pollPause() {
+		var found entry
+		for _, e := range entries(t, dir) {
+			if e.what == what {
+				found = e
+			}
+		}
+		if found.what != "" {
+			return found
+		}
+	}
+	t.Fatalf("no %q in the log", what)
+	return entry{}
+}
+
+// pollPause lets other processes run.
+func pollPause() {
+	timer := time.NewTimer(10 * time.Millisecond)
+	<-timer.C
+}
+
+// wantTurns checks that no two jobs worked at the same time, and that each had a greater token
+// than the one before.
+func wantTurns(t testing.TB, dir string, jobs int) {
+	t.Helper()
+	last, n := uint64(0), 0
+	for _, e := range entries(t, dir) {
+		switch {
+		case e.what == "overlap":
+			t.Errorf("the job with token %d began while another one worked", e.token)
+		case e.what == "work" && e.token <= last:
+			t.Errorf("token %d after %d", e.token, last)
+		case e.what == "work":
+			last = e.token
+			n++
+		}
+	}
+	if n != jobs {
+		t.Errorf("%d jobs have worked, want %d", n, jobs)
+	}
+}
+
+func kill(t testing.TB, pid int, s syscall.Signal) {
+	t.Helper()
+	if err := syscall.Kill(pid, s); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func awaitText(t *testing.T, file, text string) {
+	t.Helper()
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); pollPause() {
+		if got, err := os.ReadFile(file); err == nil && strings.Contains(string(got), text) {
+			return
+		}
+	}
+	t.Fatalf("%q is not in %s", text, file)
+}
+
+// isWorking reports whether a job in dir works.
+func isWorking(t *testing.T, dir string) bool {
+	t.Helper()
+	alone, err := os.Open(filepath.Join(dir, "alone"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer alone.Close()
+	return syscall.Flock(int(alone.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil
+}
+
+// awaitIdle waits until no job in dir works.
+func awaitIdle(t *testing.T, dir string) {
+	t.Helper()
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); pollPause() {
+		if !isWorking(t, dir) {
+			return
+		}
+	}
+	t.Fatal("the job works on")
+}
+
+// site is a real server, and how to reach it.
+type site struct {
+	backend string
+	address string // host:port
+	scheme  string
+	stop    func()
+	restart func(t testing.TB)
+}
+
+// flags name the server, or a proxy before it.
+func (s site) flags(via string, more ...string) []string {
+	if via == "" {
+		via = s.address
+	}
+	return append([]string{"--backend", s.backend, "--server", s.scheme + "://" + via, "--lock", "nightly"}, more...)
+}
+
+func (s site) kind(t testing.TB) connect.Kind {
+	t.Helper()
+	k, err := connect.Find(s.backend)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return k
+}
+
+func natsSite(t testing.TB) site {
+	t.Helper()
+	server, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := server.Stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	return site{
+		backend: "nats", address: strings.TrimPrefix(server.URL(), "nats://"), scheme: "nats", stop: server.Shutdown,
+		restart: func(t testing.TB) {
+			t.Helper()
+			if err := server.Start(context.Background()); err != nil {
+				t.Fatal(err)
+			}
+		},
+	}
+}
+
+func eachSite(t *testing.T, f func(t *testing.T, s site)) {
+	slow.Test(t)
+	t.Run("nats", func(t *testing.T) { f(t, natsSite(t)) })
+	t.Run("dynamodb", func(t *testing.T) { f(t, dynamodbSite(t)) })
+}
+
+// work is the end of a command line that runs a job of the given kind.
+func work(dir, how string) []string { return []string{"--", os.Args[0], jobArgument, dir, how} }
+
+// A lease of an hour ends by a release or not at all, as far as a test can tell.
+const endless = "--ttl=1h"
+
+// short is a lease that runs out in a test. A tenth of it is for a busy machine.
+const short = "--ttl=5s"

@@ -1,0 +1,536 @@
+package lock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/lock"
+)
+
+// witness checks at each call of a Store or a Runtime that the calling client holds
+// none of its mutexes.
+type witness struct {
+	t      *testing.T
+	client atomic.Pointer[lock.Client]
+	looks  atomic.Int64
+	failed atomic.Bool
+}
+
+func (w *witness) look() {
+	c := w.client.Load()
+	if c == nil || w.failed.Load() {
+		return
+	}
+	w.looks.Add(1)
+	if !c.MutexesFree() && !w.failed.Swap(true) {
+		w.t.Errorf("a mutex is held over this call:\n%s", debug.Stack())
+	}
+}
+
+type watchedRuntime struct {
+	fakeRuntime
+	w *witness
+}
+
+func (r watchedRuntime) Now() time.Duration {
+	r.w.look()
+	return r.fakeRuntime.Now()
+}
+
+func (r watchedRuntime) Sleep(ctx context.Context, d time.Duration) error {
+	r.w.look()
+	return r.fakeRuntime.Sleep(ctx, d)
+}
+
+func (r watchedRuntime) Go(f func()) (join func()) {
+	r.w.look()
+	wait := r.fakeRuntime.Go(f)
+	return func() { r.w.look(); wait() }
+}
+
+func (r watchedRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
+
+func (r watchedRuntime) Uint64() uint64 {
+	r.w.look()
+	return r.fakeRuntime.Uint64()
+}
+
+func (r watchedRuntime) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+	r.w.look()
+	return r.fakeRuntime.WithTimeoutCause(ctx, d, cause)
+}
+
+type watchedStore struct {
+	*testStore
+	w *witness
+}
+
+func (s watchedStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	s.w.look()
+	return s.testStore.Get(ctx, key)
+}
+
+func (s watchedStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	s.w.look()
+	return s.testStore.CompareAndSwap(ctx, key, old, value)
+}
+
+func (s watchedStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	s.w.look()
+	return s.testStore.Wait(ctx, key, after)
+}
+
+func TestClientHoldsNoMutexOverStoreOrRuntimeCall(t *testing.T) {
+	for name, caps := range allCaps {
+		for _, bare := range []bool{false, true} {
+			t.Run(name, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					w := &witness{t: t}
+					s := newStore(memory.New())
+					s.caps = caps
+					var rt lock.Runtime = watchedRuntime{w: w}
+					if bare {
+						rt = bareRuntime{rt}
+					}
+					c := newClientOn(t, watchedStore{s, w}, rt, config("a"))
+					w.client.Store(c)
+					s.set(func(c call) effect {
+						return []effect{pass, pass, slow, pass, loseReply, pass, breakReply, unavailable, pass, loseRequest}[c.count%10]
+					})
+					var all sync.WaitGroup
+					for range 5 {
+						all.Go(func() {
+							for range 4 {
+								l, err := c.Acquire(context.Background(), "k", lock.WaitLimit(time.Minute))
+								if err != nil {
+									continue
+								}
+								time.Sleep(5 * time.Second)
+								_ = l.Renew(context.Background())
+								_ = l.Remaining()
+								_ = l.Release(context.Background())
+							}
+						})
+					}
+					all.Wait()
+					l := mustAcquire(t, c, "k")
+					s.always(loseRequest)
+					<-l.Context().Done()
+					s.set(nil)
+					_ = c.Close(t.Context())
+					if n := w.looks.Load(); n < 300 {
+						t.Errorf("looked only %d times", n)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestClientUntracksFinishedWork(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		for i := range 20 {
+			name := fmt.Sprint("k", i)
+			switch i % 4 {
+			case 0:
+				mustRelease(t, mustAcquire(t, a.Client, name))
+			case 1: // lost
+				l := mustAcquire(t, a.Client, name)
+				a.store.always(loseRequest)
+				<-l.Context().Done()
+				a.store.set(nil)
+			case 2: // abandoned
+				a.store.once(loseReply, "cas")
+				if _, err := a.Acquire(t.Context(), name, lock.WaitLimit(time.Second)); err == nil {
+					t.Fatal("granted")
+				}
+			case 3: // lost, and released all the same
+				l := mustAcquire(t, a.Client, name, lock.ManualRenewal())
+				<-l.Context().Done()
+				mustRelease(t, l)
+			}
+		}
+		synctest.Wait()
+		if leases, acquires, background := a.Tracked(); leases != 0 || acquires != 0 || background > 1 {
+			t.Errorf("%d leases, %d acquires, %d background tasks", leases, acquires, background)
+		}
+	})
+}
+
+func TestClientLeaksNoTasks(t *testing.T) {
+	for name, f := range map[string]func(t *testing.T, c *lock.Client, s *testStore){
+		"inspect": func(t *testing.T, c *lock.Client, _ *testStore) {
+			if _, err := c.Inspect(t.Context(), "k"); err != nil {
+				t.Error(err)
+			}
+		},
+		"acquire with a limit": func(t *testing.T, c *lock.Client, _ *testStore) {
+			mustRelease(t, mustAcquire(t, c, "k", lock.WaitLimit(time.Hour)))
+		},
+		"acquire that waits": func(t *testing.T, c *lock.Client, s *testStore) {
+			holder := newParty(t, s.Store, "holder")
+			l := mustAcquire(t, holder.Client, "k")
+			under := acquire(t.Context(), c, "k")
+			time.Sleep(time.Second)
+			mustRelease(t, l)
+			under.wait(t)
+			mustRelease(t, under.lease)
+		},
+		"limit reached": func(t *testing.T, c *lock.Client, s *testStore) {
+			l := mustAcquire(t, newParty(t, s.Store, "holder").Client, "k")
+			if _, err := c.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrHeld) {
+				t.Error(err)
+			}
+			mustRelease(t, l)
+		},
+		"abandoned": func(t *testing.T, c *lock.Client, s *testStore) {
+			s.once(loseReply, "cas")
+			if _, err := c.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+				t.Error(err)
+			}
+			time.Sleep(5 * time.Second)
+		},
+		"closed while it gives back": func(t *testing.T, c *lock.Client, s *testStore) {
+			s.always(unavailable, "get")
+			s.set(func(call call) effect {
+				if call.op == "cas" {
+					return loseRequest
+				}
+				return unavailable
+			})
+			if _, err := c.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+				t.Error(err)
+			}
+			if err := c.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+		},
+		"released twice at once": func(t *testing.T, c *lock.Client, s *testStore) {
+			s.always(slow, "cas")
+			l := mustAcquire(t, c, "k")
+			var both sync.WaitGroup
+			for range 2 {
+				both.Go(func() { mustRelease(t, l) })
+			}
+			both.Wait()
+		},
+	} {
+		for kind, caps := range allCaps {
+			t.Run(name+", "+kind, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					rt := countingTasks()
+					rt.lag = time.Millisecond
+					s := newStore(memory.New())
+					s.caps = caps
+					c := newClientOn(t, s, rt, config("a"))
+					f(t, c, s)
+					if n := rt.tasks.Load(); n != 0 {
+						t.Errorf("%d tasks are left", n)
+					}
+					if leases, acquires, _ := c.Tracked(); leases+acquires != 0 {
+						t.Errorf("%d leases and %d acquires are kept", leases, acquires)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestClientUntracksLostLeasesAndRollbacks(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		lost := mustAcquire(t, a.Client, "k")
+		tamper(t, a.store, heldBy("b-1", 2, 0))
+		<-lost.Context().Done()
+		synctest.Wait()
+		if leases, _, _ := a.Tracked(); leases != 0 {
+			t.Errorf("%d leases are kept after the loss", leases)
+		}
+		a.store.always(loseRequest)
+		for range 5 {
+			if _, err := a.Acquire(t.Context(), "other", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+				t.Fatal(err)
+			}
+			time.Sleep(2 * ttl) // what it may have won, it gave back
+		}
+		if _, acquires, background := a.Tracked(); acquires != 0 || background > 1 {
+			t.Errorf("%d acquires and %d background tasks are kept", acquires, background)
+		}
+	})
+}
+
+// hangingCtx counts the functions registered with AfterFunc and not stopped.
+type hangingCtx struct {
+	context.Context
+	done    chan struct{}
+	hanging *atomic.Int64
+}
+
+func (c hangingCtx) Done() <-chan struct{} { return c.done }
+
+func (c hangingCtx) Err() error { return nil }
+
+// AfterFunc is called by package context if a parent is not one of its own types.
+func (c hangingCtx) AfterFunc(func()) (stop func() bool) {
+	c.hanging.Add(1)
+	return func() bool {
+		c.hanging.Add(-1)
+		return true
+	}
+}
+
+// A caller's context may live as long as the process, so nothing may stay registered
+// with it.
+func TestClientUnregistersFromCallerContext(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ctx := hangingCtx{t.Context(), make(chan struct{}), new(atomic.Int64)}
+		a := newParty(t, memory.New(), "a")
+		l, err := a.Acquire(ctx, "k", lock.WaitLimit(time.Minute))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := l.Renew(ctx); err != nil {
+			t.Error(err)
+		}
+		a.store.always(slow, "cas")
+		var both sync.WaitGroup
+		for range 2 {
+			both.Go(func() {
+				if err := l.Release(ctx); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		both.Wait()
+		if err := a.Close(ctx); err != nil {
+			t.Error(err)
+		}
+		if n := ctx.hanging.Load(); n != 0 {
+			t.Errorf("%d contexts hang on it", n)
+		}
+	})
+}
+
+// So may a call that fails, or one that returns a lease of somebody else.
+func TestClientUnregistersFromContextOfAdoptAndAcquireAny(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ctx := hangingCtx{t.Context(), make(chan struct{}), new(atomic.Int64)}
+		p, _ := parties(t, "a b")
+		h := mustAcquire(t, p[0].Client, "k").Abandon()
+		if _, err := p[1].Adopt(ctx, h); err != nil {
+			t.Error(err)
+		}
+		if _, err := p[1].AcquireAny(ctx, []string{"k"}, lock.WaitLimit(1)); !errors.Is(err, lock.ErrWaitLimit) {
+			t.Error(err)
+		}
+		if n := ctx.hanging.Load(); n != 0 {
+			t.Errorf("%d contexts hang on that of the calls", n)
+		}
+	})
+}
+
+// timed adds WithTimeoutCause.
+type timed struct{ taskRuntime }
+
+func (timed) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+	return fakeRuntime{}.WithTimeoutCause(ctx, d, cause)
+}
+
+// A lease may be lost before Acquire has returned it.
+func TestClientUntracksLeaseLostDuringAcquire(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newStore(memory.New())
+		rt := countingTasks()
+		rt.Runtime = fakeRuntime{} // a task is one of a lease
+		rt.onGo = func() {
+			if rt.started.Load() == 1 { // the first has begun, and no renewal brings an answer
+				s.always(loseRequest)
+				time.Sleep(2 * ttl)
+			}
+		}
+		c := newClientOn(t, s, timed{rt}, config("a"))
+		l := mustAcquire(t, c, "k")
+		if !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
+			t.Fatal("it was not lost")
+		}
+		synctest.Wait()
+		if leases, _, _ := c.Tracked(); leases != 0 {
+			t.Errorf("%d leases are kept", leases)
+		}
+	})
+}
+
+func TestInspect(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		if info, err := b.Inspect(t.Context(), "k"); err != nil || info.Held() || info.Token != 0 || info.Revision != "" {
+			t.Errorf("never granted: %+v, %v", info, err)
+		}
+		l := mustAcquire(t, a.Client, "k")
+		time.Sleep(renewEvery + time.Second)
+		info, err := b.Inspect(t.Context(), "k")
+		if err != nil || !info.Held() || len(info.Holders) != 1 || info.Mode != lock.Exclusive || info.Token != l.Token() {
+			t.Fatalf("held: %+v, %v", info, err)
+		}
+		if h := info.Holders[0]; h.Owner != "a" || h.TTL != ttl || h.Seq != 1 || h.ID == "" {
+			t.Errorf("holder %+v", h)
+		}
+		mustRelease(t, l)
+		if info, err := b.Inspect(t.Context(), "k"); err != nil || info.Held() || info.Mode != "" || info.Token != l.Token() {
+			t.Errorf("released: %+v, %v", info, err)
+		}
+		b.store.always(unavailable)
+		if _, err := b.Inspect(t.Context(), "k"); !errors.Is(err, lock.ErrUnavailable) {
+			t.Error(err)
+		}
+	})
+}
+
+func TestInspectReturnsAllFields(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		tamper(t, a.store, `{"v":1,"token":5,"mode":"shared","holders":[{"id":"x-1","owner":"x","ttl_ms":9000,"beat":3},`+
+			`{"id":"y-2","owner":"y","ttl_ms":8000,"beat":4}],"data":"AQI=","attributes":{"one":"1","two":"2"}}`)
+		rec, err := a.store.Store.Get(t.Context(), "k")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := a.Inspect(t.Context(), "k")
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := lock.Info{
+			Name: "k", Token: 5, Mode: lock.Shared, Revision: rec.Revision, Data: []byte{1, 2},
+			Attributes: map[string]string{"one": "1", "two": "2"},
+			Holders:    []lock.HolderInfo{{ID: "x-1", Owner: "x", TTL: ttl, Seq: 3}, {ID: "y-2", Owner: "y", TTL: 8 * time.Second, Seq: 4}},
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Error(diff)
+		}
+		none, err := a.Inspect(t.Context(), "never granted")
+		if err != nil || none.Attributes == nil || none.Held() {
+			t.Errorf("got %+v, %v", none, err)
+		}
+		none.Attributes["mine"] = "to write to"
+	})
+}
+
+func TestConfigValidation(t *testing.T) {
+	const year = 366 * 24 * time.Hour
+	for _, c := range []struct {
+		cfg  lock.Config
+		want string
+	}{
+		{lock.Config{TTL: -time.Second}, "lock: TTL -1s must be whole milliseconds, more than 0 and at most 8784h0m0s"},
+		{lock.Config{TTL: 1500 * time.Microsecond}, "lock: TTL 1.5ms must be whole milliseconds, more than 0 and at most 8784h0m0s"},
+		{lock.Config{TTL: 10_000 * time.Hour}, "lock: TTL 10000h0m0s must be whole milliseconds, more than 0 and at most 8784h0m0s"},
+		{lock.Config{LockDelay: -time.Second}, "lock: LockDelay -1s must be whole milliseconds, not negative, and with TTL 10s at most 8784h0m0s"},
+		{lock.Config{LockDelay: 1500 * time.Microsecond}, "lock: LockDelay 1.5ms must be whole milliseconds, not negative, and with TTL 10s at most 8784h0m0s"},
+		{lock.Config{TTL: year - time.Second, LockDelay: time.Second + time.Millisecond}, "lock: LockDelay 1.001s must be whole milliseconds, not negative, and with TTL 8783h59m59s at most 8784h0m0s"},
+		{lock.Config{RenewEvery: -1}, "lock: RenewEvery -1ns, PollEvery 1s and RequestTimeout 1.666666666s must not be negative"},
+		{lock.Config{PollEvery: -1}, "lock: RenewEvery 3.333333333s, PollEvery -1ns and RequestTimeout 1.666666666s must not be negative"},
+		{lock.Config{RequestTimeout: -1}, "lock: RenewEvery 3.333333333s, PollEvery 1s and RequestTimeout -1ns must not be negative"},
+		{lock.Config{RenewEvery: 4 * time.Second}, "lock: RenewEvery 4s must be at most a third of TTL 10s"},
+		{lock.Config{RequestTimeout: 11 * time.Second}, "lock: RequestTimeout 11s must not be over TTL 10s"},
+		{lock.Config{MaxClockDriftPPM: -1}, "lock: MaxClockDriftPPM -1 must be between 0 and 500000"},
+		{lock.Config{MaxClockDriftPPM: 500_001}, "lock: MaxClockDriftPPM 500001 must be between 0 and 500000"},
+	} {
+		if _, err := lock.New(memory.New(), lock.SystemRuntime{}, c.cfg); fmtErr(err) != c.want {
+			t.Errorf("got  %v\nwant %s", err, c.want)
+		}
+	}
+	for _, cfg := range []lock.Config{{}, {TTL: time.Millisecond}, {TTL: year}, {TTL: year - time.Second, LockDelay: time.Second}, {MaxClockDriftPPM: 500_000}} {
+		if _, err := lock.New(memory.New(), lock.SystemRuntime{}, cfg); err != nil {
+			t.Errorf("%+v: %v", cfg, err)
+		}
+	}
+	if _, err := lock.New(nil, lock.SystemRuntime{}, lock.Config{}); err == nil {
+		t.Error("no store")
+	}
+	if _, err := lock.New(memory.New(), nil, lock.Config{}); err == nil {
+		t.Error("no runtime")
+	}
+}
+
+func TestConfigDefaultOwnersDiffer(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		seen := map[string]bool{}
+		for i := range 3 {
+			c := newClient(t, newStore(mem), lock.Config{TTL: ttl})
+			name := fmt.Sprint("k", i)
+			mustAcquire(t, c, name)
+			info, err := c.Inspect(t.Context(), name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if owner := info.Holders[0].Owner; owner == "" || seen[owner] {
+				t.Errorf("owner %q", owner)
+			} else {
+				seen[owner] = true
+			}
+		}
+	})
+}
+
+func TestListOmitsSessions(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a := newSessions(t, mem, "a")
+		mustAcquire(t, a.Client, "k2")
+		mustAcquire(t, a.Client, "k1")
+		if names, err := a.List(t.Context(), ""); err != nil || !slices.Equal(names, []string{"k1", "k2"}) {
+			t.Errorf("%q, %v", names, err)
+		}
+		silent := struct{ lock.Store }{mem}
+		if names, err := newClient(t, silent, config("b")).List(t.Context(), ""); !errors.Is(err, lock.ErrRefused) {
+			t.Errorf("of a store that cannot name its keys: %q, %v", names, err)
+		}
+	})
+}
+
+func TestListReturnsStoreError(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	c, err := lock.New(memory.New(), lock.SystemRuntime{}, config("a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if names, err := c.List(ctx, ""); err == nil {
+		t.Errorf("with a context that has ended the locks are %q", names)
+	}
+}
+
+func TestForceReleaseChecksToken(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a operator b")
+		l := mustAcquire(t, p[0].Client, "k")
+		if err := p[1].ForceRelease(t.Context(), "k", l.Token()+1); !errors.Is(err, lock.ErrConflict) {
+			t.Errorf("another grant's token: %v", err)
+		}
+		if err := p[1].ForceRelease(t.Context(), "k", l.Token()); err != nil {
+			t.Fatal(err)
+		}
+		next := mustAcquire(t, p[2].Client, "k")
+		if next.Token() <= l.Token() {
+			t.Errorf("token %d after %d", next.Token(), l.Token())
+		}
+		time.Sleep(renewEvery + time.Second)
+		if cause := context.Cause(l.Context()); !errors.Is(cause, lock.ErrLost) {
+			t.Errorf("the old holder was told: %v", cause)
+		}
+	})
+}

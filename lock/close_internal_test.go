@@ -1,0 +1,51 @@
+package lock
+
+import (
+	"context"
+	"slices"
+	"testing"
+)
+
+func TestCloseCancelsAcquiresInOrder(t *testing.T) {
+	c, _, _ := stillClient(t)
+	var told []uint64
+	for serial := range uint64(30) {
+		c.acquires[serial] = func(error) { told = append(told, serial) }
+	}
+	if c.beginClose(t.Context()); len(told) != 30 || !slices.IsSorted(told) {
+		t.Errorf("told %v", told)
+	}
+}
+
+func TestCloseDoesNotTrackLateBackgroundTask(t *testing.T) {
+	c, _, rt := stillClient(t)
+	rt.onGo = func() { c.closed = true }
+	if !c.startBackground(t.Context(), func(context.Context) {}) || len(c.background) != 0 {
+		t.Errorf("%d tasks are kept, which nobody waits for", len(c.background))
+	}
+}
+
+func TestCloseTracksLostLeaseUntilReleased(t *testing.T) {
+	c, s, _ := stillClient(t)
+	l := stillLease(c, s)
+	l.lost, l.release = &LostError{}, &release{}
+	c.leases[l] = struct{}{}
+	l.untrackIfIdle()
+	if len(c.leases) != 1 {
+		t.Error("Close would not know of it")
+	}
+	l.release = nil
+	l.untrackIfIdle()
+	if len(c.leases) != 0 {
+		t.Error("it is kept after its last task")
+	}
+}
+
+func TestCloseDoesNotTrackLeaseLostDuringAcquire(t *testing.T) {
+	c, s, _ := stillClient(t)
+	l := stillLease(c, s)
+	l.lost = &LostError{}
+	if !c.track(l) || len(c.leases) != 0 {
+		t.Errorf("%d leases are kept", len(c.leases))
+	}
+}

@@ -1,0 +1,318 @@
+package election_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/lock/election"
+	"github.com/lockproof/lockproof/sim"
+)
+
+func seeds() uint64 {
+	if !slow.Enabled() || slow.Race {
+		return 20
+	}
+	return slow.Size[uint64](20, 400)
+}
+
+// play is what the processes do.
+type play struct {
+	// drain is the longest time for which work goes on after its context has ended.
+	drain time.Duration
+	// hasty: the callback returns before its work has ended, although ReleaseOnCancel is set.
+	hasty bool
+	// mutation is a rule that the lock breaks (lock/mutant.go).
+	mutation string
+	// waits: the callback always returns when its work has ended.
+	waits bool
+	// calm: there are no faults.
+	calm bool
+}
+
+type work struct {
+	node  *sim.Node
+	token uint64
+	from  time.Duration
+	to    time.Duration // 0 while it lasts
+}
+
+// mutant is a runtime on which the lock breaks a rule.
+type mutant struct {
+	lock.Runtime
+	mutation string
+}
+
+func (m mutant) LockMutation() string { return m.mutation }
+
+const (
+	players  = 4
+	curtain  = 2 * time.Minute // all faults end
+	lastTerm = curtain + 6*ttl // the end of the run
+)
+
+// A cast is a simulated world whose processes run for leader again and again. It notes
+// from when to when each of them works as the leader, in true time.
+//
+// Work lasts until it has really stopped, however late. Only if a fault of the seed
+// stops the process does it end with the lease at the latest: nothing can make a
+// process that stands still stop its work in time.
+type cast struct {
+	w       *sim.World
+	play    play
+	stops   []bool // by node: a fault may stop the process
+	working []*work
+	terms   []*work // all, in the order of their beginning
+	leaders map[uint64]string
+	problem string
+	lost    int
+	// heir is whom the last leader has named, by the token of its term. followed and passed count those who were the next leader, and
+	// those who were not.
+	heir             map[uint64]string
+	followed, passed int
+}
+
+// candidate is the process of one node.
+func (c *cast) candidate(n *sim.Node) {
+	rt := n.Runtime()
+	if c.play.mutation != "" {
+		rt = mutant{rt, c.play.mutation}
+	}
+	background := !c.play.waits && c.w.Choose("background", 3) == 0 // the callback leaves its work to a task
+	e, err := election.New(n.Store(), rt, "scheduler", election.Config{
+		Lock: lock.Config{Owner: n.String(), TTL: ttl}, Grace: grace, ReleaseOnCancel: !background || c.play.hasty,
+	})
+	if err != nil {
+		c.fail("%v", err)
+		return
+	}
+	rt.Go(func() { c.observe(e) })
+	for {
+		ctx, cancel := context.WithCancel(context.Background())
+		timeout := rt.Go(func() {
+			_ = rt.Sleep(ctx, time.Duration(c.w.Choose("patience", uint64(3*ttl))))
+			cancel()
+		})
+		err := e.Run(ctx, election.LeaderCallbacks{
+			OnStartedLeading: func(ctx context.Context) {
+				if background || c.play.hasty {
+					w := c.started(ctx, n)
+					rt.Go(func() { c.lead(ctx, w, rt) })
+					return
+				}
+				w := c.started(ctx, n)
+				if c.w.Choose("transfer", 3) == 0 {
+					c.transfer(ctx, w, rt)
+				}
+				c.lead(ctx, w, rt)
+			},
+			OnStoppedLeading: func() {},
+		})
+		if err != nil {
+			c.lost++
+		}
+		cancel()
+		timeout()
+		_ = rt.Sleep(context.Background(), time.Duration(c.w.Choose("rest", uint64(ttl/4))))
+	}
+}
+
+// lead works until ctx ends, and then for a while.
+func (c *cast) lead(ctx context.Context, w *work, rt lock.Runtime) {
+	for ctx.Err() == nil {
+		_ = rt.Sleep(ctx, time.Hour)
+	}
+	_ = rt.Sleep(context.Background(), time.Duration(c.w.Choose("drain", uint64(c.play.drain))))
+	c.stopped(w)
+}
+
+// transfer lets the leader name its successor after a while. It goes on working meanwhile.
+func (c *cast) transfer(ctx context.Context, w *work, rt lock.Runtime) {
+	if rt.Sleep(ctx, time.Duration(c.w.Choose("reign", uint64(2*ttl)))) != nil {
+		return
+	}
+	heir := c.w.Node(int(c.w.Choose("heir", players))).String()
+	switch err := election.FromContext(ctx).Transfer(ctx, heir); {
+	case err == nil:
+		c.heir[w.token] = heir
+	case errors.Is(err, lock.ErrNotWaiting) && errors.Is(context.Cause(ctx), lock.ErrReleased):
+		c.fail("%s has resigned, although %s did not wait", w.node, heir)
+	}
+}
+
+func (c *cast) started(ctx context.Context, n *sim.Node) *work {
+	term := election.FromContext(ctx)
+	w := &work{node: n, token: term.Token(), from: c.w.Now()}
+	for _, other := range c.working {
+		if other != nil && other.to == 0 {
+			c.fail("%s starts to lead with token %d at %s, while %s works since %s with token %d",
+				n, w.token, w.from, other.node, other.from, other.token)
+		}
+	}
+	c.working[n.Index()] = w
+	c.terms = append(c.terms, w)
+	c.leaders[w.token] = n.String()
+	switch c.heir[w.token-1] {
+	case n.String():
+		c.followed++
+	case "":
+	default:
+		c.passed++
+	}
+	if c.stops[n.Index()] {
+		c.endWithLease(w, term)
+	}
+	return w
+}
+
+// endWithLease ends w when the lease ends by the node's clock.
+func (c *cast) endWithLease(w *work, term *election.Term) {
+	until := term.ValidUntil()
+	w.node.AtLocal(until, func() {
+		if w.to == 0 && term.ValidUntil() > until {
+			c.endWithLease(w, term)
+			return
+		}
+		c.stopped(w)
+	})
+}
+
+func (c *cast) stopped(w *work) {
+	if w != nil && w.to == 0 {
+		w.to = c.w.Now()
+	}
+}
+
+// observe checks the sequence of leaders.
+func (c *cast) observe(e *election.Election) {
+	last := uint64(0)
+	for leader, err := range e.Observe(context.Background()) {
+		switch name := c.leaders[leader.Token]; {
+		case err != nil:
+			return // refused
+		case leader.Token <= last, name != "" && name != leader.Identity:
+			c.fail("%s is observed with token %d after %d; that leader was %s", leader.Identity, leader.Token, last, name)
+		}
+		last = leader.Token
+	}
+}
+
+// fail keeps the first problem.
+func (c *cast) fail(format string, args ...any) {
+	if c.problem == "" {
+		c.problem = fmt.Sprintf(format, args...)
+	}
+}
+
+func (c *cast) check(t *testing.T, seed uint64) {
+	t.Helper()
+	if c.problem != "" {
+		t.Fatalf("seed %d: %s", seed, c.problem)
+	}
+	if n := len(c.terms); n == 0 || c.terms[n-1].from < curtain {
+		t.Fatalf("seed %d: nobody has led since all faults ended", seed)
+	}
+}
+
+// perform runs one seed.
+func perform(t *testing.T, seed uint64, p play) *cast {
+	t.Helper()
+	kinds, err := fault.ParseKinds("all")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p.calm {
+		kinds = nil
+	}
+	r := sim.NewRandom(seed)
+	plan := fault.Generate(r, fault.GenerateConfig{Kinds: kinds, Clients: players, Until: curtain, TTL: ttl, MaxClockDriftPPM: 10_000})
+	cfg := sim.Config{Chooser: r, Plan: plan, Clients: players, Store: sim.StoreConfig{
+		Watch: r.Choose("watch", 2) == 0, ConflictReturnsCurrent: r.Choose("current", 2) == 0,
+	}}
+	if r.Choose("lag", 2) == 0 && cfg.Store.Watch {
+		cfg.Store.WatchLag = ttl / 4
+	}
+	w, err := sim.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	c := &cast{w: w, play: p, stops: make([]bool, players), working: make([]*work, players), leaders: map[uint64]string{}, heir: map[uint64]string{}}
+	for _, f := range plan {
+		switch f.Kind {
+		case fault.Pause, fault.Suspend, fault.TargetedPause:
+			c.stops[f.Target] = true
+		}
+	}
+	for i := range players {
+		n := w.Node(i)
+		n.OnCrash(func() { c.stopped(c.working[i]) })
+		n.OnStart(func() { c.candidate(n) })
+	}
+	if err := w.Run(curtain); err != nil {
+		t.Fatalf("seed %d: %v", seed, err)
+	}
+	w.Heal()
+	if err := w.Run(lastTerm); err != nil {
+		t.Fatalf("seed %d: %v", seed, err)
+	}
+	return c
+}
+
+func TestSimLeadersNeverOverlap(t *testing.T) {
+	terms, lost, late, followed, passed := 0, 0, 0, 0, 0
+	for seed := uint64(1); seed <= seeds(); seed++ {
+		c := perform(t, seed, play{drain: grace})
+		c.check(t, seed)
+		for i, w := range c.terms[1:] {
+			if w.from-c.terms[i].to > ttl/2 {
+				late++
+			}
+		}
+		terms, lost = terms+len(c.terms), lost+c.lost
+		followed, passed = followed+c.followed, passed+c.passed
+	}
+	t.Logf("%d terms, %d lost, %d after a lease had to run out", terms, lost, late)
+	t.Logf("%d leaders were followed by whom they had named, %d by others", followed, passed)
+	if lost == 0 || late == 0 || followed <= passed {
+		t.Error("that proves nothing")
+	}
+}
+
+// As long as the store can be reached, a leader has all the time that it needs to stop.
+func TestSimSlowLeaderExcludesOthers(t *testing.T) {
+	for seed := uint64(1); seed <= seeds()/10; seed++ {
+		perform(t, seed, play{drain: 2 * ttl, calm: true, waits: true}).check(t, seed)
+	}
+}
+
+// The same check finds each way in which leaders can overlap.
+func TestSimDetectsOverlappingLeaders(t *testing.T) {
+	slow.Test(t)
+	if slow.Race {
+		t.Skip("takes hundreds of simulations, in which there can be no data race; run it without -race")
+	}
+	for name, p := range map[string]play{
+		"work goes on for longer than Grace":          {drain: 3 * grace},
+		"the callback returns before its work ends":   {drain: grace, hasty: true},
+		"the lock takes over after half a lease":      {drain: grace, mutation: "early-takeover"},
+		"a successor's lease counts from the notice":  {drain: grace, mutation: "successor-from-notice"},
+		"the lease counts from the reply":             {drain: grace, mutation: "lease-from-reply"},
+		"a takeover keeps the token of the last term": {drain: grace, mutation: "token-not-raised"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := uint64(1); seed <= 1000; seed++ {
+				if c := perform(t, seed, p); c.problem != "" {
+					t.Logf("seed %d: %s", seed, c.problem)
+					return
+				}
+			}
+			t.Error("not found in 1000 seeds")
+		})
+	}
+}

@@ -1,0 +1,364 @@
+package lock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/lock"
+)
+
+// For every failure of the write of a grant, on every kind of store: the lock is
+// granted once, and its lease counts from when a write was sent.
+func TestInDoubtAcquireIsResolved(t *testing.T) {
+	for name, caps := range allCaps {
+		for _, e := range []effect{loseRequest, loseReply, breakReply, breakRequest, land, retried} {
+			t.Run(fmt.Sprint(name, ", effect ", e), func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					s := newStore(memory.New())
+					s.caps = caps
+					c := newClient(t, s, config("a"))
+					s.once(e, "cas")
+					called := fakeNow()
+					l := mustAcquire(t, c, "k", lock.ManualRenewal())
+					if l.Token() != 1 {
+						t.Errorf("token %d", l.Token())
+					}
+					if took := fakeNow() - called; took > ttl/2 {
+						t.Errorf("it took %s", took)
+					}
+					counted := called
+					if e == loseRequest || e == land || e == breakRequest {
+						counted = fakeNow() // the second write
+					}
+					wantNear(t, "counts from", l.ValidUntil(), counted+leaseLasts, 0)
+					s.landLate() // a late write must not harm
+					if err := l.Renew(t.Context()); err != nil {
+						t.Error(err)
+					}
+					mustRelease(t, l)
+				})
+			})
+		}
+	}
+}
+
+func TestInDoubtGrantAppliedAfterFirstReadIsFound(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		sent := fakeNow()
+		a.store.set(func(c call) effect {
+			switch {
+			case c.op == "cas" && c.count == 0:
+				return land
+			case c.op == "cas":
+				a.store.mu.Unlock()
+				a.store.landLate() // overtakes the second write
+				a.store.mu.Lock()
+			}
+			return pass
+		})
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		wantNear(t, "counts from the first", l.ValidUntil(), sent+leaseLasts, 0)
+		if l.Token() != 1 {
+			t.Errorf("token %d", l.Token())
+		}
+		mustRelease(t, l)
+	})
+}
+
+func TestInDoubtGrantFoundAfterExpiryIsRewritten(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		a.store.set(func(c call) effect {
+			if c.op == "cas" {
+				return loseReply
+			}
+			return loseRequest
+		})
+		under := acquire(t.Context(), a.Client, "k", lock.ManualRenewal())
+		time.Sleep(time.Minute)
+		a.store.set(nil)
+		now := fakeNow()
+		under.wait(t)
+		if under.err != nil {
+			t.Fatal(under.err)
+		}
+		if end := under.lease.ValidUntil(); end < now+leaseLasts {
+			t.Errorf("ends at %s, and it is %s", end, under.at)
+		}
+		if err := under.lease.Renew(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestInDoubtRenewalIsResolved(t *testing.T) {
+	for name, caps := range allCaps {
+		for _, c := range []struct {
+			effect  effect
+			renewed bool // by this very write
+			fails   bool // Renew says so
+		}{
+			{loseReply, true, false}, {breakReply, true, false}, {retried, true, false},
+			{loseRequest, false, true}, {breakRequest, false, true}, {land, false, true}, {unavailable, false, true},
+		} {
+			t.Run(fmt.Sprint(name, ", effect ", c.effect), func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					s := newStore(memory.New())
+					s.caps = caps
+					client := newClient(t, s, config("a"))
+					l := mustAcquire(t, client, "k", lock.ManualRenewal())
+					end := l.ValidUntil()
+					time.Sleep(time.Second)
+					s.once(c.effect, "cas")
+					sent := fakeNow()
+					err := l.Renew(t.Context())
+					if (err != nil) != c.fails || errors.Is(err, lock.ErrLost) {
+						t.Errorf("got %v", err)
+					}
+					if c.renewed {
+						end = sent + leaseLasts
+					}
+					wantNear(t, "the lease's end", l.ValidUntil(), end, 0)
+
+					// It lands before the next renewal, which then meets it.
+					s.landLate()
+					next := fakeNow()
+					if err := l.Renew(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+					wantNear(t, "the next renewal's end", l.ValidUntil(), next+leaseLasts, 0)
+					mustRelease(t, l)
+				})
+			})
+		}
+	}
+}
+
+func TestInDoubtRenewalAppliedLateHasNoEffect(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		a.store.once(land, "cas")
+		if err := l.Renew(t.Context()); err == nil {
+			t.Fatal("confirmed")
+		}
+		if err := l.Renew(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		before := record(t, a.store)
+		a.store.landLate()
+		if after := record(t, a.store); after != before {
+			t.Errorf("%s became %s", before, after)
+		}
+		mustRelease(t, l)
+		a.store.landLate()
+	})
+}
+
+func TestInDoubtAcquireErrorIsNotDefinite(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		a.store.set(func(c call) effect {
+			if c.op == "cas" && c.count == 0 {
+				return land
+			}
+			return refuse
+		})
+		_, err := a.Acquire(t.Context(), "k")
+		if err == nil || lock.Definite(err) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+// The first write is applied during an outage that outlasts its lease. From then on
+// every write is applied but its reply is late, and the read that follows finds it
+// in time: the lease must count from the write that the record shows, not from the
+// first.
+func TestInDoubtAcquireDoesNotLivelock(t *testing.T) {
+	for name, caps := range allCaps {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				s := newStore(memory.New())
+				s.caps = caps
+				c := newClient(t, s, config("a"))
+				mustRelease(t, mustAcquire(t, c, "k"))
+				blackout := true
+				s.set(func(c call) effect {
+					if c.op == "cas" {
+						return loseReply
+					}
+					if blackout {
+						return loseRequest
+					}
+					return pass
+				})
+				under := acquire(t.Context(), c, "k", lock.ManualRenewal())
+				time.Sleep(3 * ttl)
+				s.mu.Lock()
+				blackout = false
+				s.mu.Unlock()
+				healed := fakeNow()
+				time.Sleep(2 * ttl)
+				if !under.ended() {
+					info, err := c.Inspect(context.Background(), "k")
+					t.Errorf("not granted in two leases; the record: %+v, %v", info.Holders, err)
+					s.set(nil)
+				}
+				under.wait(t)
+				if under.err != nil {
+					t.Fatal(under.err)
+				}
+				// The write that was found was sent a RequestTimeout before it was read.
+				if end := under.lease.ValidUntil(); end < healed+leaseLasts || end > under.at+leaseLasts-ttl/6 {
+					t.Errorf("healed at %s, granted at %s, ends at %s", healed, under.at, end)
+				}
+				s.set(nil)
+				mustRelease(t, under.lease)
+			})
+		})
+	}
+}
+
+// One Acquire may write its grant more than once: the first write is applied, its
+// reply is lost, and its lease expires and is replaced. A client that saw the first
+// write must not confuse a later one with it.
+//
+//	a     write 1 lands, no reply, cut off ........ write 2 granted, holds
+//	b                  takes over, releases
+//	c     reads write 1 ........................................... reads
+func TestInDoubtRepeatedGrantIsDistinguishable(t *testing.T) {
+	for rounds := 1; rounds <= 3; rounds++ {
+		inBubble(t, func(t *testing.T) {
+			mem := memory.New()
+			a, b, c := newParty(t, mem, "a"), newParty(t, mem, "b"), newParty(t, mem, "c")
+			ctx := context.Background()
+			var under *acquiring
+			for range rounds {
+				landed := false
+				a.store.set(func(call call) effect {
+					switch {
+					case landed:
+						return loseRequest
+					case call.op == "cas":
+						landed = true
+						return loseReply
+					}
+					return pass
+				})
+				if under == nil {
+					under = acquire(ctx, a.Client, "k")
+				}
+				time.Sleep(5 * time.Second)
+				if _, err := c.TryAcquire(ctx, "k"); !errors.Is(err, lock.ErrHeld) {
+					t.Fatalf("c, while a's write stands: %v", err)
+				}
+				mustRelease(t, mustAcquire(t, b.Client, "k"))
+			}
+			a.store.set(nil)
+			under.wait(t)
+			if under.err != nil {
+				t.Fatal(under.err)
+			}
+			if l, err := c.TryAcquire(ctx, "k"); err == nil {
+				t.Errorf("c got token %d while a holds token %d (valid: %t)", l.Token(), under.lease.Token(), under.lease.Valid())
+			}
+			mustRelease(t, under.lease)
+		})
+	}
+}
+
+// The beat in the record tells which write was applied.
+func TestInDoubtSecondWriteIsRecognized(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		n := 0
+		a.store.set(func(c call) effect {
+			if c.op != "cas" {
+				return pass
+			}
+			n++
+			return []effect{breakRequest, breakReply, pass}[min(n, 3)-1]
+		})
+		mustAcquire(t, a.Client, "k")
+		wantCalls(t, a.store, "the acquire", "cas", "get", "cas", "get")
+	})
+}
+
+// Two writes of one grant are in flight; the record shows the second.
+func TestInDoubtGrantCountsFromAppliedWrite(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		var sent []time.Duration
+		a.store.set(func(c call) effect {
+			if c.op != "cas" {
+				return pass
+			}
+			sent = append(sent, fakeNow())
+			return []effect{loseRequest, loseReply, pass}[min(2, len(sent)-1)]
+		})
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		if len(sent) != 2 {
+			t.Fatalf("%d writes", len(sent))
+		}
+		wantNear(t, "ends", l.ValidUntil(), sent[1]+leaseLasts, 0)
+		info, err := a.Inspect(t.Context(), "k")
+		if err != nil || info.Holders[0].Seq != 1 {
+			t.Errorf("the second write carries %+v, %v", info.Holders, err)
+		}
+	})
+}
+
+func TestInDoubtGrantRewriteFailsOnRefusal(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		a.store.set(func(c call) effect {
+			switch {
+			case c.op == "cas" && c.count == 0:
+				return loseReply
+			case c.op == "cas":
+				return refuse
+			case fakeNow() < 2*ttl:
+				return unavailable
+			}
+			return pass
+		})
+		under := acquire(t.Context(), a.Client, "k")
+		time.Sleep(3 * ttl)
+		if !under.ended() || !strings.Contains(under.err.Error(), lock.ErrRefused.Error()) {
+			t.Fatalf("ended %v with %v", under.ended(), under.err)
+		}
+	})
+}
+
+// throttledStore reports every write of the first five seconds as not applied, but
+// applies a duplicate of it.
+type throttledStore struct{ *memory.Store }
+
+func (s throttledStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	rev, err := s.Store.CompareAndSwap(ctx, key, old, value)
+	if fakeNow() < 5*time.Second {
+		return "", lock.ErrUnavailable
+	}
+	return rev, err
+}
+
+// a's first write is applied at 0 s, and b counts from 1 s. At 5 s a finds its own record.
+func TestInDoubtThrottledWriteCountsFromFirstSend(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, mem := parties(t, "b")
+		a := acquire(t.Context(), newClient(t, throttledStore{mem}, config("a")), "k", lock.ManualRenewal())
+		time.Sleep(time.Second)
+		b := acquire(t.Context(), p[0].Client, "k")
+		if time.Sleep(6 * time.Second); !a.ended() || a.err != nil {
+			t.Fatal("a has not recognized its own write")
+		}
+		wantTakeoverAfterExpiry(t, a.lease, b)
+	})
+}

@@ -1,0 +1,237 @@
+package lock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/lock"
+)
+
+func TestAcquireAllTakesAllOrNone(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b")
+		held := mustAcquire(t, p[1].Client, "y")
+		if _, err := p[0].AcquireAll(t.Context(), []string{"z", "x", "y"}, lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrHeld) {
+			t.Fatalf("one is held: %v", err)
+		}
+		for _, name := range []string{"x", "z"} {
+			l, err := p[1].TryAcquire(t.Context(), name)
+			if err != nil {
+				t.Fatalf("%s was not given back: %v", name, err)
+			}
+			mustRelease(t, l)
+		}
+		mustRelease(t, held)
+		names := []string{"z", "x", "y"}
+		leases, err := p[0].AcquireAll(t.Context(), names)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, l := range leases {
+			if l.Name() != names[i] || !l.Valid() {
+				t.Errorf("lease %d is of %q, valid: %t", i, l.Name(), l.Valid())
+			}
+		}
+		if _, err := p[0].AcquireAll(t.Context(), []string{"m", "m"}); err == nil {
+			t.Error("a name that occurs twice waits for itself")
+		}
+	})
+}
+
+// The lease of the first lock ends while the call waits for the second.
+func TestAcquireAllReturnsValidLeases(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b")
+		held := mustAcquire(t, p[1].Client, "y")
+		time.AfterFunc(2*ttl, func() { _ = held.Release(context.Background()) })
+		leases, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.ManualRenewal())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, l := range leases {
+			if !l.Valid() {
+				t.Errorf("%s was lost before the call returned", l.Name())
+			}
+		}
+	})
+}
+
+// A lock that could not be given back is held until its lease ends, so the error does not say that
+// none is.
+func TestAcquireAllErrorIsNotDefiniteIfLockRemains(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b")
+		mustAcquire(t, p[1].Client, "y")
+		time.AfterFunc(time.Second, func() { p[0].store.always(refuse, "cas") })
+		_, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.WaitLimit(2*time.Second))
+		if err == nil || lock.Definite(err) || errors.Is(err, lock.ErrHeld) {
+			t.Errorf("x is still held, and the error is %v", err)
+		}
+		if _, err := p[1].TryAcquire(t.Context(), "x"); !errors.Is(err, lock.ErrHeld) {
+			t.Errorf("x is not held: %v", err)
+		}
+	})
+}
+
+func TestAcquireAllIsBoundedDuringOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b")
+		mustAcquire(t, p[1].Client, "z")
+		names := []string{"z"}
+		for i := range 50 {
+			names = append(names, fmt.Sprint("a", i))
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		time.AfterFunc(time.Second/2, func() { p[0].store.always(loseRequest) })
+		began := fakeNow()
+		if _, err := p[0].AcquireAll(ctx, names); !errors.Is(err, context.DeadlineExceeded) || fakeNow()-began > 2*ttl {
+			t.Errorf("after %s: %v", fakeNow()-began, err)
+		}
+	})
+}
+
+// Everybody wants the same locks in an order of their own.
+func TestAcquireAllNeverDeadlocks(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b c")
+		names := []string{"x", "y", "z"}
+		var done sync.WaitGroup
+		for i := range p {
+			own := append(slices.Clone(names[i:]), names[:i]...)
+			done.Go(func() {
+				for range 5 {
+					leases, err := p[i].AcquireAll(context.Background(), own)
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					time.Sleep(time.Second)
+					for _, l := range leases {
+						mustRelease(t, l)
+					}
+				}
+			})
+		}
+		done.Wait() // a deadlock fails the bubble
+	})
+}
+
+func TestAcquireAnyIsSemaphore(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b c d e")
+		places := []string{"p0", "p1"}
+		var mu sync.Mutex
+		inside, most := 0, 0
+		var done sync.WaitGroup
+		for _, one := range p {
+			done.Go(func() {
+				for range 4 {
+					l, err := one.AcquireAny(context.Background(), places)
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					mu.Lock()
+					inside++
+					most = max(most, inside)
+					mu.Unlock()
+					time.Sleep(time.Second)
+					mu.Lock()
+					inside--
+					mu.Unlock()
+					mustRelease(t, l)
+				}
+			})
+		}
+		done.Wait()
+		if most != len(places) {
+			t.Errorf("%d clients were inside at once, want %d", most, len(places))
+		}
+		time.Sleep(2 * ttl)
+		for _, name := range places { // nothing is left behind
+			l, err := p[0].TryAcquire(t.Context(), name)
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			mustRelease(t, l)
+		}
+	})
+}
+
+func TestAcquireAnyWaitLimit(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b")
+		mustAcquire(t, p[0].Client, "p0")
+		if _, err := p[1].AcquireAny(t.Context(), []string{"p0"}, lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+			t.Errorf("all are held: %v", err)
+		}
+		if _, err := p[1].AcquireAny(t.Context(), nil); err == nil {
+			t.Error("no name, and no error")
+		}
+	})
+}
+
+// Two places become free in the same instant, and one client waits for both.
+func TestAcquireAnyKeepsOnePermit(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b c")
+		held := [2]*lock.Lease{mustAcquire(t, p[0].Client, "p0"), mustAcquire(t, p[0].Client, "p1")}
+		got := make(chan *lock.Lease)
+		go func() {
+			l, err := p[1].AcquireAny(context.Background(), []string{"p0", "p1"})
+			if err != nil {
+				t.Error(err)
+			}
+			got <- l
+		}()
+		time.Sleep(time.Second)
+		p[1].store.always(slow, "cas") // so that neither grant is known before the other is sent
+		for _, l := range held {
+			go func() { _ = l.Release(context.Background()) }()
+		}
+		own := <-got
+		time.Sleep(2 * ttl)
+		other := "p0"
+		if own.Name() == other {
+			other = "p1"
+		}
+		if _, err := p[2].TryAcquire(t.Context(), other); err != nil {
+			t.Errorf("%s is held beside %s: %v", other, own.Name(), err)
+		}
+	})
+}
+
+// One place is held, and nobody knows of the other whether it was acquired.
+func TestAcquireAnyInDoubtErrorIsNotDefinite(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a b")
+		mustAcquire(t, p[1].Client, "p0")
+		p[0].store.set(func(c call) effect {
+			if c.key == "p1" {
+				return loseReply
+			}
+			return pass
+		})
+		_, err := p[0].AcquireAny(t.Context(), []string{"p0", "p1"}, lock.WaitLimit(time.Second))
+		if !errors.Is(err, lock.ErrWaitLimit) || lock.Definite(err) || errors.Is(err, lock.ErrHeld) {
+			t.Errorf("p1 may have been acquired, and the error is %v", err)
+		}
+	})
+}
+
+func TestAcquireAnyWaitsOutOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a")
+		p[0].store.always(unavailable)
+		time.AfterFunc(2*ttl, func() { p[0].store.set(nil) })
+		if _, err := p[0].AcquireAny(t.Context(), []string{"x", "y"}); err != nil {
+			t.Errorf("after %s: %v", fakeNow(), err)
+		}
+	})
+}

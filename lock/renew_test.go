@@ -1,0 +1,457 @@
+package lock_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/lock"
+)
+
+func TestRenewCountsFromSend(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		a.store.always(slow)
+		sent := fakeNow()
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		wantNear(t, "granted after", fakeNow()-sent, time.Second, 0)
+		wantNear(t, "the grant's end", l.ValidUntil(), sent+leaseLasts, 0)
+		time.Sleep(time.Second)
+		sent = fakeNow()
+		if err := l.Renew(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wantNear(t, "the renewal's end", l.ValidUntil(), sent+leaseLasts, 0)
+	})
+}
+
+func TestRenewAfterReleaseFails(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k")
+		mustRelease(t, l)
+		if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrReleased) || errors.Is(err, lock.ErrLost) {
+			t.Error(err)
+		}
+	})
+}
+
+func TestRenewTimeoutKeepsLease(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		a.store.always(loseRequest)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := l.Renew(ctx); err == nil || errors.Is(err, lock.ErrLost) {
+			t.Error(err)
+		}
+		if !l.Valid() {
+			t.Error("lost")
+		}
+		a.store.set(nil)
+		if err := l.Renew(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestRenewConcurrently(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k")
+		var all sync.WaitGroup
+		for i := range 10 {
+			all.Go(func() {
+				for j := range 50 {
+					if err := l.Renew(context.Background()); err != nil {
+						t.Error(err)
+					}
+					time.Sleep(time.Duration(i*j) * time.Millisecond)
+				}
+			})
+		}
+		all.Wait()
+		info, err := a.Inspect(t.Context(), "k")
+		if err != nil || len(info.Holders) != 1 || !l.Valid() {
+			t.Errorf("%+v, %v, valid %t", info, err, l.Valid())
+		}
+		mustRelease(t, l)
+	})
+}
+
+func TestRenewInDoubtErrorIsNotDefinite(t *testing.T) {
+	for _, look := range []effect{unavailable, refuse} {
+		inBubble(t, func(t *testing.T) {
+			a := newParty(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+			a.store.set(func(c call) effect {
+				if c.op == "cas" {
+					return breakReply
+				}
+				return look
+			})
+			if err := l.Renew(t.Context()); err == nil || lock.Definite(err) {
+				t.Errorf("applied, and: %v", err)
+			}
+			a.store.set(nil)
+			mustRelease(t, l)
+		})
+	}
+}
+
+// sleepyRuntime is a machine that has just resumed from a suspend: its clock has
+// advanced, and its timers have not fired yet.
+type sleepyRuntime struct {
+	lock.SystemRuntime
+	now atomic.Int64
+}
+
+func (r *sleepyRuntime) Now() time.Duration { return time.Duration(r.now.Load()) }
+
+func (r *sleepyRuntime) Sleep(ctx context.Context, _ time.Duration) error {
+	<-ctx.Done()
+	return context.Cause(ctx)
+}
+
+// forgetful applies a write and loses its reply. The machine is suspended during
+// the read that follows.
+type forgetful struct {
+	*memory.Store
+	lose   bool
+	asleep func()
+}
+
+func (f *forgetful) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	rev, err := f.Store.CompareAndSwap(ctx, key, old, value)
+	if f.lose && err == nil {
+		return "", errors.New("the reply is lost")
+	}
+	return rev, err
+}
+
+func (f *forgetful) Get(ctx context.Context, key string) (lock.Record, error) {
+	if f.lose {
+		f.asleep()
+	}
+	return f.Store.Get(ctx, key)
+}
+
+// The store would honour the renewal, and nobody else can hold the lock. But between
+// the end of the lease and the confirmation Valid returned false.
+//
+//	0s          5s              9.9s       12s             14.9s
+//	acquire     renewal applied  end        confirmation    end, as the store sees it
+//	            |---- suspended ----------->|
+func TestRenewConfirmedAfterExpiryIsLoss(t *testing.T) {
+	rt := &sleepyRuntime{}
+	store := &forgetful{Store: memory.New()}
+	store.asleep = func() { rt.now.Store(int64(12 * time.Second)) }
+	c, err := lock.New(store, rt, lock.Config{TTL: 10 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := c.Acquire(t.Context(), "k", lock.ManualRenewal())
+	if err != nil {
+		t.Fatal(err)
+	}
+	rt.now.Store(int64(5 * time.Second))
+	store.lose = true
+	if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrLost) {
+		t.Errorf("Renew after the lease's end: %v, want ErrLost", err)
+	}
+	if l.Valid() {
+		t.Error("the lease is valid again after it had ended")
+	}
+	if cause := context.Cause(l.Context()); !errors.Is(cause, lock.ErrLost) {
+		t.Errorf("the lease's context: %v, want ErrLost", cause)
+	}
+	store.lose = false
+	if err := l.Release(t.Context()); err != nil {
+		t.Errorf("release of what nobody took over: %v", err)
+	}
+}
+
+// A stale read from before the grant does not end the lease.
+func TestRenewIgnoresStaleRecord(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		tamper(t, a.store, `{"v":1,"token":7}`)
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		end := l.ValidUntil()
+		now := record(t, a.store)
+		tamper(t, a.store, `{"v":1,"token":7}`)
+		time.Sleep(time.Second)
+		if err := l.Renew(t.Context()); err == nil || errors.Is(err, lock.ErrLost) || !l.Valid() || l.ValidUntil() != end {
+			t.Errorf("valid %t, until %s, was %s: %v", l.Valid(), l.ValidUntil(), end, err)
+		}
+		tamper(t, a.store, now)
+		if err := l.Renew(t.Context()); err != nil || l.ValidUntil() != end+time.Second {
+			t.Errorf("until %s: %v", l.ValidUntil(), err)
+		}
+		mustRelease(t, l)
+	})
+}
+
+// An operator restores an older record of this lease. The renewal must neither
+// replace it nor keep reading it.
+func TestRenewIgnoresRestoredOlderHeartbeat(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		old := record(t, a.store)
+		time.Sleep(time.Second)
+		if err := l.Renew(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		end := l.ValidUntil()
+		tamper(t, a.store, old)
+		a.store.taken()
+		ctx, cancel := context.WithCancel(t.Context())
+		a.store.set(func(call call) effect {
+			if call.op == "cas" && call.count > 10 {
+				cancel()
+				return loseRequest
+			}
+			return pass
+		})
+		if err := l.Renew(ctx); err == nil || errors.Is(err, lock.ErrLost) || !l.Valid() || l.ValidUntil() != end {
+			t.Errorf("valid %t, until %s, was %s: %v", l.Valid(), l.ValidUntil(), end, err)
+		}
+		if n := len(a.store.taken()); n > 2 {
+			t.Errorf("%d requests", n)
+		}
+		a.store.set(nil)
+		mustRelease(t, l)
+	})
+}
+
+// The reply to a renewal arrives after a later renewal was confirmed.
+func TestRenewIgnoresReorderedReply(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		a.store.once(slow, "cas")
+		first := make(chan error, 1)
+		go func() { first <- l.Renew(context.Background()) }()
+		time.Sleep(700 * time.Millisecond) // applied, and the answer is on its way
+		if err := l.Renew(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		end := l.ValidUntil()
+		wantNear(t, "the later renewal's end", end, fakeNow()+leaseLasts, 0)
+		if err := <-first; err != nil || !l.Valid() || l.ValidUntil() != end {
+			t.Errorf("valid %t, until %s, was %s: %v", l.Valid(), l.ValidUntil(), end, err)
+		}
+		if err := l.Renew(t.Context()); err != nil {
+			t.Error(err)
+		}
+		mustRelease(t, l)
+	})
+}
+
+func TestRenewReturnsErrUnavailable(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		a.store.taken()
+		a.store.always(unavailable)
+		if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrUnavailable) || errors.Is(err, lock.ErrLost) {
+			t.Error(err)
+		}
+		wantCalls(t, a.store, "a renewal that is throttled", "cas")
+		// The lease counts from the renewal that succeeded, not from that one.
+		a.store.set(nil)
+		time.Sleep(time.Second)
+		sent := fakeNow()
+		if err := l.Renew(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wantNear(t, "ends", l.ValidUntil(), sent+leaseLasts, 0)
+	})
+}
+
+func TestRenewFailingAfterExpiryIsLoss(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		time.Sleep(leaseLasts - 100*time.Millisecond)
+		a.store.always(loseRequest)
+		if err := l.Renew(t.Context()); lostBecause(err) != lock.LostExpired {
+			t.Errorf("error %v, want a loss: %q", err, lock.LostExpired)
+		}
+	})
+}
+
+// A lease may be renewed for years.
+func TestRenewForgetsResolvedWrites(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		renew := func(what string, e effect, want int) {
+			t.Helper()
+			a.store.once(e, "cas")
+			_ = l.Renew(t.Context())
+			if got := l.RenewalsInDoubt(); got != want {
+				t.Errorf("%d renewals are open after one that %s, want %d", got, what, want)
+			}
+		}
+		renew("was confirmed", pass, 0)
+		renew("was throttled", unavailable, 0)
+		renew("brought no answer", breakRequest, 1)
+		renew("was throttled", unavailable, 1)
+		renew("was confirmed", pass, 0)
+		mustRelease(t, l)
+	})
+}
+
+// The first Renew's write is applied late. The second meets it, and must not take it for its own.
+func TestRenewIsConfirmedOnlyByOwnWrite(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		a.store.once(land, "cas")
+		if l.Renew(t.Context()) == nil {
+			t.Fatal("confirmed without a reply")
+		}
+		a.store.landLate()
+		if err := l.Renew(t.Context()); err != nil || l.Remaining() != leaseLasts {
+			t.Errorf("Renew: %v, with %s left; want %s", err, l.Remaining(), leaseLasts)
+		}
+	})
+}
+
+// One renewal is applied, and before its reply arrives another finds the lock freed.
+func TestRenewReplyAfterLoss(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		a.store.once(slow, "cas")
+		first := make(chan error)
+		go func() { first <- l.Renew(t.Context()) }()
+		time.Sleep(700 * time.Millisecond)
+		tamper(t, a.store, `{"v":1,"token":1}`)
+		for _, err := range []error{l.Renew(t.Context()), <-first} {
+			if !errors.Is(err, lock.ErrLost) {
+				t.Errorf("Renew: %v, want ErrLost", err)
+			}
+		}
+	})
+}
+
+func TestHeartbeatKeepsLease(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		l := mustAcquire(t, a.Client, "k")
+		under := acquire(t.Context(), b.Client, "k")
+		for range 100 {
+			time.Sleep(ttl)
+			if left := l.Remaining(); left < leaseLasts-renewEvery || left > leaseLasts {
+				t.Fatalf("%s left", left)
+			}
+		}
+		if under.ended() {
+			t.Fatal("b got the lock")
+		}
+		if n := len(a.store.taken()); n != 1+100*3+1 {
+			t.Errorf("%d requests, want one each third of a lease, and one more when b joined the queue", n)
+		}
+		mustRelease(t, l)
+		under.wait(t)
+	})
+}
+
+// Failed renewals are retried with growing pauses; a success resets them.
+func TestHeartbeatRetriesWithinLease(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k")
+		a.store.taken()
+		a.store.set(func(c call) effect {
+			if c.op == "cas" && c.count < 3 {
+				return unavailable
+			}
+			return pass
+		})
+		time.Sleep(renewEvery + renewEvery*4/5)
+		if calls := a.store.taken(); len(calls) != 4 {
+			t.Errorf("after three renewals that were throttled: %v", calls)
+		}
+		a.store.set(nil)
+		time.Sleep(10 * renewEvery)
+		if calls := a.store.taken(); len(calls) < 9 || len(calls) > 11 {
+			t.Errorf("ten renewals later: %v", calls)
+		}
+		mustRelease(t, l)
+	})
+}
+
+// Without jitter the pause is three quarters of RenewEvery (3 s), halved once after
+// the fifth consecutive failure, and once more for each one before it.
+func TestHeartbeatBackoff(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newStore(memory.New())
+		l := mustAcquire(t, newClientOn(t, s, evenRuntime{}, config("a")), "k")
+		got := pauses(s, func(call) effect { return unavailable })
+		<-l.Context().Done()
+		want := []time.Duration{140625 * time.Microsecond, 281250 * time.Microsecond, 562500 * time.Microsecond, 1125 * time.Millisecond, 1125 * time.Millisecond}
+		if gaps := got(); len(gaps) < len(want) || !slices.Equal(gaps[:len(want)], want) {
+			t.Errorf("pauses %v, want %v", gaps, want)
+		}
+	})
+}
+
+func TestManualRenewal(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		for range 5 {
+			time.Sleep(leaseLasts - 1)
+			if err := l.Renew(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			wantNear(t, "left", l.Remaining(), leaseLasts, 0)
+		}
+		a.store.taken()
+		time.Sleep(leaseLasts)
+		synctest.Wait()
+		wantCalls(t, a.store, "without being asked")
+		if why := lostBecause(context.Cause(l.Context())); why != lock.LostExpired {
+			t.Errorf("cause %s", why)
+		}
+		if why := lostBecause(l.Renew(t.Context())); why != lock.LostExpired {
+			t.Errorf("renewed: %s", why)
+		}
+		wantCalls(t, a.store, "renewing a lease that is over")
+	})
+}
+
+func TestEnsureRenewsOnlyIfNeeded(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		p, _ := parties(t, "a")
+		l := mustAcquire(t, p[0].Client, "k", lock.ManualRenewal())
+		p[0].store.taken()
+		if err := l.Ensure(t.Context(), leaseLasts); err != nil {
+			t.Fatal(err)
+		}
+		wantCalls(t, p[0].store, "it lasts for exactly as long")
+		time.Sleep(time.Second)
+		if err := l.Ensure(t.Context(), 5*time.Second); err != nil {
+			t.Fatal(err)
+		}
+		wantCalls(t, p[0].store, "it lasts for longer")
+		if err := l.Ensure(t.Context(), leaseLasts); err != nil || l.Remaining() != leaseLasts {
+			t.Errorf("valid for %s, %v", l.Remaining(), err)
+		}
+		if err := l.Ensure(t.Context(), ttl); err == nil {
+			t.Errorf("Ensure promises a whole %s", ttl)
+		}
+	})
+}

@@ -1,0 +1,270 @@
+package lock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/lock"
+)
+
+func TestRollbackReleasesLateGrant(t *testing.T) {
+	for _, e := range []effect{loseReply, land} {
+		for _, limit := range []lock.AcquireOption{nil, lock.WaitLimit(time.Second)} {
+			t.Run(fmt.Sprint("effect ", e, ", wait limit ", limit != nil), func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					mem := memory.New()
+					a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+					mustRelease(t, mustAcquire(t, b.Client, "k"))
+					ctx, cancel := context.WithTimeout(t.Context(), 1200*time.Millisecond)
+					defer cancel()
+					options := []lock.AcquireOption{lock.ManualRenewal()}
+					if limit != nil {
+						options = append(options, limit)
+					}
+					a.store.once(e, "cas")
+					if l, err := a.Acquire(ctx, "k", options...); err == nil {
+						t.Fatal("granted", l.Token())
+					}
+					time.Sleep(time.Second)
+					a.store.landLate()
+					began := fakeNow()
+					mustRelease(t, mustAcquire(t, b.Client, "k"))
+					if took := fakeNow() - began; took > 2*time.Second {
+						t.Errorf("b waited %s", took)
+					}
+					time.Sleep(ttl)
+					synctest.Wait()
+					a.store.taken()
+					time.Sleep(time.Minute)
+					wantCalls(t, a.store, "long after")
+				})
+			})
+		}
+	}
+}
+
+func TestRollbackBacksOff(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		// From the first write on, for it is given back while Acquire returns.
+		writes := 0
+		a.store.set(func(c call) effect {
+			if c.op != "cas" {
+				return pass
+			}
+			if writes++; writes == 1 {
+				return loseReply
+			}
+			return unavailable
+		})
+		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+			t.Fatal(err)
+		}
+		a.store.taken()
+		time.Sleep(ttl + time.Second)
+		if n := len(a.store.taken()); n < 2 || n > 40 {
+			t.Errorf("%d requests in one lease", n)
+		}
+	})
+}
+
+func TestRollbackIsSkippedAfterDefiniteFailure(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		a.store.always(refuse)
+		if _, err := a.Acquire(t.Context(), "k"); !errors.Is(err, lock.ErrRefused) {
+			t.Fatal(err)
+		}
+		a.store.taken()
+		time.Sleep(time.Minute)
+		wantCalls(t, a.store, "after the refusal")
+	})
+}
+
+// The record that the abandoned write would have replaced is gone, so the write can
+// no longer be applied.
+func TestRollbackEndsWhenAnotherClientAcquires(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a.store.once(loseRequest, "cas")
+		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		a.store.taken()
+		l := mustAcquire(t, b.Client, "k")
+		time.Sleep(2 * ttl / 10)
+		synctest.Wait()
+		if calls := a.store.taken(); len(calls) == 0 || len(calls) > 2 {
+			t.Errorf("after the lock was granted to another: %v", calls)
+		}
+		time.Sleep(ttl)
+		wantCalls(t, a.store, "later")
+		if !l.Valid() {
+			t.Error("the other's lease was given back")
+		}
+	})
+}
+
+func TestRollbackLastsOneTTL(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a.store.once(land, "cas")
+		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+			t.Fatal(err)
+		}
+		time.Sleep(ttl - 1300*time.Millisecond)
+		a.store.landLate()
+		began := fakeNow()
+		mustRelease(t, mustAcquire(t, b.Client, "k"))
+		if took := fakeNow() - began; took > 2*time.Second {
+			t.Errorf("b waited %s", took)
+		}
+	})
+}
+
+// abandon lets a's Acquire reach its wait limit of one second. faults decides the
+// fate of each request.
+func abandon(t *testing.T, a party, faults func(op string, count int) effect) {
+	t.Helper()
+	counts := map[string]int{}
+	a.store.set(func(c call) effect {
+		counts[c.op]++
+		return faults(c.op, counts[c.op])
+	})
+	if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+		t.Fatal(err)
+	}
+}
+
+func TestRollbackEndsAfterOneTTL(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newParty(t, memory.New(), "a")
+		abandon(t, a, func(op string, _ int) effect {
+			if op == "cas" {
+				return loseRequest
+			}
+			return pass
+		})
+		time.Sleep(ttl + 2*time.Second)
+		a.store.taken()
+		time.Sleep(time.Hour)
+		wantCalls(t, a.store, "long after the lease")
+	})
+}
+
+func TestRollbackEndsWhenRevisionChanges(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		abandon(t, a, func(op string, _ int) effect {
+			if op == "cas" {
+				return loseRequest
+			}
+			return pass
+		})
+		mustRelease(t, mustAcquire(t, b.Client, "k")) // the record is another now
+		time.Sleep(2 * time.Second)                   // a has seen that
+		a.store.taken()
+		time.Sleep(time.Minute)
+		wantCalls(t, a.store, "after the record was another")
+	})
+}
+
+// freeFor checks that b acquires the lock within limit.
+func freeFor(t *testing.T, b party, limit time.Duration) {
+	t.Helper()
+	began := fakeNow()
+	mustRelease(t, mustAcquire(t, b.Client, "k"))
+	if took := fakeNow() - began; took > limit {
+		t.Errorf("the lock was free after %s, want at most %s", took, limit)
+	}
+}
+
+func TestRollbackUndoesDelayedWrite(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		abandon(t, a, func(op string, n int) effect {
+			if op == "cas" && n == 1 {
+				return land
+			}
+			return pass
+		})
+		time.Sleep(2 * time.Second)
+		if calls := a.store.taken(); slices.Index(calls, "cas") != 0 || slices.Contains(calls[1:], "cas") {
+			t.Errorf("before its write landed, a asked %v; it must only look", calls)
+		}
+		a.store.landLate()
+		freeFor(t, b, 2*time.Second)
+		synctest.Wait()
+		if calls := a.store.taken(); len(calls) < 2 || calls[len(calls)-1] != "cas" || slices.Index(calls, "cas") != len(calls)-1 {
+			t.Errorf("a undid its write by %v; the write is the last that it does", calls)
+		}
+		time.Sleep(time.Minute)
+		wantCalls(t, a.store, "after it was undone")
+	})
+}
+
+func TestRollbackRetries(t *testing.T) {
+	for name, e := range map[string]effect{"throttled": unavailable, "no answer": breakRequest} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				mem := memory.New()
+				a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+				abandon(t, a, func(op string, n int) effect {
+					switch {
+					case op == "cas" && n == 1:
+						return loseReply
+					case op == "cas" && n == 2:
+						return e
+					}
+					return pass
+				})
+				freeFor(t, b, 3*time.Second)
+			})
+		})
+	}
+}
+
+// The record may change between the read and the write, for example by a duplicate
+// that is applied late. Then the client retries without a pause.
+func TestRollbackRetriesConflictAtOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		mem := memory.New()
+		a := newParty(t, mem, "a")
+		var at []time.Duration
+		abandon(t, a, func(op string, n int) effect {
+			if op != "cas" {
+				return pass
+			}
+			at = append(at, fakeNow())
+			switch n {
+			case 1:
+				return loseReply
+			case 2:
+				rec, err := mem.Get(context.Background(), "k")
+				if err == nil {
+					_, err = mem.CompareAndSwap(context.Background(), "k", rec.Revision, rec.Value)
+				}
+				if err != nil {
+					t.Error(err)
+				}
+			}
+			return pass
+		})
+		time.Sleep(5 * time.Second)
+		synctest.Wait()
+		if len(at) != 3 || at[2] != at[1] {
+			t.Errorf("writes at %v; the third is to follow the second at once", at)
+		}
+	})
+}

@@ -1,0 +1,69 @@
+package lock
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// Timers stop while the machine is suspended, so a long sleep looks at the clock in between.
+func TestTimerSlice(t *testing.T) {
+	const look = 250 * time.Millisecond
+	for left, want := range map[time.Duration]time.Duration{-1: 0, 0: 0, 1: 1, look - 1: look - 1, look: look, look + 1: look, time.Hour: look} {
+		if got := timerSlice(left); got != want {
+			t.Errorf("with %s left it looks after %s, want %s", left, got, want)
+		}
+	}
+}
+
+// A task that begins within a second runs once, whether or not somebody waits for it before.
+func TestSystemGoWithinRunsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, joinedAfter := range []time.Duration{0, 10 * time.Second} {
+			var runs atomic.Int64
+			join := SystemRuntime{}.GoWithin(time.Second, func() { runs.Add(1) })
+			time.Sleep(joinedAfter)
+			if began := runs.Load() > 0; began != (joinedAfter > 0) {
+				t.Errorf("after %s the task has begun: %v", joinedAfter, began)
+			}
+			join()
+			join()
+			time.Sleep(10 * time.Second)
+			if runs.Load() != 1 {
+				t.Errorf("joined after %s, the task ran %d times", joinedAfter, runs.Load())
+			}
+		}
+	})
+}
+
+// sleepSlice bounds how late a sleep returns after a suspend, and canceling its
+// context ends a sleep at any time.
+func TestSystemSleepSpansSlices(t *testing.T) {
+	var rt SystemRuntime
+	began := rt.Now()
+	if err := rt.Sleep(t.Context(), sleepSlice+sleepSlice/2); err != nil {
+		t.Fatal(err)
+	}
+	if slept := rt.Now() - began; slept < sleepSlice+sleepSlice/2 {
+		t.Errorf("slept %s", slept)
+	}
+	why := errors.New("why")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	time.AfterFunc(20*time.Millisecond, func() { cancel(why) })
+	if err := rt.Sleep(ctx, time.Hour); !errors.Is(err, why) {
+		t.Errorf("a sleep whose context ended: %v", err)
+	}
+}
+
+func TestLatchPrefersOpenOverDoneContext(t *testing.T) {
+	w := newLatch(context.Background())
+	w.open()
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	if err := w.waitFor(ended, SystemRuntime{}); err != nil {
+		t.Errorf("it was open, and the wait ended with %v", err)
+	}
+}

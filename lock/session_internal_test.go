@@ -1,0 +1,150 @@
+package lock
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+)
+
+func TestSessionOfRecoveredGrantIsFromRecord(t *testing.T) {
+	for _, name := range []string{"", "session.1"} {
+		c, s, rt := stillClient(t)
+		session := stillLease(c, s)
+		session.name = "session.1"
+		h := stillHolder("a-1", 0)
+		h.session = name
+		a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), session: session, v: s.seen(c, exclusive(3, h))}
+		a.recordSend(rt.now)
+		l, done, err := a.recoverGrant(t.Context())
+		if !done || err != nil {
+			t.Fatal(done, err)
+		}
+		if (l.session != nil) != (name != "") {
+			t.Errorf("the record names session %q; the lease has one: %t", name, l.session != nil)
+		}
+	}
+}
+
+// oldSession makes a lease the client's session, so late that it must be renewed before it can be used.
+func oldSession(c *Client, s *cell, rt *stillRuntime) *Lease {
+	session := stillLease(c, s)
+	session.o.isSession = true
+	c.session = session
+	rt.now += stillEnd - time.Second
+	return session
+}
+
+func TestSessionFailureDoesNotEndAttempt(t *testing.T) {
+	c, s, rt := stillClient(t)
+	c.cfg.Sessions = true
+	oldSession(c, s, rt)
+	a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), v: s.seen(c, exclusive(3, stillHolder("a-1", 0)))}
+	s.before = func(string) error { return ErrUnavailable }
+	if l, done, err := a.recoverGrant(t.Context()); l != nil || done || err != nil {
+		t.Error(l, done, err)
+	}
+}
+
+func TestSessionEndEndsMembers(t *testing.T) {
+	c, s, _ := stillClient(t)
+	l, session := stillLease(c, s), stillLease(c, s)
+	l.session = session
+	if err := l.endCause(); err != nil {
+		t.Errorf("while the session lives: %v", err)
+	}
+	session.lost = &LostError{Reason: LostTaken} // l was not told yet
+	var lost *LostError
+	if err := l.endCause(); !errors.As(err, &lost) || *lost != (LostError{Name: "k", Token: 3, Reason: LostExpired}) {
+		t.Errorf("after the session: %v", err)
+	}
+}
+
+// To free one of several readers is to free all, and one of them would not notice.
+func TestSessionReaderPreventsForceRelease(t *testing.T) {
+	c, s, _ := stillClient(t)
+	member := stillHolder("r-2", 0)
+	member.session = "session.1"
+	s.seen(c, (&state{}).heldBy(Shared, 3, stillHolder("r-1", 0), member))
+	if err := c.ForceRelease(context.Background(), "k", 3); !errors.Is(err, ErrRefused) {
+		t.Error(err)
+	}
+	wantAsked(t, s, "the release", "get")
+}
+
+// The write that is open may still be applied, and has the session that it was sent with.
+func TestSessionFailureKeepsOldSession(t *testing.T) {
+	c, s, rt := stillClient(t)
+	c.cfg.Sessions = true
+	oldSession(c, s, rt)
+	before := stillLease(c, s)
+	a := &attempt{c: c, name: "k", session: before}
+	s.before = func(string) error { return ErrUnavailable }
+	if err := a.joinSession(context.Background()); !errors.Is(err, ErrUnavailable) {
+		t.Fatal(err)
+	}
+	if a.session != before || !a.sessionFailed {
+		t.Error("the attempt has a session that was not renewed")
+	}
+	s.before = nil
+	if err := a.joinSession(context.Background()); err != nil || a.session != c.session || a.sessionFailed {
+		t.Errorf("after the session was renewed: %v", err)
+	}
+}
+
+// Close releases the session while an acquire renews it.
+func TestSessionClosedDuringAcquireReturnsErrClosed(t *testing.T) {
+	c, s, rt := stillClient(t)
+	session := oldSession(c, s, rt)
+	s.before = func(op string) error {
+		if op == "cas" {
+			s.put(s.value) // what the renewal replaces is gone
+			session.release = &release{}
+			c.closed = true
+		}
+		return nil
+	}
+	if _, err := c.openSession(context.Background(), acquireOptions{isSession: true}); !errors.Is(err, ErrClosed) {
+		t.Error(err)
+	}
+}
+
+func TestSessionIsRereadAfterConflict(t *testing.T) {
+	for _, gone := range []error{ErrNotFound, ErrConflict} {
+		c, s, rt := stillClient(t)
+		v := s.seen(c, exclusive(1, stillHolder("b-1", 0)))
+		a := &attempt{c: c, name: "k", sessions: map[string]sessionWatch{"s": {v: v}}}
+		s.before = func(string) error { return gone }
+		if err := a.endSession(context.Background(), "s", v); err != nil {
+			t.Error(err)
+		}
+		if a.sessions["s"] != (sessionWatch{contested: true}) || a.failures != 0 || len(rt.slept) != 0 {
+			t.Errorf("%v: the session is %+v, after %d failures and pauses %v", gone, a.sessions["s"], a.failures, rt.slept)
+		}
+	}
+}
+
+// A record may name a session that the client has lost since. Others may end that and take the lock.
+func TestSessionInRecordDeterminesExpiry(t *testing.T) {
+	const sent, replied, sessionEnd = 5 * time.Second, 6 * time.Second, 20 * time.Second
+	c := &Client{rules: correctRules(), cfg: Config{MaxClockDriftPPM: 10_000}}
+	of := func(recorded string, session *Lease) time.Duration {
+		a := &attempt{c: c, session: session}
+		return a.leaseEnd(sent, replied, holder{ttl: 10 * time.Second, session: recorded})
+	}
+	session := &Lease{c: c, name: "s2", end: sessionEnd}
+	lost := &Lease{c: c, name: "s2", end: sessionEnd, lost: &LostError{}}
+	for _, test := range []struct {
+		what      string
+		got, want time.Duration
+	}{
+		{"it names none", of("", session), sent + 9900*time.Millisecond},
+		{"it names the session of the attempt", of("s2", session), sessionEnd},
+		{"it names an earlier one", of("s1", session), sent},
+		{"the session was lost", of("s2", lost), sent},
+	} {
+		if test.got != test.want {
+			t.Errorf("%s: it ends at %s, want %s", test.what, test.got, test.want)
+		}
+	}
+}
