@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -17,8 +18,8 @@ import (
 )
 
 func TestAcquireUncontendedIsOneRoundTrip(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		wantCalls(t, a.store, "first acquire", "cas")
 		mustRelease(t, l)
@@ -32,8 +33,8 @@ func TestAcquireUncontendedIsOneRoundTrip(t *testing.T) {
 }
 
 func TestAcquireReadsFirstIfConflictsOmitRecord(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		b := newStore(a.store.Store)
 		b.caps = lock.Capabilities{}
 		blind := newClient(t, b, config("b"))
@@ -46,9 +47,9 @@ func TestAcquireReadsFirstIfConflictsOmitRecord(t *testing.T) {
 }
 
 func TestAcquireOfExistingRecordIsTwoRoundTrips(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustRelease(t, mustAcquire(t, a.Client, "k"))
 		mustRelease(t, mustAcquire(t, b.Client, "k"))
 		wantCalls(t, b.store, "acquire and release", "cas", "cas", "cas")
@@ -59,8 +60,8 @@ func TestAcquireReturnsCancelCause(t *testing.T) {
 	for name, caps := range allCaps {
 		for _, silent := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
-					a := newParty(t, memory.New(), "a")
+				synctest.Test(t, func(t *testing.T) {
+					a := newTestClient(t, memory.New(), "a")
 					s := newStore(a.store.Store)
 					s.caps = caps
 					b := newClient(t, s, config("b"))
@@ -70,12 +71,12 @@ func TestAcquireReturnsCancelCause(t *testing.T) {
 					}
 					why := errors.New("why")
 					ctx, cancel := context.WithCancelCause(t.Context())
-					under := acquire(ctx, b, "k")
+					pending := startAcquire(ctx, b, "k")
 					time.Sleep(time.Second)
 					cancel(why)
-					wantNear(t, "ended at", under.wait(t), fakeNow(), 0)
-					if !errors.Is(under.err, why) || errors.Is(under.err, lock.ErrHeld) {
-						t.Errorf("got %v", under.err)
+					wantNear(t, "ended at", pending.wait(t), fakeNow(), 0)
+					if !errors.Is(pending.err, why) || errors.Is(pending.err, lock.ErrHeld) {
+						t.Errorf("got %v", pending.err)
 					}
 					if _, err := b.Acquire(ctx, "k"); !errors.Is(err, why) {
 						t.Errorf("with an ended context: %v", err)
@@ -87,8 +88,8 @@ func TestAcquireReturnsCancelCause(t *testing.T) {
 }
 
 func TestAcquireFailsOnRefusal(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		a.store.always(refuse)
 		if _, err := a.Acquire(t.Context(), "k"); !errors.Is(err, lock.ErrRefused) || fmtErr(err) != `acquire lock "k": refused` {
 			t.Error(err)
@@ -107,15 +108,15 @@ func TestAcquireFailsOnRefusal(t *testing.T) {
 }
 
 func TestAcquireRetriesUnavailableStore(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		a.store.always(unavailable)
-		under := acquire(t.Context(), a.Client, "k")
+		pending := startAcquire(t.Context(), a.Client, "k")
 		time.Sleep(time.Minute)
-		if under.ended() {
-			t.Fatal(under.err)
+		if pending.ended() {
+			t.Fatal(pending.err)
 		}
-		if n := len(a.store.taken()); n < 40 || n > 120 {
+		if n := len(a.store.takeCalls()); n < 40 || n > 120 {
 			t.Errorf("%d requests in a minute, want about one each 900 ms", n)
 		}
 		began := fakeNow()
@@ -124,16 +125,16 @@ func TestAcquireRetriesUnavailableStore(t *testing.T) {
 		}
 		wantNear(t, "a try gave up after", fakeNow()-began, 0, time.Second)
 		a.store.set(nil)
-		under.wait(t)
-		if under.err != nil {
-			t.Fatal(under.err)
+		pending.wait(t)
+		if pending.err != nil {
+			t.Fatal(pending.err)
 		}
 	})
 }
 
 func TestAcquireLeavesForeignRecordUnchanged(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		rev, err := a.store.Put(t.Context(), "k", []byte("mine"))
 		if err != nil {
 			t.Fatal(err)
@@ -154,7 +155,7 @@ func TestAcquireLeavesForeignRecordUnchanged(t *testing.T) {
 }
 
 func TestAcquireRetriesIfReplyComesAfterExpiry(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newStore(memory.New())
 		cfg := config("a")
 		cfg.TTL, cfg.RequestTimeout = time.Second, time.Second
@@ -171,15 +172,15 @@ func TestAcquireRetriesIfReplyComesAfterExpiry(t *testing.T) {
 // clonedRuntime draws the same random numbers as its clone until the two diverge.
 type clonedRuntime struct {
 	fakeRuntime
-	drawn  *atomic.Uint64
-	parted *atomic.Bool
-	name   string
+	drawn    *atomic.Uint64
+	diverged *atomic.Bool
+	name     string
 }
 
 func (r clonedRuntime) Uint64() uint64 {
 	h := fnv.New64a()
 	_ = binary.Write(h, binary.BigEndian, r.drawn.Add(1))
-	if r.parted.Load() {
+	if r.diverged.Load() {
 		_, _ = h.Write([]byte(r.name))
 	}
 	return h.Sum64()
@@ -190,54 +191,55 @@ func (r clonedRuntime) Uint64() uint64 {
 func TestAcquireByClonesUsesDistinctIDs(t *testing.T) {
 	for name, caps := range allCaps {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				mem := memory.New()
-				a := newParty(t, mem, "a")
-				parted := &atomic.Bool{}
+				a := newTestClient(t, mem, "a")
+				diverged := &atomic.Bool{}
 				var stores [2]*testStore
 				var clients [2]*lock.Client
 				for i, name := range []string{"original", "clone"} {
 					stores[i] = newStore(mem)
 					stores[i].caps = caps
-					clients[i] = newClientOn(t, stores[i], clonedRuntime{drawn: &atomic.Uint64{}, parted: parted, name: name}, config("b"))
+					clients[i] = newClientOn(t, stores[i], clonedRuntime{drawn: &atomic.Uint64{}, diverged: diverged, name: name}, config("b"))
 				}
 				l := mustAcquire(t, a.Client, "k")
-				var under [2]*acquiring
+				var pending [2]*pendingAcquire
 				for i, c := range clients {
-					under[i] = acquire(t.Context(), c, "k")
+					pending[i] = startAcquire(t.Context(), c, "k")
 				}
 				time.Sleep(time.Second)
-				parted.Store(true)
+				diverged.Store(true)
 				for _, s := range stores { // both writes are sent before one is applied
 					s.always(slow, "cas")
 				}
 				mustRelease(t, l)
 				time.Sleep(ttl)
-				if under[0].ended() && under[1].ended() {
-					t.Errorf("both were granted the lock, with tokens %d and %d", under[0].lease.Token(), under[1].lease.Token())
+				if pending[0].ended() && pending[1].ended() {
+					t.Errorf("both were granted the lock, with tokens %d and %d", pending[0].lease.Token(), pending[1].lease.Token())
 					return
 				}
 				first, second := 0, 1
-				if under[1].ended() {
+				if pending[1].ended() {
 					first, second = 1, 0
 				}
-				under[first].wait(t)
-				if err := under[first].lease.Release(context.Background()); err != nil {
+				pending[first].wait(t)
+				if err := pending[first].lease.Release(context.Background()); err != nil {
 					t.Error(err)
 				}
-				under[second].wait(t)
-				if under[second].err != nil || under[second].lease.Token() <= under[first].lease.Token() {
-					t.Errorf("then: %v", under[second].err)
+				pending[second].wait(t)
+				if pending[second].err != nil || pending[second].lease.Token() <= pending[first].lease.Token() {
+					t.Errorf("then: %v", pending[second].err)
 				}
 			})
 		})
 	}
 }
 
-// Two clients that take turns both learn that the other has been there, and no longer send a write that must fail.
+// Two alternating clients each learn that the record changes, and stop sending a
+// write that must conflict.
 func TestAcquireReadsFirstAfterRecordChanged(t *testing.T) {
 	for name, caps := range allCaps {
-		inBubble(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			mem := memory.New()
 			stores := [2]*testStore{newStore(mem), newStore(mem)}
 			var clients [2]*lock.Client
@@ -247,19 +249,19 @@ func TestAcquireReadsFirstAfterRecordChanged(t *testing.T) {
 			}
 			for turn := range 8 {
 				who := turn % 2
-				time.Sleep(time.Minute) // nobody has waited lately
-				stores[who].taken()
+				time.Sleep(time.Minute) // so that the lock does not count as contended
+				stores[who].takeCalls()
 				l := mustAcquire(t, clients[who], "k", lock.ManualRenewal())
-				if calls := stores[who].taken(); turn >= 4 && !slices.Equal(calls, []string{"get", "cas"}) {
+				if calls := stores[who].takeCalls(); turn >= 4 && !slices.Equal(calls, []string{"get", "cas"}) {
 					t.Errorf("%s, turn %d: %v", name, turn, calls)
 				}
 				mustRelease(t, l)
 			}
 			time.Sleep(time.Minute)
 			for turn := range 3 {
-				stores[1].taken()
+				stores[1].takeCalls()
 				l := mustAcquire(t, clients[1], "k", lock.ManualRenewal())
-				if calls := stores[1].taken(); turn == 2 && !slices.Equal(calls, []string{"cas"}) {
+				if calls := stores[1].takeCalls(); turn == 2 && !slices.Equal(calls, []string{"cas"}) {
 					t.Errorf("%s, alone: %v", name, calls)
 				}
 				mustRelease(t, l)
@@ -269,8 +271,8 @@ func TestAcquireReadsFirstAfterRecordChanged(t *testing.T) {
 }
 
 func TestAcquireResendsThrottledWriteWithoutRead(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		a.store.once(unavailable, "cas")
 		mustAcquire(t, a.Client, "k")
 		wantCalls(t, a.store, "an acquire that was throttled", "cas", "cas")
@@ -278,9 +280,9 @@ func TestAcquireResendsThrottledWriteWithoutRead(t *testing.T) {
 }
 
 // A conflict without the current record does not tell whether the lease is gone.
-type speechlessStore struct{ *testStore }
+type bareConflictStore struct{ *testStore }
 
-func (s speechlessStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s bareConflictStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	rev, err := s.testStore.CompareAndSwap(ctx, key, old, value)
 	if errors.Is(err, lock.ErrConflict) {
 		err = &lock.ConflictError{}
@@ -289,12 +291,12 @@ func (s speechlessStore) CompareAndSwap(ctx context.Context, key string, old loc
 }
 
 func TestAcquireReadsAfterConflictWithoutRecord(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		holder := newParty(t, mem, "holder")
+		holder := newTestClient(t, mem, "holder")
 		mustAcquire(t, holder.Client, "k")
 		s := newStore(mem)
-		c := newClient(t, speechlessStore{s}, config("a"))
+		c := newClient(t, bareConflictStore{s}, config("a"))
 		var held *lock.HeldError
 		if _, err := c.TryAcquire(t.Context(), "k"); !errors.As(err, &held) || held.Owner != "holder" {
 			t.Error(err)
@@ -304,9 +306,9 @@ func TestAcquireReadsAfterConflictWithoutRecord(t *testing.T) {
 }
 
 func TestTryAcquireNamesHolder(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "alice"), newParty(t, mem, "bob")
+		a, b := newTestClient(t, mem, "alice"), newTestClient(t, mem, "bob")
 		l := mustAcquire(t, a.Client, "k")
 		time.Sleep(time.Second)
 		if _, err := b.TryAcquire(t.Context(), "k"); err == nil {
@@ -318,7 +320,7 @@ func TestTryAcquireNamesHolder(t *testing.T) {
 		if !errors.As(err, &held) || !errors.Is(err, lock.ErrHeld) || errors.Is(err, lock.ErrWaitLimit) {
 			t.Fatal(err)
 		}
-		want := lock.HeldError{Name: "k", Owner: "alice", Token: l.Token(), TTL: ttl, FreeIn: takenAfter - time.Second}
+		want := lock.HeldError{Name: "k", Owner: "alice", Token: l.Token(), TTL: ttl, FreeIn: takeoverAfter - time.Second}
 		if *held != want {
 			t.Errorf("got %+v, want %+v", *held, want)
 		}
@@ -330,15 +332,15 @@ func TestTryAcquireNamesHolder(t *testing.T) {
 
 func TestTryAcquireBoundsRetries(t *testing.T) {
 	for e, want := range map[effect]int{unavailable: 4, breakRequest: 3} {
-		inBubble(t, func(t *testing.T) {
-			a := newParty(t, memory.New(), "a")
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
 			a.store.always(e)
 			_, err := a.TryAcquire(t.Context(), "k")
 			if err == nil || errors.Is(err, lock.ErrHeld) {
 				t.Error(err)
 			}
-			// Four of the try, and perhaps the first look of the task that gives back.
-			if calls := a.store.taken(); len(calls) < want || len(calls) > 5 {
+			// Four of TryAcquire, and perhaps the first read of the rollback.
+			if calls := a.store.takeCalls(); len(calls) < want || len(calls) > 5 {
 				t.Errorf("effect %d: %v", e, calls)
 			}
 		})
@@ -346,16 +348,16 @@ func TestTryAcquireBoundsRetries(t *testing.T) {
 }
 
 func TestTryAcquireFailsAfterFourFailures(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newStore(memory.New())
 		s.caps.ConflictReturnsCurrent = false
 		s.always(unavailable, "cas")
 		if _, err := newClient(t, s, config("a")).TryAcquire(t.Context(), "k"); err == nil {
 			t.Error("it was granted")
 		}
-		// A look of the background may follow: what was throttled may have a copy.
-		if got := s.taken(); len(got) < 5 || !slices.Equal(got[:5], []string{"get", "cas", "cas", "cas", "cas"}) {
-			t.Errorf("the store was asked %v", got)
+		// A read of the rollback may follow: a throttled write may have a duplicate.
+		if got := s.takeCalls(); len(got) < 5 || !slices.Equal(got[:5], []string{"get", "cas", "cas", "cas", "cas"}) {
+			t.Errorf("requests %v", got)
 		}
 	})
 }
@@ -365,7 +367,7 @@ func TestTryAcquireFailsAfterFourFailures(t *testing.T) {
 func TestTryAcquireFailsIfOnlyReadsWork(t *testing.T) {
 	for name, caps := range allCaps {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s := newStore(memory.New())
 				s.caps = caps
 				c := newClient(t, s, config("a"))

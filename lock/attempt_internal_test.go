@@ -9,39 +9,40 @@ import (
 )
 
 func TestAttemptForgetsWritesAtExpiry(t *testing.T) {
-	c, _, _ := stillClient(t)
+	c, _, _ := newManualClient(t)
 	a := &attempt{c: c}
 	for _, step := range []struct {
 		at   time.Duration
 		kept int
-	}{{0, 1}, {stillEnd - 1, 2}, {stillEnd, 2}, {2 * stillEnd, 1}} {
+	}{{0, 1}, {testValidFor - 1, 2}, {testValidFor, 2}, {2 * testValidFor, 1}} {
 		a.recordSend(step.at)
 		if len(a.sent) != step.kept {
-			t.Errorf("after %s it keeps %d beats, want %d", step.at, len(a.sent), step.kept)
+			t.Errorf("after %s it keeps %d writes, want %d", step.at, len(a.sent), step.kept)
 		}
 	}
 }
 
-// A lock was handed to the place of an attempt that has tried to take it in the meantime. The record may come from
-// a watch that is late, so a reply must tell whether that write can still be applied.
+// The lock was handed to the entry of an attempt that also has a grant write in
+// doubt. The record may come from a stale watch, so only a reply can resolve that
+// write.
 func TestAttemptRereadsHandOffWhileWriteInDoubt(t *testing.T) {
-	c, s, _ := stillClient(t)
-	v := s.seen(c, exclusive(3, stillHolder("a-1", 0)))
+	c, s, _ := newManualClient(t)
+	v := s.putView(c, exclusive(3, testHolder("a-1", 0)))
 	a := &attempt{c: c, name: "k", ctx: t.Context(), id: "a-2", entryID: "a-1", writeInDoubt: true, writeRev: "0", requested: true, v: v}
 	if _, done, err := a.step(t.Context()); done || err != nil {
 		t.Error(done, err)
 	}
-	wantAsked(t, s, "the step", "get")
+	wantRequests(t, s, "the step", "get")
 	if a.writeInDoubt {
-		t.Error("the write still counts as open, though what it replaces is gone")
+		t.Error("the write is still in doubt, though the revision has changed")
 	}
 }
 
 func TestAttemptCachesWatchResultUnlessStale(t *testing.T) {
 	for token, want := range map[uint64]bool{2: false, 3: true, 4: true} {
-		c, s, _ := stillClient(t)
-		a := &attempt{c: c, name: "k", lastReply: s.seen(c, exclusive(3, stillHolder("b-1", 0)))}
-		v := s.seen(c, exclusive(token, stillHolder("b-2", 0)))
+		c, s, _ := newManualClient(t)
+		a := &attempt{c: c, name: "k", lastReply: s.putView(c, exclusive(3, testHolder("b-1", 0)))}
+		v := s.putView(c, exclusive(token, testHolder("b-2", 0)))
 		a.updateFromWatch(v)
 		if got := c.cachedView("k") == v; got != want || a.v != v {
 			t.Errorf("token %d after 3: remembered %t, want %t", token, got, want)
@@ -51,42 +52,42 @@ func TestAttemptCachesWatchResultUnlessStale(t *testing.T) {
 
 func TestAttemptRejectsGrantAtExpiry(t *testing.T) {
 	for late, want := range map[time.Duration]bool{-1: true, 0: false} {
-		c, s, rt := stillClient(t)
-		free := s.seen(c, &state{token: 2})
+		c, s, rt := newManualClient(t)
+		free := s.putView(c, &state{token: 2})
 		a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), v: free}
 		s.before = func(string) error {
-			rt.now += stillEnd + late
+			rt.now += testValidFor + late
 			return nil
 		}
-		l, err := a.writeGrant(t.Context(), exclusive(3, stillHolder("a-1", 0)), c.rt.Now())
+		l, err := a.writeGrant(t.Context(), exclusive(3, testHolder("a-1", 0)), c.rt.Now())
 		if err != nil || (l != nil) != want {
 			t.Errorf("a reply %s after the end: granted %t, %v", late, l != nil, err)
 		}
 		if l != nil && a.writeInDoubt {
-			t.Error("after the grant its write still counts as open")
+			t.Error("after the grant its write is still in doubt")
 		}
 	}
 }
 
 func TestAttemptRewritesGrantRecoveredAtExpiry(t *testing.T) {
-	c, s, rt := stillClient(t)
-	a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), v: s.seen(c, exclusive(3, stillHolder("a-1", 0)))}
+	c, s, rt := newManualClient(t)
+	a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), v: s.putView(c, exclusive(3, testHolder("a-1", 0)))}
 	a.recordSend(rt.now)
-	rt.now += stillEnd
+	rt.now += testValidFor
 	if l, done, err := a.recoverGrant(t.Context()); l == nil || !done || err != nil {
 		t.Error(l, done, err)
 	}
-	wantAsked(t, s, "the grant", "cas")
+	wantRequests(t, s, "the grant", "cas")
 }
 
-// A store that serves reads and no writes must not be asked at full speed.
+// A store that serves reads but no writes must not be polled at full speed.
 func TestAttemptKeepsFailureCountWhileWriteInDoubt(t *testing.T) {
 	for _, test := range []struct {
 		open, queueing bool
 		want           int
 	}{{false, false, 0}, {true, false, 2}, {false, true, 2}} {
-		c, s, _ := stillClient(t)
-		v := s.seen(c, &state{token: 2})
+		c, s, _ := newManualClient(t)
+		v := s.putView(c, &state{token: 2})
 		a := &attempt{c: c, name: "k", failures: 2, writeInDoubt: test.open, writeRev: v.rev, queueWriteInDoubt: test.queueing, queueWriteRev: v.rev}
 		if err := a.refresh(t.Context()); err != nil || a.failures != test.want {
 			t.Errorf("%+v: %d failures after a read; %v", test, a.failures, err)
@@ -94,32 +95,32 @@ func TestAttemptKeepsFailureCountWhileWriteInDoubt(t *testing.T) {
 	}
 }
 
-// The client remembers a limited number of records; an attempt has its own.
+// The client's cache is bounded, so an attempt keeps its own view.
 func TestAttemptKeepsHeartbeatTimeAcrossReads(t *testing.T) {
-	c, s, rt := stillClient(t)
-	a := &attempt{c: c, name: "k", v: s.seen(c, exclusive(3, stillHolder("b-1", 0)))}
-	s.put(exclusive(3, stillHolder("b-1", 0)).encode())
+	c, s, rt := newManualClient(t)
+	a := &attempt{c: c, name: "k", v: s.putView(c, exclusive(3, testHolder("b-1", 0)))}
+	s.put(exclusive(3, testHolder("b-1", 0)).encode())
 	began := rt.now
 	rt.now += time.Second
 	if err := a.refresh(t.Context()); err != nil || a.v.seenAt[0] != began {
 		t.Errorf("its heartbeat was seen at %s, and again at %s; %v", began, a.v.seenAt[0], err)
 	}
 	a.v = nil
-	s.put(exclusive(3, stillHolder("b-1", 0)).encode())
+	s.put(exclusive(3, testHolder("b-1", 0)).encode())
 	rt.now += time.Second
 	if err := a.refresh(t.Context()); err != nil || a.v.seenAt[0] != began {
 		t.Errorf("what the client remembers was seen at %s, and again at %s; %v", began, a.v.seenAt[0], err)
 	}
 }
 
-// A store may say that there is no record where another says that there is a conflict.
+// Some stores return ErrNotFound where others return ErrConflict.
 func TestAttemptTreatsNotFoundAsConflict(t *testing.T) {
-	c, s, _ := stillClient(t)
-	free := s.seen(c, &state{token: 2})
+	c, s, _ := newManualClient(t)
+	free := s.putView(c, &state{token: 2})
 	s.before = func(string) error { return ErrNotFound }
 	for what, write := range map[string]func(*attempt) error{
 		"to take the lock": func(a *attempt) error {
-			_, err := a.writeGrant(t.Context(), exclusive(3, stillHolder("a-1", 0)), c.rt.Now())
+			_, err := a.writeGrant(t.Context(), exclusive(3, testHolder("a-1", 0)), c.rt.Now())
 			return err
 		},
 		"of the queue": func(a *attempt) error { return a.writeQueue(t.Context(), free.state) },
@@ -131,8 +132,8 @@ func TestAttemptTreatsNotFoundAsConflict(t *testing.T) {
 	}
 }
 
-// What an attempt knows when its time is up tells whether it may say that somebody else held the
-// lock. What a watch told may be old, and so proves less than a reply.
+// At its wait limit an attempt may report a holder only with proof. A watch result
+// may be stale, so it proves less than a reply.
 func TestAttemptProvenHeld(t *testing.T) {
 	held := func(token uint64) *view {
 		return &view{state: &state{token: token, mode: Exclusive, holders: []holder{{id: "other"}}}}
@@ -159,16 +160,16 @@ func TestAttemptProvenHeld(t *testing.T) {
 }
 
 func TestLeaveQueueSkipsWriteIfEntryIsGone(t *testing.T) {
-	c, s, _ := stillClient(t)
-	held := exclusive(3, stillHolder("b-1", 0))
-	a := &attempt{c: c, name: "k", o: acquireOptions{mode: Exclusive}, entryID: "a-1", enqueued: true, v: s.seen(c, held)} // by a watch
+	c, s, _ := newManualClient(t)
+	held := exclusive(3, testHolder("b-1", 0))
+	a := &attempt{c: c, name: "k", o: acquireOptions{mode: Exclusive}, entryID: "a-1", enqueued: true, v: s.putView(c, held)} // from a watch
 	if _, err := a.leaveQueue(t.Context(), ErrWaitLimit); !errors.Is(err, ErrWaitLimit) {
 		t.Error(err)
 	}
-	wantAsked(t, s, "leaving the queue", "get")
+	wantRequests(t, s, "leaving the queue", "get")
 }
 
-// The lock is handed to an attempt in the moment in which it gives up.
+// The hand-off races with the attempt giving up.
 func TestLeaveQueueAcceptsConcurrentHandOff(t *testing.T) {
 	for _, test := range []struct {
 		what           string
@@ -178,14 +179,14 @@ func TestLeaveQueueAcceptsConcurrentHandOff(t *testing.T) {
 	}{
 		{what: "it is handed the lock", granted: true},
 		{what: "a write of its own may still be applied", open: true, wants: ErrWaitLimit},
-		{what: "the lease is over, and cannot be earned again", over: true, failure: ErrRefused, wants: ErrWaitLimit},
+		{what: "the lease is over, and cannot be rewritten", over: true, failure: ErrRefused, wants: ErrWaitLimit},
 	} {
-		c, s, rt := stillClient(t)
-		v := s.seen(c, exclusive(3, stillHolder("a-1", 0)))
+		c, s, rt := newManualClient(t)
+		v := s.putView(c, exclusive(3, testHolder("a-1", 0)))
 		a := &attempt{c: c, name: "k", ctx: t.Context(), entryID: "a-1", enqueued: true, writeInDoubt: test.open, writeRev: v.rev}
 		a.recordSend(rt.now)
 		if test.over {
-			rt.now += stillEnd
+			rt.now += testValidFor
 		}
 		s.before = func(op string) error {
 			if op == "cas" {
@@ -208,20 +209,20 @@ func TestRollbackRequests(t *testing.T) {
 	for _, test := range []struct {
 		what    string
 		attempt attempt
-		fail    int // so many writes
+		fail    int // number of writes that fail
 		ended   bool
 		reads   int
 		writes  []time.Duration
 	}{
 		{what: "the client is closed", attempt: attempt{writeInDoubt: true}, ended: true},
-		{what: "no write is open", attempt: attempt{}, reads: 1},
-		{what: "a write is open, for a lease", attempt: attempt{writeInDoubt: true}, reads: 12},
+		{what: "no write in doubt", attempt: attempt{}, reads: 1},
+		{what: "write in doubt: one TTL", attempt: attempt{writeInDoubt: true}, reads: 12},
 		{
-			what: "a write is open that has a session", attempt: attempt{writeInDoubt: true, session: &Lease{}}, fail: 1, reads: 15,
-			writes: []time.Duration{stillTTL, stillTTL + stillPoll, stillTTL + stillPoll},
+			what: "write in doubt with a session", attempt: attempt{writeInDoubt: true, session: &Lease{}}, fail: 1, reads: 15,
+			writes: []time.Duration{testTTL, testTTL + testPoll, testTTL + testPoll},
 		},
 	} {
-		c, s, rt := stillClient(t)
+		c, s, rt := newManualClient(t)
 		a := test.attempt
 		a.c, a.name, a.id, a.o.mode = c, "k", "a-1", Exclusive
 		if a.session != nil {
@@ -253,11 +254,11 @@ func TestRollbackRequests(t *testing.T) {
 }
 
 func TestRollbackReleasesHandOff(t *testing.T) {
-	c, s, _ := stillClient(t)
-	s.seen(c, exclusive(3, stillHolder("a-1", 0)))
+	c, s, _ := newManualClient(t)
+	s.putView(c, exclusive(3, testHolder("a-1", 0)))
 	a := &attempt{c: c, name: "k", id: "a-2", entryID: "a-1", enqueued: true}
 	a.rollBack(t.Context())
-	wantAsked(t, s, "giving it back", "get", "cas")
+	wantRequests(t, s, "rollback", "get", "cas")
 	if got, err := decodeState(s.value); err != nil || len(got.holders) != 0 {
 		t.Errorf("the record is %s", s.value)
 	}

@@ -58,7 +58,7 @@ func BenchmarkEncode(b *testing.B) {
 
 func BenchmarkDecode(b *testing.B) {
 	value := lock.EncodedHeld()
-	for name, decode := range map[string]func([]byte) error{"fast": lock.Decode, "by encoding-json": lock.DecodeSlow} {
+	for name, decode := range map[string]func([]byte) error{"fast": lock.Decode, "encoding-json": lock.DecodeSlow} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {

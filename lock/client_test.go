@@ -18,76 +18,76 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// witness checks at each call of a Store or a Runtime that the calling client holds
+// mutexChecker checks at each Store or Runtime call that the calling client holds
 // none of its mutexes.
-type witness struct {
+type mutexChecker struct {
 	t      *testing.T
 	client atomic.Pointer[lock.Client]
-	looks  atomic.Int64
+	checks atomic.Int64
 	failed atomic.Bool
 }
 
-func (w *witness) look() {
+func (w *mutexChecker) check() {
 	c := w.client.Load()
 	if c == nil || w.failed.Load() {
 		return
 	}
-	w.looks.Add(1)
+	w.checks.Add(1)
 	if !c.MutexesFree() && !w.failed.Swap(true) {
 		w.t.Errorf("a mutex is held over this call:\n%s", debug.Stack())
 	}
 }
 
-type watchedRuntime struct {
+type checkedRuntime struct {
 	fakeRuntime
-	w *witness
+	w *mutexChecker
 }
 
-func (r watchedRuntime) Now() time.Duration {
-	r.w.look()
+func (r checkedRuntime) Now() time.Duration {
+	r.w.check()
 	return r.fakeRuntime.Now()
 }
 
-func (r watchedRuntime) Sleep(ctx context.Context, d time.Duration) error {
-	r.w.look()
+func (r checkedRuntime) Sleep(ctx context.Context, d time.Duration) error {
+	r.w.check()
 	return r.fakeRuntime.Sleep(ctx, d)
 }
 
-func (r watchedRuntime) Go(f func()) (join func()) {
-	r.w.look()
+func (r checkedRuntime) Go(f func()) (join func()) {
+	r.w.check()
 	wait := r.fakeRuntime.Go(f)
-	return func() { r.w.look(); wait() }
+	return func() { r.w.check(); wait() }
 }
 
-func (r watchedRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
+func (r checkedRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
 
-func (r watchedRuntime) Uint64() uint64 {
-	r.w.look()
+func (r checkedRuntime) Uint64() uint64 {
+	r.w.check()
 	return r.fakeRuntime.Uint64()
 }
 
-func (r watchedRuntime) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
-	r.w.look()
+func (r checkedRuntime) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+	r.w.check()
 	return r.fakeRuntime.WithTimeoutCause(ctx, d, cause)
 }
 
-type watchedStore struct {
+type checkedStore struct {
 	*testStore
-	w *witness
+	w *mutexChecker
 }
 
-func (s watchedStore) Get(ctx context.Context, key string) (lock.Record, error) {
-	s.w.look()
+func (s checkedStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	s.w.check()
 	return s.testStore.Get(ctx, key)
 }
 
-func (s watchedStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	s.w.look()
+func (s checkedStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	s.w.check()
 	return s.testStore.CompareAndSwap(ctx, key, old, value)
 }
 
-func (s watchedStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
-	s.w.look()
+func (s checkedStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	s.w.check()
 	return s.testStore.Wait(ctx, key, after)
 }
 
@@ -95,15 +95,15 @@ func TestClientHoldsNoMutexOverStoreOrRuntimeCall(t *testing.T) {
 	for name, caps := range allCaps {
 		for _, bare := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
-					w := &witness{t: t}
+				synctest.Test(t, func(t *testing.T) {
+					w := &mutexChecker{t: t}
 					s := newStore(memory.New())
 					s.caps = caps
-					var rt lock.Runtime = watchedRuntime{w: w}
+					var rt lock.Runtime = checkedRuntime{w: w}
 					if bare {
 						rt = bareRuntime{rt}
 					}
-					c := newClientOn(t, watchedStore{s, w}, rt, config("a"))
+					c := newClientOn(t, checkedStore{s, w}, rt, config("a"))
 					w.client.Store(c)
 					s.set(func(c call) effect {
 						return []effect{pass, pass, slow, pass, loseReply, pass, breakReply, unavailable, pass, loseRequest}[c.count%10]
@@ -129,8 +129,8 @@ func TestClientHoldsNoMutexOverStoreOrRuntimeCall(t *testing.T) {
 					<-l.Context().Done()
 					s.set(nil)
 					_ = c.Close(t.Context())
-					if n := w.looks.Load(); n < 300 {
-						t.Errorf("looked only %d times", n)
+					if n := w.checks.Load(); n < 300 {
+						t.Errorf("checked only %d times", n)
 					}
 				})
 			})
@@ -139,8 +139,8 @@ func TestClientHoldsNoMutexOverStoreOrRuntimeCall(t *testing.T) {
 }
 
 func TestClientUntracksFinishedWork(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		for i := range 20 {
 			name := fmt.Sprint("k", i)
 			switch i % 4 {
@@ -156,7 +156,7 @@ func TestClientUntracksFinishedWork(t *testing.T) {
 				if _, err := a.Acquire(t.Context(), name, lock.WaitLimit(time.Second)); err == nil {
 					t.Fatal("granted")
 				}
-			case 3: // lost, and released all the same
+			case 3: // lost, and released anyway
 				l := mustAcquire(t, a.Client, name, lock.ManualRenewal())
 				<-l.Context().Done()
 				mustRelease(t, l)
@@ -180,16 +180,16 @@ func TestClientLeaksNoTasks(t *testing.T) {
 			mustRelease(t, mustAcquire(t, c, "k", lock.WaitLimit(time.Hour)))
 		},
 		"acquire that waits": func(t *testing.T, c *lock.Client, s *testStore) {
-			holder := newParty(t, s.Store, "holder")
+			holder := newTestClient(t, s.Store, "holder")
 			l := mustAcquire(t, holder.Client, "k")
-			under := acquire(t.Context(), c, "k")
+			pending := startAcquire(t.Context(), c, "k")
 			time.Sleep(time.Second)
 			mustRelease(t, l)
-			under.wait(t)
-			mustRelease(t, under.lease)
+			pending.wait(t)
+			mustRelease(t, pending.lease)
 		},
 		"limit reached": func(t *testing.T, c *lock.Client, s *testStore) {
-			l := mustAcquire(t, newParty(t, s.Store, "holder").Client, "k")
+			l := mustAcquire(t, newTestClient(t, s.Store, "holder").Client, "k")
 			if _, err := c.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrHeld) {
 				t.Error(err)
 			}
@@ -202,7 +202,7 @@ func TestClientLeaksNoTasks(t *testing.T) {
 			}
 			time.Sleep(5 * time.Second)
 		},
-		"closed while it gives back": func(t *testing.T, c *lock.Client, s *testStore) {
+		"closed during rollback": func(t *testing.T, c *lock.Client, s *testStore) {
 			s.always(unavailable, "get")
 			s.set(func(call call) effect {
 				if call.op == "cas" {
@@ -229,7 +229,7 @@ func TestClientLeaksNoTasks(t *testing.T) {
 	} {
 		for kind, caps := range allCaps {
 			t.Run(name+", "+kind, func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					rt := countingTasks()
 					rt.lag = time.Millisecond
 					s := newStore(memory.New())
@@ -249,8 +249,8 @@ func TestClientLeaksNoTasks(t *testing.T) {
 }
 
 func TestClientUntracksLostLeasesAndRollbacks(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		lost := mustAcquire(t, a.Client, "k")
 		tamper(t, a.store, heldBy("b-1", 2, 0))
 		<-lost.Context().Done()
@@ -263,7 +263,7 @@ func TestClientUntracksLostLeasesAndRollbacks(t *testing.T) {
 			if _, err := a.Acquire(t.Context(), "other", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 				t.Fatal(err)
 			}
-			time.Sleep(2 * ttl) // what it may have won, it gave back
+			time.Sleep(2 * ttl) // its rollback has ended
 		}
 		if _, acquires, background := a.Tracked(); acquires != 0 || background > 1 {
 			t.Errorf("%d acquires and %d background tasks are kept", acquires, background)
@@ -271,22 +271,22 @@ func TestClientUntracksLostLeasesAndRollbacks(t *testing.T) {
 	})
 }
 
-// hangingCtx counts the functions registered with AfterFunc and not stopped.
-type hangingCtx struct {
+// countingContext counts the functions registered with AfterFunc and not stopped.
+type countingContext struct {
 	context.Context
-	done    chan struct{}
-	hanging *atomic.Int64
+	done       chan struct{}
+	registered *atomic.Int64
 }
 
-func (c hangingCtx) Done() <-chan struct{} { return c.done }
+func (c countingContext) Done() <-chan struct{} { return c.done }
 
-func (c hangingCtx) Err() error { return nil }
+func (c countingContext) Err() error { return nil }
 
 // AfterFunc is called by package context if a parent is not one of its own types.
-func (c hangingCtx) AfterFunc(func()) (stop func() bool) {
-	c.hanging.Add(1)
+func (c countingContext) AfterFunc(func()) (stop func() bool) {
+	c.registered.Add(1)
 	return func() bool {
-		c.hanging.Add(-1)
+		c.registered.Add(-1)
 		return true
 	}
 }
@@ -294,9 +294,9 @@ func (c hangingCtx) AfterFunc(func()) (stop func() bool) {
 // A caller's context may live as long as the process, so nothing may stay registered
 // with it.
 func TestClientUnregistersFromCallerContext(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		ctx := hangingCtx{t.Context(), make(chan struct{}), new(atomic.Int64)}
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		ctx := countingContext{t.Context(), make(chan struct{}), new(atomic.Int64)}
+		a := newTestClient(t, memory.New(), "a")
 		l, err := a.Acquire(ctx, "k", lock.WaitLimit(time.Minute))
 		if err != nil {
 			t.Fatal(err)
@@ -317,17 +317,16 @@ func TestClientUnregistersFromCallerContext(t *testing.T) {
 		if err := a.Close(ctx); err != nil {
 			t.Error(err)
 		}
-		if n := ctx.hanging.Load(); n != 0 {
-			t.Errorf("%d contexts hang on it", n)
+		if n := ctx.registered.Load(); n != 0 {
+			t.Errorf("%d functions are still registered", n)
 		}
 	})
 }
 
-// So may a call that fails, or one that returns a lease of somebody else.
 func TestClientUnregistersFromContextOfAdoptAndAcquireAny(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		ctx := hangingCtx{t.Context(), make(chan struct{}), new(atomic.Int64)}
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		ctx := countingContext{t.Context(), make(chan struct{}), new(atomic.Int64)}
+		p, _ := newTestClients(t, "a b")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
 		if _, err := p[1].Adopt(ctx, h); err != nil {
 			t.Error(err)
@@ -335,32 +334,32 @@ func TestClientUnregistersFromContextOfAdoptAndAcquireAny(t *testing.T) {
 		if _, err := p[1].AcquireAny(ctx, []string{"k"}, lock.WaitLimit(1)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Error(err)
 		}
-		if n := ctx.hanging.Load(); n != 0 {
-			t.Errorf("%d contexts hang on that of the calls", n)
+		if n := ctx.registered.Load(); n != 0 {
+			t.Errorf("%d functions are still registered", n)
 		}
 	})
 }
 
-// timed adds WithTimeoutCause.
-type timed struct{ taskRuntime }
+// timeoutRuntime adds WithTimeoutCause.
+type timeoutRuntime struct{ taskRuntime }
 
-func (timed) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+func (timeoutRuntime) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
 	return fakeRuntime{}.WithTimeoutCause(ctx, d, cause)
 }
 
 // A lease may be lost before Acquire has returned it.
 func TestClientUntracksLeaseLostDuringAcquire(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newStore(memory.New())
 		rt := countingTasks()
 		rt.Runtime = fakeRuntime{} // a task is one of a lease
 		rt.onGo = func() {
-			if rt.started.Load() == 1 { // the first has begun, and no renewal brings an answer
+			if rt.started.Load() == 1 { // the first has started, and no renewal gets a reply
 				s.always(loseRequest)
 				time.Sleep(2 * ttl)
 			}
 		}
-		c := newClientOn(t, s, timed{rt}, config("a"))
+		c := newClientOn(t, s, timeoutRuntime{rt}, config("a"))
 		l := mustAcquire(t, c, "k")
 		if !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
 			t.Fatal("it was not lost")
@@ -373,9 +372,9 @@ func TestClientUntracksLeaseLostDuringAcquire(t *testing.T) {
 }
 
 func TestInspect(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		if info, err := b.Inspect(t.Context(), "k"); err != nil || info.Held() || info.Token != 0 || info.Revision != "" {
 			t.Errorf("never granted: %+v, %v", info, err)
 		}
@@ -400,8 +399,8 @@ func TestInspect(t *testing.T) {
 }
 
 func TestInspectReturnsAllFields(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		tamper(t, a.store, `{"v":1,"token":5,"mode":"shared","holders":[{"id":"x-1","owner":"x","ttl_ms":9000,"beat":3},`+
 			`{"id":"y-2","owner":"y","ttl_ms":8000,"beat":4}],"data":"AQI=","attributes":{"one":"1","two":"2"}}`)
 		rec, err := a.store.Store.Get(t.Context(), "k")
@@ -466,7 +465,7 @@ func TestConfigValidation(t *testing.T) {
 }
 
 func TestConfigDefaultOwnersDiffer(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
 		seen := map[string]bool{}
 		for i := range 3 {
@@ -487,9 +486,9 @@ func TestConfigDefaultOwnersDiffer(t *testing.T) {
 }
 
 func TestListOmitsSessions(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a := newSessions(t, mem, "a")
+		a := newSessionClient(t, mem, "a")
 		mustAcquire(t, a.Client, "k2")
 		mustAcquire(t, a.Client, "k1")
 		if names, err := a.List(t.Context(), ""); err != nil || !slices.Equal(names, []string{"k1", "k2"}) {
@@ -515,8 +514,8 @@ func TestListReturnsStoreError(t *testing.T) {
 }
 
 func TestForceReleaseChecksToken(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a operator b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a operator b")
 		l := mustAcquire(t, p[0].Client, "k")
 		if err := p[1].ForceRelease(t.Context(), "k", l.Token()+1); !errors.Is(err, lock.ErrConflict) {
 			t.Errorf("another grant's token: %v", err)

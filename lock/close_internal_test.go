@@ -7,18 +7,18 @@ import (
 )
 
 func TestCloseCancelsAcquiresInOrder(t *testing.T) {
-	c, _, _ := stillClient(t)
-	var told []uint64
+	c, _, _ := newManualClient(t)
+	var events []uint64
 	for serial := range uint64(30) {
-		c.acquires[serial] = func(error) { told = append(told, serial) }
+		c.acquires[serial] = func(error) { events = append(events, serial) }
 	}
-	if c.beginClose(t.Context()); len(told) != 30 || !slices.IsSorted(told) {
-		t.Errorf("told %v", told)
+	if c.beginClose(t.Context()); len(events) != 30 || !slices.IsSorted(events) {
+		t.Errorf("got %v", events)
 	}
 }
 
 func TestCloseDoesNotTrackLateBackgroundTask(t *testing.T) {
-	c, _, rt := stillClient(t)
+	c, _, rt := newManualClient(t)
 	rt.onGo = func() { c.closed = true }
 	if !c.startBackground(t.Context(), func(context.Context) {}) || len(c.background) != 0 {
 		t.Errorf("%d tasks are kept, which nobody waits for", len(c.background))
@@ -26,8 +26,8 @@ func TestCloseDoesNotTrackLateBackgroundTask(t *testing.T) {
 }
 
 func TestCloseTracksLostLeaseUntilReleased(t *testing.T) {
-	c, s, _ := stillClient(t)
-	l := stillLease(c, s)
+	c, s, _ := newManualClient(t)
+	l := newTestLease(c, s)
 	l.lost, l.release = &LostError{}, &release{}
 	c.leases[l] = struct{}{}
 	l.untrackIfIdle()
@@ -42,8 +42,8 @@ func TestCloseTracksLostLeaseUntilReleased(t *testing.T) {
 }
 
 func TestCloseDoesNotTrackLeaseLostDuringAcquire(t *testing.T) {
-	c, s, _ := stillClient(t)
-	l := stillLease(c, s)
+	c, s, _ := newManualClient(t)
+	l := newTestLease(c, s)
 	l.lost = &LostError{}
 	if !c.track(l) || len(c.leases) != 0 {
 		t.Errorf("%d leases are kept", len(c.leases))

@@ -17,9 +17,9 @@ import (
 )
 
 func TestCloseReleasesAllLeases(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		var leases []*lock.Lease
 		for i := range 20 {
 			leases = append(leases, mustAcquire(t, a.Client, fmt.Sprint("k", i)))
@@ -58,22 +58,22 @@ func TestCloseCancelsPendingAcquires(t *testing.T) {
 	for name, caps := range allCaps {
 		for _, e := range []effect{pass, loseRequest} {
 			t.Run(fmt.Sprint(name, ", effect ", e), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
-					a := newParty(t, memory.New(), "a")
+				synctest.Test(t, func(t *testing.T) {
+					a := newTestClient(t, memory.New(), "a")
 					s := newStore(a.store.Store)
 					s.caps = caps
 					b := newClient(t, s, config("b"))
 					mustAcquire(t, a.Client, "k")
 					s.always(e)
-					under := acquire(t.Context(), b, "k", lock.WaitLimit(time.Hour))
+					pending := startAcquire(t.Context(), b, "k", lock.WaitLimit(time.Hour))
 					time.Sleep(4 * time.Second)
 					began := fakeNow()
 					if err := b.Close(t.Context()); err != nil {
 						t.Error(err)
 					}
-					wantNear(t, "ended after", under.wait(t)-began, 0, ttl/6)
-					if !errors.Is(under.err, lock.ErrClosed) {
-						t.Error(under.err)
+					wantNear(t, "ended after", pending.wait(t)-began, 0, ttl/6)
+					if !errors.Is(pending.err, lock.ErrClosed) {
+						t.Error(pending.err)
 					}
 				})
 			})
@@ -84,24 +84,24 @@ func TestCloseCancelsPendingAcquires(t *testing.T) {
 // The write is in flight when the client is closed. If it wins, the lock is released.
 func TestCloseReleasesConcurrentGrant(t *testing.T) {
 	for _, e := range []effect{slow, loseReply} {
-		inBubble(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			mem := memory.New()
-			a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+			a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 			mustRelease(t, mustAcquire(t, a.Client, "k"))
 			a.store.once(e, "cas")
-			under := acquire(t.Context(), a.Client, "k")
+			pending := startAcquire(t.Context(), a.Client, "k")
 			time.Sleep(100 * time.Millisecond)
 			if err := a.Close(t.Context()); err != nil {
 				t.Error(err)
 			}
-			under.wait(t)
-			if !errors.Is(under.err, lock.ErrClosed) {
-				t.Error(under.err)
+			pending.wait(t)
+			if !errors.Is(pending.err, lock.ErrClosed) {
+				t.Error(pending.err)
 			}
 			if _, err := b.TryAcquire(t.Context(), "k"); err != nil {
 				t.Error(err)
 			}
-			a.store.taken()
+			a.store.takeCalls()
 			time.Sleep(time.Minute)
 			wantCalls(t, a.store, "after the close")
 		})
@@ -109,9 +109,9 @@ func TestCloseReleasesConcurrentGrant(t *testing.T) {
 }
 
 func TestCloseWaitsForRollback(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustRelease(t, mustAcquire(t, a.Client, "k"))
 		ctx, cancel := context.WithCancel(t.Context())
 		a.store.set(func(c call) effect {
@@ -120,10 +120,10 @@ func TestCloseWaitsForRollback(t *testing.T) {
 			}
 			return slow
 		})
-		under := acquire(ctx, a.Client, "k")
+		pending := startAcquire(ctx, a.Client, "k")
 		time.Sleep(100 * time.Millisecond)
 		cancel()
-		under.wait(t)
+		pending.wait(t)
 		began := fakeNow()
 		if err := a.Close(t.Context()); err != nil {
 			t.Error(err)
@@ -136,12 +136,12 @@ func TestCloseWaitsForRollback(t *testing.T) {
 }
 
 func TestCloseOnUnresponsiveStoreHonorsContext(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		mustAcquire(t, a.Client, "k")
 		a.store.always(loseRequest)
-		under := acquire(t.Context(), a.Client, "other", lock.WaitLimit(time.Second))
-		under.wait(t) // and goes on looking in the background
+		pending := startAcquire(t.Context(), a.Client, "other", lock.WaitLimit(time.Second))
+		pending.wait(t) // its rollback continues in the background
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		began := fakeNow()
@@ -150,40 +150,40 @@ func TestCloseOnUnresponsiveStoreHonorsContext(t *testing.T) {
 		}
 		wantNear(t, "closed after", fakeNow()-began, 100*time.Millisecond, 0)
 		synctest.Wait()
-		a.store.taken()
+		a.store.takeCalls()
 		time.Sleep(time.Minute)
 		wantCalls(t, a.store, "after the close")
 	})
 }
 
 func TestCloseOnUnresponsiveStoreTakesOneTTL(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		for i := range 100 {
 			mustAcquire(t, a.Client, fmt.Sprint("k", i))
 		}
 		a.store.always(loseRequest)
 		began := fakeNow()
-		_ = a.Close(t.Context()) // says which were not released, but for those that were lost before
+		_ = a.Close(t.Context()) // reports unreleased locks, except those already lost
 		wantNear(t, "closed after", fakeNow()-began, ttl/2, ttl)
 	})
 }
 
-// distant is a store whose writes take a while, and are not sent once their context is done.
-type distant struct{ *memory.Store }
+// slowWriteStore delays each write, and drops it if its context is done by then.
+type slowWriteStore struct{ *memory.Store }
 
-func (s distant) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s slowWriteStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if time.Sleep(500 * time.Millisecond); ctx.Err() != nil {
 		return "", lock.ErrUnavailable
 	}
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-// Nothing is cut short where the store answers, however long that takes.
+// Close does not give up while the store responds, however long that takes.
 func TestCloseReleasesAllLocksOnSlowStore(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newClient(t, distant{mem}, config("a")), newParty(t, mem, "b")
+		a, b := newClient(t, slowWriteStore{mem}, config("a")), newTestClient(t, mem, "b")
 		for i := range 40 {
 			mustAcquire(t, a, fmt.Sprint("k", i))
 		}
@@ -199,8 +199,8 @@ func TestCloseReleasesAllLocksOnSlowStore(t *testing.T) {
 }
 
 func TestCloseAfterLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		a.store.always(loseRequest)
 		<-l.Context().Done()
@@ -212,9 +212,9 @@ func TestCloseAfterLoss(t *testing.T) {
 }
 
 func TestCloseUnderLoad(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		a.store.set(func(c call) effect {
 			return []effect{pass, slow, pass, loseReply, breakReply, pass}[c.count%6]
 		})
@@ -238,7 +238,7 @@ func TestCloseUnderLoad(t *testing.T) {
 		time.Sleep(time.Minute)
 		_ = a.Close(t.Context())
 		all.Wait()
-		a.store.taken()
+		a.store.takeCalls()
 		time.Sleep(ttl)
 		synctest.Wait()
 		wantCalls(t, a.store, "after the close")
@@ -249,7 +249,7 @@ func TestCloseUnderLoad(t *testing.T) {
 }
 
 func TestCloseDeletesSession(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
 		cfg := config("a")
 		cfg.Sessions = true
@@ -272,8 +272,8 @@ func TestCloseDeletesSession(t *testing.T) {
 func TestCloseWaitsForPendingRelease(t *testing.T) {
 	for name, lost := range map[string]bool{"a lease": false, "a lease that ran out": true} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				a := newParty(t, memory.New(), "a")
+			synctest.Test(t, func(t *testing.T) {
+				a := newTestClient(t, memory.New(), "a")
 				l := mustAcquire(t, a.Client, "k")
 				if lost {
 					a.store.always(loseRequest)
@@ -281,7 +281,7 @@ func TestCloseWaitsForPendingRelease(t *testing.T) {
 					synctest.Wait()
 				}
 				a.store.always(slow)
-				first := releasing(context.Background(), l)
+				first := startRelease(context.Background(), l)
 				began := fakeNow()
 				if err := a.Close(t.Context()); err != nil {
 					t.Error(err)
@@ -299,11 +299,11 @@ func TestCloseWaitsForPendingRelease(t *testing.T) {
 }
 
 func TestCloseReportsFailedPendingRelease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		a.store.always(breakRequest)
-		first := releasing(context.Background(), l)
+		first := startRelease(context.Background(), l)
 		err := a.Close(t.Context())
 		if own := <-first; own == nil || !errors.Is(err, own) {
 			t.Errorf("Close: %v, Release: %v", err, own)
@@ -312,8 +312,8 @@ func TestCloseReportsFailedPendingRelease(t *testing.T) {
 }
 
 func TestCloseReleasesAdoptedLeaseInOrder(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		h := mustAcquire(t, p[0].Client, "adopted").Abandon()
 		mustAcquire(t, p[1].Client, "acquired")
 		if _, err := p[1].Adopt(t.Context(), h); err != nil {
@@ -341,7 +341,7 @@ func TestCloseWithdrawsWaiters(t *testing.T) {
 				mustAcquire(t, newClient(t, s.Store, config("b")), "k", shared())
 			}
 			for range 30 { // more than can leave one by one within RequestTimeout
-				acquire(t.Context(), c, "k")
+				startAcquire(t.Context(), c, "k")
 				time.Sleep(200 * time.Millisecond)
 			}
 			if err := c.Close(t.Context()); err != nil {
@@ -353,10 +353,10 @@ func TestCloseWithdrawsWaiters(t *testing.T) {
 }
 
 func TestCloseReportsWaiterLeftBehind(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		mustAcquire(t, p[1].Client, "k")
-		acquire(t.Context(), p[0].Client, "k")
+		startAcquire(t.Context(), p[0].Client, "k")
 		time.Sleep(ttl)
 		p[0].store.always(breakRequest)
 		if err := p[0].Close(t.Context()); !errors.Is(err, errBroken) {
@@ -381,7 +381,7 @@ func TestCloseKeepsLockUntilDoReturns(t *testing.T) {
 				})
 			}()
 			synctest.Wait()
-			next := acquire(t.Context(), newClient(t, mem, config("b")), "k")
+			next := startAcquire(t.Context(), newClient(t, mem, config("b")), "k")
 			began := fakeNow()
 			if err := c.Close(t.Context()); (err == nil) != (drain < ttl) {
 				t.Errorf("Close: %v", err)
@@ -415,7 +415,7 @@ func TestCloseInsideDo(t *testing.T) {
 
 // Abandon cannot take the lease out of its session, so releasing the session would free the lock.
 func TestCloseKeepsSessionOfAbandonedLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, cfg := newStore(memory.New()), config("a")
 		cfg.Sessions = true
 		c := newClient(t, s, cfg)
@@ -438,7 +438,7 @@ func TestCloseKeepsLockUntilUnlock(t *testing.T) {
 		c := newClient(t, mem, cfg)
 		m := c.Locker("k")
 		m.Lock()
-		next := acquire(t.Context(), newClient(t, mem, config("b")), "k")
+		next := startAcquire(t.Context(), newClient(t, mem, config("b")), "k")
 		unlockAt := fakeNow() + time.Second
 		time.AfterFunc(time.Second, m.Unlock)
 		if err := c.Close(t.Context()); err != nil {
@@ -451,7 +451,7 @@ func TestCloseKeepsLockUntilUnlock(t *testing.T) {
 
 // Close may be called between the end of an Acquire and its clean-up.
 func TestCloseDuringRollbackStart(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		rt := countingTasks()
 		rt.lag = time.Millisecond
 		s := newStore(memory.New())
@@ -467,37 +467,37 @@ func TestCloseDuringRollbackStart(t *testing.T) {
 		c = newClientOn(t, s, rt, config("a"))
 		s.always(loseRequest)
 		ctx, cancel := context.WithCancel(t.Context())
-		under := acquire(ctx, c, "k")
+		pending := startAcquire(ctx, c, "k")
 		time.Sleep(100 * time.Millisecond)
 		closing.Store(true) // the next task that starts is the background task
 		cancel()
 		began := fakeNow()
-		wantNear(t, "the acquire ended", under.wait(t)-began, ttl/6, ttl/9) // it cleans up for RequestTimeout
+		wantNear(t, "the acquire ended", pending.wait(t)-began, ttl/6, ttl/9) // it cleans up for RequestTimeout
 		closer.Wait()
 		if n := rt.tasks.Load(); n != 0 {
 			t.Errorf("%d tasks are left", n)
 		}
-		s.taken()
+		s.takeCalls()
 		time.Sleep(time.Minute)
 		wantCalls(t, s, "after Close")
 	})
 }
 
 func TestCloseReleasesInGrantOrder(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		holder, a := newParty(t, mem, "holder"), newParty(t, mem, "a")
+		holder, a := newTestClient(t, mem, "holder"), newTestClient(t, mem, "a")
 		var want []string
 		for i := range 12 {
 			name := fmt.Sprint("mine-", i)
 			mustAcquire(t, a.Client, name)
 			want = append(want, name)
 		}
-		var waiting []*acquiring
+		var waiting []*pendingAcquire
 		for i := range 4 {
 			name := fmt.Sprint("theirs-", i)
 			mustAcquire(t, holder.Client, name)
-			waiting = append(waiting, acquire(t.Context(), a.Client, name))
+			waiting = append(waiting, startAcquire(t.Context(), a.Client, name))
 		}
 		time.Sleep(time.Second)
 		var order []string
@@ -522,7 +522,7 @@ func TestCloseReleasesInGrantOrder(t *testing.T) {
 }
 
 func TestCloseWaitsForAllBackgroundTasks(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		rt := countingTasks()
 		s := newStore(memory.New())
 		c := newClientOn(t, s, rt, config("a"))
@@ -549,9 +549,9 @@ func TestCloseWaitsForAllBackgroundTasks(t *testing.T) {
 }
 
 func TestCloseReturnsWhenBackgroundTasksEnd(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		a.store.set(func(c call) effect {
 			if c.op == "get" {
 				return slow
@@ -561,7 +561,7 @@ func TestCloseReturnsWhenBackgroundTasksEnd(t *testing.T) {
 		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Fatal(err)
 		}
-		mustAcquire(t, b.Client, "k") // what a wrote can land no more
+		mustAcquire(t, b.Client, "k") // a's write can no longer be applied
 		began := fakeNow()
 		if err := a.Close(t.Context()); err != nil {
 			t.Error(err)
@@ -570,13 +570,13 @@ func TestCloseReturnsWhenBackgroundTasksEnd(t *testing.T) {
 	})
 }
 
-// deaf ignores that its context is done.
-type deaf struct {
+// uncancelableStore ignores the cancellation of a write's context.
+type uncancelableStore struct {
 	*testStore
 	sleep *atomic.Int64
 }
 
-func (s deaf) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s uncancelableStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	time.Sleep(time.Duration(s.sleep.Swap(0)))
 	return s.testStore.CompareAndSwap(ctx, key, old, value)
 }
@@ -584,8 +584,8 @@ func (s deaf) CompareAndSwap(ctx context.Context, key string, old lock.Revision,
 // watchExpiry has returned with the lease, but a renewal is still running: Close waits
 // for it.
 func TestCloseWaitsForRenewalOfLostLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		s := deaf{newStore(memory.New()), new(atomic.Int64)}
+	synctest.Test(t, func(t *testing.T) {
+		s := uncancelableStore{newStore(memory.New()), new(atomic.Int64)}
 		c := newClient(t, s, config("a"))
 		l := mustAcquire(t, c, "k")
 		s.sleep.Store(int64(10 * time.Second)) // of the renewal at 3 s
@@ -595,13 +595,13 @@ func TestCloseWaitsForRenewalOfLostLease(t *testing.T) {
 		if err := c.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		wantNear(t, "Close took", fakeNow()-began, 13*time.Second-leaseLasts-time.Second, 0)
+		wantNear(t, "Close took", fakeNow()-began, 13*time.Second-validFor-time.Second, 0)
 	})
 }
 
 func TestClosedClientSendsNothing(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		if err := a.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}

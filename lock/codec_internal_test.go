@@ -155,7 +155,7 @@ func TestDecodeRejectsForeignRecords(t *testing.T) {
 	}
 }
 
-func written() [][]byte {
+func encodedRecords() [][]byte {
 	return [][]byte{
 		(&state{}).encode(),
 		(&state{token: 7}).encode(),
@@ -180,16 +180,16 @@ func wantSameDecision(t *testing.T, value []byte) {
 	}
 	slow, err := decodeSlow(value)
 	if err != nil {
-		t.Errorf("the fast decoder takes %q; the slow one: %v", value, err)
+		t.Errorf("the fast decoder accepts %q; the slow one: %v", value, err)
 	} else if !reflect.DeepEqual(fast, slow) {
 		t.Errorf("%q is %+v to the fast decoder and %+v to the slow one", value, fast, slow)
 	}
 }
 
 func TestDecodeFastAcceptsEncodedRecords(t *testing.T) {
-	for _, value := range written() {
+	for _, value := range encodedRecords() {
 		if _, ok := decodeFast(value); !ok {
-			t.Errorf("it does not take %s", value)
+			t.Errorf("it rejects %s", value)
 		}
 		wantSameDecision(t, value)
 	}
@@ -198,7 +198,7 @@ func TestDecodeFastAcceptsEncodedRecords(t *testing.T) {
 // Every record with one byte changed, removed or inserted, and every prefix.
 func TestDecodeFastAgreesWithDecodeSlow(t *testing.T) {
 	with := []byte{0x00, 0x1f, 0x20, 0x7e, 0x7f, 0x80, 0xff, '"', '\\', '0', '1', '9', ':', '/', '-', '.', ',', '}', '{', ']', 'e', 'x'}
-	for _, value := range written() {
+	for _, value := range encodedRecords() {
 		for i := range value {
 			wantSameDecision(t, value[:i])
 			wantSameDecision(t, append(append([]byte{}, value[:i]...), value[i+1:]...))
@@ -240,13 +240,13 @@ func TestDecodeNumberBounds(t *testing.T) {
 			t.Errorf("%s: error %v", value, err)
 		}
 		if _, ok := decodeFast(value); ok != c.ok {
-			t.Errorf("%s: the fast decoder takes it: %v", value, ok)
+			t.Errorf("%s: the fast decoder accepts it: %v", value, ok)
 		}
 		wantSameDecision(t, value)
 	}
 	free := []byte(`{"v":1,"token":01}`)
 	if _, ok := decodeFast(free); ok {
-		t.Errorf("the fast decoder takes %s", free)
+		t.Errorf("the fast decoder accepts %s", free)
 	}
 }
 
@@ -265,7 +265,7 @@ func TestDecodeFastFailureIsSticky(t *testing.T) {
 		r.text = `{12"`
 		for next, step := range steps {
 			if step(r); !r.failed {
-				t.Errorf("a %s makes good for a %s that failed", next, name)
+				t.Errorf("a %s clears the failure of a %s that failed", next, name)
 			}
 		}
 		if r.at = 0; r.optional(`{`) {
@@ -326,7 +326,7 @@ func TestStateUpdatesOneHolder(t *testing.T) {
 	}
 	for id, want := range map[string]string{"a": "a9b2c3", "b": "a1b9c3", "c": "a1b2c9", "d": "a1b2c3"} {
 		if got := ids(s.withSeq(id, 9)); got != want {
-			t.Errorf("beat of %s: %s, want %s", id, got, want)
+			t.Errorf("seq of %s: %s, want %s", id, got, want)
 		}
 	}
 	for id, want := range map[string]string{"a": "b2c3", "b": "a1c3", "c": "a1b2", "d": "a1b2c3"} {

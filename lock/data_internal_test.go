@@ -7,11 +7,11 @@ import (
 )
 
 func TestDataIsRefusedOnlyIfWriteIncludedIt(t *testing.T) {
-	c, s, _ := stillClient(t)
-	l := stillLease(c, s)
+	c, s, _ := newManualClient(t)
+	l := newTestLease(c, s)
 	l.lastSeq = 3
 	l.SetData([]byte("new"))
-	l.refuseEdit(3) // that write was under way
+	l.refuseEdit(3) // that write was already in flight
 	if l.editRefused() || string(l.withEdit(l.v.state).data) != "new" {
 		t.Error("the next renewal leaves the data out, which was never refused")
 	}
@@ -21,22 +21,22 @@ func TestDataIsRefusedOnlyIfWriteIncludedIt(t *testing.T) {
 	}
 }
 
-// A renewal that contains the data may be under way when Renew or Release is called.
+// A renewal that includes the data may be in flight when Renew or Release is called.
 func TestDataNotRefusedIsNotResent(t *testing.T) {
-	c, s, _ := stillClient(t)
-	l := stillLease(c, s)
+	c, s, _ := newManualClient(t)
+	l := newTestLease(c, s)
 	l.SetData([]byte("new"))
 	l.lastSeq = 1
 	l.retryEdit()
-	if err := l.applyRenewal(s.seen(c, l.withEdit(l.v.state).withSeq("a-1", 1))); err != nil || l.edit != nil {
+	if err := l.applyRenewal(s.putView(c, l.withEdit(l.v.state).withSeq("a-1", 1))); err != nil || l.edit != nil {
 		t.Errorf("it was stored, and is still to be sent; %v", err)
 	}
 }
 
 func TestDataIsNotRefusedByUnavailableStore(t *testing.T) {
 	for failure, want := range map[error]bool{ErrUnavailable: false, ErrRefused: true} {
-		c, s, _ := stillClient(t)
-		l := stillLease(c, s)
+		c, s, _ := newManualClient(t)
+		l := newTestLease(c, s)
 		l.SetData([]byte("new"))
 		s.before = func(string) error { return failure }
 		if err := l.renew(context.Background()); !errors.Is(err, failure) || l.editRefused() != want {

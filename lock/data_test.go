@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -12,10 +13,10 @@ import (
 )
 
 func TestDataIsStoredWithNextWriteAndOutlivesLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		l := mustAcquire(t, p[0].Client, "k")
-		p[0].store.taken()
+		p[0].store.takeCalls()
 		l.SetData([]byte("one"))
 		l.SetAttributes(map[string]string{"step": "1"})
 		wantCalls(t, p[0].store, "nothing is sent by itself")
@@ -40,8 +41,8 @@ func TestDataIsStoredWithNextWriteAndOutlivesLease(t *testing.T) {
 // A renewal whose reply is lost may have stored the data or not. The next one stores it.
 func TestDataSurvivesLostReply(t *testing.T) {
 	for _, e := range []effect{loseRequest, loseReply} {
-		inBubble(t, func(t *testing.T) {
-			p, _ := parties(t, "a b")
+		synctest.Test(t, func(t *testing.T) {
+			p, _ := newTestClients(t, "a b")
 			l := mustAcquire(t, p[0].Client, "k")
 			p[0].store.once(e, "cas")
 			l.SetData([]byte("kept"))
@@ -53,10 +54,10 @@ func TestDataSurvivesLostReply(t *testing.T) {
 	}
 }
 
-// Data that the store does not take must cost neither the lease nor the release.
+// Data that the store refuses must not make a renewal or the release fail to take effect.
 func TestDataOverStoreLimitKeepsLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		l := mustAcquire(t, p[0].Client, "k")
 		p[0].store.once(refuse, "cas")
 		l.SetData([]byte("too long"))
@@ -75,11 +76,11 @@ func TestDataOverStoreLimitKeepsLease(t *testing.T) {
 	})
 }
 
-// A renewal in the background is refused for some other reason, and nobody is told. So the release
-// stores the data, or it would be lost without a word.
+// A background renewal is refused for another reason, and the caller is not notified.
+// The release must store the data, or it would be lost silently.
 func TestDataSurvivesRefusedHeartbeat(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		l := mustAcquire(t, p[0].Client, "k")
 		l.SetData([]byte("kept"))
 		p[0].store.once(refuse, "cas")
@@ -95,8 +96,8 @@ func TestDataSurvivesRefusedHeartbeat(t *testing.T) {
 }
 
 func TestDataSetDuringRefusedRenewalIsKept(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		l := mustAcquire(t, p[0].Client, "k")
 		l.SetData([]byte("too long"))
 		p[0].store.set(func(c call) effect {
@@ -121,8 +122,8 @@ func TestDataSetDuringRefusedRenewalIsKept(t *testing.T) {
 
 // The second write of the release frees the lock, but without the data, and has no reply.
 func TestDataRefusalIsReportedAfterReleaseInDoubt(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a")
 		l := mustAcquire(t, p[0].Client, "k")
 		l.SetData([]byte("too long"))
 		effects := []effect{refuse, breakReply}
@@ -142,7 +143,7 @@ func TestDataRefusalIsReportedAfterReleaseInDoubt(t *testing.T) {
 
 // Another renewal is refused between the beginning of this one and its write.
 func TestDataIsStoredBySuccessfulRenew(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
 		s, cfg, refused := newStore(mem), config("a"), false
 		cfg.Hooks.RenewStart = func(l *lock.Lease) {
@@ -209,7 +210,7 @@ func TestDataLeavesRoomForHolderAndWaiter(t *testing.T) {
 				t.Errorf("%d bytes were refused", n)
 			}
 			l := mustAcquire(t, c, "k", lock.WithOwner(strings.Repeat("long", 50)))
-			waiter := acquire(ctx, c, "k")
+			waiter := startAcquire(ctx, c, "k")
 			time.Sleep(2 * ttl)
 			mustRelease(t, l)
 			if waiter.wait(t); waiter.err != nil {
@@ -220,8 +221,8 @@ func TestDataLeavesRoomForHolderAndWaiter(t *testing.T) {
 }
 
 func TestDataLostToForceReleaseIsReported(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		l.SetData([]byte("offset 7"))
 		if err := a.ForceRelease(t.Context(), "k", l.Token()); err != nil {

@@ -3,20 +3,21 @@ package lock_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Whoever comes after the removal begins again at token 1.
+// Tokens restart at 1 after the deletion.
 func TestDeleteOnReleaseInDoubtIsResolvedByNextGrant(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		mustRelease(t, mustAcquire(t, p[0].Client, "k"))
 		l := mustAcquire(t, p[0].Client, "k", lock.DeleteOnRelease())
 		p[0].store.once(loseReply, "delete")
 		began := fakeNow()
-		next := acquire(t.Context(), p[1].Client, "k")
+		next := startAcquire(t.Context(), p[1].Client, "k")
 		mustRelease(t, l)
 		if next.wait(t); next.lease.Token() != 1 || fakeNow()-began > ttl/3 {
 			t.Errorf("token %d; the release took %s", next.lease.Token(), fakeNow()-began)
@@ -26,8 +27,8 @@ func TestDeleteOnReleaseInDoubtIsResolvedByNextGrant(t *testing.T) {
 
 func TestDeleteOnReleaseLeavesNoRecord(t *testing.T) {
 	for _, e := range []effect{pass, breakReply, breakRequest, unavailable, retried} {
-		inBubble(t, func(t *testing.T) {
-			p, _ := parties(t, "a b")
+		synctest.Test(t, func(t *testing.T) {
+			p, _ := newTestClients(t, "a b")
 			l := mustAcquire(t, p[0].Client, "k", lock.DeleteOnRelease())
 			p[0].store.once(e, "delete")
 			mustRelease(t, l)
@@ -35,23 +36,23 @@ func TestDeleteOnReleaseLeavesNoRecord(t *testing.T) {
 				t.Errorf("effect %d: %+v, %v", e, info, err)
 			}
 			l = mustAcquire(t, p[0].Client, "k", lock.DeleteOnRelease())
-			waiting := acquire(t.Context(), p[1].Client, "k")
+			waiting := startAcquire(t.Context(), p[1].Client, "k")
 			time.Sleep(ttl)
 			mustRelease(t, l)
 			waiting.wait(t)
 			if waiting.lease.Token() <= l.Token() {
-				t.Errorf("somebody waited, but the tokens began again: %d after %d", waiting.lease.Token(), l.Token())
+				t.Errorf("tokens restarted despite a waiter: %d after %d", waiting.lease.Token(), l.Token())
 			}
 		})
 	}
 }
 
-// Places in the queue are in the order of tokens, which begin again.
+// Tickets derive from tokens, which restart.
 func TestDeleteOnReleaseKeepsWaiterOrder(t *testing.T) {
 	for name, caps := range allCaps {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				p, _ := parties(t, "a b c d")
+			synctest.Test(t, func(t *testing.T) {
+				p, _ := newTestClients(t, "a b c d")
 				for i := range p {
 					p[i].store.caps = caps
 					p[i].Client = newClient(t, p[i].store, config(string("abcd"[i])))
@@ -60,19 +61,19 @@ func TestDeleteOnReleaseKeepsWaiterOrder(t *testing.T) {
 					mustRelease(t, mustAcquire(t, p[0].Client, "k"))
 				}
 				l := mustAcquire(t, p[0].Client, "k", lock.DeleteOnRelease())
-				early := acquire(t.Context(), p[1].Client, "k")
+				early := startAcquire(t.Context(), p[1].Client, "k")
 				time.Sleep(time.Second)
-				p[1].store.set(func(call) effect { return slow }) // so that it is passed
+				p[1].store.set(func(call) effect { return slow }) // so that it is overtaken
 				mustRelease(t, l)
 				l = mustAcquire(t, p[2].Client, "k")
 				p[1].store.set(nil)
-				late := acquire(t.Context(), p[3].Client, "k")
+				late := startAcquire(t.Context(), p[3].Client, "k")
 				time.Sleep(2 * ttl)
 				mustRelease(t, l)
 				time.Sleep(2 * time.Second)
 				first, second := early, late
 				if late.ended() {
-					t.Error("whoever came later was first")
+					t.Error("the later waiter was granted first")
 					first, second = late, early
 				}
 				first.wait(t)
@@ -85,8 +86,8 @@ func TestDeleteOnReleaseKeepsWaiterOrder(t *testing.T) {
 
 // The record has the token of the lost lease again.
 func TestDeleteOnReleaseAfterTakeoverIsLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		l := mustAcquire(t, p[0].Client, "k", lock.DeleteOnRelease(), lock.ManualRenewal())
 		mustRelease(t, mustAcquire(t, p[1].Client, "k", lock.DeleteOnRelease()))
 		next := mustAcquire(t, p[1].Client, "k", lock.DeleteOnRelease())

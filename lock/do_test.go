@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -12,9 +13,9 @@ import (
 )
 
 func TestDoExcludesConcurrentGoroutines(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		clients := []party{newParty(t, mem, "a"), newParty(t, mem, "b"), newParty(t, mem, "c")}
+		clients := []testClient{newTestClient(t, mem, "a"), newTestClient(t, mem, "b"), newTestClient(t, mem, "c")}
 		counter, last := 0, uint64(0)
 		var all sync.WaitGroup
 		for i := range 100 {
@@ -41,8 +42,8 @@ func TestDoExcludesConcurrentGoroutines(t *testing.T) {
 
 func TestDo(t *testing.T) {
 	why := errors.New("why")
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		ctx := context.WithValue(t.Context(), contextKey{}, 42)
 		err := a.Do(ctx, "k", func(ctx context.Context, l *lock.Lease) error {
 			if !l.Valid() || ctx.Value(contextKey{}) != 42 {
@@ -58,8 +59,8 @@ func TestDo(t *testing.T) {
 }
 
 func TestDoReleasesOnPanic(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		func() {
 			defer func() {
 				if recover() != "why" {
@@ -75,13 +76,13 @@ func TestDoReleasesOnPanic(t *testing.T) {
 }
 
 func TestDoCancelsContextOnLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		why := errors.New("why")
 		err := a.Do(t.Context(), "k", func(ctx context.Context, _ *lock.Lease) error {
 			tamper(t, a.store, heldBy("b-1", 2, 0))
 			<-ctx.Done()
-			if reason := lostBecause(context.Cause(ctx)); reason != lock.LostTaken {
+			if reason := lostReason(context.Cause(ctx)); reason != lock.LostTaken {
 				t.Error(reason)
 			}
 			return why
@@ -93,8 +94,8 @@ func TestDoCancelsContextOnLoss(t *testing.T) {
 }
 
 func TestDoReleasesAfterCancel(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		why := errors.New("why")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		err := a.Do(ctx, "k", func(ctx context.Context, _ *lock.Lease) error {
@@ -117,8 +118,8 @@ func TestDoReleasesAfterCancel(t *testing.T) {
 }
 
 func TestDoReturnsReleaseError(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		err := a.Do(t.Context(), "k", func(context.Context, *lock.Lease) error {
 			a.store.always(refuse)
 			return nil
@@ -130,15 +131,15 @@ func TestDoReturnsReleaseError(t *testing.T) {
 }
 
 func TestDoReportsLossDuringOutage(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		err := a.Do(t.Context(), "k", func(ctx context.Context, _ *lock.Lease) error {
 			a.store.always(loseRequest)
 			<-ctx.Done()
 			a.store.set(nil)
 			return nil
 		})
-		if why := lostBecause(err); why != lock.LostExpired {
+		if why := lostReason(err); why != lock.LostExpired {
 			t.Error(why)
 		}
 		if got := record(t, a.store); got != `{"v":1,"token":1}` {
@@ -147,16 +148,15 @@ func TestDoReportsLossDuringOutage(t *testing.T) {
 	})
 }
 
-// Nobody took over, so the release succeeds; still, f ran without the lock for a
-// while.
+// No client took over, so the release succeeds; still, f ran without the lock for a while.
 func TestDoReportsLossDespiteSuccessfulRelease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		err := a.Do(t.Context(), "k", func(ctx context.Context, _ *lock.Lease) error {
 			<-ctx.Done()
 			return nil
 		}, lock.ManualRenewal(), lock.WaitLimit(time.Minute))
-		if lostBecause(err) != lock.LostExpired {
+		if lostReason(err) != lock.LostExpired {
 			t.Error(err)
 		}
 		if got := record(t, a.store); got != `{"v":1,"token":1}` {
@@ -166,8 +166,8 @@ func TestDoReportsLossDespiteSuccessfulRelease(t *testing.T) {
 }
 
 func TestLockerExcludes(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		a, b := p[0].Locker("k"), p[1].Locker("k")
 		a.Lock()
 		entered := make(chan struct{})

@@ -4,25 +4,26 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/lock"
 )
 
-func downgradeBeforeAWriter(t *testing.T, fate effect, sessions bool) {
+func downgradeBeforeAWriter(t *testing.T, injected effect, sessions bool) {
 	mem := memory.New()
 	store := newStore(mem)
 	writer := mustAcquire(t, newClient(t, store, lock.Config{TTL: ttl, Sessions: sessions}), "k")
-	next := acquire(t.Context(), newParty(t, mem, "b").Client, "k")
+	next := startAcquire(t.Context(), newTestClient(t, mem, "b").Client, "k")
 	time.Sleep(ttl + time.Second)
 	writer.SetData([]byte("written"))
-	store.once(fate, "cas")
+	store.once(injected, "cas")
 	reader, err := writer.Downgrade(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	store.landLate()
+	store.applyDelayed()
 	mustRelease(t, writer) // as a defer would, to no effect
 	time.Sleep(3 * ttl)
 	if writer.Valid() || !reader.Valid() || reader.Mode() != lock.Shared || reader.Token() != 2 || next.ended() {
@@ -35,26 +36,26 @@ func downgradeBeforeAWriter(t *testing.T, fate effect, sessions bool) {
 }
 
 func TestDowngradeIsAtomic(t *testing.T) {
-	fates := map[string]effect{
-		"answered": pass, "request lost": loseRequest, "reply lost": loseReply, "late": land, "throttled": unavailable, "sent twice": retried,
+	faults := map[string]effect{
+		"answered": pass, "request lost": loseRequest, "reply lost": loseReply, "late": delayRequest, "throttled": unavailable, "sent twice": retried,
 	}
-	for name, fate := range fates {
+	for name, injected := range faults {
 		t.Run(name, func(t *testing.T) {
 			for _, sessions := range []bool{false, true} {
-				inBubble(t, func(t *testing.T) { downgradeBeforeAWriter(t, fate, sessions) })
+				synctest.Test(t, func(t *testing.T) { downgradeBeforeAWriter(t, injected, sessions) })
 			}
 		})
 	}
 }
 
 func TestDowngradeIsOneWriteAndAdmitsReaders(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a := newParty(t, mem, "a")
+		a := newTestClient(t, mem, "a")
 		writer := mustAcquire(t, a.Client, "k")
-		other := acquire(t.Context(), newParty(t, mem, "b").Client, "k", lock.InMode(lock.Shared))
+		other := startAcquire(t.Context(), newTestClient(t, mem, "b").Client, "k", lock.InMode(lock.Shared))
 		time.Sleep(time.Second)
-		a.store.taken()
+		a.store.takeCalls()
 		reader, err := writer.Downgrade(t.Context())
 		wantCalls(t, a.store, "downgrade", "cas")
 		if err != nil || !other.ended() || other.lease.Token() != reader.Token() {
@@ -77,10 +78,10 @@ func TestDowngradeIsOneWriteAndAdmitsReaders(t *testing.T) {
 }
 
 func TestDowngradeAfterTakeoverIsLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		writer := mustAcquire(t, newParty(t, mem, "a").Client, "k", lock.ManualRenewal())
-		mustRelease(t, mustAcquire(t, newParty(t, mem, "b").Client, "k"))
+		writer := mustAcquire(t, newTestClient(t, mem, "a").Client, "k", lock.ManualRenewal())
+		mustRelease(t, mustAcquire(t, newTestClient(t, mem, "b").Client, "k"))
 		if _, err := writer.Downgrade(t.Context()); !errors.Is(err, lock.ErrLost) {
 			t.Error(err)
 		}
@@ -88,24 +89,24 @@ func TestDowngradeAfterTakeoverIsLoss(t *testing.T) {
 }
 
 func TestDowngradeFailureReleasesLock(t *testing.T) {
-	for _, fate := range []effect{refuse, loseRequest, loseReply} {
-		inBubble(t, func(t *testing.T) {
+	for _, injected := range []effect{refuse, loseRequest, loseReply} {
+		synctest.Test(t, func(t *testing.T) {
 			mem := memory.New()
 			store := newStore(mem)
 			writer := mustAcquire(t, newClient(t, store, lock.Config{TTL: ttl, Sessions: true}), "k")
-			store.set(func(c call) effect { return map[string]effect{"k": fate}[c.key] }) // the session lives on
+			store.set(func(c call) effect { return map[string]effect{"k": injected}[c.key] }) // the session continues
 			if _, err := writer.Downgrade(t.Context()); err == nil || lock.Definite(err) || writer.Valid() {
 				t.Fatalf("%v; valid: %t", err, writer.Valid())
 			}
 			store.set(nil)
-			mustAcquire(t, newParty(t, mem, "b").Client, "k", lock.WaitLimit(ttl))
+			mustAcquire(t, newTestClient(t, mem, "b").Client, "k", lock.WaitLimit(ttl))
 		})
 	}
 }
 
 func TestUpgradeIsRefusedOnlyForHeldLock(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		reader := mustAcquire(t, a.Client, "k", lock.InMode(lock.Shared))
 		ctx := context.WithoutCancel(reader.Context())
 		if _, err := a.TryAcquire(ctx, "k", lock.WithOwner("job")); !errors.Is(err, lock.ErrUpgrade) || !lock.Definite(err) {

@@ -77,7 +77,7 @@ func TestStoreErrorAtWaitLimit(t *testing.T) {
 				s := newStore(memory.New())
 				s.caps = caps
 				mustAcquire(t, newClient(t, s.Store, cfg), "k")
-				waiter := acquire(t.Context(), newClient(t, s, config("b")), "k", lock.WaitLimit(8*time.Second))
+				waiter := startAcquire(t.Context(), newClient(t, s, config("b")), "k", lock.WaitLimit(8*time.Second))
 				time.Sleep(time.Second)
 				s.always(unavailable)
 				if time.Sleep(4 * time.Second); recovers {
@@ -126,21 +126,21 @@ func TestCancelCauseIsNotDefinite(t *testing.T) {
 	for _, cause := range []error{
 		&lock.HeldError{Name: "other", Waited: true}, lock.ErrWaitLimit, lock.ErrRefused, lock.ErrConflict,
 	} {
-		inBubble(t, func(t *testing.T) {
-			a := newParty(t, memory.New(), "a")
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
 			ctx, cancel := context.WithCancelCause(t.Context())
 			a.store.set(func(c call) effect {
 				if c.op == "cas" && c.count == 0 {
-					return land
+					return delayRequest
 				}
 				return pass
 			})
-			under := acquire(ctx, a.Client, "k")
+			pending := startAcquire(ctx, a.Client, "k")
 			time.Sleep(time.Second)
 			cancel(cause)
-			under.wait(t)
-			if under.err == nil || lock.Definite(under.err) || errors.Is(under.err, lock.ErrHeld) {
-				t.Errorf("cause %v, a write on its way: %v", cause, under.err)
+			pending.wait(t)
+			if pending.err == nil || lock.Definite(pending.err) || errors.Is(pending.err, lock.ErrHeld) {
+				t.Errorf("cause %v, write in doubt: %v", cause, pending.err)
 			}
 		})
 	}
@@ -165,14 +165,14 @@ func (s notFoundStore) CompareAndSwap(ctx context.Context, key string, old lock.
 }
 
 func TestNotFoundIsConflict(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
 		s := newStore(mem)
 		s.caps.ConflictReturnsCurrent = false
 		c := newClient(t, notFoundStore{s}, config("a"))
 		mustRelease(t, mustAcquire(t, c, "k"))
-		tamper(t, s, `{"v":1,"token":7}`) // another was granted it and gave it back
-		s.taken()
+		tamper(t, s, `{"v":1,"token":7}`) // another client acquired and released it
+		s.takeCalls()
 		began := fakeNow()
 		l := mustAcquire(t, c, "k", lock.ManualRenewal())
 		if l.Token() != 8 || fakeNow() != began {
@@ -180,7 +180,7 @@ func TestNotFoundIsConflict(t *testing.T) {
 		}
 		wantCalls(t, s, "an acquire that knew an old revision", "cas", "get", "cas")
 		tamper(t, s, heldBy("b-1", 9, 0))
-		if err := l.Renew(t.Context()); lostBecause(err) != lock.LostTaken {
+		if err := l.Renew(t.Context()); lostReason(err) != lock.LostTaken {
 			t.Errorf("a renewal of a lock that was taken over: %v", err)
 		}
 	})

@@ -47,7 +47,7 @@ func ExampleClient_Do() {
 	defer client.Close(ctx)
 
 	err := client.Do(ctx, "nightly-report", func(ctx context.Context, lease *lock.Lease) error {
-		// ctx ends if the lease is lost. Give the token to whatever is written to.
+		// ctx ends if the lease is lost. Pass the token to the protected resource.
 		fmt.Println("writing with token", lease.Token())
 		return ctx.Err()
 	})
@@ -93,7 +93,7 @@ func ExampleClient_Inspect() {
 	// false last token 1
 }
 
-// A holder that is cut off stops after ten seconds; others take over after fifteen more.
+// A partitioned holder stops after ten seconds; others take over fifteen seconds later.
 func ExampleConfig_lockDelay() {
 	ctx := context.Background()
 	config := lock.Config{TTL: 10 * time.Second, LockDelay: 15 * time.Second}
@@ -139,7 +139,7 @@ func ExampleInMode() {
 	// true
 }
 
-// Whoever waits gets the lock in turn: a reader does not pass a writer that came first.
+// Waiters are served in order: a reader does not overtake a writer that arrived first.
 func ExampleClient_Acquire_inTurn() {
 	ctx := context.Background()
 	waits := make(chan struct{})
@@ -167,7 +167,7 @@ func ExampleClient_Acquire_inTurn() {
 	// granted: shared
 }
 
-// A worker that is about to stop chooses who goes on.
+// A worker that is about to stop chooses its successor.
 func ExampleLease_NameSuccessor() {
 	ctx := context.Background()
 	store := memory.New()
@@ -181,16 +181,16 @@ func ExampleLease_NameSuccessor() {
 	go func() {
 		defer close(done)
 		_ = other.Do(ctx, "index", func(context.Context, *lock.Lease) error {
-			fmt.Println("worker-2 goes on")
+			fmt.Println("worker-2 continues")
 			return nil
 		})
 	}()
 	if err := lease.NameSuccessor(ctx, "worker-2"); errors.Is(err, lock.ErrNotWaiting) {
-		fmt.Println("worker-1 goes on")
+		fmt.Println("worker-1 continues")
 	}
 	_ = lease.Release(ctx)
 	<-done
-	// Output: worker-2 goes on
+	// Output: worker-2 continues
 }
 
 func ExampleWaitLimit() {
@@ -200,7 +200,7 @@ func ExampleWaitLimit() {
 	_, _ = client.Acquire(ctx, "nightly-report")
 
 	_, err := client.Acquire(ctx, "nightly-report", lock.WaitLimit(20*time.Millisecond))
-	fmt.Println(errors.Is(err, lock.ErrWaitLimit)) // errors.As with a *HeldError tells who has it
+	fmt.Println(errors.Is(err, lock.ErrWaitLimit)) // errors.As with a *HeldError gives the holder
 	// Output: true
 }
 
@@ -243,7 +243,7 @@ func ExampleDeleteOnRelease() {
 	// Output: gone: true
 }
 
-// Data stays with the lock, for the next holder and for everybody who looks.
+// Data outlives the lease. The next holder and Inspect can read it.
 func ExampleLease_SetData() {
 	ctx := context.Background()
 	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
@@ -258,10 +258,10 @@ func ExampleLease_SetData() {
 	fmt.Println(info.Held(), string(info.Data), info.Attributes)
 
 	lease, _ = client.Acquire(ctx, "import")
-	if len(lease.Data()) == 0 { // set only what nobody has set before
+	if len(lease.Data()) == 0 { // initialize only once
 		lease.SetData([]byte("row 0"))
 	}
-	fmt.Println("going on from", string(lease.Data()))
+	fmt.Println("resuming from", string(lease.Data()))
 	// Output:
 	// false row 1200 map[version:7]
 	// going on from row 1200
@@ -314,7 +314,7 @@ func ExampleLease_Release() {
 	// Output: released
 }
 
-// One process starts a piece of work, and another goes on with it under the same lease.
+// One process starts a job, and another continues it under the same lease.
 func ExampleClient_Adopt() {
 	ctx := context.Background()
 	store := memory.New()
@@ -337,7 +337,7 @@ func ExampleClient_Adopt() {
 	// Output: false true 1
 }
 
-// An operator frees the lock of a machine that is gone for good.
+// An operator frees the lock of a host that is permanently gone.
 func ExampleClient_ForceRelease() {
 	ctx := context.Background()
 	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{Owner: "host-3"})
@@ -374,12 +374,12 @@ func ExampleClient_AcquireAny() {
 	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
 	defer client.Close(ctx)
 
-	places := []string{"download-1", "download-2"}
-	first, _ := client.AcquireAny(ctx, places)
-	second, _ := client.AcquireAny(ctx, places)
+	entries := []string{"download-1", "download-2"}
+	first, _ := client.AcquireAny(ctx, entries)
+	second, _ := client.AcquireAny(ctx, entries)
 	fmt.Println(first.Name() != second.Name())
 
-	_, err := client.AcquireAny(ctx, places, lock.WaitLimit(20*time.Millisecond))
+	_, err := client.AcquireAny(ctx, entries, lock.WaitLimit(20*time.Millisecond))
 	fmt.Println(errors.Is(err, lock.ErrWaitLimit))
 	// Output:
 	// true
@@ -460,8 +460,8 @@ func ExampleHooks() {
 	// true
 }
 
-// Of several instances that run the same loop, one does the work: whoever has the lock
-// keeps it, and another takes over when it stops or dies.
+// Several instances run the same loop, and one does the work: the holder keeps the
+// lock, and another instance takes over when it stops or dies.
 func ExampleClient_TryAcquire_loop() {
 	ctx := context.Background()
 	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
@@ -505,7 +505,8 @@ func Example_record() {
 	// 7 exclusive worker-7 10s row 1200
 }
 
-// Who has built an index goes on to use it, together with others, and knows that nobody has changed it.
+// A writer builds an index and then reads it along with others, knowing that it has
+// not changed.
 func ExampleLease_Downgrade() {
 	ctx := context.Background()
 	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
@@ -515,7 +516,7 @@ func ExampleLease_Downgrade() {
 	reader, err := writer.Downgrade(ctx)
 	fmt.Println(reader.Mode(), reader.Token(), err)
 
-	_, err = client.Acquire(reader.Context(), "index") // there is no way back
+	_, err = client.Acquire(reader.Context(), "index") // a shared lease cannot be upgraded
 	fmt.Println(errors.Is(err, lock.ErrUpgrade))
 	// Output:
 	// shared 2 <nil>
@@ -533,7 +534,8 @@ func ExampleWithTTL() {
 	// Output: job-42 5m0s
 }
 
-// A machine whose cron is a little late still finds the lock held, and does not send the mail again.
+// A host whose cron is a little late still finds the lock held, and does not send the
+// mail again.
 func ExampleMinHold() {
 	ctx := context.Background()
 	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
@@ -541,7 +543,7 @@ func ExampleMinHold() {
 
 	if lease, err := client.TryAcquire(ctx, "daily-mail", lock.MinHold(50*time.Millisecond)); err == nil {
 		fmt.Println("sent")
-		fmt.Println(lease.Release(ctx)) // after the rest of that time
+		fmt.Println(lease.Release(ctx)) // returns once 50 ms have passed
 	}
 	// Output:
 	// sent

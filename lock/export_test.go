@@ -37,7 +37,7 @@ func Decode(value []byte) error {
 	return err
 }
 
-// DecodeSlow is Decode by encoding/json.
+// DecodeSlow is Decode using encoding/json.
 func DecodeSlow(value []byte) error {
 	_, err := decodeSlow(value)
 	return err

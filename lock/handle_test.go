@@ -15,8 +15,8 @@ import (
 
 func TestAdoptAbandonedLease(t *testing.T) {
 	for _, e := range []effect{pass, breakReply, breakRequest} {
-		inBubble(t, func(t *testing.T) {
-			p, _ := parties(t, "a b c")
+		synctest.Test(t, func(t *testing.T) {
+			p, _ := newTestClients(t, "a b c")
 			l := mustAcquire(t, p[0].Client, "k")
 			h := l.Abandon()
 			if l.Valid() || l.Context().Err() == nil {
@@ -28,12 +28,12 @@ func TestAdoptAbandonedLease(t *testing.T) {
 			if err != nil {
 				t.Fatalf("effect %d: %v", e, err)
 			}
-			if next.Token() != l.Token() || next.Remaining() < leaseLasts-time.Second {
+			if next.Token() != l.Token() || next.Remaining() < validFor-time.Second {
 				t.Errorf("effect %d: token %d after %d, valid for %s", e, next.Token(), l.Token(), next.Remaining())
 			}
 			time.Sleep(3 * ttl) // it renews
 			if _, err := p[2].TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
-				t.Errorf("effect %d: beside the adopted lease: %v", e, err)
+				t.Errorf("effect %d: while the adopted lease is valid: %v", e, err)
 			}
 			mustRelease(t, next)
 			if err := l.Release(t.Context()); err != nil {
@@ -45,8 +45,8 @@ func TestAdoptAbandonedLease(t *testing.T) {
 }
 
 func TestAdoptHonorsContextAndClose(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
 		p[1].store.always(unavailable)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -64,15 +64,15 @@ func TestAdoptHonorsContextAndClose(t *testing.T) {
 	})
 }
 
-// The machine was suspended while the reply was on its way.
+// The host is suspended while the reply is in flight.
 func TestAdoptRetriesIfReplyComesAtExpiry(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, mem := parties(t, "a")
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "a")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
-		s, rt := newStore(mem), aheadRuntime{by: new(atomic.Int64)}
+		s, rt := newStore(mem), jumpRuntime{by: new(atomic.Int64)}
 		s.set(func(c call) effect {
 			if c.op == "cas" && c.count == 0 {
-				rt.by.Store(int64(leaseLasts)) // the reply comes with the end
+				rt.by.Store(int64(validFor)) // the reply arrives exactly at expiry
 			}
 			return pass
 		})
@@ -83,8 +83,8 @@ func TestAdoptRetriesIfReplyComesAtExpiry(t *testing.T) {
 }
 
 func TestAdoptDuringCloseReturnsErrClosed(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
 		p[1].store.always(slow, "cas")
 		time.AfterFunc(time.Millisecond, func() {
@@ -99,13 +99,13 @@ func TestAdoptDuringCloseReturnsErrClosed(t *testing.T) {
 	})
 }
 
-// Without jitter the pause is three quarters of PollEvery (900 ms) in the end, and half as long after each failure
-// before the fifth.
+// Without jitter the backoff is three quarters of PollEvery (900 ms) in the end, and
+// half as long after each failure before the fifth.
 func TestAdoptBackoff(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newStore(memory.New())
-		c := newClientOn(t, s, evenRuntime{}, config("a"))
-		got := pauses(s, func(call) effect { return unavailable })
+		c := newClientOn(t, s, noJitterRuntime{}, config("a"))
+		got := recordIntervals(s, func(call) effect { return unavailable })
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if _, err := c.Adopt(ctx, lock.Handle{Name: "k", ID: "a-1", Token: 1}); !errors.Is(err, context.DeadlineExceeded) {
@@ -113,15 +113,15 @@ func TestAdoptBackoff(t *testing.T) {
 		}
 		want := []time.Duration{42187500, 84375000, 168750000, 337500000, 675000000, 675000000}
 		if gaps := got(); len(gaps) < len(want) || !slices.Equal(gaps[:len(want)], want) {
-			t.Errorf("pauses %v, want %v", gaps, want)
+			t.Errorf("intervals %v, want %v", gaps, want)
 		}
 	})
 }
 
-// Whoever saw the heartbeat of the old holder must see a new one.
+// A contender that saw the old holder's heartbeat must see a new one.
 func TestAdoptAdvancesHeartbeat(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b c")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b c")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
 		if _, err := p[2].TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 			t.Fatal(err)
@@ -138,8 +138,8 @@ func TestAdoptAdvancesHeartbeat(t *testing.T) {
 }
 
 func TestAdoptKeepsMode(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		h := mustAcquire(t, p[0].Client, "k", lock.InMode(lock.Shared)).Abandon()
 		l, err := p[1].Adopt(t.Context(), h)
 		if err != nil || l.Mode() != lock.Shared {
@@ -148,10 +148,10 @@ func TestAdoptKeepsMode(t *testing.T) {
 	})
 }
 
-// Tokens begin again at 1 when the record is removed.
+// Tokens restart at 1 when the record is deleted.
 func TestAdoptOfDeletedRecordIsLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, mem := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "a b")
 		mustRelease(t, mustAcquire(t, p[0].Client, "k"))
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
 		if err := mem.Remove(t.Context(), "k"); err != nil {
@@ -167,8 +167,8 @@ func TestAdoptOfDeletedRecordIsLoss(t *testing.T) {
 }
 
 func TestAbandonedLeaseExpires(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		h := mustAcquire(t, p[0].Client, "k").Abandon()
 		taken := mustAcquire(t, p[1].Client, "k")
 		if _, err := p[0].Adopt(t.Context(), h); !errors.Is(err, lock.ErrLost) {

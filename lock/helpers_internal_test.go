@@ -9,37 +9,37 @@ import (
 	"time"
 )
 
-// Some decisions matter only in a moment that no run of the whole lock reaches reliably: when a lease ends in
-// the very nanosecond of a reply, or a client is closed between two lines. Their tests look at one function, with
-// the store and the clock of this file.
+// Some decisions matter only at instants that no end-to-end test reaches reliably: a
+// lease expires in the nanosecond of a reply, or a client is closed between two
+// statements. Their tests call one function, with the store and clock of this file.
 
-// cell is a store for one record. before is called with each request; if it returns an error, the request fails
-// with that, and nothing is done.
-type cell struct {
-	asked  []string
+// oneKeyStore holds one record. before is called for each request; if it returns an
+// error, the request fails with it and has no effect.
+type oneKeyStore struct {
+	calls  []string
 	before func(op string) error
 	value  []byte
 	rev    int // 0: there is none
 	last   int
 }
 
-func (s *cell) ask(op string) error {
-	s.asked = append(s.asked, op)
+func (s *oneKeyStore) record(op string) error {
+	s.calls = append(s.calls, op)
 	if s.before == nil {
 		return nil
 	}
 	return s.before(op)
 }
 
-func (s *cell) revision() Revision {
+func (s *oneKeyStore) revision() Revision {
 	if s.rev == 0 {
 		return ""
 	}
 	return Revision(strconv.Itoa(s.rev))
 }
 
-func (s *cell) Get(context.Context, string) (Record, error) {
-	if err := s.ask("get"); err != nil {
+func (s *oneKeyStore) Get(context.Context, string) (Record, error) {
+	if err := s.record("get"); err != nil {
 		return Record{}, err
 	}
 	if s.rev == 0 {
@@ -48,8 +48,8 @@ func (s *cell) Get(context.Context, string) (Record, error) {
 	return Record{Value: s.value, Revision: s.revision()}, nil
 }
 
-func (s *cell) CompareAndSwap(_ context.Context, _ string, old Revision, value []byte) (Revision, error) {
-	if err := s.ask("cas"); err != nil {
+func (s *oneKeyStore) CompareAndSwap(_ context.Context, _ string, old Revision, value []byte) (Revision, error) {
+	if err := s.record("cas"); err != nil {
 		return "", err
 	}
 	if old != s.revision() {
@@ -59,8 +59,8 @@ func (s *cell) CompareAndSwap(_ context.Context, _ string, old Revision, value [
 	return s.revision(), nil
 }
 
-func (s *cell) Delete(_ context.Context, _ string, old Revision) error {
-	if err := s.ask("delete"); err != nil {
+func (s *oneKeyStore) Delete(_ context.Context, _ string, old Revision) error {
+	if err := s.record("delete"); err != nil {
 		return err
 	}
 	if old != s.revision() {
@@ -70,23 +70,23 @@ func (s *cell) Delete(_ context.Context, _ string, old Revision) error {
 	return nil
 }
 
-func (s *cell) put(value []byte) {
+func (s *oneKeyStore) put(value []byte) {
 	s.last++
 	s.value, s.rev = value, s.last
 }
 
-// stillRuntime has a clock that only sleeps advance, by the shortest pause that the lock may choose. It starts no
-// task.
-type stillRuntime struct {
+// manualRuntime has a clock that only Sleep advances. It always yields the shortest
+// jitter, and starts no tasks.
+type manualRuntime struct {
 	SystemRuntime
 	now   time.Duration
 	slept []time.Duration
 	onGo  func()
 }
 
-func (r *stillRuntime) Now() time.Duration { return r.now }
+func (r *manualRuntime) Now() time.Duration { return r.now }
 
-func (r *stillRuntime) Sleep(ctx context.Context, d time.Duration) error {
+func (r *manualRuntime) Sleep(ctx context.Context, d time.Duration) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -95,61 +95,62 @@ func (r *stillRuntime) Sleep(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-func (r *stillRuntime) Go(func()) (join func()) {
+func (r *manualRuntime) Go(func()) (join func()) {
 	if r.onGo != nil {
 		r.onGo()
 	}
 	return func() {}
 }
 
-func (r *stillRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
+func (r *manualRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
 
-func (*stillRuntime) Uint64() uint64 { return 0 }
+func (*manualRuntime) Uint64() uint64 { return 0 }
 
 const (
-	stillTTL  = 9 * time.Second
-	stillEnd  = 8910 * time.Millisecond // when a lease ends for its holder
-	stillTake = 9090 * time.Millisecond // when others may take the lock over
-	stillPoll = 750 * time.Millisecond  // a pause between two reads
+	testTTL      = 9 * time.Second
+	testValidFor = 8910 * time.Millisecond // when a lease ends for its holder
+	testTakeover = 9090 * time.Millisecond // when others may take the lock over
+	testPoll     = 750 * time.Millisecond  // the shortest poll interval
 )
 
-// stillClient returns a client with a store and a clock of this file. It is an hour after the machine's start.
-func stillClient(t *testing.T) (*Client, *cell, *stillRuntime) {
+// newManualClient returns a client on a oneKeyStore and a manualRuntime, one hour after
+// boot.
+func newManualClient(t *testing.T) (*Client, *oneKeyStore, *manualRuntime) {
 	t.Helper()
-	s, rt := &cell{}, &stillRuntime{now: time.Hour}
-	c, err := New(s, rt, Config{Owner: "a", TTL: stillTTL, PollEvery: time.Second})
+	s, rt := &oneKeyStore{}, &manualRuntime{now: time.Hour}
+	c, err := New(s, rt, Config{Owner: "a", TTL: testTTL, PollEvery: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return c, s, rt
 }
 
-// stillHolder is the holder with the given id.
-func stillHolder(id string, seq uint64) holder {
-	return holder{id: id, owner: id, ttl: stillTTL, seq: seq}
+// testHolder returns the holder with the given id.
+func testHolder(id string, seq uint64) holder {
+	return holder{id: id, owner: id, ttl: testTTL, seq: seq}
 }
 
-// seen returns the view after the record has been read now.
-func (s *cell) seen(c *Client, state *state) *view {
+// putView stores state and returns the view of a client that reads it now.
+func (s *oneKeyStore) putView(c *Client, state *state) *view {
 	s.put(state.encode())
 	return c.rules.observe(nil, s.revision(), state, c.rt.Now())
 }
 
-// stillLease returns a lease that was granted now, with the id a-1 and token 3. Its record is in the store.
-func stillLease(c *Client, s *cell) *Lease {
+// newTestLease returns a lease that was granted now, with the id a-1 and token 3. Its record is in the store.
+func newTestLease(c *Client, s *oneKeyStore) *Lease {
 	now := c.rt.Now()
-	l := &Lease{c: c, name: "k", id: "a-1", token: 3, v: s.seen(c, exclusive(3, stillHolder("a-1", 0))), end: now + stillEnd, sentAt: now}
+	l := &Lease{c: c, name: "k", id: "a-1", token: 3, v: s.putView(c, exclusive(3, testHolder("a-1", 0))), end: now + testValidFor, sentAt: now}
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	l.work, l.stop = context.WithCancel(context.Background())
 	return l
 }
 
-func wantAsked(t *testing.T, s *cell, what string, want ...string) {
+func wantRequests(t *testing.T, s *oneKeyStore, what string, want ...string) {
 	t.Helper()
-	if !slices.Equal(s.asked, want) {
-		t.Errorf("%s: the store was asked %v, want %v", what, s.asked, want)
+	if !slices.Equal(s.calls, want) {
+		t.Errorf("%s: requests %v, want %v", what, s.calls, want)
 	}
-	s.asked = nil
+	s.calls = nil
 }
 
 // queueOf returns a record whose queue is written as "a B c": upper-case letters want the

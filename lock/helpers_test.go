@@ -47,19 +47,19 @@ type bareRuntime struct{ lock.Runtime }
 
 func fakeNow() time.Duration { return time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)) }
 
-// effect is the fate of one request.
+// effect is the fault injected into one request.
 type effect int
 
 const (
 	pass         effect = iota
-	loseRequest         // never arrives; silence until the context ends
-	loseReply           // is applied; silence until the context ends
+	loseRequest         // never arrives; hangs until the context ends
+	loseReply           // is applied; hangs until the context ends
 	breakReply          // is applied; an indefinite error at once
 	breakRequest        // is not applied; an indefinite error at once
-	land                // silence until the context ends; applied by landLate
+	delayRequest        // hangs until the context ends; applied by applyDelayed
 	unavailable         // a definite error at once
 	refuse              // a definite error at once
-	retried             // is applied, and sent again by the SDK, which meets itself
+	retried             // is applied, then retried by the SDK, which conflicts with itself
 	slow                // is applied after half a second, the reply takes another half
 )
 
@@ -78,10 +78,10 @@ type testStore struct {
 	*memory.Store
 	caps lock.Capabilities
 
-	mu    sync.Mutex
-	calls []string
-	fault func(call) effect
-	late  []func()
+	mu      sync.Mutex
+	calls   []string
+	fault   func(call) effect
+	delayed []func()
 }
 
 func newStore(mem *memory.Store) *testStore {
@@ -90,7 +90,7 @@ func newStore(mem *memory.Store) *testStore {
 
 func (s *testStore) Capabilities() lock.Capabilities { return s.caps }
 
-// set makes f decide the fate of every request from now on; nil removes all faults.
+// set makes f choose the effect of every later request; nil removes all faults.
 func (s *testStore) set(f func(call) effect) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,8 +119,8 @@ func (s *testStore) once(e effect, op string) {
 	})
 }
 
-// taken returns the requests since the previous call.
-func (s *testStore) taken() []string {
+// takeCalls returns the requests since the previous call.
+func (s *testStore) takeCalls() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	calls := s.calls
@@ -128,11 +128,11 @@ func (s *testStore) taken() []string {
 	return calls
 }
 
-// landLate applies the writes that were delayed.
-func (s *testStore) landLate() {
+// applyDelayed applies the writes that were delayed.
+func (s *testStore) applyDelayed() {
 	s.mu.Lock()
-	late := s.late
-	s.late = nil
+	late := s.delayed
+	s.delayed = nil
 	s.mu.Unlock()
 	for _, f := range late {
 		f()
@@ -155,7 +155,7 @@ func (s *testStore) begin(op, key string) effect {
 	return s.fault(call{op, key, count})
 }
 
-func silence(ctx context.Context) error {
+func hang(ctx context.Context) error {
 	<-ctx.Done()
 	return errors.Join(errBroken, lock.CauseOf(ctx))
 }
@@ -176,7 +176,7 @@ func (s *testStore) Get(ctx context.Context, key string) (lock.Record, error) {
 		time.Sleep(500 * time.Millisecond)
 		return rec, err
 	default:
-		return lock.Record{}, silence(ctx)
+		return lock.Record{}, hang(ctx)
 	}
 }
 
@@ -190,20 +190,20 @@ func (s *testStore) CompareAndSwap(ctx context.Context, key string, old lock.Rev
 	}
 	switch s.begin("cas", key) {
 	case loseRequest:
-		return "", silence(ctx)
+		return "", hang(ctx)
 	case loseReply:
 		_, _ = apply()
-		return "", silence(ctx)
+		return "", hang(ctx)
 	case breakReply:
 		_, _ = apply()
 		return "", errBroken
 	case breakRequest:
 		return "", errBroken
-	case land:
+	case delayRequest:
 		s.mu.Lock()
-		s.late = append(s.late, func() { _, _ = apply() })
+		s.delayed = append(s.delayed, func() { _, _ = apply() })
 		s.mu.Unlock()
-		return "", silence(ctx)
+		return "", hang(ctx)
 	case unavailable:
 		return "", lock.ErrUnavailable
 	case refuse:
@@ -220,10 +220,10 @@ func (s *testStore) CompareAndSwap(ctx context.Context, key string, old lock.Rev
 func (s *testStore) Delete(ctx context.Context, key string, old lock.Revision) error {
 	switch s.begin("delete", key) {
 	case loseRequest:
-		return silence(ctx)
+		return hang(ctx)
 	case loseReply:
 		_ = s.Store.Delete(ctx, key, old)
-		return silence(ctx)
+		return hang(ctx)
 	case breakReply:
 		_ = s.Store.Delete(ctx, key, old)
 		return errBroken
@@ -247,8 +247,8 @@ func (s *testStore) Wait(ctx context.Context, key string, after lock.Revision) (
 		return lock.Record{}, lock.ErrRefused
 	case breakRequest, breakReply:
 		return lock.Record{}, errBroken
-	case loseRequest, loseReply, land:
-		return lock.Record{}, silence(ctx)
+	case loseRequest, loseReply, delayRequest:
+		return lock.Record{}, hang(ctx)
 	}
 	return s.Store.Wait(ctx, key, after)
 }
@@ -256,10 +256,10 @@ func (s *testStore) Wait(ctx context.Context, key string, after lock.Revision) (
 // The settings of most tests: with them a lease lasts 8.91 s for its holder, and
 // others can take over after 9.09 s.
 const (
-	ttl        = 9 * time.Second
-	renewEvery = 3 * time.Second
-	leaseLasts = 8910 * time.Millisecond
-	takenAfter = 9090 * time.Millisecond
+	ttl           = 9 * time.Second
+	renewEvery    = 3 * time.Second
+	validFor      = 8910 * time.Millisecond
+	takeoverAfter = 9090 * time.Millisecond
 )
 
 func config(owner string) lock.Config { return lock.Config{Owner: owner, TTL: ttl} }
@@ -285,7 +285,7 @@ func newClientOn(t testing.TB, store lock.Store, rt lock.Runtime, cfg lock.Confi
 			return
 		}
 		for _, err := range joined.Unwrap() {
-			if !errors.Is(err, lock.ErrLeftBehind) { // a test may end while a waiter is cut off
+			if !errors.Is(err, lock.ErrLeftBehind) { // a test may end while a waiter is partitioned
 				t.Errorf("close: %v", err)
 			}
 		}
@@ -293,16 +293,16 @@ func newClientOn(t testing.TB, store lock.Store, rt lock.Runtime, cfg lock.Confi
 	return c
 }
 
-// party is a client with its own connection to the store.
-type party struct {
+// testClient is a client with its own connection to the store.
+type testClient struct {
 	*lock.Client
 	store *testStore
 }
 
-func newParty(t testing.TB, mem *memory.Store, owner string) party {
+func newTestClient(t testing.TB, mem *memory.Store, owner string) testClient {
 	t.Helper()
 	s := newStore(mem)
-	return party{newClient(t, s, config(owner)), s}
+	return testClient{newClient(t, s, config(owner)), s}
 }
 
 func mustAcquire(t testing.TB, c *lock.Client, name string, options ...lock.AcquireOption) *lock.Lease {
@@ -321,16 +321,16 @@ func mustRelease(t testing.TB, l *lock.Lease) {
 	}
 }
 
-// acquiring is an Acquire in progress.
-type acquiring struct {
+// pendingAcquire is an Acquire in progress.
+type pendingAcquire struct {
 	lease *lock.Lease
 	err   error
 	at    time.Duration
 	done  chan struct{}
 }
 
-func acquire(ctx context.Context, c *lock.Client, name string, options ...lock.AcquireOption) *acquiring {
-	a := &acquiring{done: make(chan struct{})}
+func startAcquire(ctx context.Context, c *lock.Client, name string, options ...lock.AcquireOption) *pendingAcquire {
+	a := &pendingAcquire{done: make(chan struct{})}
 	go func() {
 		defer close(a.done)
 		a.lease, a.err = c.Acquire(ctx, name, options...)
@@ -340,13 +340,13 @@ func acquire(ctx context.Context, c *lock.Client, name string, options ...lock.A
 }
 
 // wait waits until the Acquire has returned, and returns the time at which it did.
-func (a *acquiring) wait(t testing.TB) time.Duration {
+func (a *pendingAcquire) wait(t testing.TB) time.Duration {
 	t.Helper()
 	<-a.done
 	return a.at
 }
 
-func (a *acquiring) ended() bool {
+func (a *pendingAcquire) ended() bool {
 	synctest.Wait()
 	select {
 	case <-a.done:
@@ -354,12 +354,6 @@ func (a *acquiring) ended() bool {
 	default:
 		return false
 	}
-}
-
-// inBubble runs f with a fake clock.
-func inBubble(t *testing.T, f func(t *testing.T)) {
-	t.Helper()
-	synctest.Test(t, f)
 }
 
 // wantNear checks that got is want or at most slack later.
@@ -372,8 +366,8 @@ func wantNear(t testing.TB, what string, got, want, slack time.Duration) {
 
 func wantCalls(t *testing.T, s *testStore, what string, want ...string) {
 	t.Helper()
-	if got := s.taken(); !slices.Equal(got, want) {
-		t.Errorf("%s: the store was asked %v, want %v", what, got, want)
+	if got := s.takeCalls(); !slices.Equal(got, want) {
+		t.Errorf("%s: requests %v, want %v", what, got, want)
 	}
 }
 
@@ -404,7 +398,7 @@ func heldBy(id string, token uint64, seq int) string {
 	return fmt.Sprintf(`{"v":1,"token":%d,"mode":"exclusive","holders":[{"id":%q,"owner":"x","ttl_ms":9000,"beat":%d}]}`, token, id, seq)
 }
 
-func lostBecause(err error) lock.LostReason {
+func lostReason(err error) lock.LostReason {
 	var lost *lock.LostError
 	if !errors.Is(err, lock.ErrLost) || !errors.As(err, &lost) {
 		return lock.LostReason(fmt.Sprintf("not an ErrLost: %v", err))
@@ -424,40 +418,40 @@ func record(t *testing.T, s *testStore) string {
 	return string(rec.Value)
 }
 
-func newSessions(t *testing.T, mem *memory.Store, owner string) party {
+func newSessionClient(t *testing.T, mem *memory.Store, owner string) testClient {
 	t.Helper()
 	cfg := config(owner)
 	cfg.Sessions = true
 	s := newStore(mem)
-	return party{newClient(t, s, cfg), s}
+	return testClient{newClient(t, s, cfg), s}
 }
 
 // shared is the option of a reader.
 func shared() lock.AcquireOption { return lock.InMode(lock.Shared) }
 
-func parties(t *testing.T, names string) (all []party, mem *memory.Store) {
+func newTestClients(t *testing.T, names string) (all []testClient, mem *memory.Store) {
 	mem = memory.New()
 	for _, name := range strings.Fields(names) {
-		all = append(all, newParty(t, mem, name))
+		all = append(all, newTestClient(t, mem, name))
 	}
 	return all, mem
 }
 
-// farStore answers after twice the time of a message, and tells little.
-type farStore struct {
+// latencyStore delays each request and response by oneWay. Its conflicts omit the record.
+type latencyStore struct {
 	*memory.Store
 	oneWay time.Duration
 }
 
-func (farStore) Capabilities() lock.Capabilities { return lock.Capabilities{Watch: true} }
+func (latencyStore) Capabilities() lock.Capabilities { return lock.Capabilities{Watch: true} }
 
-func (s farStore) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s latencyStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	time.Sleep(s.oneWay)
 	defer time.Sleep(s.oneWay)
 	return s.Store.Get(ctx, key)
 }
 
-func (s farStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s latencyStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	time.Sleep(s.oneWay)
 	defer time.Sleep(s.oneWay)
 	rev, err := s.Store.CompareAndSwap(ctx, key, old, value)
@@ -467,8 +461,8 @@ func (s farStore) CompareAndSwap(ctx context.Context, key string, old lock.Revis
 	return rev, err
 }
 
-// releasing is a Release in progress.
-func releasing(ctx context.Context, l *lock.Lease) <-chan error {
+// startRelease calls Release in a goroutine and returns its result.
+func startRelease(ctx context.Context, l *lock.Lease) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- l.Release(ctx) }()
 	synctest.Wait()
@@ -490,15 +484,15 @@ func withAndWithoutSessions(t *testing.T, name string, f func(*testing.T, lock.C
 		t.Run(fmt.Sprintf("%s/sessions=%t", name, sessions), func(t *testing.T) {
 			cfg := config("a")
 			cfg.Sessions = sessions
-			inBubble(t, func(t *testing.T) { f(t, cfg) })
+			synctest.Test(t, func(t *testing.T) { f(t, cfg) })
 		})
 	}
 }
 
 func errOf[T any](_ T, err error) error { return err }
 
-// grants lets n clients acquire, hold and release one lock again and again, and returns how often each had
-// it in the second half of the given time.
+// grants lets n clients acquire, hold and release one lock in a loop, and returns
+// each client's number of grants in the second half of the given time.
 func grants(t *testing.T, store lock.Store, n int, hold, during time.Duration, half func()) []int {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -572,16 +566,16 @@ func wantNoTrace(t *testing.T, mem *memory.Store, prefix string) {
 	}
 }
 
-// waiting is a party that waits for the lock, or has it.
-type waiting struct {
-	party
-	*acquiring
+// contender is a client that waits for the lock or holds it.
+type contender struct {
+	testClient
+	*pendingAcquire
 }
 
-// evenRuntime draws the middle of every range, so that pauses have no jitter.
-type evenRuntime struct{ fakeRuntime }
+// noJitterRuntime always draws 0, so that every backoff is the shortest possible.
+type noJitterRuntime struct{ fakeRuntime }
 
-func (evenRuntime) Uint64() uint64 { return 0 }
+func (noJitterRuntime) Uint64() uint64 { return 0 }
 
 // intervals returns the times between consecutive requests.
 func intervals(at []time.Duration) (gaps []time.Duration) {
@@ -591,8 +585,9 @@ func intervals(at []time.Duration) (gaps []time.Duration) {
 	return gaps
 }
 
-// pauses returns the times between consecutive requests to the store.
-func pauses(s *testStore, decide func(call) effect) (gaps func() []time.Duration) {
+// recordIntervals injects faults with decide, and records the times between
+// consecutive requests.
+func recordIntervals(s *testStore, decide func(call) effect) (gaps func() []time.Duration) {
 	var at []time.Duration
 	s.set(func(c call) effect {
 		at = append(at, fakeNow())
@@ -601,25 +596,25 @@ func pauses(s *testStore, decide func(call) effect) (gaps func() []time.Duration
 	return func() []time.Duration { return intervals(at) }
 }
 
-// gaps returns the times between consecutive requests of a waiting Acquire.
-func gaps(t *testing.T, s *testStore, cfg lock.Config, decide func(call) effect) []time.Duration {
+// acquireIntervals returns the times between consecutive requests of a waiting Acquire.
+func acquireIntervals(t *testing.T, s *testStore, cfg lock.Config, decide func(call) effect) []time.Duration {
 	t.Helper()
-	got := pauses(s, decide)
+	got := recordIntervals(s, decide)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	c := newClientOn(t, s, evenRuntime{}, cfg)
+	c := newClientOn(t, s, noJitterRuntime{}, cfg)
 	if _, err := c.Acquire(ctx, "k"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
 	return got()
 }
 
-// unwatched is a client that has to poll.
-func unwatched(t *testing.T, mem *memory.Store) party {
+// newPollingClient returns a client whose store cannot watch.
+func newPollingClient(t *testing.T, mem *memory.Store) testClient {
 	t.Helper()
 	s := newStore(mem)
 	s.caps.Watch = false
-	return party{newClient(t, s, config("b")), s}
+	return testClient{newClient(t, s, config("b")), s}
 }
 
 // taskRuntime counts its tasks. It hides WithTimeoutCause, so that every
@@ -628,7 +623,7 @@ type taskRuntime struct {
 	lock.Runtime
 	tasks, started *atomic.Int64
 	onGo           func()
-	lag            time.Duration // how long a task takes to be gone: who waits for it can be told
+	lag            time.Duration // delays the end of each task, to expose a missing join
 }
 
 func (r taskRuntime) Go(f func()) (join func()) {
@@ -637,7 +632,7 @@ func (r taskRuntime) Go(f func()) (join func()) {
 	}
 	r.tasks.Add(1)
 	r.started.Add(1)
-	lag := r.lag * time.Duration(r.started.Load()) // no two are gone at once
+	lag := r.lag * time.Duration(r.started.Load()) // no two end at once
 	return r.Runtime.Go(func() {
 		defer r.tasks.Add(-1)
 		f()
@@ -649,8 +644,8 @@ func countingTasks() taskRuntime {
 	return taskRuntime{Runtime: bareRuntime{fakeRuntime{}}, tasks: new(atomic.Int64), started: new(atomic.Int64)}
 }
 
-// logged returns what a client logs at all levels.
-func logged(t *testing.T, mem *memory.Store, owner string) (party, func() string) {
+// newLoggingClient returns a client and a function that drains its log.
+func newLoggingClient(t *testing.T, mem *memory.Store, owner string) (testClient, func() string) {
 	t.Helper()
 	var mu sync.Mutex
 	var out bytes.Buffer
@@ -662,7 +657,7 @@ func logged(t *testing.T, mem *memory.Store, owner string) (party, func() string
 	s := newStore(mem)
 	cfg := config(owner)
 	cfg.Logger = slog.New(slog.NewTextHandler(write, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	return party{newClient(t, s, cfg), s}, func() string {
+	return testClient{newClient(t, s, cfg), s}, func() string {
 		synctest.Wait()
 		mu.Lock()
 		defer mu.Unlock()
@@ -675,17 +670,17 @@ type writer func([]byte) (int, error)
 
 func (w writer) Write(p []byte) (int, error) { return w(p) }
 
-// aheadRuntime has a clock that can be advanced without firing timers, as after a
+// jumpRuntime has a clock that can be advanced without firing timers, as after a
 // suspend.
-type aheadRuntime struct {
+type jumpRuntime struct {
 	fakeRuntime
 	by *atomic.Int64
 }
 
-func (r aheadRuntime) Now() time.Duration { return fakeNow() + time.Duration(r.by.Load()) }
+func (r jumpRuntime) Now() time.Duration { return fakeNow() + time.Duration(r.by.Load()) }
 
 // wantTakeoverAfterExpiry waits for the contender's grant, and checks that l has ended by then.
-func wantTakeoverAfterExpiry(t *testing.T, l *lock.Lease, contender *acquiring) {
+func wantTakeoverAfterExpiry(t *testing.T, l *lock.Lease, contender *pendingAcquire) {
 	t.Helper()
 	if contender.wait(t); contender.err != nil || l.Valid() {
 		t.Fatalf("takeover (%v) with %s left of the old lease", contender.err, l.Remaining())

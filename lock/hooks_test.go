@@ -17,7 +17,7 @@ import (
 )
 
 func TestHooksReportEachRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newStore(memory.New())
 		var mu sync.Mutex
 		var seen []string
@@ -50,70 +50,68 @@ func TestHooksReportEachRenewal(t *testing.T) {
 	})
 }
 
-func equal(a, b []string) bool { return slices.Equal(a, b) }
-
-// A session is nothing that the user has asked for.
+// Sessions are internal, so hooks do not report them.
 func TestHooksOmitSessions(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg := config("a")
 		cfg.Sessions = true
-		var told []string
+		var events []string
 		cfg.Hooks = lock.Hooks{
-			Granted: func(l *lock.Lease) { told = append(told, "granted "+l.Name()) },
-			Lost:    func(l *lock.Lease, _ *lock.LostError) { told = append(told, "lost "+l.Name()) },
+			Granted: func(l *lock.Lease) { events = append(events, "granted "+l.Name()) },
+			Lost:    func(l *lock.Lease, _ *lock.LostError) { events = append(events, "lost "+l.Name()) },
 		}
 		s := newStore(memory.New())
 		l := mustAcquire(t, newClient(t, s, cfg), "k")
 		s.always(loseRequest)
 		<-l.Context().Done()
 		synctest.Wait()
-		if want := []string{"granted k", "lost k"}; !equal(told, want) {
-			t.Errorf("told %q, want %q", told, want)
+		if want := []string{"granted k", "lost k"}; !slices.Equal(events, want) {
+			t.Errorf("hooks reported %q, want %q", events, want)
 		}
 	})
 }
 
 func TestHooksReportWaitGrantAndLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, mem := parties(t, "a")
-		var told []string
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "a")
+		var events []string
 		cfg := config("b")
 		cfg.Hooks = lock.Hooks{
-			Waiting: func(e *lock.HeldError) { told = append(told, "waits for "+e.Owner) },
-			Granted: func(*lock.Lease) { told = append(told, "granted") },
-			Lost:    func(_ *lock.Lease, e *lock.LostError) { told = append(told, "lost: "+string(e.Reason)) },
+			Waiting: func(e *lock.HeldError) { events = append(events, "waits for "+e.Owner) },
+			Granted: func(*lock.Lease) { events = append(events, "granted") },
+			Lost:    func(_ *lock.Lease, e *lock.LostError) { events = append(events, "lost: "+string(e.Reason)) },
 		}
 		s := newStore(mem)
 		b := newClient(t, s, cfg)
 		held := mustAcquire(t, p[0].Client, "k")
-		waiting := acquire(t.Context(), b, "k")
+		waiting := startAcquire(t.Context(), b, "k")
 		time.Sleep(2 * ttl)
 		mustRelease(t, held)
 		waiting.wait(t)
 		s.always(loseRequest)
 		<-waiting.lease.Context().Done()
 		synctest.Wait()
-		if want := []string{"waits for a", "granted", "lost: expired"}; !equal(told, want) {
-			t.Errorf("told %q, want %q", told, want)
+		if want := []string{"waits for a", "granted", "lost: expired"}; !slices.Equal(events, want) {
+			t.Errorf("hooks reported %q, want %q", events, want)
 		}
 	})
 }
 
 func TestLogLevels(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a := newParty(t, mem, "a")
+		a := newTestClient(t, mem, "a")
 		var text bytes.Buffer
 		cfg := config("b")
 		cfg.Logger = slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		s := newStore(mem)
 		b := newClient(t, s, cfg)
-		said := func(want ...string) {
+		logs := func(want ...string) {
 			t.Helper()
 			synctest.Wait()
 			for _, w := range want {
 				if !strings.Contains(text.String(), w+" owner=b lock=k token=") {
-					t.Errorf("not said: %s\n%s", w, text.String())
+					t.Errorf("not logged: %s\n%s", w, text.String())
 				}
 			}
 			if n := strings.Count(text.String(), "\n"); n != len(want) {
@@ -122,22 +120,22 @@ func TestLogLevels(t *testing.T) {
 			text.Reset()
 		}
 		mustRelease(t, mustAcquire(t, b, "k"))
-		said(`level=DEBUG msg="lock granted"`)
+		logs(`level=DEBUG msg="lock granted"`)
 		mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		l := mustAcquire(t, b, "k", lock.ManualRenewal())
-		said(`level=DEBUG msg="lock granted"`, `level=INFO msg="lock taken over"`)
+		logs(`level=DEBUG msg="lock granted"`, `level=INFO msg="lock taken over"`)
 		<-l.Context().Done()
-		said(`level=WARN msg="lease lost"`)
+		logs(`level=WARN msg="lease lost"`)
 		mustRelease(t, l)
-		said()
+		logs()
 	})
 }
 
 func TestLogMessages(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, said := logged(t, mem, "a")
-		b, saidB := logged(t, mem, "b")
+		a, logs := newLoggingClient(t, mem, "a")
+		b, logsB := newLoggingClient(t, mem, "b")
 		want := func(what, got string, lines ...string) {
 			t.Helper()
 			if n := strings.Count(got, "\n"); n != len(lines) {
@@ -150,14 +148,14 @@ func TestLogMessages(t *testing.T) {
 			}
 		}
 		mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		want("grant", said(), `level=DEBUG msg="lock granted" owner=a lock=k token=1`)
+		want("grant", logs(), `level=DEBUG msg="lock granted" owner=a lock=k token=1`)
 		a.store.always(loseRequest)
 		mustAcquire(t, b.Client, "k")
-		want("takeover", saidB(), `level=INFO msg="lock taken over" owner=b lock=k token=2`, `msg="lock granted" owner=b lock=k token=2`)
-		want("loss", said(), `level=WARN msg="lease lost" owner=a lock=k token=1 reason=expired`)
+		want("takeover", logsB(), `level=INFO msg="lock taken over" owner=b lock=k token=2`, `msg="lock granted" owner=b lock=k token=2`)
+		want("loss", logs(), `level=WARN msg="lease lost" owner=a lock=k token=1 reason=expired`)
 		a.store.once(breakReply, "cas")
 		mustAcquire(t, a.Client, "other")
-		want("lost reply", said(), `level=DEBUG msg="acquire: no reply to a write" owner=a lock=other error="connection reset"`,
+		want("lost reply", logs(), `level=DEBUG msg="acquire: no reply to a write" owner=a lock=other error="connection reset"`,
 			`level=WARN msg="acquire: retrying" owner=a lock=other failures=1 error="connection reset"`,
 			`msg="lock granted" owner=a lock=other token=1`)
 	})

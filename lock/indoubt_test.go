@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -16,9 +17,9 @@ import (
 // granted once, and its lease counts from when a write was sent.
 func TestInDoubtAcquireIsResolved(t *testing.T) {
 	for name, caps := range allCaps {
-		for _, e := range []effect{loseRequest, loseReply, breakReply, breakRequest, land, retried} {
+		for _, e := range []effect{loseRequest, loseReply, breakReply, breakRequest, delayRequest, retried} {
 			t.Run(fmt.Sprint(name, ", effect ", e), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					s := newStore(memory.New())
 					s.caps = caps
 					c := newClient(t, s, config("a"))
@@ -32,11 +33,11 @@ func TestInDoubtAcquireIsResolved(t *testing.T) {
 						t.Errorf("it took %s", took)
 					}
 					counted := called
-					if e == loseRequest || e == land || e == breakRequest {
+					if e == loseRequest || e == delayRequest || e == breakRequest {
 						counted = fakeNow() // the second write
 					}
-					wantNear(t, "counts from", l.ValidUntil(), counted+leaseLasts, 0)
-					s.landLate() // a late write must not harm
+					wantNear(t, "counts from", l.ValidUntil(), counted+validFor, 0)
+					s.applyDelayed() // a late write must not harm
 					if err := l.Renew(t.Context()); err != nil {
 						t.Error(err)
 					}
@@ -48,22 +49,22 @@ func TestInDoubtAcquireIsResolved(t *testing.T) {
 }
 
 func TestInDoubtGrantAppliedAfterFirstReadIsFound(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		sent := fakeNow()
 		a.store.set(func(c call) effect {
 			switch {
 			case c.op == "cas" && c.count == 0:
-				return land
+				return delayRequest
 			case c.op == "cas":
 				a.store.mu.Unlock()
-				a.store.landLate() // overtakes the second write
+				a.store.applyDelayed() // overtakes the second write
 				a.store.mu.Lock()
 			}
 			return pass
 		})
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		wantNear(t, "counts from the first", l.ValidUntil(), sent+leaseLasts, 0)
+		wantNear(t, "counts from the first", l.ValidUntil(), sent+validFor, 0)
 		if l.Token() != 1 {
 			t.Errorf("token %d", l.Token())
 		}
@@ -72,26 +73,26 @@ func TestInDoubtGrantAppliedAfterFirstReadIsFound(t *testing.T) {
 }
 
 func TestInDoubtGrantFoundAfterExpiryIsRewritten(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		a.store.set(func(c call) effect {
 			if c.op == "cas" {
 				return loseReply
 			}
 			return loseRequest
 		})
-		under := acquire(t.Context(), a.Client, "k", lock.ManualRenewal())
+		pending := startAcquire(t.Context(), a.Client, "k", lock.ManualRenewal())
 		time.Sleep(time.Minute)
 		a.store.set(nil)
 		now := fakeNow()
-		under.wait(t)
-		if under.err != nil {
-			t.Fatal(under.err)
+		pending.wait(t)
+		if pending.err != nil {
+			t.Fatal(pending.err)
 		}
-		if end := under.lease.ValidUntil(); end < now+leaseLasts {
-			t.Errorf("ends at %s, and it is %s", end, under.at)
+		if end := pending.lease.ValidUntil(); end < now+validFor {
+			t.Errorf("ends at %s, and it is %s", end, pending.at)
 		}
-		if err := under.lease.Renew(t.Context()); err != nil {
+		if err := pending.lease.Renew(t.Context()); err != nil {
 			t.Error(err)
 		}
 	})
@@ -105,10 +106,10 @@ func TestInDoubtRenewalIsResolved(t *testing.T) {
 			fails   bool // Renew says so
 		}{
 			{loseReply, true, false}, {breakReply, true, false}, {retried, true, false},
-			{loseRequest, false, true}, {breakRequest, false, true}, {land, false, true}, {unavailable, false, true},
+			{loseRequest, false, true}, {breakRequest, false, true}, {delayRequest, false, true}, {unavailable, false, true},
 		} {
 			t.Run(fmt.Sprint(name, ", effect ", c.effect), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					s := newStore(memory.New())
 					s.caps = caps
 					client := newClient(t, s, config("a"))
@@ -122,17 +123,18 @@ func TestInDoubtRenewalIsResolved(t *testing.T) {
 						t.Errorf("got %v", err)
 					}
 					if c.renewed {
-						end = sent + leaseLasts
+						end = sent + validFor
 					}
 					wantNear(t, "the lease's end", l.ValidUntil(), end, 0)
 
-					// It lands before the next renewal, which then meets it.
-					s.landLate()
+					// The delayed write is applied before the next renewal, which
+					// conflicts with it.
+					s.applyDelayed()
 					next := fakeNow()
 					if err := l.Renew(t.Context()); err != nil {
 						t.Fatal(err)
 					}
-					wantNear(t, "the next renewal's end", l.ValidUntil(), next+leaseLasts, 0)
+					wantNear(t, "the next renewal's end", l.ValidUntil(), next+validFor, 0)
 					mustRelease(t, l)
 				})
 			})
@@ -141,10 +143,10 @@ func TestInDoubtRenewalIsResolved(t *testing.T) {
 }
 
 func TestInDoubtRenewalAppliedLateHasNoEffect(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		a.store.once(land, "cas")
+		a.store.once(delayRequest, "cas")
 		if err := l.Renew(t.Context()); err == nil {
 			t.Fatal("confirmed")
 		}
@@ -152,21 +154,21 @@ func TestInDoubtRenewalAppliedLateHasNoEffect(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := record(t, a.store)
-		a.store.landLate()
+		a.store.applyDelayed()
 		if after := record(t, a.store); after != before {
 			t.Errorf("%s became %s", before, after)
 		}
 		mustRelease(t, l)
-		a.store.landLate()
+		a.store.applyDelayed()
 	})
 }
 
 func TestInDoubtAcquireErrorIsNotDefinite(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		a.store.set(func(c call) effect {
 			if c.op == "cas" && c.count == 0 {
-				return land
+				return delayRequest
 			}
 			return refuse
 		})
@@ -184,7 +186,7 @@ func TestInDoubtAcquireErrorIsNotDefinite(t *testing.T) {
 func TestInDoubtAcquireDoesNotLivelock(t *testing.T) {
 	for name, caps := range allCaps {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s := newStore(memory.New())
 				s.caps = caps
 				c := newClient(t, s, config("a"))
@@ -199,28 +201,28 @@ func TestInDoubtAcquireDoesNotLivelock(t *testing.T) {
 					}
 					return pass
 				})
-				under := acquire(t.Context(), c, "k", lock.ManualRenewal())
+				pending := startAcquire(t.Context(), c, "k", lock.ManualRenewal())
 				time.Sleep(3 * ttl)
 				s.mu.Lock()
 				blackout = false
 				s.mu.Unlock()
 				healed := fakeNow()
 				time.Sleep(2 * ttl)
-				if !under.ended() {
+				if !pending.ended() {
 					info, err := c.Inspect(context.Background(), "k")
 					t.Errorf("not granted in two leases; the record: %+v, %v", info.Holders, err)
 					s.set(nil)
 				}
-				under.wait(t)
-				if under.err != nil {
-					t.Fatal(under.err)
+				pending.wait(t)
+				if pending.err != nil {
+					t.Fatal(pending.err)
 				}
 				// The write that was found was sent a RequestTimeout before it was read.
-				if end := under.lease.ValidUntil(); end < healed+leaseLasts || end > under.at+leaseLasts-ttl/6 {
-					t.Errorf("healed at %s, granted at %s, ends at %s", healed, under.at, end)
+				if end := pending.lease.ValidUntil(); end < healed+validFor || end > pending.at+validFor-ttl/6 {
+					t.Errorf("healed at %s, granted at %s, ends at %s", healed, pending.at, end)
 				}
 				s.set(nil)
-				mustRelease(t, under.lease)
+				mustRelease(t, pending.lease)
 			})
 		})
 	}
@@ -235,25 +237,25 @@ func TestInDoubtAcquireDoesNotLivelock(t *testing.T) {
 //	c     reads write 1 ........................................... reads
 func TestInDoubtRepeatedGrantIsDistinguishable(t *testing.T) {
 	for rounds := 1; rounds <= 3; rounds++ {
-		inBubble(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			mem := memory.New()
-			a, b, c := newParty(t, mem, "a"), newParty(t, mem, "b"), newParty(t, mem, "c")
+			a, b, c := newTestClient(t, mem, "a"), newTestClient(t, mem, "b"), newTestClient(t, mem, "c")
 			ctx := context.Background()
-			var under *acquiring
+			var pending *pendingAcquire
 			for range rounds {
-				landed := false
+				applied := false
 				a.store.set(func(call call) effect {
 					switch {
-					case landed:
+					case applied:
 						return loseRequest
 					case call.op == "cas":
-						landed = true
+						applied = true
 						return loseReply
 					}
 					return pass
 				})
-				if under == nil {
-					under = acquire(ctx, a.Client, "k")
+				if pending == nil {
+					pending = startAcquire(ctx, a.Client, "k")
 				}
 				time.Sleep(5 * time.Second)
 				if _, err := c.TryAcquire(ctx, "k"); !errors.Is(err, lock.ErrHeld) {
@@ -262,22 +264,22 @@ func TestInDoubtRepeatedGrantIsDistinguishable(t *testing.T) {
 				mustRelease(t, mustAcquire(t, b.Client, "k"))
 			}
 			a.store.set(nil)
-			under.wait(t)
-			if under.err != nil {
-				t.Fatal(under.err)
+			pending.wait(t)
+			if pending.err != nil {
+				t.Fatal(pending.err)
 			}
 			if l, err := c.TryAcquire(ctx, "k"); err == nil {
-				t.Errorf("c got token %d while a holds token %d (valid: %t)", l.Token(), under.lease.Token(), under.lease.Valid())
+				t.Errorf("c got token %d while a holds token %d (valid: %t)", l.Token(), pending.lease.Token(), pending.lease.Valid())
 			}
-			mustRelease(t, under.lease)
+			mustRelease(t, pending.lease)
 		})
 	}
 }
 
-// The beat in the record tells which write was applied.
+// The sequence number in the record identifies the applied write.
 func TestInDoubtSecondWriteIsRecognized(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		n := 0
 		a.store.set(func(c call) effect {
 			if c.op != "cas" {
@@ -293,8 +295,8 @@ func TestInDoubtSecondWriteIsRecognized(t *testing.T) {
 
 // Two writes of one grant are in flight; the record shows the second.
 func TestInDoubtGrantCountsFromAppliedWrite(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		var sent []time.Duration
 		a.store.set(func(c call) effect {
 			if c.op != "cas" {
@@ -307,7 +309,7 @@ func TestInDoubtGrantCountsFromAppliedWrite(t *testing.T) {
 		if len(sent) != 2 {
 			t.Fatalf("%d writes", len(sent))
 		}
-		wantNear(t, "ends", l.ValidUntil(), sent[1]+leaseLasts, 0)
+		wantNear(t, "ends", l.ValidUntil(), sent[1]+validFor, 0)
 		info, err := a.Inspect(t.Context(), "k")
 		if err != nil || info.Holders[0].Seq != 1 {
 			t.Errorf("the second write carries %+v, %v", info.Holders, err)
@@ -316,8 +318,8 @@ func TestInDoubtGrantCountsFromAppliedWrite(t *testing.T) {
 }
 
 func TestInDoubtGrantRewriteFailsOnRefusal(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		a.store.set(func(c call) effect {
 			switch {
 			case c.op == "cas" && c.count == 0:
@@ -329,10 +331,10 @@ func TestInDoubtGrantRewriteFailsOnRefusal(t *testing.T) {
 			}
 			return pass
 		})
-		under := acquire(t.Context(), a.Client, "k")
+		pending := startAcquire(t.Context(), a.Client, "k")
 		time.Sleep(3 * ttl)
-		if !under.ended() || !strings.Contains(under.err.Error(), lock.ErrRefused.Error()) {
-			t.Fatalf("ended %v with %v", under.ended(), under.err)
+		if !pending.ended() || !strings.Contains(pending.err.Error(), lock.ErrRefused.Error()) {
+			t.Fatalf("ended %v with %v", pending.ended(), pending.err)
 		}
 	})
 }
@@ -351,11 +353,11 @@ func (s throttledStore) CompareAndSwap(ctx context.Context, key string, old lock
 
 // a's first write is applied at 0 s, and b counts from 1 s. At 5 s a finds its own record.
 func TestInDoubtThrottledWriteCountsFromFirstSend(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, mem := parties(t, "b")
-		a := acquire(t.Context(), newClient(t, throttledStore{mem}, config("a")), "k", lock.ManualRenewal())
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "b")
+		a := startAcquire(t.Context(), newClient(t, throttledStore{mem}, config("a")), "k", lock.ManualRenewal())
 		time.Sleep(time.Second)
-		b := acquire(t.Context(), p[0].Client, "k")
+		b := startAcquire(t.Context(), p[0].Client, "k")
 		if time.Sleep(6 * time.Second); !a.ended() || a.err != nil {
 			t.Fatal("a has not recognized its own write")
 		}

@@ -26,8 +26,8 @@ func TestLeaseIsLostWhenRecordChanges(t *testing.T) {
 		{"same token, another holder", heldBy("b-1", 1, 0), lock.LostFreed},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				a := newParty(t, memory.New(), "a")
+			synctest.Test(t, func(t *testing.T) {
+				a := newTestClient(t, memory.New(), "a")
 				l := mustAcquire(t, a.Client, "k")
 				if c.record == "" {
 					if err := a.store.Remove(t.Context(), "k"); err != nil {
@@ -36,20 +36,20 @@ func TestLeaseIsLostWhenRecordChanges(t *testing.T) {
 				} else {
 					tamper(t, a.store, c.record)
 				}
-				a.store.taken()
+				a.store.takeCalls()
 				began := fakeNow()
 				<-l.Context().Done()
-				wantNear(t, "told after", fakeNow()-began, renewEvery, 0)
-				if why := lostBecause(context.Cause(l.Context())); why != c.want {
+				wantNear(t, "lost after", fakeNow()-began, renewEvery, 0)
+				if why := lostReason(context.Cause(l.Context())); why != c.want {
 					t.Errorf("cause %s, want %s", why, c.want)
 				}
 				if l.Valid() || l.Remaining() != 0 {
 					t.Error("valid after the loss")
 				}
-				if why := lostBecause(l.Renew(t.Context())); why != c.want {
+				if why := lostReason(l.Renew(t.Context())); why != c.want {
 					t.Errorf("renewed: %s, want %s", why, c.want)
 				}
-				if why := lostBecause(l.Release(t.Context())); why != c.want {
+				if why := lostReason(l.Release(t.Context())); why != c.want {
 					t.Errorf("released: %s, want %s", why, c.want)
 				}
 				time.Sleep(time.Minute)
@@ -60,23 +60,23 @@ func TestLeaseIsLostWhenRecordChanges(t *testing.T) {
 }
 
 func TestLeaseExpiresOnTimeDespiteFaults(t *testing.T) {
-	for _, e := range []effect{loseRequest, breakRequest, unavailable, land, refuse} {
+	for _, e := range []effect{loseRequest, breakRequest, unavailable, delayRequest, refuse} {
 		t.Run(fmt.Sprint("effect ", e), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				a := newParty(t, memory.New(), "a")
+			synctest.Test(t, func(t *testing.T) {
+				a := newTestClient(t, memory.New(), "a")
 				sent := fakeNow()
 				l := mustAcquire(t, a.Client, "k")
 				a.store.always(e)
-				time.Sleep(leaseLasts - 1)
+				time.Sleep(validFor - 1)
 				if synctest.Wait(); !l.Valid() || l.Context().Err() != nil {
 					t.Fatal("lost early")
 				}
 				<-l.Context().Done()
-				wantNear(t, "told", fakeNow()-sent, leaseLasts, 0)
-				if why := lostBecause(context.Cause(l.Context())); why != lock.LostExpired {
+				wantNear(t, "lost after", fakeNow()-sent, validFor, 0)
+				if why := lostReason(context.Cause(l.Context())); why != lock.LostExpired {
 					t.Errorf("cause %s", why)
 				}
-				a.store.taken()
+				a.store.takeCalls()
 				time.Sleep(time.Minute)
 				wantCalls(t, a.store, "after the loss")
 			})
@@ -87,8 +87,8 @@ func TestLeaseExpiresOnTimeDespiteFaults(t *testing.T) {
 func TestLeaseSurvivesShortOutage(t *testing.T) {
 	for _, e := range []effect{loseRequest, loseReply, breakReply, unavailable, refuse} {
 		t.Run(fmt.Sprint("effect ", e), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				a := newParty(t, memory.New(), "a")
+			synctest.Test(t, func(t *testing.T) {
+				a := newTestClient(t, memory.New(), "a")
 				l := mustAcquire(t, a.Client, "k")
 				time.Sleep(20 * time.Second)
 				for range 10 {
@@ -107,8 +107,8 @@ func TestLeaseSurvivesShortOutage(t *testing.T) {
 }
 
 func TestLeaseContextKeepsValuesNotCancellation(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		ctx, cancel := context.WithCancel(context.WithValue(t.Context(), contextKey{}, 42))
 		l, err := a.Acquire(ctx, "k")
 		if err != nil {
@@ -144,11 +144,11 @@ func (r countingRuntime) GoWithin(_ time.Duration, f func()) (join func()) { ret
 
 func TestLeaseLossStopsAllTasks(t *testing.T) {
 	for name, lose := range map[string]func(*testing.T, *testStore){
-		"taken over":   func(t *testing.T, s *testStore) { tamper(t, s, heldBy("b-1", 2, 0)) },
-		"silent store": func(_ *testing.T, s *testStore) { s.always(loseRequest) },
+		"taken over":         func(t *testing.T, s *testStore) { tamper(t, s, heldBy("b-1", 2, 0)) },
+		"unresponsive store": func(_ *testing.T, s *testStore) { s.always(loseRequest) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s, tasks := newStore(memory.New()), &atomic.Int64{}
 				c := newClientOn(t, s, countingRuntime{tasks: tasks}, config("a"))
 				l := mustAcquire(t, c, "k")
@@ -167,22 +167,22 @@ func TestLeaseLossStopsAllTasks(t *testing.T) {
 }
 
 func TestLeaseExpiresBeforeTimersFire(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		rt := aheadRuntime{by: new(atomic.Int64)}
+	synctest.Test(t, func(t *testing.T) {
+		rt := jumpRuntime{by: new(atomic.Int64)}
 		s := newStore(memory.New())
 		l := mustAcquire(t, newClientOn(t, s, rt, config("a")), "k")
 		synctest.Wait() // until its heartbeat sleeps
-		rt.by.Store(int64(leaseLasts - 1))
+		rt.by.Store(int64(validFor - 1))
 		if !l.Valid() || l.Remaining() != 1 {
 			t.Errorf("a nanosecond before the end: valid %v for %s", l.Valid(), l.Remaining())
 		}
 		for _, later := range []time.Duration{0, 1, time.Hour} {
-			rt.by.Store(int64(leaseLasts + later))
+			rt.by.Store(int64(validFor + later))
 			if l.Valid() || l.Remaining() != 0 {
 				t.Errorf("%s after the end: valid %v for %s", later, l.Valid(), l.Remaining())
 			}
 		}
-		s.taken()
+		s.takeCalls()
 		var lost *lock.LostError
 		if err := l.Renew(t.Context()); !errors.As(err, &lost) || *lost != (lock.LostError{Name: "k", Token: 1, Reason: lock.LostExpired}) {
 			t.Errorf("a renewal after the end: %v", err)
@@ -198,17 +198,17 @@ func TestLeaseKeepsFirstLossReasonUnlessExpired(t *testing.T) {
 		{lock.LostFreed, lock.LostTaken, lock.LostFreed},
 		{lock.LostExpired, lock.LostTaken, lock.LostTaken},
 	} {
-		inBubble(t, func(t *testing.T) {
-			a, said := logged(t, memory.New(), "a")
+		synctest.Test(t, func(t *testing.T) {
+			a, logs := newLoggingClient(t, memory.New(), "a")
 			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-			said()
+			logs()
 			l.Lose(c.first)
 			l.Lose(c.second)
 			var lost *lock.LostError
 			if err := l.Renew(t.Context()); !errors.As(err, &lost) || *lost != (lock.LostError{Name: "k", Token: 1, Reason: c.want}) {
 				t.Errorf("%s, then %s: %v", c.first, c.second, err)
 			}
-			if got := said(); strings.Count(got, "lease lost") != 1 {
+			if got := logs(); strings.Count(got, "lease lost") != 1 {
 				t.Errorf("%s, then %s, is logged as\n%s", c.first, c.second, got)
 			}
 		})
@@ -216,10 +216,10 @@ func TestLeaseKeepsFirstLossReasonUnlessExpired(t *testing.T) {
 }
 
 func TestLeaseLossDuringReleaseIsNotReported(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a, said := logged(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a, logs := newLoggingClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		said()
+		logs()
 		a.store.always(slow, "cas")
 		released := make(chan error)
 		go func() { released <- l.Release(context.Background()) }()
@@ -231,15 +231,15 @@ func TestLeaseLossDuringReleaseIsNotReported(t *testing.T) {
 		if cause := context.Cause(l.Context()); !errors.Is(cause, lock.ErrReleased) {
 			t.Errorf("the context ended with %v", cause)
 		}
-		if got := said(); strings.Contains(got, "lease lost") {
-			t.Errorf("a lease that was given back is logged as\n%s", got)
+		if got := logs(); strings.Contains(got, "lease lost") {
+			t.Errorf("a lease that was released is logged as\n%s", got)
 		}
 	})
 }
 
 func TestWarnFiresWhileRenewalHangs(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a")
 		var warned []time.Duration
 		l := mustAcquire(t, p[0].Client, "k", lock.Warn(2*time.Second, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
 		time.Sleep(3 * ttl)
@@ -254,10 +254,10 @@ func TestWarnFiresWhileRenewalHangs(t *testing.T) {
 	})
 }
 
-// A slow renewal moves the next warning to a moment after this one.
+// After a slow renewal the next warning is due soon after the first.
 func TestWarnFiresAgainOnTime(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a")
 		const left = 5500 * time.Millisecond
 		var warned []time.Duration
 		l := mustAcquire(t, p[0].Client, "k", lock.Warn(left, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))

@@ -7,14 +7,15 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
 )
 
 func TestAcquireAllTakesAllOrNone(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		held := mustAcquire(t, p[1].Client, "y")
 		if _, err := p[0].AcquireAll(t.Context(), []string{"z", "x", "y"}, lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrHeld) {
 			t.Fatalf("one is held: %v", err)
@@ -22,7 +23,7 @@ func TestAcquireAllTakesAllOrNone(t *testing.T) {
 		for _, name := range []string{"x", "z"} {
 			l, err := p[1].TryAcquire(t.Context(), name)
 			if err != nil {
-				t.Fatalf("%s was not given back: %v", name, err)
+				t.Fatalf("%s was not released: %v", name, err)
 			}
 			mustRelease(t, l)
 		}
@@ -45,8 +46,8 @@ func TestAcquireAllTakesAllOrNone(t *testing.T) {
 
 // The lease of the first lock ends while the call waits for the second.
 func TestAcquireAllReturnsValidLeases(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		held := mustAcquire(t, p[1].Client, "y")
 		time.AfterFunc(2*ttl, func() { _ = held.Release(context.Background()) })
 		leases, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.ManualRenewal())
@@ -61,11 +62,11 @@ func TestAcquireAllReturnsValidLeases(t *testing.T) {
 	})
 }
 
-// A lock that could not be given back is held until its lease ends, so the error does not say that
-// none is.
+// A lock that could not be released is held until its lease expires, so the error
+// must not be definite.
 func TestAcquireAllErrorIsNotDefiniteIfLockRemains(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		mustAcquire(t, p[1].Client, "y")
 		time.AfterFunc(time.Second, func() { p[0].store.always(refuse, "cas") })
 		_, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.WaitLimit(2*time.Second))
@@ -79,8 +80,8 @@ func TestAcquireAllErrorIsNotDefiniteIfLockRemains(t *testing.T) {
 }
 
 func TestAcquireAllIsBoundedDuringOutage(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		mustAcquire(t, p[1].Client, "z")
 		names := []string{"z"}
 		for i := range 50 {
@@ -96,10 +97,10 @@ func TestAcquireAllIsBoundedDuringOutage(t *testing.T) {
 	})
 }
 
-// Everybody wants the same locks in an order of their own.
+// Each client lists the same locks in a different order.
 func TestAcquireAllNeverDeadlocks(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b c")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b c")
 		names := []string{"x", "y", "z"}
 		var done sync.WaitGroup
 		for i := range p {
@@ -123,16 +124,16 @@ func TestAcquireAllNeverDeadlocks(t *testing.T) {
 }
 
 func TestAcquireAnyIsSemaphore(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b c d e")
-		places := []string{"p0", "p1"}
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b c d e")
+		entries := []string{"p0", "p1"}
 		var mu sync.Mutex
 		inside, most := 0, 0
 		var done sync.WaitGroup
 		for _, one := range p {
 			done.Go(func() {
 				for range 4 {
-					l, err := one.AcquireAny(context.Background(), places)
+					l, err := one.AcquireAny(context.Background(), entries)
 					if err != nil {
 						t.Error(err)
 						return
@@ -150,11 +151,11 @@ func TestAcquireAnyIsSemaphore(t *testing.T) {
 			})
 		}
 		done.Wait()
-		if most != len(places) {
-			t.Errorf("%d clients were inside at once, want %d", most, len(places))
+		if most != len(entries) {
+			t.Errorf("%d clients were inside at once, want %d", most, len(entries))
 		}
 		time.Sleep(2 * ttl)
-		for _, name := range places { // nothing is left behind
+		for _, name := range entries { // nothing is left behind
 			l, err := p[0].TryAcquire(t.Context(), name)
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
@@ -165,8 +166,8 @@ func TestAcquireAnyIsSemaphore(t *testing.T) {
 }
 
 func TestAcquireAnyWaitLimit(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		mustAcquire(t, p[0].Client, "p0")
 		if _, err := p[1].AcquireAny(t.Context(), []string{"p0"}, lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Errorf("all are held: %v", err)
@@ -177,10 +178,10 @@ func TestAcquireAnyWaitLimit(t *testing.T) {
 	})
 }
 
-// Two places become free in the same instant, and one client waits for both.
+// Two permits become free at the same instant, and one client waits for both.
 func TestAcquireAnyKeepsOnePermit(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b c")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b c")
 		held := [2]*lock.Lease{mustAcquire(t, p[0].Client, "p0"), mustAcquire(t, p[0].Client, "p1")}
 		got := make(chan *lock.Lease)
 		go func() {
@@ -202,15 +203,15 @@ func TestAcquireAnyKeepsOnePermit(t *testing.T) {
 			other = "p1"
 		}
 		if _, err := p[2].TryAcquire(t.Context(), other); err != nil {
-			t.Errorf("%s is held beside %s: %v", other, own.Name(), err)
+			t.Errorf("%s is held in addition to %s: %v", other, own.Name(), err)
 		}
 	})
 }
 
-// One place is held, and nobody knows of the other whether it was acquired.
+// One permit is held, and the write for the other is in doubt.
 func TestAcquireAnyInDoubtErrorIsNotDefinite(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		mustAcquire(t, p[1].Client, "p0")
 		p[0].store.set(func(c call) effect {
 			if c.key == "p1" {
@@ -226,8 +227,8 @@ func TestAcquireAnyInDoubtErrorIsNotDefinite(t *testing.T) {
 }
 
 func TestAcquireAnyWaitsOutOutage(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a")
 		p[0].store.always(unavailable)
 		time.AfterFunc(2*ttl, func() { p[0].store.set(nil) })
 		if _, err := p[0].AcquireAny(t.Context(), []string{"x", "y"}); err != nil {

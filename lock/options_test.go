@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -12,8 +13,8 @@ import (
 )
 
 func TestOptionsRejectUnknownMode(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a")
 		if _, err := p[0].Acquire(t.Context(), "k", lock.InMode("update")); err == nil || !strings.Contains(err.Error(), `mode "update"`) {
 			t.Errorf("got %v", err)
 		}
@@ -22,11 +23,11 @@ func TestOptionsRejectUnknownMode(t *testing.T) {
 }
 
 func TestOptionsOverrideTTLAndOwner(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
 		c := newClient(t, mem, lock.Config{Owner: "a", TTL: time.Hour, Sessions: true})
 		own := mustAcquire(t, c, "k", lock.WithTTL(ttl), lock.WithOwner("job"))
-		wantNear(t, "its lease", own.Remaining(), leaseLasts, 0)
+		wantNear(t, "its lease", own.Remaining(), validFor, 0)
 		wantNear(t, "the next one", mustAcquire(t, c, "other").Remaining(), 59*time.Minute, time.Minute)
 		time.Sleep(10*renewEvery + time.Second)
 		info, err := c.Inspect(t.Context(), "k")
@@ -48,7 +49,7 @@ func TestOptionsValidation(t *testing.T) {
 
 		"MinHold 1s does not go with ManualRenewal": {lock.MinHold(time.Second), lock.ManualRenewal()},
 	} {
-		a := newParty(t, memory.New(), "a")
+		a := newTestClient(t, memory.New(), "a")
 		if _, err := a.Acquire(t.Context(), "k", options...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
@@ -57,10 +58,10 @@ func TestOptionsValidation(t *testing.T) {
 }
 
 func TestOptionsCombine(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.WaitLimit(time.Second), lock.ManualRenewal())
-		time.Sleep(takenAfter)
+		time.Sleep(takeoverAfter)
 		if !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
 			t.Error("it was renewed")
 		}
@@ -69,17 +70,17 @@ func TestOptionsCombine(t *testing.T) {
 
 func TestMinHoldDelaysRelease(t *testing.T) {
 	for name, c := range map[string]struct {
-		meanwhile func(party, context.CancelFunc)
+		meanwhile func(testClient, context.CancelFunc)
 		ends      time.Duration
 	}{
-		"until it is over":        {func(party, context.CancelFunc) {}, time.Minute},
-		"until the context ends":  {func(_ party, cancel context.CancelFunc) { cancel() }, 2 * time.Second},
-		"until the client closes": {func(a party, _ context.CancelFunc) { _ = a.Close(context.Background()) }, 2 * time.Second},
-		"until the lease is lost": {func(a party, _ context.CancelFunc) { _ = a.ForceRelease(context.Background(), "k", 1) }, renewEvery},
+		"until it is over":        {func(testClient, context.CancelFunc) {}, time.Minute},
+		"until the context ends":  {func(_ testClient, cancel context.CancelFunc) { cancel() }, 2 * time.Second},
+		"until the client closes": {func(a testClient, _ context.CancelFunc) { _ = a.Close(context.Background()) }, 2 * time.Second},
+		"until the lease is lost": {func(a testClient, _ context.CancelFunc) { _ = a.ForceRelease(context.Background(), "k", 1) }, renewEvery},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				a := newParty(t, memory.New(), "a")
+			synctest.Test(t, func(t *testing.T) {
+				a := newTestClient(t, memory.New(), "a")
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				l := mustAcquire(t, a.Client, "k", lock.MinHold(time.Minute))
@@ -93,10 +94,10 @@ func TestMinHoldDelaysRelease(t *testing.T) {
 }
 
 func TestMinHoldEndsWithContextOfDo(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := newParty(t, memory.New(), "a").Do(ctx, "k", func(context.Context, *lock.Lease) error { return nil }, lock.MinHold(time.Hour)); err != nil {
+		if err := newTestClient(t, memory.New(), "a").Do(ctx, "k", func(context.Context, *lock.Lease) error { return nil }, lock.MinHold(time.Hour)); err != nil {
 			t.Error(err)
 		}
 		wantNear(t, "Do returned at", fakeNow(), time.Second, 0)

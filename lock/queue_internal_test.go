@@ -51,7 +51,7 @@ func TestQueueGrantDropsSkippedWaiters(t *testing.T) {
 	}
 }
 
-// Whoever was dropped while it was slow comes back to its place.
+// A waiter that was dropped for being slow returns to its position.
 func TestQueueTicketsKeepArrivalOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := &state{}
@@ -84,7 +84,7 @@ func TestQueueReturningWaiterWinsTie(t *testing.T) {
 	}
 }
 
-// c waited while the lock had token 17, was passed, and finds the queue empty but for one who came after it.
+// A waiter from token 17 was overtaken, and finds only a later arrival in the queue.
 func TestQueueSkippedWaiterPrecedesLaterOnes(t *testing.T) {
 	s := &state{token: 17}
 	passed := waiter{holder: holder{id: "passed"}, ticket: s.ticketFor(17) + 1}
@@ -95,14 +95,14 @@ func TestQueueSkippedWaiterPrecedesLaterOnes(t *testing.T) {
 	}
 }
 
-// Whoever came later waits for the longest of the leases that others must watch before it.
+// A later waiter waits for the longest lease that the waiters ahead must observe.
 func TestQueueNewcomerWaitsForAllHolders(t *testing.T) {
-	c, s, rt := stillClient(t)
-	short, long := stillHolder("r-1", 0), stillHolder("r-2", 0)
-	long.ttl = 2 * stillTTL
-	waits := waiter{holder: stillHolder("b-1", 0), mode: Exclusive}
+	c, s, rt := newManualClient(t)
+	short, long := testHolder("r-1", 0), testHolder("r-2", 0)
+	long.ttl = 2 * testTTL
+	waits := waiter{holder: testHolder("b-1", 0), mode: Exclusive}
 	at := func(holders ...holder) time.Duration {
-		a := &attempt{c: c, v: s.seen(c, (&state{}).heldBy(Shared, 3, holders...).withWaiter(waits)), began: rt.now}
+		a := &attempt{c: c, v: s.putView(c, (&state{}).heldBy(Shared, 3, holders...).withWaiter(waits)), began: rt.now}
 		return a.turnAt(0, 1)
 	}
 	if both := at(short, long); both != at(long) || both != at(long, short) || both <= at(short) {
@@ -111,23 +111,24 @@ func TestQueueNewcomerWaitsForAllHolders(t *testing.T) {
 }
 
 func TestQueueEntryOfUnknownAgeIsNotFresh(t *testing.T) {
-	c, _, _ := stillClient(t)
-	queued := (&state{token: 3}).withWaiter(waiter{holder: stillHolder("b-1", 0), mode: Exclusive})
+	c, _, _ := newManualClient(t)
+	queued := (&state{token: 3}).withWaiter(waiter{holder: testHolder("b-1", 0), mode: Exclusive})
 	const soonAfterTheStart = time.Second
 	if c.rules.observe(nil, "1", queued, soonAfterTheStart).headIsFresh(soonAfterTheStart) {
-		t.Error("a place counts as new that was there at the first look")
+		t.Error("an entry present at the first read counts as fresh")
 	}
 }
 
-// The reply to a release came after a long pause, so the client takes a record for new that is many grants old.
+// The reply to a release arrived after a long pause, so the client treats a record
+// that is many grants old as new.
 func TestQueueTicketIsNoOlderThanAcquire(t *testing.T) {
-	c, s, _ := stillClient(t)
+	c, s, _ := newManualClient(t)
 	crowded := func(token uint64) *view {
-		next := exclusive(token, stillHolder("b-1", 0))
+		next := exclusive(token, testHolder("b-1", 0))
 		for _, id := range []string{"c-1", "d-1", "e-1", "f-1"} {
-			next = next.withWaiter(waiter{stillHolder(id, 0), Exclusive, next.ticketFor(token - 1)})
+			next = next.withWaiter(waiter{testHolder(id, 0), Exclusive, next.ticketFor(token - 1)})
 		}
-		return s.seen(c, next)
+		return s.putView(c, next)
 	}
 	a := &attempt{c: c, name: "k", ctx: t.Context(), o: acquireOptions{mode: Exclusive}, v: crowded(9)}
 	a.v.roundTrip = time.Millisecond
@@ -138,7 +139,7 @@ func TestQueueTicketIsNoOlderThanAcquire(t *testing.T) {
 		}
 	}
 	if turn := turnOf(a.v.state, a.entryID, Exclusive); !a.enqueued || turn != 4 {
-		t.Errorf("placed %t with %d turns before it, want a place behind all four", a.enqueued, turn)
+		t.Errorf("enqueued %t with %d turns ahead, want an entry behind all four", a.enqueued, turn)
 	}
 }
 
@@ -148,16 +149,17 @@ func TestTurnDelayGrowsAndIsBounded(t *testing.T) {
 	for turn := range 101 {
 		d := c.turnDelay(s, turn)
 		if d <= last {
-			t.Errorf("turn %d holds back for %s, and the one before for %s", turn, d, last)
+			t.Errorf("turn %d yields for %s, and the one before for %s", turn, d, last)
 		}
 		last = d
 	}
 	if last > 100*time.Second { // two and a half leases for a hundred that have died
-		t.Errorf("the last of 100 holds back for %s", last)
+		t.Errorf("the last of 100 yields for %s", last)
 	}
 }
 
-// Two clients died with two places each. The next one is alive, and reads the record once a second.
+// Two clients died with two queue entries each. The next one is alive, and reads the
+// record once a second.
 func TestTurnDelayCoversLiveWaiterBehindDeadOnes(t *testing.T) {
 	c := &Client{cfg: Config{PollEvery: time.Second}}
 	s := queueOf("A A A A A A")
@@ -169,8 +171,9 @@ func TestTurnDelayCoversLiveWaiterBehindDeadOnes(t *testing.T) {
 	}
 }
 
-// A lock that was held for long is free. The first waiter, which was told to read seldom, reads it before the
-// second takes it: also if its pause is the longest that chance allows, and its clock slow by a hundredth.
+// A long-held lock is released. The first waiter has a large PollEvery, but must read
+// the record before the second takes the lock, even with the largest jitter and a
+// clock that is 1 % slow.
 func TestTurnDelayExceedsPollInterval(t *testing.T) {
 	const ttl = 10 * time.Second
 	c := &Client{cfg: Config{TTL: ttl, PollEvery: 3 * time.Second}}
@@ -207,7 +210,7 @@ func TestTurnAllowsForClockDrift(t *testing.T) {
 	}
 }
 
-// A could have taken the lock, and gives up instead, just before B would have passed it.
+// A could take the lock but leaves the queue, just before B would have overtaken it.
 func TestTurnRestartsWhenHeadLeaves(t *testing.T) {
 	const ttl = 10 * time.Second
 	c := &Client{cfg: Config{TTL: ttl}, rules: correctRules()}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -18,22 +19,22 @@ import (
 func TestQueueIsFIFO(t *testing.T) {
 	for name, caps := range allCaps {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				p, _ := parties(t, "holder a b c d")
-				var waiting []*acquiring
+			synctest.Test(t, func(t *testing.T) {
+				p, _ := newTestClients(t, "holder a b c d")
+				var waiting []*pendingAcquire
 				held := mustAcquire(t, p[0].Client, "k")
 				for _, next := range p[1:] {
 					next.store.caps = caps
 					client := newClient(t, next.store, config("waits"))
-					waiting = append(waiting, acquire(t.Context(), client, "k"))
-					time.Sleep(ttl) // so that it has a place before the next one comes
+					waiting = append(waiting, startAcquire(t.Context(), client, "k"))
+					time.Sleep(ttl) // so that it enqueues before the next one arrives
 				}
 				for i, w := range waiting {
 					mustRelease(t, held)
 					w.wait(t)
 					for _, later := range waiting[i+1:] {
 						if later.ended() {
-							t.Fatalf("waiter %d was passed", i)
+							t.Fatalf("waiter %d was overtaken", i)
 						}
 					}
 					held = w.lease
@@ -47,11 +48,11 @@ func TestQueueIsFIFO(t *testing.T) {
 // Two clients that take turns need no queue: their requests are those of a lock without
 // one.
 func TestQueueIsNotWrittenByAlternatingClients(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		held := mustAcquire(t, p[0].Client, "k")
 		for i := range 6 {
-			next := acquire(t.Context(), p[(i+1)%2].Client, "k")
+			next := startAcquire(t.Context(), p[(i+1)%2].Client, "k")
 			time.Sleep(time.Second)
 			if got := record(t, p[0].store); strings.Contains(got, "queue") {
 				t.Fatalf("after %d turns: %s", i, got)
@@ -64,11 +65,11 @@ func TestQueueIsNotWrittenByAlternatingClients(t *testing.T) {
 }
 
 func TestQueueEntryIsRemovedOnCancel(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		mustAcquire(t, p[0].Client, "k")
 		ctx, cancel := context.WithCancel(t.Context())
-		waiting := acquire(ctx, p[1].Client, "k")
+		waiting := startAcquire(ctx, p[1].Client, "k")
 		time.Sleep(ttl)
 		if got := record(t, p[0].store); !strings.Contains(got, `"queue":[{`) {
 			t.Fatalf("after a long wait: %s", got)
@@ -82,16 +83,15 @@ func TestQueueEntryIsRemovedOnCancel(t *testing.T) {
 	})
 }
 
-// Clients that come and go write their places to the record that the holder must renew. It
-// must not lose its lease to them.
+// Short-lived waiters keep writing to the record that the holder must renew.
 func TestQueueChurnDoesNotStarveRenewals(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		store := farStore{memory.New(), 50 * time.Millisecond}
+	synctest.Test(t, func(t *testing.T) {
+		store := latencyStore{memory.New(), 50 * time.Millisecond}
 		l := mustAcquire(t, newClient(t, store, config("holder")), "k")
 		ctx, cancel := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		waiter := newClient(t, store, config("patient"))
-		all.Go(func() { _, _ = waiter.Acquire(ctx, "k") }) // because of it, others queue soon
+		all.Go(func() { _, _ = waiter.Acquire(ctx, "k") }) // its entry makes the others enqueue sooner
 		for i := range 40 {
 			c := newClient(t, store, config(fmt.Sprint(i)))
 			all.Go(func() {
@@ -112,11 +112,11 @@ func TestQueueChurnDoesNotStarveRenewals(t *testing.T) {
 	})
 }
 
-// When a lock is granted, all who have waited for it write a place in the queue at the same moment. Its new
-// holder must not have to wait for them with its release.
+// At each grant all waiters enqueue at once. The new holder's release must not have
+// to wait for them.
 func TestQueueWritesDoNotDelayRelease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		store := farStore{memory.New(), time.Millisecond}
+	synctest.Test(t, func(t *testing.T) {
+		store := latencyStore{memory.New(), time.Millisecond}
 		first := mustAcquire(t, newClient(t, store, config("first")), "k")
 		var all sync.WaitGroup
 		var mu sync.Mutex
@@ -142,19 +142,19 @@ func TestQueueWritesDoNotDelayRelease(t *testing.T) {
 	})
 }
 
-// However many wait, the record has a bounded number of places, and the store is asked by each of the others
-// about once in a poll.
+// The queue stays bounded, and each waiter in the overflow sends about one request
+// per poll interval.
 func TestQueueOverflowBoundsRecordAndRequests(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		holder := newParty(t, mem, "holder")
+		holder := newTestClient(t, mem, "holder")
 		l := mustAcquire(t, holder.Client, "k")
 		var all sync.WaitGroup
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		parties := make([]party, 200)
+		parties := make([]testClient, 200)
 		for i := range parties {
-			parties[i] = newParty(t, mem, fmt.Sprint(i))
+			parties[i] = newTestClient(t, mem, fmt.Sprint(i))
 			all.Go(func() {
 				if l, err := parties[i].Acquire(ctx, "k"); err == nil {
 					mustRelease(t, l)
@@ -162,19 +162,19 @@ func TestQueueOverflowBoundsRecordAndRequests(t *testing.T) {
 			})
 		}
 		time.Sleep(2 * ttl)
-		places := strings.Count(record(t, holder.store), `"ticket"`)
-		if places < 60 || places > 100 {
-			t.Errorf("%d of %d clients have a place in the record", places, len(parties))
+		entries := strings.Count(record(t, holder.store), `"ticket"`)
+		if entries < 60 || entries > 100 {
+			t.Errorf("%d of %d clients are in the queue", entries, len(parties))
 		}
 		requests := 0
 		for _, p := range parties {
-			p.store.taken()
+			p.store.takeCalls()
 		}
 		time.Sleep(10 * time.Second)
 		for _, p := range parties {
-			requests += len(p.store.taken())
+			requests += len(p.store.takeCalls())
 		}
-		if most := (len(parties) - places) * 10 * 3 / 2; requests > most {
+		if most := (len(parties) - entries) * 10 * 3 / 2; requests > most {
 			t.Errorf("%d requests in 10 s, want at most %d", requests, most)
 		}
 		mustRelease(t, l)
@@ -189,8 +189,8 @@ func TestQueueOverflowBoundsRecordAndRequests(t *testing.T) {
 func TestQueuePreventsStarvationByReacquire(t *testing.T) {
 	slowtest.Test(t)
 	for _, n := range []int{2, 3, 8} {
-		inBubble(t, func(t *testing.T) {
-			times := grants(t, farStore{memory.New(), time.Millisecond}, n, 0, 20*time.Second, func() {})
+		synctest.Test(t, func(t *testing.T) {
+			times := grants(t, latencyStore{memory.New(), time.Millisecond}, n, 0, 20*time.Second, func() {})
 			if slices.Min(times) < slices.Max(times)/8 {
 				t.Errorf("%d clients had the lock %v times", n, times)
 			}
@@ -198,7 +198,8 @@ func TestQueuePreventsStarvationByReacquire(t *testing.T) {
 	}
 }
 
-// laggingStore delays each write, which gives the client time to hear its watch after a conflict.
+// laggingStore delays each write, which gives the client time to get a watch event
+// after a conflict.
 type laggingStore struct{ *testStore }
 
 func (s laggingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
@@ -209,7 +210,7 @@ func (s laggingStore) CompareAndSwap(ctx context.Context, key string, old lock.R
 // A client without a queue entry removes a dead waiter, and learns the result only from
 // its watch. That write is still in doubt when it writes its own entry.
 func TestQueueEntryHasIDAfterDroppingWaiter(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newStore(memory.New())
 		s.caps = lock.Capabilities{Watch: true}
 		tamper(t, s, `{"v":1,"token":1,"mode":"shared","holders":[{"id":"r-1","owner":"reader","ttl_ms":3600000,"beat":0}],`+
@@ -218,9 +219,9 @@ func TestQueueEntryHasIDAfterDroppingWaiter(t *testing.T) {
 		if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 			t.Fatal(err)
 		}
-		time.Sleep(takenAfter)
+		time.Sleep(takeoverAfter)
 		s.once(retried, "cas")
-		acquire(t.Context(), c, "k")
+		startAcquire(t.Context(), c, "k")
 		time.Sleep(time.Second)
 		got := record(t, s)
 		if err := lock.Decode([]byte(got)); err != nil || !strings.Contains(got, `"owner":"a"`) {

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// What a release learns from a record without its lease, in the moment in which the lease ends: from then on
-// somebody else may have done it.
+// A release reads a record without its lease exactly at expiry, when another client
+// may already have taken over.
 func TestReleaseResultAtExpiry(t *testing.T) {
-	taken := exclusive(4, stillHolder("b-1", 0))
+	taken := exclusive(4, testHolder("b-1", 0))
 	for _, test := range []struct {
 		what   string
 		now    *state
@@ -23,8 +23,8 @@ func TestReleaseResultAtExpiry(t *testing.T) {
 		{"taken over, and may have been released by us", taken, false, true, ErrUnconfirmed, ""},
 		{"taken over", taken, false, false, ErrLost, LostTaken},
 	} {
-		c, s, rt := stillClient(t)
-		l := stillLease(c, s)
+		c, s, rt := newManualClient(t)
+		l := newTestLease(c, s)
 		l.o.deleteRecord = test.delete
 		rt.now = l.end
 		done, err := l.resolveRelease(&view{state: test.now}, test.open)
@@ -39,11 +39,11 @@ func TestReleaseResultAtExpiry(t *testing.T) {
 }
 
 func TestReleaseRetriesUntilTakeoverTime(t *testing.T) {
-	c, s, rt := stillClient(t)
-	l := stillLease(c, s)
-	until := rt.now + stillTTL
+	c, s, rt := newManualClient(t)
+	l := newTestLease(c, s)
+	until := rt.now + testTTL
 	s.before = func(op string) error {
-		if op == "cas" && len(s.asked) == 3 {
+		if op == "cas" && len(s.calls) == 3 {
 			rt.now = until
 		}
 		return ErrUnavailable
@@ -51,5 +51,5 @@ func TestReleaseRetriesUntilTakeoverTime(t *testing.T) {
 	if err := l.free(context.Background()); err == nil {
 		t.Error("it was released")
 	}
-	wantAsked(t, s, "the release", "cas", "get", "cas", "get")
+	wantRequests(t, s, "the release", "cas", "get", "cas", "get")
 }

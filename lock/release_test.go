@@ -16,21 +16,21 @@ import (
 )
 
 func TestReleaseFromContextAfterFunc(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		released := make(chan error, 1)
 		context.AfterFunc(l.Context(), func() { released <- l.Release(context.Background()) })
 		tamper(t, a.store, heldBy("b-1", 2, 0))
-		if why := lostBecause(<-released); why != lock.LostTaken {
+		if why := lostReason(<-released); why != lock.LostTaken {
 			t.Error(why)
 		}
 	})
 }
 
 func TestReleaseKeepsTokenAndData(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		tamper(t, a.store, `{"v":1,"token":41,"data":"AQI=","attributes":{"zone":"b"}}`)
 		mustRelease(t, mustAcquire(t, a.Client, "k"))
 		if got, want := record(t, a.store), `{"v":1,"token":42,"data":"AQI=","attributes":{"zone":"b"}}`; got != want {
@@ -40,10 +40,10 @@ func TestReleaseKeepsTokenAndData(t *testing.T) {
 }
 
 func TestReleaseIsIdempotent(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
-		a.store.taken()
+		a.store.takeCalls()
 		var all sync.WaitGroup
 		for range 10 {
 			all.Go(func() {
@@ -86,8 +86,8 @@ func TestReleaseResolvesOutcome(t *testing.T) {
 		{name: "a foreign record", between: `what`, is: lock.ErrRefused},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				a := newParty(t, memory.New(), "a")
+			synctest.Test(t, func(t *testing.T) {
+				a := newTestClient(t, memory.New(), "a")
 				l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 				if c.late {
 					time.Sleep(ttl)
@@ -106,7 +106,7 @@ func TestReleaseResolvesOutcome(t *testing.T) {
 				err := l.Release(t.Context())
 				switch {
 				case c.lost != "":
-					if why := lostBecause(err); why != c.lost {
+					if why := lostReason(err); why != c.lost {
 						t.Errorf("got %s, want %s", why, c.lost)
 					}
 				case !errors.Is(err, c.is):
@@ -125,12 +125,12 @@ func TestReleaseResolvesOutcome(t *testing.T) {
 }
 
 func TestReleaseAfterDelayedRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
-		a.store.once(land, "cas")
-		time.Sleep(renewEvery + time.Second) // the renewal is on its way
-		a.store.landLate()
+		a.store.once(delayRequest, "cas")
+		time.Sleep(renewEvery + time.Second) // the renewal is in flight
+		a.store.applyDelayed()
 		mustRelease(t, l)
 		if got := record(t, a.store); got != `{"v":1,"token":1}` {
 			t.Errorf("the record is %s", got)
@@ -139,8 +139,8 @@ func TestReleaseAfterDelayedRenewal(t *testing.T) {
 }
 
 func TestReleaseOnUnresponsiveStoreIsBounded(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		for _, limit := range []time.Duration{time.Second, time.Hour} {
 			l := mustAcquire(t, a.Client, "k")
 			a.store.always(loseRequest)
@@ -160,13 +160,13 @@ func TestReleaseOnUnresponsiveStoreIsBounded(t *testing.T) {
 // The last write was definitely not applied, but an earlier one got no reply.
 func TestReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
 	for _, last := range []effect{unavailable, refuse} {
-		inBubble(t, func(t *testing.T) {
-			a := newParty(t, memory.New(), "a")
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
 			l := mustAcquire(t, a.Client, "k")
 			a.store.set(func(c call) effect {
 				switch {
 				case c.op == "cas" && c.count == 1: // the grant was the first
-					return land
+					return delayRequest
 				case c.op == "cas":
 					return last
 				}
@@ -176,7 +176,7 @@ func TestReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
 			if err == nil || lock.Definite(err) {
 				t.Errorf("got %v", err)
 			}
-			a.store.landLate()
+			a.store.applyDelayed()
 			if got := record(t, a.store); got != `{"v":1,"token":1}` {
 				t.Errorf("the record is %s", got)
 			}
@@ -185,30 +185,30 @@ func TestReleaseInDoubtErrorIsNotDefinite(t *testing.T) {
 }
 
 func TestReleaseNeverAppliedReturnsStoreError(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		a.store.always(breakRequest, "cas")
 		err := l.Release(t.Context())
 		if err == nil || !errors.Is(err, errBroken) || strings.Contains(err.Error(), "%!") {
 			t.Errorf("got %v", err)
 		}
-		if n := len(a.store.taken()); n > 60 {
+		if n := len(a.store.takeCalls()); n > 60 {
 			t.Errorf("%d requests in one lease", n)
 		}
 	})
 }
 
 func TestReleaseStopsAllRequests(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		for i := range 20 {
 			l := mustAcquire(t, a.Client, "k")
 			a.store.always(slow)
 			time.Sleep(renewEvery - 100*time.Millisecond + time.Duration(i)*50*time.Millisecond)
 			mustRelease(t, l)
 			a.store.set(nil)
-			a.store.taken()
+			a.store.takeCalls()
 			time.Sleep(ttl)
 			synctest.Wait()
 			wantCalls(t, a.store, "after the release")
@@ -218,15 +218,15 @@ func TestReleaseStopsAllRequests(t *testing.T) {
 
 func TestReleaseConcurrentCallsShareResult(t *testing.T) {
 	for e, want := range map[effect]error{slow: nil, breakRequest: errBroken, refuse: lock.ErrRefused} {
-		inBubble(t, func(t *testing.T) {
-			a := newParty(t, memory.New(), "a")
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
 			l := mustAcquire(t, a.Client, "k")
 			a.store.always(e)
-			first := releasing(context.Background(), l)
+			first := startRelease(context.Background(), l)
 			if len(first) > 0 && e == slow {
 				t.Fatal("the first release has finished already")
 			}
-			second, third := releasing(context.Background(), l), releasing(context.Background(), l)
+			second, third := startRelease(context.Background(), l), startRelease(context.Background(), l)
 			if e == slow && len(second)+len(third) > 0 {
 				t.Error("a release returned before the first had finished")
 			}
@@ -235,7 +235,7 @@ func TestReleaseConcurrentCallsShareResult(t *testing.T) {
 				t.Errorf("effect %d: the first release: %v", e, own)
 			}
 			others := []error{<-second, <-third}
-			if e != breakRequest { // after which a later call tries again
+			if e != breakRequest { // after which a later call retries
 				others = append(others, l.Release(t.Context()))
 			}
 			for _, err := range others {
@@ -248,18 +248,18 @@ func TestReleaseConcurrentCallsShareResult(t *testing.T) {
 }
 
 func TestReleaseWaitingForAnotherHonorsContext(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		a.store.always(loseRequest)
-		first := releasing(context.Background(), l)
+		first := startRelease(context.Background(), l)
 		for _, cause := range []error{errors.New("why"), lock.ErrRefused} {
 			ctx, cancel := context.WithCancelCause(t.Context())
-			second := releasing(ctx, l)
+			second := startRelease(ctx, l)
 			cancel(cause)
 			synctest.Wait()
 			if len(second) == 0 {
-				t.Fatal("the second release goes on")
+				t.Fatal("the second release continues")
 			}
 			err := <-second
 			if err == nil || lock.Definite(err) || !lock.Definite(cause) && !errors.Is(err, cause) {
@@ -273,24 +273,24 @@ func TestReleaseWaitingForAnotherHonorsContext(t *testing.T) {
 	})
 }
 
-// tardyRuntime is preempted right after it has started a task.
-type tardyRuntime struct {
+// preemptedRuntime is preempted right after it has started a task.
+type preemptedRuntime struct {
 	fakeRuntime
 	off time.Duration
 }
 
-func (r tardyRuntime) Go(f func()) (join func()) {
+func (r preemptedRuntime) Go(f func()) (join func()) {
 	join = r.fakeRuntime.Go(f)
 	time.Sleep(r.off)
 	return join
 }
 
-func (r tardyRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
+func (r preemptedRuntime) GoWithin(_ time.Duration, f func()) (join func()) { return r.Go(f) }
 
 // The first renewal is due before Acquire has returned, and its hook passes the
 // lease to a goroutine that releases it.
 func TestReleaseFromHookBeforeAcquireReturns(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newStore(memory.New())
 		var released <-chan error
 		hookEnded := false
@@ -308,7 +308,7 @@ func TestReleaseFromHookBeforeAcquireReturns(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			hookEnded = true
 		}
-		c := newClientOn(t, s, tardyRuntime{off: renewEvery + time.Second}, cfg)
+		c := newClientOn(t, s, preemptedRuntime{off: renewEvery + time.Second}, cfg)
 		l := mustAcquire(t, c, "k")
 		if err := <-released; err != nil {
 			t.Error(err)
@@ -319,7 +319,7 @@ func TestReleaseFromHookBeforeAcquireReturns(t *testing.T) {
 		if got := record(t, s); got != `{"v":1,"token":1}` {
 			t.Errorf("the record is %s", got)
 		}
-		s.taken()
+		s.takeCalls()
 		time.Sleep(ttl)
 		wantCalls(t, s, "after the release")
 		if err := c.Close(t.Context()); err != nil {
@@ -366,15 +366,15 @@ func TestReleaseWithDoneContext(t *testing.T) {
 }
 
 func TestReleaseWithDoneContextIsBounded(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		mustAcquire(t, a.Client, "other")
 		a.store.always(loseRequest)
 		for _, free := range []func(context.Context) error{l.Release, a.Close} {
 			began := fakeNow()
 			if free(canceled()) == nil {
-				t.Error("confirmed by a silent store")
+				t.Error("confirmed by an unresponsive store")
 			}
 			wantNear(t, "returned after", fakeNow()-began, 2*ttl/6, 0)
 		}
@@ -428,10 +428,10 @@ func TestReleaseRetryLeavesNextHolderAlone(t *testing.T) {
 }
 
 func TestReleaseContinuesInterruptedCall(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newRemote()
 		l := mustAcquire(t, newClient(t, s, config("a")), "k")
-		releasing(within(t, time.Millisecond), l)
+		startRelease(within(t, time.Millisecond), l)
 		mustRelease(t, l)
 		wantNoTrace(t, s.Store, "k")
 	})
@@ -439,52 +439,52 @@ func TestReleaseContinuesInterruptedCall(t *testing.T) {
 
 func TestReleaseOfDeletedRecord(t *testing.T) {
 	for e, want := range map[effect]lock.LostReason{pass: lock.LostFreed, breakRequest: ""} {
-		inBubble(t, func(t *testing.T) {
-			a := newParty(t, memory.New(), "a")
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
 			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 			if err := a.store.Remove(t.Context(), "k"); err != nil {
 				t.Fatal(err)
 			}
 			a.store.once(e, "cas")
 			err := l.Release(t.Context())
-			if want == "" && err != nil || want != "" && lostBecause(err) != want {
+			if want == "" && err != nil || want != "" && lostReason(err) != want {
 				t.Errorf("effect %d: %v", e, err)
 			}
 		})
 	}
 }
 
-// busyStore records whether two writes of one client were ever in flight at once.
-type busyStore struct {
+// inFlightStore records whether two writes of one client were ever in flight at once.
+type inFlightStore struct {
 	*testStore
 	writing, most *atomic.Int64
 }
 
-func (s busyStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s inFlightStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	s.most.Store(max(s.most.Load(), s.writing.Add(1)))
 	defer s.writing.Add(-1)
 	return s.testStore.CompareAndSwap(ctx, key, old, value)
 }
 
 func TestReleaseWaitsForPendingRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newStore(memory.New())
-		busy := busyStore{s, new(atomic.Int64), new(atomic.Int64)}
+		busy := inFlightStore{s, new(atomic.Int64), new(atomic.Int64)}
 		l := mustAcquire(t, newClient(t, busy, config("a")), "k")
 		s.always(slow, "cas")
 		time.Sleep(renewEvery + 100*time.Millisecond)
 		if busy.writing.Load() != 1 {
-			t.Fatal("no renewal is under way")
+			t.Fatal("no renewal is in flight")
 		}
 		mustRelease(t, l)
 		if n := busy.most.Load(); n != 1 {
-			t.Errorf("%d writes were under way at once", n)
+			t.Errorf("%d writes were in flight at once", n)
 		}
 	})
 }
 
-// change replaces the record with text, or removes it if text is "-".
-func change(t *testing.T, s *testStore, text string) {
+// replaceRecord replaces the record with text, or deletes it if text is "-".
+func replaceRecord(t *testing.T, s *testStore, text string) {
 	t.Helper()
 	if text != "-" {
 		tamper(t, s, text)
@@ -505,18 +505,18 @@ func TestReleaseInDoubtIsNotLoss(t *testing.T) {
 		lost    lock.LostReason
 	}{
 		// The first write may be the one that freed it; the conflict proves nothing else.
-		{"no answer, then taken over", []effect{breakRequest, pass}, heldBy("b-1", 2, 0), []string{"cas", "get"}, ""},
+		{"no reply, then taken over", []effect{breakRequest, pass}, heldBy("b-1", 2, 0), []string{"cas", "get"}, ""},
 		{"conflict, removed", []effect{pass}, "-", []string{"cas"}, lock.LostFreed},
-		{"no answer, removed", []effect{breakRequest}, "-", []string{"cas", "get"}, ""},
+		{"no reply, removed", []effect{breakRequest}, "-", []string{"cas", "get"}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				a := newParty(t, memory.New(), "a")
+			synctest.Test(t, func(t *testing.T) {
+				a := newTestClient(t, memory.New(), "a")
 				l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-				a.store.taken()
+				a.store.takeCalls()
 				n := 0
 				if c.effects[0] == pass {
-					change(t, a.store, c.after)
+					replaceRecord(t, a.store, c.after)
 				}
 				a.store.set(func(call call) effect {
 					switch call.op {
@@ -525,17 +525,17 @@ func TestReleaseInDoubtIsNotLoss(t *testing.T) {
 						return c.effects[min(n, len(c.effects))-1]
 					case "get":
 						if n == 1 && c.effects[0] != pass {
-							change(t, a.store, c.after)
+							replaceRecord(t, a.store, c.after)
 						}
 					}
 					return pass
 				})
 				err := l.Release(t.Context())
-				if c.lost == "" && err != nil || c.lost != "" && lostBecause(err) != c.lost {
+				if c.lost == "" && err != nil || c.lost != "" && lostReason(err) != c.lost {
 					t.Errorf("error %v, want a loss: %q", err, c.lost)
 				}
-				if calls := a.store.taken(); !slices.Equal(calls, c.want) {
-					t.Errorf("asked %v, want %v", calls, c.want)
+				if calls := a.store.takeCalls(); !slices.Equal(calls, c.want) {
+					t.Errorf("requests %v, want %v", calls, c.want)
 				}
 			})
 		})
@@ -544,19 +544,19 @@ func TestReleaseInDoubtIsNotLoss(t *testing.T) {
 
 // The next Acquire reuses what the release learned about the record.
 func TestReleaseInDoubtUpdatesCache(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		a.store.caps.ConflictReturnsCurrent = false
 		l := mustAcquire(t, a.Client, "k")
 		a.store.once(breakReply, "cas")
 		mustRelease(t, l)
-		a.store.taken()
+		a.store.takeCalls()
 		mustAcquire(t, a.Client, "k")
 		wantCalls(t, a.store, "the next acquire", "cas")
 	})
 }
 
-// Without jitter the pause is three quarters of PollEvery (900 ms), halved five
+// Without jitter the backoff is three quarters of PollEvery (900 ms), halved five
 // times, and once less after each consecutive failure.
 func TestReleaseBackoff(t *testing.T) {
 	const at = time.Duration(0)
@@ -576,15 +576,15 @@ func TestReleaseBackoff(t *testing.T) {
 		}, []time.Duration{at, at, at, at, at, at, at, 168750000, at, 337500000, at, 675000000, at, 675000000}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s := newStore(memory.New())
-				l := mustAcquire(t, newClientOn(t, s, evenRuntime{}, config("a")), "k", lock.ManualRenewal())
-				got := pauses(s, c.decide)
+				l := mustAcquire(t, newClientOn(t, s, noJitterRuntime{}, config("a")), "k", lock.ManualRenewal())
+				got := recordIntervals(s, c.decide)
 				if err := l.Release(t.Context()); err == nil {
 					t.Error("it was released")
 				}
 				if gaps := got(); len(gaps) < len(c.want) || !slices.Equal(gaps[:len(c.want)], c.want) {
-					t.Errorf("pauses %v, want %v", gaps, c.want)
+					t.Errorf("intervals %v, want %v", gaps, c.want)
 				}
 			})
 		})
@@ -592,17 +592,17 @@ func TestReleaseBackoff(t *testing.T) {
 }
 
 func TestReleaseOnUnavailableStoreBoundsRequests(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		a.store.taken()
+		a.store.takeCalls()
 		a.store.always(unavailable)
 		began := fakeNow()
 		if err := l.Release(t.Context()); err == nil || lock.Definite(err) {
 			t.Error("it says what became of the lock")
 		}
 		wantNear(t, "Release took", fakeNow()-began, ttl, 2*time.Second)
-		if n := len(a.store.taken()); n < 20 || n > 80 {
+		if n := len(a.store.takeCalls()); n < 20 || n > 80 {
 			t.Errorf("%d requests", n)
 		}
 	})
@@ -610,8 +610,8 @@ func TestReleaseOnUnavailableStoreBoundsRequests(t *testing.T) {
 
 // A release that begins after the end of the lease is still tried twice.
 func TestReleaseAfterExpiryRetriesOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		time.Sleep(2 * ttl)
 		a.store.once(breakRequest, "cas")
@@ -623,11 +623,11 @@ func TestReleaseAfterExpiryRetriesOnce(t *testing.T) {
 }
 
 func TestReleaseAfterExpiryStopsAfterTwoTries(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		time.Sleep(2 * ttl)
-		a.store.taken()
+		a.store.takeCalls()
 		a.store.always(breakRequest, "cas")
 		if err := l.Release(t.Context()); err == nil {
 			t.Error("it was released")
@@ -636,25 +636,25 @@ func TestReleaseAfterExpiryStopsAfterTwoTries(t *testing.T) {
 	})
 }
 
-// odd returns an older record for some reads, and ErrNotFound for some swaps, as
-// often as its counts say.
-type odd struct {
+// staleReadStore returns old for the next staleReads reads, and ErrNotFound for the
+// next missing conflicts.
+type staleReadStore struct {
 	*testStore
-	old     lock.Record
-	olds    int
-	missing int
+	old        lock.Record
+	staleReads int
+	missing    int
 }
 
-func (s *odd) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s *staleReadStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	rec, err := s.testStore.Get(ctx, key)
-	if s.olds > 0 && err == nil {
-		s.olds--
+	if s.staleReads > 0 && err == nil {
+		s.staleReads--
 		return s.old, nil
 	}
 	return rec, err
 }
 
-func (s *odd) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s *staleReadStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	rev, err := s.testStore.CompareAndSwap(ctx, key, old, value)
 	if s.missing > 0 && errors.Is(err, lock.ErrConflict) {
 		s.missing--
@@ -663,8 +663,8 @@ func (s *odd) CompareAndSwap(ctx context.Context, key string, old lock.Revision,
 	return rev, err
 }
 
-func newOdd() *odd {
-	s := &odd{testStore: newStore(memory.New())}
+func newStaleReadStore() *staleReadStore {
+	s := &staleReadStore{testStore: newStore(memory.New())}
 	s.caps.ConflictReturnsCurrent = false
 	return s
 }
@@ -672,8 +672,8 @@ func newOdd() *odd {
 // A conflict after a write without a reply may be caused by that write, even if
 // others have replaced it since.
 func TestReleaseStaysInDoubtAfterConflict(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		s := newOdd()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStaleReadStore()
 		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.ManualRenewal())
 		writes := 0
 		s.set(func(c call) effect {
@@ -696,8 +696,8 @@ func TestReleaseStaysInDoubtAfterConflict(t *testing.T) {
 
 // A stale read from before the grant does not tell the result of the release.
 func TestReleaseIgnoresStaleRecord(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		s := newOdd()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStaleReadStore()
 		c := newClient(t, s, config("a"))
 		mustRelease(t, mustAcquire(t, c, "k"))
 		old, err := s.Store.Get(t.Context(), "k")
@@ -705,8 +705,8 @@ func TestReleaseIgnoresStaleRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := mustAcquire(t, c, "k", lock.ManualRenewal())
-		s.taken()
-		s.old, s.olds = old, 1
+		s.takeCalls()
+		s.old, s.staleReads = old, 1
 		s.once(breakRequest, "cas")
 		mustRelease(t, l)
 		wantCalls(t, s.testStore, "the release", "cas", "get", "cas")
@@ -718,14 +718,14 @@ func TestReleaseIgnoresStaleRecord(t *testing.T) {
 
 // ErrNotFound is definite: the write was not applied, and the record was removed.
 func TestReleaseNotFoundIsLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		s := newOdd()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStaleReadStore()
 		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.ManualRenewal())
 		if err := s.Remove(t.Context(), "k"); err != nil {
 			t.Fatal(err)
 		}
 		s.missing = 1
-		if err := l.Release(t.Context()); lostBecause(err) != lock.LostFreed {
+		if err := l.Release(t.Context()); lostReason(err) != lock.LostFreed {
 			t.Errorf("error %v, want a loss: %q", err, lock.LostFreed)
 		}
 	})
@@ -733,8 +733,8 @@ func TestReleaseNotFoundIsLoss(t *testing.T) {
 
 // If every write was definitely not applied, the client released nothing.
 func TestReleaseErrorIsDefiniteIfNoWriteApplied(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		s := newOdd()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStaleReadStore()
 		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.ManualRenewal())
 		rec, err := s.Store.Get(t.Context(), "k")
 		if err == nil {

@@ -15,25 +15,25 @@ import (
 )
 
 func TestRenewCountsFromSend(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		a.store.always(slow)
 		sent := fakeNow()
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		wantNear(t, "granted after", fakeNow()-sent, time.Second, 0)
-		wantNear(t, "the grant's end", l.ValidUntil(), sent+leaseLasts, 0)
+		wantNear(t, "the grant's end", l.ValidUntil(), sent+validFor, 0)
 		time.Sleep(time.Second)
 		sent = fakeNow()
 		if err := l.Renew(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		wantNear(t, "the renewal's end", l.ValidUntil(), sent+leaseLasts, 0)
+		wantNear(t, "the renewal's end", l.ValidUntil(), sent+validFor, 0)
 	})
 }
 
 func TestRenewAfterReleaseFails(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		mustRelease(t, l)
 		if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrReleased) || errors.Is(err, lock.ErrLost) {
@@ -43,8 +43,8 @@ func TestRenewAfterReleaseFails(t *testing.T) {
 }
 
 func TestRenewTimeoutKeepsLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		a.store.always(loseRequest)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -63,8 +63,8 @@ func TestRenewTimeoutKeepsLease(t *testing.T) {
 }
 
 func TestRenewConcurrently(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
 		var all sync.WaitGroup
 		for i := range 10 {
@@ -87,15 +87,15 @@ func TestRenewConcurrently(t *testing.T) {
 }
 
 func TestRenewInDoubtErrorIsNotDefinite(t *testing.T) {
-	for _, look := range []effect{unavailable, refuse} {
-		inBubble(t, func(t *testing.T) {
-			a := newParty(t, memory.New(), "a")
+	for _, readFault := range []effect{unavailable, refuse} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
 			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 			a.store.set(func(c call) effect {
 				if c.op == "cas" {
 					return breakReply
 				}
-				return look
+				return readFault
 			})
 			if err := l.Renew(t.Context()); err == nil || lock.Definite(err) {
 				t.Errorf("applied, and: %v", err)
@@ -106,29 +106,29 @@ func TestRenewInDoubtErrorIsNotDefinite(t *testing.T) {
 	}
 }
 
-// sleepyRuntime is a machine that has just resumed from a suspend: its clock has
+// resumedRuntime is a host that has just resumed from a suspend: its clock has
 // advanced, and its timers have not fired yet.
-type sleepyRuntime struct {
+type resumedRuntime struct {
 	lock.SystemRuntime
 	now atomic.Int64
 }
 
-func (r *sleepyRuntime) Now() time.Duration { return time.Duration(r.now.Load()) }
+func (r *resumedRuntime) Now() time.Duration { return time.Duration(r.now.Load()) }
 
-func (r *sleepyRuntime) Sleep(ctx context.Context, _ time.Duration) error {
+func (r *resumedRuntime) Sleep(ctx context.Context, _ time.Duration) error {
 	<-ctx.Done()
 	return context.Cause(ctx)
 }
 
-// forgetful applies a write and loses its reply. The machine is suspended during
+// lostReplyStore applies a write and loses its reply. The host is suspended during
 // the read that follows.
-type forgetful struct {
+type lostReplyStore struct {
 	*memory.Store
 	lose   bool
 	asleep func()
 }
 
-func (f *forgetful) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (f *lostReplyStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	rev, err := f.Store.CompareAndSwap(ctx, key, old, value)
 	if f.lose && err == nil {
 		return "", errors.New("the reply is lost")
@@ -136,22 +136,22 @@ func (f *forgetful) CompareAndSwap(ctx context.Context, key string, old lock.Rev
 	return rev, err
 }
 
-func (f *forgetful) Get(ctx context.Context, key string) (lock.Record, error) {
+func (f *lostReplyStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	if f.lose {
 		f.asleep()
 	}
 	return f.Store.Get(ctx, key)
 }
 
-// The store would honour the renewal, and nobody else can hold the lock. But between
-// the end of the lease and the confirmation Valid returned false.
+// The store would honor the renewal, and no other client can hold the lock. But
+// between the end of the lease and the confirmation Valid returned false.
 //
 //	0s          5s              9.9s       12s             14.9s
 //	acquire     renewal applied  end        confirmation    end, as the store sees it
 //	            |---- suspended ----------->|
 func TestRenewConfirmedAfterExpiryIsLoss(t *testing.T) {
-	rt := &sleepyRuntime{}
-	store := &forgetful{Store: memory.New()}
+	rt := &resumedRuntime{}
+	store := &lostReplyStore{Store: memory.New()}
 	store.asleep = func() { rt.now.Store(int64(12 * time.Second)) }
 	c, err := lock.New(store, rt, lock.Config{TTL: 10 * time.Second})
 	if err != nil {
@@ -180,8 +180,8 @@ func TestRenewConfirmedAfterExpiryIsLoss(t *testing.T) {
 
 // A stale read from before the grant does not end the lease.
 func TestRenewIgnoresStaleRecord(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		tamper(t, a.store, `{"v":1,"token":7}`)
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		end := l.ValidUntil()
@@ -202,8 +202,8 @@ func TestRenewIgnoresStaleRecord(t *testing.T) {
 // An operator restores an older record of this lease. The renewal must neither
 // replace it nor keep reading it.
 func TestRenewIgnoresRestoredOlderHeartbeat(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		old := record(t, a.store)
 		time.Sleep(time.Second)
@@ -212,7 +212,7 @@ func TestRenewIgnoresRestoredOlderHeartbeat(t *testing.T) {
 		}
 		end := l.ValidUntil()
 		tamper(t, a.store, old)
-		a.store.taken()
+		a.store.takeCalls()
 		ctx, cancel := context.WithCancel(t.Context())
 		a.store.set(func(call call) effect {
 			if call.op == "cas" && call.count > 10 {
@@ -224,7 +224,7 @@ func TestRenewIgnoresRestoredOlderHeartbeat(t *testing.T) {
 		if err := l.Renew(ctx); err == nil || errors.Is(err, lock.ErrLost) || !l.Valid() || l.ValidUntil() != end {
 			t.Errorf("valid %t, until %s, was %s: %v", l.Valid(), l.ValidUntil(), end, err)
 		}
-		if n := len(a.store.taken()); n > 2 {
+		if n := len(a.store.takeCalls()); n > 2 {
 			t.Errorf("%d requests", n)
 		}
 		a.store.set(nil)
@@ -234,18 +234,18 @@ func TestRenewIgnoresRestoredOlderHeartbeat(t *testing.T) {
 
 // The reply to a renewal arrives after a later renewal was confirmed.
 func TestRenewIgnoresReorderedReply(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		a.store.once(slow, "cas")
 		first := make(chan error, 1)
 		go func() { first <- l.Renew(context.Background()) }()
-		time.Sleep(700 * time.Millisecond) // applied, and the answer is on its way
+		time.Sleep(700 * time.Millisecond) // applied, and the reply is in flight
 		if err := l.Renew(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		end := l.ValidUntil()
-		wantNear(t, "the later renewal's end", end, fakeNow()+leaseLasts, 0)
+		wantNear(t, "the later renewal's end", end, fakeNow()+validFor, 0)
 		if err := <-first; err != nil || !l.Valid() || l.ValidUntil() != end {
 			t.Errorf("valid %t, until %s, was %s: %v", l.Valid(), l.ValidUntil(), end, err)
 		}
@@ -257,10 +257,10 @@ func TestRenewIgnoresReorderedReply(t *testing.T) {
 }
 
 func TestRenewReturnsErrUnavailable(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		a.store.taken()
+		a.store.takeCalls()
 		a.store.always(unavailable)
 		if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrUnavailable) || errors.Is(err, lock.ErrLost) {
 			t.Error(err)
@@ -273,17 +273,17 @@ func TestRenewReturnsErrUnavailable(t *testing.T) {
 		if err := l.Renew(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		wantNear(t, "ends", l.ValidUntil(), sent+leaseLasts, 0)
+		wantNear(t, "ends", l.ValidUntil(), sent+validFor, 0)
 	})
 }
 
 func TestRenewFailingAfterExpiryIsLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		time.Sleep(leaseLasts - 100*time.Millisecond)
+		time.Sleep(validFor - 100*time.Millisecond)
 		a.store.always(loseRequest)
-		if err := l.Renew(t.Context()); lostBecause(err) != lock.LostExpired {
+		if err := l.Renew(t.Context()); lostReason(err) != lock.LostExpired {
 			t.Errorf("error %v, want a loss: %q", err, lock.LostExpired)
 		}
 	})
@@ -291,46 +291,47 @@ func TestRenewFailingAfterExpiryIsLoss(t *testing.T) {
 
 // A lease may be renewed for years.
 func TestRenewForgetsResolvedWrites(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		renew := func(what string, e effect, want int) {
 			t.Helper()
 			a.store.once(e, "cas")
 			_ = l.Renew(t.Context())
 			if got := l.RenewalsInDoubt(); got != want {
-				t.Errorf("%d renewals are open after one that %s, want %d", got, what, want)
+				t.Errorf("%d renewals are in doubt after one that %s, want %d", got, what, want)
 			}
 		}
 		renew("was confirmed", pass, 0)
 		renew("was throttled", unavailable, 0)
-		renew("brought no answer", breakRequest, 1)
+		renew("got no reply", breakRequest, 1)
 		renew("was throttled", unavailable, 1)
 		renew("was confirmed", pass, 0)
 		mustRelease(t, l)
 	})
 }
 
-// The first Renew's write is applied late. The second meets it, and must not take it for its own.
+// The first Renew's write is applied late. The second conflicts with it, and must not
+// mistake it for its own.
 func TestRenewIsConfirmedOnlyByOwnWrite(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		a.store.once(land, "cas")
+		a.store.once(delayRequest, "cas")
 		if l.Renew(t.Context()) == nil {
 			t.Fatal("confirmed without a reply")
 		}
-		a.store.landLate()
-		if err := l.Renew(t.Context()); err != nil || l.Remaining() != leaseLasts {
-			t.Errorf("Renew: %v, with %s left; want %s", err, l.Remaining(), leaseLasts)
+		a.store.applyDelayed()
+		if err := l.Renew(t.Context()); err != nil || l.Remaining() != validFor {
+			t.Errorf("Renew: %v, with %s left; want %s", err, l.Remaining(), validFor)
 		}
 	})
 }
 
 // One renewal is applied, and before its reply arrives another finds the lock freed.
 func TestRenewReplyAfterLoss(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		a.store.once(slow, "cas")
 		first := make(chan error)
@@ -346,34 +347,34 @@ func TestRenewReplyAfterLoss(t *testing.T) {
 }
 
 func TestHeartbeatKeepsLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		l := mustAcquire(t, a.Client, "k")
-		under := acquire(t.Context(), b.Client, "k")
+		pending := startAcquire(t.Context(), b.Client, "k")
 		for range 100 {
 			time.Sleep(ttl)
-			if left := l.Remaining(); left < leaseLasts-renewEvery || left > leaseLasts {
+			if left := l.Remaining(); left < validFor-renewEvery || left > validFor {
 				t.Fatalf("%s left", left)
 			}
 		}
-		if under.ended() {
+		if pending.ended() {
 			t.Fatal("b got the lock")
 		}
-		if n := len(a.store.taken()); n != 1+100*3+1 {
+		if n := len(a.store.takeCalls()); n != 1+100*3+1 {
 			t.Errorf("%d requests, want one each third of a lease, and one more when b joined the queue", n)
 		}
 		mustRelease(t, l)
-		under.wait(t)
+		pending.wait(t)
 	})
 }
 
 // Failed renewals are retried with growing pauses; a success resets them.
 func TestHeartbeatRetriesWithinLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k")
-		a.store.taken()
+		a.store.takeCalls()
 		a.store.set(func(c call) effect {
 			if c.op == "cas" && c.count < 3 {
 				return unavailable
@@ -381,52 +382,52 @@ func TestHeartbeatRetriesWithinLease(t *testing.T) {
 			return pass
 		})
 		time.Sleep(renewEvery + renewEvery*4/5)
-		if calls := a.store.taken(); len(calls) != 4 {
+		if calls := a.store.takeCalls(); len(calls) != 4 {
 			t.Errorf("after three renewals that were throttled: %v", calls)
 		}
 		a.store.set(nil)
 		time.Sleep(10 * renewEvery)
-		if calls := a.store.taken(); len(calls) < 9 || len(calls) > 11 {
+		if calls := a.store.takeCalls(); len(calls) < 9 || len(calls) > 11 {
 			t.Errorf("ten renewals later: %v", calls)
 		}
 		mustRelease(t, l)
 	})
 }
 
-// Without jitter the pause is three quarters of RenewEvery (3 s), halved once after
+// Without jitter the backoff is three quarters of RenewEvery (3 s), halved once after
 // the fifth consecutive failure, and once more for each one before it.
 func TestHeartbeatBackoff(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newStore(memory.New())
-		l := mustAcquire(t, newClientOn(t, s, evenRuntime{}, config("a")), "k")
-		got := pauses(s, func(call) effect { return unavailable })
+		l := mustAcquire(t, newClientOn(t, s, noJitterRuntime{}, config("a")), "k")
+		got := recordIntervals(s, func(call) effect { return unavailable })
 		<-l.Context().Done()
 		want := []time.Duration{140625 * time.Microsecond, 281250 * time.Microsecond, 562500 * time.Microsecond, 1125 * time.Millisecond, 1125 * time.Millisecond}
 		if gaps := got(); len(gaps) < len(want) || !slices.Equal(gaps[:len(want)], want) {
-			t.Errorf("pauses %v, want %v", gaps, want)
+			t.Errorf("intervals %v, want %v", gaps, want)
 		}
 	})
 }
 
 func TestManualRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		for range 5 {
-			time.Sleep(leaseLasts - 1)
+			time.Sleep(validFor - 1)
 			if err := l.Renew(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			wantNear(t, "left", l.Remaining(), leaseLasts, 0)
+			wantNear(t, "left", l.Remaining(), validFor, 0)
 		}
-		a.store.taken()
-		time.Sleep(leaseLasts)
+		a.store.takeCalls()
+		time.Sleep(validFor)
 		synctest.Wait()
 		wantCalls(t, a.store, "without being asked")
-		if why := lostBecause(context.Cause(l.Context())); why != lock.LostExpired {
+		if why := lostReason(context.Cause(l.Context())); why != lock.LostExpired {
 			t.Errorf("cause %s", why)
 		}
-		if why := lostBecause(l.Renew(t.Context())); why != lock.LostExpired {
+		if why := lostReason(l.Renew(t.Context())); why != lock.LostExpired {
 			t.Errorf("renewed: %s", why)
 		}
 		wantCalls(t, a.store, "renewing a lease that is over")
@@ -434,11 +435,11 @@ func TestManualRenewal(t *testing.T) {
 }
 
 func TestEnsureRenewsOnlyIfNeeded(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a")
 		l := mustAcquire(t, p[0].Client, "k", lock.ManualRenewal())
-		p[0].store.taken()
-		if err := l.Ensure(t.Context(), leaseLasts); err != nil {
+		p[0].store.takeCalls()
+		if err := l.Ensure(t.Context(), validFor); err != nil {
 			t.Fatal(err)
 		}
 		wantCalls(t, p[0].store, "it lasts for exactly as long")
@@ -447,7 +448,7 @@ func TestEnsureRenewsOnlyIfNeeded(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantCalls(t, p[0].store, "it lasts for longer")
-		if err := l.Ensure(t.Context(), leaseLasts); err != nil || l.Remaining() != leaseLasts {
+		if err := l.Ensure(t.Context(), validFor); err != nil || l.Remaining() != validFor {
 			t.Errorf("valid for %s, %v", l.Remaining(), err)
 		}
 		if err := l.Ensure(t.Context(), ttl); err == nil {

@@ -14,12 +14,12 @@ import (
 )
 
 func TestRollbackReleasesLateGrant(t *testing.T) {
-	for _, e := range []effect{loseReply, land} {
+	for _, e := range []effect{loseReply, delayRequest} {
 		for _, limit := range []lock.AcquireOption{nil, lock.WaitLimit(time.Second)} {
 			t.Run(fmt.Sprint("effect ", e, ", wait limit ", limit != nil), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					mem := memory.New()
-					a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+					a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 					mustRelease(t, mustAcquire(t, b.Client, "k"))
 					ctx, cancel := context.WithTimeout(t.Context(), 1200*time.Millisecond)
 					defer cancel()
@@ -32,7 +32,7 @@ func TestRollbackReleasesLateGrant(t *testing.T) {
 						t.Fatal("granted", l.Token())
 					}
 					time.Sleep(time.Second)
-					a.store.landLate()
+					a.store.applyDelayed()
 					began := fakeNow()
 					mustRelease(t, mustAcquire(t, b.Client, "k"))
 					if took := fakeNow() - began; took > 2*time.Second {
@@ -40,7 +40,7 @@ func TestRollbackReleasesLateGrant(t *testing.T) {
 					}
 					time.Sleep(ttl)
 					synctest.Wait()
-					a.store.taken()
+					a.store.takeCalls()
 					time.Sleep(time.Minute)
 					wantCalls(t, a.store, "long after")
 				})
@@ -50,9 +50,9 @@ func TestRollbackReleasesLateGrant(t *testing.T) {
 }
 
 func TestRollbackBacksOff(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		// From the first write on, for it is given back while Acquire returns.
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		// Set before Acquire, because the rollback starts while Acquire returns.
 		writes := 0
 		a.store.set(func(c call) effect {
 			if c.op != "cas" {
@@ -66,22 +66,22 @@ func TestRollbackBacksOff(t *testing.T) {
 		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Fatal(err)
 		}
-		a.store.taken()
+		a.store.takeCalls()
 		time.Sleep(ttl + time.Second)
-		if n := len(a.store.taken()); n < 2 || n > 40 {
+		if n := len(a.store.takeCalls()); n < 2 || n > 40 {
 			t.Errorf("%d requests in one lease", n)
 		}
 	})
 }
 
 func TestRollbackIsSkippedAfterDefiniteFailure(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		a.store.always(refuse)
 		if _, err := a.Acquire(t.Context(), "k"); !errors.Is(err, lock.ErrRefused) {
 			t.Fatal(err)
 		}
-		a.store.taken()
+		a.store.takeCalls()
 		time.Sleep(time.Minute)
 		wantCalls(t, a.store, "after the refusal")
 	})
@@ -90,39 +90,39 @@ func TestRollbackIsSkippedAfterDefiniteFailure(t *testing.T) {
 // The record that the abandoned write would have replaced is gone, so the write can
 // no longer be applied.
 func TestRollbackEndsWhenAnotherClientAcquires(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		a.store.once(loseRequest, "cas")
 		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		a.store.taken()
+		a.store.takeCalls()
 		l := mustAcquire(t, b.Client, "k")
 		time.Sleep(2 * ttl / 10)
 		synctest.Wait()
-		if calls := a.store.taken(); len(calls) == 0 || len(calls) > 2 {
+		if calls := a.store.takeCalls(); len(calls) == 0 || len(calls) > 2 {
 			t.Errorf("after the lock was granted to another: %v", calls)
 		}
 		time.Sleep(ttl)
 		wantCalls(t, a.store, "later")
 		if !l.Valid() {
-			t.Error("the other's lease was given back")
+			t.Error("the other's lease was released")
 		}
 	})
 }
 
 func TestRollbackLastsOneTTL(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
-		a.store.once(land, "cas")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
+		a.store.once(delayRequest, "cas")
 		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Fatal(err)
 		}
 		time.Sleep(ttl - 1300*time.Millisecond)
-		a.store.landLate()
+		a.store.applyDelayed()
 		began := fakeNow()
 		mustRelease(t, mustAcquire(t, b.Client, "k"))
 		if took := fakeNow() - began; took > 2*time.Second {
@@ -131,9 +131,9 @@ func TestRollbackLastsOneTTL(t *testing.T) {
 	})
 }
 
-// abandon lets a's Acquire reach its wait limit of one second. faults decides the
-// fate of each request.
-func abandon(t *testing.T, a party, faults func(op string, count int) effect) {
+// failAcquire lets a's Acquire reach a wait limit of one second. faults chooses the
+// effect of each request.
+func failAcquire(t *testing.T, a testClient, faults func(op string, count int) effect) {
 	t.Helper()
 	counts := map[string]int{}
 	a.store.set(func(c call) effect {
@@ -146,41 +146,41 @@ func abandon(t *testing.T, a party, faults func(op string, count int) effect) {
 }
 
 func TestRollbackEndsAfterOneTTL(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
-		abandon(t, a, func(op string, _ int) effect {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		failAcquire(t, a, func(op string, _ int) effect {
 			if op == "cas" {
 				return loseRequest
 			}
 			return pass
 		})
 		time.Sleep(ttl + 2*time.Second)
-		a.store.taken()
+		a.store.takeCalls()
 		time.Sleep(time.Hour)
 		wantCalls(t, a.store, "long after the lease")
 	})
 }
 
 func TestRollbackEndsWhenRevisionChanges(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
-		abandon(t, a, func(op string, _ int) effect {
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
+		failAcquire(t, a, func(op string, _ int) effect {
 			if op == "cas" {
 				return loseRequest
 			}
 			return pass
 		})
-		mustRelease(t, mustAcquire(t, b.Client, "k")) // the record is another now
+		mustRelease(t, mustAcquire(t, b.Client, "k")) // changes the revision
 		time.Sleep(2 * time.Second)                   // a has seen that
-		a.store.taken()
+		a.store.takeCalls()
 		time.Sleep(time.Minute)
 		wantCalls(t, a.store, "after the record was another")
 	})
 }
 
-// freeFor checks that b acquires the lock within limit.
-func freeFor(t *testing.T, b party, limit time.Duration) {
+// wantFreeWithin checks that b acquires the lock within limit.
+func wantFreeWithin(t *testing.T, b testClient, limit time.Duration) {
 	t.Helper()
 	began := fakeNow()
 	mustRelease(t, mustAcquire(t, b.Client, "k"))
@@ -190,23 +190,23 @@ func freeFor(t *testing.T, b party, limit time.Duration) {
 }
 
 func TestRollbackUndoesDelayedWrite(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
-		abandon(t, a, func(op string, n int) effect {
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
+		failAcquire(t, a, func(op string, n int) effect {
 			if op == "cas" && n == 1 {
-				return land
+				return delayRequest
 			}
 			return pass
 		})
 		time.Sleep(2 * time.Second)
-		if calls := a.store.taken(); slices.Index(calls, "cas") != 0 || slices.Contains(calls[1:], "cas") {
-			t.Errorf("before its write landed, a asked %v; it must only look", calls)
+		if calls := a.store.takeCalls(); slices.Index(calls, "cas") != 0 || slices.Contains(calls[1:], "cas") {
+			t.Errorf("before its write landed, a asked %v; it must only read", calls)
 		}
-		a.store.landLate()
-		freeFor(t, b, 2*time.Second)
+		a.store.applyDelayed()
+		wantFreeWithin(t, b, 2*time.Second)
 		synctest.Wait()
-		if calls := a.store.taken(); len(calls) < 2 || calls[len(calls)-1] != "cas" || slices.Index(calls, "cas") != len(calls)-1 {
+		if calls := a.store.takeCalls(); len(calls) < 2 || calls[len(calls)-1] != "cas" || slices.Index(calls, "cas") != len(calls)-1 {
 			t.Errorf("a undid its write by %v; the write is the last that it does", calls)
 		}
 		time.Sleep(time.Minute)
@@ -215,12 +215,12 @@ func TestRollbackUndoesDelayedWrite(t *testing.T) {
 }
 
 func TestRollbackRetries(t *testing.T) {
-	for name, e := range map[string]effect{"throttled": unavailable, "no answer": breakRequest} {
+	for name, e := range map[string]effect{"throttled": unavailable, "no reply": breakRequest} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				mem := memory.New()
-				a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
-				abandon(t, a, func(op string, n int) effect {
+				a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
+				failAcquire(t, a, func(op string, n int) effect {
 					switch {
 					case op == "cas" && n == 1:
 						return loseReply
@@ -229,7 +229,7 @@ func TestRollbackRetries(t *testing.T) {
 					}
 					return pass
 				})
-				freeFor(t, b, 3*time.Second)
+				wantFreeWithin(t, b, 3*time.Second)
 			})
 		})
 	}
@@ -238,11 +238,11 @@ func TestRollbackRetries(t *testing.T) {
 // The record may change between the read and the write, for example by a duplicate
 // that is applied late. Then the client retries without a pause.
 func TestRollbackRetriesConflictAtOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a := newParty(t, mem, "a")
+		a := newTestClient(t, mem, "a")
 		var at []time.Duration
-		abandon(t, a, func(op string, n int) effect {
+		failAcquire(t, a, func(op string, n int) effect {
 			if op != "cas" {
 				return pass
 			}

@@ -135,10 +135,10 @@ func TestObserveKeepsFirstSighting(t *testing.T) {
 		want   []time.Duration
 	}{
 		{"nothing known", nil, exclusive(3, someHolder("a", 5)), []time.Duration{now}},
-		{"same sign of life", before, exclusive(3, someHolder("a", 5)), []time.Duration{time.Second}},
-		{"same sign of life in another record", before, exclusive(4, someHolder("a", 5)), []time.Duration{time.Second}},
+		{"same heartbeat", before, exclusive(3, someHolder("a", 5)), []time.Duration{time.Second}},
+		{"same heartbeat in another record", before, exclusive(4, someHolder("a", 5)), []time.Duration{time.Second}},
 		{"renewed", before, exclusive(3, someHolder("a", 6)), []time.Duration{now}},
-		{"another holder with that beat", before, exclusive(4, someHolder("b", 5)), []time.Duration{now}},
+		{"another holder with that seq", before, exclusive(4, someHolder("b", 5)), []time.Duration{now}},
 		{"freed", before, &state{token: 3}, nil},
 		{"was free", &view{rev: "1", state: &state{token: 3}}, exclusive(4, someHolder("a", 0)), []time.Duration{now}},
 		{
@@ -296,7 +296,7 @@ func TestMutationsEachBreakARule(t *testing.T) {
 	}
 }
 
-// Whoever has a session shows no sign of life in the lock's own record.
+// A holder with a session has no heartbeat in the lock's own record.
 func TestWithoutDead(t *testing.T) {
 	r := correctRules()
 	s := &state{token: 3, mode: Shared, queue: queueOf("W r").queue}

@@ -9,17 +9,18 @@ import (
 	"time"
 )
 
-// Timers stop while the machine is suspended, so a long sleep looks at the clock in between.
+// Timers stop while the host is suspended, so a long sleep checks the clock four
+// times a second.
 func TestTimerSlice(t *testing.T) {
-	const look = 250 * time.Millisecond
-	for left, want := range map[time.Duration]time.Duration{-1: 0, 0: 0, 1: 1, look - 1: look - 1, look: look, look + 1: look, time.Hour: look} {
+	const readFault = 250 * time.Millisecond
+	for left, want := range map[time.Duration]time.Duration{-1: 0, 0: 0, 1: 1, readFault - 1: readFault - 1, readFault: readFault, readFault + 1: readFault, time.Hour: readFault} {
 		if got := timerSlice(left); got != want {
-			t.Errorf("with %s left it looks after %s, want %s", left, got, want)
+			t.Errorf("with %s left it checks after %s, want %s", left, got, want)
 		}
 	}
 }
 
-// A task that begins within a second runs once, whether or not somebody waits for it before.
+// A delayed task runs once, whether or not it is joined before it starts.
 func TestSystemGoWithinRunsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, joinedAfter := range []time.Duration{0, 10 * time.Second} {

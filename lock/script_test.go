@@ -372,7 +372,7 @@ func (l logLines) Write(line []byte) (int, error) {
 //	n0 1s inspect job                n0 1s info job            all that Inspect returns
 //	n0 1s force job TOKEN            n0 1s force session:job TOKEN
 //	n0 1s close
-//	n0 1s put job RECORD             n0 1s record job          past the lock
+//	n0 1s put job RECORD             n0 1s record job          bypassing the lock
 func lockCommands() map[string]func(*lockCall) string {
 	return map[string]func(*lockCall) string{
 		"open": (*lockCall).open, "close": (*lockCall).close,
@@ -641,7 +641,7 @@ func (c *lockCall) info() string {
 	return errorText(err, fmt.Sprintf("%+v", info))
 }
 
-// put writes a record as somebody else would: an operator, or another program.
+// put writes a record directly, as an operator or another program would.
 func (c *lockCall) put() string {
 	_, err := c.n.Store().Put(c.ctx, c.args[0], []byte(strings.Join(c.args[1:], " ")))
 	return errorText(err, "ok")

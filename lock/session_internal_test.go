@@ -9,12 +9,12 @@ import (
 
 func TestSessionOfRecoveredGrantIsFromRecord(t *testing.T) {
 	for _, name := range []string{"", "session.1"} {
-		c, s, rt := stillClient(t)
-		session := stillLease(c, s)
+		c, s, rt := newManualClient(t)
+		session := newTestLease(c, s)
 		session.name = "session.1"
-		h := stillHolder("a-1", 0)
+		h := testHolder("a-1", 0)
 		h.session = name
-		a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), session: session, v: s.seen(c, exclusive(3, h))}
+		a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), session: session, v: s.putView(c, exclusive(3, h))}
 		a.recordSend(rt.now)
 		l, done, err := a.recoverGrant(t.Context())
 		if !done || err != nil {
@@ -26,20 +26,20 @@ func TestSessionOfRecoveredGrantIsFromRecord(t *testing.T) {
 	}
 }
 
-// oldSession makes a lease the client's session, so late that it must be renewed before it can be used.
-func oldSession(c *Client, s *cell, rt *stillRuntime) *Lease {
-	session := stillLease(c, s)
+// oldSession gives the client a session that must be renewed before use.
+func oldSession(c *Client, s *oneKeyStore, rt *manualRuntime) *Lease {
+	session := newTestLease(c, s)
 	session.o.isSession = true
 	c.session = session
-	rt.now += stillEnd - time.Second
+	rt.now += testValidFor - time.Second
 	return session
 }
 
 func TestSessionFailureDoesNotEndAttempt(t *testing.T) {
-	c, s, rt := stillClient(t)
+	c, s, rt := newManualClient(t)
 	c.cfg.Sessions = true
 	oldSession(c, s, rt)
-	a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), v: s.seen(c, exclusive(3, stillHolder("a-1", 0)))}
+	a := &attempt{c: c, name: "k", id: "a-1", ctx: t.Context(), v: s.putView(c, exclusive(3, testHolder("a-1", 0)))}
 	s.before = func(string) error { return ErrUnavailable }
 	if l, done, err := a.recoverGrant(t.Context()); l != nil || done || err != nil {
 		t.Error(l, done, err)
@@ -47,37 +47,37 @@ func TestSessionFailureDoesNotEndAttempt(t *testing.T) {
 }
 
 func TestSessionEndEndsMembers(t *testing.T) {
-	c, s, _ := stillClient(t)
-	l, session := stillLease(c, s), stillLease(c, s)
+	c, s, _ := newManualClient(t)
+	l, session := newTestLease(c, s), newTestLease(c, s)
 	l.session = session
 	if err := l.endCause(); err != nil {
 		t.Errorf("while the session lives: %v", err)
 	}
-	session.lost = &LostError{Reason: LostTaken} // l was not told yet
+	session.lost = &LostError{Reason: LostTaken} // loseMembers has not reached l yet
 	var lost *LostError
 	if err := l.endCause(); !errors.As(err, &lost) || *lost != (LostError{Name: "k", Token: 3, Reason: LostExpired}) {
 		t.Errorf("after the session: %v", err)
 	}
 }
 
-// To free one of several readers is to free all, and one of them would not notice.
+// ForceRelease frees all readers, and one with a session would not notice.
 func TestSessionReaderPreventsForceRelease(t *testing.T) {
-	c, s, _ := stillClient(t)
-	member := stillHolder("r-2", 0)
+	c, s, _ := newManualClient(t)
+	member := testHolder("r-2", 0)
 	member.session = "session.1"
-	s.seen(c, (&state{}).heldBy(Shared, 3, stillHolder("r-1", 0), member))
+	s.putView(c, (&state{}).heldBy(Shared, 3, testHolder("r-1", 0), member))
 	if err := c.ForceRelease(context.Background(), "k", 3); !errors.Is(err, ErrRefused) {
 		t.Error(err)
 	}
-	wantAsked(t, s, "the release", "get")
+	wantRequests(t, s, "the release", "get")
 }
 
-// The write that is open may still be applied, and has the session that it was sent with.
+// The write in doubt may still be applied, and names the session that it was sent with.
 func TestSessionFailureKeepsOldSession(t *testing.T) {
-	c, s, rt := stillClient(t)
+	c, s, rt := newManualClient(t)
 	c.cfg.Sessions = true
 	oldSession(c, s, rt)
-	before := stillLease(c, s)
+	before := newTestLease(c, s)
 	a := &attempt{c: c, name: "k", session: before}
 	s.before = func(string) error { return ErrUnavailable }
 	if err := a.joinSession(context.Background()); !errors.Is(err, ErrUnavailable) {
@@ -94,7 +94,7 @@ func TestSessionFailureKeepsOldSession(t *testing.T) {
 
 // Close releases the session while an acquire renews it.
 func TestSessionClosedDuringAcquireReturnsErrClosed(t *testing.T) {
-	c, s, rt := stillClient(t)
+	c, s, rt := newManualClient(t)
 	session := oldSession(c, s, rt)
 	s.before = func(op string) error {
 		if op == "cas" {
@@ -111,8 +111,8 @@ func TestSessionClosedDuringAcquireReturnsErrClosed(t *testing.T) {
 
 func TestSessionIsRereadAfterConflict(t *testing.T) {
 	for _, gone := range []error{ErrNotFound, ErrConflict} {
-		c, s, rt := stillClient(t)
-		v := s.seen(c, exclusive(1, stillHolder("b-1", 0)))
+		c, s, rt := newManualClient(t)
+		v := s.putView(c, exclusive(1, testHolder("b-1", 0)))
 		a := &attempt{c: c, name: "k", sessions: map[string]sessionWatch{"s": {v: v}}}
 		s.before = func(string) error { return gone }
 		if err := a.endSession(context.Background(), "s", v); err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -16,20 +17,20 @@ import (
 )
 
 func TestSessionRenewsManyLocksWithOneRequest(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b")
 		var leases []*lock.Lease
 		for i := range 100 {
 			leases = append(leases, mustAcquire(t, a.Client, fmt.Sprint("k", i)))
 		}
-		a.store.taken()
+		a.store.takeCalls()
 		time.Sleep(10 * ttl)
-		if n := len(a.store.taken()); n < 29 || n > 31 {
+		if n := len(a.store.takeCalls()); n < 29 || n > 31 {
 			t.Errorf("%d requests in ten leases, want one each third of a lease", n)
 		}
 		if _, err := b.TryAcquire(t.Context(), "k7"); !errors.Is(err, lock.ErrHeld) {
-			t.Errorf("beside the session: %v", err)
+			t.Errorf("while the session lives: %v", err)
 		}
 		for _, l := range leases {
 			if !l.Valid() {
@@ -39,17 +40,17 @@ func TestSessionRenewsManyLocksWithOneRequest(t *testing.T) {
 	})
 }
 
-// The locks of a client that died are free after a quarter of a lease more, all at once.
+// All locks of a dead client are free at once, up to TTL/4 later than without a session.
 func TestSessionLocksAreTakenOverAfterDeath(t *testing.T) {
 	for name, caps := range allCaps {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				mem := memory.New()
-				a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
+				a, b := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b")
 				b.store.caps = caps
 				b.Client = newClient(t, b.store, config("b"))
 				l1, l2 := mustAcquire(t, a.Client, "k1"), mustAcquire(t, a.Client, "k2")
-				waiting := acquire(t.Context(), b.Client, "k1")
+				waiting := startAcquire(t.Context(), b.Client, "k1")
 				time.Sleep(2*ttl + renewEvery/2)
 				if waiting.ended() {
 					t.Fatal("the lock was taken from a live session")
@@ -57,7 +58,7 @@ func TestSessionLocksAreTakenOverAfterDeath(t *testing.T) {
 				a.store.always(loseRequest)
 				began := fakeNow()
 				at := waiting.wait(t)
-				if l1.Valid() || l2.Valid() || at-began > takenAfter+ttl/4+time.Second {
+				if l1.Valid() || l2.Valid() || at-began > takeoverAfter+ttl/4+time.Second {
 					t.Errorf("taken over after %s; the old leases are valid: %t, %t", at-began, l1.Valid(), l2.Valid())
 				}
 				if _, err := b.TryAcquire(t.Context(), "k2"); err != nil {
@@ -72,15 +73,15 @@ func TestSessionLocksAreTakenOverAfterDeath(t *testing.T) {
 func TestSessionLockIsReleasedToWaiter(t *testing.T) {
 	for name, caps := range allCaps {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				mem := memory.New()
-				a := newSessions(t, mem, "a")
+				a := newSessionClient(t, mem, "a")
 				s := newStore(mem)
 				s.caps = caps
 				l := mustAcquire(t, a.Client, "k")
 				ctx, cancel := context.WithTimeout(t.Context(), 4*ttl)
 				defer cancel()
-				waiting := acquire(ctx, newClient(t, s, config("b")), "k")
+				waiting := startAcquire(ctx, newClient(t, s, config("b")), "k")
 				time.Sleep(3 * ttl)
 				released := fakeNow()
 				mustRelease(t, l)
@@ -90,10 +91,10 @@ func TestSessionLockIsReleasedToWaiter(t *testing.T) {
 	}
 }
 
-// A client whose session was lost begins another.
+// A client whose session was lost opens another.
 func TestSessionLossEndsAllLeases(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newSessions(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newSessionClient(t, memory.New(), "a")
 		l1, l2 := mustAcquire(t, a.Client, "k1"), mustAcquire(t, a.Client, "k2")
 		a.store.always(loseRequest)
 		for _, l := range []*lock.Lease{l1, l2} {
@@ -117,17 +118,17 @@ func TestSessionLossEndsAllLeases(t *testing.T) {
 	})
 }
 
-// While the session lives, the record of a release that failed would hold the lock for ever.
+// While the session lives, the record of a release that failed would hold the lock forever.
 func TestSessionRetriesFailedReleaseInBackground(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b")
 		l := mustAcquire(t, a.Client, "k")
 		a.store.set(func(c call) effect {
 			if c.key == "k" {
 				return unavailable
 			}
-			return pass // the session goes on
+			return pass // the session continues
 		})
 		if err := l.Release(t.Context()); err == nil {
 			t.Fatal("the release succeeded without the store")
@@ -145,9 +146,9 @@ func TestSessionRetriesFailedReleaseInBackground(t *testing.T) {
 }
 
 func TestSessionDataIsStoredByRenew(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b")
 		l := mustAcquire(t, a.Client, "k")
 		l.SetData([]byte("one"))
 		if err := l.Renew(t.Context()); err != nil {
@@ -159,17 +160,17 @@ func TestSessionDataIsStoredByRenew(t *testing.T) {
 	})
 }
 
-// The record of an abandoned lease must not depend on the session of its old holder, which may
-// end at once or go on for ever.
+// The record of an abandoned lease must not depend on the session of its old holder,
+// which may end at once or continue forever.
 func TestSessionIsLeftByAbandon(t *testing.T) {
 	for _, e := range []effect{pass, breakReply, breakRequest, loseReply, loseRequest} {
-		inBubble(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			mem := memory.New()
-			a, b, c := newSessions(t, mem, "a"), newParty(t, mem, "b"), newParty(t, mem, "c")
+			a, b, c := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b"), newTestClient(t, mem, "c")
 			l1, l2 := mustAcquire(t, a.Client, "k1"), mustAcquire(t, a.Client, "k2")
 			a.store.once(e, "cas")
 			l1.Abandon()
-			waiting := acquire(t.Context(), c.Client, "k1")
+			waiting := startAcquire(t.Context(), c.Client, "k1")
 			time.Sleep(3 * ttl)
 			if !waiting.ended() || waiting.err != nil {
 				t.Errorf("effect %d: it blocks the lock for as long as its old holder lives", e)
@@ -189,14 +190,14 @@ func TestSessionIsLeftByAbandon(t *testing.T) {
 }
 
 func TestSessionIsLeftOnlyOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newSessions(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newSessionClient(t, memory.New(), "a")
 		l, released := mustAcquire(t, a.Client, "k"), mustAcquire(t, a.Client, "released")
 		mustRelease(t, released)
-		a.store.taken()
+		a.store.takeCalls()
 		a.store.once(breakReply, "cas")
 		l.Abandon()
-		wantCalls(t, a.store, "abandoning a lease by a write without an answer", "get", "cas", "get")
+		wantCalls(t, a.store, "abandoning a lease by a write without a reply", "get", "cas", "get")
 		released.Abandon()
 		wantCalls(t, a.store, "abandoning a lease that was released")
 	})
@@ -204,9 +205,9 @@ func TestSessionIsLeftOnlyOnce(t *testing.T) {
 
 // A process that restarts adopts a lease that it has not abandoned.
 func TestSessionIsLeftByAdopt(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b, c := newSessions(t, mem, "a"), newParty(t, mem, "b"), newParty(t, mem, "c")
+		a, b, c := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b"), newTestClient(t, mem, "c")
 		h := mustAcquire(t, a.Client, "k").Handle()
 		a.store.always(loseRequest) // it has died
 		time.Sleep(time.Second)
@@ -214,10 +215,10 @@ func TestSessionIsLeftByAdopt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		waiting := acquire(t.Context(), c.Client, "k")
+		waiting := startAcquire(t.Context(), c.Client, "k")
 		time.Sleep(3 * ttl)
 		if waiting.ended() && l.Valid() {
-			t.Error("taken over beside the adopted lease")
+			t.Error("taken over while the adopted lease is valid")
 		}
 		mustRelease(t, l)
 		waiting.wait(t)
@@ -227,32 +228,32 @@ func TestSessionIsLeftByAdopt(t *testing.T) {
 // A write that was lost for good must not be watched for as long as the session lives.
 func TestSessionRollbackIsBounded(t *testing.T) {
 	for _, known := range []bool{false, true} {
-		inBubble(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			mem := memory.New()
-			a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
+			a, b := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b")
 			mustAcquire(t, a.Client, "other")
 			if known {
 				mustRelease(t, mustAcquire(t, a.Client, "k"))
 			}
 			a.store.set(func(c call) effect {
 				if c.key == "k" && c.op == "cas" {
-					return land
+					return delayRequest
 				}
 				return pass
 			})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			if _, err := a.Acquire(ctx, "k"); err == nil {
-				t.Fatal("acquired without an answer")
+				t.Fatal("acquired without a reply")
 			}
 			a.store.set(nil)
 			time.Sleep(2 * ttl)
-			a.store.taken()
+			a.store.takeCalls()
 			time.Sleep(10 * ttl)
-			if n := len(a.store.taken()); n > 31 {
+			if n := len(a.store.takeCalls()); n > 31 {
 				t.Errorf("%d requests in ten leases, want those of the session", n)
 			}
-			a.store.landLate()
+			a.store.applyDelayed()
 			if _, err := b.TryAcquire(t.Context(), "k"); err != nil {
 				t.Errorf("after the write was applied: %v", err)
 			}
@@ -262,21 +263,21 @@ func TestSessionRollbackIsBounded(t *testing.T) {
 
 // A late request may create a record that was removed. No session may keep it.
 func TestSessionDoesNotKeepRecreatedRecord(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustAcquire(t, a.Client, "other")
-		a.store.once(land, "cas")
+		a.store.once(delayRequest, "cas")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := a.Acquire(ctx, "k", lock.DeleteOnRelease()); err == nil {
-			t.Fatal("acquired without an answer")
+			t.Fatal("acquired without a reply")
 		}
 		l := mustAcquire(t, b.Client, "k", lock.DeleteOnRelease())
 		time.Sleep(renewEvery)
 		mustRelease(t, l)
-		a.store.landLate()
-		ctx, cancel = context.WithTimeout(t.Context(), takenAfter+time.Second)
+		a.store.applyDelayed()
+		ctx, cancel = context.WithTimeout(t.Context(), takeoverAfter+time.Second)
 		defer cancel()
 		if _, err := b.Acquire(ctx, "k", lock.DeleteOnRelease()); err != nil {
 			t.Error(err)
@@ -284,18 +285,17 @@ func TestSessionDoesNotKeepRecreatedRecord(t *testing.T) {
 	})
 }
 
-// The client remembers a limited number of records, and a lock that others wait for must not
-// depend on them.
+// The client's cache is bounded, and a takeover must not depend on it.
 func TestSessionTakeoverSurvivesCacheEviction(t *testing.T) {
 	slowtest.Test(t)
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustAcquire(t, a.Client, "k")
 		a.store.always(loseRequest)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*ttl)
 		defer cancel()
-		waiting := acquire(ctx, b.Client, "k")
+		waiting := startAcquire(ctx, b.Client, "k")
 		for round := 0; !waiting.ended(); round++ {
 			for i := range 4200 {
 				mustRelease(t, mustAcquire(t, b.Client, fmt.Sprint(round%2, "-", i), lock.ManualRenewal()))
@@ -308,11 +308,11 @@ func TestSessionTakeoverSurvivesCacheEviction(t *testing.T) {
 	})
 }
 
-// Nobody needs to release a lost lease.
+// A lost lease need not be released.
 func TestSessionLostMemberIsUntracked(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a := newSessions(t, mem, "a")
+		a := newSessionClient(t, mem, "a")
 		l := mustAcquire(t, a.Client, "k")
 		tamper(t, newStore(mem), `{"v":1,"token":1}`)
 		l.SetData([]byte("one"))
@@ -325,11 +325,11 @@ func TestSessionLostMemberIsUntracked(t *testing.T) {
 	})
 }
 
-// The holder of a lock that has a session does not look at its record.
+// The holder of a lock that has a session does not read its record.
 func TestSessionForceRelease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b")
 		l := mustAcquire(t, a.Client, "k")
 		err := b.ForceRelease(t.Context(), "k", l.Token())
 		if !errors.Is(err, lock.ErrRefused) {
@@ -346,8 +346,8 @@ func TestSessionForceRelease(t *testing.T) {
 }
 
 func TestSessionTryAcquireReturnsDuringOutage(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newSessions(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newSessionClient(t, memory.New(), "a")
 		a.store.always(unavailable)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*ttl)
 		defer cancel()
@@ -359,9 +359,9 @@ func TestSessionTryAcquireReturnsDuringOutage(t *testing.T) {
 
 // The holder may notice the end just before a late renewal of the session is confirmed.
 func TestSessionEndsWhenMemberExpires(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newSessions(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newSessionClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustAcquire(t, a.Client, "k").Lose(lock.LostExpired)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*ttl)
 		defer cancel()
@@ -374,9 +374,9 @@ func TestSessionEndsWhenMemberExpires(t *testing.T) {
 	})
 }
 
-// With the widest drift that can be set, a lease lasts for half of its ttl at best.
+// With the maximum drift, a lease is valid for at most half of its TTL.
 func TestSessionWithMaximumDrift(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg := config("a")
 		cfg.Sessions, cfg.MaxClockDriftPPM = true, 500_000
 		s := newStore(memory.New())
@@ -391,11 +391,11 @@ func TestSessionWithMaximumDrift(t *testing.T) {
 	})
 }
 
-// A reader that has not looked at the session of another must not take it for dead.
+// A reader that has not read another reader's session must not consider it dead.
 func TestSessionReadersAreNotDropped(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b, w := newSessions(t, mem, "a"), newSessions(t, mem, "b"), newParty(t, mem, "w")
+		a, b, w := newSessionClient(t, mem, "a"), newSessionClient(t, mem, "b"), newTestClient(t, mem, "w")
 		first := mustAcquire(t, a.Client, "k", shared())
 		if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 			t.Fatal(err)
@@ -404,7 +404,7 @@ func TestSessionReadersAreNotDropped(t *testing.T) {
 		second := mustAcquire(t, b.Client, "k", shared())
 		mustRelease(t, second)
 		if _, err := w.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) || !first.Valid() {
-			t.Errorf("a writer beside the first reader, whose lease is valid (%t): %v", first.Valid(), err)
+			t.Errorf("a writer joined the first reader, whose lease is valid (%t): %v", first.Valid(), err)
 		}
 	})
 }
@@ -430,7 +430,7 @@ func (f onLog) WithGroup(string) slog.Handler { return f }
 
 // The session may be lost between the grant and the return of Acquire, when it does not know of the lease yet.
 func TestSessionLostDuringAcquireLosesLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var first *lock.Lease
 		cfg := config("a")
 		cfg.Sessions = true
@@ -448,8 +448,8 @@ func TestSessionLostDuringAcquireLosesLease(t *testing.T) {
 }
 
 func TestSessionMemberWarns(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newSessions(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newSessionClient(t, memory.New(), "a")
 		var warned []time.Duration
 		l := mustAcquire(t, a.Client, "k", lock.Warn(2*time.Second, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
 		a.store.always(loseRequest)
@@ -460,10 +460,10 @@ func TestSessionMemberWarns(t *testing.T) {
 	})
 }
 
-// Somebody has removed one lock by force, and the client goes on with the others.
+// One lock was taken by force, and the client keeps the others.
 func TestSessionSurvivesTakenMember(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newSessions(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newSessionClient(t, memory.New(), "a")
 		taken, kept := mustAcquire(t, a.Client, "k1"), mustAcquire(t, a.Client, "k2")
 		taken.Lose(lock.LostTaken)
 		if !kept.Valid() {
@@ -496,7 +496,7 @@ func TestSessionTakeoverWithoutWaiting(t *testing.T) {
 				if err := call(t.Context(), c); !errors.Is(err, lock.ErrHeld) {
 					t.Fatalf("while the session lasts: %v", err)
 				}
-				time.Sleep(takenAfter)
+				time.Sleep(takeoverAfter)
 			}
 			if err := call(t.Context(), c); err != nil {
 				t.Errorf("a lease after the last heartbeat: %v", err)
@@ -523,7 +523,7 @@ func (s frozenStore) Get(ctx context.Context, key string) (lock.Record, error) {
 }
 
 func TestSessionSurvivesStaleReads(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := frozenStore{newStore(memory.New()), map[string]lock.Record{}}
 		l := mustAcquire(t, newClient(t, s.Store, lock.Config{TTL: ttl, Sessions: true}), "k")
 		b := newClient(t, s, config("b"))
@@ -531,10 +531,10 @@ func TestSessionSurvivesStaleReads(t *testing.T) {
 			if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) || !l.Valid() {
 				t.Fatalf("TryAcquire: %v; the holder's lease is valid: %t", err, l.Valid())
 			}
-			if calls := s.taken(); len(calls) > 4 {
+			if calls := s.takeCalls(); len(calls) > 4 {
 				t.Errorf("requests of one try: %v", calls)
 			}
-			time.Sleep(takenAfter)
+			time.Sleep(takeoverAfter)
 		}
 	})
 }

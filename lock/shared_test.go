@@ -5,19 +5,20 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
 )
 
 func TestSharedHoldersHaveOneToken(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b w")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b w")
 		a, b := mustAcquire(t, p[0].Client, "k", shared()), mustAcquire(t, p[1].Client, "k", shared())
 		if a.Token() != b.Token() {
 			t.Errorf("readers have the tokens %d and %d", a.Token(), b.Token())
 		}
-		writer := acquire(t.Context(), p[2].Client, "k")
+		writer := startAcquire(t.Context(), p[2].Client, "k")
 		time.Sleep(3 * ttl) // both renew on the same record
 		if writer.ended() || !a.Valid() || !b.Valid() {
 			t.Fatalf("the writer has acquired: %t; the readers are valid: %t, %t", writer.ended(), a.Valid(), b.Valid())
@@ -32,32 +33,32 @@ func TestSharedHoldersHaveOneToken(t *testing.T) {
 			t.Errorf("the writer has token %d after %d", writer.lease.Token(), b.Token())
 		}
 		if _, err := p[0].TryAcquire(t.Context(), "k", shared()); !errors.Is(err, lock.ErrHeld) {
-			t.Errorf("a reader beside the writer: %v", err)
+			t.Errorf("a reader while the writer holds it: %v", err)
 		}
 	})
 }
 
 // A reader that died delays a writer by no more than its lease, however long others read.
 func TestSharedDeadReaderBlocksForOneTTL(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "dead b w")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "dead b w")
 		mustAcquire(t, p[0].Client, "k", shared(), lock.ManualRenewal())
 		b := mustAcquire(t, p[1].Client, "k", shared())
-		writer := acquire(t.Context(), p[2].Client, "k")
-		time.Sleep(takenAfter + time.Second)
+		writer := startAcquire(t.Context(), p[2].Client, "k")
+		time.Sleep(takeoverAfter + time.Second)
 		released := fakeNow()
 		mustRelease(t, b)
 		wantNear(t, "the writer was granted the lock", writer.wait(t), released, 0)
 	})
 }
 
-// Each of them has just started when it joins, and cannot know who has died.
+// Each reader is a new client, and cannot know which others have died.
 func TestSharedDeadReadersAreDropped(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, mem := parties(t, "stays")
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "stays")
 		stays := mustAcquire(t, p[0].Client, "k", shared())
 		for range 20 {
-			mustAcquire(t, newParty(t, mem, "dies").Client, "k", shared(), lock.ManualRenewal())
+			mustAcquire(t, newTestClient(t, mem, "dies").Client, "k", shared(), lock.ManualRenewal())
 			time.Sleep(ttl / 2)
 		}
 		if got := strings.Count(record(t, p[0].store), "dies"); got > 4 {
@@ -69,17 +70,17 @@ func TestSharedDeadReadersAreDropped(t *testing.T) {
 	})
 }
 
-// Nobody but the first reader is there for long enough to see that the writer is dead.
+// Only the first reader stays long enough to see that the writer is dead.
 func TestSharedRenewalDropsDeadWriter(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, mem := parties(t, "a dead")
+	synctest.Test(t, func(t *testing.T) {
+		p, mem := newTestClients(t, "a dead")
 		mustAcquire(t, p[0].Client, "k", shared())
 		ctx, cancel := context.WithCancel(t.Context())
-		writer := acquire(ctx, p[1].Client, "k")
+		writer := startAcquire(ctx, p[1].Client, "k")
 		time.Sleep(time.Second)
 		p[1].store.always(loseRequest)
-		time.Sleep(takenAfter + 2*renewEvery)
-		if _, err := newParty(t, mem, "b").TryAcquire(t.Context(), "k", shared()); err != nil {
+		time.Sleep(takeoverAfter + 2*renewEvery)
+		if _, err := newTestClient(t, mem, "b").TryAcquire(t.Context(), "k", shared()); err != nil {
 			t.Error(err)
 		}
 		cancel()
@@ -87,12 +88,12 @@ func TestSharedRenewalDropsDeadWriter(t *testing.T) {
 	})
 }
 
-// A reader that is refused is told of the writer, and not that the lock is free at once.
+// The error names the waiting writer, and does not claim that the lock is free at once.
 func TestSharedHeldErrorNamesWaitingWriter(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a w b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a w b")
 		a := mustAcquire(t, p[0].Client, "k", shared())
-		writer := acquire(t.Context(), p[1].Client, "k")
+		writer := startAcquire(t.Context(), p[1].Client, "k")
 		time.Sleep(time.Second)
 		_, err := p[2].TryAcquire(t.Context(), "k", shared())
 		const want = `lock "k" is held by "a" with token 1, and "w" waits to write before others may read`
@@ -110,18 +111,18 @@ func TestSharedHeldErrorNamesWaitingWriter(t *testing.T) {
 }
 
 func TestSharedWaitingWriterBlocksNewReaders(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a w b c")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a w b c")
 		a := mustAcquire(t, p[0].Client, "k", shared())
-		writer := acquire(t.Context(), p[1].Client, "k")
+		writer := startAcquire(t.Context(), p[1].Client, "k")
 		time.Sleep(time.Second)
-		reader := acquire(t.Context(), p[2].Client, "k", shared())
+		reader := startAcquire(t.Context(), p[2].Client, "k", shared())
 		if _, err := p[3].TryAcquire(t.Context(), "k", shared()); !errors.Is(err, lock.ErrHeld) {
-			t.Errorf("a try beside a waiting writer: %v", err)
+			t.Errorf("TryAcquire while a writer waits: %v", err)
 		}
 		time.Sleep(5 * ttl)
 		if reader.ended() || writer.ended() {
-			t.Fatal("somebody was let in")
+			t.Fatal("a waiter was granted the lock")
 		}
 		mustRelease(t, a)
 		writer.wait(t)
@@ -135,16 +136,16 @@ func TestSharedWaitingWriterBlocksNewReaders(t *testing.T) {
 
 // A writer that dies while it waits must not keep readers out for as long as others read.
 func TestSharedDeadWriterBlocksForOneTTL(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a dead b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a dead b")
 		a := mustAcquire(t, p[0].Client, "k", shared())
 		ctx, cancel := context.WithCancel(t.Context())
-		writer := acquire(ctx, p[1].Client, "k")
+		writer := startAcquire(ctx, p[1].Client, "k")
 		time.Sleep(time.Second)
 		p[1].store.always(loseRequest)
 		began := fakeNow()
-		reader := acquire(t.Context(), p[2].Client, "k", shared())
-		wantNear(t, "the reader was let in", reader.wait(t), began+takenAfter-renewEvery, renewEvery)
+		reader := startAcquire(t.Context(), p[2].Client, "k", shared())
+		wantNear(t, "the reader was let in", reader.wait(t), began+takeoverAfter-renewEvery, renewEvery)
 		if !a.Valid() {
 			t.Error("the first reader lost its lease")
 		}
@@ -153,15 +154,15 @@ func TestSharedDeadWriterBlocksForOneTTL(t *testing.T) {
 	})
 }
 
-// Those who only ever try do not wait until it is dropped.
+// Clients that only call TryAcquire do not wait for the entry to be dropped.
 func TestSharedDeadWriterBlocksTryAcquireForOneTTL(t *testing.T) {
 	for name, hold := range map[string]time.Duration{"one stays": 10 * ttl, "all come and go": ttl / 4} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				p, _ := parties(t, "a dead b")
+			synctest.Test(t, func(t *testing.T) {
+				p, _ := newTestClients(t, "a dead b")
 				leases := []*lock.Lease{mustAcquire(t, p[0].Client, "k", shared()), nil}
 				ctx, cancel := context.WithCancel(t.Context())
-				writer := acquire(ctx, p[1].Client, "k")
+				writer := startAcquire(ctx, p[1].Client, "k")
 				time.Sleep(time.Second)
 				p[1].store.always(loseRequest)
 				began := fakeNow()

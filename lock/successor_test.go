@@ -5,22 +5,23 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/lock"
 )
 
-// passOver lets two clients wait for a lock that a third releases. It returns who got the lock, and who was
-// passed over, and so wrote a place in the queue a second ago.
-func passOver(t *testing.T) (holder, next waiting) {
+// overtake lets two clients wait for a lock that a third releases. It returns the
+// winner, and the loser, which enqueued a second ago.
+func overtake(t *testing.T) (holder, next contender) {
 	t.Helper()
 	mem := memory.New()
-	a := newParty(t, mem, "a")
+	a := newTestClient(t, mem, "a")
 	first := mustAcquire(t, a.Client, "k")
-	for _, w := range []*waiting{&holder, &next} {
-		w.party = newParty(t, mem, "b")
-		w.acquiring = acquire(t.Context(), w.Client, "k")
+	for _, w := range []*contender{&holder, &next} {
+		w.testClient = newTestClient(t, mem, "b")
+		w.pendingAcquire = startAcquire(t.Context(), w.Client, "k")
 		time.Sleep(time.Millisecond)
 	}
 	mustRelease(t, first)
@@ -33,35 +34,36 @@ func passOver(t *testing.T) (holder, next waiting) {
 }
 
 func TestHandOffToRecentWaiter(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		holder, next := passOver(t)
+	synctest.Test(t, func(t *testing.T) {
+		holder, next := overtake(t)
 		held := holder.lease
-		holder.store.taken()
-		next.store.taken()
+		holder.store.takeCalls()
+		next.store.takeCalls()
 		mustRelease(t, held)
 		wantCalls(t, holder.store, "release", "cas")
 		next.wait(t)
-		if calls := next.store.taken(); slices.Contains(calls, "cas") || slices.Contains(calls, "get") {
-			t.Errorf("who was handed the lock asked the store %v", calls)
+		if calls := next.store.takeCalls(); slices.Contains(calls, "cas") || slices.Contains(calls, "get") {
+			t.Errorf("the successor sent %v", calls)
 		}
 		if next.err != nil || next.lease.Token() != held.Token()+1 {
 			t.Fatalf("%v, token %d after %d", next.err, next.lease.Token(), held.Token())
 		}
-		// It counts from when the place was written, a second ago.
-		wantNear(t, "remaining", next.lease.Remaining(), leaseLasts-time.Second, 2*time.Millisecond)
+		// The lease counts from the queue write, a second ago.
+		wantNear(t, "remaining", next.lease.Remaining(), validFor-time.Second, 2*time.Millisecond)
 	})
 }
 
-// a is handed the lock at once, but hears of it only seconds later. b counts from the hand-off.
+// a is handed the lock at once, but learns of it only seconds later. b counts from
+// the hand-off.
 func TestHandOffCountsFromQueueEntry(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "reader a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "reader a b")
 		reader := mustAcquire(t, p[0].Client, "k", shared())
 		p[1].store.always(loseRequest, "wait")
-		a := acquire(t.Context(), p[1].Client, "k", lock.ManualRenewal())
+		a := startAcquire(t.Context(), p[1].Client, "k", lock.ManualRenewal())
 		time.Sleep(time.Millisecond)
 		mustRelease(t, reader)
-		b := acquire(t.Context(), p[2].Client, "k")
+		b := startAcquire(t.Context(), p[2].Client, "k")
 		if at := a.wait(t); a.err != nil || at < time.Second {
 			t.Fatalf("a returned at %s: %v", at, a.err)
 		}
@@ -72,17 +74,17 @@ func TestHandOffCountsFromQueueEntry(t *testing.T) {
 func TestNameSuccessor(t *testing.T) {
 	for name, cfg := range map[string]lock.Config{"": {}, "with sessions": {Sessions: true}} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				p, mem := parties(t, "b c d reader")
+			synctest.Test(t, func(t *testing.T) {
+				p, mem := newTestClients(t, "b c d reader")
 				cfg.Owner, cfg.TTL = "a", ttl
 				own := newStore(mem)
 				held := mustAcquire(t, newClient(t, own, cfg), "k")
-				var others []*acquiring
+				var others []*pendingAcquire
 				for _, next := range p[:3] {
-					others = append(others, acquire(t.Context(), next.Client, "k"))
+					others = append(others, startAcquire(t.Context(), next.Client, "k"))
 					time.Sleep(ttl)
 				}
-				reading := acquire(t.Context(), p[3].Client, "k", shared())
+				reading := startAcquire(t.Context(), p[3].Client, "k", shared())
 				time.Sleep(5 * ttl)
 				for _, owner := range []string{"a", "reader", "nobody"} {
 					began := fakeNow()
@@ -97,12 +99,12 @@ func TestNameSuccessor(t *testing.T) {
 				if others[1].ended() {
 					t.Error("the successor did not wait for the release")
 				}
-				own.taken()
+				own.takeCalls()
 				mustRelease(t, held)
-				if calls := own.taken(); len(calls) != 1 && !cfg.Sessions {
-					t.Errorf("the release asked the store %v", calls)
+				if calls := own.takeCalls(); len(calls) != 1 && !cfg.Sessions {
+					t.Errorf("the release sent %v", calls)
 				}
-				for _, next := range []*acquiring{others[1], others[0], others[2], reading} {
+				for _, next := range []*pendingAcquire{others[1], others[0], others[2], reading} {
 					if !next.ended() {
 						t.Fatal("it was not handed on in order")
 					}
@@ -115,12 +117,12 @@ func TestNameSuccessor(t *testing.T) {
 }
 
 func TestNameSuccessorSkipsCanceledWaiter(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b c")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b c")
 		held := mustAcquire(t, p[0].Client, "k")
 		ctx, cancel := context.WithCancel(t.Context())
-		gone := acquire(ctx, p[1].Client, "k")
-		next := acquire(t.Context(), p[2].Client, "k")
+		gone := startAcquire(ctx, p[1].Client, "k")
+		next := startAcquire(t.Context(), p[2].Client, "k")
 		if err := held.NameSuccessor(t.Context(), "b"); err != nil {
 			t.Error(err)
 		}
@@ -133,8 +135,8 @@ func TestNameSuccessorSkipsCanceledWaiter(t *testing.T) {
 }
 
 func TestNameSuccessorErrors(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		p, _ := parties(t, "a b")
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newTestClients(t, "a b")
 		if err := mustAcquire(t, p[0].Client, "read", shared()).NameSuccessor(t.Context(), "b"); !errors.Is(err, lock.ErrRefused) {
 			t.Error("a reader:", err)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
@@ -14,16 +15,16 @@ import (
 )
 
 func TestTakeoverByRepeatedTryAcquire(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		first := mustAcquire(t, a.Client, "k")
 		a.store.always(loseRequest)
 		began := fakeNow()
 		for {
 			l, err := b.TryAcquire(t.Context(), "k")
 			if err == nil {
-				wantNear(t, "taken over after", fakeNow()-began, takenAfter, 100*time.Millisecond)
+				wantNear(t, "taken over after", fakeNow()-began, takeoverAfter, 100*time.Millisecond)
 				if l.Token() <= first.Token() {
 					t.Errorf("token %d after %d", l.Token(), first.Token())
 				}
@@ -40,8 +41,8 @@ func TestTakeoverByRepeatedTryAcquire(t *testing.T) {
 func TestTakeoverByWaiter(t *testing.T) {
 	for name, caps := range allCaps {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				a := newParty(t, memory.New(), "a")
+			synctest.Test(t, func(t *testing.T) {
+				a := newTestClient(t, memory.New(), "a")
 				s := newStore(a.store.Store)
 				s.caps = caps
 				b := newClientOn(t, s, bareRuntime{fakeRuntime{}}, config("b"))
@@ -50,7 +51,7 @@ func TestTakeoverByWaiter(t *testing.T) {
 				a.store.always(loseRequest)
 				began := fakeNow()
 				l := mustAcquire(t, b, "k")
-				wantNear(t, "taken over after", fakeNow()-began, takenAfter, 0)
+				wantNear(t, "taken over after", fakeNow()-began, takeoverAfter, 0)
 				if first.Valid() || context.Cause(first.Context()) == nil || l.Token() != first.Token()+1 {
 					t.Errorf("first valid: %t, cause %v; token %d", first.Valid(), context.Cause(first.Context()), l.Token())
 				}
@@ -65,8 +66,8 @@ func TestTakeoverIsNotDelayedByBackoff(t *testing.T) {
 	for _, failing := range []effect{unavailable, breakRequest} {
 		for name, caps := range allCaps {
 			for i := range 20 {
-				inBubble(t, func(t *testing.T) {
-					a := newParty(t, memory.New(), "a")
+				synctest.Test(t, func(t *testing.T) {
+					a := newTestClient(t, memory.New(), "a")
 					s := newStore(a.store.Store)
 					s.caps = caps
 					b := newClient(t, s, config("b"))
@@ -75,12 +76,12 @@ func TestTakeoverIsNotDelayedByBackoff(t *testing.T) {
 					if _, err := b.TryAcquire(t.Context(), "k"); err == nil {
 						t.Fatal("granted")
 					}
-					free := fakeNow() + takenAfter
+					free := fakeNow() + takeoverAfter
 					s.always(failing)
-					under := acquire(t.Context(), b, "k")
-					time.Sleep(takenAfter - time.Duration(i+1)*10*time.Millisecond)
+					pending := startAcquire(t.Context(), b, "k")
+					time.Sleep(takeoverAfter - time.Duration(i+1)*10*time.Millisecond)
 					s.set(nil)
-					wantNear(t, fmt.Sprintf("%s, effect %d: taken over", name, failing), under.wait(t), free, 0)
+					wantNear(t, fmt.Sprintf("%s, effect %d: taken over", name, failing), pending.wait(t), free, 0)
 				})
 			}
 		}
@@ -107,15 +108,15 @@ func (s *breakingWatch) Wait(ctx context.Context, _ string, _ lock.Revision) (lo
 // After a watch that fails late, only the rest of the wait remains.
 func TestTakeoverIsNotDelayedByFailedWatch(t *testing.T) {
 	for i := range 20 {
-		inBubble(t, func(t *testing.T) {
-			a := newParty(t, memory.New(), "a")
-			s := &breakingWatch{newStore(a.store.Store), takenAfter - time.Duration(i+1)*20*time.Millisecond}
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			s := &breakingWatch{newStore(a.store.Store), takeoverAfter - time.Duration(i+1)*20*time.Millisecond}
 			b := newClient(t, s, config("b"))
 			mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 			a.store.always(loseRequest)
 			began := fakeNow()
 			mustRelease(t, mustAcquire(t, b, "k"))
-			wantNear(t, "taken over after", fakeNow()-began, takenAfter, 0)
+			wantNear(t, "taken over after", fakeNow()-began, takeoverAfter, 0)
 		})
 	}
 }
@@ -124,7 +125,7 @@ func TestTakeoverIsNotDelayedByFailedWatch(t *testing.T) {
 func TestTakeoverUsesHoldersTTL(t *testing.T) {
 	for _, ttls := range [][2]time.Duration{{ttl, 3 * time.Second}, {3 * time.Second, ttl}} {
 		for name, caps := range allCaps {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				mem := memory.New()
 				stores := [2]*testStore{newStore(mem), newStore(mem)}
 				var clients [2]*lock.Client
@@ -156,8 +157,8 @@ func TestTakeoverUsesHoldersTTL(t *testing.T) {
 // A shared lock can be taken over only when the leases of all holders have ended. The
 // waiter at the head of the queue has died by then, and is dropped.
 func TestTakeoverWaitsForAllReaders(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		tamper(t, a.store, `{"v":1,"token":5,"mode":"shared","holders":[{"id":"x-1","owner":"x","ttl_ms":20000,"beat":0},{"id":"y-1","owner":"y","ttl_ms":1000,"beat":0}],`+
 			`"queue":[{"id":"z-1","owner":"z","ttl_ms":1000,"beat":0}],"data":"AQI=","attributes":{"zone":"b"}}`)
 		began := fakeNow()
@@ -178,15 +179,15 @@ func TestTakeoverWaitsForAllReaders(t *testing.T) {
 // A renewal restarts the wait of every waiter.
 func TestTakeoverWaitRestartsAtEachHeartbeat(t *testing.T) {
 	for name, caps := range allCaps {
-		inBubble(t, func(t *testing.T) {
-			a := newParty(t, memory.New(), "a")
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
 			s := newStore(a.store.Store)
 			s.caps = caps
 			b := newClient(t, s, config("b"))
 			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-			under := acquire(t.Context(), b, "k")
+			pending := startAcquire(t.Context(), b, "k")
 			for range 5 {
-				time.Sleep(leaseLasts - time.Millisecond)
+				time.Sleep(validFor - time.Millisecond)
 				if err := l.Renew(t.Context()); err != nil {
 					t.Fatalf("%s: %v", name, err)
 				}
@@ -196,21 +197,21 @@ func TestTakeoverWaitRestartsAtEachHeartbeat(t *testing.T) {
 			if caps.Watch {
 				slack = 0
 			}
-			wantNear(t, name+": taken over", under.wait(t), renewed+takenAfter, slack)
+			wantNear(t, name+": taken over", pending.wait(t), renewed+takeoverAfter, slack)
 		})
 	}
 }
 
 func TestTakeoverByPollingSkipsLastRead(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), unwatched(t, mem)
+		a, b := newTestClient(t, mem, "a"), newPollingClient(t, mem)
 		mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		last, at := "", time.Duration(0)
 		b.store.set(func(c call) effect {
 			takeover := c.op == "cas" && c.count > 1 // TryAcquire, and joining the queue
 			if takeover && last == "get" && fakeNow() == at {
-				t.Error("it looked, and wrote in the same moment")
+				t.Error("it read and wrote at the same instant")
 			}
 			last, at = c.op, fakeNow()
 			return pass
@@ -226,29 +227,29 @@ func TestTakeoverByPollingSkipsLastRead(t *testing.T) {
 // The wait counts from when the heartbeat was first seen, whatever happened to our
 // own writes since.
 func TestTakeoverTimeSurvivesWriteInDoubt(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		a.store.always(loseRequest)
 		b.store.once(breakRequest, "cas")
 		began := fakeNow()
 		mustAcquire(t, b.Client, "k")
-		wantNear(t, "taken over", fakeNow()-began, takenAfter, time.Second)
+		wantNear(t, "taken over", fakeNow()-began, takeoverAfter, time.Second)
 	})
 }
 
 func TestTakeoverFromCachedViewIsOneRequest(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 		a.store.always(loseRequest)
 		if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 			t.Fatal(err)
 		}
-		time.Sleep(takenAfter)
-		b.store.taken()
+		time.Sleep(takeoverAfter)
+		b.store.takeCalls()
 		if _, err := b.TryAcquire(t.Context(), "k"); err != nil {
 			t.Fatal(err)
 		}
@@ -256,18 +257,18 @@ func TestTakeoverFromCachedViewIsOneRequest(t *testing.T) {
 	})
 }
 
-// Between the end of a lease and a takeover is the lock delay; a release does not wait for it.
+// A takeover waits for the lock delay; a release does not.
 func TestLockDelay(t *testing.T) {
 	const delay = 20 * time.Second
 	for _, sessions := range []bool{false, true} {
-		inBubble(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			mem := memory.New()
 			s, cfg := newStore(mem), config("a")
 			cfg.LockDelay, cfg.Sessions = delay, sessions
-			a, b := newClient(t, s, cfg), newParty(t, mem, "b")
+			a, b := newClient(t, s, cfg), newTestClient(t, mem, "b")
 
 			l := mustAcquire(t, a, "k")
-			waiting := acquire(t.Context(), b.Client, "k")
+			waiting := startAcquire(t.Context(), b.Client, "k")
 			time.Sleep(renewEvery + time.Second) // one renewal
 			released := fakeNow()
 			mustRelease(t, l)
@@ -278,10 +279,10 @@ func TestLockDelay(t *testing.T) {
 			time.Sleep(renewEvery + time.Second)
 			s.always(loseRequest)
 			began := fakeNow()
-			waiting = acquire(t.Context(), b.Client, "k")
+			waiting = startAcquire(t.Context(), b.Client, "k")
 			<-l.Context().Done()
 			ended := fakeNow() - began
-			if ended > leaseLasts {
+			if ended > validFor {
 				t.Errorf("sessions %t: the lease ended after %s", sessions, ended)
 			}
 			if taken := waiting.wait(t) - began; taken < ended+delay || taken > 2*ttl+delay {
@@ -291,17 +292,17 @@ func TestLockDelay(t *testing.T) {
 	}
 }
 
-// An adopted lease, too, ends before others wait no longer.
+// The lock delay also applies to an adopted lease.
 func TestLockDelayOfAdoptedLease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem, cfg := memory.New(), config("b")
 		cfg.LockDelay = time.Minute
-		a, b := newParty(t, mem, "a"), newClient(t, newStore(mem), cfg)
+		a, b := newTestClient(t, mem, "a"), newClient(t, newStore(mem), cfg)
 		l, err := b.Adopt(t.Context(), mustAcquire(t, a.Client, "k").Abandon())
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantNear(t, "remaining", l.Remaining(), leaseLasts, 0)
+		wantNear(t, "remaining", l.Remaining(), validFor, 0)
 		info, err := a.Inspect(t.Context(), "k")
 		if err != nil || info.Holders[0].TTL != ttl+time.Minute {
 			t.Errorf("the record has the ttl %+v, %v", info.Holders, err)

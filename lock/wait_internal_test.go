@@ -7,7 +7,6 @@ import (
 	"time"
 )
 
-// A pause after a failure never lasts beyond the moment in which the lock may be taken over.
 func TestBackoffEndsAtTakeoverTime(t *testing.T) {
 	for _, test := range []struct {
 		what          string
@@ -18,11 +17,11 @@ func TestBackoffEndsAtTakeoverTime(t *testing.T) {
 		{"the attempt knows the holder", time.Millisecond, true, false, time.Millisecond},
 		{"the client remembers it", time.Millisecond, false, true, time.Millisecond},
 		{"a nanosecond before", 1, true, false, 1},
-		{"the lease ends now", 0, true, false, stillPoll},
-		{"nobody knows", time.Millisecond, false, false, stillPoll},
+		{"the lease ends now", 0, true, false, testPoll},
+		{"nobody knows", time.Millisecond, false, false, testPoll},
 	} {
-		c, s, rt := stillClient(t)
-		v := s.seen(c, exclusive(3, stillHolder("b-1", 0)))
+		c, s, rt := newManualClient(t)
+		v := s.putView(c, exclusive(3, testHolder("b-1", 0)))
 		a := &attempt{c: c, name: "k", o: acquireOptions{mode: Exclusive}}
 		if test.known {
 			a.v = v
@@ -30,14 +29,14 @@ func TestBackoffEndsAtTakeoverTime(t *testing.T) {
 		if test.recall {
 			c.cacheView("k", v)
 		}
-		rt.now += stillTake - test.left
+		rt.now += testTakeover - test.left
 		if err := a.backOff(t.Context(), 5); err != nil || !slices.Equal(rt.slept, []time.Duration{test.want}) {
 			t.Errorf("%s: it slept %v, want %s; %v", test.what, rt.slept, test.want, err)
 		}
 	}
 }
 
-// silentWatch has nothing to tell in time.
+// silentWatch always times out.
 type silentWatch struct{ Watcher }
 
 func (silentWatch) Wait(context.Context, string, Revision) (Record, error) {
@@ -46,38 +45,39 @@ func (silentWatch) Wait(context.Context, string, Revision) (Record, error) {
 
 func TestBackoffDistrustsSilentWatchAfterLongSleep(t *testing.T) {
 	for conflicts, reads := range map[int]bool{0: false, 4: false, 5: true} { // pauses of 1/4, 4 and 8 round trips
-		c, s, _ := stillClient(t)
+		c, s, _ := newManualClient(t)
 		c.watcher = silentWatch{}
 		a := &attempt{c: c, name: "k", roundTrip: time.Millisecond, backoffs: conflicts}
-		if err := a.backOffConflict(t.Context(), s.seen(c, exclusive(3, stillHolder("b-1", 0))), maxQueueDoublings); err != nil || (a.v == nil) != reads {
+		if err := a.backOffConflict(t.Context(), s.putView(c, exclusive(3, testHolder("b-1", 0))), maxQueueDoublings); err != nil || (a.v == nil) != reads {
 			t.Errorf("after %d conflicts it reads the record: %t, want %t (%v)", conflicts, a.v == nil, reads, err)
 		}
 	}
 }
 
-// Others are before it, and nobody has the lock: there is no holder to tell of.
+// The lock is free and other waiters are ahead, so there is no holder to report.
 func TestWaitingHookNeedsHolder(t *testing.T) {
-	c, s, _ := stillClient(t)
-	c.cfg.Hooks.Waiting = func(e *HeldError) { t.Errorf("told %v", e) }
-	free := (&state{token: 3}).withWaiter(waiter{holder: stillHolder("b-1", 0), mode: Exclusive})
-	a := &attempt{c: c, name: "k", ctx: t.Context(), o: acquireOptions{mode: Exclusive}, v: s.seen(c, free)}
+	c, s, _ := newManualClient(t)
+	c.cfg.Hooks.Waiting = func(e *HeldError) { t.Errorf("got %v", e) }
+	free := (&state{token: 3}).withWaiter(waiter{holder: testHolder("b-1", 0), mode: Exclusive})
+	a := &attempt{c: c, name: "k", ctx: t.Context(), o: acquireOptions{mode: Exclusive}, v: s.putView(c, free)}
 	if err := a.await(t.Context(), c.rt.Now()+time.Second); err != nil {
 		t.Error(err)
 	}
 }
 
-// The heartbeat of a session is not in the record of its locks, and says nothing about the other readers.
+// A session's heartbeat is not in the lock's record, and says nothing about the other
+// readers.
 func TestRenewalOverdueIgnoresSessionHolders(t *testing.T) {
-	c, s, rt := stillClient(t)
-	member := stillHolder("r-1", 0)
+	c, s, rt := newManualClient(t)
+	member := testHolder("r-1", 0)
 	member.session = "session.1"
-	v := s.seen(c, (&state{}).heldBy(Shared, 3, member, stillHolder("r-2", 0)))
-	if v.renewalOverdue(rt.now) || !v.renewalOverdue(rt.now+stillTTL*5/12) {
+	v := s.putView(c, (&state{}).heldBy(Shared, 3, member, testHolder("r-2", 0)))
+	if v.renewalOverdue(rt.now) || !v.renewalOverdue(rt.now+testTTL*5/12) {
 		t.Error("want it overdue after 5/12 of a lease, and not at once")
 	}
 }
 
-// A few holders that keep the lock for long, or for no time, do not change what is taken to be usual.
+// A few very long or very short holds do not move the estimate.
 func TestHoldEstimateIgnoresOutliers(t *testing.T) {
 	now := time.Second
 	v := (*view)(nil)
@@ -87,7 +87,7 @@ func TestHoldEstimateIgnoresOutliers(t *testing.T) {
 		v = &view{state: s, since: now, readAt: now, hold: estimateHold(v, s, now)}
 	}
 	if each := v.hold.median; each < 4*time.Millisecond || each > 6*time.Millisecond {
-		t.Errorf("a pace of %s", each)
+		t.Errorf("median %s", each)
 	}
 	if same := estimateHold(v, v.state, now+time.Hour); same != v.hold {
 		t.Errorf("%v while one holder keeps the lock", same)
@@ -110,9 +110,9 @@ func TestSleepTime(t *testing.T) {
 		{63, 2 * ms, 10 * time.Second, 59 * 2 * ms * 3 / 4},
 		{12, 2 * ms, 10 * time.Second, 8 * 2 * ms * 3 / 4},
 		{11, 2 * ms, 10 * time.Second, 0},         // near
-		{23, 20 * ms, 10 * time.Second, 250 * ms}, // it may be handed the lock meanwhile
+		{23, 20 * ms, 10 * time.Second, 250 * ms}, // a hand-off may come meanwhile
 		{24, 40 * ms, 10 * time.Second, 500 * ms}, // but not soon
-		{23, 200 * ms, 10 * time.Second, 0},       // it would look as often as it is told
+		{23, 200 * ms, 10 * time.Second, 0},       // it would read as often as the watch fires
 		{63, 0, 10 * time.Second, 0},              // nothing is known yet
 	} {
 		if got := sleepTime(c.turns, c.pace, c.ttl); got != c.want {

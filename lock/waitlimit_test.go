@@ -13,9 +13,9 @@ import (
 )
 
 func TestWaitLimit(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustAcquire(t, a.Client, "k")
 		began := fakeNow()
 		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(20*time.Second))
@@ -34,11 +34,11 @@ func TestWaitLimit(t *testing.T) {
 }
 
 func TestWaitLimitOnUnresponsiveStore(t *testing.T) {
-	for name, first := range map[string]effect{"at once": loseRequest, "after a look": pass} {
+	for name, first := range map[string]effect{"at once": loseRequest, "after a read": pass} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				mem := memory.New()
-				a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+				a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 				mustAcquire(t, a.Client, "k")
 				a.store.always(loseRequest)
 				b.store.set(func(c call) effect {
@@ -47,15 +47,15 @@ func TestWaitLimitOnUnresponsiveStore(t *testing.T) {
 					}
 					return first
 				})
-				_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(takenAfter+time.Second))
+				_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(takeoverAfter+time.Second))
 				if !errors.Is(err, lock.ErrWaitLimit) {
 					t.Errorf("got %v", err)
 				}
 			})
 		})
 	}
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(-1)); err == nil || !strings.Contains(err.Error(), "-1ns is negative") {
 			t.Error(err)
 		}
@@ -69,49 +69,49 @@ func TestWaitLimitOnUnresponsiveStore(t *testing.T) {
 //	b    ............ takeover sent ... read: still a's, try: throttled ... limit
 //	store                                                                  takeover lands
 func TestWaitLimitWithTakeoverInDoubtIsNotDefinite(t *testing.T) {
-	for name, lastly := range map[string]effect{"throttled since": unavailable, "nothing since": pass} {
+	for name, later := range map[string]effect{"throttled since": unavailable, "nothing since": pass} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				mem := memory.New()
-				a, b, c := newParty(t, mem, "a"), newParty(t, mem, "b"), newParty(t, mem, "c")
+				a, b, c := newTestClient(t, mem, "a"), newTestClient(t, mem, "b"), newTestClient(t, mem, "c")
 				mustAcquire(t, a.Client, "k", lock.ManualRenewal())
 				a.store.always(loseRequest)
 				if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 					t.Fatal(err)
 				}
-				time.Sleep(takenAfter - time.Second) // so b need not wait for so long that it joins the queue
-				b.store.taken()
+				time.Sleep(takeoverAfter - time.Second) // so that b takes over before it would enqueue
+				b.store.takeCalls()
 				b.store.set(func(call call) effect {
 					switch {
 					case call.op == "cas" && call.count == 0:
-						return land
+						return delayRequest
 					case call.op == "cas":
-						return lastly
+						return later
 					}
 					return pass
 				})
 				limit := ttl/6 + 2*time.Second
-				if lastly == pass {
+				if later == pass {
 					limit = 2 * time.Second
 				}
 				_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(limit))
 				if !errors.Is(err, lock.ErrWaitLimit) || errors.Is(err, lock.ErrHeld) || lock.Definite(err) {
-					t.Errorf("while its takeover is on its way, b is told: %v", err)
+					t.Errorf("with its takeover in doubt, b got %v", err)
 				}
 				if held := (*lock.HeldError)(nil); errors.As(err, &held) {
-					t.Errorf("b is told that %s has the lock", held.Owner)
+					t.Errorf("b's error names holder %s", held.Owner)
 				}
 				b.store.set(nil)
-				synctest.Wait() // b has looked once, and sleeps: it does not give back what c is to see
-				b.store.landLate()
+				synctest.Wait() // b's rollback has read once and sleeps, so c sees b's grant
+				b.store.applyDelayed()
 				_, err = c.TryAcquire(t.Context(), "k")
 				if held := (*lock.HeldError)(nil); !errors.As(err, &held) || held.Owner != "b" {
-					t.Errorf("c is told: %v", err)
+					t.Errorf("c got %v", err)
 				}
 				began := fakeNow()
 				mustRelease(t, mustAcquire(t, c.Client, "k"))
 				if took := fakeNow() - began; took > 2*time.Second {
-					t.Errorf("b gave the lock back after %s", took)
+					t.Errorf("b released the lock after %s", took)
 				}
 			})
 		})
@@ -125,8 +125,8 @@ func TestWaitLimitTakesOverPastDeadWaiters(t *testing.T) {
 			dead := newRemote()
 			a := newClient(t, dead, cfg)
 			mustAcquire(t, a, "k")
-			acquire(t.Context(), a, "k")
-			acquire(t.Context(), a, "k")
+			startAcquire(t.Context(), a, "k")
+			startAcquire(t.Context(), a, "k")
 			time.Sleep(ttl)
 			dead.down.Store(true)
 			defer dead.down.Store(false)
@@ -156,9 +156,9 @@ func wantNoHolder(t *testing.T, err error) {
 }
 
 func TestWaitLimitIgnoresCachedHolder(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		l := mustAcquire(t, a.Client, "k")
 		if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 			t.Fatal(err)
@@ -168,17 +168,17 @@ func TestWaitLimitIgnoresCachedHolder(t *testing.T) {
 		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(3*time.Second))
 		wantNoHolder(t, err)
 		if strings.Contains(err.Error(), "not known to have failed") {
-			t.Errorf("nothing was written, and b is told: %v", err)
+			t.Errorf("nothing was written, and b got %v", err)
 		}
 	})
 }
 
 func TestWaitLimitAfterOnlyConflictsNamesNoHolder(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustRelease(t, mustAcquire(t, a.Client, "k"))
-		// Whenever b writes, a was faster and has released again.
+		// Before each write of b, another client changes the revision.
 		b.store.set(func(c call) effect {
 			if c.op == "cas" {
 				rec, err := mem.Get(context.Background(), "k")
@@ -194,19 +194,19 @@ func TestWaitLimitAfterOnlyConflictsNamesNoHolder(t *testing.T) {
 		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(3*time.Second))
 		wantNoHolder(t, err)
 		if strings.Contains(err.Error(), "not known to have failed") {
-			t.Errorf("every write met a later one, and b is told: %v", err)
+			t.Errorf("every write conflicted, and b got %v", err)
 		}
 	})
 }
 
 func TestWaitLimitReportsWriteInDoubt(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		a := newParty(t, memory.New(), "a")
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
 		a.store.always(loseRequest)
 		_, err := a.Acquire(t.Context(), "k", lock.WaitLimit(3*time.Second))
 		wantNoHolder(t, err)
 		if !strings.Contains(err.Error(), "not known to have failed") {
-			t.Errorf("a write is on its way, and a is told: %v", err)
+			t.Errorf("with a write in doubt, a got %v", err)
 		}
 	})
 }
@@ -214,16 +214,16 @@ func TestWaitLimitReportsWriteInDoubt(t *testing.T) {
 // The end of the caller's context is not the wait limit, even if its cause is
 // ErrWaitLimit.
 func TestWaitLimitAsCancelCauseNamesNoHolder(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		a, b := newParty(t, mem, "a"), newParty(t, mem, "b")
+		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustAcquire(t, a.Client, "k")
 		ctx, cancel := context.WithCancelCause(t.Context())
-		under := acquire(ctx, b.Client, "k")
+		pending := startAcquire(ctx, b.Client, "k")
 		time.Sleep(time.Second)
 		cancel(lock.ErrWaitLimit)
-		under.wait(t)
-		wantNoHolder(t, under.err)
+		pending.wait(t)
+		wantNoHolder(t, pending.err)
 	})
 }
 
@@ -239,15 +239,15 @@ func (s *staleStore) Wait(ctx context.Context, _ string, _ lock.Revision) (lock.
 		s.asked = true
 		return s.old, nil
 	}
-	return lock.Record{}, silence(ctx)
+	return lock.Record{}, hang(ctx)
 }
 
 // A Wait may be answered from a cache, so it may name a holder from before the
 // Acquire began.
 func TestWaitLimitIgnoresHolderFromStaleWatch(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		before, now := newParty(t, mem, "before"), newParty(t, mem, "now")
+		before, now := newTestClient(t, mem, "before"), newTestClient(t, mem, "now")
 		l := mustAcquire(t, before.Client, "k")
 		old, err := mem.Get(t.Context(), "k")
 		if err != nil {

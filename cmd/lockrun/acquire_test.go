@@ -15,20 +15,20 @@ import (
 
 var errOutage = fmt.Errorf("%w: connection refused", lock.ErrUnavailable)
 
-// mortalStore fails every request once life is done.
-type mortalStore struct {
+// failingStore fails every request once life is done.
+type failingStore struct {
 	lock.Store
 	life context.Context
 }
 
-func (s mortalStore) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s failingStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	if s.life.Err() != nil {
 		return lock.Record{}, errOutage
 	}
 	return s.Store.Get(ctx, key)
 }
 
-func (s mortalStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s failingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if s.life.Err() != nil {
 		return "", errOutage
 	}
@@ -78,7 +78,7 @@ func TestAcquireOutageIsNotConflict(t *testing.T) {
 				defer cancel()
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // less than the holder's lease
 				defer cancel()
-				_, err := acquire(ctx, rt, newClient(mortalStore{store, life}, defaultTTL), o)
+				_, err := acquire(ctx, rt, newClient(failingStore{store, life}, defaultTTL), o)
 				if err == nil || errors.Is(err, lock.ErrHeld) || !strings.Contains(err.Error(), "connection refused") {
 					t.Errorf("got %v, want the store's error", err)
 				}

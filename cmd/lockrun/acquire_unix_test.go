@@ -14,20 +14,20 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-// Who shares a lock, or has a place of a semaphore, runs beside others, and no more than may.
+// Jobs with a shared lock or a semaphore permit run concurrently, up to the limit.
 func TestAcquireSharedAndSemaphore(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, c := range []struct {
 		how  []string
 		most int
-		code int // of one more that holds the lock alone, or that finds no place
+		code int // of one more job that is exclusive, or finds no permit
 		more []string
 	}{
 		{[]string{"--shared"}, 3, exitNotGranted, nil},
 		{[]string{"--semaphore", "2"}, 2, exitNotGranted, []string{"--semaphore", "2"}},
 	} {
-		s := natsSite(t)
+		s := startNATS(t)
 		var running []*process
 		for range c.most {
 			out := filepath.Join(t.TempDir(), "out")
@@ -48,12 +48,12 @@ func TestAcquireSharedAndSemaphore(t *testing.T) {
 	}
 }
 
-// A job that is over at once must not run again where a clock is a little late.
+// A job that exits at once must not run again on a host whose clock is a little late.
 func TestAtLeastHoldsLock(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	s, out := natsSite(t), filepath.Join(t.TempDir(), "out")
-	first := start(t, s.flags("", endless, "--at-least=1h", "--", "sh", "-c", "echo over >"+out)...)
+	s, out := startNATS(t), filepath.Join(t.TempDir(), "out")
+	first := start(t, s.flags("", longTTL, "--at-least=1h", "--", "sh", "-c", "echo over >"+out)...)
 	awaitText(t, out, "over")
 	start(t, s.flags("", "--try", "--", "true")...).want(t, exitNotGranted)
 	kill(t, first.cmd.Process.Pid, syscall.SIGTERM)
@@ -61,45 +61,46 @@ func TestAtLeastHoldsLock(t *testing.T) {
 	start(t, s.flags("", "--try", "--at-least=1ms", "--", "true")...).want(t, exitOK)
 }
 
-// Who comes and goes within a lease must take over from the dead, and not from the living.
+// A contender that waits less than a lease must take over from a dead holder, and not
+// from a live one.
 func TestTakeoverWithShortWaitOnlyFromDeadHolder(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	s := natsSite(t)
-	for _, impatience := range []string{"--try", "--wait=100ms"} {
+	s := startNATS(t)
+	for _, shortWait := range []string{"--try", "--wait=100ms"} {
 		dir := t.TempDir()
-		holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "work"))...)...)
+		holder := start(t, s.flags("", slices.Concat([]string{shortTTL}, work(dir, "work"))...)...)
 		await(t, dir, "work")
-		start(t, s.flags("", slices.Concat([]string{impatience}, work(dir, "once"))...)...).want(t, exitNotGranted)
-		silent := start(t, s.flags("", slices.Concat([]string{impatience, "-E", "0"}, work(dir, "once"))...)...)
+		start(t, s.flags("", slices.Concat([]string{shortWait}, work(dir, "once"))...)...).want(t, exitNotGranted)
+		silent := start(t, s.flags("", slices.Concat([]string{shortWait, "-E", "0"}, work(dir, "once"))...)...)
 		silent.want(t, exitOK)
 		if silent.stderr.Len() > 0 {
 			t.Errorf("-E 0: %s", &silent.stderr)
 		}
-		wantTurns(t, dir, 1)
+		wantSerial(t, dir, 1)
 		kill(t, holder.cmd.Process.Pid, syscall.SIGKILL)
 		_, _ = holder.wait(t)
-		start(t, s.flags("", slices.Concat([]string{impatience}, work(dir, "once"))...)...).want(t, exitOK)
-		wantTurns(t, dir, 2)
+		start(t, s.flags("", slices.Concat([]string{shortWait}, work(dir, "once"))...)...).want(t, exitOK)
+		wantSerial(t, dir, 2)
 	}
 }
 
-// Those who wait for more than half a lease stand in the lock's record, too, and must not pass
-// for a holder.
+// Contenders that wait for more than half a lease enqueue in the record, and must not
+// be mistaken for a holder.
 func TestTakeoverByManyShortWaits(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	s, dir := natsSite(t), t.TempDir()
-	holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "work"))...)...)
+	s, dir := startNATS(t), t.TempDir()
+	holder := start(t, s.flags("", slices.Concat([]string{shortTTL}, work(dir, "work"))...)...)
 	await(t, dir, "work")
 	kill(t, holder.cmd.Process.Pid, syscall.SIGKILL)
 	_, _ = holder.wait(t)
-	var crowd sync.WaitGroup
-	defer crowd.Wait()
+	var contenders sync.WaitGroup
+	defer contenders.Wait()
 	granted := make(chan struct{}, 1)
 	for range 60 { // one comes every half second, for six lease lengths
 		p := prepare(t, s.flags("", slices.Concat([]string{"--ttl=1s", "--wait=700ms"}, work(dir, "once"))...)...)
-		crowd.Go(func() {
+		contenders.Go(func() {
 			if p.cmd.Run() == nil {
 				select {
 				case granted <- struct{}{}:
@@ -116,7 +117,7 @@ func TestTakeoverByManyShortWaits(t *testing.T) {
 		default:
 		}
 	}
-	t.Error("the lock of the dead is never granted")
+	t.Error("the dead holder's lock is never granted")
 }
 
 func TestSecretsStayOutOfErrors(t *testing.T) {

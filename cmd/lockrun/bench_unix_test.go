@@ -16,7 +16,7 @@ import (
 // Acquire at a client that waits for its lock, on NATS. A holder without lockrun that is
 // killed keeps its lock for the rest of its lease.
 func BenchmarkKilledJobToNextGrant(b *testing.B) {
-	s := natsSite(b)
+	s := startNATS(b)
 	store, hangUp, err := s.kind(b).Open(b.Context(), connect.Options{Server: s.scheme + "://" + s.address})
 	if err != nil {
 		b.Fatal(err)
@@ -29,7 +29,7 @@ func BenchmarkKilledJobToNextGrant(b *testing.B) {
 	var all []time.Duration
 	for b.Loop() {
 		dir := b.TempDir()
-		p := start(b, s.flags("", slices.Concat([]string{endless}, work(dir, "work"))...)...)
+		p := start(b, s.flags("", slices.Concat([]string{longTTL}, work(dir, "work"))...)...)
 		job := await(b, dir, "work")
 		granted := make(chan time.Time)
 		go func() {

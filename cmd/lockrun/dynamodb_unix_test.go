@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-func dynamodbSite(t *testing.T) site {
+func startDynamoDB(t *testing.T) testServer {
 	t.Helper()
 	t.Setenv("LOCKPROOF_DYNAMODB_ENDPOINT", "") // this server will be stopped
 	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": "lockproof", "AWS_SECRET_ACCESS_KEY": "lockproof", "AWS_REGION": "us-east-1"} {
@@ -29,7 +29,7 @@ func dynamodbSite(t *testing.T) site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return site{
+	return testServer{
 		backend: "dynamodb", address: net.JoinHostPort(u.Hostname(), u.Port()), scheme: "http", stop: func() { _ = server.Stop() },
 		restart: func(t testing.TB) { // with no memory of any lock
 			t.Helper()

@@ -39,15 +39,15 @@ func TestMain(m *testing.M) {
 // jobArgument makes the test binary a job:
 //
 //	__job DIR family      starts "__job DIR heavy" as a child, and waits for it
-//	__job DIR work        works until it is killed, and is deaf to SIGTERM
+//	__job DIR work        works until it is killed, and ignores SIGTERM
 //	__job DIR heavy       does the same with so much memory that it takes time to die
 //	__job DIR obey        works until SIGTERM
 //	__job DIR read        says what it reads, and works until it is killed
 //	__job DIR once        works for a moment
 const jobArgument = "__job"
 
-// testJob works alone, or notes that it does not: while it works it holds a lock of the kernel on
-// a file, which ends exactly when its process does.
+// testJob logs an overlap if another job is running. It detects that with flock(2),
+// whose lock ends exactly when the process does.
 func testJob(dir string, how []string) {
 	note := func(what string) {
 		f, err := os.OpenFile(filepath.Join(dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -96,23 +96,23 @@ func testJob(dir string, how []string) {
 	_ = alone.Close()
 }
 
-// process is a lockrun of its own.
+// process is a lockrun subprocess.
 type process struct {
 	cmd            *exec.Cmd
 	stdout, stderr bytes.Buffer
 }
 
-// patience is for a busy machine; nothing is measured against it.
-const patience = 2 * time.Minute
+// testTimeout allows for a busy host; no assertion depends on it.
+const testTimeout = 2 * time.Minute
 
 func prepare(t testing.TB, args ...string) *process {
 	t.Helper()
 	p := &process{}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	p.cmd = exec.CommandContext(ctx, os.Args[0], args...)
 	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
-	p.cmd.WaitDelay = patience // a process that survives keeps the pipes open
+	p.cmd.WaitDelay = testTimeout // a process that survives keeps the pipes open
 	p.cmd.Env = append(os.Environ(), commandVariable+"=1")
 	return p
 }
@@ -126,8 +126,7 @@ func start(t testing.TB, args ...string) *process {
 	return p
 }
 
-// wait returns the exit code, or 128 and the number of the signal that killed it, and whether
-// one did.
+// wait returns the exit code, or 128+N and true if signal N killed the process.
 func (p *process) wait(t testing.TB) (code int, killed bool) {
 	t.Helper()
 	err := p.cmd.Wait()
@@ -175,7 +174,7 @@ func entries(t testing.TB, dir string) []entry {
 // await returns the last entry of that kind, once there is one.
 func await(t testing.TB, dir, what string) entry {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); pollPause() {
+	for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); pollPause() {
 		var found entry
 		for _, e := range entries(t, dir) {
 			if e.what == what {
@@ -196,9 +195,8 @@ func pollPause() {
 	<-timer.C
 }
 
-// wantTurns checks that no two jobs worked at the same time, and that each had a greater token
-// than the one before.
-func wantTurns(t testing.TB, dir string, jobs int) {
+// wantSerial checks that no two jobs overlapped, and that their tokens increased.
+func wantSerial(t testing.TB, dir string, jobs int) {
 	t.Helper()
 	last, n := uint64(0), 0
 	for _, e := range entries(t, dir) {
@@ -226,7 +224,7 @@ func kill(t testing.TB, pid int, s syscall.Signal) {
 
 func awaitText(t *testing.T, file, text string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); pollPause() {
+	for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); pollPause() {
 		if got, err := os.ReadFile(file); err == nil && strings.Contains(string(got), text) {
 			return
 		}
@@ -248,16 +246,16 @@ func isWorking(t *testing.T, dir string) bool {
 // awaitIdle waits until no job in dir works.
 func awaitIdle(t *testing.T, dir string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); pollPause() {
+	for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); pollPause() {
 		if !isWorking(t, dir) {
 			return
 		}
 	}
-	t.Fatal("the job works on")
+	t.Fatal("the job is still running")
 }
 
-// site is a real server, and how to reach it.
-type site struct {
+// testServer is a real server and its address.
+type testServer struct {
 	backend string
 	address string // host:port
 	scheme  string
@@ -265,15 +263,15 @@ type site struct {
 	restart func(t testing.TB)
 }
 
-// flags name the server, or a proxy before it.
-func (s site) flags(via string, more ...string) []string {
+// flags returns the flags for the server, or for the proxy at via.
+func (s testServer) flags(via string, more ...string) []string {
 	if via == "" {
 		via = s.address
 	}
 	return append([]string{"--backend", s.backend, "--server", s.scheme + "://" + via, "--lock", "nightly"}, more...)
 }
 
-func (s site) kind(t testing.TB) connect.Kind {
+func (s testServer) kind(t testing.TB) connect.Kind {
 	t.Helper()
 	k, err := connect.Find(s.backend)
 	if err != nil {
@@ -282,7 +280,7 @@ func (s site) kind(t testing.TB) connect.Kind {
 	return k
 }
 
-func natsSite(t testing.TB) site {
+func startNATS(t testing.TB) testServer {
 	t.Helper()
 	server, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
 	if err != nil {
@@ -293,7 +291,7 @@ func natsSite(t testing.TB) site {
 			t.Error(err)
 		}
 	})
-	return site{
+	return testServer{
 		backend: "nats", address: strings.TrimPrefix(server.URL(), "nats://"), scheme: "nats", stop: server.Shutdown,
 		restart: func(t testing.TB) {
 			t.Helper()
@@ -304,17 +302,17 @@ func natsSite(t testing.TB) site {
 	}
 }
 
-func eachSite(t *testing.T, f func(t *testing.T, s site)) {
+func eachServer(t *testing.T, f func(t *testing.T, s testServer)) {
 	slow.Test(t)
-	t.Run("nats", func(t *testing.T) { f(t, natsSite(t)) })
-	t.Run("dynamodb", func(t *testing.T) { f(t, dynamodbSite(t)) })
+	t.Run("nats", func(t *testing.T) { f(t, startNATS(t)) })
+	t.Run("dynamodb", func(t *testing.T) { f(t, startDynamoDB(t)) })
 }
 
 // work is the end of a command line that runs a job of the given kind.
 func work(dir, how string) []string { return []string{"--", os.Args[0], jobArgument, dir, how} }
 
-// A lease of an hour ends by a release or not at all, as far as a test can tell.
-const endless = "--ttl=1h"
+// longTTL never expires within a test.
+const longTTL = "--ttl=1h"
 
-// short is a lease that runs out in a test. A tenth of it is for a busy machine.
-const short = "--ttl=5s"
+// shortTTL expires within a test. A tenth of it is the margin for a busy host.
+const shortTTL = "--ttl=5s"

@@ -15,7 +15,7 @@ import (
 
 func TestJobExitCodeIsPropagated(t *testing.T) {
 	t.Parallel()
-	s := natsSite(t)
+	s := startNATS(t)
 	for _, c := range []struct {
 		command []string
 		code    int
@@ -30,7 +30,7 @@ func TestJobExitCodeIsPropagated(t *testing.T) {
 		{[]string{"./no-such-file"}, exitNoCommand, "no-such-file"},
 		{[]string{"/dev/null"}, exitCannotRun, "permission denied"},
 	} {
-		p := start(t, s.flags("", slices.Concat([]string{endless, "--try", "--"}, c.command)...)...)
+		p := start(t, s.flags("", slices.Concat([]string{longTTL, "--try", "--"}, c.command)...)...)
 		code, killed := p.wait(t)
 		if code != c.code || killed != (c.code == 130) || !strings.Contains(p.stderr.String(), c.says) || c.says == "" && p.stderr.Len() > 0 {
 			t.Errorf("%q: exit code %d, killed %v, want %d: %s", c.command, code, killed, c.code, &p.stderr)
@@ -40,7 +40,7 @@ func TestJobExitCodeIsPropagated(t *testing.T) {
 
 func TestJobInheritsFilesAndEnvironment(t *testing.T) {
 	t.Parallel()
-	s := natsSite(t)
+	s := startNATS(t)
 	input := make([]byte, 300_000)
 	for i := range input {
 		input[i] = byte(rand.Uint32())
@@ -70,48 +70,48 @@ func TestJobInheritsFilesAndEnvironment(t *testing.T) {
 
 func TestJobChildrenEndBeforeRelease(t *testing.T) {
 	t.Parallel()
-	s, dir := natsSite(t), t.TempDir()
-	holder := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "family"))...)...)
+	s, dir := startNATS(t), t.TempDir()
+	holder := start(t, s.flags("", slices.Concat([]string{longTTL}, work(dir, "family"))...)...)
 	await(t, dir, "work")
 	next := start(t, s.flags("", work(dir, "once")...)...)
 	kill(t, await(t, dir, "parent").pid, syscall.SIGKILL)
 	holder.want(t, exitSignal+int(syscall.SIGKILL))
 	next.want(t, exitOK)
-	wantTurns(t, dir, 2)
+	wantSerial(t, dir, 2)
 }
 
 func TestJobDiesWithLockrun(t *testing.T) {
 	t.Parallel()
-	s, dir := natsSite(t), t.TempDir()
-	p := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "family"))...)...)
+	s, dir := startNATS(t), t.TempDir()
+	p := start(t, s.flags("", slices.Concat([]string{longTTL}, work(dir, "family"))...)...)
 	await(t, dir, "work")
 	kill(t, p.cmd.Process.Pid, syscall.SIGKILL)
 	awaitIdle(t, dir)
 	_, _ = p.wait(t)
 }
 
-// The job's first process is killed while its child goes on working.
+// The job's first process is killed while its child keeps working.
 func TestJobKilledReleasesLock(t *testing.T) {
-	eachSite(t, func(t *testing.T, s site) {
+	eachServer(t, func(t *testing.T, s testServer) {
 		dir := t.TempDir()
-		holder := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "family"))...)...)
+		holder := start(t, s.flags("", slices.Concat([]string{longTTL}, work(dir, "family"))...)...)
 		await(t, dir, "work")
-		next := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "once"))...)...)
+		next := start(t, s.flags("", slices.Concat([]string{longTTL}, work(dir, "once"))...)...)
 		kill(t, await(t, dir, "parent").pid, syscall.SIGKILL)
 		holder.want(t, exitSignal+int(syscall.SIGKILL))
 		next.want(t, exitOK)
-		wantTurns(t, dir, 2)
+		wantSerial(t, dir, 2)
 	})
 }
 
 func TestJobDiesBeforeTakeoverFromKilledLockrun(t *testing.T) {
-	eachSite(t, func(t *testing.T, s site) {
+	eachServer(t, func(t *testing.T, s testServer) {
 		dir := t.TempDir()
-		holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "family"))...)...)
+		holder := start(t, s.flags("", slices.Concat([]string{shortTTL}, work(dir, "family"))...)...)
 		await(t, dir, "work")
 		kill(t, holder.cmd.Process.Pid, syscall.SIGKILL)
-		start(t, s.flags("", slices.Concat([]string{short}, work(dir, "once"))...)...).want(t, exitOK)
-		wantTurns(t, dir, 2)
+		start(t, s.flags("", slices.Concat([]string{shortTTL}, work(dir, "once"))...)...).want(t, exitOK)
+		wantSerial(t, dir, 2)
 		_, _ = holder.wait(t)
 	})
 }

@@ -4,8 +4,8 @@ package main
 
 import "testing"
 
-func dynamodbSite(t *testing.T) site {
+func startDynamoDB(t *testing.T) testServer {
 	t.Helper()
 	t.Skip("left out of this build by -tags lite")
-	return site{}
+	return testServer{}
 }

@@ -16,21 +16,21 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// A lockrun that stands still renews nothing, and cannot end its job.
+// A stopped lockrun renews nothing and cannot end its job.
 func TestLossWhileLockrunIsStopped(t *testing.T) {
-	eachSite(t, func(t *testing.T, s site) {
+	eachServer(t, func(t *testing.T, s testServer) {
 		dir := t.TempDir()
-		holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "family"))...)...)
+		holder := start(t, s.flags("", slices.Concat([]string{shortTTL}, work(dir, "family"))...)...)
 		await(t, dir, "work")
 		kill(t, holder.cmd.Process.Pid, syscall.SIGSTOP)
-		start(t, s.flags("", slices.Concat([]string{short}, work(dir, "once"))...)...).want(t, exitOK)
+		start(t, s.flags("", slices.Concat([]string{shortTTL}, work(dir, "once"))...)...).want(t, exitOK)
 		kill(t, holder.cmd.Process.Pid, syscall.SIGCONT)
-		wantTurns(t, dir, 2)
+		wantSerial(t, dir, 2)
 		holder.want(t, exitLost)
 	})
 }
 
-func proxied(t *testing.T, s site) *live.Proxy {
+func proxied(t *testing.T, s testServer) *live.Proxy {
 	t.Helper()
 	p, err := live.NewProxy(s.address, live.ProxyConfig{Name: "p", Chooser: live.NewSyncChooser(sim.NewRandom(1))})
 	if err != nil {
@@ -41,29 +41,29 @@ func proxied(t *testing.T, s site) *live.Proxy {
 }
 
 func TestLossByPartition(t *testing.T) {
-	eachSite(t, func(t *testing.T, s site) {
+	eachServer(t, func(t *testing.T, s testServer) {
 		for _, how := range []string{"family", "obey"} {
 			dir, network := t.TempDir(), proxied(t, s)
-			holder := start(t, s.flags(network.Addr(), slices.Concat([]string{short}, work(dir, how))...)...)
+			holder := start(t, s.flags(network.Addr(), slices.Concat([]string{shortTTL}, work(dir, how))...)...)
 			await(t, dir, "work")
 			network.Partition(live.Requests, live.Replies)
-			start(t, s.flags("", slices.Concat([]string{short}, work(dir, "once"))...)...).want(t, exitOK)
+			start(t, s.flags("", slices.Concat([]string{shortTTL}, work(dir, "once"))...)...).want(t, exitOK)
 			holder.want(t, exitLost)
-			wantTurns(t, dir, 2)
-			await(t, dir, "told") // of its own end, before it was killed
+			wantSerial(t, dir, 2)
+			await(t, dir, "told") // it got SIGTERM before SIGKILL
 		}
 	})
 }
 
 func TestLossByServerOutage(t *testing.T) {
-	eachSite(t, func(t *testing.T, s site) {
+	eachServer(t, func(t *testing.T, s testServer) {
 		dir := t.TempDir()
-		holder := start(t, s.flags("", slices.Concat([]string{short}, work(dir, "family"))...)...)
+		holder := start(t, s.flags("", slices.Concat([]string{shortTTL}, work(dir, "family"))...)...)
 		await(t, dir, "work")
 		s.stop()
 		holder.want(t, exitLost)
 		s.restart(t)
-		start(t, s.flags("", slices.Concat([]string{short}, work(dir, "once"))...)...).want(t, exitOK)
+		start(t, s.flags("", slices.Concat([]string{shortTTL}, work(dir, "once"))...)...).want(t, exitOK)
 		if n := len(entries(t, dir)); n < 3 {
 			t.Errorf("only %d entries", n)
 		}
@@ -77,7 +77,7 @@ func TestLossByServerOutage(t *testing.T) {
 
 func TestLossMessageIncludesStoreError(t *testing.T) {
 	life, fail := context.WithCancel(t.Context())
-	client, err := lock.New(mortalStore{memory.New(), life}, lock.SystemRuntime{}, lock.Config{TTL: time.Hour})
+	client, err := lock.New(failingStore{memory.New(), life}, lock.SystemRuntime{}, lock.Config{TTL: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}

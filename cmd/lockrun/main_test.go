@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// lockrun runs what ends before a job is started.
+// lockrun runs a command line that ends before a job is started.
 func lockrun(args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	code = run(args, &out, &errs).code
@@ -29,14 +29,14 @@ func TestHelpFits80Columns(t *testing.T) {
 
 func TestUsageErrors(t *testing.T) {
 	for _, c := range []struct{ line, says string }{
-		{"", "there is no command"},
+		{"", "no command given"},
 		{"--backend nats --lock a ./job", "put -- before the command: -- ./job"},
-		{"--backend nats nightly -- ./job", `"nightly" stands before --`},
-		{"--lock a -- ./job", "--backend is missing"},
-		{"--backend nats -- ./job", "--lock is missing"},
+		{"--backend nats nightly -- ./job", `unexpected argument "nightly" before --`},
+		{"--lock a -- ./job", "--backend is required"},
+		{"--backend nats -- ./job", "--lock is required"},
 		{"--backend oracle --lock a -- ./job", `unknown backend "oracle"; there are file, nats`},
 		{"--backend nats --lock= -- ./job", "--lock is empty"},
-		{"--backend nats --lock a --try --wait 1s -- ./job", "--try does not wait, and --wait does"},
+		{"--backend nats --lock a --try --wait 1s -- ./job", "--try and --wait are mutually exclusive"},
 		{"--backend nats --lock a --wait 0s -- ./job", "--wait is 0s"},
 		{"--backend nats --lock a --ttl 10ms -- ./job", "--ttl is 10ms and must be at least 1s"},
 		{"--backend nats --lock a --ttl 9s --grace 4s -- ./job", "--grace is 4s and must be at most a third of --ttl, which is 9s"},

@@ -17,50 +17,50 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-// typist sits at a terminal.
-type typist struct {
+// terminal is the master side of a pseudo-terminal.
+type terminal struct {
 	master *os.File
 	mu     sync.Mutex
 	seen   []byte
 }
 
-func (y *typist) write(t *testing.T, text string) {
+func (term *terminal) write(t *testing.T, text string) {
 	t.Helper()
-	if _, err := y.master.WriteString(text); err != nil {
+	if _, err := term.master.WriteString(text); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // read waits until text is on the screen, and forgets what came before.
-func (y *typist) read(t *testing.T, text string) {
+func (term *terminal) read(t *testing.T, text string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); pollPause() {
-		y.mu.Lock()
-		i := strings.Index(string(y.seen), text)
+	for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); pollPause() {
+		term.mu.Lock()
+		i := strings.Index(string(term.seen), text)
 		if i >= 0 {
-			y.seen = y.seen[i+len(text):]
+			term.seen = term.seen[i+len(text):]
 		}
-		y.mu.Unlock()
+		term.mu.Unlock()
 		if i >= 0 {
 			return
 		}
 	}
-	t.Fatalf("%q is not on the screen: %q", text, y.seen)
+	t.Fatalf("%q is not on the screen: %q", text, term.seen)
 }
 
 // awaitOther waits until the terminal is another group's.
-func (y *typist) awaitOther(t *testing.T, group int) {
+func (term *terminal) awaitOther(t *testing.T, group int) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); pollPause() {
-		if now, err := unix.IoctlGetInt(int(y.master.Fd()), unix.TIOCGPGRP); err == nil && now != group {
+	for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); pollPause() {
+		if now, err := unix.IoctlGetInt(int(term.master.Fd()), unix.TIOCGPGRP); err == nil && now != group {
 			return
 		}
 	}
 	t.Fatal("the shell keeps the terminal to itself")
 }
 
-// sit starts p on a terminal of its own, as a session of its own.
-func sit(t *testing.T, p *process) *typist {
+// startOnTerminal starts p in a new session with its own terminal.
+func startOnTerminal(t *testing.T, p *process) *terminal {
 	t.Helper()
 	master, slave := clitest.Terminal(t)
 	defer slave.Close()
@@ -69,16 +69,16 @@ func sit(t *testing.T, p *process) *typist {
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	y := &typist{master: master}
+	term := &terminal{master: master}
 	done := make(chan struct{})
-	go func() { // ends when master is closed, or nobody has the other side
+	go func() { // ends when master is closed, or the other side is
 		defer close(done)
 		b := make([]byte, 4096)
 		for {
 			n, err := master.Read(b)
-			y.mu.Lock()
-			y.seen = append(y.seen, b[:n]...)
-			y.mu.Unlock()
+			term.mu.Lock()
+			term.seen = append(term.seen, b[:n]...)
+			term.mu.Unlock()
 			if err != nil {
 				return
 			}
@@ -89,34 +89,34 @@ func sit(t *testing.T, p *process) *typist {
 		_ = master.Close()
 		<-done
 	})
-	return y
+	return term
 }
 
 const ctrlC, ctrlZ = "\x03", "\x1a"
 
 func TestTerminalCtrlC(t *testing.T) {
 	t.Parallel()
-	s := natsSite(t)
+	s := startNATS(t)
 	for _, how := range []string{"read", "work"} {
 		t.Run(how, func(t *testing.T) {
 			dir := t.TempDir()
-			p := prepare(t, s.flags("", slices.Concat([]string{endless}, work(dir, how))...)...)
-			y := sit(t, p)
+			p := prepare(t, s.flags("", slices.Concat([]string{longTTL}, work(dir, how))...)...)
+			term := startOnTerminal(t, p)
 			if how == "read" {
-				y.write(t, "it\n")
-				y.read(t, "got it <nil>")
+				term.write(t, "it\n")
+				term.read(t, "got it <nil>")
 			}
 			await(t, dir, "work")
-			y.write(t, ctrlC)
+			term.write(t, ctrlC)
 			if code, killed := p.wait(t); code != 130 || !killed {
-				t.Errorf("exit code %d, killed %v: %s", code, killed, y.seen)
+				t.Errorf("exit code %d, killed %v: %s", code, killed, term.seen)
 			}
 		})
 	}
 }
 
 // shell starts an interactive shell with job control, in which $L is lockrun with a lock.
-func shell(t *testing.T, s site) (*process, *typist) {
+func shell(t *testing.T, s testServer) (*process, *terminal) {
 	t.Helper()
 	path, err := exec.LookPath("bash")
 	if err != nil {
@@ -124,83 +124,83 @@ func shell(t *testing.T, s site) (*process, *typist) {
 	}
 	p := prepare(t)
 	p.cmd.Path, p.cmd.Args = path, []string{"bash", "--norc", "--noprofile", "--noediting", "-i"}
-	p.cmd.Env = append(p.cmd.Env, "PS1=> ", "L="+strings.Join(slices.Concat([]string{os.Args[0]}, s.flags("", short, "--")), " "))
-	return p, sit(t, p)
+	p.cmd.Env = append(p.cmd.Env, "PS1=> ", "L="+strings.Join(slices.Concat([]string{os.Args[0]}, s.flags("", shortTTL, "--")), " "))
+	return p, startOnTerminal(t, p)
 }
 
 func TestTerminalSuspendAndResume(t *testing.T) {
 	t.Parallel()
-	s := natsSite(t)
+	s := startNATS(t)
 	for _, how := range []string{"read", "work"} { // with the terminal, and without it
 		t.Run(how, func(t *testing.T) {
 			dir := t.TempDir()
-			bash, y := shell(t, s)
-			y.write(t, "$L "+strings.Join(work(dir, how)[1:], " ")+"\n")
-			y.read(t, how+"\r\n")
+			bash, term := shell(t, s)
+			term.write(t, "$L "+strings.Join(work(dir, how)[1:], " ")+"\n")
+			term.read(t, how+"\r\n")
 			if how == "read" {
-				y.write(t, "it\n")
+				term.write(t, "it\n")
 			}
 			await(t, dir, "work")
-			y.write(t, ctrlZ)
-			y.read(t, "Stopped")
-			y.write(t, "fg\n")
-			y.awaitOther(t, bash.cmd.Process.Pid)
-			y.write(t, ctrlC)
-			y.read(t, "> ")
-			y.write(t, "echo code $?\n")
-			y.read(t, "code 130")
+			term.write(t, ctrlZ)
+			term.read(t, "Stopped")
+			term.write(t, "fg\n")
+			term.awaitOther(t, bash.cmd.Process.Pid)
+			term.write(t, ctrlC)
+			term.read(t, "> ")
+			term.write(t, "echo code $?\n")
+			term.read(t, "code 130")
 		})
 	}
 }
 
 func TestTerminalStaysWithPager(t *testing.T) {
 	t.Parallel()
-	_, y := shell(t, natsSite(t))
-	y.write(t, `$L echo from the job | sh -c 'cat; read x </dev/tty; echo pager got $x'`+"\n")
-	y.read(t, "\n")
-	y.read(t, "from the job")
-	y.write(t, "a key\n")
-	y.read(t, "pager got a key")
+	_, term := shell(t, startNATS(t))
+	term.write(t, `$L echo from the job | sh -c 'cat; read x </dev/tty; echo pager got $x'`+"\n")
+	term.read(t, "\n")
+	term.read(t, "from the job")
+	term.write(t, "a key\n")
+	term.read(t, "pager got a key")
 }
 
 func TestTerminalReturnsToScript(t *testing.T) {
 	t.Parallel()
-	_, y := shell(t, natsSite(t))
-	y.write(t, `bash -c "$L sh -c 'read x; echo job got \$x'; read x; echo script got \$x"`+"\n")
-	y.read(t, "\n")
-	y.write(t, "one\n")
-	y.read(t, "job got one")
-	y.write(t, "two\n")
-	y.read(t, "script got two")
+	_, term := shell(t, startNATS(t))
+	term.write(t, `bash -c "$L sh -c 'read x; echo job got \$x'; read x; echo script got \$x"`+"\n")
+	term.read(t, "\n")
+	term.write(t, "one\n")
+	term.read(t, "job got one")
+	term.write(t, "two\n")
+	term.read(t, "script got two")
 }
 
 // An interactive shell moves itself and the terminal to other groups.
 func TestTerminalReturnsFromInteractiveJob(t *testing.T) {
 	t.Parallel()
 	for last, code := range map[string]string{"exit 7": "7", "kill -KILL $$": "137"} {
-		_, y := shell(t, natsSite(t))
-		y.write(t, `sh -c '$L env PS1=inner$((1+1)) sh -i; echo code $?; read x; echo script got $x'`+"\n")
-		y.read(t, "inner2")
-		y.write(t, last+"\n")
-		y.read(t, "code "+code)
-		y.write(t, "it\n")
-		y.read(t, "script got it")
+		_, term := shell(t, startNATS(t))
+		term.write(t, `sh -c '$L env PS1=inner$((1+1)) sh -i; echo code $?; read x; echo script got $x'`+"\n")
+		term.read(t, "inner2")
+		term.write(t, last+"\n")
+		term.read(t, "code "+code)
+		term.write(t, "it\n")
+		term.read(t, "script got it")
 	}
 }
 
-// A job must not sleep through the end of its lease and then go on.
+// A job must not stay suspended past its lease's expiry and then resume.
 func TestTerminalSuspendPastExpiryKillsJob(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	s, dir := natsSite(t), t.TempDir()
-	_, y := shell(t, s)
-	y.write(t, "$L "+strings.Join(work(dir, "family")[1:], " ")+"\n")
+	s, dir := startNATS(t), t.TempDir()
+	_, term := shell(t, s)
+	term.write(t, "$L "+strings.Join(work(dir, "family")[1:], " ")+"\n")
 	await(t, dir, "work")
-	y.write(t, ctrlZ)
-	y.read(t, "Stopped")
-	start(t, s.flags("", slices.Concat([]string{short}, work(dir, "once"))...)...).want(t, exitOK)
-	y.write(t, "fg\n")
-	y.write(t, "echo code $?\n")
-	y.read(t, "code "+strconv.Itoa(exitLost))
-	wantTurns(t, dir, 2)
+	term.write(t, ctrlZ)
+	term.read(t, "Stopped")
+	start(t, s.flags("", slices.Concat([]string{shortTTL}, work(dir, "once"))...)...).want(t, exitOK)
+	term.write(t, "fg\n")
+	term.write(t, "echo code $?\n")
+	term.read(t, "code "+strconv.Itoa(exitLost))
+	wantSerial(t, dir, 2)
 }

@@ -51,12 +51,12 @@ func TestDescendantsEndBeforeNextGrant(t *testing.T) {
 					slow.Test(t) // the lease must expire
 				}
 				t.Parallel()
-				site, dir := natsSite(t), t.TempDir()
-				holder := start(t, site.flags("", slices.Concat([]string{short, "--grace=50ms"}, script(dir, text))...)...)
+				site, dir := startNATS(t), t.TempDir()
+				holder := start(t, site.flags("", slices.Concat([]string{shortTTL, "--grace=50ms"}, script(dir, text))...)...)
 				await(t, dir, "work")
 				kill(t, holder.cmd.Process.Pid, s)
 				start(t, site.flags("", work(dir, "once")...)...).want(t, exitOK)
-				wantTurns(t, dir, 2)
+				wantSerial(t, dir, 2)
 				kill(t, holder.cmd.Process.Pid, syscall.SIGCONT)
 				if s == syscall.SIGSTOP {
 					holder.want(t, exitLost)
@@ -85,8 +85,8 @@ func TestDescendantsEndWithFirstProcess(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
-			args := slices.Concat([]string{endless, "--grace=50ms"}, script(dir, daemon+c.last))
-			start(t, natsSite(t).flags("", args...)...).want(t, c.code)
+			args := slices.Concat([]string{longTTL, "--grace=50ms"}, script(dir, daemon+c.last))
+			start(t, startNATS(t).flags("", args...)...).want(t, c.code)
 			if isWorking(t, dir) {
 				t.Error("the daemon outlived lockrun")
 				kill(t, await(t, dir, "work").pid, syscall.SIGKILL)
@@ -111,7 +111,7 @@ func TestGraceCoversDescendants(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
-			p := start(t, natsSite(t).flags("", slices.Concat([]string{endless}, script(dir, c.text))...)...)
+			p := start(t, startNATS(t).flags("", slices.Concat([]string{longTTL}, script(dir, c.text))...)...)
 			awaitText(t, filepath.Join(dir, "out"), "ready")
 			kill(t, p.cmd.Process.Pid, c.signal)
 			p.want(t, c.code)
@@ -126,7 +126,7 @@ func TestGraceCoversDescendants(t *testing.T) {
 func TestInheritedChildrenAreSpared(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	p := prepare(t, natsSite(t).flags("", script(dir, "kill -KILL $PPID; sleep 100")...)...)
+	p := prepare(t, startNATS(t).flags("", script(dir, "kill -KILL $PPID; sleep 100")...)...)
 	const text = `LOCKPROOF_TOKEN=1 "$1" __job "$0" work >/dev/null 2>&1 & until test -s "$0/log"; do sleep 0.01; done; exec "$@"`
 	p.cmd.Path, p.cmd.Args = "/bin/sh", append([]string{"sh", "-c", text, dir}, p.cmd.Args...)
 	if err := p.cmd.Start(); err != nil {
@@ -141,8 +141,8 @@ func TestInheritedChildrenAreSpared(t *testing.T) {
 
 func TestJobDiesWithWatcherAndLockrun(t *testing.T) {
 	t.Parallel()
-	s, dir := natsSite(t), t.TempDir()
-	p := start(t, s.flags("", slices.Concat([]string{endless}, work(dir, "work"))...)...)
+	s, dir := startNATS(t), t.TempDir()
+	p := start(t, s.flags("", slices.Concat([]string{longTTL}, work(dir, "work"))...)...)
 	group, err := syscall.Getpgid(await(t, dir, "work").pid)
 	if err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestJobReadsLeaseExpiry(t *testing.T) {
 	script := `first=$(cat $LOCKPROOF_LEASE_END_FILE); test $first = $LOCKPROOF_LEASE_END || exit 2
 		while test $(cat $LOCKPROOF_LEASE_END_FILE) = $first; do sleep 0.1; done
 		cat $LOCKPROOF_LEASE_END_FILE; cut -d' ' -f1 /proc/uptime`
-	p := start(t, natsSite(t).flags("", short, "--", "sh", "-c", script)...)
+	p := start(t, startNATS(t).flags("", shortTTL, "--", "sh", "-c", script)...)
 	p.want(t, exitOK)
 	said := strings.Fields(p.stdout.String())
 	if len(said) != 2 {

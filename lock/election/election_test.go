@@ -54,14 +54,14 @@ func TestNewValidation(t *testing.T) {
 
 func TestCloseFailsDuringRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDiary()
+		d := newEventLog()
 		e := open(t, memory.New(), "a")
 		a := start(e, leads(d, "a", 0))
 		synctest.Wait()
 		if err := e.Close(t.Context()); err == nil {
 			t.Error("closed while Run is in progress")
 		}
-		want(t, d, "0s a starts")
+		wantEvents(t, d, "0s a starts")
 		if err := a.stop(); err != nil {
 			t.Error(err)
 		}

@@ -48,14 +48,14 @@ func (fakeRuntime) Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// link is one process's connection to the store. While it is cut, requests are not
-// carried out and get no reply.
-type link struct {
+// partitionStore is one process's connection to the store. While it is cut, requests
+// have no effect and get no reply.
+type partitionStore struct {
 	*memory.Store
 	cut atomic.Bool
 }
 
-func (l *link) Get(ctx context.Context, key string) (lock.Record, error) {
+func (l *partitionStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	if l.cut.Load() {
 		<-ctx.Done()
 		return lock.Record{}, lock.CauseOf(ctx)
@@ -63,7 +63,7 @@ func (l *link) Get(ctx context.Context, key string) (lock.Record, error) {
 	return l.Store.Get(ctx, key)
 }
 
-func (l *link) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (l *partitionStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if l.cut.Load() {
 		<-ctx.Done()
 		return "", lock.CauseOf(ctx)
@@ -71,17 +71,17 @@ func (l *link) CompareAndSwap(ctx context.Context, key string, old lock.Revision
 	return l.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-// eager carries out requests whose context is done already.
-type eager struct{ *memory.Store }
+// uncancelableStore applies writes even if their context is done.
+type uncancelableStore struct{ *memory.Store }
 
-func (s eager) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s uncancelableStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	return s.Store.CompareAndSwap(context.WithoutCancel(ctx), key, old, value)
 }
 
-// readOnly carries out no writes.
-type readOnly struct{ *memory.Store }
+// readOnlyStore fails all writes.
+type readOnlyStore struct{ *memory.Store }
 
-func (readOnly) CompareAndSwap(context.Context, string, lock.Revision, []byte) (lock.Revision, error) {
+func (readOnlyStore) CompareAndSwap(context.Context, string, lock.Revision, []byte) (lock.Revision, error) {
 	return "", lock.ErrUnavailable
 }
 
@@ -106,16 +106,16 @@ func open(t *testing.T, store lock.Store, identity string, change ...func(*elect
 	return e
 }
 
-// diary is what happened, in its order.
-type diary struct {
+// eventLog records events in order.
+type eventLog struct {
 	mu    sync.Mutex
 	began time.Time
 	lines []string
 }
 
-func newDiary() *diary { return &diary{began: time.Now()} }
+func newEventLog() *eventLog { return &eventLog{began: time.Now()} }
 
-func (d *diary) add(format string, args ...any) {
+func (d *eventLog) add(format string, args ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.lines = append(d.lines, fmt.Sprintf("%s ", time.Since(d.began))+fmt.Sprintf(format, args...))
@@ -145,9 +145,8 @@ func (r *running) stop() error {
 	return r.err
 }
 
-// leads returns callbacks that note what happens. Work as the leader ends after the
-// context by drain.
-func leads(d *diary, identity string, drain time.Duration) election.LeaderCallbacks {
+// leads returns callbacks that log to d. The leader's work ends drain after its context.
+func leads(d *eventLog, identity string, drain time.Duration) election.LeaderCallbacks {
 	return election.LeaderCallbacks{
 		OnStartedLeading: func(ctx context.Context) {
 			d.add("%s starts", identity)
@@ -159,12 +158,12 @@ func leads(d *diary, identity string, drain time.Duration) election.LeaderCallba
 	}
 }
 
-func want(t *testing.T, d *diary, lines ...string) {
+func wantEvents(t *testing.T, d *eventLog, lines ...string) {
 	t.Helper()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if diff := cmp.Diff(lines, d.lines); diff != "" {
-		t.Errorf("what happened (-want +got):\n%s", diff)
+		t.Errorf("events (-want +got):\n%s", diff)
 	}
 }
 
@@ -179,8 +178,8 @@ func elect(t *testing.T, e *election.Election) (*election.Term, time.Duration) {
 	return term, time.Since(began)
 }
 
-// starts returns who began to lead, in order.
-func (d *diary) starts() string {
+// starts returns the leaders in order.
+func (d *eventLog) starts() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var all []string

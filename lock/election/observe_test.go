@@ -53,7 +53,7 @@ func TestObserveSeesEachTerm(t *testing.T) {
 func TestObserveWaitsOutOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
-		own := &link{Store: store}
+		own := &partitionStore{Store: store}
 		own.cut.Store(true)
 		term, err := open(t, store, "a").Campaign(t.Context())
 		if err != nil {

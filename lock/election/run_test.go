@@ -15,7 +15,7 @@ import (
 
 func TestRunReleasesAfterCallbackReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
+		store, d := memory.New(), newEventLog()
 		callbacks := leads(d, "a", 2*time.Second)
 		callbacks.OnStoppedLeading = func() {} // at the same instant as the start of b
 		a := start(open(t, store, "a"), callbacks)
@@ -29,7 +29,7 @@ func TestRunReleasesAfterCallbackReturns(t *testing.T) {
 		if err := b.stop(); err != nil {
 			t.Error(err)
 		}
-		want(t, d, "0s a starts", "1m3s a returns", "1m3s b starts", "1m3s b returns", "1m3s b stopped")
+		wantEvents(t, d, "0s a starts", "1m3s a returns", "1m3s b starts", "1m3s b returns", "1m3s b stopped")
 	})
 }
 
@@ -62,7 +62,7 @@ func TestRunReleasesBeforeOnStoppedLeading(t *testing.T) {
 
 func TestRunKeepsLockWhileCallbackRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
+		store, d := memory.New(), newEventLog()
 		a := start(open(t, store, "a"), leads(d, "a", 10*ttl))
 		time.Sleep(time.Second)
 		b := start(open(t, store, "b"), leads(d, "b", 0))
@@ -74,14 +74,14 @@ func TestRunKeepsLockWhileCallbackRuns(t *testing.T) {
 		if err := b.stop(); err != nil {
 			t.Error(err)
 		}
-		want(t, d, "0s a starts", "5s a stopped", "1m32s a returns", "1m32s b starts", "1m32s b returns", "1m32s b stopped")
+		wantEvents(t, d, "0s a starts", "5s a stopped", "1m32s a returns", "1m32s b starts", "1m32s b returns", "1m32s b stopped")
 	})
 }
 
 func TestRunStopsBeforeTakeoverWhenPartitioned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
-		own := &link{Store: store}
+		store, d := memory.New(), newEventLog()
+		own := &partitionStore{Store: store}
 		a := start(open(t, own, "a"), leads(d, "a", 2*time.Second))
 		time.Sleep(time.Second)
 		b := start(open(t, store, "b"), leads(d, "b", 0))
@@ -94,14 +94,14 @@ func TestRunStopsBeforeTakeoverWhenPartitioned(t *testing.T) {
 		time.Sleep(ttl)
 		_ = b.stop()
 		// The lease lasts until 8.91 s; b saw the last heartbeat at 1 s.
-		want(t, d, "0s a starts", "7.91s a returns", "8.91s a stopped", "10.09s b starts", "17.91s b returns", "17.91s b stopped")
+		wantEvents(t, d, "0s a starts", "7.91s a returns", "8.91s a stopped", "10.09s b starts", "17.91s b returns", "17.91s b stopped")
 	})
 }
 
 func TestRunReportsOverrun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
-		own := &link{Store: store}
+		store, d := memory.New(), newEventLog()
+		own := &partitionStore{Store: store}
 		a := start(open(t, own, "a"), leads(d, "a", 2*ttl))
 		synctest.Wait()
 		own.cut.Store(true)
@@ -110,16 +110,16 @@ func TestRunReportsOverrun(t *testing.T) {
 		if !errors.Is(a.err, lock.ErrLost) || !errors.Is(a.err, election.ErrOverrun) {
 			t.Error(a.err)
 		}
-		want(t, d, "0s a starts", "8.91s a stopped", "9.09s b starts", "23.91s a returns")
+		wantEvents(t, d, "0s a starts", "8.91s a stopped", "9.09s b starts", "23.91s a returns")
 		_ = b.stop()
 	})
 }
 
 func TestRunWithoutReleaseOnCancelLetsLeaseExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
-		a := start(open(t, eager{store}, "a", func(c *election.Config) { c.ReleaseOnCancel = false }), election.LeaderCallbacks{
-			// The work goes on in goroutines.
+		store, d := memory.New(), newEventLog()
+		a := start(open(t, uncancelableStore{store}, "a", func(c *election.Config) { c.ReleaseOnCancel = false }), election.LeaderCallbacks{
+			// The work continues in goroutines.
 			OnStartedLeading: func(context.Context) { d.add("a starts") },
 			OnStoppedLeading: func() { d.add("a stopped") },
 		})
@@ -131,7 +131,7 @@ func TestRunWithoutReleaseOnCancelLetsLeaseExpire(t *testing.T) {
 		}
 		time.Sleep(2 * ttl)
 		_ = b.stop()
-		want(t, d, "0s a starts", "1m31s a stopped", "1m39.09s b starts", "1m49s b returns", "1m49s b stopped")
+		wantEvents(t, d, "0s a starts", "1m31s a stopped", "1m39.09s b starts", "1m49s b returns", "1m49s b stopped")
 	})
 }
 
@@ -139,7 +139,7 @@ func TestRunWithoutReleaseOnCancelLetsLeaseExpire(t *testing.T) {
 func TestRunIgnoresCancelCause(t *testing.T) {
 	for _, cause := range []error{lock.ErrReleased, lock.ErrLost} {
 		synctest.Test(t, func(t *testing.T) {
-			store, d := memory.New(), newDiary()
+			store, d := memory.New(), newEventLog()
 			ctx, cancel := context.WithCancelCause(t.Context())
 			time.AfterFunc(time.Second, func() { cancel(cause) })
 			callbacks := leads(d, "a", 0)
@@ -152,7 +152,7 @@ func TestRunIgnoresCancelCause(t *testing.T) {
 			}
 			d.add("b starts")
 			_ = term.Resign(t.Context())
-			want(t, d, "0s a starts", "1s a returns", "1s a stopped", "10.09s b starts")
+			wantEvents(t, d, "0s a starts", "1s a returns", "1s a stopped", "10.09s b starts")
 		})
 	}
 }
@@ -184,7 +184,7 @@ func TestRunResign(t *testing.T) {
 
 func TestRunCallsOnStoppedLeadingWithoutLeading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
+		store, d := memory.New(), newEventLog()
 		leader, err := open(t, store, "b").Campaign(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -194,14 +194,14 @@ func TestRunCallsOnStoppedLeadingWithoutLeading(t *testing.T) {
 		if err := a.stop(); err != nil {
 			t.Error(err)
 		}
-		want(t, d, "1s a stopped")
+		wantEvents(t, d, "1s a stopped")
 		_ = leader.Resign(t.Context())
 	})
 }
 
 func TestRunReturnsRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
+		store, d := memory.New(), newEventLog()
 		if _, err := store.Put(t.Context(), "scheduler", []byte("no record of ours")); err != nil {
 			t.Fatal(err)
 		}
@@ -210,7 +210,7 @@ func TestRunReturnsRefusal(t *testing.T) {
 		if err := open(t, store, "a").Run(t.Context(), callbacks); !errors.Is(err, lock.ErrRefused) {
 			t.Error(err)
 		}
-		want(t, d, "0s a stopped")
+		wantEvents(t, d, "0s a stopped")
 	})
 }
 
@@ -223,20 +223,20 @@ func TestRunRequiresCallbacks(t *testing.T) {
 	}
 }
 
-// halting is a store whose requests are not answered for a while.
-type halting struct {
+// outageStore fails reads and hangs writes on demand.
+type outageStore struct {
 	*memory.Store
 	reads, writes atomic.Bool
 }
 
-func (s *halting) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s *outageStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	if s.reads.Load() {
 		return lock.Record{}, lock.ErrUnavailable
 	}
 	return s.Store.Get(ctx, key)
 }
 
-func (s *halting) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+func (s *outageStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	rec, err := s.Store.Wait(ctx, key, after)
 	if s.reads.Load() {
 		return lock.Record{}, lock.ErrUnavailable
@@ -244,7 +244,7 @@ func (s *halting) Wait(ctx context.Context, key string, after lock.Revision) (lo
 	return rec, err
 }
 
-func (s *halting) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s *outageStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if s.writes.Load() {
 		<-ctx.Done()
 		return "", lock.CauseOf(ctx)
@@ -252,12 +252,12 @@ func (s *halting) CompareAndSwap(ctx context.Context, key string, old lock.Revis
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-// b is handed the leadership, learns of it late and cannot renew its lease. It must not be told that it leads
-// when others can: only of the next term, once the store answers again.
+// b is handed the lock, learns of it late and cannot renew the lease. It must not
+// start leading when others can; it leads in the next term, once the store recovers.
 func TestRunSkipsExpiredTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		common := memory.New()
-		behind := &halting{Store: common}
+		behind := &outageStore{Store: common}
 		a, b := open(t, common, "a"), open(t, behind, "b")
 		term, err := a.Campaign(t.Context())
 		if err != nil {
@@ -269,13 +269,13 @@ func TestRunSkipsExpiredTerm(t *testing.T) {
 			OnStartedLeading: func(ctx context.Context) {
 				led = append(led, time.Since(begun))
 				if ctx.Err() != nil {
-					t.Errorf("b is told that it leads when it must not: %v", context.Cause(ctx))
+					t.Errorf("b started leading with a done context: %v", context.Cause(ctx))
 				}
 				<-ctx.Done()
 			},
 			OnStoppedLeading: func() {},
 		})
-		time.Sleep(ttl/2 + time.Second/10) // b has written that it waits
+		time.Sleep(ttl/2 + time.Second/10) // b has enqueued
 		behind.reads.Store(true)
 		behind.writes.Store(true)
 		if err := term.Resign(t.Context()); err != nil {
@@ -300,7 +300,7 @@ func TestRunWithoutReleaseOnCancelLeavesGrace(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			store := memory.New()
 			e := open(t, store, "a", func(c *election.Config) { c.ReleaseOnCancel, c.Lock.Sessions = false, sessions })
-			run := start(e, leads(newDiary(), "a", 0))
+			run := start(e, leads(newEventLog(), "a", 0))
 			time.Sleep(time.Second)
 			if err := errors.Join(run.stop(), e.Close(t.Context())); err != nil {
 				t.Error(err)
@@ -314,7 +314,7 @@ func TestRunWithoutReleaseOnCancelLeavesGrace(t *testing.T) {
 
 func TestOnNewLeaderReportsEachLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
+		store, d := memory.New(), newEventLog()
 		leader := func(identity string) *election.Term {
 			term, err := open(t, store, identity).Campaign(t.Context())
 			if err != nil {
@@ -324,7 +324,7 @@ func TestOnNewLeaderReportsEachLeader(t *testing.T) {
 			return term
 		}
 		first := leader("b")
-		callbacks := leads(newDiary(), "a", 0)
+		callbacks := leads(newEventLog(), "a", 0)
 		callbacks.OnNewLeader = func(identity string) { d.add("%s", identity) }
 		a := start(open(t, store, "a"), callbacks)
 		time.Sleep(time.Second)
@@ -333,17 +333,17 @@ func TestOnNewLeaderReportsEachLeader(t *testing.T) {
 		if err := a.stop(); err != nil {
 			t.Error(err)
 		}
-		want(t, d, "1s b", "2s a")
+		wantEvents(t, d, "1s b", "2s a")
 	})
 }
 
 func TestOnNewLeaderSkipsSameLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
+		store, d := memory.New(), newEventLog()
 		// An observer that cannot win: its requests to write are lost.
-		callbacks := leads(newDiary(), "a", 0)
+		callbacks := leads(newEventLog(), "a", 0)
 		callbacks.OnNewLeader = func(identity string) { d.add("%s", identity) }
-		a := start(open(t, readOnly{store}, "a"), callbacks)
+		a := start(open(t, readOnlyStore{store}, "a"), callbacks)
 		for _, identity := range []string{"b", "b", "c", "b"} {
 			term, err := open(t, store, identity).Campaign(t.Context())
 			if err != nil {
@@ -355,6 +355,6 @@ func TestOnNewLeaderSkipsSameLeader(t *testing.T) {
 		if err := a.stop(); err != nil {
 			t.Error(err)
 		}
-		want(t, d, "0s b", "2s c", "3s b")
+		wantEvents(t, d, "0s b", "2s c", "3s b")
 	})
 }

@@ -21,18 +21,19 @@ func seeds() uint64 {
 	return slow.Size[uint64](20, 400)
 }
 
-// play is what the processes do.
-type play struct {
-	// drain is the longest time for which work goes on after its context has ended.
+// behavior configures the processes.
+type behavior struct {
+	// drain is the longest time for which work continues after its context has ended.
 	drain time.Duration
-	// hasty: the callback returns before its work has ended, although ReleaseOnCancel is set.
-	hasty bool
+	// returnsEarly makes the callback return before its work ends, although
+	// ReleaseOnCancel is set.
+	returnsEarly bool
 	// mutation is a rule that the lock breaks (lock/mutant.go).
 	mutation string
-	// waits: the callback always returns when its work has ended.
+	// waits makes the callback always wait for its work.
 	waits bool
-	// calm: there are no faults.
-	calm bool
+	// noFaults disables faults.
+	noFaults bool
 }
 
 type work struct {
@@ -51,41 +52,41 @@ type mutant struct {
 func (m mutant) LockMutation() string { return m.mutation }
 
 const (
-	players  = 4
-	curtain  = 2 * time.Minute // all faults end
-	lastTerm = curtain + 6*ttl // the end of the run
+	nodes     = 4
+	faultsEnd = 2 * time.Minute   // all faults end
+	runEnd    = faultsEnd + 6*ttl // the end of the run
 )
 
-// A cast is a simulated world whose processes run for leader again and again. It notes
-// from when to when each of them works as the leader, in true time.
+// A simulation is a simulated world whose processes campaign in a loop. It records,
+// in true time, when each of them works as the leader.
 //
-// Work lasts until it has really stopped, however late. Only if a fault of the seed
-// stops the process does it end with the lease at the latest: nothing can make a
-// process that stands still stop its work in time.
-type cast struct {
-	w       *sim.World
-	play    play
-	stops   []bool // by node: a fault may stop the process
-	working []*work
-	terms   []*work // all, in the order of their beginning
-	leaders map[uint64]string
-	problem string
-	lost    int
-	// heir is whom the last leader has named, by the token of its term. followed and passed count those who were the next leader, and
-	// those who were not.
-	heir             map[uint64]string
+// Work lasts until it really stops, however late. The exception is a process that a
+// fault pauses: its work ends with the lease, because nothing can make a paused
+// process stop in time.
+type simulation struct {
+	w        *sim.World
+	behavior behavior
+	stops    []bool // by node: a fault may stop the process
+	working  []*work
+	terms    []*work // all, in the order of their beginning
+	leaders  map[uint64]string
+	problem  string
+	lost     int
+	// successor maps a term's token to the successor that its leader named. followed
+	// and passed count how often that successor did and did not lead next.
+	successor        map[uint64]string
 	followed, passed int
 }
 
 // candidate is the process of one node.
-func (c *cast) candidate(n *sim.Node) {
+func (c *simulation) candidate(n *sim.Node) {
 	rt := n.Runtime()
-	if c.play.mutation != "" {
-		rt = mutant{rt, c.play.mutation}
+	if c.behavior.mutation != "" {
+		rt = mutant{rt, c.behavior.mutation}
 	}
-	background := !c.play.waits && c.w.Choose("background", 3) == 0 // the callback leaves its work to a task
+	background := !c.behavior.waits && c.w.Choose("background", 3) == 0 // the callback leaves its work to a task
 	e, err := election.New(n.Store(), rt, "scheduler", election.Config{
-		Lock: lock.Config{Owner: n.String(), TTL: ttl}, Grace: grace, ReleaseOnCancel: !background || c.play.hasty,
+		Lock: lock.Config{Owner: n.String(), TTL: ttl}, Grace: grace, ReleaseOnCancel: !background || c.behavior.returnsEarly,
 	})
 	if err != nil {
 		c.fail("%v", err)
@@ -100,7 +101,7 @@ func (c *cast) candidate(n *sim.Node) {
 		})
 		err := e.Run(ctx, election.LeaderCallbacks{
 			OnStartedLeading: func(ctx context.Context) {
-				if background || c.play.hasty {
+				if background || c.behavior.returnsEarly {
 					w := c.started(ctx, n)
 					rt.Go(func() { c.lead(ctx, w, rt) })
 					return
@@ -123,29 +124,29 @@ func (c *cast) candidate(n *sim.Node) {
 }
 
 // lead works until ctx ends, and then for a while.
-func (c *cast) lead(ctx context.Context, w *work, rt lock.Runtime) {
+func (c *simulation) lead(ctx context.Context, w *work, rt lock.Runtime) {
 	for ctx.Err() == nil {
 		_ = rt.Sleep(ctx, time.Hour)
 	}
-	_ = rt.Sleep(context.Background(), time.Duration(c.w.Choose("drain", uint64(c.play.drain))))
+	_ = rt.Sleep(context.Background(), time.Duration(c.w.Choose("drain", uint64(c.behavior.drain))))
 	c.stopped(w)
 }
 
-// transfer lets the leader name its successor after a while. It goes on working meanwhile.
-func (c *cast) transfer(ctx context.Context, w *work, rt lock.Runtime) {
+// transfer lets the leader name its successor after a while. It keeps working meanwhile.
+func (c *simulation) transfer(ctx context.Context, w *work, rt lock.Runtime) {
 	if rt.Sleep(ctx, time.Duration(c.w.Choose("reign", uint64(2*ttl)))) != nil {
 		return
 	}
-	heir := c.w.Node(int(c.w.Choose("heir", players))).String()
-	switch err := election.FromContext(ctx).Transfer(ctx, heir); {
+	successor := c.w.Node(int(c.w.Choose("heir", nodes))).String()
+	switch err := election.FromContext(ctx).Transfer(ctx, successor); {
 	case err == nil:
-		c.heir[w.token] = heir
+		c.successor[w.token] = successor
 	case errors.Is(err, lock.ErrNotWaiting) && errors.Is(context.Cause(ctx), lock.ErrReleased):
-		c.fail("%s has resigned, although %s did not wait", w.node, heir)
+		c.fail("%s has resigned, although %s did not wait", w.node, successor)
 	}
 }
 
-func (c *cast) started(ctx context.Context, n *sim.Node) *work {
+func (c *simulation) started(ctx context.Context, n *sim.Node) *work {
 	term := election.FromContext(ctx)
 	w := &work{node: n, token: term.Token(), from: c.w.Now()}
 	for _, other := range c.working {
@@ -157,7 +158,7 @@ func (c *cast) started(ctx context.Context, n *sim.Node) *work {
 	c.working[n.Index()] = w
 	c.terms = append(c.terms, w)
 	c.leaders[w.token] = n.String()
-	switch c.heir[w.token-1] {
+	switch c.successor[w.token-1] {
 	case n.String():
 		c.followed++
 	case "":
@@ -171,7 +172,7 @@ func (c *cast) started(ctx context.Context, n *sim.Node) *work {
 }
 
 // endWithLease ends w when the lease ends by the node's clock.
-func (c *cast) endWithLease(w *work, term *election.Term) {
+func (c *simulation) endWithLease(w *work, term *election.Term) {
 	until := term.ValidUntil()
 	w.node.AtLocal(until, func() {
 		if w.to == 0 && term.ValidUntil() > until {
@@ -182,14 +183,14 @@ func (c *cast) endWithLease(w *work, term *election.Term) {
 	})
 }
 
-func (c *cast) stopped(w *work) {
+func (c *simulation) stopped(w *work) {
 	if w != nil && w.to == 0 {
 		w.to = c.w.Now()
 	}
 }
 
 // observe checks the sequence of leaders.
-func (c *cast) observe(e *election.Election) {
+func (c *simulation) observe(e *election.Election) {
 	last := uint64(0)
 	for leader, err := range e.Observe(context.Background()) {
 		switch name := c.leaders[leader.Token]; {
@@ -203,35 +204,35 @@ func (c *cast) observe(e *election.Election) {
 }
 
 // fail keeps the first problem.
-func (c *cast) fail(format string, args ...any) {
+func (c *simulation) fail(format string, args ...any) {
 	if c.problem == "" {
 		c.problem = fmt.Sprintf(format, args...)
 	}
 }
 
-func (c *cast) check(t *testing.T, seed uint64) {
+func (c *simulation) check(t *testing.T, seed uint64) {
 	t.Helper()
 	if c.problem != "" {
 		t.Fatalf("seed %d: %s", seed, c.problem)
 	}
-	if n := len(c.terms); n == 0 || c.terms[n-1].from < curtain {
-		t.Fatalf("seed %d: nobody has led since all faults ended", seed)
+	if n := len(c.terms); n == 0 || c.terms[n-1].from < faultsEnd {
+		t.Fatalf("seed %d: no leader after the faults ended", seed)
 	}
 }
 
-// perform runs one seed.
-func perform(t *testing.T, seed uint64, p play) *cast {
+// simulate runs one seed.
+func simulate(t *testing.T, seed uint64, p behavior) *simulation {
 	t.Helper()
 	kinds, err := fault.ParseKinds("all")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p.calm {
+	if p.noFaults {
 		kinds = nil
 	}
 	r := sim.NewRandom(seed)
-	plan := fault.Generate(r, fault.GenerateConfig{Kinds: kinds, Clients: players, Until: curtain, TTL: ttl, MaxClockDriftPPM: 10_000})
-	cfg := sim.Config{Chooser: r, Plan: plan, Clients: players, Store: sim.StoreConfig{
+	plan := fault.Generate(r, fault.GenerateConfig{Kinds: kinds, Clients: nodes, Until: faultsEnd, TTL: ttl, MaxClockDriftPPM: 10_000})
+	cfg := sim.Config{Chooser: r, Plan: plan, Clients: nodes, Store: sim.StoreConfig{
 		Watch: r.Choose("watch", 2) == 0, ConflictReturnsCurrent: r.Choose("current", 2) == 0,
 	}}
 	if r.Choose("lag", 2) == 0 && cfg.Store.Watch {
@@ -242,23 +243,23 @@ func perform(t *testing.T, seed uint64, p play) *cast {
 		t.Fatal(err)
 	}
 	defer w.Close()
-	c := &cast{w: w, play: p, stops: make([]bool, players), working: make([]*work, players), leaders: map[uint64]string{}, heir: map[uint64]string{}}
+	c := &simulation{w: w, behavior: p, stops: make([]bool, nodes), working: make([]*work, nodes), leaders: map[uint64]string{}, successor: map[uint64]string{}}
 	for _, f := range plan {
 		switch f.Kind {
 		case fault.Pause, fault.Suspend, fault.TargetedPause:
 			c.stops[f.Target] = true
 		}
 	}
-	for i := range players {
+	for i := range nodes {
 		n := w.Node(i)
 		n.OnCrash(func() { c.stopped(c.working[i]) })
 		n.OnStart(func() { c.candidate(n) })
 	}
-	if err := w.Run(curtain); err != nil {
+	if err := w.Run(faultsEnd); err != nil {
 		t.Fatalf("seed %d: %v", seed, err)
 	}
 	w.Heal()
-	if err := w.Run(lastTerm); err != nil {
+	if err := w.Run(runEnd); err != nil {
 		t.Fatalf("seed %d: %v", seed, err)
 	}
 	return c
@@ -267,7 +268,7 @@ func perform(t *testing.T, seed uint64, p play) *cast {
 func TestSimLeadersNeverOverlap(t *testing.T) {
 	terms, lost, late, followed, passed := 0, 0, 0, 0, 0
 	for seed := uint64(1); seed <= seeds(); seed++ {
-		c := perform(t, seed, play{drain: grace})
+		c := simulate(t, seed, behavior{drain: grace})
 		c.check(t, seed)
 		for i, w := range c.terms[1:] {
 			if w.from-c.terms[i].to > ttl/2 {
@@ -278,16 +279,16 @@ func TestSimLeadersNeverOverlap(t *testing.T) {
 		followed, passed = followed+c.followed, passed+c.passed
 	}
 	t.Logf("%d terms, %d lost, %d after a lease had to run out", terms, lost, late)
-	t.Logf("%d leaders were followed by whom they had named, %d by others", followed, passed)
+	t.Logf("%d leaders were followed by their named successor, %d by others", followed, passed)
 	if lost == 0 || late == 0 || followed <= passed {
-		t.Error("that proves nothing")
+		t.Error("the runs did not cover losses, expiries and transfers")
 	}
 }
 
 // As long as the store can be reached, a leader has all the time that it needs to stop.
 func TestSimSlowLeaderExcludesOthers(t *testing.T) {
 	for seed := uint64(1); seed <= seeds()/10; seed++ {
-		perform(t, seed, play{drain: 2 * ttl, calm: true, waits: true}).check(t, seed)
+		simulate(t, seed, behavior{drain: 2 * ttl, noFaults: true, waits: true}).check(t, seed)
 	}
 }
 
@@ -297,9 +298,9 @@ func TestSimDetectsOverlappingLeaders(t *testing.T) {
 	if slow.Race {
 		t.Skip("takes hundreds of simulations, in which there can be no data race; run it without -race")
 	}
-	for name, p := range map[string]play{
+	for name, p := range map[string]behavior{
 		"work goes on for longer than Grace":          {drain: 3 * grace},
-		"the callback returns before its work ends":   {drain: grace, hasty: true},
+		"the callback returns before its work ends":   {drain: grace, returnsEarly: true},
 		"the lock takes over after half a lease":      {drain: grace, mutation: "early-takeover"},
 		"a successor's lease counts from the notice":  {drain: grace, mutation: "successor-from-notice"},
 		"the lease counts from the reply":             {drain: grace, mutation: "lease-from-reply"},
@@ -307,7 +308,7 @@ func TestSimDetectsOverlappingLeaders(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 1000; seed++ {
-				if c := perform(t, seed, p); c.problem != "" {
+				if c := simulate(t, seed, p); c.problem != "" {
 					t.Logf("seed %d: %s", seed, c.problem)
 					return
 				}

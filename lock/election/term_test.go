@@ -14,7 +14,7 @@ import (
 
 func TestTermEndsGraceBeforeLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		own := &link{Store: memory.New()}
+		own := &partitionStore{Store: memory.New()}
 		e := open(t, own, "a")
 		term, err := e.Campaign(t.Context())
 		if err != nil {
@@ -65,23 +65,24 @@ func TestTermContextKeepsValuesNotCancellation(t *testing.T) {
 
 var errReset = errors.New("connection reset")
 
-// remote takes a millisecond to deliver a write, and drops it if its context ends before.
-type remote struct{ *link }
+// remoteStore takes a millisecond to deliver a write, and drops it if its context ends
+// first.
+type remoteStore struct{ *partitionStore }
 
-func (s remote) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s remoteStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if time.Sleep(time.Millisecond); ctx.Err() != nil || s.cut.Load() {
 		return "", errReset
 	}
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-func (s remote) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s remoteStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	return s.Store.Get(ctx, key)
 }
 
 func TestTermCauseWrapsStoreError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := remote{&link{Store: memory.New()}}
+		store := remoteStore{&partitionStore{Store: memory.New()}}
 		term, _ := elect(t, open(t, store, "a"))
 		store.cut.Store(true)
 		<-term.Context().Done()
@@ -96,7 +97,7 @@ func TestResignWithTermContext(t *testing.T) {
 	for _, call := range []string{"Resign", "Close"} {
 		synctest.Test(t, func(t *testing.T) {
 			store := memory.New()
-			e := open(t, remote{&link{Store: store}}, "a")
+			e := open(t, remoteStore{&partitionStore{Store: store}}, "a")
 			term, _ := elect(t, e)
 			end := term.Resign
 			if call == "Close" {
@@ -110,8 +111,8 @@ func TestResignWithTermContext(t *testing.T) {
 	}
 }
 
-// candidates lets processes wait for the leadership, one after another, for longer than any lease.
-func candidates(t *testing.T, d *diary, store lock.Store, identities ...string) (all []*running) {
+// candidates starts candidates one after another, and lets them wait for several leases.
+func candidates(t *testing.T, d *eventLog, store lock.Store, identities ...string) (all []*running) {
 	for _, identity := range identities {
 		all = append(all, start(open(t, store, identity), leads(d, identity, 0)))
 		time.Sleep(ttl)
@@ -128,12 +129,12 @@ func TestTransferToNamedCandidate(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				d := newDiary()
+				d := newEventLog()
 				others := candidates(t, d, store, "b", "c", "d")
 				if err := term.Transfer(t.Context(), "c"); err != nil {
 					t.Error(err)
 				}
-				for _, i := range []int{1, 0, 2} { // who was passed keeps its place
+				for _, i := range []int{1, 0, 2} { // an overtaken candidate keeps its position
 					time.Sleep(ttl)
 					if err := others[i].stop(); err != nil {
 						t.Error(err)
@@ -147,18 +148,19 @@ func TestTransferToNamedCandidate(t *testing.T) {
 	}
 }
 
-// distant is a store whose writes take a while.
-type distant struct{ *memory.Store }
+// slowWriteStore delays each write.
+type slowWriteStore struct{ *memory.Store }
 
-func (s distant) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s slowWriteStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	time.Sleep(10 * time.Millisecond)
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
-// The callback takes 7 s to return, so little is left of a lease that counts from when c answered.
+// The callback takes 7 s to return, so little is left of a lease that counts from c's
+// queue write.
 func TestTransferWithinRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, d := memory.New(), newDiary()
+		store, d := memory.New(), newEventLog()
 		a := start(open(t, store, "a"), election.LeaderCallbacks{
 			OnStartedLeading: func(ctx context.Context) {
 				time.Sleep(time.Minute)
@@ -171,13 +173,13 @@ func TestTransferWithinRun(t *testing.T) {
 			OnStoppedLeading: func() {},
 		})
 		synctest.Wait()
-		others := candidates(t, d, distant{store}, "b", "c")
+		others := candidates(t, d, slowWriteStore{store}, "b", "c")
 		<-a.done
 		if a.err != nil {
 			t.Error(a.err)
 		}
 		time.Sleep(5 * ttl)
-		want(t, d, "1m7s a returns", "1m7.01s c starts")
+		wantEvents(t, d, "1m7s a returns", "1m7.01s c starts")
 		for _, other := range others {
 			_ = other.stop()
 		}
@@ -191,7 +193,7 @@ func TestTransferToAbsentCandidateKeepsLeader(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d, own := newDiary(), &link{Store: store}
+		d, own := newEventLog(), &partitionStore{Store: store}
 		others := append(candidates(t, d, store, "b"), candidates(t, d, own, "dead")...)
 		own.cut.Store(true)
 		for _, identity := range []string{"a", "dead", "nobody"} {
@@ -209,7 +211,7 @@ func TestTransferToAbsentCandidateKeepsLeader(t *testing.T) {
 		if term.Context().Err() != nil {
 			t.Error("the leader no longer leads")
 		}
-		want(t, d)
+		wantEvents(t, d)
 		if err := term.Transfer(t.Context(), "b"); err != nil {
 			t.Error(err)
 		}

@@ -88,7 +88,7 @@ func (r *guarded) event(h *holder, op history.Op, phase history.Phase) *history.
 	return &r.h[len(r.h)-1]
 }
 
-// grant gives h the next token. Its holder before may go on, like one that was paused.
+// grant gives h the next token. The previous holder may continue, as if it had been paused.
 func (r *guarded) grant(h *holder, token uint64) {
 	r.event(h, history.OpAcquire, history.Invoke)
 	e := r.event(h, history.OpAcquire, history.OK)
@@ -138,13 +138,13 @@ func play(t *testing.T, seed uint64, writesOnly bool) linearizability.Property {
 	v := linearizability.Check(t.Context(), history.Params{Promises: history.Promises{Tokens: true}}, r.h)
 	p, ok := v.Property(linearizability.ProtectedEffectFenced)
 	if !ok || v.Malformed != "" {
-		t.Fatalf("seed %d: not judged: %s", seed, v.Malformed)
+		t.Fatalf("seed %d: not checked: %s", seed, v.Malformed)
 	}
 	return p
 }
 
-// The checker that judges every lock under test finds nothing behind a Guard, and lost
-// updates behind one that checks writes alone.
+// The checker finds no violation behind a Guard, and lost updates behind one that
+// checks only writes.
 func TestGuardAgreesWithChecker(t *testing.T) {
 	lost := 0
 	for seed := range uint64(200) {
@@ -156,7 +156,7 @@ func TestGuardAgreesWithChecker(t *testing.T) {
 		}
 	}
 	if lost == 0 {
-		t.Error("no harm comes from unchecked reads: that proves nothing")
+		t.Error("unchecked reads caused no lost update, so the test is too weak")
 	}
 }
 
