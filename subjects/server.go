@@ -8,35 +8,34 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// Server is a real server as one client reaches it: through its own proxy, which injects
-// the network faults. It is for client libraries that make their own connections. The zero
-// value means that there is no server, as in the simulator.
+// Server describes how one client reaches a real server: through its own proxy, which injects
+// network faults. It is for client libraries that open their own connections. The zero value means
+// that there is no server.
 type Server struct {
 	// Address is the address of the client's proxy, host:port.
 	Address string
-	// Dial connects to Address, whatever address it is given. So a library can use the
-	// server's real name, for which its certificate is issued.
+	// Dial connects to Address and ignores the address it is given, so a library can be configured
+	// with the host name in the server's certificate.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Namespace is the name of the bucket, table, collection or namespace that was created
-	// for this run. On a server that is known only by its address nothing is created, and
-	// it is a unique name to use as a prefix of all keys.
+	// Namespace is the bucket, table, collection or Kubernetes namespace created for this run. If
+	// the server is known only by its address, nothing is created and Namespace is a unique prefix
+	// for keys.
 	Namespace string
-	// Lifetime ends when the client's process crashes and when the run ends. By then its
-	// connections are closed and new ones are refused. The library's client must then be
-	// closed, preferably in a task of Env.Runtime, because the run waits for those.
+	// Lifetime is canceled when the client crashes or the run ends. By then its connections are
+	// closed and new ones are refused. The subject must then close the library's client, preferably
+	// in a task of Env.Runtime, which the run waits for.
 	Lifetime context.Context
 	Credentials
 }
 
-// Credentials contains the credentials for a server. Those that it does not need are zero.
+// Credentials authenticate a client to a server. Unused fields are zero.
 type Credentials struct {
-	// User and Password are the user name and password; for AWS they are the access key
-	// and its secret.
+	// For AWS, User and Password are the access key ID and the secret key.
 	User, Password string
-	// Token is a bearer token, or the token of an AWS session.
+	// Token is a bearer token or an AWS session token.
 	Token string
-	// TLS is set if the connection is encrypted, with the name in the certificate. PEM is the same
-	// for a program of its own.
+	// TLS is set if the connection is encrypted, and includes the server name. PEM is the same
+	// configuration in a form that can be passed to another process.
 	TLS *tls.Config
 	PEM *protocol.TLS
 }

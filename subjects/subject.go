@@ -1,66 +1,20 @@
-// Package subjects contains the locks under test: the reference lock, models of published
-// protocols, and mutants of the reference lock that the harness must catch.
+// Package subjects defines the contract between the harness and a lock under test, the subject.
 //
-// A subject uses only Env, so that the same code runs in the simulator and against a real
-// server. A subject that wraps an unmodified client library (RealServer) runs only on real
-// servers.
+// A subject uses only [Env], so the same code runs in the simulator and against a real server. A
+// subject that wraps an unmodified client library (RealServer) needs a real server.
+//
+// The built-in subjects are in the packages reference and models; package registry finds them by
+// name.
 package subjects
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
-
-// RawStore is a lock.Store with the unconditional operations that published protocols use.
-// The reference lock does not use them.
-type RawStore interface {
-	lock.Store
-	// Put writes value unconditionally.
-	Put(ctx context.Context, key string, value []byte) (lock.Revision, error)
-	// Remove deletes key unconditionally; a missing key is not an error.
-	Remove(ctx context.Context, key string) error
-}
-
-// ConditionalStore is a store whose writes can depend on the current value, as with the
-// condition expressions of DynamoDB and the transactions of etcd. The simulated store is one.
-type ConditionalStore interface {
-	// PutIf writes value if holds returns true for the current value, which is nil if there is
-	// none. Otherwise its error wraps lock.ErrConflict. The store calls holds, perhaps late or
-	// twice, so holds must depend on nothing else.
-	PutIf(ctx context.Context, key string, value []byte, holds func(current []byte) bool) (lock.Revision, error)
-	// Change lets the store compute the next value and returns the record that it leaves. change gets
-	// the store's time and the current value, and returns nil to leave the record as it is. If seen is
-	// false, the record keeps its revision and nobody who waits is told. What holds must do applies
-	// to change too.
-	Change(ctx context.Context, key string, change func(now time.Duration, current []byte) (next []byte, seen bool)) (lock.Record, error)
-}
-
-// PutIf calls the method of store. If store is not a ConditionalStore, the error wraps
-// lock.ErrRefused.
-func PutIf(ctx context.Context, store RawStore, key string, value []byte, holds func(current []byte) bool) (lock.Revision, error) {
-	c, ok := store.(ConditionalStore)
-	if !ok {
-		return "", errUnconditional
-	}
-	return c.PutIf(ctx, key, value, holds)
-}
-
-// Change calls the method of store. If store is not a ConditionalStore, the error wraps
-// lock.ErrRefused.
-func Change(ctx context.Context, store RawStore, key string, change func(now time.Duration, current []byte) (next []byte, seen bool)) (lock.Record, error) {
-	c, ok := store.(ConditionalStore)
-	if !ok {
-		return lock.Record{}, errUnconditional
-	}
-	return c.Change(ctx, key, change)
-}
-
-var errUnconditional = fmt.Errorf("this store has no writes that depend on the value: %w", lock.ErrRefused)
 
 // Env is the environment of one client process.
 type Env struct {
@@ -78,10 +32,10 @@ type Env struct {
 	Server Server
 	// Node is the simulated node that the client runs on. It is nil in the live world.
 	Node Node
-	// Observe must be told of renewals. It is never nil.
+	// Observe must be notified of every renewal. It is never nil.
 	Observe Observer
-	// Fail ends the run with an error, because the subject cannot be tested: for example, it is
-	// a program that ended by itself. That is no verdict on the lock.
+	// Fail aborts the run because the subject cannot be tested, for example because its process
+	// exited. This is not a verdict on the lock.
 	Fail func(error)
 }
 
@@ -101,53 +55,52 @@ type Settings struct {
 	MaxClockDriftPPM int64
 }
 
-// Observer is told of renewals, which a lock performs in the background.
+// Observer is notified of the renewals that a lock performs in the background.
 type Observer interface {
 	RenewInvoked(Lease)
-	// RenewReturned reports the result of a renewal. lost is true if err proves that the
-	// lease is lost; otherwise an error leaves that open.
+	// RenewReturned reports the result of a renewal. lost is true if err proves that the lease is
+	// lost; after any other error the renewal is in doubt.
 	RenewReturned(l Lease, err error, lost bool)
 }
 
 // Subject is a lock under test.
 type Subject struct {
 	Name string
-	// Summary is one line. Source says where the protocol was published.
+	// Summary is a one-line description. Source says where the protocol was published.
 	Summary string
 	Source  string
 	// Digest identifies the code of a subject that is loaded from files: a SHA-256 in hex.
 	// It is empty for a subject that is linked into this program.
 	Digest string
-	// Documented says, for somebody else's library, which version it is and what its own
-	// documentation promises.
+	// Documented gives the version of a third-party library and what its documentation promises.
 	Documented string
-	// Mutant marks a reference lock with one broken rule. Breaks names the property that
-	// the lock must be found to violate.
+	// Mutant marks the reference lock with one injected bug. Breaks names the property that the
+	// subject is expected to violate.
 	Mutant bool
 	Breaks string
-	// Promises returns what the lock promises with the given settings. nil: only mutual
-	// exclusion.
+	// Promises returns what the lock promises with the given settings. If it is nil, only mutual
+	// exclusion is promised.
 	Promises func(Settings) history.Promises
-	// BucketTTL: the store must remove a key that has not been written for TTL.
+	// BucketTTL requires the store to remove keys that have not been written for TTL.
 	BucketTTL bool
-	// Expire, if set, says when a part of a record expires, as the keys of a lease do in etcd. It returns
-	// the record without what has expired at now, or nil, and when the next part will, or 0. The store
-	// must be a ConditionalStore that can watch.
+	// Expire, if set, expires parts of a record, as etcd does with the keys of a lease. It returns
+	// the record without the parts that have expired at now (nil if none has), and the time of the
+	// next expiry (0 if there is none). The store must be a ConditionalStore that can watch.
 	Expire func(now time.Duration, record []byte) (next []byte, due time.Duration)
-	// Preemptible: the lock never holds a mutex while it reads the clock, so that the
-	// simulator may interrupt it there. Otherwise it could block forever.
+	// Preemptible means that the lock never holds a mutex while it reads the clock, so the
+	// simulator can preempt it there without deadlock.
 	Preemptible bool
-	// Raw: the lock uses Put or Remove.
+	// Raw means that the lock uses Put or Remove.
 	Raw bool
-	// ValueConditions: the lock uses PutIf or Change, for which it needs a ConditionalStore.
+	// ValueConditions means that the lock uses PutIf or Change, and so needs a ConditionalStore.
 	ValueConditions bool
-	// SharedMode: the lock can be acquired in shared mode (Options.Shared).
+	// SharedMode means that the lock supports Options.Shared.
 	SharedMode bool
-	// RealServer: the lock is a client library that makes its own connections, through
-	// Env.Server. It cannot run in the simulator, and clock faults do not affect it,
-	// because it reads the clock of the process.
+	// RealServer means that the lock is a client library that opens its own connections through
+	// Env.Server. It cannot run in the simulator, and clock faults do not affect it because it
+	// reads the process's clock.
 	RealServer bool
-	// Program is set if the lock is a program of its own. The world then starts one for each
+	// Program is set if the lock is a separate program. The world then starts one process per
 	// client, and New is not used.
 	Program *Program
 	New     func(Env) (Locker, error)
@@ -155,12 +108,12 @@ type Subject struct {
 
 // Program is a lock that speaks the subject protocol (docs/subject-protocol.md).
 type Program struct {
-	// Command is the program with its arguments, which runs on this machine.
+	// Command is the executable and its arguments.
 	Command []string
-	// Can is what it says that it can do.
+	// Can lists the capabilities that the program declared.
 	Can []protocol.Capability
-	// DescribeErr, if set, returns the first error with which Subject.Promises asked the program.
-	// A run fails with it, since it would otherwise check no promise.
+	// DescribeErr, if set, returns the first error that Subject.Promises got from the program. The
+	// run fails with it, since it would otherwise check no promises.
 	DescribeErr func() error
 }
 
@@ -181,27 +134,26 @@ type Locker interface {
 	Acquire(ctx context.Context, name string, opts Options) (Lease, error)
 }
 
-// Options of one Acquire.
+// Options are the options of one Acquire.
 type Options struct {
 	Try bool
-	// Shared: the lock is acquired in shared mode. It is set only for a subject with
-	// SharedMode.
+	// Shared requests shared mode. It is set only for subjects with SharedMode.
 	Shared bool
-	// NoRenewal: the lock does not renew the lease; only the holder may.
+	// NoRenewal disables automatic renewal; the holder may still renew manually.
 	NoRenewal bool
-	// WaitLimit: an acquire that is not granted within this time fails; 0: no limit. A
-	// lock without such an option can ignore it, and the caller cancels a little later.
+	// WaitLimit, if positive, makes the acquire fail if it is not granted in that time. A lock
+	// without such an option may ignore it; the caller cancels shortly afterwards.
 	WaitLimit time.Duration
 }
 
 // Lease is a granted lock.
 type Lease interface {
-	// Token is the fencing token, 0 if the protocol has none.
+	// Token returns the fencing token, or 0 if the protocol has none.
 	Token() uint64
-	// ValidUntil returns the reading of Env.Runtime's clock until which the lease is valid
-	// for its holder. bounded is false if the protocol has no such time.
+	// ValidUntil returns the time on Env.Runtime's clock until which the holder considers the lease
+	// valid. bounded is false if the protocol has no such deadline.
 	ValidUntil() (at time.Duration, bounded bool)
-	// Lost returns a context that ends when the lock reports the lease lost.
+	// Lost returns a context that is canceled when the lock reports the lease lost.
 	Lost() context.Context
 	Release(ctx context.Context) error
 }
@@ -216,14 +168,14 @@ type Doer interface {
 	Do(ctx context.Context, name string, o Options, f func(context.Context, Lease) error) error
 }
 
-// Closer is a Locker that can be closed: it releases all its leases, and acquires in
-// progress fail.
+// Closer is a Locker that can be closed. Close releases all its leases and fails the acquires in
+// progress.
 type Closer interface {
 	Close(ctx context.Context) error
 }
 
-// Inspector is a Locker that can tell who holds a lock without acquiring it. owner is ""
-// if the lock is free.
+// Inspector is a Locker that can report the holder of a lock without acquiring it. owner is "" if
+// the lock is free.
 type Inspector interface {
 	Inspect(ctx context.Context, name string) (owner string, err error)
 }
@@ -234,46 +186,45 @@ type Describer interface {
 	Describe(ctx context.Context, name string) (owner string, token uint64, err error)
 }
 
-// Renewer is a Lease that its holder can renew explicitly. The observer is told of such
-// renewals too.
+// Renewer is a Lease that supports manual renewal. The Observer is notified of these renewals too.
 type Renewer interface {
 	Renew(ctx context.Context) error
 }
 
-// Transferrer is a Lease that can name who is to have the lock next.
+// Transferrer is a Lease that can be handed off to a named successor.
 type Transferrer interface {
-	// ReleaseTo releases the lock like Release. If the client with the given owner is waiting, it has the
-	// lock next.
+	// ReleaseTo releases the lock like Release. If owner is waiting, it becomes the next holder.
 	ReleaseTo(ctx context.Context, owner string) error
 }
 
-// Downgrader is an exclusive Lease that can be exchanged for a shared one, with no other writer in between.
+// Downgrader is an exclusive Lease that can be converted to a shared one, with no other writer in
+// between.
 type Downgrader interface {
 	// Downgrade ends the lease like Release. After an error, the client holds the lock in neither mode.
 	Downgrade(ctx context.Context) (Lease, error)
 }
 
-// DataCarrier is a Lease whose lock keeps data for whoever holds it next.
+// DataCarrier is a Lease whose lock stores data for later holders.
 type DataCarrier interface {
-	// Data returns the data as the holder found or last changed it.
+	// Data returns the data as of the grant or the last SetData.
 	Data() []byte
-	// SetData changes the data, which is stored with a later renewal or with the release. A
-	// renewal by Renewer that succeeds has stored it.
+	// SetData sets the data, which is stored by a later renewal or the release. After a successful
+	// Renewer.Renew it has been stored.
 	SetData(data []byte)
 }
 
-// ValidityChecker is a Lease that can tell how long it is still valid, on the clock of Env.Runtime.
+// ValidityChecker is a Lease that reports its remaining time on Env.Runtime's clock.
 type ValidityChecker interface {
 	Valid() bool
 	Remaining() time.Duration
 }
 
-// Remote is a Lease whose holder is a program of its own. Anything may have happened to the
-// lease since the program last spoke of it, and the program may be stopped.
+// Remote is a Lease held by a separate program. Its state may have changed since the program last
+// reported it, and the program may be paused.
 type Remote interface {
 	Lease
-	// Check asks the program about the lease, and returns when it has answered. It waits for as
-	// long as the program is stopped.
+	// Check queries the program for the state of the lease and waits for the response, however long
+	// the program is paused.
 	Check(ctx context.Context) error
 	// Report returns the latest state that the program reported.
 	Report() Report
@@ -281,12 +232,12 @@ type Remote interface {
 
 // Report is the state of a lease at one moment. Times are readings of Env.Runtime's clock.
 type Report struct {
-	// At is when the lease was in this state, and By when it was at the latest. They differ if the
-	// program does not say when.
+	// At and By are the earliest and latest time at which the lease was in this state. They differ
+	// if the program sent no timestamp.
 	At, By time.Duration
 	// Until and Bounded are what ValidUntil returned then.
 	Until   time.Duration
 	Bounded bool
-	// HeldUntil is the latest time at which the holder had certainly not been told of a loss.
+	// HeldUntil is the latest time at which the holder had certainly not been notified of a loss.
 	HeldUntil time.Duration
 }

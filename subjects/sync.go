@@ -9,20 +9,19 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Mutex is a mutual exclusion lock for the tasks of one client. Unlike a sync.Mutex it
-// may be held during Sleep or a request to the store, for example so that a release
-// cannot overtake a renewal: tasks that wait for it sleep in the Runtime. With a
-// sync.Mutex they would block the simulator.
+// Mutex is a FIFO mutex for the tasks of one client. Unlike a sync.Mutex, which would block the
+// simulator, it may be held across Sleep or a request to the store, for example to keep a release
+// from overtaking a renewal.
 type Mutex struct {
 	rt lock.Runtime
 
-	mu      sync.Mutex // never held over a call of rt
+	mu      sync.Mutex // never held across a call of rt
 	locked  bool
-	waiting []*turn // the first is next
+	waiters []*waiter // FIFO
 }
 
-// turn is the place of a waiting task in the queue.
-type turn struct {
+// waiter is a task blocked in Lock.
+type waiter struct {
 	granted bool
 	wake    context.CancelFunc
 }
@@ -30,8 +29,7 @@ type turn struct {
 // NewMutex returns an unlocked Mutex.
 func NewMutex(rt lock.Runtime) *Mutex { return &Mutex{rt: rt} }
 
-// Lock locks m. If m is locked already, it waits for its turn, or until ctx is done
-// and then returns its cause.
+// Lock locks m, waiting if necessary. If ctx is done first, it returns the cause.
 func (m *Mutex) Lock(ctx context.Context) error {
 	m.mu.Lock()
 	if !m.locked {
@@ -41,15 +39,15 @@ func (m *Mutex) Lock(ctx context.Context) error {
 	}
 	asleep, wake := context.WithCancel(ctx)
 	defer wake()
-	t := &turn{wake: wake}
-	m.waiting = append(m.waiting, t)
+	t := &waiter{wake: wake}
+	m.waiters = append(m.waiters, t)
 	m.mu.Unlock()
 	for {
 		err := m.rt.Sleep(asleep, time.Hour)
 		m.mu.Lock()
 		granted := t.granted
 		if err != nil && !granted {
-			m.waiting = slices.DeleteFunc(m.waiting, func(other *turn) bool { return other == t })
+			m.waiters = slices.DeleteFunc(m.waiters, func(other *waiter) bool { return other == t })
 		}
 		m.mu.Unlock()
 		switch {
@@ -65,12 +63,12 @@ func (m *Mutex) Lock(ctx context.Context) error {
 func (m *Mutex) Unlock() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.waiting) == 0 {
+	if len(m.waiters) == 0 {
 		m.locked = false
 		return
 	}
-	next := m.waiting[0]
-	m.waiting = m.waiting[1:]
+	next := m.waiters[0]
+	m.waiters = m.waiters[1:]
 	next.granted = true
 	next.wake()
 }
@@ -88,8 +86,8 @@ func NewTicker(rt lock.Runtime, every time.Duration) *Ticker {
 	return &Ticker{rt: rt, every: every, next: rt.Now() + every}
 }
 
-// Wait returns nil at the next tick, or the cause of ctx if it is done first. It
-// returns at once if a tick was missed; of several that were missed, only one counts.
+// Wait blocks until the next tick, or returns the cause of ctx if that is done first. It returns
+// immediately if a tick was missed; several missed ticks count as one.
 func (t *Ticker) Wait(ctx context.Context) error {
 	now := t.rt.Now()
 	if err := t.rt.Sleep(ctx, max(0, t.next-now)); err != nil {
@@ -100,4 +98,22 @@ func (t *Ticker) Wait(ctx context.Context) error {
 	}
 	t.next += t.every
 	return nil
+}
+
+// WithTimeout returns a context that is canceled after d on rt's clock. Every request to a store
+// needs a timeout, because a call whose request or reply is lost blocks until its context is done.
+// context.WithTimeout does not work in the simulator, since it uses the system clock.
+//
+// The caller must call stop, which waits for the timer task to exit.
+func WithTimeout(ctx context.Context, rt lock.Runtime, d time.Duration) (limited context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	join := rt.Go(func() {
+		if rt.Sleep(ctx, d) == nil {
+			cancel()
+		}
+	})
+	return ctx, func() {
+		cancel()
+		join()
+	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// newNode returns the node of a simulated world, and what runs the world for a minute.
+// newNode returns the node of a simulated world, and a function that runs the world for a minute.
 func newNode(t *testing.T) (n *sim.Node, run func()) {
 	w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
 	if err != nil {
@@ -26,7 +26,7 @@ func newNode(t *testing.T) (n *sim.Node, run func()) {
 	}
 }
 
-func TestAMutexIsHandedOnInTheOrderOfWaiting(t *testing.T) {
+func TestMutexIsFIFO(t *testing.T) {
 	n, run := newNode(t)
 	rt := n.Runtime()
 	m := subjects.NewMutex(rt)
@@ -53,7 +53,7 @@ func TestAMutexIsHandedOnInTheOrderOfWaiting(t *testing.T) {
 	}
 }
 
-func TestWaitingForAMutexEndsWithTheContext(t *testing.T) {
+func TestMutexLockCanceled(t *testing.T) {
 	n, run := newNode(t)
 	rt := n.Runtime()
 	m := subjects.NewMutex(rt)
@@ -72,7 +72,7 @@ func TestWaitingForAMutexEndsWithTheContext(t *testing.T) {
 		cancel(why)
 		_ = rt.Sleep(t.Context(), time.Second)
 		m.Unlock()
-		if err := m.Lock(t.Context()); err != nil { // is not handed to who has gone
+		if err := m.Lock(t.Context()); err != nil { // not handed to the canceled waiter
 			t.Error(err)
 		}
 		done++
@@ -83,7 +83,7 @@ func TestWaitingForAMutexEndsWithTheContext(t *testing.T) {
 	}
 }
 
-func TestATickerKeepsItsBeatAndDropsWhatWasMissed(t *testing.T) {
+func TestTickerDropsMissedTicks(t *testing.T) {
 	n, run := newNode(t)
 	rt := n.Runtime()
 	var ticks []string

@@ -40,7 +40,7 @@ func TestAHuntThatCannotRunWritesNothing(t *testing.T) {
 	for args, want := range map[string]string{
 		"--budget 0s":         "--budget is 0s and must be more than 0 and at most 1h",
 		"--budget 2h":         "--budget is 2h0m0s and must be",
-		"--subject nothing":   `no known mistake of a lock "nothing"; there are those of place-too-many,`,
+		"--subject nothing":   `no known mistake of a lock "nothing"; there are those of extra-permit,`,
 		"--subject reference": `no known mistake of a lock "reference"`,
 		"--out file/results":  "--out: file/results cannot be a folder",
 	} {

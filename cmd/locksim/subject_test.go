@@ -39,10 +39,10 @@ func TestSubjectProgramErrors(t *testing.T) {
 	}{
 		{"missing", `./nope`, "no such file", false},
 		{"that exits at once", `sh -c 'echo no licence >&2; exit 3'`, "the program ended by itself: exit status 3; it said:; no licence", false},
-		{"that prints nonsense", `echo hello`, `the program wrote a line that is no message`, false},
+		{"that prints nonsense", `echo hello`, `the program wrote an invalid message`, false},
 		{"that prints one endless line", `cat /dev/zero`, `a line is longer than 1048576 bytes`, false},
 		{"of another version", answer(`{"type":"ok","id":1,"protocol":2}`), "speaks version 2 of the subject protocol, not version 1", false},
-		{"that refuses", answer(`{"type":"error","id":1,"message":"not today"}`), "refuses to start: not today", false},
+		{"that refuses", answer(`{"type":"error","id":1,"message":"not today"}`), "failed to start: not today", false},
 		{"with impossible promises", answer(`{"type":"ok","id":1,"protocol":1,"promises":{"fenced_only":true}}`), "fenced_only needs tokens", false},
 		{"that never answers", `sleep 1000`, `did not answer "describe" within 10s`, true},
 		// It repeats the request.

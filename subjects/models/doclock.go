@@ -15,7 +15,7 @@ import (
 
 const docLockSource = "a model of the protocol of doclock at e207442, from its description; not the library itself"
 
-// DocLock is a model of the protocol of doclock, with a new Lock object for each acquire.
+// DocLock returns a model of doclock that uses a new Lock object for each acquire.
 func DocLock() subjects.Subject {
 	return subjects.Subject{
 		Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
@@ -25,30 +25,28 @@ func DocLock() subjects.Subject {
 	}
 }
 
-// DocLockReused is DocLock, but each client has one Lock object per lock and uses it again after
-// Unlock.
+// DocLockReused is like DocLock, but each client reuses one Lock object per lock.
 func DocLockReused() subjects.Subject {
 	s := DocLock()
 	s.Name, s.Summary = "doclock-reused", "doclock e207442: one Lock object, locked again after Unlock"
 	s.Documented = "commit e207442: does not say whether a Lock may be used again after Unlock"
 	s.New = func(env subjects.Env) (subjects.Locker, error) {
-		return &docLocker{env: env, kept: map[string]*docLock{}}, nil
+		return &docLocker{env: env, cache: map[string]*docLock{}}, nil
 	}
 	return s
 }
 
-// docLockPromises is what the description of the library says and no more: it is a mutex, and
-// Unlock removes the lock. The channel that reports a loss is closed at some time after it, so
-// LossNotice, which has a deadline, is not promised. A TTL is mentioned, but not what it
-// guarantees.
+// docLockPromises returns only what the library documents: it is a mutex, and Unlock removes the
+// lock. The loss channel is closed with no deadline, so LossNotice is not promised. A TTL is
+// mentioned, but not what it guarantees.
 func docLockPromises(subjects.Settings) history.Promises {
 	return history.Promises{Release: history.ReleaseProvesGone}
 }
 
-// docLocker creates Lock objects, or keeps one per lock.
+// docLocker creates Lock objects, or caches one per lock.
 type docLocker struct {
-	env  subjects.Env
-	kept map[string]*docLock // nil: a new one for each acquire
+	env   subjects.Env
+	cache map[string]*docLock // nil if objects are not reused
 }
 
 // docLock is a Lock object.
@@ -67,8 +65,8 @@ type docLock struct {
 	held  bool
 }
 
-// The defaults of the library are a ttl of 30 s, a renewal every 9 s, a poll every 500 ms, and
-// 5 ms more than what is left of another's lease. All are scaled to the ttl of the run.
+// The library's defaults are a ttl of 30 s, a renewal every 9 s, a poll every 500 ms, and a wait of
+// 5 ms beyond the holder's expiry. All are scaled to the ttl of the run.
 func (l *docLock) ttl() time.Duration { return l.env.Settings.TTL }
 
 func (l *docLock) renewEvery() time.Duration { return l.ttl() * 9 / 30 }
@@ -77,7 +75,7 @@ func (l *docLock) pollEvery() time.Duration { return l.ttl() / 60 }
 
 func (l *docLock) extra() time.Duration { return l.ttl() / 6000 }
 
-// docRecord is the document. The store keeps its revision beside it.
+// docRecord is the document. Its revision is stored separately.
 type docRecord struct {
 	Expiry time.Duration `json:"expiry"` // by the wall clock of its writer
 	Actor  uint64        `json:"actor"`
@@ -85,7 +83,7 @@ type docRecord struct {
 	revision lock.Revision // of the last Get or Put
 }
 
-// newDocRecord returns a variable that has not been read yet. Its expiry is Go's zero time.
+// newDocRecord returns a record that has not been read yet. Its expiry is Go's zero time.
 func newDocRecord() docRecord { return docRecord{Expiry: math.MinInt64} }
 
 func (l *docLock) expired(d *docRecord) bool { return d.Expiry < l.env.Wall() }
@@ -94,7 +92,7 @@ func (l *docLock) leased(d *docRecord, actor uint64) bool {
 	return d.Actor == actor && !l.expired(d)
 }
 
-// get reads the document into d. If there is none, d keeps the values that it had.
+// get reads the document into d. If there is none, d is unchanged.
 func (l *docLock) get(ctx context.Context, d *docRecord) error {
 	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
@@ -106,7 +104,7 @@ func (l *docLock) get(ctx context.Context, d *docRecord) error {
 	return json.Unmarshal(r.Value, d)
 }
 
-// put writes d: on its revision if it has one, and otherwise unconditionally.
+// put writes d, conditionally if it has a revision.
 func (l *docLock) put(ctx context.Context, d *docRecord) error {
 	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
@@ -126,16 +124,16 @@ func (l *docLock) put(ctx context.Context, d *docRecord) error {
 	return err
 }
 
-// Acquire calls Lock. The library has no way to try; with o.Try it gives up instead of waiting.
+// Acquire calls Lock. The library has no TryLock; with o.Try the model gives up instead of waiting.
 func (d *docLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	l := d.kept[name]
+	l := d.cache[name]
 	if l == nil {
 		l = &docLock{env: d.env, name: name, mu: subjects.NewMutex(d.env.Runtime)}
 		for l.actor == 0 {
 			l.actor = d.env.Runtime.Uint64()
 		}
-		if d.kept != nil {
-			d.kept[name] = l
+		if d.cache != nil {
+			d.cache[name] = l
 		}
 	}
 	return l.lock(ctx, o)
@@ -175,13 +173,13 @@ func (l *docLock) lock(ctx context.Context, o subjects.Options) (subjects.Lease,
 	}
 }
 
-// acquired returns a lease and starts the task that renews it. Unlock does not end that task: it
-// ends when it no longer finds its actor in the document.
+// acquired returns a lease and starts its renewal task. Unlock does not stop that task; it exits
+// when the document no longer has its actor.
 func (l *docLock) acquired() *docLease {
 	l.held = true
 	lease := &docLease{modelLease: newModelLease(l.env.Runtime), l: l}
 	actor := l.actor
-	l.env.Runtime.Go(func() { lease.keep(actor) })
+	l.env.Runtime.Go(func() { lease.renewLoop(actor) })
 	return lease
 }
 
@@ -190,7 +188,7 @@ type docLease struct {
 	l *docLock
 }
 
-func (l *docLease) keep(actor uint64) {
+func (l *docLease) renewLoop(actor uint64) {
 	d := newDocRecord()
 	ticker := subjects.NewTicker(l.l.env.Runtime, l.l.renewEvery())
 	for ticker.Wait(context.Background()) == nil {

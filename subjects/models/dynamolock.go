@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// DynamoLock is a model of the protocol of dynamolock.
+// DynamoLock returns a model of dynamolock.
 func DynamoLock() subjects.Subject {
 	return subjects.Subject{
 		Name: "dynamolock", Summary: "dynamolock v5: a row in DynamoDB, taken over if its version has not changed for a lease",
@@ -26,10 +26,9 @@ func DynamoLock() subjects.Subject {
 	}
 }
 
-// dynamoLockPromises are those of the library's documents: a lock is stale once its row has not
-// changed for the duration of its lease, whatever the wall clocks say, and releasing a lock that
-// somebody else has taken over is an error. Rates of clocks are not mentioned, so the lease may
-// be shorter by the allowed drift.
+// dynamoLockPromises returns what the library documents: a lock is stale once its row has not
+// changed for a lease duration, regardless of wall clocks, and releasing a lock that was taken over
+// is an error. Clock rates are not mentioned, so the lease may be shorter by the allowed drift.
 func dynamoLockPromises(s subjects.Settings) history.Promises {
 	return history.Promises{
 		ShortestLease: history.LeasePromises(s.TTL, s.MaxClockDriftPPM).ShortestLease,
@@ -45,14 +44,14 @@ func dynamoLockPromises(s subjects.Settings) history.Promises {
 //	heartbeat                                       Update if the version is mine
 //	ReleaseLock                                     Update if the version is mine
 //
-// The time since a version was seen, and what is left of the own lease, are measured with Go's
-// monotonic clock, which on Linux stops while the machine is suspended. The session monitor,
-// which is an option, is left out: a holder asks its lock whether it is expired.
+// The age of a version and the remaining lease time are measured with Go's monotonic clock, which
+// on Linux stops during suspend. The optional session monitor is not modeled; a holder polls
+// IsExpired.
 type dynamoLocker struct {
 	env   subjects.Env
 	owner string
 
-	mu   sync.Mutex // never held over a call of the runtime or the store
+	mu   sync.Mutex // never held across a call of the runtime or the store
 	held []*dynamoLease
 }
 
@@ -60,7 +59,7 @@ type dynamoLocker struct {
 // 1 s of additional time to wait. All are scaled to the ttl of the run.
 func (d *dynamoLocker) lease() time.Duration { return d.env.Settings.TTL }
 
-func (d *dynamoLocker) heartbeat() time.Duration { return d.lease() / 4 }
+func (d *dynamoLocker) heartbeatPeriod() time.Duration { return d.lease() / 4 }
 
 func (d *dynamoLocker) refresh() time.Duration { return d.lease() / 20 }
 
@@ -94,7 +93,7 @@ func rowHasVersion(version uint64) func(current []byte) bool {
 	}
 }
 
-func rowIsOf(owner string, version uint64) func(current []byte) bool {
+func rowOwnedBy(owner string, version uint64) func(current []byte) bool {
 	return func(current []byte) bool {
 		var r dynamoRow
 		return current != nil && json.Unmarshal(current, &r) == nil && r.Version == version && r.Owner == owner
@@ -116,20 +115,20 @@ func (d *dynamoLocker) read(ctx context.Context, name string) (*dynamoRow, error
 	return row, json.Unmarshal(r.Value, row)
 }
 
-func (d *dynamoLocker) write(ctx context.Context, limit time.Duration, name string, row dynamoRow, holds func([]byte) bool) error {
-	ctx, stop := subjects.WithTimeout(ctx, d.env.Runtime, limit)
+func (d *dynamoLocker) write(ctx context.Context, timeout time.Duration, name string, row dynamoRow, cond func([]byte) bool) error {
+	ctx, stop := subjects.WithTimeout(ctx, d.env.Runtime, timeout)
 	defer stop()
 	value, err := json.Marshal(row)
 	if err != nil {
 		return err
 	}
-	_, err = subjects.PutIf(ctx, d.env.Store, name, value, holds)
+	_, err = subjects.PutIf(ctx, d.env.Store, name, value, cond)
 	return err
 }
 
 // Acquire is AcquireLock; with o.Try it is called with FailIfLocked.
 func (d *dynamoLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	began, patience := d.env.Monotonic(), d.extraWait()+d.lease()
+	began, maxWait := d.env.Monotonic(), d.extraWait()+d.lease()
 	var seen *dynamoRow
 	var seenAt time.Duration
 	for {
@@ -138,7 +137,7 @@ func (d *dynamoLocker) Acquire(ctx context.Context, name string, o subjects.Opti
 			return nil, err
 		}
 		now := d.env.Monotonic()
-		var free func([]byte) bool // the condition of a write that is worth trying
+		var free func([]byte) bool // the condition of the write to attempt, if any
 		switch {
 		case row == nil || row.Released:
 			free = rowIsFree
@@ -146,7 +145,7 @@ func (d *dynamoLocker) Acquire(ctx context.Context, name string, o subjects.Opti
 			return nil, &lock.HeldError{Name: name}
 		case seen == nil:
 			seen, seenAt = row, now
-			patience += row.Lease
+			maxWait += row.Lease
 		case seen.Version != row.Version:
 			seen, seenAt = row, now
 		case now-seenAt > row.Lease:
@@ -157,7 +156,7 @@ func (d *dynamoLocker) Acquire(ctx context.Context, name string, o subjects.Opti
 				return l, err
 			}
 		}
-		if d.env.Monotonic()-began > patience {
+		if d.env.Monotonic()-began > maxWait {
 			return nil, &lock.HeldError{Name: name}
 		}
 		if err := d.env.Runtime.Sleep(ctx, d.refresh()); err != nil {
@@ -166,7 +165,7 @@ func (d *dynamoLocker) Acquire(ctx context.Context, name string, o subjects.Opti
 	}
 }
 
-// take writes a new row. The lease begins just before.
+// take writes a new row. The lease starts just before the request.
 func (d *dynamoLocker) take(ctx context.Context, name string, free func([]byte) bool) (subjects.Lease, error) {
 	row := dynamoRow{Owner: d.owner, Lease: d.lease(), Version: d.env.Runtime.Uint64()}
 	from := d.env.Monotonic()
@@ -174,30 +173,30 @@ func (d *dynamoLocker) take(ctx context.Context, name string, free func([]byte) 
 		return nil, err
 	}
 	l := &dynamoLease{modelLease: newModelLease(d.env.Runtime), d: d, name: name, row: row, busy: subjects.NewMutex(d.env.Runtime)}
-	l.from.Store(int64(from))
+	l.start.Store(int64(from))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.held = append(d.held, l)
 	return l, nil
 }
 
-// forget ends the heartbeats of l.
+// forget stops the heartbeats of l.
 func (d *dynamoLocker) forget(l *dynamoLease) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.held = slices.DeleteFunc(d.held, func(other *dynamoLease) bool { return other == l })
 }
 
-// heartbeats is the loop for all locks of the client. It ends with the process.
+// heartbeats renews all locks of the client. It runs until the process exits.
 func (d *dynamoLocker) heartbeats() {
-	ticker := subjects.NewTicker(d.env.Runtime, d.heartbeat())
+	ticker := subjects.NewTicker(d.env.Runtime, d.heartbeatPeriod())
 	for ticker.Wait(context.Background()) == nil {
 		d.mu.Lock()
 		held := slices.Clone(d.held)
 		d.mu.Unlock()
 		var joins []func()
 		for _, l := range held {
-			joins = append(joins, d.env.Runtime.Go(l.beat))
+			joins = append(joins, d.env.Runtime.Go(l.heartbeat))
 		}
 		for _, join := range joins {
 			join()
@@ -207,41 +206,41 @@ func (d *dynamoLocker) heartbeats() {
 
 type dynamoLease struct {
 	modelLease
-	d    *dynamoLocker
-	name string
-	from atomic.Int64    // when the lease began, on Env.Monotonic
-	busy *subjects.Mutex // held during a heartbeat and a release
-	row  dynamoRow       // guarded by busy
+	d     *dynamoLocker
+	name  string
+	start atomic.Int64    // when the lease began, on Env.Monotonic
+	busy  *subjects.Mutex // held during a heartbeat and a release
+	row   dynamoRow       // guarded by busy
 }
 
-func (l *dynamoLease) left() time.Duration {
-	return time.Duration(l.from.Load()) + l.d.lease() - l.d.env.Monotonic()
+func (l *dynamoLease) remaining() time.Duration {
+	return time.Duration(l.start.Load()) + l.d.lease() - l.d.env.Monotonic()
 }
 
 // ValidUntil is when IsExpired begins to return true.
 func (l *dynamoLease) ValidUntil() (time.Duration, bool) {
-	return l.d.env.Runtime.Now() + l.left(), true
+	return l.d.env.Runtime.Now() + l.remaining(), true
 }
 
-// beat is one heartbeat. If its condition fails, the client forgets the lock, whose holder is not
-// told.
-func (l *dynamoLease) beat() {
+// heartbeat renews the lease once. If its condition fails, the client drops the lock without
+// notifying the holder.
+func (l *dynamoLease) heartbeat() {
 	if l.busy.Lock(context.Background()) != nil {
 		return
 	}
 	defer l.busy.Unlock()
-	if l.row.Released || l.left() < 0 {
+	if l.row.Released || l.remaining() < 0 {
 		return
 	}
 	l.d.env.Observe.RenewInvoked(l)
 	next := l.row
 	next.Version = l.d.env.Runtime.Uint64()
 	from := l.d.env.Monotonic()
-	err := l.d.write(context.Background(), l.d.heartbeat(), l.name, next, rowIsOf(l.d.owner, l.row.Version))
+	err := l.d.write(context.Background(), l.d.heartbeatPeriod(), l.name, next, rowOwnedBy(l.d.owner, l.row.Version))
 	switch {
 	case err == nil:
 		l.row = next
-		l.from.Store(int64(from))
+		l.start.Store(int64(from))
 	case errors.Is(err, lock.ErrConflict):
 		l.d.forget(l)
 	}
@@ -257,6 +256,6 @@ func (l *dynamoLease) Release(ctx context.Context) error {
 		defer l.busy.Unlock()
 		l.row.Released = true
 		l.d.forget(l)
-		return l.d.write(ctx, l.d.env.Settings.RequestTimeout, l.name, l.row, rowIsOf(l.d.owner, l.row.Version))
+		return l.d.write(ctx, l.d.env.Settings.RequestTimeout, l.name, l.row, rowOwnedBy(l.d.owner, l.row.Version))
 	})
 }

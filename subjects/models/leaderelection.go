@@ -12,19 +12,20 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// LeaderElection is a model of client-go's leader election on a Lease of Kubernetes.
+// LeaderElection returns a model of client-go's leader election on a Kubernetes Lease.
 func LeaderElection() subjects.Subject {
 	return subjects.Subject{
 		Name: "leaderelection", Summary: "client-go v0.36.3's leader election: a Lease, taken over once it has not changed for LeaseDuration",
 		Source:     "a model of k8s.io/client-go/tools/leaderelection v0.36.3, made from its source; not the library itself",
 		Documented: `client-go v0.36.3, with ReleaseOnCancel: "does not guarantee that only one client is acting as a leader"`,
-		Breaks:     "lock-linearizability", // if a leader was paused or cut off
+		Breaks:     "lock-linearizability", // if a leader was paused or partitioned
 		Promises:   leaderElectionPromises,
 		New:        func(env subjects.Env) (subjects.Locker, error) { return newElectorLocker(env), nil },
 	}
 }
 
-// LeaderElectionAlone is LeaderElection, held to what many of its users assume.
+// LeaderElectionAlone is like LeaderElection, but is checked for the mutual exclusion that many of
+// its users assume.
 func LeaderElectionAlone() subjects.Subject {
 	s := LeaderElection()
 	s.Name, s.Summary = "leaderelection-alone", "client-go v0.36.3's leader election, if a leader assumes that it is the only one; client-go does not promise that"
@@ -32,10 +33,9 @@ func LeaderElectionAlone() subjects.Subject {
 	return s
 }
 
-// leaderElectionPromises is what the package's documentation says and no more: it "does not guarantee
-// that only one client is acting as a leader". Others wait for LeaseDuration, by their own clocks, and
-// a leader tries for RenewDeadline to renew before it gives up. Whether the lock was released when its
-// context was cancelled is only logged.
+// leaderElectionPromises returns only what the package documents: it "does not guarantee that only
+// one client is acting as a leader". Candidates wait for LeaseDuration by their own clocks, and a
+// leader retries a renewal for RenewDeadline. A failed release on cancellation is only logged.
 func leaderElectionPromises(s subjects.Settings) history.Promises {
 	deadline := (&electorLocker{env: subjects.Env{Settings: s}}).renewDeadline()
 	return history.Promises{
@@ -43,8 +43,8 @@ func leaderElectionPromises(s subjects.Settings) history.Promises {
 	}
 }
 
-// electorLocker is a process that runs for leader again and again, each time with a new LeaderElector.
-// ReleaseOnCancel is set, as in the library's example and in kube-scheduler.
+// electorLocker campaigns repeatedly, each time with a new LeaderElector. ReleaseOnCancel is set,
+// as in the library's example and in kube-scheduler.
 type electorLocker struct {
 	env      subjects.Env
 	rt       lock.Runtime // with the clock of Go's package time
@@ -52,7 +52,7 @@ type electorLocker struct {
 }
 
 func newElectorLocker(env subjects.Env) *electorLocker {
-	return &electorLocker{env: env, rt: goTimers{env.Runtime, env.Monotonic}, identity: randomID(env.Runtime)}
+	return &electorLocker{env: env, rt: monotonicRuntime{env.Runtime, env.Monotonic}, identity: randomID(env.Runtime)}
 }
 
 // The defaults of Kubernetes are a LeaseDuration of 15 s, a RenewDeadline of 10 s and a RetryPeriod of
@@ -81,15 +81,14 @@ type elector struct {
 	*electorLocker
 	name string
 
-	// at is the resource version of the Lease that the LeaseLock keeps, "" if it keeps none.
+	// at is the resource version of the LeaseLock's cached Lease, or "" if it has none.
 	at         lock.Revision
 	raw        []byte         // the record last read, as it was compared
 	observed   electionRecord // the record last read or written
 	observedAt time.Duration
 }
 
-// electionRecord is the LeaderElectionRecord. Its times are of the wall clock, and only show that it
-// has changed.
+// electionRecord is the LeaderElectionRecord. Its wall-clock times serve only to detect changes.
 type electionRecord struct {
 	Holder      string        `json:"holder"`
 	Lease       time.Duration `json:"lease"`
@@ -100,13 +99,13 @@ type electionRecord struct {
 
 var errNoLease = errors.New("the Lease was neither read nor created")
 
-// limited gives a request the timeout that NewFromKubeconfig sets.
-func (e *elector) limited(ctx context.Context) (context.Context, func()) {
+// withTimeout applies the request timeout that NewFromKubeconfig sets.
+func (e *elector) withTimeout(ctx context.Context) (context.Context, func()) {
 	return subjects.WithTimeout(ctx, e.rt, e.renewDeadline()/2)
 }
 
 func (e *elector) get(ctx context.Context) (r electionRecord, raw []byte, err error) {
-	ctx, stop := e.limited(ctx)
+	ctx, stop := e.withTimeout(ctx)
 	defer stop()
 	stored, err := e.env.Store.Get(ctx, e.name)
 	if err != nil {
@@ -118,7 +117,7 @@ func (e *elector) get(ctx context.Context) (r electionRecord, raw []byte, err er
 
 // write is Create if at is "", and otherwise Update.
 func (e *elector) write(ctx context.Context, at lock.Revision, r electionRecord) error {
-	ctx, stop := e.limited(ctx)
+	ctx, stop := e.withTimeout(ctx)
 	defer stop()
 	value, err := json.Marshal(r)
 	if err != nil {
@@ -143,8 +142,8 @@ func (e *elector) update(ctx context.Context, r electionRecord) error {
 
 func (e *elector) observe(r electionRecord) { e.observed, e.observedAt = r, e.rt.Now() }
 
-// leads is IsLeader.
-func (e *elector) leads() bool { return e.observed.Holder == e.identity }
+// isLeader is IsLeader.
+func (e *elector) isLeader() bool { return e.observed.Holder == e.identity }
 
 func (e *elector) valid(now time.Duration) bool { return e.observedAt+e.observed.Lease > now }
 
@@ -159,7 +158,7 @@ func (e *elector) newRecord(lease time.Duration) electionRecord {
 func (e *elector) tryAcquireOrRenew(ctx context.Context) error {
 	now, next := e.rt.Now(), e.newRecord(e.leaseDuration())
 	next.Holder = e.identity
-	if e.leads() && e.valid(now) {
+	if e.isLeader() && e.valid(now) {
 		next.Acquired, next.Transitions = e.observed.Acquired, e.observed.Transitions
 		if e.update(ctx, next) == nil {
 			return nil
@@ -177,7 +176,7 @@ func (e *elector) tryAcquireOrRenew(ctx context.Context) error {
 		e.raw = raw
 	}
 	switch {
-	case e.leads():
+	case e.isLeader():
 		next.Acquired, next.Transitions = old.Acquired, old.Transitions
 	case old.Holder != "" && e.valid(now):
 		return &lock.HeldError{Name: e.name}
@@ -187,7 +186,7 @@ func (e *elector) tryAcquireOrRenew(ctx context.Context) error {
 	return e.update(ctx, next)
 }
 
-// Acquire runs for leader until elected. The library has no way to try; with o.Try the caller cancels
+// Acquire campaigns until elected. The library has no TryAcquire; with o.Try the caller cancels
 // after the first attempt.
 func (l *electorLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	e := &elector{electorLocker: l, name: name}
@@ -196,7 +195,7 @@ func (l *electorLocker) Acquire(ctx context.Context, name string, o subjects.Opt
 		switch {
 		case err == nil:
 			lease := &leadership{modelLease: newModelLease(l.rt), e: e, term: e.observed.Transitions}
-			lease.renew(lease.keep)
+			lease.startRenewal(lease.renewLoop)
 			return lease, nil
 		case o.Try:
 			return nil, err
@@ -215,15 +214,15 @@ type leadership struct {
 	term int
 }
 
-// keep is renew, with the release at its end. Only then does Run return, and its context ends.
-func (l *leadership) keep() {
+// renewLoop is renew followed by release. Only then does Run return and cancel its context.
+func (l *leadership) renewLoop() {
 	for l.renewed() && l.e.rt.Sleep(l.work, l.e.retryPeriod()) == nil {
 	}
 	l.e.release()
 	l.lose(lock.ErrLost)
 }
 
-// renewed tries to renew until RenewDeadline is over.
+// renewed retries a renewal until RenewDeadline, and reports whether it succeeded.
 func (l *leadership) renewed() bool {
 	ctx, stop := subjects.WithTimeout(l.work, l.e.rt, l.e.renewDeadline())
 	defer stop()
@@ -247,12 +246,13 @@ func (l *leadership) renewed() bool {
 	return false
 }
 
-// release gives up the Lease. What it has read is not compared with what it knew.
+// release gives up the Lease. Like the library, it does not check that the record it just read is
+// still its own.
 func (e *elector) release() {
 	ctx, stop := subjects.WithTimeout(context.Background(), e.rt, e.renewDeadline())
 	defer stop()
 	old, _, err := e.get(ctx)
-	if err != nil || !e.leads() {
+	if err != nil || !e.isLeader() {
 		return
 	}
 	next := e.newRecord(e.seconds(1))

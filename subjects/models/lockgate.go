@@ -14,45 +14,46 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// LockGate2020 is a model of the protocol of lockgate as it was first published.
+// LockGate2020 returns a model of lockgate as first published.
 func LockGate2020() subjects.Subject {
 	return lockGate("lockgate-2020", "lockgate 32bcf5a, of 2020: an annotation with an expiry time by the wall clock",
-		"32bcf5a", "silent on clocks and pauses", gateTimes{poll: 1})
+		"32bcf5a", "silent on clocks and pauses", gateVersion{poll: 1})
 }
 
-// LockGate is a model of lockgate at an untagged commit, for callers that set AcquirerId and so queue.
+// LockGate returns a model of lockgate at an untagged commit, for callers that set AcquirerId and
+// therefore queue.
 func LockGate() subjects.Subject {
 	return lockGate("lockgate", "lockgate a030172: an annotation with a queue, for callers that set the optional AcquirerId",
-		"a030172", "modelled with the optional AcquirerId, which the last tag, v0.1.1, does not have", gateTimes{poll: 2, retry: 1, queue: true})
+		"a030172", "modelled with the optional AcquirerId, which the last tag, v0.1.1, does not have", gateVersion{poll: 2, retry: 1, queue: true})
 }
 
-func lockGate(name, summary, revision, remark string, times gateTimes) subjects.Subject {
+func lockGate(name, summary, revision, remark string, times gateVersion) subjects.Subject {
 	return subjects.Subject{
 		Name: name, Summary: summary,
 		Source:     "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
 		Documented: "commit " + revision + ": shared and exclusive locks, and a callback for a lost lease; " + remark,
 		Breaks:     "mutual-exclusion", SharedMode: true, Promises: lockGatePromises,
-		New: func(env subjects.Env) (subjects.Locker, error) { return &gateLocker{env: env, gateTimes: times}, nil },
+		New: func(env subjects.Env) (subjects.Locker, error) { return &gateLocker{env: env, gateVersion: times}, nil },
 	}
 }
 
-// lockGatePromises is what the description of the library says and no more: shared and exclusive
-// locks, which Release ends. It does not mention that there are leases.
+// lockGatePromises returns only what the library documents: shared and exclusive locks that end
+// with Release. It does not mention leases.
 func lockGatePromises(subjects.Settings) history.Promises {
 	return history.Promises{Release: history.ReleaseProvesGone}
 }
 
-// gateTimes is what differs between the versions. Times are in seconds of the library, of which
-// a lease has ten: they are scaled to the ttl of the run, and so is the rounding to whole seconds.
-type gateTimes struct {
+// gateVersion holds what differs between the versions. Times are in the library's seconds, ten to a
+// lease. They are scaled to the ttl of the run, as is the rounding to whole seconds.
+type gateVersion struct {
 	poll  int64
 	retry int64 // after a conflict
 	queue bool
 }
 
 const (
-	gateLease = 10
-	gateRenew = 3
+	gateLeaseSeconds = 10
+	gateRenewSeconds = 3
 )
 
 // gateLocker performs Acquire and Release step by step. All writes are compare-and-swap: the
@@ -67,7 +68,7 @@ const (
 //	Release        Get: my id                  one holder less; if none is left, no record
 type gateLocker struct {
 	env subjects.Env
-	gateTimes
+	gateVersion
 }
 
 // gateRecord is the annotation. An empty ID means that there is none.
@@ -76,11 +77,11 @@ type gateRecord struct {
 	ExpireAt time.Duration `json:"expire_at,omitempty"` // wall clock, in whole seconds
 	Shared   bool          `json:"shared,omitempty"`
 	Holders  int           `json:"holders,omitempty"`
-	Queue    []gateMember  `json:"queue,omitempty"`
+	Queue    []gateWaiter  `json:"queue,omitempty"`
 }
 
-// gateMember is who waits. Its times are of its own wall clock.
-type gateMember struct {
+// gateWaiter is a queue entry. Its times are from the waiter's wall clock.
+type gateWaiter struct {
 	ID         string        `json:"id"`
 	EnqueuedAt time.Duration `json:"enqueued_at"`
 	ExpireAt   time.Duration `json:"expire_at"`
@@ -92,7 +93,7 @@ var (
 )
 
 func (g *gateLocker) seconds(n int64) time.Duration {
-	return time.Duration(n) * g.env.Settings.TTL / gateLease
+	return time.Duration(n) * g.env.Settings.TTL / gateLeaseSeconds
 }
 
 // now returns the wall clock, rounded down to whole seconds.
@@ -102,9 +103,9 @@ func (g *gateLocker) now() time.Duration {
 }
 
 // expiry is the end of a lease that begins or is renewed now.
-func (g *gateLocker) expiry() time.Duration { return g.now() + g.seconds(gateLease) }
+func (g *gateLocker) expiry() time.Duration { return g.now() + g.seconds(gateLeaseSeconds) }
 
-func (g *gateLocker) over(expireAt time.Duration) bool { return g.env.Wall() > expireAt }
+func (g *gateLocker) expired(expireAt time.Duration) bool { return g.env.Wall() > expireAt }
 
 func (g *gateLocker) get(ctx context.Context, name string) (r gateRecord, at lock.Revision, err error) {
 	ctx, stop := subjects.WithTimeout(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
@@ -129,7 +130,7 @@ func (g *gateLocker) put(ctx context.Context, name string, r gateRecord, at lock
 	return err
 }
 
-// change applies f to the record if it has the given id, again after each conflict.
+// change applies f to the record if it has the given id, retrying on conflict.
 func (g *gateLocker) change(ctx context.Context, name, id string, f func(*gateRecord)) error {
 	for {
 		r, at, err := g.get(ctx, name)
@@ -151,7 +152,7 @@ func (g *gateLocker) change(ctx context.Context, name, id string, f func(*gateRe
 	}
 }
 
-// Acquire is the library's. Its caller names itself in the queue if there is one.
+// Acquire models the library's Acquire. The caller sets AcquirerId if the version has a queue.
 func (g *gateLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	me := randomID(g.env.Runtime)
 	for {
@@ -179,7 +180,7 @@ func (g *gateLocker) try(ctx context.Context, name, me string, shared bool) (id 
 	if err != nil {
 		return "", err
 	}
-	expired := r.ID != "" && g.over(r.ExpireAt)
+	expired := r.ID != "" && g.expired(r.ExpireAt)
 	switch {
 	case expired && g.queue:
 		return g.takeOver(ctx, name, me, r.ID)
@@ -189,46 +190,47 @@ func (g *gateLocker) try(ctx context.Context, name, me string, shared bool) (id 
 		r.Holders++
 		r.ExpireAt = g.expiry()
 	case g.queue:
-		return "", notLost(g.change(ctx, name, r.ID, func(r *gateRecord) { g.enqueue(r, me) }))
+		return "", ignoreLost(g.change(ctx, name, r.ID, func(r *gateRecord) { g.enqueue(r, me) }))
 	default:
 		return "", nil
 	}
 	return r.ID, g.put(ctx, name, r, at)
 }
 
-// notLost drops the error of a change that came too late: then the caller waits, and tries again.
-func notLost(err error) error {
+// ignoreLost drops lock.ErrLost: the lease changed in the meantime, so the caller waits and
+// retries.
+func ignoreLost(err error) error {
 	if errors.Is(err, lock.ErrLost) {
 		return nil
 	}
 	return err
 }
 
-// takeOver replaces an expired lease if it is the caller's turn. As described, the new lease keeps
-// the mode of the old one, and what an attempt granted that met a conflict is still returned if the
-// next one does not grant the lock.
+// takeOver replaces an expired lease if it is the caller's turn. As in the library, the new lease
+// keeps the mode of the old one, and the ID from an attempt that hit a conflict is returned even if
+// the retry does not grant the lock.
 func (g *gateLocker) takeOver(ctx context.Context, name, me, old string) (id string, err error) {
 	err = g.change(ctx, name, old, func(r *gateRecord) {
 		g.dropExpired(r)
-		first := len(r.Queue) == 0 || me == slices.MinFunc(r.Queue, func(a, b gateMember) int {
+		first := len(r.Queue) == 0 || me == slices.MinFunc(r.Queue, func(a, b gateWaiter) int {
 			return cmp.Compare(a.EnqueuedAt, b.EnqueuedAt)
 		}).ID
 		if !first {
 			g.enqueue(r, me)
 			return
 		}
-		r.Queue = slices.DeleteFunc(r.Queue, func(m gateMember) bool { return m.ID == me })
+		r.Queue = slices.DeleteFunc(r.Queue, func(m gateWaiter) bool { return m.ID == me })
 		id = randomID(g.env.Runtime)
 		r.ID, r.ExpireAt, r.Holders = id, g.expiry(), 1
 	})
 	if err != nil {
-		return "", notLost(err)
+		return "", ignoreLost(err)
 	}
 	return id, nil
 }
 
 func (g *gateLocker) dropExpired(r *gateRecord) {
-	r.Queue = slices.DeleteFunc(r.Queue, func(m gateMember) bool { return g.over(m.ExpireAt) })
+	r.Queue = slices.DeleteFunc(r.Queue, func(m gateWaiter) bool { return g.expired(m.ExpireAt) })
 }
 
 // enqueue adds the caller to the queue, or refreshes its entry.
@@ -239,24 +241,24 @@ func (g *gateLocker) enqueue(r *gateRecord, me string) {
 			return
 		}
 	}
-	r.Queue = append(r.Queue, gateMember{ID: me, EnqueuedAt: g.now(), ExpireAt: g.expiry()})
+	r.Queue = append(r.Queue, gateWaiter{ID: me, EnqueuedAt: g.now(), ExpireAt: g.expiry()})
 }
 
 func (g *gateLocker) lease(name, id string) subjects.Lease {
-	l := &gateLeaseHeld{modelLease: newModelLease(g.env.Runtime), g: g, name: name, id: id}
-	l.renew(l.keep)
+	l := &gateLease{modelLease: newModelLease(g.env.Runtime), g: g, name: name, id: id}
+	l.startRenewal(l.renewLoop)
 	return l
 }
 
-type gateLeaseHeld struct {
+type gateLease struct {
 	modelLease
 	g    *gateLocker
 	name string
-	id   string // shared by all who hold the lock in shared mode
+	id   string // common to all shared holders
 }
 
-func (l *gateLeaseHeld) keep() {
-	every := l.g.seconds(gateRenew)
+func (l *gateLease) renewLoop() {
+	every := l.g.seconds(gateRenewSeconds)
 	ticker := subjects.NewTicker(l.g.env.Runtime, every)
 	renewed := l.g.env.Monotonic() - every // when the last renewal finished
 	for ticker.Wait(l.work) == nil {
@@ -278,7 +280,7 @@ func (l *gateLeaseHeld) keep() {
 	}
 }
 
-func (l *gateLeaseHeld) Release(ctx context.Context) error {
+func (l *gateLease) Release(ctx context.Context) error {
 	return l.release(ctx, func() error {
 		return l.g.change(ctx, l.name, l.id, func(r *gateRecord) {
 			r.Holders--

@@ -13,15 +13,15 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// modelLease is what the leases of the models have in common: no fencing token, no end by the
-// holder's clock, a notice of the loss, a task that renews, and one release.
+// modelLease is the common part of the models' leases: no fencing token, no local deadline, a loss
+// signal, a renewal task, and an idempotent release.
 type modelLease struct {
 	rt   lock.Runtime
 	lost context.Context
 	lose context.CancelCauseFunc
-	work context.Context // ends with the release
+	work context.Context // canceled by the release
 	stop context.CancelFunc
-	join func() // waits for the task that renews, if there is one
+	join func() // waits for the renewal task, if any
 
 	releasing *subjects.Mutex // held during the requests of a release
 	released  bool
@@ -34,10 +34,10 @@ func newModelLease(rt lock.Runtime) modelLease {
 	return l
 }
 
-// renew starts the task that renews. It must end when l.work does.
-func (l *modelLease) renew(keep func()) { l.join = l.rt.Go(keep) }
+// startRenewal starts the renewal task, which must return when l.work is done.
+func (l *modelLease) startRenewal(loop func()) { l.join = l.rt.Go(loop) }
 
-// release ends the renewals and calls free. After the first call it does nothing.
+// release stops the renewal task and calls free. Later calls do nothing.
 func (l *modelLease) release(ctx context.Context, free func() error) error {
 	if err := l.releasing.Lock(ctx); err != nil {
 		return err
@@ -64,16 +64,16 @@ func randomID(rt lock.Runtime) string {
 	return hex.EncodeToString(b[:])
 }
 
-// goTimers is a runtime with the clock and the timers of Go's package time, which on Linux stand
-// still while the machine is suspended.
-type goTimers struct {
+// monotonicRuntime is a runtime with the clock and timers of package time, which on Linux stop
+// during suspend.
+type monotonicRuntime struct {
 	lock.Runtime
 	monotonic func() time.Duration
 }
 
-func (r goTimers) Now() time.Duration { return r.monotonic() }
+func (r monotonicRuntime) Now() time.Duration { return r.monotonic() }
 
-func (r goTimers) Sleep(ctx context.Context, d time.Duration) error {
+func (r monotonicRuntime) Sleep(ctx context.Context, d time.Duration) error {
 	for end := r.monotonic() + d; ; {
 		if err := r.Runtime.Sleep(ctx, end-r.monotonic()); err != nil || r.monotonic() >= end {
 			return err

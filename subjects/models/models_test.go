@@ -15,72 +15,72 @@ import (
 	"github.com/lockproof/lockproof/subjects/models"
 )
 
-type quiet struct{}
+type nopObserver struct{}
 
-func (quiet) RenewInvoked(subjects.Lease)               {}
-func (quiet) RenewReturned(subjects.Lease, error, bool) {}
+func (nopObserver) RenewInvoked(subjects.Lease)               {}
+func (nopObserver) RenewReturned(subjects.Lease, error, bool) {}
 
-// steps writes down the requests to a store.
-type steps struct {
+// recordingStore records the requests to a store.
+type recordingStore struct {
 	subjects.RawStore
-	made []string
+	requests []string
 }
 
-func (s *steps) Get(ctx context.Context, key string) (lock.Record, error) {
-	s.made = append(s.made, "get")
+func (s *recordingStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	s.requests = append(s.requests, "get")
 	return s.RawStore.Get(ctx, key)
 }
 
-func (s *steps) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s *recordingStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if old == "" {
-		s.made = append(s.made, "create")
+		s.requests = append(s.requests, "create")
 	} else {
-		s.made = append(s.made, "cas")
+		s.requests = append(s.requests, "cas")
 	}
 	return s.RawStore.CompareAndSwap(ctx, key, old, value)
 }
 
-func (s *steps) Delete(ctx context.Context, key string, old lock.Revision) error {
-	s.made = append(s.made, "delete")
+func (s *recordingStore) Delete(ctx context.Context, key string, old lock.Revision) error {
+	s.requests = append(s.requests, "delete")
 	return s.RawStore.Delete(ctx, key, old)
 }
 
-func (s *steps) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
-	s.made = append(s.made, "put")
+func (s *recordingStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
+	s.requests = append(s.requests, "put")
 	return s.RawStore.Put(ctx, key, value)
 }
 
-func (s *steps) Remove(ctx context.Context, key string) error {
-	s.made = append(s.made, "remove")
+func (s *recordingStore) Remove(ctx context.Context, key string) error {
+	s.requests = append(s.requests, "remove")
 	return s.RawStore.Remove(ctx, key)
 }
 
-func (s *steps) PutIf(ctx context.Context, key string, value []byte, holds func([]byte) bool) (lock.Revision, error) {
-	s.made = append(s.made, "put-if")
-	return subjects.PutIf(ctx, s.RawStore, key, value, holds)
+func (s *recordingStore) PutIf(ctx context.Context, key string, value []byte, cond func([]byte) bool) (lock.Revision, error) {
+	s.requests = append(s.requests, "put-if")
+	return subjects.PutIf(ctx, s.RawStore, key, value, cond)
 }
 
-func (s *steps) Change(ctx context.Context, key string, change func(time.Duration, []byte) ([]byte, bool)) (lock.Record, error) {
-	s.made = append(s.made, "change")
+func (s *recordingStore) Change(ctx context.Context, key string, change func(time.Duration, []byte) ([]byte, bool)) (lock.Record, error) {
+	s.requests = append(s.requests, "change")
 	return subjects.Change(ctx, s.RawStore, key, change)
 }
 
-func (s *steps) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
-	s.made = append(s.made, "wait")
+func (s *recordingStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	s.requests = append(s.requests, "wait")
 	return s.RawStore.(lock.Watcher).Wait(ctx, key, after)
 }
 
 // take returns the requests since the last call.
-func (s *steps) take() string {
-	made := strings.Join(s.made, ", ")
-	s.made = nil
-	return made
+func (s *recordingStore) take() string {
+	requests := strings.Join(s.requests, ", ")
+	s.requests = nil
+	return requests
 }
 
-func open(t *testing.T, subject subjects.Subject, n *sim.Node) (subjects.Locker, *steps) {
-	s := &steps{RawStore: n.Store()}
+func open(t *testing.T, subject subjects.Subject, n *sim.Node) (subjects.Locker, *recordingStore) {
+	s := &recordingStore{RawStore: n.Store()}
 	l, err := subject.New(subjects.Env{
-		Client: n.Index(), Owner: n.String(), Store: s, Runtime: n.Runtime(), Monotonic: n.Monotonic, Wall: n.Wall, Observe: quiet{},
+		Client: n.Index(), Owner: n.String(), Store: s, Runtime: n.Runtime(), Monotonic: n.Monotonic, Wall: n.Wall, Observe: nopObserver{},
 		Settings: subjects.Settings{TTL: 10 * time.Second, RenewEvery: 3 * time.Second, PollEvery: time.Second, RequestTimeout: time.Second},
 	})
 	if err != nil {
@@ -116,31 +116,31 @@ func sequenceOf(t *testing.T, subject subjects.Subject) (s sequence) {
 	defer w.Close()
 	first, second := w.Node(0), w.Node(1)
 	first.Go(func() {
-		l, made := open(t, subject, first)
+		l, requests := open(t, subject, first)
 		lease := acquire(t, l, subjects.Options{})
-		s.Acquire = made.take()
+		s.Acquire = requests.take()
 		_ = first.Runtime().Sleep(t.Context(), 4*time.Second)
-		s.Hold = made.take()
+		s.Hold = requests.take()
 		if err := lease.Release(t.Context()); err != nil {
 			t.Error(err)
 		}
-		s.Release = made.take()
+		s.Release = requests.take()
 		_ = first.Runtime().Sleep(t.Context(), 4*time.Second)
-		s.After = made.take()
+		s.After = requests.take()
 		acquire(t, l, subjects.Options{})
 		first.Crash(time.Hour)
 		_ = first.Runtime().Sleep(t.Context(), time.Hour)
 	})
 	second.Go(func() {
 		_ = second.Runtime().Sleep(t.Context(), 10*time.Second)
-		l, made := open(t, subject, second)
+		l, requests := open(t, subject, second)
 		var held *lock.HeldError
 		if _, err := l.Acquire(t.Context(), "job", subjects.Options{Try: true}); !errors.As(err, &held) {
 			t.Errorf("a lock that is held: %v", err)
 		}
-		s.Refused = made.take()
+		s.Refused = requests.take()
 		acquire(t, l, subjects.Options{})
-		s.Takeover = made.take()
+		s.Takeover = requests.take()
 	})
 	if err := w.Run(time.Minute); err != nil {
 		t.Fatal(err)
@@ -148,10 +148,10 @@ func sequenceOf(t *testing.T, subject subjects.Subject) (s sequence) {
 	return s
 }
 
-// polls returns what a client requests that polls n times.
+// polls returns the requests of n polls.
 func polls(n int, requests string) string { return strings.Repeat(requests+", ", n) }
 
-func TestModelsMakeTheRequestsOfTheirProtocols(t *testing.T) {
+func TestRequestSequences(t *testing.T) {
 	for _, want := range []struct {
 		subject subjects.Subject
 		sequence
@@ -163,7 +163,8 @@ func TestModelsMakeTheRequestsOfTheirProtocols(t *testing.T) {
 		{models.LockGate2020(), sequence{"get, create", "get, cas", "get, cas", "", "get", polls(9, "get") + "cas"}},
 		{models.LockGate(), sequence{"get, create", "get, cas", "get, cas", "", "get, get, cas", polls(5, "get, get, cas") + "get, get, cas"}},
 		{models.LeaderElection(), sequence{"get, create", "cas, cas, cas", "get, cas", "", "get", polls(6, "get") + "cas"}},
-		// A session begins a lease and keeps it alive at once. Who waits asks again for what a connection would deliver.
+		// A session grants a lease and sends a keep-alive at once. A waiter repeats the watch that
+		// a real connection would keep open.
 		{models.EtcdMutex(), sequence{
 			"change, change, change", "change", "change", "change", "change, change, change, change",
 			"change, get, " + polls(4, "wait") + "change, " + polls(3, "wait") + "change, get, get",
@@ -177,7 +178,7 @@ func TestModelsMakeTheRequestsOfTheirProtocols(t *testing.T) {
 	}
 }
 
-func TestTwoTasksMayReleaseOneLease(t *testing.T) {
+func TestConcurrentRelease(t *testing.T) {
 	for _, subject := range []subjects.Subject{
 		models.NATSLock(), models.DocLock(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
 		models.LeaderElection(), models.EtcdMutex(),

@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// NATSLock is a model of the protocol of natslock.
+// NATSLock returns a model of natslock.
 func NATSLock() subjects.Subject {
 	return subjects.Subject{
 		Name:       "natslock",
@@ -25,10 +25,9 @@ func NATSLock() subjects.Subject {
 	}
 }
 
-// natslockPromises is what the description of the protocol says and no more: there is one
-// leader at a time. Leadership may end at any time, because another client's Put may
-// intervene. A lost leadership may come back, because the leader keeps asking for it.
-// After a Purge there is no leader.
+// natslockPromises returns only what the library documents: there is one leader at a time, and none
+// after a Purge. Leadership may end at any time because of another client's Put, and may come back
+// because the leader keeps calling AcquireLead.
 func natslockPromises(subjects.Settings) history.Promises {
 	return history.Promises{Release: history.ReleaseProvesGone}
 }
@@ -41,8 +40,8 @@ func natslockPromises(subjects.Settings) history.Promises {
 //	               Get: own id                 Put(id), no revision     lead
 //	ReleaseLead    Get: own id                 Purge, no revision
 //
-// Anything may happen between Get and Put. If two clients find no leader, both Put, and
-// both lead until the one that was overwritten asks again.
+// Anything may happen between Get and Put. If two clients find no leader, both Put, and both lead
+// until the overwritten one calls AcquireLead again.
 type natsLocker struct {
 	env subjects.Env
 	id  string
@@ -120,11 +119,11 @@ func (n *natsLocker) Acquire(ctx context.Context, name string, o subjects.Option
 	}
 }
 
-// lead returns a lease and starts the loop that keeps asking whether it still leads.
+// lead returns a lease and starts the loop that keeps calling AcquireLead.
 func (n *natsLocker) lead(name string, o subjects.Options) *natsLease {
 	l := &natsLease{modelLease: newModelLease(n.env.Runtime), n: n, name: name}
 	if !o.NoRenewal {
-		l.renew(l.keep)
+		l.startRenewal(l.renewLoop)
 	}
 	return l
 }
@@ -135,7 +134,7 @@ type natsLease struct {
 	name string
 }
 
-func (l *natsLease) keep() {
+func (l *natsLease) renewLoop() {
 	for l.n.env.Runtime.Sleep(l.work, l.n.env.Settings.RenewEvery) == nil {
 		l.n.env.Observe.RenewInvoked(l)
 		lead, err := l.n.acquireLead(l.work, l.name)

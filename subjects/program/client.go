@@ -13,20 +13,20 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// Client is a client whose lock is a program.
+// Client is the harness's side of the subject protocol for one program.
 type Client struct {
-	env  subjects.Env
-	link Transport
-	can  []protocol.Capability
+	env       subjects.Env
+	transport Transport
+	can       []protocol.Capability
 
-	mu     sync.Mutex // never held over a call of env or link
-	asked  int64      // the last ID
+	mu     sync.Mutex // never held across a call of env or transport
+	lastID int64
 	calls  map[int64]*call
-	leases map[int64]*lease // that were not released
-	ended  error
-	// unasked counts the messages that nobody asked for since the clock read since.
-	unasked int
-	since   time.Duration
+	leases map[int64]*lease // not yet released
+	err    error
+	// unsolicited counts the unsolicited messages received after since.
+	unsolicited int
+	since       time.Duration
 }
 
 // call is a request in progress.
@@ -35,24 +35,24 @@ type call struct {
 	sent    instant
 
 	// Guarded by Client.mu:
-	answer *protocol.Response
-	lease  *lease // granted by this Acquire
-	wake   context.CancelFunc
+	response *protocol.Response
+	lease    *lease // granted by this Acquire
+	wake     context.CancelFunc
 }
 
-// Patience: a running program must answer every request within this time, except those that
-// wait for the lock or the server. It is measured in slices, because the program or the machine
-// may stand still during one of them.
+// A running program must respond within timeoutSlices times timeoutSlice, unless the request waits
+// for the lock or the server. The timeout is counted in slices because the program or the host may
+// stall during one.
 const (
-	patienceSlice  = 500 * time.Millisecond
-	patienceSlices = 20
+	timeoutSlice  = 500 * time.Millisecond
+	timeoutSlices = 20
 )
 
-// mostUnasked is the maximum number of messages in a second that nobody asked for.
-const mostUnasked = 10_000
+// maxUnsolicited is the maximum number of unsolicited messages per second.
+const maxUnsolicited = 10_000
 
-// answers are the answers to each request.
-var answers = map[protocol.RequestType][]protocol.ResponseType{
+// validResponses lists the valid response types for each request type.
+var validResponses = map[protocol.RequestType][]protocol.ResponseType{
 	protocol.Describe: {protocol.OK, protocol.Error},
 	protocol.Init:     {protocol.OK, protocol.Error},
 	protocol.Acquire:  {protocol.OK, protocol.Held, protocol.Error},
@@ -63,21 +63,21 @@ var answers = map[protocol.RequestType][]protocol.ResponseType{
 	protocol.Clock:    {protocol.OK},
 }
 
-func newClient(env subjects.Env, link Transport) *Client {
-	return &Client{env: env, link: link, calls: map[int64]*call{}, leases: map[int64]*lease{}}
+func newClient(env subjects.Env, transport Transport) *Client {
+	return &Client{env: env, transport: transport, calls: map[int64]*call{}, leases: map[int64]*lease{}}
 }
 
-func (c *Client) able(a protocol.Capability) bool { return slices.Contains(c.can, a) }
+func (c *Client) supports(a protocol.Capability) bool { return slices.Contains(c.can, a) }
 
-// ask sends a request and returns the call with its answer. prompt: the program must answer
-// without waiting for anything. When ctx ends, an Acquire is cancelled and still answered; any
-// other call is left alone.
-func (c *Client) ask(ctx context.Context, r protocol.Request, prompt bool) (*call, error) {
+// roundTrip sends a request and waits for the response. If prompt is set, the program must respond
+// without blocking. When ctx is done, an Acquire is canceled and its response still awaited; any
+// other call is abandoned.
+func (c *Client) roundTrip(ctx context.Context, r protocol.Request, prompt bool) (*call, error) {
 	k, err := c.call(r)
 	if k == nil {
 		return nil, err
 	}
-	// Where nothing can be sent, the task that reads soon learns what became of the program.
+	// If the send failed, the read loop will soon report why.
 	err = c.wait(ctx, k, prompt || err != nil)
 	if err != nil && r.Type == protocol.Acquire && ctx.Err() != nil {
 		if err := c.send(protocol.Request{Type: protocol.Cancel, ID: k.request.ID}); err != nil {
@@ -88,28 +88,28 @@ func (c *Client) ask(ctx context.Context, r protocol.Request, prompt bool) (*cal
 	return k, err
 }
 
-// call sends a request that the program has to answer. It returns nil if the client has ended, and an
-// error besides the call if the request could not be sent.
+// call sends a request that needs a response. It returns a nil call if the client has ended, and
+// both the call and an error if the send failed.
 func (c *Client) call(r protocol.Request) (*call, error) {
 	k := &call{sent: c.now()}
 	c.mu.Lock()
-	if c.ended != nil {
+	if c.err != nil {
 		defer c.mu.Unlock()
-		return nil, c.ended
+		return nil, c.err
 	}
-	c.asked++
-	r.ID = c.asked
+	c.lastID++
+	r.ID = c.lastID
 	k.request = r
 	c.calls[r.ID] = k
 	c.mu.Unlock()
 	return k, c.send(r)
 }
 
-// send sends a request. If it fails, the task that reads learns what became of the program.
+// send writes a request. If it fails, the read loop reports why.
 func (c *Client) send(r protocol.Request) error {
 	line, err := protocol.Encode(r)
 	if err == nil {
-		err = c.link.Send(line)
+		err = c.transport.Send(line)
 	}
 	if err != nil {
 		return fmt.Errorf("send %q to the program: %w", r.Type, err)
@@ -117,13 +117,13 @@ func (c *Client) send(r protocol.Request) error {
 	return nil
 }
 
-// wait waits until the call is answered or ctx ends.
+// wait waits until the call has a response or ctx is done.
 func (c *Client) wait(ctx context.Context, k *call, prompt bool) error {
-	slice := patienceSlice
+	slice := timeoutSlice
 	if !prompt {
 		slice = time.Hour
 	}
-	for silent := 0; silent < patienceSlices; {
+	for silent := 0; silent < timeoutSlices; {
 		asleep, wake := context.WithCancel(ctx)
 		waiting, err := c.pending(k, wake)
 		if waiting {
@@ -140,35 +140,35 @@ func (c *Client) wait(ctx context.Context, k *call, prompt bool) error {
 			silent++
 		}
 	}
-	err := &Error{fmt.Errorf("did not answer %q within %s", k.request.Type, patienceSlices*patienceSlice)}
+	err := &Error{fmt.Errorf("did not answer %q within %s", k.request.Type, timeoutSlices*timeoutSlice)}
 	c.end(err)
 	return err
 }
 
-// pending reports whether a call may still be answered, and if so sets what wakes its caller.
-// Otherwise err is nil if it was answered.
+// pending reports whether a call is still waiting for its response, and registers wake. If it is
+// not, err is nil if the response arrived.
 func (c *Client) pending(k *call, wake context.CancelFunc) (waiting bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k.wake = wake
-	if k.answer != nil {
+	if k.response != nil {
 		return false, nil
 	}
-	return c.ended == nil, c.ended
+	return c.err == nil, c.err
 }
 
-// stopped reports whether the world has stopped the program, which can then not answer.
+// stopped reports whether the program is paused and so cannot respond.
 func (c *Client) stopped() bool {
-	l, ok := c.link.(interface{ Stopped() bool })
+	l, ok := c.transport.(interface{ Stopped() bool })
 	return ok && l.Stopped()
 }
 
-// end ends the client with an error, which all calls in progress return.
+// end fails the client and all pending calls with err.
 func (c *Client) end(err error) {
 	c.mu.Lock()
-	first := c.ended == nil
+	first := c.err == nil
 	if first {
-		c.ended = err
+		c.err = err
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.calls)) {
 		if wake := c.calls[id].wake; wake != nil {
@@ -176,98 +176,98 @@ func (c *Client) end(err error) {
 		}
 	}
 	c.mu.Unlock()
-	var mistake *Error
-	if first && errors.As(err, &mistake) && !errors.Is(err, ErrStopped) && c.env.Fail != nil {
+	var programErr *Error
+	if first && errors.As(err, &programErr) && !errors.Is(err, ErrStopped) && c.env.Fail != nil {
 		c.env.Fail(err)
 	}
 }
 
-// read takes the program's messages until there are no more.
-func (c *Client) read() {
+// readLoop handles the program's messages until an error occurs.
+func (c *Client) readLoop() {
 	for {
-		line, err := c.link.Receive()
+		line, err := c.transport.Receive()
 		if err != nil {
 			c.end(&Error{err})
 			return
 		}
-		if err := c.take(line); err != nil {
-			c.end(&Error{fmt.Errorf("%w: %s", err, shortened(line))})
+		if err := c.handle(line); err != nil {
+			c.end(&Error{fmt.Errorf("%w: %s", err, quoteLine(line))})
 			return
 		}
 	}
 }
 
-// mostQuoted is the maximum length of a line that an error quotes.
-const mostQuoted = 200
+// maxQuoted is the maximum length of a line quoted in an error.
+const maxQuoted = 200
 
-func shortened(line []byte) string {
-	if len(line) > mostQuoted {
-		return fmt.Sprintf("%q...", line[:mostQuoted])
+func quoteLine(line []byte) string {
+	if len(line) > maxQuoted {
+		return fmt.Sprintf("%q...", line[:maxQuoted])
 	}
 	return fmt.Sprintf("%q", line)
 }
 
-// take handles a message of the program.
-func (c *Client) take(line []byte) error {
+// handle processes one message from the program.
+func (c *Client) handle(line []byte) error {
 	a, err := protocol.DecodeResponse(line)
 	if err != nil {
-		return fmt.Errorf("wrote a line that is no message (%w)", err)
+		return fmt.Errorf("wrote an invalid message (%w)", err)
 	}
 	now := c.now()
 	if a.ID == 0 {
-		return c.takeUnasked(a, now)
+		return c.handleUnsolicited(a, now)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := c.calls[a.ID]
 	switch {
-	case k == nil && a.ID <= c.asked:
-		return errors.New("answered a request for the second time")
+	case k == nil && a.ID <= c.lastID:
+		return errors.New("sent a second response to a request")
 	case k == nil:
-		return errors.New("answered a request that was never sent")
+		return errors.New("responded to a request that was never sent")
 	}
-	if !slices.Contains(answers[k.request.Type], a.Type) {
-		return fmt.Errorf("answered %q with", k.request.Type)
+	if !slices.Contains(validResponses[k.request.Type], a.Type) {
+		return fmt.Errorf("sent an invalid response to %q", k.request.Type)
 	}
 	delete(c.calls, a.ID)
 	if k.request.Type == protocol.Acquire && a.Type == protocol.OK {
 		k.lease = c.grant(k, a, now)
 	} else if l := c.leases[k.request.Lease]; l != nil {
-		l.heard(a, k.sent, now)
+		l.update(a, k.sent, now)
 		if k.request.Type == protocol.Release && a.Type != protocol.Error {
 			delete(c.leases, k.request.Lease)
 		}
 	}
-	k.answer = &a
+	k.response = &a
 	if k.wake != nil {
 		k.wake()
 	}
 	return nil
 }
 
-// takeUnasked handles news of a lease, which may just have been released.
-func (c *Client) takeUnasked(a protocol.Response, now instant) error {
+// handleUnsolicited processes a notification about a lease, which may just have been released.
+func (c *Client) handleUnsolicited(a protocol.Response, now instant) error {
 	c.mu.Lock()
 	if now.local-c.since >= time.Second {
-		c.unasked, c.since = 0, now.local
+		c.unsolicited, c.since = 0, now.local
 	}
-	c.unasked++
-	flood, known, l := c.unasked > mostUnasked, a.Lease <= c.asked, c.leases[a.Lease]
+	c.unsolicited++
+	flood, known, l := c.unsolicited > maxUnsolicited, a.Lease <= c.lastID, c.leases[a.Lease]
 	c.mu.Unlock()
 	switch {
 	case flood:
-		return fmt.Errorf("sent more than %d messages in a second that nobody asked for, the last", mostUnasked)
+		return fmt.Errorf("sent more than %d unsolicited messages in a second; the last was", maxUnsolicited)
 	case !known:
-		return errors.New("spoke of a lease that was never granted")
+		return errors.New("reported a lease that was never granted")
 	case l == nil:
 		return nil
 	}
-	l.heard(a, l.lastHeard(), now)
+	l.update(a, l.lastUpdate(), now)
 	switch a.Type {
 	case protocol.Renewing:
 		c.env.Observe.RenewInvoked(l.self())
 	case protocol.Renewed:
-		c.env.Observe.RenewReturned(l.self(), renewal(a), a.Definite)
+		c.env.Observe.RenewReturned(l.self(), renewalError(a), a.Definite)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// lease is a lease that the program holds. What is known of it is what the program said last.
+// lease is a lease held by the program, in its last reported state.
 type lease struct {
 	client *Client
 	id     int64
@@ -18,8 +18,8 @@ type lease struct {
 	lost   context.Context
 	lose   context.CancelCauseFunc
 
-	mu     sync.Mutex // never held over a call of the client's environment
-	last   instant    // of the latest message that counts
+	mu     sync.Mutex // never held across a call of the client's environment
+	last   instant    // time of the latest accepted message
 	report subjects.Report
 }
 
@@ -28,51 +28,51 @@ var (
 	_ subjects.Renewer = renewable{}
 )
 
-// renewable is a lease that its holder can renew.
+// renewable is a lease that supports manual renewal.
 type renewable struct{ *lease }
 
-// grant returns the lease that answers k. It is called with c.mu held.
+// grant returns the lease granted in response to k. c.mu must be held.
 func (c *Client) grant(k *call, a protocol.Response, now instant) *lease {
 	l := &lease{client: c, id: k.request.ID, token: a.Token, last: k.sent}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
-	l.heard(a, k.sent, now)
+	l.update(a, k.sent, now)
 	c.leases[l.id] = l
 	return l
 }
 
-// heard takes note of what the program said between two moments.
-func (l *lease) heard(a protocol.Response, from, now instant) {
+// update records a message that the program sent between from and now.
+func (l *lease) update(a protocol.Response, from, now instant) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	said := at(a.At, from, now)
+	reported := instantAt(a.At, from, now)
 	by := now.local
-	if int64(said.monotonic) == a.At {
-		by = said.local
+	if int64(reported.monotonic) == a.At {
+		by = reported.local
 	}
-	if said.monotonic < l.last.monotonic {
-		return // of two answers that crossed, the later one counts
+	if reported.monotonic < l.last.monotonic {
+		return // out of order: the later response wins
 	}
 	switch {
 	case a.Type == protocol.Renewing || a.Type == protocol.Renewed && a.Message != "":
-		l.report.At, l.report.By, l.report.HeldUntil = said.local, by, said.local
+		l.report.At, l.report.By, l.report.HeldUntil = reported.local, by, reported.local
 	case a.Type == protocol.OK || a.Type == protocol.Renewed:
-		l.report = subjects.Report{At: said.local, By: by, HeldUntil: said.local}
+		l.report = subjects.Report{At: reported.local, By: by, HeldUntil: reported.local}
 		if a.Valid != nil {
-			l.report.Until, l.report.Bounded = said.local+time.Duration(*a.Valid), true
+			l.report.Until, l.report.Bounded = reported.local+time.Duration(*a.Valid), true
 		}
 	case a.Type == protocol.Lost:
 		if l.lost.Err() == nil {
-			// Until the earlier message it was not lost, or it would have said so.
-			l.report.At, l.report.By, l.report.HeldUntil = said.local, by, max(l.report.HeldUntil, at(a.Since, l.last, said).local)
+			// It was not lost as of the previous message, which would have said so.
+			l.report.At, l.report.By, l.report.HeldUntil = reported.local, by, max(l.report.HeldUntil, instantAt(a.Since, l.last, reported).local)
 			l.lose(lock.ErrLost)
 		}
 	default:
 		return
 	}
-	l.last = said
+	l.last = reported
 }
 
-func (l *lease) lastHeard() instant {
+func (l *lease) lastUpdate() instant {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.last
@@ -80,7 +80,7 @@ func (l *lease) lastHeard() instant {
 
 // self returns the lease as Acquire returns it.
 func (l *lease) self() subjects.Lease {
-	if l.client.able(protocol.CanRenew) {
+	if l.client.supports(protocol.CanRenew) {
 		return renewable{l}
 	}
 	return l
@@ -107,57 +107,57 @@ func (l *lease) Report() subjects.Report {
 
 // Check implements subjects.Remote.
 func (l *lease) Check(ctx context.Context) error {
-	_, err := l.client.ask(ctx, protocol.Request{Type: protocol.Check, Lease: l.id}, true)
+	_, err := l.client.roundTrip(ctx, protocol.Request{Type: protocol.Check, Lease: l.id}, true)
 	return err
 }
 
 // Release implements subjects.Lease.
 func (l *lease) Release(ctx context.Context) error {
-	k, err := l.client.ask(ctx, protocol.Request{Type: protocol.Release, Lease: l.id}, false)
+	k, err := l.client.roundTrip(ctx, protocol.Request{Type: protocol.Release, Lease: l.id}, false)
 	if err != nil {
 		return err
 	}
 	l.lose(lock.ErrReleased)
-	return outcome(*k.answer)
+	return responseError(*k.response)
 }
 
 // Renew implements subjects.Renewer.
 func (l renewable) Renew(ctx context.Context) error {
-	k, err := l.client.ask(ctx, protocol.Request{Type: protocol.Renew, Lease: l.id}, false)
+	k, err := l.client.roundTrip(ctx, protocol.Request{Type: protocol.Renew, Lease: l.id}, false)
 	if err != nil {
 		return err
 	}
-	return outcome(*k.answer)
+	return responseError(*k.response)
 }
 
 // Acquire implements subjects.Locker.
 func (c *Client) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	k, err := c.ask(ctx, protocol.Request{
+	k, err := c.roundTrip(ctx, protocol.Request{
 		Type: protocol.Acquire, Lock: name, Try: o.Try, Shared: o.Shared, NoRenewal: o.NoRenewal, WaitLimit: int64(o.WaitLimit),
 	}, false)
 	switch {
 	case err != nil:
 		return nil, err
-	case k.answer.Type == protocol.Held:
+	case k.response.Type == protocol.Held:
 		return nil, &lock.HeldError{
-			Name: name, Owner: k.answer.Holder, Token: k.answer.Token, FreeIn: time.Duration(k.answer.FreeIn), Waited: k.answer.WaitLimit,
+			Name: name, Owner: k.response.Holder, Token: k.response.Token, FreeIn: time.Duration(k.response.FreeIn), Waited: k.response.WaitLimit,
 		}
 	case k.lease == nil:
-		return nil, outcome(*k.answer)
+		return nil, responseError(*k.response)
 	}
 	return k.lease.self(), nil
 }
 
-// renewal returns the error of a renewal in the background.
-func renewal(a protocol.Response) error {
+// renewalError returns the error of a background renewal.
+func renewalError(a protocol.Response) error {
 	if a.Message == "" {
 		return nil
 	}
 	return failure{a}
 }
 
-// outcome returns the error that an answer stands for.
-func outcome(a protocol.Response) error {
+// responseError converts a response to an error.
+func responseError(a protocol.Response) error {
 	switch a.Type {
 	case protocol.OK:
 		return nil
@@ -174,12 +174,12 @@ type failure struct{ protocol.Response }
 
 func (f failure) Error() string {
 	if f.Message == "" {
-		return "failed without a reason"
+		return "failed without a message"
 	}
 	return f.Message
 }
 
-// Is makes a failure match what the program said of it.
+// Is matches the sentinel errors that correspond to the response's flags.
 func (f failure) Is(target error) bool {
 	switch target {
 	case lock.ErrUnavailable:
@@ -190,4 +190,22 @@ func (f failure) Is(target error) bool {
 		return f.WaitLimit
 	}
 	return false
+}
+
+// instant is one moment on two clocks of the client.
+type instant struct {
+	local     time.Duration // Env.Runtime
+	monotonic time.Duration // Env.Monotonic, which the program reads too
+}
+
+func (c *Client) now() instant { return instant{c.env.Runtime.Now(), c.env.Monotonic()} }
+
+// instantAt converts a reading of the program's clock, taken between from and to, to an instant. A
+// reading outside that range is missing or from another clock, and from is used instead.
+func instantAt(reading int64, from, to instant) instant {
+	r := time.Duration(reading)
+	if r < from.monotonic || r > to.monotonic {
+		return from
+	}
+	return instant{max(from.local, to.local-(to.monotonic-r)), r}
 }

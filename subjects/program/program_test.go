@@ -56,8 +56,8 @@ func (s *script) Receive() ([]byte, error) {
 
 func (s *script) Close() { close(s.stopped) }
 
-// play runs f with a client whose program follows a script, and returns with which error the
-// program ended the run, if it did.
+// play runs f with a client whose program follows a script. It returns the error passed to
+// Env.Fail, if any.
 func play(t *testing.T, answer func(protocol.Request) []string, f func(t *testing.T, c *program.Client, s *script)) (failed error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -68,7 +68,7 @@ func play(t *testing.T, answer func(protocol.Request) []string, f func(t *testin
 		s := &script{now: clock.Monotonic, answer: answer, lines: make(chan string, 1<<15), stopped: make(chan struct{})}
 		env := subjects.Env{
 			Owner: "c0", Runtime: rt, Monotonic: clock.Monotonic, Settings: subjects.Settings{TTL: 10 * time.Second},
-			Fail: func(err error) { failed = err }, Observe: unobserved{},
+			Fail: func(err error) { failed = err }, Observe: nopObserver{},
 		}
 		c := program.Start(env, s, []protocol.Capability{protocol.CanRenew})
 		f(t, c, s)
@@ -82,13 +82,13 @@ func play(t *testing.T, answer func(protocol.Request) []string, f func(t *testin
 	return failed
 }
 
-type unobserved struct{}
+type nopObserver struct{}
 
-func (unobserved) RenewInvoked(subjects.Lease)               {}
-func (unobserved) RenewReturned(subjects.Lease, error, bool) {}
+func (nopObserver) RenewInvoked(subjects.Lease)               {}
+func (nopObserver) RenewReturned(subjects.Lease, error, bool) {}
 
-// with answers Init, and any other request with text.
-func with(text ...string) func(protocol.Request) []string {
+// respondWith accepts Init and responds to any other request with text.
+func respondWith(text ...string) func(protocol.Request) []string {
 	return func(r protocol.Request) []string {
 		if r.Type == protocol.Init {
 			return []string{`{"type":"ok","id":ID,"protocol":1}`}
@@ -97,7 +97,7 @@ func with(text ...string) func(protocol.Request) []string {
 	}
 }
 
-func TestAGrantIsValidFromTheProgramsOwnReading(t *testing.T) {
+func TestGrantUsesProgramTimestamp(t *testing.T) {
 	for name, test := range map[string]struct {
 		answer string
 		until  time.Duration // after the answer was sent
@@ -107,8 +107,8 @@ func TestAGrantIsValidFromTheProgramsOwnReading(t *testing.T) {
 		"of another clock":  {`{"type":"ok","id":ID,"token":7,"at_ns":12,"valid_ns":5000000000}`, 4 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			failed := play(t, with(), func(t *testing.T, c *program.Client, s *script) {
-				go func() { // ends with its one message
+			failed := play(t, respondWith(), func(t *testing.T, c *program.Client, s *script) {
+				go func() {
 					time.Sleep(time.Second) // the request was sent one second before
 					s.say(test.answer, 2)
 				}()
@@ -129,14 +129,14 @@ func TestAGrantIsValidFromTheProgramsOwnReading(t *testing.T) {
 	}
 }
 
-func TestAnAnswerBecomesTheErrorThatItSpeaksOf(t *testing.T) {
+func TestResponseErrors(t *testing.T) {
 	for text, want := range map[string]error{
 		`{"type":"held","id":ID,"holder":"c3","token":4,"free_in_ns":5}`:                  lock.ErrHeld,
 		`{"type":"error","id":ID,"message":"no","definite":true}`:                         lock.ErrUnavailable,
 		`{"type":"error","id":ID,"message":"no","refused":true}`:                          lock.ErrRefused,
 		`{"type":"error","id":ID,"message":"too late","definite":true,"wait_limit":true}`: lock.ErrWaitLimit,
 	} {
-		failed := play(t, with(text), func(t *testing.T, c *program.Client, _ *script) {
+		failed := play(t, respondWith(text), func(t *testing.T, c *program.Client, _ *script) {
 			if _, err := c.Acquire(t.Context(), "a", subjects.Options{Try: true}); !errors.Is(err, want) {
 				t.Errorf("%s: %v, want %v", text, err, want)
 			}
@@ -145,14 +145,14 @@ func TestAnAnswerBecomesTheErrorThatItSpeaksOf(t *testing.T) {
 			t.Error(failed)
 		}
 	}
-	_ = play(t, with(`{"type":"error","id":ID,"message":"timeout"}`), func(t *testing.T, c *program.Client, _ *script) {
+	_ = play(t, respondWith(`{"type":"error","id":ID,"message":"timeout"}`), func(t *testing.T, c *program.Client, _ *script) {
 		if _, err := c.Acquire(t.Context(), "a", subjects.Options{}); err == nil || lock.Definite(err) || err.Error() != "timeout" {
-			t.Errorf("%v must leave it open whether the lock was acquired", err)
+			t.Errorf("%v is definite, want an error that leaves the acquire in doubt", err)
 		}
 	})
 }
 
-func TestACancelledAcquireIsAnswered(t *testing.T) {
+func TestCancelWaitsForResponse(t *testing.T) {
 	failed := play(t, func(r protocol.Request) []string {
 		switch r.Type {
 		case protocol.Init:
@@ -166,7 +166,7 @@ func TestACancelledAcquireIsAnswered(t *testing.T) {
 		defer cancel()
 		l, err := c.Acquire(ctx, "a", subjects.Options{})
 		if err != nil || l.Token() != 9 {
-			t.Errorf("%v, %v: the lock was granted just then", l, err)
+			t.Errorf("%v, %v: want the grant that raced with the cancellation", l, err)
 		}
 	})
 	if failed != nil {
@@ -174,8 +174,8 @@ func TestACancelledAcquireIsAnswered(t *testing.T) {
 	}
 }
 
-func TestALossIsDatedByTheProgram(t *testing.T) {
-	failed := play(t, with(`{"type":"ok","id":ID,"at_ns":NOW,"valid_ns":5000000000}`), func(t *testing.T, c *program.Client, s *script) {
+func TestLossUsesProgramTimestamp(t *testing.T) {
+	failed := play(t, respondWith(`{"type":"ok","id":ID,"at_ns":NOW,"valid_ns":5000000000}`), func(t *testing.T, c *program.Client, s *script) {
 		l, err := c.Acquire(t.Context(), "a", subjects.Options{})
 		if err != nil {
 			t.Error(err)
@@ -196,19 +196,19 @@ func TestALossIsDatedByTheProgram(t *testing.T) {
 	}
 }
 
-func TestAMistakeOfTheProgramEndsTheRun(t *testing.T) {
+func TestProtocolViolationFailsRun(t *testing.T) {
 	for want, answer := range map[string]func(protocol.Request) []string{
-		`speaks version 2 of the subject protocol`: func(protocol.Request) []string { return []string{`{"type":"ok","id":ID,"protocol":2}`} },
-		`refuses to start: no licence`:             func(protocol.Request) []string { return []string{`{"type":"error","id":ID,"message":"no licence"}`} },
-		`did not answer "init" within 10s`:         func(protocol.Request) []string { return nil },
-		`wrote a line that is no message`:          with("Hello, world!"),
-		`unknown field "vaild_ns"`:                 with(`{"type":"ok","id":ID,"vaild_ns":5}`),
-		`answered a request that was never sent`:   with(`{"type":"ok","id":77}`),
-		`for the second time`:                      with(`{"type":"ok","id":ID}`, `{"type":"ok","id":ID}`),
-		`answered "acquire" with`:                  with(`{"type":"lost","id":ID}`),
-		`a lease that was never granted`:           with(`{"type":"lost","lease":77}`),
-		`ended by itself`:                          with("exit"),
-		`more than 10000 messages in a second`: func(r protocol.Request) []string {
+		`speaks version 2 of the subject protocol`:   func(protocol.Request) []string { return []string{`{"type":"ok","id":ID,"protocol":2}`} },
+		`failed to start: no licence`:                func(protocol.Request) []string { return []string{`{"type":"error","id":ID,"message":"no licence"}`} },
+		`did not answer "init" within 10s`:           func(protocol.Request) []string { return nil },
+		`wrote an invalid message`:                   respondWith("Hello, world!"),
+		`unknown field "vaild_ns"`:                   respondWith(`{"type":"ok","id":ID,"vaild_ns":5}`),
+		`responded to a request that was never sent`: respondWith(`{"type":"ok","id":77}`),
+		`a second response`:                          respondWith(`{"type":"ok","id":ID}`, `{"type":"ok","id":ID}`),
+		`invalid response to "acquire"`:              respondWith(`{"type":"lost","id":ID}`),
+		`a lease that was never granted`:             respondWith(`{"type":"lost","lease":77}`),
+		`ended by itself`:                            respondWith("exit"),
+		`more than 10000 unsolicited messages`: func(r protocol.Request) []string {
 			var flood []string
 			for range 10_001 {
 				flood = append(flood, `{"type":"renewed","lease":1}`)
@@ -220,20 +220,20 @@ func TestAMistakeOfTheProgramEndsTheRun(t *testing.T) {
 			_, _ = c.Acquire(t.Context(), "a", subjects.Options{})
 			synctest.Wait()
 		})
-		var mistake *program.Error
-		if !errors.As(failed, &mistake) || !strings.HasPrefix(failed.Error(), "the program ") || !strings.Contains(failed.Error(), want) {
+		var programErr *program.Error
+		if !errors.As(failed, &programErr) || !strings.HasPrefix(failed.Error(), "the program ") || !strings.Contains(failed.Error(), want) {
 			t.Errorf("the run ended with %v, want %q", failed, want)
 		}
 	}
 }
 
-// Otherwise the lease would count as ending when it was last reported to.
+// If Check could fail, the lease would appear to end at its last report.
 func TestCheckMustNotFail(t *testing.T) {
 	failed := play(t, func(r protocol.Request) []string {
 		if r.Type == protocol.Check {
 			return []string{`{"type":"error","id":ID,"message":"KeyError"}`}
 		}
-		return with(`{"type":"ok","id":ID}`)(r)
+		return respondWith(`{"type":"ok","id":ID}`)(r)
 	}, func(t *testing.T, c *program.Client, _ *script) {
 		l, err := c.Acquire(t.Context(), "a", subjects.Options{})
 		if err != nil {
@@ -247,7 +247,7 @@ func TestCheckMustNotFail(t *testing.T) {
 	}
 }
 
-func TestPromisesAreThoseOfAHistory(t *testing.T) {
+func TestDescribe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		started := time.Now()
 		rt := live.NewRuntime(live.NewClock(func() time.Duration { return time.Since(started) }, live.ClockConfig{}))
@@ -268,8 +268,8 @@ func TestPromisesAreThoseOfAHistory(t *testing.T) {
 		if _, err := describe(`{"fenced_only":true}`); err == nil || !strings.Contains(err.Error(), "needs tokens") {
 			t.Error(err)
 		}
-		if _, err := describe(`{},"can":["share"]`); err == nil || !strings.Contains(err.Error(), `unknown ability "share"`) {
-			t.Errorf("a misspelled ability: %v", err)
+		if _, err := describe(`{},"can":["share"]`); err == nil || !strings.Contains(err.Error(), `unknown capability "share"`) {
+			t.Errorf("a misspelled capability: %v", err)
 		}
 	})
 }

@@ -5,8 +5,8 @@ import (
 	"unsafe"
 )
 
-// Clocks by their ID. WASI preview 1 has no clock that counts through a suspend of the machine. The
-// simulator has one, with the ID of CLOCK_BOOTTIME on Linux; other hosts refuse it.
+// Clock IDs. WASI preview 1 has no clock that counts during suspend. The simulator provides one
+// under Linux's ID for CLOCK_BOOTTIME; other hosts reject it.
 const (
 	clockMonotonic = 1
 	clockBoottime  = 7

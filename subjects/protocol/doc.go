@@ -1,9 +1,9 @@
-// Package protocol contains the messages between the harness and a lock that is a program of
-// its own, in any language: one JSON object per line, on the program's standard input and
-// output. docs/subject-protocol.md describes them for authors of such programs.
+// Package protocol defines the messages between the harness and a lock that runs as a separate
+// program, in any language: one JSON object per line on the program's standard input and output.
+// docs/subject-protocol.md is the specification.
 //
-// The harness sends a Request and the program answers it with an Answer of the same ID. The
-// program may also send an Answer that nobody asked for: that a lease was lost or renewed.
+// The harness sends a Request and the program sends a Response with the same ID. The program may
+// also send unsolicited Responses to report that a lease was lost or renewed.
 //
 // All times are in nanoseconds. A point in time is a reading of the clock that the program
 // sees as CLOCK_MONOTONIC.
@@ -12,5 +12,5 @@ package protocol
 // Version is the version of the protocol that this package implements.
 const Version = 1
 
-// MaxLine is the maximum length of a line in bytes, with its end.
+// MaxLine is the maximum length of a line in bytes, including the newline.
 const MaxLine = 1 << 20

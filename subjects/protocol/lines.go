@@ -12,14 +12,14 @@ import (
 // ErrLineTooLong is returned for a line that is longer than MaxLine.
 var ErrLineTooLong = fmt.Errorf("a line is longer than %d bytes", MaxLine)
 
-// LineReader reads lines that end with a newline.
+// LineReader reads newline-terminated lines.
 type LineReader struct{ r *bufio.Reader }
 
-// NewLineReader returns a Lines that reads from r.
+// NewLineReader returns a LineReader that reads from r.
 func NewLineReader(r io.Reader) *LineReader { return &LineReader{bufio.NewReaderSize(r, 4096)} }
 
-// Next returns the next line without its end, in memory of its own. Text after the last newline
-// is not a line, because its writer may have been killed while writing.
+// Next returns a copy of the next line, without the newline. Text after the last newline is
+// discarded, because the writer may have been killed mid-line.
 func (l *LineReader) Next() ([]byte, error) {
 	var line []byte
 	for {
@@ -37,7 +37,7 @@ func (l *LineReader) Next() ([]byte, error) {
 	}
 }
 
-// Encode returns v as a line, with its end.
+// Encode returns m as a newline-terminated line.
 func Encode[M Request | Response](m M) ([]byte, error) {
 	b, err := json.Marshal(m)
 	if err == nil && len(b) >= MaxLine {
@@ -46,7 +46,7 @@ func Encode[M Request | Response](m M) ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// DecodeRequest decodes a line of the harness. Unknown fields are ignored, because a later
+// DecodeRequest decodes a line from the harness. Unknown fields are ignored, because a later
 // version may have more.
 func DecodeRequest(line []byte) (Request, error) {
 	var r Request
@@ -54,8 +54,8 @@ func DecodeRequest(line []byte) (Request, error) {
 	return r, err
 }
 
-// DecodeResponse decodes a line of a program. Unknown fields are errors, because a field with a
-// wrong name would otherwise be missing without a word.
+// DecodeResponse decodes a line from a program. Unknown fields are errors, so that a misspelled
+// field is not silently ignored.
 func DecodeResponse(line []byte) (Response, error) {
 	var a Response
 	d := json.NewDecoder(bytes.NewReader(line))
@@ -64,13 +64,13 @@ func DecodeResponse(line []byte) (Response, error) {
 		return a, err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return a, errors.New("there is more than one JSON value in the line")
+		return a, errors.New("more than one JSON value in the line")
 	}
-	return a, a.check()
+	return a, a.validate()
 }
 
-// check returns an error if the answer can belong to no request.
-func (a Response) check() error {
+// validate returns an error if the response cannot be valid for any request.
+func (a Response) validate() error {
 	switch a.Type {
 	case OK, Held, Error:
 		if a.ID == 0 {
@@ -78,7 +78,7 @@ func (a Response) check() error {
 		}
 	case Lost:
 		if (a.ID == 0) == (a.Lease == 0) {
-			return fmt.Errorf("%q needs the id of a request, or else a lease", a.Type)
+			return fmt.Errorf("%q needs either an id or a lease", a.Type)
 		}
 	case Renewing, Renewed:
 		if a.ID != 0 || a.Lease == 0 {
@@ -88,7 +88,7 @@ func (a Response) check() error {
 		return fmt.Errorf("unknown type %q", a.Type)
 	}
 	if a.At < 0 || a.Since < 0 || a.FreeIn < 0 {
-		return errors.New("a time is negative")
+		return errors.New("negative time")
 	}
 	return nil
 }

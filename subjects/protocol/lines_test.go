@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestLinesEndWithANewline(t *testing.T) {
+func TestLineReader(t *testing.T) {
 	long := strings.Repeat("x", MaxLine-1)
 	l := NewLineReader(strings.NewReader("a\n\n" + long + "\ncut off"))
 	for _, want := range []string{"a", "", long} {
@@ -17,14 +17,14 @@ func TestLinesEndWithANewline(t *testing.T) {
 		}
 	}
 	if got, err := l.Next(); !errors.Is(err, io.EOF) {
-		t.Errorf("%q, %v: what is left was cut off by the end of its writer", got, err)
+		t.Errorf("%q, %v: want io.EOF for an unterminated line", got, err)
 	}
 	if _, err := NewLineReader(strings.NewReader(long + "xx")).Next(); !errors.Is(err, ErrLineTooLong) {
 		t.Error(err)
 	}
 }
 
-// What DecodeResponse accepts is written and read again as the same.
+// Every accepted response survives a round trip.
 func FuzzDecodeAnswer(f *testing.F) {
 	for _, text := range []string{
 		`{"type":"ok","id":2,"token":33,"at_ns":812000100,"valid_ns":990000000}`, `{"type":"ok","id":1,"protocol":1,"promises":{"tokens":true},"can":["close"]}`,

@@ -5,29 +5,29 @@ import "encoding/json"
 // RequestType is the type of a Request.
 type RequestType string
 
-// The requests. Each is answered, except Cancel.
+// The request types. Every request except Cancel gets a response.
 const (
-	// Describe asks what the lock is and what it promises. It comes before Init, or in a
-	// process of its own that is not used for anything else.
+	// Describe asks for the lock's name, promises and capabilities. It comes before Init, or is the
+	// only request to its process.
 	Describe RequestType = "describe"
-	// Init says who the client is and where the server is. The client must be ready to
-	// acquire locks when it answers, or try to be.
+	// Init gives the client its identity and the server's address. By the time it responds, the
+	// client must be ready to acquire locks, or be connecting.
 	Init RequestType = "init"
-	// Acquire acquires a lock. The ID of this request then names the lease.
+	// Acquire acquires a lock. The ID of this request identifies the lease.
 	Acquire RequestType = "acquire"
-	// Cancel gives up the acquire with the same ID. That is answered soon, one way or the
-	// other; Cancel itself is not.
+	// Cancel cancels the acquire with the same ID, which must then get a prompt response. Cancel
+	// itself gets none.
 	Cancel RequestType = "cancel"
-	// Check asks for the state of a lease. The harness uses the resource that the lock protects
-	// when the answer arrives, whatever it says, as a holder would that was stopped between
-	// looking at its lease and writing.
+	// Check asks for the state of a lease. The harness accesses the protected resource when the
+	// response arrives, whatever it says, like a holder that was paused between checking its lease
+	// and writing.
 	Check RequestType = "check"
 	// Renew extends a lease, and Release ends it.
 	Renew   RequestType = "renew"
 	Release RequestType = "release"
 	// Close releases all leases and ends the client. Acquires in progress fail.
 	Close RequestType = "close"
-	// Clock sets the rate and the wall clock's error of a client that can simulate them.
+	// Clock sets the clock skew of a client that can simulate it.
 	Clock RequestType = "clock"
 )
 
@@ -36,26 +36,26 @@ type Request struct {
 	Type RequestType `json:"type"`
 	ID   int64       `json:"id"`
 
-	// Of Describe and Init:
+	// Describe and Init:
 	Protocol int       `json:"protocol,omitempty"`
 	Settings *Settings `json:"settings,omitempty"`
 
-	// Of Init:
+	// Init:
 	Client int     `json:"client,omitempty"`
 	Owner  string  `json:"owner,omitempty"`
 	Server *Server `json:"server,omitempty"`
 
-	// Of Clock:
+	// Clock:
 	Clock *ClockSkew `json:"clock,omitempty"`
 
-	// Of Acquire, as in subjects.Options. WaitLimit is in nanoseconds.
+	// Acquire, as in subjects.Options. WaitLimit is in nanoseconds.
 	Lock      string `json:"lock,omitempty"`
 	Try       bool   `json:"try,omitempty"`
 	Shared    bool   `json:"shared,omitempty"`
 	NoRenewal bool   `json:"no_renewal,omitempty"`
 	WaitLimit int64  `json:"wait_limit_ns,omitempty"`
 
-	// Lease is the ID of the acquire that granted it. Of Check, Renew and Release.
+	// Check, Renew and Release: the ID of the acquire that granted the lease.
 	Lease int64 `json:"lease,omitempty"`
 }
 
@@ -68,13 +68,13 @@ type Settings struct {
 	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm"`
 }
 
-// Server is a server as one client reaches it: through its own proxy, which injects the network
+// Server describes how one client reaches the server: through its own proxy, which injects network
 // faults.
 type Server struct {
 	// Address is host:port of the proxy.
 	Address string `json:"address,omitempty"`
-	// Namespace is the name of the bucket, table, collection or namespace of this run, or a
-	// unique prefix for keys.
+	// Namespace is the run's bucket, table, collection or Kubernetes namespace, or a unique prefix
+	// for keys.
 	Namespace string `json:"container,omitempty"`
 	User      string `json:"user,omitempty"`
 	Password  string `json:"password,omitempty"`
@@ -86,39 +86,39 @@ type Server struct {
 type TLS struct {
 	// ServerName is the name in the server's certificate, which is not that of the proxy.
 	ServerName string `json:"server_name,omitempty"`
-	// Roots, Certificate and Key are in PEM. Roots are the authorities that the server's
-	// certificate may come from; empty: those of the system.
+	// Roots, Certificate and Key are PEM-encoded. Roots are the trusted certificate authorities; if
+	// empty, the system's are used.
 	Roots       string `json:"roots,omitempty"`
 	Certificate string `json:"certificate,omitempty"`
 	Key         string `json:"key,omitempty"`
 }
 
-// ClockSkew is how far the clocks of a client are wrong.
+// ClockSkew is the error of a client's clocks.
 type ClockSkew struct {
-	// RatePPM is by how many parts per million the clock runs fast, or slow if negative.
+	// RatePPM is the drift in parts per million: positive is fast, negative is slow.
 	RatePPM int64 `json:"rate_ppm"`
-	// Wall is what is added to the wall clock, in nanoseconds.
+	// Wall is the offset of the wall clock, in nanoseconds.
 	Wall int64 `json:"wall_ns"`
 }
 
-// ResponseType is the type of an Answer.
+// ResponseType is the type of a Response.
 type ResponseType string
 
-// The answers.
+// The response types.
 const (
-	// OK: the request was carried out. The Answer to Acquire, Check and Renew says for how long
+	// OK means that the request succeeded. For Acquire, Check and Renew, the response says how long
 	// the lease is valid.
 	OK ResponseType = "ok"
-	// Held: another client holds the lock, and it was certainly not acquired.
+	// Held means that another client holds the lock and it was definitely not acquired.
 	Held ResponseType = "held"
-	// Lost: the lease is over without having been released. It answers Check, Renew and Release,
-	// and is sent unasked as soon as the holder is told of a loss.
+	// Lost means that the lease ended without a release. It is a response to Check, Renew and
+	// Release, and is sent unsolicited as soon as the holder learns of a loss.
 	Lost ResponseType = "lost"
-	// Error: the request failed. Unless Definite is set, it may have taken effect, or may do so
-	// later.
+	// Error means that the request failed. Unless Definite is set, it may have taken effect or may
+	// do so later.
 	Error ResponseType = "error"
-	// Renewing and Renewed are sent unasked, before and after each attempt to renew a lease. If it
-	// failed, there is a Message; with Definite, the store has shown that the lease is lost.
+	// Renewing and Renewed are sent unsolicited before and after each renewal attempt. A failed
+	// attempt has a Message, and Definite if the store showed that the lease is lost.
 	Renewing ResponseType = "renewing"
 	Renewed  ResponseType = "renewed"
 )
@@ -126,52 +126,52 @@ const (
 // Response is a line from the program to the harness. Fields that do not apply are absent.
 type Response struct {
 	Type ResponseType `json:"type"`
-	// ID is that of the request; 0 if nobody asked.
+	// ID is the request's ID, or 0 in an unsolicited message.
 	ID int64 `json:"id,omitempty"`
-	// Lease is the ID of the acquire that granted it. Of what nobody asked for.
+	// Lease, in an unsolicited message, is the ID of the acquire that granted the lease.
 	Lease int64 `json:"lease,omitempty"`
 
-	// At is when what the answer says was so, read before looking at it. 0: the program cannot
-	// read the clock, and the time of the request counts.
+	// At is the clock reading taken just before the reported state was read. If it is 0, the
+	// program cannot read the clock and the time of the request is used.
 	At int64 `json:"at_ns,omitempty"`
-	// Valid is for how long after At the holder may use the lease; negative if it is over. nil:
-	// the lease has no end that its holder knows.
+	// Valid is how long after At the holder may use the lease: negative if it has expired, nil if
+	// the holder knows no deadline.
 	Valid *int64 `json:"valid_ns,omitempty"`
-	// Since is the last time at which the lease was certainly not yet reported lost. Of Lost.
+	// Since, in Lost, is the last time at which the lease had certainly not been reported lost.
 	Since int64 `json:"since_ns,omitempty"`
 
 	// Token is the fencing token of the grant, or with Held that of the holder.
 	Token uint64 `json:"token,omitempty"`
-	// Holder is the owner who holds the lock, and FreeIn the longest time for which it can. Of
-	// Held.
+	// Holder and FreeIn, in Held, are the current owner and an upper bound on its remaining lease.
 	Holder string `json:"holder,omitempty"`
 	FreeIn int64  `json:"free_in_ns,omitempty"`
 
-	// Message says what went wrong. Definite: the request certainly had no effect and never will.
-	// Refused: the store refused it for good. WaitLimit: the wait limit was reached.
+	// Message is the error message. Definite means that the request had no effect and never will,
+	// Refused that the store rejected it permanently, and WaitLimit that the wait limit was
+	// reached.
 	Message   string `json:"message,omitempty"`
 	Definite  bool   `json:"definite,omitempty"`
 	Refused   bool   `json:"refused,omitempty"`
 	WaitLimit bool   `json:"wait_limit,omitempty"`
 
-	// Of the answer to Describe and Init:
+	// Describe and Init:
 	Protocol int `json:"protocol,omitempty"`
-	// Of the answer to Describe. Name should include the version of the library. Promises are
-	// written as in the header of a history (docs/histories.md).
+	// Describe: Name should include the version of the library. Promises are written as in the
+	// header of a history (docs/histories.md).
 	Name     string          `json:"name,omitempty"`
 	Promises json.RawMessage `json:"promises,omitempty"`
 	Can      []Capability    `json:"can,omitempty"`
 }
 
-// Capability is something that not every lock can do.
+// Capability is an optional feature of a program.
 type Capability string
 
-// The abilities.
+// The capabilities.
 const (
 	CanShare    Capability = "shared" // acquire in shared mode
 	CanRenew    Capability = "renew"  // Renew
 	CanClose    Capability = "close"  // Close
 	CanSetClock Capability = "clock"  // Clock: the lock reads a clock that can be set
-	// NeedsExpiry: the server must remove keys that have not been written for the length of a lease.
+	// NeedsExpiry requires the server to remove keys that have not been written for one ttl.
 	NeedsExpiry Capability = "expiry"
 )

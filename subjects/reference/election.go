@@ -12,8 +12,8 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Election returns package lock/election as a subject: a client holds the lock from when
-// its OnStartedLeading is called until that has returned.
+// Election returns package lock/election as a subject. A client holds the lock while its
+// OnStartedLeading callback runs.
 func Election() subjects.Subject {
 	return subjects.Subject{
 		Name: "reference/election", Summary: "package lock/election: leader callbacks on the reference lock",
@@ -24,13 +24,13 @@ func Election() subjects.Subject {
 	}
 }
 
-// electionPromises are those of the lock that an election keeps. It has no way to try,
-// to renew by hand or to ask who leads without waiting for a leader.
+// electionPromises returns the promises of the underlying lock that an election preserves. An
+// election has no TryAcquire, no manual renewal and no non-blocking leader query.
 func electionPromises(s subjects.Settings) history.Promises {
 	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
 	p.Release = history.ReleaseProvesGone
 	p.LossNotice, p.Tokens, p.KeepsTrying = true, true, true
-	// A leader that cannot renew stops before its lease has ended.
+	// A leader that cannot renew steps down before its lease expires.
 	p.ShortestBelief = 0
 	return p
 }
@@ -38,7 +38,7 @@ func electionPromises(s subjects.Settings) history.Promises {
 type electionLocker struct {
 	env subjects.Env
 
-	mu        sync.Mutex // never held over a call of the runtime or the store
+	mu        sync.Mutex // never held across a call of the runtime or the store
 	elections map[string]*election.Election
 	terms     map[termID]*electionLease
 }
@@ -69,7 +69,7 @@ func (l *electionLocker) election(name string) (*election.Election, error) {
 				},
 				RenewEnd: func(held *lock.Lease, err error) {
 					if lease := l.find(held); lease != nil {
-						l.env.Observe.RenewReturned(lease, err, shownLost(err))
+						l.env.Observe.RenewReturned(lease, err, lostInStore(err))
 					}
 				},
 			},
@@ -81,7 +81,7 @@ func (l *electionLocker) election(name string) (*election.Election, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if other := l.elections[name]; other != nil {
-		return other, nil // made by another task in the meantime
+		return other, nil // created concurrently by another task
 	}
 	l.elections[name] = e
 	return e, nil
@@ -93,19 +93,19 @@ func (l *electionLocker) find(held *lock.Lease) *electionLease {
 	return l.terms[termID{held.Name(), held.Token()}]
 }
 
-// electionLease is one call of Run. Its lock is freed only by Release: a leader that cannot
-// renew leaves it to expire, so that a lease has its full length.
+// electionLease is one call of Run. Only Release frees its lock; a leader that cannot renew lets it
+// expire, so that a lease lasts its full length.
 type electionLease struct {
 	l       *electionLocker
 	name    string
 	term    *election.Term     // set before led is called
-	working context.Context    // ends when the callback has returned
-	stop    context.CancelFunc // ends the context of Run
+	leading context.Context    // canceled when the callback has returned
+	stop    context.CancelFunc // cancels the context of Run
 	join    func()
 	err     error // of Run
 }
 
-// Acquire implements Locker. With o.Try it gives up after a request or two.
+// Acquire implements Locker. With o.Try it gives up after one request timeout.
 func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	e, err := l.election(name)
 	if err != nil {
@@ -120,8 +120,8 @@ func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Op
 	waiting, led := context.WithCancel(ctx)
 	defer led()
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
-	working, returned := context.WithCancelCause(context.WithoutCancel(ctx))
-	lease.working, lease.stop = working, stop
+	leading, returned := context.WithCancelCause(context.WithoutCancel(ctx))
+	lease.leading, lease.stop = leading, stop
 	lease.join = l.env.Runtime.Go(func() {
 		lease.err = e.Run(run, election.LeaderCallbacks{
 			OnStartedLeading: func(ctx context.Context) {
@@ -146,7 +146,7 @@ func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Op
 	return nil, errors.New("not elected")
 }
 
-// wait returns when ctx is done.
+// wait blocks until ctx is done.
 func (l *electionLocker) wait(ctx context.Context) {
 	for ctx.Err() == nil {
 		_ = l.env.Runtime.Sleep(ctx, time.Hour)
@@ -168,11 +168,11 @@ func (l *electionLocker) leads(lease *electionLease) bool {
 
 func (e *electionLease) Token() uint64                     { return e.term.Token() }
 func (e *electionLease) ValidUntil() (time.Duration, bool) { return e.term.ValidUntil(), true }
-func (e *electionLease) Lost() context.Context             { return e.working }
+func (e *electionLease) Lost() context.Context             { return e.leading }
 
 // ReleaseTo implements Transferrer.
 func (e *electionLease) ReleaseTo(ctx context.Context, owner string) error {
-	_ = e.term.Transfer(ctx, owner) // if there is no such candidate, the leader resigns all the same
+	_ = e.term.Transfer(ctx, owner) // the leader resigns even if there is no such candidate
 	return e.Release(ctx)
 }
 

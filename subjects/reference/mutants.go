@@ -10,40 +10,40 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Mutants returns variants of the reference lock with one broken rule each: some are
-// broken inside the lock (lock/mutant.go), some by the clock or store that they get.
+// Mutants returns variants of the reference lock with one injected bug each. Some bugs are inside
+// the lock (lock/mutant.go); others are in the clock or store that it is given.
 func Mutants() []subjects.Subject {
 	inside := func(name, summary, breaks string) subjects.Subject {
 		return mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) {
-			return newReference(env, env.Store, mutate(env.Runtime, name), plain)
+			return newLocker(env, env.Store, mutate(env.Runtime, name), plain)
 		})
 	}
 	clocked := func(name, summary string, now func(subjects.Env) func() time.Duration) subjects.Subject {
 		return mutant(name, summary, "mutual-exclusion", func(env subjects.Env) (subjects.Locker, error) {
 			clock := now(env)
 			rt := otherClock{env.Runtime, clock}
-			return newReference(env, env.Store, rt, func(l refLease) subjects.Lease {
+			return newLocker(env, env.Store, rt, func(l refLease) subjects.Lease {
 				return clockedLease{l, env.Runtime, &clock}
 			})
 		})
 	}
 	stored := func(name, summary, breaks string, when func(next record) bool) subjects.Subject {
 		s := mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) {
-			return newReference(env, blindStore(env.Store, when), env.Runtime, plain)
+			return newLocker(env, blindStore(env.Store, when), env.Runtime, plain)
 		})
 		s.Raw = true
 		return s
 	}
-	forgetful := mutant("data-remembered", "tells a holder what its client stored last, and not what others have", "data-kept", func(env subjects.Env) (subjects.Locker, error) {
-		memory := &remembered{data: map[string][]byte{}}
-		return newReference(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return rememberingLease{l, memory} })
+	staleData := mutant("data-remembered", "returns the data that its client stored last, ignoring other writers", "data-kept", func(env subjects.Env) (subjects.Locker, error) {
+		cache := &dataCache{data: map[string][]byte{}}
+		return newLocker(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return cachingLease{l, cache} })
 	})
 	sessions := mutant("session-not-ended", "takes over from a session that it has not ended", "mutual-exclusion", func(env subjects.Env) (subjects.Locker, error) {
-		return newReference(env, env.Store, mutate(env.Runtime, "session-not-ended"), plain, withSessions)
+		return newLocker(env, env.Store, mutate(env.Runtime, "session-not-ended"), plain, withSessions)
 	})
 	sessions.Promises = sessionPromises
-	return append(append(semaphores(), downgrades()...), unsorted(),
-		sessions, forgetful,
+	return append(append(semaphoreMutants(), downgradeMutants()...), unsortedMutant(),
+		sessions, staleData,
 		inside("lease-from-reply", "counts its lease from the reply instead of the request", "mutual-exclusion"),
 		inside("no-local-end", "believes in its lease until the store says otherwise", "mutual-exclusion"),
 		inside("no-drift-margin", "assumes that all clocks run at the same rate", "mutual-exclusion"),
@@ -53,8 +53,8 @@ func Mutants() []subjects.Subject {
 		inside("reader-token-not-raised", "reads with the token of the writer before it", "token-order"),
 		inside("reader-joins-writer", "reads while another client writes", "mutual-exclusion"),
 		inside("writer-joins-readers", "writes while others read", "mutual-exclusion"),
-		inside("successor-from-notice", "counts a lease that it was handed from when it learns of it", "mutual-exclusion"),
-		inside("successor-token-not-raised", "hands the lock on with its own token", "token-order"),
+		inside("successor-from-notice", "counts a handed-off lease from when it learns of it", "mutual-exclusion"),
+		inside("successor-token-not-raised", "hands off the lock with its own token", "token-order"),
 		inside("successor-joins-readers", "hands the lock to a writer while others read", "mutual-exclusion"),
 		inside("queue-ignored", "tries to take a free lock although others came first", "fairness"),
 		inside("reader-passes-writer", "lets readers in while a writer waits", "fairness"),
@@ -74,8 +74,8 @@ func Mutants() []subjects.Subject {
 	)
 }
 
-// semaphores are those with a broken rule.
-func semaphores() []subjects.Subject {
+// semaphoreMutants returns the mutants of Semaphore.
+func semaphoreMutants() []subjects.Subject {
 	broken := func(name, summary, breaks string, change func(*semaphore)) subjects.Subject {
 		s := mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) {
 			l, err := newSemaphore(env)
@@ -88,43 +88,43 @@ func semaphores() []subjects.Subject {
 		return s
 	}
 	return []subjects.Subject{
-		broken("place-too-many", "a semaphore that lets in one client too many", "mutual-exclusion",
-			func(s *semaphore) { s.places++ }),
-		broken("place-forgotten", "a semaphore whose clients forget a second place that they were granted", "progress",
-			func(s *semaphore) { s.forgets = true }),
+		broken("extra-permit", "a semaphore with one permit too many", "mutual-exclusion",
+			func(s *semaphore) { s.permits++ }),
+		broken("permit-leaked", "a semaphore whose clients leak a second permit", "progress",
+			func(s *semaphore) { s.leaks = true }),
 	}
 }
 
-// downgrades are those with a broken rule.
-func downgrades() []subjects.Subject {
+// downgradeMutants returns the mutants of Downgrade.
+func downgradeMutants() []subjects.Subject {
 	inside := func(name, summary, breaks string) subjects.Subject {
 		return mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) { return newDowngrade(env, mutate(env.Runtime, name)) })
 	}
 	return []subjects.Subject{
 		inside("downgrade-blind", "downgrades a lock that another client has taken over", "mutual-exclusion"),
-		inside("downgrade-same-token", "reads on with the token of its writes", "token-order"),
+		inside("downgrade-same-token", "keeps its write token after a downgrade", "token-order"),
 		mutant("downgrade-lets-go", "downgrades by a release and an acquire", "token-order", func(env subjects.Env) (subjects.Locker, error) {
 			var r *refLocker
-			r, err := newReference(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return lettingGo{l, r} })
+			r, err := newLocker(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return reacquiringLease{l, r} })
 			return r, err
 		}),
 	}
 }
 
-type lettingGo struct {
+type reacquiringLease struct {
 	refLease
 	locker *refLocker
 }
 
-func (l lettingGo) Downgrade(ctx context.Context) (subjects.Lease, error) {
+func (l reacquiringLease) Downgrade(ctx context.Context) (subjects.Lease, error) {
 	if err := l.Release(ctx); err != nil {
 		return nil, err
 	}
 	return l.locker.Acquire(ctx, l.l.Name(), subjects.Options{Shared: true})
 }
 
-// unsorted acquires two locks in the order in which it is asked for them.
-func unsorted() subjects.Subject {
+// unsortedMutant returns a mutant of Several that acquires locks in the order given.
+func unsortedMutant() subjects.Subject {
 	s := mutant("several-not-sorted", "acquires several locks in any order", "progress", func(env subjects.Env) (subjects.Locker, error) {
 		return newSeveral(env, mutate(env.Runtime, "several-not-sorted"))
 	})
@@ -139,8 +139,8 @@ func mutant(name, summary, breaks string, build func(subjects.Env) (subjects.Loc
 	}
 }
 
-// mutate returns a runtime that makes package lock break the rule called mutation. The
-// lock recognizes it by its method LockMutation.
+// mutate returns a runtime that makes package lock enable the named mutation. The lock detects it
+// by its LockMutation method.
 func mutate(rt lock.Runtime, mutation string) lock.Runtime {
 	m := mutatingRuntime{rt, mutation}
 	if t, ok := rt.(timeouter); ok {
@@ -156,7 +156,7 @@ type mutatingRuntime struct {
 
 func (r mutatingRuntime) LockMutation() string { return r.mutation }
 
-// mutatingTimeouter keeps the optional method of the wrapped runtime.
+// mutatingTimeouter preserves the optional method of the wrapped runtime.
 type mutatingTimeouter struct {
 	mutatingRuntime
 	timeouter
@@ -188,35 +188,35 @@ func (l clockedLease) ValidUntil() (time.Duration, bool) {
 	return l.runtime.Now() + until - (*l.other)(), true
 }
 
-// remembered is the data that the leases of one client have stored, by lock.
-type remembered struct {
+// dataCache holds the data that one client has stored, by lock name.
+type dataCache struct {
 	mu   sync.Mutex
 	data map[string][]byte
 }
 
-// rememberingLease trusts the client's memory more than the record.
-type rememberingLease struct {
+// cachingLease prefers the client's cached data to the record.
+type cachingLease struct {
 	refLease
-	memory *remembered
+	cache *dataCache
 }
 
-func (l rememberingLease) Data() []byte {
-	l.memory.mu.Lock()
-	defer l.memory.mu.Unlock()
-	if data, ok := l.memory.data[l.l.Name()]; ok {
+func (l cachingLease) Data() []byte {
+	l.cache.mu.Lock()
+	defer l.cache.mu.Unlock()
+	if data, ok := l.cache.data[l.l.Name()]; ok {
 		return data
 	}
 	return l.refLease.Data()
 }
 
-func (l rememberingLease) SetData(data []byte) {
-	l.memory.mu.Lock()
-	l.memory.data[l.l.Name()] = data
-	l.memory.mu.Unlock()
+func (l cachingLease) SetData(data []byte) {
+	l.cache.mu.Lock()
+	l.cache.data[l.l.Name()] = data
+	l.cache.mu.Unlock()
 	l.refLease.SetData(data)
 }
 
-// record is what the store mutants need to know of a lock record.
+// record is the part of a lock record that the store mutants read.
 type record struct {
 	Holders []struct {
 		Beat uint64 `json:"beat"`

@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Name is the name of this project's own lock.
+// Name is the name of the reference lock. Its variants are named reference/VARIANT.
 const Name = "reference"
 
 // Subject returns package lock as a subject.
@@ -24,54 +24,52 @@ func Subject() subjects.Subject {
 		Source:   "lock/",
 		Promises: referencePromises, Preemptible: true, SharedMode: true,
 		New: func(env subjects.Env) (subjects.Locker, error) {
-			return newReference(env, env.Store, env.Runtime, plain)
+			return newLocker(env, env.Store, env.Runtime, plain)
 		},
 	}
 }
 
-// Sessions returns package lock with one session for all locks of a client.
+// Sessions returns the reference lock with one session for all locks of a client.
 func Sessions() subjects.Subject {
 	s := Subject()
 	s.Name, s.Summary = "reference/sessions", "package lock: one session for all locks of a client"
 	s.Promises = sessionPromises
 	s.New = func(env subjects.Env) (subjects.Locker, error) {
-		return newReference(env, env.Store, env.Runtime, plain, withSessions)
+		return newLocker(env, env.Store, env.Runtime, plain, withSessions)
 	}
 	return s
 }
 
 func withSessions(cfg *lock.Config) { cfg.Sessions = true }
 
-// sessionPromises are those of the reference, but for a lease that begins with what is left
-// of the session, at least half of its length, and for the requests of the session.
+// sessionPromises weakens the reference promises. A lease starts with the remainder of the session,
+// which is at least half a ttl, and the session sends requests of its own.
 func sessionPromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
 	margin := p.ShortestLease - p.ShortestBelief
 	p.ShortestLease = s.TTL/2 - margin
 	p.ShortestBelief = p.ShortestLease - margin
 	p.Requests = history.RequestBudget{}
-	p.FairAfter = 0 // whoever is the first to find that a session is over may pass others
-	p.Exact = false // after a definite answer, a renewal of the session may still be under way
+	p.FairAfter = 0 // the first client to notice an expired session may jump the queue
+	p.Exact = false // a session renewal may still be in flight after a definite error
 	return p
 }
 
-// referencePromises are all that a lock can promise, but for a number of grants after
-// which a waiting client has its turn: others may be ahead of it.
+// referencePromises returns every promise except a bound on the number of grants before a waiter's
+// turn, since any number of waiters may be ahead of it.
 func referencePromises(s subjects.Settings) history.Promises {
 	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
-	margin := 2 * (p.ShortestLease - p.ShortestBelief) // of a clock that runs slow
-	// A release and a renewal go on for as long as the lease may last, and then have a
-	// request under way, and what a request that has no answer needs to be looked at.
+	margin := 2 * (p.ShortestLease - p.ShortestBelief) // for a slow clock
+	// A release or renewal retries for as long as the lease may last. It may then have a request in
+	// flight, and a write in doubt to resolve.
 	p.CallLimit = s.TTL + margin + 4*s.RequestTimeout + 2*s.PollEvery
-	// Of two renewals of one lease at once, the later request counts.
+	// Of two concurrent renewals of one lease, the later request counts.
 	p.RenewEvery = s.RenewEvery + margin + s.RequestTimeout
-	// The first write may name a revision that is old: then the record is read, and
-	// written once more.
+	// The first write may use a stale revision; the client then reads the record and writes again.
 	p.Requests = history.RequestBudget{Acquire: 3, Renew: 1, Release: 1, Wait: 16, Contention: 2}
-	// Several clients that were ahead in the queue and have died, a poll, and a request that
-	// meets another's.
+	// Time for crashed waiters ahead in the queue, one poll, and one conflicting request.
 	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout
-	// Who has waited for half a lease has a place in the queue.
+	// A client that has waited for half a ttl has a queue entry.
 	p.FairAfter = s.TTL
 	p.LossNotice, p.Tokens, p.KeepsTrying, p.GrantsFree, p.RenewalOff = true, true, true, true, true
 	p.TasksEnd = time.Millisecond
@@ -82,9 +80,9 @@ func referencePromises(s subjects.Settings) history.Promises {
 // plain returns a lease unchanged.
 func plain(l refLease) subjects.Lease { return l }
 
-// newReference returns the reference lock on a store and a runtime. For a mutant they
-// differ from those of env.
-func newReference(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func(refLease) subjects.Lease, settings ...func(*lock.Config)) (*refLocker, error) {
+// newLocker returns the reference lock on store and rt. For a mutant these differ from those of
+// env.
+func newLocker(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func(refLease) subjects.Lease, settings ...func(*lock.Config)) (*refLocker, error) {
 	s := env.Settings
 	r := &refLocker{wrap: wrap}
 	cfg := lock.Config{
@@ -93,7 +91,7 @@ func newReference(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func
 		Hooks: lock.Hooks{
 			RenewStart: func(l *lock.Lease) { env.Observe.RenewInvoked(wrap(refLease{l})) },
 			RenewEnd: func(l *lock.Lease, err error) {
-				env.Observe.RenewReturned(wrap(refLease{l}), err, shownLost(err))
+				env.Observe.RenewReturned(wrap(refLease{l}), err, lostInStore(err))
 			},
 		},
 	}
@@ -105,17 +103,17 @@ func newReference(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func
 	return r, err
 }
 
-// shownLost reports whether err is a loss seen in the store, and not only an expiry by the
+// lostInStore reports whether err is a loss observed in the store, as opposed to an expiry by the
 // holder's clock.
-func shownLost(err error) bool {
+func lostInStore(err error) bool {
 	var lost *lock.LostError
 	return errors.As(err, &lost) && lost.Reason != lock.LostExpired
 }
 
 type refLocker struct {
-	client *lock.Client
-	wrap   func(refLease) subjects.Lease
-	always []lock.AcquireOption // of each acquire
+	client       *lock.Client
+	wrap         func(refLease) subjects.Lease
+	extraOptions []lock.AcquireOption // added to every acquire
 }
 
 func options(o subjects.Options) []lock.AcquireOption {
@@ -137,7 +135,7 @@ func (r *refLocker) Acquire(ctx context.Context, name string, o subjects.Options
 	if o.Try {
 		acquire = r.client.TryAcquire
 	}
-	l, err := acquire(ctx, name, append(options(o), r.always...)...)
+	l, err := acquire(ctx, name, append(options(o), r.extraOptions...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +146,7 @@ func (r *refLocker) Acquire(ctx context.Context, name string, o subjects.Options
 func (r *refLocker) Do(ctx context.Context, name string, o subjects.Options, f func(context.Context, subjects.Lease) error) error {
 	return r.client.Do(ctx, name, func(ctx context.Context, l *lock.Lease) error {
 		return f(ctx, r.wrap(refLease{l}))
-	}, append(options(o), r.always...)...)
+	}, append(options(o), r.extraOptions...)...)
 }
 
 // Close implements Closer.
@@ -164,7 +162,7 @@ func (r *refLocker) Inspect(ctx context.Context, name string) (owner string, err
 func (r *refLocker) Describe(ctx context.Context, name string) (owner string, token uint64, err error) {
 	info, err := r.client.Inspect(ctx, name)
 	if err == nil && info.Name != name {
-		err = fmt.Errorf("asked for lock %q, told of %q", name, info.Name)
+		err = fmt.Errorf("inspected lock %q, got %q", name, info.Name)
 	}
 	if err != nil || !info.Held() {
 		return "", info.Token, err

@@ -8,11 +8,11 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// semaphoreHolders is how many clients can hold the semaphore at once.
+// semaphoreHolders is the number of permits.
 const semaphoreHolders = 2
 
-// Semaphore returns the semaphore of package lock as a subject: a client that acquires the lock
-// acquires any of several locks, its places.
+// Semaphore returns the semaphore of package lock as a subject. Each permit is a lock, and a client
+// acquires any one of them.
 func Semaphore() subjects.Subject {
 	return subjects.Subject{
 		Name: "reference/semaphore", Summary: "package lock: a semaphore for two holders (AcquireAny)", Source: "lock/",
@@ -21,49 +21,50 @@ func Semaphore() subjects.Subject {
 	}
 }
 
-// semaphorePromises are those of the reference that do not depend on the place. Each place has
-// tokens of its own.
+// semaphorePromises returns the reference promises that hold across permits. Each permit has its
+// own sequence of tokens.
 func semaphorePromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
 	p.Holders, p.Tokens, p.Exact = semaphoreHolders, false, false
 	p.HandOff, p.FairAfter, p.Requests = 0, 0, history.RequestBudget{}
-	// A place is renewed while AcquireAny still gives up the others, and such a renewal is not recorded.
+	// A permit may be renewed while AcquireAny is still withdrawing from the others, and that
+	// renewal is not recorded.
 	p.RenewEvery *= 2
 	return p
 }
 
 type semaphore struct {
-	env    subjects.Env
-	ref    *refLocker
-	places int
-	// forgets makes a mutant: a client that is granted a place tries to acquire another one, and
-	// never releases it.
-	forgets bool
+	env     subjects.Env
+	ref     *refLocker
+	permits int
+	// leaks is a mutation: a client that is granted a permit tries to acquire another and never
+	// releases it.
+	leaks bool
 }
 
 func newSemaphore(env subjects.Env) (*semaphore, error) {
-	ref, err := newReference(env, env.Store, env.Runtime, place)
-	return &semaphore{env: env, ref: ref, places: semaphoreHolders}, err
+	ref, err := newLocker(env, env.Store, env.Runtime, asPermit)
+	return &semaphore{env: env, ref: ref, permits: semaphoreHolders}, err
 }
 
 // Acquire implements Locker.
 func (s *semaphore) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	places := parts(name, s.places)
-	l, err := s.ref.client.AcquireAny(ctx, places, waiting(o, s.env.Settings)...)
+	permits := lockNames(name, s.permits)
+	l, err := s.ref.client.AcquireAny(ctx, permits, blockingOptions(o, s.env.Settings)...)
 	if err != nil {
 		return nil, err
 	}
-	if s.forgets && l.Name() == name {
-		_, _ = s.ref.client.TryAcquire(ctx, places[1])
+	if s.leaks && l.Name() == name {
+		_, _ = s.ref.client.TryAcquire(ctx, permits[1])
 	}
-	return place(refLease{l}), nil
+	return asPermit(refLease{l}), nil
 }
 
 // Close implements Closer.
 func (s *semaphore) Close(ctx context.Context) error { return s.ref.Close(ctx) }
 
-// parts returns the names of n locks that only those use who acquire the lock called name.
-func parts(name string, n int) []string {
+// lockNames returns the names of the n locks that make up the lock called name.
+func lockNames(name string, n int) []string {
 	names := []string{name}
 	for i := 1; i < n; i++ {
 		names = append(names, name+string(rune('a'+i)))
@@ -71,17 +72,18 @@ func parts(name string, n int) []string {
 	return names
 }
 
-// waiting returns the options of a call that cannot try: it waits for as long as a request may take.
-func waiting(o subjects.Options, s subjects.Settings) []lock.AcquireOption {
+// blockingOptions returns the options for a call that has no Try variant. Try becomes a wait of one
+// request timeout.
+func blockingOptions(o subjects.Options, s subjects.Settings) []lock.AcquireOption {
 	if o.Try {
 		o.WaitLimit = s.RequestTimeout
 	}
 	return options(o)
 }
 
-// placeLease is a lease of one place. It says nothing of what belongs to the place and not to the
-// semaphore: the token and the data.
-type placeLease struct {
+// permitLease is the lease of one permit. It hides the token and the data, which belong to the
+// permit and not to the semaphore.
+type permitLease struct {
 	tokenless
 	subjects.Renewer
 	subjects.ValidityChecker
@@ -91,4 +93,4 @@ type tokenless struct{ subjects.Lease }
 
 func (tokenless) Token() uint64 { return 0 }
 
-func place(l refLease) subjects.Lease { return placeLease{tokenless{l}, l, l} }
+func asPermit(l refLease) subjects.Lease { return permitLease{tokenless{l}, l, l} }

@@ -12,9 +12,9 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Several returns package lock as a subject in which a lock consists of two. Who writes acquires
-// both (AcquireAll), in any order; who reads acquires one of them. So a reader meets a writer that
-// does not hold both, and everybody one that keeps a lock after it has failed to acquire the other.
+// Several returns the reference lock with each lock made of two. A writer acquires both
+// (AcquireAll) in either order; a reader acquires one. Readers thus expose a writer that does not
+// hold both, and any client exposes one that keeps a lock after failing to acquire the other.
 func Several() subjects.Subject {
 	return subjects.Subject{
 		Name: "reference/several", Summary: "package lock: two locks at once (AcquireAll)", Source: "lock/",
@@ -23,8 +23,8 @@ func Several() subjects.Subject {
 	}
 }
 
-// severalPromises are those of the reference, but for what belongs to each of the two locks: tokens,
-// renewals and a place in the queue. Everything that waits may wait twice.
+// severalPromises drops the reference promises that apply to each lock separately: tokens, renewals
+// and queue order. Every wait may take twice as long.
 func severalPromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
 	p.Tokens, p.Exact, p.RenewEvery, p.FairAfter, p.Requests = false, false, 0, 0, history.RequestBudget{}
@@ -37,42 +37,42 @@ type several struct {
 	env subjects.Env
 	ref *refLocker
 
-	mu    sync.Mutex // never held over a call of the runtime or the store
-	joins []func()   // of the tasks that follow leases
+	mu    sync.Mutex // never held across a call of the runtime or the store
+	joins []func()   // of the tasks that watch leases
 }
 
 func newSeveral(env subjects.Env, rt lock.Runtime) (subjects.Locker, error) {
-	env.Observe = unobserved{} // a renewal of one lock extends nothing
-	ref, err := newReference(env, env.Store, rt, plain)
+	env.Observe = nopObserver{} // renewing one lock does not extend the pair
+	ref, err := newLocker(env, env.Store, rt, plain)
 	if err != nil {
 		return nil, err
 	}
 	return &several{env: env, ref: ref}, nil
 }
 
-type unobserved struct{}
+type nopObserver struct{}
 
-func (unobserved) RenewInvoked(subjects.Lease)               {}
-func (unobserved) RenewReturned(subjects.Lease, error, bool) {}
+func (nopObserver) RenewInvoked(subjects.Lease)               {}
+func (nopObserver) RenewReturned(subjects.Lease, error, bool) {}
 
 // Acquire implements Locker.
 func (s *several) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	names := parts(name, 2)
+	names := lockNames(name, 2)
 	if s.env.Client%2 == 1 {
 		slices.Reverse(names)
 	}
 	if o.Shared {
 		names = names[:1]
 	}
-	leases, err := s.ref.client.AcquireAll(ctx, names, waiting(o, s.env.Settings)...)
+	leases, err := s.ref.client.AcquireAll(ctx, names, blockingOptions(o, s.env.Settings)...)
 	var held *lock.HeldError
-	if errors.As(err, &held) { // by somebody who need not hold the other lock
+	if errors.As(err, &held) { // its holder need not hold the other lock
 		return nil, &lock.HeldError{Name: name, TTL: held.TTL, FreeIn: held.FreeIn, Waited: held.Waited}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return s.together(leases), nil
+	return s.combine(leases), nil
 }
 
 // Close implements Closer.
@@ -88,16 +88,16 @@ func (s *several) Close(ctx context.Context) error {
 	return err
 }
 
-// leases are valid as long as all of them are.
-type leases struct {
+// multiLease is valid while all of its leases are.
+type multiLease struct {
 	all  []*lock.Lease
 	lost context.Context
 	lose context.CancelCauseFunc
 }
 
-// together returns one lease. When the first of its locks is lost, it releases the others.
-func (s *several) together(all []*lock.Lease) subjects.Lease {
-	l := &leases{all: all}
+// combine returns a lease for all. When one lock is lost, it releases the others.
+func (s *several) combine(all []*lock.Lease) subjects.Lease {
+	l := &multiLease{all: all}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	for _, one := range all {
 		join := s.env.Runtime.Go(func() {
@@ -116,15 +116,17 @@ func (s *several) together(all []*lock.Lease) subjects.Lease {
 	return l
 }
 
-func (*leases) Token() uint64              { return 0 }
-func (l *leases) Lost() context.Context    { return l.lost }
-func (l *leases) Valid() bool              { return l.Remaining() > 0 }
-func (l *leases) Remaining() time.Duration { return l.least((*lock.Lease).Remaining) }
+func (*multiLease) Token() uint64              { return 0 }
+func (l *multiLease) Lost() context.Context    { return l.lost }
+func (l *multiLease) Valid() bool              { return l.Remaining() > 0 }
+func (l *multiLease) Remaining() time.Duration { return l.minOf((*lock.Lease).Remaining) }
 
 // ValidUntil implements Lease.
-func (l *leases) ValidUntil() (time.Duration, bool) { return l.least((*lock.Lease).ValidUntil), true }
+func (l *multiLease) ValidUntil() (time.Duration, bool) {
+	return l.minOf((*lock.Lease).ValidUntil), true
+}
 
-func (l *leases) least(of func(*lock.Lease) time.Duration) time.Duration {
+func (l *multiLease) minOf(of func(*lock.Lease) time.Duration) time.Duration {
 	least := of(l.all[0])
 	for _, one := range l.all[1:] {
 		least = min(least, of(one))
@@ -132,20 +134,19 @@ func (l *leases) least(of func(*lock.Lease) time.Duration) time.Duration {
 	return least
 }
 
-// Release implements Lease. If it is not known of one lock whether it is free, its error does not
-// say that the lease was lost.
-func (l *leases) Release(ctx context.Context) error {
-	var lost, unknown error
+// Release implements Lease. If any release is in doubt, the error does not wrap lock.ErrLost.
+func (l *multiLease) Release(ctx context.Context) error {
+	var lost, inDoubt error
 	for _, one := range l.all {
 		switch err := one.Release(ctx); {
 		case errors.Is(err, lock.ErrLost):
 			lost = errors.Join(lost, err)
 		default:
-			unknown = errors.Join(unknown, err)
+			inDoubt = errors.Join(inDoubt, err)
 		}
 	}
-	if unknown != nil {
-		return unknown
+	if inDoubt != nil {
+		return inDoubt
 	}
 	return lost
 }
