@@ -200,7 +200,7 @@ func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 	if !p.Promises.Exact {
 		return Property{Verdict: NotApplicable, Detail: "not promised: answers about the holder may be wrong"}
 	}
-	lost := x.disturbances(p)
+	disturbances := x.disturbances(p)
 	checked, count := 0, 0
 	property := Property{}
 	for i := range x.calls {
@@ -217,14 +217,14 @@ func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 			continue
 		}
 		checked++
-		wrong := x.checkWaitLimit(k, lost, p)
+		wrong := x.checkWaitLimit(k, disturbances, p)
 		if wrong == "" && (e.Op == history.OpInspect || ret.Phase == history.Fail) {
-			wrong = x.checkHolder(k, lost, p)
+			wrong = x.checkHolder(k, disturbances, p)
 		}
 		switch {
 		case wrong != "" || ret.Phase == history.OK || ret.Held:
 			x.tally.count(notExempt)
-		case !undisturbed(lost, int32(e.Client), e.At, ret.At):
+		case !undisturbed(disturbances, int32(e.Client), e.At, ret.At):
 			x.tally.count(exemptDisturbed)
 		case ret.Requests == 0:
 			x.tally.count(exemptNotMeasured)
@@ -252,13 +252,13 @@ func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 // checkWaitLimit describes what is wrong with the reason that an acquire gave for failing, or
 // returns "". It may report a wait limit that it did not reach, or reach its limit without
 // reporting that another client held the lock throughout.
-func (x *index) checkWaitLimit(k *call, lost []history.Interval, p *history.Params) string {
+func (x *index) checkWaitLimit(k *call, disturbances []history.Interval, p *history.Params) string {
 	e, ret := &x.h[k.at], &x.h[k.ret]
 	limited := k.gaveUp >= 0 && x.h[k.gaveUp].Limit
 	switch {
 	case ret.Limit && !limited:
 		return "reported its wait limit before reaching it" + detailSuffix(ret.Detail)
-	case !limited || ret.Held || ret.Requests == 0 || ret.At-e.At < int64(p.TTL)/4 || !undisturbed(lost, int32(e.Client), e.At, ret.At):
+	case !limited || ret.Held || ret.Requests == 0 || ret.At-e.At < int64(p.TTL)/4 || !undisturbed(disturbances, int32(e.Client), e.At, ret.At):
 		return "" // it may not have seen the holder
 	}
 	l := &x.locks[x.byName[e.Lock]]
@@ -280,7 +280,7 @@ func (x *index) heldThroughout(l *lockIndex, known int, from, to int64) *grant {
 }
 
 // checkHolder describes what is wrong with the reported holder, or returns "".
-func (x *index) checkHolder(k *call, lost []history.Interval, p *history.Params) string {
+func (x *index) checkHolder(k *call, disturbances []history.Interval, p *history.Params) string {
 	e, ret := &x.h[k.at], &x.h[k.ret]
 	refused := e.Op == history.OpAcquire
 	l := &x.locks[x.byName[e.Lock]]
@@ -294,7 +294,7 @@ func (x *index) checkHolder(k *call, lost []history.Interval, p *history.Params)
 	case refused && ret.Value > longest:
 		return fmt.Sprintf("was told that the lock may be free in %s, but no lease is longer than %s", humanize.Time(ret.Value), humanize.Time(int64(p.TTL)))
 	case ret.Phase == history.Fail && !refused:
-		if ret.Requests > 0 && undisturbed(lost, int32(e.Client), e.At, ret.At) {
+		if ret.Requests > 0 && undisturbed(disturbances, int32(e.Client), e.At, ret.At) {
 			return "failed although it was undisturbed" + detailSuffix(ret.Detail)
 		}
 		return ""

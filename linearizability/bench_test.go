@@ -20,7 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-// BenchmarkCheckSmall is what every simulated seed pays.
+// BenchmarkCheckSmall measures the cost per simulated seed.
 func BenchmarkCheckSmall(b *testing.B) {
 	p, h := historytest.Contended(5, 300, 1)
 	var c Checker
@@ -42,7 +42,7 @@ func BenchmarkCoverageSmall(b *testing.B) {
 	}
 }
 
-// BenchmarkSearchSmall is a history for which porcupine has to be asked.
+// BenchmarkSearchSmall checks a history that needs porcupine.
 func BenchmarkSearchSmall(b *testing.B) {
 	p, h := historytest.Contended(5, 300, 1)
 	for i := range h {
@@ -59,8 +59,8 @@ func BenchmarkSearchSmall(b *testing.B) {
 	}
 }
 
-// BenchmarkMillion judges a million operations on one contended lock. Both peaks
-// are of the live and not yet swept heap; the first has the history in it.
+// BenchmarkMillion checks a million operations on one contended lock. Both metrics include
+// unswept garbage, and peak-MB includes the history.
 func BenchmarkMillion(b *testing.B) {
 	const operations = 1_000_000
 	p, h := historytest.Contended(5, operations, 1)
@@ -100,8 +100,8 @@ func peakHeap(f func()) uint64 {
 	return peak
 }
 
-// repeated calls add with the events of a long history: h again and again, each time later and with
-// new processes, grants and tokens. In between, all clients crash and their leases end.
+// repeated calls add with the events of a long history: h, repeated at later times with new
+// processes, grants and tokens. Between repetitions, all clients crash and their leases expire.
 func repeated(p history.Params, h history.Events, times int, add func(*history.Event)) {
 	clients, processes, grants := 0, 0, int64(0)
 	for i := range h {
@@ -127,7 +127,7 @@ func repeated(p history.Params, h history.Events, times int, add func(*history.E
 	}
 }
 
-// BenchmarkTenMillion judges ten million operations on one contended lock while reading them from
+// BenchmarkTenMillion checks ten million operations on one contended lock while reading them from
 // a file.
 func BenchmarkTenMillion(b *testing.B) {
 	const times = 100
@@ -211,7 +211,7 @@ func heap() uint64 {
 	return s[0].Value.Uint64()
 }
 
-// BenchmarkMillionViolated is the same with a token that falls in the middle.
+// BenchmarkMillionViolated is BenchmarkMillion with one decreasing token in the middle.
 func BenchmarkMillionViolated(b *testing.B) {
 	p, h := historytest.Contended(5, 1_000_000, 1)
 	wrong := false
@@ -229,9 +229,8 @@ func BenchmarkMillionViolated(b *testing.B) {
 	}
 }
 
-// manyLocks makes a history in which each of many locks is acquired and released
-// some times. clientOf and processOf say by whom. All that acquire do so at once
-// before the first is granted.
+// manyLocks returns a history in which each of many locks is acquired and released several times,
+// by clientOf and processOf. In each round, all acquires are invoked before the first is granted.
 func manyLocks(locks, rounds int, clientOf, processOf func(lock int) int) (history.Params, history.Events) {
 	p := history.Params{TTL: 10 * time.Second, LivenessTTLs: 5, Promises: history.LeasePromises(10*time.Second, 0)}
 	p.Promises.Tokens = true
@@ -263,16 +262,16 @@ func manyLocks(locks, rounds int, clientOf, processOf func(lock int) int) (histo
 	return p, h
 }
 
-// TestMemoryIsLinearInEvents: four times the locks, and so the events, may cost
-// about four times the memory. A row of clients for each lock would cost 16 times.
+// Four times the locks, and so the events, should take about four times the memory. A table of
+// clients per lock would take 16 times.
 func TestMemoryIsLinearInEvents(t *testing.T) {
 	one, each := func(int) int { return 0 }, func(lock int) int { return lock }
 	for name, of := range map[string]struct{ client, process func(int) int }{
-		"a client for each lock":                      {each, each},
-		"one client, one process":                     {one, one},
-		"one client, a process for each lock":         {one, each},
-		"a hundred clients, a process for each lock":  {func(lock int) int { return lock % 100 }, each},
-		"a hundred clients, a process for each of it": {func(lock int) int { return lock % 100 }, func(lock int) int { return lock % 100 }},
+		"a client for each lock":                     {each, each},
+		"one client, one process":                    {one, one},
+		"one client, a process for each lock":        {one, each},
+		"a hundred clients, a process for each lock": {func(lock int) int { return lock % 100 }, each},
+		"a hundred clients, a process for each":      {func(lock int) int { return lock % 100 }, func(lock int) int { return lock % 100 }},
 	} {
 		cost := func(locks int) uint64 {
 			p, h := manyLocks(locks, 3, of.client, of.process)
@@ -294,7 +293,7 @@ func TestMemoryIsLinearInEvents(t *testing.T) {
 	}
 }
 
-// BenchmarkManyLocks judges a million events of ten thousand locks.
+// BenchmarkManyLocks checks a million events of ten thousand locks.
 func BenchmarkManyLocks(b *testing.B) {
 	one, each := func(int) int { return 0 }, func(lock int) int { return lock }
 	for name, of := range map[string]func(int) int{"each": each, "one": one} {

@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-// tableCase is a history of testdata/cases, which has a README, and the result expected for it.
+// tableCase is a history from testdata/cases (see its README) and its expected result.
 type tableCase struct {
 	where, script, want string
 	// previous is the script of the alternative before this one, or else this script.
@@ -63,8 +63,8 @@ func eachCase(t *testing.T, check func(t *testing.T, property int, c tableCase))
 	}
 }
 
-// resultText returns the status with the evidence, and the witness, as the tables write them.
-func resultText(p Property, h history.Events) (status, witness string) {
+// resultText formats the status, evidence and counterexample as the case files do.
+func resultText(p Property, h history.Events) (status, counterexample string) {
 	status = fmt.Sprint(p.Verdict, " ", p.Checked)
 	for _, reason := range slices.Sorted(maps.Keys(p.Exempted)) {
 		status += fmt.Sprintf(" %s=%d", reason, p.Exempted[reason])
@@ -76,13 +76,13 @@ func resultText(p Property, h history.Events) (status, witness string) {
 	return status, fmt.Sprintf("@%d +%d x%d %v", p.At, p.Size, p.Count, times)
 }
 
-// describes reports whether a result in a table is that of p.
-func describes(result string, p Property, h history.Events) bool {
-	status, witness := resultText(p, h)
+// matchesResult reports whether p matches an expected result from a case file.
+func matchesResult(result string, p Property, h history.Events) bool {
+	status, counterexample := resultText(p, h)
 	want := strings.Split(result, " | ")
 	ok := p.Detail != "" && (want[0] == status || want[0] == p.Verdict.String())
 	for _, sub := range want[1:] {
-		ok = ok && (sub == witness || strings.Contains(p.Detail+"$", sub))
+		ok = ok && (sub == counterexample || strings.Contains(p.Detail+"$", sub))
 	}
 	return ok
 }
@@ -94,21 +94,21 @@ func TestCases(t *testing.T) {
 		p, h := historytest.Parse(c.script)
 		v := Check(t.Context(), p, h)
 		got := v.Properties[property]
-		ok := v.Malformed == "" && describes(c.want, got, h)
+		ok := v.Malformed == "" && matchesResult(c.want, got, h)
 		if got.Verdict == Violation {
 			n := oneOfSeveral.FindStringSubmatch(got.Detail)
 			ok = ok && got.Lock == cmp.Or(h[got.Events[0]].Lock, h[got.Events[len(got.Events)-1]].Lock) &&
 				(len(n) == 0 || got.Count > 1 && n[1] == fmt.Sprint(got.Count))
 		}
 		if !ok {
-			status, witness := resultText(got, h)
-			t.Errorf("%s: %s\nwant %s\n got %s | %s | %s (lock %q)", c.where, c.script, c.want, status, witness, got.Detail, got.Lock)
+			status, counterexample := resultText(got, h)
+			t.Errorf("%s: %s\nwant %s\n got %s | %s | %s (lock %q)", c.where, c.script, c.want, status, counterexample, got.Detail, got.Lock)
 		}
 	})
 }
 
-// elsewhere returns h with other locks and clients.
-func elsewhere(h history.Events) history.Events {
+// relabel returns a copy of h with different locks and clients.
+func relabel(h history.Events) history.Events {
 	const clients = 10
 	h = slices.Clone(h)
 	for i := range h {
@@ -133,7 +133,7 @@ func TestLocksAreIndependent(t *testing.T) {
 		if a.Verdict == Unknown || b.Verdict == Unknown || a.Name == RenewalOff {
 			return // these depend on whether any lock in the history shows something
 		}
-		for _, h := range []history.Events{appendAt(one, elsewhere(other), 0), appendAt(elsewhere(other), one, 0)} {
+		for _, h := range []history.Events{appendAt(one, relabel(other), 0), appendAt(relabel(other), one, 0)} {
 			got := Check(t.Context(), p, h).Properties[property]
 			ok := got.Verdict == Worst(a.Verdict, b.Verdict) && got.Count == a.Count+b.Count
 			if got.Verdict != Violation { // else the checker may have stopped early
@@ -165,8 +165,8 @@ func TestCasesInParts(t *testing.T) {
 		if slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpTamper || e.Op == history.OpLost && e.Since != 0 }) {
 			return // these excuse earlier events, but a Stream does not take a violation back
 		}
-		v, coverage, s := eventByEvent(p, h)
-		if diff := differs(Check(t.Context(), p, h), v, s.gaveUp != ""); diff != "" {
+		v, coverage, s := checkEventByEvent(p, h)
+		if diff := diffVerdicts(Check(t.Context(), p, h), v, s.gaveUp != ""); diff != "" {
 			t.Errorf("%s: %s\n%s", c.where, c.script, diff)
 		}
 		if want := CoverageOf(p, h).counts(); s.gaveUp == "" && !reflect.DeepEqual(coverage, want) {

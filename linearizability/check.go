@@ -105,21 +105,21 @@ const maxEvents = 1<<31 - 1
 
 // checkAll checks the loaded history and adds the results to v.
 func (c *Checker) checkAll(ctx context.Context, p *history.Params, v *Verdict) {
-	for _, of := range properties {
+	for _, def := range properties {
 		property := Property{Detail: "not judged: the checker was stopped"}
 		switch {
-		case p.Promises.Holders > 1 && assumesOneHolder(of.name):
+		case p.Promises.Holders > 1 && assumesOneHolder(def.name):
 			why := "not promised"
-			if explicitlyPromised(&p.Promises, of.name) {
+			if explicitlyPromised(&p.Promises, def.name) {
 				why = "cannot be checked"
 			}
 			property = Property{Verdict: NotApplicable, Detail: fmt.Sprintf("%s: %d clients can hold the lock at once", why, p.Promises.Holders)}
 		case ctx.Err() == nil:
 			c.index.tally = tally{}
-			property = of.check(c, ctx, p)
+			property = def.check(c, ctx, p)
 			property.Evidence = c.index.tally.evidence()
 		}
-		property.Name, property.Class = of.name, of.class
+		property.Name, property.Class = def.name, def.class
 		v.add(property, &p.Promises)
 	}
 }

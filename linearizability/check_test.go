@@ -14,15 +14,15 @@ import (
 )
 
 func TestKnownGoodHistoriesPass(t *testing.T) {
-	for name, file := range testdataNamed(t, "good") {
+	for name, file := range testdataFiles(t, "good") {
 		p, h := readTestdata(t, file)
 		var c Checker
 		v := c.Check(context.Background(), p, h)
 		if c.search.porcupineCalls > 0 {
-			t.Errorf("%s: porcupine had to be asked for an order", name)
+			t.Errorf("%s: unexpected fallback to porcupine", name)
 		}
 		for _, property := range v.Properties {
-			// Whoever writes a good history is not asked to end it in a liveness phase.
+			// A good history need not end with a liveness phase.
 			bad := property.Verdict == Violation && !property.Informational ||
 				property.Verdict == Unknown && property.Name != Progress
 			if bad {
@@ -35,8 +35,8 @@ func TestKnownGoodHistoriesPass(t *testing.T) {
 	}
 }
 
-// badHistories says what is found in each known-bad history: the properties that
-// are violated, all others being not, and what the first one says.
+// badHistories lists, for each known-bad history, exactly the violated properties and a substring
+// of the first one's detail.
 var badHistories = map[string]struct {
 	violated []string
 	says     string
@@ -45,7 +45,7 @@ var badHistories = map[string]struct {
 		"c0 held a 1s-5s (grant 1); c1 acquired it at 5s (grant 2): overlap 1ns"},
 	"bad-mutual-exclusion-three-holders-of-two": {[]string{MutualExclusion},
 		"3 clients held a for 1s, limit 2: c0 from 1s (grant 1), c1 from 2s (grant 2), c2 from 5s (grant 3)"},
-	"bad-progress-a-place-is-lost": {[]string{Progress},
+	"bad-progress-leaked-permit": {[]string{Progress},
 		"a was held by fewer than 2 and requested for 8."},
 	"bad-mutual-exclusion-holder-outlives-lease": {[]string{MutualExclusion},
 		"c0 held a 100ms-20s (grant 1); c1 acquired it at 10.5s (grant 2): overlap 1.5s"},
@@ -61,9 +61,9 @@ var badHistories = map[string]struct {
 		"c0 still held it (grant 1): it was not released until 11s"},
 	"bad-lock-linearizability-renewed-after-takeover": {[]string{LockLinearizability},
 		"c0 still held it (grant 1): last renewed at 11s"},
-	"bad-lock-linearizability-named-one-that-never-was": {[]string{LockLinearizability},
+	"bad-lock-linearizability-reports-client-that-never-held": {[]string{LockLinearizability},
 		"c1 was told between 2s and 2.1s that c0 holds a"},
-	"bad-lock-linearizability-named-after-failed-release": {[]string{LockLinearizability},
+	"bad-lock-linearizability-reports-client-after-failed-release": {[]string{LockLinearizability},
 		"c1 was told between 2s and 2.1s that c0 holds a, but c0 cannot have held it then: it released grant 1 at 1s"},
 	"bad-lock-linearizability-renewed-and-taken": {[]string{LockLinearizability},
 		"c0 still held it (grant 1): last renewed at 8s, it could not expire before 18s"},
@@ -71,7 +71,7 @@ var badHistories = map[string]struct {
 		"c1 acquired a at 2.5s (grant 2), but c0 still held it (grant 1)"},
 	"bad-lock-linearizability-lost-before-its-end": {[]string{LockLinearizability, LeaseKept},
 		"a renewal reported it lost at 2.1s, before it can have ended"},
-	"bad-lock-linearizability-named-before-it-asked": {[]string{LockLinearizability},
+	"bad-lock-linearizability-reports-client-before-its-acquire": {[]string{LockLinearizability},
 		"c1 was told between 2s and 2.1s that c0 holds a, but c0 cannot have held it then"},
 	"bad-lock-linearizability-indeterminate-acquire-seen-twice": {[]string{LockLinearizability},
 		"c1 was told between 5s and 5.1s that c0 holds a, but c0 cannot have held it then"},
@@ -79,7 +79,7 @@ var badHistories = map[string]struct {
 		"c1 acquired a at 1.2s (grant 2) with token 7"},
 	"bad-token-order-writer-within-a-downgrade": {[]string{TokenOrder},
 		"c0 downgraded a from token 7 to 9 at 900ms (grant 3), but c1 held it in between, with token 8"},
-	"bad-token-order-falls": {[]string{LockLinearizability, TokenOrder},
+	"bad-token-order-decreases": {[]string{LockLinearizability, TokenOrder},
 		"c1 acquired a at 2.1s (grant 2) with token 6, although token 7 had already been issued"},
 	"bad-token-order-duplicate": {[]string{LockLinearizability, TokenOrder},
 		"c1 acquired a at 2.1s (grant 2) with token 7, although token 7 had already been issued"},
@@ -103,11 +103,11 @@ var badHistories = map[string]struct {
 		"a was free and requested for 10.1s (21s-31.1s) without being granted"},
 	"bad-progress-every-try-refused": {[]string{Progress},
 		"a was free and requested for 10.1s (21s-31.1s)"},
-	"bad-progress-host-stood-still-for-less": {[]string{Progress},
+	"bad-progress-short-host-stall": {[]string{Progress},
 		"(21s-45s) without being granted, limit 10s; the host was stalled for 8s of it"},
-	"bad-progress-always-errs": {[]string{Progress},
+	"bad-progress-every-acquire-errors": {[]string{Progress},
 		`it was never granted: 20 of 30 acquires ended with "denied"`},
-	"bad-loss-notice-late-though-host-stood-still": {[]string{LossNotice},
+	"bad-loss-notice-late-despite-host-stall": {[]string{LossNotice},
 		"was told of its loss at 14s, 500ms late"},
 	"bad-acquire-persists-failed": {[]string{AcquirePersists},
 		"c1 waited for a from 1s and did not give up, but its acquire ended at 3s: the store said no"},
@@ -117,19 +117,19 @@ var badHistories = map[string]struct {
 	"bad-call-returns-close": {[]string{CallReturns}, "c0's close at 2s returned at 9s, 2s late"},
 	"bad-call-returns-release-never": {[]string{CallReturns},
 		"c0's release of a at 1s had not returned when the run ended at 60s, 54s late"},
-	"bad-end-is-final-came-back": {[]string{EndIsFinal},
+	"bad-end-is-final-resumed": {[]string{EndIsFinal},
 		"c0's lease of a (grant 1) ended at 9.9s by its own clock, but became valid again at 10.2s"},
 	"bad-no-spurious-refusal-after-a-release": {[]string{NoSpuriousRefusal},
 		"c1 was refused a between 2s and 2.1s as held, but nobody can have held it: c0 released it at 1.1s (grant 1)"},
 	"bad-no-spurious-refusal-after-a-takeover": {[]string{NoSpuriousRefusal}, "c1 released it at 11.1s (grant 2)"},
-	"bad-no-spurious-refusal-names-who-released": {[]string{LockLinearizability, NoSpuriousRefusal},
+	"bad-no-spurious-refusal-reports-released-holder": {[]string{LockLinearizability, NoSpuriousRefusal},
 		"c1 was told between 2s and 2.1s that c0 holds a"},
-	"bad-no-spurious-refusal-nobody-yet": {[]string{NoSpuriousRefusal}, "but nobody had acquired it yet"},
+	"bad-no-spurious-refusal-never-held": {[]string{NoSpuriousRefusal}, "but nobody had acquired it yet"},
 	"bad-lease-kept-one-nanosecond-early": {[]string{LeaseKept},
 		"was reported lost at 9.8s although nobody else had acquired the lock: extended at 0s, it was valid until at least 9.8s"},
 	"bad-lease-kept-renewal-refused": {[]string{LockLinearizability, LeaseKept}, "a renewal reported it lost at 3.1s"},
 	"bad-lease-kept-told-lost":       {[]string{LeaseKept}, "was reported lost at 5s"},
-	"bad-lock-linearizability-inspect-names-who-released": {[]string{LockLinearizability},
+	"bad-lock-linearizability-inspect-reports-released-holder": {[]string{LockLinearizability},
 		"c1 was told between 3s and 3.1s that c0 holds a"},
 	"bad-lock-linearizability-own-lease-taken-again": {[]string{MutualExclusion, LockLinearizability, LossNotice},
 		"c0 held a 100ms-7.2s (grant 1); c0 acquired it at 5.1s (grant 2)"},
@@ -141,7 +141,7 @@ var badHistories = map[string]struct {
 		"c0 held a 7.1s to the end of the run (grant 3); c1 acquired it at 7.4s (grant 4)"},
 	"bad-lock-linearizability-taken-before-the-shortest-lease": {[]string{LockLinearizability},
 		"last renewed at 900ms, it could not expire before 10.8s"},
-	"bad-mutual-exclusion-belief-came-back": {[]string{MutualExclusion},
+	"bad-mutual-exclusion-resumed-belief": {[]string{MutualExclusion},
 		"c1 held a 10.5s-13s (grant 2); c0 considered it valid again at 11s (grant 1): overlap 2s"},
 	"bad-mutual-exclusion-in-the-first-of-two-beliefs": {[]string{MutualExclusion},
 		"c0 held a 100ms-9.9s (grant 1); c1 acquired it at 9.8s (grant 2): overlap 100ms"},
@@ -164,17 +164,17 @@ var badHistories = map[string]struct {
 		"said at 10.2s that it is valid for 5s, but it ended at 9.9s (by its holder's clock)"},
 	"bad-valid-answers-longer-than-the-lease": {[]string{ValidAnswers},
 		"said at 4s that it is valid for 9s, which should be at most"},
-	"bad-holder-answers-token-of-before": {[]string{HolderAnswers},
+	"bad-holder-answers-stale-token": {[]string{HolderAnswers},
 		"reported token 7, but c3 had acquired it with token 8 at 7.1s (grant 2)"},
 	"bad-holder-answers-no-token": {[]string{HolderAnswers}, "reported that c0 holds it, but no token"},
-	"bad-holder-answers-free-in-longer-than-a-lease": {[]string{HolderAnswers},
+	"bad-holder-answers-remaining-exceeds-ttl": {[]string{HolderAnswers},
 		"told that the lock may be free in 300s, but no lease is longer than 10s"},
-	"bad-holder-answers-failed-though-nobody-knows": {[]string{HolderAnswers}, "although one of its writes may still be applied: store unavailable"},
+	"bad-holder-answers-definite-failure-with-write-in-doubt": {[]string{HolderAnswers}, "although one of its writes may still be applied: store unavailable"},
 	"bad-holder-answers-limit-without-the-holder": {[]string{HolderAnswers},
 		"reached its wait limit and did not report that c0 held the lock all the time (grant 1)"},
-	"bad-holder-answers-free-while-held":          {[]string{HolderAnswers}, "reported it free, but c0 had held it since 1.1s (grant 1)"},
-	"bad-holder-answers-inspect-fails":            {[]string{HolderAnswers}, "failed although it was undisturbed: no such key"},
-	"bad-holder-answers-a-close-is-no-wait-limit": {[]string{HolderAnswers}, "reported its wait limit before reaching it"},
+	"bad-holder-answers-free-while-held":              {[]string{HolderAnswers}, "reported it free, but c0 had held it since 1.1s (grant 1)"},
+	"bad-holder-answers-inspect-fails":                {[]string{HolderAnswers}, "failed although it was undisturbed: no such key"},
+	"bad-holder-answers-close-reported-as-wait-limit": {[]string{HolderAnswers}, "reported its wait limit before reaching it"},
 	"bad-data-kept-not-released": {[]string{DataKept},
 		"c1 found 0 in the data of a at 2.2s (grant 2), but it was 5 since c0 had the lock (grant 1)"},
 	"bad-data-kept-confirmed-and-gone": {[]string{DataKept}, "c1 found 0 in the data of a at 15.2s (grant 2), but it was 5 since c0"},
@@ -186,15 +186,15 @@ var badHistories = map[string]struct {
 		"c1 waited for a from 5.1s to 8.2s although nobody held it, limit 3s"},
 	"bad-hand-off-an-abandoned-acquire-keeps-it": {[]string{HandOff},
 		"c1 waited for a from 9.02s to 16.2s although nobody held it"},
-	"bad-fairness-passed-by-a-latecomer": {[]string{Fairness},
+	"bad-fairness-overtaken": {[]string{Fairness},
 		"c1 waited for a from 2s to 13.2s, but c2, which asked for it at 12s, was granted it at 12.7s (grant 2)"},
 	"bad-fairness-reader-joins-while-a-writer-waits": {[]string{Fairness},
 		"c1 waited for a from 2s to 14.2s, but c2, which asked for it at 12s, was granted it at 12.1s (grant 2)"},
 	"bad-valid-answers-valid-when-released": {[]string{ValidAnswers}, "but it ended at 1.1s (released)"},
 }
 
-func TestKnownBadHistoriesFailInTheirPropertyAlone(t *testing.T) {
-	files := testdataNamed(t, "bad")
+func TestKnownBadHistoriesFail(t *testing.T) {
+	files := testdataFiles(t, "bad")
 	for name := range badHistories {
 		if files[name] == "" {
 			t.Errorf("%s: no such file", name)
@@ -203,7 +203,7 @@ func TestKnownBadHistoriesFailInTheirPropertyAlone(t *testing.T) {
 	for name, file := range files {
 		want, known := badHistories[name]
 		if !known {
-			t.Errorf("%s: nobody says what is wrong with it", name)
+			t.Errorf("%s: missing from badHistories", name)
 			continue
 		}
 		p, h := readTestdata(t, file)
@@ -218,11 +218,11 @@ func TestKnownBadHistoriesFailInTheirPropertyAlone(t *testing.T) {
 		if !strings.Contains(property.Detail, want.says) {
 			t.Errorf("%s says\n  %s\nwant\n  %s", name, property.Detail, want.says)
 		}
-		checkWitness(t, name, property, h)
+		checkCounterexample(t, name, property, h)
 	}
 }
 
-func TestUnfencedLossIsForInformationOnly(t *testing.T) {
+func TestUnfencedEffectIsInformational(t *testing.T) {
 	for _, name := range []string{"info-protected-effect-unfenced-lost-update", "good-paused-holder-unfenced-loses"} {
 		p, h := readTestdata(t, "testdata/"+name+".jsonl")
 		v := Check(context.Background(), p, h)
@@ -236,7 +236,7 @@ func TestUnfencedLossIsForInformationOnly(t *testing.T) {
 	}
 }
 
-func TestMalformedHistoriesAreRefusedWithTheirReason(t *testing.T) {
+func TestMalformedHistories(t *testing.T) {
 	reasons := map[string]string{
 		"malformed-time-runs-backwards":            "event 1 (line 3 of its file: 4s c0 acquire ok): time runs backwards: the previous event is at 5s",
 		"malformed-ok-without-invoke":              "process 0 has no open acquire of lock a",
@@ -258,7 +258,7 @@ func TestMalformedHistoriesAreRefusedWithTheirReason(t *testing.T) {
 		"malformed-inspect-without-invoke":         "process 0 has no open inspect",
 		"malformed-two-open-closes":                "process 0 already has an open close",
 	}
-	for name, file := range testdataNamed(t, "malformed") {
+	for name, file := range testdataFiles(t, "malformed") {
 		p, h := readTestdata(t, file)
 		v := Check(context.Background(), p, h)
 		if reasons[name] == "" || !strings.Contains(v.Malformed, reasons[name]) {
@@ -273,12 +273,11 @@ func TestMalformedHistoriesAreRefusedWithTheirReason(t *testing.T) {
 	}
 }
 
-// TestVerdictsAreWordForWord compares all that is said of each history in testdata
-// with testdata/verdicts. The other tests ask whether the right property is violated;
-// this one notices a number, an event or a sentence that has changed. Run it with
-// -rewrite after a change that means to, and read the difference.
-func TestVerdictsAreWordForWord(t *testing.T) {
-	known := testdataNamed(t, "*")
+// TestVerdictsGolden compares the full verdict of each history in testdata with
+// testdata/verdicts, to catch any changed number, event or message. After an intended change, run
+// it with -rewrite and review the diff.
+func TestVerdictsGolden(t *testing.T) {
+	known := testdataFiles(t, "*")
 	datadriven.RunTest(t, "testdata/verdicts", func(t *testing.T, d *datadriven.TestData) string {
 		file := known[d.Cmd]
 		delete(known, d.Cmd)
@@ -293,7 +292,7 @@ func TestVerdictsAreWordForWord(t *testing.T) {
 	}
 }
 
-// verdictText is all of a verdict and of the coverage, a property a line.
+// verdictText formats a verdict, one property per line, and the coverage.
 func verdictText(v Verdict, c Coverage) string {
 	var b strings.Builder
 	fmt.Fprintln(&b, v.Verdict, v.Malformed)
@@ -311,8 +310,8 @@ func verdictText(v Verdict, c Coverage) string {
 	return b.String()
 }
 
-func TestCheckerThatIsStoppedIsUnknown(t *testing.T) {
-	p, h := readTestdata(t, "testdata/bad-token-order-falls.jsonl")
+func TestCheckCancelledIsUnknown(t *testing.T) {
+	p, h := readTestdata(t, "testdata/bad-token-order-decreases.jsonl")
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	if v := Check(ended, p, h); v.Verdict != Unknown || len(v.Properties) != numProperties {
@@ -335,7 +334,7 @@ func TestValidateSequences(t *testing.T) {
 		if c.want == "valid" && whole.Malformed != "" || c.want != "valid" && !strings.Contains(whole.Malformed, c.want) {
 			t.Errorf("%s: %q, want %q", c.where, whole.Malformed, c.want)
 		}
-		parts, _, _ := eventByEvent(p, h)
+		parts, _, _ := checkEventByEvent(p, h)
 		if parts.Malformed != whole.Malformed || whole.Malformed != "" && fmt.Sprint(parts) != fmt.Sprint(whole) {
 			t.Errorf("%s: in parts %+v, whole %+v", c.where, parts, whole)
 		}

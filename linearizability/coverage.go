@@ -23,7 +23,7 @@ type Coverage struct {
 	// Expired counts leases that ended by their holder's clock, Lost those reported lost.
 	Expired int `json:"expired"`
 	Lost    int `json:"lost"`
-	// Takeovers counts grants whose previous grant was not certainly released, Handoffs
+	// Takeovers counts grants whose previous grant was not definitely released, Handoffs
 	// those whose previous grant was released while the new holder was waiting.
 	Takeovers int `json:"takeovers"`
 	Handoffs  int `json:"handoffs"`

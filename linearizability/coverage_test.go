@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-func TestCoverageCountsWhatHappened(t *testing.T) {
+func TestCoverageCounts(t *testing.T) {
 	p, h := readTestdata(t, "testdata/good-crash-failover.jsonl")
 	want := Coverage{
 		Acquires: 3, Grants: 3, Contended: 1, Renews: 1, Releases: 2, Takeovers: 1, Crashes: 1,
@@ -37,7 +37,7 @@ func TestCoverageCountsWhatHappened(t *testing.T) {
 	}
 }
 
-func TestCoverageAddIsTheSum(t *testing.T) {
+func TestCoverageAdd(t *testing.T) {
 	p, h := historytest.Contended(4, 500, 3)
 	one := CoverageOf(p, h)
 	var sum Coverage
@@ -47,17 +47,17 @@ func TestCoverageAddIsTheSum(t *testing.T) {
 	}
 	sum.Add(one)
 	if sum.Grants != 2*one.Grants || len(sum.Handoff) != 2*len(one.Handoff) {
-		t.Error("twice is not the double")
+		t.Error("adding twice does not double the counts")
 	}
 }
 
-// Whoever finds a free lock for which others wait has to wait, too.
-func TestALockThatOthersWaitForIsContended(t *testing.T) {
+// An acquire of a free lock that already has waiters is contended.
+func TestCoverageCountsWaitersAsContention(t *testing.T) {
 	p, h := readTestdata(t, "testdata/good-fairness-readers-do-not-pass-each-other.jsonl")
 	if got := CoverageOf(p, h); len(got.Uncontended) != 1 || len(got.ContendedWait) != 2 {
 		t.Errorf("uncontended %v, contended %v", got.Uncontended, got.ContendedWait)
 	}
-	// c1 asks after the release, but c2 has waited.
+	// c2 finds the lock free, but c1 is already waiting.
 	h = history.Events{
 		{At: 1, Client: 0, Process: 0, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"},
 		{At: 2, Client: 1, Process: 1, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"},
@@ -72,7 +72,7 @@ func TestALockThatOthersWaitForIsContended(t *testing.T) {
 	}
 }
 
-func TestFailoverExcludesWaitOfOldHolder(t *testing.T) {
+func TestCoverageFailoverExcludesOldHoldersWait(t *testing.T) {
 	h := history.Events{
 		{At: 1, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a"},
 		{At: 50, Op: history.OpAcquire, Phase: history.OK, Lock: "a", Grant: 1},
@@ -131,7 +131,7 @@ func TestCoverageCases(t *testing.T) {
 			}
 		}
 		if fmt.Sprintf("%+v", sum) != got {
-			t.Errorf("%s: added to nothing it is %+v", c.where, sum)
+			t.Errorf("%s: added to zero it is %+v", c.where, sum)
 		}
 	}
 }

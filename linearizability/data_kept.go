@@ -93,9 +93,9 @@ func (x *index) dataUses() [][]dataUse {
 		}
 		uses[lock][n].add(i, e)
 	}
-	for lock, of := range uses {
+	for lock, lockUses := range uses {
 		l := &x.locks[lock]
-		slices.SortStableFunc(of, func(a, b dataUse) int {
+		slices.SortStableFunc(lockUses, func(a, b dataUse) int {
 			g, h := &x.grants[a.grant], &x.grants[b.grant]
 			return cmp.Or(cmp.Compare(l.epoch(g.ok), l.epoch(h.ok)), cmp.Compare(g.token, h.token), cmp.Compare(g.ok, h.ok))
 		})

@@ -65,8 +65,8 @@ func (x *index) stallTime(from, to int64) int64 {
 
 // stallNote returns a message suffix with the stall time, or "" if there was none.
 func (x *index) stallNote(from, to int64) string {
-	if lost := x.stallTime(from, to); lost > 0 {
-		return fmt.Sprintf("; the host was stalled for %s of it", humanize.Time(lost))
+	if d := x.stallTime(from, to); d > 0 {
+		return fmt.Sprintf("; the host was stalled for %s of it", humanize.Time(d))
 	}
 	return ""
 }
@@ -97,26 +97,26 @@ func afterRunning(pauses []history.Interval, client int, from, d int64) int64 {
 
 // disturbances returns the pauses, stalls and disturbed intervals, sorted by start.
 func (x *index) disturbances(p *history.Params) []history.Interval {
-	lost := slices.Clone(x.pauses)
+	intervals := slices.Clone(x.pauses)
 	if len(p.Disturbed) == 0 {
-		lost = append(lost, history.Interval{Client: history.AllClients, To: p.HealAt + p.TTL})
+		intervals = append(intervals, history.Interval{Client: history.AllClients, To: p.HealAt + p.TTL})
 	}
-	lost = append(lost, p.Disturbed...)
-	slices.SortStableFunc(lost, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
-	return lost
+	intervals = append(intervals, p.Disturbed...)
+	slices.SortStableFunc(intervals, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
+	return intervals
 }
 
 // undisturbed reports whether none of the intervals affects the client in [from, to].
-func undisturbed(lost []history.Interval, client int32, from, to int64) bool {
-	return !slices.ContainsFunc(lost, func(l history.Interval) bool {
+func undisturbed(intervals []history.Interval, client int32, from, to int64) bool {
+	return !slices.ContainsFunc(intervals, func(l history.Interval) bool {
 		return (l.Client == history.AllClients || l.Client == int(client)) && int64(l.From) <= to && int64(l.To) >= from
 	})
 }
 
 // countDisturbed returns the number of clients disturbed in [from, to].
-func countDisturbed(lost []history.Interval, from, to int64) int {
+func countDisturbed(intervals []history.Interval, from, to int64) int {
 	clients := map[int]bool{}
-	for _, l := range lost {
+	for _, l := range intervals {
 		if int64(l.From) <= to && int64(l.To) >= from {
 			clients[l.Client] = true
 		}

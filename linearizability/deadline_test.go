@@ -7,7 +7,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-func TestRunningTimeSkipsPauses(t *testing.T) {
+func TestDeadlineSkipsPauses(t *testing.T) {
 	s := int64(1e9)
 	for _, test := range []struct {
 		name     string

@@ -124,13 +124,13 @@ var boundCases = []boundCase{
 		func(l *timeline) { l.add(2, l.invoke(0, 1), history.OpGiveUp, history.Info); l.steal(12.001) }},
 	{"steal soon after a cancel that never returns", fencedHeader, LockLinearizability, "unknown-outcome",
 		func(l *timeline) { l.add(2, l.invoke(0, 1), history.OpGiveUp, history.Info); l.steal(12) }},
-	{"steal of the first grant beside an open acquire", fencedHeader, LockLinearizability, "unknown-outcome",
+	{"steal of the first grant during an open acquire", fencedHeader, LockLinearizability, "unknown-outcome",
 		func(l *timeline) { l.invoke(0, 1); l.steal(100) }},
-	{"steal of a later grant beside an open acquire", fencedHeader, LockLinearizability, "",
+	{"steal of a later grant during an open acquire", fencedHeader, LockLinearizability, "",
 		func(l *timeline) { l.invoke(0, 1); l.use(0, 5, 0); l.steal(100) }},
-	{"steal of the first grant beside an open release", fencedHeader, LockLinearizability, "own-lease",
+	{"steal of the first grant during an open release", fencedHeader, LockLinearizability, "own-lease",
 		func(l *timeline) { l.add(3, l.grant(0, 1, 2, 0), history.OpRelease, history.Invoke); l.steal(100) }},
-	{"steal of a later grant beside an open release", fencedHeader, LockLinearizability, "",
+	{"steal of a later grant during an open release", fencedHeader, LockLinearizability, "",
 		func(l *timeline) {
 			l.add(3, l.grant(0, 1, 2, 0), history.OpRelease, history.Invoke)
 			l.use(0, 5, 0)
@@ -184,8 +184,8 @@ func TestExemptionBounds(t *testing.T) {
 				t.Errorf("got %+v, want a violation or one exemption %q", got, c.exempt)
 			}
 			for size := 1; size < len(h); size++ {
-				parts, _, s := streamed(p, h, size)
-				if diff := differs(v, parts, false); diff != "" && s.gaveUp == "" {
+				parts, _, s := checkInParts(p, h, size)
+				if diff := diffVerdicts(v, parts, false); diff != "" && s.gaveUp == "" {
 					t.Errorf("in parts of %d: %s", size, diff)
 				}
 			}
@@ -213,7 +213,7 @@ func TestVerdictNeedsSafetyEvidence(t *testing.T) {
 	} {
 		for _, c := range cases {
 			p, h := c.history(t)
-			parts, _, _ := streamed(p, h, 3)
+			parts, _, _ := checkInParts(p, h, 3)
 			for _, v := range []Verdict{Check(t.Context(), p, h), parts} {
 				if v.Verdict != want || (v.Vacuous != "") != (want == Unknown) {
 					t.Errorf("%s: %v (%q), want %v", c.name, v.Verdict, v.Vacuous, want)
@@ -225,7 +225,7 @@ func TestVerdictNeedsSafetyEvidence(t *testing.T) {
 
 func TestEvidenceOfPartsAddsUp(t *testing.T) {
 	p, h := historytest.Contended(5, 5000, 1)
-	parts, _, _ := streamed(p, h, 1000)
+	parts, _, _ := checkInParts(p, h, 1000)
 	for i, whole := range Check(t.Context(), p, h).Properties {
 		if diff := cmp.Diff(whole.Evidence, parts.Properties[i].Evidence); diff != "" {
 			t.Errorf("%s: %s", whole.Name, diff)
@@ -262,7 +262,7 @@ func TestEvidenceIsDocumented(t *testing.T) {
 			}
 		}
 	}
-	for _, file := range testdataNamed(t, "*") {
+	for _, file := range testdataFiles(t, "*") {
 		check(readTestdata(t, file))
 	}
 	for _, c := range boundCases {
@@ -275,7 +275,7 @@ func TestEvidenceIsDocumented(t *testing.T) {
 		p, h := genRetakes(t, 30)
 		p.NoticeSlack, p.LivenessTTLs, p.Lateness = time.Second, 1, time.Second
 		p.Promises, _ = genPromises(t, p.Promises)
-		check(p, withMore(t, h))
+		check(p, addOtherOps(t, h))
 	})
 }
 

@@ -15,12 +15,12 @@ import (
 func (x *index) deriveExpiries(p *history.Params) {
 	slices.SortFunc(x.resumed, func(a, b belief) int { return cmp.Compare(a.endEvent, b.endEvent) })
 	lease := orForever(p.Promises.ShortestLease)
-	lost := slices.Concat(x.pauses, p.Disturbed)
-	slices.SortFunc(lost, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
+	disturbances := slices.Concat(x.pauses, p.Disturbed)
+	slices.SortFunc(disturbances, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
 	for i := range x.locks {
 		l := &x.locks[i]
 		x.findDamage(l)
-		x.settle(l, p, lost)
+		x.settle(l, p, disturbances)
 		for _, at := range l.grants {
 			g := &x.grants[at]
 			g.expiry = min(never, g.extended+lease)
@@ -38,7 +38,7 @@ func (x *index) deriveExpiries(p *history.Params) {
 // TTL of undisturbed time after the caller stopped waiting. If Params.Disturbed is empty, the
 // client counts as disturbed until its next grant or HealAt, whichever is first. Without a TTL,
 // the bound is its next grant.
-func (x *index) settle(l *lockIndex, p *history.Params, lost []history.Interval) {
+func (x *index) settle(l *lockIndex, p *history.Params, disturbances []history.Interval) {
 	settled := func(client int32, from int64) int64 {
 		switch {
 		case p.TTL == 0:
@@ -46,7 +46,7 @@ func (x *index) settle(l *lockIndex, p *history.Params, lost []history.Interval)
 		case len(p.Disturbed) == 0:
 			from = x.reconnectedAt(l, client, from, int64(p.HealAt))
 		}
-		return afterRunning(lost, int(client), from, int64(p.TTL)+x.timerSlack)
+		return afterRunning(disturbances, int(client), from, int64(p.TTL)+x.timerSlack)
 	}
 	for i := range l.attempts {
 		if t := &l.attempts[i]; !t.failed {
@@ -266,7 +266,7 @@ func (l *lockIndex) epoch(at int64) int {
 	return k
 }
 
-// inEpoch reports whether g was certainly granted in the given epoch.
+// inEpoch reports whether g was definitely granted in the given epoch.
 func (l *lockIndex) inEpoch(g *grant, epoch int) bool {
 	return l.epoch(g.sent) == epoch && l.epoch(g.ok+1) == epoch
 }

@@ -95,7 +95,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	if after == 0 {
 		return Property{Verdict: NotApplicable, Detail: "not promised: anybody may be granted a lock first"}
 	}
-	lost := x.disturbances(p)
+	disturbances := x.disturbances(p)
 	checked, count := 0, 0
 	property := Property{}
 	for k, e := range x.waits {
@@ -107,7 +107,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		switch {
 		case x.damagedDuring(e.Lock, e.At, until):
 			why = exemptTampered
-		case !undisturbed(lost, int32(e.Client), e.At, until) || countDisturbed(lost, e.At, until) > 1:
+		case !undisturbed(disturbances, int32(e.Client), e.At, until) || countDisturbed(disturbances, e.At, until) > 1:
 			why = exemptDisturbed
 		}
 		if !x.tally.count(why) {

@@ -15,8 +15,8 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-// FuzzRead: whatever the bytes, Read returns, what it accepts it writes and reads
-// again to the same, and the checkers take it.
+// FuzzRead checks that history.Read never panics, that what it accepts survives a round trip, and
+// that the checkers can process it.
 func FuzzRead(f *testing.F) {
 	files, err := filepath.Glob("testdata/*.jsonl")
 	if err != nil || len(files) == 0 {
@@ -36,10 +36,10 @@ func FuzzRead(f *testing.F) {
 		if err != nil {
 			return
 		}
-		reacquired := historytest.Encode(p, h)
-		p2, h2, err := history.Read(strings.NewReader(reacquired))
+		encoded := historytest.Encode(p, h)
+		p2, h2, err := history.Read(strings.NewReader(encoded))
 		if err != nil {
-			t.Fatalf("what was read cannot be read again: %v\n%s", err, reacquired)
+			t.Fatalf("round trip failed: %v\n%s", err, encoded)
 		}
 		if diff := cmp.Diff(p, p2); diff != "" {
 			t.Fatal(diff)
@@ -48,13 +48,13 @@ func FuzzRead(f *testing.F) {
 			t.Fatal(diff)
 		}
 		if len(h) <= 64 {
-			judge(t, p, h)
+			checkAndCover(t, p, h)
 		}
 	})
 }
 
-// judge runs everything that takes a history, with little patience.
-func judge(t *testing.T, p history.Params, h history.Events) {
+// checkAndCover runs every entry point that takes a history.
+func checkAndCover(t *testing.T, p history.Params, h history.Events) {
 	t.Helper()
 	var c Checker
 	v := c.Check(context.Background(), p, h)
@@ -63,16 +63,16 @@ func judge(t *testing.T, p history.Params, h history.Events) {
 	}
 	for _, property := range v.Properties {
 		if property.Verdict == Violation {
-			checkWitness(t, property.Name, property, h)
+			checkCounterexample(t, property.Name, property, h)
 		}
 	}
 	if (Validate(h) == nil) != (v.Malformed == "") && v.Malformed == "" {
-		t.Fatal("a malformed history was judged")
+		t.Fatal("a malformed history was checked")
 	}
 	c.Coverage(p, h)
 }
 
-func TestWriteThenReadIsTheSame(t *testing.T) {
+func TestGeneratedHistoriesRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genHistory(t, rapid.IntRange(1, 40).Draw(t, "events"))
 		for i := range h {

@@ -9,13 +9,12 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// world is a small lock service that answers mostly well, with clients that talk
-// to it at random. It makes histories that are well formed, and near the border
-// between what one lock can answer and what it cannot.
-type world struct {
+// simService is a small lock service with occasional bugs, and clients that call it at random. It
+// generates well-formed histories near the boundary of linearizability.
+type simService struct {
 	t       *rapid.T
 	p       history.Params
-	lies    int // per mille of the answers
+	bugRate int // per mille of the responses
 	now     int64
 	h       history.Events
 	grants  int64
@@ -41,7 +40,7 @@ type genClient struct {
 	mode    history.Mode
 	invoked int64
 	sent    int64
-	// got is the effect of the open operation, if it has come.
+	// The effect of the open operation, once it has been applied.
 	applied bool
 	result  history.Phase
 	holder  int
@@ -51,8 +50,7 @@ type genClient struct {
 	hasMode history.Mode
 }
 
-// Odd lengths, so that ends of leases rarely meet the times of events by chance
-// alone: genTick divides both.
+// All times are multiples of genTick, so lease ends often coincide with events.
 const (
 	genTick = int64(500 * time.Millisecond)
 	genTTL  = int64(5 * time.Second)
@@ -61,21 +59,21 @@ const (
 )
 
 func genHistory(t *rapid.T, events int) (history.Params, history.Events) {
-	w := &world{t: t}
+	w := &simService{t: t}
 	return w.history(events)
 }
 
-// genRetakes is genHistory of a lock that may grant a client its own lease again.
+// genRetakes is like genHistory, for a lock that lets a client reacquire its own lease.
 func genRetakes(t *rapid.T, events int) (history.Params, history.Events) {
-	w := &world{t: t, retakes: true}
+	w := &simService{t: t, retakes: true}
 	p, h := w.history(events)
 	p.Promises.NoRetake = false
 	return p, h
 }
 
-func (w *world) history(events int) (history.Params, history.Events) {
+func (w *simService) history(events int) (history.Params, history.Events) {
 	t := w.t
-	w.lies = rapid.SampledFrom([]int{0, 30, 100, 300}).Draw(t, "lies")
+	w.bugRate = rapid.SampledFrom([]int{0, 30, 100, 300}).Draw(t, "lies")
 	drift := rapid.SampledFrom([]int64{0, genDriftPPM}).Draw(t, "drift")
 	w.p = history.Params{TTL: time.Duration(genTTL), Clients: 3, MaxClockDriftPPM: drift, Promises: history.LeasePromises(time.Duration(genTTL), drift)}
 	w.p.Promises.Tokens = rapid.Bool().Draw(t, "tokens")
@@ -94,13 +92,13 @@ func (w *world) history(events int) (history.Params, history.Events) {
 	return w.p, w.h
 }
 
-func (w *world) chance(what string, permille int) bool {
+func (w *simService) chance(what string, permille int) bool {
 	return permille > 0 && rapid.IntRange(0, 999).Draw(w.t, what) < permille
 }
 
-func (w *world) lie() bool { return w.chance("lie", w.lies) }
+func (w *simService) buggy() bool { return w.chance("lie", w.bugRate) }
 
-func (w *world) event(i int, c *genClient, op history.Op, phase history.Phase) *history.Event {
+func (w *simService) event(i int, c *genClient, op history.Op, phase history.Phase) *history.Event {
 	e := history.Event{At: w.now, Client: i, Process: c.process, Op: op, Phase: phase, Lock: "a"}
 	if op != history.OpAcquire {
 		e.Grant, e.Mode = c.grant, c.hasMode
@@ -111,7 +109,7 @@ func (w *world) event(i int, c *genClient, op history.Op, phase history.Phase) *
 	return &w.h[len(w.h)-1]
 }
 
-func (w *world) act(i int, c *genClient, shared int) {
+func (w *simService) act(i int, c *genClient, shared int) {
 	switch {
 	case c.op == history.OpInvalid && !c.has:
 		c.mode = history.Exclusive
@@ -121,16 +119,16 @@ func (w *world) act(i int, c *genClient, shared int) {
 		c.op, c.applied, c.invoked, c.sent = history.OpAcquire, false, w.now, w.now
 		w.event(i, c, history.OpAcquire, history.Invoke)
 	case c.op == history.OpInvalid:
-		w.holder(i, c)
+		w.actAsHolder(i, c)
 	case !c.applied:
 		w.apply(i, c)
 	default:
-		w.answer(i, c)
+		w.respond(i, c)
 	}
 }
 
-// holder lets a client that has a grant go on.
-func (w *world) holder(i int, c *genClient) {
+// actAsHolder takes the next step of a client that has a grant.
+func (w *simService) actAsHolder(i int, c *genClient) {
 	switch n := rapid.IntRange(0, 9).Draw(w.t, "holder"); {
 	case n < 4:
 		c.op = history.OpRenew
@@ -144,7 +142,7 @@ func (w *world) holder(i int, c *genClient) {
 		w.event(i, c, history.OpCrash, history.Info)
 		for k := range w.clients {
 			if other := &w.clients[k]; other.client == i {
-				w.fresh(other)
+				w.newProcess(other)
 				other.has, other.op = false, history.OpInvalid
 			}
 		}
@@ -154,15 +152,15 @@ func (w *world) holder(i int, c *genClient) {
 	w.event(i, c, c.op, history.Invoke)
 }
 
-func (w *world) fresh(c *genClient) {
+func (w *simService) newProcess(c *genClient) {
 	c.process = w.procs
 	w.procs++
 }
 
-// apply performs the open operation at the service, or gives up on it.
-func (w *world) apply(i int, c *genClient) {
+// apply performs the open operation at the service, or loses its response.
+func (w *simService) apply(i int, c *genClient) {
 	if w.chance("vanishes", 100) {
-		w.vanish(i, c)
+		w.loseResponse(i, c)
 		return
 	}
 	w.holders = slices.DeleteFunc(w.holders, func(h held) bool {
@@ -177,29 +175,29 @@ func (w *world) apply(i int, c *genClient) {
 		}
 	case history.OpRenew, history.OpRelease:
 		c.result = history.Fail
-		if at >= 0 != w.lie() {
+		if at >= 0 != w.buggy() {
 			c.result = history.OK
 		}
 		if at >= 0 && c.op == history.OpRenew {
 			w.holders[at].renewed = c.invoked
 		}
-		if at >= 0 && c.op == history.OpRelease && !w.lie() {
+		if at >= 0 && c.op == history.OpRelease && !w.buggy() {
 			w.holders = slices.Delete(w.holders, at, at+1)
 		}
 	}
 	c.applied = true
 }
 
-func (w *world) tryGrant(i int, c *genClient) bool {
+func (w *simService) tryGrant(i int, c *genClient) bool {
 	own := func(h held) bool { return w.retakes && h.client == i }
 	kept := slices.ContainsFunc(w.holders, own)
 	w.holders = slices.DeleteFunc(w.holders, own)
 	free := !slices.ContainsFunc(w.holders, func(h held) bool { return h.mode == history.Exclusive || c.mode == history.Exclusive })
 	c.result, c.holder = history.Fail, 0
-	if free == w.lie() {
+	if free == w.buggy() {
 		if len(w.holders) > 0 {
 			c.holder = 1 + w.holders[0].client
-		} else if w.lies > 0 {
+		} else if w.bugRate > 0 {
 			c.holder = rapid.IntRange(0, 3).Draw(w.t, "wrong holder")
 		}
 		return false
@@ -208,7 +206,7 @@ func (w *world) tryGrant(i int, c *genClient) bool {
 	if !kept || w.chance("new token", 500) {
 		w.tokens++
 	}
-	if w.lie() {
+	if w.buggy() {
 		w.tokens -= min(w.tokens, 2)
 	}
 	c.result = history.OK
@@ -220,8 +218,8 @@ func (w *world) tryGrant(i int, c *genClient) bool {
 	return true
 }
 
-// vanish ends the open operation without an answer. Its effect may have come.
-func (w *world) vanish(i int, c *genClient) {
+// loseResponse ends the open operation with an unknown outcome. It may have taken effect.
+func (w *simService) loseResponse(i int, c *genClient) {
 	op := c.op
 	c.op = history.OpInvalid
 	var until int64
@@ -247,12 +245,12 @@ func (w *world) vanish(i int, c *genClient) {
 	c.grant = grant
 	if op != history.OpRenew {
 		c.has = false
-		w.fresh(c)
+		w.newProcess(c)
 	}
 }
 
-// answer returns the open operation.
-func (w *world) answer(i int, c *genClient) {
+// respond completes the open operation.
+func (w *simService) respond(i int, c *genClient) {
 	op := c.op
 	c.op = history.OpInvalid
 	e := w.event(i, c, op, c.result)
@@ -279,15 +277,14 @@ func genProof(t *rapid.T) history.ReleaseProof {
 	return rapid.SampledFrom([]history.ReleaseProof{history.ReleaseProvesHeld, history.ReleaseProvesGone, history.ReleaseProvesNothing}).Draw(t, "proof")
 }
 
-// withMore puts what genHistory leaves out into a history: whatever may happen beside
-// acquires, renewals and releases, at random places.
-func withMore(t *rapid.T, h history.Events) history.Events {
+// addOtherOps inserts, at random positions, the operations that genHistory does not generate.
+func addOtherOps(t *rapid.T, h history.Events) history.Events {
 	var out history.Events
 	type ended struct{ e history.Event }
 	var expired []ended
 	asked := map[int]bool{} // processes with an inspect open
 	for _, e := range h {
-		out = append(out, with(t, e))
+		out = append(out, addOptionalFields(t, e))
 		if e.Op == history.OpCrash {
 			expired = slices.DeleteFunc(expired, func(x ended) bool { return x.e.Client == e.Client })
 			continue
@@ -330,8 +327,8 @@ func withMore(t *rapid.T, h history.Events) history.Events {
 	return out
 }
 
-// with adds what an event may say besides.
-func with(t *rapid.T, e history.Event) history.Event {
+// addOptionalFields sets the optional fields of an event at random.
+func addOptionalFields(t *rapid.T, e history.Event) history.Event {
 	switch {
 	case e.Op == history.OpAcquire && e.Phase == history.Invoke:
 		e.Try = rapid.Bool().Draw(t, "try")
@@ -346,8 +343,8 @@ func with(t *rapid.T, e history.Event) history.Event {
 	return e
 }
 
-// genPromises draws promises, and others that promise nothing more.
-func genPromises(t *rapid.T, of history.Promises) (much, less history.Promises) {
+// genPromises draws a set of promises, and a second set that is no stronger.
+func genPromises(t *rapid.T, of history.Promises) (strong, weak history.Promises) {
 	flag := func(name string) (bool, bool) {
 		n := rapid.IntRange(0, 2).Draw(t, name)
 		return n > 0, n > 1
@@ -360,31 +357,31 @@ func genPromises(t *rapid.T, of history.Promises) (much, less history.Promises) 
 		}
 		return tight, loose
 	}
-	much, less = of, of
-	much.Holders = rapid.IntRange(0, 3).Draw(t, "holders")
-	less.Holders = much.Holders // more holders are not less: each place is to be granted
-	much.ShortestLease = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "lease"))
-	less.ShortestLease = time.Duration(rapid.Int64Range(0, int64(much.ShortestLease)).Draw(t, "less lease"))
-	much.ShortestBelief = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "belief"))
-	less.ShortestBelief = time.Duration(rapid.Int64Range(0, int64(much.ShortestBelief)).Draw(t, "less belief"))
-	much.Release = genProof(t)
-	less.Release = history.ReleaseProof(rapid.IntRange(0, int(much.Release)).Draw(t, "less proof"))
-	much.NoRetake, less.NoRetake = flag("no retake")
-	much.EndIsFinal, less.EndIsFinal = flag("end is final")
-	much.LossNotice, less.LossNotice = flag("loss notice")
-	much.Tokens, less.Tokens = flag("has tokens")
-	much.KeepsTrying, less.KeepsTrying = flag("keeps trying")
-	much.GrantsFree, less.GrantsFree = flag("grants free")
+	strong, weak = of, of
+	strong.Holders = rapid.IntRange(0, 3).Draw(t, "holders")
+	weak.Holders = strong.Holders // more holders is not weaker: each permit must be granted
+	strong.ShortestLease = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "lease"))
+	weak.ShortestLease = time.Duration(rapid.Int64Range(0, int64(strong.ShortestLease)).Draw(t, "less lease"))
+	strong.ShortestBelief = time.Duration(rapid.Int64Range(0, 2*genTTL).Draw(t, "belief"))
+	weak.ShortestBelief = time.Duration(rapid.Int64Range(0, int64(strong.ShortestBelief)).Draw(t, "less belief"))
+	strong.Release = genProof(t)
+	weak.Release = history.ReleaseProof(rapid.IntRange(0, int(strong.Release)).Draw(t, "less proof"))
+	strong.NoRetake, weak.NoRetake = flag("no retake")
+	strong.EndIsFinal, weak.EndIsFinal = flag("end is final")
+	strong.LossNotice, weak.LossNotice = flag("loss notice")
+	strong.Tokens, weak.Tokens = flag("has tokens")
+	strong.KeepsTrying, weak.KeepsTrying = flag("keeps trying")
+	strong.GrantsFree, weak.GrantsFree = flag("grants free")
 	limit, slack := bound("call limit", genTTL)
-	much.CallLimit, less.CallLimit = time.Duration(limit), time.Duration(slack)
+	strong.CallLimit, weak.CallLimit = time.Duration(limit), time.Duration(slack)
 	limit, slack = bound("renew every", genTTL)
-	much.RenewEvery, less.RenewEvery = time.Duration(limit), time.Duration(slack)
+	strong.RenewEvery, weak.RenewEvery = time.Duration(limit), time.Duration(slack)
 	limit, slack = bound("wait grants", 4)
-	much.WaitGrants, less.WaitGrants = int(limit), int(slack)
+	strong.WaitGrants, weak.WaitGrants = int(limit), int(slack)
 	limit, slack = bound("fair after", genTTL)
-	much.FairAfter, less.FairAfter = time.Duration(limit), time.Duration(slack)
+	strong.FairAfter, weak.FairAfter = time.Duration(limit), time.Duration(slack)
 	limit, slack = bound("requests", 5)
-	much.Requests, less.Requests = history.RequestBudget{Acquire: int(limit), Wait: 1, Renew: int(limit), Release: int(limit)},
+	strong.Requests, weak.Requests = history.RequestBudget{Acquire: int(limit), Wait: 1, Renew: int(limit), Release: int(limit)},
 		history.RequestBudget{Acquire: int(slack), Wait: 1, Renew: int(slack), Release: int(slack)}
-	return much, less
+	return strong, weak
 }

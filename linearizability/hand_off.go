@@ -112,7 +112,7 @@ func (f *handOffChecker) checkWait(k *call, e *history.Event) exemption {
 }
 
 // freeTimes returns, in order, the intervals longer than HandOff in which a lock was
-// certainly free.
+// definitely free.
 func (f *handOffChecker) freeTimes(l *lockIndex) []period {
 	x := f.x
 	taken := make([]period, 0, len(l.grants)+len(l.attempts)+1) // when it may have been held
@@ -164,7 +164,7 @@ func (f *handOffChecker) held(l *lockIndex, k int) period {
 	return period{from, f.takenAfter(l, g.ok)}
 }
 
-// takenAfter returns the time of the first exclusive grant that certainly took the lock after
+// takenAfter returns the time of the first exclusive grant that definitely took the lock after
 // the given time.
 func (f *handOffChecker) takenAfter(l *lockIndex, at int64) int64 {
 	k, _ := slices.BinarySearchFunc(l.grants, at, func(g int32, at int64) int { return cmp.Compare(f.x.grants[g].ok, at) })

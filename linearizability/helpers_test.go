@@ -28,17 +28,17 @@ func readTestdata(t testing.TB, file string) (history.Params, history.Events) {
 	return p, h
 }
 
-func testdataNamed(t testing.TB, prefix string) map[string]string {
+func testdataFiles(t testing.TB, prefix string) map[string]string {
 	t.Helper()
 	files, err := filepath.Glob("testdata/" + prefix + "-*.jsonl")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no %s histories: %v", prefix, err)
 	}
-	observed := map[string]string{}
+	byName := map[string]string{}
 	for _, file := range files {
-		observed[strings.TrimSuffix(filepath.Base(file), ".jsonl")] = file
+		byName[strings.TrimSuffix(filepath.Base(file), ".jsonl")] = file
 	}
-	return observed
+	return byName
 }
 
 // violations names the properties that are violated, in order.
@@ -52,24 +52,24 @@ func violations(v Verdict) []string {
 	return names
 }
 
-// checkWitness: events that exist, in order, on the lock that is named. A close alone
-// is of no lock.
-func checkWitness(t *testing.T, name string, p Property, h history.Events) {
+// checkCounterexample checks that a violation's events exist, are sorted and belong to its lock.
+// Only a close has no lock.
+func checkCounterexample(t *testing.T, name string, p Property, h history.Events) {
 	t.Helper()
 	if len(p.Events) == 0 || !slices.IsSorted(p.Events) || p.Lock == "" && h[p.Events[0]].Op != history.OpClose {
-		t.Errorf("%s: witness %v on lock %q", name, p.Events, p.Lock)
+		t.Errorf("%s: counterexample %v on lock %q", name, p.Events, p.Lock)
 	}
 	for _, i := range p.Events {
 		if i < 0 || i >= len(h) || h[i].Lock != p.Lock && h[i].Op != history.OpCrash {
-			t.Errorf("%s: witness %d is not an event of lock %s", name, i, p.Lock)
+			t.Errorf("%s: counterexample event %d is not an event of lock %s", name, i, p.Lock)
 		}
 	}
 }
 
-// checkProperty is checkWitness for rapid.
-func checkProperty(t *rapid.T, p Property, h history.Events) {
+// requireCounterexample is a fatal variant of checkCounterexample for rapid tests.
+func requireCounterexample(t *rapid.T, p Property, h history.Events) {
 	if len(p.Events) == 0 || !slices.IsSorted(p.Events) || p.Events[0] < 0 || p.Events[len(p.Events)-1] >= len(h) {
-		t.Fatalf("%s: witness %v", p.Name, p.Events)
+		t.Fatalf("%s: counterexample %v", p.Name, p.Events)
 	}
 }
 

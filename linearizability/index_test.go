@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTableIsAMap(t *testing.T) {
+func TestIDMap(t *testing.T) {
 	var numbers idMap
 	ids := []int64{1 << 30, denseLimit + 1, denseLimit + 2, denseLimit + 4, 3, 0, 4, denseLimit - 1, denseLimit + 3}
 	for range 2 {
@@ -25,7 +25,7 @@ func TestTableIsAMap(t *testing.T) {
 	}
 }
 
-func TestProcessWithManyOpenAcquires(t *testing.T) {
+func TestIndexManyOpenAcquires(t *testing.T) {
 	var p process
 	r, open := rand.New(rand.NewPCG(1, 1)), map[int32]bool{}
 	for range 1000 {
@@ -44,8 +44,8 @@ func TestProcessWithManyOpenAcquires(t *testing.T) {
 	}
 }
 
-// TestLongHistoryIsReservedAtOnce checks that the largest slices are not grown step by step.
-func TestLongHistoryIsReservedAtOnce(t *testing.T) {
+// TestIndexPreallocates checks that the largest slices are not grown step by step.
+func TestIndexPreallocates(t *testing.T) {
 	const n = 512
 	x := index{}
 	x.reserve(slices.Repeat(events("acquire c0 1-2; release c0 3-4; acquire c1 5-6 fail; inspect c1 7-8"), n))

@@ -142,26 +142,26 @@ func (x *index) violation(sub *subhistory, lock int32, found conflict, c selecti
 			events = append(events, int(blocker.releaseEvent))
 		}
 	}
-	holder := fmt.Sprintf("c%d acquired %s%s at %s (grant %d)", g.client, property.Lock, modeNote(g.mode), humanize.Time(g.ok), g.id)
+	acquired := fmt.Sprintf("c%d acquired %s%s at %s (grant %d)", g.client, property.Lock, modeNote(g.mode), humanize.Time(g.ok), g.id)
 	switch {
 	case found.kind == takenTooEarly && blocker != nil && g.token != 0 && g.token <= blocker.token && sub.tokens,
 		found.kind == tokenNotGreater && blocker != nil:
 		property.Detail = fmt.Sprintf("%s with token %d, and c%d with token %d at %s (grant %d): no order allows both",
-			holder, g.token, blocker.client, blocker.token, humanize.Time(blocker.ok), blocker.id)
+			acquired, g.token, blocker.client, blocker.token, humanize.Time(blocker.ok), blocker.id)
 	case found.kind == tokenNotGreater:
-		property.Detail = fmt.Sprintf("%s with token %d, although token %d had already been issued", holder, g.token, sub.before.any)
+		property.Detail = fmt.Sprintf("%s with token %d, although token %d had already been issued", acquired, g.token, sub.before.any)
 	case found.kind == takenTooEarly && blocker != nil:
-		property.Detail = fmt.Sprintf("%s, but c%d still held it (grant %d): %s", holder, blocker.client, blocker.id, blocker.whyStillHeld(p))
+		property.Detail = fmt.Sprintf("%s, but c%d still held it (grant %d): %s", acquired, blocker.client, blocker.id, blocker.whyStillHeld(p))
 		property.Size = max(0, sub.holds[found.blocker].endLo-g.ok)
 	case found.kind == endedTooEarly:
-		property.Detail = fmt.Sprintf("%s, and the answers about this grant contradict each other: %s", holder, g.contradiction(x))
+		property.Detail = fmt.Sprintf("%s, and the answers about this grant contradict each other: %s", acquired, g.contradiction(x))
 		for _, at := range []int32{g.renewedEvent, g.renewFailEvent, g.releaseEvent} {
 			if at >= 0 {
 				events = append(events, int(at))
 			}
 		}
 	default:
-		property.Detail = holder + ", which contradicts the answers around it"
+		property.Detail = acquired + ", which contradicts the answers around it"
 	}
 	property.Detail += fmt.Sprintf(" (proved from %s)", humanize.Counted(len(c.holds)+len(c.observed), "answer"))
 	property.Events = sortedUnique(events)

@@ -17,34 +17,32 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-// TestDecisionIsThatOfThePlainChecker compares the checker, porcupine on all that
-// the checker would give it, and the order alone with a checker that is slow and
-// shares nothing with them.
-func TestDecisionIsThatOfThePlainChecker(t *testing.T) {
+// The checker, the prefix search alone and porcupine alone must all agree with the oracle.
+func TestLinearizabilityMatchesOracle(t *testing.T) {
 	found := map[Status]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genHistory(t, rapid.IntRange(2, slow.Size(20, 28)).Draw(t, "events"))
 		p.Promises.Release = genProof(t)
-		found[compareWithPlain(t, p, h)]++
+		found[compareWithOracle(t, p, h)]++
 	})
 	t.Log(found)
 }
 
-func compareWithPlain(t rapid.TB, p history.Params, h history.Events) Status {
+func compareWithOracle(t rapid.TB, p history.Params, h history.Events) Status {
 	var c Checker
 	if err := c.load(&p, h); err != nil {
-		t.Fatalf("the generator made %v\n%s", err, historytest.Encode(p, h))
+		t.Fatalf("generated a malformed history: %v\n%s", err, historytest.Encode(p, h))
 	}
-	want := plainVerdict(p, h)
+	want := oracleVerdict(p, h)
 	if want == Unknown {
 		return want
 	}
 	got := c.lockLinearizability(context.Background(), &p)
 	if got.Verdict != want {
-		t.Fatalf("plainly %v, the checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
+		t.Fatalf("oracle %v, checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
 	}
 	if want == OK && c.search.porcupineCalls > 0 {
-		t.Fatalf("porcupine had to be asked for an order\n%s", historytest.Encode(p, h))
+		t.Fatalf("unexpected fallback to porcupine\n%s", historytest.Encode(p, h))
 	}
 	if len(c.index.locks) == 0 {
 		return want
@@ -58,13 +56,13 @@ func compareWithPlain(t rapid.TB, p history.Params, h history.Events) Status {
 	}
 	x.projectPruned(sub, 0, &p)
 	if at, _ := sub.order(); (at.kind == noConflict) != (want == OK) {
-		t.Fatalf("the plain checker says %v, and the conflict of the order is %v\n%s", want, at, historytest.Encode(p, h))
+		t.Fatalf("oracle %v, but the search found conflict %v\n%s", want, at, historytest.Encode(p, h))
 	}
 	limit := newBudget(context.Background())
 	all := sub.selectAll()
 	result := limit.check(sub, x.steps(sub, 0, all, &p))
 	if result != porcupine.Unknown && (result == porcupine.Ok) != (want == OK) {
-		t.Fatalf("the plain checker says %v, and porcupine %v\n%s", want, result, historytest.Encode(p, h))
+		t.Fatalf("oracle %v, porcupine %v\n%s", want, result, historytest.Encode(p, h))
 	}
 	return want
 }
@@ -90,7 +88,7 @@ func denseScript(r *rand.Rand) string {
 		if r.IntN(4) > 0 {
 			failed := r.IntN(3) == 0
 			if !failed {
-				now++ // else the plain checker lets the release precede its own grant
+				now++ // else the oracle lets the release precede its own grant
 			}
 			if s += "; release" + c + span(); failed {
 				s += " fail"
@@ -113,48 +111,46 @@ func denseScript(r *rand.Rand) string {
 	return s
 }
 
-func TestDenseHistoriesAgainstPlainChecker(t *testing.T) {
+func TestLinearizabilityMatchesOracleOnDenseHistories(t *testing.T) {
 	r, found := rand.New(rand.NewPCG(1, 1)), map[Status]int{}
 	n := slow.Size(2_000, 20_000)
 	for range n {
 		p, h := historytest.Parse(denseScript(r))
-		found[compareWithPlain(t, p, h)]++
+		found[compareWithOracle(t, p, h)]++
 	}
 	if found[OK] < n/5 || found[Violation] < n/5 {
 		t.Errorf("the histories are one-sided: %v", found)
 	}
 }
 
-// TestOwnLeasesTakenAgainAreNeverWronglyAccused: where the checker finds that no order
-// of the answers fits, there plainly is none. The other way round it is lenient.
-func TestOwnLeasesTakenAgainAreNeverWronglyAccused(t *testing.T) {
+// With retakes, every reported violation must be real. The checker may miss some.
+func TestLinearizabilityIsSoundWithRetakes(t *testing.T) {
 	found := map[[2]Status]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genRetakes(t, rapid.IntRange(2, 20).Draw(t, "events"))
-		// The plain checker lets a call with an unknown outcome take effect at any time.
+		// The oracle lets a call with an unknown outcome take effect at any time.
 		p.Disturbed = []history.Interval{{Client: history.AllClients, To: history.Forever}}
 		p.Promises.Release = genProof(t)
 		var c Checker
 		if err := c.load(&p, h); err != nil {
-			t.Fatalf("the generator made %v\n%s", err, historytest.Encode(p, h))
+			t.Fatalf("generated a malformed history: %v\n%s", err, historytest.Encode(p, h))
 		}
-		want := plainVerdict(p, h)
+		want := oracleVerdict(p, h)
 		got := c.lockLinearizability(context.Background(), &p)
 		found[[2]Status{want, got.Verdict}]++
 		if got.Verdict == Violation && want == OK {
-			t.Fatalf("plainly %v, the checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
+			t.Fatalf("oracle %v, checker %v: %s\n%s", want, got.Verdict, got.Detail, historytest.Encode(p, h))
 		}
 		if got.Verdict == Unknown {
 			t.Fatalf("unknown: %s\n%s", got.Detail, historytest.Encode(p, h))
 		}
 	})
-	t.Logf("plain, checker: %v", found)
+	t.Logf("oracle, checker: %v", found)
 }
 
-// TestSearchAloneJudgesEveryHistory gives each lock of each history to porcupine whole,
-// whatever an order says of it, and to the order alone.
-func TestSearchAloneJudgesEveryHistory(t *testing.T) {
-	for name, file := range testdataNamed(t, "*") {
+// Porcupine and the prefix search each check every lock of every known history in full.
+func TestSearchAndPorcupineAgreeOnTestdata(t *testing.T) {
+	for name, file := range testdataFiles(t, "*") {
 		p, h := readTestdata(t, file)
 		var c Checker
 		if c.load(&p, h) != nil || whyUncheckable(&p) != "" || p.Promises.Holders > 1 {
@@ -168,7 +164,7 @@ func TestSearchAloneJudgesEveryHistory(t *testing.T) {
 			f, _ := sub.order()
 			ordered = ordered && f.kind == noConflict
 			if strings.HasPrefix(name, "good-indeterminate") {
-				continue // too much for porcupine: that is why it is kept
+				continue // too large for porcupine, by design
 			}
 			result := newBudget(context.Background()).check(sub, x.steps(sub, int32(lock), sub.selectAll(), &p))
 			if result == porcupine.Unknown {
@@ -182,7 +178,7 @@ func TestSearchAloneJudgesEveryHistory(t *testing.T) {
 	}
 }
 
-func TestContendedHistoryIsJudgedByTheWitness(t *testing.T) {
+func TestContendedHistoryPasses(t *testing.T) {
 	p, h := historytest.Contended(5, 20_000, 1)
 	v := Check(context.Background(), p, h)
 	if v.Verdict != OK {
@@ -190,7 +186,8 @@ func TestContendedHistoryIsJudgedByTheWitness(t *testing.T) {
 	}
 }
 
-// c2 waits all the time, so an order may put its grant anywhere. But the lease that c1 stole is c0's.
+// c2 waits throughout, so a linearization may put its grant anywhere. But the lease that c1 stole
+// is c0's.
 func TestViolationNamesHolderNotWaiter(t *testing.T) {
 	var h history.Events
 	add := func(second int64, client int, op history.Op, phase history.Phase, grant int64) {

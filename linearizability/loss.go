@@ -94,19 +94,19 @@ func (x *index) loss(g, rival *grant) (at int64, taker *grant) {
 }
 
 func (n *notices) check(x *index, g, taker *grant, loss, slack int64) {
-	explained, early := earliest(g.lost, g.release, g.crash, g.closed), exemptClientLeft
-	switch explained {
+	notified, early := earliest(g.lost, g.release, g.crash, g.closed), exemptClientLeft
+	switch notified {
 	case unset:
-		explained, early = x.end, exemptRunEnded
+		notified, early = x.end, exemptRunEnded
 	case g.lost:
 		early = notExempt
 	}
-	deadline, missed := x.checkDeadline(g.client, loss, explained, slack, early)
+	deadline, missed := x.checkDeadline(g.client, loss, notified, slack, early)
 	if !missed {
 		return
 	}
 	n.late++
-	size := explained - deadline
+	size := notified - deadline
 	if n.worst == nil || size > n.worstSize {
 		n.worst, n.taker, n.worstSize, n.worstDeadline = g, taker, size, deadline
 	}
@@ -118,12 +118,12 @@ func (n *notices) violation(x *index) Property {
 	if n.taker != nil {
 		why = fmt.Sprintf("c%d acquired the lock at %s (grant %d)", n.taker.client, humanize.Time(n.taker.ok), n.taker.id)
 	}
-	explained := "was never told of its loss"
+	notified := "was never told of its loss"
 	if g.lost != unset {
-		explained = fmt.Sprintf("was told of its loss at %s, %s late", humanize.Time(g.lost), humanize.Time(g.lost-n.worstDeadline))
+		notified = fmt.Sprintf("was told of its loss at %s, %s late", humanize.Time(g.lost), humanize.Time(g.lost-n.worstDeadline))
 	}
 	detail := fmt.Sprintf("c%d held %s (grant %d) and %s: %s, notice was due by %s",
-		g.client, x.locks[g.lock].name, g.id, explained, why, humanize.Time(n.worstDeadline))
+		g.client, x.locks[g.lock].name, g.id, notified, why, humanize.Time(n.worstDeadline))
 	if n.late > 1 {
 		detail += fmt.Sprintf(" (the worst of %d)", n.late)
 	}

@@ -12,9 +12,8 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-// TestPromisingLessIsNeverAccusedMore: a history that breaks a promise breaks every
-// stronger one.
-func TestPromisingLessIsNeverAccusedMore(t *testing.T) {
+// A history that violates a promise violates every stronger one.
+func TestWeakerPromisesAddNoViolations(t *testing.T) {
 	broken := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		gen := genHistory
@@ -22,37 +21,36 @@ func TestPromisingLessIsNeverAccusedMore(t *testing.T) {
 			gen = genRetakes
 		}
 		p, h := gen(t, rapid.IntRange(2, 40).Draw(t, "events"))
-		h = withMore(t, h)
+		h = addOtherOps(t, h)
 		p.NoticeSlack, p.PollEvery, p.LivenessTTLs = time.Second, time.Second, 2
 		if rapid.Bool().Draw(t, "stalls") {
 			p.Stalls = []history.Stall{{From: time.Second, To: 3 * time.Second}}
 		}
 		q := p
 		p.Promises, q.Promises = genPromises(t, p.Promises)
-		much, less := Check(context.Background(), p, h), Check(context.Background(), q, h)
-		if much.Malformed != "" || less.Malformed != "" {
-			t.Fatalf("%s%s\n%s", much.Malformed, less.Malformed, historytest.Encode(p, h))
+		strong, weak := Check(context.Background(), p, h), Check(context.Background(), q, h)
+		if strong.Malformed != "" || weak.Malformed != "" {
+			t.Fatalf("%s%s\n%s", strong.Malformed, weak.Malformed, historytest.Encode(p, h))
 		}
-		for i, property := range less.Properties {
+		for i, property := range weak.Properties {
 			if property.Verdict != Violation {
 				continue
 			}
 			broken[property.Name]++
-			checkProperty(t, property, h)
-			if before := much.Properties[i]; before.Verdict != Violation && before.Verdict != Unknown {
-				t.Fatalf("%s: %v, and for less %s\n%s%s", property.Name, before, property.Detail, historytest.Encode(p, h), historytest.Encode(q, h))
+			requireCounterexample(t, property, h)
+			if before := strong.Properties[i]; before.Verdict != Violation && before.Verdict != Unknown {
+				t.Fatalf("%s: %v, but with weaker promises %s\n%s%s", property.Name, before, property.Detail, historytest.Encode(p, h), historytest.Encode(q, h))
 			}
 		}
 	})
 	t.Log(broken)
 }
 
-// TestTheHostsLossesNeverAccuse: whatever stood still, no property that was kept is
-// broken by it.
-func TestTheHostsLossesNeverAccuse(t *testing.T) {
+// Declaring stalls or lateness never turns a property that held into a violation.
+func TestHostStallsAddNoViolations(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genHistory(t, rapid.IntRange(2, 40).Draw(t, "events"))
-		h = withMore(t, h)
+		h = addOtherOps(t, h)
 		p.NoticeSlack, p.LivenessTTLs = time.Second, 1
 		p.Promises, _ = genPromises(t, p.Promises)
 		q := p
@@ -73,14 +71,14 @@ func TestTheHostsLossesNeverAccuse(t *testing.T) {
 func TestUnrelatedEventsKeepViolations(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genRetakes(t, rapid.IntRange(2, 30).Draw(t, "events"))
-		h = withMore(t, h)
+		h = addOtherOps(t, h)
 		p.NoticeSlack, p.LivenessTTLs = time.Second, 1
 		p.Promises, _ = genPromises(t, p.Promises)
 		end, more := h[len(h)-1].At, h
 		for range 3 {
 			client := oneOf(t, "c0", "c1", "c2")
 			more = appendAt(more, genNoise(t, client, "b", false), 1+rapid.Int64Range(0, end/genTick).Draw(t, "at")*genTick)
-			// A change from outside is not unrelated: it may explain earlier answers.
+			// An external modification is not unrelated: it may explain earlier responses.
 			later := slices.DeleteFunc(genNoise(t, client, "a", true), func(e history.Event) bool { return e.Op == history.OpTamper })
 			more = appendAt(more, later, more[len(more)-1].At+genTick)
 		}

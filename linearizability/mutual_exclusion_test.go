@@ -12,17 +12,17 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-// plainBelief is one interval of belief, read straight from the events.
-type plainBelief struct {
+// oracleBelief is one belief interval, derived directly from the events.
+type oracleBelief struct {
 	from, to int64
 	client   int
 	mode     history.Mode
 	grant    int64
 }
 
-// plainBeliefs lists the beliefs of a history.
-func plainBeliefs(h history.Events) []plainBelief {
-	var all []plainBelief
+// oracleBeliefs lists the beliefs of a history.
+func oracleBeliefs(h history.Events) []oracleBelief {
+	var all []oracleBelief
 	open := map[int64]int{} // grant -> position + 1
 	end := func(grant, at int64) {
 		if k := open[grant]; k > 0 {
@@ -37,7 +37,7 @@ func plainBeliefs(h history.Events) []plainBelief {
 			if e.Op == history.OpAcquire {
 				modes[e.Grant] = e.Mode
 			}
-			all = append(all, plainBelief{from: e.At, to: never, client: e.Client, mode: modes[e.Grant], grant: e.Grant})
+			all = append(all, oracleBelief{from: e.At, to: never, client: e.Client, mode: modes[e.Grant], grant: e.Grant})
 			open[e.Grant] = len(all)
 		case e.Op == history.OpExpire, e.Op == history.OpLost, e.Op == history.OpRelease && e.Phase == history.Invoke:
 			if k := open[e.Grant]; k > 0 && e.Op != history.OpRelease && all[k-1].from == e.At {
@@ -52,11 +52,11 @@ func plainBeliefs(h history.Events) []plainBelief {
 			}
 		}
 	}
-	return slices.DeleteFunc(all, func(b plainBelief) bool { return b.from == never })
+	return slices.DeleteFunc(all, func(b oracleBelief) bool { return b.from == never })
 }
 
-// TestSweepIsThatOfAllPairs compares the sweep over beliefs with every pair.
-func TestSweepIsThatOfAllPairs(t *testing.T) {
+// The sweep over beliefs must agree with a comparison of all pairs.
+func TestMutualExclusionMatchesBruteForce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		retakes := rapid.Bool().Draw(t, "retakes")
 		gen := genHistory
@@ -64,7 +64,7 @@ func TestSweepIsThatOfAllPairs(t *testing.T) {
 			gen = genRetakes
 		}
 		p, h := gen(t, rapid.IntRange(2, 60).Draw(t, "events"))
-		h = withMore(t, h)
+		h = addOtherOps(t, h)
 		h = slices.DeleteFunc(h, func(e history.Event) bool { return e.Op == history.OpTamper })
 		var c Checker
 		if err := c.load(&p, h); err != nil {
@@ -72,7 +72,7 @@ func TestSweepIsThatOfAllPairs(t *testing.T) {
 		}
 		first, count := int64(0), 0
 		overlaps := map[[2]int64]bool{} // by start and size
-		beliefs := plainBeliefs(h)
+		beliefs := oracleBeliefs(h)
 		for i, a := range beliefs {
 			for _, b := range beliefs[:i] {
 				if a.mode == history.Shared && b.mode == history.Shared || retakes && a.client == b.client {
@@ -94,9 +94,8 @@ func TestSweepIsThatOfAllPairs(t *testing.T) {
 	})
 }
 
-// A lock that excludes by its tokens alone is not accused of beliefs that overlap, and
-// is of what its tokens let through.
-func TestOverlapsCountUnlessTheLockIsFencedOnly(t *testing.T) {
+// For a lock that relies on fencing alone, overlapping beliefs do not affect the verdict.
+func TestMutualExclusionIsInformationalIfFencedOnly(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-in-the-first-of-two-beliefs.jsonl")
 	if v := Check(context.Background(), p, h); v.Verdict != Violation {
 		t.Fatalf("verdict %v", v.Verdict)
@@ -108,7 +107,7 @@ func TestOverlapsCountUnlessTheLockIsFencedOnly(t *testing.T) {
 	}
 	p.Promises.Tokens, p.Promises.ShortestLease = false, 0
 	if v := Check(context.Background(), p, h); !strings.Contains(v.Malformed, "fenced_only needs tokens") {
-		t.Errorf("without tokens nothing is excluded, and it says %q", v.Malformed)
+		t.Errorf("without tokens or a lease: malformed %q", v.Malformed)
 	}
 	p.Promises.ShortestLease = 1
 	if v := Check(context.Background(), p, h); v.Malformed != "" || v.Verdict == Violation {
@@ -116,11 +115,11 @@ func TestOverlapsCountUnlessTheLockIsFencedOnly(t *testing.T) {
 	}
 }
 
-// plainlyTooMany reports whether more beliefs conflict at one moment than there are places. All
-// readers share one place, and the beliefs of one client may be one lease.
-func plainlyTooMany(beliefs []plainBelief, at int64, places int, retakes bool) bool {
+// tooManyAt reports whether more beliefs conflict at one instant than there are permits. All
+// readers share one permit, and the beliefs of one client may be one lease.
+func tooManyAt(beliefs []oracleBelief, at int64, permits int, retakes bool) bool {
 	writers, readers := map[int64]bool{}, map[int64]bool{}
-	holder := func(b plainBelief) int64 {
+	holder := func(b oracleBelief) int64 {
 		if retakes {
 			return int64(b.client)
 		}
@@ -138,14 +137,14 @@ func plainlyTooMany(beliefs []plainBelief, at int64, places int, retakes bool) b
 	n := len(writers)
 	for r := range readers {
 		if !writers[r] {
-			return n+1 > places
+			return n+1 > permits
 		}
 	}
-	return n > places
+	return n > permits
 }
 
-// The sweep for a semaphore finds what a count at each moment finds, and that for one holder too.
-func TestTheHoldersOfASemaphoreAreCounted(t *testing.T) {
+// The sweep must agree with a count at each instant and, for one permit, with mutualExclusion.
+func TestSemaphoreMatchesBruteForce(t *testing.T) {
 	found := map[Status]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		retakes := rapid.Bool().Draw(t, "retakes")
@@ -154,22 +153,22 @@ func TestTheHoldersOfASemaphoreAreCounted(t *testing.T) {
 			gen = genRetakes
 		}
 		p, h := gen(t, rapid.IntRange(2, 60).Draw(t, "events"))
-		h = withMore(t, h)
+		h = addOtherOps(t, h)
 		h = slices.DeleteFunc(h, func(e history.Event) bool { return e.Op == history.OpTamper })
 		p.Promises.Holders = rapid.IntRange(1, 3).Draw(t, "holders")
 		var c Checker
 		if err := c.load(&p, h); err != nil {
 			t.Fatalf("%v\n%s", err, historytest.Encode(p, h))
 		}
-		beliefs, want := plainBeliefs(h), OK
+		beliefs, want := oracleBeliefs(h), OK
 		for _, b := range beliefs {
 			among := beliefs
 			if b.to == b.from { // an instant meets only the beliefs that began before it
-				among = slices.DeleteFunc(slices.Clone(beliefs), func(o plainBelief) bool { return o.from >= b.from })
+				among = slices.DeleteFunc(slices.Clone(beliefs), func(o oracleBelief) bool { return o.from >= b.from })
 				b.to++
 				among = append(among, b)
 			}
-			if plainlyTooMany(among, b.from, p.Promises.Holders, retakes) {
+			if tooManyAt(among, b.from, p.Promises.Holders, retakes) {
 				want = Violation
 			}
 		}
@@ -187,7 +186,7 @@ func TestTheHoldersOfASemaphoreAreCounted(t *testing.T) {
 	t.Log(found)
 }
 
-func TestASemaphoreIsNotJudgedAsALockWithOneHolder(t *testing.T) {
+func TestSemaphoreSkipsSingleHolderProperties(t *testing.T) {
 	p, h := readTestdata(t, "testdata/bad-mutual-exclusion-by-one-nanosecond.jsonl")
 	p.Promises.Holders, p.Promises.Tokens = 2, true
 	v := Check(context.Background(), p, h)

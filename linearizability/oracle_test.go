@@ -9,13 +9,12 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// This file judges the answers of one lock once more, slowly and straight from the
-// events. It shares nothing with the checker but the types of a history: no index,
-// no intervals of holds, no steps, no model of porcupine. What it believes is written
-// down here a second time, from the package comment and the comments of Event.
+// This file is a test oracle: a slow, independent linearizability checker that works directly on
+// the events. It shares only the history types with the real one, and restates the semantics from
+// the package comment and the documentation of history.Event.
 
-// plainOp is something that took effect at one moment from lo to hi.
-type plainOp struct {
+// oracleOp is an operation that took effect at one instant in [lo, hi].
+type oracleOp struct {
 	kind     string // take, indeterminate, held, gone, release, end, expiry, named
 	lo, hi   int64
 	grant    int64 // negative for an indeterminate acquire
@@ -25,25 +24,25 @@ type plainOp struct {
 	optional bool
 }
 
-// plainForever is later than all that the tests write.
-const plainForever = int64(1) << 50
+// oracleForever is later than every time in the tests.
+const oracleForever = int64(1) << 50
 
-// plainGrant is what the events say of one grant.
-type plainGrant struct {
-	take              plainOp
+// oracleGrant collects the events of one grant.
+type oracleGrant struct {
+	take              oracleOp
 	extended          int64
 	expire            int64 // -1: none
 	renewCall         int64
-	fails             []plainOp // renewals that said that it was gone
-	held              []plainOp
+	fails             []oracleOp // renewals that reported a loss
+	held              []oracleOp
 	release, released int64
 	releasePhase      history.Phase
 	releaseUntil      int64
-	releaseWord       bool // the release failed while the client could not know that by itself
+	failedInStore     bool // a failure of the release cannot be due to local expiry
 }
 
-// plainAcquire is one call, from its invoke until nobody waited for its answer.
-type plainAcquire struct {
+// oracleAcquire is one call, from its invoke until its caller stopped waiting.
+type oracleAcquire struct {
 	client   int
 	from, to int64
 	ended    history.Phase
@@ -52,20 +51,20 @@ type plainAcquire struct {
 	holder   int
 }
 
-// plainly reads the events of one lock.
-func plainly(p history.Params, h history.Events) []plainOp {
+// oracleOps converts the events of one lock to operations.
+func oracleOps(p history.Params, h history.Events) []oracleOp {
 	lease, belief := int64(p.Promises.ShortestLease), int64(p.Promises.ShortestBelief)
-	grants := map[int64]*plainGrant{}
+	grants := map[int64]*oracleGrant{}
 	var order []int64
-	var acquires []*plainAcquire
-	open := map[int]*plainAcquire{} // by process
+	var acquires []*oracleAcquire
+	open := map[int]*oracleAcquire{} // by process
 	end := int64(p.End)
 	for _, e := range h {
 		end = max(end, e.At)
 		g := grants[e.Grant]
 		switch {
 		case e.Op == history.OpAcquire && e.Phase == history.Invoke:
-			open[e.Process] = &plainAcquire{client: e.Client, from: e.At, mode: e.Mode}
+			open[e.Process] = &oracleAcquire{client: e.Client, from: e.At, mode: e.Mode}
 			acquires = append(acquires, open[e.Process])
 		case e.Op == history.OpAcquire:
 			a := open[e.Process]
@@ -73,8 +72,8 @@ func plainly(p history.Params, h history.Events) []plainOp {
 			a.to, a.ended, a.until, a.holder = e.At, e.Phase, e.Until, e.Holder
 			if e.Phase == history.OK {
 				sent := max(a.from, e.Since)
-				grants[e.Grant] = &plainGrant{extended: sent, expire: -1,
-					take: plainOp{kind: "take", lo: sent, hi: e.At, grant: e.Grant, client: e.Client, mode: e.Mode, token: e.Token}}
+				grants[e.Grant] = &oracleGrant{extended: sent, expire: -1,
+					take: oracleOp{kind: "take", lo: sent, hi: e.At, grant: e.Grant, client: e.Client, mode: e.Mode, token: e.Token}}
 				order = append(order, e.Grant)
 			}
 		case e.Op == history.OpCrash:
@@ -93,37 +92,37 @@ func plainly(p history.Params, h history.Events) []plainOp {
 		case e.Op == history.OpRenew && e.Phase == history.OK:
 			sent := max(g.renewCall, e.Since)
 			g.extended = max(g.extended, sent)
-			g.held = append(g.held, plainOp{kind: "held", lo: sent, hi: e.At, grant: e.Grant, client: e.Client})
+			g.held = append(g.held, oracleOp{kind: "held", lo: sent, hi: e.At, grant: e.Grant, client: e.Client})
 		case e.Op == history.OpRenew && e.Phase == history.Fail:
 			if e.At < g.extended+belief {
-				g.fails = append(g.fails, plainOp{kind: "gone", lo: g.renewCall, hi: e.At, grant: e.Grant, client: e.Client})
+				g.fails = append(g.fails, oracleOp{kind: "gone", lo: g.renewCall, hi: e.At, grant: e.Grant, client: e.Client})
 			}
 		case e.Op == history.OpRelease && e.Phase == history.Invoke:
 			g.release, g.releasePhase = e.At, history.Invoke
 		case e.Op == history.OpRelease:
 			g.released, g.releasePhase, g.releaseUntil = e.At, e.Phase, e.Until
-			g.releaseWord = e.At < g.extended+belief
+			g.failedInStore = e.At < g.extended+belief
 		}
 	}
 	for _, a := range open {
 		a.to, a.ended = end, history.Info
 	}
-	var ops []plainOp
+	var ops []oracleOp
 	for _, id := range order {
 		ops = append(ops, grants[id].ops(lease, p.Promises.Release)...)
 	}
-	return append(ops, plainAnswers(acquires)...)
+	return append(ops, oracleAttempts(acquires)...)
 }
 
-// ops are the moments of one grant.
-func (g *plainGrant) ops(lease int64, proof history.ReleaseProof) []plainOp {
-	ops := append([]plainOp{g.take}, g.held...)
+// ops returns the operations of one grant.
+func (g *oracleGrant) ops(lease int64, proof history.ReleaseProof) []oracleOp {
+	ops := append([]oracleOp{g.take}, g.held...)
 	for _, f := range g.fails {
 		if g.expire < 0 || f.hi < g.expire {
 			ops = append(ops, f)
 		}
 	}
-	over := plainOp{kind: "end", hi: plainForever, grant: g.take.grant, client: g.take.client, optional: true}
+	over := oracleOp{kind: "end", hi: oracleForever, grant: g.take.grant, client: g.take.client, optional: true}
 	expiry := over
 	expiry.kind, expiry.lo = "expiry", g.extended+lease
 	ops = append(ops, expiry)
@@ -138,7 +137,7 @@ func (g *plainGrant) ops(lease int64, proof history.ReleaseProof) []plainOp {
 		}
 		return append(ops, over)
 	case history.Fail:
-		if g.releaseWord && (g.expire < 0 || g.expire > g.released) {
+		if g.failedInStore && (g.expire < 0 || g.expire > g.released) {
 			over.hi, over.optional = g.released, false
 		}
 		return append(ops, over)
@@ -155,43 +154,43 @@ func (g *plainGrant) ops(lease int64, proof history.ReleaseProof) []plainOp {
 	return ops
 }
 
-// plainAnswers are the acquires that were not granted for certain.
-func plainAnswers(acquires []*plainAcquire) []plainOp {
-	var ops []plainOp
+// oracleAttempts returns the operations of the acquires that were not definitely granted.
+func oracleAttempts(acquires []*oracleAcquire) []oracleOp {
+	var ops []oracleOp
 	for i, a := range acquires {
 		switch {
 		case a.ended == history.Info && a.until >= 0:
-			m := plainOp{kind: "indeterminate", lo: a.from, hi: plainForever, grant: -int64(i) - 1, client: a.client, mode: a.mode, optional: true}
+			m := oracleOp{kind: "indeterminate", lo: a.from, hi: oracleForever, grant: -int64(i) - 1, client: a.client, mode: a.mode, optional: true}
 			if a.until > 0 {
 				m.hi = a.until
 			}
 			back := m
-			back.kind, back.hi = "end", plainForever
+			back.kind, back.hi = "end", oracleForever
 			ops = append(ops, m, back)
 		case a.ended == history.Fail && a.holder > 0:
-			asking := slices.ContainsFunc(acquires, func(b *plainAcquire) bool {
+			acquiring := slices.ContainsFunc(acquires, func(b *oracleAcquire) bool {
 				never := b.ended == history.Info && b.until < 0
 				return b.client == a.holder-1 && !never && b.from <= a.to && b.to >= a.from
 			})
-			if !asking {
-				ops = append(ops, plainOp{kind: "named", lo: a.from, hi: a.to, client: a.holder - 1})
+			if !acquiring {
+				ops = append(ops, oracleOp{kind: "named", lo: a.from, hi: a.to, client: a.holder - 1})
 			}
 		}
 	}
 	return ops
 }
 
-// plainState is the lock and what has happened to it.
-type plainState struct {
-	done                uint64 // operations
-	now                 int64
-	holders             []plainOp // the takes of those who hold it
-	largest, largestOne uint64    // tokens: of all, of writers
+// oracleState is the state of the lock and the set of operations applied.
+type oracleState struct {
+	done                   uint64 // operations
+	now                    int64
+	holders                []oracleOp // the takes of the current holders
+	largest, largestWriter uint64     // tokens: of all, of writers
 }
 
-// plainSearch tries everything.
-type plainSearch struct {
-	ops    []plainOp
+// oracleSearch is an exhaustive depth-first search.
+type oracleSearch struct {
+	ops    []oracleOp
 	lease  int64
 	tokens bool
 	retake bool // a client may be granted its own lease again
@@ -199,14 +198,14 @@ type plainSearch struct {
 	budget int
 }
 
-// plainVerdict says whether some order of the answers is that of a single lock.
-// Unknown: there were too many to try.
-func plainVerdict(p history.Params, h history.Events) Status {
-	s := &plainSearch{ops: plainly(p, h), lease: int64(p.Promises.ShortestLease), tokens: p.Promises.Tokens, retake: !p.Promises.NoRetake, failed: map[string]bool{}, budget: 60_000}
+// oracleVerdict reports whether the history is linearizable, or Unknown if the search is too
+// large.
+func oracleVerdict(p history.Params, h history.Events) Status {
+	s := &oracleSearch{ops: oracleOps(p, h), lease: int64(p.Promises.ShortestLease), tokens: p.Promises.Tokens, retake: !p.Promises.NoRetake, failed: map[string]bool{}, budget: 60_000}
 	if len(s.ops) > 64 {
 		return Unknown
 	}
-	found := s.from(plainState{})
+	found := s.from(oracleState{})
 	switch {
 	case found:
 		return OK
@@ -216,7 +215,7 @@ func plainVerdict(p history.Params, h history.Events) Status {
 	return Violation
 }
 
-func (s *plainSearch) from(st plainState) bool {
+func (s *oracleSearch) from(st oracleState) bool {
 	left := false
 	for i, op := range s.ops {
 		if st.done&(1<<i) == 0 && !op.optional {
@@ -229,7 +228,7 @@ func (s *plainSearch) from(st plainState) bool {
 	if !left {
 		return true
 	}
-	state := []int64{int64(st.done), st.now, int64(st.largest), int64(st.largestOne)}
+	state := []int64{int64(st.done), st.now, int64(st.largest), int64(st.largestWriter)}
 	for _, h := range st.holders {
 		state = append(state, h.grant)
 	}
@@ -259,24 +258,24 @@ func (s *plainSearch) from(st plainState) bool {
 	return false
 }
 
-// outcomes are the states that an operation may lead to. Where a client may be granted
-// its own lease again, all its grants that come after another without a gap are one
-// lease: what is said of one may hold for the other, and a release of one end both. That the
-// time of one is up ends that one alone, as to take a lease again extends it.
-func (s *plainSearch) outcomes(st plainState, op plainOp) []plainState {
-	var all []plainState
+// outcomes returns the states that an operation may lead to. If a client may reacquire its own
+// lease, its consecutive grants are one lease: a response about one may apply to the other, and
+// releasing one may end both. An expiry ends only its own grant, because reacquiring extends the
+// lease.
+func (s *oracleSearch) outcomes(st oracleState, op oracleOp) []oracleState {
+	var all []oracleState
 	if next, ok := s.perform(st, op); ok {
 		all = append(all, next)
 	}
 	if !s.retake {
 		return all
 	}
-	own := slices.DeleteFunc(slices.Clone(st.holders), func(t plainOp) bool { return t.client != op.client })
+	own := slices.DeleteFunc(slices.Clone(st.holders), func(t oracleOp) bool { return t.client != op.client })
 	if len(own) == 0 || op.kind == "named" {
 		return all
 	}
 	without := st
-	without.holders = slices.DeleteFunc(slices.Clone(st.holders), func(t plainOp) bool { return t.client == op.client })
+	without.holders = slices.DeleteFunc(slices.Clone(st.holders), func(t oracleOp) bool { return t.client == op.client })
 	switch op.kind {
 	case "take", "indeterminate":
 		for _, t := range own {
@@ -289,8 +288,8 @@ func (s *plainSearch) outcomes(st plainState, op plainOp) []plainState {
 			s := *s
 			s.tokens = false
 			if next, ok := s.perform(without, op); ok {
-				if op.mode == history.Exclusive { // a reader that became a writer: no reader after it has that token
-					next.largestOne = op.token
+				if op.mode == history.Exclusive { // after an upgrade, no later reader has that token
+					next.largestWriter = op.token
 				}
 				all = append(all, next)
 			}
@@ -303,9 +302,9 @@ func (s *plainSearch) outcomes(st plainState, op plainOp) []plainState {
 	return all
 }
 
-// perform lets an operation happen to the lock, if it can.
-func (s *plainSearch) perform(st plainState, op plainOp) (plainState, bool) {
-	at := slices.IndexFunc(st.holders, func(t plainOp) bool { return t.grant == op.grant })
+// perform applies an operation, if it is legal.
+func (s *oracleSearch) perform(st oracleState, op oracleOp) (oracleState, bool) {
+	at := slices.IndexFunc(st.holders, func(t oracleOp) bool { return t.grant == op.grant })
 	switch op.kind {
 	case "take", "indeterminate":
 		for _, t := range st.holders {
@@ -314,13 +313,13 @@ func (s *plainSearch) perform(st plainState, op plainOp) (plainState, bool) {
 			}
 		}
 		st.holders = append(slices.Clone(st.holders), op)
-		slices.SortFunc(st.holders, func(a, b plainOp) int { return strings.Compare(fmt.Sprint(a.grant), fmt.Sprint(b.grant)) })
+		slices.SortFunc(st.holders, func(a, b oracleOp) int { return strings.Compare(fmt.Sprint(a.grant), fmt.Sprint(b.grant)) })
 		if !s.tokens {
 			return st, true
 		}
 		// A reader's token may be that of other readers, never that of a writer.
 		least := st.largest + 1
-		if op.mode == history.Shared && st.largest > st.largestOne {
+		if op.mode == history.Shared && st.largest > st.largestWriter {
 			least = st.largest
 		}
 		token := op.token
@@ -329,7 +328,7 @@ func (s *plainSearch) perform(st plainState, op plainOp) (plainState, bool) {
 		}
 		st.largest = max(st.largest, token)
 		if op.mode == history.Exclusive {
-			st.largestOne = token
+			st.largestWriter = token
 		}
 		return st, token >= least
 	case "held":
@@ -337,7 +336,7 @@ func (s *plainSearch) perform(st plainState, op plainOp) (plainState, bool) {
 	case "gone":
 		return st, at < 0
 	case "named":
-		return st, slices.ContainsFunc(st.holders, func(t plainOp) bool { return t.client == op.client })
+		return st, slices.ContainsFunc(st.holders, func(t oracleOp) bool { return t.client == op.client })
 	case "release":
 		if at < 0 {
 			return st, false

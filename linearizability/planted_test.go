@@ -109,7 +109,7 @@ func genPlanting(t *rapid.T, promises history.Promises) planting {
 }
 
 // genNoise returns a call of 10 ns that is cancelled or has an unknown outcome. If the lock and
-// the client are idle, it may also crash, be granted, or be a change from outside.
+// the client are idle, it may also crash, be granted, or be an external modification.
 func genNoise(t *rapid.T, client, lock string, idle bool) history.Events {
 	choices := []string{"acquire C 0-10 info L; give-up C 5", "acquire C 0-10 fail L; give-up C 5", "acquire C 0-10 info Try Until=10 L", "inspect C 0-10 info L", ""}
 	if idle || lock != "a" {
@@ -159,7 +159,7 @@ func (g planting) verify(t rapid.TB) {
 				}
 			}
 			h := g.with(plant.noisy, slot)
-			parts, _, s := streamed(p, h, g.partSize)
+			parts, _, s := checkInParts(p, h, g.partSize)
 			if got, _ := parts.Property(plant.property); got.Verdict != Violation && s.gaveUp == "" {
 				t.Fatalf("%s before slot %d, in parts of %d: %+v\n%s", plant.name, slot, g.partSize, got, historytest.Encode(p, h))
 			}

@@ -55,7 +55,7 @@ func wholeLock(t *testing.T, file string) (*subhistory, []step) {
 	return &c.search.sub, c.index.steps(&c.search.sub, 0, c.search.sub.selectAll(), &p)
 }
 
-func TestSearchGivesUpAtTheSameStepEverywhere(t *testing.T) {
+func TestBudgetIsDeterministic(t *testing.T) {
 	sub, steps := wholeLock(t, "testdata/good-indeterminate-each-seen.jsonl")
 	left := map[int]bool{}
 	for range 3 {
@@ -66,11 +66,11 @@ func TestSearchGivesUpAtTheSameStepEverywhere(t *testing.T) {
 		}
 		left[b.steps] = true
 		if got := b.check(sub, steps); got != porcupine.Unknown || b.exceeded == "" {
-			t.Errorf("with nothing left: %v, %q", got, b.exceeded)
+			t.Errorf("with an exhausted budget: %v, %q", got, b.exceeded)
 		}
 	}
 	if len(left) != 1 {
-		t.Errorf("the steps that were left differ: %v", left)
+		t.Errorf("the remaining steps differ between runs: %v", left)
 	}
 	b := newBudget(context.Background())
 	b.bytes = 1 << 20
@@ -85,7 +85,7 @@ func TestSearchGivesUpAtTheSameStepEverywhere(t *testing.T) {
 	}
 }
 
-func TestSearchEndsWithItsContext(t *testing.T) {
+func TestBudgetStopsOnCancel(t *testing.T) {
 	sub, steps := wholeLock(t, "testdata/good-indeterminate-each-seen.jsonl")
 	ctx, cancel := context.WithCancel(context.Background())
 	b := newBudget(ctx)
@@ -104,14 +104,14 @@ func TestSearchEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// TestSearchThatGivesUpAccusesNobody cuts the search short at every length.
-func TestSearchThatGivesUpAccusesNobody(t *testing.T) {
-	for name, file := range testdataNamed(t, "*") {
+// The search is cut short at every length, and must never give a wrong result.
+func TestBudgetExhaustionIsUnknown(t *testing.T) {
+	for name, file := range testdataFiles(t, "*") {
 		if !strings.HasPrefix(name, "good-") && !strings.HasPrefix(name, "bad-lock-linearizability") {
 			continue
 		}
 		if p, _ := readTestdata(t, file); p.Promises.Holders > 1 {
-			continue // no single lock gives the answers of a semaphore
+			continue // the model does not apply to a semaphore
 		}
 		sub, steps := wholeLock(t, file)
 		want := porcupine.Ok
@@ -136,7 +136,7 @@ func TestSearchThatGivesUpAccusesNobody(t *testing.T) {
 	}
 }
 
-func TestSearchWidensUntilItHasAProof(t *testing.T) {
+func TestPorcupineWindowGrows(t *testing.T) {
 	text := "ShortestLease=forever NoRetake Release=held"
 	for i := range 30 {
 		text += fmt.Sprintf("; acquire c0 %d-%d; release c0 %d-%d", 4*i, 4*i+1, 4*i+2, 4*i+3)
@@ -161,7 +161,7 @@ func TestSearchWidensUntilItHasAProof(t *testing.T) {
 	}
 }
 
-func TestSearchBudgetIsExact(t *testing.T) {
+func TestBudgetIsExact(t *testing.T) {
 	const bytes = 2 * (80/8 + stateBytes) // of two steps among 80 operations
 	for _, c := range []struct {
 		budget budget

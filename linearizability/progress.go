@@ -19,7 +19,7 @@ import (
 // more than half the bound apart.
 type lockProgress struct {
 	believers int
-	// free is the time since which nobody holds the lock, freeAt the event that ended the
+	// free is the time since which the lock has had no holder, freeAt the event that ended the
 	// last belief.
 	free    int64
 	freeAt  int

@@ -8,16 +8,15 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// TestLivenessBoundIsTheOneThatIsPromised pins the numbers: a bound ten times too
-// large would make every stall pass.
-func TestLivenessBoundIsTheOneThatIsPromised(t *testing.T) {
+// The exact numbers matter: a bound that is too large would hide every stall.
+func TestProgressBound(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		p    history.Params
 		want time.Duration
 	}{
 		{"no ttl", history.Params{LivenessTTLs: 5, RoundTrip: time.Second}, 0},
-		{"nothing to measure by", history.Params{TTL: 10 * time.Second}, 0},
+		{"no bound given", history.Params{TTL: 10 * time.Second}, 0},
 		{"leases", history.Params{TTL: 10 * time.Second, LivenessTTLs: 4, RoundTrip: time.Second}, 40 * time.Second},
 		{"failover: ttl x (1 + 2 drift) + two round trips + one poll",
 			history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, RoundTrip: 30 * time.Millisecond, PollEvery: time.Second},
@@ -29,8 +28,8 @@ func TestLivenessBoundIsTheOneThatIsPromised(t *testing.T) {
 	}
 }
 
-func TestLivenessThatCannotBeJudgedIsUnknown(t *testing.T) {
-	for name, file := range testdataNamed(t, "unknown-progress") {
+func TestProgressUndecidedIsUnknown(t *testing.T) {
+	for name, file := range testdataFiles(t, "unknown-progress") {
 		p, h := readTestdata(t, file)
 		v := Check(context.Background(), p, h)
 		if property, _ := v.Property(Progress); property.Verdict != Unknown || v.Verdict != Unknown {

@@ -150,16 +150,16 @@ const (
 // taken by hi and ends no earlier than lo.
 func (l *linearizer) place(sub *subhistory, n *observation) placement {
 	const lookBack = 16
-	of := l.holdsOf(n.client)
-	k := sort.Search(len(of), func(i int) bool { return sub.holds[of[i]].take > n.hi })
+	own := l.holdsOf(n.client)
+	k := sort.Search(len(own), func(i int) bool { return sub.holds[own[i]].take > n.hi })
 	candidate := int32(-1)
 	for i := k - 1; i >= 0 && i >= k-lookBack; i-- {
-		s := &sub.holds[of[i]]
+		s := &sub.holds[own[i]]
 		if s.takeHi <= n.hi && s.endLo >= n.lo {
 			return explainedAsIs
 		}
-		if candidate < 0 && s.take <= n.hi && s.endHi >= n.lo && sub.mayLast(of[i], n.lo) {
-			candidate = of[i]
+		if candidate < 0 && s.take <= n.hi && s.endHi >= n.lo && sub.mayLast(own[i], n.lo) {
+			candidate = own[i]
 		}
 	}
 	if candidate < 0 {
@@ -273,7 +273,7 @@ func (sub *subhistory) insertionPoint(m *hold, delay bool) int {
 // Frontier size and steps are bounded. Finding a linearization is a proof. Finding none is not,
 // because the search relies on the derived intervals of holds, so porcupine decides then.
 type orderSearch struct {
-	part *subhistory
+	sub *subhistory
 	// Per slot, observed lists a client's observations, ascending in lo and hi, and indeterminate
 	// its indeterminate acquires by takeHi.
 	observed      [][]observation
@@ -299,7 +299,7 @@ const (
 // order searches for a linearization. It returns noConflict or where the search failed, and the
 // number of steps taken.
 func (sub *subhistory) order() (conflict, int) {
-	o := orderSearch{part: sub, conflictDepth: -1, maxSteps: orderSteps + stepsPerHold*len(sub.holds)}
+	o := orderSearch{sub: sub, conflictDepth: -1, maxSteps: orderSteps + stepsPerHold*len(sub.holds)}
 	o.prepare()
 	o.frontier = append(o.frontier, prefix{tokens: sub.before, byLast: -1, byAll: -1, byWriters: -1,
 		explained: make([]int32, len(o.observed))})
@@ -328,7 +328,7 @@ func (sub *subhistory) order() (conflict, int) {
 // failure returns the recorded conflict, or else one at the position where the search gave up.
 func (o *orderSearch) failure(placed int) conflict {
 	if o.conflictDepth < 0 {
-		return conflict{kind: takenTooEarly, at: min(placed, len(o.part.holds)-1), blocker: -1}
+		return conflict{kind: takenTooEarly, at: min(placed, len(o.sub.holds)-1), blocker: -1}
 	}
 	return o.conflict
 }
@@ -341,7 +341,7 @@ func (o *orderSearch) recordConflict(placed int, found conflict) {
 }
 
 func (o *orderSearch) prepare() {
-	sub := o.part
+	sub := o.sub
 	o.slots = map[int32]int32{}
 	for i := range sub.observed {
 		n := sub.observed[i]
@@ -395,8 +395,8 @@ func narrowest(list []observation) []observation {
 // placeNext extends s by one hold in every way that may lead to a linearization. If the tokens
 // fix the order, only the next hold is tried.
 func (o *orderSearch) placeNext(s *prefix, placed int) {
-	holds := o.part.holds
-	if o.part.ordered {
+	holds := o.sub.holds
+	if o.sub.ordered {
 		o.place(s, s.first, placed)
 		return
 	}
@@ -412,7 +412,7 @@ func (o *orderSearch) placeNext(s *prefix, placed int) {
 // place puts hold i next, as early as possible, and if it has ties also as late as
 // possible.
 func (o *orderSearch) place(s *prefix, i int32, placed int) {
-	h := &o.part.holds[i]
+	h := &o.sub.holds[i]
 	free, by := s.freeFor(h.mode)
 	take := max(h.takeLo, free)
 	if take > h.takeHi {
@@ -421,10 +421,10 @@ func (o *orderSearch) place(s *prefix, i int32, placed int) {
 		return
 	}
 	o.placeAt(s, i, placed, h, take)
-	if o.part.ties == nil {
+	if o.sub.ties == nil {
 		return
 	}
-	for _, end := range o.part.ties[h.grant] {
+	for _, end := range o.sub.ties[h.grant] {
 		tied := *h
 		tied.endLo, tied.endHi = end.lo, end.hi
 		o.placeAt(s, i, placed, &tied, h.takeHi)
@@ -436,7 +436,7 @@ func (o *orderSearch) place(s *prefix, i int32, placed int) {
 func (o *orderSearch) placeAt(s *prefix, i int32, placed int, h *hold, take int64) {
 	o.steps++
 	t := s.tokens
-	if o.part.tokens {
+	if o.sub.tokens {
 		var ok bool
 		if t, ok = s.tokens.next(h.token, h.mode, h.reacquired); !ok {
 			o.recordConflict(placed, conflict{kind: tokenNotGreater, at: int(i), blocker: int(s.byLast)})
@@ -450,7 +450,7 @@ func (o *orderSearch) placeAt(s *prefix, i int32, placed int, h *hold, take int6
 	}
 	n := *s
 	n.tokens = t
-	n.markPlaced(i, len(o.part.holds))
+	n.markPlaced(i, len(o.sub.holds))
 	n.last, n.byLast = take, i
 	if slot := o.missedSlot(&n); slot >= 0 {
 		o.recordConflict(placed, o.observationConflict(&n, slot))
@@ -522,9 +522,9 @@ func (o *orderSearch) latestEnd(s *prefix, mode history.Mode) int64 {
 		return by[s.first]
 	}
 	// Some holds after the first are already placed: their times are no bound.
-	for i := s.first; int(i) < len(o.part.holds); i++ {
-		if !slices.Contains(s.ahead, i) && (mode == history.Exclusive || o.part.holds[i].mode == history.Exclusive) {
-			return o.part.holds[i].takeHi // holds are in order of return if ahead is in use
+	for i := s.first; int(i) < len(o.sub.holds); i++ {
+		if !slices.Contains(s.ahead, i) && (mode == history.Exclusive || o.sub.holds[i].mode == history.Exclusive) {
+			return o.sub.holds[i].takeHi // holds are in order of return if ahead is in use
 		}
 	}
 	return never
@@ -532,7 +532,7 @@ func (o *orderSearch) latestEnd(s *prefix, mode history.Mode) int64 {
 
 // insertIndeterminate adds the prefixes in which one or more indeterminate acquires come next.
 func (o *orderSearch) insertIndeterminate(placed int) {
-	if len(o.part.indeterminate) == 0 {
+	if len(o.sub.indeterminate) == 0 {
 		return
 	}
 	for k := 0; k < len(o.frontier); k++ {
@@ -554,7 +554,7 @@ func (o *orderSearch) insertIndeterminate(placed int) {
 func (o *orderSearch) insertForSlot(s *prefix, slot int32, by int64) {
 	var urgent [2]bool // by mode
 	for _, at := range o.indeterminate[slot] {
-		m := &o.part.indeterminate[at]
+		m := &o.sub.indeterminate[at]
 		free, _ := s.freeFor(m.mode)
 		take := max(m.takeLo, free)
 		if urgent[m.mode] && m.takeLo <= free || take > min(m.takeHi, by, o.firstTake[s.first]) {
@@ -566,7 +566,7 @@ func (o *orderSearch) insertForSlot(s *prefix, slot int32, by int64) {
 		urgent[m.mode] = urgent[m.mode] || m.takeLo <= free
 		o.steps++
 		n := *s
-		if o.part.tokens {
+		if o.sub.tokens {
 			var ok bool
 			if n.tokens, ok = s.tokens.next(0, m.mode, false); !ok || !o.tokenFits(&n) {
 				continue
@@ -585,17 +585,17 @@ func (o *orderSearch) insertForSlot(s *prefix, slot int32, by int64) {
 
 // tokenFits reports whether the next hold's token is still possible.
 func (o *orderSearch) tokenFits(s *prefix) bool {
-	if !o.part.ordered || int(s.first) >= len(o.part.holds) {
+	if !o.sub.ordered || int(s.first) >= len(o.sub.holds) {
 		return true
 	}
-	h := &o.part.holds[s.first]
+	h := &o.sub.holds[s.first]
 	_, ok := s.tokens.next(h.token, h.mode, h.reacquired)
 	return ok
 }
 
 // dropExpired removes the indeterminate acquires that can no longer take effect.
 func (o *orderSearch) dropExpired(used []int32, now int64) []int32 {
-	gone := func(at int32) bool { return o.part.indeterminate[at].takeHi < now }
+	gone := func(at int32) bool { return o.sub.indeterminate[at].takeHi < now }
 	if !slices.ContainsFunc(used, gone) {
 		return used
 	}
@@ -623,7 +623,7 @@ func (o *orderSearch) unexplainedSlot(s *prefix) int32 {
 }
 
 func (o *orderSearch) observationConflict(s *prefix, slot int32) conflict {
-	at := max(0, min(int(s.first), len(o.part.holds))-1)
+	at := max(0, min(int(s.first), len(o.sub.holds))-1)
 	return conflict{kind: wrongHolder, at: at, blocker: -1, observation: int(o.observed[slot][s.explained[slot]].attempt)}
 }
 
@@ -668,7 +668,7 @@ func (o *orderSearch) dominates(a, b *prefix) bool {
 		}
 	}
 	for _, at := range a.used {
-		if _, also := slices.BinarySearch(b.used, at); !also && o.part.indeterminate[at].takeHi >= b.last {
+		if _, also := slices.BinarySearch(b.used, at); !also && o.sub.indeterminate[at].takeHi >= b.last {
 			return false
 		}
 	}

@@ -16,15 +16,14 @@ import (
 
 const second = int64(1e9)
 
-// reader is a hold of a client whose acquire was answered, or is indeterminate, and that may end
-// at any time.
+// reader returns a shared hold that is taken in [from, by] and may end at any time.
 func reader(client int32, from, by int64) hold {
 	return hold{client: client, mode: history.Shared, takeLo: from, takeHi: by, endLo: from, endHi: never, gapLo: never, gapHi: never, endedBy: never}
 }
 
-// TestManyReadersWithUnknownOutcomes: a store that refuses requests leaves many acquires
-// indeterminate. Trying each of them everywhere takes too many steps.
-func TestManyReadersWithUnknownOutcomes(t *testing.T) {
+// A store that rejects requests leaves many acquires indeterminate. Trying each of them at every
+// position takes too many steps.
+func TestInsertionWithManyIndeterminateReaders(t *testing.T) {
 	sub := &subhistory{ordered: true}
 	for c := range int32(16) {
 		from := int64(c) * second
@@ -39,7 +38,7 @@ func TestManyReadersWithUnknownOutcomes(t *testing.T) {
 	writer.mode = history.Exclusive
 	sub.holds = append(sub.holds, writer)
 	if found, steps := sub.order(); found.kind == noConflict {
-		t.Errorf("ordering needs only %d steps here: this test shows nothing", steps)
+		t.Errorf("the search needs only %d steps, so this test is vacuous", steps)
 	}
 	var l linearizer
 	if !l.orderWithIndeterminate(sub) {
@@ -47,7 +46,7 @@ func TestManyReadersWithUnknownOutcomes(t *testing.T) {
 	}
 }
 
-func TestAnIndeterminateAcquireIsInsertedWhereItFits(t *testing.T) {
+func TestInsertionPosition(t *testing.T) {
 	writer := func(from, to int64) hold {
 		w := reader(1, from, from)
 		w.mode, w.endLo, w.endHi = history.Exclusive, to, to
@@ -66,10 +65,10 @@ func TestAnIndeterminateAcquireIsInsertedWhereItFits(t *testing.T) {
 		{"while nobody holds the lock", nil, 2 * second, 3 * second, true},
 		{"before a writer", []hold{writer(5*second, 9*second)}, 2 * second, 6 * second, true},
 		{"after a writer", []hold{writer(2*second, 4*second)}, 3 * second, 5 * second, true},
-		{"beside a writer", []hold{writer(2*second, 9*second)}, 3 * second, 5 * second, false},
+		{"during a writer", []hold{writer(2*second, 9*second)}, 3 * second, 5 * second, false},
 		{"before a writer that may come later", []hold{late}, 7 * second, 7 * second, true},
 		{"after a writer that came after an earlier hold", []hold{reader(0, second, second), writer(5*second, 6*second)}, 8 * second, 9 * second, true},
-		{"before it was asked for", nil, 0, second / 2, false},
+		{"before its invoke", nil, 0, second / 2, false},
 	} {
 		sub := &subhistory{ordered: true, holds: c.holds, indeterminate: []hold{reader(0, second, never)},
 			observed: []observation{{client: 0, lo: c.lo, hi: c.hi}}}
@@ -78,14 +77,14 @@ func TestAnIndeterminateAcquireIsInsertedWhereItFits(t *testing.T) {
 			t.Errorf("%s: order found: %v, want %v", c.name, got, c.want)
 		}
 		if found, _ := sub.order(); (found.kind == noConflict) != c.want {
-			t.Errorf("%s: the whole search disagrees: %+v", c.name, found)
+			t.Errorf("%s: the full search disagrees: %+v", c.name, found)
 		}
 	}
 }
 
-// The same as a history: who reads the lock is named long after its lease, each time after an
-// acquire without an answer.
-func TestManyReadersWithUnknownOutcomesAreJudged(t *testing.T) {
+// The same scenario as a history: readers are reported as holders long after their leases, each
+// time after an indeterminate acquire.
+func TestInsertionDecidesManyIndeterminateReaders(t *testing.T) {
 	const clients, observer = 16, 16
 	var h history.Events
 	add := func(at int64, client, process int, phase history.Phase, holder int) {
@@ -119,8 +118,8 @@ func TestManyReadersWithUnknownOutcomesAreJudged(t *testing.T) {
 	}
 }
 
-// TestInsertionOutOfStepsProvesNothing has far more answers than its acquires can explain.
-func TestInsertionOutOfStepsProvesNothing(t *testing.T) {
+// There are far more observations than the acquires can explain.
+func TestInsertionStepLimit(t *testing.T) {
 	const answers = 1 << 16
 	sub := &subhistory{}
 	for client := range int32(answers) {
@@ -134,8 +133,8 @@ func TestInsertionOutOfStepsProvesNothing(t *testing.T) {
 	}
 }
 
-// densePart returns a part with up to four holds, and the given number of answers that name a holder.
-func densePart(r *rand.Rand, observed int) *subhistory {
+// denseSubhistory returns a subhistory with up to four holds, and the given number of observations.
+func denseSubhistory(r *rand.Rand, observed int) *subhistory {
 	sub := &subhistory{tokens: r.IntN(2) == 0}
 	sub.ordered = sub.tokens && r.IntN(3) > 0
 	newHold := func(at int64) hold {
@@ -174,7 +173,7 @@ func densePart(r *rand.Rand, observed int) *subhistory {
 }
 
 // exhaustive is a state of the search for an order that tries every hold next, with every end
-// that explains another answer.
+// that explains another observation.
 type exhaustive struct {
 	placed, explained int      // sets of bits
 	free              [2]int64 // by mode
@@ -222,11 +221,11 @@ func (s exhaustive) complete(sub *subhistory, all []hold) bool {
 	return false
 }
 
-func TestOrderAgainstExhaustiveSearch(t *testing.T) {
+func TestSearchMatchesExhaustiveSearch(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	var l linearizer
 	for i := range slow.Size(8_000, 100_000) {
-		sub := densePart(r, i%5)
+		sub := denseSubhistory(r, i%5)
 		want := hasOrder(sub)
 		found, _ := sub.order()
 		if (found.kind == noConflict) != want {
@@ -263,14 +262,14 @@ func loaded(t *testing.T, text string) (*Checker, *history.Params) {
 // stages describe the intermediate results of the search for an order. A later stage hides most
 // bugs of an earlier one on a short history, but reaches its limits on a long one.
 var stages = map[string]func(c *Checker, sub *subhistory, p *history.Params) []string{
-	// When each hold can end, and by when an answer shows that it has.
+	// When each hold can end, and by when a response shows that it has.
 	"ends": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
 		for _, h := range sub.holds {
 			all = append(all, fmt.Sprintf("%d-%d gap %d-%d over %d ties %v", h.endLo, h.endHi, h.gapLo, h.gapHi, h.endedBy, sub.ties[h.grant]))
 		}
 		return all
 	},
-	// The number of holds, indeterminate acquires and answers of each piece.
+	// The number of holds, indeterminate acquires and observations of each segment.
 	"pieces": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
 		for _, p := range sub.split() {
 			all = append(all, fmt.Sprintf("%d/%d/%d", len(p.holds), len(p.indeterminate), len(p.observed)))
@@ -297,7 +296,7 @@ var stages = map[string]func(c *Checker, sub *subhistory, p *history.Params) []s
 		}
 		return all
 	},
-	// The position of the indeterminate acquire that explains the first answer.
+	// The position of the indeterminate acquire that explains the first observation.
 	"insert": func(_ *Checker, sub *subhistory, _ *history.Params) (all []string) {
 		sub.schedule()
 		sub.insertFor(&sub.observed[0])
@@ -310,7 +309,7 @@ var stages = map[string]func(c *Checker, sub *subhistory, p *history.Params) []s
 		found, _ := sub.order()
 		return []string{conflictText(found)}
 	},
-	// The holds, indeterminate acquires and answers that are searched with the second hold.
+	// The holds, indeterminate acquires and observations that are searched with the second hold.
 	"around": func(_ *Checker, sub *subhistory, _ *history.Params) []string {
 		found, _ := sub.order()
 		if found.kind == noConflict {
@@ -335,9 +334,9 @@ func TestSearchStages(t *testing.T) {
 	}
 }
 
-// TestSketchDominance checks that a sketch that is worse in any one respect is dropped, whichever
-// of the two comes first, and that sketches of different holds are both kept.
-func TestSketchDominance(t *testing.T) {
+// A prefix that is worse in any one respect is dropped, whichever of the two comes first.
+// Prefixes with different holds are both kept.
+func TestSearchPrefixDominance(t *testing.T) {
 	best := prefix{explained: []int32{1, 1}, used: []int32{0}}
 	for i, c := range []struct {
 		change func(*prefix)
@@ -345,7 +344,7 @@ func TestSketchDominance(t *testing.T) {
 	}{
 		{func(*prefix) {}, 1},
 		{func(s *prefix) { s.last++ }, 1},
-		{func(s *prefix) { s.last, s.used = 1, nil }, 1}, // too late for the acquire that it saved
+		{func(s *prefix) { s.last, s.used = 1, nil }, 1}, // too late to use the acquire that it left unused
 		{func(s *prefix) { s.freeOfAll++ }, 1},
 		{func(s *prefix) { s.freeOfWriters++ }, 1},
 		{func(s *prefix) { s.tokens.any++ }, 1},
@@ -358,7 +357,7 @@ func TestSketchDominance(t *testing.T) {
 		other := best
 		c.change(&other)
 		for _, pair := range [][2]prefix{{best, other}, {other, best}} {
-			o := orderSearch{part: &subhistory{indeterminate: make([]hold, 2)}, next: []prefix{{first: 9}}}
+			o := orderSearch{sub: &subhistory{indeterminate: make([]hold, 2)}, next: []prefix{{first: 9}}}
 			o.keep(&o.next, pair[0])
 			o.keep(&o.next, pair[1])
 			if kept := o.next[1:]; len(kept) != c.kept || c.kept == 1 && fmt.Sprint(kept[0]) != fmt.Sprint(best) {

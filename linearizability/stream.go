@@ -11,10 +11,10 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// defaultPartSize is the usual size of the parts in which a Stream judges a history, in events. A part
-// grows with its context, up to maxPartGrowth times that.
 // defaultPartSize is the initial size of a Stream's parts, in events. A part grows with its
-// context, up to maxPartGrowth times its initial size.
+// context, up to maxPartGrowth times its initial size. defaultPartSize is the initial size of a
+// Stream's parts, in events. A part grows with its context, up to maxPartGrowth times its initial
+// size.
 const (
 	defaultPartSize = 1 << 18
 	maxPartGrowth   = 8
@@ -103,8 +103,8 @@ func (s *Stream) Finish(ctx context.Context) (Verdict, Coverage) {
 		s.checkPart(ctx, true)
 	}
 	v := Verdict{StoreContractBroken: s.params.StoreContractBroken, Malformed: s.malformed}
-	for i, of := range properties {
-		p := Property{Name: of.name, Class: of.class, Detail: "malformed history: " + s.malformed}
+	for i, def := range properties {
+		p := Property{Name: def.name, Class: def.class, Detail: "malformed history: " + s.malformed}
 		if s.malformed == "" {
 			p = s.overall(s.properties[i])
 			p.Evidence = s.evidence[i].minus(s.repeated[i])
@@ -138,8 +138,8 @@ func (s *Stream) load(p *history.Params) bool {
 	if err == nil {
 		return true
 	}
-	if of := (&malformedError{}); errors.As(err, &of) {
-		of.at += s.read - len(s.part)
+	if bad := (&malformedError{}); errors.As(err, &bad) {
+		bad.at += s.read - len(s.part)
 	}
 	s.malformed = err.Error()
 	return false
@@ -596,17 +596,17 @@ func (s *contextBuilder) keepCrashes() {
 // strip returns e as the next part needs it. An old call loses its claims about other clients and
 // its request count: they were already checked, and may depend on discarded events.
 func (s *contextBuilder) strip(e *history.Event) history.Event {
-	of := *e
+	stripped := *e
 	if e.At < s.near[s.lockOf(e)] && e.Phase != history.Invoke {
-		of.Requests, of.Holder, of.Held, of.Unsure = 0, 0, false, false
+		stripped.Requests, stripped.Holder, stripped.Held, stripped.Unsure = 0, 0, false, false
 		if e.Op == history.OpAcquire {
-			of.Limit, of.Value = false, 0
+			stripped.Limit, stripped.Value = false, 0
 		}
 		if e.Op == history.OpAcquire && e.Phase == history.Info {
-			of.Requests = e.Requests // without them, hand-off assumes that it may still hold the lock
+			stripped.Requests = e.Requests // without them, hand-off assumes that it may still hold the lock
 		}
 	}
-	return of
+	return stripped
 }
 
 // streamValidator remembers enough about discarded events for a Stream to reject the same

@@ -16,8 +16,8 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-// streamed judges h in parts of the given size.
-func streamed(p history.Params, h history.Events, size int) (Verdict, Coverage, *Stream) {
+// checkInParts checks h with a Stream of the given part size.
+func checkInParts(p history.Params, h history.Events, size int) (Verdict, Coverage, *Stream) {
 	s := NewStream(p, size)
 	for _, e := range h {
 		if !s.Add(context.Background(), e) {
@@ -28,8 +28,8 @@ func streamed(p history.Params, h history.Events, size int) (Verdict, Coverage, 
 	return v, c, s
 }
 
-// eventByEvent checks h in parts that end wherever the time advances.
-func eventByEvent(p history.Params, h history.Events) (Verdict, Coverage, *Stream) {
+// checkEventByEvent checks h in parts that end wherever the time advances.
+func checkEventByEvent(p history.Params, h history.Events) (Verdict, Coverage, *Stream) {
 	s := NewStream(p, 100)
 	for _, e := range h {
 		s.size = 1
@@ -41,9 +41,9 @@ func eventByEvent(p history.Params, h history.Events) (Verdict, Coverage, *Strea
 	return v, c, s
 }
 
-// differs compares the verdict on a history in parts with that on the whole. A stream that gave
-// up may know less, but never finds anything ok that is not.
-func differs(whole, parts Verdict, gaveUp bool) string {
+// diffVerdicts compares the verdict of a Stream with that of Check. A Stream that gave up may
+// decide less, but must not report a false ok.
+func diffVerdicts(whole, parts Verdict, gaveUp bool) string {
 	if (whole.Malformed != "") != (parts.Malformed != "") && !gaveUp {
 		return "malformed: whole " + whole.Malformed + ", in parts " + parts.Malformed
 	}
@@ -59,14 +59,14 @@ func differs(whole, parts Verdict, gaveUp bool) string {
 	return ""
 }
 
-func TestAHistoryInPartsIsJudgedAsTheWhole(t *testing.T) {
+func TestStreamMatchesCheck(t *testing.T) {
 	parts, gaveUp, violated := map[int]int{}, map[string]int{}, map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genHistory(t, rapid.IntRange(50, 400).Draw(t, "events"))
 		p.Promises.Release = genProof(t)
 		whole := Check(context.Background(), p, h)
-		v, _, s := streamed(p, h, rapid.IntRange(5, 40).Draw(t, "size"))
-		if diff := differs(whole, v, s.gaveUp != ""); diff != "" {
+		v, _, s := checkInParts(p, h, rapid.IntRange(5, 40).Draw(t, "size"))
+		if diff := diffVerdicts(whole, v, s.gaveUp != ""); diff != "" {
 			t.Fatalf("%s\n%s", diff, historytest.Encode(p, h))
 		}
 		parts[s.parts]++
@@ -80,10 +80,10 @@ func TestAHistoryInPartsIsJudgedAsTheWhole(t *testing.T) {
 	t.Logf("parts %v, gave up %d, violated %v", parts, len(gaveUp), violated)
 }
 
-func TestALongContendedHistoryIsJudgedInParts(t *testing.T) {
+func TestStreamLongContendedHistory(t *testing.T) {
 	p, h := historytest.Contended(5, slow.Size(8_000, 20_000), 1)
-	v, c, s := streamed(p, h, 1000)
-	if diff := differs(Check(context.Background(), p, h), v, false); diff != "" || s.parts < 10 {
+	v, c, s := checkInParts(p, h, 1000)
+	if diff := diffVerdicts(Check(context.Background(), p, h), v, false); diff != "" || s.parts < 10 {
 		t.Errorf("%d parts: %s %s", s.parts, diff, s.gaveUp)
 	}
 	if diff := cmp.Diff(CoverageOf(p, h).counts(), c); diff != "" {
@@ -91,12 +91,12 @@ func TestALongContendedHistoryIsJudgedInParts(t *testing.T) {
 	}
 }
 
-// TestViolationsAcrossABorderAreFound cuts each history that is known to be good or bad everywhere.
-func TestViolationsAcrossABorderAreFound(t *testing.T) {
+// Each known history is split at every position.
+func TestStreamFindsViolationsAcrossParts(t *testing.T) {
 	gaveUp := 0
 	found := map[string]int{}
-	histories := testdataNamed(t, "*")
-	maps.Copy(histories, testdataNamed(t, "parts/border")) // found by the test above
+	histories := testdataFiles(t, "*")
+	maps.Copy(histories, testdataFiles(t, "parts/border")) // found by TestStreamMatchesCheck
 	for name, file := range histories {
 		p, h := readTestdata(t, file)
 		whole := Check(context.Background(), p, h)
@@ -109,7 +109,7 @@ func TestViolationsAcrossABorderAreFound(t *testing.T) {
 				}
 			}
 			v, _ := s.Finish(context.Background())
-			if diff := differs(whole, v, s.gaveUp != ""); diff != "" {
+			if diff := diffVerdicts(whole, v, s.gaveUp != ""); diff != "" {
 				t.Errorf("%s in parts of %d: %s", name, size, diff)
 			}
 			if s.gaveUp != "" {
@@ -126,9 +126,9 @@ func TestViolationsAcrossABorderAreFound(t *testing.T) {
 	}
 }
 
-// TestContextKeeps checks which events a Stream carries into the next part. Too few hide a
+// TestStreamContext checks which events a Stream carries into the next part. Too few hide a
 // violation, and too many exhaust its memory.
-func TestContextKeeps(t *testing.T) {
+func TestStreamContext(t *testing.T) {
 	for _, c := range readCases(t, "context") {
 		p, h := historytest.Parse(c.script)
 		var checker Checker
@@ -153,7 +153,7 @@ func TestContextKeeps(t *testing.T) {
 	}
 }
 
-func TestContextReach(t *testing.T) {
+func TestStreamLookback(t *testing.T) {
 	for fields, want := range map[string]int64{
 		"TTL=100 MaxClockDriftPPM=30000 NoticeSlack=7 RoundTrip=5": 2 * (100 + 6 + 7 + 10),
 		"TTL=100 LivenessTTLs=3 Lateness=5":                        2*300 + 20,
@@ -167,11 +167,11 @@ func TestContextReach(t *testing.T) {
 
 func TestStreamResults(t *testing.T) {
 	for _, c := range readCases(t, "stream") {
-		v, _, s := eventByEvent(historytest.Parse(c.script))
+		v, _, s := checkEventByEvent(historytest.Parse(c.script))
 		_, sample := s.Sample()
 		name, want, _ := strings.Cut(c.want, ": ")
 		got, _ := v.Property(name)
-		if !describes(want, got, sample) || got.Class == "" {
+		if !matchesResult(want, got, sample) || got.Class == "" {
 			t.Errorf("%s: want %s\n got %+v", c.where, want, got)
 		}
 	}

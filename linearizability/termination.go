@@ -160,7 +160,7 @@ func (c *Checker) noTaskLeak(_ context.Context, p *history.Params) Property {
 	closes := map[int]int{} // the last of each client
 	count, clean := 0, 0    // clean: closes that left no tasks
 	worst := Property{}
-	judge := func(l left, end int32) {
+	check := func(l left, end int32) {
 		e, to := &x.h[l.at], x.timeOrEnd(end)
 		due, missed := x.checkDeadline(int32(e.Client), e.At, to, int64(p.Promises.TasksEnd), x.cutShort(end))
 		if !missed {
@@ -182,17 +182,17 @@ func (c *Checker) noTaskLeak(_ context.Context, p *history.Params) Property {
 			clean--
 		case e.Op == history.OpTasks, e.Op == history.OpCrash:
 			open = slices.DeleteFunc(open, func(l left) bool {
-				of := &x.h[l.at]
-				ends := of.Client == e.Client && (e.Op == history.OpCrash || of.Process == e.Process)
+				invoke := &x.h[l.at]
+				ends := invoke.Client == e.Client && (e.Op == history.OpCrash || invoke.Process == e.Process)
 				if ends {
-					judge(l, int32(i))
+					check(l, int32(i))
 				}
 				return ends
 			})
 		}
 	}
 	for _, l := range open {
-		judge(l, -1)
+		check(l, -1)
 	}
 	x.tally[notExempt] += max(0, clean)
 	switch {

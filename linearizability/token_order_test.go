@@ -10,8 +10,7 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-// TestTokenOrderIsThatOfAllPairs compares the token checker with every pair.
-func TestTokenOrderIsThatOfAllPairs(t *testing.T) {
+func TestTokenOrderMatchesBruteForce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genHistory(t, rapid.IntRange(2, 60).Draw(t, "events"))
 		p.Promises.Tokens = true

@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-func TestVerdictOutweighsInTheRightOrder(t *testing.T) {
+func TestWorst(t *testing.T) {
 	order := []Status{NotApplicable, OK, Unknown, Violation}
 	for i, a := range order {
 		for j, b := range order {
@@ -21,7 +21,7 @@ func TestVerdictOutweighsInTheRightOrder(t *testing.T) {
 		b, err := s.MarshalText()
 		var back Status
 		if err != nil || back.UnmarshalText(b) != nil || back != s {
-			t.Errorf("%v does not survive its own text %q", s, b)
+			t.Errorf("%v does not round-trip through %q", s, b)
 		}
 	}
 }

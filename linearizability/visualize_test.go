@@ -12,8 +12,8 @@ import (
 	"github.com/lockproof/lockproof/internal/historytest"
 )
 
-func TestPictureShowsTheLockThatWasAskedFor(t *testing.T) {
-	for name, file := range testdataNamed(t, "bad") {
+func TestVisualizeTestdata(t *testing.T) {
+	for name, file := range testdataFiles(t, "bad") {
 		p, h := readTestdata(t, file)
 		var page strings.Builder
 		err := Visualize(&page, p, h, "a")
@@ -24,7 +24,7 @@ func TestPictureShowsTheLockThatWasAskedFor(t *testing.T) {
 			t.Errorf("%s: no page", name)
 		}
 		if err := Visualize(&page, p, h, "nobody"); err == nil {
-			t.Errorf("%s: a picture of a lock that is not there", name)
+			t.Errorf("%s: no error for an unknown lock", name)
 		}
 	}
 }

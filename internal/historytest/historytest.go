@@ -40,6 +40,7 @@ func Parse(text string) (history.Params, history.Events) {
 	return s.p, Sort(s.h)
 }
 
+// Sort sorts h by time, keeping the order of simultaneous events, and returns it.
 func Sort(h history.Events) history.Events {
 	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
 	return h
@@ -185,9 +186,9 @@ func number(text string) int64 {
 	return n
 }
 
-// Contended makes the history of one lock that clients fight over: each waits for
-// it, renews it some times and releases it; sometimes one crashes or lets its
-// lease run out, an acquire stays without an answer, or a try is refused.
+// Contended returns a valid history of one contended lock. Each client waits for it, renews it a
+// few times and releases it. Occasionally a holder crashes, its lease expires, its release has an
+// unknown outcome, or a waiter is refused.
 func Contended(clients, operations int, seed uint64) (history.Params, history.Events) {
 	p := history.Params{TTL: 10 * time.Second, NoticeSlack: time.Second, LivenessTTLs: 5}
 	p.Promises = history.LeasePromises(p.TTL, 0)
@@ -258,6 +259,7 @@ func Contended(clients, operations int, seed uint64) (history.Params, history.Ev
 	return p, h
 }
 
+// Encode returns the history file for p and h, or the error message if it cannot be written.
 func Encode(p history.Params, h history.Events) string {
 	var b bytes.Buffer
 	if err := history.Write(&b, p, h); err != nil {

@@ -87,7 +87,7 @@ type target struct {
 
 // golden matches the tests that compare with recorded output or a trace hash. They fail for
 // any change, right or wrong, so they never count as catching a mutant.
-var golden = regexp.MustCompile("^(TestScripts|Test(Broken)?RunsAreAsRecorded|TestVerdictsAreWordForWord|TestHashIsTheSameOnEveryMachine)$")
+var golden = regexp.MustCompile("^(TestScripts|Test(Broken)?RunsAreAsRecorded|TestVerdictsGolden|TestHashIsTheSameOnEveryMachine)$")
 
 func targets() []target {
 	all := func(string) bool { return true }
@@ -106,7 +106,7 @@ func targets() []target {
 		{
 			name: "linearizability", pkg: "./linearizability", files: all, oneIn: 16,
 			// Every survivor would pay for the slowest tests. Without them the score can only be lower.
-			skip: regexp.MustCompile("Fuzz|Planted|Unrelated|MemoryIsLinear|AcrossABorder|InPartsIsJudged|ALongContended|Picture|WriteThenRead"),
+			skip: regexp.MustCompile("Fuzz|Planted|Unrelated|MemoryIsLinear|AcrossParts|StreamMatchesCheck|StreamLongContended|VisualizeTestdata|RoundTrip"),
 		},
 		{name: "history", pkg: "./history", files: all, oneIn: 16},
 		{
