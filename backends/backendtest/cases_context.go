@@ -148,7 +148,7 @@ func nextDelay(delay time.Duration, acknowledged, written bool) time.Duration {
 
 // cancelCauseIsNotWrapped cancels contexts with causes that are store errors.
 func cancelCauseIsNotWrapped(ctx context.Context, e *env) error {
-	key := e.key("ended")
+	key := e.key("canceled")
 	revision, err := e.create(ctx, key, "one")
 	if err != nil {
 		return err

@@ -44,8 +44,8 @@ func First() Revision {
 	return Revision{incarnation: rand.Text()[:incarnationLength], count: 1, nonce: rand.Text()}
 }
 
-// Next returns the revision for a write that replaces r.
-func (r Revision) Next() Revision {
+// next returns the revision for a write that replaces r.
+func (r Revision) next() Revision {
 	return Revision{incarnation: r.incarnation, count: r.count + 1, nonce: rand.Text()}
 }
 
@@ -53,9 +53,9 @@ func (r Revision) String() string {
 	return r.incarnation + "-" + strconv.FormatUint(r.count, 10) + "-" + r.nonce
 }
 
-// Supersedes reports whether r is newer than other. The order is known only within
+// supersedes reports whether r is newer than other. The order is known only within
 // one incarnation of the record.
-func (r Revision) Supersedes(other Revision) (newer, known bool) {
+func (r Revision) supersedes(other Revision) (newer, known bool) {
 	return r.count > other.count, r.incarnation != "" && r.incarnation == other.incarnation
 }
 
@@ -69,7 +69,7 @@ func After(old lock.Revision) (Revision, error) {
 	if err != nil {
 		return Revision{}, err
 	}
-	return r.Next(), nil
+	return r.next(), nil
 }
 
 // Parse is the inverse of [Revision.String]. It fails with lock.ErrRefused on any
@@ -140,7 +140,7 @@ func Wait(ctx context.Context, hub *watch.Hub[Version], key string, after lock.R
 		Differs: func(v Version) bool { return v.Name() != after },
 		Read:    read,
 		Newer: func(v, than Version) bool {
-			newer, known := v.Revision.Supersedes(than.Revision)
+			newer, known := v.Revision.supersedes(than.Revision)
 			return known && newer
 		},
 	})

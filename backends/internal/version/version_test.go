@@ -18,9 +18,7 @@ var (
 	_ func() Revision                                                                            = First
 	_ func(string) (Revision, error)                                                             = Parse
 	_ func(lock.Revision) (Revision, error)                                                      = After
-	_ func(Revision) Revision                                                                    = Revision.Next
 	_ func(Revision) string                                                                      = Revision.String
-	_ func(Revision, Revision) (bool, bool)                                                      = Revision.Supersedes
 	_ func(Version) bool                                                                         = Version.Exists
 	_ func(Version) lock.Revision                                                                = Version.Name
 	_ func(Version) lock.Record                                                                  = Version.Record
@@ -33,7 +31,7 @@ type reader = func(context.Context) (Version, error)
 
 func TestRevisionsAreUniqueAndOrderedWithinIncarnation(t *testing.T) {
 	first := First()
-	second, rival, other := first.Next(), first.Next(), First()
+	second, rival, other := first.next(), first.next(), First()
 	if second == rival {
 		t.Error("two writes have the same revision")
 	}
@@ -49,7 +47,7 @@ func TestRevisionsAreUniqueAndOrderedWithinIncarnation(t *testing.T) {
 		{second, Revision{}, true, false},
 		{Revision{}, Revision{}, false, false},
 	} {
-		newer, known := c.a.Supersedes(c.b)
+		newer, known := c.a.supersedes(c.b)
 		if known != c.known || known && newer != c.newer {
 			t.Errorf("%v after %v: %v, known %v", c.a, c.b, newer, known)
 		}
@@ -62,7 +60,7 @@ func TestAfter(t *testing.T) {
 		t.Fatal(created, err)
 	}
 	next, err := After(lock.Revision(created.String()))
-	if newer, known := next.Supersedes(created); err != nil || !newer || !known {
+	if newer, known := next.supersedes(created); err != nil || !newer || !known {
 		t.Errorf("%v after %v, %v", next, created, err)
 	}
 	if _, err := After("7"); !errors.Is(err, lock.ErrRefused) {
@@ -85,7 +83,7 @@ func TestZeroVersionAndRecordCopy(t *testing.T) {
 func FuzzNotice(f *testing.F) {
 	const key = "k\x00\n"
 	first := First()
-	for _, s := range []string{"", " ", Notice(key), Notice(key) + " gone", Notice(key) + " " + first.Next().String() + " e30"} {
+	for _, s := range []string{"", " ", Notice(key), Notice(key) + " gone", Notice(key) + " " + first.next().String() + " e30"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, forged string) {
@@ -106,7 +104,7 @@ func FuzzNotice(f *testing.F) {
 			synctest.Wait()
 			Deliver(session, forged)
 			synctest.Wait()
-			stored = Version{Revision: first.Next()}
+			stored = Version{Revision: first.next()}
 			Deliver(session, Notice(key))
 			synctest.Wait()
 			if got.Name() != stored.Name() {
@@ -117,7 +115,7 @@ func FuzzNotice(f *testing.F) {
 }
 
 func FuzzRevision(f *testing.F) {
-	for _, s := range []string{First().Next().String(), "", "1", "--", "ABCDEFGHIJKLM-18446744073709551615-ABCDEFGHIJKLMNOPQRSTUVWXYZ"} {
+	for _, s := range []string{First().next().String(), "", "1", "--", "ABCDEFGHIJKLM-18446744073709551615-ABCDEFGHIJKLMNOPQRSTUVWXYZ"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
@@ -131,7 +129,7 @@ func FuzzRevision(f *testing.F) {
 		if r.String() != s {
 			t.Errorf("%q parsed as %q", s, r)
 		}
-		if newer, known := r.Next().Supersedes(r); !newer || !known {
+		if newer, known := r.next().supersedes(r); !newer || !known {
 			t.Errorf("the successor of %q does not supersede it", s)
 		}
 	})

@@ -42,7 +42,7 @@ func invalid(format string, args ...any) error {
 
 // notSupported returns the error for a DynamoDB feature that this package lacks.
 func notSupported(format string, args ...any) error {
-	return &apiError{kind: unsupported, message: "the DynamoDB of the simulator does not support " + fmt.Sprintf(format, args...)}
+	return &apiError{kind: unsupported, message: "the fake DynamoDB does not support " + fmt.Sprintf(format, args...)}
 }
 
 // asAPIError converts err to a response. Any other error is a malformed request.

@@ -90,5 +90,5 @@ func notSupported(format string, args ...any) *unsupported {
 
 // Error implements error.
 func (u *unsupported) Error() string {
-	return "the Kubernetes of the simulator does not support " + u.what
+	return "the fake Kubernetes API server does not support " + u.what
 }

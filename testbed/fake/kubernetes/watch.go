@@ -73,16 +73,16 @@ func (s *Server) serveWatch(w http.ResponseWriter, r *http.Request, c *call) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
 	stream := http.NewResponseController(w)
-	events, on := watch.begin()
+	events, open := watch.begin()
 	for {
 		for _, e := range events {
 			_, _ = w.Write(append(encode(e), '\n'))
 		}
 		// Flush fails when the request's context is done.
-		if stream.Flush() != nil || !on {
+		if stream.Flush() != nil || !open {
 			return
 		}
-		if events, on = watch.more(r.Context()); !on && events == nil {
+		if events, open = watch.more(r.Context()); !open && events == nil {
 			return
 		}
 	}
@@ -98,7 +98,7 @@ func (w *watcher) scheduleBookmark(now time.Duration) {
 
 // begin returns the initial events, which list all objects if the client gave no
 // version.
-func (w *watcher) begin() (events []event, on bool) {
+func (w *watcher) begin() (events []event, open bool) {
 	s := w.server
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,8 +122,8 @@ func (w *watcher) begin() (events []event, on bool) {
 	return events, true
 }
 
-// more waits for the next events. on is false once the watch has ended.
-func (w *watcher) more(ctx context.Context) (events []event, on bool) {
+// more waits for the next events. open is false once the watch has ended.
+func (w *watcher) more(ctx context.Context) (events []event, open bool) {
 	s := w.server
 	for {
 		s.mu.Lock()
