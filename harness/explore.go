@@ -28,8 +28,6 @@ type Exploration struct {
 	Moves Moves
 	// Hold is how long a client holds the lock. Default DefaultHold.
 	Hold time.Duration
-	// Cause, if set, is the Result.Cause of the violation that is looked for. Others are passed over.
-	Cause string
 	// MaxSchedules is the maximum number of schedules. 0: no limit.
 	MaxSchedules int
 	// Workers is the number of runs at a time. Default 1.
@@ -78,7 +76,7 @@ func (x Exploration) Run(ctx context.Context) (*ExplorationResult, error) {
 	if x.Subject.Program != nil || x.Subject.RealServer {
 		return nil, fmt.Errorf("%s is a program or needs a real server; only locks of the simulator can be explored", x.Subject.Name)
 	}
-	f := &frontier{most: x.MaxSchedules, progress: x.Progress, cause: x.Cause, everything: x.everything, seen: map[uint64]struct{}{}}
+	f := &frontier{most: x.MaxSchedules, progress: x.Progress, everything: x.everything, seen: map[uint64]struct{}{}}
 	f.wake.L = &f.mu
 	f.add([]branch{{}})
 	stop := context.AfterFunc(ctx, f.stop)
@@ -135,13 +133,6 @@ func (b *scratch) explore(subject subjects.Subject, s Scenario, from branch, f *
 	r := newRun(s, subject, w.Now)
 	r.rec.history = b.history[:0]
 	past := past{run: r}
-	var writes []sim.Write
-	if f.cause != "" { // it depends on the writes
-		w.OnWrite(func(x sim.Write) {
-			writes = append(writes, x)
-			past.events = mixed(mixed(past.events, uint64(x.At)), uint64(x.Client)<<8|uint64(x.Kind))
-		})
-	}
 	chooser.beyond = func(stream string, n uint64) {
 		if end.merged {
 			return
@@ -177,9 +168,6 @@ func (b *scratch) explore(subject subjects.Subject, s Scenario, from branch, f *
 	end.verdict = safety(verdict)
 	exclusion, _ := verdict.Property(linearizability.MutualExclusion)
 	end.contended = exclusion.Checked > 0
-	if end.verdict == linearizability.Violation && f.cause != "" && cause(&Result{Verdict: verdict, History: r.rec.history}, writes) != f.cause {
-		end.verdict = linearizability.OK
-	}
 	return end, r.failure()
 }
 

@@ -29,10 +29,8 @@ func (b branch) schedule() Schedule {
 // are left, by their number of faults. Those with the fewest are run first, so that the first
 // violation is a simple one.
 type frontier struct {
-	most     int
-	progress func(done, left int)
-	// These are of the Exploration.
-	cause      string
+	most       int
+	progress   func(done, left int)
 	everything bool
 
 	mu      sync.Mutex

@@ -142,9 +142,6 @@ func (b *scratch) world(ctx context.Context, subject subjects.Subject, s Scenari
 	if w, err = sim.New(cfg); err != nil {
 		return nil, nil, err
 	}
-	if p, ok := chooser.(*priorities); ok {
-		p.moves = w.Moves
-	}
 	return w, service, nil
 }
 
