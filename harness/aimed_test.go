@@ -3,6 +3,7 @@ package harness
 import (
 	"testing"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
@@ -16,10 +17,10 @@ import (
 // (TestTheReferencePassesAllFaults).
 func TestAnAimedPauseFallsWhereARandomOneDoesNot(t *testing.T) {
 	slow.Simulation(t)
-	first := firstSeed(t)
-	seeds := max(100, many(150, 10))
+	first := fixture.FirstSeed(t)
+	seeds := max(100, fixture.Count(150, 10))
 	found := func(words string) int {
-		base := scenario(t, "lease-from-reply", words)
+		base := fixture.Default(t, "lease-from-reply", words)
 		base.Workload.Try = 1000
 		s := sweep(t, Sweep{Base: base, First: first, Seeds: seeds, Workers: 2})
 		for _, f := range s.Failures {

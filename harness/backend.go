@@ -6,12 +6,13 @@ import (
 	"fmt"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
 
 // openTarget opens the scenario's backend and returns the name of the run's container on it.
-func openTarget(ctx context.Context, subject subjects.Subject, s Scenario, k backend.Kind) (t backend.Instance, container string, err error) {
+func openTarget(ctx context.Context, subject subjects.Subject, s scenario.Scenario, k backend.Kind) (t backend.Instance, container string, err error) {
 	o := backend.Options{Namespace: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()), PingEvery: s.TTL.D() / 2}
 	if subject.BucketTTL {
 		o.Expiry = s.TTL.D()
@@ -29,7 +30,7 @@ func openTarget(ctx context.Context, subject subjects.Subject, s Scenario, k bac
 
 // rawStore returns store with the unconditional writes that the subject needs, or an error.
 // If the store has none and the subject needs none, they always fail.
-func rawStore(s Scenario, subject subjects.Subject, store lock.Store) (subjects.RawStore, error) {
+func rawStore(s scenario.Scenario, subject subjects.Subject, store lock.Store) (subjects.RawStore, error) {
 	if store == nil {
 		if !subject.RealServer {
 			return nil, fmt.Errorf("backend %s is known only by its address, and subject %s needs a store", s.Backend, s.Subject)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
@@ -60,7 +61,7 @@ type paperRun struct {
 
 func newPaperRun(final bool) *paperRun {
 	p := &paperRun{}
-	p.run = newRun(Scenario{Clients: 2, Locks: 1, TTL: Duration(10 * time.Second)}, subjects.Subject{}, func() time.Duration { return p.now })
+	p.run = newRun(scenario.Scenario{Clients: 2, Locks: 1, TTL: scenario.Duration(10 * time.Second)}, subjects.Subject{}, func() time.Duration { return p.now })
 	p.promises.EndIsFinal = final
 	return p
 }

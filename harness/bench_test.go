@@ -3,6 +3,7 @@ package harness
 import (
 	"testing"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -12,7 +13,7 @@ import (
 // of 10 s, with its verdict, on one core; an operation is one seed.
 func BenchmarkSimulate(b *testing.B) {
 	b.ReportAllocs()
-	s := sweep(b, Sweep{Subject: reference.Subject(), Base: scenario(b, reference.Name, "all"), First: 1, Seeds: b.N})
+	s := sweep(b, Sweep{Subject: reference.Subject(), Base: fixture.Default(b, reference.Name, "all"), First: 1, Seeds: b.N})
 	if s.Verdict == linearizability.Violation {
 		b.Fatal(s.Properties)
 	}

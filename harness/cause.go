@@ -66,7 +66,7 @@ func cause(r *Result, writes []sim.Write) string {
 // blamed only if no other client has changed the record since the holder wrote it.
 func causeAfter(r *Result, writes []sim.Write, took sim.Write) string {
 	holder, key := writes[0].Client, writes[0].Key
-	lease := history.LeasePromises(r.Scenario.settings(holder).TTL, r.Scenario.MaxClockDriftPPM).ShortestLease
+	lease := history.LeasePromises(r.Scenario.Settings(holder).TTL, r.Scenario.MaxClockDriftPPM).ShortestLease
 	end := writes[0].Sent + lease
 	var others []sim.Write // conditional writes of other clients
 	found := ""

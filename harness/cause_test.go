@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	lin "github.com/lockproof/lockproof/linearizability"
@@ -17,7 +18,7 @@ import (
 // overlapAt returns a run with a ttl of 10 s in which c0 acquires the lock at 22 s, c2 releases an
 // older grant from 23 s to 25 s, and c1 acquires the lock at the given second.
 func overlapAt(second int64, plan ...fault.Fault) *Result {
-	r := &Result{Scenario: Scenario{Plan: plan}.WithDefaults(), Params: history.Params{TTL: 10 * time.Second}}
+	r := &Result{Scenario: scenario.Scenario{Plan: plan}.WithDefaults(), Params: history.Params{TTL: 10 * time.Second}}
 	add := func(at int64, client int, op history.Op, phase history.Phase, grant int64) {
 		r.History = append(r.History, history.Event{At: at * 1e9, Client: client, Process: client, Lock: "k", Op: op, Phase: phase, Grant: grant})
 	}

@@ -2,6 +2,7 @@ package harness
 
 import (
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
 )
@@ -62,7 +63,7 @@ func protocolRaces() []Repro {
 func race(name string, subject subjects.Subject, cause, summary, explain string, kinds ...fault.Kind) Repro {
 	return Repro{
 		Name: name, Subject: subject, Cause: cause, Summary: summary, Explain: explain,
-		Sim: Scenario{Subject: subject.Name, Backend: BackendSim, Kinds: kinds}.WithDefaults(),
+		Sim: scenario.Scenario{Subject: subject.Name, Backend: scenario.BackendSim, Kinds: kinds}.WithDefaults(),
 	}
 }
 

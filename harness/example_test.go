@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
@@ -31,7 +32,7 @@ func (noLease) Release(context.Context) error     { return nil }
 // A lock of one's own is a value. Nothing has to know its name.
 func ExampleSweep() {
 	mine := subjects.Subject{Name: "no-lock", New: func(subjects.Env) (subjects.Locker, error) { return noLock{}, nil }}
-	base := harness.Scenario{Subject: mine.Name, Clients: 2, Duration: harness.Duration(10 * time.Second)}.WithDefaults()
+	base := scenario.Scenario{Subject: mine.Name, Clients: 2, Duration: scenario.Duration(10 * time.Second)}.WithDefaults()
 	s, err := harness.Sweep{Subject: mine, Base: base, First: 1, Seeds: 100, StopAfter: 1}.Run(context.Background())
 	if err != nil {
 		log.Fatal(err)
@@ -43,8 +44,8 @@ func ExampleSweep() {
 
 // A store is handed over too: one of package target, or a kind of one's own.
 func ExampleRun() {
-	s := harness.Scenario{
-		Backend: "memory", Clients: 2, TTL: harness.Duration(200 * time.Millisecond), Duration: harness.Duration(time.Second), LivenessTTLs: 3,
+	s := scenario.Scenario{
+		Backend: "memory", Clients: 2, TTL: scenario.Duration(200 * time.Millisecond), Duration: scenario.Duration(time.Second), LivenessTTLs: 3,
 	}.WithDefaults()
 	r, err := harness.Run(context.Background(), reference.Subject(), s, backend.Memory())
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -68,8 +70,8 @@ func (e expiring) newSweep(t *testing.T, faults string, seeds int) Sweep {
 			return program.Start(env, &expiringClient{expiring: e, node: n, key: key, settings: env.Settings}, nil).Locker(), nil
 		},
 	}
-	base := Scenario{
-		Subject: subject.Name, Backend: store.Name, Kinds: scenario(t, "", faults).Kinds, TTL: Duration(time.Second), Duration: Duration(12 * time.Second),
+	base := scenario.Scenario{
+		Subject: subject.Name, Backend: store.Name, Kinds: fixture.Default(t, "", faults).Kinds, TTL: scenario.Duration(time.Second), Duration: scenario.Duration(12 * time.Second),
 	}.WithDefaults()
 	base.Workload.Parallel, base.Workload.Abandon = 0, 1000
 	return Sweep{Subject: subject, Base: base, Backends: []backend.Kind{store}, First: 1, Seeds: seeds}
@@ -242,7 +244,7 @@ func TestProgramPromisesWithoutEvidence(t *testing.T) {
 // The holder sleeps past the end of validity that it last reported, but by its own clock time is left.
 func TestProgramAskedAfterSuspend(t *testing.T) {
 	sw := expiring{monotonic: true}.newSweep(t, "none", 5)
-	sw.FixedPlan, sw.Base.Opening, sw.Base.Duration = true, &Opening{HoldFor: sw.Base.TTL}, 2*sw.Base.TTL
+	sw.FixedPlan, sw.Base.Opening, sw.Base.Duration = true, &scenario.Opening{HoldFor: sw.Base.TTL}, 2*sw.Base.TTL
 	sw.Base.Plan = fault.Plan{{Kind: fault.Suspend, Start: 600 * time.Millisecond, Duration: 2 * time.Second}}
 	s := sweep(t, sw)
 	if s.Failed != s.Seeds || s.property(t, linearizability.MutualExclusion).Size < int64(time.Millisecond) {

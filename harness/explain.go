@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -23,7 +24,7 @@ const (
 // Explain returns the result of simulating r's scenario again, this time with StoreOps. It
 // returns r itself if that is not possible, or if r violates nothing.
 func Explain(ctx context.Context, subject subjects.Subject, r *Result) *Result {
-	if r.Scenario.Backend != BackendSim || r.Stuck != "" || r.Interrupted || violated(r) == nil {
+	if r.Scenario.Backend != scenario.BackendSim || r.Stuck != "" || r.Interrupted || violated(r) == nil {
 		return r
 	}
 	again, err := new(scratch).simulate(ctx, subject, r.Scenario, nil, logOperations)
@@ -126,7 +127,7 @@ func stops(f fault.Fault) bool {
 // the faults that an exploration chose.
 func (r *Result) injected() fault.Plan {
 	plan := slices.DeleteFunc(slices.Clone(r.Scenario.Plan), func(f fault.Fault) bool {
-		return Simulated(r.Scenario.Backend) && len(fault.Describe(f.Kind).Moments) > 0
+		return scenario.Simulated(r.Scenario.Backend) && len(fault.Describe(f.Kind).Moments) > 0
 	})
 	for _, s := range r.Strikes {
 		s.Fault.Start = s.At.Truncate(time.Microsecond)

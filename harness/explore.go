@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -25,7 +27,7 @@ type Exploration struct {
 	Subject subjects.Subject
 	Clients int
 	// Moves is the size. It has no Schedule.
-	Moves Moves
+	Moves scenario.Moves
 	// Hold is how long a client holds the lock. Default DefaultHold.
 	Hold time.Duration
 	// MaxSchedules is the maximum number of schedules. 0: no limit.
@@ -112,7 +114,7 @@ func (x Exploration) Run(ctx context.Context) (*ExplorationResult, error) {
 
 // ending is how a run of an exploration ended.
 type ending struct {
-	path     Schedule
+	path     scenario.Schedule
 	branches []branch // the schedules that it has found
 	merged   bool
 	// unfinished: the run ended before its clients had made all their calls.
@@ -122,7 +124,7 @@ type ending struct {
 }
 
 // explore runs one schedule, and judges it unless it reaches a known state.
-func (b *scratch) explore(subject subjects.Subject, s Scenario, from branch, f *frontier) (end ending, err error) {
+func (b *scratch) explore(subject subjects.Subject, s scenario.Scenario, from branch, f *frontier) (end ending, err error) {
 	end.path = from.schedule()
 	chooser := newSchedule(end.path)
 	w, _, err := b.world(context.Background(), subject, s, chooser)
@@ -156,7 +158,7 @@ func (b *scratch) explore(subject subjects.Subject, s Scenario, from branch, f *
 		}
 	}
 	if err = r.populate(w); err == nil && !end.merged {
-		err = w.Run(s.end())
+		err = w.Run(s.Length())
 	}
 	if err != nil || end.merged {
 		return end, errors.Join(err, r.failure())
@@ -217,4 +219,19 @@ func mixed(h, x uint64) uint64 {
 	h ^= h >> 32
 	h *= 0xd6e8feb86659fd93
 	return h ^ h>>29
+}
+
+// explored is the scenario of an exploration. Most times are multiples of a twelfth of a lease, so
+// that timers of different clients go off in the same instant and their requests compete.
+func explored(subject string, clients int, hold time.Duration, m scenario.Moves) scenario.Scenario {
+	const ttl = 6 * time.Second
+	// Each acquire may wait until a lease expires, and each fault may cost another turn.
+	turns := clients*(m.Ops+1)/2 + m.Faults + 2
+	return scenario.Scenario{
+		Schema: scenario.Schema, Subject: subject, Backend: scenario.BackendSim, Seed: 1, Clients: clients, Locks: 1,
+		TTL: scenario.Duration(ttl), RenewEvery: scenario.Duration(ttl / 3), PollEvery: scenario.Duration(ttl / 3), RequestTimeout: scenario.Duration(ttl / 6),
+		MaxClockDriftPPM: 10_000, Duration: scenario.Duration(time.Duration(turns) * (2*ttl + hold)), LivenessTTLs: scenario.DefaultLivenessTTLs,
+		Workload: scenario.Workload{HoldMax: scenario.Duration(hold), ThinkMax: scenario.Duration(ttl), EffectEvery: scenario.Duration(ttl)},
+		World:    &scenario.Variant{Watch: true, RevisionsPerKey: true}, Data: true, Kinds: []fault.Kind{}, Moves: &m,
+	}
 }

@@ -3,6 +3,7 @@ package harness
 import (
 	"testing"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
@@ -13,7 +14,7 @@ func TestRunsThatEndInAKnownStateHideNoViolation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, size := range []Moves{{Ops: 2, Faults: 1, Drops: 1}, {Ops: 3}} {
+		for _, size := range []scenario.Moves{{Ops: 2, Faults: 1, Drops: 1}, {Ops: 3}} {
 			var found [2]*ExplorationResult
 			for i := range found {
 				x := Exploration{Subject: s, Clients: 2, Moves: size, MaxSchedules: 5000, everything: i == 1}

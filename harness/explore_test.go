@@ -6,19 +6,20 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
 // explore explores a lock with two clients. The size is small, so that it takes about a second.
-func explore(t *testing.T, name string, m harness.Moves, most int) *harness.ExplorationResult {
+func explore(t *testing.T, name string, m scenario.Moves, most int) *harness.ExplorationResult {
 	t.Helper()
 	return exploreHolding(t, name, 0, m, most)
 }
 
 // exploreHolding is explore with clients that hold the lock for so long.
-func exploreHolding(t *testing.T, name string, hold time.Duration, m harness.Moves, most int) *harness.ExplorationResult {
+func exploreHolding(t *testing.T, name string, hold time.Duration, m scenario.Moves, most int) *harness.ExplorationResult {
 	t.Helper()
 	s, err := registry.Find(name)
 	if err != nil {
@@ -32,21 +33,21 @@ func exploreHolding(t *testing.T, name string, hold time.Duration, m harness.Mov
 }
 
 func TestTheReferencePassesEverySmallSchedule(t *testing.T) {
-	r := explore(t, reference.Name, harness.Moves{Ops: 2, Tries: 1, Faults: 1, Crashes: 1, Drops: 1, Pauses: 1}, 0)
+	r := explore(t, reference.Name, scenario.Moves{Ops: 2, Tries: 1, Faults: 1, Crashes: 1, Drops: 1, Pauses: 1}, 0)
 	if r.Failure != nil || r.Pending != 0 || r.Undecided != 0 || r.Faults != 1 || r.Schedules < 500 {
 		t.Errorf("explored %+v", r)
 	}
 }
 
 func TestExplorationFindsEachMistakeThatExistsAtItsSize(t *testing.T) {
-	small := harness.Moves{Ops: 2, Faults: 2, Crashes: 1, Drops: 1, Pauses: 1}
+	small := scenario.Moves{Ops: 2, Faults: 2, Crashes: 1, Drops: 1, Pauses: 1}
 	leaving := small
 	leaving.Ops = 3
 	for _, x := range []struct {
 		name, breaks string
-		size         harness.Moves
+		size         scenario.Moves
 	}{
-		{"natslock", linearizability.MutualExclusion, harness.Moves{Ops: 2}},
+		{"natslock", linearizability.MutualExclusion, scenario.Moves{Ops: 2}},
 		{"token-not-raised", linearizability.TokenOrder, small},
 		{"successor-token-not-raised", linearizability.TokenOrder, small},
 		{"data-remembered", linearizability.DataKept, leaving},
@@ -75,11 +76,11 @@ func TestExplorationFindsMistakesThatOnlyOthersNotice(t *testing.T) {
 	for _, x := range []struct {
 		name, breaks string
 		hold         time.Duration
-		size         harness.Moves
+		size         scenario.Moves
 	}{
-		{"unanswered-is-failure", linearizability.LockLinearizability, 0, harness.DefaultMoves()},
-		{"heartbeat-not-joined", linearizability.LockLinearizability, 0, harness.DefaultMoves()},
-		{"session-not-ended", linearizability.MutualExclusion, 9 * time.Second, harness.Moves{Ops: 2, Faults: 1, Pauses: 1}},
+		{"unanswered-is-failure", linearizability.LockLinearizability, 0, scenario.DefaultMoves()},
+		{"heartbeat-not-joined", linearizability.LockLinearizability, 0, scenario.DefaultMoves()},
+		{"session-not-ended", linearizability.MutualExclusion, 9 * time.Second, scenario.Moves{Ops: 2, Faults: 1, Pauses: 1}},
 	} {
 		r := exploreHolding(t, x.name, x.hold, x.size, 10_000)
 		if r.Failure == nil {
@@ -93,7 +94,7 @@ func TestExplorationFindsMistakesThatOnlyOthersNotice(t *testing.T) {
 }
 
 func TestAFoundScheduleIsAScenario(t *testing.T) {
-	r := explore(t, "no-local-end", harness.Moves{Ops: 2, Faults: 1, Pauses: 1}, 0)
+	r := explore(t, "no-local-end", scenario.Moves{Ops: 2, Faults: 1, Pauses: 1}, 0)
 	if r.Failure == nil {
 		t.Fatalf("nothing found: %+v", r)
 	}
@@ -101,7 +102,7 @@ func TestAFoundScheduleIsAScenario(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := harness.DecodeScenario(file)
+	s, err := scenario.Decode(file)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, file)
 	}
@@ -113,7 +114,7 @@ func TestAFoundScheduleIsAScenario(t *testing.T) {
 	if again.TraceHash != r.Failure.TraceHash || again.Verdict.Verdict != linearizability.Violation {
 		t.Errorf("the run has the hash %x and is %s, want %x and a violation", again.TraceHash, again.Verdict.Verdict, r.Failure.TraceHash)
 	}
-	s.Moves.Schedule = harness.Schedule{200}
+	s.Moves.Schedule = scenario.Schedule{200}
 	if _, err := harness.Run(t.Context(), subject, s); err == nil {
 		t.Error("a choice that does not exist was accepted")
 	}
@@ -121,7 +122,7 @@ func TestAFoundScheduleIsAScenario(t *testing.T) {
 
 func TestTheNumberOfSchedulesDoesNotDependOnTheWorkers(t *testing.T) {
 	s := reference.Subject()
-	x := harness.Exploration{Subject: s, Clients: 2, Moves: harness.Moves{Ops: 3, Faults: 1, Drops: 1}}
+	x := harness.Exploration{Subject: s, Clients: 2, Moves: scenario.Moves{Ops: 3, Faults: 1, Drops: 1}}
 	one, err := x.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -137,13 +138,13 @@ func TestTheNumberOfSchedulesDoesNotDependOnTheWorkers(t *testing.T) {
 }
 
 func TestAnExplorationThatIsCutShortSaysHowFarItCame(t *testing.T) {
-	r := explore(t, reference.Name, harness.Moves{Ops: 2, Faults: 1, Drops: 1}, 20)
+	r := explore(t, reference.Name, scenario.Moves{Ops: 2, Faults: 1, Drops: 1}, 20)
 	if r.Schedules != 20 || r.Pending == 0 || r.Faults != 0 {
 		t.Errorf("explored %+v", r)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	r, err := harness.Exploration{Subject: reference.Subject(), Clients: 2, Moves: harness.Moves{Ops: 2}}.Run(ctx)
+	r, err := harness.Exploration{Subject: reference.Subject(), Clients: 2, Moves: scenario.Moves{Ops: 2}}.Run(ctx)
 	if err != nil || r.Pending == 0 {
 		t.Errorf("after an interrupt: %+v, %v", r, err)
 	}

@@ -3,23 +3,24 @@ package harness
 import (
 	"sync"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
 // branch is a schedule that has yet to be run: the choices of another run up to one, and then
 // another value. A million of them may wait, so they share the choices.
 type branch struct {
-	parent Schedule // after its end, the choices were 0
+	parent scenario.Schedule // after its end, the choices were 0
 	at     int
 	value  uint8
 	faults int
 }
 
-func (b branch) schedule() Schedule {
+func (b branch) schedule() scenario.Schedule {
 	if b.value == 0 {
 		return nil // the first one
 	}
-	s := make(Schedule, b.at+1)
+	s := make(scenario.Schedule, b.at+1)
 	copy(s, b.parent)
 	s[b.at] = b.value
 	return s
@@ -44,7 +45,7 @@ type frontier struct {
 
 	merged, undecided int
 	contended         int
-	found             Schedule
+	found             scenario.Schedule
 	err               error
 }
 
@@ -107,7 +108,7 @@ func (f *frontier) done(end ending, err error) {
 	case err != nil:
 		f.err, f.stopped = err, true
 	case end.verdict == linearizability.Violation && f.found == nil:
-		f.found, f.stopped = append(Schedule{}, end.path...), true
+		f.found, f.stopped = append(scenario.Schedule{}, end.path...), true
 	case !end.merged && (end.unfinished || end.verdict == linearizability.Unknown):
 		f.undecided++
 	case end.contended && end.verdict == linearizability.OK:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -37,7 +38,7 @@ func (l *library) server(life context.Context) subjects.Server {
 	return subjects.Server{Address: l.door.Addr(), Dial: l.door.Dial, Namespace: l.container, Lifetime: life, Credentials: l.access}
 }
 
-// cutOff closes the connections of the incarnation.
+// cutOffFault closes the connections of the incarnation.
 func (l *library) cutOff() {
 	if l != nil {
 		l.door.Close()
@@ -85,17 +86,9 @@ func LibraryKinds(k backend.Kind) ([]fault.Kind, error) {
 // singleCalls are the kinds of faults that affect a single request or reply.
 var singleCalls = []fault.Kind{fault.LoseRequest, fault.LoseReply, fault.DuplicateRequest, fault.Throttle, fault.Refuse}
 
-// checkLibrary returns an error if the scenario cannot be run with an unmodified client library.
-func (s Scenario) checkLibrary() error {
-	if s.Backend == BackendSim {
-		return fmt.Errorf("subject %s needs a real server: it uses its own client library, which cannot connect to the simulator", s.Subject)
-	}
-	return errors.Join(fault.CheckInjectable(s.Kinds, fault.LiveLibrary), fault.CheckInjectable(s.Plan.Kinds(), fault.LiveLibrary))
-}
-
 // spoken returns the protocol for injecting faults of single calls into a client library, or an
 // error if that is not possible. For other subjects these faults are injected into the Store.
-func spoken(subject subjects.Subject, s Scenario, k backend.Kind) (live.Protocol, error) {
+func spoken(subject subjects.Subject, s scenario.Scenario, k backend.Kind) (live.Protocol, error) {
 	if !subject.RealServer {
 		return "", nil
 	}

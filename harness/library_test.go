@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
@@ -207,7 +208,7 @@ func TestWhereAClientLibraryCannotRunIsSaid(t *testing.T) {
 		backend, faults string
 		want            string
 	}{
-		{libraryLock(), BackendSim, "none", "subject library needs a real server"},
+		{libraryLock(), scenario.BackendSim, "none", "subject library needs a real server"},
 		{libraryLock(), "memory", "none", "backend memory has no network address"},
 		{libraryLock(), "nowhere", "none", `the address of nowhere is "localhost"; it must be host:port`},
 		{libraryLock(), "locks", "clock-rate", "clock-rate cannot be injected in world live-library: a client library reads the clock of its process"},
@@ -218,7 +219,7 @@ func TestWhereAClientLibraryCannotRunIsSaid(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := Scenario{Subject: c.subject.Name, Backend: c.backend, Kinds: kindsOfFault, TTL: Duration(300 * time.Millisecond), Duration: Duration(time.Second)}
+		s := scenario.Scenario{Subject: c.subject.Name, Backend: c.backend, Kinds: kindsOfFault, TTL: scenario.Duration(300 * time.Millisecond), Duration: scenario.Duration(time.Second)}
 		if s, err = s.WithDefaults().Draw(c.subject, 1, 0); err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -20,16 +22,16 @@ import (
 )
 
 // liveScenario is a scenario that takes real time.
-func liveScenario(t testing.TB, backend, words string, ttl, duration time.Duration) Scenario {
+func liveScenario(t testing.TB, backend, words string, ttl, duration time.Duration) scenario.Scenario {
 	t.Helper()
 	kinds, err := fault.ParseKinds(words)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := Scenario{
-		Backend: backend, Kinds: kinds, Clients: 3, TTL: Duration(ttl), Duration: Duration(duration), LivenessTTLs: 4,
+	s := scenario.Scenario{
+		Backend: backend, Kinds: kinds, Clients: 3, TTL: scenario.Duration(ttl), Duration: scenario.Duration(duration), LivenessTTLs: 4,
 	}.WithDefaults()
-	return draw(t, s, firstSeed(t))
+	return fixture.Draw(t, s, fixture.FirstSeed(t))
 }
 
 // takesRealTime leaves a test out under -short, and checks that it leaves nothing
@@ -56,7 +58,7 @@ func wantNoViolation(t *testing.T, r *Result) {
 	}
 	for _, p := range r.Verdict.Properties {
 		if p.Verdict == linearizability.Violation && !p.Informational {
-			t.Errorf("%s: %s\n%s", p.Name, p.Detail, pasteLine(r.Scenario))
+			t.Errorf("%s: %s\n%s", p.Name, p.Detail, fixture.ReplayHint(r.Scenario))
 		}
 	}
 	if r.Coverage.Grants == 0 {
@@ -151,7 +153,7 @@ func TestNATSGetPutInTheSimulator(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	read, err := DecodeScenario(b)
+	read, err := scenario.Decode(b)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,18 +207,5 @@ func TestWhatWasNotHandedOverIsRefused(t *testing.T) {
 		if _, err := run(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
-	}
-}
-
-// A scenario can be read wherever it was recorded, and whoever's lock it is of.
-func TestAScenarioOfAnUnknownLockOnAnUnknownStoreIsRead(t *testing.T) {
-	s := scenario(t, "somebody-elses", "none")
-	s.Backend = "etcd"
-	text, err := s.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if read, err := DecodeScenario(text); err != nil || read.Subject != s.Subject || read.Backend != s.Backend {
-		t.Errorf("read %q on %q, %v", read.Subject, read.Backend, err)
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/subjects"
@@ -18,16 +18,10 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// CommandPrefix begins the name of a subject that is a command of this machine.
-const CommandPrefix = "exec:"
-
-// StartsCommand reports whether running the scenario starts a program that its subject names.
-func (s Scenario) StartsCommand() bool { return strings.HasPrefix(s.Subject, CommandPrefix) }
-
 // Command returns the lock that a program is (docs/subject-protocol.md). It starts the program to ask
 // what it is and what it promises. The error names the program's mistake, if it is one.
 func Command(ctx context.Context, name string, command ...string) (subjects.Subject, error) {
-	first, err := askProgram(ctx, command, Scenario{}.WithDefaults().settings(0))
+	first, err := askProgram(ctx, command, scenario.Scenario{}.WithDefaults().Settings(0))
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
@@ -92,32 +86,11 @@ func ProgramKinds(k backend.Kind, p *subjects.Program) ([]fault.Kind, error) {
 	for _, kind := range fault.Kinds() {
 		world, _ := fault.Injectable(kind, fault.LiveProcesses)
 		protocol, _ := k.Protocol.Injectable(kind)
-		if world && protocol && reaches(kind, p) && slices.Contains(kinds, kind) {
+		if world && protocol && scenario.ReachesProgram(kind, p) && slices.Contains(kinds, kind) {
 			reach = append(reach, kind)
 		}
 	}
 	return reach, err
-}
-
-// checkProgram returns an error if the scenario cannot be run with a lock that is a program.
-func (s Scenario) checkProgram(subject subjects.Subject) error {
-	if s.Backend == BackendSim {
-		return fmt.Errorf("subject %s is a program of this machine and needs a real server; it cannot run in the simulator", s.Subject)
-	}
-	if !s.Processes {
-		return fmt.Errorf("subject %s is a program, and the scenario has no processes", s.Subject)
-	}
-	for _, k := range append(s.Plan.Kinds(), s.Kinds...) {
-		if !reaches(k, subject.Program) {
-			return fmt.Errorf("fault %s cannot be injected: the program reads the clock of this machine, which is that of all clients", k)
-		}
-	}
-	return nil
-}
-
-// reaches reports whether the program has the clock that a fault needs.
-func reaches(k fault.Kind, p *subjects.Program) bool {
-	return fault.Describe(k).Group != fault.Clock || slices.Contains(p.Can, protocol.CanSetClock)
 }
 
 // programs are the processes of one client whose lock is a program, one after the other. Faults that

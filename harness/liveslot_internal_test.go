@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -34,7 +35,7 @@ func slotUnderTest(t *testing.T) (*slot, gatedTarget) {
 		t.Fatal(err)
 	}
 	g := gatedTarget{memory, make(chan struct{}, 8), make(chan struct{})}
-	s := Scenario{Backend: "memory", TTL: Duration(time.Second)}.WithDefaults()
+	s := scenario.Scenario{Backend: "memory", TTL: scenario.Duration(time.Second)}.WithDefaults()
 	l := &liveRun{target: g, started: time.Now(), choices: live.NewSyncChooser(sim.NewRandom(1))}
 	l.run = newRun(s, reference.Subject(), l.now)
 	l.ctx, l.stop = context.WithCancelCause(t.Context())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability"
@@ -46,11 +47,11 @@ type liveRun struct {
 	stop context.CancelCauseFunc
 }
 
-// runLive runs a scenario against a real server. logOps asks for Result.StoreOps.
-func runLive(ctx context.Context, subject subjects.Subject, s Scenario, stores []backend.Kind, logOps bool) (_ *Result, err error) {
+// runLive runs a scenario against a real server.
+func (b *scratch) runLive(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log logging) (_ *Result, err error) {
 	secrets := redact.FromProcess()
 	defer func() { err = secrets.Error(err) }()
-	kind, err := backend.Find(stores, s.Backend)
+	kind, err := backend.Find(b.stores, s.Backend)
 	if err != nil {
 		return nil, err
 	}
@@ -64,8 +65,9 @@ func runLive(ctx context.Context, subject subjects.Subject, s Scenario, stores [
 	}
 	l := &liveRun{target: srv, secrets: secrets, container: container, protocol: protocol, started: time.Now(), choices: live.NewSyncChooser(sim.NewRandom(s.Seed))}
 	l.run = newRun(s, subject, l.now)
+	l.control = b.control
 	l.answers.now, l.answers.lease = l.now, s.TTL.D()
-	if logOps {
+	if log == logOperations {
 		l.run.ops = &opLog{now: l.now}
 	}
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -109,7 +111,7 @@ func (l *liveRun) perform(caller context.Context) (*Result, error) {
 	}
 	timed := l.awaitOpening(ctx)
 	err := l.inject(ctx, timed)
-	l.healed = max(l.now(), timed.healAt())
+	l.healed = max(l.now(), timed.HealAt())
 	if err == nil {
 		l.awaitEnd(ctx)
 	}
@@ -131,7 +133,7 @@ func (l *liveRun) perform(caller context.Context) (*Result, error) {
 // unknown.
 func (l *liveRun) awaitEnd(ctx context.Context) {
 	const maxExtension = 4
-	phase := l.scenario.end() - l.scenario.healAt()
+	phase := l.scenario.Length() - l.scenario.HealAt()
 	for ctx.Err() == nil {
 		left := l.healed + phase + min(l.stalls.lost(l.healed), maxExtension*phase) - l.now()
 		if left <= 0 {
@@ -265,7 +267,7 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 }
 
 // inject applies the plan and returns when the safety phase is over.
-func (l *liveRun) inject(ctx context.Context, timed Scenario) error {
+func (l *liveRun) inject(ctx context.Context, timed scenario.Scenario) error {
 	targets := live.Targets{}
 	can := l.target.Faults()
 	targets.Server = live.Server{Stop: can.Stop, Start: can.Start, Failover: can.Failover}
@@ -285,7 +287,7 @@ func (l *liveRun) inject(ctx context.Context, timed Scenario) error {
 	if err != nil {
 		return err
 	}
-	phase, cancel := context.WithTimeout(ctx, max(0, timed.healAt()-l.now()))
+	phase, cancel := context.WithTimeout(ctx, max(0, timed.HealAt()-l.now()))
 	defer cancel()
 	applied, err := injector.Run(phase, l.now)
 	if err != nil && ctx.Err() == nil {
@@ -294,6 +296,6 @@ func (l *liveRun) inject(ctx context.Context, timed Scenario) error {
 	for _, a := range applied {
 		l.injected = append(l.injected, sim.Firing(a))
 	}
-	waitUntil(ctx, timed.healAt()-l.now())
+	waitUntil(ctx, timed.HealAt()-l.now())
 	return nil
 }

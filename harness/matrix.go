@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -49,7 +50,7 @@ type MatrixSweep struct {
 	// BeyondPromises: some of the faults are beyond what a lock promises to survive.
 	BeyondPromises bool
 	// Base is the scenario without its seed and plan.
-	Base       Scenario
+	Base       scenario.Scenario
 	Seeds      int
 	Properties []linearizability.Property
 	Broken     []MatrixFailure
@@ -65,8 +66,8 @@ type MatrixFailure struct {
 	Broken
 	// Scenario is the run of the seed First. Small is the smallest scenario that was found to violate
 	// the same property for the same cause, or nil.
-	Scenario Scenario
-	Shrunk   *Scenario
+	Scenario scenario.Scenario
+	Shrunk   *scenario.Scenario
 	// Race names the known race that violates the property, if no seed of the sweep did.
 	Race string
 	// Masked: the subject violates the property without faults too, and no failure could be
@@ -109,7 +110,7 @@ func (m Matrix) row(ctx context.Context, subject subjects.Subject, plans [][]fau
 	row, summaries := make([]MatrixSweep, len(plans)), make([]*Summary, len(plans))
 	faultless := &Summary{}
 	for i, kinds := range plans {
-		base := Scenario{Subject: subject.Name, Kinds: kinds}.WithDefaults().WithLongHolds()
+		base := scenario.Scenario{Subject: subject.Name, Kinds: kinds}.WithDefaults().WithLongHolds()
 		base.Workload.Die = matrixExits
 		sweep := Sweep{Subject: subject, Base: base, First: m.First, Seeds: m.Seeds, Workers: m.Workers}
 		if m.Progress != nil {

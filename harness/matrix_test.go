@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
@@ -19,7 +21,7 @@ func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
 	slow.Simulation(t)
 	m := Matrix{
 		Subjects: []subjects.Subject{reference.Subject(), models.NATSLock()}, Faults: []string{"none", "clock"},
-		First: firstSeed(t), Seeds: 20, Workers: 2,
+		First: fixture.FirstSeed(t), Seeds: 20, Workers: 2,
 	}
 	runs := 0
 	m.Progress = func(done int) { runs = max(runs, done) }
@@ -43,7 +45,7 @@ func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
 		}
 		failed, first := 0, uint64(0)
 		for seed := m.First; seed < m.First+uint64(m.Seeds); seed++ {
-			r := simulated(t, draw(t, s.Base, seed))
+			r := simulated(t, fixture.Draw(t, s.Base, seed))
 			if p, _ := r.Verdict.Property(linearizability.MutualExclusion); p.Verdict == linearizability.Violation {
 				if failed++; failed == 1 {
 					first = seed
@@ -72,7 +74,7 @@ func TestFaultsBeyondThePromisesAreMarkedInAMatrix(t *testing.T) {
 func TestAMatrixKeepsASmallScenarioOfEachFailure(t *testing.T) {
 	slow.Test(t)
 	m := Matrix{
-		Subjects: []subjects.Subject{lockOf(t, Scenario{Subject: "takeover-blind"})}, Faults: []string{"network"}, First: 1, Seeds: 2, Workers: 1, ShrinkRuns: 40,
+		Subjects: []subjects.Subject{fixture.Subject(t, scenario.Scenario{Subject: "takeover-blind"})}, Faults: []string{"network"}, First: 1, Seeds: 2, Workers: 1, ShrinkRuns: 40,
 	}
 	var told []int
 	m.ShrinkProgress = func(done, all int) { told = append(told, done, all) }
@@ -85,7 +87,7 @@ func TestAMatrixKeepsASmallScenarioOfEachFailure(t *testing.T) {
 		t.Fatalf("%d properties are broken, progress %v", len(s.Broken), told)
 	}
 	for _, b := range s.Broken {
-		first, small := draw(t, s.Base, b.First), *b.Shrunk
+		first, small := fixture.Draw(t, s.Base, b.First), *b.Shrunk
 		if p, _ := simulated(t, small).Verdict.Property(b.Name); p.Verdict != linearizability.Violation {
 			t.Errorf("the scenario for %s does not violate it: %s", b.Name, p.Verdict)
 		}
@@ -96,11 +98,11 @@ func TestAMatrixKeepsASmallScenarioOfEachFailure(t *testing.T) {
 }
 
 func TestShrinkingEndsAfterItsRuns(t *testing.T) {
-	base := scenario(t, "natslock", "none")
+	base := fixture.Default(t, "natslock", "none")
 	base.Workload.Die, base.Workload.Close = 0, 0 // a client is then opened once in each run
 	swept := sweep(t, Sweep{Base: base, First: 1, Seeds: 100, StopAfter: 1})
 	runs := 0
-	counted := lockOf(t, base)
+	counted := fixture.Subject(t, base)
 	open := counted.New
 	counted.New = func(env subjects.Env) (subjects.Locker, error) {
 		if env.Client == 0 {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
@@ -13,7 +14,7 @@ import (
 // causes sweeps a few seeds and returns the causes of the violations of mutual exclusion.
 func causes(t *testing.T, subject, faults string, seeds int) []string {
 	t.Helper()
-	s := sweep(t, Sweep{Base: scenario(t, subject, faults), First: 1, Seeds: seeds, Workers: 2})
+	s := sweep(t, Sweep{Base: fixture.Default(t, subject, faults), First: 1, Seeds: seeds, Workers: 2})
 	failed := 0
 	var all []string
 	for _, m := range s.Mechanisms {
@@ -49,7 +50,7 @@ func TestACauseIsTheWriteThatLetASecondClientIn(t *testing.T) {
 
 func TestASweepShrinksEachMechanism(t *testing.T) {
 	slow.Simulation(t)
-	s := sweep(t, Sweep{Base: scenario(t, "natslock", "all"), First: 1, Seeds: 10, Workers: 2, Shrink: true})
+	s := sweep(t, Sweep{Base: fixture.Default(t, "natslock", "all"), First: 1, Seeds: 10, Workers: 2, Shrink: true})
 	if len(s.Mechanisms) < 2 {
 		t.Fatalf("%d mechanisms", len(s.Mechanisms))
 	}

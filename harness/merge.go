@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
@@ -141,7 +142,7 @@ func (p *partial) join(o *partial) {
 }
 
 // merge combines the parts of a sweep.
-func merge(first Scenario, parts []*partial) *Summary {
+func merge(first scenario.Scenario, parts []*partial) *Summary {
 	all := &partial{hashes: map[int]uint64{}}
 	for _, p := range parts {
 		all.join(p)
@@ -150,7 +151,7 @@ func merge(first Scenario, parts []*partial) *Summary {
 }
 
 // summary returns what was found, in the order of the seeds.
-func (p *partial) summary(first Scenario) *Summary {
+func (p *partial) summary(first scenario.Scenario) *Summary {
 	s := &Summary{
 		Base: first, Seeds: p.seeds, Coverage: p.coverage, Latencies: p.latencies, Counters: p.counters, Sample: p.sample,
 		Failures: p.failures, Failed: len(p.failed), FailedSeeds: p.failed, Mechanisms: p.mechanisms, Undecided: p.undecided, UndecidedCount: p.gaveUp,

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -34,7 +35,7 @@ func TestSweepSumsEvidence(t *testing.T) {
 			}
 			shards = append(shards, shard)
 		}
-		s := merge(Scenario{Backend: BackendSim}, shards)
+		s := merge(scenario.Scenario{Backend: scenario.BackendSim}, shards)
 		s.conclude()
 		return s
 	}

@@ -4,120 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Opening is a script that precedes the random workload and faults. A run against a server is too short
-// to leave the basic cases to chance: a hand-off, a lock that is held for several leases while a contender
-// waits, a holder that is cut off until the contender has taken over, and a release that comes too late.
-//
-//	                    HoldAt                     HoldAt+HoldFor
-//	c0      |=|    |----|=============[ cut off ]==|    release
-//	c1          |=====|  |---------------------|====
-//	others               random workload ...          |=========|
-type Opening struct {
-	// HoldAt is when c0 is expected to begin its long hold, in true time since the start of the run. If
-	// it begins later in a live run, for example because programs are slow to start, the faults are
-	// delayed by as much, and Result.Scenario has the times that applied.
-	HoldAt Duration `json:"hold_at"`
-	// HoldFor is how long c0 keeps the lock, unless its lease ends. The cut is a fault of the plan.
-	HoldFor Duration `json:"hold_for"`
-	// ReleaseFor is the time without faults after that. If c0's lease has ended, c0 releases it in this
-	// time, while another client holds the lock. 0: c0 releases it as soon as it has ended.
-	ReleaseFor Duration `json:"release_for,omitzero"`
-
-	// control is set in a control run, which receives its results.
-	control *control
-}
-
-const (
-	// openingLeases is the length of the undisturbed hold and of the cut, in leases. A contender that
-	// polls once per lease needs two of them to take over, and an overlap shows in the third.
-	openingLeases = 3
-	// releaseLeases is Opening.ReleaseFor in leases: for c0 to reconnect, and for a successor to hold the lock.
-	releaseLeases = 2
-	// openingOneIn is the share of seeds that have an opening if the server is simulated. Such runs
-	// come in sweeps, and the other seeds have faults while the clients start.
-	openingOneIn = 4
-	// startupTime is how long a client may need to start and connect.
-	startupTime = 10 * time.Second
-)
-
-// end returns the length of the opening, which may be nil.
-func (o *Opening) end() time.Duration {
-	if o == nil {
-		return 0
-	}
-	return o.holdEnd() + o.ReleaseFor.D()
-}
-
-func (o *Opening) holdEnd() time.Duration { return (o.HoldAt + o.HoldFor).D() }
-
-func (s Scenario) checkOpening() error {
-	switch o := s.Opening; {
-	case o == nil:
-		return nil
-	case s.Clients < 2:
-		return errors.New("opening: it needs at least 2 clients")
-	case min(o.HoldAt, o.HoldFor, o.ReleaseFor) < 0 || max(o.HoldAt, o.HoldFor, o.ReleaseFor).D() > longest:
-		return fmt.Errorf("opening: hold_at %s, hold_for %s and release_for %s must be between 0 and 720h", o.HoldAt, o.HoldFor, o.ReleaseFor)
-	}
-	return nil
-}
-
-// withOpening puts an opening before the plan of a run against a server. A workload whose holds were
-// made shorter than the default gets none.
-func (s Scenario) withOpening() Scenario {
-	s.Opening = nil
-	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < s.TTL/2 ||
-		Simulated(s.Backend) && sim.NewRandom(s.Seed).Choose("opening", openingOneIn) != 0 {
-		return s
-	}
-	length := openingLeases * s.TTL
-	s.Opening = &Opening{HoldAt: s.TTL / 2, HoldFor: length}
-	var cut fault.Plan
-	if f, ok := cutOff(s.Kinds); ok {
-		f.Start, f.Duration = s.Opening.end(), length.D()
-		cut = fault.Plan{f}
-		s.Opening.HoldFor += length
-	}
-	if !Simulated(s.Backend) { // a sweep has enough random pauses for late releases
-		s.Opening.ReleaseFor = releaseLeases * s.TTL
-	}
-	s.Plan = slices.Concat(cut, delayed(s.Plan, s.Opening.end()))
-	return s
-}
-
-// cutOff returns a fault of one of the kinds that keeps c0 from renewing, without its times.
-func cutOff(kinds []fault.Kind) (fault.Fault, bool) {
-	const always = 1000 // per mille
-	for _, f := range []fault.Fault{
-		{Kind: fault.Partition}, {Kind: fault.PartitionRequests}, {Kind: fault.Hold}, {Kind: fault.LoseRequest, Amount: always},
-		{Kind: fault.Pause}, {Kind: fault.Suspend}, {Kind: fault.PartitionReplies}, {Kind: fault.LoseReply, Amount: always},
-		{Kind: fault.Crash},
-	} {
-		if slices.Contains(kinds, f.Kind) {
-			return f, true
-		}
-	}
-	return fault.Fault{}, false
-}
-
-// delayed returns a copy of plan in which every fault starts d later.
-func delayed(plan fault.Plan, d time.Duration) fault.Plan {
-	plan = slices.Clone(plan)
-	for i := range plan {
-		plan[i].Start += d
-	}
-	return plan
-}
+// startupTime is how long a client may need to start and connect.
+const startupTime = 10 * time.Second
 
 // The stages of an opening, in order.
 const (
@@ -151,14 +47,14 @@ func (t *task) playOpening(ctx context.Context) bool {
 	default:
 		t.playContender(ctx, o)
 	}
-	return o.control == nil
+	return c.run.control == nil
 }
 
 // awaitStage waits until the opening has reached a stage, and reports whether it has.
 func (c *client) awaitStage(ctx context.Context, stage int32) bool {
 	r := c.run
 	for r.opening.stage.Load() < stage {
-		if !r.faultsWait() && r.rec.now() >= r.scenario.Opening.end() {
+		if !r.faultsWait() && r.rec.now() >= r.scenario.Opening.End() {
 			return false // the client that is waited for may have crashed
 		}
 		if c.rt.Sleep(ctx, r.lookEvery()) != nil {
@@ -170,11 +66,11 @@ func (c *client) awaitStage(ctx context.Context, stage int32) bool {
 
 // faultsWait reports whether no fault begins before stageLongHold. The simulator's plan cannot be delayed.
 func (r *run) faultsWait() bool {
-	return !Simulated(r.scenario.Backend) || r.scenario.Opening.control != nil
+	return !scenario.Simulated(r.scenario.Backend) || r.control != nil
 }
 
 // playHolder is the part of c0.
-func (t *task) playHolder(ctx context.Context, o *Opening) {
+func (t *task) playHolder(ctx context.Context, o *scenario.Opening) {
 	c, r := t.c, t.c.run
 	g := t.acquireFirst(ctx)
 	if g != nil {
@@ -191,12 +87,12 @@ func (t *task) playHolder(ctx context.Context, o *Opening) {
 	if g == nil {
 		return
 	}
-	hold := max(o.HoldFor.D(), o.holdEnd()-r.rec.now())
+	hold := max(o.HoldFor.D(), o.HoldEnd()-r.rec.now())
 	until := r.rec.now() + hold
 	t.hold(ctx, g, hold)
 	kept := !g.believedOut()
-	if o.control != nil {
-		o.control.crashHolder(c, kept)
+	if r.control != nil {
+		r.control.crashHolder(c, kept)
 		return
 	}
 	if !kept && o.ReleaseFor > 0 {
@@ -251,14 +147,14 @@ func (t *task) letExpire(ctx context.Context) {
 }
 
 // playContender is the part of c1. If the run has readers, it is one, and holds for several leases too.
-func (t *task) playContender(ctx context.Context, o *Opening) {
+func (t *task) playContender(ctx context.Context, o *scenario.Opening) {
 	c, r := t.c, t.c.run
 	ttl := r.scenario.TTL.D()
 	if !c.awaitStage(ctx, stageFirstDone) || r.opening.missed.Load() {
 		return
 	}
 	var g *grant
-	if r.promises.GrantsFree && !Simulated(r.scenario.Backend) {
+	if r.promises.GrantsFree && !scenario.Simulated(r.scenario.Backend) {
 		g = t.tryAlone(ctx)
 	}
 	if g == nil {
@@ -270,8 +166,8 @@ func (t *task) playContender(ctx context.Context, o *Opening) {
 		t.release(ctx, g)
 	}
 	c.awaitStage(ctx, stageLongHold)
-	if o.control != nil {
-		o.control.takeOver(ctx, t)
+	if r.control != nil {
+		r.control.takeOver(ctx, t)
 		return
 	}
 	if g, _ = t.acquireWithin(ctx, subjects.Options{Shared: r.scenario.Readers, WaitLimit: o.HoldFor.D() + ttl}); g == nil {
@@ -331,7 +227,7 @@ func (t *task) acquireWithin(ctx context.Context, o subjects.Options) (*grant, e
 }
 
 // awaitOpening waits until the long hold has begun, and returns the scenario with its times delayed to match.
-func (l *liveRun) awaitOpening(ctx context.Context) Scenario {
+func (l *liveRun) awaitOpening(ctx context.Context) scenario.Scenario {
 	s := l.scenario
 	if s.Opening == nil {
 		return s
@@ -344,9 +240,5 @@ func (l *liveRun) awaitOpening(ctx context.Context) Scenario {
 		}
 		waitUntil(ctx, stallTick)
 	}
-	o := *s.Opening
-	late := max(0, l.now().Round(time.Millisecond)-o.HoldAt.D())
-	o.HoldAt += Duration(late)
-	s.Opening, s.Plan = &o, delayed(s.Plan, late)
-	return s
+	return s.DelayOpening(max(0, l.now().Round(time.Millisecond)-s.Opening.HoldAt.D()))
 }

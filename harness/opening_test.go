@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -42,8 +44,8 @@ func sweepLive(t *testing.T, subject subjects.Subject, faults string, seeds int)
 
 func sweepLiveWithTTL(t *testing.T, subject subjects.Subject, faults string, seeds int, ttl time.Duration) (s *Summary, err error) {
 	t.Helper()
-	base := Scenario{
-		Subject: subject.Name, Backend: "memory", Kinds: scenario(t, "", faults).Kinds, TTL: Duration(ttl), Duration: Duration(time.Millisecond),
+	base := scenario.Scenario{
+		Subject: subject.Name, Backend: "memory", Kinds: fixture.Default(t, "", faults).Kinds, TTL: scenario.Duration(ttl), Duration: scenario.Duration(time.Millisecond),
 	}.WithDefaults()
 	synctest.Test(t, func(t *testing.T) {
 		s, err = Sweep{Subject: subject, Base: base, Backends: []backend.Kind{backend.Memory()}, First: 1, Seeds: seeds}.Run(t.Context())
@@ -210,13 +212,5 @@ func TestOpeningHasReader(t *testing.T) {
 		return e.Op == history.OpRenew && e.Mode == history.Shared
 	}) {
 		t.Error("no reader held the lock until a renewal")
-	}
-}
-
-func TestOpeningRespectsShortHolds(t *testing.T) {
-	s := Scenario{Backend: "memory"}.WithDefaults()
-	s.Workload.HoldMax /= 2
-	if o := draw(t, s, 1).Opening; o != nil {
-		t.Errorf("opening %+v, although holds were limited to %s", o, s.Workload.HoldMax)
 	}
 }

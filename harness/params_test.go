@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
@@ -14,13 +15,13 @@ import (
 // correct lock would tell.
 func TestSimulatedRunIsHeldToTheseNumbers(t *testing.T) {
 	for _, world := range []struct {
-		variant harness.Variant
+		variant scenario.Variant
 		slack   time.Duration
 	}{
-		{harness.Variant{}, time.Millisecond},
-		{harness.Variant{PreemptEvery: 50}, 3 * time.Millisecond}, // whoever is interrupted hears of it later
+		{scenario.Variant{}, time.Millisecond},
+		{scenario.Variant{PreemptEvery: 50}, 3 * time.Millisecond}, // whoever is interrupted hears of it later
 	} {
-		s := harness.Scenario{Seed: 1, Duration: harness.Duration(20 * time.Second), World: &world.variant}.WithDefaults()
+		s := scenario.Scenario{Seed: 1, Duration: scenario.Duration(20 * time.Second), World: &world.variant}.WithDefaults()
 		r, err := harness.Run(context.Background(), reference.Subject(), s)
 		if err != nil {
 			t.Fatal(err)

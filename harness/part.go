@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
@@ -53,7 +54,7 @@ func (sw Sweep) RunShard(ctx context.Context, from, seeds int) (*ShardResult, er
 	if err != nil {
 		return nil, err
 	}
-	s := merge(Scenario{}, parts)
+	s := merge(scenario.Scenario{}, parts)
 	if s.Seeds < seeds && ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -157,7 +158,7 @@ func (p *ShardResult) partial() *partial {
 }
 
 // placeholder stands for the run of a seed.
-func placeholder(seed uint64) *Result { return &Result{Scenario: Scenario{Seed: seed}} }
+func placeholder(seed uint64) *Result { return &Result{Scenario: scenario.Scenario{Seed: seed}} }
 
 // runsAgain simulates runs of which only the seeds are known.
 type runsAgain struct {

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -49,7 +50,7 @@ func TestASweepInPartsHasTheSummaryOfTheWhole(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sw := Sweep{Subject: subject, Base: quick(t, name, "all"), First: 31, Seeds: 70, Workers: 2, Shrink: true}
+		sw := Sweep{Subject: subject, Base: fixture.Short(t, name, "all"), First: 31, Seeds: 70, Workers: 2, Shrink: true}
 		want, err := sw.Run(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -65,7 +66,7 @@ func TestASweepInPartsHasTheSummaryOfTheWhole(t *testing.T) {
 }
 
 func TestPartsOfDifferentLocksDiffer(t *testing.T) {
-	sw := Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 5, Seeds: 4}
+	sw := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 5, Seeds: 4}
 	a, b := partsOf(t, sw, 4)[0], partsOf(t, sw, 4)[0]
 	if _, _, _, differs := a.Differs(b, sw.First); differs {
 		t.Error("two runs of the same seeds differ")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -25,7 +26,7 @@ func TestASubjectThatCannotStartAgainEndsTheRun(t *testing.T) {
 		}
 		return make(env)
 	}
-	s := Scenario{Clients: 3}.WithDefaults()
+	s := scenario.Scenario{Clients: 3}.WithDefaults()
 	w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: s.Clients})
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +37,7 @@ func TestASubjectThatCannotStartAgainEndsTheRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Node(0).Crash(0)
-	if err := r.runTo(t.Context(), w, s.end()); !errors.Is(err, refused) {
+	if err := r.runTo(t.Context(), w, s.Length()); !errors.Is(err, refused) {
 		t.Errorf("the run ended with %v, want %v", err, refused)
 	}
 	if len(r.rec.history) == 0 {

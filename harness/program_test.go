@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/locktest/guest"
 	"github.com/lockproof/lockproof/subjects"
@@ -55,7 +56,7 @@ func TestTheClientsOfAProgramAreProcesses(t *testing.T) {
 	takesRealTime(t)
 	kind := backend.Server("locks", startLockServer(t))
 	subject := playedBy(t, "library")
-	s := Scenario{Subject: subject.Name, Backend: "locks", Clients: 3, TTL: Duration(300 * time.Millisecond), Duration: Duration(3 * time.Second), Processes: true}.WithDefaults()
+	s := scenario.Scenario{Subject: subject.Name, Backend: "locks", Clients: 3, TTL: scenario.Duration(300 * time.Millisecond), Duration: scenario.Duration(3 * time.Second), Processes: true}.WithDefaults()
 	s.Plan = fault.Plan{
 		{Kind: fault.Pause, Target: 0, Start: 300 * time.Millisecond, Duration: 500 * time.Millisecond},
 		{Kind: fault.Crash, Target: 1, Start: 900 * time.Millisecond, Duration: 300 * time.Millisecond},
@@ -99,7 +100,7 @@ func TestAProgramThatCannotBeAskedIsExplained(t *testing.T) {
 
 func TestProgramDescribeErrorFailsRun(t *testing.T) {
 	subject := playedBy(t, "picky")
-	s := Scenario{Subject: subject.Name, Backend: "locks", TTL: Duration(100 * time.Millisecond), Duration: 1, Processes: true}.WithDefaults()
+	s := scenario.Scenario{Subject: subject.Name, Backend: "locks", TTL: scenario.Duration(100 * time.Millisecond), Duration: 1, Processes: true}.WithDefaults()
 	if _, err := Run(t.Context(), subject, s, backend.Server("locks", startLockServer(t))); err == nil || !strings.Contains(err.Error(), "shortest_lease") {
 		t.Errorf("error %v, want that of the promises", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -69,9 +70,9 @@ func TestLocksAreHeldToTheirWord(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			subject := c.lock.subject(c.promises)
-			base := scenario(t, subject.Name, c.faults)
+			base := fixture.Default(t, subject.Name, c.faults)
 			base.Workload.Spread = 0 // the promises are of these settings
-			sw := Sweep{Base: base, First: firstSeed(t), Seeds: many(100, 40), Subject: subject}
+			sw := Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: fixture.Count(100, 40), Subject: subject}
 			if c.broken != "" {
 				sw.StopAfter = 20 // the first may break something else
 				sw.Seeds = max(sw.Seeds, 100)
@@ -97,7 +98,7 @@ func TestLocksAreHeldToTheirWord(t *testing.T) {
 
 // A lock that says that its holders may overlap is right where they do, as long as its tokens rise.
 func TestTheMutexOfEtcdKeepsWhatEtcdPromises(t *testing.T) {
-	s := sweep(t, Sweep{Base: scenario(t, "etcd-mutex", "pause"), First: 1, Seeds: 20, Workers: 2})
+	s := sweep(t, Sweep{Base: fixture.Default(t, "etcd-mutex", "pause"), First: 1, Seeds: 20, Workers: 2})
 	overlap := s.property(t, linearizability.MutualExclusion)
 	if s.Failed > 0 || overlap.Verdict != linearizability.Violation || !overlap.Informational {
 		t.Errorf("%d of %d runs failed; mutual exclusion is %s", s.Failed, s.Seeds, overlap.Verdict)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 )
@@ -52,14 +53,14 @@ func compareRuns(t *testing.T, path string) {
 				t.Fatalf("%s: %v", d.Pos, err)
 			}
 		}
-		s := scenario(t, subject, faults)
+		s := fixture.Default(t, subject, faults)
 		if clients > 0 {
 			s.Clients = clients
 		}
 		if locks > 0 {
 			s.Locks = locks
 		}
-		return recorded(t, simulated(t, draw(t, s, seed)))
+		return recorded(t, simulated(t, fixture.Draw(t, s, seed)))
 	})
 }
 

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
@@ -22,11 +24,11 @@ func TestFindingsStayFixed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s, err := DecodeScenario(b)
+			s, err := scenario.Decode(b)
 			if err != nil {
 				t.Fatal(err)
 			}
-			r, err := Run(context.Background(), lockOf(t, s), s)
+			r, err := Run(context.Background(), fixture.Subject(t, s), s)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
@@ -24,8 +25,8 @@ type Repro struct {
 	Cause string
 	// Sim is simulated with seeds from its own on until it fails for that cause, with faults of its Kinds.
 	// Live is run a few times until it fails; it has no Backend if the race needs the simulator.
-	Sim  Scenario
-	Live Scenario
+	Sim  scenario.Scenario
+	Live scenario.Scenario
 	// Explain explains the race in a few lines.
 	Explain string
 }
@@ -51,16 +52,16 @@ func FindRepro(name string) (Repro, error) {
 // natsGetPut is a race between two clients that both find no holder and then both write
 // themselves. It needs no fault other than latency.
 func natsGetPut() Repro {
-	busy := Workload{HoldMax: Duration(2 * time.Second), ThinkMax: Duration(time.Second), EffectEvery: Duration(500 * time.Millisecond)}
-	sim := Scenario{
-		Subject: "natslock", Backend: BackendSim, Seed: 8, Clients: 2, TTL: Duration(10 * time.Second),
-		PollEvery: Duration(200 * time.Millisecond), Duration: Duration(30 * time.Second), LivenessTTLs: 3, Workload: busy,
+	busy := scenario.Workload{HoldMax: scenario.Duration(2 * time.Second), ThinkMax: scenario.Duration(time.Second), EffectEvery: scenario.Duration(500 * time.Millisecond)}
+	sim := scenario.Scenario{
+		Subject: "natslock", Backend: scenario.BackendSim, Seed: 8, Clients: 2, TTL: scenario.Duration(10 * time.Second),
+		PollEvery: scenario.Duration(200 * time.Millisecond), Duration: scenario.Duration(30 * time.Second), LivenessTTLs: 3, Workload: busy,
 	}.WithDefaults()
-	live := Scenario{
-		Subject: "natslock", Backend: "nats", Clients: 6, TTL: Duration(3 * time.Second),
-		PollEvery: Duration(20 * time.Millisecond), Duration: Duration(6 * time.Second), LivenessTTLs: 3,
-		Workload: Workload{
-			HoldMax: Duration(300 * time.Millisecond), ThinkMax: Duration(100 * time.Millisecond), EffectEvery: Duration(50 * time.Millisecond),
+	live := scenario.Scenario{
+		Subject: "natslock", Backend: "nats", Clients: 6, TTL: scenario.Duration(3 * time.Second),
+		PollEvery: scenario.Duration(20 * time.Millisecond), Duration: scenario.Duration(6 * time.Second), LivenessTTLs: 3,
+		Workload: scenario.Workload{
+			HoldMax: scenario.Duration(300 * time.Millisecond), ThinkMax: scenario.Duration(100 * time.Millisecond), EffectEvery: scenario.Duration(50 * time.Millisecond),
 		},
 	}.WithDefaults()
 	for i := range live.Clients {
@@ -116,7 +117,7 @@ func (r Repro) RunLive(ctx context.Context, stores ...backend.Kind) (*Result, er
 	for seed := uint64(1); seed <= 3 && ctx.Err() == nil; seed++ {
 		s := r.Live
 		s.Seed = seed
-		result, err := runLive(ctx, r.Subject, s, stores, true)
+		result, err := (&scratch{stores: stores}).run(ctx, r.Subject, s, logOperations)
 		if err != nil {
 			return nil, err
 		}

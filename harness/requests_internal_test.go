@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -41,7 +42,7 @@ func TestRequestsOfASlowServerAreNobodysFault(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var now time.Duration
-			r := newRun(Scenario{Clients: 1, Locks: 1}, subjects.Subject{}, func() time.Duration { return now })
+			r := newRun(scenario.Scenario{Clients: 1, Locks: 1}, subjects.Subject{}, func() time.Duration { return now })
 			if c.live {
 				r.answers.now, r.answers.lease = r.rec.now, lease
 			}

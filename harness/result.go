@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
@@ -12,7 +13,7 @@ import (
 
 // Result is the result of one run of a scenario.
 type Result struct {
-	Scenario Scenario
+	Scenario scenario.Scenario
 	// Seeded: the seed and the flags of "locksim run" describe the scenario. That is not so if it
 	// was shrunk, explored or edited. A sweep sets it only for runs that did not pass.
 	Seeded bool
@@ -99,8 +100,8 @@ type Broken struct {
 
 // Summary is the result of many runs of one scenario with different seeds.
 type Summary struct {
-	Base  Scenario // with the first seed's plan
-	Seeds int      // number of runs
+	Base  scenario.Scenario // with the first seed's plan
+	Seeds int               // number of runs
 	// Requested is the number of runs requested; 0 for a sweep with a time budget.
 	Requested int
 	// Groups are the groups of faults among which a sweep divided its seeds, if it did.

@@ -10,14 +10,15 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
 
 // service loads the server of a scenario whose backend is a program in the simulator, and returns nil for
 // any other.
-func (s Scenario) service(ctx context.Context, stores []backend.Kind) (*backend.Service, error) {
-	if s.Backend == BackendSim {
+func loadService(ctx context.Context, s scenario.Scenario, stores []backend.Kind) (*backend.Service, error) {
+	if s.Backend == scenario.BackendSim {
 		return nil, nil
 	}
 	k, err := backend.Find(stores, s.Backend)
@@ -60,7 +61,7 @@ func (r *run) serve(w *sim.World) error {
 		if err := errors.Join(w.Run(w.Now()+time.Millisecond), r.failure()); err != nil {
 			return err
 		}
-		if w.Now() > r.scenario.healAt()+mostWarmUp {
+		if w.Now() > r.scenario.HealAt()+mostWarmUp {
 			return fmt.Errorf("backend %s is not ready after %s without faults", r.scenario.Backend, mostWarmUp)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -54,7 +55,7 @@ func checkSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 	case r.Bypassed:
 		return fmt.Errorf("%w: the lock was granted without a request to the client's proxy, so no network fault reaches it; "+
 			"connect only to the server address that the harness gives, or limit the faults to pause and crash", ErrSetup)
-	case r.Coverage.Grants == 0 && (s.Opening == nil || Simulated(s.Backend)):
+	case r.Coverage.Grants == 0 && (s.Opening == nil || scenario.Simulated(s.Backend)):
 		_, err := c.run(ctx, s.TTL, 0, s.TTL.D())
 		return err
 	case releaseError(r.History) != "":
@@ -76,12 +77,12 @@ func checkSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 // outlastedCut reports whether nobody took over from the holder that the opening cut off.
 func outlastedCut(r *Result) bool {
 	s := r.Scenario
-	if len(s.Plan) == 0 || s.Plan[0].Start >= s.Opening.end() {
+	if len(s.Plan) == 0 || s.Plan[0].Start >= s.Opening.End() {
 		return false
 	}
 	return !slices.ContainsFunc(r.History, func(e history.Event) bool {
 		at := time.Duration(e.At)
-		return e.Op == history.OpAcquire && e.Phase == history.OK && e.Client != 0 && at > s.Opening.HoldAt.D() && at < s.Opening.holdEnd()
+		return e.Op == history.OpAcquire && e.Phase == history.OK && e.Client != 0 && at > s.Opening.HoldAt.D() && at < s.Opening.HoldEnd()
 	})
 }
 
@@ -106,7 +107,7 @@ func releaseError(h history.Events) (last string) {
 // controls makes control runs for a scenario.
 type controls struct {
 	subject  subjects.Subject
-	scenario Scenario
+	scenario scenario.Scenario
 	stores   []backend.Kind
 }
 
@@ -140,7 +141,7 @@ func (c controls) failingReleases(ctx context.Context) error {
 // unreportedRenewals returns an error if a lease outlasts several ttl without a reported renewal.
 func (c controls) unreportedRenewals(ctx context.Context) error {
 	ttl := c.scenario.TTL
-	hold := openingLeases * ttl
+	hold := 3 * ttl
 	found, err := c.run(ctx, ttl, hold, (hold + ttl).D())
 	if err != nil || !found.kept || found.stolen || found.renewed {
 		return err
@@ -151,13 +152,13 @@ func (c controls) unreportedRenewals(ctx context.Context) error {
 
 // run makes a control run in which c0 holds the lock for hold, and c1 waits for at most wait. It returns only
 // errors that wrap ErrSetup: a control run that fails otherwise has no findings, and the verdict stands.
-func (c controls) run(ctx context.Context, ttl, hold Duration, wait time.Duration) (*control, error) {
+func (c controls) run(ctx context.Context, ttl, hold scenario.Duration, wait time.Duration) (*control, error) {
 	found := &control{wait: wait}
 	s := c.scenario
 	s.Clients, s.Locks, s.TTL, s.Leases, s.Kinds, s.Plan = 2, 1, ttl, nil, nil, nil
-	s.Opening, s.Duration = &Opening{HoldFor: hold, control: found}, Duration(wait+mostWarmUp)
+	s.Opening, s.Duration = &scenario.Opening{HoldFor: hold}, scenario.Duration(wait+mostWarmUp)
 	s.Workload.Renew = 0
-	r, err := runOnce(ctx, c.subject, s, c.stores)
+	r, err := (&scratch{stores: c.stores, control: found}).run(ctx, c.subject, s, logWrites)
 	switch {
 	case errors.Is(err, ErrSetup):
 		return nil, err
@@ -186,7 +187,7 @@ type control struct {
 func (k *control) crashHolder(c *client, kept bool) {
 	k.kept = kept
 	k.crashed.Store(int64(c.run.rec.now()))
-	c.m.die(c.run.scenario.end())
+	c.m.die(c.run.scenario.Length())
 	_ = c.rt.Sleep(context.Background(), forever)
 }
 

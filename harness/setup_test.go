@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -76,11 +78,11 @@ func TestSetupBypassedProxy(t *testing.T) {
 		"no network fault":   {always, "crash", time.Millisecond, nil},
 	} {
 		subject := adapted(libraryLock(), c.adapt)
-		s := Scenario{
-			Subject: subject.Name, Backend: "locks", Clients: 2, Kinds: scenario(t, "", c.faults).Kinds,
-			TTL: Duration(100 * time.Millisecond), Duration: Duration(time.Second),
+		s := scenario.Scenario{
+			Subject: subject.Name, Backend: "locks", Clients: 2, Kinds: fixture.Default(t, "", c.faults).Kinds,
+			TTL: scenario.Duration(100 * time.Millisecond), Duration: scenario.Duration(time.Second),
 		}.WithDefaults()
-		s.Workload.HoldMax = Duration(c.hold)
+		s.Workload.HoldMax = scenario.Duration(c.hold)
 		s, err := s.Draw(subject, 1, 0)
 		if err == nil {
 			_, err = Run(t.Context(), subject, s, backend.Server("locks", address))
@@ -114,7 +116,7 @@ func (deafObserver) RenewReturned(subjects.Lease, error, bool) {}
 
 func TestSetupUnreportedRenewals(t *testing.T) {
 	subject := adapted(plain{}.subject(history.Promises{RenewEvery: 4 * time.Second}), func(env *subjects.Env) { env.Observe = deafObserver{} })
-	_, err := Run(t.Context(), subject, scenario(t, subject.Name, "none"))
+	_, err := Run(t.Context(), subject, fixture.Default(t, subject.Name, "none"))
 	wantSetupError(t, err, "reported no renewal")
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -45,7 +46,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *Result, how shrink
 		broken = r.mechanism().Property
 	}
 	best, tried := r, 0
-	try := func(s Scenario) bool {
+	try := func(s scenario.Scenario) bool {
 		if ctx.Err() != nil || how.most > 0 && tried >= how.most || how.keepFault && len(s.Plan) == 0 || s.ValidateFor(subject) != nil {
 			return false
 		}
@@ -65,7 +66,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *Result, how shrink
 		return true
 	}
 	if s := r.Scenario; s.Opening != nil {
-		s.Opening, s.Duration = nil, Duration(s.healAt())
+		s.Opening, s.Duration = nil, scenario.Duration(s.HealAt())
 		try(s)
 	}
 	s := best.Scenario
@@ -82,7 +83,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *Result, how shrink
 	// a long run is more likely to fail again.
 	s = best.Scenario
 	for n := 2; n < s.Clients && n <= fewClients; n++ {
-		if tryFresh(s.withClients(n), try) {
+		if tryFresh(withClients(s, n), try) {
 			break
 		}
 	}
@@ -90,7 +91,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *Result, how shrink
 	for s.Duration > s.TTL && shorter(s, try) {
 		s = best.Scenario
 	}
-	for s.Clients > 2 && try(s.withClients(s.Clients-1)) {
+	for s.Clients > 2 && try(withClients(s, s.Clients-1)) {
 		s = best.Scenario
 	}
 	simplerWorld(best.Scenario, try)
@@ -102,7 +103,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *Result, how shrink
 const freshSeeds uint64 = 10
 
 // tryFresh tries s, and if it has no faults, other seeds too.
-func tryFresh(s Scenario, try func(Scenario) bool) bool {
+func tryFresh(s scenario.Scenario, try func(scenario.Scenario) bool) bool {
 	if len(s.Plan) > 0 {
 		return try(s)
 	}
@@ -119,7 +120,7 @@ func tryFresh(s Scenario, try func(Scenario) bool) bool {
 const fewClients = 8
 
 // withClients returns s with its first n clients.
-func (s Scenario) withClients(n int) Scenario {
+func withClients(s scenario.Scenario, n int) scenario.Scenario {
 	s.Clients = n
 	if len(s.Leases) > 0 {
 		s.Leases = s.Leases[:n]
@@ -128,7 +129,31 @@ func (s Scenario) withClients(n int) Scenario {
 }
 
 // shorter tries a run of three quarters of the length.
-func shorter(s Scenario, try func(Scenario) bool) bool {
+func shorter(s scenario.Scenario, try func(scenario.Scenario) bool) bool {
 	s.Duration = s.Duration / 4 * 3
 	return try(s)
+}
+
+// simplerWorld removes one property of the world of s after another, and keeps each change that
+// try accepts.
+func simplerWorld(s scenario.Scenario, try func(scenario.Scenario) bool) {
+	if s.World == nil {
+		return
+	}
+	for _, simplify := range []func(*scenario.Variant){
+		func(v *scenario.Variant) { v.PreemptEvery = 0 },
+		func(v *scenario.Variant) { v.WatchLag = 0 },
+		func(v *scenario.Variant) { v.Retry = 0 },
+		func(v *scenario.Variant) { v.RevisionsPerKey = false },
+		func(v *scenario.Variant) { v.ConflictReturnsCurrent = false },
+		func(v *scenario.Variant) { v.Watch, v.WatchLag = false, 0 },
+	} {
+		plainer := *s.World
+		simplify(&plainer)
+		simpler := s
+		simpler.World = &plainer
+		if plainer != *s.World && try(simpler) {
+			s = simpler
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -14,7 +15,7 @@ import (
 // failing is a failing run of a subject.
 func failing(t testing.TB, subject string, words string) *Result {
 	t.Helper()
-	s := sweep(t, Sweep{Base: scenario(t, subject, words), First: 1, Seeds: 1000, StopAfter: 1})
+	s := sweep(t, Sweep{Base: fixture.Default(t, subject, words), First: 1, Seeds: 1000, StopAfter: 1})
 	if len(s.Failures) == 0 {
 		t.Fatalf("%s does not fail in 1000 seeds", subject)
 	}
@@ -41,7 +42,7 @@ func TestAShrunkRunFailsInTheSameWayAndIsSmaller(t *testing.T) {
 			t.Parallel()
 			r := failing(t, subject, "all")
 			before, _ := r.Scenario.Encode()
-			small, err := Shrink(t.Context(), lockOf(t, r.Scenario), r)
+			small, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -67,7 +68,7 @@ func TestAShrunkRunFailsInTheSameWayAndIsSmaller(t *testing.T) {
 			if subject != broken[0] {
 				return // one of them tells whether shrinking depends on anything else
 			}
-			twin, err := Shrink(t.Context(), lockOf(t, r.Scenario), r)
+			twin, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -79,8 +80,8 @@ func TestAShrunkRunFailsInTheSameWayAndIsSmaller(t *testing.T) {
 }
 
 func TestWhatDoesNotFailIsNotShrunk(t *testing.T) {
-	r := simulated(t, draw(t, quick(t, reference.Name, "none"), 1))
-	small, err := Shrink(t.Context(), lockOf(t, r.Scenario), r)
+	r := simulated(t, fixture.Draw(t, fixture.Short(t, reference.Name, "none"), 1))
+	small, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
 	if err != nil || small != r {
 		t.Errorf("%v, another result: %v", err, small != r)
 	}
@@ -90,7 +91,7 @@ func TestAShrinkThatIsInterruptedReturnsWhatItHas(t *testing.T) {
 	r := failing(t, "natslock", "all")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	small, err := Shrink(ctx, lockOf(t, r.Scenario), r)
+	small, err := Shrink(ctx, fixture.Subject(t, r.Scenario), r)
 	if err == nil || small == nil || small.Verdict.Verdict != linearizability.Violation {
 		t.Errorf("error %v, result %v", err, small)
 	}

@@ -3,10 +3,13 @@ package harness
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
@@ -86,7 +89,7 @@ func (m *simMachine) launch(subjects.Env) (subjects.Locker, error) {
 
 // simulate runs a scenario in the simulator. chooser makes every choice; nil: the scenario's seed
 // does.
-func simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser sim.Chooser, stores []backend.Kind) (*Result, error) {
+func simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, stores []backend.Kind) (*Result, error) {
 	watch := startStopwatch()
 	r, err := (&scratch{stores: stores}).simulate(ctx, subject, s, chooser, logWrites)
 	if err == nil {
@@ -103,6 +106,16 @@ type scratch struct {
 	stuckAfter time.Duration
 	// stores contains the server of a run, if it is a program.
 	stores []backend.Kind
+	// control is set for a control run.
+	control *control
+}
+
+// run runs a valid scenario in the world of its backend.
+func (b *scratch) run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log logging) (*Result, error) {
+	if scenario.Simulated(s.Backend) {
+		return b.simulate(ctx, subject, s, nil, log)
+	}
+	return b.runLive(ctx, subject, s, log)
 }
 
 // logging is what a simulation logs of the store.
@@ -115,7 +128,7 @@ const (
 )
 
 // world makes the world of a scenario. chooser may be nil. service is the server that runs in it, if any.
-func (b *scratch) world(ctx context.Context, subject subjects.Subject, s Scenario, chooser sim.Chooser) (w *sim.World, service *backend.Service, err error) {
+func (b *scratch) world(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser) (w *sim.World, service *backend.Service, err error) {
 	switch {
 	case chooser != nil:
 	case s.Moves != nil:
@@ -123,8 +136,8 @@ func (b *scratch) world(ctx context.Context, subject subjects.Subject, s Scenari
 	default:
 		chooser = sim.NewRandom(s.Seed)
 	}
-	cfg := s.World.config()
-	cfg.Moves = s.Moves.config(s.TTL.D())
+	cfg := variantConfig(s.World)
+	cfg.Moves = movesConfig(s.Moves, s.TTL.D())
 	cfg.Chooser, cfg.Plan, cfg.Clients = chooser, s.Plan, s.Clients
 	cfg.StuckAfter = b.stuckAfter
 	if subject.BucketTTL {
@@ -133,7 +146,7 @@ func (b *scratch) world(ctx context.Context, subject subjects.Subject, s Scenari
 	if subject.Expire != nil {
 		cfg.Store.Expire, cfg.Store.Watch = subject.Expire, true
 	}
-	if service, err = s.service(ctx, b.stores); err != nil {
+	if service, err = loadService(ctx, s, b.stores); err != nil {
 		return nil, nil, err
 	}
 	if service != nil {
@@ -145,16 +158,16 @@ func (b *scratch) world(ctx context.Context, subject subjects.Subject, s Scenari
 	return w, service, nil
 }
 
-func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser sim.Chooser, log logging) (*Result, error) {
+func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, log logging) (*Result, error) {
 	watch := startStopwatch()
-	s = s.withVariant(subject)
+	s = s.WithVariant(subject)
 	w, service, err := b.world(ctx, subject, s, chooser)
 	if err != nil {
 		return nil, err
 	}
 	defer w.Close()
 	r := newRun(s, subject, w.Now)
-	r.service = service
+	r.service, r.control = service, b.control
 	w.OnTamper(r.tampered)
 	var writes []sim.Write
 	if log >= logWrites {
@@ -170,9 +183,9 @@ func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s Scen
 	if err := r.populate(w); err != nil {
 		return nil, err
 	}
-	if err = r.runTo(ctx, w, s.healAt()); err == nil {
+	if err = r.runTo(ctx, w, s.HealAt()); err == nil {
 		w.Heal()
-		err = r.runTo(ctx, w, s.end()+r.recovery())
+		err = r.runTo(ctx, w, s.Length()+r.recovery())
 	}
 	if errors.Is(err, sim.ErrStuck) {
 		b.history = nil
@@ -184,11 +197,11 @@ func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s Scen
 	r.rec.close()
 	b.history = r.rec.history
 	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, Server: r.server(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
-	s.World.allow(&result.Params, w)
+	allowForVariant(s.World, &result.Params, w)
 	result.Strikes = w.Firings()
 	r.disturbed(&result.Params, s.Plan, result.Strikes)
 	counters := w.Counters()
-	if w.Now() < s.end()+r.recovery() {
+	if w.Now() < s.Length()+r.recovery() {
 		result.cutShort()
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -240,7 +253,7 @@ func (r *run) populate(w *sim.World) error {
 			}
 		})
 		n.OnStart(func() {
-			c, err := r.start(i, &simMachine{w: w, n: n, index: i, setting: r.scenario.settings(i), server: r.address(i)})
+			c, err := r.start(i, &simMachine{w: w, n: n, index: i, setting: r.scenario.Settings(i), server: r.address(i)})
 			if err != nil {
 				r.fail(err)
 				w.Stop()
@@ -260,7 +273,7 @@ func (r *run) populate(w *sim.World) error {
 func (r *run) params(end time.Duration) history.Params {
 	s := r.scenario
 	p := history.Params{
-		TTL: s.TTL.D(), MaxClockDriftPPM: s.MaxClockDriftPPM, HealAt: s.healAt() + r.recovery(), End: end,
+		TTL: s.TTL.D(), MaxClockDriftPPM: s.MaxClockDriftPPM, HealAt: s.HealAt() + r.recovery(), End: end,
 		LivenessTTLs: s.LivenessTTLs - 2, PollEvery: s.PollEvery.D(), NoticeSlack: time.Millisecond,
 		Promises: r.promises, Clients: s.Clients,
 	}
@@ -284,4 +297,54 @@ func (r *Result) judge(ctx context.Context, c *linearizability.Checker) {
 		r.Verdict.Verdict = linearizability.Unknown // the rest was not run
 	}
 	r.Coverage = c.Coverage(r.Params, r.History)
+}
+
+// config returns the part of the simulator's configuration that depends on the variant.
+func variantConfig(v *scenario.Variant) sim.Config {
+	if v == nil { // a real server runs in the simulator
+		return sim.Config{}
+	}
+	return sim.Config{
+		PreemptEvery: v.PreemptEvery,
+		Store: sim.StoreConfig{
+			Watch: v.Watch, ConflictReturnsCurrent: v.ConflictReturnsCurrent, RevisionsPerKey: v.RevisionsPerKey,
+			Retry: v.Retry.D(), WatchLag: v.WatchLag.D(),
+		},
+	}
+}
+
+// allow adds to the parameters when aimed faults struck, and extends limits by the delays that the
+// variant causes.
+func allowForVariant(v *scenario.Variant, p *history.Params, w *sim.World) {
+	if v != nil && p.Promises.HandOff > 0 {
+		p.Promises.HandOff += 2 * v.WatchLag.D() // a late answer with an old record
+	}
+	if v != nil && v.PreemptEvery > 0 {
+		p.NoticeSlack += 4 * sim.MaxPreempt
+	}
+	for _, x := range w.Firings() {
+		if x.Fault.Kind == fault.TargetedPause {
+			p.Faulty = append(p.Faulty, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
+		}
+	}
+}
+
+// tampered records that a record was changed from outside.
+func (r *run) tampered(x sim.Tamper) {
+	if name := r.lockUnder(x.Key); name != "" {
+		r.rec.addAt(x.At, history.Event{Op: history.OpTamper, Phase: history.Info, Lock: name})
+	}
+}
+
+// lockUnder returns the lock whose record has the given key: its name, perhaps with a prefix added
+// by the subject.
+func (r *run) lockUnder(key string) string {
+	i := slices.IndexFunc(r.locks, func(name string) bool { return key == name })
+	if i < 0 {
+		i = slices.IndexFunc(r.locks, func(name string) bool { return strings.HasSuffix(key, name) })
+	}
+	if i < 0 {
+		return ""
+	}
+	return r.locks[i]
 }

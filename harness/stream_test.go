@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 )
@@ -13,13 +15,13 @@ import (
 // TestLongRunsAreJudgedInPartsAsTheWhole simulates good and broken locks for so long that a run has several parts.
 func TestLongRunsAreJudgedInPartsAsTheWhole(t *testing.T) {
 	slow.Simulation(t)
-	first := firstSeed(t)
+	first := fixture.FirstSeed(t)
 	judged, undecided, broken := 0, 0, map[string]int{}
 	for _, subject := range []string{"reference", "natslock", "queue-ignored", "data-remembered"} {
-		for seed := first; seed < first+uint64(many(2, 10)); seed++ {
-			s := scenario(t, subject, "all")
-			s.Duration = Duration(20 * time.Minute)
-			r := simulated(t, draw(t, s, seed))
+		for seed := first; seed < first+uint64(fixture.Count(2, 10)); seed++ {
+			s := fixture.Default(t, subject, "all")
+			s.Duration = scenario.Duration(20 * time.Minute)
+			r := simulated(t, fixture.Draw(t, s, seed))
 			stream := linearizability.NewStream(r.Params, 800)
 			for _, e := range r.History {
 				if !stream.Add(context.Background(), e) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
@@ -61,7 +62,7 @@ func TestASubjectThatSpinsIsAFinding(t *testing.T) {
 	over := make(chan struct{})
 	t.Cleanup(func() { close(over) })
 	subject := spinAfter(t, 12, over)
-	base := quick(t, reference.Name, "none")
+	base := fixture.Short(t, reference.Name, "none")
 	base.Clients = 2
 	s := sweep(t, Sweep{Base: base, First: 1, Seeds: 12, Subject: subject, stuckAfter: 100 * time.Millisecond})
 	if s.Failed == 0 || s.Failed > stuckAtMost || len(s.Failures) != s.Failed || s.Seeds <= s.Failed {
@@ -75,7 +76,7 @@ func TestASubjectThatSpinsIsAFinding(t *testing.T) {
 	if r.Scenario.Seed == 0 || !strings.Contains(r.Stuck, "spin") {
 		t.Errorf("seed %d, stacks: %s", r.Scenario.Seed, r.Stuck)
 	}
-	if small, err := Shrink(t.Context(), lockOf(t, r.Scenario), r); err != nil || small != r {
+	if small, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r); err != nil || small != r {
 		t.Errorf("shrunk to %v, error %v", small, err)
 	}
 }
@@ -84,7 +85,7 @@ func TestASubjectThatSpinsIsAFinding(t *testing.T) {
 func TestASweepInPartsEndsWhenSubjectsGetStuck(t *testing.T) {
 	over := make(chan struct{})
 	t.Cleanup(func() { close(over) })
-	base := quick(t, reference.Name, "none")
+	base := fixture.Short(t, reference.Name, "none")
 	base.Clients = 2
 	sw := Sweep{Base: base, First: 1, Seeds: 12, Subject: spinAfter(t, 0, over), stuckAfter: 100 * time.Millisecond}
 	p, err := sw.RunShard(t.Context(), 0, 12)

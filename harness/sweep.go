@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
@@ -26,34 +27,32 @@ const keptFailures = 5
 // Run runs one scenario with its subject on the scenario's backend. A real backend must be among
 // stores. If the run is interrupted, it returns a result with Interrupted set, and no error. If the
 // adapter or the settings do not fit the lock, the error wraps ErrSetup.
-func Run(ctx context.Context, subject subjects.Subject, s Scenario, stores ...backend.Kind) (*Result, error) {
+func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, stores ...backend.Kind) (*Result, error) {
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
-	r, err := runOnce(ctx, subject, s, stores)
+	var r *Result
+	var err error
+	if scenario.Simulated(s.Backend) {
+		r, err = simulate(ctx, subject, s, nil, stores)
+	} else {
+		r, err = (&scratch{stores: stores}).runLive(ctx, subject, s, logNothing)
+	}
 	if err != nil {
 		return nil, err
 	}
 	if err := checkSetup(ctx, subject, r, r.Verdict.Properties, stores); err != nil {
 		return nil, err
 	}
-	if Simulated(s.Backend) {
+	if scenario.Simulated(s.Backend) {
 		s = r.Scenario // with its world; that of a live run has delayed faults instead
 	}
-	r.Seeded = s.seeded(subject)
+	r.Seeded = s.Seeded(subject)
 	return Explain(ctx, subject, r), nil
 }
 
-// runOnce runs a valid scenario in the world of its backend.
-func runOnce(ctx context.Context, subject subjects.Subject, s Scenario, stores []backend.Kind) (*Result, error) {
-	if Simulated(s.Backend) {
-		return simulate(ctx, subject, s, nil, stores)
-	}
-	return runLive(ctx, subject, s, stores, false)
-}
-
 // Simulate is like Run in the simulator, but chooser makes every choice.
-func Simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser sim.Chooser, stores ...backend.Kind) (*Result, error) {
+func Simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, stores ...backend.Kind) (*Result, error) {
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
@@ -65,7 +64,7 @@ func Simulate(ctx context.Context, subject subjects.Subject, s Scenario, chooser
 type Sweep struct {
 	// Subject is the lock under test.
 	Subject subjects.Subject
-	Base    Scenario
+	Base    scenario.Scenario
 	// Backends must contain the backend of Base, unless that is BackendSim.
 	Backends []backend.Kind
 	First    uint64
@@ -77,7 +76,7 @@ type Sweep struct {
 	// Rotation, if set, are used in turn instead of Base: the n-th seed runs the n-th of them, and
 	// after the last one comes the first. If the sweep ends because of its Budget, each of them
 	// has had the same number of seeds.
-	Rotation []Scenario
+	Rotation []scenario.Scenario
 	// ClockRatePPM, if not 0, is the rate of every clock-rate fault.
 	ClockRatePPM int64
 	// FixedPlan: every seed runs with Base.Plan.
@@ -115,7 +114,7 @@ func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
 	}
 	s := merge(first, parts)
 	s.Counters.Wall, s.Counters.CPUTime = watch.read(min(len(parts), s.Seeds))
-	if !Simulated(first.Backend) {
+	if !scenario.Simulated(first.Backend) {
 		s.Counters.CPUTime = 0
 	}
 	if err := sw.checkSetup(ctx, s); err != nil {
@@ -199,7 +198,7 @@ func (sw *Sweep) complete(ctx context.Context, s *Summary, finished bool) {
 
 // shrink sets Mechanism.Small of the first few mechanisms, until ctx ends.
 func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
-	if !sw.Shrink || !Simulated(s.Base.Backend) {
+	if !sw.Shrink || !scenario.Simulated(s.Base.Backend) {
 		return
 	}
 	if s.Seeds == 1 && len(s.Failures) > 0 { // this very run was asked for
@@ -241,7 +240,7 @@ func (sw *Sweep) check() error {
 }
 
 // base returns the scenario for the n-th seed, without that seed.
-func (sw *Sweep) base(n int) Scenario {
+func (sw *Sweep) base(n int) scenario.Scenario {
 	if len(sw.Rotation) == 0 {
 		return sw.Base
 	}
@@ -292,12 +291,14 @@ func (q *queue) finished(done int) bool {
 }
 
 // Scenario returns what the sweep runs with one of its seeds.
-func (sw *Sweep) Scenario(seed uint64) (Scenario, error) { return sw.draw(int(seed - sw.First)) }
+func (sw *Sweep) Scenario(seed uint64) (scenario.Scenario, error) {
+	return sw.draw(int(seed - sw.First))
+}
 
-func (sw *Sweep) draw(n int) (Scenario, error) {
+func (sw *Sweep) draw(n int) (scenario.Scenario, error) {
 	seed := sw.First + uint64(n)
 	if seed < sw.First {
-		return Scenario{}, fmt.Errorf("the seeds starting at %d exceed the largest seed", sw.First)
+		return scenario.Scenario{}, fmt.Errorf("the seeds starting at %d exceed the largest seed", sw.First)
 	}
 	s := sw.base(n)
 	if sw.FixedPlan {
@@ -317,19 +318,19 @@ func (sw *Sweep) one(ctx context.Context, n int, b *scratch) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !Simulated(s.Backend) {
-		r, err := runLive(ctx, sw.Subject, s, sw.Backends, false)
+	if !scenario.Simulated(s.Backend) {
+		r, err := b.runLive(ctx, sw.Subject, s, logNothing)
 		if err != nil {
 			return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
 		}
-		r.Seeded = s.seeded(sw.Subject)
+		r.Seeded = s.Seeded(sw.Subject)
 		return r, nil
 	}
 	r, err := b.simulate(ctx, sw.Subject, s, nil, logNothing)
 	if err != nil {
 		return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
 	}
-	r.Seeded = r.Verdict.Verdict != linearizability.OK && r.Scenario.seeded(sw.Subject)
+	r.Seeded = r.Verdict.Verdict != linearizability.OK && r.Scenario.Seeded(sw.Subject)
 	if r.Interrupted || r.Verdict.Verdict != linearizability.Violation || r.Stuck != "" {
 		return r, nil
 	}

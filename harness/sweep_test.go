@@ -14,6 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -22,14 +24,14 @@ import (
 )
 
 func TestTheReferencePassesAllFaults(t *testing.T) {
-	first := firstSeed(t)
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: scenario(t, reference.Name, "all"), First: first, Seeds: max(enoughSeeds, many(800, 25)), Workers: 2})
+	first := fixture.FirstSeed(t)
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "all"), First: first, Seeds: max(enoughSeeds, fixture.Count(800, 25)), Workers: 2})
 	if s.Verdict != linearizability.OK {
 		for _, p := range s.Properties {
 			t.Logf("%s: %s: %s", p.Name, p.Verdict, p.Detail)
 		}
 		for _, f := range s.Failures {
-			t.Log(pasteLine(f.Scenario))
+			t.Log(fixture.ReplayHint(f.Scenario))
 		}
 		t.Fatalf("the verdict is %s (%s) with %d of %d seeds failed", s.Verdict, s.Vacuous, s.Failed, s.Seeds)
 	}
@@ -61,7 +63,7 @@ func TestTheReferencePassesAllFaults(t *testing.T) {
 func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (after int, r *Result) {
 	t.Helper()
 	for after < most {
-		s := sweep(t, Sweep{Base: scenario(t, subject.Name, "all"), First: first + uint64(after), Seeds: most - after, StopAfter: 1})
+		s := sweep(t, Sweep{Base: fixture.Default(t, subject.Name, "all"), First: first + uint64(after), Seeds: most - after, StopAfter: 1})
 		after += s.Seeds
 		for _, f := range s.Failures {
 			if p, ok := f.Verdict.Property(subject.Breaks); ok && p.Verdict == linearizability.Violation {
@@ -74,7 +76,7 @@ func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (aft
 
 func TestEveryBrokenLockIsCaughtByTheChecker(t *testing.T) {
 	slow.Simulation(t)
-	first := firstSeed(t)
+	first := fixture.FirstSeed(t)
 	for _, subject := range registry.All() {
 		if subject.Breaks == "" {
 			continue
@@ -89,7 +91,7 @@ func TestEveryBrokenLockIsCaughtByTheChecker(t *testing.T) {
 			v := linearizability.Check(t.Context(), r.Params, r.History)
 			p, _ := v.Property(subject.Breaks)
 			if p.Verdict != linearizability.Violation || len(p.Events) == 0 {
-				t.Errorf("judged again: %s: %s, witness %v\n%s", p.Verdict, p.Detail, p.Events, pasteLine(r.Scenario))
+				t.Errorf("judged again: %s: %s, witness %v\n%s", p.Verdict, p.Detail, p.Events, fixture.ReplayHint(r.Scenario))
 			}
 			t.Logf("after %d seeds: %s", after, p.Detail)
 		})
@@ -97,9 +99,9 @@ func TestEveryBrokenLockIsCaughtByTheChecker(t *testing.T) {
 }
 
 func TestClocksBeyondTheAssumptionBreakBeliefsAndFencingHolds(t *testing.T) {
-	first := firstSeed(t)
+	first := fixture.FirstSeed(t)
 	s := sweep(t, Sweep{
-		Base: scenario(t, reference.Name, "clock-rate"), First: first, Seeds: max(20, many(60, 50)), ClockRatePPM: 50_000, Workers: 2,
+		Base: fixture.Default(t, reference.Name, "clock-rate"), First: first, Seeds: max(20, fixture.Count(60, 50)), ClockRatePPM: 50_000, Workers: 2,
 	})
 	if p := s.property(t, linearizability.MutualExclusion); p.Verdict != linearizability.Violation {
 		t.Errorf("clocks that are wrong by 5%%: mutual-exclusion is %s: %s", p.Verdict, p.Detail)
@@ -117,13 +119,13 @@ func TestClocksBeyondTheAssumptionBreakBeliefsAndFencingHolds(t *testing.T) {
 }
 
 func TestAStoreThatForgetsIsSaidToHaveBrokenItsContract(t *testing.T) {
-	first := firstSeed(t)
+	first := fixture.FirstSeed(t)
 	// Seed 2 is left to the long sweeps: whether there is an order of its answers
 	// takes the checker its whole ten seconds.
-	if os.Getenv(longVariable) == "" {
+	if os.Getenv(fixture.LongVariable) == "" {
 		first += 40
 	}
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: scenario(t, reference.Name, "lost-write"), First: first, Seeds: max(20, many(60, 10)), Workers: 2})
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "lost-write"), First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
 	if s.Verdict != linearizability.Violation || len(s.Failures) == 0 {
 		t.Fatalf("the verdict is %s: a store that forgets writes breaks any lock", s.Verdict)
 	}
@@ -132,19 +134,19 @@ func TestAStoreThatForgetsIsSaidToHaveBrokenItsContract(t *testing.T) {
 			t.Errorf("seed %d accuses the lock, not the store", f.Scenario.Seed)
 		}
 	}
-	honest := sweep(t, Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: first, Seeds: 10})
+	honest := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: first, Seeds: 10})
 	if honest.Sample.Verdict.StoreContractBroken {
 		t.Error("the kinds of all do not break the store's contract, and it is said that they did")
 	}
 }
 
 func TestASweepIsTheSameWhateverItsWorkers(t *testing.T) {
-	first := firstSeed(t)
+	first := fixture.FirstSeed(t)
 	for _, subject := range []string{reference.Name, "natslock"} {
 		var sums []*Summary
 		// More workers than seeds: some find nothing left to do.
 		for _, workers := range []int{1, 2, 7, 50} {
-			sums = append(sums, sweep(t, Sweep{Base: quick(t, subject, "all"), First: first, Seeds: max(8, many(40, 1)), Workers: workers}))
+			sums = append(sums, sweep(t, Sweep{Base: fixture.Short(t, subject, "all"), First: first, Seeds: max(8, fixture.Count(40, 1)), Workers: workers}))
 		}
 		for _, s := range sums[1:] {
 			if s.HashOfHashes != sums[0].HashOfHashes {
@@ -180,7 +182,7 @@ func TestASweepThatIsInterruptedTellsWhatWasDone(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(t.Context())
 			var once sync.Once
 			s, err := Sweep{
-				Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Seeds: 1 << 30, Workers: workers,
+				Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 1 << 30, Workers: workers,
 				Progress: func(done, _ int) {
 					if done >= 5 {
 						once.Do(func() { cancel(cause) })
@@ -207,7 +209,7 @@ func TestASweepThatIsInterruptedTellsWhatWasDone(t *testing.T) {
 func TestASweepThatIsInterruptedAtOnceIsUnknown(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	s, err := Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Seeds: 10, Workers: 3}.Run(ctx)
+	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 10, Workers: 3}.Run(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,12 +220,12 @@ func TestASweepThatIsInterruptedAtOnceIsUnknown(t *testing.T) {
 
 func TestASweepStopsAfterEnoughFailures(t *testing.T) {
 	for _, stop := range []int{1, 3} {
-		s := sweep(t, Sweep{Base: quick(t, "natslock", "all"), First: 1, Seeds: 1000, StopAfter: stop})
+		s := sweep(t, Sweep{Base: fixture.Short(t, "natslock", "all"), First: 1, Seeds: 1000, StopAfter: stop})
 		if s.Failed != stop || len(s.Failures) != stop || s.Seeds == 1000 || s.Interrupted {
 			t.Errorf("StopAfter %d: %d failed, %d kept, %d seeds, interrupted %v", stop, s.Failed, len(s.Failures), s.Seeds, s.Interrupted)
 		}
 	}
-	s := sweep(t, Sweep{Base: quick(t, "natslock", "all"), First: 1, Seeds: 30, Workers: 2})
+	s := sweep(t, Sweep{Base: fixture.Short(t, "natslock", "all"), First: 1, Seeds: 30, Workers: 2})
 	if len(s.Failures) != keptFailures || s.Failed <= keptFailures {
 		t.Errorf("%d of %d failures were kept, want %d", len(s.Failures), s.Failed, keptFailures)
 	}
@@ -233,7 +235,7 @@ func TestASweepStopsAfterEnoughFailures(t *testing.T) {
 }
 
 func TestASweepWithAFixedPlanKeepsIt(t *testing.T) {
-	b := draw(t, quick(t, reference.Name, "partition,crash"), 7)
+	b := fixture.Draw(t, fixture.Short(t, reference.Name, "partition,crash"), 7)
 	s := sweep(t, Sweep{Base: b, First: 100, Seeds: 3, FixedPlan: true})
 	if diff := cmp.Diff(b.Plan, s.Sample.Scenario.Plan); diff != "" {
 		t.Errorf("the plan changed:\n%s", diff)
@@ -244,13 +246,17 @@ func TestASweepWithAFixedPlanKeepsIt(t *testing.T) {
 }
 
 func TestASweepRefusesWhatCannotRun(t *testing.T) {
-	b := quick(t, reference.Name, "all")
+	b := fixture.Short(t, reference.Name, "all")
 	b.Clients = 0
 	for name, s := range map[string]Sweep{
-		"clients":     {Base: b, Seeds: 10, Workers: 2},
-		"fixed plan":  {Base: func() Scenario { s := quick(t, "natslock", "all"); s.Plan = fault.Plan{{Kind: "flood"}}; return s }(), Seeds: 2, FixedPlan: true},
-		"no subject":  {Base: quick(t, "nobody", "all"), Seeds: 1},
-		"other world": {Base: func() Scenario { s := quick(t, "reference", "pause"); s.Backend = "memory"; return s }(), Seeds: 1},
+		"clients": {Base: b, Seeds: 10, Workers: 2},
+		"fixed plan": {Base: func() scenario.Scenario {
+			s := fixture.Short(t, "natslock", "all")
+			s.Plan = fault.Plan{{Kind: "flood"}}
+			return s
+		}(), Seeds: 2, FixedPlan: true},
+		"no subject":  {Base: fixture.Short(t, "nobody", "all"), Seeds: 1},
+		"other world": {Base: func() scenario.Scenario { s := fixture.Short(t, "reference", "pause"); s.Backend = "memory"; return s }(), Seeds: 1},
 	} {
 		if got, err := s.Run(t.Context()); err == nil {
 			t.Errorf("%s: ran, verdict %s", name, got.Verdict)

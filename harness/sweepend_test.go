@@ -12,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -19,7 +21,7 @@ import (
 // judged is a run of that seed with that verdict on lock-linearizability.
 func judged(seed uint64, v linearizability.Status) *Result {
 	p := linearizability.Property{Name: linearizability.LockLinearizability, Verdict: v, Detail: "as the test says"}
-	return &Result{Scenario: Scenario{Seed: seed, Backend: BackendSim}, Coverage: linearizability.Coverage{Grants: 1},
+	return &Result{Scenario: scenario.Scenario{Seed: seed, Backend: scenario.BackendSim}, Coverage: linearizability.Coverage{Grants: 1},
 		Verdict: linearizability.Verdict{Verdict: v, Properties: []linearizability.Property{p}}}
 }
 
@@ -35,7 +37,7 @@ func TestASweepKeepsTheRunsThatNobodyCouldJudge(t *testing.T) {
 		}
 		parts[n%2].add(n, judged(uint64(100+n), v))
 	}
-	s := merge(Scenario{Backend: BackendSim}, parts)
+	s := merge(scenario.Scenario{Backend: scenario.BackendSim}, parts)
 	if got, want := seedsOf(s.Failures), []uint64{103, 113, 123, 133}; !cmp.Equal(got, want) || s.Failed != 4 {
 		t.Errorf("%d failures, kept %v, want %v", s.Failed, got, want)
 	}
@@ -58,7 +60,7 @@ func TestTheNextSeedIsTheFirstThatWasNotRun(t *testing.T) {
 		for i, n := range c.ran {
 			parts[1-i%2].add(n, judged(uint64(100+n), linearizability.Violation))
 		}
-		s := merge(Scenario{Seed: 100}, parts)
+		s := merge(scenario.Scenario{Seed: 100}, parts)
 		if s.Next != c.next || s.Gaps() != c.gaps || len(s.FailedSeeds) != len(c.ran) || !slices.IsSorted(s.FailedSeeds) {
 			t.Errorf("of %v: next %d, gaps %v, failed %v", c.ran, s.Next, s.Gaps(), s.FailedSeeds)
 		}
@@ -67,7 +69,7 @@ func TestTheNextSeedIsTheFirstThatWasNotRun(t *testing.T) {
 
 func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	s, err := Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Seeds: 1000, Progress: func(done, _ int) {
+	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 1000, Progress: func(done, _ int) {
 		if done == enoughSeeds+1 {
 			cancel()
 		}
@@ -78,11 +80,11 @@ func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
 	if !s.Interrupted || s.Verdict != linearizability.Unknown || s.Vacuous != "" || s.Requested != 1000 {
 		t.Errorf("interrupted %v after %d of %d: %s, vacuous %q", s.Interrupted, s.Seeds, s.Requested, s.Verdict, s.Vacuous)
 	}
-	ctx, cancel = contextThatEndsAfter(t, 3)
+	ctx, cancel = fixture.CancelAfterChecks(t, 3)
 	defer cancel()
-	long := scenario(t, reference.Name, "all")
-	long.Duration = Duration(10 * time.Hour)
-	r, err := Run(ctx, reference.Subject(), draw(t, long, 1))
+	long := fixture.Default(t, reference.Name, "all")
+	long.Duration = scenario.Duration(10 * time.Hour)
+	r, err := Run(ctx, reference.Subject(), fixture.Draw(t, long, 1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +100,7 @@ func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
 func TestWorkersThatWaitForEachOtherAreNotCountedTwice(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	began := time.Now()
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Seeds: many(100, 1), Workers: 4})
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: fixture.Count(100, 1), Workers: 4})
 	passed := time.Since(began)
 	if s.Counters.Wall > passed || s.Counters.Wall <= 0 {
 		t.Errorf("it took %s, and %s are said to have passed", passed, s.Counters.Wall)
@@ -114,9 +116,9 @@ func TestWorkersThatWaitForEachOtherAreNotCountedTwice(t *testing.T) {
 }
 
 func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
-	var turns []Scenario
+	var turns []scenario.Scenario
 	for _, words := range []string{"all", "clock", "none"} {
-		turns = append(turns, quick(t, reference.Name, words))
+		turns = append(turns, fixture.Short(t, reference.Name, words))
 	}
 	for _, workers := range []int{1, 4} {
 		asked := 0
@@ -144,7 +146,7 @@ func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
 }
 
 func TestABudgetThatIsTooSmallRunsOneRound(t *testing.T) {
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Budget: time.Nanosecond, Workers: 2})
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Nanosecond, Workers: 2})
 	if s.Seeds < 1 || s.Seeds > 2 || s.Interrupted || s.Verdict != linearizability.OK {
 		t.Errorf("%d seeds, interrupted %v, verdict %s", s.Seeds, s.Interrupted, s.Verdict)
 	}
@@ -152,7 +154,7 @@ func TestABudgetThatIsTooSmallRunsOneRound(t *testing.T) {
 
 func TestABudgetThatIsInterruptedSaysSo(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	s, err := Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1, Budget: time.Hour, Progress: func(done, _ int) {
+	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Hour, Progress: func(done, _ int) {
 		if done == 5 {
 			cancel()
 		}
@@ -163,22 +165,22 @@ func TestABudgetThatIsInterruptedSaysSo(t *testing.T) {
 }
 
 func TestASweepRefusesBeforeItWorks(t *testing.T) {
-	many := scenario(t, reference.Name, "all")
-	many.Clients, many.Duration = 1_000_000, Duration(720*time.Hour)
+	many := fixture.Default(t, reference.Name, "all")
+	many.Clients, many.Duration = 1_000_000, scenario.Duration(720*time.Hour)
 	many.Plan = nil
 	for name, c := range map[string]struct {
 		sw   Sweep
 		want string
 	}{
 		"more clients than there may be": {Sweep{Subject: reference.Subject(), Base: many, First: 1, Seeds: 1}, "clients 1000000"},
-		"seeds beyond the last one":      {Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: math.MaxUint64 - 3, Seeds: 5}, "largest seed"},
-		"no seeds":                       {Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: 1}, "seeds 0"},
+		"seeds beyond the last one":      {Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: math.MaxUint64 - 3, Seeds: 5}, "largest seed"},
+		"no seeds":                       {Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1}, "seeds 0"},
 	} {
 		if _, err := c.sw.Run(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	last := Sweep{Subject: reference.Subject(), Base: quick(t, reference.Name, "all"), First: math.MaxUint64 - 1, Seeds: 2}
+	last := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: math.MaxUint64 - 1, Seeds: 2}
 	if s := sweep(t, last); s.Seeds != 2 {
 		t.Errorf("the last two seeds: %d were run", s.Seeds)
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
@@ -115,7 +117,7 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 	}
 	good := func() *Summary {
 		return &Summary{
-			Base: Scenario{Kinds: kinds("all")}.WithDefaults(), Seeds: enoughSeeds,
+			Base: scenario.Scenario{Kinds: kinds("all")}.WithDefaults(), Seeds: enoughSeeds,
 			Coverage: linearizability.Coverage{Grants: 9, Contended: 1, Expired: 1, Takeovers: 1, Lost: 1, Accesses: 1},
 			Counters: Counters{Indefinite: 1},
 			Sample:   &Result{Params: history.Params{Promises: history.Promises{RenewalOff: true, LossNotice: true}}},
@@ -175,7 +177,7 @@ func TestTheVerdictOfASummary(t *testing.T) {
 		"only information: no say": {[]linearizability.Property{property(linearizability.OK, true)}, linearizability.Unknown},
 	} {
 		s := &Summary{
-			Base: Scenario{}.WithDefaults(), Seeds: 1, Properties: c.properties,
+			Base: scenario.Scenario{}.WithDefaults(), Seeds: 1, Properties: c.properties,
 			Coverage: linearizability.Coverage{Grants: 1, Contended: 1},
 		}
 		s.conclude()
@@ -219,7 +221,7 @@ func TestASubjectThatFailsIsAnErrorAndNoHang(t *testing.T) {
 		}, sim.ErrStuck},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := quick(t, reference.Name, "none")
+			s := fixture.Short(t, reference.Name, "none")
 			s.Clients = 2
 			_, err := experiment(s, subjects.Subject{Name: name, New: c.make},
 				sim.Config{Chooser: sim.NewRandom(1), StuckAfter: 50 * time.Millisecond})
@@ -232,7 +234,7 @@ func TestASubjectThatFailsIsAnErrorAndNoHang(t *testing.T) {
 
 func TestAnAcquireThatIsRefusedIsRecordedAsWhatItWas(t *testing.T) {
 	refusal := errors.New("who knows")
-	s := quick(t, reference.Name, "none")
+	s := fixture.Short(t, reference.Name, "none")
 	s.Clients = 1
 	r, err := experiment(s, subjects.Subject{New: func(e subjects.Env) (subjects.Locker, error) {
 		return scripted(func(ctx context.Context) (subjects.Lease, error) {

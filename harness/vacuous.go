@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 )
 
@@ -14,7 +15,7 @@ const enoughSeeds = 50
 
 // vacuous says why a summary without a violation proves nothing, or returns "".
 func vacuous(s *Summary) string {
-	c, simulated := s.Coverage, s.Base.Backend == BackendSim
+	c, simulated := s.Coverage, s.Base.Backend == scenario.BackendSim
 	if c.Grants == 0 {
 		return "the lock was never granted"
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -40,7 +41,7 @@ type machine interface {
 
 // run is one run of a scenario, simulated or live.
 type run struct {
-	scenario Scenario
+	scenario scenario.Scenario
 	subject  subjects.Subject
 	promises history.Promises
 	rec      *recorder
@@ -50,16 +51,17 @@ type run struct {
 	service  *backend.Service // nil unless the server is a program in the simulator
 	answers  answers
 	opening  openingState
-	calls    []int // that each client has made, with Scenario.Moves
-	tries    int   // acquires that did not wait, with Scenario.Moves
+	control  *control // nil unless this is a control run
+	calls    []int    // that each client has made, with Scenario.Moves
+	tries    int      // acquires that did not wait, with Scenario.Moves
 
 	mu     sync.Mutex
 	failed error  // a subject that could not be opened or reopened, or cannot be tested
 	over   func() // if set, ends the run early
 }
 
-func newRun(s Scenario, subject subjects.Subject, now func() time.Duration) *run {
-	r := &run{scenario: s, subject: subject, promises: s.promised(subject), rec: &recorder{now: now}, calls: make([]int, s.Clients)}
+func newRun(s scenario.Scenario, subject subjects.Subject, now func() time.Duration) *run {
+	r := &run{scenario: s, subject: subject, promises: s.Promises(subject), rec: &recorder{now: now}, calls: make([]int, s.Clients)}
 	r.resource = newResource(s.Locks, r.rec)
 	for i := range s.Locks {
 		r.locks = append(r.locks, "lock-"+strconv.Itoa(i))

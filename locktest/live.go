@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
@@ -33,7 +34,7 @@ const mostFaultsShown = 20
 // The subtests are then "none" and "all", which means all faults that can be injected into
 // such a lock; Faults selects others. A fault that cannot be injected fails the test with
 // the reason. Each subtest is one run of about 40 s, which begins with a
-// harness.Opening, or several in sequence with
+// scenario.Opening, or several in sequence with
 // Seeds or Budget. Live runs are not repeatable: the command printed after a failure
 // repeats the faults and choices, but not the timing.
 func On(kind backend.Kind) Option { return func(s *settings) { s.kind = &kind } }
@@ -58,14 +59,14 @@ func (s *settings) live(t *testing.T, subject subjects.Subject, word string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	base := harness.Scenario{
+	base := scenario.Scenario{
 		Subject: subject.Name, Backend: s.kind.Name, Kinds: kinds, Clients: liveClients, Processes: subject.Program != nil,
-		TTL: harness.Duration(liveTTL), Duration: harness.Duration(liveDuration),
+		TTL: scenario.Duration(liveTTL), Duration: scenario.Duration(liveDuration),
 	}
 	for _, change := range s.change {
 		change(&base)
 	}
-	untouched := base.Workload == (harness.Workload{})
+	untouched := base.Workload == (scenario.Workload{})
 	base = base.WithDefaults()
 	if untouched && !subject.PromisesFor(subjects.Settings{TTL: base.TTL.D()}).RenewalOff {
 		// No lease is left to expire: only a holder cut off for longer than a lease loses it.
@@ -81,7 +82,7 @@ func (s *settings) live(t *testing.T, subject subjects.Subject, word string) {
 }
 
 // liveRun performs one run and reports whether to continue.
-func (s *settings) liveRun(t *testing.T, subject subjects.Subject, base harness.Scenario, seed uint64) bool {
+func (s *settings) liveRun(t *testing.T, subject subjects.Subject, base scenario.Scenario, seed uint64) bool {
 	t.Helper()
 	drawn := base
 	drawn.Seed = seed

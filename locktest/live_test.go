@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
@@ -17,13 +17,13 @@ import (
 )
 
 // briefly makes a live run of about a second.
-func briefly(s *harness.Scenario) {
-	s.TTL, s.Duration, s.LivenessTTLs = harness.Duration(200*time.Millisecond), harness.Duration(600*time.Millisecond), 3
+func briefly(s *scenario.Scenario) {
+	s.TTL, s.Duration, s.LivenessTTLs = scenario.Duration(200*time.Millisecond), scenario.Duration(600*time.Millisecond), 3
 }
 
 func TestTheReferencePassesOnARealStore(t *testing.T) {
 	slow.Test(t)
-	locktest.Run(t, reference.Subject(), locktest.On(backend.Memory()), locktest.Scenario(func(s *harness.Scenario) {
+	locktest.Run(t, reference.Subject(), locktest.On(backend.Memory()), locktest.Scenario(func(s *scenario.Scenario) {
 		briefly(s)
 		s.Duration *= 4 // for a lease to run out
 	}))
@@ -56,7 +56,7 @@ func runLiveChild(t *testing.T, role string) {
 		locktest.Run(t, subject, locktest.Faults("none"))
 	case "live-program":
 		subject.Program = &subjects.Program{Command: []string{"./no-such-program"}}
-		locktest.Run(t, subject, locktest.On(backend.Server("nowhere", "localhost")), locktest.Scenario(func(s *harness.Scenario) {
+		locktest.Run(t, subject, locktest.On(backend.Server("nowhere", "localhost")), locktest.Scenario(func(s *scenario.Scenario) {
 			s.Plan = fault.Plan{{Kind: fault.Partition, Duration: time.Second}}
 		}))
 	case "live-idle":

@@ -39,6 +39,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -60,7 +61,7 @@ type settings struct {
 	seeds  int
 	budget time.Duration
 	words  []string
-	change []func(*harness.Scenario)
+	change []func(*scenario.Scenario)
 	kind   *backend.Kind // nil: the simulator
 }
 
@@ -82,7 +83,7 @@ func Faults(words ...string) Option { return func(s *settings) { s.words = words
 // lease, the workload. Fields that are still zero get their defaults afterwards, except
 // that a changed Workload must be complete. If it sets a Plan, every run has these faults
 // instead of random ones.
-func Scenario(change func(*harness.Scenario)) Option {
+func Scenario(change func(*scenario.Scenario)) Option {
 	return func(s *settings) { s.change = append(s.change, change) }
 }
 
@@ -117,17 +118,17 @@ func Run(t *testing.T, subject subjects.Subject, options ...Option) {
 }
 
 // base returns the scenario that a subtest's runs are based on.
-func (s *settings) base(t *testing.T, subject subjects.Subject, word string) harness.Scenario {
+func (s *settings) base(t *testing.T, subject subjects.Subject, word string) scenario.Scenario {
 	t.Helper()
 	kinds, err := fault.ParseKinds(word)
 	if err != nil {
 		t.Fatal(err)
 	}
-	base := harness.Scenario{Subject: subject.Name, Kinds: kinds}
+	base := scenario.Scenario{Subject: subject.Name, Kinds: kinds}
 	for _, change := range s.change {
 		change(&base)
 	}
-	untouched := base.Workload == (harness.Workload{})
+	untouched := base.Workload == (scenario.Workload{})
 	base = base.WithDefaults()
 	if untouched && !subject.PromisesFor(subjects.Settings{TTL: base.TTL.D()}).RenewalOff {
 		base = base.WithLongHolds() // only faults can end its leases

@@ -10,7 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/backends/memory"
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
@@ -43,13 +43,13 @@ func TestChild(t *testing.T) {
 		locktest.Run(t, models.NATSLock(), locktest.Faults("none", "network"))
 	case "vacuous":
 		// A client alone that crashes never, and abandons next to nothing, takes over from nobody.
-		locktest.Run(t, reference.Subject(), locktest.Seeds(60), locktest.Faults("none"), locktest.Scenario(func(s *harness.Scenario) {
-			s.Clients, s.Duration = 1, harness.Duration(2*time.Second)
+		locktest.Run(t, reference.Subject(), locktest.Seeds(60), locktest.Faults("none"), locktest.Scenario(func(s *scenario.Scenario) {
+			s.Clients, s.Duration = 1, scenario.Duration(2*time.Second)
 			*s = s.WithDefaults()
 			s.Workload.Abandon, s.Workload.Die = 1, 0
 		}))
 	case "unchecked":
-		locktest.Run(t, reference.Subject(), locktest.Seeds(1), locktest.Faults("none"), locktest.Scenario(func(s *harness.Scenario) {
+		locktest.Run(t, reference.Subject(), locktest.Seeds(1), locktest.Faults("none"), locktest.Scenario(func(s *scenario.Scenario) {
 			*s = s.WithDefaults()
 			s.Workload.Abandon = 0
 		}))

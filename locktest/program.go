@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects"
 )
 
@@ -13,7 +14,7 @@ import (
 // cannot be asked, the test fails.
 func Program(t testing.TB, command ...string) subjects.Subject {
 	t.Helper()
-	s, err := harness.Command(t.Context(), harness.CommandPrefix+strings.Join(command, " "), command...)
+	s, err := harness.Command(t.Context(), scenario.CommandPrefix+strings.Join(command, " "), command...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -65,9 +66,9 @@ func (s *script) release(ms int64, client int, grant int64, token uint64) {
 	s.event(ms+9, client, history.OpRelease, history.OK, grant, token)
 }
 
-func scenario(plan fault.Plan) harness.Scenario {
-	s := harness.Scenario{Subject: "reference", Clients: 3, Seed: 42, Plan: plan,
-		Duration: harness.Duration(40 * time.Second), Kinds: plan.Kinds()}
+func testScenario(plan fault.Plan) scenario.Scenario {
+	s := scenario.Scenario{Subject: "reference", Clients: 3, Seed: 42, Plan: plan,
+		Duration: scenario.Duration(40 * time.Second), Kinds: plan.Kinds()}
 	return s.WithDefaults()
 }
 
@@ -113,7 +114,7 @@ func violating() *harness.Result {
 		{Kind: fault.LoseReply, Target: 0, Start: 34 * time.Second, Duration: 3 * time.Second, Amount: 500},
 	}
 	overlap := int64(18512e6 - 17050e6)
-	r := &harness.Result{Scenario: scenario(plan), Seeded: true, History: s.h, TraceHash: 0x1f00ba9,
+	r := &harness.Result{Scenario: testScenario(plan), Seeded: true, History: s.h, TraceHash: 0x1f00ba9,
 		Params:   history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, HealAt: 40 * time.Second, End: 60 * time.Second, Promises: promises(10_000), Clients: 3},
 		Counters: harness.Counters{StoreOps: 61, Events: 412, Indefinite: 2, Virtual: time.Minute, Wall: 1500 * time.Microsecond},
 	}
@@ -155,7 +156,7 @@ func passing() *harness.Result {
 		}
 	}
 	plan := fault.Plan{{Kind: fault.Latency, Target: 1, Start: 2 * time.Second, Duration: 6 * time.Second, Amount: int64(40 * time.Millisecond)}}
-	r := &harness.Result{Scenario: scenario(plan), Seeded: true, History: s.h, Server: "nats-server 2.15.2",
+	r := &harness.Result{Scenario: testScenario(plan), Seeded: true, History: s.h, Server: "nats-server 2.15.2",
 		Params:   history.Params{TTL: 10 * time.Second, HealAt: 20 * time.Second, End: 24 * time.Second, Promises: promises(0), Clients: 3},
 		Counters: harness.Counters{StoreOps: 90, Events: 900, Virtual: 24 * time.Second, Wall: 24 * time.Second},
 	}
@@ -174,7 +175,7 @@ func passing() *harness.Result {
 // undecidedRun returns a run on which the linearizability checker gave up.
 func undecidedRun(seed uint64) *harness.Result {
 	r := passing()
-	r.Scenario.Backend, r.Scenario.Seed, r.Verdict.Verdict = harness.BackendSim, seed, lin.Unknown
+	r.Scenario.Backend, r.Scenario.Seed, r.Verdict.Verdict = scenario.BackendSim, seed, lin.Unknown
 	for i := range r.Verdict.Properties {
 		if p := &r.Verdict.Properties[i]; p.Name == lin.LockLinearizability {
 			p.Verdict, p.Detail = lin.Unknown, "gave up on lock orders after 1000000 steps"
@@ -185,7 +186,7 @@ func undecidedRun(seed uint64) *harness.Result {
 
 // sweep returns a summary of 300 seeds with the given failures.
 func sweep(failed ...*harness.Result) *harness.Summary {
-	s := &harness.Summary{Base: scenario(nil), Seeds: 300, Requested: 300, Verdict: lin.OK, Properties: passing().Verdict.Properties,
+	s := &harness.Summary{Base: testScenario(nil), Seeds: 300, Requested: 300, Verdict: lin.OK, Properties: passing().Verdict.Properties,
 		Counters:     harness.Counters{StoreOps: 1_234_567, Events: 9_876_543, Indefinite: 4_321, Virtual: 15 * time.Hour, Wall: 2500 * time.Millisecond, CPUTime: 4800 * time.Millisecond},
 		HashOfHashes: 0xdeadbeef}
 	s.Base.Seed = 1

@@ -13,6 +13,7 @@ import (
 	"strconv"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	lin "github.com/lockproof/lockproof/linearizability"
@@ -346,21 +347,21 @@ func ReadFolder(dir string) (*harness.Result, error) {
 }
 
 // ReadScenario reads the scenario of a run folder, or a scenario file itself.
-func ReadScenario(path string) (harness.Scenario, error) {
+func ReadScenario(path string) (scenario.Scenario, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return harness.Scenario{}, err
+		return scenario.Scenario{}, err
 	}
 	if info.IsDir() {
 		path = filepath.Join(path, ScenarioFile)
 	}
 	b, err := resultfile.ReadFile(path, maxFileSize)
 	if err != nil {
-		return harness.Scenario{}, err
+		return scenario.Scenario{}, err
 	}
-	s, err := harness.DecodeScenario(b)
+	s, err := scenario.Decode(b)
 	if err != nil {
-		return harness.Scenario{}, fmt.Errorf("%s: %w", path, err)
+		return scenario.Scenario{}, fmt.Errorf("%s: %w", path, err)
 	}
 	return s, nil
 }

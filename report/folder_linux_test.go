@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -76,7 +77,7 @@ func TestFolderOnFullDisk(t *testing.T) {
 			t.Errorf("no room for %s: %v, missing %v", c.fails, err, f.Missing)
 			continue
 		}
-		if want := replayFolderLine(dir+c.replay, harness.Scenario{}); f.Replay != want {
+		if want := replayFolderLine(dir+c.replay, scenario.Scenario{}); f.Replay != want {
 			t.Errorf("no room for %s: replay line %q, want %q", c.fails, f.Replay, want)
 		}
 		if f.HasReport() {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -106,7 +107,7 @@ func backendName(r *harness.Result) string {
 }
 
 func worldName(backend string) string {
-	if backend == harness.BackendSim {
+	if backend == scenario.BackendSim {
 		return "the simulator"
 	}
 	return backend

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -236,17 +237,17 @@ func headerFacts(r *harness.Result) []fact {
 	if s.Backend != "" {
 		facts = append(facts, fact{"seed", strings.TrimPrefix(s.Label(), "seed ")})
 	}
-	if r.Server != "" && s.Backend != harness.BackendSim {
+	if r.Server != "" && s.Backend != scenario.BackendSim {
 		facts = append(facts, fact{"server", r.Server})
 	}
 	if s.Clients > 0 {
 		facts = append(facts, fact{"clients", strconv.Itoa(s.Clients)}, fact{"locks", strconv.Itoa(s.Locks)})
 	}
 	if r.Params.TTL > 0 {
-		facts = append(facts, fact{"ttl", leaseSetting(s, r.Params.TTL, func(l harness.LeaseSettings) harness.Duration { return l.TTL })})
+		facts = append(facts, fact{"ttl", leaseSetting(s, r.Params.TTL, func(l scenario.LeaseSettings) scenario.Duration { return l.TTL })})
 	}
 	if s.RenewEvery > 0 {
-		facts = append(facts, fact{"renewed every", leaseSetting(s, s.RenewEvery.D(), func(l harness.LeaseSettings) harness.Duration { return l.RenewEvery })})
+		facts = append(facts, fact{"renewed every", leaseSetting(s, s.RenewEvery.D(), func(l scenario.LeaseSettings) scenario.Duration { return l.RenewEvery })})
 	}
 	if s.MaxClockDriftPPM > 0 {
 		facts = append(facts, fact{"clock drift allowed", humanize.Count(s.MaxClockDriftPPM) + " ppm"})
@@ -325,7 +326,7 @@ func statusClass(s lin.Status) string {
 }
 
 // leaseSetting formats the range of a setting if each client has its own, and common otherwise.
-func leaseSetting(s *harness.Scenario, common time.Duration, of func(harness.LeaseSettings) harness.Duration) string {
+func leaseSetting(s *scenario.Scenario, common time.Duration, of func(scenario.LeaseSettings) scenario.Duration) string {
 	if len(s.Leases) == 0 {
 		return humanize.Duration(common)
 	}

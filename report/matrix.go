@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -262,10 +263,10 @@ type MatrixScenario struct {
 	// Faults lists the kind of each fault in the plan.
 	Faults []fault.Kind `json:"faults,omitempty"`
 
-	scenario harness.Scenario
+	scenario scenario.Scenario
 }
 
-func newMatrixScenario(s harness.MatrixSweep, property string, small harness.Scenario, dir string) *MatrixScenario {
+func newMatrixScenario(s harness.MatrixSweep, property string, small scenario.Scenario, dir string) *MatrixScenario {
 	file := path.Join(MatrixFolder, strings.ReplaceAll(s.Subject.Name, "/", "-")+"-"+strings.ReplaceAll(s.Faults, " ", "")+"-"+property+".json")
 	m := &MatrixScenario{
 		File: file, Replay: "locksim replay " + shellQuote(path.Join(filepath.ToSlash(dir), file)), Clients: small.Clients, scenario: small,

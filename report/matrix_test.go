@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	lin "github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
@@ -20,7 +21,7 @@ import (
 
 func matrixSweep(subject subjects.Subject, faults string, properties ...lin.Property) harness.MatrixSweep {
 	s := harness.MatrixSweep{
-		Subject: subject, Faults: faults, Base: harness.Scenario{Subject: subject.Name}.WithDefaults(), Seeds: 9, Properties: properties,
+		Subject: subject, Faults: faults, Base: scenario.Scenario{Subject: subject.Name}.WithDefaults(), Seeds: 9, Properties: properties,
 		Coverage: lin.Coverage{Takeovers: 70},
 	}
 	for _, p := range properties {
@@ -170,7 +171,7 @@ func TestMatrixRemovesStaleScenarios(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err := harness.DecodeScenario(text); err != nil || s.Subject != models.NATSLock().Name || s.Clients != 2 {
+	if s, err := scenario.Decode(text); err != nil || s.Subject != models.NATSLock().Name || s.Clients != 2 {
 		t.Errorf("%s with %d clients, %v", s.Subject, s.Clients, err)
 	}
 }

@@ -7,14 +7,14 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 )
 
 // ReplayLine returns the command that repeats a scenario from its flags. The scenario
 // must have been drawn from its seed (see harness.Result.Seeded); any other can only be
 // replayed from a file.
-func ReplayLine(s harness.Scenario) string {
-	d := harness.Scenario{}.WithDefaults()
+func ReplayLine(s scenario.Scenario) string {
+	d := scenario.Scenario{}.WithDefaults()
 	words := []string{"locksim run --subject " + shellQuote(s.Subject)}
 	add := func(differs bool, flag, value string) {
 		if differs {
@@ -22,12 +22,12 @@ func ReplayLine(s harness.Scenario) string {
 		}
 	}
 	words = append(words, "--backend "+shellQuote(s.Backend))
-	if s.Processes && !s.StartsCommand() && !harness.Simulated(s.Backend) {
+	if s.Processes && !s.StartsCommand() && !scenario.Simulated(s.Backend) {
 		words = append(words, "--processes")
 	}
 	add(s.Clients != d.Clients, "--clients", strconv.Itoa(s.Clients))
 	add(s.Locks != d.Locks, "--locks", strconv.Itoa(s.Locks))
-	server := s.Backend != harness.BackendSim // servers have other defaults
+	server := s.Backend != scenario.BackendSim // servers have other defaults
 	add(server || s.TTL != d.TTL, "--ttl", s.TTL.String())
 	add(server || s.Duration != d.Duration, "--duration", s.Duration.String())
 	add(s.RenewEvery.D() != s.TTL.D()/3, "--renew", s.RenewEvery.String())
@@ -95,7 +95,7 @@ func shellQuote(s string) string {
 }
 
 // replayFolderLine returns the command that repeats the run of a folder.
-func replayFolderLine(dir string, s harness.Scenario) string {
+func replayFolderLine(dir string, s scenario.Scenario) string {
 	line := "locksim replay " + shellQuote(dir)
 	if s.StartsCommand() {
 		line += " --allow-exec"

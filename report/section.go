@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	lin "github.com/lockproof/lockproof/linearizability"
@@ -313,7 +314,7 @@ func (v *view) title() string {
 	if v.backend != "" {
 		text += " on " + worldName(v.backend)
 	}
-	if v.server != "" && v.backend != harness.BackendSim {
+	if v.server != "" && v.backend != scenario.BackendSim {
 		text += " (" + v.server + ")"
 	}
 	first := strconv.FormatUint(v.seed, 10)

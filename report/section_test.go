@@ -35,7 +35,7 @@ func outcomes() map[string]struct {
 	cutFailed.Interrupted = true
 	failedSweep := sweep(violating())
 	failedSweep.Interrupted, failedSweep.Requested = true, 1000
-	none := &harness.Summary{Base: scenario(nil), Requested: 300, Interrupted: true}
+	none := &harness.Summary{Base: testScenario(nil), Requested: 300, Interrupted: true}
 	full := []string{"--junit /dev/full: no space left on device"}
 	missing := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: errors.New("connection refused")}}
 	stopped := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: context.Canceled, Interrupted: true}}

@@ -46,7 +46,7 @@ func TestSummaryFitsOnScreen(t *testing.T) {
 
 func TestSummaryListsUnpromisedOnce(t *testing.T) {
 	p := history.Params{TTL: 10 * time.Second}
-	r := &harness.Result{Scenario: scenario(nil), Params: p, Verdict: lin.Check(context.Background(), p, nil)}
+	r := &harness.Result{Scenario: testScenario(nil), Params: p, Verdict: lin.Check(context.Background(), p, nil)}
 	got := strings.Join(strings.Fields(summarized(t, Section{Result: r})), " ")
 	_, after, found := strings.Cut(got, "not promised: ")
 	if !found || !strings.Contains(after, lin.TokenOrder) || strings.Count(got, lin.TokenOrder) != 1 {

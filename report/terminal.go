@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -243,10 +243,10 @@ func (t *terminal) throughput(v *view) {
 		per, on = c.CPUTime, " on one core"
 	}
 	words := fmt.Sprintf("%s store operations %s: %s/s", humanize.Count(c.StoreOps), took, humanize.Count(int64(perSecond(c.StoreOps, per)+0.5)))
-	if harness.Simulated(v.backend) {
+	if scenario.Simulated(v.backend) {
 		words += fmt.Sprintf(" and %s x real time%s", humanize.Count(int64(perSecond(int64(c.Virtual), per)/float64(time.Second)+0.5)), on)
 	}
-	if c.StoreOps == 0 && !harness.Simulated(v.backend) {
+	if c.StoreOps == 0 && !scenario.Simulated(v.backend) {
 		words = "no store operations were counted " + took // the proxy could not parse them
 	}
 	t.wrapped(indent, words)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
@@ -76,7 +77,7 @@ func TestTerminalEscapesControlCharacters(t *testing.T) {
 
 // Every property fits in 80 columns, under the heading of its class.
 func TestTerminalGroupsPropertiesByClass(t *testing.T) {
-	r := &harness.Result{Scenario: scenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
+	r := &harness.Result{Scenario: testScenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
 	r.Verdict = lin.Check(context.Background(), r.Params, r.History)
 	var b strings.Builder
 	if err := Terminal(&b, TerminalOptions{Verbose: true}, Section{Result: r}); err != nil {
@@ -107,8 +108,8 @@ func TestTerminalGroupsPropertiesByClass(t *testing.T) {
 
 // A run whose requests are not observed must not claim that all were answered.
 func TestTerminalCountsUnansweredOnlyIfObserved(t *testing.T) {
-	for backend, want := range map[string]bool{harness.BackendSim: true, "nats": true, "nats with processes": false, "sim:nats": false} {
-		r := &harness.Result{Scenario: scenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
+	for backend, want := range map[string]bool{scenario.BackendSim: true, "nats": true, "nats with processes": false, "sim:nats": false} {
+		r := &harness.Result{Scenario: testScenario(nil), Params: history.Params{TTL: 10 * time.Second, Promises: promises(0)}}
 		r.Scenario.Backend, r.Scenario.Processes = strings.CutSuffix(backend, " with processes")
 		r.Counters.StoreOps, r.Verdict.Verdict = 5, lin.OK
 		var b strings.Builder

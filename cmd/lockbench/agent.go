@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed/fleet"
@@ -89,7 +90,7 @@ func buildOf(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	base := harness.Scenario{Subject: reference.Name, Backend: harness.BackendSim, Kinds: fault.Kinds(), Duration: harness.Duration(10 * time.Second)}
+	base := scenario.Scenario{Subject: reference.Name, Backend: scenario.BackendSim, Kinds: fault.Kinds(), Duration: scenario.Duration(10 * time.Second)}
 	b, err := fleet.NewBuild(ctx, harness.Sweep{Subject: reference.Subject(), Base: base.WithDefaults(), First: 1, Seeds: 8}, id.Source, id.Binary)
 	return b.String(), err
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed"
 )
@@ -17,7 +17,7 @@ func backendKinds() []backend.Kind { return append(testbed.All(), testbed.Simula
 
 // backendNames lists the values of --backend.
 func backendNames() []string {
-	names := []string{harness.BackendSim}
+	names := []string{scenario.BackendSim}
 	for _, k := range backendKinds() {
 		names = append(names, k.Name)
 	}
@@ -26,12 +26,12 @@ func backendNames() []string {
 
 // liveBackendNames lists the backends that do not run in the simulator.
 func liveBackendNames() []string {
-	return slices.DeleteFunc(backendNames(), harness.Simulated)
+	return slices.DeleteFunc(backendNames(), scenario.Simulated)
 }
 
 // describeBackend describes a backend in one line.
 func describeBackend(name string) string {
-	if name == harness.BackendSim {
+	if name == scenario.BackendSim {
 		return "the deterministic simulator"
 	}
 	k, err := backend.Find(backendKinds(), name)
@@ -51,7 +51,7 @@ func checkBackend(name string) error {
 
 // scenarioSubject returns the subject that a scenario names, and checks that it can run on
 // the scenario's backend.
-func scenarioSubject(ctx context.Context, s harness.Scenario, t trust) (subjects.Subject, error) {
+func scenarioSubject(ctx context.Context, s scenario.Scenario, t trust) (subjects.Subject, error) {
 	if err := checkBackend(s.Backend); err != nil {
 		return subjects.Subject{}, err
 	}

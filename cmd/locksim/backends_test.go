@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 )
 
 func TestBackendsAreDescribed(t *testing.T) {
@@ -20,11 +20,11 @@ func TestBackendsAreDescribed(t *testing.T) {
 
 func TestUnknownNameListsAlternatives(t *testing.T) {
 	for _, c := range []struct {
-		s    harness.Scenario
+		s    scenario.Scenario
 		want []string
 	}{
-		{harness.Scenario{Subject: "nobody", Backend: "sim"}, []string{"nobody", "reference", "natslock"}},
-		{harness.Scenario{Subject: "reference", Backend: "paper"}, []string{"paper", "sim", "memory", "nats"}},
+		{scenario.Scenario{Subject: "nobody", Backend: "sim"}, []string{"nobody", "reference", "natslock"}},
+		{scenario.Scenario{Subject: "reference", Backend: "paper"}, []string{"paper", "sim", "memory", "nats"}},
 	} {
 		_, err := scenarioSubject(t.Context(), c.s, untrusted)
 		for _, want := range c.want {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
@@ -47,7 +47,7 @@ func build(cmd *cobra.Command, dir, out string, tags []string) error {
 		file, subject string
 		build         func(dir, file string) error
 	}{
-		{name, harness.CommandPrefix + command, func(dir, file string) error { return wasm.BuildNative(cmd.Context(), dir, file) }},
+		{name, scenario.CommandPrefix + command, func(dir, file string) error { return wasm.BuildNative(cmd.Context(), dir, file) }},
 		{name + ".wasm", wasm.Prefix + name + ".wasm", func(dir, file string) error { return buildForSimulator(cmd, dir, file, tags) }},
 	} {
 		file, err := filepath.Abs(program.file)

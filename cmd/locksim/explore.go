@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
@@ -24,7 +25,7 @@ import (
 type exploreFlags struct {
 	subjects     []string
 	clients      int
-	moves        harness.Moves
+	moves        scenario.Moves
 	hold         time.Duration
 	maxSchedules int
 	workers      int
@@ -32,7 +33,7 @@ type exploreFlags struct {
 }
 
 func exploreCommand() *cobra.Command {
-	f := exploreFlags{moves: harness.DefaultMoves()}
+	f := exploreFlags{moves: scenario.DefaultMoves()}
 	cmd := &cobra.Command{
 		Use:   "explore",
 		Short: "Exhaustively check every schedule of a small run",

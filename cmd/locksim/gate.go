@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/statefile"
 	"github.com/lockproof/lockproof/linearizability"
@@ -55,7 +56,7 @@ writes annotations and a job summary.`,
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.subject, "subject", "reference", "lock under test: a name from locksim list, or wasm:FILE")
-	fl.StringVar(&f.backend, "backend", harness.BackendSim, "sim, or a server in the simulator: sim:nats, sim:dynamodb or sim:kubernetes")
+	fl.StringVar(&f.backend, "backend", scenario.BackendSim, "sim, or a server in the simulator: sim:nats, sim:dynamodb or sim:kubernetes")
 	f.registerSettings(fl)
 	fl.DurationVar(&f.budget, "budget", 2*time.Minute, "time for new seeds, divided evenly among fault groups")
 	fl.IntVar(&f.seeds, "seeds", 0, "number of new seeds, instead of --budget")
@@ -70,7 +71,7 @@ type gate struct {
 	path     string
 	sweep    harness.Sweep
 	settings string
-	previous []harness.Scenario // failures of earlier gates
+	previous []scenario.Scenario // failures of earlier gates
 	progress gateProgress
 	failures []gateFailure
 	notes    []string
@@ -79,7 +80,7 @@ type gate struct {
 
 // gateFailure is a failed run.
 type gateFailure struct {
-	scenario harness.Scenario
+	scenario scenario.Scenario
 	reason   string
 	replay   string // a command, or a shell comment if there is none
 }
@@ -126,7 +127,7 @@ func (f *gateFlags) prepare(cmd *cobra.Command) (*gate, error) {
 	if err := f.validate(cmd); err != nil {
 		return nil, err
 	}
-	if !harness.Simulated(f.backend) || strings.HasPrefix(f.subject, harness.CommandPrefix) {
+	if !scenario.Simulated(f.backend) || strings.HasPrefix(f.subject, scenario.CommandPrefix) {
 		return nil, fmt.Errorf("%s on %s needs a real server, but a gate runs in the simulator; use locksim run --backend", f.subject, f.backend)
 	}
 	if counted {
@@ -252,7 +253,7 @@ func (g *gate) retry(ctx context.Context) (worst *harness.Result, err error) {
 
 // addFailure records a failure. seeded is false if the seed no longer generates s, as can
 // happen after an upgrade of locksim.
-func (g *gate) addFailure(s harness.Scenario, reason string, seeded bool) {
+func (g *gate) addFailure(s scenario.Scenario, reason string, seeded bool) {
 	replay := "# " + s.Label() + " now generates a different run; the scenario is in the state file"
 	if seeded {
 		replay = report.ReplayLine(s)

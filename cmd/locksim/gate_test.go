@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -47,7 +48,7 @@ func runGate(t *testing.T, want int, args ...string) (s gateState, stdout string
 	return s, stdout
 }
 
-func seedsOf(all []harness.Scenario) []uint64 {
+func seedsOf(all []scenario.Scenario) []uint64 {
 	var seeds []uint64
 	for _, s := range all {
 		seeds = append(seeds, s.Seed)
@@ -119,7 +120,7 @@ func TestGateDropsFixedFailures(t *testing.T) {
 	inGateFolder(t)
 	s, _ := runGate(t, exitOK, "--seeds", "1")
 	// As if an earlier version of the lock had failed with this seed.
-	base := harness.Scenario{Subject: reference.Name, Backend: harness.BackendSim, Duration: harness.Duration(30e9)}.WithDefaults()
+	base := scenario.Scenario{Subject: reference.Name, Backend: scenario.BackendSim, Duration: scenario.Duration(30e9)}.WithDefaults()
 	fixed, err := base.Draw(reference.Subject(), 77, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -138,9 +139,9 @@ func TestGateDropsFixedFailures(t *testing.T) {
 
 func TestGateConcurrentUpdates(t *testing.T) {
 	slow.Test(t)
-	s := gateState{Schema: gateSchema, Subject: "a", Next: 50, Seeds: 49, Failed: []harness.Scenario{{Subject: "a", Seed: 3}, {Subject: "a", Seed: 7}}}
-	one := gateProgress{next: 70, seeds: 20, passed: []harness.Scenario{{Subject: "a", Seed: 3}}, failed: []harness.Scenario{{Subject: "a", Seed: 7}, {Subject: "a", Seed: 61}}}
-	two := gateProgress{next: 55, seeds: 5, passed: []harness.Scenario{{Subject: "a", Seed: 3}}, failed: []harness.Scenario{{Subject: "a", Seed: 7}, {Subject: "a", Seed: 52}}}
+	s := gateState{Schema: gateSchema, Subject: "a", Next: 50, Seeds: 49, Failed: []scenario.Scenario{{Subject: "a", Seed: 3}, {Subject: "a", Seed: 7}}}
+	one := gateProgress{next: 70, seeds: 20, passed: []scenario.Scenario{{Subject: "a", Seed: 3}}, failed: []scenario.Scenario{{Subject: "a", Seed: 7}, {Subject: "a", Seed: 61}}}
+	two := gateProgress{next: 55, seeds: 5, passed: []scenario.Scenario{{Subject: "a", Seed: 3}}, failed: []scenario.Scenario{{Subject: "a", Seed: 7}, {Subject: "a", Seed: 52}}}
 	for _, left := range []gateState{s.merge(one).merge(two), s.merge(two).merge(one)} {
 		if want := []uint64{7, 52, 61}; left.Next != 70 || left.Seeds != 74 || !slices.Equal(seedsOf(left.Failed), want) {
 			t.Errorf("next %d after %d seeds, failed %v, want %v", left.Next, left.Seeds, seedsOf(left.Failed), want)
@@ -177,7 +178,7 @@ func TestGateSavesProgressOnInterrupt(t *testing.T) {
 		}
 		return newLock(e)
 	}
-	base := harness.Scenario{Subject: subject.Name, Backend: harness.BackendSim, Duration: harness.Duration(30e9)}.WithDefaults()
+	base := scenario.Scenario{Subject: subject.Name, Backend: scenario.BackendSim, Duration: scenario.Duration(30e9)}.WithDefaults()
 	g := gate{path: gateFile, sweep: harness.Sweep{Subject: subject, Base: base, First: 1, Seeds: 1000}}
 	sections, err := g.run(ctx, &output{stdout: new(bytes.Buffer), stderr: new(bytes.Buffer)})
 	if err != nil {
@@ -196,7 +197,7 @@ func TestGateReportsMissingKnownRace(t *testing.T) {
 	slow.Test(t)
 	blind := harness.Repros()[0]
 	blind.Subject, blind.Sim.Subject = reference.Subject(), reference.Name
-	blind.Sim.Duration = harness.Duration(1e9)
+	blind.Sim.Duration = scenario.Duration(1e9)
 	err := findKnownRaces(t.Context(), []harness.Repro{blind})
 	if err == nil || !strings.Contains(err.Error(), blind.Name) {
 		t.Errorf("got %v, want an error that names the missing race", err)
@@ -261,7 +262,7 @@ func TestGateReportsUnwritableState(t *testing.T) {
 	var o bytes.Buffer
 	out := &output{stdout: &o, stderr: &o, errs: []string{"--state: full"}, flags: outputFlags{dir: "run"}}
 	out.sinks = []*sink{{flag: "--json", render: report.JSON, stdout: &o}}
-	r, err := harness.Run(t.Context(), reference.Subject(), harness.Scenario{Subject: reference.Name, Backend: harness.BackendSim, Duration: harness.Duration(20e9), Seed: 1}.WithDefaults())
+	r, err := harness.Run(t.Context(), reference.Subject(), scenario.Scenario{Subject: reference.Name, Backend: scenario.BackendSim, Duration: scenario.Duration(20e9), Seed: 1}.WithDefaults())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -286,8 +287,8 @@ func (grantsNothing) Acquire(context.Context, string, subjects.Options) (subject
 // A lock that grants nothing has no overlaps, but that does not clear a failure.
 func TestGateKeepsFailureIfRerunIsVacuous(t *testing.T) {
 	subject := subjects.Subject{Name: "nothing", New: func(subjects.Env) (subjects.Locker, error) { return grantsNothing{}, nil }}
-	s := harness.Scenario{Subject: subject.Name, Backend: harness.BackendSim, Duration: harness.Duration(20e9), Seed: 1}.WithDefaults()
-	g := gate{sweep: harness.Sweep{Subject: subject, Base: s}, previous: []harness.Scenario{s}}
+	s := scenario.Scenario{Subject: subject.Name, Backend: scenario.BackendSim, Duration: scenario.Duration(20e9), Seed: 1}.WithDefaults()
+	g := gate{sweep: harness.Sweep{Subject: subject, Base: s}, previous: []scenario.Scenario{s}}
 	worst, err := g.retry(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -317,8 +318,8 @@ func TestGateCountsSeedsByCode(t *testing.T) {
 
 func TestGateTamperedStateStartsNoServer(t *testing.T) {
 	inGateFolder(t)
-	live := harness.Scenario{Subject: "reference", Backend: "nats"}.WithDefaults()
-	state, err := gateState{Schema: gateSchema, Subject: live.Subject, Next: 1, Failed: []harness.Scenario{live}}.encode()
+	live := scenario.Scenario{Subject: "reference", Backend: "nats"}.WithDefaults()
+	state, err := gateState{Schema: gateSchema, Subject: live.Subject, Next: 1, Failed: []scenario.Scenario{live}}.encode()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
 )
@@ -32,13 +32,13 @@ type gateState struct {
 	// Failed holds the runs that failed and have not passed since. Whole scenarios are
 	// stored, because another version of locksim may generate different faults from a
 	// seed.
-	Failed []harness.Scenario `json:"failed"`
+	Failed []scenario.Scenario `json:"failed"`
 }
 
 // loadGateState decodes a state file; b is nil if there is none. If the state belongs to
 // another subject or other settings, it returns a fresh state, and reset says why.
 func loadGateState(b []byte, subject, settings string) (s gateState, reset string, err error) {
-	fresh := gateState{Schema: gateSchema, Subject: subject, Settings: settings, Next: 1, Failed: []harness.Scenario{}}
+	fresh := gateState{Schema: gateSchema, Subject: subject, Settings: settings, Next: 1, Failed: []scenario.Scenario{}}
 	if b == nil {
 		return fresh, "", nil
 	}
@@ -81,7 +81,7 @@ func decodeGateState(b []byte) (s gateState, err error) {
 		if err := f.Validate(); err != nil {
 			return s, fmt.Errorf("failed seed %d: %w", f.Seed, err)
 		}
-		if !harness.Simulated(f.Backend) {
+		if !scenario.Simulated(f.Backend) {
 			return s, fmt.Errorf("failed seed %d names the real server %q, but a gate runs only in the simulator", f.Seed, f.Backend)
 		}
 		if f.Subject != s.Subject {
@@ -101,7 +101,7 @@ type gateProgress struct {
 	code           string
 	next           uint64 // 0: no new seeds
 	seeds          int
-	passed, failed []harness.Scenario
+	passed, failed []scenario.Scenario
 }
 
 // merge returns the state after a gate. A concurrent gate may have changed s meanwhile.
@@ -116,14 +116,14 @@ func (s gateState) merge(p gateProgress) gateState {
 	for _, f := range p.passed {
 		known[report.ReplayLine(f)] = true
 	}
-	failed := []harness.Scenario{}
+	failed := []scenario.Scenario{}
 	for _, f := range slices.Concat(p.failed, s.Failed) {
 		if line := report.ReplayLine(f); !known[line] {
 			known[line] = true
 			failed = append(failed, f)
 		}
 	}
-	slices.SortStableFunc(failed, func(a, b harness.Scenario) int { return cmp.Compare(a.Seed, b.Seed) })
+	slices.SortStableFunc(failed, func(a, b scenario.Scenario) int { return cmp.Compare(a.Seed, b.Seed) })
 	s.Failed = failed
 	return s
 }

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/report"
 )
@@ -74,20 +74,20 @@ func interruptible[T any](ctx context.Context, read func() (T, error)) (T, error
 // maxScenarioSize bounds a scenario file. Lockproof never writes a larger one.
 const maxScenarioSize = 16 << 20
 
-func readScenario(ctx context.Context, path string) (harness.Scenario, error) {
+func readScenario(ctx context.Context, path string) (scenario.Scenario, error) {
 	f, err := openInput(path)
 	if err != nil {
-		return harness.Scenario{}, err
+		return scenario.Scenario{}, err
 	}
 	defer f.Close()
 	b, err := interruptible(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(f, maxScenarioSize+1)) })
 	if err != nil {
-		return harness.Scenario{}, err
+		return scenario.Scenario{}, err
 	}
 	if len(b) > maxScenarioSize {
-		return harness.Scenario{}, fmt.Errorf("%s is larger than %d bytes", path, maxScenarioSize)
+		return scenario.Scenario{}, fmt.Errorf("%s is larger than %d bytes", path, maxScenarioSize)
 	}
-	s, err := harness.DecodeScenario(b)
+	s, err := scenario.Decode(b)
 	if unknown := checkBackend(s.Backend); err != nil && s.Backend != "" && unknown != nil {
 		err = unknown // the other errors assume a live backend
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
@@ -36,7 +37,7 @@ func list(w io.Writer) error {
 		faults.add(string(k), d.Summary, yesOrDash(d.Covered), injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
 	}
 	workload := columns{header: []string{"name", "value", "description"}, wrapped: 2}
-	for _, s := range harness.WorkloadSettings() {
+	for _, s := range scenario.WorkloadSettings() {
 		workload.add(s.Name, s.Kind(), s.Usage)
 	}
 	races := columns{header: []string{"name", "description"}, wrapped: 1}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/report"
 )
@@ -283,7 +284,7 @@ var nonWordChars = regexp.MustCompile(`\W+`)
 
 // folderName returns the default name of a run folder. It is sanitized and truncated,
 // because a subject may be a long command with paths.
-func folderName(s harness.Scenario) string {
+func folderName(s scenario.Scenario) string {
 	name := nonWordChars.ReplaceAllString(s.Subject+"-"+s.Backend, "-")
 	name = name[max(0, len(name)-100):]
 	if s.ShrunkFrom != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/report"
 )
@@ -71,7 +72,7 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 func compareRecording(recorded, r *harness.Result) (note, mismatch string) {
 	hash := fmt.Sprintf("trace hash %016x", r.TraceHash)
 	switch {
-	case !harness.Simulated(r.Scenario.Backend):
+	case !scenario.Simulated(r.Scenario.Backend):
 		return "a live run has no trace hash; this was a new run of the same scenario", ""
 	case recorded != nil && recorded.Interrupted:
 		return hash + "; the recorded run was interrupted and has no hash", ""
@@ -105,14 +106,14 @@ func sameRun(a, b history.Params) bool {
 }
 
 // readRecording reads a scenario file, or a run folder with its recorded result.
-func readRecording(ctx context.Context, path string) (harness.Scenario, *harness.Result, error) {
+func readRecording(ctx context.Context, path string) (scenario.Scenario, *harness.Result, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		s, err := readScenario(ctx, path)
 		return s, nil, err
 	}
 	folder, err := report.ReadFolder(path)
 	if err != nil {
-		return harness.Scenario{}, nil, err
+		return scenario.Scenario{}, nil, err
 	}
 	return folder.Scenario, folder, nil
 }

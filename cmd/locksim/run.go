@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed"
@@ -100,7 +101,7 @@ A seed determines the faults and every choice that the clients make. Use
 func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
 	fl.StringVar(&f.faults, "faults", "all", "all, none, or comma-separated fault kinds and groups (see locksim list)")
 	fl.StringVar(&f.clockRate, "clock-rate", "", "rate of all clock-rate faults, such as +5% or -200ppm; may exceed --max-clock-drift")
-	fl.IntVar(&f.clients, "clients", harness.DefaultClients, "number of clients")
+	fl.IntVar(&f.clients, "clients", scenario.DefaultClients, "number of clients")
 	fl.IntVar(&f.locks, "locks", 1, "number of locks")
 	fl.DurationVar(&f.ttl, "ttl", 0, "lease duration (default 10s simulated, 1s live)")
 	fl.DurationVar(&f.renew, "renew", 0, "renewal interval (default ttl/3)")
@@ -151,7 +152,7 @@ func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, 
 		}
 		return []report.Section{{Summary: harness.Summarize(r)}}, nil
 	}
-	if f.backend != "" && !harness.Simulated(f.backend) {
+	if f.backend != "" && !scenario.Simulated(f.backend) {
 		live, err := f.runLive(cmd, out, f.backend, f.faults)
 		if err != nil {
 			return interruptedSection(cmd.Context(), f.subject, f.backend, err)
@@ -224,12 +225,12 @@ func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 			}
 		}
 	}
-	if f.backend != "" && f.backend != harness.BackendSim {
+	if f.backend != "" && f.backend != scenario.BackendSim {
 		if err := checkBackend(f.backend); err != nil {
 			return err
 		}
 	}
-	if f.processes && (f.backend == "" || harness.Simulated(f.backend)) {
+	if f.processes && (f.backend == "" || scenario.Simulated(f.backend)) {
 		return errors.New("--processes needs a real server: select one with --backend")
 	}
 	if changed("budget") && changed("seeds") {
@@ -242,30 +243,30 @@ func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 }
 
 // base returns the scenario that the flags describe, without a fault plan, and the --clock-rate in ppm.
-func (f *runFlags) base(backend, faults string) (harness.Scenario, int64, error) {
+func (f *runFlags) base(backend, faults string) (scenario.Scenario, int64, error) {
 	kinds, err := fault.ParseKinds(faults)
 	if err != nil {
-		return harness.Scenario{}, 0, err
+		return scenario.Scenario{}, 0, err
 	}
 	var rate int64
 	if f.clockRate != "" {
 		if rate, err = fault.ParseRate(f.clockRate); err != nil {
-			return harness.Scenario{}, 0, fmt.Errorf("--clock-rate: %w", err)
+			return scenario.Scenario{}, 0, fmt.Errorf("--clock-rate: %w", err)
 		}
 		if rate == 0 {
-			return harness.Scenario{}, 0, fmt.Errorf("--clock-rate is %s and must not be 0", f.clockRate)
+			return scenario.Scenario{}, 0, fmt.Errorf("--clock-rate is %s and must not be 0", f.clockRate)
 		}
 		if !slices.Contains(kinds, fault.ClockRate) {
-			return harness.Scenario{}, 0, fmt.Errorf("--clock-rate %s needs clock-rate among --faults, which are %s", f.clockRate, faults)
+			return scenario.Scenario{}, 0, fmt.Errorf("--clock-rate %s needs clock-rate among --faults, which are %s", f.clockRate, faults)
 		}
 	}
 	drift, err := fault.ParseRate(f.drift)
 	if err != nil {
-		return harness.Scenario{}, 0, fmt.Errorf("--max-clock-drift: %w", err)
+		return scenario.Scenario{}, 0, fmt.Errorf("--max-clock-drift: %w", err)
 	}
-	s := harness.Scenario{
-		Subject: f.subject, Backend: backend, Clients: f.clients, Locks: f.locks, TTL: harness.Duration(f.ttl),
-		RenewEvery: harness.Duration(f.renew), Duration: harness.Duration(f.duration), MaxClockDriftPPM: drift, Kinds: kinds,
+	s := scenario.Scenario{
+		Subject: f.subject, Backend: backend, Clients: f.clients, Locks: f.locks, TTL: scenario.Duration(f.ttl),
+		RenewEvery: scenario.Duration(f.renew), Duration: scenario.Duration(f.duration), MaxClockDriftPPM: drift, Kinds: kinds,
 	}
 	if drift <= 0 {
 		return s, 0, fmt.Errorf("--max-clock-drift is %s and must be more than 0", f.drift)
@@ -275,21 +276,21 @@ func (f *runFlags) base(backend, faults string) (harness.Scenario, int64, error)
 
 // simulatedBase is base for a simulated run. On a server in the simulator, the defaults
 // are as short as those of a live run.
-func (f *runFlags) simulatedBase() (harness.Scenario, int64, error) {
-	backendName, faults := cmp.Or(f.backend, harness.BackendSim), f.faults
-	if backendName == harness.BackendSim {
+func (f *runFlags) simulatedBase() (scenario.Scenario, int64, error) {
+	backendName, faults := cmp.Or(f.backend, scenario.BackendSim), f.faults
+	if backendName == scenario.BackendSim {
 		return f.base(backendName, faults)
 	}
 	k, err := backend.Find(backendKinds(), backendName)
 	if err != nil {
-		return harness.Scenario{}, 0, err
+		return scenario.Scenario{}, 0, err
 	}
 	if faults == "all" {
 		faults = k.Faults
 	}
 	s, rate, err := f.base(backendName, faults)
-	s.TTL = cmp.Or(s.TTL, harness.Duration(liveDefaultTTL))
-	s.Duration = cmp.Or(s.Duration, harness.Duration(serverDefaultDuration))
+	s.TTL = cmp.Or(s.TTL, scenario.Duration(liveDefaultTTL))
+	s.Duration = cmp.Or(s.Duration, scenario.Duration(serverDefaultDuration))
 	return s, rate, err
 }
 
@@ -314,13 +315,13 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
 	}
 	sweep = harness.Sweep{
 		Subject: subject, Base: f.withWorkload(s), Backends: backendKinds(), First: f.seed, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
-		Shrink: s.Backend == harness.BackendSim, // too slow with a server: each run takes a second
+		Shrink: s.Backend == scenario.BackendSim, // too slow with a server: each run takes a second
 	}
 	switch {
 	case changed("seeds"):
 	case changed("seed"):
 		sweep.Seeds = 1
-	case s.Backend != harness.BackendSim:
+	case s.Backend != scenario.BackendSim:
 		sweep.Seeds = serverDefaultSeeds
 	}
 	if f.budget > 0 {
@@ -332,7 +333,7 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
 // runSweep runs a sweep and shows its progress.
 func runSweep(ctx context.Context, sweep harness.Sweep, out *output) (*harness.Summary, error) {
 	bar, label := &progressBar{}, "simulating"
-	if !harness.Simulated(sweep.Base.Backend) {
+	if !scenario.Simulated(sweep.Base.Backend) {
 		label = "running on " + sweep.Base.Backend
 	}
 	if sweep.Budget > 0 {
@@ -344,7 +345,7 @@ func runSweep(ctx context.Context, sweep harness.Sweep, out *output) (*harness.S
 		sweep.Progress = func(done, failed int) { bar.set(int64(done), failed) }
 	}
 	defer bar.done()
-	if sweep.Base.Backend == harness.BackendSim {
+	if sweep.Base.Backend == scenario.BackendSim {
 		defer tuneGC()() // not for wasm programs, which have large heaps
 	}
 	return sweep.Run(ctx)
@@ -358,7 +359,7 @@ func tuneGC() (restore func()) {
 }
 
 // withWorkload fills in the defaults of s and then applies --workload.
-func (f *runFlags) withWorkload(s harness.Scenario) harness.Scenario {
+func (f *runFlags) withWorkload(s scenario.Scenario) scenario.Scenario {
 	s = s.WithDefaults()
 	for _, o := range f.overrides {
 		_ = o.setting.Set(&s.Workload, o.value) // validated by parseWorkload
@@ -369,8 +370,8 @@ func (f *runFlags) withWorkload(s harness.Scenario) harness.Scenario {
 // budgetScenarios returns the scenarios among which a budget is divided: all requested
 // faults together, then each group alone, or each kind alone if there is only one group.
 // With --clock-rate there is only the first, because every run needs a clock fault.
-func (f *runFlags) budgetScenarios(s harness.Scenario, rate int64) []harness.Scenario {
-	scenarios := []harness.Scenario{f.withWorkload(s)}
+func (f *runFlags) budgetScenarios(s scenario.Scenario, rate int64) []scenario.Scenario {
+	scenarios := []scenario.Scenario{f.withWorkload(s)}
 	if rate != 0 {
 		return scenarios
 	}
@@ -409,10 +410,10 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 		return nil, err
 	}
 	if s.TTL == 0 {
-		s.TTL = harness.Duration(liveDefaultTTL)
+		s.TTL = scenario.Duration(liveDefaultTTL)
 	}
 	if s.Duration == 0 {
-		s.Duration = harness.Duration(liveDefaultDuration)
+		s.Duration = scenario.Duration(liveDefaultDuration)
 	}
 	s.Processes = f.processes || s.StartsCommand()
 	subject, err := findSubject(cmd.Context(), s.Subject, backend, s.Processes, trusted)

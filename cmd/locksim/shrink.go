@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
@@ -26,7 +27,7 @@ for as long as it still fails. It writes the result to a new run folder.`,
 			if err != nil {
 				return err
 			}
-			if !harness.Simulated(s.Backend) {
+			if !scenario.Simulated(s.Backend) {
 				return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
 			}
 			subject, err := scenarioSubject(cmd.Context(), s, untrusted)

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/subjects"
@@ -39,7 +40,7 @@ func findSubject(ctx context.Context, name, backend string, processes bool, t tr
 	if s, found, err := wasmSubject(ctx, name, backend); found {
 		return s, err
 	}
-	if strings.HasPrefix(name, harness.CommandPrefix) {
+	if strings.HasPrefix(name, scenario.CommandPrefix) {
 		return commandSubject(ctx, name, backend, t)
 	}
 	s, err := registry.Find(name)
@@ -52,14 +53,14 @@ func findSubject(ctx context.Context, name, backend string, processes bool, t tr
 // commandSubject starts the program of an exec:COMMAND subject. This is the only place
 // where locksim executes text as a command, so trust is enforced here.
 func commandSubject(ctx context.Context, name, backend string, t trust) (s subjects.Subject, err error) {
-	command := strings.TrimPrefix(name, harness.CommandPrefix)
+	command := strings.TrimPrefix(name, scenario.CommandPrefix)
 	words, err := splitWords(command)
 	switch {
 	case err != nil:
 		return s, fmt.Errorf("subject %q: %w", name, err)
 	case redact.HasCredential(command):
 		return s, errors.New("the subject's command contains a password, which would appear in reports; pass it in the environment")
-	case harness.Simulated(backend):
+	case scenario.Simulated(backend):
 		return s, fmt.Errorf("subject %q is a native program and needs a real server: select one with --backend", name)
 	case t == untrusted:
 		return s, fmt.Errorf("the scenario starts the program %q; allow that with --allow-exec", command)
@@ -91,7 +92,7 @@ func subjectFiles(name string) []string {
 	if file, ok := strings.CutPrefix(name, wasm.Prefix); ok {
 		return []string{file}
 	}
-	command, ok := strings.CutPrefix(name, harness.CommandPrefix)
+	command, ok := strings.CutPrefix(name, scenario.CommandPrefix)
 	words, err := splitWords(command)
 	if !ok || err != nil {
 		return nil

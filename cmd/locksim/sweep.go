@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/testbed/fleet"
@@ -74,7 +75,7 @@ A finished sweep is reported again until locksim sweep stop removes it.`,
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.subject, "subject", "reference", "lock under test: a name from locksim list, or wasm:FILE")
-	fl.StringVar(&f.backend, "backend", harness.BackendSim, "sim, or a server in the simulator: sim:nats, sim:dynamodb or sim:kubernetes")
+	fl.StringVar(&f.backend, "backend", scenario.BackendSim, "sim, or a server in the simulator: sim:nats, sim:dynamodb or sim:kubernetes")
 	f.registerSettings(fl)
 	workers := fl.Lookup("workers")
 	f.workers, workers.DefValue, workers.Usage = 1, "1", "number of parallel simulations in each worker of --local"
@@ -100,7 +101,7 @@ func (f *sweepStartFlags) prepare(cmd *cobra.Command) (sweep harness.Sweep, err 
 	if err := f.validate(cmd); err != nil {
 		return sweep, err
 	}
-	if !harness.Simulated(f.backend) || strings.HasPrefix(f.subject, harness.CommandPrefix) {
+	if !scenario.Simulated(f.backend) || strings.HasPrefix(f.subject, scenario.CommandPrefix) {
 		return sweep, fmt.Errorf("%s on %s needs a real server, but a sweep runs in the simulator; use locksim run --backend", f.subject, f.backend)
 	}
 	switch {

@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/fleet"
 	"github.com/lockproof/lockproof/testbed/servers"
@@ -140,7 +141,7 @@ func TestSweepTamperedSpecStartsNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
 	s := embeddedServer(t)
 	for _, backend := range []string{"nats", "sim"} {
-		base := harness.Scenario{Subject: "exec:touch started", Backend: backend}.WithDefaults()
+		base := scenario.Scenario{Subject: "exec:touch started", Backend: backend}.WithDefaults()
 		// Start stores the spec even if it then refuses it; the messages below show that it did.
 		_, _ = fleet.Start(t.Context(), s.conn, backend, fleet.NewSpec(harness.Sweep{Base: base, Seeds: 1}, fleet.Build{}, 1), fleet.Config{})
 		for _, command := range []string{"worker", "status"} {

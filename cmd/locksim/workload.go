@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 )
 
 // workloadOverride is one validated NAME=VALUE pair of --workload.
 type workloadOverride struct {
-	setting harness.WorkloadSetting
+	setting scenario.WorkloadSetting
 	value   string
 }
 
@@ -32,8 +32,8 @@ func parseWorkload(lists []string) ([]workloadOverride, error) {
 			if i < 0 {
 				return nil, fmt.Errorf("--workload: unknown setting %q; available: %s", name, strings.Join(workloadNames(), ", "))
 			}
-			setting := harness.WorkloadSettings()[i]
-			if err := setting.Set(&harness.Workload{}, value); err != nil {
+			setting := scenario.WorkloadSettings()[i]
+			if err := setting.Set(&scenario.Workload{}, value); err != nil {
 				return nil, fmt.Errorf("--workload %s: %w", name, err)
 			}
 			overrides = append(overrides, workloadOverride{setting, value})
@@ -44,7 +44,7 @@ func parseWorkload(lists []string) ([]workloadOverride, error) {
 
 func workloadNames() []string {
 	var names []string
-	for _, s := range harness.WorkloadSettings() {
+	for _, s := range scenario.WorkloadSettings() {
 		names = append(names, s.Name)
 	}
 	return names

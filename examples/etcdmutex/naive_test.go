@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/locktest"
 )
 
@@ -26,11 +26,11 @@ func TestNaive(t *testing.T) {
 //
 //	c0 holds, its last renewal arrives |---- ttl ----| the next one is let in
 //	               the answer to that, 0.7 s later |---- ttl ----| c0 is told
-func cutOffByTurns(s *harness.Scenario) {
+func cutOffByTurns(s *scenario.Scenario) {
 	const turn, turns = 6 * time.Second, 4
-	s.Clients, s.Duration = 2, harness.Duration(turns*turn)
+	s.Clients, s.Duration = 2, scenario.Duration(turns*turn)
 	*s = s.WithDefaults()
-	s.Workload.HoldMax, s.Workload.ThinkMax = s.Duration, harness.Duration(100*time.Millisecond)
+	s.Workload.HoldMax, s.Workload.ThinkMax = s.Duration, scenario.Duration(100*time.Millisecond)
 	for i := range turns {
 		start := time.Duration(i) * turn
 		s.Plan = append(s.Plan,

@@ -5,12 +5,10 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
-
-// SimulatedPrefix begins the names of all kinds that are a Service.
-const SimulatedPrefix = "sim:"
 
 // Service is a server in the simulator, for locks that are programs there: a real one that runs as a program
 // too, or one that was written for the simulator.
@@ -37,7 +35,7 @@ type Service struct {
 // Simulated returns a kind of store that is a Service. load is called for each run and sweep, and should
 // load the server only once.
 func Simulated(name, summary string, load func(ctx context.Context) (*Service, error)) Kind {
-	return Kind{Name: SimulatedPrefix + name, Summary: summary, Faults: simulatedFaults(), Load: load}
+	return Kind{Name: scenario.SimulatedPrefix + name, Summary: summary, Faults: simulatedFaults(), Load: load}
 }
 
 // simulatedFaults are all that a lock's promises cover and that programs in the simulator can have with one server.

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/wasm"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -50,8 +51,8 @@ func TestAProgramIsJudgedLikeAnyLock(t *testing.T) {
 	}
 	service := wasm.Server{Module: m, Description: "pad", Hosts: []string{"pad"}, Port: 7, Args: func(backend.Options, string) []string { return []string{"serve"} }}.Service()
 	store := backend.Simulated("pad", "", func(context.Context) (*backend.Service, error) { return service, nil })
-	base := harness.Scenario{
-		Subject: lock.Name, Backend: store.Name, Clients: 3, TTL: harness.Duration(time.Second), Duration: harness.Duration(10 * time.Second),
+	base := scenario.Scenario{
+		Subject: lock.Name, Backend: store.Name, Clients: 3, TTL: scenario.Duration(time.Second), Duration: scenario.Duration(10 * time.Second),
 	}.WithDefaults()
 	sum, err := harness.Sweep{Subject: lock, Base: base, Backends: []backend.Kind{store}, First: 1, Seeds: 20, StopAfter: 1}.Run(t.Context())
 	if err != nil {
@@ -72,7 +73,7 @@ func TestAProgramIsJudgedLikeAnyLock(t *testing.T) {
 
 	// A client that is cut off from the beginning opens its lock later.
 	late := base
-	late.Duration = harness.Duration(time.Minute)
+	late.Duration = scenario.Duration(time.Minute)
 	late.Plan = fault.Plan{{Kind: fault.Partition, Target: 1, Duration: 50 * time.Second}}
 	if r, err := harness.Run(t.Context(), lock, late, store); err != nil || len(r.History) == 0 {
 		t.Errorf("a client that is cut off for 50 leases: %v", err)

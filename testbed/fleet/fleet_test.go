@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed/servers"
@@ -56,7 +57,7 @@ func shortSweep(t *testing.T, subject string, seeds int) harness.Sweep {
 	if err != nil {
 		t.Fatal(err)
 	}
-	base := harness.Scenario{Subject: subject, Backend: harness.BackendSim, Kinds: fault.Kinds(), Duration: harness.Duration(10 * time.Second)}
+	base := scenario.Scenario{Subject: subject, Backend: scenario.BackendSim, Kinds: fault.Kinds(), Duration: scenario.Duration(10 * time.Second)}
 	return harness.Sweep{Subject: lock, Base: base.WithDefaults(), First: 1, Seeds: seeds}
 }
 
@@ -215,7 +216,7 @@ func TestIncompatibleSchemaIsRejectedButRemovable(t *testing.T) {
 
 func TestFullObjectStoreDropsOnlyRunFolders(t *testing.T) {
 	run := shortSweep(t, "takeover-blind", 12)
-	run.Base.Duration = harness.Duration(time.Minute)
+	run.Base.Duration = scenario.Duration(time.Minute)
 	s := startSweep(t, connect(t), run, Config{MaxRunBytes: 100 << 10})
 	done := startWorker(t, s, run)
 	var last Progress

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 )
 
 // specSchema identifies the format of a sweep's metadata and messages.
@@ -22,10 +23,10 @@ type Spec struct {
 	// Build identifies the program that started the sweep.
 	Build Build `json:"build"`
 	// Base, First, Seeds and ClockRatePPM are copied from the sweep passed to NewSpec.
-	Base         harness.Scenario `json:"base"`
-	First        uint64           `json:"first"`
-	Seeds        int              `json:"seeds"`
-	ClockRatePPM int64            `json:"clock_rate_ppm,omitempty"`
+	Base         scenario.Scenario `json:"base"`
+	First        uint64            `json:"first"`
+	Seeds        int               `json:"seeds"`
+	ClockRatePPM int64             `json:"clock_rate_ppm,omitempty"`
 	// Range is how many seeds a worker takes at a time.
 	Range int `json:"range"`
 }
@@ -78,7 +79,7 @@ func decodeSpec(text string) (s Spec, err error) {
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
 		return s, err
 	}
-	if !harness.Simulated(s.Base.Backend) {
+	if !scenario.Simulated(s.Base.Backend) {
 		return s, fmt.Errorf("it names %q on the real server %q, but a sweep runs only in the simulator", s.Base.Subject, s.Base.Backend)
 	}
 	if s.Seeds < 1 || s.Range < 1 {
@@ -111,7 +112,7 @@ const (
 // NewBuild returns the Build of this program. It runs the first seeds of the sweep for the fingerprint.
 func NewBuild(ctx context.Context, sweep harness.Sweep, version, binary string) (Build, error) {
 	runs := fingerprintRuns
-	if sweep.Base.Backend != harness.BackendSim {
+	if sweep.Base.Backend != scenario.BackendSim {
 		runs = fingerprintRunsOnServer
 	}
 	p, err := sweep.RunShard(ctx, 0, min(runs, sweep.Seeds))

@@ -112,7 +112,7 @@ func TestOwnLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	base := harness.Scenario{Subject: mine.Name, Kinds: kinds}.WithDefaults()
+	base := scenario.Scenario{Subject: mine.Name, Kinds: kinds}.WithDefaults()
 	s, err := harness.Sweep{Subject: mine, Base: base, First: 1, Seeds: 20}.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -120,8 +120,8 @@ func TestOwnLock(t *testing.T) {
 	if s.Verdict == linearizability.Violation || s.Seeds != 20 {
 		t.Errorf("%s in %d seeds", s.Verdict, s.Seeds)
 	}
-	base.Backend, base.Kinds, base.Duration, base.LivenessTTLs = "memory", nil, harness.Duration(1e9), 3
-	base.TTL, base.RenewEvery, base.PollEvery, base.RequestTimeout = harness.Duration(1e8), harness.Duration(3e7), harness.Duration(1e7), harness.Duration(1e7)
+	base.Backend, base.Kinds, base.Duration, base.LivenessTTLs = "memory", nil, scenario.Duration(1e9), 3
+	base.TTL, base.RenewEvery, base.PollEvery, base.RequestTimeout = scenario.Duration(1e8), scenario.Duration(3e7), scenario.Duration(1e7), scenario.Duration(1e7)
 	if _, err := harness.Run(t.Context(), mine, base, backend.Memory()); err != nil {
 		t.Error(err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -23,14 +24,14 @@ import (
 const seedVariable = "LOCKPROOF_SEED"
 
 // liveScenario is a scenario that takes real time.
-func liveScenario(t testing.TB, backend, words string, ttl, duration time.Duration) harness.Scenario {
+func liveScenario(t testing.TB, backend, words string, ttl, duration time.Duration) scenario.Scenario {
 	t.Helper()
 	kinds, err := fault.ParseKinds(words)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := harness.Scenario{
-		Backend: backend, Kinds: kinds, Clients: 3, TTL: harness.Duration(ttl), Duration: harness.Duration(duration), LivenessTTLs: 4,
+	s := scenario.Scenario{
+		Backend: backend, Kinds: kinds, Clients: 3, TTL: scenario.Duration(ttl), Duration: scenario.Duration(duration), LivenessTTLs: 4,
 	}.WithDefaults()
 	return draw(t, s, firstSeed(t))
 }
@@ -87,7 +88,7 @@ func firstSeed(t testing.TB) uint64 {
 }
 
 // subjectOf returns the subject that s names.
-func subjectOf(t testing.TB, s harness.Scenario) subjects.Subject {
+func subjectOf(t testing.TB, s scenario.Scenario) subjects.Subject {
 	t.Helper()
 	for _, subject := range registry.All() {
 		if subject.Name == s.Subject {
@@ -98,7 +99,7 @@ func subjectOf(t testing.TB, s harness.Scenario) subjects.Subject {
 }
 
 // draw returns s with a fault plan generated from seed.
-func draw(t testing.TB, s harness.Scenario, seed uint64) harness.Scenario {
+func draw(t testing.TB, s scenario.Scenario, seed uint64) scenario.Scenario {
 	t.Helper()
 	s, err := s.Draw(subjectOf(t, s), seed, 0)
 	if err != nil {
@@ -108,7 +109,7 @@ func draw(t testing.TB, s harness.Scenario, seed uint64) harness.Scenario {
 }
 
 // replayCommand returns the command that runs s again.
-func replayCommand(s harness.Scenario) string {
+func replayCommand(s scenario.Scenario) string {
 	return fmt.Sprintf("again: locksim run --subject %s --backend %s --seed %d --ttl %s --duration %s --clients %d --faults %s",
 		s.Subject, s.Backend, s.Seed, s.TTL, s.Duration, s.Clients, kindsText(s.Kinds))
 }

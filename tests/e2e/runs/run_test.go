@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed"
 )
@@ -57,8 +58,8 @@ func TestNATSGetPutRace(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The race as it is, in a shorter run.
-	race.Live.TTL, race.Live.RenewEvery, race.Live.RequestTimeout = harness.Duration(time.Second), harness.Duration(300*time.Millisecond), harness.Duration(300*time.Millisecond)
-	race.Live.Duration = harness.Duration(2 * time.Second)
+	race.Live.TTL, race.Live.RenewEvery, race.Live.RequestTimeout = scenario.Duration(time.Second), scenario.Duration(300*time.Millisecond), scenario.Duration(300*time.Millisecond)
+	race.Live.Duration = scenario.Duration(2 * time.Second)
 	for i := range race.Live.Plan {
 		race.Live.Plan[i].Duration = race.Live.Duration.D()
 	}

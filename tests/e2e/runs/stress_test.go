@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/testbed"
@@ -75,7 +76,7 @@ func spin() {
 }
 
 func runScenario(t *testing.T) {
-	var s harness.Scenario
+	var s scenario.Scenario
 	if err := json.NewDecoder(os.Stdin).Decode(&s); err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +133,7 @@ type stops struct {
 }
 
 // runWithStops runs a scenario in a child process that it stops and continues at random.
-func runWithStops(t *testing.T, s harness.Scenario, st stops) outcome {
+func runWithStops(t *testing.T, s scenario.Scenario, st stops) outcome {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "outcome.json")
 	cmd := child(t, roleRun, roleOutput+"="+path)
@@ -178,14 +179,14 @@ func runWithStops(t *testing.T, s harness.Scenario, st stops) outcome {
 }
 
 // stressScenario returns a scenario for an overloaded host.
-func stressScenario(t *testing.T, backend, subject, words string, ttl, duration time.Duration, seed uint64) harness.Scenario {
+func stressScenario(t *testing.T, backend, subject, words string, ttl, duration time.Duration, seed uint64) scenario.Scenario {
 	t.Helper()
 	kinds, err := fault.ParseKinds(words)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := harness.Scenario{
-		Subject: subject, Backend: backend, Kinds: kinds, Clients: 8, TTL: harness.Duration(ttl), Duration: harness.Duration(duration), LivenessTTLs: 4,
+	s := scenario.Scenario{
+		Subject: subject, Backend: backend, Kinds: kinds, Clients: 8, TTL: scenario.Duration(ttl), Duration: scenario.Duration(duration), LivenessTTLs: 4,
 	}.WithDefaults()
 	return draw(t, s, seed)
 }
@@ -233,7 +234,7 @@ func TestStressReference(t *testing.T) {
 
 // addLatency uses three clients and gives two of them high latency, so that the third sees
 // their grants before they do.
-func addLatency(s *harness.Scenario) {
+func addLatency(s *scenario.Scenario) {
 	if s.Backend != "nats" {
 		return
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -207,7 +208,7 @@ func unknown(s *harness.Summary) string {
 // caughtAfter returns the number of seeds needed to see s violate the property that it is
 // known to break, or 0 if limit seeds do not show it.
 func caughtAfter(s subjects.Subject, limit int) (int, error) {
-	w, err := newSetup(s, harness.Scenario{})
+	w, err := newSetup(s, scenario.Scenario{})
 	if err != nil {
 		return 0, err
 	}

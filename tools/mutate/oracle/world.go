@@ -2,7 +2,7 @@ package main
 
 import (
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -10,7 +10,7 @@ import (
 // A setup is a subject and a base scenario.
 type setup struct {
 	subject subjects.Subject
-	base    harness.Scenario
+	base    scenario.Scenario
 }
 
 // chunk is the number of seeds in one sweep: enough for every property to be checked.
@@ -21,15 +21,15 @@ const chunk = 50
 func setupFor(n int) (setup, error) {
 	switch n / chunk % 3 {
 	case 0:
-		return newSetup(reference.Subject(), harness.Scenario{})
+		return newSetup(reference.Subject(), scenario.Scenario{})
 	case 1:
-		return newSetup(reference.Sessions(), harness.Scenario{Locks: 3})
+		return newSetup(reference.Sessions(), scenario.Scenario{Locks: 3})
 	default:
-		return newSetup(reference.Subject(), harness.Scenario{Clients: 9, Locks: 2})
+		return newSetup(reference.Subject(), scenario.Scenario{Clients: 9, Locks: 2})
 	}
 }
 
-func newSetup(subject subjects.Subject, s harness.Scenario) (setup, error) {
+func newSetup(subject subjects.Subject, s scenario.Scenario) (setup, error) {
 	kinds, err := fault.ParseKinds("all")
 	s.Subject, s.Kinds = subject.Name, kinds
 	return setup{subject, s.WithDefaults()}, err

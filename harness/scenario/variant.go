@@ -1,13 +1,9 @@
-package harness
+package scenario
 
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
-	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -51,39 +47,15 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	return v
 }
 
-// withVariant returns s with a World. If it has none, that is drawn from the seed.
-func (s Scenario) withVariant(subject subjects.Subject) Scenario {
+// WithVariant returns s with a World. If it has none, that is drawn from the seed.
+func (s Scenario) WithVariant(subject subjects.Subject) Scenario {
 	if s.World == nil && s.Backend == BackendSim {
 		s.World = s.drawVariant(subject)
 	}
 	return s
 }
 
-// simplerWorld removes one property of the world of s after another, and keeps each change that
-// try accepts.
-func simplerWorld(s Scenario, try func(Scenario) bool) {
-	if s.World == nil {
-		return
-	}
-	for _, simplify := range []func(*Variant){
-		func(v *Variant) { v.PreemptEvery = 0 },
-		func(v *Variant) { v.WatchLag = 0 },
-		func(v *Variant) { v.Retry = 0 },
-		func(v *Variant) { v.RevisionsPerKey = false },
-		func(v *Variant) { v.ConflictReturnsCurrent = false },
-		func(v *Variant) { v.Watch, v.WatchLag = false, 0 },
-	} {
-		plainer := *s.World
-		simplify(&plainer)
-		simpler := s
-		simpler.World = &plainer
-		if plainer != *s.World && try(simpler) {
-			s = simpler
-		}
-	}
-}
-
-func (s Scenario) checkVariant() error {
+func (s Scenario) validateVariant() error {
 	v := s.World
 	switch {
 	case v == nil:
@@ -102,60 +74,10 @@ func (s Scenario) checkVariant() error {
 	return nil
 }
 
-func (s Scenario) checkInterruptions(subject subjects.Subject) error {
+func (s Scenario) validatePreemption(subject subjects.Subject) error {
 	if v := s.World; v != nil && v.PreemptEvery > 0 && !subject.Preemptible {
 		return fmt.Errorf("world: preempt_every %d: %s may hold a mutex while it reads the clock, and would block forever",
 			v.PreemptEvery, s.Subject)
 	}
 	return nil
-}
-
-// config returns the part of the simulator's configuration that depends on the variant.
-func (v *Variant) config() sim.Config {
-	if v == nil { // a real server runs in the simulator
-		return sim.Config{}
-	}
-	return sim.Config{
-		PreemptEvery: v.PreemptEvery,
-		Store: sim.StoreConfig{
-			Watch: v.Watch, ConflictReturnsCurrent: v.ConflictReturnsCurrent, RevisionsPerKey: v.RevisionsPerKey,
-			Retry: v.Retry.D(), WatchLag: v.WatchLag.D(),
-		},
-	}
-}
-
-// allow adds to the parameters when targeted faults struck, and extends limits by the delays that the
-// variant causes.
-func (v *Variant) allow(p *history.Params, w *sim.World) {
-	if v != nil && p.Promises.HandOff > 0 {
-		p.Promises.HandOff += 2 * v.WatchLag.D() // a late answer with an old record
-	}
-	if v != nil && v.PreemptEvery > 0 {
-		p.NoticeSlack += 4 * sim.MaxPreempt
-	}
-	for _, x := range w.Firings() {
-		if x.Fault.Kind == fault.TargetedPause {
-			p.Faulty = append(p.Faulty, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
-		}
-	}
-}
-
-// tampered records that a record was changed from outside.
-func (r *run) tampered(x sim.Tamper) {
-	if name := r.lockUnder(x.Key); name != "" {
-		r.rec.addAt(x.At, history.Event{Op: history.OpTamper, Phase: history.Info, Lock: name})
-	}
-}
-
-// lockUnder returns the lock whose record has the given key: its name, perhaps with a prefix added
-// by the subject.
-func (r *run) lockUnder(key string) string {
-	i := slices.IndexFunc(r.locks, func(name string) bool { return key == name })
-	if i < 0 {
-		i = slices.IndexFunc(r.locks, func(name string) bool { return strings.HasSuffix(key, name) })
-	}
-	if i < 0 {
-		return ""
-	}
-	return r.locks[i]
 }

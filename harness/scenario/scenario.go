@@ -1,4 +1,4 @@
-package harness
+package scenario
 
 import (
 	"bytes"
@@ -12,23 +12,26 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/protocol"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// ScenarioSchema names the format of a scenario file.
-const ScenarioSchema = "lockproof.scenario/v1"
+// Schema names the format of a scenario file.
+const Schema = "lockproof.scenario/v1"
 
 // BackendSim is the backend whose store is simulated.
 const BackendSim = "sim"
 
+// SimulatedPrefix begins the name of every backend that is a server running in the simulator.
+const SimulatedPrefix = "sim:"
+
 // Simulated reports whether runs on a backend are simulated: the store, or a real server as a program
 // (backend.Simulated). All others take real time.
 func Simulated(backendName string) bool {
-	return backendName == BackendSim || strings.HasPrefix(backendName, backend.SimulatedPrefix)
+	return backendName == BackendSim || strings.HasPrefix(backendName, SimulatedPrefix)
 }
 
 // Duration is a time.Duration that is written as "10s" in JSON.
@@ -99,58 +102,16 @@ type Scenario struct {
 	ShrunkFrom *uint64 `json:"shrunk_from_seed,omitempty"`
 }
 
-// Workload is what the clients do. Probabilities are per mille.
-type Workload struct {
-	// HoldMax and ThinkMax are the longest times for which a client holds the lock and pauses
-	// before the next acquire. The times are drawn for each turn.
-	HoldMax  Duration `json:"hold_max"`
-	ThinkMax Duration `json:"think_max"`
-	// Try: the turn uses TryAcquire instead of waiting.
-	Try uint64 `json:"try_permille"`
-	// GiveUp: a waiting acquire is cancelled after a while. WaitLimit: it has a wait limit.
-	GiveUp    uint64 `json:"give_up_permille"`
-	WaitLimit uint64 `json:"wait_limit_permille,omitempty"`
-	// Abandon: the lease is not renewed and held past its end; in half of the cases it is never
-	// released.
-	Abandon uint64 `json:"abandon_permille"`
-	// Die: the holder's process crashes at a random moment, and restarts.
-	Die uint64 `json:"die_permille"`
-	// Ask: the holder asks its lease how long it is still valid. Renew: it renews explicitly.
-	// Another: it acquires a second lock. These are drawn for each access.
-	Ask     uint64 `json:"ask_permille,omitempty"`
-	Renew   uint64 `json:"renew_permille,omitempty"`
-	Another uint64 `json:"another_permille,omitempty"`
-	// Do: the turn runs a function under the lock. Inspect: it first asks who holds the lock.
-	// Close: it closes the client and opens another.
-	Do      uint64 `json:"do_permille,omitempty"`
-	Inspect uint64 `json:"inspect_permille,omitempty"`
-	Close   uint64 `json:"close_permille,omitempty"`
-	// Parallel: a process uses its client from two or three goroutines. Spread: the clients of
-	// a run have different settings (Scenario.Leases).
-	Parallel uint64 `json:"parallel_permille,omitempty"`
-	Spread   uint64 `json:"spread_permille,omitempty"`
-	// Shared: clients acquire locks in shared mode too (Scenario.Readers).
-	Shared uint64 `json:"shared_permille,omitempty"`
-	// Data: holders use the data of the lock (Scenario.Data).
-	Data uint64 `json:"data_permille,omitempty"`
-	// Transfer: the holder names the client that is to have the lock next, when it releases it.
-	Transfer uint64 `json:"transfer_permille,omitempty"`
-	// Downgrade: a writer goes on as a reader before it releases the lock.
-	Downgrade uint64 `json:"downgrade_permille,omitempty"`
-	// EffectEvery is how often a holder reads and writes the resource.
-	EffectEvery Duration `json:"effect_every"`
-}
-
 // Defaults of a scenario; those of the lease are lock.Config's.
 const (
-	DefaultDuration = 2 * time.Minute
-	DefaultClients  = 5
-	defaultLiveness = 6
+	DefaultDuration     = 2 * time.Minute
+	DefaultClients      = 5
+	DefaultLivenessTTLs = 6
 )
 
 // WithDefaults returns s with defaults for zero fields.
 func (s Scenario) WithDefaults() Scenario {
-	s.Schema = ScenarioSchema
+	s.Schema = Schema
 	if s.Subject == "" {
 		s.Subject = reference.Name
 	}
@@ -164,7 +125,7 @@ func (s Scenario) WithDefaults() Scenario {
 		s.Locks = 1
 	}
 	if s.LivenessTTLs == 0 {
-		s.LivenessTTLs = defaultLiveness
+		s.LivenessTTLs = DefaultLivenessTTLs
 	}
 	lease := lock.Config{
 		TTL: s.TTL.D(), RenewEvery: s.RenewEvery.D(), PollEvery: s.PollEvery.D(), RequestTimeout: s.RequestTimeout.D(),
@@ -186,7 +147,7 @@ func (s Scenario) WithDefaults() Scenario {
 			s.Workload.Die = 50
 		}
 		if s.Backend != BackendSim {
-			s.Workload.busy(ttl)
+			s.Workload.intensify(ttl)
 		}
 		if !Simulated(s.Backend) {
 			// There may be only one seed, so it uses all that the lock has, with the ttl that was asked for.
@@ -203,26 +164,20 @@ func (s Scenario) WithLongHolds() Scenario {
 	return s
 }
 
-// busy makes more happen in a run that takes real time: shorter turns, more crashes.
-func (w *Workload) busy(ttl time.Duration) {
-	w.HoldMax, w.ThinkMax = Duration(ttl/2), Duration(ttl/2)
-	w.Die *= 3
-}
-
 // shortest is the minimum of all intervals: with a retry every nanosecond, a simulation would
 // take forever. longest is the maximum duration of a run.
 const (
-	shortest    = time.Millisecond
-	shortestTTL = 30 * time.Millisecond
-	longest     = 30 * 24 * time.Hour
+	minInterval = time.Millisecond
+	minTTL      = 30 * time.Millisecond
+	maxDuration = 30 * 24 * time.Hour
 )
 
 // Validate returns an error if the scenario cannot be run with any subject and backend. It does
 // not look them up, because a scenario may have been recorded with a lock or backend that is
 // not available here.
 func (s Scenario) Validate() error {
-	if s.Schema != ScenarioSchema {
-		return fmt.Errorf("scenario has schema %q; this version reads %q", s.Schema, ScenarioSchema)
+	if s.Schema != Schema {
+		return fmt.Errorf("scenario has schema %q; this version reads %q", s.Schema, Schema)
 	}
 	switch {
 	case s.Subject == "":
@@ -243,13 +198,13 @@ func (s Scenario) Validate() error {
 	if err := s.Workload.validate(); err != nil {
 		return err
 	}
-	if err := s.checkVariant(); err != nil {
+	if err := s.validateVariant(); err != nil {
 		return err
 	}
-	if err := s.checkOpening(); err != nil {
+	if err := s.validateOpening(); err != nil {
 		return err
 	}
-	if err := s.checkMoves(); err != nil {
+	if err := s.validateMoves(); err != nil {
 		return err
 	}
 	for _, k := range s.Kinds {
@@ -258,31 +213,31 @@ func (s Scenario) Validate() error {
 		}
 	}
 	// The plan may not contain all requested kinds, but they must all be injectable.
-	if err := fault.CheckInjectable(s.Kinds, s.world()); err != nil {
+	if err := fault.CheckInjectable(s.Kinds, s.faultWorld()); err != nil {
 		return err
 	}
-	if err := fault.Validate(s.Plan, fault.Limits{Clients: s.Clients, End: s.healAt()}); err != nil {
+	if err := fault.Validate(s.Plan, fault.Limits{Clients: s.Clients, End: s.HealAt()}); err != nil {
 		return err
 	}
-	return fault.CheckInjectable(s.Plan.Kinds(), s.world())
+	return fault.CheckInjectable(s.Plan.Kinds(), s.faultWorld())
 }
 
 func (s Scenario) validateTimes() error {
 	ttl := s.TTL.D()
 	switch {
-	case ttl < shortestTTL || ttl > 24*time.Hour || ttl%time.Millisecond != 0:
+	case ttl < minTTL || ttl > 24*time.Hour || ttl%time.Millisecond != 0:
 		return fmt.Errorf("ttl %s must be whole milliseconds between 30ms and 24h", s.TTL)
 	case s.RenewEvery.D() > ttl/3:
-		return fmt.Errorf("ttl %s is shorter than three renewal intervals of %s; the interval must be at least %s and at most ttl/3", s.TTL, s.RenewEvery, shortest)
-	case s.RenewEvery.D() < shortest:
-		return fmt.Errorf("renewal interval %s must be at least %s and at most a third of the ttl %s", s.RenewEvery, shortest, s.TTL)
-	case s.PollEvery.D() < shortest || s.PollEvery.D() > ttl:
-		return fmt.Errorf("poll interval %s must be at least %s and at most the ttl %s", s.PollEvery, shortest, s.TTL)
-	case s.RequestTimeout.D() < shortest || s.RequestTimeout.D() > ttl:
-		return fmt.Errorf("request timeout %s must be at least %s and at most the ttl %s", s.RequestTimeout, shortest, s.TTL)
+		return fmt.Errorf("ttl %s is shorter than three renewal intervals of %s; the interval must be at least %s and at most ttl/3", s.TTL, s.RenewEvery, minInterval)
+	case s.RenewEvery.D() < minInterval:
+		return fmt.Errorf("renewal interval %s must be at least %s and at most a third of the ttl %s", s.RenewEvery, minInterval, s.TTL)
+	case s.PollEvery.D() < minInterval || s.PollEvery.D() > ttl:
+		return fmt.Errorf("poll interval %s must be at least %s and at most the ttl %s", s.PollEvery, minInterval, s.TTL)
+	case s.RequestTimeout.D() < minInterval || s.RequestTimeout.D() > ttl:
+		return fmt.Errorf("request timeout %s must be at least %s and at most the ttl %s", s.RequestTimeout, minInterval, s.TTL)
 	case s.MaxClockDriftPPM < 1 || s.MaxClockDriftPPM > 500_000:
 		return fmt.Errorf("max clock drift %d ppm must be between 1 and 500000", s.MaxClockDriftPPM)
-	case s.Duration <= 0 || s.Duration.D() > longest:
+	case s.Duration <= 0 || s.Duration.D() > maxDuration:
 		return fmt.Errorf("duration %s must be more than 0 and at most 720h", s.Duration)
 	case s.LivenessTTLs < 3 || s.LivenessTTLs > 1000:
 		return fmt.Errorf("liveness ttls %d must be between 3 and 1000", s.LivenessTTLs)
@@ -290,7 +245,7 @@ func (s Scenario) validateTimes() error {
 	return nil
 }
 
-func (s Scenario) world() fault.World {
+func (s Scenario) faultWorld() fault.World {
 	switch {
 	case s.Backend == BackendSim:
 		return fault.Sim
@@ -303,10 +258,12 @@ func (s Scenario) world() fault.World {
 	return fault.LiveOneProcess
 }
 
-// healAt and end are the ends of the two phases.
-func (s Scenario) healAt() time.Duration { return s.Opening.end() + s.Duration.D() }
-func (s Scenario) end() time.Duration {
-	return s.healAt() + time.Duration(s.LivenessTTLs)*s.TTL.D()
+// HealAt returns the end of the safety phase, when all faults are healed.
+func (s Scenario) HealAt() time.Duration { return s.Opening.End() + s.Duration.D() }
+
+// Length returns the duration of a run in true time.
+func (s Scenario) Length() time.Duration {
+	return s.HealAt() + time.Duration(s.LivenessTTLs)*s.TTL.D()
 }
 
 // ValidateFor is like Validate, but for a run with the given subject, which must be the
@@ -323,13 +280,13 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	}
 	switch {
 	case subject.Program != nil:
-		return s.checkProgram(subject)
+		return s.validateProgram(subject)
 	case s.Processes:
 		return fmt.Errorf("subject %s is no program, so its clients cannot be processes of their own", s.Subject)
 	case subject.RealServer:
-		return s.checkLibrary()
+		return s.validateLibrary()
 	}
-	return s.checkInterruptions(subject)
+	return s.validatePreemption(subject)
 }
 
 // Draw returns s with the given seed and what is drawn from it: a world, the clients' settings
@@ -344,7 +301,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	s.Readers = subject.SharedMode && s.Workload.Shared > 0 && sim.NewRandom(seed).Choose("shared", 1000) < s.Workload.Shared
 	s.Data = s.Workload.Data > 0 && sim.NewRandom(seed).Choose("data", 1000) < s.Workload.Data
 	s.World, s.ShrunkFrom = nil, nil
-	s = s.withVariant(subject)
+	s = s.WithVariant(subject)
 	g := fault.GenerateConfig{
 		Kinds: s.Kinds, Clients: s.Clients, Until: s.Duration.D(), TTL: s.TTL.D(),
 		RequestTimeout: s.RequestTimeout.D(), AllOpsOnly: !Simulated(s.Backend), EveryKind: !Simulated(s.Backend),
@@ -361,8 +318,8 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	return s.withOpening(), nil
 }
 
-// seeded reports whether s can be drawn again from its seed and the settings that have flags.
-func (s Scenario) seeded(subject subjects.Subject) bool {
+// Seeded reports whether s can be drawn again from its seed and the settings that have flags.
+func (s Scenario) Seeded(subject subjects.Subject) bool {
 	drawn, err := Scenario{
 		Subject: s.Subject, Backend: s.Backend, Clients: s.Clients, Locks: s.Locks, TTL: s.TTL, RenewEvery: s.RenewEvery,
 		MaxClockDriftPPM: s.MaxClockDriftPPM, Duration: s.Duration, Workload: s.Workload, Kinds: s.Kinds,
@@ -384,16 +341,16 @@ func (s Scenario) Encode() ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// DecodeScenario decodes and validates a scenario file.
-func DecodeScenario(b []byte) (Scenario, error) {
+// Decode decodes and validates a scenario file.
+func Decode(b []byte) (Scenario, error) {
 	var head struct {
 		Schema string `json:"schema"`
 	}
 	if err := json.Unmarshal(b, &head); err != nil {
 		return Scenario{}, fmt.Errorf("scenario is not valid JSON: %w", err)
 	}
-	if head.Schema != ScenarioSchema {
-		return Scenario{}, fmt.Errorf("scenario has schema %q; this version reads %q", head.Schema, ScenarioSchema)
+	if head.Schema != Schema {
+		return Scenario{}, fmt.Errorf("scenario has schema %q; this version reads %q", head.Schema, Schema)
 	}
 	var s Scenario
 	dec := json.NewDecoder(bytes.NewReader(b))
@@ -407,5 +364,37 @@ func DecodeScenario(b []byte) (Scenario, error) {
 	return s, s.Validate()
 }
 
-// Length returns the duration of a run in true time.
-func (s Scenario) Length() time.Duration { return s.end() }
+// CommandPrefix begins the name of a subject that is a command of this machine.
+const CommandPrefix = "exec:"
+
+// StartsCommand reports whether running the scenario starts a program that its subject names.
+func (s Scenario) StartsCommand() bool { return strings.HasPrefix(s.Subject, CommandPrefix) }
+
+// validateProgram returns an error if the scenario cannot be run with a lock that is a program.
+func (s Scenario) validateProgram(subject subjects.Subject) error {
+	if s.Backend == BackendSim {
+		return fmt.Errorf("subject %s is a program of this machine and needs a real server; it cannot run in the simulator", s.Subject)
+	}
+	if !s.Processes {
+		return fmt.Errorf("subject %s is a program, and the scenario has no processes", s.Subject)
+	}
+	for _, k := range append(s.Plan.Kinds(), s.Kinds...) {
+		if !ReachesProgram(k, subject.Program) {
+			return fmt.Errorf("fault %s cannot be injected: the program reads the clock of this machine, which is that of all clients", k)
+		}
+	}
+	return nil
+}
+
+// ReachesProgram reports whether the program has the clock that a fault needs.
+func ReachesProgram(k fault.Kind, p *subjects.Program) bool {
+	return fault.Describe(k).Group != fault.Clock || slices.Contains(p.Can, protocol.CanSetClock)
+}
+
+// validateLibrary returns an error if the scenario cannot be run with an unmodified client library.
+func (s Scenario) validateLibrary() error {
+	if s.Backend == BackendSim {
+		return fmt.Errorf("subject %s needs a real server: it uses its own client library, which cannot connect to the simulator", s.Subject)
+	}
+	return errors.Join(fault.CheckInjectable(s.Kinds, fault.LiveLibrary), fault.CheckInjectable(s.Plan.Kinds(), fault.LiveLibrary))
+}

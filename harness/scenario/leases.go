@@ -1,4 +1,4 @@
-package harness
+package scenario
 
 import (
 	"fmt"
@@ -17,8 +17,8 @@ type LeaseSettings struct {
 	RequestTimeout Duration `json:"request_timeout"`
 }
 
-// settings returns the lease settings of a client.
-func (s Scenario) settings(client int) subjects.Settings {
+// Settings returns the lease settings of a client.
+func (s Scenario) Settings(client int) subjects.Settings {
 	l := LeaseSettings{s.TTL, s.RenewEvery, s.PollEvery, s.RequestTimeout}
 	if client < len(s.Leases) {
 		l = s.Leases[client]
@@ -37,13 +37,13 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 		return nil
 	}
 	upTo := func(stream string, most Duration) Duration {
-		shortest := max(most/2, Duration(shortest))
+		shortest := max(most/2, Duration(minInterval))
 		return shortest + Duration(r.Choose("spread/"+stream, uint64(max(0, most-shortest))+1))
 	}
 	leases := make([]LeaseSettings, s.Clients)
 	for i := range leases {
 		l := &leases[i]
-		l.TTL = max(upTo("ttl", s.TTL)/Duration(time.Millisecond)*Duration(time.Millisecond), min(s.TTL, Duration(shortestTTL)))
+		l.TTL = max(upTo("ttl", s.TTL)/Duration(time.Millisecond)*Duration(time.Millisecond), min(s.TTL, Duration(minTTL)))
 		l.RenewEvery = upTo("renew", min(s.RenewEvery, l.TTL/3))
 		l.PollEvery = upTo("poll", min(s.PollEvery, l.TTL))
 		l.RequestTimeout = upTo("timeout", min(s.RequestTimeout, l.TTL))
@@ -63,9 +63,9 @@ func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	if s.Leases[client].TTL == s.TTL {
 		return false
 	}
-	short := subject.PromisesFor(s.settings(client))
+	short := subject.PromisesFor(s.Settings(client))
 	s.Leases = nil
-	full := subject.PromisesFor(s.settings(client))
+	full := subject.PromisesFor(s.Settings(client))
 	fixed := func(a, b time.Duration) bool { return a == b && a > 0 && a < history.Forever }
 	return fixed(short.ShortestLease, full.ShortestLease) || fixed(short.ShortestBelief, full.ShortestBelief)
 }
@@ -88,11 +88,11 @@ func (s Scenario) validateLeases() error {
 	return nil
 }
 
-// promised returns what a lock promises to all clients, which may have different settings.
-func (s Scenario) promised(subject subjects.Subject) history.Promises {
-	p := subject.PromisesFor(s.settings(0))
+// Promises returns what a lock promises to all clients, which may have different settings.
+func (s Scenario) Promises(subject subjects.Subject) history.Promises {
+	p := subject.PromisesFor(s.Settings(0))
 	for i := 1; i < len(s.Leases); i++ {
-		p = common(p, subject.PromisesFor(s.settings(i)))
+		p = commonPromises(p, subject.PromisesFor(s.Settings(i)))
 	}
 	if s.Moves != nil {
 		p = onlySafety(p)
@@ -100,8 +100,8 @@ func (s Scenario) promised(subject subjects.Subject) history.Promises {
 	return p
 }
 
-// common returns what both a and b promise.
-func common(a, b history.Promises) history.Promises {
+// commonPromises returns what both a and b promise.
+func commonPromises(a, b history.Promises) history.Promises {
 	// bound returns the larger of two limits, where 0 means no limit.
 	bound := func(a, b int64) int64 {
 		if a == 0 || b == 0 {

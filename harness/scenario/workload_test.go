@@ -1,21 +1,26 @@
-package harness
+package scenario_test
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
 func TestEveryFieldOfTheWorkloadCanBeSet(t *testing.T) {
-	zero := Scenario{Subject: reference.Name}.WithDefaults().Workload
+	zero := scenario.Scenario{Subject: reference.Name}.WithDefaults().Workload
 	seen := map[string]string{}
-	for _, s := range WorkloadSettings() {
+	for _, s := range scenario.WorkloadSettings() {
 		value := "17.3%"
 		if s.Kind() == "duration" {
 			value = "17.3s"
 		}
 		w := zero
+		if s.Usage == "" {
+			t.Errorf("%s has no usage text", s.Name)
+		}
 		if err := s.Set(&w, value); err != nil {
 			t.Errorf("%s: %v", s.Name, err)
 		}
@@ -33,48 +38,63 @@ func TestEveryFieldOfTheWorkloadCanBeSet(t *testing.T) {
 			}
 		}
 	}
-	for i := range reflect.TypeFor[Workload]().NumField() {
-		if field := reflect.TypeFor[Workload]().Field(i).Name; seen[field] == "" {
+	for i := range reflect.TypeFor[scenario.Workload]().NumField() {
+		if field := reflect.TypeFor[scenario.Workload]().Field(i).Name; seen[field] == "" {
 			t.Errorf("no setting sets %s: give it a line in WorkloadSettings", field)
 		}
 	}
 }
 
 func TestAWorkloadSettingRefusesWhatIsNone(t *testing.T) {
-	for _, s := range WorkloadSettings() {
+	for _, s := range scenario.WorkloadSettings() {
 		for _, text := range []string{"", "x", "5", "-1s", "0s", "721h", "-1%", "101%", "0.05%", "NaN%", "1e400%", "10s%"} {
-			w := Workload{}
+			w := scenario.Workload{}
 			if err := s.Set(&w, text); err == nil {
 				t.Errorf("%s: %q was taken for %s", s.Name, text, s.Text(&w))
-			} else if w != (Workload{}) {
+			} else if w != (scenario.Workload{}) {
 				t.Errorf("%s: %q was refused and set", s.Name, text)
 			}
 		}
 	}
 	for text, want := range map[string]uint64{"0%": 0, "100%": 1000, "0.3%": 3, "99.9%": 999} {
-		var w Workload
-		for _, s := range WorkloadSettings() {
+		var w scenario.Workload
+		for _, s := range scenario.WorkloadSettings() {
 			if s.Kind() != "percent" {
 				continue
 			}
-			if err := s.Set(&w, text); err != nil || *s.chance(&w) != want {
-				t.Errorf("%s: %v, %d", text, err, *s.chance(&w))
+			if err := s.Set(&w, text); err != nil || s.Permille(&w) != want {
+				t.Errorf("%s: %v, %d", text, err, s.Permille(&w))
 			}
 		}
 	}
 }
 
 func TestWorkloadSettingBareZero(t *testing.T) {
-	for _, s := range WorkloadSettings() {
+	for _, s := range scenario.WorkloadSettings() {
 		if s.Kind() == "duration" {
 			continue
 		}
-		w := Scenario{Subject: reference.Name}.WithDefaults().Workload
+		w := scenario.Scenario{Subject: reference.Name}.WithDefaults().Workload
 		if err := s.Set(&w, "0"); err != nil || s.Text(&w) != "0%" {
 			t.Errorf("%s: 0 gives %s, %v", s.Name, s.Text(&w), err)
 		}
 		if s.Set(&w, "1") == nil {
 			t.Errorf("%s: accepts 1, which could mean 1%% or 100%%", s.Name)
+		}
+	}
+}
+
+func TestWorkloadProbabilitiesAreValidated(t *testing.T) {
+	fields := reflect.TypeFor[scenario.Workload]()
+	for i := range fields.NumField() {
+		key, _, _ := strings.Cut(fields.Field(i).Tag.Get("json"), ",")
+		if !strings.HasSuffix(key, "_permille") {
+			continue
+		}
+		s := scenario.Scenario{}.WithDefaults()
+		reflect.ValueOf(&s.Workload).Elem().Field(i).SetUint(1001)
+		if err := s.Validate(); err == nil || !strings.Contains(err.Error(), key) {
+			t.Errorf("%s of 1001: error %v", key, err)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package harness
+package scenario
 
 import (
 	"fmt"
@@ -8,13 +8,78 @@ import (
 	"time"
 )
 
+// Workload is what the clients do. Probabilities are per mille.
+type Workload struct {
+	// HoldMax and ThinkMax are the longest times for which a client holds the lock and pauses
+	// before the next acquire. The times are drawn for each turn.
+	HoldMax  Duration `json:"hold_max"`
+	ThinkMax Duration `json:"think_max"`
+	// Try: the turn uses TryAcquire instead of waiting.
+	Try uint64 `json:"try_permille"`
+	// GiveUp: a waiting acquire is cancelled after a while. WaitLimit: it has a wait limit.
+	GiveUp    uint64 `json:"give_up_permille"`
+	WaitLimit uint64 `json:"wait_limit_permille,omitempty"`
+	// Abandon: the lease is not renewed and held past its end; in half of the cases it is never
+	// released.
+	Abandon uint64 `json:"abandon_permille"`
+	// Die: the holder's process crashes at a random moment, and restarts.
+	Die uint64 `json:"die_permille"`
+	// Ask: the holder asks its lease how long it is still valid. Renew: it renews explicitly.
+	// Another: it acquires a second lock. These are drawn for each access.
+	Ask     uint64 `json:"ask_permille,omitempty"`
+	Renew   uint64 `json:"renew_permille,omitempty"`
+	Another uint64 `json:"another_permille,omitempty"`
+	// Do: the turn runs a function under the lock. Inspect: it first asks who holds the lock.
+	// Close: it closes the client and opens another.
+	Do      uint64 `json:"do_permille,omitempty"`
+	Inspect uint64 `json:"inspect_permille,omitempty"`
+	Close   uint64 `json:"close_permille,omitempty"`
+	// Parallel: a process uses its client from two or three goroutines. Spread: the clients of
+	// a run have different settings (Scenario.Leases).
+	Parallel uint64 `json:"parallel_permille,omitempty"`
+	Spread   uint64 `json:"spread_permille,omitempty"`
+	// Shared: clients acquire locks in shared mode too (Scenario.Readers).
+	Shared uint64 `json:"shared_permille,omitempty"`
+	// Data: holders use the data of the lock (Scenario.Data).
+	Data uint64 `json:"data_permille,omitempty"`
+	// Transfer: the holder names the client that is to have the lock next, when it releases it.
+	Transfer uint64 `json:"transfer_permille,omitempty"`
+	// Downgrade: a writer goes on as a reader before it releases the lock.
+	Downgrade uint64 `json:"downgrade_permille,omitempty"`
+	// EffectEvery is how often a holder reads and writes the resource.
+	EffectEvery Duration `json:"effect_every"`
+}
+
+// intensify makes more happen in a run that takes real time: shorter turns, more crashes.
+func (w *Workload) intensify(ttl time.Duration) {
+	w.HoldMax, w.ThinkMax = Duration(ttl/2), Duration(ttl/2)
+	w.Die *= 3
+}
+
+func (w Workload) validate() error {
+	for _, d := range []struct {
+		name  string
+		value Duration
+	}{{"hold_max", w.HoldMax}, {"think_max", w.ThinkMax}, {"effect_every", w.EffectEvery}} {
+		if d.value <= 0 || d.value.D() > maxDuration {
+			return fmt.Errorf("workload: %s %s must be more than 0 and at most 720h", d.name, d.value)
+		}
+	}
+	for _, s := range WorkloadSettings() {
+		if s.chance != nil && *s.chance(&w) > 1000 {
+			return fmt.Errorf("workload: %s_permille %d must be between 0 and 1000", strings.ReplaceAll(s.Name, "-", "_"), *s.chance(&w))
+		}
+	}
+	return nil
+}
+
 // WorkloadSetting is a field of a Workload as text, for a flag.
 type WorkloadSetting struct {
 	// Name is the name of the flag, and Usage its description.
 	Name, Usage string
 	// Exactly one of these is set and returns a pointer to the field.
-	time   func(*Workload) *Duration
-	chance func(*Workload) *uint64 // per mille
+	duration func(*Workload) *Duration
+	chance   func(*Workload) *uint64 // per mille
 }
 
 // WorkloadSettings returns all fields of a Workload.
@@ -29,7 +94,7 @@ func WorkloadSettings() []WorkloadSetting {
 		{"die", "share of grants whose holder crashes", nil, func(w *Workload) *uint64 { return &w.Die }},
 		{"wait-limit", "share of waiting acquires with a wait limit", nil, func(w *Workload) *uint64 { return &w.WaitLimit }},
 		{"ask", "share of accesses at which a holder asks its lease how long it is still valid", nil, func(w *Workload) *uint64 { return &w.Ask }},
-		{"renew-by-hand", "share of accesses at which a holder renews its lease explicitly", nil, func(w *Workload) *uint64 { return &w.Renew }},
+		{"renew", "share of accesses at which a holder renews its lease explicitly", nil, func(w *Workload) *uint64 { return &w.Renew }},
 		{"another", "share of accesses at which a holder acquires a second lock", nil, func(w *Workload) *uint64 { return &w.Another }},
 		{"do", "share of turns that run a function under the lock", nil, func(w *Workload) *uint64 { return &w.Do }},
 		{"inspect", "share of turns that first ask who holds the lock", nil, func(w *Workload) *uint64 { return &w.Inspect }},
@@ -59,7 +124,7 @@ func (s Scenario) ChangedWorkload() []WorkloadSetting {
 
 // Kind is the type of the value in a usage text.
 func (s WorkloadSetting) Kind() string {
-	if s.time != nil {
+	if s.duration != nil {
 		return "duration"
 	}
 	return "percent"
@@ -67,8 +132,8 @@ func (s WorkloadSetting) Kind() string {
 
 // Text returns the field's value in the syntax of Set: "2.5s" or "0.5%".
 func (s WorkloadSetting) Text(w *Workload) string {
-	if s.time != nil {
-		return s.time(w).String()
+	if s.duration != nil {
+		return s.duration(w).String()
 	}
 	permille := *s.chance(w)
 	text := strconv.FormatUint(permille/10, 10)
@@ -81,15 +146,15 @@ func (s WorkloadSetting) Text(w *Workload) string {
 // Set parses and sets the value: a duration greater than 0, or a percentage in steps of 0.1%.
 // Zero needs no percent sign.
 func (s WorkloadSetting) Set(w *Workload, text string) error {
-	if s.time != nil {
+	if s.duration != nil {
 		d, err := time.ParseDuration(text)
 		if err != nil {
 			return fmt.Errorf("%q is not a duration such as 2.5s", text)
 		}
-		if d <= 0 || d > longest {
+		if d <= 0 || d > maxDuration {
 			return fmt.Errorf("%s must be more than 0 and at most 720h", text)
 		}
-		*s.time(w) = Duration(d)
+		*s.duration(w) = Duration(d)
 		return nil
 	}
 	share, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)

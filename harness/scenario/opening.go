@@ -1,0 +1,120 @@
+package scenario
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/sim"
+)
+
+// Opening is a script that precedes the random workload and faults. A run against a server is too short
+// to leave the basic cases to chance: a hand-off, a lock that is held for several leases while a contender
+// waits, a holder that is cut off until the contender has taken over, and a release that comes too late.
+//
+//	                    HoldAt                     HoldAt+HoldFor
+//	c0      |=|    |----|=============[ cut off ]==|    release
+//	c1          |=====|  |---------------------|====
+//	others               random workload ...          |=========|
+type Opening struct {
+	// HoldAt is when c0 is expected to begin its long hold, in true time since the start of the run. If
+	// it begins later in a live run, for example because programs are slow to start, the faults are
+	// delayed by as much, and Result.Scenario has the times that applied.
+	HoldAt Duration `json:"hold_at"`
+	// HoldFor is how long c0 keeps the lock, unless its lease ends. The cut is a fault of the plan.
+	HoldFor Duration `json:"hold_for"`
+	// ReleaseFor is the time without faults after that. If c0's lease has ended, c0 releases it in this
+	// time, while another client holds the lock. 0: c0 releases it as soon as it has ended.
+	ReleaseFor Duration `json:"release_for,omitzero"`
+}
+
+const (
+	// openingLeases is the length of the undisturbed hold and of the cut, in leases. A contender that
+	// polls once per lease needs two of them to take over, and an overlap shows in the third.
+	openingLeases = 3
+	// releaseLeases is Opening.ReleaseFor in leases: for c0 to reconnect, and for a successor to hold the lock.
+	releaseLeases = 2
+	// openingOneIn is the share of seeds that have an opening if the server is simulated. Such runs
+	// come in sweeps, and the other seeds have faults while the clients start.
+	openingOneIn = 4
+)
+
+// End returns the length of the opening, which may be nil.
+func (o *Opening) End() time.Duration {
+	if o == nil {
+		return 0
+	}
+	return o.HoldEnd() + o.ReleaseFor.D()
+}
+
+func (o *Opening) HoldEnd() time.Duration { return (o.HoldAt + o.HoldFor).D() }
+
+func (s Scenario) validateOpening() error {
+	switch o := s.Opening; {
+	case o == nil:
+		return nil
+	case s.Clients < 2:
+		return errors.New("opening: it needs at least 2 clients")
+	case min(o.HoldAt, o.HoldFor, o.ReleaseFor) < 0 || max(o.HoldAt, o.HoldFor, o.ReleaseFor).D() > maxDuration:
+		return fmt.Errorf("opening: hold_at %s, hold_for %s and release_for %s must be between 0 and 720h", o.HoldAt, o.HoldFor, o.ReleaseFor)
+	}
+	return nil
+}
+
+// withOpening puts an opening before the plan of a run against a server. A workload whose holds were
+// made shorter than the default gets none.
+func (s Scenario) withOpening() Scenario {
+	s.Opening = nil
+	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < s.TTL/2 ||
+		Simulated(s.Backend) && sim.NewRandom(s.Seed).Choose("opening", openingOneIn) != 0 {
+		return s
+	}
+	length := openingLeases * s.TTL
+	s.Opening = &Opening{HoldAt: s.TTL / 2, HoldFor: length}
+	var cut fault.Plan
+	if f, ok := cutOffFault(s.Kinds); ok {
+		f.Start, f.Duration = s.Opening.End(), length.D()
+		cut = fault.Plan{f}
+		s.Opening.HoldFor += length
+	}
+	if !Simulated(s.Backend) { // a sweep has enough random pauses for late releases
+		s.Opening.ReleaseFor = releaseLeases * s.TTL
+	}
+	s.Plan = slices.Concat(cut, delayed(s.Plan, s.Opening.End()))
+	return s
+}
+
+// cutOffFault returns a fault of one of the kinds that keeps c0 from renewing, without its times.
+func cutOffFault(kinds []fault.Kind) (fault.Fault, bool) {
+	const always = 1000 // per mille
+	for _, f := range []fault.Fault{
+		{Kind: fault.Partition}, {Kind: fault.PartitionRequests}, {Kind: fault.Hold}, {Kind: fault.LoseRequest, Amount: always},
+		{Kind: fault.Pause}, {Kind: fault.Suspend}, {Kind: fault.PartitionReplies}, {Kind: fault.LoseReply, Amount: always},
+		{Kind: fault.Crash},
+	} {
+		if slices.Contains(kinds, f.Kind) {
+			return f, true
+		}
+	}
+	return fault.Fault{}, false
+}
+
+// delayed returns a copy of plan in which every fault starts d later.
+func delayed(plan fault.Plan, d time.Duration) fault.Plan {
+	plan = slices.Clone(plan)
+	for i := range plan {
+		plan[i].Start += d
+	}
+	return plan
+}
+
+// DelayOpening returns s with the long hold of its opening, and all faults, starting d later. s must have
+// an opening.
+func (s Scenario) DelayOpening(d time.Duration) Scenario {
+	o := *s.Opening
+	o.HoldAt += Duration(d)
+	s.Opening, s.Plan = &o, delayed(s.Plan, d)
+	return s
+}

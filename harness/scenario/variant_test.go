@@ -1,0 +1,73 @@
+package scenario_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/subjects/reference"
+)
+
+// TestEverySeedNamesItsWorld: the world of a seed is written into its scenario,
+// and over the seeds every kind of world comes up about as often as it should.
+func TestEverySeedNamesItsWorld(t *testing.T) {
+	const seeds = 2000
+	counts := map[string]int{}
+	note := func(what string, yes bool) {
+		if yes {
+			counts[what]++
+		}
+	}
+	for seed := range uint64(seeds) {
+		s := fixture.Draw(t, fixture.Default(t, reference.Name, "none"), seed)
+		v := s.World
+		if v == nil {
+			t.Fatalf("seed %d names no world", seed)
+		}
+		if again := fixture.Draw(t, fixture.Default(t, reference.Name, "none"), seed); *again.World != *v {
+			t.Fatalf("seed %d: %+v and %+v", seed, *v, *again.World)
+		}
+		if err := s.Validate(); err != nil {
+			t.Fatal(err)
+		}
+		note("watch", v.Watch)
+		note("current", v.ConflictReturnsCurrent)
+		note("revisions", v.RevisionsPerKey)
+		note("retry", v.Retry > 0)
+		note("lag", v.WatchLag > 0)
+		note("preempt", v.PreemptEvery > 0)
+		note("all of them", v.Watch && v.ConflictReturnsCurrent && v.RevisionsPerKey && v.Retry > 0 && v.WatchLag > 0 && v.PreemptEvery > 0)
+		note("none of them", *v == scenario.Variant{})
+	}
+	for what, parts := range map[string][2]int{
+		"watch": {2, 3}, "current": {1, 2}, "revisions": {1, 2}, "retry": {1, 4}, "lag": {1, 6}, "preempt": {1, 3},
+	} {
+		if want := seeds * parts[0] / parts[1]; counts[what] < want*8/10 || counts[what] > want*12/10 {
+			t.Errorf("%s: in %d of %d seeds, want about %d", what, counts[what], seeds, want)
+		}
+	}
+	if counts["all of them"] == 0 || counts["none of them"] == 0 {
+		t.Errorf("all together in %d seeds, none in %d", counts["all of them"], counts["none of them"])
+	}
+}
+
+func TestWorldsThatCannotBeAreRefused(t *testing.T) {
+	for want, change := range map[string]func(*scenario.Scenario){
+		"only that of the simulated store":       func(s *scenario.Scenario) { s.Backend = "memory" },
+		"sdk_retry -1ns":                         func(s *scenario.Scenario) { s.World.Retry = -1 },
+		"sdk_retry 11s":                          func(s *scenario.Scenario) { s.World.Retry = scenario.Duration(11 * time.Second) },
+		"watch_lag 11s":                          func(s *scenario.Scenario) { s.World.WatchLag = scenario.Duration(11 * time.Second) },
+		"needs watch":                            func(s *scenario.Scenario) { s.World.Watch, s.World.WatchLag = false, 1 },
+		"preempt_every -1":                       func(s *scenario.Scenario) { s.World.PreemptEvery = -1 },
+		"may hold a mutex while it reads the cl": func(s *scenario.Scenario) { s.Subject, s.World.PreemptEvery = "natslock", 5 },
+	} {
+		s := fixture.Default(t, reference.Name, "none")
+		s.World = &scenario.Variant{Watch: true}
+		change(&s)
+		if err := s.ValidateFor(fixture.Subject(t, s)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
