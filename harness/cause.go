@@ -12,15 +12,15 @@ import (
 
 // Some causes, as Result.Cause has them.
 const (
-	causeNoWrite      = "a client was granted the lock without a write to its record"
-	causeEarlyGrant   = "the next holder took the record of the holder before its ttl had passed"
-	causeOverstayed   = "the holder still believed in a lease that it had not renewed for a ttl"
-	causePaused       = "the holder was paused when its lease ran out, and still believed in it"
-	causeSuspended    = "the holder was suspended when its lease ran out, and still believed in it"
-	causeOverwritten  = "the next holder wrote over the record of the holder, without a condition"
-	causeLateRemoval  = "a late write of a third client removed the record of the holder"
-	causeStoreExpired = "the store expired the record of the holder"
-	causeOldRelease   = "the release of an earlier holder freed the lock of the holder"
+	CauseNoWrite      = "a client was granted the lock without a write to its record"
+	CauseEarlyGrant   = "the next holder took the record of the holder before its ttl had passed"
+	CauseOverstayed   = "the holder still believed in a lease that it had not renewed for a ttl"
+	CausePaused       = "the holder was paused when its lease ran out, and still believed in it"
+	CauseSuspended    = "the holder was suspended when its lease ran out, and still believed in it"
+	CauseOverwritten  = "the next holder wrote over the record of the holder, without a condition"
+	CauseLateRemoval  = "a late write of a third client removed the record of the holder"
+	CauseStoreExpired = "the store expired the record of the holder"
+	CauseOldRelease   = "the release of an earlier holder freed the lock of the holder"
 )
 
 // cause says how a second client was let in while the first still believed that it held the lock.
@@ -31,7 +31,7 @@ const (
 //	anybody               └── the next write to the record: the cause
 //	next                              └── writes its record ── believes
 func cause(r *Result, writes []sim.Write) string {
-	p := violated(r)
+	p := r.Violated()
 	// A store that breaks its contract changes records without a write.
 	if len(writes) == 0 || p == nil || p.Name != linearizability.MutualExclusion || r.Params.StoreContractBroken || r.Params.Promises.Holders > 1 {
 		return ""
@@ -47,7 +47,7 @@ func cause(r *Result, writes []sim.Write) string {
 	for _, grant := range []int{first, second} {
 		e, invoked := &r.History[grant], invokeOf(r.History, grant)
 		if !slices.ContainsFunc(writes, func(w sim.Write) bool { return w.Client == e.Client && int64(w.At) >= invoked }) {
-			return causeNoWrite
+			return CauseNoWrite
 		}
 		wrote = append(wrote, lastWrite(writes, p.Lock, e.Client, invoked, e.At))
 	}
@@ -79,13 +79,13 @@ func causeAfter(r *Result, writes []sim.Write, took sim.Write) string {
 			end = max(end, w.Sent+lease) // a heartbeat may have a key of its own
 		case w.Key != key:
 		case w.Client == fault.Store && w.At >= end:
-			return causeStoreExpired
+			return CauseStoreExpired
 		case w.Client != fault.Store && w.Kind != sim.Conditional:
 			if len(others) > 0 {
 				return found
 			}
 			if w.Client != holder && releasing(r.History, w) {
-				return causeOldRelease
+				return CauseOldRelease
 			}
 			return ended(w, holder, took.Client)
 		case w != took:
@@ -93,9 +93,9 @@ func causeAfter(r *Result, writes []sim.Write, took sim.Write) string {
 		case w.At >= end:
 			return overstayed(r, holder, end)
 		case len(others) == 0:
-			others, found = append(others, w), causeEarlyGrant
+			others, found = append(others, w), CauseEarlyGrant
 		case len(others) == 1 && others[0] == writes[i-1] && releasing(r.History, others[0]) && grantedBy(r.History, writes[0], others[0].At):
-			found = causeOldRelease
+			found = CauseOldRelease
 		}
 	}
 	return found
@@ -103,14 +103,14 @@ func causeAfter(r *Result, writes []sim.Write, took sim.Write) string {
 
 // overstayed returns the cause for a holder whose lease ran out at end.
 func overstayed(r *Result, holder int, end time.Duration) string {
-	found := causeOverstayed
+	found := CauseOverstayed
 	for _, f := range r.injected() {
 		switch {
 		case f.Target != holder || f.Start > end || f.End() < end:
 		case f.Kind == fault.Suspend:
-			return causeSuspended
+			return CauseSuspended
 		case stops(f):
-			found = causePaused
+			found = CausePaused
 		}
 	}
 	return found

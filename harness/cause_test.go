@@ -1,17 +1,13 @@
 package harness
 
 import (
-	"fmt"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/slow"
-	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -28,7 +24,7 @@ func overlapAt(second int64, plan ...fault.Fault) *Result {
 	add(23, 2, history.OpRelease, history.Invoke, 1)
 	add(25, 2, history.OpRelease, history.OK, 1)
 	add(second, 1, history.OpAcquire, history.OK, 3)
-	r.Verdict.Properties = []lin.Property{{Name: lin.MutualExclusion, Verdict: lin.Violation, At: second * 1e9, Lock: "k", Events: []int{2, 5}}}
+	r.Verdict.Properties = []linearizability.Property{{Name: linearizability.MutualExclusion, Verdict: linearizability.Violation, At: second * 1e9, Lock: "k", Events: []int{2, 5}}}
 	return r
 }
 
@@ -46,53 +42,19 @@ func TestCauseIsEstablished(t *testing.T) {
 		writes writes
 		want   string
 	}{
-		"release":                  {overlapAt(28), writes{cas(21, 0), cas(24, 2), cas(27, 1)}, causeOldRelease},
+		"release":                  {overlapAt(28), writes{cas(21, 0), cas(24, 2), cas(27, 1)}, CauseOldRelease},
 		"removal before the reply": {overlapAt(28), writes{cas(21, 0), write(22, 2, "k", sim.Removal), cas(27, 1)}, "a third client removed the record of the holder"},
 		"renewal after a release":  {overlapAt(28), writes{cas(21, 0), cas(24, 2), cas(26, 0), cas(27, 1)}, ""},
 		"two suspects":             {overlapAt(28), writes{cas(21, 0), cas(23, 3), cas(24, 2), cas(27, 1)}, ""},
 		"removal of another":       {overlapAt(28), writes{cas(21, 0), cas(23, 3), write(24, 2, "k", sim.Removal), cas(27, 1)}, ""},
 		"expiry of a waiter":       {overlapAt(28), writes{cas(21, 0), write(24, -1, "k", sim.Removal), cas(27, 1)}, ""},
 		"keys with a prefix":       {overlapAt(28), writes{write(21, 0, "x/k", sim.Conditional), write(27, 1, "x/k", sim.Conditional)}, ""},
-		"suspend":                  {overlapAt(40, suspend(20)), writes{cas(21, 0), cas(24, 2), cas(39, 1)}, causeSuspended},
-		"short suspend":            {overlapAt(40, suspend(1)), writes{cas(21, 0), cas(39, 1)}, causeOverstayed},
-		"suspend within the lease": {overlapAt(28, suspend(20)), writes{cas(21, 0), cas(27, 1)}, causeEarlyGrant},
+		"suspend":                  {overlapAt(40, suspend(20)), writes{cas(21, 0), cas(24, 2), cas(39, 1)}, CauseSuspended},
+		"short suspend":            {overlapAt(40, suspend(1)), writes{cas(21, 0), cas(39, 1)}, CauseOverstayed},
+		"suspend within the lease": {overlapAt(28, suspend(20)), writes{cas(21, 0), cas(27, 1)}, CauseEarlyGrant},
 	} {
 		if got := cause(c.run, c.writes); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
-	}
-}
-
-// These locks release only their own record.
-func TestCauseSparesConditionalReleases(t *testing.T) {
-	slow.Test(t)
-	for subject, faults := range map[string]string{"dynamolock": "suspend", "lockgate-2020": "process"} {
-		if got := causes(t, subject, faults, 30); len(got) == 0 || slices.Contains(got, causeOldRelease) {
-			t.Errorf("%s: %q", subject, got)
-		}
-	}
-}
-
-func TestStepsShowPauseOfEarlierHolder(t *testing.T) {
-	pause := fault.Fault{Kind: fault.Pause, Target: 2, Start: time.Second, Duration: 20 * time.Second}
-	bystander := fault.Fault{Kind: fault.Suspend, Target: 3, Duration: time.Minute}
-	missed := fault.Fault{Kind: fault.TargetedCrash, Duration: time.Minute}
-	steps := fmt.Sprint(Steps(overlapAt(28, pause, bystander, missed)))
-	if !strings.Contains(steps, pause.String()) || strings.Count(steps, "fault:") != 1 || !strings.Contains(steps, "grant 1") {
-		t.Error(steps)
-	}
-}
-
-func TestStepsShowWholeValues(t *testing.T) {
-	race, err := FindRepro("lockgate-reader-joins-writer")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := race.Find(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if steps := fmt.Sprint(Steps(Explain(t.Context(), race.Subject, r))); !strings.Contains(steps, `"shared":true`) {
-		t.Error(steps)
 	}
 }

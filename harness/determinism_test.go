@@ -1,4 +1,4 @@
-package harness
+package harness_test
 
 import (
 	"fmt"
@@ -7,11 +7,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
@@ -31,43 +31,17 @@ func twice(t testing.TB, s scenario.Scenario) string {
 }
 
 // recordOnly is a simulation whose history is not judged.
-func recordOnly(t testing.TB, s scenario.Scenario) *Result {
+func recordOnly(t testing.TB, s scenario.Scenario) *harness.Result {
 	t.Helper()
 	subject, err := registry.Find(s.Subject)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := experiment(s, subject, sim.Config{Chooser: sim.NewRandom(s.Seed)})
+	r, err := harness.Experiment(s, subject, sim.Config{Chooser: sim.NewRandom(s.Seed)})
 	if err != nil {
 		t.Fatalf("seed %d: %v", s.Seed, err)
 	}
 	return r
-}
-
-// experiment is simulate with a subject that is not in the registry, with what a
-// test sets of the world, and without a verdict.
-func experiment(s scenario.Scenario, subject subjects.Subject, cfg sim.Config) (*Result, error) {
-	cfg.Plan, cfg.Clients, cfg.Store.Watch = s.Plan, s.Clients, true
-	if subject.BucketTTL {
-		cfg.Store.BucketTTL = s.TTL.D()
-	}
-	w, err := sim.New(cfg)
-	if err != nil {
-		return nil, err
-	}
-	defer w.Close()
-	r := newRun(s, subject, w.Now)
-	if err := r.populate(w); err != nil {
-		return nil, err
-	}
-	if err := w.Run(s.HealAt()); err != nil {
-		return nil, err
-	}
-	w.Heal()
-	if err := w.Run(s.Length()); err != nil {
-		return nil, err
-	}
-	return &Result{Scenario: s, Params: r.params(s.Length()), History: r.rec.history, TraceHash: w.Hash()}, nil
 }
 
 func TestOneScenarioIsOneRun(t *testing.T) {
@@ -88,7 +62,7 @@ func TestTheVerdictOfARunIsAPartOfItsSameness(t *testing.T) {
 	for seed := first; seed < first+uint64(fixture.Count(50, 10)); seed++ {
 		s := fixture.Varied(t, seed)
 		a, b := simulated(t, s), simulated(t, s)
-		for _, r := range []*Result{a, b} {
+		for _, r := range []*harness.Result{a, b} {
 			r.Counters.Wall, r.Counters.CPUTime = 0, 0
 		}
 		if diff := cmp.Diff(a, b); diff != "" {
@@ -105,12 +79,12 @@ func TestRecordedChoicesGiveTheSameRun(t *testing.T) {
 	for seed := first; seed < first+uint64(fixture.Count(40, 10)); seed++ {
 		s := fixture.Varied(t, seed)
 		recorder := sim.NewRecorder(sim.NewRandom(s.Seed))
-		a, err := Simulate(t.Context(), fixture.Subject(t, s), s, recorder)
+		a, err := harness.Simulate(t.Context(), fixture.Subject(t, s), s, recorder)
 		if err != nil {
 			t.Fatal(err)
 		}
 		replayer := sim.NewReplayer(recorder.Choices())
-		b, err := Simulate(t.Context(), fixture.Subject(t, s), s, replayer)
+		b, err := harness.Simulate(t.Context(), fixture.Subject(t, s), s, replayer)
 		if err != nil || replayer.Err() != nil || replayer.Remaining() != 0 {
 			t.Fatalf("seed %d: %v, %v, %d choices left\n%s", seed, err, replayer.Err(), replayer.Remaining(), fixture.ReplayHint(s))
 		}
@@ -126,13 +100,13 @@ func TestRecordedChoicesGiveTheSameRun(t *testing.T) {
 func TestChoicesOfAnotherRunAreRefused(t *testing.T) {
 	s := fixture.Draw(t, fixture.Short(t, reference.Name, "all"), 1)
 	recorder := sim.NewRecorder(sim.NewRandom(s.Seed))
-	if _, err := Simulate(t.Context(), fixture.Subject(t, s), s, recorder); err != nil {
+	if _, err := harness.Simulate(t.Context(), fixture.Subject(t, s), s, recorder); err != nil {
 		t.Fatal(err)
 	}
 	other := s
 	other.Clients--
 	other.Plan = nil
-	if _, err := Simulate(t.Context(), fixture.Subject(t, other), other, sim.NewReplayer(recorder.Choices())); err == nil {
+	if _, err := harness.Simulate(t.Context(), fixture.Subject(t, other), other, sim.NewReplayer(recorder.Choices())); err == nil {
 		t.Error("the choices of one scenario were replayed in another one")
 	}
 }

@@ -24,10 +24,10 @@ const (
 // Explain returns the result of simulating r's scenario again, this time with StoreOps. It
 // returns r itself if that is not possible, or if r violates nothing.
 func Explain(ctx context.Context, subject subjects.Subject, r *Result) *Result {
-	if r.Scenario.Backend != scenario.BackendSim || r.Stuck != "" || r.Interrupted || violated(r) == nil {
+	if r.Scenario.Backend != scenario.BackendSim || r.Stuck != "" || r.Interrupted || r.Violated() == nil {
 		return r
 	}
-	again, err := new(scratch).simulate(ctx, subject, r.Scenario, nil, logOperations)
+	again, err := new(Runner).simulate(ctx, subject, r.Scenario, nil, LogOperations)
 	if err != nil || again.TraceHash != r.TraceHash {
 		return r
 	}
@@ -56,7 +56,7 @@ func (s Step) String() string {
 
 // Steps returns the StoreOps, the events and the LeadingFaults of r's violation, in true time.
 func Steps(r *Result) []Step {
-	property := violated(r)
+	property := r.Violated()
 	if property == nil {
 		return nil
 	}
@@ -100,7 +100,7 @@ func leadingEvents(h history.Events, p *linearizability.Property) []int {
 // the clients in its Steps that were active during these, and their pauses and suspends up to a
 // ttl earlier.
 func (r *Result) LeadingFaults() fault.Plan {
-	p := violated(r)
+	p := r.Violated()
 	if p == nil {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (r *Result) Faults() fault.Plan {
 // leadingTo returns the last operations of the clients involved in r's violation, until it
 // happened.
 func leadingTo(r *Result, ops []StoreOp) []StoreOp {
-	property := violated(r)
+	property := r.Violated()
 	if property == nil {
 		return nil
 	}
@@ -202,9 +202,9 @@ func withoutPolls(ops []StoreOp) []StoreOp {
 	return kept
 }
 
-// violated returns the first violated property that is not informational and has events in r's
+// Violated returns the first violated property that is not informational and has events in r's
 // history, or nil.
-func violated(r *Result) *linearizability.Property {
+func (r *Result) Violated() *linearizability.Property {
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
 		if p.Verdict == linearizability.Violation && !p.Informational && len(p.Events) > 0 && slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History) {

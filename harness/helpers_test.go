@@ -1,16 +1,18 @@
-package harness
+package harness_test
 
 import (
 	"context"
 	"testing"
 
+	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
 // sweep runs a sweep that must not end in an error.
-func sweep(t testing.TB, s Sweep) *Summary {
+func sweep(t testing.TB, s search.Sweep) *search.Summary {
 	t.Helper()
 	if s.Subject.New == nil {
 		s.Subject = fixture.Subject(t, s.Base)
@@ -23,7 +25,7 @@ func sweep(t testing.TB, s Sweep) *Summary {
 }
 
 // property returns what a summary says of one property.
-func (s *Summary) property(t testing.TB, name string) linearizability.Property {
+func property(t testing.TB, s *search.Summary, name string) linearizability.Property {
 	t.Helper()
 	for _, p := range s.Properties {
 		if p.Name == name {
@@ -35,9 +37,9 @@ func (s *Summary) property(t testing.TB, name string) linearizability.Property {
 }
 
 // simulated runs a scenario in the simulator; it must run.
-func simulated(t testing.TB, s scenario.Scenario) *Result {
+func simulated(t testing.TB, s scenario.Scenario) *harness.Result {
 	t.Helper()
-	r, err := Run(context.Background(), fixture.Subject(t, s), s)
+	r, err := harness.Run(context.Background(), fixture.Subject(t, s), s)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, fixture.ReplayHint(s))
 	}

@@ -1,4 +1,4 @@
-package harness
+package harness_test
 
 import (
 	"bufio"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
@@ -160,7 +161,7 @@ func (s *lockSession) Lost() context.Context             { return s.lost }
 func (s *lockSession) Release(context.Context) error     { return s.conn.Close() }
 
 func TestAClientLibraryMeetsTheNetworkAndDies(t *testing.T) {
-	takesRealTime(t)
+	harness.TakesRealTime(t)
 	kind := backend.Server("locks", startLockServer(t))
 	s := liveScenario(t, "locks", "latency,partition,partition-replies,hold,crash,store-down", 300*time.Millisecond, 3*time.Second)
 	s.Subject, s.Opening = "library", nil
@@ -170,7 +171,7 @@ func TestAClientLibraryMeetsTheNetworkAndDies(t *testing.T) {
 		{Kind: fault.Crash, Target: 2, Start: 1300 * time.Millisecond, Duration: 300 * time.Millisecond},
 		{Kind: fault.StoreDown, Target: fault.Store, Start: 2 * time.Second, Duration: 900 * time.Millisecond},
 	}
-	r, err := Run(t.Context(), libraryLock(), s, kind)
+	r, err := harness.Run(t.Context(), libraryLock(), s, kind)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -199,7 +200,7 @@ func TestAClientLibraryMeetsTheNetworkAndDies(t *testing.T) {
 // What cannot reach a client library is refused, and so is a world that has no server
 // for it, or nothing but a server.
 func TestWhereAClientLibraryCannotRunIsSaid(t *testing.T) {
-	takesRealTime(t)
+	harness.TakesRealTime(t)
 	address := startLockServer(t)
 	kinds := []backend.Kind{backend.Memory(), backend.Server("locks", address), backend.Server("nowhere", "localhost")}
 	reference := reference.Subject()
@@ -223,7 +224,7 @@ func TestWhereAClientLibraryCannotRunIsSaid(t *testing.T) {
 		if s, err = s.WithDefaults().Draw(c.subject, 1, 0); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Run(t.Context(), c.subject, s, kinds...); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := harness.Run(t.Context(), c.subject, s, kinds...); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s on %s with %s: %v, want an error with %q", c.subject.Name, c.backend, c.faults, err, c.want)
 		}
 	}

@@ -48,10 +48,10 @@ type liveRun struct {
 }
 
 // runLive runs a scenario against a real server.
-func (b *scratch) runLive(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log logging) (_ *Result, err error) {
+func (b *Runner) runLive(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log LogLevel) (_ *Result, err error) {
 	secrets := redact.FromProcess()
 	defer func() { err = secrets.Error(err) }()
-	kind, err := backend.Find(b.stores, s.Backend)
+	kind, err := backend.Find(b.Backends, s.Backend)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (b *scratch) runLive(ctx context.Context, subject subjects.Subject, s scena
 	l.run = newRun(s, subject, l.now)
 	l.control = b.control
 	l.answers.now, l.answers.lease = l.now, s.TTL.D()
-	if log == logOperations {
+	if log == LogOperations {
 		l.run.ops = &opLog{now: l.now}
 	}
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))

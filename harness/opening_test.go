@@ -1,4 +1,4 @@
-package harness
+package harness_test
 
 import (
 	"context"
@@ -8,9 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -37,18 +39,18 @@ func plainLive(p plain) subjects.Subject {
 
 // sweepLive makes live runs on the memory store in virtual time, with a ttl of 100ms. The phase
 // with random faults is too short to matter.
-func sweepLive(t *testing.T, subject subjects.Subject, faults string, seeds int) (*Summary, error) {
+func sweepLive(t *testing.T, subject subjects.Subject, faults string, seeds int) (*search.Summary, error) {
 	t.Helper()
 	return sweepLiveWithTTL(t, subject, faults, seeds, 100*time.Millisecond)
 }
 
-func sweepLiveWithTTL(t *testing.T, subject subjects.Subject, faults string, seeds int, ttl time.Duration) (s *Summary, err error) {
+func sweepLiveWithTTL(t *testing.T, subject subjects.Subject, faults string, seeds int, ttl time.Duration) (s *search.Summary, err error) {
 	t.Helper()
 	base := scenario.Scenario{
 		Subject: subject.Name, Backend: "memory", Kinds: fixture.Default(t, "", faults).Kinds, TTL: scenario.Duration(ttl), Duration: scenario.Duration(time.Millisecond),
 	}.WithDefaults()
 	synctest.Test(t, func(t *testing.T) {
-		s, err = Sweep{Subject: subject, Base: base, Backends: []backend.Kind{backend.Memory()}, First: 1, Seeds: seeds}.Run(t.Context())
+		s, err = search.Sweep{Subject: subject, Base: base, Backends: []backend.Kind{backend.Memory()}, First: 1, Seeds: seeds}.Run(t.Context())
 	})
 	return s, err
 }
@@ -60,7 +62,7 @@ type slowStart struct {
 }
 
 func (l slowStart) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	waitUntil(ctx, time.Until(l.ready))
+	harness.Sleep(ctx, time.Until(l.ready))
 	return l.Locker.Acquire(ctx, name, o)
 }
 
@@ -164,7 +166,7 @@ func TestOpeningReleasesLate(t *testing.T) {
 			t.Fatal(err)
 		case broken == "" && s.Verdict != linearizability.OK:
 			t.Errorf("correct lock: %s %s: %+v", s.Verdict, s.Vacuous, s.Broken)
-		case broken != "" && (s.Failed != seeds || s.property(t, broken).Verdict != linearizability.Violation):
+		case broken != "" && (s.Failed != seeds || property(t, s, broken).Verdict != linearizability.Violation):
 			t.Errorf("%d of %d seeds failed, want a violation of %s in each: %+v", s.Failed, seeds, broken, s.Broken)
 		}
 	}
@@ -196,7 +198,7 @@ func TestOpeningTriesReleasedLock(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p := s.property(t, linearizability.NoSpuriousRefusal); s.Failed != failed || (p.Verdict == linearizability.Violation) != (failed > 0) {
+		if p := property(t, s, linearizability.NoSpuriousRefusal); s.Failed != failed || (p.Verdict == linearizability.Violation) != (failed > 0) {
 			t.Errorf("%d of %d seeds failed, want %d; %s is %s", s.Failed, seeds, failed, p.Name, p.Verdict)
 		}
 	}

@@ -1,4 +1,4 @@
-package harness
+package harness_test
 
 import (
 	"crypto/sha256"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
@@ -65,7 +66,7 @@ func compareRuns(t *testing.T, path string) {
 }
 
 // recorded is what is compared of a run.
-func recorded(t *testing.T, r *Result) string {
+func recorded(t *testing.T, r *harness.Result) string {
 	t.Helper()
 	events := sha256.New()
 	if err := history.Write(events, r.Params, r.History); err != nil {

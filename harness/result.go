@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
@@ -79,99 +78,16 @@ type Counters struct {
 	CPUTime time.Duration `json:"CoreTime"`
 }
 
-func (c *Counters) add(o Counters) {
-	c.StoreOps += o.StoreOps
-	c.Events += o.Events
-	c.Indefinite += o.Indefinite
-	c.Virtual += o.Virtual
-	c.Stalled += o.Stalled
-	c.Wall += o.Wall
-	c.CPUTime += o.CPUTime
+func (r *Result) judge(ctx context.Context, c *linearizability.Checker) {
+	r.Verdict = c.Check(ctx, r.Params, r.History)
+	if r.Interrupted && r.Verdict.Verdict == linearizability.OK {
+		r.Verdict.Verdict = linearizability.Unknown // the rest was not run
+	}
+	r.Coverage = c.Coverage(r.Params, r.History)
 }
 
-// Broken says how often a sweep found a property violated.
-type Broken struct {
-	// Property is the result of the first run that violated it, and First the seed of that run.
-	linearizability.Property
-	First uint64
-	// Seeds is the number of runs that violated it.
-	Seeds int
-}
-
-// Summary is the result of many runs of one scenario with different seeds.
-type Summary struct {
-	Base  scenario.Scenario // with the first seed's plan
-	Seeds int               // number of runs
-	// Requested is the number of runs requested; 0 for a sweep with a time budget.
-	Requested int
-	// Groups are the groups of faults among which a sweep divided its seeds, if it did.
-	Groups [][]fault.Kind
-	// Verdict is the worst of all runs, and Properties the worst result for each property, with
-	// the sum of its evidence.
-	Verdict    linearizability.Status
-	Properties []linearizability.Property
-	// Broken are the properties that a sweep found violated, without informational ones.
-	Broken []Broken
-	// Coverage has no durations: these are in Latencies.
-	Coverage  linearizability.Coverage
-	Latencies Latencies
-	Counters  Counters
-	// HashOfHashes is a hash of all trace hashes in the order of the seeds.
-	HashOfHashes uint64
-	// Sample is the run of the first seed.
-	Sample *Result
-	// Failures are the first few failing runs, by seed. Failed is the total number.
-	Failures []*Result
-	Failed   int
-	// FailedSeeds are the seeds of all failing runs of a sweep, rising.
-	FailedSeeds []uint64
-	// Next is the first seed that a sweep has not run. One that ended early may have run some beyond it.
-	Next uint64
-	// Mechanisms are the ways in which runs failed, by their first seeds.
-	Mechanisms []Mechanism
-	// Undecided are the first few runs with an unknown verdict, by seed. UndecidedCount is the
-	// total number.
-	Undecided      []*Result
-	UndecidedCount int
-	// Vacuous says why an ok would prove nothing, or is "".
-	Vacuous string
-	// Interrupted: not all seeds were run, and the verdict is never ok.
-	Interrupted bool
-}
-
-// Gaps reports whether a sweep left out seeds before the last that it ran. Which ones is chance.
-func (s *Summary) Gaps() bool { return s.Next-s.Base.Seed < uint64(s.Seeds) }
-
-// check sets the verdict and coverage of the run's result. A promise that cannot be checked in this run is
-// taken out of the parameters, and reported with the reason.
-func (r *run) check(ctx context.Context, result *Result, c *linearizability.Checker) {
-	p := &result.Params.Promises
-	var unchecked [][2]string
-	skip := func(property, why string) { unchecked = append(unchecked, [2]string{property, why}) }
-	late := r.scenario.World != nil && (r.scenario.World.WatchLag > 0 || r.scenario.World.PreemptEvery > 0)
-	if r.service != nil && r.service.WatchLag > 0 {
-		late = true
-		if p.HandOff > 0 {
-			p.HandOff += 2 * r.service.WatchLag // as in Variant.allow
-		}
-	}
-	if p.FairAfter > 0 && late {
-		p.FairAfter = 0
-		skip(linearizability.Fairness, "in this world a waiter may be passed because it learns late of a free lock")
-	}
-	if p.TasksEnd > 0 && r.external() {
-		p.TasksEnd = 0
-		skip(linearizability.NoTaskLeak, "the tasks of a library or program are not visible")
-	}
-	if p.Requests != (history.RequestBudget{}) && r.external() {
-		p.Requests = history.RequestBudget{}
-		skip(linearizability.RequestBudget, "the requests of a library or program are not visible")
-	}
-	result.judge(ctx, c)
-	if off, _ := result.Verdict.Property(linearizability.RenewalOff); off.Verdict == linearizability.OK && r.external() && !reportsRenewals(result.History) {
-		skip(linearizability.RenewalOff, "the lock reports no renewals")
-	}
-	for _, u := range unchecked {
-		result.overrule(u[0], linearizability.NotApplicable, "cannot be checked: "+u[1])
-	}
+// cutShort marks a run as interrupted. It has no trace hash, as that would cover only a part.
+func (r *Result) cutShort() {
+	r.Interrupted, r.TraceHash = true, 0
+	r.Params.HealAt = min(r.Params.HealAt, r.Params.End)
 }

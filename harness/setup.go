@@ -24,10 +24,10 @@ var ErrSetup = errors.New("set-up error")
 // default to a minute or less.
 const longestFixedLease = 70 * time.Second
 
-// checkSetup returns an error that wraps ErrSetup if the verdict of r is due to its set-up. A symptom alone
+// CheckSetup returns an error that wraps ErrSetup if the verdict of r is due to its set-up. A symptom alone
 // could be a bug of the lock, so the cause is established by control runs. properties are those of r or of
 // its sweep: a set-up error never hides two holders.
-func checkSetup(ctx context.Context, subject subjects.Subject, r *Result, properties []linearizability.Property, stores []backend.Kind) error {
+func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, properties []linearizability.Property, stores []backend.Kind) error {
 	s := r.Scenario
 	if r.Interrupted || r.Stuck != "" || s.Moves != nil {
 		return nil
@@ -158,7 +158,7 @@ func (c controls) run(ctx context.Context, ttl, hold scenario.Duration, wait tim
 	s.Clients, s.Locks, s.TTL, s.Leases, s.Kinds, s.Plan = 2, 1, ttl, nil, nil, nil
 	s.Opening, s.Duration = &scenario.Opening{HoldFor: hold}, scenario.Duration(wait+mostWarmUp)
 	s.Workload.Renew = 0
-	r, err := (&scratch{stores: c.stores, control: found}).run(ctx, c.subject, s, logWrites)
+	r, err := (&Runner{Backends: c.stores, control: found}).Run(ctx, c.subject, s, LogWrites)
 	switch {
 	case errors.Is(err, ErrSetup):
 		return nil, err

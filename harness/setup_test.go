@@ -1,4 +1,4 @@
-package harness
+package harness_test
 
 import (
 	"context"
@@ -9,9 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -20,7 +22,7 @@ import (
 
 func wantSetupError(t *testing.T, err error, cause string) {
 	t.Helper()
-	if !errors.Is(err, ErrSetup) || !strings.Contains(err.Error(), cause) {
+	if !errors.Is(err, harness.ErrSetup) || !strings.Contains(err.Error(), cause) {
 		t.Errorf("error %v, want a set-up error with %q", err, cause)
 	}
 }
@@ -39,7 +41,15 @@ func TestSetupErrors(t *testing.T) {
 
 func TestSetupErrorOfSweepInParts(t *testing.T) {
 	sw := expiring{failure: "no such table"}.newSweep(t, "crash", 2)
-	_, err := sw.Merge(t.Context(), mergedOf(partsOf(t, sw, 1)...))
+	var shards search.Merged
+	for n := range sw.Seeds {
+		shard, err := sw.RunShard(t.Context(), n, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		shards.Add(shard)
+	}
+	_, err := sw.Merge(t.Context(), &shards)
 	wantSetupError(t, err, "no such table")
 }
 
@@ -73,8 +83,8 @@ func TestSetupBypassedProxy(t *testing.T) {
 		want   error
 	}{
 		"through the proxy":  {func(*subjects.Env) {}, "partition", time.Second, nil},
-		"after discovery":    {afterDiscovery, "partition", time.Second, ErrSetup},
-		"without an opening": {always, "partition", time.Millisecond, ErrSetup},
+		"after discovery":    {afterDiscovery, "partition", time.Second, harness.ErrSetup},
+		"without an opening": {always, "partition", time.Millisecond, harness.ErrSetup},
 		"no network fault":   {always, "crash", time.Millisecond, nil},
 	} {
 		subject := adapted(libraryLock(), c.adapt)
@@ -85,7 +95,7 @@ func TestSetupBypassedProxy(t *testing.T) {
 		s.Workload.HoldMax = scenario.Duration(c.hold)
 		s, err := s.Draw(subject, 1, 0)
 		if err == nil {
-			_, err = Run(t.Context(), subject, s, backend.Server("locks", address))
+			_, err = harness.Run(t.Context(), subject, s, backend.Server("locks", address))
 		}
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: error %v, want %v", name, err, c.want)
@@ -103,7 +113,7 @@ func TestSetupCheckKeepsViolations(t *testing.T) {
 		"no expiry":        {expiring{lease: func(time.Duration) time.Duration { return time.Hour }}, linearizability.Progress},
 		"no renewal":       {expiring{promises: history.Promises{RenewEvery: 400 * time.Millisecond}}, linearizability.RenewalInterval},
 	} {
-		if s, err := c.lock.sweep(t, "crash", 10); err != nil || s.property(t, c.broken).Verdict != linearizability.Violation {
+		if s, err := c.lock.sweep(t, "crash", 10); err != nil || property(t, s, c.broken).Verdict != linearizability.Violation {
 			t.Errorf("%s: error %v, want a violation of %s", name, err, c.broken)
 		}
 	}
@@ -116,13 +126,13 @@ func (deafObserver) RenewReturned(subjects.Lease, error, bool) {}
 
 func TestSetupUnreportedRenewals(t *testing.T) {
 	subject := adapted(plain{}.subject(history.Promises{RenewEvery: 4 * time.Second}), func(env *subjects.Env) { env.Observe = deafObserver{} })
-	_, err := Run(t.Context(), subject, fixture.Default(t, subject.Name, "none"))
+	_, err := harness.Run(t.Context(), subject, fixture.Default(t, subject.Name, "none"))
 	wantSetupError(t, err, "reported no renewal")
 }
 
 func TestSetupErrorsLive(t *testing.T) {
 	for cause, adapt := range map[string]func(*subjects.Env){
-		"cannot acquire the lock without faults": func(env *subjects.Env) { env.Store = subjects.CASOnly(unknown{}) },
+		"cannot acquire the lock without faults": func(env *subjects.Env) { env.Store = subjects.CASOnly(harness.NoStore{}) },
 		"does not follow the ttl":                func(env *subjects.Env) { env.Settings.TTL = time.Second },
 	} {
 		_, err := sweepLive(t, adapted(plainLive(plain{}), adapt), "lose-request", 1)

@@ -9,9 +9,9 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/internal/stopwatch"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -87,48 +87,8 @@ func (m *simMachine) launch(subjects.Env) (subjects.Locker, error) {
 	return nil, errors.New("a program of this machine cannot run in the simulator")
 }
 
-// simulate runs a scenario in the simulator. chooser makes every choice; nil: the scenario's seed
-// does.
-func simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, stores []backend.Kind) (*Result, error) {
-	watch := startStopwatch()
-	r, err := (&scratch{stores: stores}).simulate(ctx, subject, s, chooser, logWrites)
-	if err == nil {
-		_, r.Counters.CPUTime = watch.read(1)
-	}
-	return r, err
-}
-
-// scratch is memory that is reused for each run. A result's history is valid until the next run.
-type scratch struct {
-	history history.Events
-	checker linearizability.Checker
-	// stuckAfter is sim.Config.StuckAfter, for tests.
-	stuckAfter time.Duration
-	// stores contains the server of a run, if it is a program.
-	stores []backend.Kind
-	// control is set for a control run.
-	control *control
-}
-
-// run runs a valid scenario in the world of its backend.
-func (b *scratch) run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log logging) (*Result, error) {
-	if scenario.Simulated(s.Backend) {
-		return b.simulate(ctx, subject, s, nil, log)
-	}
-	return b.runLive(ctx, subject, s, log)
-}
-
-// logging is what a simulation logs of the store.
-type logging int
-
-const (
-	logNothing    logging = iota
-	logWrites             // those that the store applied, for Result.Cause
-	logOperations         // of the clients too, for an explanation
-)
-
 // world makes the world of a scenario. chooser may be nil. service is the server that runs in it, if any.
-func (b *scratch) world(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser) (w *sim.World, service *backend.Service, err error) {
+func (b *Runner) world(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser) (w *sim.World, service *backend.Service, err error) {
 	switch {
 	case chooser != nil:
 	case s.Moves != nil:
@@ -139,14 +99,14 @@ func (b *scratch) world(ctx context.Context, subject subjects.Subject, s scenari
 	cfg := variantConfig(s.World)
 	cfg.Moves = movesConfig(s.Moves, s.TTL.D())
 	cfg.Chooser, cfg.Plan, cfg.Clients = chooser, s.Plan, s.Clients
-	cfg.StuckAfter = b.stuckAfter
+	cfg.StuckAfter = b.StuckAfter
 	if subject.BucketTTL {
 		cfg.Store.BucketTTL = s.TTL.D()
 	}
 	if subject.Expire != nil {
 		cfg.Store.Expire, cfg.Store.Watch = subject.Expire, true
 	}
-	if service, err = loadService(ctx, s, b.stores); err != nil {
+	if service, err = loadService(ctx, s, b.Backends); err != nil {
 		return nil, nil, err
 	}
 	if service != nil {
@@ -158,8 +118,8 @@ func (b *scratch) world(ctx context.Context, subject subjects.Subject, s scenari
 	return w, service, nil
 }
 
-func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, log logging) (*Result, error) {
-	watch := startStopwatch()
+func (b *Runner) simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, log LogLevel) (*Result, error) {
+	watch := stopwatch.Start()
 	s = s.WithVariant(subject)
 	w, service, err := b.world(ctx, subject, s, chooser)
 	if err != nil {
@@ -170,10 +130,10 @@ func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s scen
 	r.service, r.control = service, b.control
 	w.OnTamper(r.tampered)
 	var writes []sim.Write
-	if log >= logWrites {
+	if log >= LogWrites {
 		w.OnWrite(func(x sim.Write) { writes = append(writes, x) })
 	}
-	if log == logOperations {
+	if log == LogOperations {
 		r.ops = &opLog{now: w.Now}
 	}
 	r.rec.history = b.history[:0]
@@ -210,7 +170,7 @@ func (b *scratch) simulate(ctx context.Context, subject subjects.Subject, s scen
 		StoreOps: int64(counters.StoreOps), Events: int64(counters.Events), Indefinite: int64(counters.Indefinite),
 		Virtual: w.Now(),
 	}
-	result.Counters.Wall, _ = watch.read(1)
+	result.Counters.Wall, _ = watch.Read(1)
 	result.Cause = cause(result, writes)
 	if r.ops != nil {
 		tellFates(r.ops.ops, writes)
@@ -233,12 +193,6 @@ func (r *run) runTo(ctx context.Context, w *sim.World, end time.Duration) error 
 		}
 	}
 	return r.failure()
-}
-
-// cutShort marks a run as interrupted. It has no trace hash, as that would cover only a part.
-func (r *Result) cutShort() {
-	r.Interrupted, r.TraceHash = true, 0
-	r.Params.HealAt = min(r.Params.HealAt, r.Params.End)
 }
 
 // populate starts a client on each node, and again after each crash. If the subject cannot be
@@ -267,36 +221,6 @@ func (r *run) populate(w *sim.World) error {
 		return err
 	}
 	return r.failure()
-}
-
-// params returns the facts about the run that the checkers need.
-func (r *run) params(end time.Duration) history.Params {
-	s := r.scenario
-	p := history.Params{
-		TTL: s.TTL.D(), MaxClockDriftPPM: s.MaxClockDriftPPM, HealAt: s.HealAt() + r.recovery(), End: end,
-		LivenessTTLs: s.LivenessTTLs - 2, PollEvery: s.PollEvery.D(), NoticeSlack: time.Millisecond,
-		Promises: r.promises, Clients: s.Clients,
-	}
-	for _, f := range s.Plan {
-		switch f.Kind {
-		case fault.Pause:
-			p.Faulty = append(p.Faulty, history.Interval{Client: f.Target, From: f.Start, To: f.End()})
-		case fault.Suspend:
-			// After a suspend, timers are late by up to this time.
-			p.Faulty = append(p.Faulty, history.Interval{Client: f.Target, From: f.Start, To: f.End() + 250*time.Millisecond})
-		case fault.LostWrite, fault.StaleRead, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord:
-			p.StoreContractBroken = true
-		}
-	}
-	return p
-}
-
-func (r *Result) judge(ctx context.Context, c *linearizability.Checker) {
-	r.Verdict = c.Check(ctx, r.Params, r.History)
-	if r.Interrupted && r.Verdict.Verdict == linearizability.OK {
-		r.Verdict.Verdict = linearizability.Unknown // the rest was not run
-	}
-	r.Coverage = c.Coverage(r.Params, r.History)
 }
 
 // config returns the part of the simulator's configuration that depends on the variant.

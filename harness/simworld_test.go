@@ -1,67 +1,164 @@
 package harness
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-func TestExtremeScenariosRunToTheirEnd(t *testing.T) {
-	slow.Simulation(t)
-	for name, change := range map[string]func(*scenario.Scenario){
-		"as fast as it goes": func(s *scenario.Scenario) {
-			s.TTL = scenario.Duration(time.Second)
-			s.RenewEvery, s.PollEvery, s.RequestTimeout = scenario.Duration(time.Millisecond), scenario.Duration(time.Millisecond), scenario.Duration(time.Millisecond)
-			s.Workload.HoldMax, s.Workload.ThinkMax, s.Workload.EffectEvery = 1, 1, 1
-		},
-		"as slow as it goes": func(s *scenario.Scenario) {
-			s.Workload.HoldMax, s.Workload.ThinkMax, s.Workload.EffectEvery = scenario.Duration(720*time.Hour), scenario.Duration(720*time.Hour), scenario.Duration(720*time.Hour)
-		},
-		"a long lease":  func(s *scenario.Scenario) { s.TTL = scenario.Duration(24 * time.Hour) },
-		"a short lease": func(s *scenario.Scenario) { s.TTL = scenario.Duration(30 * time.Millisecond) },
-		"one client":    func(s *scenario.Scenario) { s.Clients = 1 },
-		"many clients":  func(s *scenario.Scenario) { s.Clients = 256 },
-		"many locks":    func(s *scenario.Scenario) { s.Locks = 1024 },
-		"always":        func(s *scenario.Scenario) { s.Workload.Try, s.Workload.Abandon, s.Workload.Die = 1000, 1000, 1000 },
+// experiment is simulate with a subject that is not in the registry, with what a
+// test sets of the world, and without a verdict.
+func experiment(s scenario.Scenario, subject subjects.Subject, cfg sim.Config) (*Result, error) {
+	cfg.Plan, cfg.Clients, cfg.Store.Watch = s.Plan, s.Clients, true
+	if subject.BucketTTL {
+		cfg.Store.BucketTTL = s.TTL.D()
+	}
+	w, err := sim.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer w.Close()
+	r := newRun(s, subject, w.Now)
+	if err := r.populate(w); err != nil {
+		return nil, err
+	}
+	if err := w.Run(s.HealAt()); err != nil {
+		return nil, err
+	}
+	w.Heal()
+	if err := w.Run(s.Length()); err != nil {
+		return nil, err
+	}
+	return &Result{Scenario: s, Params: r.params(s.Length()), History: r.rec.history, TraceHash: w.Hash()}, nil
+}
+
+// scripted is a lock whose Acquire a test writes.
+type scripted func(context.Context) (subjects.Lease, error)
+
+func (f scripted) Acquire(ctx context.Context, _ string, _ subjects.Options) (subjects.Lease, error) {
+	return f(ctx)
+}
+
+func TestASubjectThatFailsIsAnErrorAndNoHang(t *testing.T) {
+	cause := errors.New("the subject's own trouble")
+	outside := make(chan struct{})
+	t.Cleanup(func() { close(outside) })
+	for name, c := range map[string]struct {
+		make func(subjects.Env) (subjects.Locker, error)
+		want error
+	}{
+		"refuses its settings": {func(subjects.Env) (subjects.Locker, error) { return nil, cause }, cause},
+		"panics when made":     {func(subjects.Env) (subjects.Locker, error) { panic(cause) }, cause},
+		"panics in Acquire": {func(subjects.Env) (subjects.Locker, error) {
+			return scripted(func(context.Context) (subjects.Lease, error) { panic(cause) }), nil
+		}, cause},
+		"panics in a task": {func(e subjects.Env) (subjects.Locker, error) {
+			return scripted(func(ctx context.Context) (subjects.Lease, error) {
+				e.Runtime.Go(func() { panic(cause) })
+				return nil, e.Runtime.Sleep(ctx, time.Second)
+			}), nil
+		}, cause},
+		"blocks outside of the world": {func(subjects.Env) (subjects.Locker, error) {
+			return scripted(func(context.Context) (subjects.Lease, error) {
+				<-outside
+				return nil, cause
+			}), nil
+		}, sim.ErrStuck},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := scenario.Scenario{Duration: scenario.Duration(2 * time.Second)}
-			change(&s)
-			s.Workload = scenario.Workload{}
-			s = s.WithDefaults()
-			change(&s)
-			s.Kinds, _ = fault.ParseKinds("clock-offset,crash")
-			s.Duration = max(s.Duration, s.TTL/100)
-			s, err := s.Draw(reference.Subject(), 1, 0)
-			if err != nil {
-				t.Skip(err)
-			}
-			if r := simulated(t, s); r.Verdict.Malformed != "" {
-				t.Error(r.Verdict.Malformed)
+			s := fixture.Short(t, reference.Name, "none")
+			s.Clients = 2
+			_, err := experiment(s, subjects.Subject{Name: name, New: c.make},
+				sim.Config{Chooser: sim.NewRandom(1), StuckAfter: 50 * time.Millisecond})
+			if !errors.Is(err, c.want) {
+				t.Errorf("error %v, want %v", err, c.want)
 			}
 		})
 	}
 }
 
-func TestARunThatIsInterruptedSaysSo(t *testing.T) {
+func TestAnAcquireThatIsRefusedIsRecordedAsWhatItWas(t *testing.T) {
+	refusal := errors.New("who knows")
 	s := fixture.Short(t, reference.Name, "none")
-	s.Duration = scenario.Duration(720 * time.Hour)
-	ctx, cancel := fixture.CancelAfterChecks(t, 20)
-	defer cancel()
-	r, err := Simulate(ctx, fixture.Subject(t, s), s, sim.NewRandom(1))
+	s.Clients = 1
+	r, err := experiment(s, subjects.Subject{New: func(e subjects.Env) (subjects.Locker, error) {
+		return scripted(func(ctx context.Context) (subjects.Lease, error) {
+			_ = e.Runtime.Sleep(ctx, time.Second)
+			return nil, refusal
+		}), nil
+	}}, sim.Config{Chooser: sim.NewRandom(1)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !r.Interrupted || r.TraceHash != 0 || r.Counters.Virtual >= s.Length() || len(r.History) == 0 {
-		t.Errorf("interrupted %v, hash %x, %s of %s, %d events", r.Interrupted, r.TraceHash, r.Counters.Virtual, s.Length(), len(r.History))
+	processes := map[int]bool{}
+	for _, e := range r.History {
+		if e.Phase != history.Info {
+			continue
+		}
+		if processes[e.Process] {
+			t.Errorf("process %d went on after an acquire with an open end", e.Process)
+		}
+		processes[e.Process] = true
 	}
-	if r.Verdict.Malformed != "" {
-		t.Errorf("what there was is malformed: %s", r.Verdict.Malformed)
+	if len(processes) == 0 {
+		t.Error("an error that leaves everything open was recorded as something else")
+	}
+	if err := linearizability.Validate(r.History); err != nil {
+		t.Error(err)
+	}
+}
+
+// A subject that can be made once and not again ends the run with its error; it
+// was swallowed once, and the run never came to its end.
+func TestASubjectThatCannotStartAgainEndsTheRun(t *testing.T) {
+	refused := errors.New("not twice")
+	subject, err := registry.Find(reference.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	make, made := subject.New, 0
+	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+		if made++; made > 3 {
+			return nil, refused
+		}
+		return make(env)
+	}
+	s := scenario.Scenario{Clients: 3}.WithDefaults()
+	w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: s.Clients})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	r := newRun(s, subject, w.Now)
+	if err := r.populate(w); err != nil {
+		t.Fatal(err)
+	}
+	w.Node(0).Crash(0)
+	if err := r.runTo(t.Context(), w, s.Length()); !errors.Is(err, refused) {
+		t.Errorf("the run ended with %v, want %v", err, refused)
+	}
+	if len(r.rec.history) == 0 {
+		t.Error("nothing was recorded before")
+	}
+}
+
+func TestTheWorldReachesTheSimulator(t *testing.T) {
+	v := &scenario.Variant{Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2, PreemptEvery: 3}
+	want := sim.Config{PreemptEvery: 3, Store: sim.StoreConfig{
+		Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2}}
+	if diff := cmp.Diff(want, variantConfig(v)); diff != "" {
+		t.Error(diff)
 	}
 }

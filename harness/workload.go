@@ -2,12 +2,8 @@ package harness
 
 import (
 	"context"
-	"strconv"
-	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/harness/backend"
-	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -37,54 +33,6 @@ type machine interface {
 	die(d time.Duration)
 	// launch starts the client's program, for a subject that is one. It ends with the process.
 	launch(env subjects.Env) (subjects.Locker, error)
-}
-
-// run is one run of a scenario, simulated or live.
-type run struct {
-	scenario scenario.Scenario
-	subject  subjects.Subject
-	promises history.Promises
-	rec      *recorder
-	resource *resource
-	locks    []string
-	ops      *opLog           // nil unless store operations are logged
-	service  *backend.Service // nil unless the server is a program in the simulator
-	answers  answers
-	opening  openingState
-	control  *control // nil unless this is a control run
-	calls    []int    // that each client has made, with Scenario.Moves
-	tries    int      // acquires that did not wait, with Scenario.Moves
-
-	mu     sync.Mutex
-	failed error  // a subject that could not be opened or reopened, or cannot be tested
-	over   func() // if set, ends the run early
-}
-
-func newRun(s scenario.Scenario, subject subjects.Subject, now func() time.Duration) *run {
-	r := &run{scenario: s, subject: subject, promises: s.Promises(subject), rec: &recorder{now: now}, calls: make([]int, s.Clients)}
-	r.resource = newResource(s.Locks, r.rec)
-	for i := range s.Locks {
-		r.locks = append(r.locks, "lock-"+strconv.Itoa(i))
-	}
-	return r
-}
-
-// fail ends the run with an error. Only the first one is kept.
-func (r *run) fail(err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.failed == nil {
-		r.failed = err
-	}
-	if r.over != nil {
-		r.over()
-	}
-}
-
-func (r *run) failure() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.failed
 }
 
 // loop takes turns until ctx or the runtime ends.
@@ -148,12 +96,6 @@ func (t *task) turn(ctx context.Context) {
 	if !t.downgrade(ctx, g, o) {
 		t.release(ctx, g)
 	}
-}
-
-// external reports whether the lock is a client library or a program, whose requests and goroutines
-// the harness does not see.
-func (r *run) external() bool {
-	return r.subject.RealServer || r.subject.Program != nil || r.service != nil
 }
 
 // abandon lets others take over a lease that is over for its holder. A library may keep a local mutex or a

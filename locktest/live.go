@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
@@ -96,7 +97,7 @@ func (s *settings) liveRun(t *testing.T, subject subjects.Subject, base scenario
 	if err != nil {
 		t.Fatalf("seed %d: %v", seed, err)
 	}
-	sum := harness.Summarize(r)
+	sum := search.Summarize(r)
 	switch {
 	case sum.Verdict == linearizability.Violation:
 		failLive(t, r)

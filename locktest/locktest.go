@@ -40,6 +40,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -162,7 +163,7 @@ func (s *settings) amount(usual int) (first uint64, seeds int, budget time.Durat
 func (s *settings) sweep(t *testing.T, subject subjects.Subject, word string) {
 	first, seeds, budget := s.amount(defaultSeeds)
 	base := s.base(t, subject, word)
-	sum, err := harness.Sweep{
+	sum, err := search.Sweep{
 		Subject: subject, Base: base, First: first, Seeds: seeds, Budget: budget, FixedPlan: len(base.Plan) > 0,
 		Workers: runtime.GOMAXPROCS(0), StopAfter: 1,
 	}.Run(t.Context())
@@ -197,7 +198,7 @@ func undecided(r *harness.Result) string {
 func fail(t *testing.T, subject subjects.Subject, r *harness.Result) {
 	t.Helper()
 	seed := r.Scenario.Seed
-	small, err := harness.Shrink(t.Context(), subject, r)
+	small, err := search.Shrink(t.Context(), subject, r)
 	if small == nil {
 		small = r
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -55,7 +55,7 @@ const (
 
 // latencyRows returns the quantiles of each latency that has samples. Failover is also
 // given in multiples of the ttl.
-func latencyRows(l *harness.Latencies, ttl time.Duration) []quantileRow {
+func latencyRows(l *search.Latencies, ttl time.Duration) []quantileRow {
 	var rows []quantileRow
 	add := func(name string, q quantiles, write func(time.Duration) string) {
 		if q.Count > 0 {
@@ -94,7 +94,7 @@ type quantiles struct {
 const maxSample = int64(30 * 24 * time.Hour)
 
 // quantilesOf returns the quantiles of samples, or zeros if there are none.
-func quantilesOf(samples harness.Histogram) quantiles {
+func quantilesOf(samples search.Histogram) quantiles {
 	if len(samples.Counts) == 0 {
 		return quantiles{}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -185,8 +186,8 @@ func undecidedRun(seed uint64) *harness.Result {
 }
 
 // sweep returns a summary of 300 seeds with the given failures.
-func sweep(failed ...*harness.Result) *harness.Summary {
-	s := &harness.Summary{Base: testScenario(nil), Seeds: 300, Requested: 300, Verdict: lin.OK, Properties: passing().Verdict.Properties,
+func sweep(failed ...*harness.Result) *search.Summary {
+	s := &search.Summary{Base: testScenario(nil), Seeds: 300, Requested: 300, Verdict: lin.OK, Properties: passing().Verdict.Properties,
 		Counters:     harness.Counters{StoreOps: 1_234_567, Events: 9_876_543, Indefinite: 4_321, Virtual: 15 * time.Hour, Wall: 2500 * time.Millisecond, CPUTime: 4800 * time.Millisecond},
 		HashOfHashes: 0xdeadbeef}
 	s.Base.Seed = 1
@@ -220,10 +221,10 @@ func measured() lin.Coverage {
 func sampleSections() map[string][]Section {
 	failed := sweep(violating())
 	failed.Coverage = measured()
-	failed.Latencies = harness.LatenciesOf(&failed.Coverage)
+	failed.Latencies = search.LatenciesOf(&failed.Coverage)
 	good := sweep()
 	good.Coverage = measured()
-	good.Latencies = harness.LatenciesOf(&good.Coverage)
+	good.Latencies = search.LatenciesOf(&good.Coverage)
 	vacuous := sweep()
 	vacuous.Verdict, vacuous.Vacuous = lin.Unknown, "no lock was taken over in 300 runs"
 	live := passing()

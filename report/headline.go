@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -114,7 +115,7 @@ func worldName(backend string) string {
 }
 
 // summaryHeadline returns the headline of a sweep.
-func summaryHeadline(s *harness.Summary) headline {
+func summaryHeadline(s *search.Summary) headline {
 	seeds := humanize.Counted(int64(s.Seeds), "seed")
 	found := decidedBy(s.Verdict, sweepProperties(s))
 	switch {
@@ -135,7 +136,7 @@ func summaryHeadline(s *harness.Summary) headline {
 }
 
 // interruptedHeadline returns the headline of an interrupted sweep.
-func interruptedHeadline(s *harness.Summary) headline {
+func interruptedHeadline(s *search.Summary) headline {
 	text := "interrupted after " + humanize.Counted(int64(s.Seeds), "seed")
 	if s.Requested > 0 {
 		text = "interrupted after " + humanize.Count(int64(s.Seeds)) + " of " + humanize.Counted(int64(s.Requested), "seed")

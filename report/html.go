@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -129,7 +130,7 @@ func execute(w io.Writer, name string, page any) error {
 
 func newPage(r *harness.Result, o HTMLOptions) *page {
 	tracks, end := tracksOf(r.Params, r.History)
-	foci, latencies := fociOf(r), harness.LatenciesOf(&r.Coverage)
+	foci, latencies := fociOf(r), search.LatenciesOf(&r.Coverage)
 	p := &page{
 		Subject: cmp.Or(r.Scenario.Subject, "recorded history"), Backend: backendName(r),
 		Verdict: r.Verdict.Verdict.String(), Class: statusClass(r.Verdict.Verdict),

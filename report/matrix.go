@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -79,7 +79,7 @@ type MatrixProperty struct {
 }
 
 // NewMatrix builds a Matrix from its sweeps. dir is the output directory, used in replay commands.
-func NewMatrix(first uint64, dir string, sweeps []harness.MatrixSweep) *Matrix {
+func NewMatrix(first uint64, dir string, sweeps []search.MatrixSweep) *Matrix {
 	m := &Matrix{Schema: matrixSchema, FirstSeed: first}
 	for _, s := range sweeps {
 		m.Seeds = s.Seeds
@@ -95,7 +95,7 @@ func NewMatrix(first uint64, dir string, sweeps []harness.MatrixSweep) *Matrix {
 	return m
 }
 
-func matrixCell(s harness.MatrixSweep, dir string) MatrixCell {
+func matrixCell(s search.MatrixSweep, dir string) MatrixCell {
 	cell := MatrixCell{Vacuous: s.Vacuous, Coverage: &s.Coverage}
 	for _, p := range s.Properties {
 		if p.Informational || !p.Promised() {
@@ -266,7 +266,7 @@ type MatrixScenario struct {
 	scenario scenario.Scenario
 }
 
-func newMatrixScenario(s harness.MatrixSweep, property string, small scenario.Scenario, dir string) *MatrixScenario {
+func newMatrixScenario(s search.MatrixSweep, property string, small scenario.Scenario, dir string) *MatrixScenario {
 	file := path.Join(MatrixFolder, strings.ReplaceAll(s.Subject.Name, "/", "-")+"-"+strings.ReplaceAll(s.Faults, " ", "")+"-"+property+".json")
 	m := &MatrixScenario{
 		File: file, Replay: "locksim replay " + shellQuote(path.Join(filepath.ToSlash(dir), file)), Clients: small.Clients, scenario: small,

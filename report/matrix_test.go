@@ -11,16 +11,16 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	lin "github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/models"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-func matrixSweep(subject subjects.Subject, faults string, properties ...lin.Property) harness.MatrixSweep {
-	s := harness.MatrixSweep{
+func matrixSweep(subject subjects.Subject, faults string, properties ...lin.Property) search.MatrixSweep {
+	s := search.MatrixSweep{
 		Subject: subject, Faults: faults, Base: scenario.Scenario{Subject: subject.Name}.WithDefaults(), Seeds: 9, Properties: properties,
 		Coverage: lin.Coverage{Takeovers: 70},
 	}
@@ -28,7 +28,7 @@ func matrixSweep(subject subjects.Subject, faults string, properties ...lin.Prop
 		if p.Verdict == lin.Violation {
 			small := s.Base
 			small.Clients = 2
-			s.Broken = append(s.Broken, harness.MatrixFailure{Broken: harness.Broken{Property: p, First: 7, Seeds: 3}, Scenario: s.Base, Shrunk: &small})
+			s.Broken = append(s.Broken, search.MatrixFailure{Broken: search.Broken{Property: p, First: 7, Seeds: 3}, Scenario: s.Base, Shrunk: &small})
 		}
 	}
 	return s
@@ -44,7 +44,7 @@ func matrix() *Matrix {
 	vacuous.Vacuous, beyond.BeyondPromises = "nothing happened", true
 	alsoBeyond := matrixSweep(models.NATSLock(), "lost-write", safe(lin.Unknown))
 	alsoBeyond.BeyondPromises = true
-	return NewMatrix(1, "results", []harness.MatrixSweep{
+	return NewMatrix(1, "results", []search.MatrixSweep{
 		matrixSweep(reference.Subject(), "none", safe(lin.OK), unfenced), vacuous, beyond,
 		matrixSweep(models.NATSLock(), "none", safe(lin.Violation)), matrixSweep(models.NATSLock(), "clock", safe(lin.NotApplicable)), alsoBeyond,
 	})
@@ -53,7 +53,7 @@ func matrix() *Matrix {
 func TestMatrixSeparatesMutualExclusion(t *testing.T) {
 	overlap := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.Violation, Informational: true}
 	tokens := lin.Property{Name: lin.TokenOrder, Class: lin.Safety, Verdict: lin.OK}
-	text := NewMatrix(1, "results", []harness.MatrixSweep{matrixSweep(models.EtcdMutex(), "none", overlap, tokens)}).Markdown()
+	text := NewMatrix(1, "results", []search.MatrixSweep{matrixSweep(models.EtcdMutex(), "none", overlap, tokens)}).Markdown()
 	exclusion, rest, _ := strings.Cut(text, "## Other safety promises")
 	if ok := "| etcd-mutex | ok"; strings.Contains(exclusion, ok) || !strings.Contains(rest, ok) {
 		t.Error(text)
@@ -64,8 +64,8 @@ func TestMatrixShowsMaskedCellsAndKnownRaces(t *testing.T) {
 	overlap := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.Violation}
 	masked, known := matrixSweep(models.NATSLock(), "clock", overlap), matrixSweep(models.NATSLock(), "network", overlap)
 	masked.Broken[0].Masked = true
-	known.Properties[0].Verdict, known.Broken[0] = lin.OK, harness.MatrixFailure{Broken: harness.Broken{Property: overlap}, Race: "rare"}
-	m := NewMatrix(1, "results", []harness.MatrixSweep{masked, known})
+	known.Properties[0].Verdict, known.Broken[0] = lin.OK, search.MatrixFailure{Broken: search.Broken{Property: overlap}, Race: "rare"}
+	m := NewMatrix(1, "results", []search.MatrixSweep{masked, known})
 	if text := m.Markdown(); !strings.Contains(text, "| natslock | masked | **violation** (known race) |") || !strings.Contains(text, "README warns") {
 		t.Error(text)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	lin "github.com/lockproof/lockproof/linearizability"
@@ -19,7 +20,7 @@ import (
 // Section is one section of a report: a sweep or a single run. Exactly one of Summary,
 // Result and NotRun is set.
 type Section struct {
-	Summary *harness.Summary
+	Summary *search.Summary
 	Result  *harness.Result
 	NotRun  *NotRun
 	// Folders maps seeds to the run folders written for them. A failure with a folder is
@@ -55,7 +56,7 @@ type view struct {
 	promised, vacuous        string
 	properties               []lin.Property
 	coverage                 *lin.Coverage
-	latencies                harness.Latencies
+	latencies                search.Latencies
 	counters                 harness.Counters
 	ttl                      time.Duration
 	traceHash                uint64
@@ -133,7 +134,7 @@ func (p Section) resultView() view {
 	v := view{
 		subject: cmp.Or(r.Scenario.Subject, "recorded history"), backend: r.Scenario.Backend, server: r.Server, processes: r.Scenario.Processes,
 		seed: r.Scenario.Seed, bareHistory: r.Scenario.Subject == "", verdict: r.Verdict.Verdict, headline: resultHeadline(r), warnings: resultWarnings(r),
-		properties: r.Verdict.Properties, coverage: &r.Coverage, latencies: harness.LatenciesOf(&r.Coverage), counters: r.Counters, ttl: r.Params.TTL,
+		properties: r.Verdict.Properties, coverage: &r.Coverage, latencies: search.LatenciesOf(&r.Coverage), counters: r.Counters, ttl: r.Params.TTL,
 		traceHash: r.TraceHash, interrupted: r.Interrupted, storeBroken: r.Verdict.StoreContractBroken, sample: r,
 	}
 	v.promised, v.vacuous = r.Params.Promises.String(), r.Verdict.Vacuous
@@ -201,7 +202,7 @@ func (v *view) promise() string {
 }
 
 // groupsNote describes how the seeds were divided among fault groups.
-func groupsNote(s *harness.Summary) string {
+func groupsNote(s *search.Summary) string {
 	if len(s.Groups) < 2 {
 		return ""
 	}
@@ -218,7 +219,7 @@ func groupsNote(s *harness.Summary) string {
 
 // sweepProperties returns the properties of a sweep. The detail of a property that held
 // gives the number of seeds; other details name the seed if it is known.
-func sweepProperties(s *harness.Summary) []lin.Property {
+func sweepProperties(s *search.Summary) []lin.Property {
 	properties := slices.Clone(s.Properties)
 	if s.Seeds < 2 {
 		return properties
@@ -262,7 +263,7 @@ func byClass(properties []lin.Property) []classGroup {
 	return groups
 }
 
-func seedOf(s *harness.Summary, p lin.Property) string {
+func seedOf(s *search.Summary, p lin.Property) string {
 	for _, r := range slices.Concat(s.Failures, s.Undecided) {
 		if same, ok := r.Verdict.Property(p.Name); ok && same.Verdict == p.Verdict && same.Detail == p.Detail {
 			return r.Scenario.Label() + ": "
@@ -393,7 +394,7 @@ type mechanism struct {
 }
 
 // mechanismsOf returns the failure mechanisms of a sweep, most frequent first.
-func mechanismsOf(s *harness.Summary) []mechanism {
+func mechanismsOf(s *search.Summary) []mechanism {
 	var all []mechanism
 	for _, m := range s.Mechanisms {
 		one := mechanism{Property: m.Property, Cause: m.Cause, Seeds: m.Seeds, First: m.Run.Scenario.Seed}

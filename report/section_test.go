@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
@@ -35,14 +35,14 @@ func outcomes() map[string]struct {
 	cutFailed.Interrupted = true
 	failedSweep := sweep(violating())
 	failedSweep.Interrupted, failedSweep.Requested = true, 1000
-	none := &harness.Summary{Base: testScenario(nil), Requested: 300, Interrupted: true}
+	none := &search.Summary{Base: testScenario(nil), Requested: 300, Interrupted: true}
 	full := []string{"--junit /dev/full: no space left on device"}
 	missing := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: errors.New("connection refused")}}
 	stopped := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: context.Canceled, Interrupted: true}}
 	ok, violation := Section{Summary: sweep()}, Section{Summary: sweep(violating())}
 	return map[string]ending{
 		"ok":                                  {p["default"], nil, ExitOK, lin.OK},
-		"one run":                             {[]Section{{Summary: harness.Summarize(whole)}}, nil, ExitOK, lin.OK},
+		"one run":                             {[]Section{{Summary: search.Summarize(whole)}}, nil, ExitOK, lin.OK},
 		"violation":                           {p["violation"], nil, ExitViolation, lin.Violation},
 		"violation beside ok":                 {[]Section{ok, {Result: violating()}}, nil, ExitViolation, lin.Violation},
 		"undecided":                           {p["undecided"], nil, ExitUnknown, lin.Unknown},
@@ -58,7 +58,7 @@ func outcomes() map[string]struct {
 		"ok, and an output failed":            {[]Section{ok}, full, ExitCannotRun, lin.OK},
 		"unknown, and an output failed":       {p["vacuous"], full, ExitCannotRun, lin.Unknown},
 		"violation, and an output failed":     {[]Section{violation}, full, ExitViolation, lin.Violation},
-		"replay mismatch":                     {[]Section{{Summary: harness.Summarize(whole), Mismatch: "line 3"}}, nil, ExitUnknown, lin.Unknown},
+		"replay mismatch":                     {[]Section{{Summary: search.Summarize(whole), Mismatch: "line 3"}}, nil, ExitUnknown, lin.Unknown},
 		"replay mismatch with a violation":    {[]Section{{Result: violating(), Mismatch: "line 3"}}, nil, ExitUnknown, lin.Unknown},
 	}
 }

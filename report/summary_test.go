@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -22,7 +23,7 @@ func summarized(t *testing.T, p Section) string {
 }
 
 // everyProperty returns a sweep in which all properties have the verdict.
-func everyProperty(verdict lin.Status) *harness.Summary {
+func everyProperty(verdict lin.Status) *search.Summary {
 	s := sweep()
 	s.Properties = lin.Check(context.Background(), history.Params{TTL: 10 * time.Second}, nil).Properties
 	for i := range s.Properties {
@@ -76,7 +77,7 @@ func TestSummaryListsMechanisms(t *testing.T) {
 	s := sweep(violating(), violating(), violating())
 	small := violating()
 	small.Scenario.Plan = nil
-	s.Mechanisms = []harness.Mechanism{
+	s.Mechanisms = []search.Mechanism{
 		{Property: lin.TokenOrder, Seeds: 1, Run: violating()},
 		{Property: lin.MutualExclusion, Cause: "the store expired the record of the holder", Seeds: 2, Run: violating(), Shrunk: small},
 	}

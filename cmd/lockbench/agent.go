@@ -16,8 +16,8 @@ import (
 	"github.com/lockproof/lockproof/bench/remote"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed/fleet"
@@ -91,6 +91,6 @@ func buildOf(ctx context.Context) (string, error) {
 		return "", err
 	}
 	base := scenario.Scenario{Subject: reference.Name, Backend: scenario.BackendSim, Kinds: fault.Kinds(), Duration: scenario.Duration(10 * time.Second)}
-	b, err := fleet.NewBuild(ctx, harness.Sweep{Subject: reference.Subject(), Base: base.WithDefaults(), First: 1, Seeds: 8}, id.Source, id.Binary)
+	b, err := fleet.NewBuild(ctx, search.Sweep{Subject: reference.Subject(), Base: base.WithDefaults(), First: 1, Seeds: 8}, id.Source, id.Binary)
 	return b.String(), err
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
@@ -55,7 +55,7 @@ func completeWorkload(_ *cobra.Command, _ []string, typed string) ([]cobra.Compl
 
 func raceNames() []string {
 	var names []string
-	for _, r := range harness.Repros() {
+	for _, r := range search.Repros() {
 		names = append(names, r.Name)
 	}
 	return names

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
@@ -59,7 +60,7 @@ Exit codes:
 	fl.IntVar(&f.clients, "clients", 2, "number of clients")
 	fl.IntVar(&f.moves.Ops, "ops", f.moves.Ops, "calls per client: acquire, release, acquire and so on")
 	fl.IntVar(&f.moves.Tries, "tries", f.moves.Tries, "maximum non-blocking acquires per schedule")
-	fl.DurationVar(&f.hold, "hold", harness.DefaultHold, "how long a client holds the lock; a lease is 6s")
+	fl.DurationVar(&f.hold, "hold", search.DefaultHold, "how long a client holds the lock; a lease is 6s")
 	fl.IntVar(&f.moves.Crashes, "crashes", f.moves.Crashes, "maximum crashes per schedule")
 	fl.IntVar(&f.moves.Drops, "drops", f.moves.Drops, "maximum lost requests and responses per schedule")
 	fl.IntVar(&f.moves.Pauses, "pauses", f.moves.Pauses, "maximum pauses per schedule, each longer than a lease")
@@ -118,17 +119,17 @@ func (f *exploreFlags) run(cmd *cobra.Command) error {
 	}
 	f.printResult(out.stdout, locks[0].Name, r)
 	if r.Failure != nil {
-		return out.finish([]report.Section{{Summary: harness.Summarize(r.Failure)}})
+		return out.finish([]report.Section{{Summary: search.Summarize(r.Failure)}})
 	}
 	return exitWith(exploreExitCode(r))
 }
 
 // explore runs one exploration and shows its progress.
-func (f *exploreFlags) explore(cmd *cobra.Command, out *output, s subjects.Subject) (*harness.ExplorationResult, error) {
+func (f *exploreFlags) explore(cmd *cobra.Command, out *output, s subjects.Subject) (*search.ExplorationResult, error) {
 	bar := out.progress("exploring "+s.Name, 0) // only a total of 0 can be updated later
 	defer bar.done()
 	printf := progressLines(out.stderr)
-	return harness.Exploration{
+	return search.Exploration{
 		Subject: s, Clients: f.clients, Moves: f.moves, Hold: f.hold, MaxSchedules: f.maxSchedules, Workers: f.workers,
 		Progress: func(done, left int) {
 			if bar.progress == nil {
@@ -142,7 +143,7 @@ func (f *exploreFlags) explore(cmd *cobra.Command, out *output, s subjects.Subje
 }
 
 // printResult prints the outcome and the bounds of an exploration.
-func (f *exploreFlags) printResult(w io.Writer, name string, r *harness.ExplorationResult) {
+func (f *exploreFlags) printResult(w io.Writer, name string, r *search.ExplorationResult) {
 	n := humanize.Counted(r.Schedules, "schedule")
 	switch {
 	case r.Failure != nil:
@@ -168,7 +169,7 @@ func (f *exploreFlags) printResult(w io.Writer, name string, r *harness.Explorat
 	}
 }
 
-func exploreExitCode(r *harness.ExplorationResult) int {
+func exploreExitCode(r *search.ExplorationResult) int {
 	switch {
 	case r.Failure != nil:
 		return exitViolation

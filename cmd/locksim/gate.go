@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/statefile"
 	"github.com/lockproof/lockproof/linearizability"
@@ -69,7 +70,7 @@ writes annotations and a job summary.`,
 // gate is one run of locksim gate.
 type gate struct {
 	path     string
-	sweep    harness.Sweep
+	sweep    search.Sweep
 	settings string
 	previous []scenario.Scenario // failures of earlier gates
 	progress gateProgress
@@ -177,7 +178,7 @@ func (g *gate) save() error {
 
 // run runs the known races, the earlier failures and new seeds.
 func (g *gate) run(ctx context.Context, out *output) ([]report.Section, error) {
-	if err := findKnownRaces(ctx, harness.Repros()); err != nil {
+	if err := findKnownRaces(ctx, search.Repros()); err != nil {
 		return []report.Section{{NotRun: &report.NotRun{Subject: g.sweep.Subject.Name, Backend: g.sweep.Base.Backend, Err: err}}}, nil
 	}
 	var sections []report.Section
@@ -186,7 +187,7 @@ func (g *gate) run(ctx context.Context, out *output) ([]report.Section, error) {
 		return nil, err
 	}
 	if worst != nil {
-		sections = append(sections, report.Section{Summary: harness.Summarize(worst)})
+		sections = append(sections, report.Section{Summary: search.Summarize(worst)})
 	}
 	if len(g.failures) >= maxGateFailures {
 		return sections, nil
@@ -213,7 +214,7 @@ func (g *gate) run(ctx context.Context, out *output) ([]report.Section, error) {
 }
 
 // findKnownRaces reproduces the known races. A missing one means that the harness cannot be trusted.
-func findKnownRaces(ctx context.Context, races []harness.Repro) error {
+func findKnownRaces(ctx context.Context, races []search.Repro) error {
 	for _, race := range races {
 		if _, err := race.Find(ctx); err != nil && !interrupted(ctx, err) {
 			return fmt.Errorf("the known race %s was not found, so an ok would prove nothing: %w", race.Name, err)
@@ -233,7 +234,7 @@ func (g *gate) retry(ctx context.Context) (worst *harness.Result, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: cannot rerun failed seed %d: %w", g.path, s.Seed, err)
 		}
-		verdict := harness.Summarize(r).Verdict
+		verdict := search.Summarize(r).Verdict
 		if verdict == linearizability.OK {
 			g.progress.passed = append(g.progress.passed, s)
 			continue
@@ -244,7 +245,7 @@ func (g *gate) retry(ctx context.Context) (worst *harness.Result, err error) {
 		}
 	}
 	if worst != nil && g.sweep.Shrink && worst.Verdict.Verdict == linearizability.Violation {
-		if small, err := harness.Shrink(ctx, g.sweep.Subject, worst); err == nil {
+		if small, err := search.Shrink(ctx, g.sweep.Subject, worst); err == nil {
 			return small, nil
 		}
 	}
@@ -264,7 +265,7 @@ func (g *gate) addFailure(s scenario.Scenario, reason string, seeded bool) {
 
 // failureReason returns why a run is vacuous, or else the first property that decided its verdict.
 func failureReason(r *harness.Result) string {
-	if vacuous := harness.Summarize(r).Vacuous; vacuous != "" {
+	if vacuous := search.Summarize(r).Vacuous; vacuous != "" {
 		return vacuous
 	}
 	for _, p := range r.Verdict.Properties {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -179,7 +180,7 @@ func TestGateSavesProgressOnInterrupt(t *testing.T) {
 		return newLock(e)
 	}
 	base := scenario.Scenario{Subject: subject.Name, Backend: scenario.BackendSim, Duration: scenario.Duration(30e9)}.WithDefaults()
-	g := gate{path: gateFile, sweep: harness.Sweep{Subject: subject, Base: base, First: 1, Seeds: 1000}}
+	g := gate{path: gateFile, sweep: search.Sweep{Subject: subject, Base: base, First: 1, Seeds: 1000}}
 	sections, err := g.run(ctx, &output{stdout: new(bytes.Buffer), stderr: new(bytes.Buffer)})
 	if err != nil {
 		t.Fatal(err)
@@ -195,16 +196,16 @@ func TestGateSavesProgressOnInterrupt(t *testing.T) {
 // A harness that misses a known race could pass any lock.
 func TestGateReportsMissingKnownRace(t *testing.T) {
 	slow.Test(t)
-	blind := harness.Repros()[0]
+	blind := search.Repros()[0]
 	blind.Subject, blind.Sim.Subject = reference.Subject(), reference.Name
 	blind.Sim.Duration = scenario.Duration(1e9)
-	err := findKnownRaces(t.Context(), []harness.Repro{blind})
+	err := findKnownRaces(t.Context(), []search.Repro{blind})
 	if err == nil || !strings.Contains(err.Error(), blind.Name) {
 		t.Errorf("got %v, want an error that names the missing race", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := findKnownRaces(ctx, harness.Repros()); err != nil {
+	if err := findKnownRaces(ctx, search.Repros()); err != nil {
 		t.Errorf("an interrupt was reported as a missing race: %v", err)
 	}
 }
@@ -254,7 +255,7 @@ func TestGateOnGitHub(t *testing.T) {
 // A state that cannot be saved turns an ok into exit code 3, in every output.
 func TestGateReportsUnwritableState(t *testing.T) {
 	inGateFolder(t)
-	g := gate{path: "summary/of/another", sweep: harness.Sweep{Subject: reference.Subject()}}
+	g := gate{path: "summary/of/another", sweep: search.Sweep{Subject: reference.Subject()}}
 	write(t, "summary", "a file, not a directory")
 	if err := g.save(); err == nil {
 		t.Fatal("save succeeded")
@@ -267,7 +268,7 @@ func TestGateReportsUnwritableState(t *testing.T) {
 		t.Fatal(err)
 	}
 	exit := exitError{}
-	if err := out.finish([]report.Section{{Summary: harness.Summarize(r)}}); !errors.As(err, &exit) || exit.code != exitCannotRun {
+	if err := out.finish([]report.Section{{Summary: search.Summarize(r)}}); !errors.As(err, &exit) || exit.code != exitCannotRun {
 		t.Errorf("finished with %v", err)
 	}
 	var j jsonOutcome
@@ -288,7 +289,7 @@ func (grantsNothing) Acquire(context.Context, string, subjects.Options) (subject
 func TestGateKeepsFailureIfRerunIsVacuous(t *testing.T) {
 	subject := subjects.Subject{Name: "nothing", New: func(subjects.Env) (subjects.Locker, error) { return grantsNothing{}, nil }}
 	s := scenario.Scenario{Subject: subject.Name, Backend: scenario.BackendSim, Duration: scenario.Duration(20e9), Seed: 1}.WithDefaults()
-	g := gate{sweep: harness.Sweep{Subject: subject, Base: s}, previous: []scenario.Scenario{s}}
+	g := gate{sweep: search.Sweep{Subject: subject, Base: s}, previous: []scenario.Scenario{s}}
 	worst, err := g.retry(t.Context())
 	if err != nil {
 		t.Fatal(err)

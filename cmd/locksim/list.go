@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
@@ -41,7 +41,7 @@ func list(w io.Writer) error {
 		workload.add(s.Name, s.Kind(), s.Usage)
 	}
 	races := columns{header: []string{"name", "description"}, wrapped: 1}
-	for _, r := range harness.Repros() {
+	for _, r := range search.Repros() {
 		races.add(r.Name, r.Summary)
 	}
 	for i, section := range []struct {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
@@ -40,7 +40,7 @@ type matrixFlags struct {
 }
 
 func matrixCommand() *cobra.Command {
-	f := matrixFlags{faults: harness.MatrixFaults()}
+	f := matrixFlags{faults: search.MatrixFaults()}
 	cmd := &cobra.Command{
 		Use:   "matrix",
 		Short: "Show which locks break under which faults",
@@ -160,7 +160,7 @@ func (f *matrixFlags) run(cmd *cobra.Command) error {
 	return f.printResult(cmd, m, locks)
 }
 
-func (f *matrixFlags) simulate(cmd *cobra.Command, locks []subjects.Subject) ([]harness.MatrixSweep, error) {
+func (f *matrixFlags) simulate(cmd *cobra.Command, locks []subjects.Subject) ([]search.MatrixSweep, error) {
 	defer tuneGC()()
 	out := &output{stderr: cmd.ErrOrStderr()}
 	columns := f.columns()
@@ -168,7 +168,7 @@ func (f *matrixFlags) simulate(cmd *cobra.Command, locks []subjects.Subject) ([]
 	defer simulating.done()
 	var shrinking *progressBar
 	var begin sync.Once // run by the first worker that finishes a shrink
-	sweeps, err := harness.Matrix{
+	sweeps, err := search.Matrix{
 		Subjects: locks, Faults: columns, First: f.seed, Seeds: f.seeds, Workers: f.workers, ShrinkRuns: matrixShrinkRuns,
 		Progress: func(done int) { simulating.set(int64(done), 0) },
 		ShrinkProgress: func(done, all int) {

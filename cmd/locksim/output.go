@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/report"
 )
@@ -233,7 +234,7 @@ func (s *sink) write(errs []string, sections []report.Section) error {
 
 // representative returns the run whose folder is written: the first failure, else the
 // first undecided run, else the first seed.
-func representative(s *harness.Summary) *harness.Result {
+func representative(s *search.Summary) *harness.Result {
 	switch {
 	case s == nil:
 		return nil

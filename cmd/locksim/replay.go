@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/report"
 )
@@ -57,7 +58,7 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 		}
 		return out.finish(sections)
 	}
-	part := report.Section{Summary: harness.Summarize(r)}
+	part := report.Section{Summary: search.Summarize(r)}
 	var note string
 	note, part.Mismatch = compareRecording(recorded, r)
 	err = out.finish([]report.Section{part})

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/testbed"
@@ -45,7 +46,7 @@ Exit codes:
 			if all {
 				return reproduceAll(cmd)
 			}
-			r, err := harness.FindRepro(args[0])
+			r, err := search.FindRepro(args[0])
 			if err != nil {
 				return err
 			}
@@ -61,7 +62,7 @@ Exit codes:
 // reproduceAll reproduces every known race in the simulator.
 func reproduceAll(cmd *cobra.Command) error {
 	missing := 0
-	for _, race := range harness.Repros() {
+	for _, race := range search.Repros() {
 		r, err := race.Simulate(cmd.Context())
 		if interrupted(cmd.Context(), err) {
 			return err
@@ -89,11 +90,11 @@ func describeShrunk(r *harness.Result) string {
 }
 
 // showRace shows a race in the simulator and, if it has a live scenario, on a real server.
-func showRace(cmd *cobra.Command, r harness.Repro, dir string) error {
+func showRace(cmd *cobra.Command, r search.Repro, dir string) error {
 	w := cmd.OutOrStdout()
 	fmt.Fprintln(w, humanize.Wrap(r.Name+": "+r.Summary, textWidth))
 	simulated, err := r.Simulate(cmd.Context())
-	if errors.Is(err, harness.ErrNotReproduced) {
+	if errors.Is(err, search.ErrNotReproduced) {
 		fmt.Fprintln(w, "NOT FOUND ", err)
 		return exitWith(exitUnknown)
 	}
@@ -110,7 +111,7 @@ func showRace(cmd *cobra.Command, r harness.Repro, dir string) error {
 }
 
 // showLive shows a race on a real server. That depends on timing, so a miss is not an error.
-func showLive(cmd *cobra.Command, r harness.Repro, dir string) error {
+func showLive(cmd *cobra.Command, r search.Repro, dir string) error {
 	w := cmd.OutOrStdout()
 	live, err := r.RunLive(cmd.Context(), testbed.All()...)
 	switch {

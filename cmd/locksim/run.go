@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed"
@@ -150,7 +151,7 @@ func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, 
 		if err != nil {
 			return interruptedSection(cmd.Context(), s.Subject, s.Backend, err)
 		}
-		return []report.Section{{Summary: harness.Summarize(r)}}, nil
+		return []report.Section{{Summary: search.Summarize(r)}}, nil
 	}
 	if f.backend != "" && !scenario.Simulated(f.backend) {
 		live, err := f.runLive(cmd, out, f.backend, f.faults)
@@ -294,7 +295,7 @@ func (f *runFlags) simulatedBase() (scenario.Scenario, int64, error) {
 	return s, rate, err
 }
 
-func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) (*harness.Summary, error) {
+func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) (*search.Summary, error) {
 	sweep, err := f.sweep(cmd)
 	if err != nil {
 		return nil, err
@@ -303,7 +304,7 @@ func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) (*harness.Summa
 }
 
 // sweep returns the simulated sweep that the flags describe.
-func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
+func (f *runFlags) sweep(cmd *cobra.Command) (sweep search.Sweep, err error) {
 	changed := cmd.Flags().Changed
 	s, rate, err := f.simulatedBase()
 	if err != nil {
@@ -313,7 +314,7 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
 	if err != nil {
 		return sweep, err
 	}
-	sweep = harness.Sweep{
+	sweep = search.Sweep{
 		Subject: subject, Base: f.withWorkload(s), Backends: backendKinds(), First: f.seed, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
 		Shrink: s.Backend == scenario.BackendSim, // too slow with a server: each run takes a second
 	}
@@ -331,7 +332,7 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep harness.Sweep, err error) {
 }
 
 // runSweep runs a sweep and shows its progress.
-func runSweep(ctx context.Context, sweep harness.Sweep, out *output) (*harness.Summary, error) {
+func runSweep(ctx context.Context, sweep search.Sweep, out *output) (*search.Summary, error) {
 	bar, label := &progressBar{}, "simulating"
 	if !scenario.Simulated(sweep.Base.Backend) {
 		label = "running on " + sweep.Base.Backend
@@ -404,7 +405,7 @@ func (f *runFlags) budgetScenarios(s scenario.Scenario, rate int64) []scenario.S
 }
 
 // runLive runs on a live backend.
-func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults string) (*harness.Summary, error) {
+func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults string) (*search.Summary, error) {
 	s, rate, err := f.base(backend, faults)
 	if err != nil {
 		return nil, err
@@ -431,7 +432,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	}
 	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
 		// Run one seed at a time: concurrent runs would disturb each other's timing.
-		sweep := harness.Sweep{Subject: subject, Base: s, Backends: testbed.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
+		sweep := search.Sweep{Subject: subject, Base: s, Backends: testbed.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
 		if f.budget == 0 {
 			sweep.Seeds = f.seeds
 		}
@@ -448,7 +449,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	if err != nil {
 		return nil, err
 	}
-	return harness.Summarize(r), nil
+	return search.Summarize(r), nil
 }
 
 // injectableKinds expands "all" for a live backend: the faults that can be injected for this subject.

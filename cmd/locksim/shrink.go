@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
@@ -46,13 +47,13 @@ for as long as it still fails. It writes the result to a new run folder.`,
 			if r.Verdict.Verdict != linearizability.Violation {
 				return fmt.Errorf("%s does not fail: its verdict is %s", args[0], r.Verdict.Verdict)
 			}
-			small, err := harness.Shrink(cmd.Context(), subject, r, backendKinds()...)
+			small, err := search.Shrink(cmd.Context(), subject, r, backendKinds()...)
 			if err != nil && small == r {
 				return err
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "faults: %d -> %d, duration: %s -> %s, clients: %d -> %d\n", len(s.Plan), len(small.Scenario.Plan),
 				humanize.Duration(s.Duration.D()), humanize.Duration(small.Scenario.Duration.D()), s.Clients, small.Scenario.Clients)
-			return out.finish([]report.Section{{Summary: harness.Summarize(small)}})
+			return out.finish([]report.Section{{Summary: search.Summarize(small)}})
 		},
 	}
 	o.register(cmd.Flags())

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/testbed/fleet"
@@ -97,7 +97,7 @@ func registerSweepName(fl *pflag.FlagSet, name *string, usage string) {
 }
 
 // prepare validates the flags and returns the sweep that they describe.
-func (f *sweepStartFlags) prepare(cmd *cobra.Command) (sweep harness.Sweep, err error) {
+func (f *sweepStartFlags) prepare(cmd *cobra.Command) (sweep search.Sweep, err error) {
 	if err := f.validate(cmd); err != nil {
 		return sweep, err
 	}
@@ -167,7 +167,7 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 }
 
 // localBuild identifies the code that runs a sweep in this process.
-func localBuild(ctx context.Context, sweep harness.Sweep) (fleet.Build, error) {
+func localBuild(ctx context.Context, sweep search.Sweep) (fleet.Build, error) {
 	id, err := cli.Identify()
 	if err != nil {
 		return fleet.Build{}, err
@@ -179,7 +179,7 @@ func localBuild(ctx context.Context, sweep harness.Sweep) (fleet.Build, error) {
 var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9_]+`)
 
 // collect waits for the workers and returns the summary. After an error, it reports the partial results.
-func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep harness.Sweep, remote *fleet.Sweep, server *sweepServer) ([]report.Section, error) {
+func (f *sweepStartFlags) collect(ctx context.Context, out *output, sweep search.Sweep, remote *fleet.Sweep, server *sweepServer) ([]report.Section, error) {
 	working, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	view := newSweepView(out, sweep)

@@ -17,8 +17,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/fleet"
 	"github.com/lockproof/lockproof/testbed/servers"
@@ -143,7 +143,7 @@ func TestSweepTamperedSpecStartsNothing(t *testing.T) {
 	for _, backend := range []string{"nats", "sim"} {
 		base := scenario.Scenario{Subject: "exec:touch started", Backend: backend}.WithDefaults()
 		// Start stores the spec even if it then refuses it; the messages below show that it did.
-		_, _ = fleet.Start(t.Context(), s.conn, backend, fleet.NewSpec(harness.Sweep{Base: base, Seeds: 1}, fleet.Build{}, 1), fleet.Config{})
+		_, _ = fleet.Start(t.Context(), s.conn, backend, fleet.NewSpec(search.Sweep{Base: base, Seeds: 1}, fleet.Build{}, 1), fleet.Config{})
 		for _, command := range []string{"worker", "status"} {
 			wantRejected(t, "real server", "sweep", command, "--dir", "sweeps", "--name", backend)
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/testbed/fleet"
@@ -16,7 +16,7 @@ import (
 // sweepView shows the progress of a sweep: a bar on a terminal, and periodic lines otherwise.
 type sweepView struct {
 	out   *output
-	sweep harness.Sweep
+	sweep search.Sweep
 	bar   *progressBar
 	last  fleet.Progress
 
@@ -44,7 +44,7 @@ const (
 	maxListed = 10
 )
 
-func newSweepView(out *output, sweep harness.Sweep) *sweepView {
+func newSweepView(out *output, sweep search.Sweep) *sweepView {
 	return &sweepView{out: out, sweep: sweep, bar: out.progress("sweep", int64(sweep.Seeds)), before: -1, seen: map[string]bool{}}
 }
 
@@ -79,7 +79,7 @@ func (v *sweepView) rate(now time.Time) string {
 }
 
 // printFailures prints each new failure mechanism once.
-func (v *sweepView) printFailures(part *harness.ShardResult) {
+func (v *sweepView) printFailures(part *search.ShardResult) {
 	for _, m := range part.Mechanisms {
 		what := m.Property
 		if m.Cause != "" {
@@ -100,7 +100,7 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 		return err
 	}
 	var failed []uint64
-	c := fleet.Collector{Sweep: remote, OnResult: func(part *harness.ShardResult) { failed = append(failed, part.Failed...) }}
+	c := fleet.Collector{Sweep: remote, OnResult: func(part *search.ShardResult) { failed = append(failed, part.Failed...) }}
 	p, err := c.Status(cmd.Context())
 	if err != nil {
 		return fmt.Errorf("sweep %s: %w", name, err)

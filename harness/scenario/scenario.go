@@ -1,3 +1,9 @@
+// Package scenario describes a run as data: the subject and the backend by name, the lease settings,
+// the workload, the fault plan and the seed. A [Scenario] can be stored as JSON, and simulating it
+// again gives the same run.
+//
+// Start from a partial Scenario, fill in the rest with [Scenario.WithDefaults], and use
+// [Scenario.Draw] to generate everything that depends on a seed. Package harness runs the result.
 package scenario
 
 import (

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/harness/wasm"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
@@ -54,7 +55,7 @@ func TestAProgramIsJudgedLikeAnyLock(t *testing.T) {
 	base := scenario.Scenario{
 		Subject: lock.Name, Backend: store.Name, Clients: 3, TTL: scenario.Duration(time.Second), Duration: scenario.Duration(10 * time.Second),
 	}.WithDefaults()
-	sum, err := harness.Sweep{Subject: lock, Base: base, Backends: []backend.Kind{store}, First: 1, Seeds: 20, StopAfter: 1}.Run(t.Context())
+	sum, err := search.Sweep{Subject: lock, Base: base, Backends: []backend.Kind{store}, First: 1, Seeds: 20, StopAfter: 1}.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 )
 
 // pollInterval is how often the coordinator polls for results.
@@ -34,9 +34,9 @@ type Collector struct {
 	Sweep *Sweep
 	// OnProgress, if set, is called after each poll, and OnResult with each new result.
 	OnProgress func(p Progress)
-	OnResult   func(p *harness.ShardResult)
+	OnResult   func(p *search.ShardResult)
 
-	found    *harness.Merged
+	found    *search.Merged
 	done     map[int]bool // ranges that are merged into found
 	progress Progress
 	stuck    int
@@ -46,8 +46,8 @@ type Collector struct {
 // Collect fills the queue and waits until every range has a result, or until too many runs
 // are stuck to continue. If ctx is done first, it returns the results so far and the
 // context's error.
-func (c *Collector) Collect(ctx context.Context) (*harness.Merged, error) {
-	c.found, c.done = new(harness.Merged), map[int]bool{}
+func (c *Collector) Collect(ctx context.Context) (*search.Merged, error) {
+	c.found, c.done = new(search.Merged), map[int]bool{}
 	err := c.poll(ctx)
 	if err == nil && !c.complete() {
 		err = c.enqueue(ctx)
@@ -57,7 +57,7 @@ func (c *Collector) Collect(ctx context.Context) (*harness.Merged, error) {
 			err = c.pollAndRefill(ctx)
 		}
 	}
-	if err == nil && harness.TooManyStuck(c.stuck) {
+	if err == nil && search.TooManyStuck(c.stuck) {
 		err = c.Sweep.abort(ctx, "the coordinator", "") // or the workers would continue
 	}
 	return c.found, err
@@ -65,7 +65,7 @@ func (c *Collector) Collect(ctx context.Context) (*harness.Merged, error) {
 
 // Status returns the current progress of the sweep.
 func (c *Collector) Status(ctx context.Context) (Progress, error) {
-	c.found, c.done = new(harness.Merged), map[int]bool{}
+	c.found, c.done = new(search.Merged), map[int]bool{}
 	if err := c.poll(ctx); err != nil {
 		return c.progress, err
 	}
@@ -77,7 +77,7 @@ func (c *Collector) Status(ctx context.Context) (Progress, error) {
 }
 
 func (c *Collector) complete() bool {
-	return len(c.done) == c.Sweep.Spec.numRanges() || harness.TooManyStuck(c.stuck)
+	return len(c.done) == c.Sweep.Spec.numRanges() || search.TooManyStuck(c.stuck)
 }
 
 // pollAndRefill polls once. An empty queue means that every queued range has a result. If

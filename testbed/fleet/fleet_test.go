@@ -15,8 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
 	"github.com/lockproof/lockproof/testbed/servers"
@@ -51,18 +51,18 @@ func connect(t *testing.T) *natsgo.Conn {
 }
 
 // shortSweep returns a sweep of short runs.
-func shortSweep(t *testing.T, subject string, seeds int) harness.Sweep {
+func shortSweep(t *testing.T, subject string, seeds int) search.Sweep {
 	t.Helper()
 	lock, err := registry.Find(subject)
 	if err != nil {
 		t.Fatal(err)
 	}
 	base := scenario.Scenario{Subject: subject, Backend: scenario.BackendSim, Kinds: fault.Kinds(), Duration: scenario.Duration(10 * time.Second)}
-	return harness.Sweep{Subject: lock, Base: base.WithDefaults(), First: 1, Seeds: seeds}
+	return search.Sweep{Subject: lock, Base: base.WithDefaults(), First: 1, Seeds: seeds}
 }
 
 // startSweep starts a sweep with ranges of four seeds.
-func startSweep(t *testing.T, conn *natsgo.Conn, run harness.Sweep, cfg Config) *Sweep {
+func startSweep(t *testing.T, conn *natsgo.Conn, run search.Sweep, cfg Config) *Sweep {
 	t.Helper()
 	cfg.WorkerTimeout = testWorkerTimeout
 	if cfg.MaxRunBytes == 0 {
@@ -75,7 +75,7 @@ func startSweep(t *testing.T, conn *natsgo.Conn, run harness.Sweep, cfg Config) 
 	return s
 }
 
-func testBuild(t *testing.T, run harness.Sweep) Build {
+func testBuild(t *testing.T, run search.Sweep) Build {
 	t.Helper()
 	b, err := NewBuild(t.Context(), run, "v1", "binary")
 	if err != nil {
@@ -85,7 +85,7 @@ func testBuild(t *testing.T, run harness.Sweep) Build {
 }
 
 // startWorker runs a worker until the sweep is over.
-func startWorker(t *testing.T, s *Sweep, run harness.Sweep) <-chan error {
+func startWorker(t *testing.T, s *Sweep, run search.Sweep) <-chan error {
 	t.Helper()
 	w := &Worker{Sweep: s, Name: "worker", Run: run, Log: func(line string) { t.Log(line) }}
 	build := testBuild(t, run)
@@ -95,7 +95,7 @@ func startWorker(t *testing.T, s *Sweep, run harness.Sweep) <-chan error {
 }
 
 // wantComplete checks that the merged shards cover each seed of the sweep exactly once.
-func wantComplete(t *testing.T, run harness.Sweep, merged *harness.Merged) {
+func wantComplete(t *testing.T, run search.Sweep, merged *search.Merged) {
 	t.Helper()
 	want, err := run.Run(t.Context())
 	if err != nil {
@@ -338,7 +338,7 @@ func TestResultRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(p, got.Part, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(harness.ShardResult{}, "Failures")); diff != "" {
+	if diff := cmp.Diff(p, got.Part, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(search.ShardResult{}, "Failures")); diff != "" {
 		t.Error(diff)
 	}
 	if _, err := decodeResult(&jetstream.RawStreamMsg{Data: data[:len(data)/2]}); err == nil {

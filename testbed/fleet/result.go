@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/tempdir"
@@ -24,8 +25,8 @@ import (
 
 // result is the message that a worker stores for a range.
 type result struct {
-	Worker string               `json:"worker"`
-	Part   *harness.ShardResult `json:"part"`
+	Worker string              `json:"worker"`
+	Part   *search.ShardResult `json:"part"`
 	// Dropped is the number of run folders that could not be stored.
 	Dropped int `json:"not_kept,omitempty"`
 }

@@ -10,8 +10,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 )
 
 // specSchema identifies the format of a sweep's metadata and messages.
@@ -32,14 +32,14 @@ type Spec struct {
 }
 
 // NewSpec returns the Spec of a sweep that is run by build in ranges of size seeds.
-func NewSpec(sweep harness.Sweep, build Build, size int) Spec {
+func NewSpec(sweep search.Sweep, build Build, size int) Spec {
 	return Spec{specSchema, build, sweep.Base, sweep.First, sweep.Seeds, sweep.ClockRatePPM, size}
 }
 
 // Sweep returns the sweep to run. The caller must add the subject and the backends, which
 // a Spec only names.
-func (s Spec) Sweep() harness.Sweep {
-	return harness.Sweep{Base: s.Base, First: s.First, Seeds: s.Seeds, ClockRatePPM: s.ClockRatePPM}
+func (s Spec) Sweep() search.Sweep {
+	return search.Sweep{Base: s.Base, First: s.First, Seeds: s.Seeds, ClockRatePPM: s.ClockRatePPM}
 }
 
 func (s Spec) numRanges() int { return (s.Seeds + s.Range - 1) / s.Range }
@@ -110,7 +110,7 @@ const (
 )
 
 // NewBuild returns the Build of this program. It runs the first seeds of the sweep for the fingerprint.
-func NewBuild(ctx context.Context, sweep harness.Sweep, version, binary string) (Build, error) {
+func NewBuild(ctx context.Context, sweep search.Sweep, version, binary string) (Build, error) {
 	runs := fingerprintRuns
 	if sweep.Base.Backend != scenario.BackendSim {
 		runs = fingerprintRunsOnServer

@@ -11,7 +11,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 )
 
 // fetchTimeout is how long a worker waits for a range before it checks whether the sweep is over.
@@ -27,7 +27,7 @@ type Worker struct {
 	// Name identifies the worker in messages.
 	Name string
 	// Run is the result of Spec.Sweep, with the subject and the backends added.
-	Run harness.Sweep
+	Run search.Sweep
 	// Log receives non-fatal errors.
 	Log func(line string)
 

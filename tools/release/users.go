@@ -113,7 +113,7 @@ func TestOwnLock(t *testing.T) {
 		t.Fatal(err)
 	}
 	base := scenario.Scenario{Subject: mine.Name, Kinds: kinds}.WithDefaults()
-	s, err := harness.Sweep{Subject: mine, Base: base, First: 1, Seeds: 20}.Run(t.Context())
+	s, err := search.Sweep{Subject: mine, Base: base, First: 1, Seeds: 20}.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed"
 )
@@ -53,7 +54,7 @@ func TestInterruptBeforeStartCleansUp(t *testing.T) {
 func TestNATSGetPutRace(t *testing.T) {
 	liveTest(t)
 	t.Setenv("NATS_URL", "")
-	race, err := harness.FindRepro("nats-get-put")
+	race, err := search.FindRepro("nats-get-put")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/testbed"
@@ -250,7 +251,7 @@ func TestStressBrokenLocks(t *testing.T) {
 	_, duration, _ := stressSettings(t)
 	keepBusy(t, 2*runtime.NumCPU())
 	first := firstSeed(t)
-	race, err := harness.FindRepro("nats-get-put")
+	race, err := search.FindRepro("nats-get-put")
 	if err != nil {
 		t.Fatal(err)
 	}

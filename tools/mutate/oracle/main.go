@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/registry"
@@ -163,7 +163,7 @@ func (j *job) reference() (result, error) {
 		if err != nil {
 			return a, err
 		}
-		s, err := harness.Sweep{
+		s, err := search.Sweep{
 			Subject: w.subject, Base: w.base, First: j.first + uint64(n), Seeds: limit, StopAfter: 1, Progress: progress,
 		}.Run(context.Background())
 		if err != nil {
@@ -193,7 +193,7 @@ func violated(properties []linearizability.Property) string {
 	return "unnamed"
 }
 
-func unknown(s *harness.Summary) string {
+func unknown(s *search.Summary) string {
 	if s.Vacuous != "" {
 		return s.Vacuous
 	}
@@ -213,7 +213,7 @@ func caughtAfter(s subjects.Subject, limit int) (int, error) {
 		return 0, err
 	}
 	for after := 0; after < limit; {
-		sum, err := harness.Sweep{
+		sum, err := search.Sweep{
 			Subject: s, Base: w.base, First: 1 + uint64(after), Seeds: limit - after, StopAfter: 1, Progress: progress,
 		}.Run(context.Background())
 		if err != nil {

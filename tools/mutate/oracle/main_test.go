@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
@@ -41,7 +41,7 @@ func TestPlanHashesMatchSweep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := harness.Sweep{Subject: w.subject, Base: w.base, First: 5, Seeds: 3}.Run(t.Context())
+	s, err := search.Sweep{Subject: w.subject, Base: w.base, First: 5, Seeds: 3}.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

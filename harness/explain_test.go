@@ -1,0 +1,74 @@
+package harness
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+// The two belong together for a minute, and ask the store all the time: what is told
+// is how it came to that.
+func TestAnExplanationEndsWhereTheHarmIsDone(t *testing.T) {
+	const s = int64(time.Second)
+	acquire := func(client int, at, grant int64) history.Event {
+		e := history.Event{At: at, Client: client, Process: client, Lock: "k", Op: history.OpAcquire, Phase: history.Invoke}
+		if grant > 0 {
+			e.Phase, e.Grant = history.OK, grant
+		}
+		return e
+	}
+	r := &Result{History: history.Events{acquire(0, s, 0), acquire(1, s, 0), acquire(0, 2*s, 1), acquire(1, 3*s, 2),
+		{At: 60 * s, Client: 0, Lock: "k", Grant: 1, Op: history.OpRelease, Phase: history.Invoke}}}
+	r.Verdict.Properties = []linearizability.Property{{
+		Name: linearizability.MutualExclusion, Verdict: linearizability.Violation, At: 3 * s, Lock: "k", Events: []int{2, 3, 4},
+	}}
+	var ops []StoreOp
+	add := func(client int, at int64, what string) {
+		ops = append(ops, StoreOp{From: time.Duration(at) - 1, To: time.Duration(at), Client: client, What: what, Key: "k", Outcome: "done", Applied: what != "Get"})
+	}
+	add(0, s+1, "Get")
+	add(1, s+2, "Get")
+	add(2, s+3, "Get")    // somebody else's
+	add(3, s+4, "Delete") // too, but it is the reason
+	add(0, 2*s, "Put")
+	add(1, 3*s, "Put")
+	for i := range int64(50) {
+		add(0, (4+i)*s, "Poll")
+	}
+	r.StoreOps = leadingTo(r, ops)
+	told := ""
+	for _, step := range Steps(r) {
+		told += step.String() + "\n"
+	}
+	for _, want := range []string{"c0  Get", "c1  Get", "c0  Put", "c1  Put", "(grant 1)", "(grant 2)", "releases grant 1", "c3  Delete"} {
+		if !strings.Contains(told, want) {
+			t.Errorf("%q is not told", want)
+		}
+	}
+	for _, not := range []string{"Poll", "c2"} {
+		if strings.Contains(told, not) {
+			t.Errorf("%q is told", not)
+		}
+	}
+	if t.Failed() {
+		t.Log(told)
+	}
+	if got := leadingTo(&Result{}, ops); got != nil {
+		t.Errorf("of nothing violated: %v", got)
+	}
+}
+
+func TestStepsShowPauseOfEarlierHolder(t *testing.T) {
+	pause := fault.Fault{Kind: fault.Pause, Target: 2, Start: time.Second, Duration: 20 * time.Second}
+	bystander := fault.Fault{Kind: fault.Suspend, Target: 3, Duration: time.Minute}
+	missed := fault.Fault{Kind: fault.TargetedCrash, Duration: time.Minute}
+	steps := fmt.Sprint(Steps(overlapAt(28, pause, bystander, missed)))
+	if !strings.Contains(steps, pause.String()) || strings.Count(steps, "fault:") != 1 || !strings.Contains(steps, "grant 1") {
+		t.Error(steps)
+	}
+}

@@ -1,0 +1,108 @@
+package harness_test
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/locktest/guest"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// programVariable names the program that the test binary plays instead of running tests.
+const programVariable = "LOCKPROOF_TEST_PROGRAM"
+
+func TestMain(m *testing.M) {
+	switch os.Getenv(programVariable) {
+	case "":
+		os.Exit(m.Run())
+	case "library":
+		guest.Run(libraryLock())
+	case "expiring":
+		lock := libraryLock()
+		lock.BucketTTL = true
+		guest.Run(lock)
+	case "picky": // its promises are invalid with a short ttl
+		lock := libraryLock()
+		lock.Promises = func(s subjects.Settings) history.Promises {
+			return history.Promises{ShortestLease: s.TTL - time.Second}
+		}
+		guest.Run(lock)
+	case "exits":
+		fmt.Fprintln(os.Stderr, "no licence found")
+		os.Exit(3)
+	}
+}
+
+// playedBy returns the test binary as a program under test.
+func playedBy(t *testing.T, program string) subjects.Subject {
+	t.Helper()
+	t.Setenv(programVariable, program)
+	s, err := harness.Command(t.Context(), program, os.Args[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// The processes of a lock are stopped, killed and cut off, and the lock keeps its promises.
+func TestTheClientsOfAProgramAreProcesses(t *testing.T) {
+	harness.TakesRealTime(t)
+	kind := backend.Server("locks", startLockServer(t))
+	subject := playedBy(t, "library")
+	s := scenario.Scenario{Subject: subject.Name, Backend: "locks", Clients: 3, TTL: scenario.Duration(300 * time.Millisecond), Duration: scenario.Duration(3 * time.Second), Processes: true}.WithDefaults()
+	s.Plan = fault.Plan{
+		{Kind: fault.Pause, Target: 0, Start: 300 * time.Millisecond, Duration: 500 * time.Millisecond},
+		{Kind: fault.Crash, Target: 1, Start: 900 * time.Millisecond, Duration: 300 * time.Millisecond},
+		{Kind: fault.Crash, Target: 2, Start: 1300 * time.Millisecond, Duration: 300 * time.Millisecond},
+		{Kind: fault.PartitionReplies, Target: 0, Start: 1500 * time.Millisecond, Duration: 300 * time.Millisecond},
+		{Kind: fault.Pause, Target: 2, Start: 2 * time.Second, Duration: 500 * time.Millisecond},
+	}
+	r, err := harness.Run(t.Context(), subject, s, kind)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantNoViolation(t, r)
+	if r.Coverage.Crashes < 2 || r.Coverage.Grants < 10 {
+		t.Errorf("%d crashes, %d grants", r.Coverage.Crashes, r.Coverage.Grants)
+	}
+	for _, e := range r.History {
+		if at := time.Duration(e.At); e.Client == 0 && e.Op == history.OpWrite && at > 350*time.Millisecond && at < 750*time.Millisecond {
+			t.Errorf("c0 wrote at %s, while it was stopped", at)
+		}
+	}
+}
+
+func TestAProgramSaysThatItsKeysMustExpire(t *testing.T) {
+	if playedBy(t, "library").BucketTTL || !playedBy(t, "expiring").BucketTTL {
+		t.Error("only the second lock needs a store that removes old keys")
+	}
+}
+
+func TestAProgramThatCannotBeAskedIsExplained(t *testing.T) {
+	harness.TakesRealTime(t)
+	t.Setenv(programVariable, "exits")
+	for command, want := range map[string]string{
+		os.Args[0]:        "the program ended by itself: exit status 3; it said:\nno licence found",
+		"./no-such-thing": "no such file",
+	} {
+		if _, err := harness.Command(t.Context(), "x", command); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", command, err, want)
+		}
+	}
+}
+
+func TestProgramDescribeErrorFailsRun(t *testing.T) {
+	subject := playedBy(t, "picky")
+	s := scenario.Scenario{Subject: subject.Name, Backend: "locks", TTL: scenario.Duration(100 * time.Millisecond), Duration: 1, Processes: true}.WithDefaults()
+	if _, err := harness.Run(t.Context(), subject, s, backend.Server("locks", startLockServer(t))); err == nil || !strings.Contains(err.Error(), "shortest_lease") {
+		t.Errorf("error %v, want that of the promises", err)
+	}
+}

@@ -1,0 +1,131 @@
+package harness_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
+	"github.com/lockproof/lockproof/subjects/reference"
+)
+
+// liveScenario is a scenario that takes real time.
+func liveScenario(t testing.TB, backend, words string, ttl, duration time.Duration) scenario.Scenario {
+	t.Helper()
+	kinds, err := fault.ParseKinds(words)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := scenario.Scenario{
+		Backend: backend, Kinds: kinds, Clients: 3, TTL: scenario.Duration(ttl), Duration: scenario.Duration(duration), LivenessTTLs: 4,
+	}.WithDefaults()
+	return fixture.Draw(t, s, fixture.FirstSeed(t))
+}
+
+func wantNoViolation(t *testing.T, r *harness.Result) {
+	t.Helper()
+	if r.Verdict.Malformed != "" {
+		t.Errorf("the history is malformed: %s", r.Verdict.Malformed)
+	}
+	for _, p := range r.Verdict.Properties {
+		if p.Verdict == linearizability.Violation && !p.Informational {
+			t.Errorf("%s: %s\n%s", p.Name, p.Detail, fixture.ReplayHint(r.Scenario))
+		}
+	}
+	if r.Coverage.Grants == 0 {
+		t.Error("the lock was never granted")
+	}
+}
+
+func TestTheReferenceOnMemory(t *testing.T) {
+	harness.TakesRealTime(t)
+	r, err := harness.Run(t.Context(), reference.Subject(), liveScenario(t, "memory", "clock", 300*time.Millisecond, 2*time.Second), backend.Memory())
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantNoViolation(t, r)
+	if r.Interrupted || r.TraceHash != 0 || r.Server == "" || r.Counters.StoreOps == 0 {
+		t.Errorf("interrupted %v, trace hash %x, server %q, %d store operations", r.Interrupted, r.TraceHash, r.Server, r.Counters.StoreOps)
+	}
+}
+
+func TestALiveRunThatIsInterruptedIsCleanedUp(t *testing.T) {
+	harness.TakesRealTime(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
+	defer cancel()
+	r, err := harness.Run(ctx, reference.Subject(), liveScenario(t, "memory", "clock,crash", 300*time.Millisecond, time.Minute), backend.Memory())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !r.Interrupted || r.Counters.Virtual >= time.Minute {
+		t.Errorf("interrupted %v after %s", r.Interrupted, r.Counters.Virtual)
+	}
+	wantNoViolation(t, r)
+}
+
+func TestAPlanThatNeedsWhatTheWorldLacksIsRefused(t *testing.T) {
+	harness.TakesRealTime(t)
+	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
+	for kind, want := range map[fault.Kind]string{
+		fault.Partition: "no proxy", fault.StoreDown: "store", fault.Pause: "cannot be paused one by one", fault.LostWrite: "only the simulator",
+		fault.TargetedPause: "chosen moment of a request", fault.ClockStop: "cannot be stopped or set back", fault.RemoveRecord: "no connection of its own",
+		fault.Throttle: "reads from writes",
+	} {
+		f := fault.Fault{Kind: kind, Target: 0, Start: time.Millisecond, Duration: 100 * time.Millisecond}
+		if fault.Describe(kind).OnStore {
+			f.Target = fault.Store
+		}
+		if kind == fault.LostWrite {
+			f.Duration, f.Amount = 0, int64(time.Millisecond)
+		}
+		switch kind {
+		case fault.RemoveRecord:
+			f.Duration = 0
+		case fault.TargetedPause:
+			f.Selector = fault.Selector{Moment: fault.Sent, Nth: 1}
+		case fault.Throttle:
+			f.Amount, f.Selector.Ops = 500, fault.Reads
+		}
+		refused := s
+		refused.Plan = fault.Plan{f}
+		_, err := harness.Run(t.Context(), reference.Subject(), refused, backend.Memory())
+		if err == nil || !strings.Contains(err.Error(), string(kind)) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error %v, want one with %q", kind, err, want)
+		}
+	}
+}
+
+func TestASubjectThatNeedsWhatTheStoreLacksIsRefused(t *testing.T) {
+	harness.TakesRealTime(t)
+	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
+	s.Subject = "natslock"
+	if _, err := harness.Run(t.Context(), models.NATSLock(), s, backend.Memory()); err == nil || !strings.Contains(err.Error(), "expire keys") {
+		t.Errorf("error %v", err)
+	}
+}
+
+// A backend that was not handed over is refused by name, and a lock that the
+// scenario does not name too: a run of another lock would be told as one of it.
+func TestWhatWasNotHandedOverIsRefused(t *testing.T) {
+	s := liveScenario(t, "nats", "none", 300*time.Millisecond, time.Second)
+	for want, run := range map[string]func() (*harness.Result, error){
+		`backend "nats": no real store`: func() (*harness.Result, error) { return harness.Run(t.Context(), reference.Subject(), s) },
+		`"nats"; there are memory, file`: func() (*harness.Result, error) {
+			return harness.Run(t.Context(), reference.Subject(), s, backend.Memory(), backend.File())
+		},
+		`for subject "reference", not for "natslock"`: func() (*harness.Result, error) { return harness.Run(t.Context(), models.NATSLock(), s) },
+		"no New function": func() (*harness.Result, error) { return harness.Run(t.Context(), subjects.Subject{Name: s.Subject}, s) },
+	} {
+		if _, err := run(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}

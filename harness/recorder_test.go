@@ -1,0 +1,98 @@
+package harness
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+)
+
+func TestTheRecorderStandsInOrderOfTime(t *testing.T) {
+	var now time.Duration
+	r := &recorder{now: func() time.Duration { return now }}
+	event := func(client int) history.Event { return history.Event{Client: client} }
+	now = 10
+	r.add(event(0))
+	now = 30
+	r.add(event(1))
+	r.addAt(20, event(2)) // heard of late
+	r.addAt(30, event(3)) // at the time of another: after it
+	now = 40
+	r.add(event(4))
+	r.close()
+	r.add(event(5)) // too late
+	r.addAt(1, event(6))
+	var clients []int
+	for _, e := range r.history {
+		clients = append(clients, e.Client)
+	}
+	if want := []int{0, 2, 1, 3, 4}; !slices.Equal(clients, want) {
+		t.Errorf("clients in the order %v, want %v", clients, want)
+	}
+}
+
+func TestTheRecorderNumbersGrantsAndProcesses(t *testing.T) {
+	r := &recorder{}
+	if a, b := r.newGrant(), r.newGrant(); a != 1 || b != 2 {
+		t.Errorf("grants %d and %d", a, b)
+	}
+	if a, b := r.newProcess(), r.newProcess(); a != 0 || b != 1 {
+		t.Errorf("processes %d and %d", a, b)
+	}
+}
+
+// TestTheResourceGuardsItself lets two holders, with tokens 1 and 2, read and
+// write in some order. Small letters read, capitals write: a and A are the old
+// holder's.
+func TestTheResourceGuardsItself(t *testing.T) {
+	for _, c := range []struct {
+		steps            string
+		fenced, unfenced int64 // the counters at the end
+		refused          int
+		why              string
+	}{
+		{"aAbB", 2, 2, 0, "one after the other"},
+		{"abAB", 1, 1, 1, "the old holder's write is refused; without a guard the new one's is lost"},
+		{"abBA", 1, 1, 1, "the old holder's write is refused; without a guard it is a lost update"},
+		{"bBaA", 1, 2, 1, "the old holder's read is refused, so it does not write with a guard"},
+		{"baBA", 1, 1, 1, "a guard on writes alone would have let the read through"},
+		{"aAaAbBbB", 4, 4, 0, "several in one grant"},
+		{"bBaAbB", 2, 3, 1, "the old holder comes between two of the new one's"},
+	} {
+		rec := &recorder{now: func() time.Duration { return 0 }}
+		r := newResource(1, rec)
+		grants := map[rune]history.Event{'a': {Client: 0, Token: 1, Grant: 1}, 'b': {Client: 1, Token: 2, Grant: 2}}
+		read := map[rune]base{}
+		for _, step := range c.steps {
+			who := step | ' ' // its small letter
+			if step == who {
+				read[who] = r.read(0, grants[who])
+			} else {
+				r.write(0, grants[who], read[who])
+			}
+		}
+		refused := 0
+		for _, e := range rec.history {
+			if e.Phase == history.Fail {
+				refused++
+				if !e.Fenced {
+					t.Errorf("%s: an access without a token was refused", c.steps)
+				}
+			}
+		}
+		if r.fenced[0].value != c.fenced || r.unfenced[0] != c.unfenced || refused != c.refused {
+			t.Errorf("%s (%s): fenced %d, unfenced %d, %d refused, want %d, %d, %d", c.steps, c.why,
+				r.fenced[0].value, r.unfenced[0], refused, c.fenced, c.unfenced, c.refused)
+		}
+	}
+}
+
+func TestAGrantWithoutATokenIsNotFenced(t *testing.T) {
+	rec := &recorder{now: func() time.Duration { return 0 }}
+	r := newResource(2, rec)
+	r.write(1, history.Event{}, r.read(1, history.Event{}))
+	if len(rec.history) != 2 || rec.history[0].Fenced || rec.history[1].Fenced || r.unfenced[1] != 1 || r.unfenced[0] != 0 {
+		t.Errorf("history %v, counters %v", rec.history, r.unfenced)
+	}
+}

@@ -1,0 +1,60 @@
+package search_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
+	"github.com/lockproof/lockproof/subjects/reference"
+)
+
+// noLock grants to everybody.
+type noLock struct{}
+
+func (noLock) Acquire(context.Context, string, subjects.Options) (subjects.Lease, error) {
+	return noLease{}, nil
+}
+
+type noLease struct{}
+
+func (noLease) Token() uint64 { return 0 }
+
+func (noLease) ValidUntil() (time.Duration, bool) { return 0, false }
+
+func (noLease) Lost() context.Context { return context.Background() }
+
+func (noLease) Release(context.Context) error { return nil }
+
+// A lock of one's own is a value. Nothing has to know its name.
+func ExampleSweep() {
+	mine := subjects.Subject{Name: "no-lock", New: func(subjects.Env) (subjects.Locker, error) { return noLock{}, nil }}
+	base := scenario.Scenario{Subject: mine.Name, Clients: 2, Duration: scenario.Duration(10 * time.Second)}.WithDefaults()
+	s, err := search.Sweep{Subject: mine, Base: base, First: 1, Seeds: 100, StopAfter: 1}.Run(context.Background())
+	if err != nil {
+		log.Fatal(err)
+	}
+	p, _ := s.Failures[0].Verdict.Property(linearizability.MutualExclusion)
+	fmt.Println(s.Verdict, p.Name, p.Verdict)
+	// Output: violation mutual-exclusion violation
+}
+
+func ExampleMatrix() {
+	sweeps, err := search.Matrix{
+		Subjects: []subjects.Subject{reference.Subject(), models.DocLock()}, Faults: []string{"none"}, First: 1, Seeds: 10,
+	}.Run(context.Background())
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, s := range sweeps {
+		for _, b := range s.Broken {
+			fmt.Printf("%s breaks %s\n", s.Subject.Name, b.Name)
+		}
+	}
+	// Output: doclock breaks mutual-exclusion
+}

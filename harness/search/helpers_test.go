@@ -1,0 +1,46 @@
+package search
+
+import (
+	"context"
+	"testing"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+// sweep runs a sweep that must not end in an error.
+func sweep(t testing.TB, s Sweep) *Summary {
+	t.Helper()
+	if s.Subject.New == nil {
+		s.Subject = fixture.Subject(t, s.Base)
+	}
+	summary, err := s.Run(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return summary
+}
+
+// property returns what a summary says of one property.
+func property(t testing.TB, s *Summary, name string) linearizability.Property {
+	t.Helper()
+	for _, p := range s.Properties {
+		if p.Name == name {
+			return p
+		}
+	}
+	t.Fatalf("there is no property %q among %v", name, s.Properties)
+	return linearizability.Property{}
+}
+
+// simulated runs a scenario in the simulator; it must run.
+func simulated(t testing.TB, s scenario.Scenario) *harness.Result {
+	t.Helper()
+	r, err := harness.Run(context.Background(), fixture.Subject(t, s), s)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, fixture.ReplayHint(s))
+	}
+	return r
+}

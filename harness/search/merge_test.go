@@ -1,0 +1,102 @@
+package search
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+func TestSweepSumsEvidence(t *testing.T) {
+	contended := history.Events{
+		{At: 1, Lock: "a", Op: history.OpAcquire, Phase: history.Invoke},
+		{At: 2, Lock: "a", Op: history.OpAcquire, Phase: history.OK, Grant: 1},
+		{At: 3, Lock: "a", Op: history.OpAcquire, Phase: history.Invoke, Client: 1, Process: 1},
+		{At: 4, Lock: "a", Op: history.OpRelease, Phase: history.Invoke, Grant: 1},
+		{At: 4, Lock: "a", Op: history.OpAcquire, Phase: history.OK, Grant: 2, Client: 1, Process: 1},
+	}
+	alone := contended[:2]
+	// Each history is a shard, whose properties travel as JSON.
+	sweep := func(histories ...history.Events) *Summary {
+		var shards []*partial
+		for n, h := range histories {
+			shard := &partial{hashes: map[int]uint64{}}
+			coverage := linearizability.CoverageOf(history.Params{}, h)
+			coverage.Accesses = coverage.Grants // as in a run
+			shard.add(n, &harness.Result{Verdict: linearizability.Check(t.Context(), history.Params{}, h), Coverage: coverage})
+			text, err := json.Marshal(shard.properties)
+			if shard.properties = nil; err == nil {
+				err = json.Unmarshal(text, &shard.properties)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			shards = append(shards, shard)
+		}
+		s := merge(scenario.Scenario{Backend: scenario.BackendSim}, shards)
+		s.conclude()
+		return s
+	}
+	s := sweep(alone, contended, contended)
+	if counts := s.Properties[0].Counts(); s.Verdict != linearizability.OK || s.UndecidedCount != 0 || counts != "checked 2; exempted 2 same-time" {
+		t.Errorf("with evidence in two of three seeds: %v, %d undecided, %s", s.Verdict, s.UndecidedCount, counts)
+	}
+	if s := sweep(alone, alone); s.Verdict != linearizability.Unknown || s.Vacuous == "" {
+		t.Errorf("without evidence: %v (%q)", s.Verdict, s.Vacuous)
+	}
+}
+
+// judged is a run of that seed with that verdict on lock-linearizability.
+func judged(seed uint64, v linearizability.Status) *harness.Result {
+	p := linearizability.Property{Name: linearizability.LockLinearizability, Verdict: v, Detail: "as the test says"}
+	return &harness.Result{Scenario: scenario.Scenario{Seed: seed, Backend: scenario.BackendSim}, Coverage: linearizability.Coverage{Grants: 1},
+		Verdict: linearizability.Verdict{Verdict: v, Properties: []linearizability.Property{p}}}
+}
+
+func TestASweepKeepsTheRunsThatNobodyCouldJudge(t *testing.T) {
+	parts := []*partial{{hashes: map[int]uint64{}}, {hashes: map[int]uint64{}}}
+	for n := range 40 {
+		v := linearizability.OK
+		switch {
+		case n%10 == 3:
+			v = linearizability.Violation
+		case n%4 == 1 && n > 4:
+			v = linearizability.Unknown
+		}
+		parts[n%2].add(n, judged(uint64(100+n), v))
+	}
+	s := merge(scenario.Scenario{Backend: scenario.BackendSim}, parts)
+	if got, want := seedsOf(s.Failures), []uint64{103, 113, 123, 133}; !cmp.Equal(got, want) || s.Failed != 4 {
+		t.Errorf("%d failures, kept %v, want %v", s.Failed, got, want)
+	}
+	if got, want := seedsOf(s.Undecided), []uint64{105, 109, 117, 121, 125}; !cmp.Equal(got, want) || s.UndecidedCount != 7 {
+		t.Errorf("%d undecided, kept %v, want %v", s.UndecidedCount, got, want)
+	}
+	if one := Summarize(judged(7, linearizability.Unknown)); len(one.Undecided) != 1 || one.UndecidedCount != 1 {
+		t.Errorf("one run: %d undecided", one.UndecidedCount)
+	}
+}
+
+// What was run of a sweep that ended early depends on its workers. Who goes on from Next leaves out no seed.
+func TestTheNextSeedIsTheFirstThatWasNotRun(t *testing.T) {
+	for _, c := range []struct {
+		ran  []int
+		next uint64
+		gaps bool
+	}{{nil, 100, false}, {[]int{0, 1, 2}, 103, false}, {[]int{0, 1, 3, 4}, 102, true}, {[]int{1, 2}, 100, true}} {
+		parts := []*partial{{hashes: map[int]uint64{}}, {hashes: map[int]uint64{}}}
+		for i, n := range c.ran {
+			parts[1-i%2].add(n, judged(uint64(100+n), linearizability.Violation))
+		}
+		s := merge(scenario.Scenario{Seed: 100}, parts)
+		if s.Next != c.next || s.Gaps() != c.gaps || len(s.FailedSeeds) != len(c.ran) || !slices.IsSorted(s.FailedSeeds) {
+			t.Errorf("of %v: next %d, gaps %v, failed %v", c.ran, s.Next, s.Gaps(), s.FailedSeeds)
+		}
+	}
+}

@@ -1,0 +1,196 @@
+package search
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/models"
+)
+
+// Repro is a known race that can be reproduced.
+type Repro struct {
+	Name    string
+	Summary string
+	// Subject is the lock that has it.
+	Subject subjects.Subject
+	// Cause is what lets it happen, as in Result.Cause; "" if the writes do not show it.
+	Cause string
+	// Sim is simulated with seeds from its own on until it fails for that cause, with faults of its Kinds.
+	// Live is run a few times until it fails; it has no Backend if the race needs the simulator.
+	Sim  scenario.Scenario
+	Live scenario.Scenario
+	// Explain explains the race in a few lines.
+	Explain string
+}
+
+// ErrNotReproduced is returned if the simulator does not find a known race.
+var ErrNotReproduced = errors.New("the race did not occur in 500 seeds")
+
+// Repros returns all known races.
+func Repros() []Repro { return append([]Repro{natsGetPut()}, modelRaces()...) }
+
+// FindRepro returns the race with the given name.
+func FindRepro(name string) (Repro, error) {
+	var names []string
+	for _, r := range Repros() {
+		if r.Name == name {
+			return r, nil
+		}
+		names = append(names, r.Name)
+	}
+	return Repro{}, fmt.Errorf("unknown race %q; there are %s", name, strings.Join(names, ", "))
+}
+
+// natsGetPut is a race between two clients that both find no holder and then both write
+// themselves. It needs no fault other than latency.
+func natsGetPut() Repro {
+	busy := scenario.Workload{HoldMax: scenario.Duration(2 * time.Second), ThinkMax: scenario.Duration(time.Second), EffectEvery: scenario.Duration(500 * time.Millisecond)}
+	sim := scenario.Scenario{
+		Subject: "natslock", Backend: scenario.BackendSim, Seed: 8, Clients: 2, TTL: scenario.Duration(10 * time.Second),
+		PollEvery: scenario.Duration(200 * time.Millisecond), Duration: scenario.Duration(30 * time.Second), LivenessTTLs: 3, Workload: busy,
+	}.WithDefaults()
+	live := scenario.Scenario{
+		Subject: "natslock", Backend: "nats", Clients: 6, TTL: scenario.Duration(3 * time.Second),
+		PollEvery: scenario.Duration(20 * time.Millisecond), Duration: scenario.Duration(6 * time.Second), LivenessTTLs: 3,
+		Workload: scenario.Workload{
+			HoldMax: scenario.Duration(300 * time.Millisecond), ThinkMax: scenario.Duration(100 * time.Millisecond), EffectEvery: scenario.Duration(50 * time.Millisecond),
+		},
+	}.WithDefaults()
+	for i := range live.Clients {
+		live.Plan = append(live.Plan, fault.Fault{Kind: fault.Latency, Target: i, Duration: live.Duration.D(), Amount: int64(5 * time.Millisecond)})
+	}
+	return Repro{
+		Name:    "nats-get-put",
+		Subject: models.NATSLock(),
+		Cause:   harness.CauseOverwritten,
+		Summary: "natslock v0.1.1: two clients both Get no holder, and both Put themselves as the holder",
+		Sim:     sim, Live: live,
+		Explain: "Both clients read before either had written. Put names no revision, so the second overwrote the\n" +
+			"first, and each was told that it leads. Create and Update(revision) would have refused the second.\n" +
+			"The library's README warns of this race.",
+	}
+}
+
+// Simulate searches for the race in the simulator, shrinks the failing scenario, and returns
+// the run with its StoreOps.
+func (r Repro) Simulate(ctx context.Context) (*harness.Result, error) {
+	found, err := r.Find(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return shrink(ctx, r.Subject, found, shrinking{budget: shrinkBudget, keepFault: len(found.Scenario.Kinds) > 0})
+}
+
+// Find searches for the race in the simulator and returns the first run that has it.
+func (r Repro) Find(ctx context.Context) (*harness.Result, error) {
+	first := max(1, r.Sim.Seed)
+	for seed := first; seed < first+500; seed++ {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		s, err := r.Sim.Draw(r.Subject, seed, 0)
+		if err != nil {
+			return nil, err
+		}
+		result, err := harness.Simulate(ctx, r.Subject, s, nil)
+		if err != nil {
+			return nil, err
+		}
+		if !result.Interrupted && safety(result.Verdict) == linearizability.Violation && result.Cause == r.Cause {
+			return result, nil
+		}
+	}
+	return nil, ErrNotReproduced
+}
+
+// RunLive searches for the race on the real server, which must be among stores. It returns nil
+// if the race did not occur in a few runs.
+func (r Repro) RunLive(ctx context.Context, stores ...backend.Kind) (*harness.Result, error) {
+	for seed := uint64(1); seed <= 3 && ctx.Err() == nil; seed++ {
+		s := r.Live
+		s.Seed = seed
+		result, err := (&harness.Runner{Backends: stores}).Run(ctx, r.Subject, s, harness.LogOperations)
+		if err != nil {
+			return nil, err
+		}
+		if result.Verdict.Verdict == linearizability.Violation {
+			return result, nil
+		}
+	}
+	return nil, ctx.Err()
+}
+
+// modelRaces returns the known races of the models of published protocols. Each is one mechanism.
+func modelRaces() []Repro {
+	return append(protocolRaces(), sourceRaces()...)
+}
+
+// sourceRaces returns those of the models that were made from the sources of libraries.
+func sourceRaces() []Repro {
+	election, etcd := models.LeaderElectionAlone(), models.EtcdMutexAlone()
+	cutOff := race("leaderelection-late-release", models.LeaderElection(), "", "client-go v0.36.3: a leader that was cut off gives up the lease of the next one",
+		"It stops renewing in time and begins to release. The network holds its read back until another client leads, and it gives up what it then reads.", fault.Hold)
+	cutOff.Sim = cutOff.Sim.WithLongHolds()
+	return []Repro{
+		cutOff.from(101),
+		race("leaderelection-old-release", models.LeaderElection(), "", "client-go v0.36.3: a leader that was paused gives up the lease of the next one",
+			"When it stops, it reads the Lease, and gives up what it has read. It does not look whose that is, but at what it knew before.", fault.Pause),
+		race("leaderelection-stops-last", election, harness.CauseOverstayed, "client-go v0.36.3: a leader that is cut off tries to release before it stops",
+			"It gives up renewing in time. But the context of its work ends only after the release, which gets no answer either.", fault.Partition).from(264),
+		race("leaderelection-paused", election, harness.CausePaused, "client-go v0.36.3: a leader that was paused believes in a lease that is over",
+			"Nothing tells it that the lease is over but a renewal that fails for RenewDeadline.", fault.Pause),
+		race("etcd-session-expired", etcd, harness.CauseStoreExpired, "etcd v3.7.3: the server ends the session of a holder that is paused",
+			"The holder learns of it by the channel Done, once its process goes on and has looked.", fault.Pause),
+	}
+}
+
+// protocolRaces returns those of the models that were made from descriptions.
+func protocolRaces() []Repro {
+	return []Repro{
+		race("natslock-unanswered-put", models.NATSLock(), harness.CauseNoWrite, "natslock v0.1.1: a Put without an answer counts as a success",
+			"The request of the Put was lost. The client took the lock for its own all the same, and so did the next one, which found no record.", fault.LoseRequest),
+		race("natslock-expired-record", models.NATSLock(), harness.CauseStoreExpired, "natslock v0.1.1: the bucket removes the record of a holder that is paused",
+			"The bucket's time to live ended the record while its holder stood still. When it went on, it still believed that it held the lock.", fault.Pause),
+		race("natslock-late-release", models.NATSLock(), harness.CauseLateRemoval, "natslock v0.1.1: a release that the network kept removes the record of a later holder",
+			"The removal has no condition. Its sender had given up on it long before it arrived.", fault.TargetedDelay).from(43),
+		race("doclock-old-release", models.DocLock(), harness.CauseOldRelease, "doclock e207442: a holder that was replaced removes the document of the next one",
+			"Unlock deletes the document without a look at whose it is, however long ago its own lease ended.", fault.TargetedPause),
+		race("doclock-blind-write", models.DocLock(), harness.CauseOverwritten, "doclock e207442: two clients find no document, and each writes one",
+			"The write has no condition, so the second document replaced the first, and both clients held the lock."),
+		race("doclock-clock-ahead", models.DocLock(), harness.CauseEarlyGrant, "doclock e207442: a wall clock that is ahead ends the lease of another client",
+			"The document holds the time at which it expires. By the clock of the second client that time had passed.", fault.ClockJump),
+		race("doclock-same-id", models.DocLockReused(), harness.CauseNoWrite, "doclock e207442: lock objects that are used again all have the same id",
+			"Unlock sets the id to 0. From then on each client finds its own id in the document of another, and takes the lock for its own."),
+		race("dynamolock-suspend", models.DynamoLock(), harness.CauseSuspended, "dynamolock v5: a holder whose machine was suspended believes in a lease that is over",
+			"Go's monotonic clock stands still while a Linux machine is suspended, and the lease was measured with it.", fault.Suspend),
+		race("lockgate-clock-ahead", models.LockGate2020(), harness.CauseEarlyGrant, "lockgate 32bcf5a: a wall clock that is ahead ends the lease of another client",
+			"The record holds the time at which it expires. By the clock of the second client that time had passed.", fault.ClockJump),
+		race("lockgate-cut-off", models.LockGate2020(), harness.CauseOverstayed, "lockgate 32bcf5a: a holder that is cut off never stops believing",
+			"The holder has no clock for its lease. It learns of the loss when a renewal gets through, and finds the record of another client.", fault.Partition).from(41),
+		race("lockgate-reader-joins-writer", models.LockGate(), harness.CauseEarlyGrant, "lockgate a030172 with AcquirerId: a reader joins a writer",
+			"When the last reader had left, the writer took over a record that still said shared. The next reader joined it."),
+	}
+}
+
+// race is a race that the simulator finds with the default settings and these kinds of faults.
+func race(name string, subject subjects.Subject, cause, summary, explain string, kinds ...fault.Kind) Repro {
+	return Repro{
+		Name: name, Subject: subject, Cause: cause, Summary: summary, Explain: explain,
+		Sim: scenario.Scenario{Subject: subject.Name, Backend: scenario.BackendSim, Kinds: kinds}.WithDefaults(),
+	}
+}
+
+// from returns r with the first seed to try, for a race that is rare.
+func (r Repro) from(seed uint64) Repro {
+	r.Sim.Seed = seed
+	return r
+}

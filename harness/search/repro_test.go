@@ -1,0 +1,101 @@
+package search
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+func TestNATSGetPutInTheSimulator(t *testing.T) {
+	race, err := FindRepro("nats-get-put")
+	if err != nil {
+		t.Fatal(err)
+	}
+	shown, err := race.Simulate(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := shown
+	if p, _ := r.Verdict.Property(linearizability.MutualExclusion); p.Verdict != linearizability.Violation {
+		t.Errorf("mutual-exclusion: %s: %s", p.Verdict, p.Detail)
+	}
+	if len(r.Scenario.Plan) != 0 {
+		t.Errorf("the race needs no fault, and the plan has %v", r.Scenario.Plan)
+	}
+	b, err := r.Scenario.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	read, err := scenario.Decode(b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	again := simulated(t, read)
+	if again.TraceHash != r.TraceHash || !slices.Equal(again.History, r.History) {
+		t.Errorf("trace hash %016x, replayed %016x", r.TraceHash, again.TraceHash)
+	}
+	puts, grants := 0, 0
+	for _, step := range harness.Steps(shown) {
+		if strings.Contains(step.Text, "Put ") {
+			puts++
+		}
+		if strings.Contains(step.Text, "acquired ") {
+			grants++
+		}
+	}
+	if puts < 2 || grants != 2 {
+		t.Errorf("the steps do not tell the race:\n%s", harness.Steps(shown))
+	}
+}
+
+func TestTheCorpusIsRunnable(t *testing.T) {
+	for _, r := range Repros() {
+		if err := r.Sim.ValidateFor(r.Subject); err != nil {
+			t.Errorf("%s, simulated: %v", r.Name, err)
+		}
+		if r.Live.Backend == "" {
+			continue
+		}
+		if err := r.Live.ValidateFor(r.Subject); err != nil {
+			t.Errorf("%s, live: %v", r.Name, err)
+		}
+	}
+	if _, err := FindRepro("nobody"); err == nil || !strings.Contains(err.Error(), "nats-get-put") {
+		t.Errorf("error %v", err)
+	}
+}
+
+func TestAStoryHasALateWriteWhereItWasApplied(t *testing.T) {
+	race, err := FindRepro("natslock-late-release")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := race.Simulate(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := regexp.MustCompile(`targeted-delay.*acquired.*Remove lock-0 -> no answer, sent at \S+ applied now.*acquired`)
+	if story := fmt.Sprint(harness.Steps(r)); !want.MatchString(story) {
+		t.Error(story)
+	}
+}
+
+func TestStepsShowWholeValues(t *testing.T) {
+	race, err := FindRepro("lockgate-reader-joins-writer")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := race.Find(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if steps := fmt.Sprint(harness.Steps(harness.Explain(t.Context(), race.Subject, r))); !strings.Contains(steps, `"shared":true`) {
+		t.Error(steps)
+	}
+}

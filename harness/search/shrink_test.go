@@ -1,0 +1,145 @@
+package search
+
+import (
+	"context"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+)
+
+// failing is a failing run of a subject.
+func failing(t testing.TB, subject string, words string) *harness.Result {
+	t.Helper()
+	s := sweep(t, Sweep{Base: fixture.Default(t, subject, words), First: 1, Seeds: 1000, StopAfter: 1})
+	if len(s.Failures) == 0 {
+		t.Fatalf("%s does not fail in 1000 seeds", subject)
+	}
+	return s.Failures[0]
+}
+
+func brokenIn(r *harness.Result) string {
+	for _, p := range r.Verdict.Properties {
+		if p.Verdict == linearizability.Violation && !p.Informational {
+			return p.Name
+		}
+	}
+	return ""
+}
+
+func TestAShrunkRunFailsInTheSameWayAndIsSmaller(t *testing.T) {
+	slow.Test(t)
+	broken := []string{"natslock", "no-drift-margin", "wall-clock"}
+	if slow.Race {
+		broken = broken[:1] // the others take hundreds of simulations
+	}
+	for _, subject := range broken {
+		t.Run(subject, func(t *testing.T) {
+			t.Parallel()
+			r := failing(t, subject, "all")
+			before, _ := r.Scenario.Encode()
+			small, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			after, _ := r.Scenario.Encode()
+			if diff := cmp.Diff(string(before), string(after)); diff != "" {
+				t.Errorf("shrinking changed what it was given:\n%s", diff)
+			}
+			if brokenIn(small) != brokenIn(r) {
+				t.Errorf("it broke %s, shrunk it breaks %s", brokenIn(r), brokenIn(small))
+			}
+			a, b := r.Scenario, small.Scenario
+			t.Logf("%d faults became %d, %s became %s, %d clients became %d", len(a.Plan), len(b.Plan), a.Duration, b.Duration, a.Clients, b.Clients)
+			if len(b.Plan) > len(a.Plan) || b.Duration > a.Duration || b.Clients > a.Clients {
+				t.Error("it has grown")
+			}
+			if len(b.Plan) == len(a.Plan) && b.Duration == a.Duration && b.Clients == a.Clients {
+				t.Error("it is no smaller")
+			}
+			again := simulated(t, b)
+			if again.TraceHash != small.TraceHash || brokenIn(again) != brokenIn(r) {
+				t.Errorf("run again: trace hash %016x for %016x, broken %q", again.TraceHash, small.TraceHash, brokenIn(again))
+			}
+			if subject != broken[0] {
+				return // one of them tells whether shrinking depends on anything else
+			}
+			twin, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if diff := cmp.Diff(small.Scenario, twin.Scenario); diff != "" || twin.TraceHash != small.TraceHash {
+				t.Errorf("shrunk again, it is another one:\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestWhatDoesNotFailIsNotShrunk(t *testing.T) {
+	r := simulated(t, fixture.Draw(t, fixture.Short(t, reference.Name, "none"), 1))
+	small, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
+	if err != nil || small != r {
+		t.Errorf("%v, another result: %v", err, small != r)
+	}
+}
+
+func TestAShrinkThatIsInterruptedReturnsWhatItHas(t *testing.T) {
+	r := failing(t, "natslock", "all")
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	small, err := Shrink(ctx, fixture.Subject(t, r.Scenario), r)
+	if err == nil || small == nil || small.Verdict.Verdict != linearizability.Violation {
+		t.Errorf("error %v, result %v", err, small)
+	}
+}
+
+func TestAWorldIsMadePlainer(t *testing.T) {
+	s := fixture.Default(t, reference.Name, "none")
+	s.World = &scenario.Variant{Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2, PreemptEvery: 3}
+	before := *s.World
+	var best scenario.Variant
+	// It takes a store that watches, however late.
+	simplerWorld(s, func(s scenario.Scenario) bool {
+		if err := s.Validate(); err != nil {
+			t.Error(err)
+		}
+		if s.World.Watch {
+			best = *s.World
+		}
+		return s.World.Watch
+	})
+	if want := (scenario.Variant{Watch: true}); best != want || *s.World != before {
+		t.Errorf("came down to %+v from %+v", best, *s.World)
+	}
+}
+
+func TestShrinkingEndsAfterItsRuns(t *testing.T) {
+	base := fixture.Default(t, "natslock", "none")
+	base.Workload.Die, base.Workload.Close = 0, 0 // a client is then opened once in each run
+	swept := sweep(t, Sweep{Base: base, First: 1, Seeds: 100, StopAfter: 1})
+	runs := 0
+	counted := fixture.Subject(t, base)
+	open := counted.New
+	counted.New = func(env subjects.Env) (subjects.Locker, error) {
+		if env.Client == 0 {
+			runs++
+		}
+		return open(env)
+	}
+	for _, most := range []int{1, 5} {
+		runs = 0
+		if _, err := shrink(t.Context(), counted, swept.Failures[0], shrinking{budget: most, most: most}); err != nil {
+			t.Fatal(err)
+		}
+		if runs != most+1 { // the last one explains the result
+			t.Errorf("%d runs, want %d and one more", runs, most)
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package search
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
+)
+
+func TestTheReferencePassesAllFaults(t *testing.T) {
+	first := fixture.FirstSeed(t)
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "all"), First: first, Seeds: max(enoughSeeds, fixture.Count(800, 25)), Workers: 2})
+	if s.Verdict != linearizability.OK {
+		for _, p := range s.Properties {
+			t.Logf("%s: %s: %s", p.Name, p.Verdict, p.Detail)
+		}
+		for _, f := range s.Failures {
+			t.Log(fixture.ReplayHint(f.Scenario))
+		}
+		t.Fatalf("the verdict is %s (%s) with %d of %d seeds failed", s.Verdict, s.Vacuous, s.Failed, s.Seeds)
+	}
+	c := s.Coverage
+	for _, went := range []struct {
+		through string
+		count   int64
+	}{
+		{"grants", int64(c.Grants)}, {"contended", int64(c.Contended)}, {"failed", int64(c.Failed)}, {"renews", int64(c.Renews)},
+		{"releases", int64(c.Releases)}, {"expired", int64(c.Expired)}, {"lost", int64(c.Lost)}, {"takeovers", int64(c.Takeovers)},
+		{"hand-offs", int64(c.Handoffs)}, {"indefinite", int64(c.Indefinite)}, {"crashes", int64(c.Crashes)},
+		{"accesses", int64(c.Accesses)}, {"rejected", int64(c.Rejected)}, {"unanswered", s.Counters.Indefinite},
+		{"failovers", int64(s.Latencies.Failover.Count())},
+	} {
+		if went.count < int64(s.Seeds)/25 {
+			t.Errorf("%s: %d in %d seeds: the sweep proves little", went.through, went.count, s.Seeds)
+		}
+	}
+	// Every property of which something is promised was judged at least once.
+	for _, p := range s.Properties {
+		if p.Verdict == linearizability.NotApplicable && !strings.HasPrefix(p.Detail, "not promised") {
+			t.Errorf("%s does not apply: %s", p.Name, p.Detail)
+		}
+	}
+}
+
+// caught sweeps a subject until one seed breaks what it is said to break, and
+// returns that seed's number.
+func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (after int, r *harness.Result) {
+	t.Helper()
+	for after < most {
+		s := sweep(t, Sweep{Base: fixture.Default(t, subject.Name, "all"), First: first + uint64(after), Seeds: most - after, StopAfter: 1})
+		after += s.Seeds
+		for _, f := range s.Failures {
+			if p, ok := f.Verdict.Property(subject.Breaks); ok && p.Verdict == linearizability.Violation {
+				return after, f
+			}
+		}
+	}
+	return 0, nil
+}
+
+func TestEveryBrokenLockIsCaughtByTheChecker(t *testing.T) {
+	slow.Simulation(t)
+	first := fixture.FirstSeed(t)
+	for _, subject := range registry.All() {
+		if subject.Breaks == "" {
+			continue
+		}
+		t.Run(subject.Name, func(t *testing.T) {
+			t.Parallel()
+			after, r := caught(t, subject, first, 1000)
+			if r == nil {
+				t.Fatalf("no violation of %s in 1000 seeds from %d", subject.Breaks, first)
+			}
+			// Nothing but the history tells: judged again without its name, it fails again.
+			v := linearizability.Check(t.Context(), r.Params, r.History)
+			p, _ := v.Property(subject.Breaks)
+			if p.Verdict != linearizability.Violation || len(p.Events) == 0 {
+				t.Errorf("judged again: %s: %s, witness %v\n%s", p.Verdict, p.Detail, p.Events, fixture.ReplayHint(r.Scenario))
+			}
+			t.Logf("after %d seeds: %s", after, p.Detail)
+		})
+	}
+}
+
+func TestClocksBeyondTheAssumptionBreakBeliefsAndFencingHolds(t *testing.T) {
+	first := fixture.FirstSeed(t)
+	s := sweep(t, Sweep{
+		Base: fixture.Default(t, reference.Name, "clock-rate"), First: first, Seeds: max(20, fixture.Count(60, 50)), ClockRatePPM: 50_000, Workers: 2,
+	})
+	if p := property(t, s, linearizability.MutualExclusion); p.Verdict != linearizability.Violation {
+		t.Errorf("clocks that are wrong by 5%%: mutual-exclusion is %s: %s", p.Verdict, p.Detail)
+	}
+	if p := property(t, s, linearizability.ProtectedEffectFenced); p.Verdict != linearizability.OK {
+		t.Errorf("clocks that are wrong by 5%%: protected-effect-fenced is %s: %s", p.Verdict, p.Detail)
+	}
+	for _, f := range s.Failures {
+		for _, x := range f.Scenario.Plan {
+			if x.Amount != 50_000 {
+				t.Errorf("the plan has %s", x)
+			}
+		}
+	}
+}
+
+func TestAStoreThatForgetsIsSaidToHaveBrokenItsContract(t *testing.T) {
+	first := fixture.FirstSeed(t)
+	// Seed 2 is left to the long sweeps: whether there is an order of its answers
+	// takes the checker its whole ten seconds.
+	if os.Getenv(fixture.LongVariable) == "" {
+		first += 40
+	}
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "lost-write"), First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
+	if s.Verdict != linearizability.Violation || len(s.Failures) == 0 {
+		t.Fatalf("the verdict is %s: a store that forgets writes breaks any lock", s.Verdict)
+	}
+	for _, f := range s.Failures {
+		if !f.Verdict.StoreContractBroken || !f.Params.StoreContractBroken {
+			t.Errorf("seed %d accuses the lock, not the store", f.Scenario.Seed)
+		}
+	}
+	honest := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: first, Seeds: 10})
+	if honest.Sample.Verdict.StoreContractBroken {
+		t.Error("the kinds of all do not break the store's contract, and it is said that they did")
+	}
+}
+
+// TestAnAimedPauseFallsWhereARandomOneDoesNot: a lock that counts its lease from
+// the reply is wrong by as long as it stands still between its request and the
+// reply, some milliseconds in a run of two minutes. Pauses at random instants hardly ever
+// fall there; those that are aimed at a request do. Nobody waits in this run, because a lock
+// that is handed over in the queue counts from when its client notices, which any pause shows.
+// It is the lock that is found, not the fault: the reference stands up to both
+// (TestTheReferencePassesAllFaults).
+func TestAnAimedPauseFallsWhereARandomOneDoesNot(t *testing.T) {
+	slow.Simulation(t)
+	first := fixture.FirstSeed(t)
+	seeds := max(100, fixture.Count(150, 10))
+	found := func(words string) int {
+		base := fixture.Default(t, "lease-from-reply", words)
+		base.Workload.Try = 1000
+		s := sweep(t, Sweep{Base: base, First: first, Seeds: seeds, Workers: 2})
+		for _, f := range s.Failures {
+			if p, _ := f.Verdict.Property(linearizability.MutualExclusion); p.Verdict != linearizability.Violation {
+				t.Errorf("%s: seed %d breaks something else", words, f.Scenario.Seed)
+			}
+		}
+		return s.Failed
+	}
+	random, aimed := found("pause"), found("targeted-pause")
+	t.Logf("in %d seeds a random pause found it %d times, an aimed one %d times", seeds, random, aimed)
+	if aimed == 0 || aimed < 4*random {
+		t.Errorf("in %d seeds a random pause found it %d times, an aimed one %d times", seeds, random, aimed)
+	}
+}
+
+// BenchmarkSimulate is the reference lock under all faults, five clients, a lease
+// of 10 s, with its verdict, on one core; an operation is one seed.
+func BenchmarkSimulate(b *testing.B) {
+	b.ReportAllocs()
+	s := sweep(b, Sweep{Subject: reference.Subject(), Base: fixture.Default(b, reference.Name, "all"), First: 1, Seeds: b.N})
+	if s.Verdict == linearizability.Violation {
+		b.Fatal(s.Properties)
+	}
+	seconds := b.Elapsed().Seconds()
+	b.ReportMetric(float64(s.Counters.StoreOps)/seconds, "store-ops/s")
+	b.ReportMetric(float64(s.Counters.Events)/seconds, "events/s")
+	b.ReportMetric(s.Counters.Virtual.Seconds()/seconds, "x-real-time")
+}
+
+// BenchmarkMutantsCaught is how many seeds it takes until each broken lock is
+// seen to break what it is said to break.
+func BenchmarkMutantsCaught(b *testing.B) {
+	for _, subject := range registry.All() {
+		if subject.Breaks == "" {
+			continue
+		}
+		b.Run(subject.Name, func(b *testing.B) {
+			seeds, next := 0, uint64(1)
+			for b.Loop() {
+				after, r := caught(b, subject, next, 10_000)
+				if r == nil {
+					b.Fatalf("not caught in 10000 seeds from %d", next)
+				}
+				seeds += after
+				next += uint64(after)
+			}
+			b.ReportMetric(float64(seeds)/float64(b.N), "seeds/catch")
+		})
+	}
+}

@@ -1,0 +1,192 @@
+package search
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+// Summary is the result of many runs of one scenario with different seeds.
+type Summary struct {
+	Base  scenario.Scenario // with the first seed's plan
+	Seeds int               // number of runs
+	// Requested is the number of runs requested; 0 for a sweep with a time budget.
+	Requested int
+	// Groups are the groups of faults among which a sweep divided its seeds, if it did.
+	Groups [][]fault.Kind
+	// Verdict is the worst of all runs, and Properties the worst result for each property, with
+	// the sum of its evidence.
+	Verdict    linearizability.Status
+	Properties []linearizability.Property
+	// Broken are the properties that a sweep found violated, without informational ones.
+	Broken []Broken
+	// Coverage has no durations: these are in Latencies.
+	Coverage  linearizability.Coverage
+	Latencies Latencies
+	Counters  harness.Counters
+	// HashOfHashes is a hash of all trace hashes in the order of the seeds.
+	HashOfHashes uint64
+	// Sample is the run of the first seed.
+	Sample *harness.Result
+	// Failures are the first few failing runs, by seed. Failed is the total number.
+	Failures []*harness.Result
+	Failed   int
+	// FailedSeeds are the seeds of all failing runs of a sweep, rising.
+	FailedSeeds []uint64
+	// Next is the first seed that a sweep has not run. One that ended early may have run some beyond it.
+	Next uint64
+	// Mechanisms are the ways in which runs failed, by their first seeds.
+	Mechanisms []Mechanism
+	// Undecided are the first few runs with an unknown verdict, by seed. UndecidedCount is the
+	// total number.
+	Undecided      []*harness.Result
+	UndecidedCount int
+	// Vacuous says why an ok would prove nothing, or is "".
+	Vacuous string
+	// Interrupted: not all seeds were run, and the verdict is never ok.
+	Interrupted bool
+}
+
+// Broken says how often a sweep found a property violated.
+type Broken struct {
+	// Property is the result of the first run that violated it, and First the seed of that run.
+	linearizability.Property
+	First uint64
+	// Seeds is the number of runs that violated it.
+	Seeds int
+}
+
+// Gaps reports whether a sweep left out seeds before the last that it ran. Which ones is chance.
+func (s *Summary) Gaps() bool { return s.Next-s.Base.Seed < uint64(s.Seeds) }
+
+// Summarize returns the summary of a single run.
+func Summarize(r *harness.Result) *Summary {
+	s := &Summary{
+		Base: r.Scenario, Seeds: 1, Requested: 1, Properties: r.Verdict.Properties, Coverage: counts(r.Coverage), Latencies: LatenciesOf(&r.Coverage), Counters: r.Counters,
+		HashOfHashes: r.TraceHash, Interrupted: r.Interrupted, Sample: r,
+	}
+	switch r.Verdict.Verdict {
+	case linearizability.Violation:
+		s.Failures, s.Failed = []*harness.Result{r}, 1
+	case linearizability.Unknown:
+		s.Undecided, s.UndecidedCount = []*harness.Result{r}, 1
+	}
+	s.conclude()
+	return s
+}
+
+// conclude sets the verdict from the properties. If the runs were vacuous or interrupted, it
+// is unknown instead of ok.
+func (s *Summary) conclude() {
+	verdict, unchecked := linearizability.Conclude(s.Properties)
+	if s.Verdict = verdict; verdict != linearizability.OK && unchecked == "" {
+		return
+	}
+	if s.Interrupted {
+		s.Verdict = linearizability.Unknown
+		return
+	}
+	if s.Vacuous = cmp.Or(vacuous(s), unchecked); s.Vacuous != "" {
+		s.Verdict = linearizability.Unknown
+	}
+}
+
+// enoughSeeds is the number of simulated runs from which on a sweep must have covered everything.
+// Fewer need only contention and a takeover.
+const enoughSeeds = 50
+
+// vacuous says why a summary without a violation proves nothing, or returns "".
+func vacuous(s *Summary) string {
+	c, simulated := s.Coverage, s.Base.Backend == scenario.BackendSim
+	if c.Grants == 0 {
+		return "the lock was never granted"
+	}
+	if simulated && s.Seeds == 1 {
+		return "" // a replay claims nothing about other runs
+	}
+	if c.Accesses == 0 && s.Base.Moves == nil {
+		return "every lease was over before its holder could use it; check the unit and clock of its validity"
+	}
+	if s.Base.Clients > 1 && c.Contended == 0 {
+		return "no two clients ever requested the lock at the same time"
+	}
+	var promises history.Promises
+	if s.Sample != nil {
+		promises = s.Sample.Params.Promises
+	}
+	abandons := promises.RenewalOff && s.Base.Workload.Abandon > 0
+	endsLeases := s.Seeds > 1 && (s.Base.Workload.Die > 0 || slices.ContainsFunc(s.Base.Kinds, stopsRenewals))
+	enough := !simulated || s.Seeds >= enoughSeeds
+	for _, need := range []struct {
+		what    string
+		missing bool
+	}{
+		{"lease expired", enough && abandons && c.Expired == 0},
+		{"lock was taken over", (abandons || endsLeases) && c.Takeovers == 0},
+		{"holder was told of a loss", enough && abandons && promises.LossNotice && c.Lost == 0},
+		{"request went unanswered", enough && simulated && losesReplies(s.Base.Kinds) && s.Counters.Indefinite == 0},
+	} {
+		if need.missing {
+			return fmt.Sprintf("no %s in %d runs", need.what, s.Seeds)
+		}
+	}
+	return ""
+}
+
+// stopsRenewals reports whether a kind of fault is meant to keep a holder from renewing its lease.
+func stopsRenewals(k fault.Kind) bool {
+	switch k {
+	case fault.Partition, fault.PartitionRequests, fault.Hold, fault.Pause, fault.Suspend, fault.Crash,
+		fault.StoreDown, fault.TargetedPause, fault.TargetedCrash, fault.TargetedPartition:
+		return true
+	}
+	return false
+}
+
+// losesReplies reports whether one of kinds can cause unanswered requests.
+func losesReplies(kinds []fault.Kind) bool {
+	for _, k := range kinds {
+		switch k {
+		case fault.Partition, fault.PartitionRequests, fault.PartitionReplies, fault.Hold,
+			fault.LoseRequest, fault.LoseReply, fault.StoreDown, fault.StoreRestart, fault.StoreFailover,
+			fault.TargetedPartition, fault.TargetedLoseRequest, fault.TargetedLoseReply:
+			return true
+		}
+	}
+	return false
+}
+
+// Mechanism is one way in which a lock broke in a sweep. Failing runs that have it in common
+// differ only in times and clients.
+type Mechanism struct {
+	// Property is the violated property.
+	Property string
+	// Cause says what let it happen, in one clause; "" if only the property is known.
+	Cause string
+	// Seeds is the number of runs that failed in this way, and Run the first of them.
+	Seeds int
+	Run   *harness.Result
+	// Shrunk is the smallest run that was found to fail in the same way; nil unless
+	// Sweep.Shrink is set.
+	Shrunk *harness.Result
+}
+
+// mechanism returns how r failed.
+func mechanismOf(r *harness.Result) Mechanism {
+	m := Mechanism{Cause: r.Cause, Seeds: 1, Run: r}
+	for _, p := range r.Verdict.Properties {
+		if p.Verdict == linearizability.Violation && !p.Informational {
+			m.Property = p.Name
+			break
+		}
+	}
+	return m
+}
+
+func (m *Mechanism) same(o *Mechanism) bool { return m.Property == o.Property && m.Cause == o.Cause }

@@ -1,0 +1,161 @@
+package search
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+func TestWhatProvesNothingIsSaid(t *testing.T) {
+	kinds := func(words string) []fault.Kind {
+		k, err := fault.ParseKinds(words)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return k
+	}
+	good := func() *Summary {
+		return &Summary{
+			Base: scenario.Scenario{Kinds: kinds("all")}.WithDefaults(), Seeds: enoughSeeds,
+			Coverage: linearizability.Coverage{Grants: 9, Contended: 1, Expired: 1, Takeovers: 1, Lost: 1, Accesses: 1},
+			Counters: harness.Counters{Indefinite: 1},
+			Sample:   &harness.Result{Params: history.Params{Promises: history.Promises{RenewalOff: true, LossNotice: true}}},
+		}
+	}
+	for name, c := range map[string]struct {
+		change func(*Summary)
+		want   string
+	}{
+		"all of it":                  {func(*Summary) {}, ""},
+		"no grant":                   {func(s *Summary) { s.Coverage.Grants = 0 }, "never granted"},
+		"no grant in one seed":       {func(s *Summary) { s.Coverage.Grants, s.Seeds = 0, 1 }, "never granted"},
+		"no lease was used":          {func(s *Summary) { s.Coverage.Accesses = 0 }, "before its holder could use it"},
+		"no contention":              {func(s *Summary) { s.Coverage.Contended = 0 }, "no two clients"},
+		"one client alone":           {func(s *Summary) { s.Coverage.Contended, s.Base.Clients = 0, 1 }, ""},
+		"no lease expired":           {func(s *Summary) { s.Coverage.Expired = 0 }, "no lease expired"},
+		"no takeover":                {func(s *Summary) { s.Coverage.Takeovers = 0 }, "taken over"},
+		"no takeover in a few seeds": {func(s *Summary) { s.Seeds, s.Coverage.Takeovers = 2, 0 }, "taken over"},
+		"no takeover of a permit":    {func(s *Summary) { s.Sample.Params.Promises.Holders, s.Coverage.Takeovers = 2, 0 }, "taken over"},
+		"no takeover by faults":      {func(s *Summary) { s.Sample.Params.Promises.RenewalOff, s.Coverage.Takeovers = false, 0 }, "taken over"},
+		"no loss":                    {func(s *Summary) { s.Coverage.Lost = 0 }, "told of a loss"},
+		"nobody is promised notice":  {func(s *Summary) { s.Coverage.Lost, s.Sample.Params.Promises.LossNotice = 0, false }, ""},
+		"nobody lets go":             {func(s *Summary) { s.Coverage.Expired, s.Base.Workload.Abandon = 0, 0 }, ""},
+		"all requests answered":      {func(s *Summary) { s.Counters.Indefinite = 0 }, "went unanswered"},
+		"nothing could be lost":      {func(s *Summary) { s.Counters.Indefinite, s.Base.Kinds = 0, kinds("clock") }, ""},
+		"a few seeds need not":       {func(s *Summary) { s.Seeds, s.Coverage.Expired = enoughSeeds-1, 0 }, ""},
+		"a live run has one":         {func(s *Summary) { s.Seeds, s.Base.Backend, s.Coverage.Expired = 1, "nats", 0 }, "no lease expired"},
+		"a bucket expires by itself": {func(s *Summary) { s.Sample.Params.Promises.RenewalOff, s.Coverage.Expired = false, 0 }, ""},
+	} {
+		s := good()
+		c.change(s)
+		got := vacuous(s)
+		if (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+		s.Properties = []linearizability.Property{{Class: linearizability.Safety, Verdict: linearizability.OK}}
+		s.conclude()
+		if (s.Verdict == linearizability.OK) != (c.want == "") {
+			t.Errorf("%s: verdict %s", name, s.Verdict)
+		}
+	}
+}
+
+func TestTheVerdictOfASummary(t *testing.T) {
+	property := func(v linearizability.Status, informational bool) linearizability.Property {
+		return linearizability.Property{Class: linearizability.Safety, Verdict: v, Informational: informational}
+	}
+	for name, c := range map[string]struct {
+		properties []linearizability.Property
+		want       linearizability.Status
+	}{
+		"nothing":                  {nil, linearizability.Unknown},
+		"nothing applies":          {[]linearizability.Property{property(linearizability.NotApplicable, false)}, linearizability.Unknown},
+		"a violation outweighs":    {[]linearizability.Property{property(linearizability.Unknown, false), property(linearizability.Violation, false)}, linearizability.Violation},
+		"unknown is no ok":         {[]linearizability.Property{property(linearizability.OK, false), property(linearizability.Unknown, false)}, linearizability.Unknown},
+		"information does not":     {[]linearizability.Property{property(linearizability.OK, false), property(linearizability.Violation, true)}, linearizability.OK},
+		"only information: no say": {[]linearizability.Property{property(linearizability.OK, true)}, linearizability.Unknown},
+	} {
+		s := &Summary{
+			Base: scenario.Scenario{}.WithDefaults(), Seeds: 1, Properties: c.properties,
+			Coverage: linearizability.Coverage{Grants: 1, Contended: 1},
+		}
+		s.conclude()
+		if s.Verdict != c.want {
+			t.Errorf("%s: %s, want %s", name, s.Verdict, c.want)
+		}
+	}
+}
+
+// causes sweeps a few seeds and returns the causes of the violations of mutual exclusion.
+func causes(t *testing.T, subject, faults string, seeds int) []string {
+	t.Helper()
+	s := sweep(t, Sweep{Base: fixture.Default(t, subject, faults), First: 1, Seeds: seeds, Workers: 2})
+	failed := 0
+	var all []string
+	for _, m := range s.Mechanisms {
+		failed += m.Seeds
+		if m.Property == linearizability.MutualExclusion {
+			all = append(all, m.Cause)
+		}
+	}
+	if failed != s.Failed {
+		t.Errorf("%s: the mechanisms have %d of %d failing runs", subject, failed, s.Failed)
+	}
+	return all
+}
+
+func TestACauseIsTheWriteThatLetASecondClientIn(t *testing.T) {
+	slow.Simulation(t)
+	for _, c := range []struct {
+		subject, faults, cause string
+		seeds                  int
+	}{
+		{"natslock", "none", "the next holder wrote over the record of the holder, without a condition", 5},
+		{"natslock", "lose-request", "a client was granted the lock without a write to its record", 25},
+		{"dynamolock", "suspend", harness.CauseSuspended, 25},
+		{"leaderelection-alone", "pause", harness.CausePaused, 5},
+		{"etcd-mutex-alone", "pause", "the store expired the record of the holder", 5},
+		{"early-takeover", "none", harness.CauseEarlyGrant, 10},
+	} {
+		if got := causes(t, c.subject, c.faults, c.seeds); !slices.Contains(got, c.cause) {
+			t.Errorf("%s under %s: %q is not among the causes %q", c.subject, c.faults, c.cause, got)
+		}
+	}
+}
+
+func TestASweepShrinksEachMechanism(t *testing.T) {
+	slow.Simulation(t)
+	s := sweep(t, Sweep{Base: fixture.Default(t, "natslock", "all"), First: 1, Seeds: 10, Workers: 2, Shrink: true})
+	if len(s.Mechanisms) < 2 {
+		t.Fatalf("%d mechanisms", len(s.Mechanisms))
+	}
+	for i, m := range s.Mechanisms {
+		if i > 0 && m.Run.Scenario.Seed < s.Mechanisms[i-1].Run.Scenario.Seed {
+			t.Errorf("the mechanisms are not sorted by their first seeds")
+		}
+		if i >= keptFailures {
+			continue
+		}
+		if m.Shrunk == nil || m.Shrunk.Cause != m.Cause || len(m.Shrunk.Scenario.Plan) > len(m.Run.Scenario.Plan) {
+			t.Errorf("%s: its smallest run has another cause, or more faults", m.Cause)
+		}
+	}
+}
+
+// These locks release only their own record.
+func TestCauseSparesConditionalReleases(t *testing.T) {
+	slow.Test(t)
+	for subject, faults := range map[string]string{"dynamolock": "suspend", "lockgate-2020": "process"} {
+		if got := causes(t, subject, faults, 30); len(got) == 0 || slices.Contains(got, harness.CauseOldRelease) {
+			t.Errorf("%s: %q", subject, got)
+		}
+	}
+}

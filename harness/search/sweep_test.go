@@ -1,0 +1,381 @@
+package search
+
+import (
+	"context"
+	"errors"
+	"math"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/internal/fixture"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
+)
+
+func TestASweepIsTheSameWhateverItsWorkers(t *testing.T) {
+	first := fixture.FirstSeed(t)
+	for _, subject := range []string{reference.Name, "natslock"} {
+		var sums []*Summary
+		// More workers than seeds: some find nothing left to do.
+		for _, workers := range []int{1, 2, 7, 50} {
+			sums = append(sums, sweep(t, Sweep{Base: fixture.Short(t, subject, "all"), First: first, Seeds: max(8, fixture.Count(40, 1)), Workers: workers}))
+		}
+		for _, s := range sums[1:] {
+			if s.HashOfHashes != sums[0].HashOfHashes {
+				t.Errorf("%s: hash of hashes %016x and %016x", subject, sums[0].HashOfHashes, s.HashOfHashes)
+			}
+			for _, part := range [][2]any{
+				{sums[0].Properties, s.Properties}, {sums[0].Counters, s.Counters}, {sums[0].Failed, s.Failed},
+				{sums[0].Verdict, s.Verdict}, {sums[0].Broken, s.Broken}, {sums[0].Sample.TraceHash, s.Sample.TraceHash}, {seedsOf(sums[0].Failures), seedsOf(s.Failures)},
+			} {
+				if diff := cmp.Diff(part[0], part[1], cmpopts.IgnoreFields(harness.Counters{}, "Wall", "CPUTime")); diff != "" {
+					t.Errorf("%s: other workers, another summary:\n%s", subject, diff)
+				}
+			}
+			anyOrder := cmpopts.SortSlices(func(a, b time.Duration) bool { return a < b })
+			if diff := cmp.Diff(sums[0].Coverage, s.Coverage, anyOrder); diff != "" {
+				t.Errorf("%s: other workers, another coverage:\n%s", subject, diff)
+			}
+		}
+	}
+}
+
+func seedsOf(results []*harness.Result) []uint64 {
+	var seeds []uint64
+	for _, r := range results {
+		seeds = append(seeds, r.Scenario.Seed)
+	}
+	return seeds
+}
+
+func TestASweepThatIsInterruptedTellsWhatWasDone(t *testing.T) {
+	for name, cause := range map[string]error{"cancelled": nil, "by a signal": errors.New("interrupt signal received")} {
+		for _, workers := range []int{1, 2} {
+			ctx, cancel := context.WithCancelCause(t.Context())
+			var once sync.Once
+			s, err := Sweep{
+				Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 1 << 30, Workers: workers,
+				Progress: func(done, _ int) {
+					if done >= 5 {
+						once.Do(func() { cancel(cause) })
+					}
+				},
+			}.Run(ctx)
+			cancel(nil)
+			if err != nil {
+				t.Errorf("%s: error %v", name, err)
+				continue
+			}
+			if !s.Interrupted || s.Seeds < 5 || s.Seeds > 5+workers {
+				t.Errorf("%s: interrupted %v after %d seeds", name, s.Interrupted, s.Seeds)
+			}
+			for _, p := range s.Properties {
+				if p.Verdict == linearizability.Unknown {
+					t.Errorf("%s: a run that was judged in part was counted: %s: %s", name, p.Name, p.Detail)
+				}
+			}
+		}
+	}
+}
+
+func TestASweepThatIsInterruptedAtOnceIsUnknown(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 10, Workers: 3}.Run(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !s.Interrupted || s.Seeds != 0 || s.Verdict != linearizability.Unknown || s.Sample != nil {
+		t.Errorf("interrupted %v, %d seeds, verdict %s, sample %v", s.Interrupted, s.Seeds, s.Verdict, s.Sample)
+	}
+}
+
+func TestASweepStopsAfterEnoughFailures(t *testing.T) {
+	for _, stop := range []int{1, 3} {
+		s := sweep(t, Sweep{Base: fixture.Short(t, "natslock", "all"), First: 1, Seeds: 1000, StopAfter: stop})
+		if s.Failed != stop || len(s.Failures) != stop || s.Seeds == 1000 || s.Interrupted {
+			t.Errorf("StopAfter %d: %d failed, %d kept, %d seeds, interrupted %v", stop, s.Failed, len(s.Failures), s.Seeds, s.Interrupted)
+		}
+	}
+	s := sweep(t, Sweep{Base: fixture.Short(t, "natslock", "all"), First: 1, Seeds: 30, Workers: 2})
+	if len(s.Failures) != keptFailures || s.Failed <= keptFailures {
+		t.Errorf("%d of %d failures were kept, want %d", len(s.Failures), s.Failed, keptFailures)
+	}
+	if !slices.IsSorted(seedsOf(s.Failures)) {
+		t.Errorf("failures out of order: %v", seedsOf(s.Failures))
+	}
+}
+
+func TestASweepWithAFixedPlanKeepsIt(t *testing.T) {
+	b := fixture.Draw(t, fixture.Short(t, reference.Name, "partition,crash"), 7)
+	s := sweep(t, Sweep{Base: b, First: 100, Seeds: 3, FixedPlan: true})
+	if diff := cmp.Diff(b.Plan, s.Sample.Scenario.Plan); diff != "" {
+		t.Errorf("the plan changed:\n%s", diff)
+	}
+	if s.Sample.Scenario.Seed != 100 {
+		t.Errorf("the first seed was %d", s.Sample.Scenario.Seed)
+	}
+}
+
+func TestASweepRefusesWhatCannotRun(t *testing.T) {
+	b := fixture.Short(t, reference.Name, "all")
+	b.Clients = 0
+	for name, s := range map[string]Sweep{
+		"clients": {Base: b, Seeds: 10, Workers: 2},
+		"fixed plan": {Base: func() scenario.Scenario {
+			s := fixture.Short(t, "natslock", "all")
+			s.Plan = fault.Plan{{Kind: "flood"}}
+			return s
+		}(), Seeds: 2, FixedPlan: true},
+		"no subject":  {Base: fixture.Short(t, "nobody", "all"), Seeds: 1},
+		"other world": {Base: func() scenario.Scenario { s := fixture.Short(t, "reference", "pause"); s.Backend = "memory"; return s }(), Seeds: 1},
+	} {
+		if got, err := s.Run(t.Context()); err == nil {
+			t.Errorf("%s: ran, verdict %s", name, got.Verdict)
+		}
+	}
+}
+
+func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 1000, Progress: func(done, _ int) {
+		if done == enoughSeeds+1 {
+			cancel()
+		}
+	}}.Run(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !s.Interrupted || s.Verdict != linearizability.Unknown || s.Vacuous != "" || s.Requested != 1000 {
+		t.Errorf("interrupted %v after %d of %d: %s, vacuous %q", s.Interrupted, s.Seeds, s.Requested, s.Verdict, s.Vacuous)
+	}
+	ctx, cancel = fixture.CancelAfterChecks(t, 3)
+	defer cancel()
+	long := fixture.Default(t, reference.Name, "all")
+	long.Duration = scenario.Duration(10 * time.Hour)
+	r, err := harness.Run(ctx, reference.Subject(), fixture.Draw(t, long, 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !r.Interrupted || r.Verdict.Verdict != linearizability.Unknown {
+		t.Errorf("interrupted %v: %s", r.Interrupted, r.Verdict.Verdict)
+	}
+	if s := Summarize(r); s.Verdict != linearizability.Unknown {
+		t.Errorf("its summary: %s", s.Verdict)
+	}
+}
+
+// Two workers that share a core take no more time together than has passed.
+func TestWorkersThatWaitForEachOtherAreNotCountedTwice(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	began := time.Now()
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: fixture.Count(100, 1), Workers: 4})
+	passed := time.Since(began)
+	if s.Counters.Wall > passed || s.Counters.Wall <= 0 {
+		t.Errorf("it took %s, and %s are said to have passed", passed, s.Counters.Wall)
+	}
+	if s.Counters.CPUTime <= 0 {
+		t.Errorf("processor time %s", s.Counters.CPUTime)
+	}
+	for _, r := range append(s.Failures, s.Sample) {
+		if r.Counters.CPUTime != 0 {
+			t.Error("the processor time of the whole process is not that of one run among others")
+		}
+	}
+}
+
+func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
+	var turns []scenario.Scenario
+	for _, words := range []string{"all", "clock", "none"} {
+		turns = append(turns, fixture.Short(t, reference.Name, words))
+	}
+	for _, workers := range []int{1, 4} {
+		asked := 0
+		s := sweep(t, Sweep{Base: turns[0], Rotation: turns, First: 10, Workers: workers, over: func() bool { asked++; return asked == 3 }})
+		if s.Seeds != 9 || s.Interrupted || s.Requested != 0 {
+			t.Errorf("%d workers: %d seeds, interrupted %v, wanted %d", workers, s.Seeds, s.Interrupted, s.Requested)
+		}
+		if len(s.Groups) != 3 || len(s.Groups[2]) != 0 {
+			t.Errorf("%d groups", len(s.Groups))
+		}
+		// The same number of seeds without a clock is the same sweep.
+		again := sweep(t, Sweep{Base: turns[0], Rotation: turns, First: 10, Seeds: 9})
+		if again.HashOfHashes != s.HashOfHashes || again.Verdict != s.Verdict {
+			t.Errorf("nine seeds: %016x %s; until time was over: %016x %s", again.HashOfHashes, again.Verdict, s.HashOfHashes, s.Verdict)
+		}
+	}
+	sw := Sweep{Subject: reference.Subject(), Base: turns[0], Rotation: turns, First: 10}
+	for n, words := range []string{"all", "clock", "none", "all"} {
+		s, err := sw.draw(n)
+		want, _ := fault.ParseKinds(words)
+		if err != nil || !cmp.Equal(s.Kinds, want) && len(want) > 0 || s.Seed != uint64(10+n) {
+			t.Errorf("turn %d: seed %d with %v, %v", n, s.Seed, s.Kinds, err)
+		}
+	}
+}
+
+func TestABudgetThatIsTooSmallRunsOneRound(t *testing.T) {
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Nanosecond, Workers: 2})
+	if s.Seeds < 1 || s.Seeds > 2 || s.Interrupted || s.Verdict != linearizability.OK {
+		t.Errorf("%d seeds, interrupted %v, verdict %s", s.Seeds, s.Interrupted, s.Verdict)
+	}
+}
+
+func TestABudgetThatIsInterruptedSaysSo(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Hour, Progress: func(done, _ int) {
+		if done == 5 {
+			cancel()
+		}
+	}}.Run(ctx)
+	if err != nil || !s.Interrupted || s.Verdict != linearizability.Unknown {
+		t.Errorf("%v, %+v", err, s)
+	}
+}
+
+func TestASweepRefusesBeforeItWorks(t *testing.T) {
+	many := fixture.Default(t, reference.Name, "all")
+	many.Clients, many.Duration = 1_000_000, scenario.Duration(720*time.Hour)
+	many.Plan = nil
+	for name, c := range map[string]struct {
+		sw   Sweep
+		want string
+	}{
+		"more clients than there may be": {Sweep{Subject: reference.Subject(), Base: many, First: 1, Seeds: 1}, "clients 1000000"},
+		"seeds beyond the last one":      {Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: math.MaxUint64 - 3, Seeds: 5}, "largest seed"},
+		"no seeds":                       {Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1}, "seeds 0"},
+	} {
+		if _, err := c.sw.Run(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	last := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: math.MaxUint64 - 1, Seeds: 2}
+	if s := sweep(t, last); s.Seeds != 2 {
+		t.Errorf("the last two seeds: %d were run", s.Seeds)
+	}
+}
+
+// spinAfter is the reference until so many acquires were asked for, in all; from
+// then on it computes until over is closed.
+func spinAfter(t *testing.T, acquires int, over <-chan struct{}) subjects.Subject {
+	t.Helper()
+	subject, err := registry.Find(reference.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	make := subject.New
+	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+		locker, err := make(env)
+		asked := 0
+		return acquirer(func(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+			if asked++; env.Client == 1 && asked > acquires {
+				spin(over)
+			}
+			return locker.Acquire(ctx, name, o)
+		}), err
+	}
+	return subject
+}
+
+func spin(over <-chan struct{}) {
+	for !spinOver(over) {
+	}
+	panic("the test is over")
+}
+
+func spinOver(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+type acquirer func(context.Context, string, subjects.Options) (subjects.Lease, error)
+
+func (f acquirer) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+	return f(ctx, name, o)
+}
+
+// A subject that computes for ever fails its run, with the seed and the place, and
+// the sweep goes on; it was the end of the whole sweep once.
+func TestASubjectThatSpinsIsAFinding(t *testing.T) {
+	over := make(chan struct{})
+	t.Cleanup(func() { close(over) })
+	subject := spinAfter(t, 12, over)
+	base := fixture.Short(t, reference.Name, "none")
+	base.Clients = 2
+	s := sweep(t, Sweep{Base: base, First: 1, Seeds: 12, Subject: subject, stuckAfter: 100 * time.Millisecond})
+	if s.Failed == 0 || s.Failed > stuckAtMost || len(s.Failures) != s.Failed || s.Seeds <= s.Failed {
+		t.Fatalf("%d of %d runs failed, %d kept", s.Failed, s.Seeds, len(s.Failures))
+	}
+	r := s.Failures[0]
+	p, _ := r.Verdict.Property(linearizability.CallReturns)
+	if p.Verdict != linearizability.Violation || !strings.Contains(p.Detail, "search.spin") || len(r.History) == 0 {
+		t.Errorf("%s: %s, %d events", p.Verdict, p.Detail, len(r.History))
+	}
+	if r.Scenario.Seed == 0 || !strings.Contains(r.Stuck, "spin") {
+		t.Errorf("seed %d, stacks: %s", r.Scenario.Seed, r.Stuck)
+	}
+	if small, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r); err != nil || small != r {
+		t.Errorf("shrunk to %v, error %v", small, err)
+	}
+}
+
+// The hash of a run that got stuck depends on when it was given up, so nobody may compare it.
+func TestASweepInPartsEndsWhenSubjectsGetStuck(t *testing.T) {
+	over := make(chan struct{})
+	t.Cleanup(func() { close(over) })
+	base := fixture.Short(t, reference.Name, "none")
+	base.Clients = 2
+	sw := Sweep{Base: base, First: 1, Seeds: 12, Subject: spinAfter(t, 0, over), stuckAfter: 100 * time.Millisecond}
+	p, err := sw.RunShard(t.Context(), 0, 12)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !TooManyStuck(len(p.Stuck)) || len(p.Hashes) == 12 {
+		t.Fatalf("%d seeds, stuck: %v", len(p.Hashes), p.Stuck)
+	}
+	s, err := sw.Merge(t.Context(), mergedOf(p))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.Failed != len(p.Stuck) || s.Seeds != len(p.Hashes) || s.Verdict != linearizability.Violation || s.Failures[0].Stuck == "" {
+		t.Errorf("%d of %d seeds failed: %s", s.Failed, s.Seeds, s.Verdict)
+	}
+}
+
+func TestAWorldThatIsNamedIsKept(t *testing.T) {
+	s := fixture.Short(t, reference.Name, "all")
+	s.World = &scenario.Variant{Watch: true, WatchLag: scenario.Duration(time.Second)}
+	for _, f := range []bool{false, true} {
+		sw := sweep(t, Sweep{Base: s, First: 1, Seeds: 3, FixedPlan: f})
+		if kept := *sw.Base.World == *s.World; kept != f {
+			t.Errorf("with a fixed plan %v: the world is %+v, named was %+v", f, *sw.Base.World, *s.World)
+		}
+	}
+	// A scenario without one, as a person writes it, has that of its seed.
+	whole := fixture.Draw(t, fixture.Short(t, reference.Name, "all"), 3)
+	short := whole
+	short.World = nil
+	a, b := simulated(t, whole), simulated(t, short)
+	if a.TraceHash != b.TraceHash || b.Scenario.World == nil {
+		t.Errorf("trace hashes %016x and %016x, world %v", a.TraceHash, b.TraceHash, b.Scenario.World)
+	}
+	if live := fixture.Draw(t, scenario.Scenario{Backend: "memory"}.WithDefaults(), 1); live.World != nil {
+		t.Errorf("a real world was drawn: %+v", *live.World)
+	}
+}
