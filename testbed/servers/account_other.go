@@ -4,5 +4,5 @@ package servers
 
 import "os/exec"
 
-// withoutRoot does nothing where there is no root.
+// withoutRoot does nothing on systems without a root user.
 func withoutRoot(*exec.Cmd, string, ...string) error { return nil }

@@ -12,9 +12,8 @@ import (
 	"syscall"
 )
 
-// withoutRoot has cmd run under another account if this process is root's, for a
-// program that refuses to be, and gives it dir. The account is the first of names that
-// there is.
+// withoutRoot is for programs that refuse to run as root. If this process is root, it makes
+// cmd run as the first of the named users that exists, and chowns dir to that user.
 func withoutRoot(cmd *exec.Cmd, dir string, names ...string) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
 	if os.Geteuid() != 0 {
@@ -35,11 +34,11 @@ func withoutRoot(cmd *exec.Cmd, dir string, names ...string) error {
 		}
 		for above := filepath.Dir(dir); above != "/"; above = filepath.Dir(above) {
 			if found, err := os.Stat(above); err != nil || found.Mode()&0o001 == 0 {
-				return fmt.Errorf("%s refuses to run as root, and the account %s may not enter %s; set TMPDIR to a folder that all may enter", cmd.Path, name, above)
+				return fmt.Errorf("%s refuses to run as root, and user %s cannot access %s; set TMPDIR to a world-accessible directory", cmd.Path, name, above)
 			}
 		}
 		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 		return os.Chown(dir, int(uid), int(gid))
 	}
-	return fmt.Errorf("%s refuses to run as root, and there is no account of %q to run it under", cmd.Path, names)
+	return fmt.Errorf("%s refuses to run as root, and none of the users %q exists", cmd.Path, names)
 }

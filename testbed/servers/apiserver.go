@@ -33,9 +33,9 @@ const apiServerProbeTimeout = 5 * time.Second
 type controlPlane struct {
 	etcd, api *Process
 
-	certificate []byte // PEM, followed by its CA
-	adminToken  string // may do everything
-	nobodyToken string // authenticates, and may do nothing
+	certificate       []byte // PEM, followed by its CA
+	adminToken        string // has all permissions
+	unprivilegedToken string // authenticates, but has no permissions
 }
 
 // newControlPlane creates directories and credentials but starts nothing. Port 0
@@ -49,9 +49,9 @@ func newControlPlane(programs kubernetesPrograms, port int) (*controlPlane, erro
 	if err != nil {
 		return nil, errors.Join(err, etcdDir.Remove())
 	}
-	c := &controlPlane{etcd: etcd(programs.etcd, etcdDir, nil), adminToken: rand.Text(), nobodyToken: rand.Text()}
+	c := &controlPlane{etcd: etcdProcess(programs.etcd, etcdDir, nil), adminToken: rand.Text(), unprivilegedToken: rand.Text()}
 	c.api = &Process{
-		name: "kube-apiserver", dir: dir, answers: c.ready,
+		name: "kube-apiserver", dir: dir, ping: c.ready,
 		quit: os.Kill, // it has no state, and open watches delay a graceful shutdown by a minute
 		command: func(port int) (*exec.Cmd, error) {
 			return exec.Command(programs.apiServer, c.flags(port)...), nil
@@ -72,7 +72,7 @@ func (c *controlPlane) writeCredentials() error {
 		return err
 	}
 	c.certificate = certificate
-	tokens := c.adminToken + ",admin,admin,system:masters\n" + c.nobodyToken + ",nobody,nobody,\n"
+	tokens := c.adminToken + ",admin,admin,system:masters\n" + c.unprivilegedToken + ",nobody,nobody,\n"
 	return errors.Join(
 		os.WriteFile(c.path(apiServerCert), certificate, 0o600),
 		os.WriteFile(c.path(apiServerKey), key, 0o600),
@@ -107,7 +107,7 @@ func (c *controlPlane) config(address, token string) *rest.Config {
 }
 
 // ready returns nil once the server is ready and has its default namespace. The
-// certificate proves that it is this server that answers.
+// certificate proves that the response is from this server.
 func (c *controlPlane) ready(ctx context.Context, address string, _ int) error {
 	ctx, cancel := context.WithTimeout(ctx, apiServerProbeTimeout)
 	defer cancel()

@@ -11,22 +11,21 @@ import (
 	"github.com/lockproof/lockproof/internal/child"
 )
 
-// childGrace is how long after a child's end its output may still be read.
+// childGrace is how long a child's output may still be read after it has exited.
 const childGrace = 2 * time.Second
 
-// childProcess is a child process that ends with this one, even if this one is killed with
-// signal 9: its standard input is a pipe that the kernel then closes, which the
-// child must watch for, and on Linux the kernel kills it besides.
+// childProcess is a process that exits with this one, even on SIGKILL. On Linux the kernel
+// kills it. Elsewhere it must watch for EOF on its standard input.
 type childProcess struct {
 	cmd   *exec.Cmd
 	stdin io.WriteCloser
 	out   *child.Tail
-	done  chan struct{} // closed when the process is gone and its output read
-	err   error         // how it ended; valid once done is closed
+	done  chan struct{} // closed once the process has exited and its output is read
+	err   error         // the result of Wait; valid once done is closed
 }
 
-// startChild starts cmd, whose standard streams it sets. The goroutine that it
-// starts ends when the process does.
+// startChild sets the standard streams of cmd and starts it. The goroutine that waits for it
+// exits with the process.
 func startChild(cmd *exec.Cmd) (*childProcess, error) {
 	c := &childProcess{cmd: cmd, out: &child.Tail{}, done: make(chan struct{})}
 	stdin, err := cmd.StdinPipe()
@@ -44,19 +43,18 @@ func startChild(cmd *exec.Cmd) (*childProcess, error) {
 	return c, nil
 }
 
-// stop kills the process and waits until it is gone. It may be called more than
-// once.
+// stop kills the process and waits for it to exit. It is idempotent.
 func (c *childProcess) stop() {
 	_ = c.cmd.Process.Kill()
 	_ = c.stdin.Close()
 	<-c.done
 }
 
-// quit sends the process a signal upon which it ends in order, and waits until it is
-// gone; one that takes longer than patience is killed.
-func (c *childProcess) quit(signal os.Signal, patience time.Duration) {
-	_ = c.cmd.Process.Signal(signal) // it may be gone already
-	timer := time.NewTimer(patience)
+// quit sends a signal for a graceful shutdown and waits for the process to exit. It kills the
+// process after timeout.
+func (c *childProcess) quit(signal os.Signal, timeout time.Duration) {
+	_ = c.cmd.Process.Signal(signal) // it may have exited already
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-c.done:
@@ -65,9 +63,8 @@ func (c *childProcess) quit(signal os.Signal, patience time.Duration) {
 	}
 }
 
-// ended returns how the process ended, with what it said last, or nil if it
-// runs.
-func (c *childProcess) ended() error {
+// exitError returns why the process exited, with its last output, or nil if it is running.
+func (c *childProcess) exitError() error {
 	select {
 	case <-c.done:
 	default:
@@ -75,7 +72,7 @@ func (c *childProcess) ended() error {
 	}
 	err := c.err
 	if err == nil {
-		err = errors.New("it ended by itself")
+		err = errors.New("exited unexpectedly")
 	}
-	return fmt.Errorf("%w; it said:\n%s", err, c.out)
+	return fmt.Errorf("%w; output:\n%s", err, c.out)
 }

@@ -14,7 +14,7 @@ import (
 	"runtime"
 )
 
-// condaPrograms install packages of conda-forge, without root.
+// condaPrograms can install conda-forge packages without root.
 var condaPrograms = []string{"micromamba", "mamba", "conda"}
 
 func findConda() string {
@@ -26,14 +26,14 @@ func findConda() string {
 	return ""
 }
 
-// condaPackage is a release of a server that conda-forge has. It is installed into a folder
-// of its own in the user's cache directory.
+// condaPackage is a server release on conda-forge. It is installed in its own directory in the
+// user's cache.
 type condaPackage struct {
 	server, title string // "mongodb", as in `locksim servers get`, and "MongoDB"
 	name          string // of the package, if it differs from server
 	version       string
 	program       string // "mongod"
-	size          string // of the download, for people
+	size          string // of the download, for messages
 }
 
 func (p condaPackage) dir() (string, error) {
@@ -60,9 +60,9 @@ func (p condaPackage) find(detail, remedy string) (string, error) {
 	return "", &MissingError{p.server, detail, remedy}
 }
 
-// get installs the package with the micromamba, mamba or conda in PATH, which verifies what
-// it downloads, unless find finds a program, its own or another. If none of the three is
-// there, the error is that of find.
+// get installs the package, unless find already finds the program. It uses micromamba, mamba
+// or conda, which verify what they download. If none of them is in PATH, it returns the error
+// of find.
 func (p condaPackage) get(ctx context.Context, progress func(line string), find func() (string, error)) error {
 	_, missing := find()
 	conda := findConda()
@@ -91,19 +91,18 @@ func (p condaPackage) install(ctx context.Context, conda string, find func() (st
 		return err
 	}
 	defer os.RemoveAll(work)
-	// The programs find their libraries beside themselves, so that the environment may be
-	// renamed.
-	made := filepath.Join(work, "environment")
-	cmd := exec.CommandContext(ctx, conda, "create", "--yes", "--prefix", made, "--override-channels", "--channel", "conda-forge", cmp.Or(p.name, p.server)+"="+p.version)
+	// The programs locate their libraries by relative path, so the environment can be renamed.
+	prefix := filepath.Join(work, "environment")
+	cmd := exec.CommandContext(ctx, conda, "create", "--yes", "--prefix", prefix, "--override-channels", "--channel", "conda-forge", cmp.Or(p.name, p.server)+"="+p.version)
 	cmd.WaitDelay = childGrace
 	if out, err := cmd.CombinedOutput(); err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		return fmt.Errorf("%s could not install release %s: %w; it said:\n%s", filepath.Base(conda), p.version, err, bytes.TrimSpace(out))
+		return fmt.Errorf("%s could not install release %s: %w; output:\n%s", filepath.Base(conda), p.version, err, bytes.TrimSpace(out))
 	}
 	if _, missing := find(); missing == nil {
-		return nil // another process was quicker
+		return nil // another process installed it first
 	}
-	return errors.Join(os.RemoveAll(dir), os.Rename(made, dir))
+	return errors.Join(os.RemoveAll(dir), os.Rename(prefix, dir))
 }

@@ -27,20 +27,18 @@ import (
 const (
 	// containerStartTimeout bounds a start whose context has no earlier deadline.
 	containerStartTimeout = 60 * time.Second
-	// containerStopTimeout is how long the engine may take to remove one.
+	// containerStopTimeout bounds the removal of a container.
 	containerStopTimeout = 30 * time.Second
-	// containerPoll is how often a container is looked at.
+	// containerPoll is how often a container's state is polled.
 	containerPoll = 50 * time.Millisecond
 	// containerLabel marks our containers:
 	// docker ps --all --filter label=lockproof.server
 	containerLabel = "lockproof.server"
 )
 
-// containerScript runs its arguments, and ends when they end or when standard
-// input does, whichever is first. Our end of that input is a connection to the
-// engine, which the kernel closes when this process dies, however it dies; the
-// engine then closes the input. With process 1 all others in the container are
-// killed, and the engine removes it. It needs sh and nothing else of the image.
+// containerScript runs its arguments until they exit or standard input closes. Our end of that
+// input is a connection to the engine, which the kernel closes however this process dies. When
+// PID 1 exits, the engine kills and removes the container. The image needs only sh.
 const containerScript = `exec 3<&0
 "$@" </dev/null 3<&- &
 server=$!
@@ -48,23 +46,22 @@ server=$!
 exec 3<&-
 wait $server`
 
-// runningContainer is a server in a container that ends with this process.
+// runningContainer is a server in a container that exits with this process.
 type runningContainer struct {
 	image   image
 	engine  *dockerClient
-	started testcontainers.Container // nil until it was created
+	started testcontainers.Container // nil until created
 	input   *client.HijackedResponse // its standard streams, nil until attached
 	out     *child.Tail
-	drained chan struct{} // closed when the output is read to its end
+	drained chan struct{} // closed at the end of the output
 	address string
 	once    sync.Once
 	stopErr error
 }
 
-// startContainer runs the image on a port of 127.0.0.1, 0 for any free one, and
-// returns when the server in it is ready. ctx bounds the start alone. It never
-// pulls: an image that is not there, as an engine that is not there, is a
-// *MissingError.
+// startContainer runs the image on a port of 127.0.0.1 (0 picks a free one) and waits until
+// the server is ready. ctx bounds only the start. It never pulls: a missing image or engine is
+// a *MissingError.
 func (i image) startContainer(ctx context.Context, hostPort int) (*runningContainer, error) {
 	ctx, cancel := context.WithTimeout(ctx, containerStartTimeout)
 	defer cancel()
@@ -75,20 +72,20 @@ func (i image) startContainer(ctx context.Context, hostPort int) (*runningContai
 	c := &runningContainer{image: i, engine: engine, out: &child.Tail{}, drained: make(chan struct{})}
 	if err := c.start(ctx, hostPort); err != nil {
 		if c.input != nil && ctx.Err() == nil {
-			c.lastWords()
+			c.drainOutput()
 		}
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		said := c.out.String()
+		output := c.out.String()
 		_ = c.stop()
 		switch {
 		case isMissing(err):
 			return nil, err
-		case said != "":
-			err = fmt.Errorf("%w; it said:\n%s", err, said)
+		case output != "":
+			err = fmt.Errorf("%w; output:\n%s", err, output)
 		}
-		return nil, i.broken(err)
+		return nil, i.wrapError(err)
 	}
 	return c, nil
 }
@@ -109,9 +106,9 @@ func (c *runningContainer) start(ctx context.Context, hostPort int) error {
 	if err != nil {
 		return err
 	}
-	memory := make(map[string]string)
-	for _, folder := range c.image.memory {
-		memory[folder] = "rw"
+	tmpfs := make(map[string]string)
+	for _, folder := range c.image.tmpfs {
+		tmpfs[folder] = "rw"
 	}
 	request := testcontainers.GenericContainerRequest{
 		Started: true,
@@ -121,7 +118,7 @@ func (c *runningContainer) start(ctx context.Context, hostPort int) error {
 			Entrypoint:   []string{"/bin/sh", "-c", containerScript, "lockproof"},
 			Cmd:          command,
 			ExposedPorts: []string{c.image.exposed()},
-			Tmpfs:        memory,
+			Tmpfs:        tmpfs,
 			Labels:       map[string]string{containerLabel: c.image.server},
 			WaitingFor:   readiness{c.image.ready(), c.drained},
 			ConfigModifier: func(config *container.Config) {
@@ -149,8 +146,8 @@ func (c *runningContainer) start(ctx context.Context, hostPort int) error {
 	return nil
 }
 
-// attach connects to the container's streams before it is started, so that from
-// its first moment on it ends with this process.
+// attach connects to the container's streams before it starts, so that it can never outlive
+// this process.
 func (c *runningContainer) attach(ctx context.Context, created testcontainers.Container) error {
 	c.started = created
 	attached, err := c.engine.ContainerAttach(ctx, created.GetContainerID(), client.ContainerAttachOptions{
@@ -160,8 +157,7 @@ func (c *runningContainer) attach(ctx context.Context, created testcontainers.Co
 		return fmt.Errorf("attach: %w", err)
 	}
 	c.input = &attached.HijackedResponse
-	// It ends when the container does, or when stop closes the connection; stop
-	// waits for it.
+	// Exits when the container does, or when stop closes the connection and waits for it.
 	go func() {
 		defer close(c.drained)
 		_, _ = stdcopy.StdCopy(c.out, c.out, attached.Reader)
@@ -169,20 +165,19 @@ func (c *runningContainer) attach(ctx context.Context, created testcontainers.Co
 	return nil
 }
 
-// lastWords waits for the output of a container that has ended, for a moment.
-func (c *runningContainer) lastWords() {
+// drainOutput briefly waits for the remaining output of a container that has exited.
+func (c *runningContainer) drainOutput() {
 	select {
 	case <-c.drained:
 	case <-time.After(childGrace):
 	}
 }
 
-// stop ends the container and returns when it is removed. It may be called more
-// than once.
+// stop stops the container and waits until it is removed. It is idempotent.
 func (c *runningContainer) stop() error {
 	c.once.Do(func() {
 		if err := c.remove(); err != nil {
-			c.stopErr = c.image.broken(err)
+			c.stopErr = c.image.wrapError(err)
 		}
 	})
 	return c.stopErr
@@ -199,7 +194,7 @@ func (c *runningContainer) remove() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), containerStopTimeout)
 	defer cancel()
-	// The engine may be removing it already; that is not an error here.
+	// The engine may already be removing it, which is not an error.
 	if err := testcontainers.TerminateContainer(c.started, testcontainers.StopContext(ctx), testcontainers.StopTimeout(0)); err != nil {
 		return err
 	}
@@ -216,10 +211,10 @@ func (c *runningContainer) remove() error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("container %.12s is still there: %w", c.started.GetContainerID(), context.Cause(ctx))
+			return fmt.Errorf("container %.12s was not removed: %w", c.started.GetContainerID(), context.Cause(ctx))
 		}
 	}
 }
 
-// exposed is the port as Docker writes it.
+// exposed returns the port in Docker's notation.
 func (i image) exposed() string { return strconv.Itoa(int(i.port)) + "/tcp" }

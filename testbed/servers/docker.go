@@ -22,75 +22,72 @@ import (
 	tclog "github.com/testcontainers/testcontainers-go/log"
 )
 
-// dockerVariable names the environment variable that decides over Docker:
+// dockerVariable controls the use of Docker:
 //
-//	off      never asked
-//	require  a server that Docker cannot run is not started in another way
+//	off      never use it
+//	require  do not fall back to a child process
 //
-// Unset or empty, Docker comes after the user's own server and before the way
-// without Docker.
+// By default Docker is tried after an external server and before a child process.
 const dockerVariable = "LOCKPROOF_DOCKER"
 
 const (
-	// dockerAnswerTimeout bounds the question whether an engine is there. One
-	// that is there answers it in milliseconds.
-	dockerAnswerTimeout = 2 * time.Second
-	ryukVariable        = "TESTCONTAINERS_RYUK_DISABLED"
+	// dockerPingTimeout bounds the check for an engine, which normally takes milliseconds.
+	dockerPingTimeout = 2 * time.Second
+	ryukVariable      = "TESTCONTAINERS_RYUK_DISABLED"
 )
 
 // dockerClient talks to the engine that testcontainers uses.
 type dockerClient = testcontainers.DockerClient
 
-// engine returns a client of this machine's Docker engine, which the caller
-// closes, or a *MissingError within two seconds. On a machine without Docker
-// that takes no time: no socket is there to be asked.
+// engine returns a client of the local Docker engine, which the caller must close. Without a
+// usable engine it returns a *MissingError within two seconds, or immediately if there is no
+// socket.
 func (i image) engine(ctx context.Context) (*dockerClient, error) {
 	missing := func(detail, remedy string) error { return &MissingError{i.server, detail, remedy} }
 	switch value := os.Getenv(dockerVariable); value {
 	case "", "require":
 	case "off":
-		return nil, missing("Docker is switched off by "+dockerVariable, "unset "+dockerVariable)
+		return nil, missing("Docker is disabled by "+dockerVariable, "unset "+dockerVariable)
 	default:
-		return nil, fmt.Errorf("servers: %s is %q, and may be off, require or unset", dockerVariable, value)
+		return nil, fmt.Errorf("servers: %s is %q; it must be off, require or unset", dockerVariable, value)
 	}
 	caller := ctx
-	ctx, cancel := context.WithTimeout(ctx, dockerAnswerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, dockerPingTimeout)
 	defer cancel()
-	host, err := answeringHost(ctx)
+	host, err := findEngine(ctx)
 	if caller.Err() != nil {
 		return nil, context.Cause(caller)
 	}
 	if err != nil {
-		return nil, missing("no Docker engine answers ("+oneLine(err)+")", "start Docker")
+		return nil, missing("no Docker engine responds ("+oneLine(err)+")", "start Docker")
 	}
-	if !onThisMachine(host) {
-		return nil, missing("the Docker engine at "+host+" publishes ports on its own loopback interface, not on this one",
+	if !isLocalHost(host) {
+		return nil, missing("the Docker engine at "+host+" is remote, and publishes ports on its own loopback interface",
 			"set "+i.variable+" to a server that you started there")
 	}
 	engine, err := testcontainersClient(ctx)
 	if err != nil {
-		return nil, i.broken(err)
+		return nil, i.wrapError(err)
 	}
-	if within(ctx, engine) {
+	if insideContainer(ctx, engine) {
 		_ = engine.Close()
-		return nil, missing("this process runs in a container itself, where ports published on loopback are not seen",
-			"set "+i.variable+" to a server that you started beside it")
+		return nil, missing("this process runs in a container and cannot reach ports published on loopback",
+			"set "+i.variable+" to a server that it can reach")
 	}
 	return engine, nil
 }
 
-// broken is for what is there and does not work. It is not a *MissingError.
-func (i image) broken(err error) error {
-	return fmt.Errorf("servers: %s in Docker: %w (set %s=off to do without Docker)", i.server, err, dockerVariable)
+// wrapError reports that Docker is available but failed. The result is not a *MissingError.
+func (i image) wrapError(err error) error {
+	return fmt.Errorf("servers: %s in Docker: %w (set %s=off to run without Docker)", i.server, err, dockerVariable)
 }
 
-// answeringHost returns the address of the first engine that answers.
-// Testcontainers would look at the same places, but it has no limit on the time
-// that this takes, and remembers a failure for the rest of the process.
-func answeringHost(ctx context.Context) (string, error) {
+// findEngine returns the address of the first engine that responds. Testcontainers searches
+// the same places, but has no timeout and caches a failure for the life of the process.
+func findEngine(ctx context.Context) (string, error) {
 	hosts := dockerHosts()
 	if len(hosts) == 0 {
-		return "", errors.New("there is no socket of one, and DOCKER_HOST is not set")
+		return "", errors.New("no socket was found, and DOCKER_HOST is not set")
 	}
 	var failed []error
 	for _, host := range hosts {
@@ -113,8 +110,8 @@ func ping(ctx context.Context, host string) error {
 	return err
 }
 
-// dockerHosts returns DOCKER_HOST if that is set, and otherwise the sockets at
-// which Docker and Docker without root are found.
+// dockerHosts returns DOCKER_HOST if it is set, and otherwise those of the usual rootful and
+// rootless sockets that exist.
 func dockerHosts() []string {
 	if host := os.Getenv(client.EnvOverrideHost); host != "" {
 		return []string{host}
@@ -139,10 +136,9 @@ func dockerHosts() []string {
 	return hosts
 }
 
-// within reports whether this process runs in a container of that engine, and
-// there behind an interface of its own. A container's host name is the start of
-// its id, unless somebody chose another one.
-func within(ctx context.Context, engine *dockerClient) bool {
+// insideContainer reports whether this process runs in a container of the engine that does not
+// use the host's network. By default a container's hostname is a prefix of its ID.
+func insideContainer(ctx context.Context, engine *dockerClient) bool {
 	name, err := os.Hostname()
 	if err != nil {
 		return false
@@ -152,9 +148,8 @@ func within(ctx context.Context, engine *dockerClient) bool {
 		found.Container.HostConfig != nil && !found.Container.HostConfig.NetworkMode.IsHost()
 }
 
-// onThisMachine reports whether the engine's address is one of this machine, so
-// that 127.0.0.1 is the same to both.
-func onThisMachine(host string) bool {
+// isLocalHost reports whether the engine at host shares this process's loopback interface.
+func isLocalHost(host string) bool {
 	u, err := url.Parse(host)
 	if err != nil {
 		return false
@@ -166,27 +161,25 @@ func onThisMachine(host string) bool {
 	return u.Hostname() == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// testcontainersOnce guards the settings that testcontainers reads once.
-var testcontainersOnce sync.Mutex
+// testcontainersMu guards the settings that testcontainers reads once.
+var testcontainersMu sync.Mutex
 
-// testcontainersClient connects as testcontainers does, in silence and without
-// Ryuk. Ryuk is a container that removes others once their program is gone; its
-// image would have to be pulled too, and it would be given the engine's socket.
-// Our containers watch for themselves (see containerScript). Testcontainers
-// takes this setting from the environment alone, once for a process; a user's
-// own TESTCONTAINERS_RYUK_DISABLED is left as it is.
+// testcontainersClient connects as testcontainers does, but without logging or Ryuk. Ryuk
+// reaps orphaned containers, but needs another image and the engine's socket, and ours exit by
+// themselves (see containerScript). Testcontainers reads this setting only from the
+// environment, once per process. A value set by the user is kept.
 func testcontainersClient(ctx context.Context) (*dockerClient, error) {
-	testcontainersOnce.Lock()
-	defer testcontainersOnce.Unlock()
+	testcontainersMu.Lock()
+	defer testcontainersMu.Unlock()
 	if _, set := os.LookupEnv(ryukVariable); !set {
 		if err := os.Setenv(ryukVariable, "true"); err != nil {
 			return nil, err
 		}
 		defer func() { _ = os.Unsetenv(ryukVariable) }()
 	}
-	said := tclog.Default()
+	previous := tclog.Default()
 	tclog.SetDefault(tclog.NewNoopLogger())
-	defer tclog.SetDefault(said)
+	defer tclog.SetDefault(previous)
 	testcontainers.ReadConfig()
 	return testcontainers.NewDockerClientWithOpts(ctx)
 }
@@ -213,16 +206,15 @@ func pullImage(ctx context.Context, engine *dockerClient, reference string, prog
 	return nil
 }
 
-// isMissing reports whether err says that something is not there.
+// isMissing reports whether err wraps a *MissingError.
 func isMissing(err error) bool {
 	var missing *MissingError
 	return errors.As(err, &missing)
 }
 
-// alsoWithoutDocker joins the reasons why a server could be started neither in
-// Docker nor without it. If one of them is not that something is missing, it is
-// the error; who has switched Docker off is not told of it.
-func alsoWithoutDocker(docker, local error) error {
+// joinMissing combines the errors of starting a server in Docker and as a child process.
+// Unless both are a *MissingError, or if Docker is disabled, it returns the second.
+func joinMissing(docker, local error) error {
 	if dockerOff() {
 		return local
 	}

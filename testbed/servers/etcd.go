@@ -21,40 +21,33 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// EtcdVersion is the release that GetEtcd installs.
-const EtcdVersion = "3.4.16"
+// etcdVersion is the release that installEtcd installs.
+const etcdVersion = "3.4.16"
 
-var etcdPackage = condaPackage{server: "etcd", title: "etcd", version: EtcdVersion, program: "etcd", size: "25 MB"}
+var etcdPackage = condaPackage{server: "etcd", title: "etcd", version: etcdVersion, program: "etcd", size: "25 MB"}
 
-// EtcdEndpoints returns the value of ETCDCTL_ENDPOINTS, the servers that the user wants
-// used ("127.0.0.1:2379"), or "".
+// EtcdEndpoints returns the external endpoints in ETCDCTL_ENDPOINTS, or "".
 func EtcdEndpoints() string { return os.Getenv(connect.EtcdVariable) }
 
-// Etcd is an etcd server: the user's own, or one that this process started. Its methods
-// may be called from any goroutine.
+// Etcd is an external etcd cluster or a child process. It is safe for concurrent use.
 type Etcd struct {
-	local    *Process // nil for the user's own
-	own      string   // the endpoints of the user's own
-	describe string
+	local       *Process // nil for an external server
+	external    string   // the address of an external server
+	description string
 }
 
-// StartEtcd returns the servers that ETCDCTL_ENDPOINTS names if that is set, and otherwise
-// starts the etcd in PATH, or that GetEtcd installed, once it answers: a cluster of one
-// member, which syncs each write to disk. ctx bounds the start (one minute at most), not the
-// server's life: call Stop. On Linux the server also ends with this process, however this
-// process ends; what it leaves in the temporary folder, the next start removes. Options are
-// more words for its command line, which the user's own server does not get.
-//
-// If none is installed, the error is a *MissingError. Nothing is installed here.
+// StartEtcd returns the cluster at ETCDCTL_ENDPOINTS if that is set. Otherwise it starts the
+// etcd in PATH or the cache with the extra command-line options, waiting up to a minute. That
+// is a single member, which syncs every write.
 func StartEtcd(ctx context.Context, options ...string) (*Etcd, error) {
-	ctx, cancel := context.WithTimeout(ctx, installedStartTimeout)
+	ctx, cancel := context.WithTimeout(ctx, processStartTimeout)
 	defer cancel()
 	if endpoints := EtcdEndpoints(); endpoints != "" {
-		e := &Etcd{own: endpoints}
-		if err := e.introduce(ctx); err != nil {
-			return nil, fmt.Errorf("servers: etcd, which %s names: %w", connect.EtcdVariable, err)
+		e := &Etcd{external: endpoints}
+		if err := e.identify(ctx); err != nil {
+			return nil, fmt.Errorf("servers: etcd (from %s): %w", connect.EtcdVariable, err)
 		}
-		e.describe += " at " + e.Address()
+		e.description += " at " + e.Address()
 		return e, nil
 	}
 	program, err := etcdProgram()
@@ -65,10 +58,10 @@ func StartEtcd(ctx context.Context, options ...string) (*Etcd, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Etcd{local: etcd(program, dir, options)}
+	e := &Etcd{local: etcdProcess(program, dir, options)}
 	err = e.local.Start(ctx)
 	if err == nil {
-		err = e.introduce(ctx)
+		err = e.identify(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, e.Stop())
@@ -76,27 +69,27 @@ func StartEtcd(ctx context.Context, options ...string) (*Etcd, error) {
 	return e, nil
 }
 
-// etcd is a member without others, whose name is that of its folder.
-func etcd(program string, dir *tempdir.Dir, options []string) *Process {
+// etcdProcess returns a single-member cluster named after its directory.
+func etcdProcess(program string, dir *tempdir.Dir, options []string) *Process {
 	name := filepath.Base(dir.Path())
-	const nobody = "http://127.0.0.1:0" // no other member connects
+	const peerURL = "http://127.0.0.1:0" // no other member connects
 	return &Process{
 		name: "etcd", dir: dir, quit: syscall.SIGTERM,
 		command: func(port int) (*exec.Cmd, error) {
 			url := "http://" + loopback(port)
 			cmd := exec.Command(program, append([]string{"--name", name, "--data-dir", filepath.Join(dir.Path(), "data"),
 				"--listen-client-urls", url, "--advertise-client-urls", url,
-				"--listen-peer-urls", nobody, "--initial-advertise-peer-urls", nobody, "--initial-cluster", name + "=" + nobody,
+				"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL, "--initial-cluster", name + "=" + peerURL,
 				"--logger", "zap", "--log-level", "error"}, options...)...)
-			// It refuses to start if a variable contradicts a flag.
+			// etcd refuses to start if a variable conflicts with a flag.
 			cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ETCD_") })
 			return cmd, nil
 		},
-		answers: func(ctx context.Context, address string, _ int) error {
-			return askEtcd(ctx, address, func(ctx context.Context, client *clientv3.Client) error {
-				answer, err := client.MemberList(ctx)
-				if err == nil && !slices.ContainsFunc(answer.Members, func(m *etcdserverpb.Member) bool { return m.Name == name }) {
-					err = errors.New("another server has the port")
+		ping: func(ctx context.Context, address string, _ int) error {
+			return withEtcd(ctx, address, func(ctx context.Context, client *clientv3.Client) error {
+				response, err := client.MemberList(ctx)
+				if err == nil && !slices.ContainsFunc(response.Members, func(m *etcdserverpb.Member) bool { return m.Name == name }) {
+					err = errors.New("the port is used by another server")
 				}
 				return err
 			})
@@ -104,24 +97,24 @@ func etcd(program string, dir *tempdir.Dir, options []string) *Process {
 	}
 }
 
-// etcdTry bounds one question to a server that may not answer yet.
-const etcdTry = 2 * time.Second
+// etcdProbeTimeout bounds one request to a server that may not be up yet.
+const etcdProbeTimeout = 2 * time.Second
 
-// askEtcd calls ask with a connection of its own.
-func askEtcd(ctx context.Context, endpoints string, ask func(context.Context, *clientv3.Client) error) error {
-	ctx, cancel := context.WithTimeout(ctx, etcdTry)
+// withEtcd calls f with a temporary client.
+func withEtcd(ctx context.Context, endpoints string, f func(context.Context, *clientv3.Client) error) error {
+	ctx, cancel := context.WithTimeout(ctx, etcdProbeTimeout)
 	defer cancel()
 	client, err := connect.Etcd(connect.Endpoint{Server: endpoints})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = client.Close() }()
-	return ask(ctx, client)
+	return f(ctx, client)
 }
 
-// introduce learns what the server is.
-func (e *Etcd) introduce(ctx context.Context) error {
-	return askEtcd(ctx, e.endpoints(), func(ctx context.Context, client *clientv3.Client) error {
+// identify queries the server's version and size.
+func (e *Etcd) identify(ctx context.Context) error {
+	return withEtcd(ctx, e.endpoints(), func(ctx context.Context, client *clientv3.Client) error {
 		first, _, _ := strings.Cut(e.endpoints(), ",")
 		status, err := client.Status(ctx, first)
 		if err != nil {
@@ -131,15 +124,15 @@ func (e *Etcd) introduce(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		e.describe = fmt.Sprintf("etcd %s, %d members", status.Version, len(members.Members))
+		e.description = fmt.Sprintf("etcd %s, %d members", status.Version, len(members.Members))
 		if len(members.Members) == 1 {
-			e.describe = "etcd " + status.Version + ", one member"
+			e.description = "etcd " + status.Version + ", one member"
 		}
 		return nil
 	})
 }
 
-// etcdProgram returns the etcd that is installed, or a *MissingError.
+// etcdProgram returns the path of the installed etcd, or a *MissingError.
 func etcdProgram() (string, error) {
 	if program, err := exec.LookPath("etcd"); err == nil {
 		return program, nil
@@ -148,8 +141,8 @@ func etcdProgram() (string, error) {
 		"install etcd (Debian, Ubuntu: `apt-get install etcd-server`; macOS: `brew install etcd`), or set "+connect.EtcdVariable+" to a running one")
 }
 
-// GetEtcd installs etcd as GetMongoDB does MongoDB. It does nothing if there is an etcd.
-func GetEtcd(ctx context.Context, progress func(line string)) error {
+// installEtcd installs etcd from conda-forge, unless it is already installed.
+func installEtcd(ctx context.Context, progress func(line string)) error {
 	return etcdPackage.get(ctx, progress, etcdProgram)
 }
 
@@ -157,26 +150,27 @@ func (e *Etcd) endpoints() string {
 	if e.local != nil {
 		return e.local.Address()
 	}
-	return e.own
+	return e.external
 }
 
-// Describe says in a few words what the server is.
-func (e *Etcd) Describe() string { return e.describe }
+// Describe returns a short description of the server, such as its name and version.
+func (e *Etcd) Describe() string { return e.description }
 
-// Local returns the server if it was started here, to stop and start it, and else nil.
+// Local returns the child process, for shutting it down and restarting it, or nil if the
+// server is not one.
 func (e *Etcd) Local() *Process { return e.local }
 
-// Address is host:port of the server, for a proxy; of the first if the user named several.
+// Address returns the host:port of the first endpoint.
 func (e *Etcd) Address() string { return connect.EtcdAddress(e.endpoints()) }
 
-// Connect returns a client with a connection of its own, which the caller closes. via, if
-// not empty, takes the place of the server's address, for a proxy.
+// Connect returns a new client, which the caller must close. If via is not empty, it is the
+// host:port of a proxy to dial instead of the server.
 func (e *Etcd) Connect(via string, dialTimeout time.Duration) (*clientv3.Client, error) {
 	return connect.Etcd(connect.Endpoint{Server: e.endpoints(), Via: via, DialTimeout: dialTimeout})
 }
 
-// Stop ends a server that was started here, with its data, and leaves the user's own
-// alone. It returns when the process is gone and may be called more than once.
+// Stop stops a server started by this process, waits for it to exit and deletes its
+// temporary data. It is idempotent, and does nothing to an external server.
 func (e *Etcd) Stop() error {
 	if e.local == nil {
 		return nil

@@ -19,21 +19,21 @@ import (
 	"time"
 )
 
-// firestoreHostVariable is known to all of Firestore's client libraries.
+// firestoreHostVariable is the variable that all Firestore SDKs read.
 const firestoreHostVariable = "FIRESTORE_EMULATOR_HOST"
 
 const (
 	// firestoreStartTimeout bounds a start whose context has no earlier deadline.
 	firestoreStartTimeout = 120 * time.Second
-	// firestoreReadyPoll is how often a starting emulator is asked.
+	// firestoreReadyPoll is how often a starting emulator is polled.
 	firestoreReadyPoll = 50 * time.Millisecond
-	// firestorePorts is how many ports are tried if they turn out to be taken.
+	// firestorePorts is how many ports to try if they turn out to be in use.
 	firestorePorts = 5
-	// firestoreHeap is far more than the records of any test.
+	// firestoreHeap is far more than any test needs.
 	firestoreHeap = "256m"
-	// firestoreAnswer is what an emulator says to GET /.
-	firestoreAnswer = "Ok"
-	firestoreLook   = 5 * time.Second
+	// firestoreBanner is the emulator's response to GET /.
+	firestoreBanner       = "Ok"
+	firestoreProbeTimeout = 5 * time.Second
 
 	firestoreMain      = "com.google.cloud.datastore.emulator.firestore.CloudFirestore"
 	firestoreComponent = "cloud-firestore-emulator"
@@ -41,9 +41,8 @@ const (
 	firestoreJava      = "install Java 17 or later (Debian: apt-get install openjdk-17-jre-headless), or set " + firestoreHostVariable + " to a running emulator"
 )
 
-// FirestoreHost returns the value of FIRESTORE_EMULATOR_HOST, the emulator that
-// the user wants used ("127.0.0.1:8080"), or "".
-func FirestoreHost() string { return os.Getenv(firestoreHostVariable) }
+// firestoreHost returns the host:port of the external emulator, or "".
+func firestoreHost() string { return os.Getenv(firestoreHostVariable) }
 
 // FirestoreConfig configures a Firestore emulator. The zero value works.
 type FirestoreConfig struct {
@@ -58,65 +57,58 @@ func (c FirestoreConfig) validate() error {
 	return nil
 }
 
-// Firestore is a Firestore emulator: the user's own, or one of the Cloud SDK that
-// this process started. Its methods may be called from any goroutine.
+// Firestore is an external Firestore emulator or one started by this process. It is safe for
+// concurrent use.
 type Firestore struct {
-	host    string
-	version string
-	local   *childProcess     // nil for the user's own, and in Docker
-	box     *runningContainer // of one in Docker
-	dir     string
-	stop    sync.Once
+	host      string
+	version   string
+	local     *childProcess     // nil unless it is a child process
+	container *runningContainer // nil unless it runs in Docker
+	dir       string
+	stop      sync.Once
 }
 
-// StartFirestore returns the emulator at FIRESTORE_EMULATOR_HOST if that is set,
-// and otherwise starts one, once it answers: in Docker if an engine answers that
-// has the image, else the one of the Cloud SDK (CLOUDSDK_ROOT_DIR, or where
-// gcloud is) as a child process (LOCKPROOF_DOCKER is as in StartDynamoDB). It keeps its documents in
-// memory: they are gone when it stops. ctx bounds the start (two minutes at
-// most), not the emulator's life: call Stop. On Linux the emulator also ends
-// with this process, however this process ends; elsewhere one that is killed
-// leaves it behind, for it does not watch its standard input.
-//
-// If there is no emulator, or no Java, the error is a *MissingError.
+// StartFirestore returns the emulator at FIRESTORE_EMULATOR_HOST if that is set. Otherwise it
+// starts one in Docker, or that of the Cloud SDK (in CLOUDSDK_ROOT_DIR or next to gcloud) as a
+// child process, waiting up to two minutes. Its documents are in memory. Except on Linux, the
+// child survives if this process is killed, because it does not watch its standard input.
 func StartFirestore(ctx context.Context, config FirestoreConfig) (*Firestore, error) {
 	if err := config.validate(); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, firestoreStartTimeout)
 	defer cancel()
-	if host := FirestoreHost(); host != "" {
+	if host := firestoreHost(); host != "" {
 		f := &Firestore{host: host}
-		if err := f.answers(ctx); err != nil {
-			return nil, fmt.Errorf("servers: the Firestore emulator at %s, which %s names: %w", host, firestoreHostVariable, err)
+		if err := f.ping(ctx); err != nil {
+			return nil, fmt.Errorf("servers: the Firestore emulator at %s (from %s): %w", host, firestoreHostVariable, err)
 		}
 		return f, nil
 	}
-	box, noDocker := firestoreImage.startContainer(ctx, config.Port)
+	container, noDocker := firestoreImage.startContainer(ctx, config.Port)
 	if noDocker == nil {
-		return &Firestore{host: box.address, version: "of " + firestoreImage.reference + " in Docker", box: box}, nil
+		return &Firestore{host: container.address, version: "of " + firestoreImage.reference + " in Docker", container: container}, nil
 	} else if !isMissing(noDocker) || dockerOnly() {
 		return nil, noDocker
 	}
 	install, java, err := firestoreProgram()
 	if err != nil {
-		return nil, alsoWithoutDocker(noDocker, err)
+		return nil, joinMissing(noDocker, err)
 	}
 	for try := 1; ; try++ {
 		f, err := startFirestoreLocal(ctx, java, install, config)
 		if err == nil {
 			return f, nil
 		}
-		// The emulator cannot say which port it got, so one that is free is chosen
-		// before, and somebody else may be quicker.
+		// The emulator cannot report its port, so we pick a free one, and may lose a race for
+		// it.
 		if config.Port != 0 || try == firestorePorts || ctx.Err() != nil || !errors.Is(err, errPortTaken) {
 			return nil, fmt.Errorf("servers: the Firestore emulator did not start: %w", err)
 		}
 	}
 }
 
-// firestoreProgram returns the emulator and the Java that it runs on, or a
-// *MissingError.
+// firestoreProgram returns the emulator and the path of java, or a *MissingError.
 func firestoreProgram() (install firestoreInstall, java string, err error) {
 	if install, err = firestoreInstallation(); err != nil {
 		return install, "", err
@@ -127,7 +119,7 @@ func firestoreProgram() (install firestoreInstall, java string, err error) {
 	return install, java, nil
 }
 
-// errPortTaken means that an emulator ended because of its port.
+// errPortTaken means that the emulator could not bind its port.
 var errPortTaken = errors.New("the port is taken")
 
 func startFirestoreLocal(ctx context.Context, java string, install firestoreInstall, config FirestoreConfig) (*Firestore, error) {
@@ -140,8 +132,8 @@ func startFirestoreLocal(ctx context.Context, java string, install firestoreInst
 		return nil, fmt.Errorf("its directory: %w", err)
 	}
 	_, port, _ := net.SplitHostPort(host)
-	// Java itself and not the launching script, which would be the child and die
-	// in its place.
+	// Run java directly. With the launcher script as the child, only the script would be
+	// killed.
 	cmd := exec.Command(java,
 		"-Duser.language=en", "-Djava.io.tmpdir="+dir, "-XX:-UsePerfData",
 		"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx"+firestoreHeap,
@@ -157,14 +149,14 @@ func startFirestoreLocal(ctx context.Context, java string, install firestoreInst
 		_ = f.Stop()
 		return nil, err
 	}
-	// It keeps nothing there. Removed at once, the directory is not left behind
-	// when this process is killed. Where a system does not allow that, Stop does it.
+	// The emulator stores nothing there. Remove the directory early so that it is not left
+	// behind if this process is killed. Where that fails, Stop removes it.
 	_ = os.RemoveAll(dir)
 	return f, nil
 }
 
-// firestoreAddress returns the loopback address with the port, or with one that
-// is free at the moment.
+// firestoreAddress returns the loopback address with the port, or with a free one if port is
+// 0.
 func firestoreAddress(port int) (string, error) {
 	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {
@@ -173,35 +165,35 @@ func firestoreAddress(port int) (string, error) {
 	return listener.Addr().String(), listener.Close()
 }
 
-// waitReady returns nil once the emulator answers, or says why it does not.
+// waitReady waits until the emulator responds.
 func (f *Firestore) waitReady(ctx context.Context) error {
 	tick := time.NewTicker(firestoreReadyPoll)
 	defer tick.Stop()
 	for {
-		// Another program on the same port could answer in its place; then the
-		// emulator ends, so this is looked at after the answer.
-		answer := f.answers(ctx)
+		// Another program on the same port could respond instead. The emulator then exits, so
+		// check for that after the ping.
+		pingErr := f.ping(ctx)
 		started := strings.Contains(f.local.out.String(), "now running")
-		if err := f.local.ended(); err != nil {
+		if err := f.local.exitError(); err != nil {
 			if strings.Contains(err.Error(), "Address already in use") || strings.Contains(err.Error(), "Failed to bind") {
 				return fmt.Errorf("%w: %w", errPortTaken, err)
 			}
 			return err
 		}
-		if answer == nil && started {
+		if pingErr == nil && started {
 			return nil
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%w (asked, it answered: %v); it said:\n%s", context.Cause(ctx), answer, f.local.out)
+			return fmt.Errorf("%w (last probe: %v); output:\n%s", context.Cause(ctx), pingErr, f.local.out)
 		}
 	}
 }
 
-// answers asks for the page by which an emulator says that it is one.
-func (f *Firestore) answers(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, firestoreLook)
+// ping checks that GET / returns the emulator's banner.
+func (f *Firestore) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, firestoreProbeTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+f.host+"/", nil)
 	if err != nil {
@@ -217,16 +209,16 @@ func (f *Firestore) answers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if response.StatusCode != http.StatusOK || strings.TrimSpace(string(body)) != firestoreAnswer {
-		return fmt.Errorf("it answers GET / with status %d and %q, not as a Firestore emulator", response.StatusCode, body)
+	if response.StatusCode != http.StatusOK || strings.TrimSpace(string(body)) != firestoreBanner {
+		return fmt.Errorf("not a Firestore emulator: GET / returned status %d and %q", response.StatusCode, body)
 	}
 	return nil
 }
 
-// Host is the emulator's address, host:port, without encryption.
+// Host returns the emulator's host:port. It does not use TLS.
 func (f *Firestore) Host() string { return f.host }
 
-// Describe says in a few words what the server is.
+// Describe returns a short description of the server, such as its name and version.
 func (f *Firestore) Describe() string {
 	if !f.Local() {
 		return "Firestore emulator at " + f.host
@@ -234,16 +226,16 @@ func (f *Firestore) Describe() string {
 	return strings.TrimSpace("Firestore emulator " + f.version)
 }
 
-// Local reports whether the emulator was started here.
-func (f *Firestore) Local() bool { return f.local != nil || f.box != nil }
+// Local reports whether this process started the emulator.
+func (f *Firestore) Local() bool { return f.local != nil || f.container != nil }
 
-// Stop ends an emulator that was started here, and leaves the user's own alone.
-// It returns when the process is gone and may be called more than once.
+// Stop stops a server started by this process, waits for it to exit and deletes its
+// temporary data. It is idempotent, and does nothing to an external server.
 func (f *Firestore) Stop() error {
 	var err error
 	f.stop.Do(func() {
-		if f.box != nil {
-			err = f.box.stop()
+		if f.container != nil {
+			err = f.container.stop()
 		}
 		if f.local == nil {
 			return
@@ -256,8 +248,8 @@ func (f *Firestore) Stop() error {
 	return err
 }
 
-// FirestoreInstalled reports whether the Cloud SDK's emulator is there.
-func FirestoreInstalled() bool {
+// firestoreInstalled reports whether the Cloud SDK has the emulator.
+func firestoreInstalled() bool {
 	_, err := firestoreInstallation()
 	return err == nil
 }
@@ -265,7 +257,7 @@ func FirestoreInstalled() bool {
 // firestoreInstall is an emulator in a Cloud SDK. Its version may be unknown.
 type firestoreInstall struct{ jar, version string }
 
-// firestoreInstallation looks for the emulator, or returns a *MissingError.
+// firestoreInstallation finds the emulator, or returns a *MissingError.
 func firestoreInstallation() (firestoreInstall, error) {
 	root := os.Getenv("CLOUDSDK_ROOT_DIR")
 	if root == "" {
@@ -285,8 +277,7 @@ func firestoreInstallation() (firestoreInstall, error) {
 	return firestoreInstall{jar: jar, version: firestoreVersion(root)}, nil
 }
 
-// firestoreVersion reads what the SDK notes about its components; "" if it
-// cannot be read.
+// firestoreVersion returns the emulator's version from the SDK's component snapshot, or "".
 func firestoreVersion(root string) string {
 	text, err := os.ReadFile(filepath.Join(root, ".install", firestoreComponent+".snapshot.json"))
 	if err != nil {

@@ -1,4 +1,6 @@
-package servers_test
+//go:build !lite
+
+package servers
 
 import (
 	"bufio"
@@ -17,19 +19,17 @@ import (
 
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// firestoreHelperVariable makes this test binary a program that starts an
-// emulator and waits to be killed.
+// firestoreHelperVariable makes this test binary start a server and wait to be killed.
 const firestoreHelperVariable = "LOCKPROOF_TEST_START_FIRESTORE"
 
-// startEmulator starts the Cloud SDK's emulator, whatever the environment names.
-func startEmulator(t *testing.T) *servers.Firestore {
+// startEmulator starts a local emulator, regardless of the environment.
+func startEmulator(t *testing.T) *Firestore {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("FIRESTORE_EMULATOR_HOST", "")
-	srv, err := servers.StartFirestore(t.Context(), servers.FirestoreConfig{})
+	srv, err := StartFirestore(t.Context(), FirestoreConfig{})
 	require.Server(t, "firestore", err)
 	t.Cleanup(func() {
 		if err := srv.Stop(); err != nil {
@@ -39,8 +39,8 @@ func startEmulator(t *testing.T) *servers.Firestore {
 	return srv
 }
 
-// look asks the emulator over HTTP for a document that does not exist.
-func look(t *testing.T, host string) {
+// getMissingDocument checks that the emulator reports a missing document.
+func getMissingDocument(t *testing.T, host string) {
 	t.Helper()
 	transport := &http.Transport{DisableKeepAlives: true}
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet,
@@ -59,14 +59,14 @@ func look(t *testing.T, host string) {
 	}
 }
 
-func TestFirestoreAnswersAndStops(t *testing.T) {
+func TestFirestoreStartAndStop(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	srv := startEmulator(t)
 	if !srv.Local() || !strings.HasPrefix(srv.Describe(), "Firestore emulator ") {
-		t.Errorf("it is described as %q", srv.Describe())
+		t.Errorf("Describe() = %q", srv.Describe())
 	}
-	look(t, srv.Host())
-	if left := left(t); len(left) != 0 {
+	getMissingDocument(t, srv.Host())
+	if left := tempFiles(t); len(left) != 0 {
 		t.Errorf("while it runs, there is %v", left)
 	}
 	for range 2 {
@@ -74,8 +74,8 @@ func TestFirestoreAnswersAndStops(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	refused(t, srv.Host())
-	if left := left(t); len(left) != 0 {
+	waitRefused(t, srv.Host())
+	if left := tempFiles(t); len(left) != 0 {
 		t.Errorf("left behind: %v", left)
 	}
 }
@@ -95,15 +95,15 @@ func TestFirestoreListensOnLoopbackOnly(t *testing.T) {
 func TestFirestoreDiesWithItsParent(t *testing.T) {
 	slow.Test(t)
 	if os.Getenv(firestoreHelperVariable) != "" {
-		srv, err := servers.StartFirestore(t.Context(), servers.FirestoreConfig{})
+		srv, err := StartFirestore(t.Context(), FirestoreConfig{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		fmt.Println("endpoint " + srv.Host())
 		select {} // until killed
 	}
-	if !servers.FirestoreInstalled() {
-		startEmulator(t) // says why not
+	if !firestoreInstalled() {
+		startEmulator(t) // skips or fails with the reason
 	}
 	t.Setenv("TMPDIR", t.TempDir())
 	parent := exec.Command(os.Args[0], "-test.run=^TestFirestoreDiesWithItsParent$", "-test.v")
@@ -115,28 +115,28 @@ func TestFirestoreDiesWithItsParent(t *testing.T) {
 	if err := parent.Start(); err != nil {
 		t.Fatal(err)
 	}
-	var host, said string
+	var host, output string
 	for lines := bufio.NewScanner(stdout); host == "" && lines.Scan(); {
 		_, host, _ = strings.Cut(lines.Text(), "endpoint ")
-		said += lines.Text() + "\n"
+		output += lines.Text() + "\n"
 	}
 	if err := parent.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	_ = parent.Wait()
 	if host == "" {
-		t.Fatalf("the emulator did not start:\n%s", said)
+		t.Fatalf("the emulator did not start:\n%s", output)
 	}
-	refused(t, host)
-	if left := left(t); len(left) != 0 {
+	waitRefused(t, host)
+	if left := tempFiles(t); len(left) != 0 {
 		t.Errorf("left behind: %v", left)
 	}
 }
 
-func TestFirestorePortInUseIsSaid(t *testing.T) {
+func TestFirestorePortInUse(t *testing.T) {
 	slow.Test(t)
-	if !servers.FirestoreInstalled() {
-		startEmulator(t) // says why not
+	if !firestoreInstalled() {
+		startEmulator(t) // skips or fails with the reason
 	}
 	t.Setenv("FIRESTORE_EMULATOR_HOST", "")
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -144,28 +144,28 @@ func TestFirestorePortInUseIsSaid(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	_, err = servers.StartFirestore(t.Context(), servers.FirestoreConfig{Port: listener.Addr().(*net.TCPAddr).Port})
+	_, err = StartFirestore(t.Context(), FirestoreConfig{Port: listener.Addr().(*net.TCPAddr).Port})
 	if err == nil || !strings.Contains(err.Error(), "not free") || strings.Contains(err.Error(), "NATS") {
 		t.Fatalf("want an error that names the port, got %v", err)
 	}
 }
 
 func TestFirestoreConfigIsValidated(t *testing.T) {
-	if _, err := servers.StartFirestore(t.Context(), servers.FirestoreConfig{Port: -1}); err == nil || !strings.Contains(err.Error(), "-1") {
+	if _, err := StartFirestore(t.Context(), FirestoreConfig{Port: -1}); err == nil || !strings.Contains(err.Error(), "-1") {
 		t.Fatalf("want an error that names the port, got %v", err)
 	}
 }
 
-func TestFirestoreHostIsUsedAndLeftAlone(t *testing.T) {
+func TestFirestoreExternalServer(t *testing.T) {
 	own := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "Ok") }))
 	defer own.Close()
 	host := strings.TrimPrefix(own.URL, "http://")
 	t.Setenv("FIRESTORE_EMULATOR_HOST", host)
-	srv, err := servers.StartFirestore(t.Context(), servers.FirestoreConfig{})
+	srv, err := StartFirestore(t.Context(), FirestoreConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if srv.Host() != host || srv.Local() || servers.FirestoreHost() != host || !strings.Contains(srv.Describe(), host) {
+	if srv.Host() != host || srv.Local() || firestoreHost() != host || !strings.Contains(srv.Describe(), host) {
 		t.Errorf("host %s, local %v, described as %q", srv.Host(), srv.Local(), srv.Describe())
 	}
 	if err := srv.Stop(); err != nil {
@@ -178,7 +178,7 @@ func TestFirestoreHostIsUsedAndLeftAlone(t *testing.T) {
 	}
 }
 
-func TestAFirestoreHostThatIsNoneIsNamed(t *testing.T) {
+func TestFirestoreExternalServerUnreachable(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -188,27 +188,27 @@ func TestAFirestoreHostThatIsNoneIsNamed(t *testing.T) {
 	defer other.Close()
 	for _, host := range []string{listener.Addr().String(), strings.TrimPrefix(other.URL, "http://")} {
 		t.Setenv("FIRESTORE_EMULATOR_HOST", host)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
-		_, err = servers.StartFirestore(ctx, servers.FirestoreConfig{})
+		_, err = StartFirestore(ctx, FirestoreConfig{})
 		if err == nil || !strings.Contains(err.Error(), host) || !strings.Contains(err.Error(), "FIRESTORE_EMULATOR_HOST") {
 			t.Errorf("want an error that names the address and the variable, got %v", err)
 		}
 	}
 }
 
-func TestFirestoreNotInstalledIsMissing(t *testing.T) {
+func TestFirestoreMissing(t *testing.T) {
 	t.Setenv("FIRESTORE_EMULATOR_HOST", "")
 	t.Setenv("JAVA_HOME", "")
 	bin, sdk := t.TempDir(), t.TempDir()
 	t.Setenv("PATH", bin)
-	missing := func(root, says string) {
+	missing := func(root, want string) {
 		t.Helper()
 		t.Setenv("CLOUDSDK_ROOT_DIR", root)
-		_, err := servers.StartFirestore(t.Context(), servers.FirestoreConfig{})
-		var missing *servers.MissingError
-		if !errors.As(err, &missing) || missing.Server != "firestore" || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("want one line with %q, got %v", says, err)
+		_, err := StartFirestore(t.Context(), FirestoreConfig{})
+		var missing *MissingError
+		if !errors.As(err, &missing) || missing.Server != "firestore" || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("want one line with %q, got %v", want, err)
 		}
 	}
 	missing("", "no gcloud in PATH")
@@ -221,9 +221,9 @@ func TestFirestoreNotInstalledIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	missing(sdk, "no java in PATH")
-	program(t, bin, "java", `echo 'no such class'; exit 1`)
-	_, err := servers.StartFirestore(t.Context(), servers.FirestoreConfig{})
+	writeScript(t, bin, "java", `echo 'no such class'; exit 1`)
+	_, err := StartFirestore(t.Context(), FirestoreConfig{})
 	if err == nil || !strings.Contains(err.Error(), "no such class") {
-		t.Errorf("want what Java said, got %v", err)
+		t.Errorf("want what Java output, got %v", err)
 	}
 }

@@ -13,49 +13,45 @@ import (
 	"github.com/lockproof/lockproof/backends/connect"
 )
 
-// image is how a store is run in Docker. Docker/compose.yml runs the same ones;
-// a test compares them.
+// image describes how to run a server in Docker. A test checks that docker/compose.yml agrees.
 type image struct {
 	// server is the name, as in LOCKPROOF_REQUIRE.
 	server string
-	// reference names the image with an exact version, and with its digest where
-	// that is known for certain.
+	// reference pins an exact version, and the digest where it is known.
 	reference string
 	// port is where the server listens inside the container.
 	port uint16
-	// command follows the image's own entry point.
+	// command is appended to the image's entry point.
 	command []string
-	// memory are folders kept in memory. What an image declares as a volume must
-	// be among them, or every start leaves an anonymous volume to be removed.
-	memory []string
-	// readyPath is asked by HTTP until readyStatus comes back; without it,
-	// readyLine must appear in the log.
+	// tmpfs lists the directories to mount in memory. It must include the image's volumes, or
+	// every start leaks an anonymous volume.
+	tmpfs []string
+	// readyPath is polled over HTTP until it returns readyStatus. If it is empty, the server
+	// is ready once it logs readyLine.
 	readyPath   string
 	readyStatus int
 	readyLine   string
-	// variable names the environment variable with a server of the user's own.
+	// variable is the environment variable that names an external server.
 	variable string
 }
 
-// The pinned images. The digests of the others were not to be had where this was
-// written; their tags name one release each.
+// The pinned images. Where no digest was available, the tag names a single release.
 var (
-	// dynamoDBImage runs the release that is otherwise started without Docker,
-	// with the same settings. In memory, it keeps the tables of each key and
-	// region apart, as it does there. It answers a plain GET with 400.
+	// dynamoDBImage has the same release and settings as the child process, including separate
+	// tables for each key and region. It responds to a plain GET with 400.
 	dynamoDBImage = image{
-		server: "dynamodb", reference: "amazon/dynamodb-local:" + DynamoDBLocalVersion, port: 8000,
+		server: "dynamodb", reference: "amazon/dynamodb-local:" + dynamoDBLocalVersion, port: 8000,
 		command: []string{"-Xmx" + dynamoDBHeap, "-Djava.library.path=DynamoDBLocal_lib",
 			"-jar", "DynamoDBLocal.jar", "-inMemory", "-disableTelemetry"},
 		readyPath: "/", readyStatus: http.StatusBadRequest,
 		variable: connect.DynamoDBVariable,
 	}
-	// mongoDBImage is one member of a replica set that has still to be initiated:
-	// only a replica set has majority writes that mean something.
+	// mongoDBImage is the only member of a replica set that is yet to be initiated. Majority
+	// writes need a replica set.
 	mongoDBImage = image{
 		server: "mongodb", reference: "mongo:8.0.17", port: 27017,
 		command:   []string{"mongod", "--replSet", "rs0", "--bind_ip_all"},
-		memory:    []string{"/data/db", "/data/configdb"},
+		tmpfs:     []string{"/data/db", "/data/configdb"},
 		readyLine: "Waiting for connections",
 		variable:  "MONGODB_URI",
 	}
@@ -68,23 +64,22 @@ var (
 		readyPath: "/", readyStatus: http.StatusOK,
 		variable: "FIRESTORE_EMULATOR_HOST",
 	}
-	// natsImage is for docker/compose.yml alone: StartNATS embeds the server. The
-	// variant with Alpine has the wget that the health check needs.
+	// natsImage is only for docker/compose.yml; StartNATS embeds the server. The health check
+	// needs the wget of the Alpine variant.
 	natsImage = image{
 		server: "nats", reference: "nats:2.15.0-alpine", port: 4222,
 		command:   []string{"nats-server", "-js", "-sd", "/data", "-m", "8222"},
-		memory:    []string{"/data"},
+		tmpfs:     []string{"/data"},
 		readyLine: "Server is ready",
 		variable:  connect.NATSVariable,
 	}
 )
 
-// images returns all of them.
 func images() []image {
 	return []image{dynamoDBImage, mongoDBImage, firestoreImage, natsImage}
 }
 
-// ready says when the server inside takes requests.
+// ready returns the strategy that waits until the server accepts requests.
 func (i image) ready() wait.Strategy {
 	if i.readyPath == "" {
 		return wait.ForLog(i.readyLine).WithStartupTimeout(containerStartTimeout).WithPollInterval(containerPoll)
@@ -94,18 +89,17 @@ func (i image) ready() wait.Strategy {
 		WithStartupTimeout(containerStartTimeout).WithPollInterval(containerPoll)
 }
 
-var errContainerEnded = errors.New("it ended by itself")
+var errContainerEnded = errors.New("the container exited")
 
-// readiness waits as Strategy does, but at the address where the port is
-// published, and not for a container that has ended. Testcontainers takes a
-// machine with a file /.dockerenv for a container and asks at the bridge's
-// gateway, and its strategy for log lines waits for what is gone.
+// readiness wraps a wait.Strategy to probe the port published on loopback, and to give up when
+// the container exits. By itself, testcontainers probes the bridge's gateway on any host that
+// has /.dockerenv, and its log strategy keeps waiting for a dead container.
 type readiness struct {
 	wait.Strategy
 	ended <-chan struct{}
 }
 
-// WaitUntilReady is [wait.Strategy].
+// WaitUntilReady implements [wait.Strategy].
 func (r readiness) WaitUntilReady(ctx context.Context, target wait.StrategyTarget) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the goroutine
@@ -130,25 +124,11 @@ func (r readiness) WaitUntilReady(ctx context.Context, target wait.StrategyTarge
 
 type loopbackTarget struct{ wait.StrategyTarget }
 
-// Host is [wait.StrategyTarget].
+// Host implements [wait.StrategyTarget].
 func (loopbackTarget) Host(context.Context) (string, error) { return "127.0.0.1", nil }
 
-// GetImage has the machine's Docker engine pull the pinned image of a server
-// ("dynamodb", "mongodb", "firestore", "nats") unless it has it: hundreds of
-// megabytes, maybe. progress, which may be nil, is told of each layer, one line
-// at a time.
-//
-// If no engine answers, or it cannot pull the image, the error is a
-// *MissingError.
-func GetImage(ctx context.Context, server string, progress func(line string)) error {
-	for _, i := range images() {
-		if i.server == server {
-			return i.pull(ctx, progress)
-		}
-	}
-	return errors.New("servers: no Docker image is known for " + server)
-}
-
+// pull pulls the image unless the engine has it, reporting each layer to progress, which
+// may be nil. If there is no engine or the pull fails, the error is a *MissingError.
 func (i image) pull(ctx context.Context, progress func(line string)) error {
 	if progress == nil {
 		progress = func(string) {}
@@ -167,13 +147,12 @@ func (i image) pull(ctx context.Context, progress func(line string)) error {
 			return context.Cause(ctx)
 		}
 		return &MissingError{i.server, "the Docker engine cannot pull " + i.reference + ": " + oneLine(err),
-			"load it there (docker load), or set " + dockerVariable + "=off for the way without Docker"}
+			"load it there (docker load), or set " + dockerVariable + "=off to run without Docker"}
 	}
 	return nil
 }
 
-// pullOr pulls the image, or does the same for the way without Docker where that
-// is not possible.
+// pullOr pulls the image, or if Docker is unavailable, calls local to install the server.
 func (i image) pullOr(ctx context.Context, progress func(line string), local func(context.Context, func(string)) error) error {
 	err := i.pull(ctx, progress)
 	if err == nil || !isMissing(err) || dockerOnly() {
@@ -183,12 +162,12 @@ func (i image) pullOr(ctx context.Context, progress func(line string), local fun
 		progress("without Docker: " + err.Error())
 	}
 	if without := local(ctx, progress); without != nil {
-		return alsoWithoutDocker(err, without)
+		return joinMissing(err, without)
 	}
 	return nil
 }
 
-// source says how the server would be started in Docker, if it can be.
+// source describes the image, or returns why it cannot be started.
 func (i image) source(ctx context.Context) (string, error) {
 	engine, err := i.engine(ctx)
 	if err != nil {
@@ -198,15 +177,14 @@ func (i image) source(ctx context.Context) (string, error) {
 	return i.reference + " in Docker", i.present(ctx, engine)
 }
 
-// present returns nil if the engine has the image, and otherwise a
-// *MissingError.
+// present returns a *MissingError unless the engine has the image.
 func (i image) present(ctx context.Context, engine *dockerClient) error {
 	_, err := engine.ImageInspect(ctx, i.reference)
 	switch {
 	case errdefs.IsNotFound(err):
 		return &MissingError{i.server, "the Docker engine has no image " + i.reference, "run `docker pull " + i.reference + "`"}
 	case err != nil:
-		return i.broken(err)
+		return i.wrapError(err)
 	}
 	return nil
 }

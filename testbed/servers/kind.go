@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// kindNode is the node image that kind v0.30.0 was released with. Kind asks
-	// for the digest: the tag alone may be rebuilt for another release of kind.
+	// kindNode is the node image of kind v0.30.0. Kind recommends the digest, because the tag
+	// may be rebuilt for a later release.
 	kindNode = "kindest/node:v1.34.0@sha256:7416a61b42b1662ca6ca89f02028ac133a309a2a30ba309614e8ec94d976dc5a"
 	// kindStartTimeout bounds a start whose context has no earlier deadline. The
 	// first one pulls a gigabyte.
@@ -37,11 +37,10 @@ nodes:
   - role: control-plane
     image: ` + kindNode + "\n"
 
-// KindCluster is a Kubernetes cluster in Docker, made by the command kind. Its node is
-// a privileged container, and unlike the other servers it outlives a process
-// that is killed: `kind delete clusters --all`, or the name that is in
-// `kind get clusters`, removes what such a process left.
-type KindCluster struct {
+// kindCluster is a Kubernetes cluster in Docker, created by kind. Its node is a privileged
+// container that, unlike the other servers, survives if this process is killed. `kind get
+// clusters` and `kind delete clusters` clean up after that.
+type kindCluster struct {
 	command string
 	name    string
 	dir     string
@@ -49,12 +48,10 @@ type KindCluster struct {
 	stopErr error
 }
 
-// StartKindCluster makes a cluster of a fresh name with the command kind and waits
-// until its node is ready, ten minutes at most. It pulls the node's image if the
-// engine does not have it: there is no other use of calling it.
-//
-// Without the command, or without a Docker engine, the error is a *MissingError.
-func StartKindCluster(ctx context.Context) (*KindCluster, error) {
+// startKindCluster creates a cluster with a random name and waits up to ten minutes for its
+// node, pulling the node image if necessary. Without kind or a Docker engine, the error is a
+// *MissingError.
+func startKindCluster(ctx context.Context) (*kindCluster, error) {
 	command, err := findKind(ctx)
 	if err != nil {
 		return nil, err
@@ -63,7 +60,7 @@ func StartKindCluster(ctx context.Context) (*KindCluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("servers: kind: %w", err)
 	}
-	k := &KindCluster{command: command, name: "lockproof-" + strings.ToLower(rand.Text()[:8]), dir: dir}
+	k := &kindCluster{command: command, name: "lockproof-" + strings.ToLower(rand.Text()[:8]), dir: dir}
 	if err := k.create(ctx); err != nil {
 		_ = k.Stop()
 		return nil, err
@@ -71,8 +68,7 @@ func StartKindCluster(ctx context.Context) (*KindCluster, error) {
 	return k, nil
 }
 
-// findKind returns the command, or a *MissingError if it or an engine is not
-// there.
+// findKind returns the path of kind, or a *MissingError if it or Docker is missing.
 func findKind(ctx context.Context) (command string, err error) {
 	command, err = exec.LookPath("kind")
 	if err != nil {
@@ -86,7 +82,7 @@ func findKind(ctx context.Context) (command string, err error) {
 	return command, engine.Close()
 }
 
-func (k *KindCluster) create(ctx context.Context) error {
+func (k *kindCluster) create(ctx context.Context) error {
 	if err := os.WriteFile(k.configFile(), []byte(kindConfig), 0o600); err != nil {
 		return fmt.Errorf("servers: kind: %w", err)
 	}
@@ -95,15 +91,15 @@ func (k *KindCluster) create(ctx context.Context) error {
 	return k.run(ctx, k.createArguments())
 }
 
-func (k *KindCluster) createArguments() []string {
+func (k *kindCluster) createArguments() []string {
 	return []string{"create", "cluster", "--name", k.name, "--kubeconfig", k.Kubeconfig(), "--config", k.configFile(), "--wait", "5m", "--quiet"}
 }
 
-func (k *KindCluster) deleteArguments() []string {
+func (k *kindCluster) deleteArguments() []string {
 	return []string{"delete", "cluster", "--name", k.name, "--kubeconfig", k.Kubeconfig(), "--quiet"}
 }
 
-func (k *KindCluster) run(ctx context.Context, arguments []string) error {
+func (k *kindCluster) run(ctx context.Context, arguments []string) error {
 	cmd := exec.CommandContext(ctx, k.command, arguments...)
 	cmd.WaitDelay = childGrace
 	out, err := cmd.CombinedOutput()
@@ -113,23 +109,23 @@ func (k *KindCluster) run(ctx context.Context, arguments []string) error {
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	return fmt.Errorf("servers: kind %s cluster: %w; it said:\n%s", arguments[0], err, bytes.TrimSpace(out))
+	return fmt.Errorf("servers: kind %s cluster: %w; output:\n%s", arguments[0], err, bytes.TrimSpace(out))
 }
 
-func (k *KindCluster) configFile() string { return filepath.Join(k.dir, "kind.yaml") }
+func (k *kindCluster) configFile() string { return filepath.Join(k.dir, "kind.yaml") }
 
-// Kubeconfig is the path of a file with the cluster's address and credentials.
-// Stop removes it; the user's own is not touched.
-func (k *KindCluster) Kubeconfig() string { return filepath.Join(k.dir, "kubeconfig") }
+// Kubeconfig returns the path of the cluster's temporary kubeconfig file. The user's own is
+// not touched.
+func (k *kindCluster) Kubeconfig() string { return filepath.Join(k.dir, "kubeconfig") }
 
-// Describe says in a few words what the server is.
-func (k *KindCluster) Describe() string {
+// Describe returns a short description of the server, such as its name and version.
+func (k *kindCluster) Describe() string {
 	node, _, _ := strings.Cut(kindNode, "@")
 	return "Kubernetes in Docker by kind (" + node + ")"
 }
 
-// Stop deletes the cluster and may be called more than once.
-func (k *KindCluster) Stop() error {
+// Stop deletes the cluster. It is idempotent.
+func (k *kindCluster) Stop() error {
 	k.once.Do(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), kindStopTimeout)
 		defer cancel()

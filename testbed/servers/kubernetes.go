@@ -23,8 +23,7 @@ import (
 // kubernetesConnectTimeout bounds the first request to an existing cluster.
 const kubernetesConnectTimeout = 2 * time.Minute
 
-// Kubeconfig returns the value of the environment variable KUBECONFIG, the
-// file, or list of files, of the cluster that the user wants used, or "".
+// Kubeconfig returns KUBECONFIG, the file or files that describe an external cluster, or "".
 func Kubeconfig() string { return os.Getenv(connect.KubernetesVariable) }
 
 // KubernetesConfig configures a Kubernetes API server. The zero value works.
@@ -41,33 +40,29 @@ func (c KubernetesConfig) validate() error {
 	return nil
 }
 
-// Kubernetes is a Kubernetes API server: the user's own, or one that this
-// process started. Its methods may be called from any goroutine.
+// Kubernetes is an external Kubernetes API server or one started by this process. It is safe
+// for concurrent use.
 type Kubernetes struct {
 	local   *controlPlane // nil unless the server is a child process
-	kind    *KindCluster  // nil unless kind created the cluster
+	kind    *kindCluster  // nil unless kind created the cluster
 	version string
 	admin   *rest.Config
 }
 
-// StartKubernetes returns the server of the current context of KUBECONFIG, if
-// that is set. Otherwise it starts kube-apiserver and etcd as child processes
-// (see GetKubernetes for where they come from) and waits until they are ready.
-// There are no controllers and no nodes, and the data is in a temporary directory.
-// ctx bounds the start, not the server's life: call Stop. On Linux both processes
-// also die with this one, and the next start removes their data.
+// StartKubernetes returns the server of the current context of KUBECONFIG, if that is set.
+// Otherwise it starts kube-apiserver and etcd as child processes, from KUBEBUILDER_ASSETS,
+// PATH or the cache. There are no controllers and no nodes.
 //
-// If the programs are not installed, it creates a cluster with kind. That comes
-// last because it takes a minute and outlives a killed process. Without kind the
-// error is a *MissingError.
+// If those programs are not installed, it creates a cluster with kind. That is the last
+// resort, because it takes a minute and survives if this process is killed.
 func StartKubernetes(ctx context.Context, config KubernetesConfig) (*Kubernetes, error) {
 	if err := config.validate(); err != nil {
 		return nil, err
 	}
 	if files := Kubeconfig(); files != "" {
-		k, err := ownKubernetes(ctx, "")
+		k, err := externalKubernetes(ctx, "")
 		if err != nil {
-			return nil, fmt.Errorf("servers: Kubernetes of %s, which %s names: %w", files, connect.KubernetesVariable, err)
+			return nil, fmt.Errorf("servers: Kubernetes of %s (from %s): %w", files, connect.KubernetesVariable, err)
 		}
 		return k, nil
 	}
@@ -88,19 +83,19 @@ func StartKubernetes(ctx context.Context, config KubernetesConfig) (*Kubernetes,
 		return nil, errors.Join(err, local.stop())
 	}
 	k := &Kubernetes{local: local, admin: local.config(local.api.Address(), local.adminToken)}
-	if k.version, err = askVersion(ctx, k.admin); err != nil {
+	if k.version, err = kubernetesVersionOf(ctx, k.admin); err != nil {
 		return nil, errors.Join(err, local.stop())
 	}
 	return k, nil
 }
 
-// kindKubernetes has kind make a cluster.
+// kindKubernetes creates a cluster with kind.
 func kindKubernetes(ctx context.Context) (*Kubernetes, error) {
-	cluster, err := StartKindCluster(ctx)
+	cluster, err := startKindCluster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	k, err := ownKubernetes(ctx, cluster.Kubeconfig())
+	k, err := externalKubernetes(ctx, cluster.Kubeconfig())
 	if err != nil {
 		return nil, errors.Join(err, cluster.Stop())
 	}
@@ -108,9 +103,8 @@ func kindKubernetes(ctx context.Context) (*Kubernetes, error) {
 	return k, nil
 }
 
-// ownKubernetes uses the current context of file, or of the user's files if that
-// is empty.
-func ownKubernetes(ctx context.Context, file string) (*Kubernetes, error) {
+// externalKubernetes uses the current context of file, or of KUBECONFIG if file is empty.
+func externalKubernetes(ctx context.Context, file string) (*Kubernetes, error) {
 	config, err := connect.Kubeconfig(file).ClientConfig()
 	if err != nil {
 		return nil, err
@@ -118,13 +112,12 @@ func ownKubernetes(ctx context.Context, file string) (*Kubernetes, error) {
 	k := &Kubernetes{admin: config}
 	ctx, cancel := context.WithTimeout(ctx, kubernetesConnectTimeout)
 	defer cancel()
-	k.version, err = askVersion(ctx, config)
+	k.version, err = kubernetesVersionOf(ctx, config)
 	return k, err
 }
 
-// Start starts a server that was shut down, at the same address and with its
-// data. It does nothing to a server that runs or that is the user's own, and
-// fails after Stop.
+// Start restarts a server that was shut down, with the same address and data. It does nothing
+// to a running or external server, and fails after Stop.
 func (k *Kubernetes) Start(ctx context.Context) error {
 	if k.local == nil {
 		return nil
@@ -132,8 +125,8 @@ func (k *Kubernetes) Start(ctx context.Context) error {
 	return k.local.start(ctx)
 }
 
-// askVersion asks the server which release it is.
-func askVersion(ctx context.Context, config *rest.Config) (string, error) {
+// kubernetesVersionOf returns the server's release.
+func kubernetesVersionOf(ctx context.Context, config *rest.Config) (string, error) {
 	body, err := kubernetesGet(ctx, config, "version")
 	if err != nil {
 		return "", err
@@ -174,20 +167,19 @@ func kubernetesGet(ctx context.Context, config *rest.Config, path string) ([]byt
 	return body, err
 }
 
-// Local reports whether the server was started here.
+// Local reports whether this process started the server.
 func (k *Kubernetes) Local() bool { return k.local != nil || k.kind != nil }
 
-// CanRestart reports whether Shutdown and Start keep address and data, which
-// only a child process does.
+// CanRestart reports whether the server is a child process, so that Shutdown and Start work.
 func (k *Kubernetes) CanRestart() bool { return k.local != nil }
 
-// CanRestartKubernetes predicts Restarts of the server that StartKubernetes would return.
+// CanRestartKubernetes reports whether [StartKubernetes] would start child processes.
 func CanRestartKubernetes() bool {
 	_, err := findKubernetes()
 	return Kubeconfig() == "" && err == nil
 }
 
-// Describe says in a few words what the server is.
+// Describe returns a short description of the server, such as its name and version.
 func (k *Kubernetes) Describe() string {
 	if k.kind != nil {
 		return k.kind.Describe()
@@ -198,7 +190,7 @@ func (k *Kubernetes) Describe() string {
 	return "kube-apiserver " + k.version + " with etcd, without controllers"
 }
 
-// Address is the server's host and port, for a proxy before it.
+// Address returns the server's host:port.
 func (k *Kubernetes) Address() string {
 	base, _, err := rest.DefaultServerUrlFor(k.admin)
 	if err != nil {
@@ -210,23 +202,23 @@ func (k *Kubernetes) Address() string {
 	return net.JoinHostPort(base.Hostname(), "443")
 }
 
-// RESTConfig returns a configuration for clients, a fresh copy. via, if not
-// empty, is the host and port to connect to in the server's place, for a proxy;
-// the server's certificate is still verified, under its own name.
+// RESTConfig returns a new copy of an administrator's client configuration. If via is not
+// empty, it is the host:port of a proxy to dial instead of the server. The certificate is
+// still verified against the server's name.
 func (k *Kubernetes) RESTConfig(via string) *rest.Config {
-	return through(k.admin, via)
+	return withProxy(k.admin, via)
 }
 
-// UnprivilegedConfig is RESTConfig for a user who is known and may do nothing. It is
-// nil unless the server was started here.
+// UnprivilegedConfig is like RESTConfig for a user without permissions. It returns nil unless
+// the server is a child process.
 func (k *Kubernetes) UnprivilegedConfig(via string) *rest.Config {
 	if k.local == nil {
 		return nil
 	}
-	return through(k.local.config(k.Address(), k.local.nobodyToken), via)
+	return withProxy(k.local.config(k.Address(), k.local.unprivilegedToken), via)
 }
 
-func through(config *rest.Config, via string) *rest.Config {
+func withProxy(config *rest.Config, via string) *rest.Config {
 	config = rest.CopyConfig(config)
 	base, _, err := rest.DefaultServerUrlFor(config)
 	if via == "" || err != nil {
@@ -239,8 +231,8 @@ func through(config *rest.Config, via string) *rest.Config {
 	return config
 }
 
-// Shutdown kills the server and keeps its address and data for
-// Start. It does nothing to a server that is not running or is the user's own.
+// Shutdown kills the server and keeps its address and data for Start. It does nothing to a
+// stopped or external server.
 func (k *Kubernetes) Shutdown() {
 	if k.local != nil {
 		k.local.shutdown()
@@ -253,9 +245,8 @@ func (k *Kubernetes) Restart(ctx context.Context) error {
 	return k.Start(ctx)
 }
 
-// Stop ends a server that was started here for good, with its data, and leaves
-// the user's own alone. It returns when the process is gone and may be called
-// more than once.
+// Stop stops a server started by this process, waits for it to exit and deletes its
+// temporary data. It is idempotent, and does nothing to an external server.
 func (k *Kubernetes) Stop() error {
 	if k.local != nil {
 		return k.local.stop()

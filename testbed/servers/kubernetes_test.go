@@ -1,4 +1,6 @@
-package servers_test
+//go:build !lite
+
+package servers
 
 import (
 	"bufio"
@@ -23,19 +25,17 @@ import (
 
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// kubernetesHelper makes this test binary a program that starts a server and
-// waits to be killed.
+// kubernetesHelper makes this test binary start a server and wait to be killed.
 const kubernetesHelper = "LOCKPROOF_TEST_START_KUBERNETES"
 
-// startKubernetes starts a server of our own, whatever the environment names.
-func startKubernetes(t *testing.T) *servers.Kubernetes {
+// startKubernetes starts a local server, regardless of KUBECONFIG.
+func startKubernetes(t *testing.T) *Kubernetes {
 	t.Helper()
 	slow.Test(t)
 	t.Setenv("KUBECONFIG", "")
-	srv, err := servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
+	srv, err := StartKubernetes(t.Context(), KubernetesConfig{})
 	require.Server(t, "kubernetes", err)
 	t.Cleanup(func() {
 		if err := srv.Stop(); err != nil {
@@ -45,8 +45,8 @@ func startKubernetes(t *testing.T) *servers.Kubernetes {
 	return srv
 }
 
-// ask makes one call with a configuration.
-func ask(t *testing.T, config *rest.Config, verb, path, body string) (status int, answer string, err error) {
+// doRequest sends one request with config.
+func doRequest(t *testing.T, config *rest.Config, verb, path, body string) (status int, text string, err error) {
 	t.Helper()
 	client, err := rest.HTTPClientFor(config)
 	if err != nil {
@@ -63,8 +63,8 @@ func ask(t *testing.T, config *rest.Config, verb, path, body string) (status int
 		return 0, "", err
 	}
 	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	return response.StatusCode, string(text), err
+	data, err := io.ReadAll(response.Body)
+	return response.StatusCode, string(data), err
 }
 
 const leasesOfDefault = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
@@ -73,16 +73,16 @@ func TestKubernetesKeepsAddressAndDataAcrossRestart(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	srv := startKubernetes(t)
 	if !srv.Local() || !strings.Contains(srv.Describe(), "kube-apiserver v1.") || !strings.Contains(srv.Describe(), "etcd") {
-		t.Errorf("it is described as %q", srv.Describe())
+		t.Errorf("Describe() = %q", srv.Describe())
 	}
 	address := srv.Address()
 	body := `{"apiVersion":"coordination.k8s.io/v1","kind":"Lease","metadata":{"name":"a"}}`
-	if status, answer, err := ask(t, srv.RESTConfig(""), http.MethodPost, leasesOfDefault, body); status != http.StatusCreated {
-		t.Fatal(status, answer, err)
+	if status, text, err := doRequest(t, srv.RESTConfig(""), http.MethodPost, leasesOfDefault, body); status != http.StatusCreated {
+		t.Fatal(status, text, err)
 	}
 	srv.Shutdown()
 	srv.Shutdown()
-	refused(t, "http://"+address)
+	waitRefused(t, "http://"+address)
 	for range 2 {
 		if err := srv.Start(t.Context()); err != nil {
 			t.Fatal(err)
@@ -91,75 +91,75 @@ func TestKubernetesKeepsAddressAndDataAcrossRestart(t *testing.T) {
 	if srv.Address() != address {
 		t.Errorf("after a restart it is at %s, it was at %s", srv.Address(), address)
 	}
-	if status, answer, err := ask(t, srv.RESTConfig(""), http.MethodGet, leasesOfDefault+"/a", ""); status != http.StatusOK {
-		t.Error("after a restart:", status, answer, err)
+	if status, text, err := doRequest(t, srv.RESTConfig(""), http.MethodGet, leasesOfDefault+"/a", ""); status != http.StatusOK {
+		t.Error("after a restart:", status, text, err)
 	}
 	for range 2 {
 		if err := srv.Stop(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	refused(t, "http://"+address)
+	waitRefused(t, "http://"+address)
 	if err := srv.Start(t.Context()); err == nil {
 		t.Error("started after Stop")
 	}
-	if left := left(t); len(left) != 0 {
+	if left := tempFiles(t); len(left) != 0 {
 		t.Errorf("left behind: %v", left)
 	}
 }
 
-func TestKubernetesKnowsItsUsers(t *testing.T) {
+func TestKubernetesAuthentication(t *testing.T) {
 	srv := startKubernetes(t)
-	if status, answer, err := ask(t, srv.UnprivilegedConfig(""), http.MethodGet, leasesOfDefault, ""); status != http.StatusForbidden {
-		t.Error("a user without rights:", status, answer, err)
+	if status, text, err := doRequest(t, srv.UnprivilegedConfig(""), http.MethodGet, leasesOfDefault, ""); status != http.StatusForbidden {
+		t.Error("a user without rights:", status, text, err)
 	}
 	stranger := srv.RESTConfig("")
 	stranger.BearerToken = "made up"
-	if status, answer, err := ask(t, stranger, http.MethodGet, leasesOfDefault, ""); status != http.StatusUnauthorized {
-		t.Error("a stranger:", status, answer, err)
+	if status, text, err := doRequest(t, stranger, http.MethodGet, leasesOfDefault, ""); status != http.StatusUnauthorized {
+		t.Error("a stranger:", status, text, err)
 	}
 	_, port, err := net.SplitHostPort(srv.Address())
 	if err != nil {
 		t.Fatal(err)
 	}
-	// All of 127.0.0.0/8 is this machine on Linux, but only 127.0.0.1 was asked
+	// All of 127.0.0.0/8 is local on Linux, but only 127.0.0.1 was asked
 	// for: a server that listens everywhere would answer here too.
 	if conn, err := net.Dial("tcp", net.JoinHostPort("127.0.0.2", port)); err == nil {
 		conn.Close()
 		t.Error("it listens on more than 127.0.0.1")
 	}
-	// Through something else in its place, its own certificate is asked for.
+	// Through a proxy, the certificate is verified against the server's name.
 	via := srv.RESTConfig("localhost:" + port)
-	if status, answer, err := ask(t, via, http.MethodGet, leasesOfDefault, ""); via.ServerName != "127.0.0.1" || status != http.StatusOK {
-		t.Error("through another name:", via.ServerName, status, answer, err)
+	if status, text, err := doRequest(t, via, http.MethodGet, leasesOfDefault, ""); via.ServerName != "127.0.0.1" || status != http.StatusOK {
+		t.Error("through another name:", via.ServerName, status, text, err)
 	}
 	impostor := httptest.NewUnstartedServer(http.NotFoundHandler())
 	impostor.Config.ErrorLog = log.New(io.Discard, "", 0)
 	impostor.StartTLS()
 	defer impostor.Close()
-	if _, _, err := ask(t, srv.RESTConfig(impostor.Listener.Addr().String()), http.MethodGet, "/", ""); err == nil {
-		t.Error("another server was taken for it")
+	if _, _, err := doRequest(t, srv.RESTConfig(impostor.Listener.Addr().String()), http.MethodGet, "/", ""); err == nil {
+		t.Error("another server's certificate was accepted")
 	}
 }
 
-func TestKubernetesDiesWithItsParentAndTidiesUp(t *testing.T) {
+func TestKubernetesDiesWithItsParent(t *testing.T) {
 	slow.Test(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux kills a child with its parent")
 	}
 	if os.Getenv(kubernetesHelper) != "" {
-		srv, err := servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
+		srv, err := StartKubernetes(t.Context(), KubernetesConfig{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		fmt.Println("endpoint http://" + srv.Address())
 		select {} // until killed
 	}
-	if !servers.KubernetesInstalled() {
-		startKubernetes(t) // says why not
+	if !kubernetesInstalled() {
+		startKubernetes(t) // skips or fails with the reason
 	}
 	t.Setenv("TMPDIR", t.TempDir())
-	parent := exec.Command(os.Args[0], "-test.run=^TestKubernetesDiesWithItsParentAndTidiesUp$", "-test.v")
+	parent := exec.Command(os.Args[0], "-test.run=^TestKubernetesDiesWithItsParent$", "-test.v")
 	parent.Env = append(os.Environ(), kubernetesHelper+"=1", "KUBECONFIG=")
 	stdout, err := parent.StdoutPipe()
 	if err != nil {
@@ -168,31 +168,31 @@ func TestKubernetesDiesWithItsParentAndTidiesUp(t *testing.T) {
 	if err := parent.Start(); err != nil {
 		t.Fatal(err)
 	}
-	var endpoint, said string
+	var endpoint, output string
 	for lines := bufio.NewScanner(stdout); endpoint == "" && lines.Scan(); {
 		_, endpoint, _ = strings.Cut(lines.Text(), "endpoint ")
-		said += lines.Text() + "\n"
+		output += lines.Text() + "\n"
 	}
 	if err := parent.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	_ = parent.Wait() // it was killed
 	if endpoint == "" {
-		t.Fatal("the parent did not start a server:\n" + said)
+		t.Fatal("the parent did not start a server:\n" + output)
 	}
-	refused(t, endpoint)
+	waitRefused(t, endpoint)
 	if err := startKubernetes(t).Stop(); err != nil {
 		t.Fatal(err)
 	}
-	if left := left(t); len(left) != 0 {
+	if left := tempFiles(t); len(left) != 0 {
 		t.Errorf("left behind after the next start: %v", left)
 	}
 }
 
-func TestKubernetesPortInUseIsSaid(t *testing.T) {
+func TestKubernetesPortInUse(t *testing.T) {
 	slow.Test(t)
-	if !servers.KubernetesInstalled() {
-		startKubernetes(t) // says why not
+	if !kubernetesInstalled() {
+		startKubernetes(t) // skips or fails with the reason
 	}
 	t.Setenv("KUBECONFIG", "")
 	t.Setenv("TMPDIR", t.TempDir())
@@ -202,17 +202,17 @@ func TestKubernetesPortInUseIsSaid(t *testing.T) {
 	}
 	defer listener.Close()
 	port := listener.Addr().(*net.TCPAddr).Port
-	_, err = servers.StartKubernetes(t.Context(), servers.KubernetesConfig{Port: port})
+	_, err = StartKubernetes(t.Context(), KubernetesConfig{Port: port})
 	if err == nil || !strings.Contains(err.Error(), strconv.Itoa(port)) || !strings.Contains(err.Error(), "address already in use") {
 		t.Fatalf("want an error that names the port, got %v", err)
 	}
-	if left := left(t); len(left) != 0 {
+	if left := tempFiles(t); len(left) != 0 {
 		t.Errorf("left behind: %v", left)
 	}
 }
 
 func TestKubernetesConfigIsValidated(t *testing.T) {
-	if _, err := servers.StartKubernetes(t.Context(), servers.KubernetesConfig{Port: 70000}); err == nil || !strings.Contains(err.Error(), "70000") {
+	if _, err := StartKubernetes(t.Context(), KubernetesConfig{Port: 70000}); err == nil || !strings.Contains(err.Error(), "70000") {
 		t.Fatalf("want an error that names the port, got %v", err)
 	}
 }
@@ -229,7 +229,7 @@ func kubeconfig(t *testing.T, url string) string {
 	return file
 }
 
-func TestKubeconfigIsUsedAndTheClusterLeftAlone(t *testing.T) {
+func TestKubernetesExternalCluster(t *testing.T) {
 	own := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/k8s/version" {
 			http.NotFound(w, r)
@@ -239,7 +239,7 @@ func TestKubeconfigIsUsedAndTheClusterLeftAlone(t *testing.T) {
 	}))
 	defer own.Close()
 	t.Setenv("KUBECONFIG", kubeconfig(t, own.URL+"/k8s"))
-	srv, err := servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
+	srv, err := StartKubernetes(t.Context(), KubernetesConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -261,26 +261,26 @@ func TestKubeconfigIsUsedAndTheClusterLeftAlone(t *testing.T) {
 	http.DefaultClient.CloseIdleConnections()
 }
 
-func TestKubeconfigThatDoesNotWorkIsNamed(t *testing.T) {
+func TestKubernetesExternalClusterUnreachable(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	listener.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for _, file := range []string{kubeconfig(t, "http://"+listener.Addr().String()), filepath.Join(t.TempDir(), "missing")} {
 		t.Setenv("KUBECONFIG", file)
-		_, err = servers.StartKubernetes(ctx, servers.KubernetesConfig{})
+		_, err = StartKubernetes(ctx, KubernetesConfig{})
 		if err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "KUBECONFIG") {
 			t.Errorf("want an error that names the file and the variable, got %v", err)
 		}
 	}
 }
 
-// emptyMachine hides installed servers, and every program but the named tools. It
+// emptyHost hides installed servers, and every program but the named tools. It
 // returns the only directory in PATH.
-func emptyMachine(t *testing.T, tools ...string) string {
+func emptyHost(t *testing.T, tools ...string) string {
 	t.Helper()
 	bin := t.TempDir()
 	for _, tool := range tools {
@@ -300,63 +300,63 @@ func emptyMachine(t *testing.T, tools ...string) string {
 }
 
 // There is no go command here, so any attempt to compile fails.
-func TestGetKubernetesPrefersReadyMadePrograms(t *testing.T) {
+func TestKubernetesInstallPrefersBinaries(t *testing.T) {
 	install := func(t *testing.T, dir string) {
-		program(t, dir, "kube-apiserver", "exit 0")
-		program(t, dir, "etcd", "exit 0")
+		writeScript(t, dir, "kube-apiserver", "exit 0")
+		writeScript(t, dir, "etcd", "exit 0")
 	}
 	for name, prepare := range map[string]func(t *testing.T, bin string){
 		"PATH": install,
 		"KUBEBUILDER_ASSETS": func(t *testing.T, _ string) {
 			assets := t.TempDir()
 			t.Setenv("KUBEBUILDER_ASSETS", assets)
-			if err := servers.GetKubernetes(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "KUBEBUILDER_ASSETS") {
+			if err := installKubernetes(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "KUBEBUILDER_ASSETS") {
 				t.Errorf("empty directory: got %v, want an error that names the variable", err)
 			}
 			install(t, assets)
 		},
 		"conda-forge": func(t *testing.T, bin string) {
-			program(t, bin, "micromamba", `
+			writeScript(t, bin, "micromamba", `
 case "$*" in *kubernetes-server=*) name=kube-apiserver ;; *etcd=*) name=etcd ;; *) exit 1 ;; esac
 while [ "$1" != --prefix ]; do shift; done
 mkdir -p "$2/bin" && cp "$0" "$2/bin/$name"`)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			prepare(t, emptyMachine(t, "mkdir", "cp"))
-			if err := servers.GetKubernetes(t.Context(), nil); err != nil || !servers.KubernetesInstalled() {
+			prepare(t, emptyHost(t, "mkdir", "cp"))
+			if err := installKubernetes(t.Context(), nil); err != nil || !kubernetesInstalled() {
 				t.Errorf("not installed: %v", err)
 			}
 		})
 	}
 }
 
-func TestKubernetesNotInstalledIsMissing(t *testing.T) {
-	emptyMachine(t)
-	_, err := servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
-	var missing *servers.MissingError
+func TestKubernetesMissing(t *testing.T) {
+	emptyHost(t)
+	_, err := StartKubernetes(t.Context(), KubernetesConfig{})
+	var missing *MissingError
 	if !errors.As(err, &missing) || !missing.Missing() || !strings.Contains(err.Error(), "servers get kubernetes") {
 		t.Fatalf("want a MissingError with the command, got %v", err)
 	}
 }
 
-func TestKubernetesToolsThatAreMissingAreNamed(t *testing.T) {
-	bin := emptyMachine(t)
-	fetch := func(says string) {
+func TestKubernetesMissingTools(t *testing.T) {
+	bin := emptyHost(t)
+	fetch := func(want string) {
 		t.Helper()
-		var missing *servers.MissingError
-		err := servers.GetKubernetes(t.Context(), nil)
-		if !errors.As(err, &missing) || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("want one line with %q, got %v", says, err)
+		var missing *MissingError
+		err := installKubernetes(t.Context(), nil)
+		if !errors.As(err, &missing) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("want one line with %q, got %v", want, err)
 		}
 	}
 	fetch("no go in PATH")
-	program(t, bin, "go", `echo 'verifying module: checksum mismatch' >&2; exit 1`)
-	if err := servers.GetKubernetes(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "checksum mismatch") {
-		t.Errorf("want what go said, got %v", err)
+	writeScript(t, bin, "go", `echo 'verifying module: checksum mismatch' >&2; exit 1`)
+	if err := installKubernetes(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "checksum mismatch") {
+		t.Errorf("want what go output, got %v", err)
 	}
-	program(t, bin, "go", `exit 0`)
-	if err := servers.GetKubernetes(t.Context(), nil); err == nil || servers.KubernetesInstalled() {
+	writeScript(t, bin, "go", `exit 0`)
+	if err := installKubernetes(t.Context(), nil); err == nil || kubernetesInstalled() {
 		t.Errorf("a build without a program: %v", err)
 	}
 	t.Chdir(t.TempDir())
@@ -366,38 +366,38 @@ func TestKubernetesToolsThatAreMissingAreNamed(t *testing.T) {
 	}
 }
 
-func TestGetKubernetesTellsOfEachStep(t *testing.T) {
-	bin := emptyMachine(t, "seq", "mkdir", "dirname", "cp")
-	program(t, bin, "go", `
+func TestKubernetesInstallReportsProgress(t *testing.T) {
+	bin := emptyHost(t, "seq", "mkdir", "dirname", "cp")
+	writeScript(t, bin, "go", `
 echo 'go: downloading k8s.io/api v0.36.3' >&2
 for i in $(seq 250); do echo "k8s.io/package$i" >&2; done
 while [ "$1" != "-o" ]; do shift; done
 mkdir -p "$(dirname "$2")" && cp "$0" "$2"`)
-	old := filepath.Join(os.Getenv("XDG_CACHE_HOME"), "lockproof", "kubernetes-"+servers.KubernetesVersion+"-old")
+	old := filepath.Join(os.Getenv("XDG_CACHE_HOME"), "lockproof", "kubernetes-"+kubernetesVersion+"-old")
 	if err := os.MkdirAll(old, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	var steps []string
 	for range 2 {
-		if err := servers.GetKubernetes(t.Context(), func(line string) { steps = append(steps, line) }); err != nil {
+		if err := installKubernetes(t.Context(), func(line string) { steps = append(steps, line) }); err != nil {
 			t.Fatal(err)
 		}
 	}
-	said := strings.Join(steps, "\n")
-	if !servers.KubernetesInstalled() || len(steps) != 7 || !strings.Contains(said, "fetching k8s.io/api v0.36.3") || !strings.Contains(said, "compiled 200 packages") {
-		t.Errorf("it said:\n%s", said)
+	output := strings.Join(steps, "\n")
+	if !kubernetesInstalled() || len(steps) != 7 || !strings.Contains(output, "fetching k8s.io/api v0.36.3") || !strings.Contains(output, "compiled 200 packages") {
+		t.Errorf("it said:\n%s", output)
 	}
 	if _, err := os.Stat(old); err != nil {
 		t.Error("what was built from another source is gone:", err)
 	}
 	t.Chdir(t.TempDir())
-	if !servers.KubernetesInstalled() {
+	if !kubernetesInstalled() {
 		t.Error("outside a checkout what was built is not found")
 	}
 }
 
-// The real thing compiles for minutes, so it runs where CI asks for it.
-func TestGetKubernetesBuildsWhatStarts(t *testing.T) {
+// This test compiles for minutes, so it runs only where CI requires that.
+func TestKubernetesCompileAndStart(t *testing.T) {
 	slow.Test(t)
 	if !require.Required("kubernetes") {
 		t.Skip("set LOCKPROOF_REQUIRE=kubernetes to build the API server")
@@ -409,11 +409,11 @@ func TestGetKubernetesBuildsWhatStarts(t *testing.T) {
 	if os.Getenv("GOCACHE") == "" {
 		t.Setenv("GOCACHE", filepath.Join(cache, "go-build")) // what was compiled before stays
 	}
-	emptyMachine(t, "go")
-	if err := servers.GetKubernetes(t.Context(), nil); err != nil {
+	emptyHost(t, "go")
+	if err := installKubernetes(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
-	if got := startKubernetes(t).Describe(); !strings.Contains(got, servers.KubernetesVersion) {
-		t.Errorf("started %q, want %s", got, servers.KubernetesVersion)
+	if got := startKubernetes(t).Describe(); !strings.Contains(got, kubernetesVersion) {
+		t.Errorf("started %q, want %s", got, kubernetesVersion)
 	}
 }

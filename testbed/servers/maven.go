@@ -21,32 +21,31 @@ import (
 	"github.com/lockproof/lockproof/internal/child"
 )
 
-// mavenRelease is a server on Maven Central: what to fetch, what must come, and
-// how it is started.
+// mavenRelease is a pinned release of a server on Maven Central.
 type mavenRelease struct {
-	server   string     // its name, as in LOCKPROOF_REQUIRE
-	title    string     // what people call it
-	version  string     // pinned
-	size     string     // of the download, about
-	java     int        // the oldest Java that it runs on
-	jars     []mavenJar // what to ask for; what they depend on comes with them
-	sums     string     // all of its files, as written by sha256sum
-	launcher []byte     // the source of its Launcher class
-	own      string     // what to do instead: "set X to a running Y"
+	server      string     // its name, as in LOCKPROOF_REQUIRE
+	title       string     // for messages
+	version     string     // pinned
+	size        string     // of the download, for messages
+	java        int        // the minimum Java version
+	jars        []mavenJar // direct dependencies
+	sums        string     // all of its files, as written by sha256sum
+	launcher    []byte     // the source of its Launcher class
+	alternative string     // the alternative: "set X to a running Y"
 }
 
-// debianJava is the Java of Debian 12, which runs all of these.
+// debianJava is the Java version of Debian 12, which runs all of these servers.
 const debianJava = 17
 
 // mavenJar names a file on Maven Central.
 type mavenJar struct{ group, artifact, version string }
 
 func (r mavenRelease) remedy() string {
-	return fmt.Sprintf("run `go run ./cmd/locksim servers get %s` (it needs a JDK %d or later and Maven), or %s", r.server, r.java, r.own)
+	return fmt.Sprintf("run `go run ./cmd/locksim servers get %s` (it needs a JDK %d or later and Maven), or %s", r.server, r.java, r.alternative)
 }
 
 func (r mavenRelease) jdkRemedy() string {
-	return fmt.Sprintf("install a JDK %d or later (Debian: apt-get install openjdk-%d-jdk-headless), or %s", r.java, max(r.java, debianJava), r.own)
+	return fmt.Sprintf("install a JDK %d or later (Debian: apt-get install openjdk-%d-jdk-headless), or %s", r.java, max(r.java, debianJava), r.alternative)
 }
 
 func (r mavenRelease) missing(detail, remedy string) error {
@@ -55,18 +54,17 @@ func (r mavenRelease) missing(detail, remedy string) error {
 
 func (r mavenRelease) fail(err error) error { return fmt.Errorf("servers: %s: %w", r.title, err) }
 
-// dir is where the release is installed.
+// dir returns the installation directory.
 func (r mavenRelease) dir() (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("servers: no place to keep %s: %w", r.title, err)
+		return "", fmt.Errorf("servers: no cache directory for %s: %w", r.title, err)
 	}
 	return filepath.Join(cache, "lockproof", r.server+"-"+r.version), nil
 }
 
-// installation returns the directory of the release, or a *MissingError. A
-// launcher from another version of this package counts as missing, and so does a
-// file that is not what was fetched: it would be run.
+// installation returns the directory of the release, or a *MissingError. An outdated launcher
+// counts as missing, and so does a modified file, since it would be executed.
 func (r mavenRelease) installation() (string, error) {
 	dir, err := r.dir()
 	if err != nil {
@@ -82,12 +80,12 @@ func (r mavenRelease) installation() (string, error) {
 	return dir, nil
 }
 
-// compiled are the files that were made here: the launcher.
+// compiled reports whether a file belongs to the launcher rather than to the download.
 func (r mavenRelease) compiled(name string) bool {
 	return name == "Launcher.java" || strings.HasPrefix(name, "Launcher") && strings.HasSuffix(name, ".class")
 }
 
-// get fetches, verifies, compiles, and puts the whole in its place last.
+// get downloads, verifies and compiles the release, and then renames it into place.
 func (r mavenRelease) get(ctx context.Context, progress func(line string)) error {
 	if progress == nil {
 		progress = func(string) {}
@@ -116,7 +114,7 @@ func (r mavenRelease) get(ctx context.Context, progress func(line string)) error
 		return err
 	}
 	progress("verifying checksums")
-	if err := verifySums(lib, r.sums, nothingElse); err != nil {
+	if err := verifySums(lib, r.sums, noExtraFiles); err != nil {
 		return fmt.Errorf("servers: %s %s: %w; delete it from Maven's local repository and try again", r.title, r.version, err)
 	}
 	progress("compiling the launcher")
@@ -126,15 +124,15 @@ func (r mavenRelease) get(ctx context.Context, progress func(line string)) error
 	return r.install(lib, dir)
 }
 
-// install puts a complete directory in its place, by renaming.
+// install renames the complete directory lib to dir.
 func (r mavenRelease) install(lib, dir string) error {
 	if err := os.Rename(lib, dir); err == nil {
 		return nil
 	}
 	if _, err := r.installation(); err == nil {
-		return nil // another process was quicker
+		return nil // another process installed it first
 	}
-	// Something else is in the way: an installation of another launcher.
+	// dir holds an outdated or modified installation.
 	if err := os.Rename(dir, lib+"-old"); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return r.fail(err)
 	}
@@ -144,8 +142,7 @@ func (r mavenRelease) install(lib, dir string) error {
 	return nil
 }
 
-// javaProgram looks in JAVA_HOME first, as Maven does. It returns "" if there is
-// none.
+// javaProgram returns the java in JAVA_HOME, as Maven does, or in PATH, or "".
 func javaProgram() string {
 	if home := os.Getenv("JAVA_HOME"); home != "" {
 		if java, err := exec.LookPath(filepath.Join(home, "bin", "java")); err == nil {
@@ -168,7 +165,7 @@ func (r mavenRelease) findJava() (string, error) {
 	return java, nil
 }
 
-// source says whether the release could be started as it is.
+// source describes the release, or returns why it cannot be started.
 func (r mavenRelease) source() (string, error) {
 	if _, err := r.installation(); err != nil {
 		return "", err
@@ -179,7 +176,7 @@ func (r mavenRelease) source() (string, error) {
 	return r.title + " " + r.version + " as a child process", nil
 }
 
-// checkJava asks for the version.
+// checkJava checks that java is recent enough.
 func (r mavenRelease) checkJava(ctx context.Context, java string) error {
 	out, err := exec.CommandContext(ctx, java, "-XshowSettings:properties", "-version").CombinedOutput()
 	if err != nil {
@@ -192,8 +189,8 @@ func (r mavenRelease) checkJava(ctx context.Context, java string) error {
 	return nil
 }
 
-// javaVersion reads the output of java -XshowSettings:properties; 0 if it is
-// not in there. Up to Java 8, whose version is "1.8", it is 1.
+// javaVersion returns the major version in the output of java -XshowSettings:properties, or 0.
+// Java 8 ("1.8") and older yield 1.
 func javaVersion(settings string) int {
 	for line := range strings.Lines(settings) {
 		if _, value, found := strings.Cut(line, "java.specification.version = "); found {
@@ -205,7 +202,7 @@ func javaVersion(settings string) int {
 	return 0
 }
 
-// pom asks for the release and, through it, for all that it needs.
+// pom returns a Maven project that depends on the release.
 func (r mavenRelease) pom() string {
 	var b strings.Builder
 	b.WriteString(`<project xmlns="http://maven.apache.org/POM/4.0.0">
@@ -223,15 +220,15 @@ func (r mavenRelease) pom() string {
 	return b.String()
 }
 
-// copyGoal is pinned as the release is.
+// copyGoal is pinned, like the release.
 const copyGoal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
 
-// fetch has Maven copy the files to lib. The user's Maven settings
-// (mirrors, proxies) and local repository are used.
+// fetch runs Maven to copy the files to lib, with the user's mirrors, proxies and local
+// repository.
 func (r mavenRelease) fetch(ctx context.Context, work, lib string, progress func(string)) error {
 	mvn, err := exec.LookPath("mvn")
 	if err != nil {
-		return r.missing(r.title+" is fetched with Maven, and there is no mvn in PATH", "install Maven (Debian: apt-get install maven), or "+r.own)
+		return r.missing(r.title+" is fetched with Maven, and there is no mvn in PATH", "install Maven (Debian: apt-get install maven), or "+r.alternative)
 	}
 	if err := os.WriteFile(filepath.Join(work, "pom.xml"), []byte(r.pom()), 0o644); err != nil {
 		return r.fail(err)
@@ -240,23 +237,22 @@ func (r mavenRelease) fetch(ctx context.Context, work, lib string, progress func
 	cmd := exec.CommandContext(ctx, mvn, "-B", "-f", filepath.Join(work, "pom.xml"), copyGoal,
 		"-DincludeScope=runtime", "-DoutputDirectory="+lib)
 	cmd.Dir, cmd.WaitDelay = work, childGrace
-	kept := &child.Tail{}
-	cmd.Stdout, cmd.Stderr = kept, kept
+	output := &child.Tail{}
+	cmd.Stdout, cmd.Stderr = output, output
 	if err := cmd.Run(); err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		return fmt.Errorf("servers: Maven could not fetch %s %s: %w; it said:\n%s", r.title, r.version, err, kept)
+		return fmt.Errorf("servers: Maven could not fetch %s %s: %w; output:\n%s", r.title, r.version, err, output)
 	}
 	return nil
 }
 
-// nothingElse is for verifySums.
-func nothingElse(string) bool { return false }
+func noExtraFiles(string) bool { return false }
 
-// verifySums checks that dir holds the files of sums (lines as sha256sum writes
-// them), and no others but those that are also allowed.
-func verifySums(dir, sums string, also func(name string) bool) error {
+// verifySums checks that dir holds the files in sums, which is in the format of sha256sum, and
+// no others except those that allowExtra accepts.
+func verifySums(dir, sums string, allowExtra func(name string) bool) error {
 	wanted := make(map[string]string)
 	for line := range strings.Lines(sums) {
 		sum, name, ok := strings.Cut(strings.TrimSpace(line), "  ")
@@ -271,18 +267,18 @@ func verifySums(dir, sums string, also func(name string) bool) error {
 	}
 	for _, entry := range entries {
 		sum, known := wanted[entry.Name()]
-		if !known && also(entry.Name()) {
+		if !known && allowExtra(entry.Name()) {
 			continue
 		}
 		if !known {
-			return fmt.Errorf("%s came with it and is not in the list of its files", entry.Name())
+			return fmt.Errorf("%s is not in the list of checksums", entry.Name())
 		}
 		got, err := fileSum(filepath.Join(dir, entry.Name()))
 		if err != nil {
 			return err
 		}
 		if got != sum {
-			return fmt.Errorf("%s has SHA-256 %s, and must have %s", entry.Name(), got, sum)
+			return fmt.Errorf("%s has SHA-256 %s, want %s", entry.Name(), got, sum)
 		}
 		delete(wanted, entry.Name())
 	}
@@ -305,8 +301,7 @@ func fileSum(path string) (string, error) {
 	return hex.EncodeToString(h.Sum(nil)), nil
 }
 
-// compile compiles the launcher into lib, with the compiler inside the Java runtime,
-// and leaves the source there last, as the sign of a complete installation.
+// compile writes the launcher's source to lib and compiles it with the JDK's compiler module.
 func (r mavenRelease) compile(ctx context.Context, java, lib string) error {
 	jars, err := filepath.Glob(filepath.Join(lib, "*.jar"))
 	if err != nil {
@@ -321,7 +316,7 @@ func (r mavenRelease) compile(ctx context.Context, java, lib string) error {
 		"-cp", strings.Join(jars, string(os.PathListSeparator)), "-d", lib, source).CombinedOutput()
 	switch {
 	case err != nil && bytes.Contains(out, []byte("jdk.compiler not found")):
-		return r.missing(java+" has no compiler: it is a runtime only", r.jdkRemedy())
+		return r.missing(java+" is a JRE, without a compiler", r.jdkRemedy())
 	case err != nil:
 		return fmt.Errorf("servers: compiling the launcher of %s: %w\n%s", r.title, err, bytes.TrimSpace(out))
 	}

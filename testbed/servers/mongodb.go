@@ -23,46 +23,37 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// mongoDBSet is the name of the replica sets that are started here.
+// mongoDBSet is the name of the replica sets that this package starts.
 const mongoDBSet = "rs0"
 
-// mongoDBPoll is how often a replica set is asked whether it has a primary.
+// mongoDBPoll is how often a replica set is polled for a primary.
 const mongoDBPoll = 50 * time.Millisecond
 
-// MongoDBURI returns the value of MONGODB_URI, the server that the user wants
-// used ("mongodb://127.0.0.1:27017"), or "".
+// MongoDBURI returns the connection string of the external server in MONGODB_URI, or "".
 func MongoDBURI() string { return os.Getenv(connect.MongoDBVariable) }
 
-// MongoDB is a MongoDB server: the user's own, one in Docker, or one that this
-// process started. Its methods may be called from any goroutine.
+// MongoDB is an external MongoDB server, one in Docker, or a child process. It is safe for
+// concurrent use.
 type MongoDB struct {
-	local    *Process          // nil for the others
-	box      *runningContainer // of the one in Docker
-	uri      string            // of the others
-	address  string            // of the others: the primary
-	describe string
+	local       *Process          // nil unless it is a child process
+	container   *runningContainer // nil unless it runs in Docker
+	uri         string            // unused for a child process
+	address     string            // of the primary; unused for a child process
+	description string
 }
 
-// StartMongoDB returns the server that MONGODB_URI names if that is set, and
-// otherwise starts one, once it answers: in Docker, if an engine answers that has
-// the image, else the mongod that is installed, in PATH or where packages put it, or
-// that GetMongoDB installed (LOCKPROOF_DOCKER is as in StartDynamoDB). It is a replica
-// set of one member: change streams and majority writes are had with nothing less.
-//
-// ctx bounds the start (one minute at most), not the server's life: call Stop. On Linux
-// the server also ends with this process, however this process ends; what it leaves in
-// the temporary folder, the next start removes.
-//
-// If there is none, the error is a *MissingError. Nothing is installed here.
+// StartMongoDB returns the server at MONGODB_URI if that is set. Otherwise it starts one in
+// Docker, or the installed mongod as a child process, waiting up to a minute. That is a
+// replica set of one member, the minimum for change streams and majority writes.
 func StartMongoDB(ctx context.Context) (*MongoDB, error) {
-	ctx, cancel := context.WithTimeout(ctx, installedStartTimeout)
+	ctx, cancel := context.WithTimeout(ctx, processStartTimeout)
 	defer cancel()
 	if uri := MongoDBURI(); uri != "" {
 		m := &MongoDB{uri: uri}
-		if err := m.introduce(ctx); err != nil {
-			return nil, fmt.Errorf("servers: MongoDB, which %s names: %w", connect.MongoDBVariable, err)
+		if err := m.identify(ctx); err != nil {
+			return nil, fmt.Errorf("servers: MongoDB (from %s): %w", connect.MongoDBVariable, err)
 		}
-		m.describe += " at " + m.address
+		m.description += " at " + m.address
 		return m, nil
 	}
 	m, noDocker := startMongoContainer(ctx)
@@ -71,17 +62,17 @@ func StartMongoDB(ctx context.Context) (*MongoDB, error) {
 	}
 	m, err := startMongod(ctx, becomePrimary, "--replSet", mongoDBSet)
 	if err != nil {
-		return nil, alsoWithoutDocker(noDocker, err)
+		return nil, joinMissing(noDocker, err)
 	}
 	return m, nil
 }
 
-// StartStandaloneMongoDB starts the mongod that StartMongoDB would start without Docker, as a
-// server that is no member of a replica set.
+// StartStandaloneMongoDB starts the installed mongod as a child process, without a replica
+// set.
 func StartStandaloneMongoDB(ctx context.Context) (*MongoDB, error) {
-	ctx, cancel := context.WithTimeout(ctx, installedStartTimeout)
+	ctx, cancel := context.WithTimeout(ctx, processStartTimeout)
 	defer cancel()
-	return startMongod(ctx, anyMongoDB)
+	return startMongod(ctx, alwaysReady)
 }
 
 func startMongod(ctx context.Context, ready mongoReady, options ...string) (*MongoDB, error) {
@@ -96,7 +87,7 @@ func startMongod(ctx context.Context, ready mongoReady, options ...string) (*Mon
 	m := &MongoDB{local: mongod(program, dir, ready, options...)}
 	err = m.local.Start(ctx)
 	if err == nil {
-		err = m.introduce(ctx)
+		err = m.identify(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, m.Stop())
@@ -104,32 +95,32 @@ func startMongod(ctx context.Context, ready mongoReady, options ...string) (*Mon
 	return m, nil
 }
 
-// mongoReady returns nil once the server at an address, which answers, has started.
+// mongoReady is an additional readiness check for a server that responds.
 type mongoReady func(ctx context.Context, client *mongo.Client, address string) error
 
-func anyMongoDB(context.Context, *mongo.Client, string) error { return nil }
+func alwaysReady(context.Context, *mongo.Client, string) error { return nil }
 
-// mongod is a server with its data in dir. A linearizable read waits for the journal, which
-// is written every 100 ms by default.
+// mongod returns a server with its data in dir. It shortens the journal commit interval from
+// 100ms, because linearizable reads wait for the journal.
 func mongod(program string, dir *tempdir.Dir, ready mongoReady, options ...string) *Process {
 	return &Process{
 		name: "MongoDB", dir: dir, quit: syscall.SIGTERM,
 		command: func(port int) (*exec.Cmd, error) {
-			words := []string{"--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1", "--dbpath", dir.Path(),
+			args := []string{"--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1", "--dbpath", dir.Path(),
 				"--oplogSize", "64", "--journalCommitInterval", "5", "--wiredTigerCacheSizeGB", "0.25", "--setParameter", "diagnosticDataCollectionEnabled=false"}
 			if runtime.GOOS != "windows" {
-				words = append(words, "--nounixsocket")
+				args = append(args, "--nounixsocket")
 			}
-			return exec.Command(program, append(words, options...)...), nil
+			return exec.Command(program, append(args, options...)...), nil
 		},
-		answers: func(ctx context.Context, address string, _ int) error {
-			// The driver would wait for half a second before it tries again.
+		ping: func(ctx context.Context, address string, _ int) error {
+			// Dial first, because the driver waits 500ms between attempts.
 			conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 			if err != nil {
 				return err
 			}
 			_ = conn.Close()
-			return askMongoDB(localMongoDB(address), func(client *mongo.Client) error {
+			return withMongoDB(localMongoDB(address), func(client *mongo.Client) error {
 				var started struct {
 					Parsed struct {
 						Storage struct {
@@ -137,11 +128,11 @@ func mongod(program string, dir *tempdir.Dir, ready mongoReady, options ...strin
 						} `bson:"storage"`
 					} `bson:"parsed"`
 				}
-				if err := command(ctx, client, bson.D{{Key: "getCmdLineOpts", Value: 1}}, &started); err != nil {
+				if err := adminCommand(ctx, client, bson.D{{Key: "getCmdLineOpts", Value: 1}}, &started); err != nil {
 					return err
 				}
 				if path := started.Parsed.Storage.Path; path != dir.Path() {
-					return fmt.Errorf("another server has the port, with its data in %s", path)
+					return fmt.Errorf("the port is used by another server, with its data in %s", path)
 				}
 				return ready(ctx, client, address)
 			})
@@ -149,7 +140,7 @@ func mongod(program string, dir *tempdir.Dir, ready mongoReady, options ...strin
 	}
 }
 
-// mongoHello is what a server says of itself and its replica set.
+// mongoHello is the response to the hello command.
 type mongoHello struct {
 	Primary   string `bson:"primary"` // its address
 	IsPrimary bool   `bson:"isWritablePrimary"`
@@ -157,13 +148,13 @@ type mongoHello struct {
 	Msg       string `bson:"msg"` // "isdbgrid" from the router of a sharded cluster
 }
 
-var errNoPrimary = errors.New("it has no primary yet")
+var errNoPrimary = errors.New("no primary yet")
 
-// becomePrimary makes a server the only member of a replica set, whose name for it is
-// host, and returns nil once it is the primary.
+// becomePrimary initiates a replica set whose only member is host, and returns nil once that
+// is the primary.
 func becomePrimary(ctx context.Context, client *mongo.Client, host string) error {
 	var hello mongoHello
-	err := command(ctx, client, bson.D{{Key: "hello", Value: 1}}, &hello)
+	err := adminCommand(ctx, client, bson.D{{Key: "hello", Value: 1}}, &hello)
 	switch {
 	case err != nil:
 		return err
@@ -175,11 +166,10 @@ func becomePrimary(ctx context.Context, client *mongo.Client, host string) error
 	return errors.Join(errNoPrimary, err)
 }
 
-// mongoDBElection is for how long members miss their primary before they elect another, in
-// milliseconds. MongoDB's default is 10 seconds.
+// mongoDBElection is the election timeout in milliseconds. MongoDB's default is 10s.
 const mongoDBElection = 2000
 
-// initiate makes a replica set of the servers at these addresses.
+// initiate initiates a replica set of hosts.
 func initiate(ctx context.Context, client *mongo.Client, hosts ...string) error {
 	var members bson.A
 	for i, host := range hosts {
@@ -187,68 +177,69 @@ func initiate(ctx context.Context, client *mongo.Client, hosts ...string) error 
 	}
 	set := bson.D{{Key: "_id", Value: mongoDBSet}, {Key: "members", Value: members},
 		{Key: "settings", Value: bson.D{{Key: "electionTimeoutMillis", Value: mongoDBElection}, {Key: "heartbeatIntervalMillis", Value: mongoDBElection / 4}}}}
-	return command(ctx, client, bson.D{{Key: "replSetInitiate", Value: set}}, &bson.D{})
+	return adminCommand(ctx, client, bson.D{{Key: "replSetInitiate", Value: set}}, &bson.D{})
 }
 
-// command runs a command of an administrator.
-func command(ctx context.Context, client *mongo.Client, command bson.D, answer any) error {
-	return client.Database("admin").RunCommand(ctx, command).Decode(answer)
+// adminCommand runs a command on the admin database.
+func adminCommand(ctx context.Context, client *mongo.Client, command bson.D, response any) error {
+	return client.Database("admin").RunCommand(ctx, command).Decode(response)
 }
 
 func localMongoDB(address string) string { return "mongodb://" + address + "/?directConnection=true" }
 
-// askMongoDB calls ask with connections of its own.
-func askMongoDB(uri string, ask func(*mongo.Client) error) error {
+// withMongoDB calls f with a temporary client.
+func withMongoDB(uri string, f func(*mongo.Client) error) error {
 	client, closeAll, err := connect.MongoDB(connect.Endpoint{Server: uri})
 	if err != nil {
 		return err
 	}
 	defer closeAll()
-	return ask(client)
+	return f(client)
 }
 
-// introduce learns what the server is, and where its primary is.
-func (m *MongoDB) introduce(ctx context.Context) error {
-	return askMongoDB(m.URI(), func(client *mongo.Client) error {
+// identify queries the server's version, topology and primary.
+func (m *MongoDB) identify(ctx context.Context) error {
+	return withMongoDB(m.URI(), func(client *mongo.Client) error {
 		var hello mongoHello
-		if err := command(ctx, client, bson.D{{Key: "hello", Value: 1}}, &hello); err != nil {
+		if err := adminCommand(ctx, client, bson.D{{Key: "hello", Value: 1}}, &hello); err != nil {
 			return err
 		}
 		var build struct {
 			Version string `bson:"version"`
 		}
-		if err := command(ctx, client, bson.D{{Key: "buildInfo", Value: 1}}, &build); err != nil {
+		if err := adminCommand(ctx, client, bson.D{{Key: "buildInfo", Value: 1}}, &build); err != nil {
 			return err
 		}
-		m.describe, m.address = "MongoDB "+build.Version, hello.Primary
+		m.description, m.address = "MongoDB "+build.Version, hello.Primary
 		if m.address == "" {
 			m.address = options.Client().ApplyURI(m.URI()).Hosts[0]
 		}
 		switch {
 		case hello.Msg == "isdbgrid":
-			m.describe += ", sharded"
+			m.description += ", sharded"
 		case hello.SetName != "":
-			m.describe += ", replica set " + hello.SetName
+			m.description += ", replica set " + hello.SetName
 		default:
-			m.describe += ", standalone"
+			m.description += ", standalone"
 		}
 		return nil
 	})
 }
 
-// Describe says in a few words what the server is.
-func (m *MongoDB) Describe() string { return m.describe }
+// Describe says in a few args what the server is.
+func (m *MongoDB) Describe() string { return m.description }
 
-// Local returns the server if it runs as a child process, to stop and start it, and else nil.
+// Local returns the child process, for shutting it down and restarting it, or nil if the
+// server is not one.
 func (m *MongoDB) Local() *Process { return m.local }
 
-// CanRestartMongoDB predicts whether the server that StartMongoDB returns would be Local.
+// CanRestartMongoDB reports whether [StartMongoDB] would start a child process.
 func CanRestartMongoDB(ctx context.Context) bool {
 	_, noDocker := mongoDBImage.source(ctx)
 	return MongoDBURI() == "" && noDocker != nil
 }
 
-// Address is host:port of the server, for a proxy; of the primary of a replica set.
+// Address returns the host:port of the server, or of a replica set's primary.
 func (m *MongoDB) Address() string {
 	if m.local != nil {
 		return m.local.Address()
@@ -256,7 +247,7 @@ func (m *MongoDB) Address() string {
 	return m.address
 }
 
-// URI is what clients connect with.
+// URI returns the connection string.
 func (m *MongoDB) URI() string {
 	if m.local != nil {
 		return localMongoDB(m.local.Address())
@@ -264,17 +255,15 @@ func (m *MongoDB) URI() string {
 	return m.uri
 }
 
-// Connect returns a client with connections of its own, and what closes them. Its settings
-// are those of the URI. via, if not empty, takes the place of the server's address, for a
-// proxy ("127.0.0.1:4000"); the client then asks for no other members of a replica set. A
-// certificate of the server's, if it has one, will not be for that name.
+// Connect returns a new client and a function that closes it. If via is not empty, it is the
+// host:port of a proxy to dial instead of the server; see [connect.MongoDB].
 func (m *MongoDB) Connect(via string) (client *mongo.Client, closeAll func(), err error) {
 	return connect.MongoDB(connect.Endpoint{Server: m.URI(), Via: via})
 }
 
-// Credentials is what the URI says of who connects: a name and a password, and how the connection
-// is encrypted. A server that was started here asks for nothing.
-func (m *MongoDB) Credentials() (user, password string, encrypted *tls.Config) {
+// Credentials returns the user, password and TLS configuration in the URI. A server started by
+// this process needs none.
+func (m *MongoDB) Credentials() (user, password string, tlsConfig *tls.Config) {
 	o := options.Client().ApplyURI(m.URI())
 	if o.Auth != nil {
 		user, password = o.Auth.Username, o.Auth.Password
@@ -282,14 +271,76 @@ func (m *MongoDB) Credentials() (user, password string, encrypted *tls.Config) {
 	return user, password, o.TLSConfig
 }
 
-// Stop ends a server that was started here, with its data, and leaves the user's own
-// alone. It returns when the process is gone and may be called more than once.
+// Stop stops a server started by this process, waits for it to exit and deletes its
+// temporary data. It is idempotent, and does nothing to an external server.
 func (m *MongoDB) Stop() error {
 	switch {
 	case m.local != nil:
 		return m.local.Stop()
-	case m.box != nil:
-		return m.box.stop()
+	case m.container != nil:
+		return m.container.stop()
 	}
 	return nil
+}
+
+// startMongoContainer runs MongoDB in Docker.
+func startMongoContainer(ctx context.Context) (*MongoDB, error) {
+	container, err := mongoDBImage.startContainer(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	m := &MongoDB{uri: localMongoDB(container.address), container: container}
+	err = withMongoDB(m.uri, func(client *mongo.Client) error {
+		for {
+			err := becomePrimary(ctx, client, "127.0.0.1:27017")
+			if err == nil {
+				return nil
+			}
+			select {
+			case <-time.After(mongoDBPoll):
+			case <-ctx.Done():
+				return errors.Join(context.Cause(ctx), err)
+			}
+		}
+	})
+	if err == nil {
+		err = m.identify(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("servers: %s in Docker: %w", mongoDBImage.reference, err), container.stop())
+	}
+	m.address = container.address // the primary reports its address inside the container
+	m.description += " in Docker"
+	return m, nil
+}
+
+// mongoDBVersion is the release that installMongoDB installs.
+const mongoDBVersion = "8.0.23"
+
+var mongoDBPackage = condaPackage{server: "mongodb", title: "MongoDB", version: mongoDBVersion, program: "mongod", size: "100 MB"}
+
+// mongoDBPlaces are the locations of mongod outside PATH, for Homebrew and the Windows
+// installer.
+var mongoDBPlaces = []string{
+	"/opt/homebrew/opt/mongodb-community*/bin/mongod", "/usr/local/opt/mongodb-community*/bin/mongod",
+	"C:/Program Files/MongoDB/Server/*/bin/mongod.exe",
+}
+
+// mongoDBProgram returns the path of the installed mongod, or a *MissingError.
+func mongoDBProgram() (string, error) {
+	if program, err := exec.LookPath("mongod"); err == nil {
+		return program, nil
+	}
+	if program := newestRelease(mongoDBPlaces); program != "" {
+		return program, nil
+	}
+	return mongoDBPackage.find("no mongod in PATH or the usual locations",
+		"install MongoDB (https://www.mongodb.com/docs/manual/installation), or set "+connect.MongoDBVariable+" to a running one")
+}
+
+// installMongoDB installs MongoDB from conda-forge in the user's cache, unless it is already
+// installed. Without micromamba, mamba or conda the error is a *MissingError. A failed
+// installation leaves nothing installed.
+func installMongoDB(ctx context.Context, progress func(line string)) error {
+	return mongoDBPackage.get(ctx, progress, mongoDBProgram)
 }

@@ -1,4 +1,6 @@
-package servers_test
+//go:build !lite
+
+package servers
 
 import (
 	"errors"
@@ -11,10 +13,9 @@ import (
 
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// noMongoDB hides what is installed, and returns the only folder in PATH.
+// noMongoDB hides any installed MongoDB, and returns the only directory in PATH.
 func noMongoDB(t *testing.T) (bin string) {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -28,35 +29,35 @@ func noMongoDB(t *testing.T) (bin string) {
 	return bin
 }
 
-func TestMongoDBThatIsNotInstalledIsMissing(t *testing.T) {
+func TestMongoDBMissing(t *testing.T) {
 	bin := noMongoDB(t)
-	for _, says := range []string{"; install MongoDB (https://", "servers get mongodb`, or install MongoDB"} {
-		_, err := servers.StartMongoDB(t.Context())
-		var missing *servers.MissingError
-		if !errors.As(err, &missing) || missing.Server != "mongodb" || !strings.Contains(err.Error(), says) {
-			t.Errorf("want a MissingError with %q, got %v", says, err)
+	for _, want := range []string{"; install MongoDB (https://", "servers get mongodb`, or install MongoDB"} {
+		_, err := StartMongoDB(t.Context())
+		var missing *MissingError
+		if !errors.As(err, &missing) || missing.Server != "mongodb" || !strings.Contains(err.Error(), want) {
+			t.Errorf("want a MissingError with %q, got %v", want, err)
 		}
-		program(t, bin, "conda", "exit 0")
+		writeScript(t, bin, "conda", "exit 0")
 	}
 }
 
-func TestAFailedInstallationOfMongoDBLeavesNothing(t *testing.T) {
+func TestMongoDBFailedInstallLeavesNothing(t *testing.T) {
 	bin := noMongoDB(t)
-	var missing *servers.MissingError
-	if err := servers.GetMongoDB(t.Context(), nil); !errors.As(err, &missing) {
+	var missing *MissingError
+	if err := installMongoDB(t.Context(), nil); !errors.As(err, &missing) {
 		t.Errorf("want a MissingError, got %v", err)
 	}
-	program(t, bin, "mamba", "echo 'the network is down'; exit 1")
-	if err := servers.GetMongoDB(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "the network is down") {
-		t.Errorf("want what mamba said, got %v", err)
+	writeScript(t, bin, "mamba", "echo 'the network is down'; exit 1")
+	if err := installMongoDB(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "the network is down") {
+		t.Errorf("want what mamba output, got %v", err)
 	}
 	if entries, err := os.ReadDir(filepath.Join(os.Getenv("XDG_CACHE_HOME"), "lockproof")); err != nil || len(entries) != 0 {
 		t.Errorf("it left %v, %v", entries, err)
 	}
 }
 
-// The real thing takes the network, so it runs where CI asks for it.
-func TestGetMongoDBInstallsWhatStarts(t *testing.T) {
+// This test downloads the server, so it runs only where CI requires that.
+func TestMongoDBInstallAndStart(t *testing.T) {
 	slow.Test(t)
 	conda, err := exec.LookPath("micromamba")
 	if err != nil || !require.Required("mongodb") {
@@ -67,19 +68,19 @@ func TestGetMongoDBInstallsWhatStarts(t *testing.T) {
 	}
 	steps := 0
 	for range 2 {
-		if err := servers.GetMongoDB(t.Context(), func(string) { steps++ }); err != nil {
+		if err := installMongoDB(t.Context(), func(string) { steps++ }); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if steps != 1 {
 		t.Errorf("%d installations", steps)
 	}
-	srv, err := servers.StartMongoDB(t.Context())
+	srv, err := StartMongoDB(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := "MongoDB " + servers.MongoDBVersion + ", replica set rs0"; srv.Describe() != want {
-		t.Errorf("it is described as %q", srv.Describe())
+	if want := "MongoDB " + mongoDBVersion + ", replica set rs0"; srv.Describe() != want {
+		t.Errorf("Describe() = %q", srv.Describe())
 	}
 	if err := srv.Stop(); err != nil {
 		t.Fatal(err)

@@ -3,12 +3,17 @@
 package servers
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,30 +28,28 @@ import (
 // mongoDBClusterTimeout bounds a start whose context has no earlier deadline.
 const mongoDBClusterTimeout = 2 * time.Minute
 
-// MongoDBCluster is a replica set of MongoDB servers that run as child processes. Its
-// methods may be called from any goroutine.
+// MongoDBCluster is a replica set of child processes. It is safe for concurrent use.
 type MongoDBCluster struct {
 	members []*mongoMember
-	gate    net.Listener // for clients
+	gateway net.Listener // for clients
 	serving sync.WaitGroup
 
-	mu       sync.Mutex
-	lone     *mongoMember // cut off from the others
-	open     map[*mongoPath]struct{}
-	describe string
+	mu          sync.Mutex
+	isolated    *mongoMember // partitioned from the other members
+	open        map[*mongoConn]struct{}
+	description string
 }
 
-// mongoMember is one server, and the address by which it goes in the replica set.
+// mongoMember is a server and its bridge, whose address is its name in the replica set.
 type mongoMember struct {
 	server *Process
-	door   net.Listener
+	bridge net.Listener
 }
 
-func (m *mongoMember) name() string { return m.door.Addr().String() }
+func (m *mongoMember) name() string { return m.bridge.Addr().String() }
 
-// StartMongoDBCluster starts so many servers and returns once all take part. They
-// are found as by StartMongoDB, but for MONGODB_URI and Docker. ctx bounds the start (two
-// minutes at most).
+// StartMongoDBCluster starts size instances of the installed mongod and waits up to two
+// minutes for all to join. It ignores MONGODB_URI and Docker.
 func StartMongoDBCluster(ctx context.Context, size int) (*MongoDBCluster, error) {
 	program, err := mongoDBProgram()
 	if err != nil {
@@ -54,53 +57,53 @@ func StartMongoDBCluster(ctx context.Context, size int) (*MongoDBCluster, error)
 	}
 	ctx, cancel := context.WithTimeout(ctx, mongoDBClusterTimeout)
 	defer cancel()
-	c := &MongoDBCluster{open: make(map[*mongoPath]struct{})}
+	c := &MongoDBCluster{open: make(map[*mongoConn]struct{})}
 	if err := c.start(ctx, program, size); err != nil {
-		return nil, errors.Join(fmt.Errorf("servers: a replica set of MongoDB: %w", err), c.Stop())
+		return nil, errors.Join(fmt.Errorf("servers: MongoDB replica set: %w", err), c.Stop())
 	}
 	return c, nil
 }
 
 func (c *MongoDBCluster) start(ctx context.Context, program string, size int) error {
-	gate, err := net.Listen("tcp", "127.0.0.1:0")
+	gateway, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
-	c.gate = gate
+	c.gateway = gateway
 	var hosts []string
 	for range size {
 		dir, err := tempdir.New("mongodb")
 		if err != nil {
 			return err
 		}
-		door, err := net.Listen("tcp", "127.0.0.1:0")
+		bridge, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return errors.Join(err, dir.Remove())
 		}
-		// With test commands, members tell their port when they connect.
-		server := mongod(program, dir, anyMongoDB, "--replSet", mongoDBSet, "--setParameter", "enableTestCommands=1")
-		c.members = append(c.members, &mongoMember{server, door})
-		hosts = append(hosts, door.Addr().String())
+		// With test commands enabled, members send their port when they connect.
+		server := mongod(program, dir, alwaysReady, "--replSet", mongoDBSet, "--setParameter", "enableTestCommands=1")
+		c.members = append(c.members, &mongoMember{server, bridge})
+		hosts = append(hosts, bridge.Addr().String())
 	}
 	for _, m := range c.members {
-		c.serve(m.door, func(p *mongoPath) { c.enter(p, m) })
+		c.serve(m.bridge, func(p *mongoConn) { c.routeMember(p, m) })
 	}
-	c.serve(gate, c.admit)
+	c.serve(gateway, c.routeClient)
 	if err := c.startMembers(ctx); err != nil {
 		return err
 	}
 	first := localMongoDB(c.members[0].server.Address())
-	if err := askMongoDB(first, func(client *mongo.Client) error { return initiate(ctx, client, hosts...) }); err != nil {
+	if err := withMongoDB(first, func(client *mongo.Client) error { return initiate(ctx, client, hosts...) }); err != nil {
 		return err
 	}
 	if err := c.await(ctx); err != nil {
 		return err
 	}
 	m := &MongoDB{uri: first}
-	if err := m.introduce(ctx); err != nil {
+	if err := m.identify(ctx); err != nil {
 		return err
 	}
-	c.describe = fmt.Sprintf("%s of %d members", m.describe, size)
+	c.description = fmt.Sprintf("%s of %d members", m.description, size)
 	return nil
 }
 
@@ -113,8 +116,8 @@ func (c *MongoDBCluster) startMembers(ctx context.Context) error {
 	return nil
 }
 
-// await returns once there is a primary that all members follow but one that is cut off: who
-// still copies the data could not take its place.
+// await waits until there is a primary and all members, except an isolated one, are in sync. A
+// member still in initial sync could not take over.
 func (c *MongoDBCluster) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, mongoDBClusterTimeout)
 	defer cancel()
@@ -129,7 +132,7 @@ func (c *MongoDBCluster) await(ctx context.Context) error {
 				State string `bson:"stateStr"`
 			}
 		}
-		err := command(ctx, client, bson.D{{Key: "replSetGetStatus", Value: 1}}, &status)
+		err := adminCommand(ctx, client, bson.D{{Key: "replSetGetStatus", Value: 1}}, &status)
 		ready := 0
 		for _, m := range status.Members {
 			if m.State == "PRIMARY" || m.State == "SECONDARY" {
@@ -137,9 +140,9 @@ func (c *MongoDBCluster) await(ctx context.Context) error {
 			}
 		}
 		c.mu.Lock()
-		whole := ready == len(c.members) || ready == len(c.members)-1 && c.lone != nil
+		complete := ready == len(c.members) || ready == len(c.members)-1 && c.isolated != nil
 		c.mu.Unlock()
-		if err == nil && whole {
+		if err == nil && complete {
 			return nil
 		}
 		select {
@@ -150,7 +153,7 @@ func (c *MongoDBCluster) await(ctx context.Context) error {
 	}
 }
 
-// primary asks for the member that clients take for the primary.
+// primary returns the member that clients consider the primary.
 func (c *MongoDBCluster) primary(ctx context.Context) (*mongoMember, error) {
 	client, closeAll, err := c.Connect("")
 	if err != nil {
@@ -158,30 +161,30 @@ func (c *MongoDBCluster) primary(ctx context.Context) (*mongoMember, error) {
 	}
 	defer closeAll()
 	var hello struct{ Me string }
-	if err := command(ctx, client, bson.D{{Key: "hello", Value: 1}}, &hello); err != nil {
-		return nil, fmt.Errorf("ask for the primary: %w", err)
+	if err := adminCommand(ctx, client, bson.D{{Key: "hello", Value: 1}}, &hello); err != nil {
+		return nil, fmt.Errorf("find the primary: %w", err)
 	}
 	for _, m := range c.members {
 		if m.name() == hello.Me {
 			return m, nil
 		}
 	}
-	return nil, fmt.Errorf("the primary is %q, which was not started here", hello.Me)
+	return nil, fmt.Errorf("the primary is %q, which is not a member", hello.Me)
 }
 
-// Describe says in a few words what the servers are.
-func (c *MongoDBCluster) Describe() string { return c.describe }
+// Describe returns the version and size of the cluster.
+func (c *MongoDBCluster) Describe() string { return c.description }
 
-// Address is where clients reach all members, for a proxy. What comes after a connection
-// is in ConnectMongoDBCluster.
-func (c *MongoDBCluster) Address() string { return c.gate.Addr().String() }
+// Address returns the host:port of the gateway to all members. Clients must use
+// [ConnectMongoDBCluster].
+func (c *MongoDBCluster) Address() string { return c.gateway.Addr().String() }
 
-// Connect is ConnectMongoDBCluster, without a proxy if via is empty.
+// Connect calls [ConnectMongoDBCluster] with via, or if that is empty, with c.Address.
 func (c *MongoDBCluster) Connect(via string) (client *mongo.Client, closeAll func(), err error) {
 	return ConnectMongoDBCluster(cmp.Or(via, c.Address()))
 }
 
-// ConnectToPrimary returns a client of the member that is the primary now, and of no other.
+// ConnectToPrimary returns a client connected only to the current primary.
 func (c *MongoDBCluster) ConnectToPrimary(ctx context.Context) (client *mongo.Client, closeAll func(), err error) {
 	m, err := c.primary(ctx)
 	if err != nil {
@@ -190,16 +193,16 @@ func (c *MongoDBCluster) ConnectToPrimary(ctx context.Context) (client *mongo.Cl
 	return connect.MongoDB(connect.Endpoint{Server: localMongoDB(m.server.Address())})
 }
 
-// ConnectMongoDBCluster returns a client that finds the primary by itself, and what closes
-// its connections. All of them lead to via, which is the Address of a MongoDBCluster or
-// a proxy before it; their first line names the member.
+// ConnectMongoDBCluster returns a client that discovers the primary, and a function that
+// closes it. All its connections go to via, the Address of a MongoDBCluster or a proxy for it,
+// and start with a line that names the member.
 func ConnectMongoDBCluster(via string) (client *mongo.Client, closeAll func(), err error) {
 	return connect.MongoDB(connect.Endpoint{Server: "mongodb://any:27017/?replicaSet=" + mongoDBSet}, options.Client().SetDialer(mongoDialer(via)))
 }
 
 type mongoDialer string
 
-// DialContext is [options.ContextDialer].
+// DialContext implements [options.ContextDialer].
 func (via mongoDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, string(via))
 	if err != nil {
@@ -212,7 +215,7 @@ func (via mongoDialer) DialContext(ctx context.Context, network, address string)
 	return conn, nil
 }
 
-// KillPrimary ends the primary as a crash would. restore starts it again.
+// KillPrimary kills the primary. restore starts it again.
 func (c *MongoDBCluster) KillPrimary(ctx context.Context) (restore func() error, err error) {
 	m, err := c.primary(ctx)
 	if err != nil {
@@ -222,9 +225,9 @@ func (c *MongoDBCluster) KillPrimary(ctx context.Context) (restore func() error,
 	return func() error { return m.server.Start(context.Background()) }, nil
 }
 
-// IsolatePrimary cuts the primary off from the other members, but not from its clients, so
-// that it takes itself for the primary until it has missed the others for long enough.
-// restore ends that. One member can be cut off at a time.
+// IsolatePrimary partitions the primary from the other members but not from clients, so it
+// acts as a stale primary until it steps down. restore heals the partition. Only one member
+// can be isolated at a time.
 func (c *MongoDBCluster) IsolatePrimary(ctx context.Context) (restore func() error, err error) {
 	m, err := c.primary(ctx)
 	if err != nil {
@@ -234,14 +237,14 @@ func (c *MongoDBCluster) IsolatePrimary(ctx context.Context) (restore func() err
 	return func() error { c.isolate(nil); return nil }, nil
 }
 
-// Kill ends all servers as a crash would, and keeps their ports and data for Start.
+// Kill kills all servers and keeps their ports and data for Start.
 func (c *MongoDBCluster) Kill() {
 	for _, m := range c.members {
 		m.server.Kill()
 	}
 }
 
-// Start starts all servers that do not run, and returns once all take part.
+// Start starts the servers that are not running and waits for all to join.
 func (c *MongoDBCluster) Start(ctx context.Context) error {
 	if err := c.startMembers(ctx); err != nil {
 		return err
@@ -249,16 +252,165 @@ func (c *MongoDBCluster) Start(ctx context.Context) error {
 	return c.await(ctx)
 }
 
-// Stop ends all servers for good, with their data. It may be called more than once.
+// Stop stops all servers permanently and deletes their data. It is idempotent.
 func (c *MongoDBCluster) Stop() error {
 	c.Kill()
-	_ = c.gate.Close()
+	_ = c.gateway.Close()
 	var errs []error
 	for _, m := range c.members {
-		_ = m.door.Close()
+		_ = m.bridge.Close()
 		errs = append(errs, m.server.Stop())
 	}
-	c.hangUp(func(*mongoPath) bool { return true })
+	c.closeConns(func(*mongoConn) bool { return true })
 	c.serving.Wait()
 	return errors.Join(errs...)
+}
+
+// The members of a MongoDBCluster reach each other through bridges, so that one can be
+// partitioned. MongoDB's own tests do the same with mongobridge. A member identifies itself by
+// its port in its first message.
+//
+//	client ── client's proxy ── gateway ── member
+//	               other member ── bridge ── member
+
+// maxMongoHandshake is far above the size of a connection's first message.
+const maxMongoHandshake = 64 << 10
+
+// mongoConn is a connection to a member. Its fields are guarded by MongoDBCluster.mu.
+type mongoConn struct {
+	in, out net.Conn     // accepted and dialed; out is nil until the member is known
+	from    *mongoMember // nil for a client
+	to      *mongoMember
+}
+
+// partitioned reports whether p crosses the partition. c.mu must be held.
+func (c *MongoDBCluster) partitioned(p *mongoConn) bool {
+	return c.isolated != nil && p.from != nil && p.from != p.to && (p.from == c.isolated || p.to == c.isolated)
+}
+
+// isolate partitions m from the other members, replacing any earlier partition. nil heals it.
+func (c *MongoDBCluster) isolate(m *mongoMember) {
+	c.mu.Lock()
+	c.isolated = m
+	c.mu.Unlock()
+	c.closeConns(c.partitioned)
+}
+
+// closeConns closes the connections that match.
+func (c *MongoDBCluster) closeConns(match func(*mongoConn) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for p := range c.open {
+		if match(p) {
+			_ = p.in.Close()
+			if p.out != nil {
+				_ = p.out.Close()
+			}
+		}
+	}
+}
+
+// serve accepts connections until the listener is closed. Stop waits for the goroutines.
+func (c *MongoDBCluster) serve(l net.Listener, handle func(*mongoConn)) {
+	c.serving.Go(func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			p := &mongoConn{in: conn}
+			c.mu.Lock()
+			c.open[p] = struct{}{}
+			c.mu.Unlock()
+			c.serving.Go(func() {
+				handle(p)
+				_ = conn.Close()
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				delete(c.open, p)
+			})
+		}
+	})
+}
+
+// routeClient connects a client to the member named in its first line, or during discovery, to
+// any running member.
+func (c *MongoDBCluster) routeClient(p *mongoConn) {
+	input := bufio.NewReaderSize(p.in, 256)
+	line, err := input.ReadSlice('\n')
+	if err != nil {
+		return
+	}
+	name := strings.TrimSpace(string(line))
+	named := slices.ContainsFunc(c.members, func(m *mongoMember) bool { return m.name() == name })
+	for _, m := range c.members {
+		if named && m.name() != name {
+			continue
+		}
+		if out, err := net.Dial("tcp", m.server.Address()); err == nil {
+			c.relay(p, nil, m, out, input)
+			return
+		}
+	}
+}
+
+// routeMember connects a connection accepted by a bridge to that bridge's member.
+func (c *MongoDBCluster) routeMember(p *mongoConn, to *mongoMember) {
+	first, err := firstMongoMessage(p.in)
+	if err != nil {
+		return
+	}
+	var from *mongoMember
+	for _, m := range c.members {
+		if _, port, _ := net.SplitHostPort(m.server.Address()); port == mongoSender(first) {
+			from = m
+		}
+	}
+	if out, err := net.Dial("tcp", to.server.Address()); err == nil {
+		c.relay(p, from, to, out, io.MultiReader(bytes.NewReader(first), p.in))
+	}
+}
+
+// relay copies in both directions until a side closes or a partition begins. input reads from
+// p.in.
+func (c *MongoDBCluster) relay(p *mongoConn, from, to *mongoMember, out net.Conn, input io.Reader) {
+	defer out.Close()
+	c.mu.Lock()
+	p.from, p.to, p.out = from, to, out
+	partitioned := c.partitioned(p)
+	c.mu.Unlock()
+	if partitioned {
+		return
+	}
+	c.serving.Go(func() {
+		_, _ = io.Copy(p.in, out)
+		_ = p.in.Close()
+	})
+	_, _ = io.Copy(out, input)
+}
+
+// firstMongoMessage reads one length-prefixed message.
+func firstMongoMessage(conn io.Reader) ([]byte, error) {
+	message := make([]byte, 4)
+	if _, err := io.ReadFull(conn, message); err != nil {
+		return nil, err
+	}
+	length := binary.LittleEndian.Uint32(message)
+	if length < 4 || length > maxMongoHandshake {
+		return nil, errors.New("not a MongoDB message")
+	}
+	message = append(message, make([]byte, length-4)...)
+	_, err := io.ReadFull(conn, message[4:])
+	return message, err
+}
+
+// mongoSender returns the port in the hostInfo field of a first message, or "" for a client's
+// message, which has none.
+func mongoSender(first []byte) string {
+	_, rest, found := bytes.Cut(first, []byte("\x02hostInfo\x00"))
+	if !found || len(rest) < 4 {
+		return ""
+	}
+	host, _, _ := bytes.Cut(rest[4:], []byte{0})
+	return string(host[bytes.LastIndexByte(host, ':')+1:])
 }

@@ -23,14 +23,13 @@ const natsHost = "127.0.0.1"
 // natsStartTimeout bounds a start whose context has no deadline.
 const natsStartTimeout = 15 * time.Second
 
-// natsReadyPoll is how often a starting server is asked whether it is ready.
+// natsReadyPoll is how often a starting server is polled.
 const natsReadyPoll = 25 * time.Millisecond
 
-// errNATSStopped is returned by what needs a server that Stop has ended.
-var errNATSStopped = errors.New("servers: the NATS server was stopped for good")
+// errNATSStopped is returned after Stop.
+var errNATSStopped = errors.New("servers: the NATS server was stopped")
 
-// NATSURL returns the value of the environment variable NATS_URL, the server
-// that the user wants used instead of an embedded one, or "".
+// NATSURL returns the external server in NATS_URL, or "". StartNATS ignores it.
 func NATSURL() string { return os.Getenv(connect.NATSVariable) }
 
 // NATSConfig configures an embedded NATS server. The zero value works.
@@ -38,16 +37,13 @@ type NATSConfig struct {
 	// Port on 127.0.0.1; 0 chooses a free one. The port stays the same across
 	// Shutdown, Start and Restart.
 	Port int
-	// StoreDir is where JetStream keeps its data. If it is empty, the server
-	// makes a temporary directory and Stop removes it; a directory that the
-	// caller names is left alone.
+	// StoreDir is JetStream's data directory, which Stop does not remove. If it is empty, a
+	// temporary directory is used and removed.
 	StoreDir string
-	// SyncAlways syncs every write to disk before it is acknowledged
-	// (sync_interval: always). The server's own default syncs every two
-	// minutes, and loses what came after the last sync if the machine dies.
+	// SyncAlways syncs every write before acknowledging it (sync_interval: always). By default
+	// the server syncs every two minutes, and loses later writes on power loss.
 	SyncAlways bool
-	// Token, if not empty, is required of every client. Without one, every user of
-	// this machine can connect.
+	// Token, if not empty, is required of every client. Otherwise any local user can connect.
 	Token string
 }
 
@@ -58,12 +54,11 @@ func (c NATSConfig) validate() error {
 	return nil
 }
 
-// NATS is a NATS server with JetStream inside this process. Its methods may be
-// called from any goroutine.
+// NATS is an embedded NATS server with JetStream. It is safe for concurrent use.
 type NATS struct {
 	config NATSConfig
 	dir    string
-	own    *tempdir.Dir // nil if the caller named dir
+	temp   *tempdir.Dir // nil if the caller named dir
 
 	mu      sync.Mutex
 	port    int
@@ -71,10 +66,8 @@ type NATS struct {
 	stopped bool
 }
 
-// StartNATS starts a server and returns once it answers. ctx bounds the start
-// (15 seconds if it has no deadline), not the server's life: call Stop.
-//
-// A port in use is reported as such, before anything is started.
+// StartNATS starts an embedded server and waits up to 15 seconds until it is ready. It fails
+// immediately if the port is in use.
 func StartNATS(ctx context.Context, config NATSConfig) (*NATS, error) {
 	if err := config.validate(); err != nil {
 		return nil, err
@@ -92,7 +85,7 @@ func StartNATS(ctx context.Context, config NATSConfig) (*NATS, error) {
 		if err != nil {
 			return nil, err
 		}
-		n.dir, n.own = dir.Path(), dir
+		n.dir, n.temp = dir.Path(), dir
 	}
 	if err := n.Start(ctx); err != nil {
 		return nil, errors.Join(err, n.Stop())
@@ -100,18 +93,15 @@ func StartNATS(ctx context.Context, config NATSConfig) (*NATS, error) {
 	return n, nil
 }
 
-// URL is the address for clients, nats://127.0.0.1:port.
+// URL returns the client URL, nats://127.0.0.1:port.
 func (n *NATS) URL() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return "nats://" + net.JoinHostPort(natsHost, strconv.Itoa(n.port))
 }
 
-// Connect opens a client connection of its own, called name in the server's
-// lists. It reconnects for ever, every 50 ms, and prints nothing when it breaks
-// (the client library's default is to print to standard error): what was under
-// way reports that. opts are applied last and may change all this. The caller
-// closes the connection.
+// Connect opens a named connection, which the caller must close. It reconnects forever, every
+// 50ms, and does not print asynchronous errors. opts override these defaults.
 func (n *NATS) Connect(name string, opts ...nats.Option) (*nats.Conn, error) {
 	defaults := []nats.Option{
 		nats.Name(name),
@@ -129,8 +119,8 @@ func (n *NATS) Connect(name string, opts ...nats.Option) (*nats.Conn, error) {
 	return conn, nil
 }
 
-// Start starts a server that was shut down, on the same port and data. It does
-// nothing to a server that runs, and fails after Stop.
+// Start restarts a server that was shut down, with the same port and data. It does nothing to
+// a running server, and fails after Stop.
 func (n *NATS) Start(ctx context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -173,8 +163,7 @@ func (n *NATS) Restart(ctx context.Context) error {
 	return n.Start(ctx)
 }
 
-// Stop shuts the server down for good and removes the directory that it made.
-// It may be called more than once.
+// Stop stops the server permanently and removes its temporary directory. It is idempotent.
 func (n *NATS) Stop() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -183,10 +172,10 @@ func (n *NATS) Stop() error {
 		return nil
 	}
 	n.stopped = true
-	if n.own == nil {
+	if n.temp == nil {
 		return nil
 	}
-	return n.own.Remove()
+	return n.temp.Remove()
 }
 
 // shutdown is called with n.mu held.
@@ -199,7 +188,7 @@ func (n *NATS) shutdown() {
 	n.server = nil
 }
 
-// options are built anew for each start: the server keeps and changes them.
+// options returns new options for each start, because the server modifies them.
 func (n *NATS) options() *server.Options {
 	return &server.Options{
 		ServerName:            "lockproof",
@@ -214,7 +203,7 @@ func (n *NATS) options() *server.Options {
 	}
 }
 
-// waitReady returns nil once srv accepts connections, or says why it does not.
+// waitReady waits until srv accepts connections.
 func waitReady(ctx context.Context, srv *server.Server, log *natsLog) error {
 	ctx, cancel := context.WithTimeout(ctx, natsStartTimeout)
 	defer cancel()
@@ -229,8 +218,8 @@ func waitReady(ctx context.Context, srv *server.Server, log *natsLog) error {
 	return nil
 }
 
-// portFree tells of a port in use in one line. The server itself would only
-// log it and never become ready.
+// portFree returns an error if the port is in use. The server would only log that and never
+// become ready.
 func portFree(port int) error {
 	listener, err := net.Listen("tcp", net.JoinHostPort(natsHost, strconv.Itoa(port)))
 	if err != nil {
@@ -239,8 +228,8 @@ func portFree(port int) error {
 	return listener.Close()
 }
 
-// natsLog is the server's logger: silent, but it keeps the first fatal line,
-// which is the reason why a server did not start.
+// natsLog discards the server's log, except for the first fatal line, which explains a failed
+// start.
 type natsLog struct {
 	mu    sync.Mutex
 	first string

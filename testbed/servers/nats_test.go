@@ -1,4 +1,4 @@
-package servers_test
+package servers
 
 import (
 	"context"
@@ -11,15 +11,13 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 	"go.uber.org/goleak"
-
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func start(t *testing.T, config servers.NATSConfig) *servers.NATS {
+func startNATS(t *testing.T, config NATSConfig) *NATS {
 	t.Helper()
-	srv, err := servers.StartNATS(t.Context(), config)
+	srv, err := StartNATS(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +29,7 @@ func start(t *testing.T, config servers.NATSConfig) *servers.NATS {
 	return srv
 }
 
-func bucket(t *testing.T, srv *servers.NATS, name string) jetstream.KeyValue {
+func bucket(t *testing.T, srv *NATS, name string) jetstream.KeyValue {
 	t.Helper()
 	conn, err := srv.Connect(name)
 	if err != nil {
@@ -50,7 +48,7 @@ func bucket(t *testing.T, srv *servers.NATS, name string) jetstream.KeyValue {
 }
 
 func TestNATSKeepsAddressAndDataAcrossRestart(t *testing.T) {
-	srv := start(t, servers.NATSConfig{SyncAlways: true})
+	srv := startNATS(t, NATSConfig{SyncAlways: true})
 	url := srv.URL()
 	revision, err := bucket(t, srv, "before").Put(t.Context(), "k", []byte("v"))
 	if err != nil {
@@ -71,8 +69,8 @@ func TestNATSKeepsAddressAndDataAcrossRestart(t *testing.T) {
 	}
 }
 
-func TestNATSShutdownAndStartMayBeRepeated(t *testing.T) {
-	srv := start(t, servers.NATSConfig{})
+func TestNATSShutdownAndStartAreIdempotent(t *testing.T) {
+	srv := startNATS(t, NATSConfig{})
 	srv.Shutdown()
 	srv.Shutdown()
 	if _, err := srv.Connect("while down"); err == nil {
@@ -85,14 +83,14 @@ func TestNATSShutdownAndStartMayBeRepeated(t *testing.T) {
 	}
 }
 
-func TestNATSPortInUseIsSaidInOneLine(t *testing.T) {
+func TestNATSPortInUse(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer listener.Close()
 	port := listener.Addr().(*net.TCPAddr).Port
-	_, err = servers.StartNATS(t.Context(), servers.NATSConfig{Port: port})
+	_, err = StartNATS(t.Context(), NATSConfig{Port: port})
 	if err == nil {
 		t.Fatal("started on a port in use")
 	}
@@ -102,16 +100,16 @@ func TestNATSPortInUseIsSaidInOneLine(t *testing.T) {
 }
 
 func TestNATSConfigIsValidated(t *testing.T) {
-	if _, err := servers.StartNATS(t.Context(), servers.NATSConfig{Port: 70000}); err == nil || !strings.Contains(err.Error(), "70000") {
+	if _, err := StartNATS(t.Context(), NATSConfig{Port: 70000}); err == nil || !strings.Contains(err.Error(), "70000") {
 		t.Fatalf("want an error that names the port, got %v", err)
 	}
 }
 
 func TestNATSStopRemovesItsOwnDirectoryOnly(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	own := start(t, servers.NATSConfig{})
+	own := startNATS(t, NATSConfig{})
 	kept := t.TempDir()
-	named := start(t, servers.NATSConfig{StoreDir: kept})
+	named := startNATS(t, NATSConfig{StoreDir: kept})
 	bucket(t, named, "named")
 	for range 2 {
 		if err := own.Stop(); err != nil {
@@ -133,9 +131,9 @@ func TestNATSStopRemovesItsOwnDirectoryOnly(t *testing.T) {
 	}
 }
 
-func TestNATSURLIsWhatTheUserSet(t *testing.T) {
+func TestNATSURL(t *testing.T) {
 	t.Setenv("NATS_URL", "nats://example:4222")
-	if got := servers.NATSURL(); got != "nats://example:4222" {
+	if got := NATSURL(); got != "nats://example:4222" {
 		t.Fatalf("got %q", got)
 	}
 }

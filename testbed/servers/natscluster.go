@@ -17,16 +17,15 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// natsClusterName is the name of the cluster, and the beginning of its servers'.
+// natsClusterName is the name of the cluster and the prefix of its servers' names.
 const natsClusterName = "lockproof"
 
 // natsClusterTimeout bounds a start whose context has no earlier deadline. An
-// election takes some seconds, and on a busy machine there are several.
+// election takes some seconds, and on a busy host there are several.
 const natsClusterTimeout = 2 * time.Minute
 
-// NATSCluster is several NATS servers inside this process, which share one
-// JetStream: what is kept with three replicas outlives one of them. Its methods
-// may be called from any goroutine.
+// NATSCluster is a JetStream cluster of embedded servers. A stream with three replicas
+// survives the loss of one. It is safe for concurrent use.
 type NATSCluster struct {
 	dir *tempdir.Dir
 
@@ -35,7 +34,7 @@ type NATSCluster struct {
 	stopped bool
 }
 
-// natsNode is one server of a cluster. Its ports stay, whether or not it runs.
+// natsNode is one server of a cluster. It keeps its ports while shut down.
 type natsNode struct {
 	name        string
 	client      int // port
@@ -45,12 +44,11 @@ type natsNode struct {
 	otherRoutes []*url.URL
 }
 
-// StartNATSCluster starts so many servers (three at least) on the loopback
-// interface and returns once they have agreed on a leader. ctx bounds the start
-// (two minutes at most). Data lives in a temporary directory.
+// StartNATSCluster starts size servers, at least three, and waits up to two minutes for them
+// to elect a leader.
 func StartNATSCluster(ctx context.Context, size int) (*NATSCluster, error) {
 	if size < 3 {
-		return nil, fmt.Errorf("servers: a NATS cluster of %d servers cannot lose one; it takes 3", size)
+		return nil, fmt.Errorf("servers: a NATS cluster of %d servers cannot survive a failure; it needs at least 3", size)
 	}
 	dir, err := tempdir.New("nats")
 	if err != nil {
@@ -78,7 +76,7 @@ func StartNATSCluster(ctx context.Context, size int) (*NATSCluster, error) {
 	return c, nil
 }
 
-// URLs are the addresses for clients, one for each server.
+// URLs returns the client URL of each server.
 func (c *NATSCluster) URLs() []string {
 	var urls []string
 	for _, n := range c.nodes {
@@ -87,8 +85,8 @@ func (c *NATSCluster) URLs() []string {
 	return urls
 }
 
-// Start starts every server that does not run, on its ports and data, and
-// returns once the cluster can be used. It fails after Stop.
+// Start starts the servers that are not running and waits until the cluster is usable. It
+// fails after Stop.
 func (c *NATSCluster) Start(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,7 +98,7 @@ func (c *NATSCluster) Start(ctx context.Context) error {
 	return c.await(ctx)
 }
 
-// StartServer starts the server of that name, and returns once it takes part.
+// StartServer starts the named server and waits for it to join.
 func (c *NATSCluster) StartServer(ctx context.Context, name string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -114,8 +112,8 @@ func (c *NATSCluster) StartServer(ctx context.Context, name string) error {
 	return c.await(ctx)
 }
 
-// ShutdownServer stops the server of that name, as reported by a stream's
-// cluster info, and keeps its ports and data.
+// ShutdownServer stops the named server and keeps its ports and data. Names are those in a
+// stream's cluster info.
 func (c *NATSCluster) ShutdownServer(name string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -135,8 +133,7 @@ func (c *NATSCluster) Shutdown() {
 	}
 }
 
-// Stop shuts down for good and removes all data. It may be called more than
-// once.
+// Stop stops all servers permanently and deletes their data. It is idempotent.
 func (c *NATSCluster) Stop() error {
 	c.Shutdown()
 	c.mu.Lock()
@@ -192,9 +189,7 @@ func (n *natsNode) shutdown() {
 	n.server = nil
 }
 
-// await returns once each running server accepts connections, follows a leader
-// of JetStream's meta group, and is known to that leader as one that can keep
-// streams. It is called with c.mu held.
+// await waits until every running server has joined. c.mu must be held.
 func (c *NATSCluster) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, natsClusterTimeout)
 	defer cancel()
@@ -210,9 +205,9 @@ func (c *NATSCluster) await(ctx context.Context) error {
 	return nil
 }
 
-// joined reports whether the cluster would place a stream on a running server.
-// The leader takes a server whose first statistics it has not received yet for
-// offline, and refuses a stream with as many replicas as there are servers.
+// joined reports whether a running server accepts connections and could host a stream. The
+// meta leader considers a server offline until its first statistics arrive, and until then
+// refuses a stream that needs all servers.
 func (c *NATSCluster) joined(n *natsNode) bool {
 	if !n.server.ReadyForConnections(natsReadyPoll) || !n.server.JetStreamIsCurrent() {
 		return false

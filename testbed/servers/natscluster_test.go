@@ -1,4 +1,4 @@
-package servers_test
+package servers
 
 import (
 	"context"
@@ -11,13 +11,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-func startCluster(t *testing.T) *servers.NATSCluster {
+func startCluster(t *testing.T) *NATSCluster {
 	t.Helper()
 	t.Setenv("TMPDIR", t.TempDir())
-	c, err := servers.StartNATSCluster(t.Context(), 3)
+	c, err := StartNATSCluster(t.Context(), 3)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +32,7 @@ func startCluster(t *testing.T) *servers.NATSCluster {
 	return c
 }
 
-func connectCluster(t *testing.T, c *servers.NATSCluster) jetstream.JetStream {
+func connectCluster(t *testing.T, c *NATSCluster) jetstream.JetStream {
 	t.Helper()
 	conn, err := nats.Connect(strings.Join(c.URLs(), ","), nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond))
 	if err != nil {
@@ -65,8 +64,7 @@ func eventually(t *testing.T, what string, f func(ctx context.Context) error) {
 	}
 }
 
-// What three servers keep outlives the loss of the one that leads.
-func TestAClusterOutlivesItsLeader(t *testing.T) {
+func TestNATSClusterSurvivesLeaderLoss(t *testing.T) {
 	slow.Test(t)
 	c := startCluster(t)
 	js := connectCluster(t, c)
@@ -106,8 +104,8 @@ func TestAClusterOutlivesItsLeader(t *testing.T) {
 	})
 }
 
-// Whoever starts a cluster can keep something on all of its servers at once.
-func TestAClusterThatStartedTakesAStreamOnAllServers(t *testing.T) {
+// A stream that needs all servers can be created as soon as the cluster has started.
+func TestNATSClusterIsReadyAfterStart(t *testing.T) {
 	slow.Test(t)
 	for range 5 {
 		c := startCluster(t)
@@ -131,8 +129,8 @@ func streamLeader(t *testing.T, js jetstream.JetStream) string {
 	return leader
 }
 
-func TestAClusterRefuses(t *testing.T) {
-	if _, err := servers.StartNATSCluster(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "takes 3") {
+func TestNATSClusterErrors(t *testing.T) {
+	if _, err := StartNATSCluster(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "at least 3") {
 		t.Errorf("2 servers: %v", err)
 	}
 	c := startCluster(t)

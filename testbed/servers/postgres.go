@@ -22,46 +22,38 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// postgresData is the database's folder in the temporary one.
+// postgresData is the data directory inside the temporary one.
 const postgresData = "data"
 
-// postgresPlaces are where packages put initdb that do not put it into PATH: Debian,
-// Red Hat, Homebrew.
+// postgresPlaces are the locations of initdb outside PATH, for Debian, Red Hat and Homebrew.
 var postgresPlaces = []string{
 	"/usr/lib/postgresql/*/bin/initdb", "/usr/pgsql-*/bin/initdb",
 	"/opt/homebrew/opt/postgresql*/bin/initdb", "/usr/local/opt/postgresql*/bin/initdb",
 }
 
-// PostgresURL returns the value of LOCKPROOF_POSTGRES_URL, the server that the user
-// wants used ("postgres://user:password@127.0.0.1:5432/database"), or "".
+// PostgresURL returns the URL of the external server in LOCKPROOF_POSTGRES_URL, or "".
 func PostgresURL() string { return os.Getenv(connect.PostgresVariable) }
 
-// Postgres is a PostgreSQL server: the user's own, or one that this process started.
-// Its methods may be called from any goroutine.
+// Postgres is an external PostgreSQL server or a child process. It is safe for concurrent use.
 type Postgres struct {
-	local    *Process // nil for the user's own
-	own      string   // the URL of the user's own
-	describe string
+	local       *Process // nil for an external server
+	external    string   // the address of an external server
+	description string
 }
 
-// StartPostgres returns the server that LOCKPROOF_POSTGRES_URL names if that is set,
-// and otherwise starts the one that is installed, in PATH or where packages put it, once
-// it answers. Its settings are the defaults, so that it syncs each write to disk, and
-// it asks for no password. ctx bounds the start (one minute at most), not the server's
-// life: call Stop. On Linux the server also ends with this process, however this
-// process ends; what it leaves in the temporary folder, the next start removes.
-//
-// If none is installed, the error is a *MissingError.
+// StartPostgres returns the server at LOCKPROOF_POSTGRES_URL if that is set. Otherwise it
+// starts the installed PostgreSQL, waiting up to a minute. That server syncs every commit and
+// needs no password.
 func StartPostgres(ctx context.Context) (*Postgres, error) {
-	ctx, cancel := context.WithTimeout(ctx, installedStartTimeout)
+	ctx, cancel := context.WithTimeout(ctx, processStartTimeout)
 	defer cancel()
 	if url := PostgresURL(); url != "" {
-		p := &Postgres{own: url}
-		version, err := askPostgres(ctx, url, "SHOW server_version")
+		p := &Postgres{external: url}
+		version, err := queryPostgres(ctx, url, "SHOW server_version")
 		if err != nil {
-			return nil, fmt.Errorf("servers: PostgreSQL, which %s names: %w", connect.PostgresVariable, err)
+			return nil, fmt.Errorf("servers: PostgreSQL (from %s): %w", connect.PostgresVariable, err)
 		}
-		p.describe = "PostgreSQL " + version + " at " + p.Address()
+		p.description = "PostgreSQL " + version + " at " + p.Address()
 		return p, nil
 	}
 	programs, err := postgresPrograms()
@@ -75,18 +67,18 @@ func StartPostgres(ctx context.Context) (*Postgres, error) {
 	data := filepath.Join(dir.Path(), postgresData)
 	p := &Postgres{}
 	p.local = &Process{
-		name: "PostgreSQL", dir: dir, quit: syscall.SIGINT, // it disconnects its clients
+		name: "PostgreSQL", dir: dir, quit: syscall.SIGINT, // fast shutdown, which disconnects clients
 		command: func(port int) (*exec.Cmd, error) {
 			cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-h", "127.0.0.1", "-p", strconv.Itoa(port),
 				"-c", "unix_socket_directories=", "-c", "max_connections=500", "-c", "shared_buffers=32MB")
 			err := withoutRoot(cmd, dir.Path(), "postgres", "nobody")
-			child.SetParentDeathSignal(cmd, syscall.SIGQUIT) // or its shared memory stays
+			child.SetParentDeathSignal(cmd, syscall.SIGQUIT) // SIGKILL would leak its shared memory
 			return cmd, err
 		},
-		answers: func(ctx context.Context, address string, _ int) error {
-			answered, err := askPostgres(ctx, localPostgres(address), "SHOW data_directory")
-			if err == nil && answered != data {
-				err = fmt.Errorf("another server has the port, with its data in %s", answered)
+		ping: func(ctx context.Context, address string, _ int) error {
+			dataDir, err := queryPostgres(ctx, localPostgres(address), "SHOW data_directory")
+			if err == nil && dataDir != data {
+				err = fmt.Errorf("the port is used by another server, with its data in %s", dataDir)
 			}
 			return err
 		},
@@ -97,29 +89,29 @@ func StartPostgres(ctx context.Context) (*Postgres, error) {
 	}
 	var version string
 	if err == nil {
-		version, err = askPostgres(ctx, p.URL(), "SHOW server_version")
+		version, err = queryPostgres(ctx, p.URL(), "SHOW server_version")
 	}
 	if err != nil {
 		return nil, errors.Join(err, p.Stop())
 	}
-	p.describe = "PostgreSQL " + version
+	p.description = "PostgreSQL " + version
 	return p, nil
 }
 
-// postgresPrograms returns the folder of initdb and postgres, which come together.
+// postgresPrograms returns the directory of initdb and postgres.
 func postgresPrograms() (string, error) {
 	if program, err := exec.LookPath("initdb"); err == nil {
 		return filepath.Dir(program), nil
 	}
 	initdb := newestRelease(postgresPlaces)
 	if initdb == "" {
-		return "", &MissingError{"postgres", "no initdb of PostgreSQL in PATH or where packages put it",
+		return "", &MissingError{"postgres", "no initdb of PostgreSQL in PATH or the usual locations",
 			"install PostgreSQL (Debian, Ubuntu: `apt-get install postgresql`; macOS: `brew install postgresql`), or set " + connect.PostgresVariable + " to a running one"}
 	}
 	return filepath.Dir(initdb), nil
 }
 
-// initPostgres makes an empty database. Nothing need survive the machine here.
+// initPostgres creates an empty database cluster, without syncing.
 func initPostgres(ctx context.Context, programs, dir, data string) error {
 	cmd := exec.Command(filepath.Join(programs, "initdb"), "-D", data, "--username=lockproof", "--auth=trust",
 		"--encoding=UTF8", "--no-locale", "--no-sync", "--no-instructions")
@@ -138,7 +130,7 @@ func initPostgres(ctx context.Context, programs, dir, data string) error {
 		return fmt.Errorf("servers: PostgreSQL's initdb: %w", context.Cause(ctx))
 	}
 	if local.err != nil {
-		return fmt.Errorf("servers: PostgreSQL's initdb: %w; it said:\n%s", local.err, local.out)
+		return fmt.Errorf("servers: PostgreSQL's initdb: %w; output:\n%s", local.err, local.out)
 	}
 	return nil
 }
@@ -147,32 +139,33 @@ func localPostgres(address string) string {
 	return "postgres://lockproof@" + address + "/postgres?sslmode=disable"
 }
 
-// URL is what clients connect with.
+// URL returns the connection string.
 func (p *Postgres) URL() string {
 	if p.local == nil {
-		return p.own
+		return p.external
 	}
 	return localPostgres(p.local.Address())
 }
 
-// askPostgres runs a statement that returns one text, on a connection of its own.
-func askPostgres(ctx context.Context, url, sql string) (answer string, err error) {
+// queryPostgres runs a query that returns one string, on a temporary connection.
+func queryPostgres(ctx context.Context, url, sql string) (response string, err error) {
 	pool, closePool, err := connect.Postgres(ctx, connect.Endpoint{Server: url})
 	if err != nil {
 		return "", err
 	}
 	defer closePool()
-	err = pool.QueryRow(ctx, sql).Scan(&answer)
-	return answer, err
+	err = pool.QueryRow(ctx, sql).Scan(&response)
+	return response, err
 }
 
-// Describe says in a few words what the server is.
-func (p *Postgres) Describe() string { return p.describe }
+// Describe returns a short description of the server, such as its name and version.
+func (p *Postgres) Describe() string { return p.description }
 
-// Local returns the server if it was started here, to stop and start it, and else nil.
+// Local returns the child process, for shutting it down and restarting it, or nil if the
+// server is not one.
 func (p *Postgres) Local() *Process { return p.local }
 
-// Address is host:port of the server, for a proxy.
+// Address returns the server's host:port.
 func (p *Postgres) Address() string {
 	config, err := pgx.ParseConfig(p.URL())
 	if err != nil {
@@ -181,19 +174,16 @@ func (p *Postgres) Address() string {
 	return net.JoinHostPort(config.Host, strconv.Itoa(int(config.Port)))
 }
 
-// Connect returns a pool with connections of its own, and what closes them, those too
-// that are in use. via, if not empty, takes the place of the server's address, for a
-// proxy; a certificate is still verified under the server's own name. A connection that
-// is not made within dialTimeout is given up; 0 means that the pool's default applies.
+// Connect returns a new pool and a function that closes it. via and dialTimeout are as in
+// [connect.Endpoint].
 func (p *Postgres) Connect(ctx context.Context, via string, dialTimeout time.Duration) (pool *pgxpool.Pool, closeAll func(), err error) {
 	return connect.Postgres(ctx, connect.Endpoint{Server: p.URL(), Via: via, DialTimeout: dialTimeout})
 }
 
-// Demote restarts a server that was started here as a standby, with its data: it answers
-// reads and takes no writes. It has no primary, so that nothing new arrives.
+// Demote restarts a child process as a read-only standby without a primary, keeping its data.
 func (p *Postgres) Demote(ctx context.Context) error {
 	if p.local == nil {
-		return errors.New("servers: the PostgreSQL that " + connect.PostgresVariable + " names is not ours to stop")
+		return errors.New("servers: cannot demote the external PostgreSQL in " + connect.PostgresVariable)
 	}
 	err := p.local.Shutdown()
 	if err == nil {
@@ -205,8 +195,8 @@ func (p *Postgres) Demote(ctx context.Context) error {
 	return p.local.Start(ctx)
 }
 
-// Stop ends a server that was started here, with its data, and leaves the user's own
-// alone. It returns when the process is gone and may be called more than once.
+// Stop stops a server started by this process, waits for it to exit and deletes its
+// temporary data. It is idempotent, and does nothing to an external server.
 func (p *Postgres) Stop() error {
 	if p.local == nil {
 		return nil

@@ -19,37 +19,29 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// RedisURL returns the value of LOCKPROOF_REDIS_URL, the server that the user wants
-// used ("redis://127.0.0.1:6379"), or "".
+// RedisURL returns the URL of the external server in LOCKPROOF_REDIS_URL, or "".
 func RedisURL() string { return os.Getenv(connect.RedisVariable) }
 
-// Redis is a Redis server: the user's own, or one that this process started. Its
-// methods may be called from any goroutine.
+// Redis is an external Redis server or a child process. It is safe for concurrent use.
 type Redis struct {
-	local    *Process // nil for the user's own
-	own      string   // the URL of the user's own
-	describe string
+	local       *Process // nil for an external server
+	external    string   // the address of an external server
+	description string
 }
 
-// StartRedis returns the server that LOCKPROOF_REDIS_URL names if that is set, and
-// otherwise starts the redis-server or valkey-server in PATH, once it answers. It keeps
-// an append-only file and syncs that every second, as is the default where there is one.
-// ctx bounds the start (one minute at most), not the server's life: call Stop. On Linux
-// the server also ends with this process, however this process ends; what it leaves in
-// the temporary folder, the next start removes. Options are more words for its command
-// line, which the user's own server does not get.
-//
-// If none is installed, the error is a *MissingError.
+// StartRedis returns the server at LOCKPROOF_REDIS_URL if that is set. Otherwise it starts the
+// redis-server or valkey-server in PATH with the extra command-line options, waiting up to a
+// minute. That server has an append-only file, synced every second.
 func StartRedis(ctx context.Context, options ...string) (*Redis, error) {
-	ctx, cancel := context.WithTimeout(ctx, installedStartTimeout)
+	ctx, cancel := context.WithTimeout(ctx, processStartTimeout)
 	defer cancel()
 	if url := RedisURL(); url != "" {
-		r := &Redis{own: url}
-		info, err := askRedis(ctx, url)
+		r := &Redis{external: url}
+		info, err := redisInfo(ctx, url)
 		if err != nil {
-			return nil, fmt.Errorf("servers: Redis, which %s names: %w", connect.RedisVariable, err)
+			return nil, fmt.Errorf("servers: Redis (from %s): %w", connect.RedisVariable, err)
 		}
-		r.describe = redisName(info) + ", at " + r.Address()
+		r.description = redisName(info) + ", at " + r.Address()
 		return r, nil
 	}
 	program, err := redisProgram()
@@ -64,14 +56,14 @@ func StartRedis(ctx context.Context, options ...string) (*Redis, error) {
 	r.local = &Process{
 		name: "Redis", dir: dir, quit: syscall.SIGTERM,
 		command: func(port int) (*exec.Cmd, error) {
-			words := []string{"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir.Path(),
+			args := []string{"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir.Path(),
 				"--appendonly", "yes", "--save", "", "--daemonize", "no"}
-			return exec.Command(program, append(words, options...)...), nil
+			return exec.Command(program, append(args, options...)...), nil
 		},
-		answers: func(ctx context.Context, address string, pid int) error {
-			info, err := askRedis(ctx, "redis://"+address)
+		ping: func(ctx context.Context, address string, pid int) error {
+			info, err := redisInfo(ctx, "redis://"+address)
 			if err == nil && info["process_id"] != strconv.Itoa(pid) {
-				err = errors.New("another server has the port")
+				err = errors.New("the port is used by another server")
 			}
 			return err
 		},
@@ -79,12 +71,12 @@ func StartRedis(ctx context.Context, options ...string) (*Redis, error) {
 	err = r.local.Start(ctx)
 	var info map[string]string
 	if err == nil {
-		info, err = askRedis(ctx, r.url())
+		info, err = redisInfo(ctx, r.url())
 	}
 	if err != nil {
 		return nil, errors.Join(err, r.Stop())
 	}
-	r.describe = redisName(info)
+	r.description = redisName(info)
 	return r, nil
 }
 
@@ -100,13 +92,13 @@ func redisProgram() (string, error) {
 
 func (r *Redis) url() string {
 	if r.local == nil {
-		return r.own
+		return r.external
 	}
 	return "redis://" + r.local.Address()
 }
 
-// askRedis asks a server what it is, on a connection of its own.
-func askRedis(ctx context.Context, url string) (map[string]string, error) {
+// redisInfo returns the fields of INFO, using a temporary connection.
+func redisInfo(ctx context.Context, url string) (map[string]string, error) {
 	client, err := connect.Redis(connect.Endpoint{Server: url})
 	if err != nil {
 		return nil, err
@@ -121,25 +113,26 @@ func askRedis(ctx context.Context, url string) (map[string]string, error) {
 	return info, err
 }
 
-// redisName says which release a server is, and whether it keeps anything.
+// redisName describes a server's release and persistence.
 func redisName(info map[string]string) string {
-	name, keeps := "Redis "+info["redis_version"], "nothing or snapshots kept on disk"
+	name, persistence := "Redis "+info["redis_version"], "without an append-only file"
 	if version, ok := info["valkey_version"]; ok {
 		name = "Valkey " + version
 	}
 	if info["aof_enabled"] == "1" {
-		keeps = "with an append-only file"
+		persistence = "with an append-only file"
 	}
-	return name + ", " + keeps
+	return name + ", " + persistence
 }
 
-// Describe says in a few words what the server is.
-func (r *Redis) Describe() string { return r.describe }
+// Describe says in a few args what the server is.
+func (r *Redis) Describe() string { return r.description }
 
-// Local returns the server if it was started here, to stop and start it, and else nil.
+// Local returns the child process, for shutting it down and restarting it, or nil if the
+// server is not one.
 func (r *Redis) Local() *Process { return r.local }
 
-// Address is host:port of the server, for a proxy.
+// Address returns the server's host:port.
 func (r *Redis) Address() string {
 	options, err := redis.ParseURL(r.url())
 	if err != nil {
@@ -148,7 +141,7 @@ func (r *Redis) Address() string {
 	return options.Addr
 }
 
-// Options are those of a client, a fresh copy. They have contexts' deadlines obeyed.
+// Options returns new client options that honor context deadlines.
 func (r *Redis) Options() (*redis.Options, error) {
 	options, err := redis.ParseURL(r.url())
 	if err != nil {
@@ -158,16 +151,14 @@ func (r *Redis) Options() (*redis.Options, error) {
 	return options, nil
 }
 
-// Connect returns a client with connections of its own, which the caller closes. via, if
-// not empty, takes the place of the server's address, for a proxy; a certificate is
-// still verified under the server's own name. A connection that is not made within
-// dialTimeout is given up; 0 means that the client's default applies.
+// Connect returns a new client, which the caller must close. via and dialTimeout are as in
+// [connect.Endpoint].
 func (r *Redis) Connect(via string, dialTimeout time.Duration) (*redis.Client, error) {
 	return connect.Redis(connect.Endpoint{Server: r.url(), Via: via, DialTimeout: dialTimeout})
 }
 
-// Stop ends a server that was started here, with its data, and leaves the user's own
-// alone. It returns when the process is gone and may be called more than once.
+// Stop stops a server started by this process, waits for it to exit and deletes its
+// temporary data. It is idempotent, and does nothing to an external server.
 func (r *Redis) Stop() error {
 	if r.local == nil {
 		return nil

@@ -1,4 +1,6 @@
-package servers_test
+//go:build !lite
+
+package servers
 
 import (
 	"archive/zip"
@@ -7,16 +9,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 func TestTLCFromVariable(t *testing.T) {
-	bin := emptyMachine(t)
-	program(t, bin, "java", "exit 0")
+	bin := emptyHost(t)
+	writeScript(t, bin, "java", "exit 0")
 	jar := filepath.Join(t.TempDir(), "tla2tools.jar")
 	t.Setenv("LOCKPROOF_TLC_JAR", jar)
-	if _, _, err := servers.TLC(t.Context()); err == nil || !strings.Contains(err.Error(), jar) {
+	if _, _, err := TLC(t.Context()); err == nil || !strings.Contains(err.Error(), jar) {
 		t.Errorf("missing jar: got %v, want an error that names it", err)
 	}
 	var empty bytes.Buffer
@@ -26,7 +26,7 @@ func TestTLCFromVariable(t *testing.T) {
 	if err := os.WriteFile(jar, empty.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, got, err := servers.TLC(t.Context()); err != nil || got != jar {
+	if _, got, err := TLC(t.Context()); err != nil || got != jar {
 		t.Errorf("TLC() = %q, %v; want %q", got, err, jar)
 	}
 }

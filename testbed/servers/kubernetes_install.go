@@ -19,8 +19,8 @@ import (
 	"github.com/lockproof/lockproof/internal/child"
 )
 
-// KubernetesVersion is the release of Kubernetes that GetKubernetes compiles.
-const KubernetesVersion = "v1.36.3"
+// kubernetesVersion is the release of Kubernetes that installKubernetes compiles.
+const kubernetesVersion = "v1.36.3"
 
 // kubebuilderVariable names a directory with kube-apiserver and etcd, as set up by
 // controller-runtime's setup-envtest.
@@ -29,7 +29,7 @@ const kubebuilderVariable = "KUBEBUILDER_ASSETS"
 var kubernetesPackage = condaPackage{server: "kubernetes", name: "kubernetes-server", title: "Kubernetes", version: "1.34.3", program: "kube-apiserver", size: "100 MB"}
 
 const (
-	// kubernetesFolder is where a checkout has the module that is built.
+	// kubernetesFolder is the module in a checkout that pins what is compiled.
 	kubernetesFolder = "docker/kubernetes"
 	// kubernetesModule is that module's name.
 	kubernetesModule = "github.com/lockproof/lockproof/docker/kubernetes"
@@ -43,13 +43,13 @@ const (
 // kubernetesPrograms are the paths of a control plane's executables.
 type kubernetesPrograms struct{ apiServer, etcd string }
 
-// KubernetesInstalled reports whether kube-apiserver and etcd are available.
-func KubernetesInstalled() bool {
+// kubernetesInstalled reports whether kube-apiserver and etcd are available.
+func kubernetesInstalled() bool {
 	_, err := findKubernetes()
 	return err == nil
 }
 
-// findKubernetes looks in the places that GetKubernetes lists. The error is a
+// findKubernetes looks in the places that installKubernetes lists. The error is a
 // *MissingError, unless KUBEBUILDER_ASSETS is set to a directory without them.
 func findKubernetes() (kubernetesPrograms, error) {
 	if dir := os.Getenv(kubebuilderVariable); dir != "" {
@@ -98,14 +98,14 @@ func kubernetesIn(dir string) (programs kubernetesPrograms, err error) {
 
 func compiledKubernetesDir() (string, error) {
 	cache, err := serverCache()
-	return filepath.Join(cache, "kubernetes-compiled-"+KubernetesVersion), err
+	return filepath.Join(cache, "kubernetes-compiled-"+kubernetesVersion), err
 }
 
-// serverCache is the folder of all that is fetched or built.
+// serverCache returns the directory for downloaded and compiled servers.
 func serverCache() (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("servers: no place to keep servers: %w", err)
+		return "", fmt.Errorf("servers: no cache directory: %w", err)
 	}
 	return filepath.Join(cache, "lockproof"), nil
 }
@@ -121,10 +121,10 @@ func findKubernetesSource() (string, error) {
 			return source, nil
 		}
 	}
-	return "", &MissingError{"kubernetes", "its API server is built from " + kubernetesFolder + ", which is neither here nor in a folder above", kubernetesCheckout}
+	return "", &MissingError{"kubernetes", "its API server is built from " + kubernetesFolder + ", which is not in this directory or a parent", kubernetesCheckout}
 }
 
-// GetKubernetes makes kube-apiserver and etcd available. It takes the first of:
+// installKubernetes makes kube-apiserver and etcd available. It takes the first of:
 //
 //   - the directory that KUBEBUILDER_ASSETS names;
 //   - PATH;
@@ -135,7 +135,7 @@ func findKubernetesSource() (string, error) {
 // The last two go into the user's cache directory. progress, which may be nil,
 // receives one line for each step. A missing checkout or go command is a
 // *MissingError. A failed installation leaves nothing that counts as installed.
-func GetKubernetes(ctx context.Context, progress func(line string)) error {
+func installKubernetes(ctx context.Context, progress func(line string)) error {
 	if progress == nil {
 		progress = func(string) {}
 	}
@@ -145,7 +145,7 @@ func GetKubernetes(ctx context.Context, progress func(line string)) error {
 	if findConda() != "" {
 		err := kubernetesPackage.get(ctx, progress, apiServerProgram)
 		if err == nil {
-			err = GetEtcd(ctx, progress)
+			err = installEtcd(ctx, progress)
 		}
 		if err == nil || ctx.Err() != nil {
 			return err
@@ -177,8 +177,8 @@ func compileKubernetes(ctx context.Context, progress func(line string)) error {
 		return fmt.Errorf("servers: Kubernetes: %w", err)
 	}
 	defer os.RemoveAll(work)
-	progress("building the API server of Kubernetes " + KubernetesVersion + "; the first time this takes some minutes")
-	whole := filepath.Join(work, "whole")
+	progress("building the API server of Kubernetes " + kubernetesVersion + "; the first time this takes some minutes")
+	bin := filepath.Join(work, "bin")
 	for _, p := range []struct{ name, pkg string }{
 		{"kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"},
 		{"etcd", "go.etcd.io/etcd/server/v3"},
@@ -186,50 +186,50 @@ func compileKubernetes(ctx context.Context, progress func(line string)) error {
 		if runtime.GOOS == "windows" {
 			p.name += ".exe"
 		}
-		if err := buildKubernetes(ctx, tool, source, p.pkg, filepath.Join(whole, p.name), progress); err != nil {
+		if err := buildKubernetes(ctx, tool, source, p.pkg, filepath.Join(bin, p.name), progress); err != nil {
 			return err
 		}
 	}
-	if err := os.Rename(whole, dir); err != nil && !KubernetesInstalled() {
+	if err := os.Rename(bin, dir); err != nil && !kubernetesInstalled() {
 		return fmt.Errorf("servers: Kubernetes: %w", err)
 	}
-	return nil // or another process was quicker
+	return nil // or another process installed it first
 }
 
-// buildKubernetes runs the go command. The user's settings (GOPROXY, GOCACHE)
-// are used, but for those that would change what is built.
+// buildKubernetes runs go build. It honors the user's GOPROXY and GOCACHE, but overrides
+// settings that would change the result.
 func buildKubernetes(ctx context.Context, tool, source, pkg, file string, progress func(string)) error {
 	cmd := exec.CommandContext(ctx, tool, "build", "-v", "-trimpath", "-gcflags=all=-dwarf=false",
-		"-ldflags=-s -w -X k8s.io/component-base/version.gitVersion="+KubernetesVersion, "-o", file, pkg)
+		"-ldflags=-s -w -X k8s.io/component-base/version.gitVersion="+kubernetesVersion, "-o", file, pkg)
 	cmd.Dir, cmd.WaitDelay = source, childGrace
 	cmd.Env = append(os.Environ(), "GOFLAGS=-mod=readonly -buildvcs=false", "GOWORK=off", "CGO_ENABLED=0", "GOOS=", "GOARCH=")
 	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		return fmt.Errorf("servers: go: %w", err)
 	}
-	kept := &child.Tail{}
-	cmd.Stdout = kept
+	output := &child.Tail{}
+	cmd.Stdout = output
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("servers: go: %w", err)
 	}
-	follow(io.TeeReader(stderr, kept), progress)
+	reportBuildProgress(io.TeeReader(stderr, output), progress)
 	if err := cmd.Wait(); err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		return fmt.Errorf("servers: Kubernetes %s could not be built: %w; go said:\n%s", KubernetesVersion, err, kept)
+		return fmt.Errorf("servers: Kubernetes %s could not be built: %w; output:\n%s", kubernetesVersion, err, output)
 	}
 	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("servers: go build left no program; it said:\n%s", kept)
+		return fmt.Errorf("servers: go build produced no executable; output:\n%s", output)
 	}
 	return nil
 }
 
-// compiledStep is after how many packages progress is told; there are some 2000.
-const compiledStep = 100
+// progressStep is the number of compiled packages per progress line, of about 2000.
+const progressStep = 100
 
-// follow tells of the modules that are fetched, and counts compiled packages.
-func follow(output io.Reader, progress func(string)) {
+// reportBuildProgress reports downloaded modules and counts compiled packages.
+func reportBuildProgress(output io.Reader, progress func(string)) {
 	compiled := 0
 	lines := bufio.NewScanner(output)
 	for lines.Scan() {
@@ -237,9 +237,9 @@ func follow(output io.Reader, progress func(string)) {
 			progress("fetching " + name)
 			continue
 		}
-		if compiled++; compiled%compiledStep == 0 {
+		if compiled++; compiled%progressStep == 0 {
 			progress(fmt.Sprintf("compiled %d packages", compiled))
 		}
 	}
-	_, _ = io.Copy(io.Discard, output) // what a line too long left
+	_, _ = io.Copy(io.Discard, output) // in case a long line stopped the scanner
 }

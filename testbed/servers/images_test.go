@@ -1,3 +1,5 @@
+//go:build !lite
+
 package servers
 
 import (
@@ -48,8 +50,8 @@ func TestComposeRunsTheSameImages(t *testing.T) {
 		if want := fmt.Sprintf("127.0.0.1:%d:%d", i.port, i.port); !slices.Equal(service.Ports, []string{want}) {
 			t.Errorf("%s: ports %q, want %s alone", i.server, service.Ports, want)
 		}
-		if !slices.Equal(service.Tmpfs, i.memory) || len(service.Volumes) != 0 {
-			t.Errorf("%s: in memory %q, volumes %q, want %q and none", i.server, service.Tmpfs, service.Volumes, i.memory)
+		if !slices.Equal(service.Tmpfs, i.tmpfs) || len(service.Volumes) != 0 {
+			t.Errorf("%s: in memory %q, volumes %q, want %q and none", i.server, service.Tmpfs, service.Volumes, i.tmpfs)
 		}
 		if len(service.Healthcheck.Test) == 0 {
 			t.Errorf("%s: no health check", i.server)
@@ -73,7 +75,7 @@ func TestImagesArePinned(t *testing.T) {
 	}
 }
 
-func TestKindFileIsTheOneInUse(t *testing.T) {
+func TestKindConfigMatchesFile(t *testing.T) {
 	text, err := os.ReadFile("../../docker/kind.yaml")
 	if err != nil {
 		t.Fatal(err)

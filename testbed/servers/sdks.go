@@ -9,13 +9,12 @@ import (
 	"github.com/lockproof/lockproof/backends/connect"
 )
 
-// sdkKinds are those that take the client library of a store that the tag lite
-// leaves out.
+// sdkKinds returns the kinds that the build tag lite omits.
 func sdkKinds() []Kind {
 	return []Kind{
 		{Name: "dynamodb", Variable: connect.DynamoDBVariable, Source: dynamoDBSource, Get: getDynamoDB},
-		{Name: "etcd", Variable: connect.EtcdVariable, Source: installedSource(connect.EtcdVariable, etcdProgram, "etcd"), Get: GetEtcd},
-		{Name: "kubernetes", Variable: connect.KubernetesVariable, Source: kubernetesSource, Get: GetKubernetes},
+		{Name: "etcd", Variable: connect.EtcdVariable, Source: installedSource(connect.EtcdVariable, etcdProgram, "etcd"), Get: installEtcd},
+		{Name: "kubernetes", Variable: connect.KubernetesVariable, Source: kubernetesSource, Get: installKubernetes},
 		{Name: "mongodb", Variable: connect.MongoDBVariable, Source: mongoDBSource, Get: getMongoDB},
 		{Name: "postgres", Variable: connect.PostgresVariable, Source: installedSource(connect.PostgresVariable, postgresPrograms, "PostgreSQL")},
 		{Name: "redis", Variable: connect.RedisVariable, Source: installedSource(connect.RedisVariable, redisProgram, "Redis")},
@@ -23,8 +22,7 @@ func sdkKinds() []Kind {
 	}
 }
 
-// dockerOr is the image if an engine has it, and otherwise what local finds
-// without Docker.
+// dockerOr describes the image if an engine has it, and otherwise what local finds.
 func (i image) dockerOr(ctx context.Context, local func() (string, error)) (string, error) {
 	source, noDocker := i.source(ctx)
 	if noDocker == nil || !isMissing(noDocker) || dockerOnly() {
@@ -32,16 +30,16 @@ func (i image) dockerOr(ctx context.Context, local func() (string, error)) (stri
 	}
 	source, err := local()
 	if err != nil {
-		return "", alsoWithoutDocker(noDocker, err)
+		return "", joinMissing(noDocker, err)
 	}
 	return source, nil
 }
 
-// installedSource is for a server that a system's package manager installs.
+// installedSource returns the Kind.Source of a server that runs only as a child process.
 func installedSource(variable string, find func() (string, error), name string) func(context.Context) (string, error) {
 	return func(context.Context) (string, error) {
 		if os.Getenv(variable) != "" {
-			return variable + " is set", nil // with a password in its address, maybe
+			return variable + " is set", nil // the value may contain a password
 		}
 		path, err := find()
 		return name + " at " + path + " as a child process", err
@@ -50,20 +48,19 @@ func installedSource(variable string, find func() (string, error), name string) 
 
 func dynamoDBSource(ctx context.Context) (string, error) {
 	if endpoint := DynamoDBEndpoint(); endpoint != "" {
-		return named(connect.DynamoDBVariable, endpoint), nil
+		return describeVariable(connect.DynamoDBVariable, endpoint), nil
 	}
 	return dynamoDBImage.dockerOr(ctx, dynamoDBRelease().source)
 }
 
-// getDynamoDB gets what StartDynamoDB would use: the image where an engine can
-// pull it, and otherwise what is needed without Docker.
+// getDynamoDB pulls the image if possible, and otherwise installs DynamoDB Local.
 func getDynamoDB(ctx context.Context, progress func(line string)) error {
-	return dynamoDBImage.pullOr(ctx, progress, GetDynamoDB)
+	return dynamoDBImage.pullOr(ctx, progress, installDynamoDB)
 }
 
 func mongoDBSource(ctx context.Context) (string, error) {
 	if uri := MongoDBURI(); uri != "" {
-		return connect.MongoDBVariable + " is set", nil // with a password in it, maybe
+		return connect.MongoDBVariable + " is set", nil // the value may contain a password
 	}
 	return mongoDBImage.dockerOr(ctx, func() (string, error) {
 		program, err := mongoDBProgram()
@@ -72,12 +69,12 @@ func mongoDBSource(ctx context.Context) (string, error) {
 }
 
 func getMongoDB(ctx context.Context, progress func(line string)) error {
-	return mongoDBImage.pullOr(ctx, progress, GetMongoDB)
+	return mongoDBImage.pullOr(ctx, progress, installMongoDB)
 }
 
 func firestoreSource(ctx context.Context) (string, error) {
-	if host := FirestoreHost(); host != "" {
-		return named(firestoreHostVariable, host), nil
+	if host := firestoreHost(); host != "" {
+		return describeVariable(firestoreHostVariable, host), nil
 	}
 	return firestoreImage.dockerOr(ctx, func() (string, error) {
 		install, _, err := firestoreProgram()
@@ -85,8 +82,7 @@ func firestoreSource(ctx context.Context) (string, error) {
 	})
 }
 
-// getFirestore can pull the image; the emulator of the Cloud SDK comes by
-// gcloud alone.
+// getFirestore pulls the image. Only gcloud can install the Cloud SDK's emulator.
 func getFirestore(ctx context.Context, progress func(line string)) error {
 	return firestoreImage.pullOr(ctx, progress, func(context.Context, func(string)) error {
 		_, _, err := firestoreProgram()
@@ -96,7 +92,7 @@ func getFirestore(ctx context.Context, progress func(line string)) error {
 
 func kubernetesSource(ctx context.Context) (string, error) {
 	if files := Kubeconfig(); files != "" {
-		return named(connect.KubernetesVariable, files), nil
+		return describeVariable(connect.KubernetesVariable, files), nil
 	}
 	programs, err := findKubernetes()
 	if err == nil {

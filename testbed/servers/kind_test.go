@@ -1,3 +1,5 @@
+//go:build !lite
+
 package servers
 
 import (
@@ -8,20 +10,20 @@ import (
 	"testing"
 )
 
-func TestKindThatIsMissingIsNamed(t *testing.T) {
+func TestKindMissing(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
-	if _, err := StartKindCluster(t.Context()); !isMissing(err) || !strings.Contains(err.Error(), "no kind in PATH") {
+	if _, err := startKindCluster(t.Context()); !isMissing(err) || !strings.Contains(err.Error(), "no kind in PATH") {
 		t.Errorf("want a MissingError that names the command, got %v", err)
 	}
 	t.Setenv("LOCKPROOF_DOCKER", "off")
-	script(t, "kind", "exit 1")
-	if _, err := StartKindCluster(t.Context()); !isMissing(err) || !strings.Contains(err.Error(), "LOCKPROOF_DOCKER") {
+	onlyInPath(t, "kind", "exit 1")
+	if _, err := startKindCluster(t.Context()); !isMissing(err) || !strings.Contains(err.Error(), "LOCKPROOF_DOCKER") {
 		t.Errorf("want a MissingError that names the variable, got %v", err)
 	}
 }
 
 func TestKindTouchesNoOtherCluster(t *testing.T) {
-	k := &KindCluster{name: "lockproof-test", dir: "/d"}
+	k := &kindCluster{name: "lockproof-test", dir: "/d"}
 	for _, arguments := range [][]string{k.createArguments(), k.deleteArguments()} {
 		for _, want := range []string{"--name lockproof-test", "--kubeconfig /d/kubeconfig"} {
 			if !strings.Contains(strings.Join(arguments, " "), want) {
@@ -34,20 +36,20 @@ func TestKindTouchesNoOtherCluster(t *testing.T) {
 	}
 }
 
-// What kind says must reach the user, and what it began must be taken back.
-func TestKindThatFailsIsCleanedUp(t *testing.T) {
+// The error must include kind's output, and the partial cluster must be deleted.
+func TestKindFailureCleansUp(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
 	log := filepath.Join(t.TempDir(), "log")
-	script(t, "kind", `echo "$1" >>'`+log+`'; echo "this node is broken" >&2; [ "$1" = delete ]`)
+	onlyInPath(t, "kind", `echo "$1" >>'`+log+`'; echo "this node is broken" >&2; [ "$1" = delete ]`)
 	command := filepath.Join(os.Getenv("PATH"), "kind")
 	work, err := os.MkdirTemp("", "lockproof-kind-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &KindCluster{command: command, name: "lockproof-test", dir: work}
+	k := &kindCluster{command: command, name: "lockproof-test", dir: work}
 	if err := k.create(t.Context()); err == nil || !strings.Contains(err.Error(), "this node is broken") {
-		t.Errorf("want what kind said, got %v", err)
+		t.Errorf("want what kind output, got %v", err)
 	}
 	for range 2 {
 		if err := k.Stop(); err != nil {
@@ -62,8 +64,8 @@ func TestKindThatFailsIsCleanedUp(t *testing.T) {
 	}
 }
 
-// script makes a program the only one in PATH.
-func script(t *testing.T, name, text string) {
+// onlyInPath makes a shell script the only program in PATH.
+func onlyInPath(t *testing.T, name, text string) {
 	t.Helper()
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)

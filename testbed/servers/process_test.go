@@ -1,4 +1,6 @@
-package servers_test
+//go:build !lite
+
+package servers
 
 import (
 	"bufio"
@@ -16,33 +18,31 @@ import (
 
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// installedHelperVariable makes this test binary a program that starts the server of
-// that name and waits to be killed.
+// installedHelperVariable makes this test binary start a server and wait to be killed.
 const installedHelperVariable = "LOCKPROOF_TEST_START_INSTALLED"
 
-// own is what the tests ask of a server that a package manager installs.
-type own interface {
+// processServer is what the tests need of a server that runs as a child process.
+type processServer interface {
 	Address() string
 	Describe() string
-	Local() *servers.Process
+	Local() *Process
 	Stop() error
 }
 
-// packaged are the servers that a package manager installs.
-var packaged = map[string]struct {
-	variable, scheme, says string
-	start                  func(context.Context) (own, error)
-	write                  func(context.Context, own) error
-	read                   func(context.Context, own) (string, error)
+// processServers are the servers that run as a Process.
+var processServers = map[string]struct {
+	variable, scheme, description string
+	start                         func(context.Context) (processServer, error)
+	write                         func(context.Context, processServer) error
+	read                          func(context.Context, processServer) (string, error)
 }{
 	"postgres": {
 		"LOCKPROOF_POSTGRES_URL", "postgres://lockproof@%s/postgres", "PostgreSQL ",
-		func(ctx context.Context) (own, error) { return servers.StartPostgres(ctx) },
-		func(ctx context.Context, o own) error {
-			pool, closeAll, err := o.(*servers.Postgres).Connect(ctx, "", 0)
+		func(ctx context.Context) (processServer, error) { return StartPostgres(ctx) },
+		func(ctx context.Context, o processServer) error {
+			pool, closeAll, err := o.(*Postgres).Connect(ctx, "", 0)
 			if err != nil {
 				return err
 			}
@@ -50,8 +50,8 @@ var packaged = map[string]struct {
 			_, err = pool.Exec(ctx, "CREATE TABLE t AS SELECT 'kept' AS v")
 			return err
 		},
-		func(ctx context.Context, o own) (v string, err error) {
-			pool, closeAll, err := o.(*servers.Postgres).Connect(ctx, o.Address(), 0)
+		func(ctx context.Context, o processServer) (v string, err error) {
+			pool, closeAll, err := o.(*Postgres).Connect(ctx, o.Address(), 0)
 			if err != nil {
 				return "", err
 			}
@@ -61,9 +61,9 @@ var packaged = map[string]struct {
 	},
 	"mongodb": {
 		"MONGODB_URI", "mongodb://%s/?directConnection=true&serverSelectionTimeoutMS=1000", "MongoDB ",
-		func(ctx context.Context) (own, error) { return servers.StartMongoDB(ctx) },
-		func(ctx context.Context, o own) error {
-			client, closeAll, err := o.(*servers.MongoDB).Connect("")
+		func(ctx context.Context) (processServer, error) { return StartMongoDB(ctx) },
+		func(ctx context.Context, o processServer) error {
+			client, closeAll, err := o.(*MongoDB).Connect("")
 			if err != nil {
 				return err
 			}
@@ -71,8 +71,8 @@ var packaged = map[string]struct {
 			_, err = client.Database("d").Collection("c").InsertOne(ctx, bson.D{{Key: "v", Value: "kept"}})
 			return err
 		},
-		func(ctx context.Context, o own) (string, error) {
-			client, closeAll, err := o.(*servers.MongoDB).Connect(o.Address())
+		func(ctx context.Context, o processServer) (string, error) {
+			client, closeAll, err := o.(*MongoDB).Connect(o.Address())
 			if err != nil {
 				return "", err
 			}
@@ -84,9 +84,9 @@ var packaged = map[string]struct {
 	},
 	"etcd": {
 		"ETCDCTL_ENDPOINTS", "%s", "etcd ",
-		func(ctx context.Context) (own, error) { return servers.StartEtcd(ctx) },
-		func(ctx context.Context, o own) error {
-			client, err := o.(*servers.Etcd).Connect("", 0)
+		func(ctx context.Context) (processServer, error) { return StartEtcd(ctx) },
+		func(ctx context.Context, o processServer) error {
+			client, err := o.(*Etcd).Connect("", 0)
 			if err != nil {
 				return err
 			}
@@ -94,8 +94,8 @@ var packaged = map[string]struct {
 			_, err = client.Put(ctx, "k", "kept")
 			return err
 		},
-		func(ctx context.Context, o own) (string, error) {
-			client, err := o.(*servers.Etcd).Connect(o.Address(), 0)
+		func(ctx context.Context, o processServer) (string, error) {
+			client, err := o.(*Etcd).Connect(o.Address(), 0)
 			if err != nil {
 				return "", err
 			}
@@ -109,17 +109,17 @@ var packaged = map[string]struct {
 	},
 	"redis": {
 		"LOCKPROOF_REDIS_URL", "redis://%s", "Redis ",
-		func(ctx context.Context) (own, error) { return servers.StartRedis(ctx) },
-		func(ctx context.Context, o own) error {
-			client, err := o.(*servers.Redis).Connect("", 0)
+		func(ctx context.Context) (processServer, error) { return StartRedis(ctx) },
+		func(ctx context.Context, o processServer) error {
+			client, err := o.(*Redis).Connect("", 0)
 			if err != nil {
 				return err
 			}
 			defer client.Close()
 			return client.Set(ctx, "k", "kept", 0).Err()
 		},
-		func(ctx context.Context, o own) (string, error) {
-			client, err := o.(*servers.Redis).Connect(o.Address(), 0)
+		func(ctx context.Context, o processServer) (string, error) {
+			client, err := o.(*Redis).Connect(o.Address(), 0)
 			if err != nil {
 				return "", err
 			}
@@ -131,9 +131,9 @@ var packaged = map[string]struct {
 
 func eachInstalled(t *testing.T, test func(t *testing.T, name string)) {
 	slow.Test(t)
-	for name := range packaged {
+	for name := range processServers {
 		t.Run(name, func(t *testing.T) {
-			t.Setenv(packaged[name].variable, "")
+			t.Setenv(processServers[name].variable, "")
 			t.Setenv("LOCKPROOF_DOCKER", "off")
 			temp := t.TempDir()
 			// PostgreSQL may run under another account, which must get there.
@@ -146,9 +146,9 @@ func eachInstalled(t *testing.T, test func(t *testing.T, name string)) {
 	}
 }
 
-func startInstalled(t *testing.T, name string) own {
+func startInstalled(t *testing.T, name string) processServer {
 	t.Helper()
-	srv, err := packaged[name].start(t.Context())
+	srv, err := processServers[name].start(t.Context())
 	require.Server(t, name, err)
 	t.Cleanup(func() {
 		if err := srv.Stop(); err != nil {
@@ -158,11 +158,11 @@ func startInstalled(t *testing.T, name string) own {
 	return srv
 }
 
-func TestInstalledServersKeepAddressAndDataAndLeaveNothing(t *testing.T) {
+func TestProcessRestartAndStop(t *testing.T) {
 	eachInstalled(t, func(t *testing.T, name string) {
-		srv, kind := startInstalled(t, name), packaged[name]
-		if !strings.HasPrefix(srv.Describe(), kind.says) {
-			t.Errorf("it is described as %q", srv.Describe())
+		srv, kind := startInstalled(t, name), processServers[name]
+		if !strings.HasPrefix(srv.Describe(), kind.description) {
+			t.Errorf("Describe() = %q", srv.Describe())
 		}
 		if err := kind.write(t.Context(), srv); err != nil {
 			t.Fatal(err)
@@ -173,7 +173,7 @@ func TestInstalledServersKeepAddressAndDataAndLeaveNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		refused(t, address)
+		waitRefused(t, address)
 		for range 2 {
 			if err := srv.Local().Start(t.Context()); err != nil {
 				t.Fatal(err)
@@ -187,23 +187,23 @@ func TestInstalledServersKeepAddressAndDataAndLeaveNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		refused(t, address)
-		if left := left(t); len(left) != 0 {
+		waitRefused(t, address)
+		if left := tempFiles(t); len(left) != 0 {
 			t.Errorf("left behind: %v", left)
 		}
 		if err := srv.Local().Start(t.Context()); err == nil {
-			t.Error("it starts after it was stopped for good")
+			t.Error("Start succeeded after Stop")
 		}
 	})
 }
 
-func TestInstalledServersListenOnLoopbackOnly(t *testing.T) {
+func TestProcessListensOnLoopbackOnly(t *testing.T) {
 	eachInstalled(t, func(t *testing.T, name string) {
 		_, port, err := net.SplitHostPort(startInstalled(t, name).Address())
 		if err != nil {
 			t.Fatal(err)
 		}
-		// All of 127.0.0.0/8 is this machine on Linux, but only 127.0.0.1 was asked for.
+		// All of 127.0.0.0/8 is local on Linux, but only 127.0.0.1 was asked for.
 		if conn, err := net.Dial("tcp", net.JoinHostPort("127.0.0.2", port)); err == nil {
 			conn.Close()
 			t.Error("it listens on more than 127.0.0.1")
@@ -211,9 +211,9 @@ func TestInstalledServersListenOnLoopbackOnly(t *testing.T) {
 	})
 }
 
-func TestInstalledServersDieWithTheirParent(t *testing.T) {
+func TestProcessDiesWithItsParent(t *testing.T) {
 	if name := os.Getenv(installedHelperVariable); name != "" {
-		srv, err := packaged[name].start(context.Background())
+		srv, err := processServers[name].start(context.Background())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -221,10 +221,10 @@ func TestInstalledServersDieWithTheirParent(t *testing.T) {
 		select {} // until killed
 	}
 	eachInstalled(t, func(t *testing.T, name string) {
-		if err := startInstalled(t, name).Stop(); err != nil { // or says why not
+		if err := startInstalled(t, name).Stop(); err != nil { // skips or fails if it is missing
 			t.Fatal(err)
 		}
-		parent := exec.Command(os.Args[0], "-test.run=^TestInstalledServersDieWithTheirParent$", "-test.v")
+		parent := exec.Command(os.Args[0], "-test.run=^TestProcessDiesWithItsParent$", "-test.v")
 		parent.Env = append(os.Environ(), installedHelperVariable+"="+name)
 		stdout, err := parent.StdoutPipe()
 		if err != nil {
@@ -233,31 +233,31 @@ func TestInstalledServersDieWithTheirParent(t *testing.T) {
 		if err := parent.Start(); err != nil {
 			t.Fatal(err)
 		}
-		var address, said string
+		var address, output string
 		for lines := bufio.NewScanner(stdout); address == "" && lines.Scan(); {
 			_, address, _ = strings.Cut(lines.Text(), "address ")
-			said += lines.Text() + "\n"
+			output += lines.Text() + "\n"
 		}
 		if err := parent.Process.Kill(); err != nil {
 			t.Fatal(err)
 		}
 		_ = parent.Wait() // it was killed
 		if address == "" {
-			t.Fatal("the parent did not start a server:\n" + said)
+			t.Fatal("the parent did not start a server:\n" + output)
 		}
-		refused(t, address)
+		waitRefused(t, address)
 		if err := startInstalled(t, name).Stop(); err != nil {
 			t.Fatal(err)
 		}
-		if left := left(t); len(left) != 0 {
+		if left := tempFiles(t); len(left) != 0 {
 			t.Errorf("the next start left behind: %v", left)
 		}
 	})
 }
 
-func TestInstalledServersOfTheUsersOwnAreUsedAndLeftAlone(t *testing.T) {
+func TestExternalServerIsNotStopped(t *testing.T) {
 	eachInstalled(t, func(t *testing.T, name string) {
-		local, kind := startInstalled(t, name), packaged[name]
+		local, kind := startInstalled(t, name), processServers[name]
 		t.Setenv(kind.variable, fmt.Sprintf(kind.scheme, local.Address()))
 		srv, err := kind.start(t.Context())
 		if err != nil {
@@ -278,33 +278,32 @@ func TestInstalledServersOfTheUsersOwnAreUsedAndLeftAlone(t *testing.T) {
 	})
 }
 
-func TestATemporaryFolderForRootAloneIsNamed(t *testing.T) {
+func TestPostgresInaccessibleTempDir(t *testing.T) {
 	slow.Test(t)
 	if os.Geteuid() != 0 {
 		t.Skip("only root starts PostgreSQL under another account")
 	}
-	startInstalled(t, "postgres") // or says why not
+	startInstalled(t, "postgres") // skips or fails if it is missing
 	t.Setenv("LOCKPROOF_POSTGRES_URL", "")
 	temp := t.TempDir()
 	if err := os.Chmod(temp, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("TMPDIR", temp)
-	if _, err := servers.StartPostgres(t.Context()); err == nil || !strings.Contains(err.Error(), "may not enter "+temp) {
+	if _, err := StartPostgres(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot access "+temp) {
 		t.Errorf("want an error that names the folder, got %v", err)
 	}
-	if left := left(t); len(left) != 0 {
+	if left := tempFiles(t); len(left) != 0 {
 		t.Errorf("left behind: %v", left)
 	}
 }
 
-// A remedy is only shown where the server is missing: PostgreSQL is also found where
-// packages put it, so that an empty PATH does not hide it.
-func TestRedisThatIsNotInstalledIsMissing(t *testing.T) {
+// This test uses Redis because an empty PATH does not hide PostgreSQL.
+func TestRedisMissing(t *testing.T) {
 	t.Setenv("LOCKPROOF_REDIS_URL", "")
 	t.Setenv("PATH", t.TempDir())
-	_, err := servers.StartRedis(t.Context())
-	var missing *servers.MissingError
+	_, err := StartRedis(t.Context())
+	var missing *MissingError
 	if !errors.As(err, &missing) || missing.Server != "redis" || !strings.Contains(err.Error(), "apt-get install redis-server") {
 		t.Fatalf("want a MissingError with the command, got %v", err)
 	}

@@ -1,3 +1,5 @@
+//go:build !lite
+
 package servers
 
 import (
@@ -11,8 +13,8 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-// A file in the cache that is not what was fetched is not run.
-func TestAnAlteredInstallationCountsAsMissing(t *testing.T) {
+// A modified file in the cache must not be executed.
+func TestMavenAlteredInstallationIsMissing(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	t.Setenv("HOME", t.TempDir())
 	sum := sha256.Sum256([]byte("the jar"))
@@ -35,13 +37,13 @@ func TestAnAlteredInstallationCountsAsMissing(t *testing.T) {
 	if got, err := r.installation(); err != nil || got != dir {
 		t.Fatalf("%q, %v", got, err)
 	}
-	for _, c := range []struct{ name, text, says string }{
+	for _, c := range []struct{ name, text, want string }{
 		{"a.jar", "another jar", "a.jar has SHA-256"},
-		{"b.jar", "one more", "b.jar came with it"},
+		{"b.jar", "one more", "b.jar is not in the list"},
 	} {
 		put(c.name, c.text)
 		_, err := r.installation()
-		if err == nil || !isMissing(err) || !strings.Contains(err.Error(), "was altered") || !strings.Contains(err.Error(), c.says) ||
+		if err == nil || !isMissing(err) || !strings.Contains(err.Error(), "was altered") || !strings.Contains(err.Error(), c.want) ||
 			!strings.Contains(err.Error(), "servers get test") {
 			t.Errorf("%s: %v", c.name, err)
 		}
@@ -61,7 +63,7 @@ func TestAnAlteredInstallationCountsAsMissing(t *testing.T) {
 	}
 }
 
-func TestTheInstallationOfThisMachineIsWhole(t *testing.T) {
+func TestDynamoDBCachedInstallationIsIntact(t *testing.T) {
 	slow.Test(t)
 	dir, err := dynamoDBRelease().dir()
 	if err != nil {

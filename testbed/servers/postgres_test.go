@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestTheNewestPostgresIsFoundWherePackagesPutIt(t *testing.T) {
+func TestPostgresFindsNewestRelease(t *testing.T) {
 	places, root := postgresPlaces, t.TempDir()
 	t.Cleanup(func() { postgresPlaces = places })
 	postgresPlaces = []string{filepath.Join(root, "*", "bin", "initdb")}

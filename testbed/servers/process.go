@@ -1,0 +1,176 @@
+//go:build !lite
+
+package servers
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/tempdir"
+)
+
+const (
+	// processStartTimeout bounds a start whose context has no earlier deadline.
+	processStartTimeout = 60 * time.Second
+	// processStopTimeout bounds a graceful shutdown.
+	processStopTimeout = 30 * time.Second
+	// processPoll is how often a starting server is probed.
+	processPoll = 20 * time.Millisecond
+	// processTries is how many ports to try. These servers cannot pick a free port, and
+	// another process may take the one that we picked.
+	processTries = 5
+)
+
+// Process is a server running as a child process on 127.0.0.1, with its data in a temporary
+// directory. It is safe for concurrent use.
+type Process struct {
+	name string // for messages
+	dir  *tempdir.Dir
+	// command returns the command that runs the server on a port, in the foreground.
+	command func(port int) (*exec.Cmd, error)
+	// ping returns nil if the server at address responds and is this one, rather than another
+	// that took the port first.
+	ping func(ctx context.Context, address string, pid int) error
+	quit os.Signal // requests a graceful shutdown
+
+	port atomic.Int64 // fixed by the first start
+
+	mu      sync.Mutex
+	local   *childProcess // nil while shut down
+	stopped bool
+}
+
+// newestRelease returns the path with the highest version that matches one of the patterns, or
+// "".
+func newestRelease(patterns []string) string {
+	best, newest := "", -1.0
+	for _, pattern := range patterns {
+		found, _ := filepath.Glob(pattern) // the patterns are well-formed
+		for _, program := range found {
+			release := 0.0 // the last number in the path
+			for _, number := range regexp.MustCompile(`\d+(\.\d+)?`).FindAllString(program, -1) {
+				release, _ = strconv.ParseFloat(number, 64)
+			}
+			if release > newest {
+				best, newest = program, release
+			}
+		}
+	}
+	return best
+}
+
+// Address returns the server's host:port.
+func (p *Process) Address() string { return loopback(int(p.port.Load())) }
+
+func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+
+// Start restarts a server that was shut down, with the same port and data. It does nothing to
+// a running server, and fails after Stop.
+func (p *Process) Start(ctx context.Context) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.stopped:
+		return fmt.Errorf("servers: the %s server was stopped", p.name)
+	case p.local != nil:
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, processStartTimeout)
+	defer cancel()
+	var err error
+	for range processTries {
+		port, canRetry := int(p.port.Load()), false
+		if port == 0 {
+			free, err := freePorts(1)
+			if err != nil {
+				return err
+			}
+			port, canRetry = free[0], true
+		}
+		if err = p.launch(ctx, port); err == nil {
+			p.port.Store(int64(port))
+			return nil
+		}
+		if !canRetry || ctx.Err() != nil {
+			break
+		}
+	}
+	return fmt.Errorf("servers: %s did not start: %w", p.name, err)
+}
+
+// launch is called with p.mu held.
+func (p *Process) launch(ctx context.Context, port int) error {
+	cmd, err := p.command(port)
+	if err != nil {
+		return err
+	}
+	local, err := startChild(cmd)
+	if err != nil {
+		return err
+	}
+	tick := time.NewTicker(processPoll)
+	defer tick.Stop()
+	for {
+		err := p.ping(ctx, loopback(port), cmd.Process.Pid)
+		if exitErr := local.exitError(); exitErr != nil {
+			return exitErr
+		}
+		if err == nil {
+			p.local = local
+			return nil
+		}
+		select {
+		case <-tick.C:
+		case <-local.done:
+		case <-ctx.Done():
+			local.quit(p.quit, processStopTimeout)
+			return fmt.Errorf("%w; output:\n%s", err, local.out)
+		}
+	}
+}
+
+// Shutdown stops the server gracefully and keeps its port and data for Start. Clients see
+// their connections close. It does nothing if the server is not running.
+func (p *Process) Shutdown() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.shutdown()
+	return nil
+}
+
+// shutdown is called with p.mu held.
+func (p *Process) shutdown() {
+	if p.local != nil {
+		p.local.quit(p.quit, processStopTimeout)
+		p.local = nil
+	}
+}
+
+// Kill kills the server and keeps its port and data for Start.
+func (p *Process) Kill() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.local != nil {
+		p.local.stop()
+		p.local = nil
+	}
+}
+
+// Stop stops the server permanently, waits for it to exit and deletes its data. It is
+// idempotent.
+func (p *Process) Stop() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.shutdown()
+	p.stopped = true
+	return p.dir.Remove()
+}
