@@ -156,7 +156,7 @@ func (b *Runner) simulate(ctx context.Context, subject subjects.Subject, s scena
 	}
 	r.rec.close()
 	b.history = r.rec.history
-	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, Server: r.server(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
+	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File, Server: r.server(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
 	allowForVariant(s.World, &result.Params, w)
 	result.Strikes = w.Firings()
 	r.disturbed(&result.Params, s.Plan, result.Strikes)

@@ -21,7 +21,7 @@ func (r *run) stuck(ctx context.Context, cause error) *Result {
 		end = time.Duration(r.rec.history[last].At)
 	}
 	result := &Result{
-		Scenario: r.scenario, SubjectDigest: r.subject.Digest,
+		Scenario: r.scenario, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File,
 		Server: r.server(), Params: r.params(end), History: r.rec.history, Stuck: cause.Error(),
 	}
 	result.Params.HealAt = min(result.Params.HealAt, end)

@@ -16,41 +16,41 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// briefly makes a live run of about a second.
-func briefly(s *scenario.Scenario) {
+// shortRun makes a live run last about a second.
+func shortRun(s *scenario.Scenario) {
 	s.TTL, s.Duration, s.LivenessTTLs = scenario.Duration(200*time.Millisecond), scenario.Duration(600*time.Millisecond), 3
 }
 
-func TestTheReferencePassesOnARealStore(t *testing.T) {
+func TestLiveReferencePasses(t *testing.T) {
 	slow.Test(t)
 	locktest.Run(t, reference.Subject(), locktest.On(backend.Memory()), locktest.Scenario(func(s *scenario.Scenario) {
-		briefly(s)
-		s.Duration *= 4 // for a lease to run out
+		shortRun(s)
+		s.Duration *= 4 // long enough for a lease to expire
 	}))
 }
 
-// everybodys is a lock that is granted to whoever asks.
-type everybodys struct{}
+// grantAll is a lock that grants every request.
+type grantAll struct{}
 
-func (everybodys) Acquire(context.Context, string, subjects.Options) (subjects.Lease, error) {
-	return new(granted), nil
+func (grantAll) Acquire(context.Context, string, subjects.Options) (subjects.Lease, error) {
+	return new(endlessLease), nil
 }
 
-type granted struct{ _ int }
+type endlessLease struct{ _ int }
 
-func (*granted) Token() uint64                     { return 0 }
-func (*granted) ValidUntil() (time.Duration, bool) { return 0, false }
-func (*granted) Lost() context.Context             { return context.Background() }
-func (*granted) Release(context.Context) error     { return nil }
+func (*endlessLease) Token() uint64                     { return 0 }
+func (*endlessLease) ValidUntil() (time.Duration, bool) { return 0, false }
+func (*endlessLease) Lost() context.Context             { return context.Background() }
+func (*endlessLease) Release(context.Context) error     { return nil }
 
 func runLiveChild(t *testing.T, role string) {
-	subject := subjects.Subject{Name: "everybodys", New: func(subjects.Env) (subjects.Locker, error) { return everybodys{}, nil }}
+	subject := subjects.Subject{Name: "grantAll", New: func(subjects.Env) (subjects.Locker, error) { return grantAll{}, nil }}
 	on := locktest.On(backend.Memory())
 	switch role {
 	case "live-broken":
-		locktest.Run(t, subject, on, locktest.Scenario(briefly))
+		locktest.Run(t, subject, on, locktest.Scenario(shortRun))
 	case "live-refused":
-		locktest.Run(t, subject, on, locktest.Scenario(briefly), locktest.Faults("pause"))
+		locktest.Run(t, subject, on, locktest.Scenario(shortRun), locktest.Faults("pause"))
 	case "library-simulated":
 		subject.RealServer = true
 		locktest.Run(t, subject, locktest.Faults("none"))
@@ -60,23 +60,23 @@ func runLiveChild(t *testing.T, role string) {
 			s.Plan = fault.Plan{{Kind: fault.Partition, Duration: time.Second}}
 		}))
 	case "live-idle":
-		subject.New = func(subjects.Env) (subjects.Locker, error) { return nobodys{}, nil }
-		locktest.Run(t, subject, on, locktest.Scenario(briefly), locktest.Faults("none"))
+		subject.New = func(subjects.Env) (subjects.Locker, error) { return grantNone{}, nil }
+		locktest.Run(t, subject, on, locktest.Scenario(shortRun), locktest.Faults("none"))
 	}
 }
 
-// nobodys is a lock that is never granted.
-type nobodys struct{}
+// grantNone is a lock that refuses every request.
+type grantNone struct{}
 
-func (nobodys) Acquire(_ context.Context, name string, _ subjects.Options) (subjects.Lease, error) {
+func (grantNone) Acquire(_ context.Context, name string, _ subjects.Options) (subjects.Lease, error) {
 	return nil, &lock.HeldError{Name: name}
 }
 
-func TestAFailureOnARealStoreReadsLikeABugReport(t *testing.T) {
+func TestLiveFailureReport(t *testing.T) {
 	out := child(t, "live-broken", "-test.artifacts", "-test.outputdir="+t.TempDir())
 	for _, want := range []string{
 		"--- FAIL: TestChild/none", "--- FAIL: TestChild/all", "mutual-exclusion: c", "on in-process memory store, with 0 faults:",
-		"clock-", "acquired lock-0 (grant ", "again:  go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^all$' -locktest.seed=1", "the timing will differ", "report.html",
+		"clock-", "acquired lock-0 (grant ", "rerun:  go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^all$' -locktest.seed=1", "the timing will differ", "report.html",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing", want)
@@ -94,10 +94,10 @@ func TestProgramWithFixedPlan(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeRunLiveIsSaid(t *testing.T) {
+func TestLiveErrors(t *testing.T) {
 	for role, want := range map[string]string{
 		"live-refused":      "fault pause cannot be injected in world live-one-process: clients in one process",
-		"library-simulated": "subject everybodys needs a real server",
+		"library-simulated": "subject grantAll needs a real server",
 		"live-idle":         "FAIL",
 	} {
 		if out := child(t, role); !strings.Contains(out, want) {

@@ -1,257 +1,246 @@
-// Package locktest tests a lock with go test: in a deterministic simulation, under clock
-// faults, partitions, latency, pauses, crashes and lost replies.
+// Package locktest tests a lock from go test. By default it runs the lock in a
+// deterministic simulation, under clock faults, partitions, latency, pauses, crashes and
+// lost responses:
 //
 //	func TestMyLock(t *testing.T) {
 //		locktest.Run(t, subjects.Subject{Name: "mylock", New: newMyLock, Promises: myPromises})
 //	}
 //
-// The lock is a type that uses only subjects.Env. Run simulates many seeds without faults,
-// with all faults and with each group of faults, as subtests. If a seed breaks a promise
-// of the lock, the run is shrunk, and the test fails with the property, the smallest run,
-// its store operations, and a command that repeats it.
+// The lock must do all its I/O and timing through [subjects.Env]. [Run] has a subtest
+// without faults, one with all faults and one per fault group, each simulating many
+// seeds. When a seed violates one of the lock's promises, Run shrinks the run and reports
+// the property, the counterexample, its store operations and a command to reproduce it.
 //
-// A test that passes has found no violation in the seeds that it ran, which is not a
-// proof. A test in which nothing relevant happened fails, and so does one that could not
-// be judged.
+// A pass means that these seeds found no violation; it is not a proof. A vacuous test, in
+// which nothing relevant happened, fails, and so does one that the checkers cannot decide.
 //
-// Flags of the test binary:
+// To test an unmodified client library, on a real server or compiled to WebAssembly, see
+// [On]. Package testbed provides the servers; locktest itself links no SDK.
+//
+// The package adds these flags to the test binary:
 //
 //	-locktest.seed=S     run only this seed
-//	-locktest.seeds=N    number of seeds of each subtest
-//	-locktest.budget=D   duration of each subtest, instead of a number of seeds
-//
-// An existing client library can be tested unmodified on a real server, under partitions,
-// latency and crashes: see On and subjects.Subject.RealServer. Everything else needs no
-// server and no network, and no SDK is linked.
+//	-locktest.seeds=N    number of seeds per subtest
+//	-locktest.budget=D   time per subtest, instead of a number of seeds
 package locktest
 
 import (
 	"flag"
-	"fmt"
-	"regexp"
 	"runtime"
-	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// defaultSeeds is the number of seeds of a subtest. With -short it is a tenth.
+// defaultSeeds is the number of seeds per subtest on the simulated store.
 const defaultSeeds = 200
 
 var (
-	onlySeed   = flag.Uint64("locktest.seed", 0, "run only this seed; 0: all")
-	seedsFlag  = flag.Int("locktest.seeds", 0, "number of seeds of each subtest, overriding the test's options")
-	budgetFlag = flag.Duration("locktest.budget", 0, "duration of each subtest, instead of a number of seeds")
+	seedFlag   = flag.Uint64("locktest.seed", 0, "run only this seed (0 runs all)")
+	seedsFlag  = flag.Int("locktest.seeds", 0, "number of seeds per subtest, overriding the test's options")
+	budgetFlag = flag.Duration("locktest.budget", 0, "time per subtest, instead of a number of seeds")
 )
 
-// Option configures Run.
-type Option func(*settings)
+// Option configures [Run].
+type Option func(*config)
 
-type settings struct {
-	seeds  int
-	budget time.Duration
-	words  []string
-	change []func(*scenario.Scenario)
-	kind   *backend.Kind // nil: the simulator
+type config struct {
+	seeds   int
+	budget  time.Duration
+	faults  []string // one subtest each
+	edits   []func(*scenario.Scenario)
+	backend *backend.Kind // nil for the simulated store
 }
 
-// Seeds sets the number of seeds of each subtest. The default is 200. With -short, a tenth
-// of the seeds are run, but at least 20. On a real store it is the number of runs, one by
-// default.
-func Seeds(n int) Option { return func(s *settings) { s.seeds, s.budget = n, 0 } }
+// Seeds sets the number of seeds per subtest. The default is 200, or with [On], 20 for a
+// server in the simulator and 1 for a real one. With -short, a tenth of the seeds run,
+// but no fewer than 20.
+func Seeds(n int) Option { return func(c *config) { c.seeds, c.budget = n, 0 } }
 
-// Budget sets the duration of each subtest instead of a number of seeds. Only the number
-// of seeds then depends on the machine.
-func Budget(d time.Duration) Option { return func(s *settings) { s.seeds, s.budget = 0, d } }
+// Budget runs each subtest for d instead of for a number of seeds. The speed of the host
+// then affects how many seeds run, but not the outcome of any seed.
+func Budget(d time.Duration) Option { return func(c *config) { c.seeds, c.budget = 0, d } }
 
-// Faults selects the kinds of faults, in the syntax of fault.ParseKinds: "all", "none",
-// groups such as "clock", kinds such as "lose-reply". There is a subtest for each argument.
-// The default is none, all, and each group.
-func Faults(words ...string) Option { return func(s *settings) { s.words = words } }
+// Faults selects the subtests, one per argument. Each is a list in the syntax of
+// [fault.ParseKinds]: "all", "none", groups such as "clock", or kinds such as
+// "lose-reply". The default is none, all, and each group.
+func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
 
-// Scenario changes the scenario that the runs are based on: the number of clients, the
-// lease, the workload. Fields that are still zero get their defaults afterwards, except
-// that a changed Workload must be complete. If it sets a Plan, every run has these faults
-// instead of random ones.
-func Scenario(change func(*scenario.Scenario)) Option {
-	return func(s *settings) { s.change = append(s.change, change) }
+// Scenario edits the scenario that all runs start from: the number of clients, the ttl,
+// the workload. Fields left zero get their defaults afterwards, except that an edited
+// Workload must be complete. If edit sets a Plan, every run has those faults instead of
+// random ones.
+func Scenario(edit func(*scenario.Scenario)) Option {
+	return func(c *config) { c.edits = append(c.edits, edit) }
 }
 
-// subTests returns the names of the subtests.
-func (s *settings) subTests() []string {
-	if s.words != nil {
-		return s.words
-	}
-	words := []string{"none", "all"}
-	if s.kind == nil {
-		for _, g := range fault.Groups() {
-			words = append(words, string(g))
-		}
-	}
-	return words
-}
+// On runs the lock on a backend instead of the simulated store, which is how to test an
+// unmodified client library. The backend is one of package testbed, or a server that the
+// test has started:
+//
+//	locktest.Run(t, subject, locktest.On(backend.Server("etcd", address)))
+//
+// The default subtests are then "none" and "all", meaning all faults that can be injected
+// into this lock on this backend. Naming a fault that cannot be injected fails the test.
+// Failing runs are not shrunk.
+//
+// On a real server each seed takes about 40s, beginning with a [scenario.Opening], and is
+// not reproducible: the command printed after a failure repeats the faults and the
+// workload, but not the timing. On a server in the simulator, such as "sim:nats", the
+// subject must be a WebAssembly program and every seed is reproducible.
+func On(kind backend.Kind) Option { return func(c *config) { c.backend = &kind } }
 
-// Run tests a lock. There is a subtest of t for each argument of Faults.
+// Run tests a lock, with one subtest of t for each argument of [Faults].
 func Run(t *testing.T, subject subjects.Subject, options ...Option) {
 	t.Helper()
-	s := &settings{}
-	for _, o := range options {
-		o(s)
+	c := &config{}
+	for _, option := range options {
+		option(c)
 	}
-	try := s.sweep
-	if s.kind != nil {
-		try = s.live
+	run := c.simulate
+	if c.backend != nil && c.backend.Load == nil {
+		run = c.runLive
 	}
-	for _, word := range s.subTests() {
-		t.Run(word, func(t *testing.T) { try(t, subject, word) })
+	for _, faults := range c.subtests() {
+		t.Run(faults, func(t *testing.T) { run(t, subject, faults) })
 	}
 }
 
-// base returns the scenario that a subtest's runs are based on.
-func (s *settings) base(t *testing.T, subject subjects.Subject, word string) scenario.Scenario {
+// Program returns a subject that runs command once per client, for use with [On] and a
+// real server. The command may be written in any language and must speak the subject
+// protocol (docs/subject-protocol.md). Program starts it once to ask for its promises,
+// and fails the test if it does not answer.
+func Program(t testing.TB, command ...string) subjects.Subject {
 	t.Helper()
-	kinds, err := fault.ParseKinds(word)
+	s, err := harness.Command(t.Context(), scenario.CommandPrefix+strings.Join(command, " "), command...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	base := scenario.Scenario{Subject: subject.Name, Kinds: kinds}
-	for _, change := range s.change {
-		change(&base)
-	}
-	untouched := base.Workload == (scenario.Workload{})
-	base = base.WithDefaults()
-	if untouched && !subject.PromisesFor(subjects.Settings{TTL: base.TTL.D()}).RenewalOff {
-		base = base.WithLongHolds() // only faults can end its leases
-	}
-	if len(base.Plan) > 0 {
-		base.Kinds = base.Plan.Kinds()
-	}
-	return base
+	return s
 }
 
-// amount returns how much a subtest runs: usual is the default number of seeds.
-func (s *settings) amount(usual int) (first uint64, seeds int, budget time.Duration) {
-	if s.seeds > 0 {
-		usual = s.seeds
+// Store tests a [lock.Store] against the store contract, with one subtest for each case of
+// package backendtest. open is called once per case, and should close the store with
+// t.Cleanup.
+func Store(t *testing.T, open func(t *testing.T) (lock.Store, backendtest.Options)) {
+	t.Helper()
+	for _, c := range backendtest.Cases() {
+		t.Run(c.Name, func(t *testing.T) {
+			store, options := open(t)
+			if why := c.Skip(store); why != "" {
+				t.Skip(why)
+			}
+			if err := c.Run(t.Context(), store, options); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func (c *config) subtests() []string {
+	if c.faults != nil {
+		return c.faults
+	}
+	names := []string{"none", "all"}
+	if c.backend == nil {
+		for _, g := range fault.Groups() {
+			names = append(names, string(g))
+		}
+	}
+	return names
+}
+
+// seedRange returns the seeds of a subtest: a count, or if that is 0, a time budget.
+func (c *config) seedRange(byDefault int) (first uint64, count int, budget time.Duration) {
+	if count = byDefault; c.seeds > 0 {
+		count = c.seeds
 	}
 	switch {
-	case *onlySeed != 0:
-		return *onlySeed, 1, 0
+	case *seedFlag != 0:
+		return *seedFlag, 1, 0
 	case *seedsFlag > 0:
 		return 1, *seedsFlag, 0
 	case *budgetFlag > 0:
 		return 1, 0, *budgetFlag
-	case s.budget > 0:
-		return 1, 0, s.budget
+	case c.budget > 0:
+		return 1, 0, c.budget
 	case testing.Short():
-		return 1, max(min(usual, 20), usual/10), 0
+		return 1, max(min(count, 20), count/10), 0
 	}
-	return 1, usual, 0
+	return 1, count, 0
 }
 
-func (s *settings) sweep(t *testing.T, subject subjects.Subject, word string) {
-	first, seeds, budget := s.amount(defaultSeeds)
-	base := s.base(t, subject, word)
-	sum, err := search.Sweep{
-		Subject: subject, Base: base, First: first, Seeds: seeds, Budget: budget, FixedPlan: len(base.Plan) > 0,
-		Workers: runtime.GOMAXPROCS(0), StopAfter: 1,
-	}.Run(t.Context())
+// complete applies the test's edits and then the defaults to s. needsLongHolds reports
+// that the workload is the default and the lock cannot turn renewal off, so that a lease
+// expires only if a fault hits a long hold.
+func (c *config) complete(s scenario.Scenario, subject subjects.Subject) (_ scenario.Scenario, needsLongHolds bool) {
+	for _, edit := range c.edits {
+		edit(&s)
+	}
+	defaultWorkload := s.Workload == (scenario.Workload{})
+	s = s.WithDefaults()
+	return s, defaultWorkload && !subject.PromisesFor(subjects.Settings{TTL: s.TTL.D()}).RenewalOff
+}
+
+// newSweep returns the sweep of a simulated subtest.
+func (c *config) newSweep(subject subjects.Subject, faults string) (sweep search.Sweep, err error) {
+	sweep = search.Sweep{Subject: subject, Workers: runtime.GOMAXPROCS(0), StopAfter: 1}
+	base, seeds := scenario.Scenario{Subject: subject.Name}, defaultSeeds
+	if c.backend != nil {
+		base.Backend, base.TTL, base.Duration = c.backend.Name, scenario.Duration(backend.ServiceTTL), scenario.Duration(backend.ServiceDuration)
+		sweep.Backends, seeds = []backend.Kind{*c.backend}, backend.ServiceSeeds
+		if faults, err = c.backend.ExpandFaults(faults); err != nil {
+			return sweep, err
+		}
+	}
+	if base.Kinds, err = fault.ParseKinds(faults); err != nil {
+		return sweep, err
+	}
+	base, needsLongHolds := c.complete(base, subject)
+	if needsLongHolds {
+		base = base.WithLongHolds()
+	}
+	if len(base.Plan) > 0 {
+		base.Kinds, sweep.FixedPlan = base.Plan.Kinds(), true
+	}
+	sweep.Base = base
+	sweep.First, sweep.Seeds, sweep.Budget = c.seedRange(seeds)
+	return sweep, nil
+}
+
+// simulate runs a subtest in the simulator.
+func (c *config) simulate(t *testing.T, subject subjects.Subject, faults string) {
+	t.Helper()
+	sweep, err := c.newSweep(subject, faults)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sum, err := sweep.Run(t.Context())
 	switch {
 	case err != nil:
 		t.Fatal(err)
+	case len(sum.Failures) > 0 && c.backend != nil:
+		reportRun(t, sum.Failures[0]) // shrinking takes hundreds of runs, here of seconds each
 	case len(sum.Failures) > 0:
-		fail(t, subject, sum.Failures[0])
-	case sum.Verdict == linearizability.Unknown && sum.Vacuous != "" && *onlySeed == 0:
+		reportShrunk(t, subject, sum.Failures[0])
+	case sum.Verdict == linearizability.Unknown && sum.Vacuous != "" && *seedFlag == 0:
 		t.Errorf("%d seeds prove nothing: %s", sum.Seeds, sum.Vacuous)
 	case len(sum.Undecided) > 0:
-		r := sum.Undecided[0]
-		t.Errorf("seed %d could not be judged: %s\nagain: %s", r.Scenario.Seed, undecided(r), again(t, r.Scenario.Seed))
+		reportUndecided(t, sum.Undecided[0])
 	case sum.Interrupted:
 		t.Errorf("interrupted after %d seeds", sum.Seeds)
 	default:
-		t.Logf("%d seeds, %s of virtual time, %d grants, %d takeovers: no promise was broken%s",
-			sum.Seeds, sum.Counters.Virtual.Round(time.Second), sum.Coverage.Grants, sum.Coverage.Takeovers, aside(sum.Properties))
+		t.Logf("%d seeds, %s of virtual time, %d grants, %d takeovers: no violation%s",
+			sum.Seeds, sum.Counters.Virtual.Round(time.Second), sum.Coverage.Grants, sum.Coverage.Takeovers, caveats(sum.Properties))
 	}
-}
-
-func undecided(r *harness.Result) string {
-	for _, p := range r.Verdict.Properties {
-		if p.Verdict == linearizability.Unknown && !p.Informational {
-			return p.Name + ": " + p.Detail
-		}
-	}
-	return r.Verdict.Malformed
-}
-
-// fail reports a failing run like a bug report.
-func fail(t *testing.T, subject subjects.Subject, r *harness.Result) {
-	t.Helper()
-	seed := r.Scenario.Seed
-	small, err := search.Shrink(t.Context(), subject, r)
-	if small == nil {
-		small = r
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n", broken(r))
-	if err != nil {
-		fmt.Fprintf(&b, "the run could not be shrunk: %v\n", err)
-	}
-	fmt.Fprintf(&b, "\nthe smallest run that breaks the same promise: %s, %s, %s\n", humanize.Counted(int64(small.Scenario.Clients), "client"),
-		humanize.Counted(int64(len(small.Scenario.Plan)), "fault"), small.Scenario.Duration)
-	for _, f := range small.Scenario.Plan {
-		fmt.Fprintf(&b, "  %s\n", f)
-	}
-	fmt.Fprintf(&b, "  %s\n", broken(small))
-	if steps := harness.Steps(small); len(steps) > 0 {
-		b.WriteString("\nits store operations:\n")
-		for _, step := range steps {
-			fmt.Fprintf(&b, "  %s\n", step)
-		}
-	}
-	fmt.Fprintf(&b, "\nagain:  %s\n", again(t, seed))
-	writeReport(t, &b, small, seed)
-	t.Errorf("seed %d: %s", seed, b.String())
-}
-
-// broken returns the violated property with its detail.
-func broken(r *harness.Result) string {
-	i := slices.IndexFunc(r.Verdict.Properties, func(p linearizability.Property) bool {
-		return p.Verdict == linearizability.Violation && !p.Informational
-	})
-	switch {
-	case r.Stuck != "":
-		return "the simulation got stuck:\n" + r.Stuck
-	case i < 0:
-		return r.Verdict.Malformed
-	}
-	return r.Verdict.Properties[i].Name + ": " + r.Verdict.Properties[i].Detail
-}
-
-// again returns a command that repeats the run, with the package and build tags of this test
-// binary. The package comes first: go test passes on everything after a flag it does not know.
-func again(t *testing.T, seed uint64) string {
-	pkg, tags := ".", ""
-	if info, ok := debug.ReadBuildInfo(); ok {
-		if path, ok := strings.CutSuffix(info.Path, ".test"); ok && path != "command-line-arguments" {
-			pkg = path
-		}
-		for _, s := range info.Settings {
-			if s.Key == "-tags" {
-				tags = " -tags " + s.Value
-			}
-		}
-	}
-	pattern := strings.NewReplacer("/", "$/^", "'", `'\''`).Replace(regexp.QuoteMeta(t.Name()))
-	return fmt.Sprintf("go test %s%s -run '^%s$' -locktest.seed=%d", pkg, tags, pattern, seed)
 }

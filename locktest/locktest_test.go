@@ -18,31 +18,31 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// childVariable makes a process of this test binary run a test that is to fail.
+// childVariable selects the failing test that TestChild runs.
 const childVariable = "LOCKPROOF_LOCKTEST_CHILD"
 
-func TestTheReferencePasses(t *testing.T) {
+func TestSimulatedReferencePasses(t *testing.T) {
 	slow.Simulation(t)
 	locktest.Run(t, reference.Subject(), locktest.Seeds(40))
 }
 
-func TestAStoreIsTried(t *testing.T) {
+func TestStore(t *testing.T) {
 	locktest.Store(t, func(*testing.T) (lock.Store, backendtest.Options) {
 		return memory.New(), backendtest.Options{Rounds: 2, Timeout: 5 * time.Second}
 	})
 }
 
-// TestChild is no test: others run it in a process of its own, where it fails.
+// TestChild is a helper that other tests run in a child process, where it fails.
 func TestChild(t *testing.T) {
 	switch role := os.Getenv(childVariable); role {
 	default:
 		runLiveChild(t, role)
 	case "":
-		t.Skip("is run by other tests")
+		t.Skip("helper for other tests")
 	case "broken":
 		locktest.Run(t, models.NATSLock(), locktest.Faults("none", "network"))
 	case "vacuous":
-		// A client alone that crashes never, and abandons next to nothing, takes over from nobody.
+		// A single client that never crashes and rarely abandons a lease has no takeovers.
 		locktest.Run(t, reference.Subject(), locktest.Seeds(60), locktest.Faults("none"), locktest.Scenario(func(s *scenario.Scenario) {
 			s.Clients, s.Duration = 1, scenario.Duration(2*time.Second)
 			*s = s.WithDefaults()
@@ -69,18 +69,18 @@ func child(t *testing.T, role string, args ...string) string {
 	cmd.Env = append(os.Environ(), childVariable+"="+role)
 	out, err := cmd.CombinedOutput()
 	if err == nil {
-		t.Fatalf("it passes:\n%s", out)
+		t.Fatalf("the child test passed:\n%s", out)
 	}
 	return string(out)
 }
 
-func TestAFailureReadsLikeABugReport(t *testing.T) {
+func TestSimulatedFailureReport(t *testing.T) {
 	slow.Simulation(t)
 	out := child(t, "broken", "-test.artifacts", "-test.outputdir="+t.TempDir())
 	for _, want := range []string{
 		"--- FAIL: TestChild/none", "--- FAIL: TestChild/network",
-		"mutual-exclusion: c", "the smallest run that breaks the same promise: ",
-		"Put ", "Get ", " acquired ", "again:  go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^none$' -locktest.seed=", "report.html",
+		"mutual-exclusion: c", "the smallest run that violates the same property: ",
+		"Put ", "Get ", " acquired ", "rerun:  go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^none$' -locktest.seed=", "report.html",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing", want)
@@ -91,15 +91,15 @@ func TestAFailureReadsLikeABugReport(t *testing.T) {
 	}
 	page := regexp.MustCompile(`report: (\S+report\.html)`).FindStringSubmatch(out)
 	if page == nil {
-		t.Fatal("no report is named")
+		t.Fatal("no report path in the output")
 	}
 	if _, err := os.Stat(page[1]); err != nil {
 		t.Error(err)
 	}
-	// The line that is to be pasted finds it again, by its seed alone.
+	// The printed command reproduces the failure from its seed.
 	line := regexp.MustCompile(`-run '\^TestChild\$/\^none\$' (-locktest\.seed=\d+)`).FindStringSubmatch(out)
 	if line == nil {
-		t.Fatal("no line to paste")
+		t.Fatal("no rerun command in the output")
 	}
 	if again := child(t, "broken", line[1], "-test.run=^TestChild$/^none$"); !strings.Contains(again, ": mutual-exclusion: c") {
 		t.Errorf("with %s:\n%s", line[1], again)
@@ -107,12 +107,12 @@ func TestAFailureReadsLikeABugReport(t *testing.T) {
 }
 
 func TestPassListsUncheckedPromises(t *testing.T) {
-	if out := child(t, "unchecked", "-test.v"); !regexp.MustCompile(`no promise was broken\s+not checked: .*renewal-off`).MatchString(out) {
+	if out := child(t, "unchecked", "-test.v"); !regexp.MustCompile(`no violation\s+not checked: .*renewal-off`).MatchString(out) {
 		t.Error(out)
 	}
 }
 
-func TestWhatProvesNothingFails(t *testing.T) {
+func TestVacuousOrInvalidTestFails(t *testing.T) {
 	if out := child(t, "vacuous"); !strings.Contains(out, "60 seeds prove nothing: ") {
 		t.Error(out)
 	}

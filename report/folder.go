@@ -54,6 +54,7 @@ func (f *Folder) HasReport() bool { return !f.missingFiles[ReportFile] }
 type verdictFile struct {
 	Schema      string           `json:"schema"`
 	Subject     string           `json:"subject_sha256,omitempty"`
+	SubjectFile string           `json:"subject_file,omitempty"`
 	Server      string           `json:"server,omitempty"`
 	TraceHash   string           `json:"trace_hash,omitempty"`
 	Interrupted bool             `json:"interrupted,omitempty"`
@@ -268,7 +269,7 @@ func visualize(temp string, r *harness.Result) error {
 }
 
 func writeVerdict(w io.Writer, r *harness.Result) error {
-	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, Server: r.Server, Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
+	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, SubjectFile: r.SubjectFile, Server: r.Server, Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
 	if r.TraceHash != 0 {
 		v.TraceHash = hexHash(r.TraceHash)
 	}
@@ -328,7 +329,7 @@ func ReadFolder(dir string) (*harness.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.SubjectDigest = v.Subject
+	r.SubjectDigest, r.SubjectFile = v.Subject, v.SubjectFile
 	r.Server, r.Interrupted, r.Counters, r.Verdict = v.Server, v.Interrupted, v.Counters, v.Verdict
 	if r.TraceHash, err = parseHash(v.TraceHash); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, VerdictFile), err)

@@ -267,7 +267,7 @@ type MatrixScenario struct {
 }
 
 func newMatrixScenario(s search.MatrixSweep, property string, small scenario.Scenario, dir string) *MatrixScenario {
-	file := path.Join(MatrixFolder, strings.ReplaceAll(s.Subject.Name, "/", "-")+"-"+strings.ReplaceAll(s.Faults, " ", "")+"-"+property+".json")
+	file := path.Join(MatrixFolder, strings.NewReplacer("/", "-", ":", "-", `\`, "-").Replace(s.Subject.Name)+"-"+strings.ReplaceAll(s.Faults, " ", "")+"-"+property+".json")
 	m := &MatrixScenario{
 		File: file, Replay: "locksim replay " + shellQuote(path.Join(filepath.ToSlash(dir), file)), Clients: small.Clients, scenario: small,
 	}

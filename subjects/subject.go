@@ -72,6 +72,8 @@ type Subject struct {
 	// Digest identifies the code of a subject that is loaded from files: a SHA-256 in hex.
 	// It is empty for a subject that is linked into this program.
 	Digest string
+	// File is the absolute path of the subject's WebAssembly file, if it has one.
+	File string
 	// Documented gives the version of a third-party library and what its documentation promises.
 	Documented string
 	// Mutant marks the reference lock with one injected bug. Breaks names the property that the

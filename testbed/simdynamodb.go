@@ -53,7 +53,7 @@ func startSimDynamoDB(n *sim.Node, o backend.Options, failed func(error)) (ready
 
 // dynamoDBRequests classifies a request as a read or a write.
 func dynamoDBRequests(b []byte) fault.Ops {
-	for _, name := range []string{"GetItem", "Query", "Scan", "DescribeTable", "ListTables"} {
+	for _, name := range []string{"GetItem", "BatchGetItem", "Query", "Scan", "DescribeTable", "ListTables"} {
 		if bytes.Contains(b, []byte("DynamoDB_20120810."+name+"\r\n")) {
 			return fault.Reads
 		}

@@ -79,8 +79,9 @@ func TestSimulatedDynamoDBDoesNotExpireRows(t *testing.T) {
 
 func TestRequestsToDynamoDBAreTold(t *testing.T) {
 	for request, want := range map[string]fault.Ops{
-		"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.GetItem\r\n\r\n{}": fault.Reads,
-		"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.PutItem\r\n\r\n{}": fault.Writes,
+		"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.GetItem\r\n\r\n{}":      fault.Reads,
+		"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.BatchGetItem\r\n\r\n{}": fault.Reads,
+		"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.PutItem\r\n\r\n{}":      fault.Writes,
 	} {
 		if got := dynamoDBRequests([]byte(request)); got != want {
 			t.Errorf("%q is taken for %v", request, got)

@@ -308,3 +308,17 @@ func lookIntoKubernetes(t *testing.T, address, namespace string, a subjects.Cred
 	}
 	return nil
 }
+
+// A test is skipped, rather than failed, if its server is not installed.
+func TestBackendSkipsWithoutServer(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	t.Setenv("LOCKPROOF_REDIS_URL", "")
+	t.Setenv("LOCKPROOF_REQUIRE", "")
+	for name, want := range map[string]bool{"redis": false, "nats": true, "sim:nats": true} {
+		found := false
+		t.Run(name, func(t *testing.T) { found = testbed.Backend(t, name).Name == name })
+		if found != want {
+			t.Errorf("%s: found = %t, want %t", name, found, want)
+		}
+	}
+}

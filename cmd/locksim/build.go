@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -39,15 +40,19 @@ func build(cmd *cobra.Command, dir, out string, tags []string) error {
 		return err
 	}
 	name := filepath.Join(out, filepath.Base(dir))
-	command := name
-	if filepath.Base(name) == name {
-		command = "./" + name // the working directory is not in PATH
+	native := name
+	if info, err := os.Stat(name); err == nil && info.IsDir() {
+		native = filepath.Join(name, filepath.Base(dir)) // as for "build ./mylock"
+	}
+	command := native
+	if filepath.Base(native) == native {
+		command = "./" + native // the working directory is not in PATH
 	}
 	for _, program := range []struct {
 		file, subject string
 		build         func(dir, file string) error
 	}{
-		{name, scenario.CommandPrefix + command, func(dir, file string) error { return wasm.BuildNative(cmd.Context(), dir, file) }},
+		{native, scenario.CommandPrefix + command, func(dir, file string) error { return wasm.BuildNative(cmd.Context(), dir, file) }},
 		{name + ".wasm", wasm.Prefix + name + ".wasm", func(dir, file string) error { return buildForSimulator(cmd, dir, file, tags) }},
 	} {
 		file, err := filepath.Abs(program.file)

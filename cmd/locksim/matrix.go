@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,12 +17,18 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/subjects/registry"
+	"github.com/lockproof/lockproof/testbed"
+	"github.com/lockproof/lockproof/testbed/wasm"
 )
 
 // matrixName is the base name of the result files.
@@ -32,11 +39,14 @@ const matrixShrinkRuns = 90
 
 type matrixFlags struct {
 	subjects []string
+	backend  string
 	faults   []string
 	seed     uint64
 	seeds    int
 	workers  int
 	dir      string
+
+	server *backend.Kind // nil for the simulated store
 }
 
 func matrixCommand() *cobra.Command {
@@ -51,16 +61,18 @@ interrupted, it writes nothing.
 
 Published locks that are known to be broken do not affect the exit code.`,
 		Example: `  locksim matrix
-  locksim matrix --subject reference,natslock --faults none --faults clock`,
+  locksim matrix --subject reference,natslock --faults none --faults clock
+  locksim matrix --subject reference,wasm:mylock.wasm --backend sim:nats`,
 		Args: namedArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.subjects, "subject", nil, "comma-separated locks under test (default all except mutants)")
+	fl.StringVar(&f.backend, "backend", scenario.BackendSim, "sim, or a server in the simulator such as sim:nats, for wasm:FILE subjects")
 	fl.StringArrayVar(&f.faults, "faults", f.faults, "faults of one column, as in locksim run; may be repeated")
 	fl.Lookup("faults").DefValue = strings.Join(f.faults, "; ") // with spaces, so that help can wrap it
 	fl.Uint64Var(&f.seed, "seed", 1, "first seed")
-	fl.IntVar(&f.seeds, "seeds", 200, "number of seeds per cell")
+	fl.IntVar(&f.seeds, "seeds", 200, "number of seeds per cell; 20 on a server in the simulator")
 	fl.IntVar(&f.workers, "workers", min(runtime.GOMAXPROCS(0), maxWorkers), "number of parallel simulations")
 	fl.StringVar(&f.dir, "out", "results", "output directory")
 	_ = cmd.RegisterFlagCompletionFunc("faults", completeFaults)
@@ -79,11 +91,43 @@ func (f *matrixFlags) validate() error {
 	return checkFolder(f.dir)
 }
 
+// selectServer resolves --backend and adjusts the defaults of the other flags to it.
+func (f *matrixFlags) selectServer(changed func(flag string) bool) error {
+	if f.backend == scenario.BackendSim {
+		if i := slices.IndexFunc(f.subjects, func(name string) bool { return strings.HasPrefix(name, wasm.Prefix) }); i >= 0 {
+			return fmt.Errorf("subject %s needs a server in the simulator, such as --backend sim:nats", f.subjects[i])
+		}
+		return nil
+	}
+	server, err := backend.Find(testbed.Simulated(), f.backend)
+	if err != nil {
+		return err
+	}
+	f.server = &server
+	if len(f.subjects) == 0 {
+		f.subjects = []string{reference.Name}
+	}
+	if !changed("seeds") {
+		f.seeds = backend.ServiceSeeds
+	}
+	if !changed("faults") {
+		f.faults = slices.DeleteFunc(f.faults, func(column string) bool {
+			list, err := server.ExpandFaults(column)
+			kinds, _ := fault.ParseKinds(list)
+			return err != nil || fault.CheckInjectable(kinds, fault.SimPrograms) != nil
+		})
+	}
+	return nil
+}
+
 // locks returns the selected subjects without duplicates; by default, all except mutants.
-func (f *matrixFlags) locks() ([]subjects.Subject, error) {
+func (f *matrixFlags) locks(ctx context.Context) ([]subjects.Subject, error) {
 	var chosen []subjects.Subject
 	for i, name := range f.subjects {
-		s, err := registry.Find(name)
+		s, isWasm, err := wasmSubject(ctx, name, f.backend)
+		if !isWasm {
+			s, err = registry.Find(name)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -117,7 +161,10 @@ func (f *matrixFlags) run(cmd *cobra.Command) error {
 	if err := f.validate(); err != nil {
 		return err
 	}
-	locks, err := f.locks()
+	if err := f.selectServer(cmd.Flags().Changed); err != nil {
+		return err
+	}
+	locks, err := f.locks(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -169,7 +216,7 @@ func (f *matrixFlags) simulate(cmd *cobra.Command, locks []subjects.Subject) ([]
 	var shrinking *progressBar
 	var begin sync.Once // run by the first worker that finishes a shrink
 	sweeps, err := search.Matrix{
-		Subjects: locks, Faults: columns, First: f.seed, Seeds: f.seeds, Workers: f.workers, ShrinkRuns: matrixShrinkRuns,
+		Subjects: locks, Backend: f.server, Faults: columns, First: f.seed, Seeds: f.seeds, Workers: f.workers, ShrinkRuns: matrixShrinkRuns,
 		Progress: func(done int) { simulating.set(int64(done), 0) },
 		ShrinkProgress: func(done, all int) {
 			begin.Do(func() {

@@ -41,11 +41,11 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 	if err != nil {
 		return err
 	}
-	subject, err := scenarioSubject(cmd.Context(), s, trust(allowExec))
+	subject, err := recordedSubject(cmd.Context(), s, recorded, trust(allowExec))
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	out, err := o.open(cmd, append(subjectFiles(s.Subject), path)...)
+	out, err := o.open(cmd, append(subjectFiles(s.Subject), subject.File, path)...)
 	if err != nil {
 		return err
 	}

@@ -50,11 +50,9 @@ type runFlags struct {
 
 // Defaults that depend on the backend.
 const (
-	defaultSeeds          = 300
-	serverDefaultSeeds    = 20 // for a server in the simulator
-	liveDefaultTTL        = time.Second
-	liveDefaultDuration   = 10 * time.Second // not counting the opening phase
-	serverDefaultDuration = 12 * time.Second
+	defaultSeeds        = 300
+	liveDefaultTTL      = time.Second
+	liveDefaultDuration = 10 * time.Second // not counting the opening phase
 	// liveDefaultFaults can all be injected with the server in this process.
 	liveDefaultFaults = "clock-offset,clock-rate,clock-jump,partition,partition-requests,partition-replies,latency,jitter,crash"
 )
@@ -286,12 +284,12 @@ func (f *runFlags) simulatedBase() (scenario.Scenario, int64, error) {
 	if err != nil {
 		return scenario.Scenario{}, 0, err
 	}
-	if faults == "all" {
-		faults = k.Faults
+	if faults, err = k.ExpandFaults(faults); err != nil {
+		return scenario.Scenario{}, 0, err
 	}
 	s, rate, err := f.base(backendName, faults)
-	s.TTL = cmp.Or(s.TTL, scenario.Duration(liveDefaultTTL))
-	s.Duration = cmp.Or(s.Duration, scenario.Duration(serverDefaultDuration))
+	s.TTL = cmp.Or(s.TTL, scenario.Duration(backend.ServiceTTL))
+	s.Duration = cmp.Or(s.Duration, scenario.Duration(backend.ServiceDuration))
 	return s, rate, err
 }
 
@@ -323,7 +321,7 @@ func (f *runFlags) sweep(cmd *cobra.Command) (sweep search.Sweep, err error) {
 	case changed("seed"):
 		sweep.Seeds = 1
 	case s.Backend != scenario.BackendSim:
-		sweep.Seeds = serverDefaultSeeds
+		sweep.Seeds = backend.ServiceSeeds
 	}
 	if f.budget > 0 {
 		sweep.Seeds, sweep.Budget, sweep.Rotation = 0, f.budget, f.budgetScenarios(s, rate)

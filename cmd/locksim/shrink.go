@@ -24,14 +24,14 @@ for as long as it still fails. It writes the result to a new run folder.`,
 		Example: "  locksim shrink runs/natslock-sim-6 --out small",
 		Args:    namedArgs("DIR|FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, _, err := readRecording(cmd.Context(), args[0])
+			s, recorded, err := readRecording(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
 			if !scenario.Simulated(s.Backend) {
 				return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
 			}
-			subject, err := scenarioSubject(cmd.Context(), s, untrusted)
+			subject, err := recordedSubject(cmd.Context(), s, recorded, untrusted)
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}

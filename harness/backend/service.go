@@ -1,7 +1,11 @@
 package backend
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -47,4 +51,31 @@ func simulatedFaults() string {
 		}
 	}
 	return list[1:]
+}
+
+// Defaults for runs on a Service, which take seconds of CPU time each.
+const (
+	ServiceTTL      = time.Second
+	ServiceDuration = 12 * time.Second
+	ServiceSeeds    = 20
+)
+
+// ExpandFaults rewrites a list in the syntax of fault.ParseKinds so that "all" and the
+// groups stand only for the kinds in k.Faults. Kinds that are named explicitly stay.
+func (k Kind) ExpandFaults(list string) (string, error) {
+	kinds, err := fault.ParseKinds(list)
+	if err != nil {
+		return "", err
+	}
+	allowed := strings.Split(k.Faults+","+strings.ReplaceAll(list, " ", ""), ",")
+	var expanded []string
+	for _, kind := range kinds {
+		if slices.Contains(allowed, string(kind)) {
+			expanded = append(expanded, string(kind))
+		}
+	}
+	if len(kinds) > 0 && len(expanded) == 0 {
+		return "", fmt.Errorf("backend %s supports none of the faults %s", k.Name, list)
+	}
+	return cmp.Or(strings.Join(expanded, ","), "none"), nil
 }

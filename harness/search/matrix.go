@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -19,6 +20,8 @@ import (
 // every lock is taken over under all faults.
 type Matrix struct {
 	Subjects []subjects.Subject
+	// Backend, if set, is a server in the simulator that replaces the simulated store.
+	Backend *backend.Kind
 	// Faults are the columns, each in the words of fault.ParseKinds.
 	Faults []string
 	// First and Seeds are those of each sweep. Workers is the number of runs at a time.
@@ -86,6 +89,11 @@ func (m Matrix) Run(ctx context.Context) ([]MatrixSweep, error) {
 	plans := make([][]fault.Kind, len(m.Faults))
 	for i, words := range m.Faults {
 		var err error
+		if m.Backend != nil {
+			if words, err = m.Backend.ExpandFaults(words); err != nil {
+				return nil, err
+			}
+		}
 		if plans[i], err = fault.ParseKinds(words); err != nil {
 			return nil, err
 		}
@@ -106,14 +114,25 @@ func (m Matrix) Run(ctx context.Context) ([]MatrixSweep, error) {
 	return all, nil
 }
 
+func (m Matrix) backends() []backend.Kind {
+	if m.Backend == nil {
+		return nil
+	}
+	return []backend.Kind{*m.Backend}
+}
+
 // row runs the sweeps of one subject. before is the number of runs so far.
 func (m Matrix) row(ctx context.Context, subject subjects.Subject, plans [][]fault.Kind, before int) ([]MatrixSweep, error) {
 	row, summaries := make([]MatrixSweep, len(plans)), make([]*Summary, len(plans))
 	faultless := &Summary{}
 	for i, kinds := range plans {
-		base := scenario.Scenario{Subject: subject.Name, Kinds: kinds}.WithDefaults().WithLongHolds()
+		base := scenario.Scenario{Subject: subject.Name, Kinds: kinds}
+		if m.Backend != nil {
+			base.Backend, base.TTL, base.Duration = m.Backend.Name, scenario.Duration(backend.ServiceTTL), scenario.Duration(backend.ServiceDuration)
+		}
+		base = base.WithDefaults().WithLongHolds()
 		base.Workload.Die = matrixExits
-		sweep := Sweep{Subject: subject, Base: base, First: m.First, Seeds: m.Seeds, Workers: m.Workers}
+		sweep := Sweep{Subject: subject, Base: base, Backends: m.backends(), First: m.First, Seeds: m.Seeds, Workers: m.Workers}
 		if m.Progress != nil {
 			sweep.Progress = func(done, _ int) { m.Progress(before + i*m.Seeds + done) }
 		}
@@ -208,7 +227,7 @@ func (m Matrix) shrink(ctx context.Context, all []MatrixSweep) error {
 		workers.Go(func() { // ends when there are no more failures, or with ctx; awaited below
 			for n := next.Add(1); n <= int64(len(failures)) && ctx.Err() == nil; n = next.Add(1) {
 				f := failures[n-1]
-				if err := all[f.sweep].Broken[f.broken].shrink(ctx, all[f.sweep].Subject, m.ShrinkRuns); err != nil {
+				if err := all[f.sweep].Broken[f.broken].shrink(ctx, all[f.sweep].Subject, m.ShrinkRuns, m.backends()); err != nil {
 					cancel(err)
 					return
 				}
@@ -223,13 +242,13 @@ func (m Matrix) shrink(ctx context.Context, all []MatrixSweep) error {
 }
 
 // shrink sets Small, in at most the given number of runs.
-func (f *MatrixFailure) shrink(ctx context.Context, subject subjects.Subject, runs int) error {
-	r, err := harness.Simulate(ctx, subject, f.Scenario, nil)
+func (f *MatrixFailure) shrink(ctx context.Context, subject subjects.Subject, runs int, backends []backend.Kind) error {
+	r, err := harness.Simulate(ctx, subject, f.Scenario, nil, backends...)
 	if err != nil {
 		return err
 	}
 	// The plan gets most of the runs, and the rest is for fewer clients and a shorter run.
-	small, err := shrink(ctx, subject, r, shrinking{budget: max(1, runs/3*2), most: runs, property: f.Name})
+	small, err := shrink(ctx, subject, r, shrinking{budget: max(1, runs/3*2), most: runs, property: f.Name, stores: backends})
 	if err != nil {
 		return err
 	}

@@ -68,6 +68,7 @@ var modules = []requirements{
 		"it models a user's repository"},
 	{"examples/natslock", []string{module, "github.com/nats-io/nats.go"}, nil, "it uses an unmodified client library",
 		"it models a user's repository"},
+	{"examples/gotest", []string{module, module + "/testbed"}, nil, "testbed brings the SDKs and servers", "it models a user's repository"},
 	{"examples/dynamodblock", []string{module, "github.com/aws/"}, nil, "it uses an unmodified client library",
 		"it models a user's repository"},
 	{"examples/leaderelection", []string{module, "k8s.io/", "github.com/go-logr/logr"}, nil, "it uses an unmodified client library",

@@ -2,7 +2,7 @@
 // http.Handler that works with unmodified SDKs.
 //
 // It supports what locks use: conditional reads, writes, updates and deletes of
-// single items, and Query and Scan, on tables without indexes. A differential test
+// single items, BatchGetItem, Query and Scan, on tables without indexes. A differential test
 // in tests/conformance compares it with DynamoDB Local on generated requests. Any
 // other feature of DynamoDB returns an error and calls Config.Unsupported, so that
 // a run in which a lock was denied a real feature is not mistaken for a verdict.

@@ -39,32 +39,41 @@ type getItemRequest struct {
 }
 
 func (s *Server) getItem(r *getItemRequest) (any, error) {
+	found, exists, err := s.readItem(r)
+	if !exists {
+		return struct{}{}, err
+	}
+	return map[string]any{"Item": found}, nil
+}
+
+// readItem returns the projection of one item, and whether the item exists.
+func (s *Server) readItem(r *getItemRequest) (_ item, exists bool, _ error) {
 	if err := r.check(); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	p, err := placeholders{ExpressionAttributeNames: r.ExpressionAttributeNames}.open(r.ProjectionExpression)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	paths, err := p.projection(r.ProjectionExpression)
 	if err == nil {
 		err = p.close()
 	}
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	t, err := s.table(r.TableName)
 	if err == nil {
 		err = t.checkKey(r.Key)
 	}
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	row := t.at(t.id(r.Key), s.readTime(r.ConsistentRead))
 	if row == nil {
-		return struct{}{}, nil
+		return nil, false, nil
 	}
-	return map[string]any{"Item": projected(row, paths)}, nil
+	return projected(row, paths), true, nil
 }
 
 // readTime returns the time whose state a read sees.

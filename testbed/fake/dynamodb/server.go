@@ -98,6 +98,7 @@ var operations = map[string]operation{
 	"DescribeTable": typed((*Server).describeTable),
 	"ListTables":    typed((*Server).listTables),
 	"GetItem":       typed((*Server).getItem),
+	"BatchGetItem":  typed((*Server).batchGetItem),
 	"PutItem":       typed((*Server).putItem),
 	"UpdateItem":    typed((*Server).updateItem),
 	"DeleteItem":    typed((*Server).deleteItem),
@@ -106,7 +107,7 @@ var operations = map[string]operation{
 }
 
 // unsupportedOperations are the DynamoDB operations that this server lacks.
-const unsupportedOperations = ` BatchExecuteStatement BatchGetItem BatchWriteItem CreateBackup CreateGlobalTable DeleteBackup
+const unsupportedOperations = ` BatchExecuteStatement BatchWriteItem CreateBackup CreateGlobalTable DeleteBackup
  DeleteResourcePolicy DescribeBackup DescribeContinuousBackups DescribeContributorInsights DescribeEndpoints DescribeExport
  DescribeGlobalTable DescribeGlobalTableSettings DescribeImport DescribeKinesisStreamingDestination DescribeLimits
  DescribeTableReplicaAutoScaling DescribeTimeToLive DisableKinesisStreamingDestination EnableKinesisStreamingDestination

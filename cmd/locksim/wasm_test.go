@@ -1,0 +1,91 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/internal/slow"
+)
+
+// buildMyLock changes to a new directory that has the source of a broken lock in
+// ./mylock, and returns the output of "locksim build ./mylock".
+func buildMyLock(t *testing.T) string {
+	t.Helper()
+	slow.Test(t)
+	source, err := os.ReadFile("testdata/grantall/main.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(t.TempDir())
+	if err := os.Mkdir("mylock", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"main.go": string(source), "go.mod": "module example.com/other\n\ngo 1.26.0\n"} {
+		if err := os.WriteFile(filepath.Join("mylock", name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return mustExit(t, 0, "build ./mylock")
+}
+
+// mustExit runs a command line, checks its exit code, and returns all of its output.
+func mustExit(t *testing.T, want int, line string) string {
+	t.Helper()
+	code, stdout, stderr := locksim(strings.Fields(line)...)
+	if code != want {
+		t.Fatalf("%s: exit code %d, want %d:\n%s%s", line, code, want, stdout, stderr)
+	}
+	return stdout + stderr
+}
+
+const runMyLock = "run --subject wasm:mylock.wasm --backend sim:dynamodb --seed 1 --duration 2s --clients 2"
+
+func TestBuildSuggestsSubjectsThatExist(t *testing.T) {
+	out := buildMyLock(t)
+	suggested := regexp.MustCompile(`--subject \w+:([^)]+)`).FindAllStringSubmatch(out, -1)
+	if len(suggested) != 2 {
+		t.Fatalf("want two subjects:\n%s", out)
+	}
+	for _, s := range suggested {
+		if info, err := os.Stat(s[1]); err != nil || !info.Mode().IsRegular() {
+			t.Errorf("%s is not a file: %v", s[0], err)
+		}
+	}
+}
+
+func TestWasmFaultGroups(t *testing.T) {
+	buildMyLock(t)
+	for _, group := range []string{"network", "store", "clock,network"} {
+		mustExit(t, exitViolation, runMyLock+" --faults "+group)
+	}
+	// A fault that is named explicitly is still refused.
+	if out := mustExit(t, 3, runMyLock+" --faults network,duplicate-request"); !strings.Contains(out, "duplicate-request cannot be injected") {
+		t.Error(out)
+	}
+}
+
+func TestWasmReplayFromAnotherDirectory(t *testing.T) {
+	buildMyLock(t)
+	folder := filepath.Join(t.TempDir(), "run")
+	mustExit(t, exitViolation, runMyLock+" --faults none --out "+folder)
+	t.Chdir(t.TempDir())
+	if out := mustExit(t, exitViolation, "replay "+folder); !strings.Contains(out, "as recorded") {
+		t.Error(out)
+	}
+}
+
+func TestWasmMatrix(t *testing.T) {
+	buildMyLock(t)
+	if out := mustExit(t, 3, "matrix --subject wasm:mylock.wasm"); !strings.Contains(out, "--backend") {
+		t.Error(out)
+	}
+	mustExit(t, exitViolation, "matrix --subject wasm:mylock.wasm --backend sim:dynamodb --seeds 1 --out m")
+	scenarios, err := filepath.Glob("m/safety-matrix/wasm-mylock.wasm-none-*.json")
+	if err != nil || len(scenarios) == 0 {
+		t.Fatalf("no shrunk scenario: %v", err)
+	}
+	mustExit(t, exitViolation, "replay "+scenarios[0])
+}
