@@ -1,3 +1,5 @@
+//go:build !lite
+
 package testbed_test
 
 import (
@@ -12,11 +14,11 @@ import (
 	"github.com/lockproof/lockproof/testbed/require"
 )
 
-// value is as long as the record of a held lock.
+// value has the size of a held lock's record.
 var value = []byte(`{"v":1,"token":1000,"mode":"x","holders":[{"id":"0123456789abcdef-1000","owner":"bench","ttl":60000,"beat":1}]}`)
 
-// eachTarget runs f on every store that can be had here.
-func eachTarget(b *testing.B, f func(b *testing.B, t backend.Instance)) {
+// eachBackend runs f on every backend that is available.
+func eachBackend(b *testing.B, f func(b *testing.B, t backend.Instance)) {
 	for _, k := range testbed.All() {
 		b.Run(k.Name, func(b *testing.B) {
 			require.Enabled(b, k.Server)
@@ -46,22 +48,22 @@ func connect(b *testing.B, t backend.Instance, client int) (*backend.Connection,
 	return c, locks
 }
 
-func floor(b *testing.B, c *backend.Connection) func() time.Duration {
+func baseline(b *testing.B, c *backend.Connection) func() time.Duration {
 	b.Helper()
-	swap, err := c.Baseline(b.Context(), "floor")
+	swap, err := c.Baseline(b.Context(), "baseline")
 	if err != nil {
 		b.Fatal(err)
 	}
 	return func() time.Duration {
-		begun := time.Now()
+		start := time.Now()
 		if err := swap(b.Context(), value); err != nil {
 			b.Fatal(err)
 		}
-		return time.Since(begun)
+		return time.Since(start)
 	}
 }
 
-// ratio reports the medians, because one slow sync says nothing about a lock.
+// ratio compares medians, which one slow sync does not distort.
 func ratio(b *testing.B, name string, measured, cas []time.Duration) {
 	slices.Sort(measured)
 	slices.Sort(cas)
@@ -70,17 +72,17 @@ func ratio(b *testing.B, name string, measured, cas []time.Duration) {
 	b.ReportMetric(float64(c.Nanoseconds())/1e3, "CAS-us")
 }
 
-// BenchmarkUncontended: an acquire of a free lock against a conditional update
-// by the store's own client, turn by turn on one connection.
+// BenchmarkUncontended compares acquiring a free lock with a raw conditional update,
+// alternating on one connection.
 func BenchmarkUncontended(b *testing.B) {
-	eachTarget(b, func(b *testing.B, t backend.Instance) {
+	eachBackend(b, func(b *testing.B, t backend.Instance) {
 		connection, locks := connect(b, t, 0)
-		raw := floor(b, connection)
+		raw := baseline(b, connection)
 		var acquires, swaps []time.Duration
 		for b.Loop() {
-			begun := time.Now()
+			start := time.Now()
 			lease, err := locks.Acquire(b.Context(), "l")
-			acquires = append(acquires, time.Since(begun))
+			acquires = append(acquires, time.Since(start))
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -93,16 +95,16 @@ func BenchmarkUncontended(b *testing.B) {
 	})
 }
 
-// BenchmarkHandOff: from the call of Release at one client to the return of
-// Acquire at another, which waits on a connection of its own.
+// BenchmarkHandOff measures from one client's call of Release to the return of another's
+// Acquire.
 func BenchmarkHandOff(b *testing.B) {
-	eachTarget(b, func(b *testing.B, t backend.Instance) {
+	eachBackend(b, func(b *testing.B, t backend.Instance) {
 		connection, first := connect(b, t, 0)
 		if !lock.CapabilitiesOf(connection.Store).Watch {
-			b.Skip("it cannot watch: how often a waiter looks decides, not the store")
+			b.Skip("without a watch, the poll interval dominates")
 		}
 		_, second := connect(b, t, 1)
-		raw := floor(b, connection)
+		raw := baseline(b, connection)
 		var handOffs, swaps []time.Duration
 		holder := acquire(b, first)
 		for b.Loop() {
@@ -123,7 +125,7 @@ func acquire(b *testing.B, locks *lock.Client) *lock.Lease {
 	return lease
 }
 
-// handOff gives the lock to a client that has begun to wait, and returns it.
+// handOff passes the lock to a waiting client and returns how long that took.
 func handOff(b *testing.B, holder *lock.Lease, next *lock.Client) time.Duration {
 	b.Helper()
 	type outcome struct {
@@ -137,7 +139,7 @@ func handOff(b *testing.B, holder *lock.Lease, next *lock.Client) time.Duration 
 		got <- outcome{lease, time.Now(), err}
 	}()
 	time.Sleep(settle)
-	begun := time.Now()
+	start := time.Now()
 	if err := holder.Release(b.Context()); err != nil {
 		b.Fatal(err)
 	}
@@ -148,8 +150,8 @@ func handOff(b *testing.B, holder *lock.Lease, next *lock.Client) time.Duration 
 	if err := o.lease.Release(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	return o.at.Sub(begun)
+	return o.at.Sub(start)
 }
 
-// settle is how long a waiter takes to wait, at most.
+// settle is long enough for Acquire to start waiting.
 const settle = 20 * time.Millisecond

@@ -1,3 +1,5 @@
+//go:build !lite
+
 package testbed_test
 
 import (
@@ -5,18 +7,28 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// answersWithin gives a server as long as a busy machine needs to come back.
-const answersWithin = time.Minute
+// recoveryTimeout is how long a server may take to recover on a busy host.
+const recoveryTimeout = time.Minute
 
-// get reads until the store answers.
+// get retries a read until it succeeds.
 func get(t *testing.T, store lock.Store, key string) string {
 	t.Helper()
-	deadline := time.Now().Add(answersWithin)
+	deadline := time.Now().Add(recoveryTimeout)
 	for {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		r, err := store.Get(ctx, key)
@@ -30,8 +42,7 @@ func get(t *testing.T, store lock.Store, key string) string {
 	}
 }
 
-// A fault does what it says: the server is away, and then it is what it was.
-func TestAServerThatIsStoppedIsAwayAndComesBackAsItWas(t *testing.T) {
+func TestRestartKeepsData(t *testing.T) {
 	slow.Test(t)
 	for _, k := range testbed.All() {
 		t.Run(k.Name, func(t *testing.T) {
@@ -54,7 +65,7 @@ func TestAServerThatIsStoppedIsAwayAndComesBackAsItWas(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			if r, err := c.Store.Get(ctx, "k"); err == nil {
-				t.Errorf("it was stopped, and answers %q", r.Value)
+				t.Errorf("the stopped server returned %q", r.Value)
 			}
 			if err := can.Start(); err != nil {
 				t.Fatal(err)
@@ -66,9 +77,8 @@ func TestAServerThatIsStoppedIsAwayAndComesBackAsItWas(t *testing.T) {
 	}
 }
 
-// A failover stops one server of the cluster: the client that knows that one
-// alone is cut off, the others go on with what was written.
-func TestAFailoverStopsOneServer(t *testing.T) {
+// A failover cuts off only the client of the stopped server.
+func TestFailoverStopsOneServer(t *testing.T) {
 	slow.Test(t)
 	k, err := testbed.Find("nats-cluster")
 	if err != nil {
@@ -91,10 +101,10 @@ func TestAFailoverStopsOneServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	deadline := time.Now().Add(answersWithin)
-	for answering(t, stores) != 2 {
+	deadline := time.Now().Add(recoveryTimeout)
+	for countReachable(t, stores) != 2 {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d of 3 clients get an answer, want 2", answering(t, stores))
+			t.Fatalf("%d of 3 clients get a response, want 2", countReachable(t, stores))
 		}
 	}
 	if err := restore(); err != nil {
@@ -107,7 +117,7 @@ func TestAFailoverStopsOneServer(t *testing.T) {
 	}
 }
 
-func answering(t *testing.T, stores []lock.Store) int {
+func countReachable(t *testing.T, stores []lock.Store) int {
 	t.Helper()
 	n := 0
 	for _, s := range stores {
@@ -118,4 +128,146 @@ func answering(t *testing.T, stores []lock.Store) int {
 		cancel()
 	}
 	return n
+}
+
+// counter is a number on a server, accessed with the server's SDK.
+type counter struct {
+	add  func(ctx context.Context) error
+	read func(ctx context.Context) (int, error)
+}
+
+// A protocol-aware proxy drops and duplicates single requests of an unmodified SDK, without
+// breaking its connection.
+func TestProxyFaultsSingleRequests(t *testing.T) {
+	for name, connect := range map[string]func(*testing.T, string, subjects.Credentials) counter{
+		"nats": natsCounter, "dynamodb": dynamodbCounter,
+	} {
+		t.Run(name, func(t *testing.T) {
+			k, err := testbed.Find(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			opened := open(t, k)
+			choices := live.NewSyncChooser(sim.NewRandom(1))
+			calls := live.NewStoreFaults("c0", choices)
+			p, err := live.NewProxy(opened.Address(0), live.ProxyConfig{Name: "c0", Chooser: choices, Protocol: k.Protocol, Faults: calls})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = p.Close() })
+			c, err := opened.Connect(t.Context(), 0, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(c.Close)
+			loseAndRepeat(t, connect(t, p.Addr(), c.Access), calls)
+			if err := p.ProtocolError(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func loseAndRepeat(t *testing.T, c counter, calls *live.StoreFaults) {
+	t.Helper()
+	want := 0
+	for _, f := range []struct {
+		name     string
+		add      func(int64)
+		answered bool
+		applied  int
+	}{
+		{"no fault", func(int64) {}, true, 1},
+		{"a lost request", calls.AddLoseRequest, false, 0},
+		{"a lost reply", calls.AddLoseReply, false, 1},
+		{"a request twice", calls.AddDuplicate, true, 2},
+		{"no fault any more", func(int64) {}, true, 1},
+	} {
+		timeout := 10 * time.Second
+		if !f.answered {
+			timeout = time.Second
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		f.add(1000)
+		err := c.add(ctx)
+		f.add(-1000)
+		cancel()
+		if (err == nil) != f.answered {
+			t.Errorf("%s: answered with %v", f.name, err)
+		}
+		want += f.applied
+		for deadline := time.Now().Add(10 * time.Second); ; { // the duplicate may be applied a moment later
+			got, err := c.read(t.Context())
+			if err == nil && got == want {
+				break
+			}
+			if err != nil || time.Now().After(deadline) {
+				t.Fatalf("%s: the counter is at %d, want %d: %v", f.name, got, want, err)
+			}
+		}
+	}
+}
+
+// natsCounter counts by the revisions of a key.
+func natsCounter(t *testing.T, address string, _ subjects.Credentials) counter {
+	t.Helper()
+	conn, err := nats.Connect("nats://" + address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(conn.Close)
+	js, err := jetstream.New(conn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	kv, err := js.KeyValue(t.Context(), "lockproof-target-test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return counter{
+		add: func(ctx context.Context) error {
+			_, err := kv.Put(ctx, "n", []byte("x"))
+			return err
+		},
+		read: func(ctx context.Context) (int, error) {
+			e, err := kv.Get(ctx, "n")
+			if err != nil {
+				return 0, err
+			}
+			return int(e.Revision()), nil
+		},
+	}
+}
+
+// dynamodbCounter counts by an update that adds to a list.
+func dynamodbCounter(t *testing.T, address string, a subjects.Credentials) counter {
+	t.Helper()
+	api := dynamodb.New(dynamodb.Options{
+		BaseEndpoint: aws.String("http://" + address), Region: "us-east-1", Retryer: aws.NopRetryer{},
+		Credentials: credentials.NewStaticCredentialsProvider(a.User, a.Password, a.Token),
+	})
+	table := aws.String("lockproof-target-test")
+	key := map[string]types.AttributeValue{"key": &types.AttributeValueMemberS{Value: "n"}}
+	return counter{
+		add: func(ctx context.Context) error {
+			_, err := api.UpdateItem(ctx, &dynamodb.UpdateItemInput{
+				TableName: table, Key: key, UpdateExpression: aws.String("SET l = list_append(if_not_exists(l, :none), :one)"),
+				ExpressionAttributeValues: map[string]types.AttributeValue{
+					":none": &types.AttributeValueMemberL{}, ":one": &types.AttributeValueMemberL{Value: []types.AttributeValue{key["key"]}},
+				},
+			})
+			return err
+		},
+		read: func(ctx context.Context) (int, error) {
+			got, err := api.GetItem(ctx, &dynamodb.GetItemInput{TableName: table, Key: key, ConsistentRead: aws.Bool(true)})
+			if err != nil {
+				return 0, err
+			}
+			l, _ := got.Item["l"].(*types.AttributeValueMemberL)
+			if l == nil {
+				return 0, nil
+			}
+			return len(l.Value), nil
+		},
+	}
 }

@@ -27,12 +27,12 @@ func dynamoDBWorld(t *testing.T) (*sim.World, *backend.Service) {
 	return w, service
 }
 
-// A client in the simulator reaches the server, whose rows outlast a restart.
-func TestDynamoDBInTheSimulator(t *testing.T) {
+// A client in the simulator reaches the server, whose items survive a restart.
+func TestSimDynamoDBRestart(t *testing.T) {
 	w, service := dynamoDBWorld(t)
 	ready := service.Start(w.Server(0), backend.Options{Namespace: "locks"}, func(err error) { t.Error(err) })
 	client := w.Node(0)
-	ask := func(operation, body string) (answer string) {
+	send := func(operation, body string) (response string) {
 		var wake sim.Signal
 		c := client.Dial(w.Server(0), service.Port)
 		c.OnChange(wake.Wake)
@@ -44,20 +44,20 @@ func TestDynamoDBInTheSimulator(t *testing.T) {
 		}
 		for b := make([]byte, 4096); ; {
 			n, err := c.Read(b)
-			switch answer += string(b[:n]); {
+			switch response += string(b[:n]); {
 			case errors.Is(err, sim.ErrNotReady):
 				client.Await(&wake, -1)
 			case n == 0:
-				return answer
+				return response
 			}
 		}
 	}
 	var put, got string
 	client.Go(func() {
-		put = ask("PutItem", `{"TableName":"locks","Item":{"key":{"S":"l"}}}`)
+		put = send("PutItem", `{"TableName":"locks","Item":{"key":{"S":"l"}}}`)
 		w.Server(0).Crash(time.Second)
 		client.Await(new(sim.Signal), 2*time.Second)
-		got = ask("GetItem", `{"TableName":"locks","ConsistentRead":true,"Key":{"key":{"S":"l"}}}`)
+		got = send("GetItem", `{"TableName":"locks","ConsistentRead":true,"Key":{"key":{"S":"l"}}}`)
 	})
 	if err := w.Run(time.Minute); err != nil {
 		t.Fatal(err)
@@ -67,8 +67,9 @@ func TestDynamoDBInTheSimulator(t *testing.T) {
 	}
 }
 
-// Locks that need keys to expire are refused: the service takes days for it.
-func TestSimulatedDynamoDBDoesNotExpireRows(t *testing.T) {
+// Subjects that need keys to expire are refused, because DynamoDB takes days to expire an
+// item.
+func TestSimDynamoDBRejectsExpiry(t *testing.T) {
 	w, service := dynamoDBWorld(t)
 	var failed error
 	service.Start(w.Server(0), backend.Options{Namespace: "locks", Expiry: time.Second}, func(err error) { failed = err })
@@ -77,14 +78,14 @@ func TestSimulatedDynamoDBDoesNotExpireRows(t *testing.T) {
 	}
 }
 
-func TestRequestsToDynamoDBAreTold(t *testing.T) {
+func TestSimDynamoDBClassifiesRequests(t *testing.T) {
 	for request, want := range map[string]fault.Ops{
 		"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.GetItem\r\n\r\n{}":      fault.Reads,
 		"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.BatchGetItem\r\n\r\n{}": fault.Reads,
 		"POST / HTTP/1.1\r\nX-Amz-Target: DynamoDB_20120810.PutItem\r\n\r\n{}":      fault.Writes,
 	} {
 		if got := dynamoDBRequests([]byte(request)); got != want {
-			t.Errorf("%q is taken for %v", request, got)
+			t.Errorf("%q is classified as %v", request, got)
 		}
 	}
 }

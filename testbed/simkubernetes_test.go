@@ -12,8 +12,8 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// A client in the simulator reaches the server. Leases outlast a restart, and watches do not.
-func TestKubernetesInTheSimulator(t *testing.T) {
+// A client in the simulator reaches the server. Leases survive a restart, and watches do not.
+func TestSimKubernetesRestart(t *testing.T) {
 	service, err := simKubernetesKind.Load(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func TestKubernetesInTheSimulator(t *testing.T) {
 	t.Cleanup(w.Close)
 	ready := service.Start(w.Server(0), backend.Options{Namespace: "locks"}, func(err error) { t.Error(err) })
 	client := w.Node(0)
-	ask := func(method, path, body string) (answer string) {
+	send := func(method, path, body string) (response string) {
 		var wake sim.Signal
 		c := client.Dial(w.Server(0), service.Port)
 		c.OnChange(wake.Wake)
@@ -37,24 +37,24 @@ func TestKubernetesInTheSimulator(t *testing.T) {
 		}
 		for b := make([]byte, 4096); ; {
 			n, err := c.Read(b)
-			switch answer += string(b[:n]); {
+			switch response += string(b[:n]); {
 			case errors.Is(err, sim.ErrNotReady):
 				client.Await(&wake, -1)
 			case n == 0:
-				return answer
+				return response
 			}
 		}
 	}
 	var watched, got, late string
 	client.Go(func() {
-		join := client.Go(func() { watched = ask("GET", "?watch=1&timeoutSeconds=5", "") })
+		join := client.Go(func() { watched = send("GET", "?watch=1&timeoutSeconds=5", "") })
 		client.Await(new(sim.Signal), time.Second)
-		ask("POST", "", `{"metadata":{"name":"l"}}`)
+		send("POST", "", `{"metadata":{"name":"l"}}`)
 		join()
 		w.Server(0).Crash(time.Second)
 		client.Await(new(sim.Signal), 2*time.Second)
-		got = ask("GET", "/l", "")
-		late = ask("GET", "?watch=1&timeoutSeconds=5&resourceVersion=1000", "")
+		got = send("GET", "/l", "")
+		late = send("GET", "?watch=1&timeoutSeconds=5&resourceVersion=1000", "")
 	})
 	if err := w.Run(time.Minute); err != nil {
 		t.Fatal(err)
@@ -64,14 +64,14 @@ func TestKubernetesInTheSimulator(t *testing.T) {
 	}
 }
 
-func TestRequestsToKubernetesAreTold(t *testing.T) {
+func TestSimKubernetesClassifiesRequests(t *testing.T) {
 	for request, want := range map[string]fault.Ops{
 		"GET /apis/x/leases/a HTTP/1.1\r\nHost: h\r\n\r\n":       fault.Reads,
 		"GET /apis/x/leases?watch=1 HTTP/1.1\r\nHost: h\r\n\r\n": fault.Waits,
 		"PATCH /apis/x/leases/a HTTP/1.1\r\nHost: h\r\n\r\n{}":   fault.Writes,
 	} {
 		if got := kubernetesRequests([]byte(request)); got != want {
-			t.Errorf("%q is taken for %v", request, got)
+			t.Errorf("%q is classified as %v", request, got)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// The server starts in the simulator, the same way each time, and finds its data after a restart.
-func TestNATSInTheSimulator(t *testing.T) {
+// The server starts and restarts in the simulator, with the same trace each time.
+func TestSimNATSRestartIsDeterministic(t *testing.T) {
 	slow.Test(t)
 	service, err := simNATSKind.Load(t.Context())
 	if err != nil {

@@ -1,6 +1,6 @@
-// Command dynamodblock is a lock in a DynamoDB table as it is often written: GetItem, and if nobody holds the
-// lock, PutItem. It uses the AWS SDK as it is. As a program under test it runs in the simulator, where every
-// run can be repeated:
+// Command dynamodblock is a common but racy lock on a DynamoDB table: GetItem, and if the lock
+// is free, PutItem. It uses the AWS SDK unmodified. It runs in the simulator, where every run
+// is reproducible:
 //
 //	go run ./cmd/locksim build ./examples/dynamodblock
 //	go run ./cmd/locksim run --backend sim:dynamodb --subject wasm:dynamodblock.wasm --seeds 50
@@ -24,7 +24,7 @@ func main() { guest.Main(open) }
 func open(env guest.Env) (guest.Locker, error) {
 	return &locker{env, dynamodb.New(dynamodb.Options{
 		BaseEndpoint: aws.String("http://" + env.Server.Address), Region: "us-east-1",
-		// Its connections go through the network in which faults happen.
+		// Connect through the network that injects the faults.
 		HTTPClient:  guest.HTTPClient(env),
 		Credentials: credentials.NewStaticCredentialsProvider(env.Server.User, env.Server.Password, env.Server.Token),
 	})}, nil
@@ -39,7 +39,7 @@ type row = map[string]types.AttributeValue
 
 func text(s string) types.AttributeValue { return &types.AttributeValueMemberS{Value: s} }
 
-// Acquire waits until nobody holds the lock, and takes it. Between GetItem and PutItem, others may do the same.
+// Acquire waits until the lock is free and takes it. Another client can do the same between GetItem and PutItem.
 func (l *locker) Acquire(ctx context.Context, name string, o guest.Options) (guest.Lease, error) {
 	table := &l.env.Server.Namespace
 	for {
@@ -76,13 +76,13 @@ type lease struct {
 // Token returns 0: there are no fencing tokens.
 func (l *lease) Token() uint64 { return 0 }
 
-// ValidUntil returns false: the holder knows of no end.
+// ValidUntil returns false: the holder knows no expiry.
 func (l *lease) ValidUntil() (at time.Duration, bounded bool) { return 0, false }
 
-// Lost returns a context that ends with the release: the lock does not notice a loss.
+// Lost returns a context that is done only on release: this lock does not detect loss.
 func (l *lease) Lost() context.Context { return l.held }
 
-// Release deletes the row, whoever holds the lock now.
+// Release deletes the row, even if another client now holds the lock.
 func (l *lease) Release(ctx context.Context) error {
 	l.end(lock.ErrReleased)
 	_, err := l.locker.client.DeleteItem(ctx, &dynamodb.DeleteItemInput{TableName: &l.locker.env.Server.Namespace, Key: row{"key": text(l.name)}})

@@ -1,7 +1,6 @@
-// Package etcdmutex puts a lock library under test that exists already, as it is:
-// concurrency.Mutex of etcd's client, on a real etcd, under partitions, latency and
-// crashes. What is written here is what any user of that library writes: a client, a
-// session and the calls. mutex_test.go runs it:
+// Package etcdmutex tests an existing library unmodified: etcd's concurrency.Mutex on a real
+// etcd, under partitions, latency and crashes. The code here is what any user of that library
+// writes: a client, a session and the calls. To run mutex_test.go:
 //
 //	GOWORK=off go test -C examples/etcdmutex
 package etcdmutex
@@ -24,7 +23,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Subject is the Mutex as locktest takes it.
+// Subject returns the Mutex as a subject for locktest.
 func Subject() subjects.Subject {
 	return subjects.Subject{
 		Name: "etcd-mutex", RealServer: true, Promises: promises,
@@ -33,19 +32,18 @@ func Subject() subjects.Subject {
 	}
 }
 
-// promises is what the library says of itself, and no more.
+// promises returns only what the library documents.
 //
-// A mutex is held as long as its session lives, and a session ends with its lease. The
-// holder is told by Session.Done, which goes by the last answer that it got, and is
-// looked at every 500 ms; the server counts from the last request that it got, and lets
-// the next one in. So a holder that is cut off hears of it late, and etcd says so: "a
-// lease-based lock service cannot provide mutual exclusion to processes"
-// (contrib/lock/README.md). The remedy that it names is a token, which the resource
-// compares: the revision at which the lock was granted.
+// A mutex is held as long as its session's lease lasts. The server counts the ttl from the
+// last request that it received. The holder's Session.Done counts from the last response, and
+// is checked only every 500ms. So a partitioned holder learns of its loss late, as etcd
+// documents: "a lease-based lock service cannot provide mutual exclusion to processes"
+// (contrib/lock/README.md). Its remedy is a fencing token: the revision at which the lock was
+// granted.
 func promises(subjects.Settings) history.Promises {
 	return history.Promises{
 		Tokens: true, FencedOnly: true, EndIsFinal: true,
-		Release: history.ReleaseProvesGone, // Unlock deletes the key, whether or not it is there
+		Release: history.ReleaseProvesGone, // Unlock deletes the key, whether or not it exists
 	}
 }
 
@@ -58,7 +56,7 @@ type locker struct {
 	session *concurrency.Session
 }
 
-// open connects by way of the client's own proxy.
+// open connects through the client's own proxy.
 func open(env subjects.Env) (*locker, error) {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return env.Server.Dial(ctx, "tcp", address)
@@ -70,15 +68,15 @@ func open(env subjects.Env) (*locker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("etcd client: %w", err)
 	}
-	env.Runtime.Go(func() { // ends with the process, dead or at the end of the run
+	env.Runtime.Go(func() { // returns when the client crashes or the run ends
 		<-env.Server.Lifetime.Done()
 		_ = client.Close()
 	})
 	return &locker{env: env, client: client}, nil
 }
 
-// alive returns the session, and opens another where that has ended.
-func (l *locker) alive(ctx context.Context) (*concurrency.Session, error) {
+// currentSession returns the session, replacing it if it has expired.
+func (l *locker) currentSession(ctx context.Context) (*concurrency.Session, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.session != nil && l.session.Ctx().Err() == nil {
@@ -86,7 +84,7 @@ func (l *locker) alive(ctx context.Context) (*concurrency.Session, error) {
 	}
 	lease, err := l.client.Grant(ctx, int64((l.env.Settings.TTL+time.Second-1)/time.Second))
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", lock.ErrUnavailable, err) // nothing was asked for the lock yet
+		return nil, fmt.Errorf("%w: %w", lock.ErrUnavailable, err) // definite: the lock has not been requested yet
 	}
 	session, err := concurrency.NewSession(l.client, concurrency.WithLease(lease.ID))
 	if err != nil {
@@ -96,9 +94,9 @@ func (l *locker) alive(ctx context.Context) (*concurrency.Session, error) {
 	return session, nil
 }
 
-// Acquire locks a Mutex of its own for each grant: a Mutex is not for two goroutines.
+// Acquire uses a new Mutex for each grant, because a Mutex is not safe for concurrent use.
 func (l *locker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	session, err := l.alive(ctx)
+	session, err := l.currentSession(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -119,10 +117,10 @@ type lease struct {
 	session *concurrency.Session
 }
 
-// Token is the store's revision at the grant, which rises with every write.
+// Token returns the store's revision at the grant, which increases with every write.
 func (l *lease) Token() uint64 { return uint64(l.mutex.Header().Revision) }
 
-// ValidUntil: a session does not tell until when its lease is good.
+// ValidUntil returns false: a session does not expose its expiry.
 func (l *lease) ValidUntil() (time.Duration, bool) { return 0, false }
 
 func (l *lease) Lost() context.Context             { return l.session.Ctx() }

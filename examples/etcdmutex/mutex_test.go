@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Each client is a process, which is stopped and killed.
+// Each client is a process, which can be paused and killed.
 func TestMutexInProcesses(t *testing.T) {
 	t.Setenv(clientVariable, "1")
 	locktest.Run(t, locktest.Program(t, os.Args[0]), locktest.On(backend.Server("etcd", startEtcd(t))))

@@ -12,21 +12,21 @@ import (
 	"github.com/lockproof/lockproof/locktest"
 )
 
-// TestNaive judges the same lock by what its name says: that no two hold it at once.
-// It fails, as etcd's documentation says that it must.
+// TestNaive checks the same lock for plain mutual exclusion. It fails, as etcd's documentation
+// predicts.
 func TestNaive(t *testing.T) {
 	subject := Subject()
 	subject.Promises = nil // mutual exclusion and no more
 	locktest.Run(t, subject, locktest.On(backend.Server("etcd", startEtcd(t))),
-		locktest.Faults("latency,partition-requests"), locktest.Scenario(cutOffByTurns), locktest.Seeds(5))
+		locktest.Faults("latency,partition-requests"), locktest.Scenario(partitionInTurn), locktest.Seeds(5))
 }
 
-// cutOffByTurns makes the answers to one client late, and then its requests get lost. If
-// it holds the lock, it believes in its session for so much longer:
+// partitionInTurn delays the responses to each client in turn, and then drops its requests. A
+// holder then believes in its session for that much longer than the server:
 //
-//	c0 holds, its last renewal arrives |---- ttl ----| the next one is let in
-//	               the answer to that, 0.7 s later |---- ttl ----| c0 is told
-func cutOffByTurns(s *scenario.Scenario) {
+//	c0's last renewal arrives |---- ttl ----| the server grants the lock to c1
+//	       the response, 0.7s later |---- ttl ----| c0 learns of its loss
+func partitionInTurn(s *scenario.Scenario) {
 	const turn, turns = 6 * time.Second, 4
 	s.Clients, s.Duration = 2, scenario.Duration(turns*turn)
 	*s = s.WithDefaults()

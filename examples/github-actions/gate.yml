@@ -1,5 +1,5 @@
-# Judges a lock at every change for two minutes, and every night for half an hour, each time with
-# seeds that no run before it has tried. See docs/reading-a-report.md, "A gate".
+# Tests a lock for two minutes on every change, and every night for half an hour, each time with
+# seeds that no earlier run has tried. See docs/reading-a-report.md, "A gate".
 #
 # The lock is a program that locksim runs in the simulator with a real NATS server, like
 # examples/natslock. A lock that is written against subjects.Env is tested by lock.yml instead.
@@ -10,7 +10,7 @@ on:
   pull_request:
   schedule:
     - cron: "17 3 * * *"
-# One at a time for each branch: the later of two would replace what the other has found.
+# One run per branch at a time, or the later one would overwrite the other's findings.
 concurrency:
   group: lock-gate-${{ github.ref }}
 jobs:
@@ -44,7 +44,7 @@ jobs:
       - run: >
           locksim gate --backend sim:nats --subject wasm:bin/mylock.wasm --out run
           --budget ${{ github.event_name == 'schedule' && '30m' || '2m' }}
-      # Above all after a failure: the next run begins with it.
+      # Save even after a failure, so that the next run starts with it.
       - uses: actions/cache/save@v4
         if: always()
         with:

@@ -1,8 +1,8 @@
-# Puts a lock under test for five minutes at every push. See docs/your-own-lock.md.
+# Tests a lock for five minutes on every push. See docs/your-own-lock.md.
 #
-# What it prints when a promise is broken is the output of go test: the property,
+# On a violation, go test prints the property,
 # the smallest run that breaks it, its store operations, and the line
-# that runs it again. The page with the picture is kept as an artifact.
+# that reruns it. The HTML report is kept as an artifact.
 name: lock
 on: [push, pull_request]
 jobs:

@@ -1,4 +1,4 @@
-# Begins the sweep and waits for its result, which is then the end of the log:
+# Starts the sweep and waits for its result, which ends the log:
 #
 #   kubectl logs --follow job/locksim-sweep
 #
@@ -8,7 +8,7 @@ kind: Job
 metadata:
   name: locksim-sweep
 spec:
-  # A pod that is lost is replaced, and goes on with the sweep. A broken promise is a result.
+  # A lost pod is replaced and resumes the sweep. A violation is a result, and is not retried.
   podFailurePolicy:
     rules:
       - action: FailJob
@@ -31,7 +31,7 @@ spec:
             - secretRef: {name: lockproof-nats}
           volumeMounts:
             - {name: nats, mountPath: /etc/nats, readOnly: true}
-          # All results are put together in memory: twice as many seeds need twice as much.
+          # Results are merged in memory, which grows linearly with the seeds.
           env:
             - {name: GOMEMLIMIT, value: 5GiB}
           resources:

@@ -1,4 +1,4 @@
-# Workers that stay, for whatever the cluster has to spare: scale them at any time. Between two sweeps
+# Long-running workers that use spare capacity; scale them at any time. Between two sweeps
 # their containers end, and Kubernetes starts them again every five minutes.
 apiVersion: apps/v1
 kind: Deployment
@@ -24,7 +24,7 @@ spec:
             - secretRef: {name: lockproof-nats}
           volumeMounts:
             - {name: nats, mountPath: /etc/nats, readOnly: true}
-          # It runs as many simulations at a time as its limit has processors.
+          # It runs as many simulations at a time as its limit has CPUs.
           resources:
             requests: {cpu: "2", memory: 1Gi}
             limits: {cpu: "2", memory: 1Gi}

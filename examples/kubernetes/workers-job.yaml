@@ -7,11 +7,11 @@ spec:
   completionMode: Indexed
   completions: 20
   parallelism: 20
-  # A worker that finds no sweep yet fails, and is tried again after 10 s, 20 s, 40 s, ...
+  # A worker that finds no sweep yet fails, and is retried after 10 s, 20 s, 40 s, ...
   backoffLimitPerIndex: 6
   podFailurePolicy:
     rules:
-      # Drained and preempted nodes are no failures. The seeds go to another worker.
+      # Drained and preempted nodes do not count as failures. The seeds go to another worker.
       - action: Ignore
         onPodConditions:
           - {type: DisruptionTarget, status: "True"}
@@ -30,7 +30,7 @@ spec:
             - secretRef: {name: lockproof-nats}
           volumeMounts:
             - {name: nats, mountPath: /etc/nats, readOnly: true}
-          # It runs as many simulations at a time as its limit has processors.
+          # It runs as many simulations at a time as its limit has CPUs.
           resources:
             requests: {cpu: "2", memory: 1Gi}
             limits: {cpu: "2", memory: 1Gi}

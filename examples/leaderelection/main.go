@@ -1,11 +1,11 @@
-// Command leaderelection is the leader election of client-go as it is: LeaderElector with a LeaseLock, on Leases of
-// Kubernetes. As a program under test it runs in the simulator, where every run can be repeated:
+// Command leaderelection wraps client-go's unmodified LeaderElector with a LeaseLock. It
+// runs in the simulator, where every run is reproducible:
 //
 //	go run ./cmd/locksim build ./examples/leaderelection
 //	go run ./cmd/locksim run --backend sim:kubernetes --subject wasm:leaderelection.wasm --ttl 15s --duration 3m --faults pause --seed 14
 //
-// It finds that a leader which was paused gives up the Lease of the next leader when it stops (ReleaseOnCancel), so that
-// a third one leads beside that.
+// The run finds that a paused leader, when it stops, releases its successor's Lease
+// (ReleaseOnCancel), so that a third client leads at the same time as the successor.
 package main
 
 import (
@@ -31,29 +31,30 @@ func main() {
 	guest.Run(subjects.Subject{Name: "client-go's leader election", New: open, RealServer: true, Promises: promises})
 }
 
-// promises is what the package's documentation says, and no more: it "does not guarantee that only one client is acting as a
-// leader". But others wait until a Lease has not changed for LeaseDuration, and a leader whose renewals
-// fail gives up after RenewDeadline.
+// promises returns only what the package documents: it "does not guarantee that only one
+// client is acting as a leader". But candidates wait until a Lease has been unchanged for
+// LeaseDuration, and a leader that cannot renew steps down after RenewDeadline.
 func promises(s subjects.Settings) history.Promises {
 	return history.Promises{
 		ShortestLease: history.LeasePromises(renewDeadline(s), s.MaxClockDriftPPM).ShortestLease, FencedOnly: true,
 	}
 }
 
-// The defaults of Kubernetes are a LeaseDuration of 15 s, a RenewDeadline of 10 s and a RetryPeriod of 2 s. Here the first is
-// the ttl of the run, which should be whole seconds, and the others are in proportion.
+// Kubernetes defaults to a LeaseDuration of 15s, a RenewDeadline of 10s and a RetryPeriod of
+// 2s. Here the first is the run's ttl, which should be whole seconds, and the others scale
+// with it.
 func renewDeadline(s subjects.Settings) time.Duration { return s.TTL * 10 / 15 }
 func retryPeriod(s subjects.Settings) time.Duration   { return s.TTL * 2 / 15 }
 
 func open(env guest.Env) (guest.Locker, error) {
 	config := &rest.Config{
 		Host: "http://" + env.Server.Address,
-		// Its connections go through the network in which faults happen.
+		// Connect through the network that injects the faults.
 		Dial: env.Server.Dial,
 		// As resourcelock.NewFromKubeconfig sets it.
 		Timeout: renewDeadline(env.Settings) / 2,
 	}
-	config.ContentType = "application/json" // the server of the simulator has no protobuf
+	config.ContentType = "application/json" // the fake API server does not speak protobuf
 	client, err := coordination.NewForConfig(config)
 	if err != nil {
 		return nil, err
@@ -66,7 +67,8 @@ type locker struct {
 	client coordination.LeasesGetter
 }
 
-// Acquire runs for leader until elected. A LeaderElector cannot try once; with o.Try it is given the time of a request.
+// Acquire campaigns until elected. A LeaderElector cannot try just once, so with o.Try it gets
+// one request timeout.
 func (l *locker) Acquire(ctx context.Context, name string, o guest.Options) (guest.Lease, error) {
 	if o.Try {
 		var cancel context.CancelFunc
@@ -113,16 +115,16 @@ type lease struct {
 	done    chan struct{}
 }
 
-// Token returns 0: a Lease counts its transitions, but a leader is not told.
+// Token returns 0: a Lease counts its transitions, but the leader does not see the count.
 func (l *lease) Token() uint64 { return 0 }
 
-// ValidUntil returns false: a leader is not told that either.
+// ValidUntil returns false: the leader does not know its deadline.
 func (l *lease) ValidUntil() (at time.Duration, bounded bool) { return 0, false }
 
-// Lost returns the context that a leader works with.
+// Lost returns the context passed to OnStartedLeading.
 func (l *lease) Lost() context.Context { return l.leading }
 
-// Release ends the election, which gives the Lease up (ReleaseOnCancel). Whether that worked is only logged.
+// Release ends the election, which releases the Lease (ReleaseOnCancel). A failure is only logged.
 func (l *lease) Release(context.Context) error {
 	l.stop(lock.ErrReleased)
 	<-l.done

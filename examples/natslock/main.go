@@ -1,9 +1,11 @@
-// Command natslock is a lock on a NATS key-value bucket as it is often written: Get, and if nobody holds the
-// lock, Put. It uses nats.go as it is. As a program under test it runs in the simulator, with the real NATS
-// server, where every run can be repeated:
+// Command natslock is a common but racy lock on a NATS key-value bucket: Get, and if the lock
+// is free, Put. It uses nats.go unmodified. It runs against the real NATS server in the
+// simulator, where every run is reproducible:
 //
 //	go run ./cmd/locksim build ./examples/natslock
 //	go run ./cmd/locksim run --backend sim:nats --subject wasm:natslock.wasm --seeds 50
+//
+// examples/gotest does the same from go test.
 package main
 
 import (
@@ -44,7 +46,7 @@ type locker struct {
 	bucket jetstream.KeyValue
 }
 
-// Acquire waits until nobody holds the lock, and takes it. Between the Get and the Put, others may do the same.
+// Acquire waits until the lock is free and takes it. Another client can do the same between Get and Put.
 func (l *locker) Acquire(ctx context.Context, name string, o guest.Options) (guest.Lease, error) {
 	for {
 		entry, err := l.bucket.Get(ctx, name)
@@ -79,13 +81,13 @@ type lease struct {
 // Token returns 0: there are no fencing tokens.
 func (l *lease) Token() uint64 { return 0 }
 
-// ValidUntil returns false: the holder knows of no end.
+// ValidUntil returns false: the holder knows no expiry.
 func (l *lease) ValidUntil() (at time.Duration, bounded bool) { return 0, false }
 
-// Lost returns a context that ends with the release: the lock does not notice a loss.
+// Lost returns a context that is done only on release: this lock does not detect loss.
 func (l *lease) Lost() context.Context { return l.held }
 
-// Release deletes the key, whoever holds the lock now.
+// Release deletes the key, even if another client now holds the lock.
 func (l *lease) Release(ctx context.Context) error {
 	l.end(lock.ErrReleased)
 	return l.locker.bucket.Delete(ctx, l.name)

@@ -1,6 +1,5 @@
-// Package ownlock is somebody's own lock, in a repository of its own: a lease with
-// a time of expiry by the wall clock in the record, which the holder renews, and which
-// others take over once that time has passed. lock_test.go puts it under test.
+// Package ownlock shows a user's lock in its own module. The record holds a wall-clock expiry
+// time, which the holder renews and after which others take over. lock_test.go tests it.
 package ownlock
 
 import (
@@ -16,12 +15,12 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Subject is the lock as locktest takes it.
+// Subject returns the lock as a subject for locktest.
 func Subject() subjects.Subject {
 	return subjects.Subject{
 		Name: "ownlock",
-		// A lease keeps others out for its ttl less what the wall clocks differ, which
-		// is nothing where there are no clock faults.
+		// A lease excludes others for its ttl minus the clock skew, which is zero without
+		// clock faults.
 		Promises: func(s subjects.Settings) history.Promises {
 			return history.Promises{ShortestLease: s.TTL - s.RequestTimeout, Release: history.ReleaseProvesGone, EndIsFinal: true}
 		},
@@ -37,14 +36,14 @@ type record struct {
 
 type locker struct{ env subjects.Env }
 
-// Acquire writes itself into the record if that is missing or has run out.
+// Acquire writes a new record if there is none or it has expired.
 func (l locker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	for {
 		old, free, err := l.read(ctx, name)
 		if err == nil && free {
 			var held *lease
 			if held, err = l.take(ctx, name, old); err == nil {
-				l.env.Runtime.Go(held.keep)
+				l.env.Runtime.Go(held.renewLoop)
 				return held, nil
 			}
 		}
@@ -88,7 +87,7 @@ func (l locker) take(ctx context.Context, name string, old lock.Revision) (*leas
 	return h, nil
 }
 
-// write writes the record with a new time of expiry. The holder considers its lease
+// write writes the record with a new expiry time. The holder considers its lease
 // valid for a request timeout less, because the write may have taken that long.
 func (l locker) write(ctx context.Context, name string, old lock.Revision) (rev lock.Revision, end time.Duration, err error) {
 	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
@@ -111,17 +110,17 @@ type lease struct {
 
 	// mu is held while the record is written, so that a release waits for a renewal
 	// and removes the revision that it wrote.
-	mu     *subjects.Mutex
-	rev    lock.Revision
-	unsure bool // a renewal got no reply: rev may be out of date
+	mu      *subjects.Mutex
+	rev     lock.Revision
+	inDoubt bool // a renewal got no response, so rev may be stale
 }
 
 func (h *lease) Token() uint64                     { return 0 }
 func (h *lease) ValidUntil() (time.Duration, bool) { return time.Duration(h.end.Load()), true }
 func (h *lease) Lost() context.Context             { return h.lost }
 
-// keep renews the lease until it is released or over.
-func (h *lease) keep() {
+// renewLoop renews the lease until it is released or over.
+func (h *lease) renewLoop() {
 	env := h.l.env
 	ticker := subjects.NewTicker(env.Runtime, env.Settings.RenewEvery)
 	for ticker.Wait(h.lost) == nil {
@@ -134,8 +133,8 @@ func (h *lease) keep() {
 	}
 }
 
-// renew extends the lease, unless it has ended before the store has confirmed that: an
-// end is final.
+// renew extends the lease, unless it expires before the store confirms the write. An expired
+// lease never becomes valid again.
 func (h *lease) renew() error {
 	if err := h.mu.Lock(h.lost); err != nil {
 		return err
@@ -144,7 +143,7 @@ func (h *lease) renew() error {
 	rev, end, err := h.l.write(context.Background(), h.name, h.rev)
 	switch until, _ := h.ValidUntil(); {
 	case err != nil:
-		return h.explain(err)
+		return h.classify(err)
 	case h.l.env.Runtime.Now() < until:
 		h.end.Store(int64(end))
 	}
@@ -152,14 +151,14 @@ func (h *lease) renew() error {
 	return nil
 }
 
-// explain says what the error of a write tells about the lease: a conflict is a loss,
-// unless the conflicting write may be our own.
-func (h *lease) explain(err error) error {
-	if !h.unsure && (errors.Is(err, lock.ErrNotFound) || errors.Is(err, lock.ErrConflict)) {
+// classify maps the error of a write to the state of the lease. A conflict means that it is
+// lost, unless the conflicting write may be our own.
+func (h *lease) classify(err error) error {
+	if !h.inDoubt && (errors.Is(err, lock.ErrNotFound) || errors.Is(err, lock.ErrConflict)) {
 		return lock.ErrLost
 	}
-	h.unsure = h.unsure || !lock.Definite(err)
-	return fmt.Errorf("not confirmed: %v", err) // without its class: a conflict is Definite
+	h.inDoubt = h.inDoubt || !lock.Definite(err)
+	return fmt.Errorf("not confirmed: %v", err) // not wrapped, or a conflict would count as definite
 }
 
 // Release removes the record, if it is still the one that was written.

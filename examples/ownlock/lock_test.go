@@ -6,10 +6,10 @@ import (
 	"github.com/lockproof/lockproof/locktest"
 )
 
-// Go's build tag "bug" brings a lock whose release removes somebody else's record:
-// "GOWORK=off go test -tags bug" says so.
+// The build tag "bug" selects a Release that deletes another holder's record, which
+// "GOWORK=off go test -tags bug" finds.
 //
-// Clock faults are left out: a lock that trusts the wall clock promises nothing there.
+// Clock faults are left out, because a lock that trusts the wall clock cannot survive them.
 func TestOwnLock(t *testing.T) {
 	locktest.Run(t, Subject(), locktest.Faults("none", "network"))
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// remove takes whatever record is there for its own: a holder whose lease has run
-// out frees the lock of the next one.
+// remove deletes whatever record is there, so a holder whose lease has expired frees its
+// successor's lock.
 func (h *lease) remove(ctx context.Context) error {
 	rec, err := h.l.env.Store.Get(ctx, h.name)
 	if err == nil {

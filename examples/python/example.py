@@ -19,7 +19,7 @@ def acquire(path, broken):
     if broken:
         if os.path.exists(path):
             raise Refused("the file exists")
-        time.sleep(0.001)  # in which another may look, too
+        time.sleep(0.001)  # lets another thread check at the same time
         open(path, "w").close()
         return
     try:

@@ -34,7 +34,7 @@ class Program:
             if request["type"] == "cancel":
                 if request["id"] in self.cancelled:
                     self.cancelled[request["id"]].set()
-            elif request["type"] in ("acquire", "release"):  # they may wait, so others must not wait for them
+            elif request["type"] in ("acquire", "release"):  # these may block, so they get a thread
                 if request["type"] == "acquire":
                     self.cancelled[request["id"]] = threading.Event()
                 threading.Thread(target=self.answer, args=(request,), daemon=True).start()
@@ -50,7 +50,7 @@ class Program:
             answer = {"type": "error", "message": str(e), "definite": True}
         except Lost:
             answer = {"type": "lost"}
-        except Exception as e:  # it may have taken effect, or not
+        except Exception as e:  # the outcome is in doubt
             answer = {"type": "error", "message": repr(e)}
         text = json.dumps({"type": "ok", "id": request["id"], **answer}) + "\n"
         with self.writing:

@@ -39,7 +39,7 @@ class Client:
         except Refused as why:
             self.recorder.event(phase="fail", process=process, detail=str(why), **about)
             raise
-        except BaseException as why:  # it may have happened, and may happen yet
+        except BaseException as why:  # in doubt: it may have taken effect, or still may
             self.process = next(self.recorder.processes)
             self.recorder.event(phase="info", process=process, detail=str(why), **about)
             raise

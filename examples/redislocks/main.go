@@ -1,11 +1,11 @@
-// Command redislocks is one of two lock libraries for Redis, as it is. Each client is a process, on a real server:
+// Command redislocks wraps two unmodified Redis lock libraries. Each client is a process, on a real server:
 //
 //	cd examples/redislocks
 //	GOWORK=off go build -o redislocks .
 //	locksim run --backend redis --subject 'exec:./redislocks redsync'
 //	locksim run --backend redis --subject 'exec:./redislocks redislock'
 //
-// Neither renews by itself. A holder here takes one lease, and stops when that ends.
+// Neither library renews automatically, so a holder stops when its one lease expires.
 package main
 
 import (
@@ -35,7 +35,7 @@ func main() {
 	})
 }
 
-// library tries once to get a lock, and says until when it is held.
+// library tries once to acquire a lock, and returns its expiry.
 type library func(ctx context.Context, client *redis.Client, key string, ttl time.Duration) (until time.Time, unlock func(context.Context) error, err error)
 
 func withRedsync(ctx context.Context, client *redis.Client, key string, ttl time.Duration) (time.Time, func(context.Context) error, error) {
@@ -50,8 +50,9 @@ func withRedsync(ctx context.Context, client *redis.Client, key string, ttl time
 	}, err
 }
 
-// withRedislock counts the lease itself, since the library does not. It must do so from before the call: the answer may
-// come at any time. Redis counts whole milliseconds, on another clock.
+// withRedislock tracks the expiry itself, since the library does not. It must count from
+// before the call, because the response may be delayed. The 1% margin allows for Redis's clock
+// and its rounding to milliseconds.
 func withRedislock(ctx context.Context, client *redis.Client, key string, ttl time.Duration) (time.Time, func(context.Context) error, error) {
 	until := time.Now().Add(ttl - ttl/100)
 	held, err := redislock.Obtain(ctx, client, key, ttl, nil)
@@ -82,7 +83,7 @@ func (l locker) Acquire(ctx context.Context, name string, o guest.Options) (gues
 	}
 }
 
-// lease has no fencing token, and its holder is not told of a loss.
+// lease has no fencing token, and does not detect loss.
 type lease struct {
 	until  time.Duration
 	unlock func(context.Context) error

@@ -1,16 +1,19 @@
-// Command vaultlock is the lock by which servers of HashiCorp Vault elect the active one on DynamoDB, as it is, with its
-// AWS SDK and its own HTTP client. As a program under test it runs in the simulator, where every run can be repeated:
+// Command vaultlock wraps the unmodified DynamoDB lock that HashiCorp Vault uses to elect
+// its active server, with Vault's own AWS SDK and HTTP client. It runs in the simulator,
+// where every run is reproducible:
 //
 //	go run ./cmd/locksim build ./examples/vaultlock --wasm-tags nacl
 //	go run ./cmd/locksim run --backend sim:dynamodb --subject wasm:vaultlock.wasm --ttl 15s --duration 2m --clients 3 --faults clock-offset --seed 1
 //
-// It finds what Vault's documentation warns of: the end of a lease is a time of day, so a server whose clock is ahead takes
-// a lock that is held. It can even do so after Unlock, which does not stop the renewals: then nobody is granted the lock any
-// more (renewed-after-release.json is the smallest such run).
+// The run finds what Vault's documentation warns of: a lease expires at a wall-clock time, so
+// a server whose clock is ahead takes a held lock. It can even do so after Unlock, which does
+// not stop the renewals; then the lock is never granted again (renewed-after-release.json is
+// the smallest such run).
 //
-// Vault has a license of its own; nothing else in this repository depends on it.
+// Vault has its own license. Nothing else in this repository depends on it.
 //
-// The tag is for go-sockaddr, which Vault imports: it has a file for systems without a routing table, but does not know of WASI.
+// The build tag is for go-sockaddr, which Vault imports. It supports systems without a routing
+// table, but does not know about WASI.
 package main
 
 import (
@@ -32,14 +35,15 @@ func main() {
 	guest.Run(subjects.Subject{Name: "Vault's lock on DynamoDB", New: open, RealServer: true, Promises: promises})
 }
 
-// promises allows a holder to learn of a loss late, as it does not count the time. A lease has a fixed length, and its
-// renewals cannot be seen from here.
+// promises allows a holder to learn of a loss late, because it does not track its expiry. The
+// ttl is fixed, and renewals cannot be observed.
 func promises(s subjects.Settings) history.Promises {
 	lease := history.LeasePromises(dynamodb.DynamoDBLockTTL, s.MaxClockDriftPPM)
 	return history.Promises{ShortestLease: lease.ShortestLease, FencedOnly: true}
 }
 
-// open lets the backend make a table of its own. It dials as it always does, and so reaches the simulated network.
+// open lets the backend create its own table. Its ordinary dialer reaches the simulated
+// network.
 func open(env guest.Env) (guest.Locker, error) {
 	backend, err := dynamodb.NewDynamoDBBackend(map[string]string{
 		"endpoint": "http://" + env.Server.Address, "table": env.Server.Namespace + "-vault", "ha_enabled": "true",
@@ -58,7 +62,7 @@ type locker struct {
 
 var errGaveUp = errors.New("the lock was not granted at the first try")
 
-// Acquire waits for the lock. It cannot try once; with o.Try it is stopped before its second try.
+// Acquire waits for the lock. Vault cannot try just once, so o.Try stops it before its second attempt.
 func (l locker) Acquire(ctx context.Context, name string, o guest.Options) (guest.Lease, error) {
 	if o.Try {
 		var cancel context.CancelFunc
@@ -81,7 +85,7 @@ func (l locker) Acquire(ctx context.Context, name string, o guest.Options) (gues
 	return lease{mine, active, end}, nil
 }
 
-// lease is the time in which a server is the active one.
+// lease lasts while a server is the active one.
 type lease struct {
 	lock   physical.Lock
 	active context.Context
@@ -91,10 +95,10 @@ type lease struct {
 // Token returns 0: there are no fencing tokens.
 func (lease) Token() uint64 { return 0 }
 
-// ValidUntil returns false: the holder knows of no end.
+// ValidUntil returns false: the holder knows no expiry.
 func (lease) ValidUntil() (at time.Duration, bounded bool) { return 0, false }
 
-// Lost returns a context that ends when the holder has read that the lock is no longer its own.
+// Lost returns a context that is done once the holder sees that it has lost the lock.
 func (l lease) Lost() context.Context { return l.active }
 
 // Release deletes the row if it is still the holder's.

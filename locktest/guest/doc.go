@@ -1,5 +1,5 @@
-// Package guest makes a program under test of a lock that is written in Go. The program speaks
-// the subject protocol (docs/subject-protocol.md) on its standard input and output:
+// Package guest turns a lock written in Go into a program under test, which speaks the subject
+// protocol (docs/subject-protocol.md) on standard input and output:
 //
 //	func main() {
 //		guest.Main(func(env guest.Env) (guest.Locker, error) {
@@ -9,10 +9,10 @@
 //		})
 //	}
 //
-// Then the harness runs each client as a process of its own, which it can stop, kill and cut off:
+// The harness runs one process per client, which it can pause, kill and partition:
 //
 //	locksim run --backend nats --subject 'exec:./mylock'
 //
-// The lock implements the same interfaces as every subject (package subjects), but it may use
-// goroutines, clocks and connections of its own.
+// Compiled to WebAssembly, the same program runs in the simulator. The lock implements the
+// interfaces of package subjects, but may use its own goroutines, clocks and connections.
 package guest

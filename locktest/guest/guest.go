@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// The types of a lock under test, which package subjects documents.
+// The types that a lock needs. Package subjects documents them.
 type (
 	// Env is what the lock gets from the harness.
 	Env = subjects.Env
@@ -20,23 +20,23 @@ type (
 	Locker = subjects.Locker
 	// Lease is a granted lock.
 	Lease = subjects.Lease
-	// Options are those of one acquire.
+	// Options are the options of one acquire.
 	Options = subjects.Options
 )
 
-// Main runs a lock that uses its own client library and promises nothing but mutual exclusion.
-// It is Run with such a Subject, and never returns.
+// Main runs a lock that uses its own client library and promises only mutual exclusion. It
+// never returns. Use [Run] to promise more.
 func Main(open func(Env) (Locker, error)) {
 	Run(subjects.Subject{Name: "program", New: open, RealServer: true})
 }
 
-// Run runs a lock until standard input ends, and then exits. Standard output belongs to the
-// protocol; the lock must not write to it.
+// Run serves a lock until standard input closes, and then exits. The lock must not write to
+// standard output, which carries the protocol.
 //
-// New is called once the program knows its client, and again after a pause if it returns an
-// error, because the server may be cut off. Env.Server is how the client reaches the server, and
-// there is no Env.Store. Clock faults reach a subject without RealServer, which reads
-// the clock of Env.Runtime.
+// s.New is called once the harness has initialized the client, and is retried if it fails,
+// because the server may be unreachable. The lock connects through Env.Server; Env.Store is
+// nil. Clock faults affect only a subject without RealServer, through the clock of
+// Env.Runtime.
 func Run(s subjects.Subject) {
 	err := serve(s, os.Stdin, os.Stdout)
 	if err != nil {
@@ -46,13 +46,13 @@ func Run(s subjects.Subject) {
 	os.Exit(0)
 }
 
-// HTTPClient returns a client whose requests all go to the server of env, whatever host their
-// URL names.
+// HTTPClient returns a client that sends every request to the server of env, whatever the host
+// in its URL.
 func HTTPClient(env Env) *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: env.Server.Dial, TLSClientConfig: env.Server.TLS}}
 }
 
-// tlsConfig returns the settings of an encrypted connection.
+// tlsConfig converts the protocol's TLS settings, which may be nil.
 func tlsConfig(t *protocol.TLS) (*tls.Config, error) {
 	if t == nil {
 		return nil, nil
@@ -61,7 +61,7 @@ func tlsConfig(t *protocol.TLS) (*tls.Config, error) {
 	if t.Roots != "" {
 		c.RootCAs = x509.NewCertPool()
 		if !c.RootCAs.AppendCertsFromPEM([]byte(t.Roots)) {
-			return nil, errors.New("tls: there is no certificate in roots")
+			return nil, errors.New("tls: no certificate in roots")
 		}
 	}
 	if t.Certificate != "" {

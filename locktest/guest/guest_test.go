@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// conversation is a guest with the reference lock on a store in memory.
+// conversation drives a guest that runs the reference lock on an in-memory store.
 type conversation struct {
 	t     *testing.T
 	in    io.WriteCloser
@@ -47,15 +47,15 @@ func converse(t *testing.T) *conversation {
 	return &conversation{t, toGuest, bufio.NewScanner(fromGuest)}
 }
 
-func (c *conversation) ask(format string, args ...any) {
+func (c *conversation) send(format string, args ...any) {
 	c.t.Helper()
 	if _, err := fmt.Fprintf(c.in, format+"\n", args...); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-// answer returns the answer to a request. Renewals are not waited for.
-func (c *conversation) answer(id int64) protocol.Response {
+// receive returns the response to a request, skipping other messages.
+func (c *conversation) receive(id int64) protocol.Response {
 	c.t.Helper()
 	for c.lines.Scan() {
 		a, err := protocol.DecodeResponse(c.lines.Bytes())
@@ -72,68 +72,68 @@ func (c *conversation) answer(id int64) protocol.Response {
 
 const initLine = `{"type":"init","id":1,"protocol":1,"owner":"c0","settings":{"ttl_ns":60000000000,"max_clock_drift_ppm":10000}}`
 
-func TestAGuestAnswersForItsLock(t *testing.T) {
+func TestServeRequests(t *testing.T) {
 	c := converse(t)
-	c.ask(`{"type":"describe","id":1,"protocol":1,"settings":{"ttl_ns":60000000000},"from a later version":1}`)
-	if a := c.answer(1); a.Protocol != protocol.Version || a.Name != "reference" || !strings.Contains(string(a.Promises), `"tokens":true`) {
+	c.send(`{"type":"describe","id":1,"protocol":1,"settings":{"ttl_ns":60000000000},"from a later version":1}`)
+	if a := c.receive(1); a.Protocol != protocol.Version || a.Name != "reference" || !strings.Contains(string(a.Promises), `"tokens":true`) {
 		t.Errorf("%+v", a)
 	}
-	c.ask(initLine)
-	if a := c.answer(1); a.Type != protocol.OK || a.Protocol != protocol.Version {
+	c.send(initLine)
+	if a := c.receive(1); a.Type != protocol.OK || a.Protocol != protocol.Version {
 		t.Errorf("%+v", a)
 	}
-	c.ask(`{"type":"acquire","id":2,"lock":"a"}`)
-	a := c.answer(2)
+	c.send(`{"type":"acquire","id":2,"lock":"a"}`)
+	a := c.receive(2)
 	if a.Type != protocol.OK || a.Token != 1 || a.Valid == nil || *a.Valid <= 0 || time.Duration(*a.Valid) > time.Minute {
 		t.Errorf("%+v", a)
 	}
-	c.ask(`{"type":"acquire","id":3,"lock":"a","try":true}`)
-	if a := c.answer(3); a.Type != protocol.Held || a.Holder != "c0" || a.Token != 1 {
+	c.send(`{"type":"acquire","id":3,"lock":"a","try":true}`)
+	if a := c.receive(3); a.Type != protocol.Held || a.Holder != "c0" || a.Token != 1 {
 		t.Errorf("%+v", a)
 	}
-	c.ask(`{"type":"acquire","id":4,"lock":"a"}`)
-	c.ask(`{"type":"cancel","id":4}`)
-	if a := c.answer(4); a.Type != protocol.Error {
+	c.send(`{"type":"acquire","id":4,"lock":"a"}`)
+	c.send(`{"type":"cancel","id":4}`)
+	if a := c.receive(4); a.Type != protocol.Error {
 		t.Errorf("%+v", a)
 	}
-	c.ask(`{"type":"renew","id":5,"lease":2}`)
-	if a := c.answer(5); a.Type != protocol.OK || a.Valid == nil {
+	c.send(`{"type":"renew","id":5,"lease":2}`)
+	if a := c.receive(5); a.Type != protocol.OK || a.Valid == nil {
 		t.Errorf("%+v", a)
 	}
-	c.ask(`{"type":"release","id":6,"lease":2}`)
-	if a := c.answer(6); a.Type != protocol.OK {
+	c.send(`{"type":"release","id":6,"lease":2}`)
+	if a := c.receive(6); a.Type != protocol.OK {
 		t.Errorf("%+v", a)
 	}
-	c.ask(`{"type":"check","id":7,"lease":2}`)
-	if a := c.answer(7); a.Type != protocol.Lost {
+	c.send(`{"type":"check","id":7,"lease":2}`)
+	if a := c.receive(7); a.Type != protocol.Lost {
 		t.Errorf("%+v", a)
 	}
-	c.ask(`{"type":"dance","id":8}`)
-	if a := c.answer(8); a.Type != protocol.Error || !a.Definite || !strings.Contains(a.Message, "dance") {
+	c.send(`{"type":"dance","id":8}`)
+	if a := c.receive(8); a.Type != protocol.Error || !a.Definite || !strings.Contains(a.Message, "dance") {
 		t.Errorf("%+v", a)
 	}
-	c.ask(`{"type":"close","id":9}`)
-	if a := c.answer(9); a.Type != protocol.OK {
+	c.send(`{"type":"close","id":9}`)
+	if a := c.receive(9); a.Type != protocol.OK {
 		t.Errorf("%+v", a)
 	}
 }
 
 // A clock that runs twice as fast ends the lease after half of the time.
-func TestAGuestsClockCanBeSet(t *testing.T) {
+func TestServeClockRate(t *testing.T) {
 	c := converse(t)
-	c.ask(initLine)
-	c.answer(1)
-	c.ask(`{"type":"clock","id":2,"clock":{"rate_ppm":1000000,"wall_ns":0}}`)
-	c.answer(2)
-	c.ask(`{"type":"acquire","id":3,"lock":"a","no_renewal":true}`)
-	if a := c.answer(3); a.Valid == nil || time.Duration(*a.Valid) > 30*time.Second || *a.Valid <= 0 {
+	c.send(initLine)
+	c.receive(1)
+	c.send(`{"type":"clock","id":2,"clock":{"rate_ppm":1000000,"wall_ns":0}}`)
+	c.receive(2)
+	c.send(`{"type":"acquire","id":3,"lock":"a","no_renewal":true}`)
+	if a := c.receive(3); a.Valid == nil || time.Duration(*a.Valid) > 30*time.Second || *a.Valid <= 0 {
 		t.Errorf("%+v", a)
 	}
 }
 
-func TestAGuestEndsWithWhatItCannotRead(t *testing.T) {
+func TestServeInvalidInput(t *testing.T) {
 	err := serve(reference.Subject(), strings.NewReader("hello\n"), io.Discard)
-	if err == nil || !strings.Contains(err.Error(), "not of the subject protocol") {
+	if err == nil || !strings.Contains(err.Error(), "invalid subject protocol request") {
 		t.Error(err)
 	}
 	if err := serve(reference.Subject(), strings.NewReader(""), io.Discard); err != nil || errors.Is(err, context.Canceled) {

@@ -12,46 +12,47 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim/wasi/network"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// server answers the requests of the harness.
+// server handles the harness's requests.
 type server struct {
 	subject subjects.Subject
 	clock   *live.Clock
 	env     subjects.Env
 	skew    protocol.ClockSkew // of clock
 
-	writing sync.Mutex
-	out     io.Writer
+	outMu sync.Mutex
+	out   io.Writer
 
 	opened chan struct{} // closed when locker is set
 	locker subjects.Locker
 
 	mu      sync.Mutex
 	calls   map[int64]context.CancelFunc // acquires in progress
-	leases  map[int64]*held
+	leases  map[int64]*heldLease
 	openErr error // of the last attempt to open the lock
 }
 
-// serve answers requests until in ends. Its goroutines end with the process.
+// serve handles requests until in is closed. Its goroutines run until the process exits.
 func serve(subject subjects.Subject, in io.Reader, out io.Writer) error {
-	began := time.Now()
+	start := time.Now()
 	reading, shared := protocol.Monotonic()
 	s := &server{
 		subject: subject, out: out, opened: make(chan struct{}),
-		calls: map[int64]context.CancelFunc{}, leases: map[int64]*held{},
+		calls: map[int64]context.CancelFunc{}, leases: map[int64]*heldLease{},
 	}
 	now := func() time.Duration {
 		if shared {
 			reading, _ := protocol.Monotonic()
 			return reading
 		}
-		return time.Since(began)
+		return time.Since(start)
 	}
-	s.clock = live.NewClock(now, live.ClockConfig{Wall: time.Duration(began.UnixNano()) - reading})
+	s.clock = live.NewClock(now, live.ClockConfig{Wall: time.Duration(start.UnixNano()) - reading})
 	lines := protocol.NewLineReader(in)
 	for {
 		line, err := lines.Next()
@@ -63,39 +64,39 @@ func serve(subject subjects.Subject, in io.Reader, out io.Writer) error {
 		}
 		r, err := protocol.DecodeRequest(line)
 		if err != nil {
-			return fmt.Errorf("a line on standard input is not of the subject protocol: %w", err)
+			return fmt.Errorf("invalid subject protocol request on standard input: %w", err)
 		}
 		s.handle(r)
 	}
 }
 
-// say writes an answer with one call.
-func (s *server) say(a protocol.Response) {
+// send writes a response with a single Write.
+func (s *server) send(a protocol.Response) {
 	line, err := protocol.Encode(a)
 	if err != nil {
 		a = protocol.Response{Type: protocol.Error, ID: a.ID, Message: err.Error()}
 		line, _ = protocol.Encode(a)
 	}
-	s.writing.Lock()
+	s.outMu.Lock()
 	_, err = s.out.Write(line)
-	s.writing.Unlock()
+	s.outMu.Unlock()
 	if err != nil {
 		os.Exit(0) // the harness is gone
 	}
 }
 
-// handle answers a request, at once or from a goroutine that ends with the answer.
+// handle handles a request, in a goroutine if it may block.
 func (s *server) handle(r protocol.Request) {
 	switch r.Type {
 	case protocol.Describe:
-		s.say(s.describe(r))
+		s.send(s.describe(r))
 	case protocol.Init:
-		s.say(s.init(r))
+		s.send(s.init(r))
 	case protocol.Clock:
 		s.setClock(r.Clock)
-		s.say(protocol.Response{Type: protocol.OK, ID: r.ID})
+		s.send(protocol.Response{Type: protocol.OK, ID: r.ID})
 	case protocol.Check:
-		s.say(s.check(r))
+		s.send(s.check(r))
 	case protocol.Cancel:
 		s.mu.Lock()
 		cancel := s.calls[r.ID]
@@ -110,19 +111,19 @@ func (s *server) handle(r protocol.Request) {
 		s.mu.Unlock()
 		go s.acquire(ctx, r)
 	case protocol.Renew:
-		go func() { s.say(s.renew(r)) }()
+		go func() { s.send(s.renew(r)) }()
 	case protocol.Release:
-		go func() { s.say(s.release(r)) }()
+		go func() { s.send(s.release(r)) }()
 	case protocol.Close:
-		go func() { s.say(s.close(r)) }()
+		go func() { s.send(s.close(r)) }()
 	default:
-		s.say(protocol.Response{Type: protocol.Error, ID: r.ID, Message: fmt.Sprintf("unknown request %q", r.Type), Definite: true})
+		s.send(protocol.Response{Type: protocol.Error, ID: r.ID, Message: fmt.Sprintf("unknown request %q", r.Type), Definite: true})
 	}
 }
 
 func (s *server) describe(r protocol.Request) protocol.Response {
 	if r.Settings == nil {
-		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "there are no settings"}
+		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "describe needs settings"}
 	}
 	promises, err := s.subject.PromisesFor(settings(*r.Settings)).MarshalJSON()
 	if err != nil {
@@ -150,11 +151,11 @@ func settings(s protocol.Settings) subjects.Settings {
 	}
 }
 
-// init opens the lock in the background.
+// init starts opening the lock in the background.
 func (s *server) init(r protocol.Request) protocol.Response {
 	a := protocol.Response{Type: protocol.OK, ID: r.ID, Protocol: protocol.Version}
 	if r.Settings == nil || s.env.Runtime != nil {
-		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "init comes once, with settings"}
+		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "init must be sent once, with settings"}
 	}
 	s.env = subjects.Env{
 		Client: r.Client, Owner: r.Owner, Runtime: live.NewRuntime(s.clock), Monotonic: s.clock.Monotonic, Wall: s.clock.Wall,
@@ -181,26 +182,27 @@ func dialer(to string) func(ctx context.Context, network, address string) (net.C
 	}
 }
 
-// fail ends the program, because the lock cannot be tested.
+// fail exits because the lock cannot be tested.
 func fail(err error) {
 	fmt.Fprintln(os.Stderr, err)
 	os.Exit(1)
 }
 
-// Opening a lock is tried again after openAgain, and given up after openFor or some leases: a
-// server is not cut off for so long. In the simulator it can be, for a whole run.
+// Opening the lock is retried every openRetryDelay until openTimeout or 15 ttls have passed,
+// whichever is later. No live partition lasts that long, but a simulated one may last for the
+// whole run.
 const (
-	openAgain  = 100 * time.Millisecond
-	openFor    = 15 * time.Second
-	openForSim = time.Hour
+	openRetryDelay = 100 * time.Millisecond
+	openTimeout    = 15 * time.Second
+	openTimeoutSim = time.Hour
 )
 
 func (s *server) open() {
-	patience := max(openFor, 15*s.env.Settings.TTL)
+	timeout := max(openTimeout, 15*s.env.Settings.TTL)
 	if runtime.GOOS == "wasip1" {
-		patience = openForSim
+		timeout = openTimeoutSim
 	}
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		locker, err := s.subject.New(s.env)
 		if err == nil {
 			s.locker = locker
@@ -210,14 +212,14 @@ func (s *server) open() {
 		s.mu.Lock()
 		s.openErr = err
 		s.mu.Unlock()
-		if time.Since(began) > patience {
+		if time.Since(start) > timeout {
 			fail(fmt.Errorf("the lock could not be opened: %w", err))
 		}
-		time.Sleep(openAgain)
+		time.Sleep(openRetryDelay)
 	}
 }
 
-// notOpened says why an acquire did not reach the lock.
+// notOpened explains why an acquire did not reach the lock.
 func (s *server) notOpened() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -235,4 +237,227 @@ func (s *server) setClock(to *protocol.ClockSkew) {
 	s.clock.SetRate(to.RatePPM)
 	s.clock.AddOffset(time.Duration(to.Wall - s.skew.Wall))
 	s.skew = *to
+}
+
+// heldLease is a lease that has not been released.
+type heldLease struct {
+	subjects.Lease
+	id int64
+	// lastHeld is the latest time at which the lease was known to be held. It is guarded by
+	// server.mu.
+	lastHeld time.Duration
+}
+
+// acquire handles an Acquire request.
+func (s *server) acquire(ctx context.Context, r protocol.Request) {
+	defer s.endCall(r.ID)
+	select {
+	case <-s.opened:
+	case <-ctx.Done():
+		s.send(protocol.Response{Type: protocol.Error, ID: r.ID, Message: s.notOpened(), Definite: true})
+		return
+	}
+	lease, err := s.locker.Acquire(ctx, r.Lock, subjects.Options{
+		Try: r.Try, Shared: r.Shared, NoRenewal: r.NoRenewal, WaitLimit: time.Duration(r.WaitLimit),
+	})
+	if err != nil {
+		s.send(errorResponse(r.ID, err))
+		return
+	}
+	h := &heldLease{Lease: lease, id: r.ID}
+	s.mu.Lock()
+	s.leases[r.ID] = h
+	s.mu.Unlock()
+	a := s.state(h)
+	a.ID, a.Token = r.ID, lease.Token()
+	if a.Type == protocol.Lost { // already lost, but it was granted
+		a.Type, a.Valid, a.Since = protocol.OK, new(int64), 0
+	}
+	s.send(a)
+	go s.watch(h)
+}
+
+// endCall cancels and unregisters an acquire.
+func (s *server) endCall(id int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calls[id]()
+	delete(s.calls, id)
+}
+
+// watch reports the loss of a lease. It returns when the lease ends.
+func (s *server) watch(h *heldLease) {
+	<-h.Lost().Done()
+	if a := s.state(h); a.Type == protocol.Lost {
+		a.Lease = h.id
+		s.send(a)
+	}
+}
+
+// state returns the current state of a lease.
+func (s *server) state(h *heldLease) protocol.Response {
+	at := s.clock.True()
+	lost := h.Lost()
+	if lost.Err() != nil && !errors.Is(context.Cause(lost), lock.ErrReleased) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.timestamp(protocol.Response{Type: protocol.Lost, Since: int64(h.lastHeld)}, s.clock.True())
+	}
+	s.mu.Lock()
+	h.lastHeld = max(h.lastHeld, at)
+	s.mu.Unlock()
+	a := protocol.Response{Type: protocol.OK}
+	if until, bounded := h.ValidUntil(); bounded {
+		left := int64(until - s.clock.At(at))
+		if end, ok := s.clock.TrueAt(until); ok {
+			left = int64(end - at)
+		}
+		a.Valid = &left
+	}
+	return s.timestamp(a, at)
+}
+
+// timestamp adds the time to a response if the harness shares this process's clock.
+func (s *server) timestamp(a protocol.Response, at time.Duration) protocol.Response {
+	if _, shared := protocol.Monotonic(); shared {
+		a.At = int64(at)
+	} else {
+		a.Since = 0
+	}
+	return a
+}
+
+// errorResponse returns the response to a request that failed with err.
+func errorResponse(id int64, err error) protocol.Response {
+	a := protocol.Response{
+		Type: protocol.Error, ID: id, Message: err.Error(), Definite: lock.Definite(err),
+		Refused: errors.Is(err, lock.ErrRefused), WaitLimit: errors.Is(err, lock.ErrWaitLimit),
+	}
+	var held *lock.HeldError
+	switch {
+	case errors.As(err, &held):
+		a.Holder, a.Token, a.FreeIn = held.Owner, held.Token, max(0, int64(held.FreeIn))
+		fallthrough
+	case errors.Is(err, lock.ErrHeld):
+		a.Type, a.Message = protocol.Held, ""
+	case errors.Is(err, lock.ErrLost):
+		a.Type = protocol.Lost
+	}
+	return a
+}
+
+// lease returns a lease by its ID, or nil if it was released.
+func (s *server) lease(id int64) *heldLease {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.leases[id]
+}
+
+func (s *server) check(r protocol.Request) protocol.Response {
+	h := s.lease(r.Lease)
+	if h == nil {
+		return s.timestamp(protocol.Response{Type: protocol.Lost, ID: r.ID}, s.clock.True())
+	}
+	a := s.state(h)
+	a.ID = r.ID
+	return a
+}
+
+func (s *server) renew(r protocol.Request) protocol.Response {
+	h := s.lease(r.Lease)
+	if h == nil {
+		return s.timestamp(protocol.Response{Type: protocol.Lost, ID: r.ID}, s.clock.True())
+	}
+	renewer, ok := h.Lease.(subjects.Renewer)
+	if !ok {
+		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "this lock has no explicit renewal", Definite: true}
+	}
+	if err := renewer.Renew(context.Background()); err != nil {
+		return errorResponse(r.ID, err)
+	}
+	return s.check(r)
+}
+
+func (s *server) release(r protocol.Request) protocol.Response {
+	h := s.lease(r.Lease)
+	if h == nil {
+		return s.timestamp(protocol.Response{Type: protocol.Lost, ID: r.ID}, s.clock.True())
+	}
+	err := h.Release(context.Background())
+	s.mu.Lock()
+	delete(s.leases, r.Lease)
+	s.mu.Unlock()
+	if err != nil {
+		return errorResponse(r.ID, err)
+	}
+	return protocol.Response{Type: protocol.OK, ID: r.ID}
+}
+
+// close closes the lock, or releases its leases if it has no Close.
+func (s *server) close(r protocol.Request) protocol.Response {
+	s.mu.Lock()
+	var leases []*heldLease
+	for _, h := range s.leases {
+		leases = append(leases, h)
+	}
+	for _, cancel := range s.calls {
+		cancel()
+	}
+	s.mu.Unlock()
+	select {
+	case <-s.opened:
+	default:
+		return protocol.Response{Type: protocol.OK, ID: r.ID}
+	}
+	var err error
+	if closer, ok := s.locker.(subjects.Closer); ok {
+		err = closer.Close(context.Background())
+	} else {
+		for _, h := range leases {
+			err = errors.Join(err, h.Release(context.Background()))
+		}
+	}
+	if err != nil {
+		return errorResponse(r.ID, err)
+	}
+	return protocol.Response{Type: protocol.OK, ID: r.ID}
+}
+
+// observer reports renewals to the harness.
+type observer struct{ s *server }
+
+// find returns the record of l, or nil if its acquire has not returned yet.
+func (s *server) find(l subjects.Lease) (h *heldLease) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, h := range s.leases {
+		if h.Lease == l {
+			return h
+		}
+	}
+	return nil
+}
+
+// RenewInvoked implements subjects.Observer.
+func (o observer) RenewInvoked(l subjects.Lease) {
+	if h := o.s.find(l); h != nil {
+		o.s.send(o.s.timestamp(protocol.Response{Type: protocol.Renewing, Lease: h.id}, o.s.clock.True()))
+	}
+}
+
+// RenewReturned implements subjects.Observer.
+func (o observer) RenewReturned(l subjects.Lease, err error, lost bool) {
+	h := o.s.find(l)
+	if h == nil {
+		return
+	}
+	a := o.s.state(h)
+	if err != nil || a.Type == protocol.Lost {
+		a = o.s.timestamp(protocol.Response{Message: "the lease was lost", Definite: lost}, o.s.clock.True())
+	}
+	if err != nil {
+		a.Message = err.Error()
+	}
+	a.Type, a.Lease = protocol.Renewed, h.id
+	o.s.send(a)
 }

@@ -183,7 +183,7 @@ func (d *DynamoDB) ping(ctx context.Context) error {
 // Endpoint returns the server's URL.
 func (d *DynamoDB) Endpoint() string { return d.endpoint }
 
-// Describe says in a few args what the server is.
+// Describe returns a short description of the server, such as its name and version.
 func (d *DynamoDB) Describe() string {
 	switch {
 	case d.container != nil:

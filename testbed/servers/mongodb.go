@@ -226,7 +226,7 @@ func (m *MongoDB) identify(ctx context.Context) error {
 	})
 }
 
-// Describe says in a few args what the server is.
+// Describe returns a short description of the server, such as its name and version.
 func (m *MongoDB) Describe() string { return m.description }
 
 // Local returns the child process, for shutting it down and restarting it, or nil if the

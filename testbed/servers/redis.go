@@ -125,7 +125,7 @@ func redisName(info map[string]string) string {
 	return name + ", " + persistence
 }
 
-// Describe says in a few args what the server is.
+// Describe returns a short description of the server, such as its name and version.
 func (r *Redis) Describe() string { return r.description }
 
 // Local returns the child process, for shutting it down and restarting it, or nil if the

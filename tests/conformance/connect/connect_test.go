@@ -14,8 +14,9 @@ import (
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// notForUsers are kinds of package targets that have no counterpart here.
-var notForUsers = map[string]string{
+// testbedOnly lists the backends of package testbed that package connect lacks, with the
+// reason.
+var testbedOnly = map[string]string{
 	"memory":                "it ends with the process",
 	"docstore-mem":          "it ends with the process",
 	"nats-cluster":          "it is the same store as nats",
@@ -25,25 +26,25 @@ var notForUsers = map[string]string{
 	"kubernetes-annotation": "it needs an object to annotate",
 }
 
-func TestWhatLocksAreTriedOnCanBeUsed(t *testing.T) {
+func TestBackendsMatchTestbed(t *testing.T) {
 	var names []string
 	for _, k := range connect.All() {
 		names = append(names, k.Name)
 	}
 	for _, k := range testbed.All() {
-		if slices.Contains(names, k.Name) == (notForUsers[k.Name] != "") {
-			t.Errorf("%s: add a file for it to this package, or the reason why not to this test", k.Name)
+		if slices.Contains(names, k.Name) == (testbedOnly[k.Name] != "") {
+			t.Errorf("%s: add it to package connect or to testbedOnly", k.Name)
 		}
 	}
 	for _, s := range servers.Kinds() {
 		k, err := connect.Find(s.Name)
 		if err == nil && k.Variable != s.Variable {
-			t.Errorf("%s: the server of tests is named by %s, that of users by %s", s.Name, s.Variable, k.Variable)
+			t.Errorf("%s: testbed reads %s, but connect reads %s", s.Name, s.Variable, k.Variable)
 		}
 	}
 }
 
-// serve starts a server as a user would have it, and returns its address.
+// serve starts a server and returns its address.
 func serve(t *testing.T, name string) string {
 	t.Helper()
 	require.Enabled(t, name)
@@ -90,8 +91,8 @@ func serve(t *testing.T, name string) string {
 	return address
 }
 
-// The first who comes creates the container, and the second finds what the first wrote.
-func TestAStoreIsOpenedAsTheEnvironmentSays(t *testing.T) {
+// The first Open creates the namespace, and the second sees what the first wrote.
+func TestOpenFromEnvironment(t *testing.T) {
 	for _, name := range []string{"nats", "dynamodb", "etcd", "mongodb", "postgres", "redis"} {
 		t.Run(name, func(t *testing.T) {
 			k, err := connect.Find(name)
@@ -113,7 +114,7 @@ func TestAStoreIsOpenedAsTheEnvironmentSays(t *testing.T) {
 			}
 			other := openStore(t, k, connect.Options{Server: address})
 			if r, err := other.Get(t.Context(), "k"); !errors.Is(err, lock.ErrNotFound) {
-				t.Errorf("another container has the same record: %v, %v", r, err)
+				t.Errorf("another namespace has the same record: %v, %v", r, err)
 			}
 		})
 	}
@@ -121,10 +122,10 @@ func TestAStoreIsOpenedAsTheEnvironmentSays(t *testing.T) {
 
 func openStore(t *testing.T, k connect.Kind, o connect.Options) lock.Store {
 	t.Helper()
-	store, hangUp, err := k.Open(t.Context(), o)
+	store, closeStore, err := k.Open(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(hangUp)
+	t.Cleanup(closeStore)
 	return store
 }

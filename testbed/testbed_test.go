@@ -1,3 +1,5 @@
+//go:build !lite
+
 package testbed_test
 
 import (
@@ -26,12 +28,12 @@ import (
 	"github.com/lockproof/lockproof/testbed/require"
 )
 
-// open opens a target, or skips, and sees that nothing is left behind.
+// open opens a backend or skips the test, and checks that closing it leaves no files.
 func open(t *testing.T, k backend.Kind) backend.Instance {
 	t.Helper()
 	require.Enabled(t, k.Server)
 	temp := t.TempDir()
-	// Root's PostgreSQL runs under another account, which must get there.
+	// Under root, PostgreSQL runs as another user, which needs access.
 	if err := os.Chmod(filepath.Dir(temp), 0o711); err != nil {
 		t.Fatal(err)
 	}
@@ -50,15 +52,14 @@ func open(t *testing.T, k backend.Kind) backend.Instance {
 	return opened
 }
 
-// A lock goes from one client to another, each on a connection of its own and
-// through a proxy where there is a network, and from there to one that attaches as another
-// process would.
-func TestALockWorksOnEachTarget(t *testing.T) {
+// A lock passes between two clients, each behind its own proxy if there is a network, and then
+// to one that attaches as a child process would.
+func TestLockHandOff(t *testing.T) {
 	for _, k := range testbed.All() {
 		t.Run(k.Name, func(t *testing.T) {
 			opened := open(t, k)
 			if opened.Describe() == "" {
-				t.Error("it does not say what it is")
+				t.Error("Describe returned nothing")
 			}
 			var stores []lock.Store
 			var access subjects.Credentials
@@ -72,11 +73,11 @@ func TestALockWorksOnEachTarget(t *testing.T) {
 			}
 			if k.Attach != nil {
 				server := subjects.Server{Address: proxied(t, opened.Address(2)), Namespace: "lockproof-target-test", Credentials: access}
-				store, hangUp, err := k.Attach(t.Context(), server, backend.Options{})
+				store, closeStore, err := k.Attach(t.Context(), server, backend.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
-				t.Cleanup(hangUp)
+				t.Cleanup(closeStore)
 				stores = append(stores, store)
 			}
 			var before *lock.Client
@@ -132,9 +133,9 @@ func handOver(t *testing.T, first, second *lock.Client) {
 	}
 }
 
-// The floor of a measurement is a real conditional write: it goes on from what
-// it wrote itself, also if that is the same value, and a key that is there already is refused.
-func TestTheFloorIsAConditionalWrite(t *testing.T) {
+// The baseline is a real conditional write. It succeeds repeatedly, even with the same value,
+// and refuses to create an existing key.
+func TestBaselineIsConditionalWrite(t *testing.T) {
 	for _, k := range testbed.All() {
 		t.Run(k.Name, func(t *testing.T) {
 			opened := open(t, k)
@@ -143,7 +144,7 @@ func TestTheFloorIsAConditionalWrite(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(c.Close)
-			swap, err := c.Baseline(t.Context(), "floor")
+			swap, err := c.Baseline(t.Context(), "baseline")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -152,16 +153,16 @@ func TestTheFloorIsAConditionalWrite(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, err := c.Baseline(t.Context(), "floor"); err == nil {
-				t.Error("a key that is there was made anew")
+			if _, err := c.Baseline(t.Context(), "baseline"); err == nil {
+				t.Error("an existing key was created again")
 			}
 		})
 	}
 }
 
-// What waits for a lock watches the place that the locks are in. A floor there
-// would be told to all who wait, and rise with their number.
-func TestTheFloorLiesWhereNobodyWatches(t *testing.T) {
+// Waiters watch the locks' namespace. A baseline there would notify them all, and get slower
+// with their number.
+func TestBaselineHasOwnNamespace(t *testing.T) {
 	for _, name := range []string{"memory", "file", "nats", "nats-cluster", "etcd", "mongodb", "postgres", "redis"} {
 		t.Run(name, func(t *testing.T) {
 			k, err := testbed.Find(name)
@@ -173,17 +174,17 @@ func TestTheFloorLiesWhereNobodyWatches(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(c.Close)
-			if _, err := c.Baseline(t.Context(), "floor"); err != nil {
+			if _, err := c.Baseline(t.Context(), "baseline"); err != nil {
 				t.Fatal(err)
 			}
-			if r, err := c.Store.Get(t.Context(), "floor"); !errors.Is(err, lock.ErrNotFound) {
-				t.Errorf("the floor's record lies among the locks: %v, %v", r, err)
+			if r, err := c.Store.Get(t.Context(), "baseline"); !errors.Is(err, lock.ErrNotFound) {
+				t.Errorf("the baseline record is among the locks: %v, %v", r, err)
 			}
 		})
 	}
 }
 
-func TestTargetsRefuse(t *testing.T) {
+func TestUnknownBackendAndUnsupportedExpiry(t *testing.T) {
 	if _, err := testbed.Find("mysql"); err == nil {
 		t.Error("an unknown kind was found")
 	}
@@ -193,16 +194,15 @@ func TestTargetsRefuse(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := k.Open(t.Context(), backend.Options{Namespace: "x", Expiry: time.Second}); err == nil {
-			t.Errorf("%s promises an expiry that it has not", name)
+			t.Errorf("%s accepted an expiry that it does not support", name)
 		}
 	}
 }
 
-// A client library that connects by itself is let in with what the connection says, and
-// finds the data of the run.
-func TestAClientLibraryIsLetIn(t *testing.T) {
+// An SDK that connects by itself can use the connection's credentials to reach the run's data.
+func TestCredentialsWorkForSDKs(t *testing.T) {
 	for name, look := range map[string]func(t *testing.T, address, container string, a subjects.Credentials) error{
-		"nats": lookIntoNATS, "dynamodb": lookIntoDynamoDB, "kubernetes": lookIntoKubernetes,
+		"nats": accessNATS, "dynamodb": accessDynamoDB, "kubernetes": accessKubernetes,
 	} {
 		t.Run(name, func(t *testing.T) {
 			k, err := testbed.Find(name)
@@ -223,8 +223,8 @@ func TestAClientLibraryIsLetIn(t *testing.T) {
 	}
 }
 
-// A user's server may ask who comes, also those who come by a proxy.
-func TestAUsersNATSServerKnowsItsClients(t *testing.T) {
+// An external server's credentials also apply through a proxy.
+func TestExternalNATSCredentials(t *testing.T) {
 	own, err := server.NewServer(&server.Options{
 		Host: "127.0.0.1", Port: -1, Username: "ann", Password: "a b/c", JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true,
 	})
@@ -257,15 +257,15 @@ func TestAUsersNATSServerKnowsItsClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	if err := lookIntoNATS(t, via, "lockproof-target-test", c.Access); err != nil {
+	if err := accessNATS(t, via, "lockproof-target-test", c.Access); err != nil {
 		t.Error(err)
 	}
-	if err := lookIntoNATS(t, via, "lockproof-target-test", subjects.Credentials{}); err == nil {
-		t.Error("the server lets anybody in, so that this shows nothing")
+	if err := accessNATS(t, via, "lockproof-target-test", subjects.Credentials{}); err == nil {
+		t.Error("the server accepts clients without credentials")
 	}
 }
 
-func lookIntoNATS(t *testing.T, address, bucket string, a subjects.Credentials) error {
+func accessNATS(t *testing.T, address, bucket string, a subjects.Credentials) error {
 	conn, err := nats.Connect("nats://"+address, nats.UserInfo(a.User, a.Password))
 	if err != nil {
 		return err
@@ -279,7 +279,7 @@ func lookIntoNATS(t *testing.T, address, bucket string, a subjects.Credentials) 
 	return err
 }
 
-func lookIntoDynamoDB(t *testing.T, address, table string, a subjects.Credentials) error {
+func accessDynamoDB(t *testing.T, address, table string, a subjects.Credentials) error {
 	api := dynamodb.New(dynamodb.Options{
 		BaseEndpoint: aws.String("http://" + address), Region: "us-east-1",
 		Credentials: credentials.NewStaticCredentialsProvider(a.User, a.Password, a.Token),
@@ -288,7 +288,7 @@ func lookIntoDynamoDB(t *testing.T, address, table string, a subjects.Credential
 	return err
 }
 
-func lookIntoKubernetes(t *testing.T, address, namespace string, a subjects.Credentials) error {
+func accessKubernetes(t *testing.T, address, namespace string, a subjects.Credentials) error {
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+address+"/api/v1/namespaces/"+namespace, nil)
 	if err != nil {
 		return err
@@ -298,13 +298,13 @@ func lookIntoKubernetes(t *testing.T, address, namespace string, a subjects.Cred
 	}
 	transport := &http.Transport{TLSClientConfig: a.TLS}
 	defer transport.CloseIdleConnections()
-	answer, err := transport.RoundTrip(request)
+	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return errors.New(answer.Status)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return errors.New(response.Status)
 	}
 	return nil
 }
