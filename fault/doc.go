@@ -1,52 +1,43 @@
-// Package fault holds faults as data: what goes wrong in a run, where, when, for
-// how long and by how much.
+// Package fault describes faults as data: what goes wrong in a run, where, when, for how long and
+// by how much.
 //
-// A [Fault] does nothing by itself. The world in which a run takes place injects
-// it: the simulator turns it into a change of a node's clock, a link or the
-// simulated store; the live worlds turn it into a change of a client's Runtime,
-// into a proxy's behaviour, into a signal or into a command to a real server.
-// [Injectable] says which world can do what; a fault that a world cannot inject
-// is refused with its reason and never skipped in silence.
+// A [Fault] is injected by the world that runs it. The simulator applies it to a node's clock, a
+// link or the simulated store; the live world applies it to a client's Runtime, a proxy, a process
+// or a real server. [Injectable] reports what each world supports. An unsupported fault is rejected
+// with a reason, never silently skipped.
 //
 // # Units
 //
-// Start and Duration count nanoseconds of true time since the start of the run,
-// whatever any clock in the run shows. A fault is active during [Start,
-// Start+Duration). The unit of Amount depends on the kind and is nanoseconds,
-// parts per million or per mille; [Describe] says which.
+// Start and Duration are true time since the start of the run, regardless of any clock in the run.
+// A fault is active during [Start, Start+Duration). The unit of Amount depends on the kind and is
+// nanoseconds, parts per million or per mille; [Describe] says which.
 //
 // # Targets
 //
-// A fault has one target: a client, named by its index from 0 and written c0,
-// c1, ..., or the store, named by [Store] and written store. A fault of a link has
-// the client of that link as its target. To hit every client, a plan needs one
-// fault for each.
+// A fault has one target: a client, identified by its index and written c0, c1, ..., or the store,
+// identified by [Store] and written store. A network fault targets the client of the affected link.
+// To affect every client, a plan needs one fault for each.
 //
 // # Requests and moments
 //
-// Some kinds can be limited to reads, writes or waits: slow writes with fast
-// reads, or lost replies to writes alone. A targeted fault is armed at its Start and
-// strikes at a chosen moment of one request, or a given time after the last one,
-// and is active for its Duration from then on. See [Aim].
+// Some kinds can be restricted to reads, writes or waits, for example to lose only the replies to
+// writes. A targeted fault is armed at its Start, fires at a chosen moment of one request or a
+// given time after the last one, and is then active for its Duration. See [Selector].
 //
 // # Plans
 //
-// A [Plan] is the list of a run's faults, ordered by start. Two faults
-// of one kind at one target never overlap, because it would be unclear whether their
-// amounts add up or replace each other; [Validate] refuses such a plan. Faults of
-// different kinds may overlap and then hold together: latencies and losses
-// compose, a jump counts on top of an offset, a client or a store stands still
-// until the last fault that stops it has ended, and a crash ends what it finds.
+// A [Plan] is the list of a run's faults, ordered by start. Faults of the same kind and target must
+// not overlap, since it would be unclear whether their amounts add up; [Validate] rejects such a
+// plan. Faults of different kinds may overlap and compose: latency combines with loss, a jump adds
+// to an offset, a client or store stays stopped until the last fault that stops it ends, and a
+// crash kills whatever is running.
 //
-// A plan is written as text, one fault a line ([Parse], [Plan.String]), drawn
-// from a stream of choices ([Generate]) and reduced to what makes a run fail
-// ([Shrink]).
+// A plan has a text form with one fault per line ([Parse], [Plan.String]). It can be generated from
+// a seed ([Generate]) and shrunk to a minimal failing plan ([Shrink]).
 //
-// # What the package promises
+// # Determinism
 //
-// Everything here is a function of its arguments. There is no clock, no random
-// source, no environment and no floating point in anything that is generated, so
-// the same choices give the same plan on every machine. No function keeps or
-// changes a plan that it is given, except [Sort], which says so, and nothing here
-// starts a goroutine.
+// The package is deterministic. It uses no clock, random source, environment, goroutines or
+// floating point, so the same choices give the same plan on every host. No function retains or
+// modifies its plan argument, except [Sort].
 package fault

@@ -42,11 +42,10 @@ func ExampleParseKinds() {
 	// fault suspend cannot be injected in world live-processes: a real machine cannot be suspended for one client alone; only the simulator can do that
 }
 
-// mixing is a Chooser of a few lines. The simulator's is seeded, can be replayed
-// and can enumerate every choice.
-type mixing map[string]uint64
+// lcg is a minimal Chooser. Real runs use sim.Random.
+type lcg map[string]uint64
 
-func (m mixing) Choose(stream string, n uint64) uint64 {
+func (m lcg) Choose(stream string, n uint64) uint64 {
 	state := m[stream] + uint64(len(stream))
 	state = state*6364136223846793005 + 1442695040888963407
 	m[stream] = state
@@ -54,7 +53,7 @@ func (m mixing) Choose(stream string, n uint64) uint64 {
 }
 
 func ExampleGenerate() {
-	plan := fault.Generate(mixing{}, fault.GenerateConfig{
+	plan := fault.Generate(lcg{}, fault.GenerateConfig{
 		Kinds:            []fault.Kind{fault.ClockRate, fault.Pause, fault.LoseReply},
 		Clients:          3,
 		Until:            time.Minute,
@@ -80,8 +79,8 @@ func ExampleShrink() {
 		fmt.Println(err)
 		return
 	}
-	// A run that fails when c0 stands still for longer than a lease of 10 s while
-	// c2's replies get lost.
+	// A run that fails when c0 is paused for longer than a lease of 10 s while c2's replies get
+	// lost.
 	stillFails := func(p fault.Plan) bool {
 		paused, lost := false, false
 		for _, f := range p {

@@ -5,36 +5,34 @@ import "time"
 // Kind names a kind of fault.
 type Kind string
 
-// The kinds. Amount's meaning and unit are given for each; where none is
-// given, Amount must be 0.
+// The kinds of faults. Amount must be 0 unless its meaning is given.
 const (
-	// ClockOffset makes the target's wall clock wrong by Amount nanoseconds.
+	// ClockOffset offsets the target's wall clock by Amount nanoseconds.
 	ClockOffset Kind = "clock-offset"
 	// ClockRate makes all of the target's clocks run fast (Amount > 0) or slow
 	// by Amount parts per million.
 	ClockRate Kind = "clock-rate"
-	// ClockJump steps the target's wall clock by Amount nanoseconds, for good.
-	// Its Duration is 0.
+	// ClockJump steps the target's wall clock by Amount nanoseconds, permanently. Its Duration is
+	// 0.
 	ClockJump Kind = "clock-jump"
-	// ClockStop stops all of the target's clocks; they go on from where they
-	// stopped. No lock can measure a lease with such a clock.
+	// ClockStop stops all of the target's clocks; they resume where they stopped. No lock can
+	// measure a lease with such a clock.
 	ClockStop Kind = "clock-stop"
-	// ClockBack steps all of the target's clocks back by Amount nanoseconds, the
-	// monotonic ones too. Its Duration is 0.
+	// ClockBack steps all of the target's clocks back by Amount nanoseconds, including the
+	// monotonic ones. Its Duration is 0.
 	ClockBack Kind = "clock-back"
 
 	// Latency adds Amount nanoseconds each way between target and store.
 	Latency Kind = "latency"
 	// Jitter adds up to Amount nanoseconds, drawn per message, each way.
 	Jitter Kind = "jitter"
-	// Partition cuts both directions: what is sent meanwhile is lost.
+	// Partition drops all messages in both directions.
 	Partition Kind = "partition"
-	// PartitionRequests cuts only what the target sends.
+	// PartitionRequests drops all messages from the target.
 	PartitionRequests Kind = "partition-requests"
-	// PartitionReplies cuts only what the target would receive.
+	// PartitionReplies drops all messages to the target.
 	PartitionReplies Kind = "partition-replies"
-	// Hold holds back all messages in both directions and delivers them, in
-	// order, when it ends.
+	// Hold buffers all messages in both directions and delivers them in order when it ends.
 	Hold Kind = "hold"
 	// LoseRequest loses a request with a probability of Amount per mille.
 	LoseRequest Kind = "lose-request"
@@ -46,14 +44,13 @@ const (
 
 	// Pause stops the target's process while its clocks run.
 	Pause Kind = "pause"
-	// Suspend makes the target's machine sleep: the process stops and
-	// CLOCK_MONOTONIC with it; the wall clock and CLOCK_BOOTTIME run on.
+	// Suspend suspends the target's host. The process and CLOCK_MONOTONIC stop; the wall clock and
+	// CLOCK_BOOTTIME keep running.
 	Suspend Kind = "suspend"
-	// Crash kills the target's process at Start; it restarts after Duration and
-	// remembers nothing.
+	// Crash kills the target's process at Start; it restarts after Duration with no state.
 	Crash Kind = "crash"
 
-	// StoreDown makes the store unresponsive; what reaches it is lost.
+	// StoreDown makes the store unresponsive; requests are lost.
 	StoreDown Kind = "store-down"
 	// StoreRestart stops the store at Start and starts it again after Duration
 	// with every acknowledged write; requests in progress are lost, and
@@ -62,38 +59,38 @@ const (
 	// StoreFailover moves the store to a replica that has every acknowledged
 	// write; requests in progress may or may not have been applied.
 	StoreFailover Kind = "store-failover"
-	// Throttle makes the store refuse a request for now, without applying it,
-	// with a probability of Amount per mille.
+	// Throttle makes the store reject a request with a retryable error, with a probability of
+	// Amount per mille. The request is not applied.
 	Throttle Kind = "throttle"
-	// Refuse makes the store refuse a request for good, without applying it, with
-	// a probability of Amount per mille, as if a permission had been revoked.
+	// Refuse makes the store reject a request with a permanent error, as if a permission had been
+	// revoked, with a probability of Amount per mille. The request is not applied.
 	Refuse Kind = "refuse"
 
-	// StaleRead lets reads return a value up to Amount nanoseconds old. It breaks the store's contract for Get.
+	// StaleRead lets reads return a value up to Amount nanoseconds old. It breaks the store's
+	// contract for Get.
 	StaleRead Kind = "stale-read"
 	// LostWrite makes the store forget, at Start, the writes that it
 	// acknowledged in the last Amount nanoseconds. It breaks the store's
 	// contract. Its Duration is 0.
 	LostWrite Kind = "lost-write"
-	// ForeignRecord replaces a record with something that is not a lock record,
-	// and restores it at the end unless somebody else has changed it by then.
+	// ForeignRecord replaces a record with something that is not a lock record, and restores it at
+	// the end unless it has been overwritten.
 	ForeignRecord Kind = "foreign-record"
 	// RemoveRecord deletes a record. Its Duration is 0.
 	RemoveRecord Kind = "remove-record"
-	// RestoreRecord writes a record back as it was Amount nanoseconds ago, as
-	// an operator does who restores a backup. Its Duration is 0.
+	// RestoreRecord restores a record to its value of Amount nanoseconds ago, as an operator would
+	// from a backup. Its Duration is 0.
 	RestoreRecord Kind = "restore-record"
 
-	// The targeted kinds strike once, at a chosen moment of a request rather than at
-	// a point in time: see [Aim]. TargetedPause stops the target's process while its
-	// clocks run.
+	// TargetedPause is a Pause. Like all targeted kinds, it fires once at a chosen moment of a
+	// request instead of at a fixed time; see [Selector].
 	TargetedPause Kind = "targeted-pause"
 	// TargetedCrash kills the target's process; it restarts after Duration.
 	TargetedCrash Kind = "targeted-crash"
-	// TargetedPartition cuts both ways between target and store.
+	// TargetedPartition drops all messages in both directions.
 	TargetedPartition Kind = "targeted-partition"
-	// TargetedDelay delays one message by Duration: the request if it strikes when
-	// the request is sent, the reply if it strikes when the request is applied.
+	// TargetedDelay delays one message by Duration: the request if the moment is Sent, the reply if
+	// it is Applied.
 	TargetedDelay Kind = "targeted-delay"
 	// TargetedLoseRequest loses one request.
 	TargetedLoseRequest Kind = "targeted-lose-request"
@@ -101,12 +98,11 @@ const (
 	TargetedLoseReply Kind = "targeted-lose-reply"
 )
 
-// Store is the Target of a fault of the store itself. Every other fault's
-// Target is a client's index, 0 or more.
+// Store is the Target of faults that affect the store. Any other Target is a client index.
 const Store = -1
 
-// Fault is one thing that goes wrong at one target. It begins at Start, in true
-// time since the start of the run, and lasts for Duration.
+// Fault is one fault of one target. It begins at Start, in true time since the start of the run,
+// and lasts for Duration.
 type Fault struct {
 	Kind     Kind
 	Target   int

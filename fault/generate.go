@@ -3,19 +3,20 @@ package fault
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
 
-// Chooser returns a number in [0, n). The numbers of one stream do not depend on
-// what is drawn from another.
+// Chooser is a source of random choices. Choose returns a number in [0, n). Streams are independent
+// of each other.
 type Chooser interface {
 	Choose(stream string, n uint64) uint64
 }
 
 // GenerateConfig describes the plan to draw.
 type GenerateConfig struct {
-	// Kinds are the kinds allowed. Their order and repetitions do not matter.
+	// Kinds are the kinds allowed. Order and duplicates are ignored.
 	Kinds []Kind
 	// Clients is the number of clients.
 	Clients int
@@ -23,29 +24,27 @@ type GenerateConfig struct {
 	Until time.Duration
 	// TTL is the length of the leases; times are scaled to it.
 	TTL time.Duration
-	// RequestTimeout is how long a client waits for an answer; latencies are scaled
-	// to it. 0: a sixth of the TTL.
+	// RequestTimeout is how long a client waits for a reply; latencies are scaled to it. The
+	// default is TTL/6.
 	RequestTimeout time.Duration
-	// AllOpsOnly says that the world cannot tell reads from writes: every fault
-	// then applies to all requests.
+	// AllOpsOnly makes every fault apply to all requests, for worlds that cannot tell reads from
+	// writes.
 	AllOpsOnly bool
-	// EveryKind is for a world that can afford few plans: no kind is left out, and
-	// together they are drawn at least once for every two TTLs.
+	// EveryKind is for worlds that can afford few runs. No kind is omitted, and on average at least
+	// one fault is drawn per two TTLs.
 	EveryKind bool
-	// MaxClockDriftPPM is what the lock allows for, in parts per million: clock
-	// rates are drawn from both sides of true time up to it.
+	// MaxClockDriftPPM is the drift that the lock tolerates, in parts per million. Clock rates are
+	// drawn up to it in both directions.
 	MaxClockDriftPPM int64
-	// ClockRatePPM, if not 0, is the clock rate that every clock-rate fault has,
-	// with its sign, in place of one drawn from MaxClockDriftPPM. Where clocks
-	// are wrong for the whole run, one client is then spared, if there are two:
-	// clocks that all run at one rate agree, and nothing goes wrong.
+	// ClockRatePPM, if not 0, is the signed rate of every clock-rate fault, overriding
+	// MaxClockDriftPPM. If rates last for the whole run and there are at least two clients, one is
+	// spared, since clocks that all drift alike still agree.
 	ClockRatePPM int64
 }
 
-// Validate returns the first reason why [Generate] could not draw from all of the
-// kinds, or nil.
+// Validate returns an error if [Generate] cannot draw every kind in g.Kinds.
 func (g GenerateConfig) Validate() error {
-	// The upper bounds leave room to multiply and to add.
+	// The upper bounds prevent overflow.
 	if g.Until <= 0 || int64(g.Until) > maxShift {
 		return fmt.Errorf("Until is %s and must be more than 0 and at most %s", g.Until, time.Duration(maxShift))
 	}
@@ -66,15 +65,15 @@ func (g GenerateConfig) Validate() error {
 		if info.Kind == "" {
 			return unknownKind(k)
 		}
-		if err := g.sufficesFor(&info); err != nil {
+		if err := g.supports(&info); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// sufficesFor returns an error if g lacks something that the kind needs.
-func (g *GenerateConfig) sufficesFor(info *Info) error {
+// supports returns an error if g lacks something that the kind needs.
+func (g *GenerateConfig) supports(info *Info) error {
 	if !info.OnStore && g.Clients <= 0 {
 		return fmt.Errorf("Clients is %d and Kinds has %s, which needs a client", g.Clients, info.Kind)
 	}
@@ -84,9 +83,8 @@ func (g *GenerateConfig) sufficesFor(info *Info) error {
 	return nil
 }
 
-// The streams of choices. What shapes the plan as a whole has a stream of its
-// own, and so has each kind: "fault/latency" and so on. Which requests a fault of
-// a kind concerns has another one: "fault/latency/ops".
+// Choice streams. The plan as a whole has one, and each kind has one ("fault/latency") plus another
+// for its request class ("fault/latency/ops").
 const (
 	planStream   = "fault"
 	streamPrefix = "fault/"
@@ -102,26 +100,21 @@ func kindStream(k Kind) string {
 	return streamPrefix + string(k)
 }
 
-// Generate draws a plan from the chooser. The plan is valid (for g.Clients and
-// g.Until), sorted, and holds at least one fault if g is valid and has a kind.
-// Kinds that g does not suffice for are left out: ask [GenerateConfig.Validate].
+// Generate draws a plan from c. The plan is sorted, valid for g.Clients and g.Until, and non-empty
+// if g is valid and has a kind. Kinds that g does not support are omitted; see
+// [GenerateConfig.Validate].
 //
-// Plans are drawn in swarms: each plan leaves out some of the kinds that are
-// allowed, because faults mask each other, and a plan with all of them shows
-// little. Should every kind have been left out, the one that came nearest to
-// staying is kept.
+// Generate uses swarm testing: each plan omits a random subset of the kinds, because faults mask
+// each other. If every kind would be omitted, the one that came closest is kept.
 //
-// Times are scaled to the TTL and favour the values at which locks break: just
-// below and above a third of it, the TTL itself, twice the TTL, and the moment at
-// which the holder stops believing. Latencies are scaled to the request timeout, so that requests
-// are slow in some plans, and given up just before or after they are answered in
-// others. Bad luck is correlated: faults of several kinds may begin near
-// one moment, and one fault may strike several clients.
+// Times are scaled to the TTL and biased toward boundaries at which locks break: around TTL/3, TTL,
+// 2*TTL and the holder's local expiry. Latencies are scaled to the request timeout, so requests are
+// slow in some plans and time out just before or after their reply in others. Faults are
+// correlated: several kinds may begin together, and one fault may hit several clients.
 //
-// Each kind draws from its own stream, so that adding a kind to g.Kinds leaves
-// the faults of all others as they were. The one exception is a plan whose only
-// kind had been kept as described. With g.EveryKind there are no swarms, and the
-// kinds share the number of faults.
+// Each kind draws from its own stream, so adding a kind to g.Kinds does not change the faults of
+// the others, unless the plan's only kind was kept as described above. With g.EveryKind no kind is
+// omitted, and the kinds share the number of faults.
 func Generate(c Chooser, g GenerateConfig) Plan {
 	candidates := g.candidates(c)
 	if len(candidates) == 0 {
@@ -130,8 +123,8 @@ func Generate(c Chooser, g GenerateConfig) Plan {
 	gen := newGenerator(c, g)
 	if g.EveryKind {
 		gen.keepPercent = 100
-		gen.least = min(1+int64(g.Until/g.TTL)/2/int64(len(candidates)), mostOfKind)
-		gen.most = gen.least
+		gen.minCount = min(1+int64(g.Until/g.TTL)/2/int64(len(candidates)), maxPerKind)
+		gen.maxCount = gen.minCount
 	}
 	var plan Plan
 	for _, cand := range swarm(candidates, gen.keepPercent) {
@@ -141,15 +134,15 @@ func Generate(c Chooser, g GenerateConfig) Plan {
 	return plan
 }
 
-// mostOfKind keeps the plan of a very long run at a size that can be stored and read.
-const mostOfKind = 1000
+// maxPerKind bounds the size of the plan of a very long run.
+const maxPerKind = 1000
 
-// candidate is a kind that may be part of the plan, with its stream of choices
-// and the first of them: in a hundred, how far it is from being part of it.
+// candidate is a kind that may be included in the plan, with its stream. It is included if roll, in
+// [0, 100), is below generator.keepPercent.
 type candidate struct {
 	info *Info
 	draw source
-	far  int64
+	roll int64
 }
 
 func (g GenerateConfig) candidates(c Chooser) []candidate {
@@ -161,7 +154,7 @@ func (g GenerateConfig) candidates(c Chooser) []candidate {
 	found := make([]candidate, 0, len(table))
 	for i := range table {
 		info := &table[i]
-		if !contains(g.Kinds, info.Kind) || g.sufficesFor(info) != nil {
+		if !slices.Contains(g.Kinds, info.Kind) || g.supports(info) != nil {
 			continue
 		}
 		draw := source{c, kindStream(info.Kind)}
@@ -170,24 +163,15 @@ func (g GenerateConfig) candidates(c Chooser) []candidate {
 	return found
 }
 
-func contains(kinds []Kind, k Kind) bool {
-	for _, one := range kinds {
-		if one == k {
-			return true
-		}
-	}
-	return false
-}
-
-// swarm returns the candidates that are part of the plan, and never none.
+// swarm returns the candidates to include, at least one.
 func swarm(candidates []candidate, keepPercent int64) []candidate {
 	var kept []candidate
 	nearest := candidates[0]
 	for _, cand := range candidates {
-		if cand.far < keepPercent {
+		if cand.roll < keepPercent {
 			kept = append(kept, cand)
 		}
-		if cand.far < nearest.far {
+		if cand.roll < nearest.roll {
 			nearest = cand
 		}
 	}
@@ -197,28 +181,27 @@ func swarm(candidates []candidate, keepPercent int64) []candidate {
 	return kept
 }
 
-// generator holds what the kinds of one plan share.
+// generator holds the state shared by all kinds of one plan.
 type generator struct {
 	GenerateConfig
 	sizes
-	// keepPercent is how likely a kind is part of the plan.
+	// keepPercent is the probability that a kind is included.
 	keepPercent int64
-	// least and most bound the number of times that a kind strikes.
-	least, most int64
-	// moments are where faults of different kinds like to begin together.
-	moments []time.Duration
+	// minCount and maxCount bound how often each kind is drawn.
+	minCount, maxCount int64
+	// hotspots are times near which faults of different kinds tend to begin.
+	hotspots []time.Duration
 }
 
 func newGenerator(c Chooser, g GenerateConfig) *generator {
 	draw := source{c, planStream}
-	gen := &generator{GenerateConfig: g, sizes: newSizes(g), least: 1}
+	gen := &generator{GenerateConfig: g, sizes: newSizes(g), minCount: 1}
 	gen.keepPercent = [...]int64{20, 50, 80}[draw.below(3)]
-	// A plan for a longer run has more faults, up to one for each two leases of
-	// each kind in the busiest plans.
+	// Longer runs get more faults: in the busiest plans, up to one of each kind per two TTLs.
 	leases := int64(g.Until / g.TTL)
-	gen.most = max(1, min(leases/2, [...]int64{1, 3, 8}[draw.below(3)]))
+	gen.maxCount = max(1, min(leases/2, [...]int64{1, 3, 8}[draw.below(3)]))
 	for range draw.below(4) {
-		gen.moments = append(gen.moments, gen.upTo(draw, g.Until))
+		gen.hotspots = append(gen.hotspots, gen.upTo(draw, g.Until))
 	}
 	return gen
 }
@@ -226,18 +209,18 @@ func newGenerator(c Chooser, g GenerateConfig) *generator {
 // kind draws all faults of one kind.
 func (gen *generator) kind(cand candidate) Plan {
 	if cand.info.Kind == ClockRate && !cand.draw.oneIn(3) {
-		return gen.lastingRates(cand.draw)
+		return gen.wholeRunRates(cand.draw)
 	}
 	var plan Plan
-	for range gen.least + cand.draw.below(gen.most-gen.least+1) {
-		plan = gen.strike(plan, cand)
+	for range gen.minCount + cand.draw.below(gen.maxCount-gen.minCount+1) {
+		plan = gen.addFaults(plan, cand)
 	}
 	return plan
 }
 
-// strike adds a fault to the plan, or several alike that begin almost together.
-// Those that would overlap one that is there already are dropped.
-func (gen *generator) strike(plan Plan, cand candidate) Plan {
+// addFaults adds a fault to the plan, sometimes with similar faults on other clients at about the
+// same time. Overlapping faults are dropped.
+func (gen *generator) addFaults(plan Plan, cand candidate) Plan {
 	draw, info := cand.draw, cand.info
 	first := Fault{Kind: info.Kind, Target: Store}
 	if !info.OnStore {
@@ -246,8 +229,8 @@ func (gen *generator) strike(plan Plan, cand candidate) Plan {
 	first.Duration = gen.duration(draw, info)
 	first.Start = gen.start(draw, first.Duration)
 	first.Amount = gen.amount(draw, info, first.Duration)
-	first.Selector = gen.aim(cand)
-	plan = place(plan, first)
+	first.Selector = gen.selector(cand)
+	plan = addIfDisjoint(plan, first)
 	if info.OnStore || gen.Clients < 2 || !draw.oneIn(4) {
 		return plan
 	}
@@ -259,28 +242,28 @@ func (gen *generator) strike(plan Plan, cand candidate) Plan {
 		other.Target = target
 		other.Amount = gen.amount(draw, info, first.Duration)
 		other.Start = gen.near(draw, first.Start, first.Duration)
-		plan = place(plan, other)
+		plan = addIfDisjoint(plan, other)
 	}
 	return plan
 }
 
-// place adds a fault unless it overlaps another of its kind and target.
-func place(plan Plan, f Fault) Plan {
-	for _, there := range plan {
-		if there.Kind == f.Kind && there.Target == f.Target && overlap(there, f) {
+// addIfDisjoint adds a fault unless it overlaps another of the same kind and target.
+func addIfDisjoint(plan Plan, f Fault) Plan {
+	for _, other := range plan {
+		if other.Kind == f.Kind && other.Target == f.Target && overlap(other, f) {
 			return plan
 		}
 	}
 	return append(plan, f)
 }
 
-// aim draws which requests a fault concerns and at which moment it strikes.
-func (gen *generator) aim(cand candidate) Selector {
+// selector draws a fault's Selector.
+func (gen *generator) selector(cand candidate) Selector {
 	var a Selector
 	if cand.info.ByOps && !gen.AllOpsOnly {
 		ops := source{cand.draw.chooser, cand.draw.stream + streamOps}
 		if len(cand.info.Moments) > 0 {
-			// Nearly all that matters happens around a write.
+			// Most lock bugs are exposed around a write.
 			a.Ops = [...]Ops{Writes, Writes, Writes, Writes, Reads, AllOps, AllOps, Waits}[ops.below(8)]
 		} else {
 			a.Ops = [...]Ops{AllOps, AllOps, AllOps, AllOps, Writes, Writes, Reads, Waits}[ops.below(8)]
@@ -293,24 +276,23 @@ func (gen *generator) aim(cand candidate) Selector {
 	return a
 }
 
-// start draws where a fault of some duration begins: anywhere, or near a moment.
+// start draws the start of a fault of duration d: anywhere, or near a hotspot.
 func (gen *generator) start(draw source, d time.Duration) time.Duration {
-	if len(gen.moments) > 0 && draw.oneIn(3) {
-		moment := gen.moments[draw.below(int64(len(gen.moments)))]
+	if len(gen.hotspots) > 0 && draw.oneIn(3) {
+		moment := gen.hotspots[draw.below(int64(len(gen.hotspots)))]
 		return gen.near(draw, moment, d)
 	}
 	return gen.upTo(draw, gen.Until-d)
 }
 
-// near draws a start shortly after a moment, but early enough to end in time.
+// near draws a start shortly after moment, early enough for the fault to end in time.
 func (gen *generator) near(draw source, moment, d time.Duration) time.Duration {
 	return min(moment+gen.upTo(draw, gen.TTL/10), gen.Until-d)
 }
 
-// lastingRates draws clocks that run wrong for the whole run. The worst that a
-// lock can meet is two clocks that drift apart as far as is allowed: a holder
-// that is slow to stop and a contender that is quick to take over.
-func (gen *generator) lastingRates(draw source) Plan {
+// wholeRunRates draws clock rates that last for the whole run. The worst case is two clocks at
+// opposite extremes: a holder that is slow to stop and a contender that is quick to take over.
+func (gen *generator) wholeRunRates(draw source) Plan {
 	rate := func(target int64, ppm int64) Fault {
 		return Fault{Kind: ClockRate, Target: int(target), Duration: gen.Until, Amount: ppm}
 	}

@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +12,7 @@ import (
 
 const seeds = 2000
 
-func TestGeneratedPlansAreValidAndNeverEmpty(t *testing.T) {
+func TestGenerateValidAndNonEmpty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := GenerateConfig{
 			Kinds:            rapid.SliceOfNDistinct(rapid.SampledFrom(Kinds()), 1, -1, rapid.ID).Draw(t, "kinds"),
@@ -29,7 +30,7 @@ func TestGeneratedPlansAreValidAndNeverEmpty(t *testing.T) {
 		if err := g.Validate(); err != nil {
 			t.Fatal(err)
 		}
-		plan := Generate(drawn{t}, g)
+		plan := Generate(rapidChooser{t}, g)
 		if len(plan) == 0 {
 			t.Fatal("no fault")
 		}
@@ -37,37 +38,36 @@ func TestGeneratedPlansAreValidAndNeverEmpty(t *testing.T) {
 			t.Fatalf("%v\n%s", err, plan)
 		}
 		for _, f := range plan {
-			if !contains(g.Kinds, f.Kind) {
+			if !slices.Contains(g.Kinds, f.Kind) {
 				t.Fatalf("%s was not asked for", f)
 			}
 			if g.AllOpsOnly && f.Selector.Ops != AllOps {
 				t.Fatalf("%s concerns some requests only", f)
 			}
-			if f.Kind == ClockRate && Describe(ClockRate).Covered && !f.Covered(g.MaxClockDriftPPM) {
+			if f.Kind == ClockRate && Describe(ClockRate).Covered && !f.covered(g.MaxClockDriftPPM) {
 				t.Fatalf("%s is beyond %dppm", f, g.MaxClockDriftPPM)
 			}
 		}
 	})
 }
 
-func TestTheSameChoicesGiveTheSamePlan(t *testing.T) {
+func TestGenerateIsDeterministic(t *testing.T) {
 	for seed := range uint64(100) {
-		one, two := Generate(newSeeded(seed), sound()), Generate(newSeeded(seed), sound())
+		one, two := Generate(newSeeded(seed), fullConfig()), Generate(newSeeded(seed), fullConfig())
 		if diff := cmp.Diff(one, two); diff != "" {
 			t.Fatalf("seed %d:\n%s", seed, diff)
 		}
 	}
 }
 
-// TestAddingAKindLeavesTheOthersAlone leaves each kind out in turn. Plans whose
-// only kind had been kept for want of another are the documented exception; they
-// are told by having a kind that the full plan does not have.
-func TestAddingAKindLeavesTheOthersAlone(t *testing.T) {
+// TestGenerateKindsAreIndependent omits each kind in turn. The documented exception is a plan whose
+// only kind was kept as a fallback.
+func TestGenerateKindsAreIndependent(t *testing.T) {
 	exceptions, compared := 0, 0
 	for seed := range uint64(seeds) {
-		full := Generate(newSeeded(seed), sound())
+		full := Generate(newSeeded(seed), fullConfig())
 		added := Kinds()[seed%uint64(len(Kinds()))]
-		g := sound()
+		g := fullConfig()
 		g.Kinds = without(g.Kinds, added)
 		fewer := Generate(newSeeded(seed), g)
 		var others Plan
@@ -100,9 +100,9 @@ func without(kinds []Kind, left Kind) []Kind {
 	return rest
 }
 
-func TestTheOrderOfKindsDoesNotMatter(t *testing.T) {
-	g := sound()
-	reversed := sound()
+func TestGenerateIgnoresKindOrder(t *testing.T) {
+	g := fullConfig()
+	reversed := fullConfig()
 	reversed.Kinds = nil
 	for _, k := range g.Kinds {
 		reversed.Kinds = append([]Kind{k, k}, reversed.Kinds...)
@@ -114,9 +114,9 @@ func TestTheOrderOfKindsDoesNotMatter(t *testing.T) {
 	}
 }
 
-func TestASingleKindIsNeverSwitchedOff(t *testing.T) {
+func TestGenerateKeepsSingleKind(t *testing.T) {
 	for _, k := range Kinds() {
-		g := sound()
+		g := fullConfig()
 		g.Kinds = []Kind{k}
 		for seed := range uint64(200) {
 			if len(Generate(newSeeded(seed), g)) == 0 {
@@ -126,10 +126,10 @@ func TestASingleKindIsNeverSwitchedOff(t *testing.T) {
 	}
 }
 
-func TestEveryKindIsSometimesOnAndSometimesOff(t *testing.T) {
+func TestGenerateSwarmVariesKinds(t *testing.T) {
 	on := make(map[Kind]int)
 	for seed := range uint64(seeds) {
-		for _, k := range Generate(newSeeded(seed), sound()).Kinds() {
+		for _, k := range Generate(newSeeded(seed), fullConfig()).Kinds() {
 			on[k]++
 		}
 	}
@@ -140,20 +140,20 @@ func TestEveryKindIsSometimesOnAndSometimesOff(t *testing.T) {
 	}
 }
 
-func TestNothingIsCertainToGetLostForTheWholeRun(t *testing.T) {
-	g := sound()
+func TestGenerateCapsWholeRunLoss(t *testing.T) {
+	g := fullConfig()
 	for seed := range uint64(seeds) {
 		for _, f := range Generate(newSeeded(seed), g) {
-			if Describe(f.Kind).Unit == PerMille && f.Duration == g.Until && f.Amount > often {
+			if Describe(f.Kind).Unit == PerMille && f.Duration == g.Until && f.Amount > maxWholeRunPerMille {
 				t.Fatalf("seed %d: %s", seed, f)
 			}
 		}
 	}
 }
 
-// TestTheSwarmMeetsWhatBreaksLocks counts the situations that plans exist for.
-func TestTheSwarmMeetsWhatBreaksLocks(t *testing.T) {
-	g := sound()
+// TestGenerateCoversBoundaries counts how often the plans hit situations that break locks.
+func TestGenerateCoversBoundaries(t *testing.T) {
+	g := fullConfig()
 	timeout := g.RequestTimeout
 	met := make(map[string]int)
 	note := func(what string, yes bool) {
@@ -223,10 +223,9 @@ func TestTheSwarmMeetsWhatBreaksLocks(t *testing.T) {
 	}
 }
 
-// TestLatencyForTheWholeRunLeavesRequestsTheTimeToBeAnswered: one way above half
-// of the timeout gives every request up, and nothing is left to go wrong.
-func TestLatencyForTheWholeRunLeavesRequestsTheTimeToBeAnswered(t *testing.T) {
-	g := sound()
+// A one-way latency above half the timeout would make every request time out.
+func TestGenerateCapsWholeRunLatency(t *testing.T) {
+	g := fullConfig()
 	g.RequestTimeout = 300 * time.Millisecond
 	for seed := range uint64(seeds) {
 		for _, f := range Generate(newSeeded(seed), g) {
@@ -237,9 +236,9 @@ func TestLatencyForTheWholeRunLeavesRequestsTheTimeToBeAnswered(t *testing.T) {
 	}
 }
 
-func TestANamedClockRateIsUsedAsGiven(t *testing.T) {
+func TestGenerateFixedClockRate(t *testing.T) {
 	for _, ppm := range []int64{50_000, -200} {
-		g := sound()
+		g := fullConfig()
 		g.Kinds = []Kind{ClockRate}
 		g.MaxClockDriftPPM = 0
 		g.ClockRatePPM = ppm
@@ -260,7 +259,7 @@ func TestANamedClockRateIsUsedAsGiven(t *testing.T) {
 	}
 }
 
-func TestGenerateConfigSaysWhatItDoesNotSufficeFor(t *testing.T) {
+func TestGenerateConfigValidate(t *testing.T) {
 	for _, c := range []struct {
 		change func(*GenerateConfig)
 		want   string
@@ -275,13 +274,13 @@ func TestGenerateConfigSaysWhatItDoesNotSufficeFor(t *testing.T) {
 		{func(g *GenerateConfig) { g.ClockRatePPM = minRate - 1 }, "ClockRatePPM is -990001"},
 		{func(g *GenerateConfig) { g.Kinds = []Kind{"latancy"} }, `did you mean "latency"`},
 	} {
-		g := sound()
+		g := fullConfig()
 		c.change(&g)
 		err := g.Validate()
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)
 		}
-		// What cannot be drawn is left out, and nothing panics.
+		// Unsupported kinds are omitted, and nothing panics.
 		if err := Validate(Generate(newSeeded(1), g), Limits{g.Clients, g.Until}); err != nil {
 			t.Error(err)
 		}
@@ -299,5 +298,13 @@ func TestGenerateEveryKind(t *testing.T) {
 		if len(plan.Kinds()) != len(g.Kinds) || len(plan) < 20 {
 			t.Fatalf("seed %d: %d faults of kinds %v in 60 leases", seed, len(plan), plan.Kinds())
 		}
+	}
+}
+
+// BenchmarkGenerate draws a plan with all kinds, as every seed of a sweep does.
+func BenchmarkGenerate(b *testing.B) {
+	b.ReportAllocs()
+	for i := range b.N {
+		Generate(newSeeded(uint64(i)), fullConfig())
 	}
 }

@@ -7,8 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// seeded is a Chooser whose streams are independent of each other: each has a
-// state of its own, that of splitmix64.
+// seeded is a Chooser with an independent splitmix64 generator per stream.
 type seeded struct {
 	seed   uint64
 	states map[string]uint64
@@ -34,14 +33,14 @@ func (s *seeded) Choose(stream string, n uint64) uint64 {
 	return (z ^ z>>31) % n
 }
 
-// drawn is a Chooser of which rapid draws the answers, the least ones included.
-type drawn struct{ t *rapid.T }
+// rapidChooser is a Chooser whose choices rapid draws and shrinks.
+type rapidChooser struct{ t *rapid.T }
 
-func (d drawn) Choose(stream string, n uint64) uint64 {
+func (d rapidChooser) Choose(stream string, n uint64) uint64 {
 	return rapid.Uint64Range(0, n-1).Draw(d.t, stream)
 }
 
-// drawFault draws any fault that is valid by itself.
+// drawFault draws any fault that is valid on its own.
 func drawFault(t *rapid.T) Fault {
 	info := Describe(rapid.SampledFrom(Kinds()).Draw(t, "kind"))
 	f := Fault{Kind: info.Kind, Target: Store}
@@ -65,7 +64,7 @@ func drawFault(t *rapid.T) Fault {
 			Filter(func(n int64) bool { return n != 0 || info.MinAmount == 0 }).Draw(t, "amount")
 	}
 	if info.ByOps {
-		f.Selector.Ops = rapid.SampledFrom(append(someOps(), AllOps)).Draw(t, "ops")
+		f.Selector.Ops = rapid.SampledFrom(append(namedOps(), AllOps)).Draw(t, "ops")
 	}
 	if len(info.Moments) > 0 {
 		f.Selector.Moment = rapid.SampledFrom(info.Moments).Draw(t, "moment")
@@ -74,8 +73,8 @@ func drawFault(t *rapid.T) Fault {
 	return f
 }
 
-// sound is a configuration from which every kind can be drawn.
-func sound() GenerateConfig {
+// fullConfig returns a configuration that supports every kind.
+func fullConfig() GenerateConfig {
 	return GenerateConfig{
 		Kinds:            Kinds(),
 		Clients:          5,

@@ -1,6 +1,12 @@
 package fault
 
-import "time"
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
 
 // Group is a family of kinds, named after what they affect.
 type Group string
@@ -32,12 +38,12 @@ const (
 type DurationRule int
 
 const (
-	// Lasting requires a Duration above 0: otherwise nothing would happen.
+	// Lasting requires a positive Duration.
 	Lasting DurationRule = iota
 	// Instant requires a Duration of 0: the fault is a step and has no end.
 	Instant
-	// Outage allows any Duration from 0: the fault does its harm at Start, and
-	// Duration is how long it takes to come back.
+	// Outage allows any non-negative Duration: the fault takes effect at Start, and Duration is the
+	// time to recover.
 	Outage
 )
 
@@ -58,34 +64,33 @@ func (r DurationRule) String() string {
 type Info struct {
 	Kind    Kind
 	Group   Group
-	Summary string // One line, without a full stop.
-	Unit    Unit   // What Amount counts; NoUnit if Amount must be 0.
-	// MinAmount and MaxAmount bound Amount, both inclusive. Where MinAmount is
-	// negative, the amount has a direction and 0 is refused: it would do nothing.
-	// Where MinAmount is 0, the amount may be left out.
+	Summary string // one line, without a period
+	Unit    Unit   // the unit of Amount, or NoUnit if it must be 0
+	// MinAmount and MaxAmount are the inclusive bounds of Amount. If MinAmount is negative, the
+	// amount is signed and must not be 0. If MinAmount is 0, the amount is optional.
 	MinAmount int64
 	MaxAmount int64
 	Duration  DurationRule
-	// OnStore says that the fault's Target is [Store]; otherwise it is a client.
+	// OnStore reports whether the Target is [Store] rather than a client.
 	OnStore bool
-	// Covered says that a lock's promises hold under this kind. A clock rate is
-	// covered up to the lock's MaxClockDrift only: see [Fault.Covered].
+	// Covered reports whether a lock's promises must hold under this kind. Clock rates are covered
+	// only up to the lock's maximum drift; see [Plan.Uncovered].
 	Covered bool
-	// ByOps: the fault can be narrowed down to some requests (Aim.Ops).
+	// ByOps reports whether the fault can be restricted with Selector.Ops.
 	ByOps bool
-	// Moments are where the fault can strike; none if it begins at its Start.
+	// Moments are the points at which a targeted kind can fire. Other kinds have none.
 	Moments []Moment
 }
 
 // The bounds of amounts.
 const (
-	// maxShift bounds offsets and jumps. It is ten years, so that a run's worth
-	// of jumps adds up without overflowing a count of nanoseconds.
+	// maxShift bounds offsets and jumps. Ten years is small enough for the jumps of a run to add up
+	// without overflow.
 	maxShift = 10 * 365 * 24 * int64(time.Hour)
 	// maxDelay bounds delays and ages.
 	maxDelay = 24 * int64(time.Hour)
-	// A clock may run at a hundredth of true time or at eleven times its pace.
-	// Standing still and running backwards are not rates: see ClockStop.
+	// A clock may run at 0.01 to 11 times true speed. For stopped and backward clocks, see
+	// ClockStop and ClockBack.
 	minRate = -990_000
 	maxRate = 10_000_000
 	// certain is a probability of one.
@@ -94,58 +99,56 @@ const (
 
 // The trailing fields of a row in the table.
 const (
-	client, store    = false, true // OnStore
-	covered, beyond  = true, false // Covered
-	whole, selective = false, true // ByOps
+	client, store       = false, true // OnStore
+	covered, notCovered = true, false // Covered
+	allOps, byOps       = false, true // ByOps
 )
 
-// table lists every kind in the order of Kinds. A new kind goes to the end of
-// its group, because the order decides between faults that begin at the same
-// instant. It is read-only.
+// table lists every kind in the order of Kinds. It is read-only. Add a new kind at the end of its
+// group, because the order breaks ties between faults with the same start.
 var table = [...]Info{
-	{ClockOffset, Clock, "the wall clock is wrong by a constant, then right again", Nanoseconds, -maxShift, maxShift, Lasting, client, covered, whole, nil},
-	{ClockRate, Clock, "all clocks run fast or slow", PartsPerMillion, minRate, maxRate, Lasting, client, covered, whole, nil},
-	{ClockJump, Clock, "the wall clock steps, for good", Nanoseconds, -maxShift, maxShift, Instant, client, covered, whole, nil},
+	{ClockOffset, Clock, "the wall clock is temporarily offset by a constant", Nanoseconds, -maxShift, maxShift, Lasting, client, covered, allOps, nil},
+	{ClockRate, Clock, "all clocks run fast or slow", PartsPerMillion, minRate, maxRate, Lasting, client, covered, allOps, nil},
+	{ClockJump, Clock, "the wall clock steps permanently", Nanoseconds, -maxShift, maxShift, Instant, client, covered, allOps, nil},
 	// No lease can be measured with these two.
-	{ClockStop, Clock, "all clocks stand still, then go on", NoUnit, 0, 0, Lasting, client, beyond, whole, nil},
-	{ClockBack, Clock, "all clocks step back, the monotonic ones too", Nanoseconds, 1, maxDelay, Instant, client, beyond, whole, nil},
+	{ClockStop, Clock, "all clocks stop, then resume", NoUnit, 0, 0, Lasting, client, notCovered, allOps, nil},
+	{ClockBack, Clock, "all clocks step back, including monotonic ones", Nanoseconds, 1, maxDelay, Instant, client, notCovered, allOps, nil},
 
-	{Latency, Network, "every message is delayed, each way", Nanoseconds, 1, maxDelay, Lasting, client, covered, selective, nil},
-	{Jitter, Network, "every message is delayed by a random time, each way", Nanoseconds, 1, maxDelay, Lasting, client, covered, selective, nil},
-	{Partition, Network, "no message arrives, in either direction", NoUnit, 0, 0, Lasting, client, covered, whole, nil},
-	{PartitionRequests, Network, "no request of the client arrives", NoUnit, 0, 0, Lasting, client, covered, whole, nil},
-	{PartitionReplies, Network, "no reply to the client arrives", NoUnit, 0, 0, Lasting, client, covered, whole, nil},
-	{Hold, Network, "messages are held back, then delivered in order", NoUnit, 0, 0, Lasting, client, covered, whole, nil},
-	{LoseRequest, Network, "a request may get lost", PerMille, 1, certain, Lasting, client, covered, selective, nil},
-	{LoseReply, Network, "a reply may get lost, after the request was applied", PerMille, 1, certain, Lasting, client, covered, selective, nil},
-	{DuplicateRequest, Network, "a request may be delivered twice", PerMille, 1, certain, Lasting, client, covered, selective, nil},
+	{Latency, Network, "every message is delayed, each way", Nanoseconds, 1, maxDelay, Lasting, client, covered, byOps, nil},
+	{Jitter, Network, "every message is delayed by a random time, each way", Nanoseconds, 1, maxDelay, Lasting, client, covered, byOps, nil},
+	{Partition, Network, "no message arrives, in either direction", NoUnit, 0, 0, Lasting, client, covered, allOps, nil},
+	{PartitionRequests, Network, "no request from the client arrives", NoUnit, 0, 0, Lasting, client, covered, allOps, nil},
+	{PartitionReplies, Network, "no reply to the client arrives", NoUnit, 0, 0, Lasting, client, covered, allOps, nil},
+	{Hold, Network, "messages are held back, then delivered in order", NoUnit, 0, 0, Lasting, client, covered, allOps, nil},
+	{LoseRequest, Network, "a request may be lost", PerMille, 1, certain, Lasting, client, covered, byOps, nil},
+	{LoseReply, Network, "a reply may be lost after the request was applied", PerMille, 1, certain, Lasting, client, covered, byOps, nil},
+	{DuplicateRequest, Network, "a request may be delivered twice", PerMille, 1, certain, Lasting, client, covered, byOps, nil},
 
-	{Pause, Process, "the process stands still while its clocks run", NoUnit, 0, 0, Lasting, client, covered, whole, nil},
-	{Suspend, Process, "the machine sleeps: process and monotonic clock stand still", NoUnit, 0, 0, Lasting, client, covered, whole, nil},
-	{Crash, Process, "the process dies and restarts, remembering nothing", NoUnit, 0, 0, Outage, client, covered, whole, nil},
+	{Pause, Process, "the process is paused while its clocks run", NoUnit, 0, 0, Lasting, client, covered, allOps, nil},
+	{Suspend, Process, "the host sleeps: process and monotonic clock stop", NoUnit, 0, 0, Lasting, client, covered, allOps, nil},
+	{Crash, Process, "the process crashes and restarts with no state", NoUnit, 0, 0, Outage, client, covered, allOps, nil},
 
-	{StoreDown, StoreSide, "the store answers nothing", NoUnit, 0, 0, Lasting, store, covered, whole, nil},
-	{StoreRestart, StoreSide, "the store restarts and keeps every acknowledged write", NoUnit, 0, 0, Outage, store, covered, whole, nil},
-	{StoreFailover, StoreSide, "the store fails over to a replica that has every acknowledged write", NoUnit, 0, 0, Outage, store, covered, whole, nil},
-	{Throttle, StoreSide, "the store may throttle a request, which is not applied", PerMille, 1, certain, Lasting, store, covered, selective, nil},
-	{Refuse, StoreSide, "the store may refuse a request for good, which is not applied", PerMille, 1, certain, Lasting, store, covered, selective, nil},
+	{StoreDown, StoreSide, "the store does not respond", NoUnit, 0, 0, Lasting, store, covered, allOps, nil},
+	{StoreRestart, StoreSide, "the store restarts and keeps every acknowledged write", NoUnit, 0, 0, Outage, store, covered, allOps, nil},
+	{StoreFailover, StoreSide, "the store fails over to a replica that has every acknowledged write", NoUnit, 0, 0, Outage, store, covered, allOps, nil},
+	{Throttle, StoreSide, "the store may throttle a request, which is not applied", PerMille, 1, certain, Lasting, store, covered, byOps, nil},
+	{Refuse, StoreSide, "the store may refuse a request permanently, which is not applied", PerMille, 1, certain, Lasting, store, covered, byOps, nil},
 
-	// These break the store's own contract, or are the work of somebody who is
-	// no client of the lock. No lock can promise anything under LostWrite, and
-	// under StaleRead a lock may promise only what it does not ask of Get. They
-	// are therefore never part of a group.
-	{StaleRead, StoreSide, "a read may return an old value (breaks the store's contract)", Nanoseconds, 1, maxDelay, Lasting, store, beyond, whole, nil},
-	{LostWrite, StoreSide, "the store forgets writes that it acknowledged (breaks the store's contract)", Nanoseconds, 1, maxDelay, Instant, store, beyond, whole, nil},
-	{ForeignRecord, StoreSide, "a key holds something other than a lock record", NoUnit, 0, 0, Lasting, store, beyond, whole, nil},
-	{RemoveRecord, StoreSide, "an operator deletes a record", NoUnit, 0, 0, Instant, store, beyond, whole, nil},
-	{RestoreRecord, StoreSide, "an operator restores an old version of a record", Nanoseconds, 1, maxDelay, Instant, store, beyond, whole, nil},
+	// These break the store's contract or come from outside the lock protocol. No lock can promise
+	// anything under LostWrite, and under StaleRead only what does not rely on Get. Selecting a
+	// group therefore never includes them.
+	{StaleRead, StoreSide, "a read may return an old value (breaks the store's contract)", Nanoseconds, 1, maxDelay, Lasting, store, notCovered, allOps, nil},
+	{LostWrite, StoreSide, "the store forgets writes that it acknowledged (breaks the store's contract)", Nanoseconds, 1, maxDelay, Instant, store, notCovered, allOps, nil},
+	{ForeignRecord, StoreSide, "a key holds something other than a lock record", NoUnit, 0, 0, Lasting, store, notCovered, allOps, nil},
+	{RemoveRecord, StoreSide, "an operator deletes a record", NoUnit, 0, 0, Instant, store, notCovered, allOps, nil},
+	{RestoreRecord, StoreSide, "an operator restores an old version of a record", Nanoseconds, 1, maxDelay, Instant, store, notCovered, allOps, nil},
 
-	{TargetedPause, Targeted, "the process is paused at a chosen moment of one request", Nanoseconds, 0, maxDelay, Lasting, client, covered, selective, []Moment{Before, Sent, Applied, Answered}},
-	{TargetedCrash, Targeted, "the process dies at a chosen moment of one request", Nanoseconds, 0, maxDelay, Outage, client, covered, selective, []Moment{Before, Sent, Applied, Answered}},
-	{TargetedPartition, Targeted, "no message arrives, starting at a chosen moment of one request", Nanoseconds, 0, maxDelay, Lasting, client, covered, selective, []Moment{Before, Sent, Applied, Answered}},
-	{TargetedDelay, Targeted, "one request, or its reply, is delayed", NoUnit, 0, 0, Lasting, client, covered, selective, []Moment{Sent, Applied}},
-	{TargetedLoseRequest, Targeted, "one request gets lost", NoUnit, 0, 0, Instant, client, covered, selective, []Moment{Sent}},
-	{TargetedLoseReply, Targeted, "one reply gets lost, after its request was applied", NoUnit, 0, 0, Instant, client, covered, selective, []Moment{Applied}},
+	{TargetedPause, Targeted, "the process is paused at a chosen moment of one request", Nanoseconds, 0, maxDelay, Lasting, client, covered, byOps, []Moment{Before, Sent, Applied, Answered}},
+	{TargetedCrash, Targeted, "the process crashes at a chosen moment of one request", Nanoseconds, 0, maxDelay, Outage, client, covered, byOps, []Moment{Before, Sent, Applied, Answered}},
+	{TargetedPartition, Targeted, "no message arrives, starting at a chosen moment of one request", Nanoseconds, 0, maxDelay, Lasting, client, covered, byOps, []Moment{Before, Sent, Applied, Answered}},
+	{TargetedDelay, Targeted, "one request, or its reply, is delayed", NoUnit, 0, 0, Lasting, client, covered, byOps, []Moment{Sent, Applied}},
+	{TargetedLoseRequest, Targeted, "one request is lost", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Sent}},
+	{TargetedLoseReply, Targeted, "one reply is lost after its request was applied", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Applied}},
 }
 
 // Kinds returns every kind, always in the same order.
@@ -157,8 +160,8 @@ func Kinds() []Kind {
 	return kinds
 }
 
-// Describe describes a kind, and returns the zero Info for one that does not
-// exist. The caller must not change its Moments.
+// Describe returns the Info of a kind, or the zero Info if it is unknown. The caller must not
+// modify Moments.
 func Describe(k Kind) Info {
 	if i := rank(k); i < len(table) {
 		return table[i]
@@ -166,8 +169,7 @@ func Describe(k Kind) Info {
 	return Info{}
 }
 
-// rank returns the kind's place in the table, and a place after all others for a
-// kind that does not exist.
+// rank returns the kind's index in the table, or len(table) if it is unknown.
 func rank(k Kind) int {
 	for i := range table {
 		if table[i].Kind == k {
@@ -177,9 +179,9 @@ func rank(k Kind) int {
 	return len(table)
 }
 
-// Covered reports whether the promises of a lock that allows for clock rates up to
-// maxClockDriftPPM parts per million off hold under the fault.
-func (f Fault) Covered(maxClockDriftPPM int64) bool {
+// covered reports whether a lock that tolerates maxClockDriftPPM of drift must keep its promises
+// under f.
+func (f Fault) covered(maxClockDriftPPM int64) bool {
 	if !Describe(f.Kind).Covered {
 		return false
 	}
@@ -189,15 +191,132 @@ func (f Fault) Covered(maxClockDriftPPM int64) bool {
 	return -maxClockDriftPPM <= f.Amount && f.Amount <= maxClockDriftPPM
 }
 
-// Uncovered returns the faults of the plan under which a lock promises nothing, in
-// the order of the plan: see [Fault.Covered]. If there are none, a violation is
-// the fault of the lock.
+// Uncovered returns the faults of the plan under which a lock that tolerates maxClockDriftPPM of
+// drift promises nothing. If there are none, any violation is a bug in the lock.
 func (p Plan) Uncovered(maxClockDriftPPM int64) Plan {
-	var beyond Plan
+	var uncovered Plan
 	for _, f := range p {
-		if !f.Covered(maxClockDriftPPM) {
-			beyond = append(beyond, f)
+		if !f.covered(maxClockDriftPPM) {
+			uncovered = append(uncovered, f)
 		}
 	}
-	return beyond
+	return uncovered
+}
+
+// The words that ParseKinds accepts besides kinds and groups.
+const (
+	wordAll  = "all"
+	wordNone = "none"
+)
+
+// ParseKinds parses a selection of kinds from a command line: "none", or a comma-separated list of
+// kinds, groups ("clock", "network", "process", "store", "targeted") and "all". Each kind is
+// returned once, in the order of [Kinds].
+//
+// "all" and the groups select only the kinds that a lock's promises cover. Others must be named, as
+// in "all,lost-write", so that users do not see violations that no lock could avoid.
+func ParseKinds(s string) ([]Kind, error) {
+	if strings.TrimSpace(s) == wordNone {
+		return nil, nil
+	}
+	var words []string
+	for word := range strings.SplitSeq(s, ",") {
+		word = strings.TrimSpace(word)
+		if word == wordNone {
+			return nil, errors.New(`fault "none" cannot be combined with others`)
+		}
+		if !slices.Contains(vocabulary(), word) {
+			return nil, unknownWord(word)
+		}
+		words = append(words, word)
+	}
+	var kinds []Kind
+	for _, info := range table {
+		for _, word := range words {
+			if info.matches(word) {
+				kinds = append(kinds, info.Kind)
+				break
+			}
+		}
+	}
+	return kinds, nil
+}
+
+// matches reports whether word selects the kind.
+func (i Info) matches(word string) bool {
+	if word == string(i.Kind) {
+		return true
+	}
+	return i.Covered && (word == wordAll || word == string(i.Group))
+}
+
+// vocabulary returns every word that ParseKinds accepts.
+func vocabulary() []string {
+	words := []string{wordAll, wordNone}
+	for _, g := range Groups() {
+		words = append(words, string(g))
+	}
+	for _, k := range Kinds() {
+		words = append(words, string(k))
+	}
+	return words
+}
+
+// unknownWord returns a one-line error that lists the accepted words.
+func unknownWord(word string) error {
+	hint := ""
+	if near := nearest(word, vocabulary()); near != "" {
+		hint = fmt.Sprintf("; did you mean %q?", near)
+	}
+	return fmt.Errorf("unknown fault %q%s (accepted: %s)", word, hint, strings.Join(vocabulary(), ", "))
+}
+
+// unknownKind is like unknownWord, but accepts only kinds.
+func unknownKind(k Kind) error {
+	var names []string
+	for _, known := range Kinds() {
+		names = append(names, string(known))
+	}
+	hint := ""
+	if near := nearest(string(k), names); near != "" {
+		hint = fmt.Sprintf("; did you mean %q?", near)
+	}
+	return fmt.Errorf("unknown kind %q%s (accepted: %s)", k, hint, strings.Join(names, ", "))
+}
+
+// nearest returns the first word with the smallest edit distance to given, or "" if more than half
+// of given would have to change.
+func nearest(given string, words []string) string {
+	const longest = 64 // longer input is not a typo
+	if given == "" || len(given) > longest {
+		return ""
+	}
+	best, fewest := "", len(given)/2+1
+	for _, word := range words {
+		if d := editDistance(given, word); d < fewest {
+			best, fewest = word, d
+		}
+	}
+	return best
+}
+
+// editDistance returns the Levenshtein distance between a and b, in bytes.
+func editDistance(a, b string) int {
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			replace := diagonal
+			if a[i] != b[j] {
+				replace++
+			}
+			diagonal = row[j+1]
+			row[j+1] = min(replace, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
 }

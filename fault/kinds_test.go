@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestTheTableOfKindsIsComplete(t *testing.T) {
+func TestKindTable(t *testing.T) {
 	seen := make(map[Kind]bool)
 	groups := make(map[Group]bool)
 	for _, g := range Groups() {
@@ -46,14 +46,14 @@ func TestTheTableOfKindsIsComplete(t *testing.T) {
 	}
 }
 
-func TestOnlyBrokenStoresBrokenClocksAndOperatorsLieBeyondThePromises(t *testing.T) {
-	var beyond []Kind
+func TestUncovered(t *testing.T) {
+	var uncovered []Kind
 	for _, k := range Kinds() {
 		if !Describe(k).Covered {
-			beyond = append(beyond, k)
+			uncovered = append(uncovered, k)
 		}
 	}
-	if diff := cmp.Diff([]Kind{ClockStop, ClockBack, StaleRead, LostWrite, ForeignRecord, RemoveRecord, RestoreRecord}, beyond); diff != "" {
+	if diff := cmp.Diff([]Kind{ClockStop, ClockBack, StaleRead, LostWrite, ForeignRecord, RemoveRecord, RestoreRecord}, uncovered); diff != "" {
 		t.Errorf("kinds that are not covered (-want +got):\n%s", diff)
 	}
 	plan := Plan{
@@ -70,8 +70,8 @@ func TestOnlyBrokenStoresBrokenClocksAndOperatorsLieBeyondThePromises(t *testing
 	}
 }
 
-func TestEachWorldRefusesWhatItCannotInject(t *testing.T) {
-	refused := map[World][]Kind{
+func TestInjectable(t *testing.T) {
+	rejected := map[World][]Kind{
 		Sim:         nil,
 		SimPrograms: {DuplicateRequest, Throttle, Refuse, StaleRead, ForeignRecord, RemoveRecord, RestoreRecord},
 		LiveOneProcess: append([]Kind{ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
@@ -81,7 +81,7 @@ func TestEachWorldRefusesWhatItCannotInject(t *testing.T) {
 		LiveProcesses: append([]Kind{ClockStop, ClockBack, Suspend, StaleRead, LostWrite,
 			ForeignRecord, RemoveRecord, RestoreRecord}, targeted()...),
 	}
-	for _, w := range Worlds() {
+	for _, w := range []World{Sim, SimPrograms, LiveOneProcess, LiveLibrary, LiveProcesses} {
 		var got []Kind
 		for _, k := range Kinds() {
 			ok, reason := Injectable(k, w)
@@ -92,7 +92,7 @@ func TestEachWorldRefusesWhatItCannotInject(t *testing.T) {
 				got = append(got, k)
 			}
 		}
-		if diff := cmp.Diff(refused[w], got); diff != "" {
+		if diff := cmp.Diff(rejected[w], got); diff != "" {
 			t.Errorf("refused in %s (-want +got):\n%s", w, diff)
 		}
 	}
@@ -101,8 +101,8 @@ func TestEachWorldRefusesWhatItCannotInject(t *testing.T) {
 		world World
 		want  string
 	}{
-		{"weather", Sim, `no fault "weather"`},
-		{Latency, "moon", `no world "moon"`},
+		{"weather", Sim, `unknown fault "weather"`},
+		{Latency, "moon", `unknown world "moon"`},
 	} {
 		if ok, reason := Injectable(c.kind, c.world); ok || !strings.Contains(reason, c.want) {
 			t.Errorf("Injectable(%q, %q) = %v, %q", c.kind, c.world, ok, reason)
@@ -110,7 +110,7 @@ func TestEachWorldRefusesWhatItCannotInject(t *testing.T) {
 	}
 }
 
-func TestCheckInjectableNamesEveryRefusedKind(t *testing.T) {
+func TestCheckInjectableListsEveryKind(t *testing.T) {
 	if err := CheckInjectable(Kinds(), Sim); err != nil {
 		t.Errorf("the simulator refuses: %v", err)
 	}
@@ -167,7 +167,7 @@ func TestParseKinds(t *testing.T) {
 	}
 }
 
-func TestParseKindsSaysWhatWasGivenAndWhatIsAccepted(t *testing.T) {
+func TestParseKindsErrors(t *testing.T) {
 	for _, c := range []struct{ given, want string }{
 		{"latancy", `unknown fault "latancy"; did you mean "latency"? (accepted: all, none, clock,`},
 		{"pause,clock-skew", `unknown fault "clock-skew"; did you mean "clock-`},

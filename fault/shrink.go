@@ -5,36 +5,33 @@ import (
 	"time"
 )
 
-// Shrink returns a plan under which a run still fails, with as few faults as it
-// can find, each as short, small and readable as possible.
+// Shrink returns a minimal plan for which stillFails returns true: as few faults as it can find,
+// each as short, small and round as possible.
 //
-// It first leaves out faults, many at a time and then one by one (Zeller's
-// ddmin). Then it makes each fault that is left shorter, from its end and from
-// its start, makes its amount smaller, lets it strike at an earlier request, and
-// moves its start to a round number; a probability is first made certain, which
-// takes chance out of the run. It repeats this until nothing helps. Times and amounts are tried as round numbers,
-// the roundest first, and are left alone when what could still be gained is under
-// a twentieth. A kind or a target is never changed, nor any sign.
+// It first removes faults by delta debugging (ddmin). For each remaining fault it then shortens the
+// duration from both ends, reduces the amount, lowers Nth and rounds the start; a probability is
+// first raised to certainty, which removes randomness. It repeats until nothing changes. Round
+// values are tried first, and the search stops within 5% of the minimum. Kinds, targets and signs
+// never change.
 //
-// stillFails runs a plan; it must give the same answer to the same plan. It is
-// called at most budget times, never twice with one plan, only with plans that
-// are valid within the clients and the end that the given plan itself uses, and
-// always sorted. The first call is with the given plan. What Shrink returns is
-// the given plan or one of which stillFails said true.
+// stillFails must be deterministic. It is called at most budget times, first with the given plan
+// and never twice with the same plan. Every candidate is sorted and valid within the clients and
+// end time that the given plan uses. The result is the given plan or one for which stillFails
+// returned true.
 //
 // The given plan is returned unchanged if it is invalid even when sorted, if it does
 // not fail, or if budget is not positive.
 func Shrink(plan Plan, budget int, stillFails func(Plan) bool) Plan {
 	s := &shrinker{
-		limits: ownLimits(plan),
-		left:   budget,
+		limits: tightLimits(plan),
+		budget: budget,
 		fails:  stillFails,
 		seen:   make(map[string]bool),
 	}
 	if !s.accept(plan) {
 		return slices.Clone(plan)
 	}
-	for s.changed = true; s.changed && s.left > 0; {
+	for s.changed = true; s.changed && s.budget > 0; {
 		s.changed = false
 		s.dropFaults()
 		for i := range s.best {
@@ -46,12 +43,12 @@ func Shrink(plan Plan, budget int, stillFails func(Plan) bool) Plan {
 	return result
 }
 
-// ownLimits are the narrowest limits within which a plan can be valid.
-func ownLimits(plan Plan) Limits {
+// tightLimits returns the narrowest limits within which plan can be valid.
+func tightLimits(plan Plan) Limits {
 	var l Limits
 	for _, f := range plan {
 		if f.Target >= 0 {
-			// An index too large to count the clients up to it stays refused.
+			// If Target+1 overflows, the plan fails validation.
 			l.Clients = max(l.Clients, f.Target+1)
 		}
 		l.End = max(l.End, f.Start, f.End())
@@ -61,11 +58,11 @@ func ownLimits(plan Plan) Limits {
 
 type shrinker struct {
 	limits Limits
-	left   int
+	budget int
 	fails  func(Plan) bool
 	seen   map[string]bool
-	// best is the simplest plan that failed. Its faults keep their places while
-	// they are changed, so that it may be out of order.
+	// best is the simplest plan that failed. Its faults keep their indexes while they are modified,
+	// so it may be unsorted.
 	best    Plan
 	changed bool
 }
@@ -76,11 +73,11 @@ func (s *shrinker) accept(candidate Plan) bool {
 	sorted := slices.Clone(candidate)
 	Sort(sorted)
 	text := sorted.String()
-	if s.left <= 0 || s.seen[text] || Validate(sorted, s.limits) != nil {
+	if s.budget <= 0 || s.seen[text] || Validate(sorted, s.limits) != nil {
 		return false
 	}
 	s.seen[text] = true
-	s.left--
+	s.budget--
 	if !s.fails(sorted) {
 		return false
 	}
@@ -89,7 +86,7 @@ func (s *shrinker) accept(candidate Plan) bool {
 	return true
 }
 
-// dropFaults leaves out runs of faults, from all of them down to single ones.
+// dropFaults removes runs of faults, halving the run length down to 1.
 func (s *shrinker) dropFaults() {
 	for size := len(s.best); size > 0; size /= 2 {
 		for at := 0; at < len(s.best); {
@@ -114,7 +111,7 @@ func (s *shrinker) simplify(i int) {
 	info := Describe(s.best[i].Kind)
 	s.shorten(i, info)
 	s.weaken(i, info)
-	s.advance(i)
+	s.lowerNth(i)
 	s.roundStart(i)
 }
 
@@ -125,13 +122,13 @@ func (s *shrinker) shorten(i int, info Info) {
 	}
 	least := int64(0)
 	if info.Duration == Lasting {
-		least = leastTime(int64(s.best[i].Duration))
+		least = minDuration(int64(s.best[i].Duration))
 	}
 	lower(int64(s.best[i].Duration), least, timeSteps(), func(d int64) bool {
 		return s.alter(i, func(f *Fault) { f.Duration = time.Duration(d) })
 	})
 	if info.Duration == Outage {
-		return // Its harm is done at its start, which is no shorter for being later.
+		return // an outage takes effect at its start, so a later start is no simpler
 	}
 	lower(int64(s.best[i].Duration), least, timeSteps(), func(d int64) bool {
 		return s.alter(i, func(f *Fault) {
@@ -158,7 +155,7 @@ func (s *shrinker) weaken(i int, info Info) {
 	}
 	steps, least := countSteps(), int64(1)
 	if info.Unit == Nanoseconds {
-		steps, least = timeSteps(), leastTime(sign*amount)
+		steps, least = timeSteps(), minDuration(sign*amount)
 	}
 	if info.MinAmount == 0 {
 		least = 0
@@ -168,8 +165,8 @@ func (s *shrinker) weaken(i int, info Info) {
 	}
 }
 
-// advance makes a targeted fault strike at an earlier request.
-func (s *shrinker) advance(i int) {
+// lowerNth makes a targeted fault fire on an earlier request.
+func (s *shrinker) lowerNth(i int) {
 	lower(int64(s.best[i].Selector.Nth), 1, countSteps(), func(n int64) bool {
 		return s.alter(i, func(f *Fault) { f.Selector.Nth = int(n) })
 	})
@@ -186,7 +183,7 @@ func (s *shrinker) roundStart(i int) {
 	}
 	for _, step := range timeSteps() {
 		if start%step == 0 {
-			return // What follows is less round than what is there.
+			return // the remaining steps are less round than the current start
 		}
 		down := start - start%step
 		if down > 0 && move(down) {
@@ -198,23 +195,22 @@ func (s *shrinker) roundStart(i int) {
 	}
 }
 
-// lower finds a smaller number, at least least, that try accepts, given that it
-// would accept current. It searches the multiples of each step in turn, from the
-// roundest to the finest, between the largest number refused and the smallest
-// accepted, until the number is round and within a twentieth of the best.
+// lower searches for the smallest number, down to least, that try accepts, given that it accepts
+// current. It bisects the multiples of each step, from coarsest to finest, until the result is
+// round and within 5% of the minimum.
 func lower(current, least int64, steps []int64, try func(int64) bool) {
 	if current <= least || try(least) {
 		return
 	}
-	refused := least
+	rejected := least
 	for _, step := range steps {
-		low, high := refused/step+1, (current-1)/step
+		low, high := rejected/step+1, (current-1)/step
 		for low <= high {
 			middle := low + (high-low)/2
 			if try(middle * step) {
 				current, high = middle*step, middle-1
 			} else {
-				refused, low = middle*step, middle+1
+				rejected, low = middle*step, middle+1
 			}
 		}
 		if current%step == 0 && current/step >= 20 {
@@ -223,16 +219,16 @@ func lower(current, least int64, steps []int64, try func(int64) bool) {
 	}
 }
 
-// leastTime is the shortest time worth trying: what is longer than a millisecond
-// is not made shorter than that, so that it stays readable.
-func leastTime(current int64) int64 {
+// minDuration returns the shortest duration worth trying. For readability, durations of a
+// millisecond or more are not shrunk below one.
+func minDuration(current int64) int64 {
 	if current >= int64(time.Millisecond) {
 		return int64(time.Millisecond)
 	}
 	return 1
 }
 
-// timeSteps lists the units in which people read times, the coarsest first.
+// timeSteps returns round durations, coarsest first.
 func timeSteps() []int64 {
 	const day = 24 * time.Hour
 	var steps []int64

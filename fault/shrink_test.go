@@ -10,7 +10,7 @@ import (
 
 const budget = 2000
 
-// has says whether a plan has a fault for which all of the conditions hold.
+// has reports whether the plan has a fault of kind k that meets all conditions.
 func has(p Plan, k Kind, conditions ...func(Fault) bool) bool {
 	for _, f := range p {
 		holds := f.Kind == k
@@ -28,16 +28,16 @@ func lasting(d time.Duration) func(Fault) bool {
 	return func(f Fault) bool { return f.Duration >= d }
 }
 
-func amounting(n int64) func(Fault) bool {
+func amountBeyond(n int64) func(Fault) bool {
 	return func(f Fault) bool { return f.Amount >= n && n > 0 || f.Amount <= n && n < 0 }
 }
 
-func inForceAt(at time.Duration) func(Fault) bool {
+func activeAt(at time.Duration) func(Fault) bool {
 	return func(f Fault) bool { return f.Start <= at && at < f.End() }
 }
 
-// crowded is a plan of many faults with unreadable numbers.
-func crowded() Plan {
+// noisyPlan returns a plan with many faults and arbitrary numbers.
+func noisyPlan() Plan {
 	plan := Plan{
 		{Pause, 0, 7_123_456_789, 17_312_345_678, 0, Selector{}},
 		{Pause, 3, 7_123_456_789, 12_345_678_901, 0, Selector{}},
@@ -54,7 +54,7 @@ func crowded() Plan {
 	return plan
 }
 
-func TestShrinkFindsTheMinimalPlan(t *testing.T) {
+func TestShrinkFindsMinimalPlan(t *testing.T) {
 	for name, c := range map[string]struct {
 		fails func(Plan) bool
 		want  string
@@ -75,24 +75,24 @@ func TestShrinkFindsTheMinimalPlan(t *testing.T) {
 			"0s +10.5s pause c3\n",
 		},
 		"an instant inside a long fault": {
-			func(p Plan) bool { return has(p, ClockRate, inForceAt(40*time.Second+time.Millisecond/2)) },
+			func(p Plan) bool { return has(p, ClockRate, activeAt(40*time.Second+time.Millisecond/2)) },
 			"40s +1ms clock-rate c2 -1ppm\n",
 		},
 		"a size and its sign": {
-			func(p Plan) bool { return has(p, ClockJump, amounting(-int64(31*time.Minute))) },
+			func(p Plan) bool { return has(p, ClockJump, amountBeyond(-int64(31*time.Minute))) },
 			"0s clock-jump c4 -31m0s\n",
 		},
 		"a rate": {
-			func(p Plan) bool { return has(p, ClockRate, amounting(-50_000)) },
+			func(p Plan) bool { return has(p, ClockRate, amountBeyond(-50_000)) },
 			"0s +1ms clock-rate c2 -50000ppm\n",
 		},
 		"a probability becomes certain": {
-			func(p Plan) bool { return has(p, LoseReply, amounting(100), lasting(time.Second)) },
+			func(p Plan) bool { return has(p, LoseReply, amountBeyond(100), lasting(time.Second)) },
 			"0s +1s lose-reply c2 1000permille\n",
 		},
 		"a probability that may not be certain becomes small": {
 			func(p Plan) bool {
-				return has(p, LoseReply, amounting(100)) && !has(p, LoseReply, amounting(400))
+				return has(p, LoseReply, amountBeyond(100)) && !has(p, LoseReply, amountBeyond(400))
 			},
 			"0s +1ms lose-reply c2 100permille\n",
 		},
@@ -106,7 +106,7 @@ func TestShrinkFindsTheMinimalPlan(t *testing.T) {
 		},
 		"a targeted fault at a late request, long after it": {
 			func(p Plan) bool {
-				return has(p, TargetedPause, amounting(int64(2500*time.Millisecond)), func(f Fault) bool { return f.Selector.Nth > 6 })
+				return has(p, TargetedPause, amountBeyond(int64(2500*time.Millisecond)), func(f Fault) bool { return f.Selector.Nth > 6 })
 			},
 			"0s +1ms targeted-pause c2 2.5s writes answered:7\n",
 		},
@@ -119,7 +119,7 @@ func TestShrinkFindsTheMinimalPlan(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			calls := 0
-			got := Shrink(crowded(), budget, func(p Plan) bool {
+			got := Shrink(noisyPlan(), budget, func(p Plan) bool {
 				calls++
 				return c.fails(p)
 			})
@@ -134,14 +134,14 @@ func TestShrinkFindsTheMinimalPlan(t *testing.T) {
 	}
 }
 
-func TestShrinkKeepsItsPromises(t *testing.T) {
+func TestShrinkContract(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		g := sound()
+		g := fullConfig()
 		plan := Generate(newSeeded(rapid.Uint64().Draw(t, "seed")), g)
 		limits := Limits{g.Clients, g.Until}
 		limit := rapid.IntRange(0, 150).Draw(t, "budget")
-		// Any predicate that depends on the plan's text alone is a fair one, and
-		// one as jagged as this has no smallest plan to find.
+		// Any deterministic predicate is valid. This one is pseudo-random, so it has no minimal
+		// plan.
 		jagged := rapid.Uint64().Draw(t, "predicate")
 		accepted := map[string]bool{plan.String(): true}
 		tried := make(map[string]bool)
@@ -158,7 +158,7 @@ func TestShrinkKeepsItsPromises(t *testing.T) {
 				t.Fatalf("%v\n%s", err, p)
 			}
 			for i := range p {
-				p[i] = Fault{} // What stillFails does with its plan is its own affair.
+				p[i] = Fault{} // stillFails may modify its argument
 			}
 			if len(tried) == 1 || newSeeded(jagged).Choose(text, 3) == 0 {
 				accepted[text] = true
@@ -182,7 +182,7 @@ func TestShrinkKeepsItsPromises(t *testing.T) {
 
 func TestShrinkIsDeterministic(t *testing.T) {
 	run := func() (order []string) {
-		Shrink(crowded(), budget, func(p Plan) bool {
+		Shrink(noisyPlan(), budget, func(p Plan) bool {
 			order = append(order, p.String())
 			return has(p, Pause, lasting(11*time.Second)) && has(p, LoseReply)
 		})
@@ -193,19 +193,19 @@ func TestShrinkIsDeterministic(t *testing.T) {
 	}
 }
 
-func TestShrinkReturnsWhatItCannotShrink(t *testing.T) {
+func TestShrinkReturnsPlanUnchanged(t *testing.T) {
 	never := func(Plan) bool { t.Error("called"); return true }
 	for name, c := range map[string]struct {
 		plan   Plan
 		budget int
 		fails  func(Plan) bool
 	}{
-		"no budget":       {crowded(), 0, never},
-		"negative budget": {crowded(), -1, never},
+		"no budget":       {noisyPlan(), 0, never},
+		"negative budget": {noisyPlan(), -1, never},
 		"invalid plan":    {Plan{{Kind: Pause}, {Kind: Crash}}, budget, never},
-		"does not fail":   {crowded(), budget, func(Plan) bool { return false }},
-		"only as it is":   {crowded(), budget, func(p Plan) bool { return p.String() == crowded().String() }},
-		"budget of one":   {crowded(), 1, func(Plan) bool { return true }},
+		"does not fail":   {noisyPlan(), budget, func(Plan) bool { return false }},
+		"only as it is":   {noisyPlan(), budget, func(p Plan) bool { return p.String() == noisyPlan().String() }},
+		"budget of one":   {noisyPlan(), 1, func(Plan) bool { return true }},
 	} {
 		got := Shrink(c.plan, c.budget, c.fails)
 		if diff := cmp.Diff(c.plan, got); diff != "" {
@@ -214,7 +214,7 @@ func TestShrinkReturnsWhatItCannotShrink(t *testing.T) {
 	}
 }
 
-func TestShrinkSortsWhatItIsGiven(t *testing.T) {
+func TestShrinkSortsPlan(t *testing.T) {
 	plan := Plan{{Crash, 1, 2, 0, 0, Selector{}}, {Crash, 0, 1, 0, 0, Selector{}}}
 	got := Shrink(plan, 1, func(Plan) bool { return true })
 	if want := (Plan{plan[1], plan[0]}); !cmp.Equal(want, got) {

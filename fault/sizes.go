@@ -2,8 +2,8 @@ package fault
 
 import "time"
 
-// often is the highest probability, per mille, that may last for a whole run.
-const often = 300
+// maxWholeRunPerMille is the highest probability for a fault that lasts for the whole run.
+const maxWholeRunPerMille = 300
 
 // million is the number of parts in a clock rate of 1.
 const million = 1_000_000
@@ -14,7 +14,7 @@ type source struct {
 	stream  string
 }
 
-// below returns a number in [0, n), and 0 without asking if there is no choice.
+// below returns a number in [0, n). It does not draw if n <= 1.
 func (s source) below(n int64) int64 {
 	if n <= 1 {
 		return 0
@@ -22,16 +22,15 @@ func (s source) below(n int64) int64 {
 	return int64(s.chooser.Choose(s.stream, uint64(n)))
 }
 
-// oneIn is true one time in n.
+// oneIn returns true with probability 1/n.
 func (s source) oneIn(n int64) bool { return s.below(n) == 0 }
 
-// sizes draws numbers that matter to a lock with a given TTL.
+// sizes draws durations and amounts that are interesting for a given TTL.
 type sizes struct {
 	config GenerateConfig
-	// grain is what times are multiples of, so that they are readable: a power of
-	// ten, and at most a ten-thousandth of the TTL.
+	// grain is the granularity of times, for readability: a power of ten, at most TTL/10000.
 	grain time.Duration
-	// timeout is how long a client waits for an answer.
+	// timeout is the request timeout.
 	timeout time.Duration
 }
 
@@ -60,9 +59,8 @@ func (z sizes) upTo(draw source, hi time.Duration) time.Duration {
 	return z.between(draw, 0, hi)
 }
 
-// beside draws a time that is just under, just over or exactly the one given,
-// which is made a multiple of a grain.
-func (z sizes) beside(draw source, d time.Duration) time.Duration {
+// around draws a time just under, just over or equal to d, after rounding d to a grain.
+func (z sizes) around(draw source, d time.Duration) time.Duration {
 	d = max(z.grain, d-d%z.grain)
 	off := z.between(draw, z.grain, max(z.grain, d/50))
 	switch draw.below(3) {
@@ -74,37 +72,36 @@ func (z sizes) beside(draw source, d time.Duration) time.Duration {
 	return d
 }
 
-// span draws a time in which something happens to a lease, or just does not: it
-// misses a heartbeat (TTL/3), outlives what its holder believes (TTL less the
-// drift), is taken over (TTL, TTL plus the drift), and is lost for long.
+// span draws a duration near a boundary in the life of a lease: a missed heartbeat (TTL/3), the
+// holder's local expiry (TTL minus drift), takeover (TTL, or TTL plus drift), or long after.
 func (z sizes) span(draw source) time.Duration {
 	ttl := z.config.TTL
-	drift := parts(ttl, z.config.MaxClockDriftPPM)
+	drift := scalePPM(ttl, z.config.MaxClockDriftPPM)
 	switch draw.below(9) {
 	case 0:
-		return z.beside(draw, ttl/3)
+		return z.around(draw, ttl/3)
 	case 1:
-		return z.beside(draw, ttl/3*2)
+		return z.around(draw, ttl/3*2)
 	case 2:
-		return z.beside(draw, ttl-drift)
+		return z.around(draw, ttl-drift)
 	case 3:
-		return z.beside(draw, ttl)
+		return z.around(draw, ttl)
 	case 4:
-		return z.beside(draw, ttl+drift)
+		return z.around(draw, ttl+drift)
 	case 5:
-		return z.beside(draw, 2*ttl)
+		return z.around(draw, 2*ttl)
 	case 6:
 		return z.between(draw, max(z.grain, ttl/100), max(z.grain, ttl/3))
 	}
 	return z.between(draw, max(z.grain, ttl/20), 3*ttl)
 }
 
-// parts returns ppm parts per million of a time, without overflow.
-func parts(d time.Duration, ppm int64) time.Duration {
+// scalePPM returns d*ppm/1e6 without overflow.
+func scalePPM(d time.Duration, ppm int64) time.Duration {
 	return d/million*time.Duration(ppm) + d%million*time.Duration(ppm)/million
 }
 
-// duration draws a Duration that the kind takes and that the run has room for.
+// duration draws a Duration that is valid for the kind and fits in the run.
 func (z sizes) duration(draw source, info *Info) time.Duration {
 	until := z.config.Until
 	switch info.Duration {
@@ -116,16 +113,16 @@ func (z sizes) duration(draw source, info *Info) time.Duration {
 		}
 		return min(until, z.between(draw, z.grain, 2*z.config.TTL))
 	}
-	// What leaves the lock working may last as long as the run, unless there are too
-	// few plans for that: it takes the place of all others of its kind and target.
-	lives := info.Unit != NoUnit && !z.config.EveryKind
-	if lives && draw.oneIn(5) {
+	// A fault that lets the lock make progress may last for the whole run. It displaces all others
+	// of its kind and target, so this is not done if there are few plans.
+	mayLast := info.Unit != NoUnit && !z.config.EveryKind
+	if mayLast && draw.oneIn(5) {
 		return until
 	}
 	return min(until, z.span(draw))
 }
 
-// amount draws an Amount that the kind takes, for a fault of some duration.
+// amount draws a valid Amount for a fault of duration d.
 func (z sizes) amount(draw source, info *Info, d time.Duration) int64 {
 	switch info.Unit {
 	case PartsPerMillion:
@@ -133,7 +130,7 @@ func (z sizes) amount(draw source, info *Info, d time.Duration) int64 {
 	case PerMille:
 		n := permille(draw)
 		if d == z.config.Until {
-			return min(n, often) // A run in which nothing arrives shows nothing.
+			return min(n, maxWholeRunPerMille) // a run that loses everything tests nothing
 		}
 		return n
 	case Nanoseconds:
@@ -144,18 +141,16 @@ func (z sizes) amount(draw source, info *Info, d time.Duration) int64 {
 	case info.MinAmount < 0:
 		return z.shift(draw)
 	case len(info.Moments) > 0:
-		return min(info.MaxAmount, int64(z.quiet(draw)))
+		return min(info.MaxAmount, int64(z.fireDelay(draw)))
 	case info.Kind == Latency || info.Kind == Jitter:
 		return min(info.MaxAmount, int64(z.latency(draw, d)))
 	}
 	return min(info.MaxAmount, int64(z.delay(draw)))
 }
 
-// latency draws a delay one way, for a fault of some duration. A request needs
-// two of them and the timeout does not wait for more: below half of it requests
-// are slow; about half of it they are given up just before or after they are
-// answered; about all of it, just before or after they are carried out; and above
-// they come later than any lease, perhaps.
+// latency draws a one-way delay for a fault of duration d. A round trip takes two. Below half the
+// timeout, requests are slow; around half, they time out just before or after the reply; around the
+// timeout, just before or after they are applied; beyond that, they may outlive a lease.
 func (z sizes) latency(draw source, d time.Duration) time.Duration {
 	ttl, half := z.config.TTL, z.timeout/2
 	least := min(time.Millisecond, max(1, half))
@@ -168,9 +163,9 @@ func (z sizes) latency(draw source, d time.Duration) time.Duration {
 	case 3:
 		n = z.between(draw, half/2, half)
 	case 4:
-		n = z.beside(draw, half)
+		n = z.around(draw, half)
 	case 5:
-		n = z.beside(draw, z.timeout)
+		n = z.around(draw, z.timeout)
 	case 6:
 		n = z.between(draw, half, 2*z.timeout)
 	case 7:
@@ -179,29 +174,27 @@ func (z sizes) latency(draw source, d time.Duration) time.Duration {
 		n = ttl
 	}
 	if d == z.config.Until {
-		return max(1, min(n, half-half/10)) // A run in which nothing is answered shows nothing.
+		return max(1, min(n, half-half/10)) // a run in which everything times out tests nothing
 	}
 	return max(1, n)
 }
 
-// quiet draws how long after a request a targeted fault strikes: mostly at once;
-// else around the next renewal, or just before or after the lease that the
-// request earned ends.
-func (z sizes) quiet(draw source) time.Duration {
+// fireDelay draws how long after a request a targeted fault fires: usually at once, otherwise
+// around the next renewal or the end of the lease that the request extended.
+func (z sizes) fireDelay(draw source) time.Duration {
 	ttl := z.config.TTL
 	switch draw.below(8) {
 	case 0:
-		return z.beside(draw, ttl/3)
+		return z.around(draw, ttl/3)
 	case 1:
-		return z.beside(draw, ttl-parts(ttl, z.config.MaxClockDriftPPM))
+		return z.around(draw, ttl-scalePPM(ttl, z.config.MaxClockDriftPPM))
 	case 2:
 		return z.upTo(draw, ttl)
 	}
 	return 0
 }
 
-// permille draws a probability: often certainty, else anything from the rare to
-// the likely.
+// permille draws a probability, with a bias toward certainty.
 func permille(draw source) int64 {
 	switch draw.below(4) {
 	case 0:
@@ -214,8 +207,7 @@ func permille(draw source) int64 {
 	return 50 * (1 + draw.below(20))
 }
 
-// delay draws a delay or an age from 1 ms to the TTL, as likely a short one as a
-// long one.
+// delay draws a delay or an age from 1 ms to the TTL, covering short and long values alike.
 func (z sizes) delay(draw source) time.Duration {
 	ttl := z.config.TTL
 	least := min(time.Millisecond, ttl)
@@ -225,18 +217,18 @@ func (z sizes) delay(draw source) time.Duration {
 	case 1:
 		return z.between(draw, least, ttl/10)
 	case 2:
-		return min(ttl, z.beside(draw, ttl/3))
+		return min(ttl, z.around(draw, ttl/3))
 	case 3:
-		return min(ttl, z.beside(draw, ttl/2))
+		return min(ttl, z.around(draw, ttl/2))
 	case 4:
 		return ttl
 	}
 	return z.between(draw, least, ttl)
 }
 
-// shift draws by how much a wall clock is wrong, either way: by milliseconds, as
-// after a correction; by whole hours or days, as after a wrong time zone or a
-// dead battery; and by what moves an absolute expiry time across the present.
+// shift draws a signed wall-clock error: milliseconds, as after a correction; hours or days, as
+// with a wrong time zone or a dead battery; or enough to move an absolute expiry time across the
+// present.
 func (z sizes) shift(draw source) int64 {
 	const day = 24 * time.Hour
 	var d time.Duration
@@ -252,9 +244,9 @@ func (z sizes) shift(draw source) int64 {
 	case 4:
 		d = day * time.Duration(1+draw.below(30))
 	case 5:
-		d = z.beside(draw, z.config.TTL/time.Duration(2+draw.below(2)))
+		d = z.around(draw, z.config.TTL/time.Duration(2+draw.below(2)))
 	default:
-		d = z.beside(draw, z.config.TTL*time.Duration(1+draw.below(4)))
+		d = z.around(draw, z.config.TTL*time.Duration(1+draw.below(4)))
 	}
 	n := min(int64(d), maxShift)
 	if draw.oneIn(2) {
@@ -263,11 +255,11 @@ func (z sizes) shift(draw source) int64 {
 	return n
 }
 
-// maxRate returns the fastest clock that the lock allows for.
+// maxRate returns the largest drift that the lock tolerates.
 func (z sizes) maxRate() int64 { return min(z.config.MaxClockDriftPPM, -minRate) }
 
-// rate draws a clock rate: the one that was asked for, or one that the lock
-// allows for, the extremes being the likeliest.
+// rate returns the configured clock rate, or draws one within the lock's tolerance, biased toward
+// the extremes.
 func (z sizes) rate(draw source) int64 {
 	if z.config.ClockRatePPM != 0 {
 		return z.config.ClockRatePPM

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-const readable = `12.5s +3s clock-rate c2 +50000ppm
+const sampleText = `12.5s +3s clock-rate c2 +50000ppm
 20s +4s latency c1 80ms
 31s clock-jump c0 -1h0m0s
 40s +2s store-down store
@@ -28,7 +28,7 @@ const readable = `12.5s +3s clock-rate c2 +50000ppm
 2m12s +2s targeted-delay c1 waits sent:3
 `
 
-var readablePlan = Plan{
+var samplePlan = Plan{
 	{ClockRate, 2, 12500 * time.Millisecond, 3 * time.Second, 50_000, Selector{}},
 	{Latency, 1, 20 * time.Second, 4 * time.Second, int64(80 * time.Millisecond), Selector{}},
 	{ClockJump, 0, 31 * time.Second, 0, -int64(time.Hour), Selector{}},
@@ -46,20 +46,20 @@ var readablePlan = Plan{
 	{TargetedDelay, 1, 132 * time.Second, 2 * time.Second, 0, Selector{Waits, Sent, 3}},
 }
 
-func TestPlansAreWrittenAndReadAsText(t *testing.T) {
-	if diff := cmp.Diff(readable, readablePlan.String()); diff != "" {
+func TestPlanText(t *testing.T) {
+	if diff := cmp.Diff(sampleText, samplePlan.String()); diff != "" {
 		t.Errorf("printed (-want +got):\n%s", diff)
 	}
-	got, err := Parse(readable)
+	got, err := Parse(sampleText)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(readablePlan, got); diff != "" {
+	if diff := cmp.Diff(samplePlan, got); diff != "" {
 		t.Errorf("parsed (-want +got):\n%s", diff)
 	}
 }
 
-func TestParseTakesWhatPeopleWrite(t *testing.T) {
+func TestParseAlternativeForms(t *testing.T) {
 	const text = "# a plan\r\n\n  20s\t+4s latency c1 0.08s # slow\n\n0 +1m clock-rate c0 -5%\n1us +1us throttle store 30%\n0s +0s crash c0"
 	want := Plan{
 		{Latency, 1, 20 * time.Second, 4 * time.Second, int64(80 * time.Millisecond), Selector{}},
@@ -76,18 +76,18 @@ func TestParseTakesWhatPeopleWrite(t *testing.T) {
 	}
 }
 
-func TestParseRefusesWithLineAndField(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"5s", "want START"},
 		{"5s +1s latency", "want START"},
 		{"5s +1s latency c1 80ms 3", "want START"},
-		{"soon +1s latency c1 80ms", `Start: "soon" is not a time`},
+		{"soon +1s latency c1 80ms", `Start: "soon" is not a duration`},
 		{"-5s +1s latency c1 80ms", `Start: "-5s" must not have a sign`},
 		{"5s +-1s latency c1 80ms", `Duration: "-1s" must not have a sign`},
 		{"5s ++1s latency c1 80ms", `Duration: "+1s" must not have a sign`},
 		{"5s latency c1 80ms", "Duration: 0s is invalid; latency takes more than 0"},
 		{"5s +1s clock-jump c1 80ms", "Duration: 1s is invalid; clock-jump takes 0"},
-		{"2562047h +2562047h pause c1", "Duration: 2562047h0m0s ends beyond"},
+		{"2562047h +2562047h pause c1", "Duration: 2562047h0m0s overflows"},
 		{"5s +1s latancy c1 80ms", `unknown kind "latancy"; did you mean "latency"?`},
 		{"5s +1s all c1 80ms", `unknown kind "all"`},
 		{"5s +1s latency 1 80ms", `Target: "1" is neither`},
@@ -97,11 +97,11 @@ func TestParseRefusesWithLineAndField(t *testing.T) {
 		{"5s +1s store-down c1", "Target: store-down is a fault of the store, not of c1"},
 		{"5s +1s latency c1", "Amount: missing; latency takes 1ns to 24h0m0s"},
 		{"5s +1s latency c1 -80ms", "Amount: -80ms is invalid"},
-		{"5s +1s latency c1 80", `Amount: "80" is not a time`},
+		{"5s +1s latency c1 80", `Amount: "80" is not a duration`},
 		{"5s +1s pause c1 80ms", "Amount: pause takes none"},
 		{"5s +1s clock-rate c1 0ppm", "Amount: 0ppm is invalid; clock-rate takes -990000ppm to +10000000ppm, but not 0"},
 		{"5s +1s clock-rate c1 -100%", "out of range"},
-		{"5s +1s clock-rate c1 5", "Amount: \"5\" is not a whole or decimal number"},
+		{"5s +1s clock-rate c1 5", "Amount: \"5\" is not a decimal number"},
 		{"5s +1s throttle store 1001permille", "Amount: 1001permille is invalid"},
 		{"5s +1s throttle store 0.01%", "finer than the unit, permille"},
 		{"5s +1s latency c1 80ms deletes", "want START"},
@@ -110,12 +110,12 @@ func TestParseRefusesWithLineAndField(t *testing.T) {
 		{"5s +1s latency c1 writes", "Amount: missing; latency takes"},
 		{"5s +1s targeted-pause c1 writes", "Moment: missing; targeted-pause takes before, sent, applied or answered, as in before:1"},
 		{"5s +1s targeted-pause c1 writes never:1", `Moment: "never" is not one of before, sent, applied or answered`},
-		{"5s +1s targeted-pause c1 sent:0", `Nth: "0" is not a number from 1 on`},
+		{"5s +1s targeted-pause c1 sent:0", `Nth: "0" is not a positive integer`},
 		{"5s +1s targeted-pause c1 sent:1000001", "Nth: 1000001 is invalid; it must be from 1 to 1000000"},
-		{"5s +1s targeted-pause c1 sent:99999999999", `Nth: "99999999999" is not a number`},
+		{"5s +1s targeted-pause c1 sent:99999999999", `Nth: "99999999999" is not a positive integer`},
 		{"5s +1s targeted-delay c1 before:1", `Moment: "before" is invalid; targeted-delay takes sent or applied`},
 		{"5s +1s targeted-pause c1 -1s sent:1", "Amount: -1s is invalid"},
-		{"5s +1s targeted-pause c1 sent:1 writes", `Amount: "sent:1" is not a time`},
+		{"5s +1s targeted-pause c1 sent:1 writes", `Amount: "sent:1" is not a duration`},
 	} {
 		_, err := Parse("\n# comment\n" + c.line + "\n")
 		if err == nil || !strings.HasPrefix(err.Error(), "line 3: ") || !strings.Contains(err.Error(), c.want) {
@@ -124,7 +124,7 @@ func TestParseRefusesWithLineAndField(t *testing.T) {
 	}
 }
 
-func TestEveryValidFaultReadsBackAsItWasPrinted(t *testing.T) {
+func TestParseRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var plan Plan
 		for range rapid.IntRange(0, 5).Draw(t, "faults") {
@@ -140,8 +140,8 @@ func TestEveryValidFaultReadsBackAsItWasPrinted(t *testing.T) {
 	})
 }
 
-func TestAPlanInJSONIsAListOfLines(t *testing.T) {
-	out, err := json.Marshal(readablePlan[:2])
+func TestPlanJSON(t *testing.T) {
+	out, err := json.Marshal(samplePlan[:2])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +153,7 @@ func TestAPlanInJSONIsAListOfLines(t *testing.T) {
 	if err := json.Unmarshal(out, &back); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(readablePlan[:2], back); diff != "" {
+	if diff := cmp.Diff(samplePlan[:2], back); diff != "" {
 		t.Error(diff)
 	}
 	if err := json.Unmarshal([]byte(`["5s latency"]`), &back); err == nil {
@@ -164,7 +164,7 @@ func TestAPlanInJSONIsAListOfLines(t *testing.T) {
 	}
 }
 
-func TestInvalidFaultsCanBePrinted(t *testing.T) {
+func TestStringOfInvalidFault(t *testing.T) {
 	for _, c := range []struct {
 		fault Fault
 		want  string
@@ -214,7 +214,7 @@ func TestParseRate(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add(readable)
+	f.Add(sampleText)
 	f.Add("0s +1.000000001s clock-rate c0 -0.0001%\n# comment\n\n1ns crash c9")
 	f.Add("5s ++ latency store 80ms")
 	f.Add("1m5s +9.9s targeted-pause c12 3.3s writes answered:7\n0s targeted-crash c0 before:1\n1s +1s jitter c1 5ms reads")

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Limits are what a run allows its plan.
+// Limits are the bounds that a run puts on its plan.
 type Limits struct {
 	// Clients is the number of clients; a client fault's Target is below it.
 	Clients int
@@ -16,20 +16,19 @@ type Limits struct {
 	End time.Duration
 }
 
-// problem is what is wrong with one field of a fault.
-type problem struct {
+// fieldError is a validation error for one field of a fault.
+type fieldError struct {
 	field string
 	text  string
 }
 
-func (p *problem) Error() string { return p.field + ": " + p.text }
+func (p *fieldError) Error() string { return p.field + ": " + p.text }
 
-func problemf(field, format string, args ...any) *problem {
-	return &problem{field, fmt.Sprintf(format, args...)}
+func fieldErrorf(field, format string, args ...any) *fieldError {
+	return &fieldError{field, fmt.Sprintf(format, args...)}
 }
 
-// Validate checks the fault by itself, against the table of kinds. The error
-// names the field.
+// Validate checks the fault on its own. The error names the invalid field.
 func (f Fault) Validate() error {
 	if p := f.check(); p != nil {
 		return fmt.Errorf("fault %q: %w", f.String(), p)
@@ -37,47 +36,47 @@ func (f Fault) Validate() error {
 	return nil
 }
 
-func (f Fault) check() *problem {
+func (f Fault) check() *fieldError {
 	info := Describe(f.Kind)
 	if info.Kind == "" {
-		return &problem{"Kind", unknownKind(f.Kind).Error()}
+		return &fieldError{"Kind", unknownKind(f.Kind).Error()}
 	}
 	switch {
 	case info.OnStore && f.Target != Store:
-		return problemf("Target", "%s is a fault of the store, not of %s", f.Kind, targetName(f.Target))
+		return fieldErrorf("Target", "%s is a fault of the store, not of %s", f.Kind, targetName(f.Target))
 	case !info.OnStore && f.Target == Store:
-		return problemf("Target", "%s is a fault of a client, not of the store", f.Kind)
+		return fieldErrorf("Target", "%s is a fault of a client, not of the store", f.Kind)
 	case !info.OnStore && f.Target < 0:
-		return problemf("Target", "%d is not a client's index", f.Target)
+		return fieldErrorf("Target", "%d is not a client index", f.Target)
 	case f.Start < 0:
-		return problemf("Start", "%s is before the run", f.Start)
+		return fieldErrorf("Start", "%s is before the run", f.Start)
 	case f.Duration < 0:
-		return problemf("Duration", "%s is negative", f.Duration)
+		return fieldErrorf("Duration", "%s is negative", f.Duration)
 	case info.Duration == Lasting && f.Duration == 0, info.Duration == Instant && f.Duration != 0:
-		return problemf("Duration", "%s is invalid; %s takes %s", f.Duration, f.Kind, info.Duration)
+		return fieldErrorf("Duration", "%s is invalid; %s takes %s", f.Duration, f.Kind, info.Duration)
 	case f.Duration > math.MaxInt64-f.Start:
-		return problemf("Duration", "%s ends beyond the largest time", f.Duration)
+		return fieldErrorf("Duration", "%s overflows the end time", f.Duration)
 	}
 	if p := info.checkAmount(f.Amount); p != nil {
 		return p
 	}
-	return info.checkAim(f.Selector)
+	return info.checkSelector(f.Selector)
 }
 
-func (i Info) checkAmount(n int64) *problem {
+func (i Info) checkAmount(n int64) *fieldError {
 	if i.Unit == NoUnit {
 		if n != 0 {
-			return problemf("Amount", "%d is invalid; %s takes none", n, i.Kind)
+			return fieldErrorf("Amount", "%d is invalid; %s takes none", n, i.Kind)
 		}
 		return nil
 	}
 	if n == 0 && i.MinAmount != 0 || n < i.MinAmount || n > i.MaxAmount {
-		return problemf("Amount", "%s is invalid; %s takes %s", i.amount(n), i.Kind, i.amountRange())
+		return fieldErrorf("Amount", "%s is invalid; %s takes %s", i.amount(n), i.Kind, i.amountRange())
 	}
 	return nil
 }
 
-// amountRange names the amounts that the kind takes.
+// amountRange describes the valid amounts of the kind.
 func (i Info) amountRange() string {
 	text := i.amount(i.MinAmount) + " to " + i.amount(i.MaxAmount)
 	if i.MinAmount < 0 {
@@ -98,7 +97,7 @@ func Validate(plan Plan, l Limits) error {
 			p = f.within(l)
 		}
 		if p == nil && i > 0 && f.Start < plan[i-1].Start {
-			p = problemf("Start", "%s is before %s, the start of the fault before it; sort the plan", f.Start, plan[i-1].Start)
+			p = fieldErrorf("Start", "%s is before %s, the start of the fault before it; sort the plan", f.Start, plan[i-1].Start)
 		}
 		if p != nil {
 			return fmt.Errorf("fault %d (%s): %w", i+1, f, p)
@@ -107,26 +106,25 @@ func Validate(plan Plan, l Limits) error {
 	return checkOverlaps(plan)
 }
 
-func (f Fault) within(l Limits) *problem {
+func (f Fault) within(l Limits) *fieldError {
 	if f.Target >= l.Clients {
 		if l.Clients <= 0 {
-			return problemf("Target", "%s does not exist; there are no clients", targetName(f.Target))
+			return fieldErrorf("Target", "%s does not exist; there are no clients", targetName(f.Target))
 		}
-		return problemf("Target", "%s does not exist; the last of %d clients is %s",
+		return fieldErrorf("Target", "%s does not exist; the last of %d clients is %s",
 			targetName(f.Target), l.Clients, targetName(l.Clients-1))
 	}
 	if f.Start > l.End {
-		return problemf("Start", "%s is after %s, when every fault must have ended", f.Start, l.End)
+		return fieldErrorf("Start", "%s is after %s, when every fault must have ended", f.Start, l.End)
 	}
 	if f.End() > l.End {
-		return problemf("Duration", "%s ends at %s, after %s, when every fault must have ended", f.Duration, f.End(), l.End)
+		return fieldErrorf("Duration", "%s ends at %s, after %s, when every fault must have ended", f.Duration, f.End(), l.End)
 	}
 	return nil
 }
 
-// checkOverlaps looks, in a plan that is in the order of starts, for faults of
-// one kind at one target that are active at once. Of each kind and target it
-// remembers only the fault before: any other has ended even earlier.
+// checkOverlaps finds overlapping faults of the same kind and target in a sorted plan. It suffices
+// to compare each fault with the previous one of its kind and target.
 func checkOverlaps(plan Plan) error {
 	type place struct {
 		kind   Kind
@@ -137,15 +135,15 @@ func checkOverlaps(plan Plan) error {
 		at := place{f.Kind, f.Target}
 		if j, ok := last[at]; ok && overlap(plan[j], f) {
 			return fmt.Errorf("fault %d (%s): %w", i+1, f,
-				problemf("Start", "%s overlaps fault %d (%s) of the same kind and target", f.Start, j+1, plan[j]))
+				fieldErrorf("Start", "%s overlaps fault %d (%s) of the same kind and target", f.Start, j+1, plan[j]))
 		}
 		last[at] = i
 	}
 	return nil
 }
 
-// overlap says whether two faults are active at once. A fault without duration
-// is active at its start.
+// overlap reports whether two faults are active at the same time. A fault with no duration is
+// active at its start.
 func overlap(a, b Fault) bool {
 	if a.Start == b.Start {
 		return true
@@ -156,12 +154,12 @@ func overlap(a, b Fault) bool {
 	return b.Start < a.End()
 }
 
-// Sort brings the plan, in place, into the one order that depends on nothing but
-// its faults: by start, then by the table of kinds, target, duration, amount and aim.
+// Sort sorts the plan in place into a canonical order: by start, kind, target, duration, amount and
+// selector.
 func Sort(plan Plan) {
 	slices.SortStableFunc(plan, func(a, b Fault) int {
 		if c := cmp.Compare(a.Start, b.Start); c != 0 {
-			return c // most faults differ here, and the rest is slower
+			return c // fast path
 		}
 		return cmp.Or(
 			cmp.Compare(rank(a.Kind), rank(b.Kind)),

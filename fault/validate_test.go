@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestValidateNamesTheFaultAndTheField(t *testing.T) {
+func TestValidate(t *testing.T) {
 	limits := Limits{Clients: 3, End: time.Minute}
 	sec := time.Second
 	for name, c := range map[string]struct {
@@ -22,7 +22,7 @@ func TestValidateNamesTheFaultAndTheField(t *testing.T) {
 		"ends exactly at the end":     {Plan{{Pause, 2, 50 * sec, 10 * sec, 0, Selector{}}}, ""},
 		"unknown kind":                {Plan{{"weather", 0, 0, sec, 0, Selector{}}}, `fault 1 (0s +1s weather c0): Kind: unknown kind "weather"`},
 		"client too high":             {Plan{{Pause, 3, 0, sec, 0, Selector{}}}, "Target: c3 does not exist; the last of 3 clients is c2"},
-		"client negative":             {Plan{{Pause, -2, 0, sec, 0, Selector{}}}, "Target: -2 is not a client's index"},
+		"client negative":             {Plan{{Pause, -2, 0, sec, 0, Selector{}}}, "Target: -2 is not a client index"},
 		"client fault at store":       {Plan{{Pause, Store, 0, sec, 0, Selector{}}}, "Target: pause is a fault of a client"},
 		"store fault at client":       {Plan{{StoreDown, 0, 0, sec, 0, Selector{}}}, "Target: store-down is a fault of the store"},
 		"negative start":              {Plan{{Pause, 0, -1, sec, 0, Selector{}}}, "Start: -1ns is before the run"},
@@ -31,7 +31,7 @@ func TestValidateNamesTheFaultAndTheField(t *testing.T) {
 		"negative duration":           {Plan{{Crash, 0, 0, -1, 0, Selector{}}}, "Duration: -1ns is negative"},
 		"zero duration":               {Plan{{Pause, 0, 0, 0, 0, Selector{}}}, "Duration: 0s is invalid; pause takes more than 0"},
 		"jump with duration":          {Plan{{ClockJump, 0, 0, 1, 1, Selector{}}}, "Duration: 1ns is invalid; clock-jump takes 0"},
-		"endless duration":            {Plan{{Pause, 0, sec, math.MaxInt64, 0, Selector{}}}, "Duration: 2562047h47m16.854775807s ends beyond the largest time"},
+		"endless duration":            {Plan{{Pause, 0, sec, math.MaxInt64, 0, Selector{}}}, "Duration: 2562047h47m16.854775807s overflows the end time"},
 		"zero amount":                 {Plan{{Latency, 0, 0, sec, 0, Selector{}}}, "Amount: 0s is invalid"},
 		"amount too high":             {Plan{{Throttle, Store, 0, sec, 1001, Selector{}}}, "Amount: 1001permille is invalid; throttle takes 1permille to 1000permille"},
 		"amount not asked for":        {Plan{{Pause, 0, 0, sec, 7, Selector{}}}, "Amount: 7 is invalid; pause takes none"},
@@ -46,7 +46,7 @@ func TestValidateNamesTheFaultAndTheField(t *testing.T) {
 		"no moment":                   {Plan{{TargetedPause, 0, 0, sec, 0, Selector{}}}, "Moment: missing; targeted-pause takes before, sent, applied or answered"},
 		"wrong moment":                {Plan{{TargetedLoseReply, 0, 0, 0, 0, Selector{Moment: Before, Nth: 1}}}, "Moment: \"before\" is invalid; targeted-lose-reply takes applied"},
 		"no request":                  {Plan{{TargetedCrash, 0, 0, 0, 0, Selector{Moment: Before}}}, "Nth: 0 is invalid"},
-		"targeted":                       {Plan{{TargetedCrash, 0, 0, 0, 0, Selector{Moment: Before, Nth: 1}}}, ""},
+		"targeted":                    {Plan{{TargetedCrash, 0, 0, 0, 0, Selector{Moment: Before, Nth: 1}}}, ""},
 		"touching":                    {Plan{{Pause, 0, 0, sec, 0, Selector{}}, {Pause, 0, sec, sec, 0, Selector{}}}, ""},
 		"crashes one after the other": {Plan{{Crash, 0, 5, 0, 0, Selector{}}, {Crash, 0, 6, 0, 0, Selector{}}}, ""},
 		"other target":                {Plan{{Pause, 0, 0, sec, 0, Selector{}}, {Pause, 1, 0, sec, 0, Selector{}}}, ""},
@@ -67,14 +67,14 @@ func TestValidateNamesTheFaultAndTheField(t *testing.T) {
 	}
 }
 
-func TestWithoutLimitsNoClientExists(t *testing.T) {
+func TestValidateWithoutClients(t *testing.T) {
 	err := Validate(Plan{{Pause, 0, 0, 1, 0, Selector{}}}, Limits{})
 	if err == nil || !strings.Contains(err.Error(), "there are no clients") {
 		t.Error(err)
 	}
 }
 
-func TestSortDependsOnNothingButTheFaults(t *testing.T) {
+func TestSortIsCanonical(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var plan Plan
 		for range rapid.IntRange(0, 8).Draw(t, "faults") {

@@ -5,32 +5,27 @@ import (
 	"fmt"
 )
 
-// World is where a run takes place.
+// World is the environment in which a run takes place.
 type World string
 
 // The worlds.
 const (
 	// Sim is the deterministic simulator.
 	Sim World = "sim"
-	// SimPrograms is the simulator with programs as they are, which talk over connections.
+	// SimPrograms is the simulator running unmodified programs, which communicate over connections.
 	SimPrograms World = "sim-programs"
 	// LiveOneProcess is a real server with all clients in the harness's process.
 	LiveOneProcess World = "live-one-process"
-	// LiveLibrary is a real server with client libraries as they are, which know
-	// nothing of the harness, in its process.
+	// LiveLibrary is a real server with unmodified client libraries in the harness's process.
 	LiveLibrary World = "live-library"
-	// LiveProcesses is a real server with each client in a process of its own.
+	// LiveProcesses is a real server with one process per client.
 	LiveProcesses World = "live-processes"
 )
 
-// Worlds returns every world, always in the same order.
-func Worlds() []World { return []World{Sim, SimPrograms, LiveOneProcess, LiveLibrary, LiveProcesses} }
-
-// Injectable reports whether a world can inject faults of a kind, and if not, why,
-// in words for the user.
+// Injectable reports whether world w can inject faults of kind k. If not, reason explains why.
 func Injectable(k Kind, w World) (ok bool, reason string) {
 	if Describe(k).Kind == "" {
-		return false, fmt.Sprintf("there is no fault %q", k)
+		return false, fmt.Sprintf("unknown fault %q", k)
 	}
 	switch w {
 	case Sim:
@@ -39,10 +34,10 @@ func Injectable(k Kind, w World) (ok bool, reason string) {
 		return injectableIntoPrograms(k)
 	case LiveOneProcess, LiveLibrary, LiveProcesses:
 	default:
-		return false, fmt.Sprintf("there is no world %q", w)
+		return false, fmt.Sprintf("unknown world %q", w)
 	}
 	if len(Describe(k).Moments) > 0 {
-		return false, "a real run cannot strike at a chosen moment of a request; only the simulator can"
+		return false, "a live run cannot inject a fault at a chosen moment of a request; only the simulator can"
 	}
 	switch k {
 	case ClockStop, ClockBack:
@@ -54,7 +49,7 @@ func Injectable(k Kind, w World) (ok bool, reason string) {
 	case LostWrite:
 		return false, "a real server cannot be told to forget an acknowledged write; only the simulator can do that"
 	case StaleRead:
-		return false, "a real server cannot be told to answer from the past; only the simulator can do that"
+		return false, "a real server cannot be told to serve stale reads; only the simulator can do that"
 	}
 	if w == LiveProcesses {
 		return true, ""
@@ -62,10 +57,10 @@ func Injectable(k Kind, w World) (ok bool, reason string) {
 	switch k {
 	case ClockOffset, ClockRate, ClockJump:
 		if w == LiveLibrary {
-			return false, "a client library reads the clock of its process, which is that of all clients; only a lock that asks its Runtime can have one of its own"
+			return false, "client libraries share the process's clock; only a lock that reads its Runtime's clock can be skewed"
 		}
 	case Pause:
-		return false, "clients in one process cannot be paused one by one; each needs a process of its own"
+		return false, "clients in one process cannot be paused individually; each needs a process of its own"
 	}
 	return true, ""
 }
@@ -75,9 +70,9 @@ func injectableIntoPrograms(k Kind) (ok bool, reason string) {
 	case DuplicateRequest:
 		return false, "a connection delivers every byte once"
 	case Throttle, Refuse, StaleRead:
-		return false, "what the server answers is its own affair"
+		return false, "the simulator does not control the server's responses"
 	case ForeignRecord, RemoveRecord, RestoreRecord:
-		return false, "the records are those of the server, which the simulator does not know"
+		return false, "the simulator has no access to the server's records"
 	}
 	return true, ""
 }
@@ -85,13 +80,13 @@ func injectableIntoPrograms(k Kind) (ok bool, reason string) {
 // CheckInjectable returns an error that names each kind that a world cannot inject,
 // with the reason, or nil if there is none.
 func CheckInjectable(kinds []Kind, w World) error {
-	var refused []error
+	var rejected []error
 	for _, k := range kinds {
 		if ok, reason := Injectable(k, w); !ok {
-			refused = append(refused, fmt.Errorf("fault %s cannot be injected in world %s: %s", k, w, reason))
+			rejected = append(rejected, fmt.Errorf("fault %s cannot be injected in world %s: %s", k, w, reason))
 		}
 	}
-	return errors.Join(refused...)
+	return errors.Join(rejected...)
 }
 
 // Kinds returns the kinds that occur in the plan, each once, in the order of

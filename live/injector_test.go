@@ -252,7 +252,7 @@ func TestAPlanThatCannotBeCarriedOutIsRefusedWithItsReasons(t *testing.T) {
 		{"1s +1s pause c0", "each needs a process of its own", newRig().targets},
 		{"1s +1s suspend c0", "only the simulator can", newRig().targets},
 		{"1s lost-write store 1s", "only the simulator can", newRig().targets},
-		{"1s +1s stale-read store 1s", "answer from the past", newRig().targets},
+		{"1s +1s stale-read store 1s", "serve stale reads", newRig().targets},
 		{"1s +1s crash c7", "the last of 2 clients is c1", newRig().targets},
 		{"1s +1s clock-offset c0 1s", "no clock of its own", bare},
 		{"1s +1s hold c0", "no proxy", bare},

@@ -8,10 +8,106 @@ import (
 	"time"
 )
 
-// Parse reads a plan as written by [Plan.String] or by hand: one fault per line. Blank lines and whatever follows a # are ignored. An error names the line.
+// String returns the fault as one line that [ParseFault] reads back:
 //
-// Each fault is checked by itself ([Fault.Validate]). The order is kept as
-// written, and overlaps are not checked: use [Sort] and [Validate] for that.
+//	START [+DURATION] KIND TARGET [AMOUNT] [OPS] [MOMENT:NTH]
+//	12.5s +3s clock-rate c2 +50000ppm
+//	31s clock-jump c0 -1h0m0s
+//	40s +2s store-down store
+//	41s +9s latency c1 80ms writes
+//	1m0s +12s targeted-pause c3 writes before:2
+//	1m0s +5s targeted-partition c3 9.89s writes answered:1
+//
+// A zero duration, an optional amount of zero and AllOps are omitted. Signed amounts always include
+// their sign.
+func (f Fault) String() string {
+	var b strings.Builder
+	b.WriteString(f.Start.String())
+	if f.Duration != 0 {
+		b.WriteString(" +")
+		b.WriteString(f.Duration.String())
+	}
+	b.WriteByte(' ')
+	b.WriteString(string(f.Kind))
+	b.WriteByte(' ')
+	b.WriteString(targetName(f.Target))
+	if amount := f.amountText(); amount != "" {
+		b.WriteByte(' ')
+		b.WriteString(amount)
+	}
+	b.WriteString(f.Selector.words())
+	return b.String()
+}
+
+// String returns the plan as text, one fault per line, each ending with a newline. [Parse] reads it back.
+func (p Plan) String() string {
+	var b strings.Builder
+	for _, f := range p {
+		b.WriteString(f.String())
+		b.WriteByte('\n')
+	}
+	return b.String()
+}
+
+// MarshalText returns [Fault.String], so that a plan in JSON is a list of lines. It fails for an
+// invalid fault.
+func (f Fault) MarshalText() ([]byte, error) {
+	if err := f.Validate(); err != nil {
+		return nil, err
+	}
+	return []byte(f.String()), nil
+}
+
+// UnmarshalText parses text with [ParseFault].
+func (f *Fault) UnmarshalText(text []byte) error {
+	parsed, err := ParseFault(string(text))
+	if err != nil {
+		return err
+	}
+	*f = parsed
+	return nil
+}
+
+func targetName(target int) string {
+	if target == Store {
+		return "store"
+	}
+	return "c" + strconv.Itoa(target)
+}
+
+// amountText formats the amount in its kind's unit. It must also handle invalid faults, which
+// errors quote.
+func (f Fault) amountText() string {
+	info := Describe(f.Kind)
+	if info.Unit == NoUnit {
+		if f.Amount == 0 {
+			return ""
+		}
+		return strconv.FormatInt(f.Amount, 10)
+	}
+	if info.MinAmount == 0 && f.Amount == 0 {
+		return ""
+	}
+	return info.amount(f.Amount)
+}
+
+// amount formats n in the kind's unit, with a sign if the amount is signed.
+func (i Info) amount(n int64) string {
+	sign := ""
+	if i.MinAmount < 0 && n > 0 {
+		sign = "+"
+	}
+	if i.Unit == Nanoseconds {
+		return sign + time.Duration(n).String()
+	}
+	return sign + strconv.FormatInt(n, 10) + string(i.Unit)
+}
+
+// Parse parses a plan in the format of [Plan.String]: one fault per line. Blank lines and comments
+// starting with # are ignored. Errors include the line number.
+//
+// Each fault is validated on its own ([Fault.Validate]). Parse does not sort the plan or check for
+// overlaps; use [Sort] and [Validate] for that.
 func Parse(text string) (Plan, error) {
 	var plan Plan
 	number := 0
@@ -31,9 +127,9 @@ func Parse(text string) (Plan, error) {
 	return plan, nil
 }
 
-// ParseFault reads one fault as [Fault.String] writes it. Durations are those of
-// [time.ParseDuration]. A probability may also be written in percent ("30%"), and
-// a clock rate in any form that [ParseRate] accepts.
+// ParseFault parses one fault in the format of [Fault.String]. Durations are those of
+// [time.ParseDuration]. A probability may also be written in percent ("30%"), and a clock rate in
+// any form that [ParseRate] accepts.
 func ParseFault(line string) (Fault, error) {
 	f, err := parseFields(strings.Fields(line))
 	if err != nil {
@@ -59,7 +155,7 @@ func parseFields(words []string) (Fault, error) {
 		}
 		words = words[1:]
 	}
-	if f.Selector, words, err = parseAim(words); err != nil {
+	if f.Selector, words, err = parseSelector(words); err != nil {
 		return f, err
 	}
 	if len(words) < 2 || len(words) > 3 {
@@ -86,7 +182,7 @@ func parseFields(words []string) (Fault, error) {
 	return f, nil
 }
 
-// parseTime reads a Start or a Duration, which have no sign.
+// parseTime parses a Start or Duration, which must be unsigned.
 func parseTime(word string) (time.Duration, error) {
 	if strings.HasPrefix(word, "+") || strings.HasPrefix(word, "-") {
 		return 0, fmt.Errorf("%q must not have a sign", word)
@@ -97,7 +193,7 @@ func parseTime(word string) (time.Duration, error) {
 func parseDuration(word string) (time.Duration, error) {
 	d, err := time.ParseDuration(word)
 	if err != nil {
-		return 0, fmt.Errorf(`%q is not a time such as "80ms" or "1m30s"`, word)
+		return 0, fmt.Errorf(`%q is not a duration such as "80ms" or "1m30s"`, word)
 	}
 	return d, nil
 }
@@ -107,7 +203,7 @@ func parseTarget(word string) (int, error) {
 		return Store, nil
 	}
 	if digits, ok := strings.CutPrefix(word, "c"); ok {
-		// One bit less than an int has: an index is never negative.
+		// IntSize-1 bits, so that the index fits in an int.
 		if n, err := strconv.ParseUint(digits, 10, strconv.IntSize-1); err == nil {
 			return int(n), nil
 		}
@@ -136,10 +232,9 @@ func (i Info) parseAmount(word string) (int64, error) {
 	return n, nil
 }
 
-// ParseRate reads how much faster than true time a clock runs, in percent or in
-// parts per million, and returns parts per million: "+5%" is 50000, "-200ppm" is
-// -200, "0.02%" is 200. A rate that is not a whole number of parts per million,
-// or that no clock fault can have, is refused.
+// ParseRate parses a clock drift in percent or parts per million and returns parts per million:
+// "+5%" is 50000, "-200ppm" is -200, "0.02%" is 200. It rejects fractions of a ppm and rates that
+// are out of range for a clock fault.
 func ParseRate(s string) (int64, error) {
 	n, err := parseScaled(s, []scale{{"ppm", 0}, {"%", 4}})
 	if err != nil {
@@ -157,8 +252,8 @@ type scale struct {
 	digits int
 }
 
-// parseScaled reads a decimal number with one of several units, exactly: it never
-// rounds and uses whole numbers only.
+// parseScaled parses a decimal number with one of several units. It uses integer arithmetic and
+// never rounds.
 func parseScaled(s string, scales []scale) (int64, error) {
 	if s == "0" { // the same in every unit
 		return 0, nil
@@ -188,5 +283,5 @@ func parseScaled(s string, scales []scale) (int64, error) {
 		}
 		return n, nil
 	}
-	return 0, fmt.Errorf("%q is not a whole or decimal number with the unit %s", s, strings.Join(suffixes, " or "))
+	return 0, fmt.Errorf("%q is not a decimal number with the unit %s", s, strings.Join(suffixes, " or "))
 }
