@@ -90,7 +90,7 @@ func TestAProgramThatCannotBeAskedIsExplained(t *testing.T) {
 	harness.TakesRealTime(t)
 	t.Setenv(programVariable, "exits")
 	for command, want := range map[string]string{
-		os.Args[0]:        "the program ended by itself: exit status 3; it said:\nno licence found",
+		os.Args[0]:        "the program exited unexpectedly: exit status 3; stderr:\nno licence found",
 		"./no-such-thing": "no such file",
 	} {
 		if _, err := harness.Command(t.Context(), "x", command); err == nil || !strings.Contains(err.Error(), want) {

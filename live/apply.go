@@ -7,7 +7,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// apply begins or ends a fault of one client.
+// apply starts or ends a client fault.
 func (c Client) apply(f fault.Fault, ends bool) {
 	amount := f.Amount
 	if ends {
@@ -28,11 +28,11 @@ func (c Client) apply(f fault.Fault, ends bool) {
 		c.Proxy.AddJitter(Requests, d)
 		c.Proxy.AddJitter(Replies, d)
 	case fault.Partition:
-		c.Proxy.cut(ends, Requests, Replies)
+		c.Proxy.setPartition(ends, Requests, Replies)
 	case fault.PartitionRequests:
-		c.Proxy.cut(ends, Requests)
+		c.Proxy.setPartition(ends, Requests)
 	case fault.PartitionReplies:
-		c.Proxy.cut(ends, Replies)
+		c.Proxy.setPartition(ends, Replies)
 	case fault.Hold:
 		if ends {
 			c.Proxy.Release()
@@ -60,7 +60,7 @@ func (c Client) apply(f fault.Fault, ends bool) {
 	}
 }
 
-func (p *Proxy) cut(ends bool, dirs ...Direction) {
+func (p *Proxy) setPartition(ends bool, dirs ...Direction) {
 	if ends {
 		p.Heal(dirs...)
 	} else {
@@ -68,8 +68,8 @@ func (p *Proxy) cut(ends bool, dirs ...Direction) {
 	}
 }
 
-// onStore begins or ends a fault of the store.
-func (i *Injector) onStore(a action, f fault.Fault) {
+// applyToStore starts or ends a store fault.
+func (i *Injector) applyToStore(a action, f fault.Fault) {
 	switch f.Kind {
 	case fault.Throttle, fault.Refuse:
 		amount := f.Amount
@@ -78,13 +78,13 @@ func (i *Injector) onStore(a action, f fault.Fault) {
 		}
 		for _, c := range i.targets.Clients {
 			if f.Kind == fault.Throttle {
-				c.Store.AddThrottle(amount)
+				c.Store.addThrottle(amount)
 			} else {
-				c.Store.AddRefuse(amount)
+				c.Store.addRefuse(amount)
 			}
 		}
 	case fault.StoreDown:
-		i.silence(f, a.ends)
+		i.setStoreDown(f, a.ends)
 	case fault.StoreRestart:
 		if a.ends {
 			i.start(f)
@@ -96,13 +96,13 @@ func (i *Injector) onStore(a action, f fault.Fault) {
 	}
 }
 
-// silence makes the store unreachable by cutting off every client. Without proxies it
-// stops the server instead; the difference is that the host then refuses connections.
-func (i *Injector) silence(f fault.Fault, ends bool) {
+// setStoreDown makes the store unreachable by partitioning every client. Without proxies it stops
+// the server instead, in which case the host refuses connections.
+func (i *Injector) setStoreDown(f fault.Fault, ends bool) {
 	switch {
 	case i.targets.allProxied():
 		for _, c := range i.targets.Clients {
-			c.Proxy.cut(ends, Requests, Replies)
+			c.Proxy.setPartition(ends, Requests, Replies)
 		}
 	case ends:
 		i.start(f)
@@ -120,7 +120,7 @@ func (i *Injector) stop(f fault.Fault) {
 		}
 	}
 	if i.stops++; i.stops == 1 {
-		i.check(f, "stop", i.targets.Server.Stop())
+		i.recordError(f, "stop", i.targets.Server.Stop())
 	}
 }
 
@@ -128,11 +128,11 @@ func (i *Injector) stop(f fault.Fault) {
 // stopping failed: the server may be stopped nevertheless.
 func (i *Injector) start(f fault.Fault) {
 	if i.stops--; i.stops == 0 {
-		i.check(f, "start", i.targets.Server.Start())
+		i.recordError(f, "start", i.targets.Server.Start())
 	}
 	for _, c := range i.targets.Clients {
 		if c.Proxy != nil {
-			i.check(f, "let clients dial", c.Proxy.AllowDials())
+			i.recordError(f, "allow dials", c.Proxy.AllowDials())
 		}
 	}
 }
@@ -140,17 +140,17 @@ func (i *Injector) start(f fault.Fault) {
 func (i *Injector) failover(a action, f fault.Fault) {
 	if a.ends {
 		if restore := i.restore[a.index]; restore != nil {
-			i.check(f, "start the old leader", restore())
+			i.recordError(f, "start the old leader", restore())
 		}
 		return
 	}
 	restore, err := i.targets.Server.Failover()
-	i.check(f, "stop the leader", err)
+	i.recordError(f, "stop the leader", err)
 	i.restore[a.index] = restore
 }
 
-// check keeps an error for Run to return.
-func (i *Injector) check(f fault.Fault, what string, err error) {
+// recordError saves err, if any, for Run to return.
+func (i *Injector) recordError(f fault.Fault, what string, err error) {
 	if err != nil {
 		i.failures = append(i.failures, fmt.Errorf("fault %q: %s: %w", f, what, err))
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// BenchmarkRoundTrip measures what the proxy costs, and how exact its latency
-// is: "late-ns" is by how much the middle round trip exceeds twice the latency.
+// BenchmarkRoundTrip measures the proxy's overhead and the accuracy of its latency. late-ns is the
+// median round trip minus twice the latency.
 func BenchmarkRoundTrip(b *testing.B) {
 	for _, c := range []struct {
 		name    string

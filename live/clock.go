@@ -62,8 +62,8 @@ const (
 
 // ClockConfig contains a clock's readings at the start of the run. The zero value works.
 type ClockConfig struct {
-	// Now is the initial reading of Now, at least 0. It should differ between clients, so
-	// that a lock which compares readings of two machines is caught.
+	// Now is the initial reading of Now, at least 0. It should differ between clients, so that a
+	// lock which compares readings from two hosts is caught.
 	Now time.Duration
 	// Wall is the initial reading of Wall, since an epoch that all clients share.
 	Wall time.Duration
@@ -72,14 +72,14 @@ type ClockConfig struct {
 // Clock is one client's view of the host's monotonic clock, with faults. It is safe for
 // concurrent use.
 //
-// True time is what base returns: the time since the start of the run, which never goes
-// back. Rate faults add up, and so do offsets and jumps.
+// True time is what base returns: the monotonic time since the start of the run. Rate faults add
+// up, and so do offsets and jumps.
 type Clock struct {
 	base func() time.Duration
 	boot time.Duration
 
 	mu       sync.RWMutex
-	segments []segment // in order; never empty; all are kept
+	segments []segment // in order, never empty or pruned
 	ppm      int64     // sum of the rate faults
 	wall     time.Duration
 	changed  chan struct{} // closed by the next change of rate
@@ -135,10 +135,9 @@ func (c *Clock) elapsed(t time.Duration) time.Duration {
 	return c.segments[i].elapsed(t)
 }
 
-// TrueAt returns the true time at which Now reached the reading local, or will reach it
-// if the rate does not change. It is rounded down to a nanosecond, so that a belief that
-// lasts up to the local reading certainly lasts up to the returned time. ok is false for
-// a reading from before the run, and for one that will never be reached.
+// TrueAt returns the true time at which Now reached local, or will reach it at the current rate. It
+// rounds down, so a lease that is believed valid until local is certainly believed valid until the
+// result. ok is false if local precedes the run or is never reached.
 func (c *Clock) TrueAt(local time.Duration) (at time.Duration, ok bool) {
 	if local < c.boot {
 		return 0, false
@@ -149,8 +148,8 @@ func (c *Clock) TrueAt(local time.Duration) (at time.Duration, ok bool) {
 	return at, at != never
 }
 
-// trueAt requires at least a read lock on c.mu. A reading on the border of two segments
-// belongs to the earlier one, because a slow clock may have reached it before the border.
+// trueAt requires at least a read lock on c.mu. A reading on the boundary of two segments belongs
+// to the earlier one, because a slow clock may have reached it before the boundary.
 func (c *Clock) trueAt(x time.Duration, up uint64) time.Duration {
 	i := len(c.segments) - 1
 	for i > 0 && c.segments[i].base >= x {
@@ -172,9 +171,8 @@ func (c *Clock) until(local time.Duration) (left time.Duration, changed <-chan s
 	return c.trueAt(max(0, local-c.boot), roundUp) - t, c.changed
 }
 
-// trueLength converts a local duration that begins now to true time, at the current
-// rate.
-func (c *Clock) trueLength(d time.Duration) time.Duration {
+// trueDuration converts a local duration that starts now to true time, at the current rate.
+func (c *Clock) trueDuration(d time.Duration) time.Duration {
 	if d <= 0 {
 		return d
 	}
@@ -190,10 +188,6 @@ func (c *Clock) AddRate(ppm int64) {
 	defer c.mu.Unlock()
 	c.setRate(c.ppm + ppm)
 }
-
-// RemoveRate undoes an AddRate from now on. The time that the clock has gained or lost
-// is not corrected.
-func (c *Clock) RemoveRate(ppm int64) { c.AddRate(-ppm) }
 
 // SetRate sets the sum of all rate faults; with 0 the clock runs at the correct rate.
 func (c *Clock) SetRate(ppm int64) {
@@ -220,15 +214,12 @@ func (c *Clock) setRate(ppm int64) {
 	c.changed = make(chan struct{})
 }
 
-// AddOffset adds d to the wall clock's reading until RemoveOffset undoes it.
+// AddOffset adds d to the wall clock's reading, until a call with -d undoes it.
 func (c *Clock) AddOffset(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.wall += d
 }
-
-// RemoveOffset undoes an AddOffset.
-func (c *Clock) RemoveOffset(d time.Duration) { c.AddOffset(-d) }
 
 // Jump adds d to the wall clock's reading permanently.
 func (c *Clock) Jump(d time.Duration) { c.AddOffset(d) }

@@ -9,14 +9,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-// handClock is a true time that a test moves.
-type handClock struct{ t time.Duration }
+// manualClock is a true time that the test advances.
+type manualClock struct{ t time.Duration }
 
-func (h *handClock) now() time.Duration { return h.t }
+func (h *manualClock) now() time.Duration { return h.t }
 
-func TestARateAppliesFromNowOnWithoutAStep(t *testing.T) {
-	var hand handClock
-	c := NewClock(hand.now, ClockConfig{Now: time.Hour, Wall: 1000 * time.Hour})
+func TestClockRateChangeIsContinuous(t *testing.T) {
+	var manual manualClock
+	c := NewClock(manual.now, ClockConfig{Now: time.Hour, Wall: 1000 * time.Hour})
 	for _, step := range []struct {
 		do   func()
 		to   time.Duration
@@ -28,13 +28,13 @@ func TestARateAppliesFromNowOnWithoutAStep(t *testing.T) {
 		{func() {}, 20 * time.Second, 30 * time.Second},
 		{func() { c.AddRate(-500_000) }, 20 * time.Second, 30 * time.Second},
 		{func() {}, 30 * time.Second, 45 * time.Second},
-		{func() { c.RemoveRate(1_000_000) }, 30 * time.Second, 45 * time.Second},
+		{func() { c.AddRate(-1_000_000) }, 30 * time.Second, 45 * time.Second},
 		{func() {}, 40 * time.Second, 50 * time.Second},
 		{func() { c.SetRate(0) }, 40 * time.Second, 50 * time.Second},
 		{func() {}, 50 * time.Second, 60 * time.Second},
 	} {
 		step.do()
-		hand.t = step.to
+		manual.t = step.to
 		if got := c.Now() - time.Hour; got != step.want {
 			t.Errorf("at %s Now has advanced by %s, want %s", step.to, got, step.want)
 		}
@@ -57,48 +57,47 @@ func TestARateAppliesFromNowOnWithoutAStep(t *testing.T) {
 	}
 }
 
-func TestOffsetsAndJumpsMoveOnlyTheWallClock(t *testing.T) {
-	var hand handClock
-	c := NewClock(hand.now, ClockConfig{Wall: time.Hour})
-	hand.t = time.Second
+func TestClockOffsetAffectsOnlyWall(t *testing.T) {
+	var manual manualClock
+	c := NewClock(manual.now, ClockConfig{Wall: time.Hour})
+	manual.t = time.Second
 	c.AddOffset(10 * time.Minute)
 	c.Jump(-3 * time.Minute)
 	if c.Now() != time.Second || c.Wall() != time.Hour+7*time.Minute+time.Second {
 		t.Errorf("Now %s, Wall %s", c.Now(), c.Wall())
 	}
-	c.RemoveOffset(10 * time.Minute)
+	c.AddOffset(-10 * time.Minute)
 	if c.Now() != time.Second || c.Wall() != time.Hour-3*time.Minute+time.Second {
 		t.Errorf("after the offset's end: Now %s, Wall %s", c.Now(), c.Wall())
 	}
 }
 
-func TestReadingsThatNeverWereAreSaidToBe(t *testing.T) {
-	var hand handClock
-	c := NewClock(hand.now, ClockConfig{Now: time.Hour})
+func TestClockTrueAtUnreachable(t *testing.T) {
+	var manual manualClock
+	c := NewClock(manual.now, ClockConfig{Now: time.Hour})
 	if at, ok := c.TrueAt(time.Hour - 1); ok {
 		t.Errorf("a reading from before the run was reached at %s", at)
 	}
-	c.AddRate(-5 * million) // it goes on at a millionth
+	c.AddRate(-5 * million) // clamped to a millionth of true speed
 	if at, ok := c.TrueAt(never); ok {
 		t.Errorf("the end of time was reached at %s", at)
 	}
-	hand.t = time.Second
+	manual.t = time.Second
 	if c.Now() != time.Hour+time.Microsecond {
-		t.Errorf("a clock that all but stands has advanced by %s in a second", c.Now()-time.Hour)
+		t.Errorf("the slowest clock has advanced by %s in a second", c.Now()-time.Hour)
 	}
 }
 
-// TestTheClockIsALine draws changes of rate and checks, at every time, what a
-// lock and a checker rely on.
-func TestTheClockIsALine(t *testing.T) {
+// TestClockInvariants checks what locks and checkers rely on, under random changes of rate.
+func TestClockInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var hand handClock
+		var manual manualClock
 		boot := time.Duration(rapid.Int64Range(0, 1<<40).Draw(t, "boot"))
-		c := NewClock(hand.now, ClockConfig{Now: boot})
+		c := NewClock(manual.now, ClockConfig{Now: boot})
 		type reading struct{ at, now time.Duration }
 		var readings []reading
 		for range rapid.IntRange(1, 20).Draw(t, "steps") {
-			hand.t += time.Duration(rapid.Int64Range(0, 1<<rapid.IntRange(0, 40).Draw(t, "bits")).Draw(t, "pass"))
+			manual.t += time.Duration(rapid.Int64Range(0, 1<<rapid.IntRange(0, 40).Draw(t, "bits")).Draw(t, "pass"))
 			now := c.Now()
 			if n := len(readings); n > 0 && now < readings[n-1].now {
 				t.Fatalf("Now went back from %d to %d", readings[n-1].now, now)
@@ -107,7 +106,7 @@ func TestTheClockIsALine(t *testing.T) {
 			if c.Now() != now {
 				t.Fatalf("a change of rate stepped from %d to %d", now, c.Now())
 			}
-			readings = append(readings, reading{hand.t, now})
+			readings = append(readings, reading{manual.t, now})
 		}
 		for _, r := range readings {
 			if c.At(r.at) != r.now {
@@ -123,13 +122,13 @@ func TestTheClockIsALine(t *testing.T) {
 		}
 		local := c.Now() + time.Duration(rapid.Int64Range(0, 1<<40).Draw(t, "ahead"))
 		left, _ := c.until(local)
-		if c.At(hand.t+left) < local || left > 0 && c.At(hand.t+left-1) >= local {
-			t.Fatalf("%d is %d away, when Now is %d", local, left, c.At(hand.t+left))
+		if c.At(manual.t+left) < local || left > 0 && c.At(manual.t+left-1) >= local {
+			t.Fatalf("%d is %d away, when Now is %d", local, left, c.At(manual.t+left))
 		}
 	})
 }
 
-func TestTheClockMayBeReadWhileItsRateChanges(t *testing.T) {
+func TestClockConcurrentRateChanges(t *testing.T) {
 	start := time.Now()
 	c := NewClock(func() time.Duration { return time.Since(start) }, ClockConfig{})
 	var wg sync.WaitGroup
@@ -154,7 +153,7 @@ func TestTheClockMayBeReadWhileItsRateChanges(t *testing.T) {
 	wg.Wait()
 }
 
-// inBubble runs a test in which time stands still while anything can run.
+// inBubble runs test in a synctest bubble with a fresh Clock.
 func inBubble(t *testing.T, test func(t *testing.T, c *Clock)) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()

@@ -12,28 +12,28 @@ import (
 const (
 	// chunkSize is the size of a read.
 	chunkSize = 32 << 10
-	// chunksUnderWay is how many chunks one direction of a connection can buffer. If
-	// there are more, reading stops, and the sender's buffer fills up.
-	chunksUnderWay = 1024
+	// maxChunksInFlight is how many chunks one direction of a connection can buffer. Beyond that,
+	// reading stops and the sender's buffer fills up.
+	maxChunksInFlight = 1024
 	// dialTimeout is the timeout for connecting to the server.
 	dialTimeout = 10 * time.Second
 )
 
 // conn is one connection through a proxy.
 type conn struct {
-	proxy  *Proxy
-	door   *Endpoint // that accepted it
-	calls  *exchange
-	client *net.TCPConn
-	ctx    context.Context // ends with the connection
-	end    context.CancelFunc
+	proxy    *Proxy
+	endpoint *Endpoint // that accepted it
+	exchange *exchange
+	client   *net.TCPConn
+	ctx      context.Context // canceled when the connection ends
+	end      context.CancelFunc
 
 	// Guarded by proxy.mu.
-	server *net.TCPConn     // nil until dialled
-	broken [directions]bool // lost something, and so delivers nothing more
-	over   bool
-	died   bool // the client's process crashed, which closed its end
-	sent   bool // everything that the client sent has been delivered, and its end too
+	server  *net.TCPConn     // nil until dialled
+	broken  [directions]bool // dropped a chunk, so delivers nothing more
+	closed  bool
+	crashed bool // the client's process crashed, which closed its end
+	drained bool // the client's data and EOF have all been delivered
 }
 
 // chunk is some bytes in transit, or the end of the stream.
@@ -56,8 +56,8 @@ func (c *conn) run() {
 	p := c.proxy
 	if c.connect() {
 		var both sync.WaitGroup
-		both.Go(func() { c.carry(Requests, c.client, c.server) })
-		both.Go(func() { c.carry(Replies, c.server, c.client) })
+		both.Go(func() { c.forward(Requests, c.client, c.server) })
+		both.Go(func() { c.forward(Replies, c.server, c.client) })
 		both.Wait()
 	}
 	p.mu.Lock()
@@ -72,7 +72,7 @@ func (c *conn) connect() bool {
 	p := c.proxy
 	due := time.Now().Add(p.delay(Requests) + p.delay(Replies))
 	if !c.arrive(Requests, due) || !c.arrive(Replies, due) {
-		<-c.ctx.Done() // unanswered, until the network heals
+		<-c.ctx.Done() // no response until the network heals
 		return false
 	}
 	dialer := net.Dialer{Timeout: dialTimeout}
@@ -84,17 +84,17 @@ func (c *conn) connect() bool {
 		return false
 	}
 	c.server = server.(*net.TCPConn)
-	if c.over {
+	if c.closed {
 		abort(c.server)
 		return false
 	}
 	return true
 }
 
-// carry forwards the bytes of one direction until the stream ends. A second goroutine
-// reads them and sets the time at which each chunk is due; this one delivers.
-func (c *conn) carry(dir Direction, from, to *net.TCPConn) {
-	queue := make(chan chunk, chunksUnderWay)
+// forward copies one direction until the stream ends. A second goroutine reads chunks and sets
+// their due times; this one delivers them.
+func (c *conn) forward(dir Direction, from, to *net.TCPConn) {
+	queue := make(chan chunk, maxChunksInFlight)
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		defer close(queue)
@@ -114,7 +114,7 @@ func (c *conn) carry(dir Direction, from, to *net.TCPConn) {
 	}
 }
 
-// read puts the bytes from one end into the queue, and then the end of the stream.
+// read queues the bytes from one side, followed by the end of the stream.
 func (c *conn) read(dir Direction, from *net.TCPConn, queue chan<- chunk) {
 	buffer := make([]byte, chunkSize)
 	var last time.Time
@@ -136,7 +136,7 @@ func (c *conn) read(dir Direction, from *net.TCPConn, queue chan<- chunk) {
 		switch {
 		case errors.Is(err, io.EOF):
 			next.end = finished
-		case err != nil && !c.hasDied(dir):
+		case err != nil && !c.senderCrashed(dir):
 			next.end = aborted
 		case err != nil:
 			next.end = finished
@@ -164,27 +164,27 @@ func (p *Proxy) delay(dir Direction) time.Duration {
 	return d
 }
 
-// depart breaks the stream if its direction is cut when a chunk departs.
+// depart breaks the stream if its direction is partitioned when a chunk is sent.
 func (c *conn) depart(dir Direction) {
 	p := c.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.lanes[dir].cuts > 0 {
+	if p.lanes[dir].partitions > 0 {
 		c.broken[dir] = true
 	}
 }
 
-// hasDied reports whether the sender is a crashed process, whose operating system closes
-// the stream normally.
-func (c *conn) hasDied(dir Direction) bool {
+// senderCrashed reports whether the sender is a crashed process, whose operating system closes the
+// stream normally.
+func (c *conn) senderCrashed(dir Direction) bool {
 	c.proxy.mu.Lock()
 	defer c.proxy.mu.Unlock()
-	return dir == Requests && c.died
+	return dir == Requests && c.crashed
 }
 
-// arrive waits until a chunk is due and no hold is active. It returns false if the chunk
-// is lost, because its direction is cut, or was cut when this chunk or an earlier one
-// departed or arrived, or because the connection has ended.
+// arrive waits until a chunk is due and no hold is active. It returns false if the chunk is lost:
+// its direction is partitioned, or was when this or an earlier chunk was sent or due, or the
+// connection has ended.
 func (c *conn) arrive(dir Direction, due time.Time) bool {
 	p := c.proxy
 	if !sleepUntil(c.ctx, due) {
@@ -196,13 +196,13 @@ func (c *conn) arrive(dir Direction, due time.Time) bool {
 		holds, changed := p.holds, p.changed
 		if holds == 0 {
 			defer p.mu.Unlock()
-			if p.lanes[dir].cuts > 0 {
+			if p.lanes[dir].partitions > 0 {
 				c.broken[dir] = true
 			}
 			if c.broken[dir] {
 				p.counts.lost.Add(1)
 			}
-			return !c.broken[dir] && !c.over
+			return !c.broken[dir] && !c.closed
 		}
 		p.mu.Unlock()
 		if !held {
@@ -220,23 +220,23 @@ func (c *conn) arrive(dir Direction, due time.Time) bool {
 // deliver writes a chunk to its receiver, or closes the receiver's stream. It returns
 // false if the connection must be reset.
 func (c *conn) deliver(dir Direction, to *net.TCPConn, next chunk) bool {
-	if c.calls.tears(dir, next.bytes) {
+	if c.exchange.losesEncrypted(dir, next.bytes) {
 		return false
 	}
-	bytes, answer, err := c.calls.pass(dir, next.bytes)
-	c.proxy.misread(err)
+	bytes, answer, err := c.exchange.pass(dir, next.bytes)
+	c.proxy.recordProtocolError(err)
 	if next.end != notEnded {
-		bytes = append(bytes, c.calls.end(dir)...)
+		bytes = append(bytes, c.exchange.end(dir)...)
 	}
-	if len(answer) > 0 && !c.answer(answer) {
+	if len(answer) > 0 && !c.respond(answer) {
 		return false
 	}
 	cut := false
 	if dir == Replies {
-		bytes, cut = c.proxy.cutReply(bytes)
+		bytes, cut = c.proxy.truncateReply(bytes)
 	}
 	if len(bytes) > 0 {
-		if _, err := to.Write(bytes); err != nil && !c.speaks(dir) {
+		if _, err := to.Write(bytes); err != nil && !c.draining(dir) {
 			return false
 		}
 	}
@@ -246,23 +246,23 @@ func (c *conn) deliver(dir Direction, to *net.TCPConn, next chunk) bool {
 	case next.end == finished:
 		_ = to.CloseWrite() // fails if the receiver is gone, which the other direction notices
 		c.proxy.mu.Lock()
-		c.sent = c.sent || dir == Requests
+		c.drained = c.drained || dir == Requests
 		c.proxy.mu.Unlock()
 	}
 	return true
 }
 
-// speaks reports whether something that a crashed client sent is still in transit. A
-// reply that nobody takes then goes unanswered: the reset would overtake it.
-func (c *conn) speaks(dir Direction) bool {
+// draining reports whether data from a crashed client is still in flight. An undeliverable reply
+// must then not cause a reset, which would overtake that data.
+func (c *conn) draining(dir Direction) bool {
 	c.proxy.mu.Lock()
 	defer c.proxy.mu.Unlock()
-	return dir == Replies && c.died && !c.sent
+	return dir == Replies && c.crashed && !c.drained
 }
 
-// answer sends the client a reply on behalf of the server. It is delayed, held or lost
-// like a real one.
-func (c *conn) answer(bytes []byte) bool {
+// respond sends the client a reply on behalf of the server. It is delayed, held or lost like a real
+// one.
+func (c *conn) respond(bytes []byte) bool {
 	if !c.arrive(Replies, time.Now().Add(c.proxy.delay(Replies))) {
 		return true // lost, which the client does not notice
 	}
@@ -270,31 +270,31 @@ func (c *conn) answer(bytes []byte) bool {
 	return err == nil
 }
 
-// cutReply returns the part of a reply that is forwarded, and whether the connection is
-// reset after it.
-func (p *Proxy) cutReply(bytes []byte) (passed []byte, cut bool) {
+// truncateReply returns the part of a reply to forward, and whether to reset the connection after
+// it.
+func (p *Proxy) truncateReply(bytes []byte) (passed []byte, cut bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cutter == nil {
+	if p.truncation == nil {
 		return bytes, false
 	}
-	if len(bytes) <= p.cutter.left {
-		p.cutter.left -= len(bytes)
+	if len(bytes) <= p.truncation.left {
+		p.truncation.left -= len(bytes)
 		return bytes, false
 	}
-	passed = bytes[:p.cutter.left]
-	p.endCutter()
+	passed = bytes[:p.truncation.left]
+	p.endTruncation()
 	return passed, true
 }
 
-// abort resets the connection because bytes of one direction could not be delivered. The
-// sender would learn of that through the other direction. If that one is cut, abort only
-// marks the connection as broken and returns false.
+// abort resets the connection because bytes of one direction could not be delivered. The sender
+// would learn of that through the other direction. If that one is partitioned, abort only marks the
+// connection as broken and returns false.
 func (c *conn) abort(dir Direction) bool {
 	p, back := c.proxy, Replies-dir
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.lanes[back].cuts > 0 {
+	if p.lanes[back].partitions > 0 {
 		c.broken = [directions]bool{true, true}
 		return false
 	}
@@ -302,26 +302,25 @@ func (c *conn) abort(dir Direction) bool {
 	return true
 }
 
-// reset resets the connection at both ends. It is called with proxy.mu held.
+// reset resets the connection at both ends. proxy.mu must be held.
 func (c *conn) reset() {
-	if c.over {
+	if c.closed {
 		return
 	}
-	c.over = true
+	c.closed = true
 	c.proxy.counts.reset.Add(1)
 	c.end()
 	abort(c.client)
 	abort(c.server)
 }
 
-// close closes a connection whose streams have both ended. It is called with proxy.mu
-// held.
+// close closes a connection whose streams have both ended. proxy.mu must be held.
 func (c *conn) close() {
 	c.end()
-	if c.over {
+	if c.closed {
 		return
 	}
-	c.over = true
+	c.closed = true
 	_ = c.client.Close()
 	if c.server != nil {
 		_ = c.server.Close()

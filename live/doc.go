@@ -1,5 +1,5 @@
-// Package live injects faults into clients that run as goroutines of one process against
-// a real server.
+// Package live injects faults into clients of a real server. A client is a set of goroutines in
+// this process, or a child [Process].
 //
 //	client's goroutines ── Runtime ── Clock        clock faults, crashes
 //	         └── Store (wraps a subjects.RawStore)  lost requests and replies
@@ -13,21 +13,21 @@
 // scheduling, and time. A request that was sent may be applied late, after its caller
 // gave up or was killed.
 //
-// # What is not
+// # What is emulated
 //
-// Clock faults affect only code that reads the clock through its Runtime, not code that
-// calls time.Now. After a crash, every call of the client's Runtime and Store fails
-// forever, which makes its goroutines return; they are not killed. Clients share one
-// process, so none of them can be paused or suspended, and Monotonic equals Now.
+// Clock faults affect only code that reads the clock through its Runtime, not code that calls
+// time.Now. When an in-process client crashes, its goroutines are not killed; instead every call to
+// its Runtime and Store fails, which makes them return. Only a Process can be paused. No client can
+// be suspended, so Monotonic equals Now.
 //
-// Network faults act on bytes in a proxy on the loopback interface. [Proxy] describes the
-// effects of a cut, a hold and a dial during either, and how they differ from packet loss
-// below TCP. LoseRequest, LoseReply, DuplicateRequest and Throttle act on calls, in the
-// Store, because a proxy cannot find the end of a request unless it knows the protocol.
+// Network faults act on bytes in a proxy on the loopback interface. [Proxy] describes partitions
+// and holds, and how they differ from packet loss below TCP. LoseRequest, LoseReply,
+// DuplicateRequest and Throttle act on requests: in the Store, or in a proxy that knows the
+// [Protocol].
 //
-// # What is promised
+// # Guarantees
 //
-// Runs are not repeatable: the timing differs each time. What was actually done, and
-// when, is recorded ([Applied]). The Close, Wait or Drain method of whatever starts a
-// goroutine in this package waits for it.
+// Runs are not deterministic, but each injected fault is recorded with its actual times
+// ([Applied]). Whatever starts a goroutine in this package waits for it in its Close, Wait or Drain
+// method.
 package live

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Endpoint is an address of a proxy. Each incarnation of a client has its own, so that a
-// crash can cut it off. The goroutines of a crashed client keep running in this process,
-// and could otherwise reconnect, keep their session alive and so keep the lock.
+// Endpoint is one listening address of a Proxy. Each incarnation of a client has its own, so that a
+// crash can disconnect it. The goroutines of a crashed client keep running in this process, and
+// could otherwise reconnect and keep their session, and so the lock, alive.
 type Endpoint struct {
 	proxy *Proxy
 	port  *port
@@ -20,7 +20,7 @@ type Endpoint struct {
 	closed   bool
 }
 
-// NewEndpoint opens another door, which exists as long as the proxy does.
+// NewEndpoint adds an endpoint, which lasts as long as the proxy.
 func (p *Proxy) NewEndpoint() (*Endpoint, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -32,7 +32,7 @@ func (p *Proxy) NewEndpoint() (*Endpoint, error) {
 		return nil, fmt.Errorf("live: proxy %q: %w", p.config.Name, err)
 	}
 	d := &Endpoint{proxy: p, port: port}
-	p.doors = append(p.doors, d)
+	p.endpoints = append(p.endpoints, d)
 	if p.refusals > 0 {
 		port.refuse(listener)
 	} else {
@@ -41,10 +41,10 @@ func (p *Proxy) NewEndpoint() (*Endpoint, error) {
 	return d, nil
 }
 
-// Addr returns the door's address, host:port, which never changes.
+// Addr returns the endpoint's address, host:port, which never changes.
 func (d *Endpoint) Addr() string { return d.port.address }
 
-// Dial connects to the door, whatever the address.
+// Dial connects to the endpoint, ignoring the given network and address.
 func (d *Endpoint) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	d.proxy.mu.Lock()
 	closed := d.closed
@@ -55,24 +55,23 @@ func (d *Endpoint) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", d.port.address)
 }
 
-// Close does to the door's connections what the crash of a process does: the client's end
-// is gone at once, and the server sees the end of the stream once the network delivers it,
-// after everything sent before. New connections are reset.
+// Close closes the endpoint's connections as a process crash would: the client's side is gone at
+// once, and the server sees EOF after everything that was sent before. New connections are reset.
 func (d *Endpoint) Close() {
 	p := d.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	d.closed = true
 	for c := range p.conns {
-		if c.door == d {
-			c.died = true
+		if c.endpoint == d {
+			c.crashed = true
 			abort(c.client)
 		}
 	}
 }
 
-// serve starts the accept loop of a listener, which ends when the listener is closed. It
-// is called with proxy.mu held.
+// serve starts the accept loop of a listener, which ends when the listener is closed. proxy.mu must
+// be held.
 func (d *Endpoint) serve(listener net.Listener) {
 	p := d.proxy
 	d.listener = listener
@@ -99,7 +98,7 @@ func (d *Endpoint) accept(client *net.TCPConn) {
 	p := d.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := &conn{proxy: p, door: d, client: client, calls: newExchange(p.config.Protocol, p.config.Faults)}
+	c := &conn{proxy: p, endpoint: d, client: client, exchange: newExchange(p.config.Protocol, p.config.Faults)}
 	c.ctx, c.end = context.WithCancel(context.Background())
 	if d.listener == nil || d.closed {
 		c.reset()

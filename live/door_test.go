@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// enter opens a door and talks through it.
-func enter(t *testing.T, p *Proxy) (*Endpoint, *caller) {
+// dialEndpoint adds an endpoint and connects to it.
+func dialEndpoint(t *testing.T, p *Proxy) (*Endpoint, *lineClient) {
 	t.Helper()
 	d, err := p.NewEndpoint()
 	if err != nil {
@@ -21,90 +21,90 @@ func enter(t *testing.T, p *Proxy) (*Endpoint, *caller) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	return d, &caller{t, conn.(*net.TCPConn), bufio.NewReader(conn)}
+	return d, &lineClient{t, conn.(*net.TCPConn), bufio.NewReader(conn)}
 }
 
-func TestADoorDiesWithItsProcessAndNoOther(t *testing.T) {
-	s, p, bystander := talk(t)
-	d, c := enter(t, p)
-	c.says("alive")
-	s.hears(t, "alive")
-	c.hears("alive")
+func TestEndpointCloseAffectsOnlyItsConnections(t *testing.T) {
+	s, p, bystander := setUp(t)
+	d, c := dialEndpoint(t, p)
+	c.send("alive")
+	s.expect(t, "alive")
+	c.expect("alive")
 
 	d.Close()
-	s.hears(t, "end: finished")
+	s.expect(t, "end: finished")
 	if _, err := d.Dial(t.Context(), "tcp", ""); !errors.Is(err, ErrKilled) {
 		t.Errorf("a dead process dials: %v", err)
 	}
-	// A library that was given the address alone dials by itself.
-	zombie, err := net.DialTimeout("tcp", d.Addr(), patience)
+	// A library that only knows the address uses its own dialer.
+	zombie, err := net.DialTimeout("tcp", d.Addr(), testTimeout)
 	if err == nil {
 		defer zombie.Close()
-		_ = zombie.SetReadDeadline(time.Now().Add(patience))
+		_ = zombie.SetReadDeadline(time.Now().Add(testTimeout))
 		_, err = zombie.Read(make([]byte, 1))
 	}
 	if !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("a dead process that dials by itself hears %v, want a reset", err)
 	}
-	s.hearsNothing(t)
-	bystander.says("still here")
-	s.hears(t, "still here")
-	bystander.hears("still here")
+	s.expectNothing(t)
+	bystander.send("still here")
+	s.expect(t, "still here")
+	bystander.expect("still here")
 }
 
-func TestWhatAProcessSentBeforeItsDeathArrives(t *testing.T) {
-	s, p, _ := talk(t)
-	d, c := enter(t, p)
-	c.says("alive")
-	s.hears(t, "alive")
-	c.hears("alive") // or this reply would be held, and counted
+func TestEndpointCloseDeliversSentData(t *testing.T) {
+	s, p, _ := setUp(t)
+	d, c := dialEndpoint(t, p)
+	c.send("alive")
+	s.expect(t, "alive")
+	c.expect("alive") // or this reply would be held, and counted
 	p.Hold()
-	c.says("last words")
-	eventually(t, "they are under way", func() bool { return p.Counts().Held > 0 })
+	c.send("last words")
+	eventually(t, "the bytes are held", func() bool { return p.Counts().Held > 0 })
 	d.Close()
 	p.Release()
-	s.hears(t, "last words")
+	s.expect(t, "last words")
 }
 
-func TestNobodyHearsOfADoorThatClosesDuringACut(t *testing.T) {
-	s, p, _ := talk(t)
-	d, c := enter(t, p)
-	c.says("alive")
-	s.hears(t, "alive")
-	c.hears("alive")
+func TestEndpointCloseDuringPartition(t *testing.T) {
+	s, p, _ := setUp(t)
+	d, c := dialEndpoint(t, p)
+	c.send("alive")
+	s.expect(t, "alive")
+	c.expect("alive")
 	p.Partition(Requests, Replies)
 	d.Close()
-	s.hearsNothing(t)
+	s.expectNothing(t)
 	p.Heal(Requests, Replies)
-	s.hears(t, "end: reset")
+	s.expect(t, "end: reset")
 }
 
-func TestDialsAreRefusedAtEveryDoor(t *testing.T) {
-	s, p, _ := talk(t)
-	d, _ := enter(t, p)
+func TestRefuseDialsCoversAllEndpoints(t *testing.T) {
+	s, p, _ := setUp(t)
+	d, _ := dialEndpoint(t, p)
 	p.RefuseDials()
 	late, err := p.NewEndpoint()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, door := range []*Endpoint{d, late} {
-		if conn, err := door.Dial(t.Context(), "tcp", ""); !errors.Is(err, syscall.ECONNREFUSED) {
+	for _, endpoint := range []*Endpoint{d, late} {
+		if conn, err := endpoint.Dial(t.Context(), "tcp", ""); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("dial: %v, %v", conn, err)
 		}
 	}
 	if err := p.AllowDials(); err != nil {
 		t.Fatal(err)
 	}
-	for _, door := range []*Endpoint{d, late} {
-		conn, err := door.Dial(t.Context(), "tcp", "")
+	for _, endpoint := range []*Endpoint{d, late} {
+		conn, err := endpoint.Dial(t.Context(), "tcp", "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := &caller{t, conn.(*net.TCPConn), bufio.NewReader(conn)}
-		c.says("again")
-		s.hears(t, "again")
-		c.hears("again")
+		c := &lineClient{t, conn.(*net.TCPConn), bufio.NewReader(conn)}
+		c.send("again")
+		s.expect(t, "again")
+		c.expect("again")
 		_ = conn.Close()
-		s.hears(t, "end: finished")
+		s.expect(t, "end: finished")
 	}
 }

@@ -7,78 +7,80 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// Protocol is a protocol of which a Proxy can lose single messages. The empty one stands for all
-// others.
+// Protocol is a wire protocol that a Proxy can parse to inject per-request faults. The empty
+// Protocol stands for any other.
 type Protocol string
 
 // The protocols.
 const (
 	HTTP1 Protocol = "http/1.1"
 	NATS  Protocol = "nats"
-	// TLS is any protocol that is encrypted. What arrives at once counts as a message, and the connection is lost with it.
+	// TLS is any encrypted protocol. Each read counts as one message, and losing it resets the
+	// connection.
 	TLS Protocol = "tls"
 )
 
-// Injectable reports whether a fault of single calls can be injected into the protocol,
-// and if not, why.
+// Injectable reports whether a proxy can inject faults of kind k into the protocol. If not, reason
+// explains why.
 func (p Protocol) Injectable(k fault.Kind) (ok bool, reason string) {
 	switch k {
 	case fault.LoseRequest, fault.LoseReply, fault.DuplicateRequest:
 	case fault.Throttle, fault.Refuse:
 		if p == NATS {
-			return false, "the protocol of NATS has no reply that throttles or refuses a request; HTTP does"
+			return false, "the NATS protocol has no reply that throttles or refuses a request; HTTP does"
 		}
 	default:
 		return true, ""
 	}
 	if p == TLS && k != fault.LoseRequest && k != fault.LoseReply {
-		return false, "a proxy can neither repeat nor answer a request that is encrypted"
+		return false, "a proxy cannot duplicate or reject an encrypted request"
 	}
 	if p == "" {
-		return false, "the server's protocol is not given; a proxy can find single requests in " + string(HTTP1) + " and " + string(NATS)
+		return false, "the server's protocol is not given; a proxy can parse requests in " + string(HTTP1) + " and " + string(NATS)
 	}
 	return true, ""
 }
 
-// exchange tracks the requests and replies of one connection, and injects the faults of
-// single calls. Each direction is used by one goroutine.
+// exchange tracks the requests and replies of one connection and injects per-request faults. Each
+// direction is used by one goroutine.
 type exchange struct {
 	protocol Protocol
 	faults   *StoreFaults
 	split    [directions]splitter
-	// Of the current message, used only by the goroutine of its direction.
+	// State of the current message, used only by the goroutine of its direction.
 	dropped [directions]bool
 	copy    []byte // of a request that will be sent twice
 	copying bool
 
 	mu      sync.Mutex
-	pending []awaited           // HTTP: unanswered requests; replies come in the same order
-	asked   map[string]struct{} // NATS: subjects on which replies are expected
+	pending []pendingRequest    // HTTP: unanswered requests; replies come in the same order
+	inboxes map[string]struct{} // NATS: subjects on which replies are expected
 }
 
-// awaited is a request that was forwarded. The reply to a copy is dropped.
-type awaited struct {
-	method string
-	copy   bool
+// pendingRequest is a forwarded request. The reply to a duplicate is dropped.
+type pendingRequest struct {
+	method    string
+	duplicate bool
 }
 
 func newExchange(protocol Protocol, faults *StoreFaults) *exchange {
 	if protocol == "" {
 		return nil
 	}
-	x := &exchange{protocol: protocol, faults: faults, asked: map[string]struct{}{}}
+	x := &exchange{protocol: protocol, faults: faults, inboxes: map[string]struct{}{}}
 	for d := range directions {
 		x.split[d].grammar = natsWire{}
 	}
 	if protocol == HTTP1 {
 		x.split[Requests].grammar = &http1{}
-		x.split[Replies].grammar = &http1{asked: x.method}
+		x.split[Replies].grammar = &http1{method: x.method}
 	}
 	return x
 }
 
-// tears draws whether encrypted bytes are lost, after which nothing else could be decrypted.
-func (x *exchange) tears(dir Direction, b []byte) bool {
+// losesEncrypted draws whether encrypted bytes are lost, after which the rest of the stream cannot
+// be decrypted.
+func (x *exchange) losesEncrypted(dir Direction, b []byte) bool {
 	if x == nil || x.protocol != TLS || len(b) == 0 {
 		return false
 	}
@@ -98,7 +100,7 @@ func (x *exchange) pass(dir Direction, b []byte) (passed, answer []byte, err err
 	for _, p := range x.split[dir].split(b) {
 		switch {
 		case p.opaque:
-			err = fmt.Errorf("live: %s do not follow the protocol %s, so no faults of single calls are injected: %.40q", dir, x.protocol, p.bytes)
+			err = fmt.Errorf("live: %s do not follow the protocol %s, so no per-request faults are injected: %.40q", dir, x.protocol, p.bytes)
 			passed = append(passed, p.bytes...)
 			continue
 		case dir == Requests:
@@ -106,14 +108,14 @@ func (x *exchange) pass(dir Direction, b []byte) (passed, answer []byte, err err
 				answer = append(answer, x.begin(p.message)...)
 			}
 		case p.first:
-			x.dropped[dir] = x.answered(p.message)
+			x.dropped[dir] = x.dropsReply(p.message)
 		}
 		if x.dropped[dir] {
 			continue
 		}
 		passed = append(passed, p.bytes...)
 		if dir == Requests && x.copying {
-			passed = x.repeat(passed, p)
+			passed = x.duplicate(passed, p)
 		}
 	}
 	return passed, answer, err
@@ -132,21 +134,21 @@ func (x *exchange) end(dir Direction) []byte {
 func (x *exchange) begin(m message) []byte {
 	f := x.faults
 	x.dropped[Requests], x.copying, x.copy = false, false, nil
-	if !m.ask {
+	if !m.isRequest {
 		return nil
 	}
 	f.operations.Add(1)
 	if x.protocol == HTTP1 {
-		for _, no := range []struct {
+		for _, rejection := range []struct {
 			happens bool
 			status  string
 		}{
 			{f.happens("throttle", f.throttle.Load(), &f.throttled), "503 Service Unavailable"},
 			{f.happens("refuse", f.refuse.Load(), &f.refused), "403 Forbidden"},
 		} {
-			if no.happens {
+			if rejection.happens {
 				x.dropped[Requests] = true
-				return []byte("HTTP/1.1 " + no.status + "\r\nContent-Length: 0\r\n\r\n")
+				return []byte("HTTP/1.1 " + rejection.status + "\r\nContent-Length: 0\r\n\r\n")
 			}
 		}
 	}
@@ -158,22 +160,22 @@ func (x *exchange) begin(m message) []byte {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.protocol == HTTP1 {
-		x.pending = append(x.pending, awaited{method: m.method})
+		x.pending = append(x.pending, pendingRequest{method: m.method})
 	} else {
-		x.asked[m.id] = struct{}{}
+		x.inboxes[m.id] = struct{}{}
 	}
 	return nil
 }
 
-// repeat appends the copy of a request once it is complete.
-func (x *exchange) repeat(passed []byte, p piece) []byte {
+// duplicate appends the copy of a request once it is complete.
+func (x *exchange) duplicate(passed []byte, p piece) []byte {
 	x.copy = append(x.copy, p.bytes...)
 	if !p.last {
 		return passed
 	}
 	if x.protocol == HTTP1 {
 		x.mu.Lock()
-		x.pending = append(x.pending, awaited{method: p.message.method, copy: true})
+		x.pending = append(x.pending, pendingRequest{method: p.message.method, duplicate: true})
 		x.mu.Unlock()
 	}
 	passed = append(passed, x.copy...)
@@ -191,16 +193,16 @@ func (x *exchange) method() string {
 	return x.pending[0].method
 }
 
-// answered draws whether a reply is lost. Messages that the server sends unasked are
-// never lost, because the protocol depends on them.
-func (x *exchange) answered(m message) (lost bool) {
+// dropsReply draws whether a reply is lost. Unsolicited messages from the server are never lost,
+// because the protocol depends on them.
+func (x *exchange) dropsReply(m message) (lost bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.protocol == NATS {
-		if _, asked := x.asked[m.id]; !asked {
+		if _, asked := x.inboxes[m.id]; !asked {
 			return false
 		}
-		delete(x.asked, m.id)
+		delete(x.inboxes, m.id)
 	} else {
 		if len(x.pending) == 0 {
 			return false
@@ -209,8 +211,8 @@ func (x *exchange) answered(m message) (lost bool) {
 		if m.status >= 200 { // 1xx are interim responses
 			x.pending = x.pending[1:]
 		}
-		if next.copy || m.status < 200 {
-			return next.copy
+		if next.duplicate || m.status < 200 {
+			return next.duplicate
 		}
 	}
 	return x.faults.happens("lose-reply", x.faults.loseReply.Load(), &x.faults.lostReplies)

@@ -14,17 +14,17 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// web is a server that counts, and a client that reaches it by a proxy.
-type web struct {
+// httpFixture is an echo server that counts requests, and a client that reaches it through a proxy.
+type httpFixture struct {
 	served atomic.Int64
 	proxy  *Proxy
 	calls  *StoreFaults
 	client *http.Client
 }
 
-func newWeb(t *testing.T) *web {
+func newHTTPFixture(t *testing.T) *httpFixture {
 	t.Helper()
-	w := &web{calls: NewStoreFaults("c0", seeded())}
+	w := &httpFixture{calls: NewStoreFaults("c0", seeded())}
 	server := httptest.NewServer(http.HandlerFunc(func(answer http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		w.served.Add(1)
@@ -45,8 +45,8 @@ func newWeb(t *testing.T) *web {
 	return w
 }
 
-// post returns the answer, or "silence" if none comes soon.
-func (w *web) post(t *testing.T, path string, within time.Duration) string {
+// post returns the response status, or "silence" after a timeout.
+func (w *httpFixture) post(t *testing.T, path string, within time.Duration) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), within)
 	defer cancel()
@@ -73,13 +73,13 @@ func (w *web) post(t *testing.T, path string, within time.Duration) string {
 	return answer.Status
 }
 
-func TestSingleRequestsOfHTTPGoWrong(t *testing.T) {
-	w := newWeb(t)
+func TestProtocolHTTPFaults(t *testing.T) {
+	w := newHTTPFixture(t)
 	whole := func(when string) {
 		t.Helper()
 		for _, path := range []string{"length", "chunks", "length"} {
 			before := w.served.Load()
-			if got := w.post(t, path, patience); got != "200 OK" || w.served.Load() != before+1 {
+			if got := w.post(t, path, testTimeout); got != "200 OK" || w.served.Load() != before+1 {
 				t.Errorf("%s: %s, served %d times", when, got, w.served.Load()-before)
 			}
 		}
@@ -94,9 +94,9 @@ func TestSingleRequestsOfHTTPGoWrong(t *testing.T) {
 	}{
 		{"a lost request", w.calls.AddLoseRequest, 5 * silence, "silence", 0},
 		{"a lost reply", w.calls.AddLoseReply, 10 * silence, "silence", 1},
-		{"a request twice", w.calls.AddDuplicate, patience, "200 OK", 2},
-		{"put off", w.calls.AddThrottle, patience, "503 Service Unavailable", 0},
-		{"refused", w.calls.AddRefuse, patience, "403 Forbidden", 0},
+		{"a request twice", w.calls.AddDuplicate, testTimeout, "200 OK", 2},
+		{"throttled", w.calls.addThrottle, testTimeout, "503 Service Unavailable", 0},
+		{"refused", w.calls.addRefuse, testTimeout, "403 Forbidden", 0},
 	} {
 		before := w.served.Load()
 		c.add(1000)
@@ -112,7 +112,7 @@ func TestSingleRequestsOfHTTPGoWrong(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotOfTheProtocolPassesAndIsTold(t *testing.T) {
+func TestProtocolErrorIsForwardedAndReported(t *testing.T) {
 	s := newLineServer(t)
 	p, err := NewProxy(s.addr, ProxyConfig{Name: "c0", Chooser: seeded(), Protocol: NATS, Faults: NewStoreFaults("c0", seeded())})
 	if err != nil {
@@ -120,21 +120,21 @@ func TestWhatIsNotOfTheProtocolPassesAndIsTold(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = p.Close() })
 	c := dial(t, p)
-	c.says("PING")
-	s.hears(t, "PING")
-	c.hears("PING")
+	c.send("PING")
+	s.expect(t, "PING")
+	c.expect("PING")
 	if err := p.ProtocolError(); err != nil {
 		t.Error(err)
 	}
-	c.says("hello")
-	s.hears(t, "hello")
-	c.hears("hello")
-	if err := p.ProtocolError(); err == nil || !strings.Contains(err.Error(), `requests do not follow the protocol nats, so no faults of single calls are injected: "hello`) {
+	c.send("hello")
+	s.expect(t, "hello")
+	c.expect("hello")
+	if err := p.ProtocolError(); err == nil || !strings.Contains(err.Error(), `requests do not follow the protocol nats, so no per-request faults are injected: "hello`) {
 		t.Error(err)
 	}
 }
 
-func TestAProtocolSaysWhatCannotGoWrongInIt(t *testing.T) {
+func TestProtocolInjectable(t *testing.T) {
 	for _, c := range []struct {
 		protocol Protocol
 		kind     fault.Kind
@@ -149,7 +149,7 @@ func TestAProtocolSaysWhatCannotGoWrongInIt(t *testing.T) {
 	}
 }
 
-func TestWhatIsEncryptedIsLostWithItsConnection(t *testing.T) {
+func TestProtocolTLSLossResetsConnection(t *testing.T) {
 	calls := NewStoreFaults("c0", seeded())
 	var served atomic.Int64
 	server := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served.Add(1) }))

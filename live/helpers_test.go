@@ -26,8 +26,8 @@ func newProxy(t *testing.T, upstream string) *Proxy {
 	return p
 }
 
-// network returns what is wrong with a proxy's network.
-func network(p *Proxy) (lanes [directions]lane, holds int) {
+// activeFaults returns the proxy's active network faults.
+func activeFaults(p *Proxy) (lanes [directions]lane, holds int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.lanes, p.holds

@@ -10,9 +10,9 @@ import (
 
 // http1 reads requests or responses of HTTP/1.1 (RFC 9112).
 type http1 struct {
-	// asked returns the method of the request that the next response belongs to, which
-	// decides whether there is a body; nil when reading requests.
-	asked func() string
+	// method returns the method of the request that the next response belongs to, which determines
+	// whether it has a body. It is nil when reading requests.
+	method func() string
 
 	chunks  bool // within a chunked body
 	trailer bool // after its last chunk
@@ -45,7 +45,7 @@ func (h *http1) read(head []byte) (section, bool) {
 		return section{last: over}, true
 	case h.chunks:
 		return h.chunk(head)
-	case h.asked == nil:
+	case h.method == nil:
 		return h.request(head)
 	}
 	return h.response(head)
@@ -69,17 +69,17 @@ func (h *http1) request(head []byte) (section, bool) {
 	if err != nil || r.ProtoMajor != 1 {
 		return section{}, false
 	}
-	s := section{message: message{ask: true, method: r.Method}}
+	s := section{message: message{isRequest: true, method: r.Method}}
 	return h.body(s, r.ContentLength, r.TransferEncoding)
 }
 
 func (h *http1) response(head []byte) (section, bool) {
-	method := h.asked()
+	method := h.method()
 	r, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(head)), &http.Request{Method: method})
 	if err != nil {
 		return section{}, false
 	}
-	_ = r.Body.Close() // there is nothing behind the head
+	_ = r.Body.Close() // the reader holds only the head
 	if r.ProtoMajor != 1 || r.StatusCode == http.StatusSwitchingProtocols {
 		return section{}, false
 	}

@@ -12,37 +12,36 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// Targets are what a plan's faults are injected into. A plan that needs a field that is
-// nil is refused.
+// Targets are the components that faults are injected into. NewInjector rejects a plan that needs a
+// nil field.
 type Targets struct {
 	Clients []Client // in the order of their indices
 	Server  Server
 }
 
-// Client is what the faults of one client are injected into.
+// Client holds the fault targets of one client.
 type Client struct {
 	Clock ClockFaults
 	Proxy *Proxy
 	Store *StoreFaults
-	// Stop and Continue stop the client's process and let it go on. They are nil if clients are not
-	// processes of their own.
+	// Stop and Continue pause and resume the client's process. They are nil for in-process clients.
 	Stop     func()
 	Continue func()
-	// Crash kills the client, and Restart starts it again without its memory. Both must
-	// return soon, because other faults wait for them.
+	// Crash kills the client, and Restart starts it again with no state. Both must return promptly,
+	// because they delay other faults.
 	Crash   func()
 	Restart func()
 }
 
-// ClockFaults are the faults of a clock. A Clock has them.
+// ClockFaults is a clock that can be skewed. Clock implements it.
 type ClockFaults interface {
 	AddRate(ppm int64)
 	AddOffset(d time.Duration)
 	Jump(d time.Duration)
 }
 
-// Server is what the faults of the store are injected into. Its functions are called one
-// at a time and may be slow: other faults do not wait for them.
+// Server is the target of store faults. Its functions are called one at a time and may be slow;
+// other faults do not wait for them.
 type Server struct {
 	// Stop stops the server, and Start starts it with all acknowledged data.
 	Stop  func() error
@@ -70,7 +69,7 @@ type Injector struct {
 	applied []Applied      // in the plan's order
 	state   []state        // of each fault, as scheduled
 	restore []func() error // of each active StoreFailover
-	// Of the server, used only by its goroutine.
+	// Used only by the goroutine that controls the server.
 	stops    int
 	failures []error
 }
@@ -83,16 +82,16 @@ const (
 	ended
 )
 
-// action is the beginning or the end of one fault.
+// action is the start or end of one fault.
 type action struct {
 	index int
 	at    time.Duration
 	ends  bool
 }
 
-// refusals returns one error for each reason why faults of plan cannot be injected, with
-// the kinds affected.
-func (t Targets) refusals(plan fault.Plan) []error {
+// unsupported returns one error for each reason why faults of plan cannot be injected, naming the
+// affected kinds.
+func (t Targets) unsupported(plan fault.Plan) []error {
 	var reasons []string
 	kinds := make(map[string][]string)
 	for _, f := range plan {
@@ -114,9 +113,9 @@ func (t Targets) refusals(plan fault.Plan) []error {
 	return refused
 }
 
-// NewInjector returns an error if the plan is invalid, contains faults that a live
-// world cannot inject, or needs something that a target lacks. The error
-// names each such kind of fault with the reason.
+// NewInjector returns an Injector for plan. It fails if the plan is invalid, has faults that the
+// live world cannot inject, or needs something that a target lacks. The error names each such kind
+// and the reason.
 func NewInjector(plan fault.Plan, targets Targets) (*Injector, error) {
 	if err := fault.Validate(plan, fault.Limits{Clients: len(targets.Clients), End: never}); err != nil {
 		return nil, fmt.Errorf("live: %w", err)
@@ -125,7 +124,7 @@ func NewInjector(plan fault.Plan, targets Targets) (*Injector, error) {
 	if err := fault.CheckInjectable(plan.Kinds(), targets.world()); err != nil {
 		refused = append(refused, err)
 	}
-	refused = append(refused, targets.refusals(plan)...)
+	refused = append(refused, targets.unsupported(plan)...)
 	if len(refused) > 0 {
 		return nil, fmt.Errorf("live: %w", errors.Join(refused...))
 	}
@@ -138,7 +137,7 @@ func NewInjector(plan fault.Plan, targets Targets) (*Injector, error) {
 	}, nil
 }
 
-// world returns the world that the targets are of.
+// world returns the kind of world that the targets make up.
 func (t Targets) world() fault.World {
 	if len(t.Clients) > 0 && t.Clients[0].Stop != nil {
 		return fault.LiveProcesses
@@ -146,7 +145,7 @@ func (t Targets) world() fault.World {
 	return fault.LiveOneProcess
 }
 
-// missing says what a fault needs that its target does not have, or returns "".
+// missing describes what a fault needs that its target lacks, or returns "".
 func (t Targets) missing(f fault.Fault) string {
 	if f.Selector.Ops != fault.AllOps {
 		return "the live world cannot distinguish reads from writes; only the simulator can"
@@ -165,7 +164,7 @@ func (t Targets) missing(f fault.Fault) string {
 		}
 	case fault.StoreFailover:
 		if t.Server.Failover == nil {
-			return "the server has no replica to move to"
+			return "the server has no replica to fail over to"
 		}
 	case fault.Throttle, fault.Refuse:
 		for i, c := range t.Clients {
@@ -203,7 +202,7 @@ func (c Client) missing(f fault.Fault) string {
 	return ""
 }
 
-// allProxied reports whether the store can be cut off from every client.
+// allProxied reports whether the store can be partitioned from every client.
 func (t Targets) allProxied() bool {
 	return len(t.Clients) > 0 && !slices.ContainsFunc(t.Clients, func(c Client) bool { return c.Proxy == nil })
 }
@@ -213,23 +212,23 @@ func (t Targets) allProxied() bool {
 // and active ones end at once, in the plan's order: crashed clients and the server are
 // restarted.
 //
-// Run returns what was done, in the plan's order. An error means that the server could
-// not be stopped or started as planned; the rest of the plan was still applied.
+// Run returns the injected faults, in the plan's order. An error means that the server could not be
+// stopped or started as planned; the rest of the plan was still applied.
 func (i *Injector) Run(ctx context.Context, now func() time.Duration) ([]Applied, error) {
 	i.now = now
 	actions := i.actions()
 	server := make(chan action, 2*len(actions)) // never full: each is sent at most once
 	done := make(chan struct{})
-	go func() { // ended and waited for below
+	go func() { // exits when server is closed
 		defer close(done)
 		for a := range server {
 			i.perform(a)
 		}
 	}()
-	i.follow(ctx, actions, server)
+	i.schedule(ctx, actions, server)
 	for index := range i.plan {
 		if i.state[index] == begun && hasEnd(i.plan[index]) {
-			i.route(action{index: index, ends: true}, server)
+			i.dispatch(action{index: index, ends: true}, server)
 		}
 	}
 	close(server)
@@ -246,8 +245,8 @@ func (i *Injector) Run(ctx context.Context, now func() time.Duration) ([]Applied
 	return applied, nil
 }
 
-// follow performs each action at its time, until ctx ends.
-func (i *Injector) follow(ctx context.Context, actions []action, server chan<- action) {
+// schedule performs each action at its time, until ctx is done.
+func (i *Injector) schedule(ctx context.Context, actions []action, server chan<- action) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for _, a := range actions {
@@ -262,12 +261,12 @@ func (i *Injector) follow(ctx context.Context, actions []action, server chan<- a
 		if ctx.Err() != nil {
 			return
 		}
-		i.route(a, server)
+		i.dispatch(a, server)
 	}
 }
 
-// actions lists the beginnings and ends of the plan's faults by time. At the same time,
-// ends come before beginnings, except that no fault ends before it begins.
+// actions returns the starts and ends of the plan's faults in time order. At equal times ends come
+// first, except that no fault ends before it starts.
 func (i *Injector) actions() []action {
 	var all []action
 	for index, f := range i.plan {
@@ -294,9 +293,8 @@ func (i *Injector) actions() []action {
 
 func hasEnd(f fault.Fault) bool { return fault.Describe(f.Kind).Duration != fault.Instant }
 
-// route performs an action, or passes one that may be slow to the server's goroutine,
-// which performs them in order.
-func (i *Injector) route(a action, server chan<- action) {
+// dispatch performs an action, or queues a potentially slow one for the server's goroutine.
+func (i *Injector) dispatch(a action, server chan<- action) {
 	i.state[a.index] = begun
 	if a.ends {
 		i.state[a.index] = ended
@@ -317,7 +315,7 @@ func (i *Injector) perform(a action) {
 		record.Fault, record.At = f, i.now()
 	}
 	if f.Target == fault.Store {
-		i.onStore(a, f)
+		i.applyToStore(a, f)
 	} else {
 		i.targets.Clients[f.Target].apply(f, a.ends)
 	}

@@ -14,12 +14,12 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// rig is everything that a plan may need, made to be looked at.
+// rig is a complete set of targets that records what is done to it.
 type rig struct {
 	clock   *Clock
 	targets Targets
-	log     []string // of clients' crashes, appended by the injector's caller
-	server  []string // of the server, appended by the injector's other goroutine
+	log     []string // client crashes, appended by the goroutine that calls Run
+	server  []string // server operations, appended by the injector's other goroutine
 }
 
 // newRig may be called inside of a bubble with proxies made outside of it.
@@ -82,7 +82,7 @@ func (r *rig) run(ctx context.Context, t *testing.T, p fault.Plan) []Applied {
 	return applied
 }
 
-func TestClientFaultsBeginAndEndWhenPlanned(t *testing.T) {
+func TestInjectorClientFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
 		c0, c1 := r.targets.Clients[0], r.targets.Clients[1]
@@ -132,7 +132,7 @@ func TestClientFaultsBeginAndEndWhenPlanned(t *testing.T) {
 	})
 }
 
-func TestASlowServerDelaysNoOtherFault(t *testing.T) {
+func TestInjectorSlowServerDoesNotDelayFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
 		p := plan(t, `
@@ -154,7 +154,7 @@ func TestASlowServerDelaysNoOtherFault(t *testing.T) {
 	})
 }
 
-func TestTheEndOfTheRunHealsEverything(t *testing.T) {
+func TestInjectorHealsOnCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
 		p := plan(t, `
@@ -188,7 +188,7 @@ func TestTheEndOfTheRunHealsEverything(t *testing.T) {
 	})
 }
 
-func TestARunThatNeverBeginsDoesNothing(t *testing.T) {
+func TestInjectorCanceledBeforeRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -199,7 +199,7 @@ func TestARunThatNeverBeginsDoesNothing(t *testing.T) {
 	})
 }
 
-func TestNetworkFaultsReachTheProxy(t *testing.T) {
+func TestInjectorNetworkFaults(t *testing.T) {
 	proxy, other := newProxy(t, "127.0.0.1:1"), newProxy(t, "127.0.0.1:1")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(proxy, other)
@@ -229,9 +229,9 @@ func TestNetworkFaultsReachTheProxy(t *testing.T) {
 			{lane{}, lane{}, 0, 0},
 		} {
 			time.Sleep(time.Second / 2)
-			got, holds := network(proxy)
-			others, _ := network(other)
-			if got != [directions]lane{c.requests, c.replies} || holds != c.holds || others[Replies].cuts != c.other {
+			got, holds := activeFaults(proxy)
+			others, _ := activeFaults(other)
+			if got != [directions]lane{c.requests, c.replies} || holds != c.holds || others[Replies].partitions != c.other {
 				t.Errorf("at %s: %+v, %d holds, other %+v", r.clock.True(), got, holds, others)
 			}
 			time.Sleep(time.Second / 2)
@@ -243,7 +243,7 @@ func TestNetworkFaultsReachTheProxy(t *testing.T) {
 	})
 }
 
-func TestAPlanThatCannotBeCarriedOutIsRefusedWithItsReasons(t *testing.T) {
+func TestInjectorRejectsUnsupportedPlan(t *testing.T) {
 	bare := Targets{Clients: make([]Client, 1)}
 	for _, c := range []struct {
 		fault, want string
@@ -281,7 +281,7 @@ func TestAPlanThatCannotBeCarriedOutIsRefusedWithItsReasons(t *testing.T) {
 	}
 }
 
-func TestAServerThatDoesNotStartIsAnErrorOfTheRun(t *testing.T) {
+func TestInjectorReportsServerError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
 		broken := errors.New("the disk is full")

@@ -13,17 +13,17 @@ import (
 	"time"
 )
 
-// patience bounds what must happen; silence is how long a test listens for what
-// must not.
+// testTimeout bounds the wait for an expected event; silence is how long a test waits for one that
+// must not happen.
 const (
-	patience = 20 * time.Second
-	silence  = 50 * time.Millisecond
+	testTimeout = 20 * time.Second
+	silence     = 50 * time.Millisecond
 )
 
-// lineServer answers each line with the same line, and tells what it heard.
+// lineServer echoes lines and reports what it received.
 type lineServer struct {
-	addr  string
-	heard chan string // each line, and "end: ..." for each end of a connection
+	addr     string
+	received chan string // each line, and "end: ..." for each end of a connection
 }
 
 func newLineServer(t *testing.T) *lineServer {
@@ -32,7 +32,7 @@ func newLineServer(t *testing.T) *lineServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &lineServer{addr: listener.Addr().String(), heard: make(chan string, 10_000)}
+	s := &lineServer{addr: listener.Addr().String(), received: make(chan string, 10_000)}
 	r := NewRuntime(NewClock(func() time.Duration { return 0 }, ClockConfig{}))
 	r.Go(func() {
 		for {
@@ -45,7 +45,7 @@ func newLineServer(t *testing.T) *lineServer {
 	})
 	t.Cleanup(func() {
 		_ = listener.Close()
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		if err := r.Wait(ctx); err != nil {
 			t.Error(err)
@@ -60,18 +60,18 @@ func (s *lineServer) answer(conn net.Conn) {
 	for {
 		line, err := lines.ReadString('\n')
 		if err != nil {
-			s.heard <- "end: " + endOf(err)
+			s.received <- "end: " + endOf(err)
 			return
 		}
-		s.heard <- strings.TrimSuffix(line, "\n")
+		s.received <- strings.TrimSuffix(line, "\n")
 		if _, err := io.WriteString(conn, line); err != nil {
-			s.heard <- "end: " + endOf(err)
+			s.received <- "end: " + endOf(err)
 			return
 		}
 	}
 }
 
-// endOf names the way in which a connection has ended.
+// endOf describes how a connection ended.
 func endOf(err error) string {
 	switch {
 	case errors.Is(err, io.EOF):
@@ -84,45 +84,45 @@ func endOf(err error) string {
 	return err.Error()
 }
 
-func (s *lineServer) hears(t *testing.T, want string) {
+func (s *lineServer) expect(t *testing.T, want string) {
 	t.Helper()
 	select {
-	case got := <-s.heard:
+	case got := <-s.received:
 		if got != want {
-			t.Fatalf("the server heard %q, want %q", got, want)
+			t.Fatalf("the server received %q, want %q", got, want)
 		}
-	case <-time.After(patience):
-		t.Fatalf("the server did not hear %q", want)
+	case <-time.After(testTimeout):
+		t.Fatalf("the server did not receive %q", want)
 	}
 }
 
-func (s *lineServer) hearsNothing(t *testing.T) {
+func (s *lineServer) expectNothing(t *testing.T) {
 	t.Helper()
 	select {
-	case got := <-s.heard:
-		t.Fatalf("the server heard %q", got)
+	case got := <-s.received:
+		t.Fatalf("the server received %q", got)
 	case <-time.After(silence):
 	}
 }
 
-// caller is a client of a lineServer.
-type caller struct {
+// lineClient is a client of a lineServer.
+type lineClient struct {
 	t     *testing.T
 	conn  *net.TCPConn
 	lines *bufio.Reader
 }
 
-func dial(t *testing.T, p *Proxy) *caller {
+func dial(t *testing.T, p *Proxy) *lineClient {
 	t.Helper()
-	conn, err := net.DialTimeout("tcp", p.Addr(), patience)
+	conn, err := net.DialTimeout("tcp", p.Addr(), testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	return &caller{t, conn.(*net.TCPConn), bufio.NewReader(conn)}
+	return &lineClient{t, conn.(*net.TCPConn), bufio.NewReader(conn)}
 }
 
-func (c *caller) says(line string) {
+func (c *lineClient) send(line string) {
 	c.t.Helper()
 	if _, err := io.WriteString(c.conn, line+"\n"); err != nil {
 		c.t.Fatal(err)
@@ -130,7 +130,7 @@ func (c *caller) says(line string) {
 }
 
 // next returns the next line, or how the connection ended.
-func (c *caller) next(within time.Duration) string {
+func (c *lineClient) next(within time.Duration) string {
 	_ = c.conn.SetReadDeadline(time.Now().Add(within))
 	line, err := c.lines.ReadString('\n')
 	if err != nil {
@@ -139,38 +139,38 @@ func (c *caller) next(within time.Duration) string {
 	return strings.TrimSuffix(line, "\n")
 }
 
-func (c *caller) hears(want string) {
+func (c *lineClient) expect(want string) {
 	c.t.Helper()
-	if got := c.next(patience); got != want {
-		c.t.Fatalf("the client heard %q, want %q", got, want)
+	if got := c.next(testTimeout); got != want {
+		c.t.Fatalf("the client received %q, want %q", got, want)
 	}
 }
 
-func (c *caller) hearsNothing() {
+func (c *lineClient) expectNothing() {
 	c.t.Helper()
 	if got := c.next(silence); got != "end: silence" {
-		c.t.Fatalf("the client heard %q", got)
+		c.t.Fatalf("the client received %q", got)
 	}
 }
 
-// talk starts a server, a proxy and a connection that works.
-func talk(t *testing.T) (*lineServer, *Proxy, *caller) {
+// setUp starts a server and a proxy, and returns a working connection.
+func setUp(t *testing.T) (*lineServer, *Proxy, *lineClient) {
 	t.Helper()
 	s := newLineServer(t)
 	p := newProxy(t, s.addr)
 	c := dial(t, p)
-	c.says("hello")
-	s.hears(t, "hello")
-	c.hears("hello")
+	c.send("hello")
+	s.expect(t, "hello")
+	c.expect("hello")
 	return s, p, c
 }
 
-// eventually waits for a state that another goroutine brings about.
+// eventually polls until holds returns true.
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	for begun := time.Now(); !holds(); time.Sleep(time.Millisecond) {
-		if time.Since(begun) > patience {
-			t.Fatalf("not within %s: %s", patience, what)
+		if time.Since(begun) > testTimeout {
+			t.Fatalf("not within %s: %s", testTimeout, what)
 		}
 	}
 }

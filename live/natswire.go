@@ -49,7 +49,7 @@ func (natsWire) read(line []byte) (section, bool) {
 	case !published:
 		s.message.id = words[1]
 	case len(words) > fixed:
-		s.message = message{ask: true, id: words[2]}
+		s.message = message{isRequest: true, id: words[2]}
 	}
 	return s, true
 }

@@ -17,8 +17,8 @@ type port struct {
 
 // openPort listens on a free port.
 func openPort() (*port, net.Listener, error) {
-	// A socket keeps its port after shutdown only if it asked for that number. So one
-	// socket finds a number, and holds it until a second is bound to it.
+	// A socket keeps its port after shutdown only if it was bound to that number explicitly. So one
+	// socket picks a free port and holds it until a second is bound to it.
 	finder, err := bindSocket(&syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}})
 	if err != nil {
 		return nil, nil, err

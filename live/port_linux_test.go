@@ -6,7 +6,7 @@ import (
 )
 
 func TestRefuseDialsKeepsPort(t *testing.T) {
-	_, p, _ := talk(t)
+	_, p, _ := setUp(t)
 	for range 2 {
 		p.RefuseDials()
 		late, err := p.NewEndpoint()
@@ -23,7 +23,7 @@ func TestRefuseDialsKeepsPort(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := dial(t, p)
-		c.says("again")
-		c.hears("again")
+		c.send("again")
+		c.expect("again")
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// Process is the program of one client, a child process with its own group. It implements
+// Process is a client that runs as a child process in its own process group. It implements
 // program.Transport.
 type Process struct {
 	cmd    *exec.Cmd
@@ -22,11 +22,11 @@ type Process struct {
 	stdout *os.File
 	lines  *protocol.LineReader
 	stderr child.Tail
-	gone   chan struct{} // closed when the process has ended
-	result error         // how; valid once gone is closed
+	done   chan struct{} // closed when the process has exited
+	result error         // from Wait; valid once done is closed
 
 	mu      sync.Mutex
-	stops   int  // without a Continue so far
+	stops   int  // calls of Stop not yet undone by Continue
 	killed  bool // by Kill or Close
 	closing sync.Once
 }
@@ -36,18 +36,17 @@ var _ program.Transport = (*Process)(nil)
 const (
 	// writeTimeout is how long a program may leave its input unread while the pipe is full.
 	writeTimeout = 10 * time.Second
-	// leaveTimeout is how long a program may take to end after its input has ended. After that
-	// it is killed.
-	leaveTimeout = time.Second
+	// exitTimeout is how long a program may take to exit after its input is closed, before it is
+	// killed.
+	exitTimeout = time.Second
 )
 
-// StartProcess starts a program. The goroutine behind it ends with the process, which Close or Kill
-// must end.
+// StartProcess starts a program. The caller must call Close or Kill.
 func StartProcess(command []string) (*Process, error) {
 	if len(command) == 0 {
 		return nil, errors.New("live: no command")
 	}
-	p := &Process{cmd: exec.Command(command[0], command[1:]...), gone: make(chan struct{})}
+	p := &Process{cmd: exec.Command(command[0], command[1:]...), done: make(chan struct{})}
 	stdin, in, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("live: %w", err)
@@ -57,13 +56,13 @@ func StartProcess(command []string) (*Process, error) {
 		return nil, errors.Join(fmt.Errorf("live: %w", err), stdin.Close(), in.Close())
 	}
 	p.stdin, p.stdout, p.lines = in, out, protocol.NewLineReader(out)
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = stdin, stdout, &p.stderr, leaveTimeout
-	ownGroup(p.cmd)
+	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = stdin, stdout, &p.stderr, exitTimeout
+	setProcessGroup(p.cmd)
 	err = child.Start(p.cmd, func(err error) {
 		p.result = err
-		close(p.gone)
+		close(p.done)
 	})
-	_, _ = stdin.Close(), stdout.Close() // the process has its own
+	_, _ = stdin.Close(), stdout.Close() // the child has its own copies
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("the program cannot be started: %w", err), in.Close(), out.Close())
 	}
@@ -93,45 +92,43 @@ func (p *Process) Receive() ([]byte, error) {
 		return nil, program.ErrStopped
 	}
 	if !errors.Is(err, io.EOF) {
-		return nil, p.explained(fmt.Errorf("wrote what cannot be read: %w", err))
+		return nil, p.withStderr(fmt.Errorf("wrote unreadable output: %w", err))
 	}
 	select {
-	case <-p.gone:
-	case <-time.After(leaveTimeout):
-		return nil, p.explained(errors.New("closed its standard output"))
+	case <-p.done:
+	case <-time.After(exitTimeout):
+		return nil, p.withStderr(errors.New("closed its standard output"))
 	}
 	if p.result == nil {
-		return nil, p.explained(errors.New("ended by itself"))
+		return nil, p.withStderr(errors.New("exited unexpectedly"))
 	}
-	return nil, p.explained(fmt.Errorf("ended by itself: %w", p.result))
+	return nil, p.withStderr(fmt.Errorf("exited unexpectedly: %w", p.result))
 }
 
-// explained adds what the program wrote last to standard error.
-func (p *Process) explained(err error) error {
-	if said := p.stderr.String(); said != "" {
-		return fmt.Errorf("%w; it said:\n%s", err, said)
+// withStderr appends the tail of the program's standard error to err.
+func (p *Process) withStderr(err error) error {
+	if stderr := p.stderr.String(); stderr != "" {
+		return fmt.Errorf("%w; stderr:\n%s", err, stderr)
 	}
 	return err
 }
 
-// Close implements program.Transport: it ends the program's input and waits until it is gone. A program that
-// does not end by itself is killed.
+// Close closes the program's input and waits for it to exit, killing it if it does not.
 func (p *Process) Close() {
 	p.mu.Lock()
 	p.killed = true
 	p.mu.Unlock()
 	_ = p.stdin.Close()
-	timer := time.NewTimer(leaveTimeout)
+	timer := time.NewTimer(exitTimeout)
 	defer timer.Stop()
 	select {
-	case <-p.gone:
+	case <-p.done:
 	case <-timer.C:
 	}
 	p.Kill()
 }
 
-// Kill kills the program and all that it has started, and waits until it is gone. It may be
-// called more than once.
+// Kill kills the program's process group and waits for the program to exit. It is idempotent.
 func (p *Process) Kill() {
 	p.mu.Lock()
 	p.killed = true
@@ -140,10 +137,10 @@ func (p *Process) Kill() {
 		p.signal(kill)
 		_ = p.stdin.Close()
 	})
-	<-p.gone
+	<-p.done
 }
 
-// Stop stops the program until Continue was called as often.
+// Stop pauses the program. Calls nest: each needs a matching Continue.
 func (p *Process) Stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,15 +158,15 @@ func (p *Process) Continue() {
 	}
 }
 
-// Stopped reports whether the program is stopped, and so cannot answer.
+// Stopped reports whether the program is paused.
 func (p *Process) Stopped() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.stops > 0
 }
 
-// Done returns a channel that is closed when the process has ended.
-func (p *Process) Done() <-chan struct{} { return p.gone }
+// Done returns a channel that is closed when the process has exited.
+func (p *Process) Done() <-chan struct{} { return p.done }
 
-// PID returns the number of the process.
+// PID returns the process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }

@@ -7,12 +7,12 @@ import (
 	"os/exec"
 )
 
-// CanStop is whether processes can be stopped on this system.
+// CanStop reports whether processes can be paused on this system.
 const CanStop = false
 
 var kill, stop, resume = os.Kill, os.Signal(nil), os.Signal(nil)
 
-func ownGroup(*exec.Cmd) {}
+func setProcessGroup(*exec.Cmd) {}
 
 func (p *Process) signal(s os.Signal) {
 	if s != nil {

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// CanStop is whether processes can be stopped on this system.
+// CanStop reports whether processes can be paused on this system.
 const CanStop = true
 
 const (
@@ -16,9 +16,9 @@ const (
 	resume = syscall.SIGCONT
 )
 
-// ownGroup puts a process in a group of its own, so that a signal reaches all that it starts, and
-// an interrupt from the terminal does not.
-func ownGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
+// setProcessGroup gives the process its own group, so that our signals reach its children and the
+// terminal's interrupt does not.
+func setProcessGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
 
 // signal sends a signal to the group. Nothing happens if it is gone.
 func (p *Process) signal(s syscall.Signal) { _ = syscall.Kill(-p.PID(), s) }

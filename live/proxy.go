@@ -17,7 +17,7 @@ const (
 	directions
 )
 
-// String names the direction.
+// String returns "requests" or "replies".
 func (d Direction) String() string {
 	if d == Requests {
 		return "requests"
@@ -25,15 +25,15 @@ func (d Direction) String() string {
 	return "replies"
 }
 
-// ProxyConfig configures a Proxy. Choices is required; the rest may be zero.
+// ProxyConfig configures a Proxy. Only Chooser is required.
 type ProxyConfig struct {
 	// Name ("c0") is part of the names of the random streams.
 	Name string
 	// Chooser is the source of jitter.
 	Chooser *SyncChooser
-	// Protocol, if set, is the protocol of the connections, and Calls are the faults of
-	// single requests and replies. If a request or its reply is lost, the connection stays
-	// open and the client gets no reply until it gives up.
+	// Protocol, if set, is the wire protocol, and Faults are the per-request faults to inject into
+	// it. When a request or reply is lost, the connection stays open and the client waits until it
+	// times out.
 	Protocol Protocol
 	Faults   *StoreFaults
 }
@@ -44,53 +44,51 @@ type ProxyConfig struct {
 //
 // # Latency and jitter
 //
-// They delay each chunk of bytes in one direction and keep the order. Chunks are delayed
-// in parallel, so latency does not limit throughput until about 1,000 chunks are in
-// transit. A new connection takes an additional round trip, for the handshake.
+// They delay each chunk of bytes in one direction and keep the order. Chunks are delayed in
+// parallel, so latency does not limit throughput until about 1,000 chunks are in flight. A new
+// connection takes an additional round trip, for the handshake.
 //
-// # Cut and Heal, Hold and Release
+// # Partition and Heal, Hold and Release
 //
-// When packets are lost, TCP retransmits them. After a short partition, all bytes arrive
-// in order some time after it heals. Hold simulates that: bytes of both directions are
-// kept and later released in order, and connections stay open.
+// When packets are lost, TCP retransmits them. After a short partition, all bytes arrive in order
+// some time after it heals. Hold simulates that: bytes of both directions are buffered and later
+// released in order, and connections stay open.
 //
-// A partition that lasts longer than a timeout of either end (user timeout, keepalive, a
-// protocol's ping) or of a firewall's state table breaks the connection, and what was in
-// transit is lost. Cut simulates that, whatever its duration: bytes that are sent or would
-// arrive in a cut direction are lost, and a stream with a gap delivers nothing more.
-// Neither end notices: there is no reset and no end of stream, and a crash of the peer
-// stays unknown. Once everything is healed, connections that lost something are reset at
-// both ends; the others stay open, as in TCP.
+// A partition that outlasts a timeout of either side (user timeout, keepalive, a protocol's ping)
+// or of a firewall's state table breaks the connection and loses what was in flight. Partition
+// simulates that, whatever its duration: bytes that are sent or would arrive in a partitioned
+// direction are lost, and a stream with a gap delivers nothing more. Neither side notices; there is
+// no reset or EOF, even if the peer crashes. Once everything is healed, connections that lost data
+// are reset on both sides and the others stay open, as in TCP.
 //
 //	client ──a──► | cut | ──b──X            heal ──► reset to both ends
 //	              a arrived, b is lost, replies still arrive
 //
-// In one respect, cutting one direction is less severe than losing its packets: TCP would
-// miss acknowledgements, and the other direction would stall after some kilobytes.
+// In one respect, a one-way Partition is less severe than losing its packets: TCP would miss
+// acknowledgements, and the other direction would stall after some kilobytes.
 //
 // # Dials
 //
-// The kernel completes a handshake by itself, so a dial during a cut or hold succeeds, but
-// then nothing arrives until the caller gives up. Such a connection is reset when the cut
-// heals, and continues when the hold is released. RefuseDials stops listening but keeps
-// the port. If the server refuses the proxy's connection, the client sees a
-// connection that is reset at once.
+// The kernel completes the handshake, so a dial during a partition or hold succeeds but then
+// receives nothing. Such a connection is reset when the partition heals, and continues when the
+// hold is released. RefuseDials stops listening but keeps the port. If the server refuses the
+// proxy's connection, the client sees an immediate reset.
 type Proxy struct {
 	config   ProxyConfig
 	upstream string
 	front    *Endpoint
 	jitters  [directions]string // streams
 
-	mu       sync.Mutex
-	doors    []*Endpoint // the front first
-	refusals int
-	lanes    [directions]lane
-	holds    int
-	conns    map[*conn]struct{}
-	changed  chan struct{} // closed when a hold ends
-	cutter   *replyCutter
-	closed   bool
-	misreads error // the first thing that was not of the protocol
+	mu          sync.Mutex
+	endpoints   []*Endpoint // front first
+	refusals    int
+	lanes       [directions]lane
+	holds       int
+	conns       map[*conn]struct{}
+	changed     chan struct{} // closed when a hold ends
+	truncation  *truncation
+	closed      bool
+	protocolErr error // the first protocol violation
 
 	counts proxyCounts
 	wg     sync.WaitGroup // the accept loops and each conn's goroutines
@@ -98,9 +96,9 @@ type Proxy struct {
 
 // lane contains the active faults of one direction.
 type lane struct {
-	latency time.Duration
-	jitter  time.Duration
-	cuts    int
+	latency    time.Duration
+	jitter     time.Duration
+	partitions int
 }
 
 type proxyCounts struct {
@@ -112,8 +110,8 @@ type ProxyCounts struct {
 	Accepted uint64 // connections
 	Reset    uint64 // connections that the proxy reset
 	Sent     uint64 // bytes that the client sent
-	Lost     uint64 // chunks dropped by a cut
-	Held     uint64 // chunks kept by a hold
+	Lost     uint64 // chunks dropped by a partition
+	Held     uint64 // chunks delayed by a hold
 }
 
 // NewProxy starts a proxy to the TCP address upstream ("127.0.0.1:4222") on a free port.
@@ -151,14 +149,14 @@ func (p *Proxy) Healthy() bool {
 	return p.lanes == [directions]lane{} && p.holds == 0
 }
 
-func (p *Proxy) misread(err error) {
+func (p *Proxy) recordProtocolError(err error) {
 	if err == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.misreads == nil {
-		p.misreads = err
+	if p.protocolErr == nil {
+		p.protocolErr = err
 	}
 }
 
@@ -167,7 +165,7 @@ func (p *Proxy) misread(err error) {
 func (p *Proxy) ProtocolError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.misreads
+	return p.protocolErr
 }
 
 // Counts returns the counts so far.
@@ -197,34 +195,35 @@ func (p *Proxy) AddJitter(dir Direction, d time.Duration) {
 	p.lanes[dir].jitter += d
 }
 
-// Partition cuts the given directions until Heal has been called as often as Cut: see Proxy.
+// Partition drops traffic in the given directions, as described at Proxy. Calls nest: each needs a
+// matching Heal.
 func (p *Proxy) Partition(dirs ...Direction) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, d := range dirs {
-		p.lanes[d].cuts++
+		p.lanes[d].partitions++
 	}
 }
 
-// Heal undoes one Cut of each given direction. Once nothing is cut or held any more,
-// connections that lost something are reset.
+// Heal undoes one Partition of each given direction. Once no partition or hold remains, connections
+// that lost data are reset.
 func (p *Proxy) Heal(dirs ...Direction) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, d := range dirs {
-		p.lanes[d].cuts = max(0, p.lanes[d].cuts-1)
+		p.lanes[d].partitions = max(0, p.lanes[d].partitions-1)
 	}
-	p.settle()
+	p.resetBroken()
 }
 
-// Hold keeps the bytes of both directions until Release has been called as often as Hold.
+// Hold buffers traffic in both directions. Calls nest: each needs a matching Release.
 func (p *Proxy) Hold() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.holds++
 }
 
-// Release undoes one Hold; the last one delivers what was kept, in order.
+// Release undoes one Hold; the last one delivers the buffered traffic, in order.
 func (p *Proxy) Release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -235,13 +234,13 @@ func (p *Proxy) Release() {
 		close(p.changed)
 		p.changed = make(chan struct{})
 	}
-	p.settle()
+	p.resetBroken()
 }
 
-// settle resets the connections that lost something, once nothing is cut or held. It is
-// called with p.mu held.
-func (p *Proxy) settle() {
-	if p.holds > 0 || p.lanes[Requests].cuts > 0 || p.lanes[Replies].cuts > 0 {
+// resetBroken resets the connections that lost data, once no partition or hold remains. p.mu must
+// be held.
+func (p *Proxy) resetBroken() {
+	if p.holds > 0 || p.lanes[Requests].partitions > 0 || p.lanes[Replies].partitions > 0 {
 		return
 	}
 	for c := range p.conns {
@@ -251,18 +250,18 @@ func (p *Proxy) settle() {
 	}
 }
 
-// RefuseDials refuses new connections until AllowDials has been called as often. Existing
-// connections are not affected.
+// RefuseDials refuses new connections and leaves existing ones alone. Calls nest: each needs a
+// matching AllowDials.
 func (p *Proxy) RefuseDials() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.refusals++
-	p.shut()
+	p.stopListening()
 }
 
-// shut ends the accept loop of every door. It is called with p.mu held.
-func (p *Proxy) shut() {
-	for _, d := range p.doors {
+// stopListening ends the accept loop of every endpoint. p.mu must be held.
+func (p *Proxy) stopListening() {
+	for _, d := range p.endpoints {
 		if d.listener != nil {
 			d.port.refuse(d.listener)
 			d.listener = nil
@@ -270,8 +269,8 @@ func (p *Proxy) shut() {
 	}
 }
 
-// AllowDials undoes one RefuseDials. If it fails, as without a free file descriptor,
-// it may be called again.
+// AllowDials undoes one RefuseDials. If it fails, for example for lack of file descriptors, it may
+// be called again.
 func (p *Proxy) AllowDials() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -279,7 +278,7 @@ func (p *Proxy) AllowDials() error {
 		p.refusals = max(0, p.refusals-1)
 		return nil
 	}
-	for _, d := range p.doors {
+	for _, d := range p.endpoints {
 		if d.listener != nil {
 			continue
 		}
@@ -293,7 +292,7 @@ func (p *Proxy) AllowDials() error {
 	return nil
 }
 
-// ResetAll resets every connection, even if something is cut or held.
+// ResetAll resets every connection, even during a partition or hold.
 func (p *Proxy) ResetAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -308,21 +307,21 @@ func (p *Proxy) ResetAll() {
 func (p *Proxy) TruncateReplyAfter(n int) (done <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.endCutter()
-	p.cutter = &replyCutter{left: max(0, n), done: make(chan struct{})}
-	return p.cutter.done
+	p.endTruncation()
+	p.truncation = &truncation{left: max(0, n), done: make(chan struct{})}
+	return p.truncation.done
 }
 
-type replyCutter struct {
+type truncation struct {
 	left int
 	done chan struct{}
 }
 
-// endCutter is called with p.mu held.
-func (p *Proxy) endCutter() {
-	if p.cutter != nil {
-		close(p.cutter.done)
-		p.cutter = nil
+// endTruncation completes the pending truncation, if any. p.mu must be held.
+func (p *Proxy) endTruncation() {
+	if p.truncation != nil {
+		close(p.truncation.done)
+		p.truncation = nil
 	}
 }
 
@@ -330,14 +329,14 @@ func (p *Proxy) endCutter() {
 func (p *Proxy) Close() error {
 	p.mu.Lock()
 	p.closed = true
-	p.shut()
-	for _, d := range p.doors {
+	p.stopListening()
+	for _, d := range p.endpoints {
 		d.port.close()
 	}
 	for c := range p.conns {
 		c.reset()
 	}
-	p.endCutter()
+	p.endTruncation()
 	p.mu.Unlock()
 	p.wg.Wait()
 	return nil

@@ -11,216 +11,216 @@ import (
 	"time"
 )
 
-func TestBytesAndEndsPassBothWays(t *testing.T) {
-	s, p, c := talk(t)
+func TestProxyForwardsDataAndEOF(t *testing.T) {
+	s, p, c := setUp(t)
 	big := strings.Repeat("x", 5<<20)
-	go func() { // ends when all is written; the server hears it
+	go func() { // the server's receipt shows that this has finished
 		if _, err := io.WriteString(c.conn, big+"\n"); err != nil {
 			t.Error(err)
 		}
 	}()
-	s.hears(t, big)
-	c.hears(big)
-	c.says("last words")
+	s.expect(t, big)
+	c.expect(big)
+	c.send("last words")
 	if err := c.conn.CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	s.hears(t, "last words")
-	s.hears(t, "end: finished")
-	c.hears("last words")
-	c.hears("end: finished")
+	s.expect(t, "last words")
+	s.expect(t, "end: finished")
+	c.expect("last words")
+	c.expect("end: finished")
 	if got := p.Counts(); got.Accepted != 1 || got.Reset != 0 || got.Lost != 0 || got.Held != 0 {
 		t.Errorf("counted %+v", got)
 	}
 }
 
-func TestACutOfRequestsLosesThemAndResetsWhenItHeals(t *testing.T) {
-	s, p, c := talk(t)
+func TestPartitionRequests(t *testing.T) {
+	s, p, c := setUp(t)
 	bystander := dial(t, p)
-	bystander.says("b")
-	s.hears(t, "b")
-	bystander.hears("b")
+	bystander.send("b")
+	s.expect(t, "b")
+	bystander.expect("b")
 
 	p.Partition(Requests)
-	c.says("lost")
-	s.hearsNothing(t)
-	c.hearsNothing()
+	c.send("lost")
+	s.expectNothing(t)
+	c.expectNothing()
 	p.Heal(Requests)
-	c.hears("end: reset")
-	s.hears(t, "end: reset")
-	// What lost nothing stands.
-	bystander.says("still here")
-	s.hears(t, "still here")
-	bystander.hears("still here")
+	c.expect("end: reset")
+	s.expect(t, "end: reset")
+	// A connection that lost nothing stays open.
+	bystander.send("still here")
+	s.expect(t, "still here")
+	bystander.expect("still here")
 	if got := p.Counts(); got.Reset != 1 || got.Lost == 0 {
 		t.Errorf("counted %+v", got)
 	}
 }
 
-func TestACutOfRepliesLetsRequestsPass(t *testing.T) {
-	s, p, c := talk(t)
+func TestPartitionReplies(t *testing.T) {
+	s, p, c := setUp(t)
 	p.Partition(Replies)
-	c.says("one")
-	s.hears(t, "one")
-	c.hearsNothing()
-	c.says("two")
-	s.hears(t, "two")
+	c.send("one")
+	s.expect(t, "one")
+	c.expectNothing()
+	c.send("two")
+	s.expect(t, "two")
 	p.Heal(Replies)
-	c.hears("end: reset")
-	s.hears(t, "end: reset")
+	c.expect("end: reset")
+	s.expect(t, "end: reset")
 }
 
-func TestRepliesPassWhileRequestsAreCut(t *testing.T) {
-	s, p, c := talk(t)
+func TestPartitionRequestsPassesReplies(t *testing.T) {
+	s, p, c := setUp(t)
 	p.AddLatency(Replies, 100*time.Millisecond)
-	c.says("sent before")
-	s.hears(t, "sent before")
+	c.send("sent before")
+	s.expect(t, "sent before")
 	p.Partition(Requests)
-	c.hears("sent before")
+	c.expect("sent before")
 	p.Heal(Requests)
 	p.AddLatency(Replies, -100*time.Millisecond)
-	c.says("nothing was lost")
-	s.hears(t, "nothing was lost")
-	c.hears("nothing was lost")
+	c.send("nothing was lost")
+	s.expect(t, "nothing was lost")
+	c.expect("nothing was lost")
 }
 
-func TestWhatIsUnderWayWhenACutBeginsIsLost(t *testing.T) {
-	s, p, c := talk(t)
+func TestPartitionDropsDataInFlight(t *testing.T) {
+	s, p, c := setUp(t)
 	p.AddLatency(Requests, 200*time.Millisecond)
-	c.says("under way")
+	c.send("under way")
 	p.Partition(Requests)
 	eventually(t, "it is lost", func() bool { return p.Counts().Lost > 0 })
 	p.Heal(Requests)
-	c.hears("end: reset")
-	s.hears(t, "end: reset")
+	c.expect("end: reset")
+	s.expect(t, "end: reset")
 }
 
-func TestCutsNestAndConnectionsAreResetWhenAllIsHealed(t *testing.T) {
-	s, p, c := talk(t)
+func TestPartitionsNest(t *testing.T) {
+	s, p, c := setUp(t)
 	p.Partition(Requests, Replies)
 	p.Partition(Requests)
-	c.says("lost")
-	c.hearsNothing()
+	c.send("lost")
+	c.expectNothing()
 	p.Heal(Requests, Replies)
-	c.hearsNothing()
-	s.hearsNothing(t)
+	c.expectNothing()
+	s.expectNothing(t)
 	p.Hold()
 	p.Heal(Requests)
-	c.hearsNothing()
+	c.expectNothing()
 	p.Release()
-	c.hears("end: reset")
-	s.hears(t, "end: reset")
+	c.expect("end: reset")
+	s.expect(t, "end: reset")
 }
 
-func TestNobodyHearsOfADeathDuringACut(t *testing.T) {
+func TestPartitionHidesClose(t *testing.T) {
 	for _, dying := range []struct {
 		how  string
-		end  func(c *caller)
+		end  func(c *lineClient)
 		want string
 	}{
-		{"close", func(c *caller) { _ = c.conn.Close() }, "end: reset"},
-		{"reset", func(c *caller) { abort(c.conn) }, "end: reset"},
+		{"close", func(c *lineClient) { _ = c.conn.Close() }, "end: reset"},
+		{"reset", func(c *lineClient) { abort(c.conn) }, "end: reset"},
 	} {
 		t.Run(dying.how, func(t *testing.T) {
-			s, p, c := talk(t)
+			s, p, c := setUp(t)
 			p.Partition(Requests)
 			dying.end(c)
-			s.hearsNothing(t)
+			s.expectNothing(t)
 			p.Heal(Requests)
-			s.hears(t, dying.want)
+			s.expect(t, dying.want)
 		})
 	}
 }
 
-func TestAServerDoesNotHearThatItsReplyCouldNotBeDelivered(t *testing.T) {
-	s, p, c := talk(t)
+func TestPartitionHidesFailedReply(t *testing.T) {
+	s, p, c := setUp(t)
 	p.AddLatency(Replies, 100*time.Millisecond)
-	c.says("a")
-	s.hears(t, "a")
-	c.says("b")
-	s.hears(t, "b")
+	c.send("a")
+	s.expect(t, "a")
+	c.send("b")
+	s.expect(t, "b")
 	p.Partition(Requests)
 	abort(c.conn)
-	s.hearsNothing(t)
-	s.hearsNothing(t)
-	s.hearsNothing(t)
+	s.expectNothing(t)
+	s.expectNothing(t)
+	s.expectNothing(t)
 	p.Heal(Requests)
-	s.hears(t, "end: reset")
+	s.expect(t, "end: reset")
 }
 
-func TestADialDuringACutIsAnsweredByNothing(t *testing.T) {
-	s, p, _ := talk(t)
+func TestPartitionStallsNewConnections(t *testing.T) {
+	s, p, _ := setUp(t)
 	for _, dirs := range [][]Direction{{Requests}, {Replies}, {Requests, Replies}} {
 		p.Partition(dirs...)
 		c := dial(t, p)
-		c.says("lost")
-		c.hearsNothing()
-		s.hearsNothing(t)
+		c.send("lost")
+		c.expectNothing()
+		s.expectNothing(t)
 		p.Heal(dirs...)
-		c.hears("end: reset")
+		c.expect("end: reset")
 	}
 	after := dial(t, p)
-	after.says("after")
-	s.hears(t, "after")
-	after.hears("after")
+	after.send("after")
+	s.expect(t, "after")
+	after.expect("after")
 }
 
-func TestAHoldKeepsEverythingAndReleasesItInOrder(t *testing.T) {
-	s, p, c := talk(t)
+func TestHoldReleasesInOrder(t *testing.T) {
+	s, p, c := setUp(t)
 	p.Hold()
 	p.Hold()
 	for i := range 100 {
-		c.says(fmt.Sprint(i))
+		c.send(fmt.Sprint(i))
 	}
 	late := dial(t, p)
-	late.says("late")
-	s.hearsNothing(t)
+	late.send("late")
+	s.expectNothing(t)
 	p.Release()
-	s.hearsNothing(t)
+	s.expectNothing(t)
 	p.Release()
 	for i := range 100 {
-		c.hears(fmt.Sprint(i))
+		c.expect(fmt.Sprint(i))
 	}
-	late.hears("late")
+	late.expect("late")
 	if got := p.Counts(); got.Held == 0 || got.Reset != 0 || got.Lost != 0 {
 		t.Errorf("counted %+v", got)
 	}
 }
 
-func TestAHoldKeepsReplies(t *testing.T) {
-	s, p, c := talk(t)
+func TestHoldBuffersReplies(t *testing.T) {
+	s, p, c := setUp(t)
 	p.AddLatency(Replies, 50*time.Millisecond)
-	c.says("applied")
-	s.hears(t, "applied")
+	c.send("applied")
+	s.expect(t, "applied")
 	p.Hold()
 	p.AddLatency(Replies, -50*time.Millisecond)
 	eventually(t, "the reply is held", func() bool { return p.Counts().Held == 1 })
-	c.hearsNothing()
+	c.expectNothing()
 	p.Release()
-	c.hears("applied")
+	c.expect("applied")
 }
 
-func TestAHeldRequestOfADeadClientLandsLater(t *testing.T) {
-	s, p, c := talk(t)
+func TestHoldDeliversAfterClientClose(t *testing.T) {
+	s, p, c := setUp(t)
 	p.Hold()
-	c.says("late write")
+	c.send("late write")
 	eventually(t, "the request is held", func() bool { return p.Counts().Held == 1 })
 	_ = c.conn.Close()
-	s.hearsNothing(t)
+	s.expectNothing(t)
 	p.Release()
-	s.hears(t, "late write")
+	s.expect(t, "late write")
 }
 
-func TestLatencyIsWaitedForInEachDirection(t *testing.T) {
-	s, p, c := talk(t)
+func TestLatencyPerDirection(t *testing.T) {
+	s, p, c := setUp(t)
 	for _, dir := range []Direction{Requests, Replies} {
 		const latency = 150 * time.Millisecond
 		p.AddLatency(dir, latency)
 		begun := time.Now()
-		c.says(dir.String())
-		s.hears(t, dir.String())
+		c.send(dir.String())
+		s.expect(t, dir.String())
 		heard := time.Since(begun)
-		c.hears(dir.String())
+		c.expect(dir.String())
 		answered := time.Since(begun)
 		// A delay is never shorter than asked for; how much longer it is depends
 		// on the machine, and is not asserted.
@@ -234,86 +234,86 @@ func TestLatencyIsWaitedForInEachDirection(t *testing.T) {
 // TestLatencyDoesNotLimitThroughput sends 100 lines one after the other: if each
 // waited for the one before it, they would take 100 latencies.
 func TestLatencyDoesNotLimitThroughput(t *testing.T) {
-	_, p, c := talk(t)
+	_, p, c := setUp(t)
 	const latency, lines = 100 * time.Millisecond, 100
 	p.AddLatency(Requests, latency)
 	p.AddLatency(Replies, latency)
 	begun := time.Now()
 	for i := range lines {
-		c.says(fmt.Sprint(i))
+		c.send(fmt.Sprint(i))
 		time.Sleep(100 * time.Microsecond) // so that each is a chunk of its own
 	}
 	for i := range lines {
-		c.hears(fmt.Sprint(i))
+		c.expect(fmt.Sprint(i))
 	}
 	if took := time.Since(begun); took > latency*lines/2 {
 		t.Errorf("%d lines took %s with a latency of %s", lines, took, latency)
 	}
 }
 
-func TestJitterKeepsTheOrder(t *testing.T) {
-	_, p, c := talk(t)
+func TestJitterPreservesOrder(t *testing.T) {
+	_, p, c := setUp(t)
 	p.AddJitter(Requests, 5*time.Millisecond)
 	p.AddJitter(Replies, 5*time.Millisecond)
 	for i := range 200 {
-		c.says(fmt.Sprint(i))
+		c.send(fmt.Sprint(i))
 	}
 	for i := range 200 {
-		c.hears(fmt.Sprint(i))
+		c.expect(fmt.Sprint(i))
 	}
 }
 
-func TestRefusedDialsAreRefusedAndTheRestGoesOn(t *testing.T) {
-	s, p, c := talk(t)
+func TestRefuseDialsKeepsConnections(t *testing.T) {
+	s, p, c := setUp(t)
 	p.RefuseDials()
 	p.RefuseDials()
 	for range 2 {
 		if _, err := net.Dial("tcp", p.Addr()); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("got %v", err)
 		}
-		c.says("still here")
-		s.hears(t, "still here")
-		c.hears("still here")
+		c.send("still here")
+		s.expect(t, "still here")
+		c.expect("still here")
 		if err := p.AllowDials(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	again := dial(t, p)
-	again.says("again")
-	again.hears("again")
+	again.send("again")
+	again.expect("again")
 }
 
-func TestAReplyIsCutInTheMiddle(t *testing.T) {
-	s, p, c := talk(t)
+func TestTruncateReplyAfter(t *testing.T) {
+	s, p, c := setUp(t)
 	done := p.TruncateReplyAfter(10)
-	c.says("four")
-	c.hears("four")
-	c.says("applied all the same")
-	s.hears(t, "four")
-	s.hears(t, "applied all the same")
+	c.send("four")
+	c.expect("four")
+	c.send("applied all the same")
+	s.expect(t, "four")
+	s.expect(t, "applied all the same")
 	<-done
-	// Of ten bytes five were used up. A reset may overtake what was sent before.
-	if got := c.next(patience); got != "appliend: reset" && got != "end: reset" {
-		t.Errorf("the client heard %q", got)
+	// Five of the ten bytes are used up. A reset may overtake earlier data.
+	if got := c.next(testTimeout); got != "appliend: reset" && got != "end: reset" {
+		t.Errorf("the client received %q", got)
 	}
-	s.hears(t, "end: reset")
+	s.expect(t, "end: reset")
 	again := dial(t, p)
-	again.says("once is enough")
-	again.hears("once is enough")
+	again.send("once is enough")
+	again.expect("once is enough")
 	replaced := p.TruncateReplyAfter(1000)
 	p.TruncateReplyAfter(1000)
 	<-replaced
 }
 
 func TestResetAllResetsBothEnds(t *testing.T) {
-	s, p, c := talk(t)
+	s, p, c := setUp(t)
 	p.Partition(Requests, Replies)
 	p.ResetAll()
-	c.hears("end: reset")
-	s.hears(t, "end: reset")
+	c.expect("end: reset")
+	s.expect(t, "end: reset")
 }
 
-func TestAServerThatRefusesIsSeenAsAReset(t *testing.T) {
+func TestProxyResetsWhenServerRefuses(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -330,10 +330,10 @@ func TestAServerThatRefusesIsSeenAsAReset(t *testing.T) {
 	}
 }
 
-func TestCloseEndsEverythingInWhateverState(t *testing.T) {
-	s, p, c := talk(t)
+func TestProxyCloseUnderFaults(t *testing.T) {
+	s, p, c := setUp(t)
 	p.AddLatency(Requests, time.Hour)
-	c.says("under way")
+	c.send("under way")
 	p.Hold()
 	p.Partition(Replies)
 	dial(t, p)
@@ -345,8 +345,8 @@ func TestCloseEndsEverythingInWhateverState(t *testing.T) {
 		}
 	}
 	<-done
-	c.hears("end: reset")
-	s.hears(t, "end: reset")
+	c.expect("end: reset")
+	s.expect(t, "end: reset")
 	if err := p.AllowDials(); err != nil {
 		t.Error(err)
 	}
@@ -355,7 +355,7 @@ func TestCloseEndsEverythingInWhateverState(t *testing.T) {
 	}
 }
 
-func TestAProxyNeedsChoices(t *testing.T) {
+func TestProxyRequiresChooser(t *testing.T) {
 	if _, err := NewProxy("127.0.0.1:1", ProxyConfig{}); err == nil || !strings.Contains(err.Error(), "Chooser") {
 		t.Errorf("got %v", err)
 	}

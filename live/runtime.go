@@ -21,8 +21,8 @@ var ErrKilled = errors.New("live: the client was killed")
 
 var _ lock.Runtime = (*Runtime)(nil)
 
-// Runtime is the lock.Runtime of one incarnation of a client. It ends with a crash,
-// whereas the Clock belongs to the machine and goes on.
+// Runtime is the lock.Runtime of one incarnation of a client. It ends with a crash, whereas the
+// Clock belongs to the host and keeps running.
 type Runtime struct {
 	clock *Clock
 	ctx   context.Context
@@ -48,7 +48,7 @@ func NewRuntime(clock *Clock) *Runtime {
 // Now implements lock.Runtime with the client's clock.
 func (r *Runtime) Now() time.Duration { return r.clock.Now() }
 
-// sleepSlice bounds how late a Sleep is after the machine was suspended, because timers stop meanwhile.
+// sleepSlice bounds how late a Sleep is after a host suspend, during which timers stop.
 const sleepSlice = 250 * time.Millisecond
 
 // Sleep implements lock.Runtime. It returns nil once Now has advanced by d, even if the
@@ -119,7 +119,7 @@ func (r *Runtime) Uint64() uint64 {
 // at its current rate. It saves the lock a goroutine for each request. A later change of
 // rate does not affect the timeout.
 func (r *Runtime) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, r.clock.trueLength(d), cause)
+	return context.WithTimeoutCause(ctx, r.clock.trueDuration(d), cause)
 }
 
 // Context returns a context that ends when the client is killed. The client's main
@@ -147,7 +147,7 @@ func (r *Runtime) Wait(ctx context.Context) error {
 		case <-one.done:
 		case <-ctx.Done():
 			if names := r.runningNames(); len(names) > 0 {
-				return fmt.Errorf("live: %d goroutines still run (%s): %w",
+				return fmt.Errorf("live: %d goroutines are still running (%s): %w",
 					len(names), strings.Join(slices.Compact(names), ", "), context.Cause(ctx))
 			}
 			return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-func TestSleepLastsByTheClientsClock(t *testing.T) {
+func TestSleepUsesClientClock(t *testing.T) {
 	for _, c := range []struct {
 		ppm  int64
 		want time.Duration
@@ -33,7 +33,7 @@ func TestSleepLastsByTheClientsClock(t *testing.T) {
 	}
 }
 
-func TestSleepIsReaimedWhenTheRateChanges(t *testing.T) {
+func TestSleepFollowsRateChange(t *testing.T) {
 	inBubble(t, func(t *testing.T, clock *Clock) {
 		r := NewRuntime(clock)
 		join := r.Go(func() {
@@ -44,7 +44,7 @@ func TestSleepIsReaimedWhenTheRateChanges(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		clock.AddRate(1_000_000)
 		time.Sleep(time.Second)
-		clock.RemoveRate(1_000_000)
+		clock.AddRate(-1_000_000)
 		join()
 		if clock.True() != 9*time.Second {
 			t.Errorf("the sleep ended at %s", clock.True())
@@ -52,7 +52,7 @@ func TestSleepIsReaimedWhenTheRateChanges(t *testing.T) {
 	})
 }
 
-func TestSleepEndsWithItsContextAndTellsTheCause(t *testing.T) {
+func TestSleepReturnsCause(t *testing.T) {
 	inBubble(t, func(t *testing.T, clock *Clock) {
 		r := NewRuntime(clock)
 		cause := errors.New("enough")
@@ -70,7 +70,7 @@ func TestSleepEndsWithItsContextAndTellsTheCause(t *testing.T) {
 	})
 }
 
-func TestATimeoutLastsByTheClientsClock(t *testing.T) {
+func TestTimeoutUsesClientClock(t *testing.T) {
 	inBubble(t, func(t *testing.T, clock *Clock) {
 		clock.SetRate(1_000_000)
 		ctx, cancel := NewRuntime(clock).WithTimeoutCause(t.Context(), 10*time.Second, nil)
@@ -82,7 +82,7 @@ func TestATimeoutLastsByTheClientsClock(t *testing.T) {
 	})
 }
 
-func TestKillEndsEverySleepForEver(t *testing.T) {
+func TestKillFailsEverySleep(t *testing.T) {
 	inBubble(t, func(t *testing.T, clock *Clock) {
 		r := NewRuntime(clock)
 		cause := errors.New("kill -9")
@@ -107,7 +107,7 @@ func TestKillEndsEverySleepForEver(t *testing.T) {
 	})
 }
 
-func TestWaitNamesWhatStillRuns(t *testing.T) {
+func TestWaitListsRunningGoroutines(t *testing.T) {
 	inBubble(t, func(t *testing.T, clock *Clock) {
 		r := NewRuntime(clock)
 		release := make(chan struct{})
@@ -115,7 +115,7 @@ func TestWaitNamesWhatStillRuns(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		err := r.Wait(ctx)
-		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "TestWaitNamesWhatStillRuns") {
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "TestWaitListsRunningGoroutines") {
 			t.Errorf("got %v", err)
 		}
 		close(release)
@@ -133,9 +133,8 @@ func TestRandomNumbersDiffer(t *testing.T) {
 	}
 }
 
-// TestAKilledLockWindsDownAndItsLeaseRunsOut is what a crash is here: the
-// reference lock's goroutines end, and the next client has to wait for the ttl.
-func TestAKilledLockWindsDownAndItsLeaseRunsOut(t *testing.T) {
+// When the reference lock crashes, its goroutines exit and the next client has to wait for the ttl.
+func TestKillLetsLeaseExpire(t *testing.T) {
 	inBubble(t, func(t *testing.T, clock *Clock) {
 		server := memory.New()
 		start := func(name string) (*lock.Client, *Runtime, *Store) {

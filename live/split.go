@@ -10,8 +10,8 @@ const untilEnd = -1
 
 // message is the information in the head of a message.
 type message struct {
-	// ask: it is a request that expects a reply, and can be lost or duplicated.
-	ask bool
+	// isRequest is set for a request that expects a reply, and so can be lost or duplicated.
+	isRequest bool
 	// id links a reply to its request; "" if only their order does.
 	id string
 	// method is set for an HTTP request, status for a response.
@@ -40,20 +40,20 @@ type piece struct {
 	message message
 	first   bool
 	last    bool
-	// opaque: from here on, the stream does not follow the protocol.
+	// opaque is set once the stream no longer follows the protocol.
 	opaque bool
 }
 
 // splitter splits a stream into messages. It does not change the stream: the bytes of all
 // pieces and those it still buffers are exactly its input, in order.
 type splitter struct {
-	grammar grammar
-	kept    []byte // an incomplete head
-	within  bool   // a message has begun and not ended
-	section section
-	message message
-	left    int64 // bytes of the section that are still to come
-	opaque  bool
+	grammar   grammar
+	buffered  []byte // an incomplete head
+	inMessage bool   // a message has begun and not ended
+	section   section
+	message   message
+	left      int64 // bytes of the section that are still to come
+	opaque    bool
 }
 
 // split adds b to the stream and returns the pieces that are now available.
@@ -73,11 +73,11 @@ func (s *splitter) split(b []byte) []piece {
 			b = b[n:]
 			continue
 		}
-		b = append(s.kept, b...)
-		s.kept = nil
+		b = append(s.buffered, b...)
+		s.buffered = nil
 		n := s.grammar.head(b)
 		if n == 0 && len(b) <= maxHead {
-			s.kept = bytes.Clone(b)
+			s.buffered = bytes.Clone(b)
 			return pieces
 		}
 		next, ok := section{}, false
@@ -88,11 +88,11 @@ func (s *splitter) split(b []byte) []piece {
 			s.opaque = true
 			continue
 		}
-		first := !s.within
+		first := !s.inMessage
 		if first {
 			s.message = next.message
 		}
-		s.within, s.section, s.left = true, next, next.follows
+		s.inMessage, s.section, s.left = true, next, next.follows
 		pieces = append(pieces, s.piece(b[:n], first))
 		b = b[n:]
 	}
@@ -103,14 +103,14 @@ func (s *splitter) split(b []byte) []piece {
 func (s *splitter) piece(b []byte, first bool) piece {
 	p := piece{bytes: b, message: s.message, first: first, last: s.left == 0 && s.section.last}
 	if p.last {
-		s.within = false
+		s.inMessage = false
 	}
 	return p
 }
 
 // rest returns what is still buffered at the end of the stream.
 func (s *splitter) rest() []byte {
-	kept := s.kept
-	s.kept = nil
+	kept := s.buffered
+	s.buffered = nil
 	return kept
 }

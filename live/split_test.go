@@ -8,17 +8,17 @@ import (
 	"testing"
 )
 
-// grammars are those of every stream that a proxy reads.
+// grammars returns a constructor for each grammar that a proxy uses.
 func grammars() map[string]func() grammar {
 	return map[string]func() grammar{
 		"nats":          func() grammar { return natsWire{} },
 		"http requests": func() grammar { return &http1{} },
-		"http replies":  func() grammar { return &http1{asked: func() string { return http.MethodGet }} },
-		"http to HEAD":  func() grammar { return &http1{asked: func() string { return http.MethodHead }} },
+		"http replies":  func() grammar { return &http1{method: func() string { return http.MethodGet }} },
+		"http to HEAD":  func() grammar { return &http1{method: func() string { return http.MethodHead }} },
 	}
 }
 
-// messagesOf are the messages of a stream that arrives in parts of some size.
+// messagesOf splits a stream that arrives in chunks of the given size.
 func messagesOf(t testing.TB, g grammar, stream []byte, size int) (messages []string, opaque string) {
 	t.Helper()
 	s := splitter{grammar: g}
@@ -72,7 +72,7 @@ var streams = []struct {
 	{"http to HEAD", []string{"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n", "HTTP/1.1 200 OK\r\n\r\n"}, ""},
 }
 
-func TestAStreamIsCutAtItsMessages(t *testing.T) {
+func TestSplit(t *testing.T) {
 	for _, c := range streams {
 		stream := []byte(strings.Join(c.messages, "") + c.opaque)
 		for _, size := range []int{1, 2, 7, len(stream)} {
@@ -84,8 +84,7 @@ func TestAStreamIsCutAtItsMessages(t *testing.T) {
 	}
 }
 
-// Whatever comes in goes out, and where it is cut does not depend on the parts in which
-// it comes.
+// The output equals the input, and message boundaries do not depend on chunking.
 func FuzzSplit(f *testing.F) {
 	for _, c := range streams {
 		f.Add([]byte(strings.Join(c.messages, "")+c.opaque), uint8(3))

@@ -23,8 +23,8 @@ var (
 	errNoWatch   = fmt.Errorf("live: the store cannot watch: %w", lock.ErrRefused)
 )
 
-// twinLimit is the timeout of a duplicate whose call has no deadline.
-const twinLimit = 30 * time.Second
+// duplicateTimeout is the timeout of a duplicate whose call has no deadline.
+const duplicateTimeout = 30 * time.Second
 
 // noAnswerError is an indefinite error caused by an injected fault.
 type noAnswerError struct {
@@ -42,15 +42,15 @@ func (e *noAnswerError) Unwrap() error {
 	return e.cause
 }
 
-// StoreFaults are the faults of single calls between one client and the store, for all
-// incarnations of the client. The probabilities of simultaneous faults of one kind add
-// up. It is safe for concurrent use.
+// StoreFaults are the per-request faults between one client and the store, shared by all
+// incarnations of the client. The probabilities of concurrent faults of one kind add up. It is safe
+// for concurrent use.
 //
 // The faults of a call are drawn in this order: throttled, refused, request lost, request
 // duplicated, reply lost.
 type StoreFaults struct {
 	name    string
-	choices *SyncChooser
+	chooser *SyncChooser
 
 	throttle    atomic.Int64
 	refuse      atomic.Int64
@@ -87,17 +87,17 @@ type StoreCounts struct {
 
 // NewStoreFaults returns the faults of one client, none of them active. The name ("c0")
 // is part of the names of the random streams.
-func NewStoreFaults(name string, choices *SyncChooser) *StoreFaults {
-	return &StoreFaults{name: name, choices: choices}
+func NewStoreFaults(name string, chooser *SyncChooser) *StoreFaults {
+	return &StoreFaults{name: name, chooser: chooser}
 }
 
-// AddThrottle increases the probability, per mille, that a call fails without being
+// addThrottle increases the probability, per mille, that a call fails without being
 // applied. A negative value undoes an earlier call.
-func (f *StoreFaults) AddThrottle(perMille int64) { f.throttle.Add(perMille) }
+func (f *StoreFaults) addThrottle(perMille int64) { f.throttle.Add(perMille) }
 
-// AddRefuse increases the probability, per mille, that a call is refused as if permission
+// addRefuse increases the probability, per mille, that a call is refused as if permission
 // were missing. A negative value undoes an earlier call.
-func (f *StoreFaults) AddRefuse(perMille int64) { f.refuse.Add(perMille) }
+func (f *StoreFaults) addRefuse(perMille int64) { f.refuse.Add(perMille) }
 
 // AddLoseRequest increases the probability, per mille, that a request is lost: nothing is
 // sent, and the call blocks until its context ends. A negative value undoes an earlier
@@ -131,15 +131,15 @@ func (f *StoreFaults) Counts() StoreCounts {
 }
 
 func (f *StoreFaults) happens(stream string, perMille int64, count *atomic.Uint64) bool {
-	if perMille <= 0 || !f.choices.perMille(stream+"/"+f.name, perMille) {
+	if perMille <= 0 || !f.chooser.perMille(stream+"/"+f.name, perMille) {
 		return false
 	}
 	count.Add(1)
 	return true
 }
 
-// Store is a real store as one incarnation of a client sees it: with the client's faults,
-// until the client is killed. Wait is refused if the inner store cannot watch.
+// Store wraps a real store for one incarnation of a client, and injects that client's faults. Wait
+// fails if the inner store cannot watch.
 //
 // A call whose request or reply is lost blocks until its context ends or the client is
 // killed.
@@ -148,22 +148,22 @@ type Store struct {
 	watcher lock.Watcher // nil where the store cannot watch
 	faults  *StoreFaults
 
-	life context.Context // ends with Kill
+	ctx  context.Context // canceled by Kill
 	kill context.CancelCauseFunc
 
-	twinLife context.Context // ends when Drain's context does
-	endTwins context.CancelFunc
-	mu       sync.Mutex
-	drained  bool           // no more duplicates are sent
-	twins    sync.WaitGroup // goroutines of duplicates; each ends by twinLimit
+	duplicatesCtx    context.Context // canceled with Drain's context
+	cancelDuplicates context.CancelFunc
+	mu               sync.Mutex
+	drained          bool           // no more duplicates are sent
+	duplicates       sync.WaitGroup // goroutines of duplicates, bounded by duplicateTimeout
 }
 
 // NewStore wraps inner for a client that has just started.
 func NewStore(inner subjects.RawStore, faults *StoreFaults) *Store {
 	s := &Store{inner: inner, faults: faults}
 	s.watcher, _ = inner.(lock.Watcher)
-	s.life, s.kill = context.WithCancelCause(context.Background())
-	s.twinLife, s.endTwins = context.WithCancel(context.Background())
+	s.ctx, s.kill = context.WithCancelCause(context.Background())
+	s.duplicatesCtx, s.cancelDuplicates = context.WithCancel(context.Background())
 	return s
 }
 
@@ -183,10 +183,10 @@ func (s *Store) Drain(ctx context.Context) {
 	s.mu.Lock()
 	s.drained = true
 	s.mu.Unlock()
-	stop := context.AfterFunc(ctx, s.endTwins)
-	s.twins.Wait()
+	stop := context.AfterFunc(ctx, s.cancelDuplicates)
+	s.duplicates.Wait()
 	stop()
-	s.endTwins()
+	s.cancelDuplicates()
 }
 
 // Capabilities returns those of the inner store.
@@ -262,7 +262,7 @@ func do[T any](ctx context.Context, s *Store, kind op, send func(context.Context
 	} else {
 		f.operations.Add(1)
 	}
-	answer, err := underFaults(ctx, s, kind, send)
+	answer, err := withFaults(ctx, s, kind, send)
 	if err != nil && kind != opWait && !lock.Definite(err) {
 		f.indefinite.Add(1)
 		if kind == opWrite {
@@ -272,10 +272,10 @@ func do[T any](ctx context.Context, s *Store, kind op, send func(context.Context
 	return answer, err
 }
 
-func underFaults[T any](ctx context.Context, s *Store, kind op, send func(context.Context) (T, error)) (T, error) {
+func withFaults[T any](ctx context.Context, s *Store, kind op, send func(context.Context) (T, error)) (T, error) {
 	var none T
-	if s.life.Err() != nil {
-		return none, s.dead()
+	if s.ctx.Err() != nil {
+		return none, s.killedError()
 	}
 	f := s.faults
 	if f.happens("throttle", f.throttle.Load(), &f.throttled) {
@@ -288,7 +288,7 @@ func underFaults[T any](ctx context.Context, s *Store, kind op, send func(contex
 		return none, s.unanswered(ctx, "the request was lost")
 	}
 	alive, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(s.life, func() { cancel(context.Cause(s.life)) })
+	stop := context.AfterFunc(s.ctx, func() { cancel(context.Cause(s.ctx)) })
 	defer func() {
 		stop()
 		cancel(nil)
@@ -297,8 +297,8 @@ func underFaults[T any](ctx context.Context, s *Store, kind op, send func(contex
 		send = twice(s, send)
 	}
 	answer, err := send(alive)
-	if s.life.Err() != nil {
-		return none, s.dead()
+	if s.ctx.Err() != nil {
+		return none, s.killedError()
 	}
 	if f.happens("lose-reply", f.loseReply.Load(), &f.lostReplies) {
 		return none, s.unanswered(ctx, "the reply was lost")
@@ -306,9 +306,9 @@ func underFaults[T any](ctx context.Context, s *Store, kind op, send func(contex
 	return answer, err
 }
 
-// dead returns the error of every call of a killed client.
-func (s *Store) dead() error {
-	return &noAnswerError{"the client was killed", context.Cause(s.life)}
+// killedError returns the error of every call of a killed client.
+func (s *Store) killedError() error {
+	return &noAnswerError{"the client was killed", context.Cause(s.ctx)}
 }
 
 // unanswered blocks until ctx or the client ends.
@@ -316,16 +316,16 @@ func (s *Store) unanswered(ctx context.Context, what string) error {
 	select {
 	case <-ctx.Done():
 		return &noAnswerError{what, context.Cause(ctx)}
-	case <-s.life.Done():
-		return s.dead()
+	case <-s.ctx.Done():
+		return s.killedError()
 	}
 }
 
-var errTwinCut = errors.New("live: the duplicate took too long")
+var errDuplicateTimeout = errors.New("live: the duplicate request timed out")
 
-// twice returns a function that calls send twice concurrently and returns the first
-// reply. The duplicate is a request in transit: neither the end of the call nor the death
-// of the client cancels it.
+// twice returns a function that calls send twice concurrently and returns the first reply. The
+// duplicate is a request in flight: neither the end of the call nor a crash of the client cancels
+// it.
 func twice[T any](s *Store, send func(context.Context) (T, error)) func(context.Context) (T, error) {
 	type answer struct {
 		value T
@@ -337,7 +337,7 @@ func twice[T any](s *Store, send func(context.Context) (T, error)) func(context.
 			s.mu.Unlock()
 			return send(ctx)
 		}
-		s.twins.Add(2)
+		s.duplicates.Add(2)
 		s.mu.Unlock()
 		answers := make(chan answer, 2)
 		run := func(ctx context.Context) {
@@ -345,19 +345,19 @@ func twice[T any](s *Store, send func(context.Context) (T, error)) func(context.
 			answers <- answer{value, err}
 		}
 		go func() {
-			defer s.twins.Done()
+			defer s.duplicates.Done()
 			run(ctx)
 		}()
 		go func() {
-			defer s.twins.Done()
+			defer s.duplicates.Done()
 			deadline, ok := ctx.Deadline()
 			if !ok {
-				deadline = time.Now().Add(twinLimit)
+				deadline = time.Now().Add(duplicateTimeout)
 			}
-			twin, cancel := context.WithDeadlineCause(context.WithoutCancel(ctx), deadline, errTwinCut)
+			dupCtx, cancel := context.WithDeadlineCause(context.WithoutCancel(ctx), deadline, errDuplicateTimeout)
 			defer cancel()
-			defer context.AfterFunc(s.twinLife, cancel)()
-			run(twin)
+			defer context.AfterFunc(s.duplicatesCtx, cancel)()
+			run(dupCtx)
 		}()
 		first := <-answers
 		return first.value, first.err

@@ -16,7 +16,7 @@ import (
 // withoutWatch is a store that cannot watch.
 type withoutWatch struct{ subjects.RawStore }
 
-func TestAStoreWithoutFaultsIsTheStoreItself(t *testing.T) {
+func TestStoreWithoutFaults(t *testing.T) {
 	server := memory.New()
 	s := NewStore(server, NewStoreFaults("c0", seeded()))
 	ctx := t.Context()
@@ -50,14 +50,14 @@ func TestAStoreWithoutFaultsIsTheStoreItself(t *testing.T) {
 	}
 }
 
-func TestAStoreThatCannotWatchRefuses(t *testing.T) {
+func TestStoreWithoutWatch(t *testing.T) {
 	s := NewStore(withoutWatch{memory.New()}, NewStoreFaults("c0", seeded()))
 	if _, err := s.Wait(t.Context(), "k", ""); !errors.Is(err, lock.ErrRefused) || s.Capabilities().Watch {
 		t.Errorf("got %v, capabilities %+v", err, s.Capabilities())
 	}
 }
 
-// write performs a write that may take a second, and says how long it took.
+// write performs a write with a one-second timeout and returns how long it took.
 func write(t *testing.T, s *Store) (took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -66,7 +66,7 @@ func write(t *testing.T, s *Store) (took time.Duration, err error) {
 	return time.Since(begun), err
 }
 
-func TestALostReplyIsOfARequestThatWasCarriedOut(t *testing.T) {
+func TestStoreLoseReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := memory.New()
 		faults := NewStoreFaults("c0", seeded())
@@ -79,7 +79,7 @@ func TestALostReplyIsOfARequestThatWasCarriedOut(t *testing.T) {
 		if record, err := server.Get(t.Context(), "k"); err != nil || string(record.Value) != "v" {
 			t.Errorf("the store has %q, %v", record.Value, err)
 		}
-		// A conflict gets lost too: nothing is known of it either.
+		// A lost conflict is indefinite too.
 		if _, err := write(t, s); err == nil || lock.Definite(err) {
 			t.Errorf("got %v", err)
 		}
@@ -94,7 +94,7 @@ func TestALostReplyIsOfARequestThatWasCarriedOut(t *testing.T) {
 	})
 }
 
-func TestALostRequestIsNeverCarriedOut(t *testing.T) {
+func TestStoreLoseRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := memory.New()
 		faults := NewStoreFaults("c0", seeded())
@@ -119,11 +119,11 @@ func TestALostRequestIsNeverCarriedOut(t *testing.T) {
 	})
 }
 
-func TestARefusedRequestIsDefiniteAndNotCarriedOut(t *testing.T) {
+func TestStoreRefuse(t *testing.T) {
 	server := memory.New()
 	faults := NewStoreFaults("c0", seeded())
 	s := NewStore(server, faults)
-	faults.AddRefuse(1000)
+	faults.addRefuse(1000)
 	if _, err := write(t, s); !errors.Is(err, lock.ErrRefused) {
 		t.Errorf("got %v", err)
 	}
@@ -133,17 +133,17 @@ func TestARefusedRequestIsDefiniteAndNotCarriedOut(t *testing.T) {
 	if got, want := faults.Counts(), (StoreCounts{Operations: 1, Refused: 1}); got != want {
 		t.Errorf("counted %+v, want %+v", got, want)
 	}
-	faults.AddRefuse(-1000)
+	faults.addRefuse(-1000)
 	if _, err := write(t, s); err != nil {
 		t.Errorf("after the fault: %v", err)
 	}
 }
 
-func TestAThrottledRequestIsDefiniteAndNotCarriedOut(t *testing.T) {
+func TestStoreThrottle(t *testing.T) {
 	server := memory.New()
 	faults := NewStoreFaults("c0", seeded())
 	s := NewStore(server, faults)
-	faults.AddThrottle(1000)
+	faults.addThrottle(1000)
 	if _, err := write(t, s); !errors.Is(err, lock.ErrUnavailable) {
 		t.Errorf("got %v", err)
 	}
@@ -155,11 +155,11 @@ func TestAThrottledRequestIsDefiniteAndNotCarriedOut(t *testing.T) {
 	}
 }
 
-func TestProbabilitiesAddUpAndAreDrawnPerCall(t *testing.T) {
+func TestStoreProbabilitiesAddUp(t *testing.T) {
 	faults := NewStoreFaults("c0", seeded())
 	s := NewStore(memory.New(), faults)
-	faults.AddThrottle(200)
-	faults.AddThrottle(100)
+	faults.addThrottle(200)
+	faults.addThrottle(100)
 	for range 10_000 {
 		_, _ = s.Get(t.Context(), "k")
 	}
@@ -168,8 +168,7 @@ func TestProbabilitiesAddUpAndAreDrawnPerCall(t *testing.T) {
 	}
 }
 
-// slow delays writes, the first one longer, and goes on when the context ends,
-// as a request does that was sent.
+// slow delays writes, the first one longer, and ignores cancellation like a request in flight.
 type slow struct {
 	*memory.Store
 	calls atomic.Int64
@@ -184,7 +183,7 @@ func (s *slow) CompareAndSwap(ctx context.Context, key string, old lock.Revision
 	return s.Store.CompareAndSwap(context.WithoutCancel(ctx), key, old, value)
 }
 
-func TestADuplicateIsCarriedOutTwiceAndAnsweredOnce(t *testing.T) {
+func TestStoreDuplicate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := &slow{Store: memory.New()}
 		faults := NewStoreFaults("c0", seeded())
@@ -194,7 +193,7 @@ func TestADuplicateIsCarriedOutTwiceAndAnsweredOnce(t *testing.T) {
 		if _, err := s.CompareAndSwap(t.Context(), "k", "", value); err != nil {
 			t.Error(err)
 		}
-		value[0] = 'x' // the caller's again, while the second is still under way
+		value[0] = 'x' // the caller may reuse its buffer while the duplicate is in flight
 		s.Drain(t.Context())
 		if n := server.calls.Load(); n != 2 {
 			t.Errorf("sent %d times", n)
@@ -212,7 +211,7 @@ func TestADuplicateIsCarriedOutTwiceAndAnsweredOnce(t *testing.T) {
 	})
 }
 
-// stuck answers nothing until the context ends.
+// stuck blocks until the context is done.
 type stuck struct{ *memory.Store }
 
 func (s stuck) Get(ctx context.Context, _ string) (lock.Record, error) {
@@ -220,7 +219,7 @@ func (s stuck) Get(ctx context.Context, _ string) (lock.Record, error) {
 	return lock.Record{}, context.Cause(ctx)
 }
 
-func TestDrainCutsOffADuplicateThatTakesTooLong(t *testing.T) {
+func TestDrainCancelsSlowDuplicate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := NewStoreFaults("c0", seeded())
 		s := NewStore(stuck{memory.New()}, faults)
@@ -240,7 +239,7 @@ func TestDrainCutsOffADuplicateThatTakesTooLong(t *testing.T) {
 	})
 }
 
-func TestKillFailsCallsInFlightAndAllLaterOnes(t *testing.T) {
+func TestKillFailsStoreCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		faults := NewStoreFaults("c0", seeded())
 		cause := errors.New("kill -9")
@@ -274,7 +273,7 @@ func TestKillFailsCallsInFlightAndAllLaterOnes(t *testing.T) {
 	})
 }
 
-func TestACauseCannotMakeAnErrorDefinite(t *testing.T) {
+func TestKillCauseIsNotDefinite(t *testing.T) {
 	s := NewStore(memory.New(), NewStoreFaults("c0", seeded()))
 	s.Kill(lock.ErrConflict)
 	if _, err := s.Put(t.Context(), "k", nil); err == nil || lock.Definite(err) {
