@@ -9,8 +9,8 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// BenchmarkSwitch is one step of a task: out of the scheduler, into the
-// coroutine and back, two tasks taking turns.
+// BenchmarkSwitch measures one switch from the scheduler to a task and back, with two tasks
+// alternating.
 func BenchmarkSwitch(b *testing.B) {
 	w := newWorld(b, sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
 	b.ReportAllocs()
@@ -27,8 +27,8 @@ func BenchmarkSwitch(b *testing.B) {
 	report(b, w.Counters().Switches, "switches/s")
 }
 
-// BenchmarkStoreOp is five clients that read and swap one key each, which is
-// three events, a switch and four choices for each operation.
+// BenchmarkStoreOp has five clients read and swap one key each. An operation takes three events, a
+// switch and four choices.
 func BenchmarkStoreOp(b *testing.B) {
 	w := newWorld(b, sim.Config{Chooser: sim.NewRandom(1), Clients: 5})
 	b.ReportAllocs()
@@ -67,8 +67,8 @@ func BenchmarkStoreOpWithTimeout(b *testing.B) {
 	report(b, w.Counters().StoreOps, "ops/s")
 }
 
-// BenchmarkReferenceLock is five clients of the real lock that contend for one
-// lock under crashes, pauses and lost replies; no history is written.
+// BenchmarkReferenceLock has five clients of the reference lock contend under faults, without
+// recording a history.
 func BenchmarkReferenceLock(b *testing.B) {
 	b.Run("uninterrupted", func(b *testing.B) { benchmarkReferenceLock(b, 0) })
 	b.Run("preempted", func(b *testing.B) { benchmarkReferenceLock(b, 120) })
@@ -78,7 +78,7 @@ func benchmarkReferenceLock(b *testing.B, preemptEvery int) {
 	var ops uint64
 	const virtual = 2 * time.Minute
 	for i := range b.N {
-		w, err := sim.New(sim.Config{Chooser: sim.NewRandom(uint64(i)), Clients: 5, Plan: everything(uint64(i)),
+		w, err := sim.New(sim.Config{Chooser: sim.NewRandom(uint64(i)), Clients: 5, Plan: allFaults(uint64(i)),
 			PreemptEvery: preemptEvery})
 		if err != nil {
 			b.Fatal(err)
@@ -113,7 +113,7 @@ func contend(tb testing.TB, n *sim.Node) {
 	}
 }
 
-// BenchmarkTaskStart is a task started, run to its end and joined.
+// BenchmarkTaskStart starts and joins a task.
 func BenchmarkTaskStart(b *testing.B) {
 	w := newWorld(b, sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
 	b.ReportAllocs()
@@ -121,7 +121,7 @@ func BenchmarkTaskStart(b *testing.B) {
 	n.Go(func() {
 		for i := range b.N {
 			n.Go(func() {})()
-			if i%1000 == 0 { // an instant must end some time
+			if i%1000 == 0 { // stay below the limit of steps per instant
 				_ = n.Runtime().Sleep(context.Background(), 1)
 			}
 		}
@@ -131,7 +131,7 @@ func BenchmarkTaskStart(b *testing.B) {
 	report(b, w.Counters().Tasks, "tasks/s")
 }
 
-// BenchmarkWorld is a world made, started and closed: the cost of one seed.
+// BenchmarkWorld creates, runs and closes a world: the fixed cost of a seed.
 func BenchmarkWorld(b *testing.B) {
 	b.ReportAllocs()
 	for i := range b.N {

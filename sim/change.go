@@ -7,30 +7,28 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Change lets the store compute the next value of key with change, which gets the store's time and
-// the current value, nil if there is none, and returns the next value, or nil to leave the record as
-// it is. If seen is false, the new value is the store's own bookkeeping, for example of a lease: the
-// record keeps its revision, and nobody who waits for a change is told. Change returns the record
-// that it leaves.
+// Change atomically applies change to the value of key and returns the resulting record. change
+// receives the store's time and the current value (nil if there is none), and returns the next
+// value, or nil to leave the record unchanged. If notify is false, the new value is the store's own
+// bookkeeping, such as a lease renewal: the record keeps its revision and watchers are not woken.
 //
-// The store calls change whenever the request arrives, which may be late or twice, so it must depend
-// on nothing else.
-func (s *ClientStore) Change(ctx context.Context, key string, change func(now time.Duration, current []byte) (next []byte, seen bool)) (lock.Record, error) {
+// The store may call change late or twice, so it must be a pure function.
+func (s *ClientStore) Change(ctx context.Context, key string, change func(now time.Duration, current []byte) (next []byte, notify bool)) (lock.Record, error) {
 	return s.do(ctx, opChange, key, "", nil, procedure{change: change})
 }
 
-// procedure is what the store calls for a request, if anything.
+// procedure is the callback of a PutIf or Change request.
 type procedure struct {
-	holds  func(current []byte) bool
-	change func(now time.Duration, current []byte) (next []byte, seen bool)
+	cond   func(current []byte) bool
+	change func(now time.Duration, current []byte) (next []byte, notify bool)
 }
 
 // change executes the request of a Change.
 func (s *server) change(c *call, e *entry) (lock.Record, error) {
-	next, seen := c.change(s.w.now, e.record.Value)
+	next, notify := c.change(s.w.now, e.record.Value)
 	switch {
 	case next == nil:
-	case seen || !e.exists:
+	case notify || !e.exists:
 		s.write(e, next)
 		s.wrote(c)
 	default:
@@ -41,8 +39,7 @@ func (s *server) change(c *call, e *entry) (lock.Record, error) {
 	return e.read()
 }
 
-// due returns when the store must look at an existing key again, because it or a part of it expires
-// then. 0: never.
+// due returns when an existing key, or a part of it, next expires. 0 means never.
 func (s *server) due(e *entry) time.Duration {
 	cfg := &s.w.config.Store
 	switch {

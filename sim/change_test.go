@@ -9,8 +9,8 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// parts is a value of which each byte expires after so many seconds.
-func parts(now time.Duration, value []byte) (next []byte, due time.Duration) {
+// expireBytes is a StoreConfig.Expire under which a byte b expires at b seconds.
+func expireBytes(now time.Duration, value []byte) (next []byte, due time.Duration) {
 	for _, b := range value {
 		if at := time.Duration(b) * time.Second; due == 0 || at < due {
 			due = at
@@ -22,8 +22,8 @@ func parts(now time.Duration, value []byte) (next []byte, due time.Duration) {
 	return slices.DeleteFunc(slices.Clone(value), func(b byte) bool { return time.Duration(b)*time.Second <= now }), due
 }
 
-func TestAPartOfAValueExpiresAndWaitersAreTold(t *testing.T) {
-	w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Store: sim.StoreConfig{Expire: parts, Watch: true}})
+func TestChangePartialExpiryNotifiesWatchers(t *testing.T) {
+	w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Store: sim.StoreConfig{Expire: expireBytes, Watch: true}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,8 +31,8 @@ func TestAPartOfAValueExpiresAndWaitersAreTold(t *testing.T) {
 	n := w.Node(0)
 	n.Go(func() {
 		ctx, store := t.Context(), n.Store()
-		add := func(b byte, seen bool) lock.Record {
-			r, err := store.Change(ctx, "k", func(_ time.Duration, current []byte) ([]byte, bool) { return append(slices.Clone(current), b), seen })
+		add := func(b byte, notify bool) lock.Record {
+			r, err := store.Change(ctx, "k", func(_ time.Duration, current []byte) ([]byte, bool) { return append(slices.Clone(current), b), notify })
 			if err != nil {
 				t.Error(err)
 			}

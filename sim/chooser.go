@@ -10,7 +10,7 @@ type Chooser interface {
 	Choose(stream string, n uint64) uint64
 }
 
-// The streams the world itself draws from.
+// The world's own choice streams. Their names seed their generators and must not change.
 const (
 	streamSchedule  = "schedule"  // which of several ready tasks runs
 	streamLatency   = "latency"   // transit time of each message
@@ -25,7 +25,7 @@ const (
 	streamWatch     = "watch"     // StoreConfig.WatchLag
 	streamTamper    = "tamper"    // which record is tampered with?
 	streamPreempt   = "preempt"   // Config.PreemptEvery
-	streamTimeout   = "timeout"   // which comes first after a pause, answer or timeout?
+	streamTimeout   = "timeout"   // after a pause, does the reply or the timeout come first?
 	streamWake      = "wake"      // lateness of a sleep after a suspend
 	streamBoot      = "boot/"     // + node: zero of the node's clock
 	streamIDs       = "ids/"      // + node: Runtime.Uint64
@@ -47,8 +47,7 @@ func scramble(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// source is a splitmix64 generator: eight bytes of state, one addition and the
-// scramble. It passes BigCrush, which is more than a schedule needs.
+// source is a splitmix64 generator.
 type source struct{ state uint64 }
 
 func (s *source) choose(n uint64) uint64 {
@@ -66,7 +65,7 @@ type Random struct {
 	streams map[string]*source // looked up, never ranged over
 }
 
-// NewRandom returns a Random. Every seed is as good as any other.
+// NewRandom returns a Random. Any seed is valid.
 func NewRandom(seed uint64) *Random {
 	return &Random{seed: seed, streams: make(map[string]*source, 16)}
 }

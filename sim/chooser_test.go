@@ -24,9 +24,8 @@ func draws(c sim.Chooser, stream string, n uint64, times int) []uint64 {
 	return out
 }
 
-// These numbers are fixed for ever: every seed that was ever reported depends on
-// them.
-func TestRandomIsTheSameForEver(t *testing.T) {
+// These numbers must never change: every reported seed depends on them.
+func TestRandomIsStable(t *testing.T) {
 	r := sim.NewRandom(42)
 	got := fmt.Sprint(draws(r, "schedule", 1000, 5), draws(r, "latency", 1<<40, 2))
 	const want = "[421 942 949 394 562] [77854246457 611901975912]"
@@ -35,7 +34,7 @@ func TestRandomIsTheSameForEver(t *testing.T) {
 	}
 }
 
-func TestANewStreamDoesNotDisturbTheOthers(t *testing.T) {
+func TestRandomStreamsAreIndependent(t *testing.T) {
 	alone := draws(sim.NewRandom(7), "latency", 1000, 100)
 	r := sim.NewRandom(7)
 	var among []uint64
@@ -49,7 +48,7 @@ func TestANewStreamDoesNotDisturbTheOthers(t *testing.T) {
 	}
 }
 
-func TestRandomCoversItsRangeEvenly(t *testing.T) {
+func TestRandomIsUniform(t *testing.T) {
 	r := sim.NewRandom(1)
 	var seen [10]int
 	for range 100_000 {
@@ -68,7 +67,7 @@ func TestRandomCoversItsRangeEvenly(t *testing.T) {
 	}
 }
 
-func TestReplayerSaysHowARunDiverged(t *testing.T) {
+func TestReplayerReportsDivergence(t *testing.T) {
 	rec := sim.NewRecorder(sim.NewRandom(1))
 	rec.Choose("a", 10)
 	rec.Choose("b", 20)

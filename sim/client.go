@@ -51,7 +51,7 @@ func (k opKind) class() opClass {
 	return classWrite
 }
 
-// ops is the name of the class, which classTrip does not have.
+// ops returns the fault.Ops of the class. classTrip gets a name that no fault can select.
 func (c opClass) ops() fault.Ops {
 	switch c {
 	case classRead:
@@ -64,25 +64,25 @@ func (c opClass) ops() fault.Ops {
 	return "trips"
 }
 
-// call is one request and its reply. It lives as long as its caller waits or one of its
-// messages is in transit: refs counts them.
+// call is one request and its reply. It lives as long as its caller waits or one of its messages is
+// in flight; refs counts both.
 type call struct {
-	id          uint64
-	number      uint64 // among those of its process, with Config.Moves
-	fate        MoveKind
-	kind        opKind
-	answered    bool // the answer is fixed; a duplicate's is ignored
-	node        *Node
-	incarnation uint64
-	task        *task // nil once the caller has given up or died
-	refs        int
-	departedAt  time.Duration
-	tries       int           // of the SDK before this one
-	considered  bool          // targeted faults were told that it is about to depart
-	lost        bool          // a targeted fault drops its next message
-	kept        time.Duration // a targeted fault delays its next message by this
-	wayBack     time.Duration // transit time of the reply, if measured
-	measured    bool          // the round trip was drawn from a table
+	id           uint64
+	number       uint64 // among those of its process, with Config.Moves
+	fate         MoveKind
+	kind         opKind
+	answered     bool // the reply is set; a duplicate's is ignored
+	node         *Node
+	incarnation  uint64
+	task         *task // nil once the caller has given up or crashed
+	refs         int
+	departedAt   time.Duration
+	tries        int           // earlier attempts by the SDK
+	sawBefore    bool          // targeted faults have seen its Before moment
+	lost         bool          // a targeted fault drops its next message
+	extraDelay   time.Duration // a targeted fault delays its next message by this
+	replyTransit time.Duration // transit time of the reply, if measured
+	measured     bool          // the round trip was drawn from a table
 
 	key   string
 	old   lock.Revision
@@ -91,7 +91,7 @@ type call struct {
 	f    func()
 	wait *entry // where it is registered, for a Wait
 
-	record lock.Record // Value is the store's: copied before a client sees it
+	record lock.Record // Value belongs to the store and is copied for the client
 	err    error
 }
 
@@ -191,21 +191,21 @@ func (s *ClientStore) Delete(ctx context.Context, key string, old lock.Revision)
 	return err
 }
 
-// Put writes value whatever is there.
+// Put writes value unconditionally.
 func (s *ClientStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	r, err := s.do(ctx, opPut, key, "", value, procedure{})
 	return r.Revision, err
 }
 
-// PutIf writes value if holds returns true for the current value, which is nil if there is
-// none. Otherwise its error wraps lock.ErrConflict. The store calls holds whenever the request
-// arrives, which may be late or twice, so holds must depend on nothing else.
-func (s *ClientStore) PutIf(ctx context.Context, key string, value []byte, holds func(current []byte) bool) (lock.Revision, error) {
-	r, err := s.do(ctx, opPutIf, key, "", value, procedure{holds: holds})
+// PutIf writes value if cond returns true for the current value, which is nil if there is none.
+// Otherwise the error wraps lock.ErrConflict. The store may call cond late or twice, so it must be
+// a pure function.
+func (s *ClientStore) PutIf(ctx context.Context, key string, value []byte, cond func(current []byte) bool) (lock.Revision, error) {
+	r, err := s.do(ctx, opPutIf, key, "", value, procedure{cond: cond})
 	return r.Revision, err
 }
 
-// Remove deletes key whatever is there; a missing key is no error.
+// Remove deletes key unconditionally. A missing key is not an error.
 func (s *ClientStore) Remove(ctx context.Context, key string) error {
 	_, err := s.do(ctx, opRemove, key, "", nil, procedure{})
 	return err
@@ -239,8 +239,8 @@ func (s *ClientStore) do(ctx context.Context, kind opKind, key string, old lock.
 	}
 	c = n.send(ctx, t, c)
 	if c != nil && ctx.Err() != nil && w.choose(w.timingOut, 2) == 0 {
-		// Both the reply and the end of the context are there, as after a pause. An SDK
-		// may notice either of them first.
+		// The reply has arrived and the context is done, as after a pause. An SDK may notice either
+		// first.
 		w.release(c)
 		c = nil
 	}
@@ -262,18 +262,17 @@ func (s *ClientStore) do(ctx context.Context, kind opKind, key string, old lock.
 	return r, err
 }
 
-// clone copies a value into a block of memory shared with other values, because there
-// are many short ones.
+// clone copies value into a shared arena, since there are many short values.
 func (w *World) clone(value []byte) []byte {
 	n := len(value)
 	if n == 0 {
 		return value
 	}
-	if len(w.spare) < n {
-		w.spare = make([]byte, max(n, 4096))
+	if len(w.arena) < n {
+		w.arena = make([]byte, max(n, 4096))
 	}
-	c := w.spare[:n:n]
-	w.spare = w.spare[n:]
+	c := w.arena[:n:n]
+	w.arena = w.arena[n:]
 	copy(c, value)
 	return c
 }

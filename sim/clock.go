@@ -12,8 +12,8 @@ const million = 1_000_000
 // never is a time that no run reaches.
 const never = time.Duration(math.MaxInt64)
 
-// clock is one machine's oscillator and the three readings made from it. Since
-// the last change of rate it is the line
+// clock is one host's oscillator and the three readings derived from it. Since the last change of
+// rate it follows the line
 //
 //	elapsed(t) = base + floor((t - since) x rate / 1,000,000)
 //
@@ -107,14 +107,14 @@ func (c *clock) addRate(t time.Duration, ppm int64) {
 	}
 }
 
-// stand stops the clock at true time t (by +1), or starts it again (by -1).
-func (c *clock) stand(t time.Duration, by int) {
+// addStop stops the clock at true time t (by is +1) or restarts it (-1).
+func (c *clock) addStop(t time.Duration, by int) {
 	c.stops += by
 	c.addRate(t, 0)
 }
 
-// back sets the clock back by d, but not below zero, as a real one never reads less.
-func (c *clock) back(t, d time.Duration) {
+// stepBack sets the clock back by d, but not below zero.
+func (c *clock) stepBack(t, d time.Duration) {
 	e := c.elapsed(t)
 	c.past = append(c.past, c.line)
 	c.base, c.since = max(e-d, -c.boot), t

@@ -1,16 +1,17 @@
 package sim
 
-// Servers returns the nodes that programs serve on.
+// Servers returns the server nodes.
 func (w *World) Servers() []*Node { return w.nodes[w.config.Clients:] }
 
-// SetLeader tells the world that this server has become the leader of its cluster, so that a failover is one away from it.
-// Until one says so, that is the first server.
+// SetLeader records that this server is now the leader of its cluster, and so the target of the
+// next failover. Initially the first server is.
 func (n *Node) SetLeader() { n.w.leader = n.index - n.w.config.Clients }
 
-func (n *Node) serves() bool { return n.index >= n.w.config.Clients }
+func (n *Node) isServer() bool { return n.index >= n.w.config.Clients }
 
-// failOver takes the leader from its cluster, and returns the function that brings it back. It is killed, or else cut
-// off from the other servers: then its clients still reach it, and it may believe for a while that it leads.
+// failOver removes the leader from its cluster and returns a function that brings it back. The
+// leader is either crashed or partitioned from the other servers. In the latter case clients can
+// still reach it, and it may believe for a while that it is the leader.
 func (w *World) failOver() (restore func()) {
 	n := w.Server(w.leader)
 	if w.Choose("failover", 2) == 0 {

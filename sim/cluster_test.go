@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-func TestAFailoverKillsTheLeaderOrCutsItOff(t *testing.T) {
+func TestFailoverCrashesOrIsolatesLeader(t *testing.T) {
 	plan := fault.Plan{{Kind: fault.StoreFailover, Target: fault.Store, Start: time.Second, Duration: 10 * time.Second}}
 	ways := map[bool]int{}
 	for seed := range uint64(8) {

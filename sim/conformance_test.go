@@ -11,10 +11,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// TestTheStoreKeepsTheStoreContract runs the suite that the real backends must
-// pass. It uses goroutines and wall time, so it stands outside: a bridge carries
-// each call into a world that is kept running.
-func TestTheStoreKeepsTheStoreContract(t *testing.T) {
+// TestStoreConformance runs the backend conformance suite. The suite uses goroutines and real time,
+// so a bridge forwards each call into a running world.
+func TestStoreConformance(t *testing.T) {
 	for _, current := range []bool{false, true} {
 		w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 2,
 			Store: sim.StoreConfig{Watch: true, ConflictReturnsCurrent: current}})
@@ -51,7 +50,7 @@ func newBridge(t *testing.T, w *sim.World) *bridge {
 	b.wait.Go(func() {
 		for {
 			if pending == 0 {
-				select { // nobody waits, so the world need not go on
+				select { // no call is pending, so the world need not run
 				case call := <-b.calls:
 					begin(call)
 				case <-b.done:
@@ -94,10 +93,10 @@ func (b *bridge) do(n *sim.Node, f func()) {
 	<-returned
 }
 
-// undated hides a context's deadline, which the suite sets for its own sake.
-type undated struct{ context.Context }
+// noDeadline hides a context's deadline, which the simulator rejects.
+type noDeadline struct{ context.Context }
 
-func (undated) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (noDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 type bridged struct {
 	*bridge
@@ -107,21 +106,21 @@ type bridged struct {
 func (s bridged) Capabilities() lock.Capabilities { return s.n.Store().Capabilities() }
 
 func (s bridged) Get(ctx context.Context, key string) (r lock.Record, err error) {
-	s.do(s.n, func() { r, err = s.n.Store().Get(undated{ctx}, key) })
+	s.do(s.n, func() { r, err = s.n.Store().Get(noDeadline{ctx}, key) })
 	return r, err
 }
 
 func (s bridged) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (rev lock.Revision, err error) {
-	s.do(s.n, func() { rev, err = s.n.Store().CompareAndSwap(undated{ctx}, key, old, value) })
+	s.do(s.n, func() { rev, err = s.n.Store().CompareAndSwap(noDeadline{ctx}, key, old, value) })
 	return rev, err
 }
 
 func (s bridged) Delete(ctx context.Context, key string, old lock.Revision) (err error) {
-	s.do(s.n, func() { err = s.n.Store().Delete(undated{ctx}, key, old) })
+	s.do(s.n, func() { err = s.n.Store().Delete(noDeadline{ctx}, key, old) })
 	return err
 }
 
 func (s bridged) Wait(ctx context.Context, key string, after lock.Revision) (r lock.Record, err error) {
-	s.do(s.n, func() { r, err = s.n.Store().Wait(undated{ctx}, key, after) })
+	s.do(s.n, func() { r, err = s.n.Store().Wait(noDeadline{ctx}, key, after) })
 	return r, err
 }

@@ -11,53 +11,52 @@ import (
 
 // Errors of a Conn.
 var (
-	// ErrNotReady: nothing can be read or written now. The function given to OnChange is
-	// called when that changes.
+	// ErrNotReady means that the call would block. The OnChange callback runs when that changes.
 	ErrNotReady = errors.New("sim: the connection is not ready")
-	// ErrConnRefused: nobody listens there.
+	// ErrConnRefused means that nothing is listening on the port.
 	ErrConnRefused = errors.New("sim: connection refused")
-	// ErrConnReset: the connection broke, or the other process has died.
+	// ErrConnReset means that the connection broke or the peer crashed.
 	ErrConnReset = errors.New("sim: connection reset")
-	// ErrConnClosed: this end was closed.
+	// ErrConnClosed means that this end was closed.
 	ErrConnClosed = errors.New("sim: the connection is closed")
 )
 
-// connWindow is how many bytes can be written before the other end has read some.
+// connWindow is the maximum number of bytes written but not yet read.
 const connWindow = 256 << 10
 
-// maxRetransmit is the longest time after a partition in which what was written meanwhile is
-// sent again. A real TCP may take as long as the partition has lasted.
+// maxRetransmit bounds the retransmission delay after a partition. Real TCP may take as long as the
+// partition lasted.
 const maxRetransmit = time.Second
 
-// Conn is one end of a connection between the processes of two nodes: a stream of bytes
-// each way, which arrives whole and in order or not at all, like TCP. No method blocks.
+// Conn is one end of a TCP-like connection between two nodes: a reliable, ordered byte stream in
+// each direction. No method blocks.
 //
-// The faults of the client's link affect every message, which is what one Write has written:
+// Each Write is one message, and is subject to the faults of the client's link:
 //
-//	latency, jitter          it arrives later, and all that follow it do
-//	partition, hold          it arrives when the fault is over
-//	lose-request, -reply     the connection breaks instead: nothing else loses part of a stream
-//	crash of a process       the other end is reset, after what had been sent before
+//	latency, jitter          it and all later messages are delayed
+//	partition, hold          it arrives after the fault ends
+//	lose-request, -reply     the connection is reset, since a stream cannot have gaps
+//	crash of a process       the peer is reset after receiving what was already sent
 type Conn struct {
-	node    *Node
-	peer    *Conn // nil while dialing
-	link    *link // the client's
-	request bool  // this is the client's end
-	state   connState
-	err     error
-	changed func()
-	ops     func(request []byte) fault.Ops
+	node     *Node
+	peer     *Conn // nil while dialing
+	link     *link // the client's
+	isClient bool  // this is the client's end
+	state    connState
+	err      error
+	changed  func()
+	classify func(request []byte) fault.Ops
 
-	in       []byte
-	ended    bool // nothing more will arrive
-	closed   bool // by this end's process
-	torn     bool // a message was lost: no later one may arrive
-	unread   int  // bytes written that the other end has not read
-	unsent   []*message
-	flight   []*message
-	arriving time.Duration // no message may arrive before this one
-	blocked  time.Duration // since when the first of flight waits for the end of a fault; -1: it does not
-	last     opKind        // of the last request that arrived here, to which the next message replies
+	in          []byte
+	ended       bool // nothing more will arrive
+	closed      bool // by this end's process
+	lostMessage bool // a message was lost, so no later one may arrive
+	unread      int  // bytes written that the other end has not read
+	unsent      []*message
+	inFlight    []*message
+	arriving    time.Duration // earliest arrival time of the next message
+	blocked     time.Duration // when a fault began to block inFlight, or -1
+	last        opKind        // kind of the last request received, which the next message replies to
 }
 
 type connState uint8
@@ -78,7 +77,7 @@ const (
 	messageReset
 )
 
-// message is what travels on a connection. Its call tells the faults what it is.
+// message is one unit of data or control on a connection. Its call classifies it for faults.
 type message struct {
 	kind messageKind
 	data []byte
@@ -86,23 +85,23 @@ type message struct {
 	call call
 }
 
-// Listener accepts the connections to one port of a node, until its process dies.
+// Listener accepts the connections to one port of a node, until its process crashes.
 type Listener struct {
-	node    *Node
-	port    int
-	ops     func(request []byte) fault.Ops
-	backlog []*Conn
-	changed func()
+	node     *Node
+	port     int
+	classify func(request []byte) fault.Ops
+	backlog  []*Conn
+	changed  func()
 }
 
-// Listen lets the node's process accept connections to port. ops, if not nil, tells what the
-// first request in some bytes from a client is, for faults that affect only reads or only
-// writes. changed is called when there is a connection to accept.
+// Listen listens on port. classify, if not nil, returns the class of the first request in some
+// bytes from a client, for faults that select reads or writes. changed is called when there is a
+// connection to accept.
 func (n *Node) Listen(port int, ops func(request []byte) fault.Ops, changed func()) (*Listener, error) {
 	if n.Listening(port) {
-		return nil, fmt.Errorf("sim: somebody listens on port %d of %s", port, n)
+		return nil, fmt.Errorf("sim: port %d of %s is already in use", port, n)
 	}
-	l := &Listener{node: n, port: port, ops: ops, changed: changed}
+	l := &Listener{node: n, port: port, classify: ops, changed: changed}
 	n.listeners = append(n.listeners, l)
 	return l, nil
 }
@@ -137,7 +136,7 @@ func (l *Listener) Close() {
 // Dial connects the node's process to a port of a server. The connection can be used at
 // once, but until it is established every Read and Write returns ErrNotReady.
 func (n *Node) Dial(server *Node, port int) *Conn {
-	c := &Conn{node: n, link: &n.link, request: true, blocked: -1}
+	c := &Conn{node: n, link: &n.link, isClient: true, blocked: -1}
 	c.peer = &Conn{node: server, link: &n.link, peer: c, blocked: -1}
 	n.conns = append(n.conns, c)
 	n.w.counters.Dials++
@@ -149,13 +148,13 @@ func (n *Node) Dial(server *Node, port int) *Conn {
 // may have changed.
 func (c *Conn) OnChange(f func()) { c.changed = f }
 
-func (c *Conn) tell() {
+func (c *Conn) notify() {
 	if c.changed != nil {
 		c.changed()
 	}
 }
 
-// Err returns what broke the connection, or nil.
+// Err returns the error that broke the connection, or nil.
 func (c *Conn) Err() error { return c.err }
 
 // Readable reports whether Read would return anything but ErrNotReady.
@@ -182,11 +181,11 @@ func (c *Conn) Read(b []byte) (int, error) {
 		c.in = nil
 	}
 	c.peer.unread -= n
-	c.peer.tell()
+	c.peer.notify()
 	return n, nil
 }
 
-// Write writes as much of b as there is room for. It makes a copy.
+// Write copies as much of b as fits in the window.
 func (c *Conn) Write(b []byte) (int, error) {
 	switch {
 	case c.err != nil:
@@ -200,7 +199,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 	c.unread += n
 	m := &message{kind: messageData, data: slices.Clone(b[:n]), call: call{kind: c.kindOf(b[:n])}}
 	c.node.w.counters.Messages++
-	if c.request && !c.node.serves() && c.ops != nil && m.call.kind != opWait {
+	if c.isClient && !c.node.isServer() && c.classify != nil && m.call.kind != opWait {
 		c.node.w.counters.StoreOps++
 	}
 	c.node.w.AddToHash(m.data)
@@ -208,13 +207,13 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// kindOf returns the kind of request that b is for the faults, or that it replies to.
+// kindOf classifies b for faults: as a request, or by the request that it replies to.
 func (c *Conn) kindOf(b []byte) opKind {
-	if !c.request {
+	if !c.isClient {
 		return c.last
 	}
-	if c.ops != nil {
-		switch c.ops(b) {
+	if c.classify != nil {
+		switch c.classify(b) {
 		case fault.Reads:
 			return opGet
 		case fault.Waits:
@@ -224,7 +223,7 @@ func (c *Conn) kindOf(b []byte) opKind {
 	return opPut
 }
 
-// Close closes this end. What was written before still arrives.
+// Close closes this end. Data already written is still delivered.
 func (c *Conn) Close() {
 	if c.closed {
 		return
@@ -256,21 +255,21 @@ func (c *Conn) fail(err error) {
 		return
 	}
 	c.state, c.err, c.unsent, c.in = connBroken, err, nil, nil
-	c.tell()
+	c.notify()
 }
 
-// abort resets the connection because this end's process has died or gives it up.
+// abort resets the connection because this end's process has crashed or dropped it.
 func (c *Conn) abort() {
 	c.unsent = nil
 	if c.err == nil {
 		c.state, c.err = connBroken, ErrConnReset
-		// A message that is leaving at this very moment goes first.
-		c.node.after(0, func() { c.travel(&message{kind: messageReset, call: call{kind: opTrip}}) })
+		// A message that departs at this instant goes first.
+		c.node.after(0, func() { c.transmit(&message{kind: messageReset, call: call{kind: opTrip}}) })
 	}
 	c.closed = true
 }
 
-// after calls f after d, at the earliest in the next nanosecond.
+// after calls f after d, but at least one nanosecond from now.
 func (n *Node) after(d time.Duration, f func()) {
 	ev := n.w.newEvent(evConn, n)
 	ev.f = f

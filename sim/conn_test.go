@@ -59,7 +59,7 @@ func serve(t *testing.T, n *sim.Node, handle func(*peer)) {
 			return
 		}
 		if _, err := n.Listen(1, nil, nil); err == nil {
-			t.Error("two listen on one port")
+			t.Error("a second Listen on the port succeeded")
 		}
 		for {
 			if c := l.Accept(); c != nil {
@@ -71,9 +71,8 @@ func serve(t *testing.T, n *sim.Node, handle func(*peer)) {
 	})
 }
 
-// A stream arrives whole and in order, however it was cut up, and though it is larger than what can be
-// on its way at once.
-func TestAStreamArrivesInOrder(t *testing.T) {
+// A stream arrives complete and in order, however it is split, even if it exceeds the window.
+func TestConnDeliversInOrder(t *testing.T) {
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Servers: 1, Plan: fault.Plan{
 		{Kind: fault.Jitter, Duration: time.Hour, Amount: int64(50 * time.Millisecond)},
 		{Kind: fault.Hold, Start: 100 * time.Millisecond, Duration: time.Second},
@@ -119,9 +118,9 @@ func TestAStreamArrivesInOrder(t *testing.T) {
 	}
 }
 
-// What a process has sent before it dies arrives, then the connection is reset. The next process can
+// Data sent before a crash arrives, and then the connection is reset. The restarted process can
 // listen again.
-func TestACrashResetsConnections(t *testing.T) {
+func TestConnResetByCrash(t *testing.T) {
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Servers: 1, Plan: fault.Plan{
 		{Kind: fault.StoreRestart, Target: fault.Store, Start: time.Second, Duration: time.Second},
 	}})
@@ -152,7 +151,7 @@ func TestACrashResetsConnections(t *testing.T) {
 	}
 }
 
-func TestAFaultThatProgramsCannotHaveIsRefused(t *testing.T) {
+func TestConnRejectsUnsupportedFault(t *testing.T) {
 	c := sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Servers: 1, Plan: fault.Plan{
 		{Kind: fault.DuplicateRequest, Duration: time.Second, Amount: 10},
 	}}

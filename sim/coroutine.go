@@ -19,7 +19,7 @@ type worker struct {
 	yield func(struct{}) bool
 
 	task     *task
-	panicked any    // what the task panicked with
+	panicked any    // the task's panic value
 	stack    []byte // where
 	exited   bool   // the task called runtime.Goexit
 }
@@ -46,8 +46,8 @@ type unwinding struct{}
 
 func (unwinding) Error() string { return "sim: this process has crashed" }
 
-// IsUnwinding reports whether err is the panic value of a blocking call in a process that has crashed,
-// or wraps it. Whoever recovers from panics of such calls must then let the task end.
+// IsUnwinding reports whether err is or wraps the panic value that a blocking call raises in a
+// crashed process. Code that recovers such a panic must let the task exit.
 func IsUnwinding(err error) bool {
 	var u unwinding
 	return errors.As(err, &u)
@@ -95,10 +95,10 @@ type task struct {
 	// While blocked:
 	ctx      context.Context // non-nil if it can end the wait
 	ended    bool            // ctx ended the wait
-	timer    *event          // a Sleep's
-	call     *call           // a store call's or round trip's
-	awaiting *task           // a join's
-	signal   *Signal         // an Await's
+	timer    *event          // in Sleep
+	call     *call           // in a store call or round trip
+	awaiting *task           // in a join
+	signal   *Signal         // in Await
 
 	prev, next       *task // the node's live tasks
 	ctxPrev, ctxNext *task // the node's tasks whose ctx can end their wait
@@ -199,8 +199,7 @@ func (w *World) endContexts(n *Node) {
 	}
 }
 
-// detach removes a blocked task from whatever it waits for. A call that it made goes on
-// without it.
+// detach removes a blocked task from whatever it waits for. A request that it sent stays in flight.
 func (w *World) detach(t *task) {
 	if t.signal != nil {
 		t.signal.task = nil
@@ -229,7 +228,7 @@ func (w *World) detach(t *task) {
 func (w *World) step(t *task) {
 	w.counters.Switches++
 	w.mix(t.id)
-	w.beat(t.node)
+	w.heartbeat(t.node)
 	w.resume(t)
 	if w.err != nil {
 		return
@@ -306,7 +305,7 @@ func (w *World) kill(n *Node) {
 	for n.firstLive != nil {
 		t := n.firstLive
 		if t.worker != nil && t.state != taskDone {
-			w.beat(n)
+			w.heartbeat(n)
 			w.resume(t)
 		}
 		w.finish(t)

@@ -13,8 +13,8 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// everything is a plan with each kind of fault.
-func everything(seed uint64) fault.Plan {
+// allFaults returns a plan with one fault of each kind.
+func allFaults(seed uint64) fault.Plan {
 	r := sim.NewRandom(seed)
 	var p fault.Plan
 	for _, k := range fault.Kinds() {
@@ -45,7 +45,7 @@ func everything(seed uint64) fault.Plan {
 // can do, for two virtual seconds.
 func storm(t *testing.T, c sim.Chooser, seed uint64) *sim.World {
 	t.Helper()
-	w := newWorld(t, sim.Config{Chooser: c, Clients: 3, Plan: everything(seed),
+	w := newWorld(t, sim.Config{Chooser: c, Clients: 3, Plan: allFaults(seed),
 		Latency: sim.LatencyConfig{Min: 200 * time.Microsecond, Max: 2 * time.Millisecond, Departure: time.Millisecond},
 		Store: sim.StoreConfig{Watch: true, BucketTTL: 150 * time.Millisecond, RevisionsPerKey: seed%2 == 0,
 			Retry: 10 * time.Millisecond * time.Duration(seed%3), WatchLag: 20 * time.Millisecond * time.Duration(seed%4)},
@@ -92,7 +92,7 @@ func stormStep(ctx context.Context, w *sim.World, n *sim.Node) {
 
 // withTimeout is what a lock does around its requests.
 func withTimeout(n *sim.Node, d time.Duration, f func(context.Context)) {
-	if n.Index() == 0 { // as where the runtime can time a context by itself
+	if n.Index() == 0 { // use the runtime's own timeouts
 		ctx, cancel := n.Runtime().(*sim.Runtime).WithTimeoutCause(context.Background(), d, context.DeadlineExceeded)
 		f(ctx)
 		cancel()
@@ -109,7 +109,7 @@ func withTimeout(n *sim.Node, d time.Duration, f func(context.Context)) {
 	join()
 }
 
-func TestOneSeedGivesOneHashAThousandTimes(t *testing.T) {
+func TestHashIsDeterministic(t *testing.T) {
 	hashes := make(map[uint64]uint64)
 	seeds := slow.Size[uint64](100, 1000)
 	for seed := range seeds {
@@ -127,16 +127,15 @@ func TestOneSeedGivesOneHashAThousandTimes(t *testing.T) {
 	}
 }
 
-// TestHashIsTheSameOnEveryMachine pins one: a change here means that every
-// recorded seed has lost its meaning.
-func TestHashIsTheSameOnEveryMachine(t *testing.T) {
+// If this hash changes, no recorded seed replays any more.
+func TestHashIsStable(t *testing.T) {
 	const want = 0xb5dc07486201907d
 	if got := storm(t, sim.NewRandom(1), 1).Hash(); got != want {
 		t.Errorf("seed 1 has hash %#x, want %#x", got, uint64(want))
 	}
 }
 
-func TestARecordedRunIsReplayedToTheSameHash(t *testing.T) {
+func TestReplayGivesSameHash(t *testing.T) {
 	for seed := range uint64(50) {
 		plain := storm(t, sim.NewRandom(seed), seed)
 		rec := sim.NewRecorder(sim.NewRandom(seed))
@@ -150,7 +149,7 @@ func TestARecordedRunIsReplayedToTheSameHash(t *testing.T) {
 	}
 }
 
-func TestAReplayOfAnotherRunIsAnError(t *testing.T) {
+func TestReplayOfOtherRunFails(t *testing.T) {
 	rec := sim.NewRecorder(sim.NewRandom(1))
 	storm(t, rec, 1)
 	w := newWorld(t, sim.Config{Chooser: sim.NewReplayer(rec.Choices()), Clients: 1})
@@ -160,8 +159,8 @@ func TestAReplayOfAnotherRunIsAnError(t *testing.T) {
 	}
 }
 
-// TestNothingInTheStormIsVacuous: together the seeds reach every counter.
-func TestNothingInTheStormIsVacuous(t *testing.T) {
+// Together, the seeds increment every counter.
+func TestStormReachesEveryCounter(t *testing.T) {
 	var all sim.Counters
 	for seed := range uint64(100) {
 		w := storm(t, sim.NewRandom(seed), seed)
@@ -177,10 +176,10 @@ func TestNothingInTheStormIsVacuous(t *testing.T) {
 	}
 }
 
-// TestStepsOfRunDoNotMatter: a run in one piece and in many is the same run.
-func TestStepsOfRunDoNotMatter(t *testing.T) {
+// Splitting a run into many calls of Run does not change it.
+func TestRunInSteps(t *testing.T) {
 	hash := func(step time.Duration) uint64 {
-		w := newWorld(t, sim.Config{Chooser: sim.NewRandom(3), Clients: 3, Plan: everything(3)})
+		w := newWorld(t, sim.Config{Chooser: sim.NewRandom(3), Clients: 3, Plan: allFaults(3)})
 		for i := range 3 {
 			n := w.Node(i)
 			n.OnStart(func() {

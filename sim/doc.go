@@ -1,13 +1,10 @@
-// Package sim simulates lock clients deterministically: nodes with their own clocks,
-// links to one store, and a fault.Plan that can make all of them fail.
+// Package sim is a deterministic simulator for lock clients: nodes with their own clocks, network
+// links to one store, and a fault.Plan that injects faults into all of them.
 //
-// # What it promises
+// # Determinism
 //
-// The same Config and the same answers of its Chooser always lead to the same
-// execution: the same events in the same order with the same Hash, on every machine and
-// processor. So a failing run can be replayed from its seed.
-//
-// # Why that holds
+// The same Config and the same choices always produce the same events in the same order, with the
+// same Hash, on every host and architecture. A failing run can therefore be replayed from its seed.
 //
 // There is one thread of control. Each task is a coroutine (iter.Pull), and at most one
 // of them runs at a time. It runs without any virtual time passing until it calls
@@ -18,14 +15,13 @@
 // Every random choice is made by the Chooser and has its own named stream, so that a new
 // kind of fault does not change the runs of existing seeds.
 //
-// # What a task may do
+// # Rules for tasks
 //
-// It may block only in Runtime.Sleep, a join function, a method of ClientStore, or
-// Node.RoundTrip. It may use contexts without a deadline: contexts are checked after
-// each step of any task of the node, so a call returns at the very instant its context
-// ends. It must not start goroutines, wait for channels that another task sends on, or
-// read the system's clock. The watchdog finds a task that blocks anywhere else
-// (ErrStuck).
+// A task may block only in Runtime.Sleep, a join function, a method of ClientStore, or
+// Node.RoundTrip. It may use contexts without a deadline: contexts are checked after each step of
+// any task of the node, so a call returns at the very instant its context ends. It must not start
+// goroutines, wait for channels that another task sends on, or read the system's clock. The
+// watchdog finds a task that blocks anywhere else (ErrStuck).
 //
 // # Failure model
 //
@@ -33,19 +29,18 @@
 //	 | call ------- > |---------- > |------- > apply ---- > |------ > |
 //	       (1 ns..5 µs)  (200 µs..2 ms)              (200 µs..2 ms)
 //
-// A pause or suspend that begins before the departure keeps the request on the node
-// until it ends: the process has decided to write and is stopped before it does. After a
-// crash before the departure, the request is never sent; after a later crash, it is
-// still on its way. A call whose context ends returns an indefinite error, and its
-// request may be applied later too (Counters.LateWrites). When a request or reply is
-// lost, nothing happens until the caller's context ends.
+// A pause or suspend that begins before the departure keeps the request on the node until it ends:
+// the process has decided to write and is stopped before it does. After a crash before the
+// departure, the request is never sent; after a later crash, it is still in flight. A call whose
+// context ends returns an indefinite error, and its request may be applied later too
+// (Counters.LateWrites). When a request or reply is lost, nothing happens until the caller's
+// context ends.
 //
-// A pause can begin only where a task blocks, or between call and departure. The code
-// between two blocking calls runs in one instant, unless Config.PreemptEvery causes
-// interruptions when the clock is read. Faults aimed at a moment of a request
-// (fault.Selector) begin at one of
+// A pause can begin only where a task blocks, or between call and departure. The code between two
+// blocking calls runs in one instant, unless Config.PreemptEvery causes interruptions when the
+// clock is read. Targeted faults (fault.Selector) fire at one of these moments:
 //
-//	task   call ---- before | sent ------> applied ------> answered | goes on
+//	task   call ---- before | sent ------> applied ------> answered | continues
 //
 // # Kinds of stores
 //
@@ -55,8 +50,8 @@
 // (fault.StaleRead, fault.LostWrite) and changes made from outside (OnTamper) occur only
 // if they are in the plan.
 //
-// # What it does not promise
+// # Limitations
 //
-// It cannot detect data races, as there is only one thread of control, and it does not
+// The simulator cannot detect data races, as there is only one thread of control, and it does not
 // model memory, disks or CPU time.
 package sim

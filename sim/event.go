@@ -5,7 +5,7 @@ import "time"
 type eventKind uint8
 
 const (
-	evWake       eventKind = iota + 1 // a Sleep is over
+	evWake       eventKind = iota + 1 // a Sleep ends
 	evDepart                          // a request leaves its node
 	evArrive                          // a request reaches the store or the resource
 	evReply                           // a reply reaches its node
@@ -14,16 +14,15 @@ const (
 	evFaultStart                      //
 	evFaultEnd                        //
 	evExpire                          // a key's bucket TTL
-	evStrike                          // a targeted fault that waited for its Amount
-	evTick                            // the time of a Node.Await is over
+	evFire                            // a targeted fault that waited for its Amount
+	evTick                            // a Node.Await times out
 	evConn                            // something happens to a connection
 )
 
-var eventNames = [...]string{"", "wake", "depart", "arrive", "reply", "alarm", "observe", "fault-start", "fault-end", "expire", "strike-due", "tick", "connection"}
+var eventNames = [...]string{"", "wake", "depart", "arrive", "reply", "alarm", "observe", "fault-start", "fault-end", "expire", "fire-due", "tick", "connection"}
 
-// event is something that will happen. Which fields are used depends on the kind. It has
-// fields instead of a closure so that it needs no allocation. Events are recycled; id
-// distinguishes one use from the next.
+// event is a scheduled event. Which fields are used depends on the kind; fields avoid the
+// allocation of a closure. Events are recycled, and id distinguishes one use from the next.
 type event struct {
 	id    uint64
 	pos   int // index in the queue, -1 if not queued
@@ -42,8 +41,7 @@ type event struct {
 	prev, next *event
 }
 
-// slot is an event's place in the queue. It contains the sort key, so that comparisons
-// need not load the event.
+// slot is a queue element. It holds the sort key, so that comparisons need not load the event.
 type slot struct {
 	at  time.Duration
 	seq uint64
@@ -159,7 +157,7 @@ func (w *World) newEvent(kind eventKind, n *Node) *event {
 	return ev
 }
 
-// freeEvent gives back an event that is neither queued nor in a list.
+// freeEvent recycles an event that is neither queued nor in a list.
 func (w *World) freeEvent(ev *event) {
 	*ev = event{pos: -1}
 	w.freeEvents = append(w.freeEvents, ev)

@@ -2,10 +2,10 @@ package sim
 
 import "time"
 
-// BootOf returns the zero of n's clock.
+// BootOf returns the reading of n's clock at the start of the run.
 func BootOf(n *Node) time.Duration { return n.clock.boot }
 
-// Workers returns how many coroutines the world has made and keeps.
+// Workers returns the number of idle coroutines.
 func Workers(w *World) int { return len(w.freeWorkers) }
 
 // Pending returns how many events are queued.

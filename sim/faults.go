@@ -15,7 +15,7 @@ type activeFault struct {
 	active     bool
 	reached    int    // how often the moment of a targeted fault has occurred
 	key        *entry // where a foreign record was written
-	instead    lock.Record
+	original   lock.Record
 	restore    func() // ends the failover of a cluster
 }
 
@@ -30,7 +30,7 @@ func validatePlan(p fault.Plan, clients int) error {
 			return fmt.Errorf("sim: Plan[%d]: %w", i, err)
 		}
 		if f.Target >= clients {
-			return fmt.Errorf("sim: Plan[%d] (%s): Target %d is none of Clients %d", i, f, f.Target, clients)
+			return fmt.Errorf("sim: Plan[%d] (%s): Target %d is out of range for Clients %d", i, f, f.Target, clients)
 		}
 	}
 	return nil
@@ -41,7 +41,7 @@ func (w *World) armPlan(p fault.Plan) {
 	for i, f := range p {
 		w.plan[i].Fault = f
 		w.plan[i].start = w.armFault(evFaultStart, i, f.Start)
-		if lasting(f.Kind) && !aimed(f.Kind) {
+		if lasting(f.Kind) && !targeted(f.Kind) {
 			w.plan[i].end = w.armFault(evFaultEnd, i, f.Start+f.Duration)
 		}
 	}
@@ -67,7 +67,7 @@ func (w *World) Heal() {
 				*ev = nil
 			}
 		}
-		if aimed(p.Kind) {
+		if targeted(p.Kind) {
 			w.nodes[p.Target].disarm(i)
 		}
 		if p.active {
@@ -75,8 +75,8 @@ func (w *World) Heal() {
 			p.active = false
 		}
 	}
-	for i := range w.strikes {
-		w.strikes[i].Until = min(w.strikes[i].Until, w.now)
+	for i := range w.firings {
+		w.firings[i].Until = min(w.firings[i].Until, w.now)
 	}
 	w.mix(uint64(w.now))
 }
@@ -85,7 +85,7 @@ func (w *World) startFault(i int) {
 	p := &w.plan[i]
 	w.freeEvent(p.start)
 	p.start = nil
-	if aimed(p.Kind) {
+	if targeted(p.Kind) {
 		w.nodes[p.Target].arm(i)
 		return
 	}
@@ -101,15 +101,15 @@ func (w *World) endFault(i int) {
 	w.apply(p, -1)
 }
 
-// apply begins (sign +1) or ends (-1) a fault. Faults of one kind at the same
-// time add up, so each is a sum or a count.
+// apply starts (sign +1) or ends (-1) a fault. Concurrent faults of one kind add up, so each is
+// tracked as a sum or a count.
 func (w *World) apply(p *activeFault, sign int64) {
 	f := p.Fault
 	if f.Kind == fault.ForeignRecord {
 		w.store.foreign(p, sign)
 		return
 	}
-	if k := aimedAt(f.Kind); k != "" {
+	if k := baseKind(f.Kind); k != "" {
 		f.Kind = k
 	}
 	if f.Target == fault.Store {
@@ -126,8 +126,8 @@ func (w *World) apply(p *activeFault, sign int64) {
 	}
 }
 
-// applyToServers lets a fault of the store happen to the nodes that programs serve on. A
-// restart is that of their processes. When the store forgets writes, their machines lose power.
+// applyToServers applies a store fault to the server nodes. A restart restarts their processes, and
+// a lost write is a power loss.
 func (w *World) applyToServers(f *activeFault, sign int64) {
 	if f.Kind == fault.StoreFailover && w.config.Servers > 0 {
 		if sign > 0 {
@@ -143,7 +143,7 @@ func (w *World) applyToServers(f *activeFault, sign int64) {
 		case f.Kind == fault.StoreRestart:
 			n.restart()
 		case f.Kind == fault.LostWrite:
-			n.outages++
+			n.powerLosses++
 			n.crash()
 			n.restart()
 		}
@@ -153,7 +153,7 @@ func (w *World) applyToServers(f *activeFault, sign int64) {
 	}
 }
 
-// applyFault reports whether the fault is one of the node itself.
+// applyFault applies a clock or process fault. It returns false for other kinds.
 func (n *Node) applyFault(f fault.Fault, sign int64) bool {
 	begins := sign > 0
 	switch f.Kind {
@@ -162,10 +162,10 @@ func (n *Node) applyFault(f fault.Fault, sign int64) bool {
 	case fault.ClockRate:
 		n.setRate(sign * f.Amount)
 	case fault.ClockStop:
-		n.clock.stand(n.w.now, int(sign))
+		n.clock.addStop(n.w.now, int(sign))
 		n.setRate(0)
 	case fault.ClockBack:
-		n.clock.back(n.w.now, time.Duration(f.Amount))
+		n.clock.stepBack(n.w.now, time.Duration(f.Amount))
 		n.setRate(0)
 	case fault.Pause:
 		if begins {
@@ -211,15 +211,15 @@ func (l *link) applyFault(f fault.Fault, sign int64) {
 	}
 	l.faulty = l.cutRequests|l.cutReplies|l.holds != 0
 	for class := range classes {
-		t := &l.by[class]
+		t := &l.byClass[class]
 		if f.Selector.Ops.Has(class.ops()) {
 			t.apply(f.Kind, sign*f.Amount)
 		}
-		l.faulty = l.faulty || *t != troubles{}
+		l.faulty = l.faulty || *t != classFaults{}
 	}
 }
 
-func (t *troubles) apply(k fault.Kind, amount int64) {
+func (t *classFaults) apply(k fault.Kind, amount int64) {
 	switch k {
 	case fault.Latency:
 		t.extra += amount
@@ -271,8 +271,8 @@ func (s *server) applyFault(f fault.Fault, sign int64) {
 		s.edit(f)
 	}
 	if !begins && s.down == 0 && s.restarting == 0 {
-		s.back()
+		s.notifyAll()
 	}
-	// A connection broken once stays broken, so this is never false again.
+	// brokenAt is never reset, so faulty stays true after a restart or failover.
 	s.faulty = s.brokenAt >= 0 || s.down > 0 || s.throttle != [classes]int64{} || s.refuse != [classes]int64{}
 }

@@ -28,7 +28,7 @@ func run(tb testing.TB, w *sim.World, until time.Duration) {
 	}
 }
 
-// add and zeros treat Counters as the list of numbers that it is.
+// add and zeros iterate over the fields of Counters.
 func add(sum *sim.Counters, c sim.Counters) {
 	s, v := reflect.ValueOf(sum).Elem(), reflect.ValueOf(c)
 	for i := range v.NumField() {

@@ -9,9 +9,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// wrongClock draws a clock that has gone through several rates, and returns it
-// with the true time of its last change.
-func wrongClock(t *rapid.T) (clock, time.Duration) {
+// skewedClock draws a clock that has gone through several rates, and returns it with the true time
+// of its last change.
+func skewedClock(t *rapid.T) (clock, time.Duration) {
 	c := newClock(time.Duration(rapid.Int64Range(0, int64(maxUptime)).Draw(t, "boot")))
 	at := time.Duration(0)
 	for range rapid.IntRange(0, 5).Draw(t, "changes") {
@@ -21,9 +21,9 @@ func wrongClock(t *rapid.T) (clock, time.Duration) {
 	return c, at
 }
 
-func TestClockIsTheExactLineItClaimsToBe(t *testing.T) {
+func TestClockElapsedIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c, at := wrongClock(t)
+		c, at := skewedClock(t)
 		d := rapid.Int64Range(0, int64(1000*time.Hour)).Draw(t, "d")
 		want := new(big.Int).Mul(big.NewInt(d), new(big.Int).SetUint64(c.rate))
 		want.Div(want, big.NewInt(million)).Add(want, big.NewInt(int64(c.base)))
@@ -33,9 +33,9 @@ func TestClockIsTheExactLineItClaimsToBe(t *testing.T) {
 	})
 }
 
-func TestClockNeverGoesBackNorStepsWhenItsRateChanges(t *testing.T) {
+func TestClockRateChangeIsContinuous(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c, at := wrongClock(t)
+		c, at := skewedClock(t)
 		before := c.elapsed(at)
 		c.addRate(at, rapid.Int64Range(-990_000, 10_000_000).Draw(t, "ppm"))
 		if after := c.elapsed(at); after != before {
@@ -49,14 +49,14 @@ func TestClockNeverGoesBackNorStepsWhenItsRateChanges(t *testing.T) {
 	})
 }
 
-func TestClockInversionFindsTheFirstInstant(t *testing.T) {
+func TestClockFirst(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c, _ := wrongClock(t)
+		c, _ := skewedClock(t)
 		x := c.base + time.Duration(rapid.Int64Range(-1000, int64(1000*time.Hour)).Draw(t, "ahead"))
 		at := c.first(x)
 		if got := c.elapsed(at); got < x {
 			if at == never {
-				return // a clock that all but stands does not get there
+				return // a nearly stopped clock never gets there
 			}
 			t.Fatalf("at %d elapsed is %d, under %d", at, got, x)
 		}
@@ -74,11 +74,11 @@ func TestClockSaturatesInsteadOfOverflowing(t *testing.T) {
 	}
 	c.addRate(time.Hour, -20_000_000)
 	if got := c.first(never - 1); got != never {
-		t.Errorf("a clock that all but stands reaches %v at %v", never-1, got)
+		t.Errorf("a nearly stopped clock reaches %v at %v", never-1, got)
 	}
 }
 
-func TestMonotonicStandsStillInSuspendAndNowDoesNot(t *testing.T) {
+func TestClockSuspendStopsOnlyMonotonic(t *testing.T) {
 	c := newClock(5 * time.Second)
 	c.suspend(10 * time.Second)
 	if now, mono := c.now(14*time.Second), c.monotonic(14*time.Second); now != 19*time.Second || mono != 15*time.Second {
@@ -91,8 +91,7 @@ func TestMonotonicStandsStillInSuspendAndNowDoesNot(t *testing.T) {
 	}
 }
 
-// TestQueueKeepsOrder holds the heap against a sorted list, under any mixture
-// of pushes, pops, removals and moves.
+// TestQueueKeepsOrder compares the heap with a list under random pushes, pops, removals and moves.
 func TestQueueKeepsOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var q queue
@@ -117,7 +116,7 @@ func TestQueueKeepsOrder(t *testing.T) {
 			case op == 3:
 				i := least()
 				if got := q.pop(); got != model[i].ev || got.pos != -1 {
-					t.Fatal("popped another event than the first")
+					t.Fatal("pop did not return the earliest event")
 				}
 				model = slices.Delete(model, i, i+1)
 			case op == 4:
@@ -134,7 +133,7 @@ func TestQueueKeepsOrder(t *testing.T) {
 		for len(model) > 0 {
 			i := least()
 			if q.pop() != model[i].ev {
-				t.Fatal("popped another event than the first")
+				t.Fatal("pop did not return the earliest event")
 			}
 			model = slices.Delete(model, i, i+1)
 		}
@@ -144,8 +143,8 @@ func TestQueueKeepsOrder(t *testing.T) {
 func TestClockReachedBeforeRateChange(t *testing.T) {
 	c := newClock(0)
 	c.addRate(10, million) // twice as fast
-	c.stand(20, +1)
-	c.stand(50, -1)
+	c.addStop(20, +1)
+	c.addStop(50, -1)
 	for reading, want := range map[time.Duration]time.Duration{0: 0, 7: 7, 10: 10, 20: 15, 30: 20, 40: 55} {
 		if got := c.reached(reading); got != want {
 			t.Errorf("reached(%d) = %d, want %d", reading, got, want)

@@ -9,9 +9,8 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// trips makes n reads and n writes, one after the other, and returns how long
-// each took.
-func trips(t *testing.T, c sim.LatencyConfig, n int) (reads, writes []time.Duration) {
+// roundTrips makes n sequential reads and writes, and returns their sorted durations.
+func roundTrips(t *testing.T, c sim.LatencyConfig, n int) (reads, writes []time.Duration) {
 	t.Helper()
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Latency: c})
 	node := w.Node(0)
@@ -31,7 +30,7 @@ func trips(t *testing.T, c sim.LatencyConfig, n int) (reads, writes []time.Durat
 	return reads, writes
 }
 
-func TestAMeasuredRoundTripIsDrawnFromItsTable(t *testing.T) {
+func TestLatencyFollowsTable(t *testing.T) {
 	const departure = 1
 	table := sim.LatencyConfig{
 		Departure: departure,
@@ -39,7 +38,7 @@ func TestAMeasuredRoundTripIsDrawnFromItsTable(t *testing.T) {
 		Writes:    []time.Duration{40 * time.Millisecond},
 	}
 	const n = 4000
-	reads, writes := trips(t, table, n)
+	reads, writes := roundTrips(t, table, n)
 	if len(reads) != n || writes[0] != 40*time.Millisecond+departure || writes[n-1] != writes[0] {
 		t.Fatalf("%d reads, writes from %v to %v", len(reads), writes[0], writes[n-1])
 	}
@@ -57,11 +56,11 @@ func TestAMeasuredRoundTripIsDrawnFromItsTable(t *testing.T) {
 	}
 }
 
-func TestATableThatFallsIsRefused(t *testing.T) {
+func TestLatencyRejectsInvalidTable(t *testing.T) {
 	for _, table := range [][]time.Duration{{2, 1}, {-1, 1}} {
 		_, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Latency: sim.LatencyConfig{Reads: table}})
 		if err == nil {
-			t.Errorf("%v was taken", table)
+			t.Errorf("%v was accepted", table)
 		}
 	}
 }

@@ -12,10 +12,9 @@ import (
 // link is the connection between one node and the store, with its active faults.
 // Simultaneous faults of one kind add up.
 //
-// A message is lost if its direction is cut when it is sent or when it would arrive. A
-// message that arrives during a hold is kept, and delivered at the instant the last hold
-// ends, in order of arrival. Requests can overtake each other, as each has its own
-// latency.
+// A message is lost if its direction is cut when it is sent or when it would arrive. A message that
+// arrives during a hold is buffered and delivered at the instant the last hold ends, in order of
+// arrival. Requests can overtake each other, as each has its own latency.
 //
 // Of these faults, round trips to the resource (Node.RoundTrip) are subject only to
 // latency, jitter and hold: a lock must cope with a holder that can reach the resource
@@ -23,50 +22,50 @@ import (
 type link struct {
 	w           *World
 	faulty      bool // any of what follows is not zero
-	by          [classes]troubles
+	byClass     [classes]classFaults
 	cutRequests int
 	cutReplies  int
 	holds       int
 	held        []*event
 }
 
-// troubles are the faults that can be limited to one class of requests.
-type troubles struct {
+// classFaults are the link faults that can be restricted to one class of requests.
+type classFaults struct {
 	extra, jitter                     int64
 	loseRequest, loseReply, duplicate int64
 }
 
-// there draws how long the request of c takes to its destination.
-func (l *link) there(c *call) time.Duration {
+// requestLatency draws the transit time of c's request.
+func (l *link) requestLatency(c *call) time.Duration {
 	table := l.w.config.Latency.Reads
 	switch c.kind {
 	case opCAS, opDelete, opPut, opRemove, opPutIf, opChange:
 		table = l.w.config.Latency.Writes
 	}
 	if len(table) == 0 {
-		return l.slowed(c, l.w.oneWay())
+		return l.addFaultDelay(c, l.w.oneWay())
 	}
 	trip := l.w.roundTrip(table)
-	c.wayBack, c.measured = trip-trip/2, true
-	return l.slowed(c, trip/2)
+	c.replyTransit, c.measured = trip-trip/2, true
+	return l.addFaultDelay(c, trip/2)
 }
 
-// back draws how long the answer of c takes.
-func (l *link) back(c *call) time.Duration {
+// replyLatency draws the transit time of c's reply.
+func (l *link) replyLatency(c *call) time.Duration {
 	if c.measured {
-		return l.slowed(c, c.wayBack)
+		return l.addFaultDelay(c, c.replyTransit)
 	}
-	return l.slowed(c, l.w.oneWay())
+	return l.addFaultDelay(c, l.w.oneWay())
 }
 
-// slowed adds what faults do to a message of c that would take d.
-func (l *link) slowed(c *call, d time.Duration) time.Duration {
+// addFaultDelay adds the delays caused by faults to the transit time d.
+func (l *link) addFaultDelay(c *call, d time.Duration) time.Duration {
 	if l.faulty {
-		t := &l.by[c.kind.class()]
+		t := &l.byClass[c.kind.class()]
 		d += time.Duration(t.extra) + time.Duration(l.w.choose(l.w.jitter, uint64(t.jitter)+1))
 	}
-	d += c.kept
-	c.kept = 0
+	d += c.extraDelay
+	c.extraDelay = 0
 	return d
 }
 
@@ -82,7 +81,7 @@ func (w *World) roundTrip(table []time.Duration) time.Duration {
 	return low + time.Duration(w.choose(w.latency, uint64(high-low)+1))
 }
 
-// perMille draws whether something with a probability of p per mille happens.
+// perMille returns true with a probability of p per mille.
 func (w *World) perMille(s *stream, p int64) bool {
 	return p > 0 && w.choose(s, 1000) < uint64(p)
 }
@@ -96,21 +95,21 @@ func (l *link) request(ev *event) {
 		return
 	}
 	if l.faulty && c.kind != opTrip {
-		t := &l.by[c.kind.class()]
+		t := &l.byClass[c.kind.class()]
 		if l.cutRequests > 0 || w.perMille(w.loss, t.loseRequest) {
 			w.lose(ev, &w.counters.LostRequests)
 			return
 		}
 		if w.perMille(w.duplicate, t.duplicate) {
 			w.counters.Duplicates++
-			twin := w.newEvent(evArrive, ev.node)
-			twin.call = c
+			dup := w.newEvent(evArrive, ev.node)
+			dup.call = c
 			c.refs++
-			w.queue.push(w.now+l.there(c), twin)
+			w.queue.push(w.now+l.requestLatency(c), dup)
 		}
 	}
 	ev.kind = evArrive
-	w.queue.push(w.now+l.there(c), ev)
+	w.queue.push(w.now+l.requestLatency(c), ev)
 }
 
 // arrive passes a request from its link to the store or the resource.
@@ -138,13 +137,13 @@ func (w *World) arrive(ev *event) {
 // reply sends the reply to ev's call.
 func (l *link) reply(ev *event) {
 	w, c := l.w, ev.call
-	if c.lost || l.faulty && c.kind != opTrip && (l.cutReplies > 0 || w.perMille(w.loss, l.by[c.kind.class()].loseReply)) {
+	if c.lost || l.faulty && c.kind != opTrip && (l.cutReplies > 0 || w.perMille(w.loss, l.byClass[c.kind.class()].loseReply)) {
 		c.lost = false
 		w.lose(ev, &w.counters.LostReplies)
 		return
 	}
 	ev.kind = evReply
-	w.queue.push(w.now+l.back(ev.call), ev)
+	w.queue.push(w.now+l.replyLatency(ev.call), ev)
 }
 
 // deliver passes an arriving reply to the task that waits for it. If the node is
@@ -198,7 +197,7 @@ func (w *World) lose(ev *event, count *uint64) {
 	w.release(c)
 }
 
-// maxTries is how often an SDK sends a request that gets no reply.
+// maxTries is the number of attempts that an SDK makes for a request.
 const maxTries = 3
 
 // retry makes the client's SDK resend the request of a call that lost a message, if the
@@ -210,7 +209,7 @@ func (w *World) retry(c *call) {
 		return
 	}
 	if t == nil || t.call != c || t.state != taskBlocked {
-		return // given up, or answered by a duplicate
+		return // the caller gave up, or a duplicate was answered
 	}
 	w.counters.Retries++
 	next := w.newCall(c.kind, c.key)
@@ -256,8 +255,8 @@ func (n *Node) send(ctx context.Context, t *task, c *call) *call {
 // depart lets a request leave its process, if that is still running.
 func (n *Node) depart(ev *event) {
 	w, c := n.w, ev.call
-	if len(n.aims) > 0 && n.stopped == 0 && !c.considered {
-		c.considered = true
+	if len(n.armed) > 0 && n.stopped == 0 && !c.sawBefore {
+		c.sawBefore = true
 		n.reach(c, fault.Before)
 	}
 	switch {

@@ -9,18 +9,18 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// Moves makes a world discrete: messages take no time, and which request the store or the
-// resource serves next is a choice from the stream MoveStream, as is everything that goes
-// wrong. Time passes only when no request is under way:
+// Moves makes a world discrete, for model checking. Messages take no time, and the order in which
+// requests are served and every fault are choices from MoveStream. Time advances only when no
+// request is in flight:
 //
 //	instant        tasks run until all of them wait
-//	               choice: one of the requests under way is served, or something goes wrong
-//	               ... until no request is under way
+//	               choice: a request in flight is served, or a fault occurs
+//	               ... until no request is in flight
 //	next instant   the earliest timer
 //
-// So there are few choices, and all of them can be tried.
+// The number of choices is small enough to explore exhaustively.
 type Moves struct {
-	// Faults is how many faults may happen in all, and the others how many of each kind.
+	// Faults bounds the total number of faults; the other fields bound each kind.
 	Faults, Crashes, Drops, Pauses int
 	// A paused process continues after PauseMin at the earliest, at a chosen moment among the
 	// requests of others, and after PauseMax at the latest.
@@ -31,7 +31,7 @@ func (m *Moves) validate(c *Config) error {
 	switch {
 	case m == nil:
 	case m.PauseMin < 0 || m.PauseMax < m.PauseMin:
-		return fmt.Errorf("sim: Moves.PauseMax %v must not be under Moves.PauseMin %v, nor that negative", m.PauseMax, m.PauseMin)
+		return fmt.Errorf("sim: Moves.PauseMax %v must be at least Moves.PauseMin %v, which must not be negative", m.PauseMax, m.PauseMin)
 	case len(c.Plan) > 0 || c.Servers > 0 || c.PreemptEvery > 0 || c.Store.Retry > 0 || c.Store.WatchLag > 0:
 		return errors.New("sim: Moves cannot be combined with Plan, Servers, PreemptEvery, Store.Retry or Store.WatchLag")
 	}
@@ -42,31 +42,31 @@ func (m *Moves) validate(c *Config) error {
 const (
 	// MoveStream chooses one of World.Moves.
 	MoveStream = "move"
-	// TimeoutStream chooses which comes first after a pause, answer or timeout.
+	// TimeoutStream chooses whether the reply or the timeout comes first after a pause.
 	TimeoutStream = streamTimeout
 )
 
 // MoveKind is what a move does.
 type MoveKind uint8
 
-// The kinds of moves. First it is decided whether something will go wrong with a request, when its
-// process is about to send it, and then, in a move of its own, when it is served.
+// The kinds of moves. One move decides the fate of a request when its process is about to send it,
+// and a later move serves it.
 const (
-	Serve       MoveKind = iota // a request arrives, and is answered unless something goes wrong
+	Serve       MoveKind = iota // a request arrives and is served
 	Resume                      // a paused process continues
-	Send                        // nothing goes wrong with a request
+	Send                        // a request is sent with no fault
 	LoseRequest                 // it is lost
-	LoseReply                   // its answer will be lost
+	LoseReply                   // its reply will be lost
 	PauseBefore                 // its process is paused before it leaves
-	PauseAfter                  // its process will be paused before the answer arrives
+	PauseAfter                  // its process will be paused before the reply arrives
 	CrashBefore                 // its process crashes before it leaves
-	CrashAfter                  // its process will crash before the answer arrives
+	CrashAfter                  // its process will crash before the reply arrives
 )
 
-// Fault reports whether something goes wrong in the move.
+// Fault reports whether the move injects a fault.
 func (k MoveKind) Fault() bool { return k >= LoseRequest }
 
-// Move is one way in which a world with Moves can go on.
+// Move is one possible next step of a world with Moves.
 type Move struct {
 	Kind   MoveKind
 	Client int
@@ -89,15 +89,15 @@ func (m Move) String() string {
 type mover struct {
 	left     Moves
 	moves    []Move
-	underWay []*event // requests, in the order of their departure
+	inFlight []*event // requests, in the order of their departure
 	serving  bool
-	nodes    []movedNode
+	nodes    []moverNode
 	choice   *stream
 }
 
-// movedNode is what a mover knows of a node.
-type movedNode struct {
-	seen   uint64 // hash of all that its process has seen
+// moverNode is a mover's state for one node.
+type moverNode struct {
+	seen   uint64 // hash of everything its process has observed
 	calls  uint64 // requests of its process
 	paused uint64 // number of the current pause, 0 if it runs
 	since  time.Duration
@@ -110,15 +110,15 @@ func newMover(w *World) *mover {
 		return nil
 	}
 	return &mover{
-		left: *w.config.Moves, nodes: make([]movedNode, w.config.Clients),
+		left: *w.config.Moves, nodes: make([]moverNode, w.config.Clients),
 		choice: newStream(w.chooser, MoveStream),
 	}
 }
 
-// Moves returns the moves of which one is being chosen. They are valid until it has been.
+// Moves returns the candidates of the current choice. The slice is valid until the choice is made.
 func (w *World) Moves() []Move { return w.mover.moves }
 
-// depart keeps a request until its move. It returns false once that has come.
+// depart holds a request until a move serves it. It returns false during that move.
 func (m *mover) depart(ev *event) bool {
 	if m == nil || m.serving {
 		return false
@@ -128,13 +128,13 @@ func (m *mover) depart(ev *event) bool {
 		n.calls++
 		c.number = n.calls
 	}
-	m.underWay = append(m.underWay, ev)
+	m.inFlight = append(m.inFlight, ev)
 	return true
 }
 
 // move makes the next move, unless something else must happen first.
 func (m *mover) move(w *World) bool {
-	if m == nil || len(m.underWay) == 0 || len(w.ready) > 0 || len(w.queue.slots) > 0 && w.queue.slots[0].at <= w.now {
+	if m == nil || len(m.inFlight) == 0 || len(w.ready) > 0 || len(w.queue.slots) > 0 && w.queue.slots[0].at <= w.now {
 		return false
 	}
 	if m.moves = m.moves[:0]; !m.listFates() {
@@ -148,17 +148,17 @@ func (m *mover) move(w *World) bool {
 	return true
 }
 
-// listFates sets m.moves to what can become of the first request of which that is not decided. It
-// returns false if there is none.
+// listFates sets m.moves to the possible fates of the first undecided request. It returns false if
+// there is none.
 func (m *mover) listFates() bool {
-	for _, ev := range m.underWay {
+	for _, ev := range m.inFlight {
 		c, n := ev.call, ev.node
 		if c.fate != Serve {
 			continue
 		}
 		c.fate = Send
 		if c.task == nil || n.stopped > 0 {
-			continue // nobody waits for it, or nobody could notice
+			continue // a fault could not be observed
 		}
 		offer := func(left int, kinds ...MoveKind) {
 			for _, k := range kinds {
@@ -183,21 +183,21 @@ func (m *mover) listFates() bool {
 }
 
 // listRequests sets m.moves to the requests that can be served next. An access to the resource is
-// served at once: to the store and to those who use only that, it makes no difference when.
+// served at once, since its order does not affect the store or its clients.
 func (m *mover) listRequests(w *World) {
-	for _, ev := range m.underWay {
+	for _, ev := range m.inFlight {
 		if ev.call.kind == opTrip {
 			m.moves = append(m.moves, Move{Serve, ev.node.index, ev})
 			return
 		}
 	}
-	for _, ev := range m.underWay {
+	for _, ev := range m.inFlight {
 		m.moves = append(m.moves, Move{Serve, ev.node.index, ev})
 	}
 	for i := range m.nodes {
 		n := &m.nodes[i]
 		if n.paused > 0 && w.now >= n.since+w.config.Moves.PauseMin && n.offered < w.now {
-			n.offered = w.now // once: if it continues now, its requests can still come later
+			n.offered = w.now // offer it only once: its requests can still be served later
 			m.moves = append(m.moves, Move{Resume, i, nil})
 		}
 	}
@@ -247,10 +247,10 @@ func (m *mover) take(w *World, x Move) {
 }
 
 func (m *mover) remove(ev *event) {
-	m.underWay = slices.DeleteFunc(m.underWay, func(x *event) bool { return x == ev })
+	m.inFlight = slices.DeleteFunc(m.inFlight, func(x *event) bool { return x == ev })
 }
 
-// serve lets a request arrive, and what was decided about it happen.
+// serve delivers a request and applies its fate.
 func (m *mover) serve(w *World, ev *event) {
 	n, fate, running := ev.node, ev.call.fate, ev.call.incarnation == ev.node.incarnation
 	if fate == PauseAfter && running && n.stopped == 0 {
@@ -272,13 +272,13 @@ func (m *mover) crash(w *World, n *Node) {
 	w.At(w.now, n.restart)
 }
 
-// died forgets what a process has seen. What begins in its place knows nothing but the time, and
-// draws the same names whatever was before.
-func (m *mover) died(n *Node) {
+// crashed resets the state of a process. Its successor knows only the time, and draws the same IDs
+// regardless of earlier events.
+func (m *mover) crashed(n *Node) {
 	if m == nil {
 		return
 	}
-	m.nodes[n.index] = movedNode{seen: combine(n.incarnation, uint64(n.w.now))}
+	m.nodes[n.index] = moverNode{seen: combine(n.incarnation, uint64(n.w.now))}
 	n.ids = newStream(n.w.chooser, fmt.Sprint(streamIDs, n.index, "/", n.incarnation))
 }
 
@@ -290,13 +290,13 @@ func (m *mover) pause(w *World, n *Node) {
 	w.At(w.now+w.config.Moves.PauseMax, func() { m.resume(w, n.index, number) })
 }
 
-// resume ends a pause, unless it has ended before.
+// resume ends a pause, unless it has already ended.
 func (m *mover) resume(w *World, client int, number uint64) {
 	n := &m.nodes[client]
 	if n.paused != number {
 		return
 	}
-	w.strikes = append(w.strikes, Firing{
+	w.firings = append(w.firings, Firing{
 		Fault: fault.Fault{Kind: fault.TargetedPause, Target: client, Start: n.since, Duration: w.now - n.since}, At: n.since, Until: w.now,
 	})
 	n.paused = 0

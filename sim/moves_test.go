@@ -11,14 +11,14 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// moving chooses the moves that want names, as far as it goes, and then the first.
-type moving struct {
+// scriptedMoves chooses the moves named in want, and after that always the first.
+type scriptedMoves struct {
 	w    *sim.World
 	want []string
-	all  []string // that could have been chosen
+	all  []string // all moves offered
 }
 
-func (m *moving) Choose(stream string, n uint64) uint64 {
+func (m *scriptedMoves) Choose(stream string, n uint64) uint64 {
 	if stream != sim.MoveStream {
 		return 0
 	}
@@ -34,10 +34,10 @@ func (m *moving) Choose(stream string, n uint64) uint64 {
 	return uint64(chosen)
 }
 
-// race lets two clients create the same key, and returns their errors and the time.
+// race has two clients create the same key, and returns their errors and the world.
 func race(t *testing.T, moves sim.Moves, want ...string) (errs [2]error, w *sim.World) {
 	t.Helper()
-	m := &moving{want: want}
+	m := &scriptedMoves{want: want}
 	w = newWorld(t, sim.Config{Chooser: m, Clients: 2, Moves: &moves})
 	m.w = w
 	for i := range errs {
@@ -52,7 +52,7 @@ func race(t *testing.T, moves sim.Moves, want ...string) (errs [2]error, w *sim.
 	return errs, w
 }
 
-func TestMovesDecideWhoComesFirst(t *testing.T) {
+func TestMovesOrderRequests(t *testing.T) {
 	for first, want := range []string{"n0 cas is served", "n1 cas is served"} {
 		errs, _ := race(t, sim.Moves{}, want)
 		if errs[first] != nil || !errors.Is(errs[1-first], lock.ErrConflict) {
@@ -61,7 +61,7 @@ func TestMovesDecideWhoComesFirst(t *testing.T) {
 	}
 }
 
-func TestEachFaultIsAMove(t *testing.T) {
+func TestMovesInjectFaults(t *testing.T) {
 	moves := sim.Moves{Faults: 1, Crashes: 1, Drops: 1, Pauses: 1, PauseMin: time.Second, PauseMax: time.Second}
 	for _, x := range []struct {
 		move     string
@@ -85,7 +85,7 @@ func TestEachFaultIsAMove(t *testing.T) {
 	}
 }
 
-func TestMovesAreNotCombinedWithAPlan(t *testing.T) {
+func TestMovesRejectsInvalidConfig(t *testing.T) {
 	for _, c := range []sim.Config{
 		{Moves: &sim.Moves{}, PreemptEvery: 1},
 		{Moves: &sim.Moves{PauseMin: 2, PauseMax: 1}},

@@ -8,15 +8,15 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Node is one client's machine: its clocks, its link to the store, and its process,
-// which may crash and restart.
+// Node is a simulated host: its clocks, its link to the store, and its process, which may crash and
+// restart.
 type Node struct {
 	w           *World
 	index       int
-	incarnation uint64 // of the process; the machine stays
+	incarnation uint64 // of the process
 	crashed     int    // active crash faults
-	isolated    int    // faults that cut a server off from the others
-	outages     uint64 // of the machine's power
+	isolated    int    // active faults that partition a server from its peers
+	powerLosses uint64
 	suspended   int
 	stopped     int // pauses and suspends: no task runs while it is not 0
 	clock       clock
@@ -29,7 +29,7 @@ type Node struct {
 
 	deferred            []*task  // ready, but the node is stopped
 	undeparted          []*event // requests that wait for the node to run
-	aims                []int    // targeted faults of the plan that have not struck
+	armed               []int    // armed targeted faults, as indexes into the plan
 	late                []func() // timeouts that were due while the node was stopped
 	firstLive, lastLive *task
 	firstCtx, lastCtx   *task
@@ -39,7 +39,7 @@ type Node struct {
 	lastTimer           *event
 }
 
-// maxUptime bounds how long before the run a machine was booted.
+// maxUptime bounds how long before the run a host was booted.
 const maxUptime = 1_000_000 * time.Second
 
 func newNode(w *World, index int) *Node {
@@ -70,24 +70,23 @@ func (n *Node) Index() int { return n.index }
 // Incarnation returns how often the process has crashed.
 func (n *Node) Incarnation() uint64 { return n.incarnation }
 
-// PowerLosses returns how often the machine has lost power, and with it what no program had asked
-// it to keep.
-func (n *Node) PowerLosses() uint64 { return n.outages }
+// PowerLosses returns how often the host has lost power, and with it any unsynced data.
+func (n *Node) PowerLosses() uint64 { return n.powerLosses }
 
 // Go starts a task in the node's process. The returned function waits until f
 // has returned; it may be called from tasks only. If the process is down, f
 // never runs, and join has nothing to wait for.
 func (n *Node) Go(f func()) (join func()) {
 	if n.crashed > 0 || n.w.closed {
-		return n.dead
+		return n.joinNothing
 	}
 	t := n.w.spawn(n, f)
 	id := t.id
 	return func() { n.join(t, id) }
 }
 
-// dead is the join of a task that was never started.
-func (n *Node) dead() {
+// joinNothing is the join function of a task that was never started.
+func (n *Node) joinNothing() {
 	if t := n.w.current; t != nil && t.killed {
 		panic(unwinding{})
 	}
@@ -95,7 +94,7 @@ func (n *Node) dead() {
 
 func (n *Node) join(t *task, id uint64) {
 	if t.id != id {
-		n.dead()
+		n.joinNothing()
 		return
 	}
 	self := n.running(context.Background(), "join")
@@ -110,8 +109,7 @@ func (n *Node) Runtime() lock.Runtime { return n.runtime }
 // Wall returns the wall clock's reading, since Epoch before the run's start.
 func (n *Node) Wall() time.Duration { return n.clock.wallTime(n.w.now) }
 
-// Local returns the reading of Runtime.Now for an observer: unlike Now it never
-// interrupts a task.
+// Local returns the same reading as Runtime.Now, but never preempts a task.
 func (n *Node) Local() time.Duration { return n.clock.now(n.w.now) }
 
 // TrueAt returns the true time at which Local last reached a reading, or the current time if it has not yet.
@@ -119,8 +117,8 @@ func (n *Node) TrueAt(local time.Duration) time.Duration {
 	return min(n.clock.reached(local-n.clock.boot), n.w.now)
 }
 
-// Monotonic returns the reading of a clock like Runtime.Now that stops while the machine
-// is suspended, as CLOCK_MONOTONIC and Go's time do on Linux.
+// Monotonic returns the reading of a clock like Runtime.Now that stops while the host is suspended,
+// as CLOCK_MONOTONIC and Go's time do on Linux.
 func (n *Node) Monotonic() time.Duration { return n.clock.monotonic(n.w.now) }
 
 // Store returns the node's client of the store.
@@ -142,8 +140,7 @@ func (n *Node) OnStart(f func()) {
 // process are unwound.
 func (n *Node) OnCrash(f func()) { n.crashes = append(n.crashes, f) }
 
-// Crash crashes the process at this instant, once the calling task blocks, and restarts it
-// after d. The workload uses it to crash a holder at a chosen moment.
+// Crash crashes the process at this instant, once the calling task blocks, and restarts it after d.
 func (n *Node) Crash(d time.Duration) {
 	n.w.At(n.w.now, n.crash)
 	n.w.At(n.w.now+max(0, d), n.restart)
@@ -223,8 +220,8 @@ func (n *Node) setRate(ppm int64) {
 	}
 }
 
-// wakeSleeper ends a Sleep. On a suspended machine it does nothing: the timer stays off
-// the queue until the machine resumes.
+// wakeSleeper ends a Sleep. On a suspended host it does nothing: the timer stays off the queue
+// until the host resumes.
 func (n *Node) wakeSleeper(ev *event) {
 	if n.suspended > 0 {
 		return
@@ -235,8 +232,7 @@ func (n *Node) wakeSleeper(ev *event) {
 	n.w.wake(t)
 }
 
-// running returns the task that is calling, which must be one of this node and
-// able to block with ctx.
+// running returns the calling task. It panics unless the task belongs to n and can block with ctx.
 func (n *Node) running(ctx context.Context, what string) *task {
 	t := n.w.current
 	if t == nil {

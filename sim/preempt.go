@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// MaxPreempt is the longest interruption of a task (Config.PreemptEvery).
+// MaxPreempt is the maximum duration of a preemption (Config.PreemptEvery).
 const MaxPreempt = 500 * time.Microsecond
 
-// drawPreemption draws after how many calls of Now a task is interrupted.
+// drawPreemption draws the number of calls of Now until the next preemption.
 func (w *World) drawPreemption() {
 	if every := uint64(w.config.PreemptEvery); every > 0 {
 		w.untilPreempt = 1 + w.choose(w.preempting, 2*every)
 	}
 }
 
-// preemptibleNow is Now with interruptions. Half of them come after the clock was read,
-// so that the task continues with an old reading.
+// preemptibleNow is Now with preemption. Half of the preemptions come after the clock is read, so
+// that the task continues with a stale reading.
 func (n *Node) preemptibleNow() time.Duration {
 	w := n.w
 	now := n.clock.now(w.now)

@@ -10,10 +10,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// TestATaskMayBeInterruptedWhereItReadsTheClock: two tasks of one process take
-// each other's turns, time passes between two lines, and a reading may be old by
-// the time it is used; none of it without Config.PreemptEvery.
-func TestATaskMayBeInterruptedWhereItReadsTheClock(t *testing.T) {
+// With Config.PreemptEvery, and only with it, tasks of one process interleave, time passes between
+// statements, and a clock reading may be stale when it is used.
+func TestPreemptAtClockRead(t *testing.T) {
 	for _, every := range []int{0, 3} {
 		w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1, PreemptEvery: every})
 		n := w.Node(0)
@@ -47,9 +46,8 @@ func TestATaskMayBeInterruptedWhereItReadsTheClock(t *testing.T) {
 	}
 }
 
-// TestACrashUnwindsATaskThatIsInterrupted: its deferred functions run, and read
-// the clock without being interrupted again.
-func TestACrashUnwindsATaskThatIsInterrupted(t *testing.T) {
+// The deferred functions of a crashed task run, and are not preempted when they read the clock.
+func TestPreemptedTaskUnwindsOnCrash(t *testing.T) {
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1, PreemptEvery: 1,
 		Plan: fault.Plan{{Kind: fault.Crash, Start: 10 * time.Millisecond}}})
 	n := w.Node(0)
@@ -73,10 +71,9 @@ func TestACrashUnwindsATaskThatIsInterrupted(t *testing.T) {
 	}
 }
 
-// TestAfterAPauseAnswerAndTimeoutRace lets the answer come and the timeout pass
-// while the process stands still. When it goes on, each of three things can
-// happen in a real one, and does in some run.
-func TestAfterAPauseAnswerAndTimeoutRace(t *testing.T) {
+// The reply arrives and the timeout expires during a pause. A real process can then see any of
+// three outcomes, and each occurs for some seed.
+func TestTimeoutRacesReplyAfterPause(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := range uint64(100) {
 		w := newWorld(t, sim.Config{Chooser: sim.NewRandom(seed), Clients: 1,

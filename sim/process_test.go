@@ -20,7 +20,7 @@ func one(tb testing.TB, plan ...fault.Fault) (*sim.World, *sim.Node) {
 	return w, w.Node(0)
 }
 
-func TestACrashUnwindsEveryTaskThroughItsDefers(t *testing.T) {
+func TestCrashRunsDeferredFunctions(t *testing.T) {
 	w, n := one(t, fault.Fault{Kind: fault.Crash, Start: time.Second, Duration: time.Second})
 	var log []string
 	note := func(format string, args ...any) { log = append(log, fmt.Sprintf(format, args...)) }
@@ -58,7 +58,7 @@ trip: last`
 	}
 }
 
-func TestEachIncarnationStartsAfreshAndTheMachinesClocksGoOn(t *testing.T) {
+func TestRestartKeepsClocks(t *testing.T) {
 	w, n := one(t, fault.Fault{Kind: fault.Crash, Start: 10 * time.Second, Duration: 5 * time.Second},
 		fault.Fault{Kind: fault.Crash, Start: 20 * time.Second})
 	boot := n.Runtime().Now()
@@ -81,7 +81,7 @@ a task of the first runtime
 	}
 }
 
-func TestCoroutinesAreUsedAgain(t *testing.T) {
+func TestCoroutinesAreReused(t *testing.T) {
 	w, n := one(t, fault.Fault{Kind: fault.Crash, Start: time.Second})
 	for range 3 {
 		n.OnStart(func() {
@@ -100,7 +100,7 @@ func TestCoroutinesAreUsedAgain(t *testing.T) {
 	}
 }
 
-func TestJoinWaitsForItsTaskAndOnlyForIt(t *testing.T) {
+func TestJoinWaitsOnlyForItsTask(t *testing.T) {
 	w, n := one(t)
 	n.Go(func() {
 		join := n.Go(func() { _ = n.Runtime().Sleep(context.Background(), time.Second) })
@@ -109,7 +109,7 @@ func TestJoinWaitsForItsTaskAndOnlyForIt(t *testing.T) {
 		if w.Now() != time.Second {
 			t.Errorf("joined at %v", w.Now())
 		}
-		n.Go(func() { _ = n.Runtime().Sleep(context.Background(), time.Hour) }) // takes the old task's place
+		n.Go(func() { _ = n.Runtime().Sleep(context.Background(), time.Hour) }) // reuses the finished task's struct
 		join()
 		if w.Now() != time.Second {
 			t.Errorf("joined again at %v", w.Now())
@@ -118,7 +118,7 @@ func TestJoinWaitsForItsTaskAndOnlyForIt(t *testing.T) {
 	run(t, w, time.Minute)
 }
 
-func TestAContextEndsEveryKindOfWaitInTheSameInstant(t *testing.T) {
+func TestCancelEndsEveryWaitAtOnce(t *testing.T) {
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Store: sim.StoreConfig{Watch: true},
 		Plan: fault.Plan{{Kind: fault.Hold, Duration: time.Minute}}})
 	n := w.Node(0)
@@ -157,7 +157,7 @@ func TestAContextEndsEveryKindOfWaitInTheSameInstant(t *testing.T) {
 	}
 }
 
-func TestACauseThatLooksDefiniteDoesNotMakeAnErrorDefinite(t *testing.T) {
+func TestCancelCauseIsNotDefinite(t *testing.T) {
 	w, n := one(t)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	n.Go(func() {
@@ -169,14 +169,14 @@ func TestACauseThatLooksDefiniteDoesNotMakeAnErrorDefinite(t *testing.T) {
 	run(t, w, time.Second)
 }
 
-func TestAlarmsFollowTheLocalClockAndNotThePause(t *testing.T) {
+func TestAlarmFollowsLocalClock(t *testing.T) {
 	w, n := one(t,
 		fault.Fault{Kind: fault.Pause, Duration: time.Hour},
 		fault.Fault{Kind: fault.ClockRate, Start: time.Second, Duration: 10 * time.Second, Amount: 1_000_000},
 		fault.Fault{Kind: fault.Crash, Start: 5 * time.Second, Duration: time.Second})
 	zero := n.Runtime().Now()
 	var fired []time.Duration
-	for _, s := range []time.Duration{4, 3, 1000} { // the last falls to the crash
+	for _, s := range []time.Duration{4, 3, 1000} { // the crash cancels the last
 		n.AtLocal(zero+s*time.Second, func() { fired = append(fired, w.Now()) })
 	}
 	stopped := n.AtLocal(zero+time.Second, func() { t.Error("a stopped alarm went off") })
@@ -189,7 +189,7 @@ func TestAlarmsFollowTheLocalClockAndNotThePause(t *testing.T) {
 	}
 }
 
-func TestHealEndsEverythingAtOnceAndNothingNewBegins(t *testing.T) {
+func TestHeal(t *testing.T) {
 	var plan fault.Plan
 	for _, k := range fault.Kinds() {
 		info := fault.Describe(k)
@@ -232,7 +232,7 @@ func TestHealEndsEverythingAtOnceAndNothingNewBegins(t *testing.T) {
 	}
 }
 
-func TestWritesAreReportedWithTheirTrueTime(t *testing.T) {
+func TestOnWrite(t *testing.T) {
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1, Latency: sim.LatencyConfig{Departure: 1}, Plan: fault.Plan{
 		{Kind: fault.Hold, Duration: time.Second}, {Kind: fault.Crash, Start: time.Millisecond}}})
 	var writes []sim.Write
@@ -246,7 +246,7 @@ func TestWritesAreReportedWithTheirTrueTime(t *testing.T) {
 	}
 }
 
-func TestNothingLeaksAfterClose(t *testing.T) {
+func TestCloseLeaksNothing(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	w := storm(t, sim.NewRandom(1), 1)
 	w.Close()

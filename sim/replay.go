@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Choice is one answer of a Chooser.
+// Choice is one recorded choice.
 type Choice struct {
 	Stream string
 	N      uint64

@@ -7,10 +7,9 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// lateAfterSuspend is how late a Sleep may end after its machine was suspended. Timers
-// stop during a suspend, so the real runtime sleeps in slices of this length and checks
-// the suspend-proof clock after each. The slice that a suspend interrupts is finished
-// after it.
+// lateAfterSuspend is how late a Sleep may end after its host was suspended. Timers stop during a
+// suspend, so the real runtime sleeps in slices of this length and checks the suspend-proof clock
+// after each. The slice that a suspend interrupts is finished after it.
 const lateAfterSuspend = 250 * time.Millisecond
 
 // Runtime is the lock.Runtime of one incarnation of a node's process.
@@ -33,9 +32,9 @@ func (r *Runtime) Now() time.Duration {
 	return n.clock.now(n.w.now)
 }
 
-// Sleep implements lock.Runtime. It ends at the first true time at which Now has
-// advanced by d and the process is running, or up to 250 ms later if the machine was
-// suspended meanwhile. If d <= 0 it lets other tasks run and returns.
+// Sleep implements lock.Runtime. It ends at the first true time at which Now has advanced by d and
+// the process is running, or up to 250 ms later if the host was suspended meanwhile. If d <= 0 it
+// lets other tasks run and returns.
 func (r *Runtime) Sleep(ctx context.Context, d time.Duration) error {
 	n := r.node
 	w := n.w
@@ -66,7 +65,7 @@ func (r *Runtime) Sleep(ctx context.Context, d time.Duration) error {
 // Go implements lock.Runtime.
 func (r *Runtime) Go(f func()) (join func()) {
 	if r.incarnation != r.node.incarnation {
-		return r.node.dead
+		return r.node.joinNothing
 	}
 	return r.node.Go(f)
 }
@@ -117,8 +116,8 @@ func (n *Node) run() {
 	n.late = n.late[:0]
 }
 
-// lateTimer is how much later than the replies a process may handle its timers when it
-// continues after a pause.
+// lateTimer is how long after the replies a process may handle its timers when it resumes from a
+// pause.
 const lateTimer = 50 * time.Microsecond
 
 func (n *Node) suspend() {
@@ -147,7 +146,7 @@ func (n *Node) delaySleepers() {
 	now := n.clock.elapsed(w.now)
 	for ev := n.firstTimer; ev != nil; ev = ev.next {
 		switch {
-		case ev.kind == evTick: // its time did not pass
+		case ev.kind == evTick: // its timer was stopped during the suspend
 			ev.target += now - n.clock.suspendedAt
 		case ev.kind != evWake:
 			continue
@@ -163,8 +162,8 @@ func (n *Node) delaySleepers() {
 	}
 }
 
-// crash kills the process: its alarms are cancelled and its tasks unwound. Requests that
-// have departed are still on their way.
+// crash kills the process: its alarms are cancelled and its tasks unwound. Requests that have
+// departed stay in flight.
 func (n *Node) crash() {
 	n.crashed++
 	if n.crashed > 1 {
@@ -172,7 +171,7 @@ func (n *Node) crash() {
 	}
 	w := n.w
 	n.incarnation++
-	w.mover.died(n)
+	w.mover.crashed(n)
 	w.counters.Crashes++
 	for ev := n.firstTimer; ev != nil; {
 		next := ev.next
@@ -187,7 +186,7 @@ func (n *Node) crash() {
 		w.observe(f)
 	}
 	w.kill(n)
-	n.hangUp()
+	n.closeConns()
 }
 
 // restart starts a new incarnation of the process.

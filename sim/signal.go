@@ -9,9 +9,8 @@ import (
 // to one node, and at most one task waits for it at a time.
 type Signal struct{ task *task }
 
-// Wake wakes the task that waits for s, if there is one. It may be called from tasks and
-// observers. A task that is not waiting yet does not learn of it, so it must check what it
-// waits for before it waits; nothing can happen in between.
+// Wake wakes the task waiting on s, if any. It may be called from tasks and observers. A wake-up is
+// not remembered, so a task must check its condition before it waits; nothing can run in between.
 func (s *Signal) Wake() {
 	t := s.task
 	if t == nil {
@@ -22,10 +21,9 @@ func (s *Signal) Wake() {
 	w.wake(t)
 }
 
-// Await blocks the calling task until s wakes it, or until the clock that Monotonic reads
-// has advanced by d. If d is negative there is no limit. It returns false if the time is over.
-// Unlike Runtime.Sleep, the time does not pass while the machine is suspended, as with the
-// timers of an operating system.
+// Await blocks the calling task until s wakes it or Monotonic has advanced by d, and reports
+// whether it was woken. A negative d means no timeout. Like an operating system's timers, and
+// unlike Runtime.Sleep, it does not count time spent suspended.
 func (n *Node) Await(s *Signal, d time.Duration) (woken bool) {
 	t := n.running(context.Background(), "Await")
 	if s.task != nil {

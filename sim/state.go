@@ -11,9 +11,9 @@ func hashBytes(b []byte) uint64 {
 	return h
 }
 
-// saw adds to what a process has seen: a timer, or an answer with its content. Its tasks are
-// deterministic, so two processes that have seen the same are in the same state.
-func (m *mover) saw(w *World, ev *event) {
+// observe adds a timer or a reply to the hash of what a process has observed. Tasks are
+// deterministic, so processes with the same observations are in the same state.
+func (m *mover) observe(w *World, ev *event) {
 	if m == nil || ev.node == nil || ev.node.index >= len(m.nodes) {
 		return
 	}
@@ -34,10 +34,10 @@ func (m *mover) saw(w *World, ev *event) {
 	}
 }
 
-// State returns a hash of all on which the rest of a run with Config.Moves depends: the time,
-// what each process has seen, the records, the requests under way and those that wait in the
-// store, and the faults that may still happen. It does not cover what observers remember. It may
-// be called only while a move is being chosen.
+// State returns a hash of everything that determines the rest of a run with Config.Moves: the time,
+// each process's observations, the records, the requests in flight or waiting in the store, and the
+// remaining fault budget. It does not cover the state of observers. It may be called only while a
+// move is being chosen.
 func (w *World) State() uint64 {
 	m := w.mover
 	h := combine(uint64(w.now), uint64(m.left.Crashes)<<40|uint64(m.left.Drops)<<20|uint64(m.left.Pauses))
@@ -52,9 +52,9 @@ func (w *World) State() uint64 {
 			h = combine(h, ev.call.state())
 		}
 	}
-	// Sums, for the order does not matter.
+	// Use a sum, so that order does not matter.
 	var rest uint64
-	for _, ev := range m.underWay {
+	for _, ev := range m.inFlight {
 		rest += combine(1, ev.call.state())
 	}
 	for _, e := range w.store.entries {
@@ -71,13 +71,13 @@ func (w *World) State() uint64 {
 	return combine(h, rest)
 }
 
-// state is a hash of a request. One of a process that has died is known by its content alone.
+// state returns a hash of a request. A request without a caller is identified by its content alone.
 func (c *call) state() uint64 {
 	h := combine(uint64(c.node.index), uint64(c.kind))
 	h = combine(combine(h, hashName(c.key)), hashName(string(c.old)))
 	h = combine(h, hashBytes(c.value))
 	h = combine(h, uint64(c.fate))
-	if c.task == nil && c.holds == nil && c.change == nil {
+	if c.task == nil && c.cond == nil && c.change == nil {
 		return h
 	}
 	return combine(combine(h, c.incarnation), c.number)

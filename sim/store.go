@@ -28,8 +28,8 @@ type server struct {
 	refuse     [classes]int64
 	stale      []time.Duration
 	brokenAt   time.Duration // requests that departed before are lost; -1: none
-	remember   time.Duration // how long old versions are kept
-	telling    []*call       // scratch
+	retention  time.Duration // how long old versions are kept
+	notifying  []*call       // scratch
 }
 
 // entry is one key. It stays when the key is deleted.
@@ -39,7 +39,7 @@ type entry struct {
 	exists    bool
 	record    lock.Record
 	writtenAt time.Duration
-	writes    uint64 // its own counter; a deletion leaves it alone
+	writes    uint64 // per-key revision counter; not reset by deletion
 	waiters   []*call
 	expiry    *event    // set if the bucket has a TTL and the key exists
 	versions  []version // oldest first, if the plan needs them
@@ -51,14 +51,14 @@ type version struct {
 	exists    bool
 	record    lock.Record
 	writtenAt time.Duration
-	counter   uint64 // the store's, and
-	writes    uint64 // the key's own
+	counter   uint64 // the store's revision counter
+	writes    uint64 // the key's revision counter
 }
 
 func newServer(w *World) *server {
-	s := &server{w: w, keys: make(map[string]*entry), brokenAt: -1, remember: w.config.Store.WatchLag}
+	s := &server{w: w, keys: make(map[string]*entry), brokenAt: -1, retention: w.config.Store.WatchLag}
 	for _, f := range w.config.Plan {
-		s.rememberFor(f)
+		s.retainFor(f)
 	}
 	return s
 }
@@ -114,7 +114,7 @@ func (s *server) apply(c *call, e *entry) (lock.Record, error) {
 	case opPut:
 		return s.serve(c, e), nil
 	case opPutIf:
-		if !c.holds(e.record.Value) {
+		if !c.cond(e.record.Value) {
 			return lock.Record{}, s.conflict(e)
 		}
 		return s.serve(c, e), nil
@@ -212,14 +212,13 @@ func (k opKind) writeKind() WriteKind {
 	return Conditional
 }
 
-// changed is called after every change of e: it keeps the version if it may be needed,
-// and answers those who wait for a change.
+// changed is called after every change of e. It saves the version if needed and notifies watchers.
 func (s *server) changed(e *entry) {
-	if s.remember > 0 {
-		s.keep(e)
+	if s.retention > 0 {
+		s.saveVersion(e)
 	}
 	if len(e.waiters) > 0 {
-		s.tell(e)
+		s.notify(e)
 	}
 }
 
@@ -249,15 +248,15 @@ func (s *server) forget(c *call) {
 	s.w.release(c)
 }
 
-// tell answers the Waits for which e has changed, unless the store is down.
-func (s *server) tell(e *entry) {
+// notify answers the Waits for which e has changed, unless the store is down.
+func (s *server) notify(e *entry) {
 	if s.down > 0 || s.restarting > 0 {
 		return
 	}
-	// A fault aimed at a reply may crash a node, whose other Waits are then removed from
-	// the entry.
-	s.telling, e.waiters = append(s.telling[:0], e.waiters...), e.waiters[:0]
-	for _, c := range s.telling {
+	// A targeted fault on a reply may crash a node, whose other Waits are then removed from the
+	// entry.
+	s.notifying, e.waiters = append(s.notifying[:0], e.waiters...), e.waiters[:0]
+	for _, c := range s.notifying {
 		switch {
 		case c.wait != e: // dropped meanwhile
 		case e.record.Revision == c.old:
@@ -267,7 +266,7 @@ func (s *server) tell(e *entry) {
 			s.answerWait(c, record, err)
 		}
 	}
-	clear(s.telling)
+	clear(s.notifying)
 	clear(e.waiters[len(e.waiters):cap(e.waiters)])
 }
 
@@ -277,7 +276,7 @@ func (s *server) answerWait(c *call, record lock.Record, err error) {
 	ev := s.w.newEvent(evReply, c.node)
 	ev.call = c
 	if lag := s.w.config.Store.WatchLag; lag > 0 {
-		c.kept += time.Duration(s.w.choose(s.w.watching, uint64(lag)+1))
+		c.extraDelay += time.Duration(s.w.choose(s.w.watching, uint64(lag)+1))
 	}
 	c.node.reach(c, fault.Applied)
 	s.answer(ev, record, err)

@@ -17,8 +17,8 @@ var (
 	errReset     = errors.New("sim: connection reset by the store")
 )
 
-// admit applies the store's faults to an arriving request. It returns false if that was
-// the end of the request.
+// admit applies the store's faults to an arriving request. It returns false if a fault consumed the
+// request.
 //
 // A request that was in transit when the store went down for a restart or failover is
 // lost whenever it arrives, because its connection is gone.
@@ -61,7 +61,7 @@ func (s *server) inFailover(ev *event) {
 	}
 	if c.kind != opWait && c.kind != opGet {
 		e := s.entry(c.key)
-		_, _ = s.apply(c, e) // its answer is what a failover loses
+		_, _ = s.apply(c, e) // the reply is lost
 		w.mix(e.hash + s.counter)
 	}
 	w.lose(ev, &w.counters.LostReplies)
@@ -74,30 +74,30 @@ func (s *server) breakConnections() {
 		e.waiters = nil
 		for _, c := range waiters {
 			if c.wait != e {
-				continue // dropped meanwhile, by a fault that was aimed at an answer
+				continue // dropped by a targeted fault on an earlier reply
 			}
 			s.answerWait(c, lock.Record{}, errReset)
 		}
 	}
 }
 
-// back answers the Waits for changes made while the store was down.
-func (s *server) back() {
+// notifyAll answers the Waits for changes made while the store was down.
+func (s *server) notifyAll() {
 	for _, e := range s.entries {
-		s.tell(e)
+		s.notify(e)
 	}
 }
 
-// rememberFor makes the store keep versions for as long as f may need them.
-func (s *server) rememberFor(f fault.Fault) {
+// retainFor makes the store retain versions for as long as f may need them.
+func (s *server) retainFor(f fault.Fault) {
 	switch f.Kind {
 	case fault.StaleRead, fault.LostWrite, fault.RestoreRecord:
-		s.remember = max(s.remember, time.Duration(f.Amount))
+		s.retention = max(s.retention, time.Duration(f.Amount))
 	}
 }
 
-// keep saves the current version of e, and removes those that are no longer needed.
-func (s *server) keep(e *entry) {
+// saveVersion saves the current version of e and prunes those no longer needed.
+func (s *server) saveVersion(e *entry) {
 	now := s.w.now
 	e.versions = append(e.versions, version{
 		at: now, exists: e.exists, record: e.record, writtenAt: e.writtenAt, counter: s.counter, writes: e.writes,
@@ -106,13 +106,13 @@ func (s *server) keep(e *entry) {
 		return
 	}
 	old := 0
-	for old+1 < len(e.versions) && e.versions[old+1].at <= now-s.remember {
+	for old+1 < len(e.versions) && e.versions[old+1].at <= now-s.retention {
 		old++
 	}
 	e.versions = slices.Delete(e.versions, 0, old)
 }
 
-// versionAt returns what e was at true time at.
+// versionAt returns the version of e at true time at.
 func (e *entry) versionAt(at time.Duration) version {
 	for i := len(e.versions) - 1; i >= 0; i-- {
 		if e.versions[i].at <= at {
@@ -174,7 +174,7 @@ func (s *server) restoreExpiry(e *entry) {
 	}
 }
 
-// without returns list less one x.
+// without removes one occurrence of x from list.
 func without(list []time.Duration, x time.Duration) []time.Duration {
 	if i := slices.Index(list, x); i >= 0 {
 		return slices.Delete(list, i, i+1)

@@ -32,18 +32,18 @@ func (s *server) tampered(e *entry) {
 	}
 }
 
-// victim chooses one of the keys that exist; nil if none does.
+// victim chooses an existing key, or returns nil if there is none.
 func (s *server) victim() *entry {
-	var there []*entry
+	var existing []*entry
 	for _, e := range s.entries {
 		if e.exists {
-			there = append(there, e)
+			existing = append(existing, e)
 		}
 	}
-	if len(there) == 0 {
+	if len(existing) == 0 {
 		return nil
 	}
-	return there[s.w.choose(s.w.tampering, uint64(len(there)))]
+	return existing[s.w.choose(s.w.tampering, uint64(len(existing)))]
 }
 
 // edit changes one record as an operator might. It does nothing if there is none.
@@ -72,12 +72,12 @@ func (s *server) foreign(p *activeFault, sign int64) {
 		}
 		before := p.key.record.Value
 		s.write(p.key, foreignValue())
-		p.instead = lock.Record{Value: before, Revision: p.key.record.Revision}
+		p.original = lock.Record{Value: before, Revision: p.key.record.Revision}
 		s.tampered(p.key)
 		return
 	}
-	if e := p.key; e != nil && e.record.Revision == p.instead.Revision {
-		s.write(e, p.instead.Value)
+	if e := p.key; e != nil && e.record.Revision == p.original.Revision {
+		s.write(e, p.original.Value)
 		s.tampered(e)
 	}
 	p.key = nil

@@ -18,10 +18,10 @@ type timeout struct {
 	alarm           Alarm
 }
 
-// WithTimeoutCause saves the lock a task for each request. The context ends once Now has
-// advanced by d. If the process is stopped at that time, the timeout and any replies are
-// handled when it continues, and the Chooser decides which comes first: a call may return
-// its reply although its context has ended, or time out although its reply has arrived.
+// WithTimeoutCause returns a context that is canceled once Now has advanced by d. It saves the lock
+// a task for each request. If the process is stopped at that time, the timeout and any replies are
+// handled when it continues, and the Chooser decides which comes first: a call may return its reply
+// although its context has ended, or time out although its reply has arrived.
 func (r *Runtime) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
 	n := r.node
 	t := &timeout{Context: ctx, parent: ctx, cause: cause, node: n}
@@ -41,9 +41,9 @@ func (t *timeout) due() {
 	t.end()
 }
 
-// end ends the context with its cause, unless it has ended before.
+// end ends the context with its cause, unless it has already ended.
 func (t *timeout) end() {
-	t.stand()
+	t.materialize()
 	t.cancel(t.cause)
 }
 
@@ -58,8 +58,8 @@ func (t *timeout) stop() {
 	}
 }
 
-// stand creates the real context.
-func (t *timeout) stand() {
+// materialize creates the real context.
+func (t *timeout) materialize() {
 	if t.cancel == nil {
 		t.Context, t.cancel = context.WithCancelCause(t.parent)
 	}
@@ -67,14 +67,14 @@ func (t *timeout) stand() {
 
 // Done implements context.Context.
 func (t *timeout) Done() <-chan struct{} {
-	t.stand()
+	t.materialize()
 	return t.Context.Done()
 }
 
 // Value implements context.Context.
 func (t *timeout) Value(key any) any {
 	if ended := t.node.w.ended; t.Context == ended {
-		// Package context finds the cause of an end by a key of its own.
+		// Package context looks up the cause with a private key.
 		if v := ended.Value(key); v != nil {
 			return v
 		}

@@ -9,9 +9,8 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// A timeout is a context like any other: to whoever derives from it, asks for the
-// cause of its end, or for a value after that.
-func TestTimeoutIsAWholeContext(t *testing.T) {
+// A timeout behaves like any other context for derived contexts, context.Cause and values.
+func TestTimeoutImplementsContext(t *testing.T) {
 	type key struct{}
 	errSlow, errGone := errors.New("slow"), errors.New("gone")
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1})

@@ -8,7 +8,7 @@ import (
 // Counters count what happened, so that an uneventful run is not mistaken for a
 // successful one.
 type Counters struct {
-	StoreOps     uint64 // store calls made by clients, also to a server that is a program
+	StoreOps     uint64 // store calls made by clients, including those to server nodes
 	RoundTrips   uint64 // calls of Node.RoundTrip
 	Events       uint64 // delivered
 	Switches     uint64 // steps of tasks
@@ -20,19 +20,19 @@ type Counters struct {
 	LostRequests uint64 // by links and by a store that was down or restarted
 	LostReplies  uint64 // by links and in a failover
 	Duplicates   uint64 // requests delivered twice
-	HeldMessages uint64 // kept back by fault.Hold
-	HeldRequests uint64 // kept on their node by a pause or suspend
-	LateWrites   uint64 // writes applied after their caller had given up or died
-	LateReplies  uint64 // replies that found nobody waiting
+	HeldMessages uint64 // delayed by fault.Hold
+	HeldRequests uint64 // delayed on their node by a pause or suspend
+	LateWrites   uint64 // writes applied after their caller gave up or crashed
+	LateReplies  uint64 // replies that arrived after their caller gave up or crashed
 	Refused      uint64 // requests refused by a restarting store
 	Throttled    uint64
 	Denied       uint64 // requests refused by fault.Refuse
 	Retries      uint64 // requests that an SDK sent again
 	StaleWaits   uint64 // waits answered with a version that was not the current one
 	Tampered     uint64 // records changed by something other than a client
-	Strikes      uint64 // of targeted faults
-	Preemptions  uint64 // tasks interrupted by Config.PreemptEvery
-	LateTimeouts uint64 // timeouts that fell into a pause
+	Firings      uint64 // targeted faults that fired
+	Preemptions  uint64 // tasks preempted because of Config.PreemptEvery
+	LateTimeouts uint64 // timeouts that expired during a pause
 	StaleReads   uint64 // reads answered with a version that was not the current one
 	LostWrites   uint64 // keys rolled back by fault.LostWrite
 	Expired      uint64 // keys removed by the bucket TTL
@@ -48,8 +48,8 @@ type Counters struct {
 // Counters returns the counts so far.
 func (w *World) Counters() Counters { return w.counters }
 
-// Hash returns a hash of every choice and event so far, in order. It is the same on every
-// machine. Two runs with the same hash took the same course.
+// Hash returns the trace hash: a hash of every choice and event so far, in order. It is the same on
+// every host.
 func (w *World) Hash() uint64 { return scramble(w.hash) }
 
 // mix adds one word to the hash. Each round is a bijection of the state, so a difference
@@ -84,7 +84,7 @@ func (w *World) traceEvent(ev *event) {
 	switch {
 	case ev.call != nil:
 		w.tracef("%s %s %s", ev.node, eventNames[ev.kind], ev.call)
-	case ev.kind == evFaultStart || ev.kind == evFaultEnd || ev.kind == evStrike:
+	case ev.kind == evFaultStart || ev.kind == evFaultEnd || ev.kind == evFire:
 		w.tracef("%s %s", eventNames[ev.kind], w.plan[ev.fault].Fault)
 	case ev.kind == evExpire:
 		w.tracef("store expiry %s", ev.entry.key)
@@ -107,7 +107,7 @@ type Write struct {
 	Kind   WriteKind
 	// Sent is when the request left the client.
 	Sent time.Duration
-	// Late: its caller has given up or crashed.
+	// Late reports whether the caller had given up or crashed.
 	Late bool
 }
 
@@ -116,11 +116,11 @@ type WriteKind uint8
 
 // The kinds of writes.
 const (
-	Conditional   WriteKind = iota // a value, on a condition that held
-	Unconditional                  // a value, whatever the record was
+	Conditional   WriteKind = iota // a conditional write that succeeded
+	Unconditional                  // an unconditional write
 	Removal
 )
 
-// OnWrite registers an observer that is called for each write as the store applies it, and
-// when it expires a key. It shows what became of indefinite writes.
+// OnWrite registers an observer that is called for each write as the store applies it, and when it
+// expires a key. It reveals the outcome of writes in doubt.
 func (w *World) OnWrite(f func(Write)) { w.onWrite = f }

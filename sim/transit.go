@@ -7,23 +7,23 @@ import (
 	"github.com/lockproof/lockproof/fault"
 )
 
-// send lets m leave the process a moment later. Messages keep their order: each departure is
-// that of the first one, whichever it was scheduled for.
+// send schedules m's departure. Messages stay in order, because each departure event sends the
+// oldest unsent message.
 func (c *Conn) send(m *message) {
 	m.call.node = c.node
 	c.unsent = append(c.unsent, m)
 	c.node.after(c.node.w.departureDelay(), c.depart)
 }
 
-// depart lets the first message leave, unless the process was stopped before, or has died.
+// depart sends the oldest unsent message, unless the process is stopped or has crashed.
 func (c *Conn) depart() {
 	n := c.node
 	if len(c.unsent) == 0 {
 		return
 	}
 	m := c.unsent[0]
-	if c.request && len(n.aims) > 0 && n.stopped == 0 && !m.call.considered {
-		m.call.considered = true
+	if c.isClient && len(n.armed) > 0 && n.stopped == 0 && !m.call.sawBefore {
+		m.call.sawBefore = true
 		n.reach(&m.call, fault.Before)
 	}
 	switch {
@@ -35,62 +35,62 @@ func (c *Conn) depart() {
 		n.undeparted = append(n.undeparted, ev)
 	default:
 		c.unsent = c.unsent[1:]
-		if c.request {
+		if c.isClient {
 			n.reach(&m.call, fault.Sent)
 		} else if c.peer.node.reach(&m.call, fault.Applied); c.err != nil && !errors.Is(c.err, ErrConnClosed) {
 			return
 		}
-		c.travel(m)
+		c.transmit(m)
 	}
 }
 
-// travel puts m on its way, or breaks the connection if it is lost.
-func (c *Conn) travel(m *message) {
-	if c.torn {
+// transmit puts m in flight, or breaks the connection if m is lost.
+func (c *Conn) transmit(m *message) {
+	if c.lostMessage {
 		return
 	}
 	w, l := c.node.w, c.link
-	lose := l.by[m.call.kind.class()].loseReply
-	count, transit := &w.counters.LostReplies, l.back
-	if c.request {
-		lose = l.by[m.call.kind.class()].loseRequest
-		count, transit = &w.counters.LostRequests, l.there
+	lose := l.byClass[m.call.kind.class()].loseReply
+	count, transit := &w.counters.LostReplies, l.replyLatency
+	if c.isClient {
+		lose = l.byClass[m.call.kind.class()].loseRequest
+		count, transit = &w.counters.LostRequests, l.requestLatency
 	}
 	if m.kind == messageData && (m.call.lost || w.perMille(w.loss, lose)) {
 		*count++
-		c.breakDown()
+		c.resetBoth()
 		return
 	}
 	c.arriving = max(c.arriving, w.now+transit(&m.call))
 	m.at = c.arriving
-	c.flight = append(c.flight, m)
+	c.inFlight = append(c.inFlight, m)
 	c.node.after(m.at-w.now, c.arrive)
 }
 
-// breakDown resets both ends, each after the time of a message.
-func (c *Conn) breakDown() {
+// resetBoth resets both ends, each after one network delay.
+func (c *Conn) resetBoth() {
 	w := c.node.w
 	w.counters.BrokenConns++
 	for _, end := range [...]*Conn{c, c.peer} {
-		end.unsent, end.flight, end.torn = nil, nil, true
+		end.unsent, end.inFlight, end.lostMessage = nil, nil, true
 		end.node.after(w.oneWay(), func() { end.fail(ErrConnReset) })
 	}
 }
 
-// cut reports whether a fault keeps messages of this end from arriving.
-func (c *Conn) cut() bool {
-	if c.node.serves() && c.peer.node.serves() {
+// partitioned reports whether a fault blocks messages from this end.
+func (c *Conn) partitioned() bool {
+	if c.node.isServer() && c.peer.node.isServer() {
 		return c.node.isolated > 0 || c.peer.node.isolated > 0
 	}
 	l := c.link
-	return l.holds > 0 || c.node.w.store.down > 0 || c.request && l.cutRequests > 0 || !c.request && l.cutReplies > 0
+	return l.holds > 0 || c.node.w.store.down > 0 || c.isClient && l.cutRequests > 0 || !c.isClient && l.cutReplies > 0
 }
 
 // arrive delivers the messages that are due.
 func (c *Conn) arrive() {
 	w := c.node.w
-	for len(c.flight) > 0 && c.flight[0].at <= w.now {
-		if c.cut() {
+	for len(c.inFlight) > 0 && c.inFlight[0].at <= w.now {
+		if c.partitioned() {
 			if c.blocked < 0 {
 				c.blocked = w.now
 				w.counters.HeldMessages++
@@ -98,25 +98,24 @@ func (c *Conn) arrive() {
 			}
 			return
 		}
-		m := c.flight[0]
-		c.flight = c.flight[1:]
+		m := c.inFlight[0]
+		c.inFlight = c.inFlight[1:]
 		c.deliver(m)
 	}
 }
 
-// unblock is called when a fault has ended. What it kept back arrives after a hold at once, and
-// after a partition when it is sent again.
+// unblock is called when a fault ends. Blocked messages arrive after a retransmission delay.
 func (w *World) unblock() {
 	kept := w.blocked[:0]
 	for _, c := range w.blocked {
-		if c.cut() {
+		if c.partitioned() {
 			kept = append(kept, c)
 			continue
 		}
 		again := time.Duration(w.choose(w.jitter, uint64(min(w.now-c.blocked, maxRetransmit))+1))
 		c.blocked = -1
 		c.arriving = max(c.arriving, w.now+again)
-		for _, m := range c.flight {
+		for _, m := range c.inFlight {
 			m.at = max(m.at, c.arriving)
 		}
 		c.node.after(again, c.arrive)
@@ -130,7 +129,7 @@ func (c *Conn) deliver(m *message) {
 	p := c.peer
 	switch m.kind {
 	case messageDial:
-		p.answer(int(m.call.incarnation))
+		p.handleDial(int(m.call.incarnation))
 		return
 	case messageReset:
 		p.fail(ErrConnReset)
@@ -138,39 +137,39 @@ func (c *Conn) deliver(m *message) {
 	case messageAccepted:
 		if p.err == nil {
 			p.state = connOpen
-			p.tell()
+			p.notify()
 		}
 		return
 	}
 	if p.err != nil {
 		if m.kind == messageData {
-			// Nobody reads this any more.
+			// The peer has closed its end.
 			c.node.after(c.node.w.oneWay(), func() { c.fail(ErrConnReset) })
 		}
 		return
 	}
 	if m.kind == messageEnd {
 		p.ended = true
-		p.tell()
+		p.notify()
 		return
 	}
-	if c.request {
+	if c.isClient {
 		p.last = m.call.kind
 	} else if p.node.reach(&m.call, fault.Answered); p.err != nil {
 		return
 	}
 	p.in = append(p.in, m.data...)
-	p.tell()
+	p.notify()
 }
 
-// answer is called at the server's end when the client's first message arrives.
-func (c *Conn) answer(port int) {
+// handleDial accepts or refuses a connection at the server's end.
+func (c *Conn) handleDial(port int) {
 	for _, l := range c.node.listeners {
 		if l.port == port {
-			c.state, c.ops, c.last = connOpen, l.ops, opTrip
-			c.peer.ops = l.ops
+			c.state, c.classify, c.last = connOpen, l.classify, opTrip
+			c.peer.classify = l.classify
 			c.node.conns = append(c.node.conns, c)
-			c.travel(&message{kind: messageAccepted, call: call{kind: opTrip}})
+			c.transmit(&message{kind: messageAccepted, call: call{kind: opTrip}})
 			l.backlog = append(l.backlog, c)
 			l.changed()
 			return
@@ -180,8 +179,8 @@ func (c *Conn) answer(port int) {
 	c.node.after(c.node.w.oneWay(), func() { c.peer.fail(ErrConnRefused) })
 }
 
-// hangUp ends the listeners and connections of a process that has died.
-func (n *Node) hangUp() {
+// closeConns closes the listeners and resets the connections of a crashed process.
+func (n *Node) closeConns() {
 	for len(n.listeners) > 0 {
 		n.listeners[0].Close()
 	}

@@ -50,7 +50,7 @@ func (w *World) runLoop(until time.Duration, done chan<- struct{}) {
 	returned := false
 	defer func() {
 		if !returned {
-			w.explain(recover())
+			w.failOnAbort(recover())
 		}
 		if !w.phase.CompareAndSwap(phaseRunning, phaseIdle) {
 			w.unwind()
@@ -61,8 +61,8 @@ func (w *World) runLoop(until time.Duration, done chan<- struct{}) {
 	returned = true
 }
 
-// explain turns the end of a loop that did not return into an error.
-func (w *World) explain(panicked any) {
+// failOnAbort records the error for a loop that panicked or called runtime.Goexit.
+func (w *World) failOnAbort(panicked any) {
 	n := (*Node)(nil)
 	if w.current != nil {
 		n = w.current.node
@@ -76,10 +76,10 @@ func (w *World) explain(panicked any) {
 }
 
 func (w *World) watch(done <-chan struct{}) error {
-	const looks = 4
-	ticker := time.NewTicker(max(w.config.StuckAfter/looks, time.Millisecond))
+	const checks = 4
+	ticker := time.NewTicker(max(w.config.StuckAfter/checks, time.Millisecond))
 	defer ticker.Stop()
-	last, still := w.pulse.Load(), 0
+	last, stalled := w.pulse.Load(), 0
 	for {
 		select {
 		case <-done:
@@ -87,18 +87,18 @@ func (w *World) watch(done <-chan struct{}) error {
 		case <-ticker.C:
 		}
 		if p := w.pulse.Load(); p != last {
-			last, still = p, 0
+			last, stalled = p, 0
 			continue
 		}
-		if still++; still < looks {
+		if stalled++; stalled < checks {
 			continue
 		}
 		stacks := stuckStacks()
 		if !w.phase.CompareAndSwap(phaseRunning, phaseAbandoned) {
-			<-done // it came back just now
+			<-done // the step finished just now
 			return w.result()
 		}
-		w.stuck = fmt.Errorf("%w: %s did not come back for %v: it blocks outside Store and Runtime\n%s",
+		w.stuck = fmt.Errorf("%w: %s made no progress for %v: it is blocked outside Store and Runtime\n%s",
 			ErrStuck, pulseName(last), w.config.StuckAfter, stacks)
 		return w.stuck
 	}
@@ -111,7 +111,7 @@ func (w *World) result() error {
 	return w.err
 }
 
-// fail stops the world. The first error counts.
+// fail stops the world. The first error wins.
 func (w *World) fail(err error) {
 	if w.err == nil {
 		w.err = err
@@ -125,14 +125,14 @@ func panicError(n *Node, panicked any, stack []byte) error {
 	return fmt.Errorf("sim: %s panicked: %v\n%s", n, panicked, stack)
 }
 
-// beat tells the watchdog that a step of n (nil: an observer) begins.
-func (w *World) beat(n *Node) {
-	w.beats++
+// heartbeat tells the watchdog that a step of n, or of an observer if n is nil, is starting.
+func (w *World) heartbeat(n *Node) {
+	w.steps++
 	node := uint64(0)
 	if n != nil {
 		node = uint64(n.index) + 1
 	}
-	w.pulse.Store(w.beats<<16 | node)
+	w.pulse.Store(w.steps<<16 | node)
 }
 
 func pulseName(pulse uint64) string {

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-func TestTheWatchdogSeesATaskThatBlocksOutside(t *testing.T) {
+func TestWatchdogDetectsBlockedTask(t *testing.T) {
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 3, StuckAfter: 20 * time.Millisecond})
 	w.Node(1).Go(func() { _ = w.Node(1).Runtime().Sleep(context.Background(), time.Hour) })
 	outside := make(chan struct{})
@@ -21,7 +21,7 @@ func TestTheWatchdogSeesATaskThatBlocksOutside(t *testing.T) {
 		defer close(unwound)
 		blocksOutside(outside)
 		_ = w.Node(2).Runtime().Sleep(context.Background(), time.Second)
-		t.Error("the task of a world that was given up went on")
+		t.Error("a task of an abandoned world kept running")
 	})
 	err := w.Run(time.Minute)
 	if !errors.Is(err, sim.ErrStuck) {
@@ -36,14 +36,14 @@ func TestTheWatchdogSeesATaskThatBlocksOutside(t *testing.T) {
 	if again := w.Run(time.Hour); !errors.Is(again, sim.ErrStuck) {
 		t.Errorf("Run of a stuck world: %v", again)
 	}
-	close(outside) // now it comes back, and unwinds by itself
+	close(outside) // the task resumes and unwinds itself
 	<-unwound
 }
 
 //go:noinline
 func blocksOutside(c chan struct{}) { <-c }
 
-func TestALoopThatWaitsForTimeWithoutLettingItPassIsStuck(t *testing.T) {
+func TestWatchdogDetectsBusyLoop(t *testing.T) {
 	w, n := one(t)
 	n.Go(func() {
 		for n.Runtime().Now() >= 0 {
@@ -55,7 +55,7 @@ func TestALoopThatWaitsForTimeWithoutLettingItPassIsStuck(t *testing.T) {
 	}
 }
 
-func TestAPanicIsAnErrorThatNamesNodeAndLine(t *testing.T) {
+func TestPanicBecomesError(t *testing.T) {
 	cause := errors.New("the cause")
 	for name, plant := range map[string]func(*sim.World, *sim.Node){
 		"n0":       func(_ *sim.World, n *sim.Node) { n.Go(func() { panic(cause) }) },
@@ -82,7 +82,7 @@ func TestAPanicIsAnErrorThatNamesNodeAndLine(t *testing.T) {
 	}
 }
 
-func TestMisuseIsNamed(t *testing.T) {
+func TestMisuseErrors(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
 	for want, misuse := range map[string]func(*sim.World, *sim.Node){
@@ -102,7 +102,7 @@ func TestMisuseIsNamed(t *testing.T) {
 	}
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestConfigValidation(t *testing.T) {
 	r := sim.NewRandom(1)
 	for want, c := range map[string]sim.Config{
 		"Chooser":     {Clients: 1},

@@ -19,21 +19,21 @@ const Epoch = 50 * 365 * 24 * time.Hour
 type Config struct {
 	// Chooser makes every choice.
 	Chooser Chooser
-	// Plan is what goes wrong.
+	// Plan lists the faults to inject.
 	Plan fault.Plan
-	// Clients is the number of nodes, 1 to 4096.
+	// Clients is the number of client nodes, 1 to 4096.
 	Clients int
-	// Servers is the number of further nodes, on which programs run that the clients
-	// connect to (Node.Dial). The faults of the store happen to them.
+	// Servers is the number of server nodes, which clients connect to with Node.Dial. Store faults
+	// apply to them.
 	Servers int
 	Latency LatencyConfig
 	Store   StoreConfig
-	// PreemptEvery n makes about one in n calls of Runtime.Now interrupt the calling
-	// task, before or after it has read the clock, for up to MaxPreempt, in which other
-	// tasks of the process can run. The process must not hold a mutex while it calls
-	// Now. 0: a task runs until it blocks.
+	// PreemptEvery n makes about one in n calls of Runtime.Now preempt the calling task, before or
+	// after it has read the clock, for up to MaxPreempt, during which other tasks of the process
+	// can run. The process must not hold a mutex while it calls Now. If it is 0, a task runs until
+	// it blocks.
 	PreemptEvery int
-	// Moves, if set, makes a world whose choices are few and can all be tried.
+	// Moves, if set, makes the world discrete so that it can be explored exhaustively.
 	Moves *Moves
 	// StuckAfter is how long, in real time, one step of a task may take before
 	// Run gives up with ErrStuck. Default 10 s.
@@ -58,25 +58,26 @@ type LatencyConfig struct {
 
 // StoreConfig says how the store behaves.
 type StoreConfig struct {
-	// BucketTTL: a key that has not been written for this long is removed. 0: never.
+	// BucketTTL, if positive, is how long after its last write a key is removed.
 	BucketTTL time.Duration
-	// Expire, if set, says instead when a part of a value expires. due is when the first part does, 0
-	// if none will; once that time has come, next is the value without it, and otherwise nil.
+	// Expire, if set, replaces BucketTTL and expires parts of a value. due is the time of the next
+	// expiry, or 0 if there is none. next is the value without the expired parts, or nil if none
+	// has expired.
 	Expire func(now time.Duration, value []byte) (next []byte, due time.Duration)
-	// Watch: clients may Wait.
+	// Watch enables ClientStore.Wait.
 	Watch bool
-	// ConflictReturnsCurrent: a failed CompareAndSwap carries the current record.
+	// ConflictReturnsCurrent makes a failed CompareAndSwap return the current record.
 	ConflictReturnsCurrent bool
-	// RevisionsPerKey: each key counts its own writes, so that the same revision
-	// occurs under many keys. Otherwise no revision occurs twice in the store.
+	// RevisionsPerKey gives each key its own revision counter. Otherwise revisions are unique
+	// across the store.
 	RevisionsPerKey bool
-	// Retry: the clients' SDK resends a request if one of its messages was lost, this
-	// long after the previous attempt, up to three attempts in total. A write that was
-	// applied then conflicts with itself. 0: the SDK does not retry.
+	// Retry, if positive, makes the clients' SDK resend a request whose request or reply message
+	// was lost, this long after the previous attempt, up to three attempts in total. A write that
+	// was applied then conflicts with itself.
 	Retry time.Duration
-	// WatchLag is the longest time by which a Wait is answered late, and the greatest
-	// age of the answer to a Wait whose key has already changed. This is what
-	// lock.Watcher allows. 0: answered at once, with the current record.
+	// WatchLag bounds the delay of the reply to a Wait, and the staleness of the reply if the key
+	// has already changed, as lock.Watcher allows. If it is 0, a Wait gets the current record at
+	// once.
 	WatchLag time.Duration
 }
 
@@ -97,7 +98,7 @@ func (c *Config) validate() error {
 		c.StuckAfter = 10 * time.Second
 	}
 	if c.Latency.Min < 0 || c.Latency.Max < c.Latency.Min {
-		return fmt.Errorf("sim: Latency.Max %v must not be under Latency.Min %v, nor that negative", c.Latency.Max, c.Latency.Min)
+		return fmt.Errorf("sim: Latency.Max %v must be at least Latency.Min %v, which must not be negative", c.Latency.Max, c.Latency.Min)
 	}
 	for _, d := range []struct {
 		name  string
@@ -112,11 +113,11 @@ func (c *Config) validate() error {
 	}
 	for _, table := range [][]time.Duration{c.Latency.Reads, c.Latency.Writes} {
 		if len(table) > 0 && (table[0] < 0 || !slices.IsSorted(table)) {
-			return errors.New("sim: Latency.Reads and Latency.Writes must rise and not be negative")
+			return errors.New("sim: Latency.Reads and Latency.Writes must be sorted and not negative")
 		}
 	}
 	if c.Servers < 0 || c.Clients+c.Servers > 4096 {
-		return fmt.Errorf("sim: Servers %d must not be negative, and with Clients at most 4096", c.Servers)
+		return fmt.Errorf("sim: Servers %d must be between 0 and 4096 minus Clients", c.Servers)
 	}
 	if err := c.Moves.validate(c); err != nil {
 		return err
@@ -135,7 +136,7 @@ func (c *Config) validate() error {
 // another goroutine.
 type World struct {
 	config  Config
-	leader  int // of the servers
+	leader  int // index of the leader among the servers
 	chooser Chooser
 
 	now     time.Duration
@@ -157,23 +158,23 @@ type World struct {
 	trace                                    func(time.Duration, string)
 	onWrite                                  func(Write)
 	onTamper                                 func(Tamper)
-	strikes                                  []Firing
+	firings                                  []Firing
 	blocked                                  []*Conn // whose messages wait for the end of a fault
 	untilPreempt                             uint64  // calls of Now
 	freeEvents                               []*event
 	freeTasks                                []*task
-	ended                                    context.Context // one that was cancelled, for timeout
+	ended                                    context.Context // a canceled context, shared by stopped timeouts
 	freeWorkers                              []*worker
 	freeCalls                                []*call
-	spare                                    []byte // for clone
+	arena                                    []byte // for clone
 	lastEvent, lastTask, lastCall, atInstant uint64
 
 	err     error
 	stuck   error // set only by Run, when it abandons the world
 	closed  bool
 	stopped bool
-	beats   uint64
-	pulse   atomic.Uint64 // beats and node of the current step, for the watchdog
+	steps   uint64
+	pulse   atomic.Uint64 // step count and node of the current step, for the watchdog
 	phase   atomic.Uint32 // idle, running or abandoned
 }
 
@@ -207,10 +208,10 @@ func New(c Config) (*World, error) {
 	return w, nil
 }
 
-// Node returns client i's machine, i from 0.
+// Node returns the node of client i.
 func (w *World) Node(i int) *Node { return w.nodes[i] }
 
-// Server returns server i's machine, i from 0.
+// Server returns the node of server i.
 func (w *World) Server(i int) *Node { return w.nodes[w.config.Clients+i] }
 
 // Now returns the true time since the start.
@@ -253,7 +254,7 @@ func (w *World) choose(s *stream, n uint64) uint64 {
 	return v
 }
 
-// AddToHash adds b to Hash: what a program has written.
+// AddToHash adds b, typically a program's input or output, to Hash.
 func (w *World) AddToHash(b []byte) {
 	h := uint64(len(b))
 	for _, c := range b {
@@ -286,7 +287,7 @@ func (w *World) loop(until time.Duration) {
 			return
 		}
 		if w.atInstant++; w.atInstant > maxAtInstant {
-			w.fail(fmt.Errorf("%w: %d steps at %v and time does not pass, last on node %d",
+			w.fail(fmt.Errorf("%w: %d steps at %v without time advancing, last on node %d",
 				ErrStuck, w.atInstant, w.now, w.ready[0].node.index))
 			return
 		}
@@ -309,7 +310,7 @@ func (w *World) pick() *task {
 func (w *World) deliver(ev *event) {
 	w.counters.Events++
 	w.mixEvent(ev)
-	w.mover.saw(w, ev)
+	w.mover.observe(w, ev)
 	switch ev.kind {
 	case evWake, evTick:
 		ev.node.wakeSleeper(ev)
@@ -331,8 +332,8 @@ func (w *World) deliver(ev *event) {
 		w.startFault(ev.fault)
 	case evFaultEnd:
 		w.endFault(ev.fault)
-	case evStrike:
-		w.strikeLate(ev.fault)
+	case evFire:
+		w.fireDelayed(ev.fault)
 	case evExpire:
 		w.store.expire(ev.entry)
 	}
@@ -340,7 +341,7 @@ func (w *World) deliver(ev *event) {
 
 // observe calls an observer, which may end contexts.
 func (w *World) observe(f func()) {
-	w.beat(nil)
+	w.heartbeat(nil)
 	f()
 	for _, n := range w.nodes {
 		w.endContexts(n)

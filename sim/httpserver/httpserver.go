@@ -1,9 +1,9 @@
-// Package httpserver runs an http.Handler on a node of the simulated world. Programs in the simulator reach it
-// with HTTP/1.1, through their links and with all that faults do to them.
+// Package httpserver runs an http.Handler on a simulated node. Simulated programs reach it over
+// HTTP/1.1 through their links, subject to network faults.
 //
-// The handler runs in a task of the node, and its work takes no time. To be deterministic it must take the
-// time, random numbers and all else from the world, and start no goroutines. It may block in the ways in which
-// tasks do (sim.Node.Await).
+// The handler runs in a task of the node and takes no virtual time. To be deterministic, it must
+// get the time and random numbers from the world and must not start goroutines. It may block as any
+// task does (sim.Node.Await).
 package httpserver
 
 import (
@@ -18,12 +18,12 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Start lets a node serve HTTP at a port, and again whenever its process has died. What h knows survives that.
-// requests, if not nil, tells faults what a request is (sim.Node.Listen).
-func Start(n *sim.Node, port int, h http.Handler, requests func(request []byte) fault.Ops) {
+// Start serves h on a port of n, and again after each restart of the node's process. h keeps its
+// state across restarts. classify, if not nil, classifies requests for faults; see sim.Node.Listen.
+func Start(n *sim.Node, port int, h http.Handler, classify func(request []byte) fault.Ops) {
 	n.OnStart(func() {
 		var wake sim.Signal
-		l, err := n.Listen(port, requests, wake.Wake)
+		l, err := n.Listen(port, classify, wake.Wake)
 		if err != nil {
 			panic(err) // two servers were started on one port
 		}
@@ -36,7 +36,8 @@ func Start(n *sim.Node, port int, h http.Handler, requests func(request []byte) 
 	})
 }
 
-// serve answers the requests of one connection. The context of a request ends when the connection breaks.
+// serve handles the requests of one connection. The context of a request ends when the connection
+// breaks.
 func serve(n *sim.Node, c *sim.Conn, h http.Handler) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	s := &stream{node: n, conn: c}
@@ -68,7 +69,7 @@ type stream struct {
 	wake sim.Signal
 }
 
-// date returns what the node's clock shows.
+// date returns the node's wall clock as an HTTP date.
 func (s *stream) date() string {
 	return time.Unix(0, int64(s.node.Wall())).UTC().Format(http.TimeFormat)
 }

@@ -56,8 +56,8 @@ func (c *client) Read(b []byte) (int, error) {
 	}
 }
 
-// ask sends a request, and returns the answer before its body is read.
-func (c *client) ask(method, path, body string) (*http.Response, error) {
+// do sends a request and returns the response with its body unread.
+func (c *client) do(method, path, body string) (*http.Response, error) {
 	text := fmt.Appendf(nil, "%s %s HTTP/1.1\r\nHost: server\r\nContent-Length: %d\r\n\r\n%s", method, path, len(body), body)
 	for len(text) > 0 {
 		n, err := c.conn.Write(text)
@@ -72,7 +72,7 @@ func (c *client) ask(method, path, body string) (*http.Response, error) {
 }
 
 func (c *client) answer(method, path, body string) string {
-	r, err := c.ask(method, path, body)
+	r, err := c.do(method, path, body)
 	if err != nil {
 		return err.Error()
 	}
@@ -80,7 +80,7 @@ func (c *client) answer(method, path, body string) string {
 	return strings.TrimSpace(fmt.Sprintln(r.StatusCode, string(text), err))
 }
 
-func TestAConnectionServesSeveralRequests(t *testing.T) {
+func TestKeepAlive(t *testing.T) {
 	w := newWorld(t, nil)
 	httpserver.Start(w.Server(0), port, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
@@ -108,8 +108,8 @@ func TestAConnectionServesSeveralRequests(t *testing.T) {
 	}
 }
 
-// A handler that flushes sends a part of its answer at once, and learns that the client has gone.
-func TestAHandlerCanSendAStream(t *testing.T) {
+// A flush sends part of the response at once, and the handler notices when the client disconnects.
+func TestStreamingResponse(t *testing.T) {
 	w := newWorld(t, nil)
 	server := w.Server(0)
 	var ended time.Duration
@@ -123,7 +123,7 @@ func TestAHandlerCanSendAStream(t *testing.T) {
 	}), nil)
 	w.Node(0).Go(func() {
 		c := dial(w)
-		r, err := c.ask("GET", "/", "")
+		r, err := c.do("GET", "/", "")
 		if err != nil {
 			t.Error(err)
 			return
@@ -138,7 +138,7 @@ func TestAHandlerCanSendAStream(t *testing.T) {
 				t.Errorf("line %d came after %s", i, now)
 			}
 		}
-		if _, err := c.ask("GET", "/endless", ""); err != nil {
+		if _, err := c.do("GET", "/endless", ""); err != nil {
 			t.Error(err)
 		}
 		c.conn.Close()
@@ -151,8 +151,8 @@ func TestAHandlerCanSendAStream(t *testing.T) {
 	}
 }
 
-// After a restart the server is there again, with what the handler knows.
-func TestAServerOutlivesItsProcess(t *testing.T) {
+// After a restart the server listens again and the handler keeps its state.
+func TestServerRestart(t *testing.T) {
 	w := newWorld(t, fault.Plan{{Kind: fault.StoreRestart, Target: fault.Store, Start: 5 * time.Second, Duration: time.Second}})
 	requests := 0
 	httpserver.Start(w.Server(0), port, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// response is an http.ResponseWriter. It keeps what is written until the handler has returned or calls
-// Flush, so that an answer is one message unless it is a stream.
+// response is an http.ResponseWriter. It buffers until the handler returns or calls Flush, so that
+// a response is one message unless it is streamed.
 type response struct {
 	to      *stream
 	request *http.Request
@@ -71,7 +71,7 @@ func (w *response) send(message *bytes.Buffer) {
 	}
 }
 
-// end sends what is left of the answer.
+// end sends the rest of the response.
 func (w *response) end() error {
 	if w.flushed {
 		w.Flush()

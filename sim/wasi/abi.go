@@ -13,9 +13,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// wasi is the name of the module that a program imports its system calls from: those of WASI
-// preview 1 (github.com/WebAssembly/WASI, legacy/preview1).
-const wasi = "wasi_snapshot_preview1"
+// importModule is the module from which programs import the system calls of WASI preview 1
+// (github.com/WebAssembly/WASI, legacy/preview1).
+const importModule = "wasi_snapshot_preview1"
 
 // errno is the result of a system call; 0 is success.
 type errno uint32
@@ -39,7 +39,7 @@ const (
 	errSeekPipe    errno = 70
 )
 
-// connErrno is what a program is told of an error of its connection.
+// connErrno converts a connection error to an errno.
 func connErrno(err error) errno {
 	switch {
 	case err == nil:
@@ -67,8 +67,8 @@ type args []uint64
 
 func (a args) u32(i int) uint32 { return uint32(a[i]) }
 
-// systemCalls are all of preview 1 that compilers for it are known to use. What is missing is
-// refused when the program is compiled (ImportError).
+// systemCalls are the preview 1 calls that compilers are known to use. Compile rejects a program
+// that imports any other.
 var systemCalls = []systemCall{
 	{"args_get", "ii", func(p *Process, a args) errno { return p.strings(p.args, a.u32(0), a.u32(1)) }},
 	{"args_sizes_get", "ii", func(p *Process, a args) errno { return p.sizes(p.args, a.u32(0), a.u32(1)) }},
@@ -80,16 +80,16 @@ var systemCalls = []systemCall{
 	{"sched_yield", "", (*Process).schedYield},
 	{"poll_oneoff", "iiii", (*Process).pollOneoff},
 	{"proc_exit", "i", (*Process).procExit},
-	{"fd_advise", "iIIi", (*Process).nothing},
+	{"fd_advise", "iIIi", (*Process).noop},
 	{"fd_close", "i", (*Process).fdClose},
 	{"fd_datasync", "i", (*Process).fdSync},
 	{"fd_sync", "i", (*Process).fdSync},
 	{"fd_fdstat_get", "ii", (*Process).fdStatGet},
 	{"fd_fdstat_set_flags", "ii", (*Process).fdStatSetFlags},
-	{"fd_fdstat_set_rights", "iII", (*Process).nothing},
+	{"fd_fdstat_set_rights", "iII", (*Process).noop},
 	{"fd_filestat_get", "ii", (*Process).fileStatGet},
 	{"fd_filestat_set_size", "iI", (*Process).fileStatSetSize},
-	{"fd_filestat_set_times", "iIIi", (*Process).nothing},
+	{"fd_filestat_set_times", "iIIi", (*Process).noop},
 	{"fd_pread", "iiiIi", (*Process).fdPread},
 	{"fd_pwrite", "iiiIi", (*Process).fdPwrite},
 	{"fd_read", "iiii", (*Process).fdRead},
@@ -101,7 +101,7 @@ var systemCalls = []systemCall{
 	{"fd_prestat_dir_name", "iii", (*Process).prestatDirName},
 	{"path_create_directory", "iii", (*Process).pathCreateDirectory},
 	{"path_filestat_get", "iiiii", (*Process).pathFileStatGet},
-	{"path_filestat_set_times", "iiiiIIi", (*Process).nothing},
+	{"path_filestat_set_times", "iiiiIIi", (*Process).noop},
 	{"path_link", "iiiiiii", (*Process).pathLink},
 	{"path_open", "iiiiiIIii", (*Process).pathOpen},
 	{"path_readlink", "iiiiii", func(*Process, args) errno { return errInvalid }},
@@ -113,27 +113,20 @@ var systemCalls = []systemCall{
 	{"sock_shutdown", "ii", (*Process).sockShutdown},
 }
 
-// nothing accepts what has no effect here: advice, rights, and times that are not now.
-func (p *Process) nothing(args) errno { return 0 }
+// noop implements calls that have no effect here: advice, rights and file times.
+func (p *Process) noop(args) errno { return 0 }
 
-// ImportError says that a program needs functions that this world does not have.
-type ImportError struct{ Functions []string }
-
-func (e *ImportError) Error() string {
-	return fmt.Sprintf("the program imports %s, which is not among the system calls of WASI preview 1 that are simulated", strings.Join(e.Functions, ", "))
-}
-
-// checkImports returns an *ImportError unless everything that m imports is there.
+// checkImports returns an error if m imports a function that is not simulated.
 func checkImports(m wazero.CompiledModule) error {
 	var missing []string
 	for _, f := range m.ImportedFunctions() {
 		from, name, _ := f.Import()
-		if _, found := findSystemCall(name); from != wasi || !found {
+		if _, found := findSystemCall(name); from != importModule || !found {
 			missing = append(missing, from+"."+name)
 		}
 	}
 	if len(missing) > 0 {
-		return &ImportError{missing}
+		return fmt.Errorf("the program imports %s, which is not among the system calls of WASI preview 1 that are simulated", strings.Join(missing, ", "))
 	}
 	return nil
 }
@@ -151,7 +144,7 @@ type processKey struct{}
 
 // exportSystemCalls makes the system calls available to the programs of rt.
 func exportSystemCalls(ctx context.Context, rt wazero.Runtime) error {
-	b := rt.NewHostModuleBuilder(wasi)
+	b := rt.NewHostModuleBuilder(importModule)
 	for _, c := range systemCalls {
 		var params []api.ValueType
 		for _, kind := range c.params {
@@ -179,8 +172,8 @@ func exportSystemCalls(ctx context.Context, rt wazero.Runtime) error {
 	return err
 }
 
-// bytes returns a part of the program's memory. An address outside of it ends the program, as it
-// would a native one.
+// bytes returns a slice of the program's memory. An out-of-range address kills the program, like a
+// segmentation fault.
 func (p *Process) bytes(at, size uint32) []byte {
 	b, ok := p.memory.Read(at, size)
 	if !ok {
@@ -195,8 +188,7 @@ func (p *Process) put64(at uint32, v uint64) { binary.LittleEndian.PutUint64(p.b
 
 func (p *Process) text(at, size uint32) string { return string(p.bytes(at, size)) }
 
-// vectors calls f for each of n buffers, of which the list is at the address at, until f is done
-// with less than all of one.
+// vectors calls f for each of the n iovecs at address at, stopping after a short transfer.
 func (p *Process) vectors(at, n uint32, f func(b []byte) (int, errno)) (total uint32, e errno) {
 	for i := range n {
 		v := p.bytes(at+8*i, 8)
@@ -216,7 +208,7 @@ func (p *Process) vectors(at, n uint32, f func(b []byte) (int, errno)) (total ui
 	return total, 0
 }
 
-// strings writes a list of strings, each with a zero byte after it, and their addresses.
+// strings writes NUL-terminated strings and a table of their addresses.
 func (p *Process) strings(list []string, addresses, at uint32) errno {
 	for i, s := range list {
 		p.put32(addresses+4*uint32(i), at)

@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/sim/wasi"
 )
 
-// BenchmarkStart starts a Go program that ends at once.
+// BenchmarkStart starts a Go program that exits at once.
 func BenchmarkStart(b *testing.B) {
 	m := compiled(b)
 	b.ReportAllocs()

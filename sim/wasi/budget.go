@@ -9,54 +9,55 @@ import (
 	"github.com/tetratelabs/wazero/api"
 )
 
-// budget is the work that a program may do before it waits. Both limits are far above what a server
-// needs to start, and both are counts, so that a program ends at the same point on every machine.
+// budget limits the work that a program may do without waiting. The limits are far above what a
+// server needs to start. They are counts, not times, so a program is stopped at the same point on
+// every host.
 type budget struct {
 	calls  int64 // system calls
 	yields int   // in a row
 }
 
 const (
-	// mostCalls is how many system calls a program may make without waiting, and callsPerSecond how
-	// many it gets back with each second that it waits.
-	mostCalls      = 2_000_000
+	// maxCalls is how many system calls a program may make without waiting. It regains
+	// callsPerSecond for each second that it waits.
+	maxCalls       = 2_000_000
 	callsPerSecond = 1_000_000
-	// mostTurns is how many turns of loops a program may make before it waits: half a second or a second.
-	mostTurns = 1 << 28
+	// maxIterations is how many loop iterations a program may run without waiting: up to a second
+	// of CPU time.
+	maxIterations = 1 << 28
 )
 
-// SpinError says that a program worked without end: it did not wait, so no time passed.
-type SpinError struct {
-	// Stack names the functions in which it was.
-	Stack string
+// spinError reports that a program used up its budget without waiting, so that no virtual time
+// passed.
+type spinError struct {
+	stack string
 }
 
-func (e *SpinError) Error() string {
-	return fmt.Sprintf("worked without end and never waited, in\n%s", e.Stack)
+func (e *spinError) Error() string {
+	return fmt.Sprintf("is spinning without ever blocking, in\n%s", e.stack)
 }
 
 var errSpins = errors.New("out of system calls")
 
-// spend ends the program if it has made too many system calls.
+// spend kills the program if it has made too many system calls.
 func (b *budget) spend() {
 	if b.calls--; b.calls < 0 {
 		panic(errSpins)
 	}
 }
 
-// earn is called after the program has waited for d.
-func (b *budget) earn(p *Process, d time.Duration) {
+// refill is called after the program has waited for d.
+func (b *budget) refill(p *Process, d time.Duration) {
 	if d > 0 {
-		b.calls = min(mostCalls, b.calls+int64(d/(time.Second/callsPerSecond)))
-		p.fuel.Set(api.EncodeI64(mostTurns))
+		b.calls = min(maxCalls, b.calls+int64(d/(time.Second/callsPerSecond)))
+		p.fuel.Set(api.EncodeI64(maxIterations))
 	}
 }
 
-// out reports whether the program has spent all that it had.
-func (p *Process) out() bool { return p.budget.calls < 0 || int64(p.fuel.Get()) < 0 }
+// exhausted reports whether the program has used up its budget.
+func (p *Process) exhausted() bool { return p.budget.calls < 0 || int64(p.fuel.Get()) < 0 }
 
-// stackOf returns the functions that an error of the runtime names, the innermost first, without
-// their types.
+// stackOf extracts the function names from a runtime error's stack trace, innermost first.
 func stackOf(err error) string {
 	_, stack, _ := strings.Cut(err.Error(), "wasm stack trace:\n")
 	var names []string

@@ -5,27 +5,27 @@ import (
 	"time"
 )
 
-// clock lets a program see time pass while it runs, though in the world it does not: each look takes
-// lookTime. What the program is ahead of its node is made up for by waiting.
+// clock lets a program see time advance while it computes, although virtual time does not. Each
+// reading adds clockReadTime, and the program later waits for its node to catch up.
 type clock struct {
-	read time.Duration // what the program was told last
-	node time.Duration // what the node's clock was then
+	read time.Duration // the last reading returned to the program
+	node time.Duration // the node's clock at that time
 }
 
 const (
-	// lookTime is how long it takes to look at the clock.
-	lookTime = 100 * time.Nanosecond
-	// mostAhead is how far a program can be ahead of its node before it waits.
-	mostAhead = 10 * time.Microsecond
-	// mostLate is how late a program may wake up.
-	mostLate = 50 * time.Microsecond
+	// clockReadTime is how long reading the clock takes.
+	clockReadTime = 100 * time.Nanosecond
+	// maxAhead is how far a program can be ahead of its node before it waits.
+	maxAhead = 10 * time.Microsecond
+	// maxLate is how late a program may wake up.
+	maxLate = 50 * time.Microsecond
 )
 
-// now returns the monotonic time for a program that looks at the clock.
+// now returns the monotonic time for a program that reads the clock.
 func (p *Process) now() time.Duration {
-	p.clock.read += max(lookTime, -p.ahead())
-	if ahead := p.ahead(); ahead > mostAhead {
-		p.rest(ahead)
+	p.clock.read += max(clockReadTime, -p.ahead())
+	if ahead := p.ahead(); ahead > maxAhead {
+		p.sleep(ahead)
 	}
 	return p.clock.read
 }
@@ -46,7 +46,7 @@ func (p *Process) clockTimeGet(a args) errno {
 	switch a.u32(0) {
 	case 0: // CLOCK_REALTIME
 		t = p.node.Wall() + ahead
-	case 1, 2, 3: // CLOCK_MONOTONIC, and the processor time of the process and its thread
+	case 1, 2, 3: // CLOCK_MONOTONIC, and the CPU time of the process and its thread
 	case clockBoottime:
 		t = p.node.Local() + ahead
 	default:
@@ -56,35 +56,35 @@ func (p *Process) clockTimeGet(a args) errno {
 	return 0
 }
 
-// clockBoottime is the number of CLOCK_BOOTTIME on Linux. WASI has no clock that runs while the
-// machine is suspended; a program that asks for this one must expect to be refused elsewhere.
+// clockBoottime is Linux's ID for CLOCK_BOOTTIME. WASI has no clock that counts during suspend, so
+// other hosts reject it.
 const clockBoottime = 7
 
-// schedYield is called without end by a Go program that waits for signals, as one with signal.Notify
-// does. So every call in a row takes longer than the one before, up to a millisecond.
+// schedYield backs off exponentially, up to a millisecond, because a Go program that uses
+// signal.Notify calls it in an endless loop.
 func (p *Process) schedYield(args) errno {
 	p.budget.yields = min(p.budget.yields+1, 6)
-	p.rest(15 * time.Microsecond << p.budget.yields)
+	p.sleep(15 * time.Microsecond << p.budget.yields)
 	return 0
 }
 
-// catchUp lets the node's clock reach what the program was told. It is called before the program sends
-// anything, which would otherwise be there before its time.
+// catchUp waits until the node's clock reaches the program's last reading. It is called before the
+// program sends anything, so that no message arrives before it was sent.
 func (p *Process) catchUp() {
 	if ahead := p.ahead(); ahead > 0 {
-		p.rest(ahead)
+		p.sleep(ahead)
 	}
 }
 
-// rest lets d pass.
-func (p *Process) rest(d time.Duration) {
+// sleep blocks the program for d.
+func (p *Process) sleep(d time.Duration) {
 	for until := p.node.Monotonic() + d; until > p.node.Monotonic(); {
 		p.wait(until - p.node.Monotonic())
 	}
 }
 
-// wait blocks the program until something has happened to its files, or d has passed if it is not
-// negative.
+// wait blocks the program until one of its files changes state or d has passed. A negative d means
+// no timeout.
 func (p *Process) wait(d time.Duration) {
 	from := p.node.Monotonic()
 	if !p.killed {
@@ -93,7 +93,7 @@ func (p *Process) wait(d time.Duration) {
 	if p.killed {
 		panic(errKilled)
 	}
-	p.budget.earn(p, p.node.Monotonic()-from)
+	p.budget.refill(p, p.node.Monotonic()-from)
 }
 
 // subscription is one thing that pollOneoff waits for.
@@ -137,12 +137,11 @@ func (p *Process) pollOneoff(a args) errno {
 	}
 }
 
-// wakeLate lets a program that was woken wait a little longer in one of four cases, so that it finds
-// more than one thing to do.
+// wakeLate delays one wake-up in four, so that the program sometimes finds several events ready.
 func (p *Process) wakeLate() {
 	w := p.node.World()
 	if w.Choose(p.random+"/late", 4) == 0 {
-		p.rest(time.Duration(1 + w.Choose(p.random+"/late", uint64(mostLate))))
+		p.sleep(time.Duration(1 + w.Choose(p.random+"/late", uint64(maxLate))))
 	}
 }
 
@@ -174,7 +173,7 @@ func (p *Process) subscriptions(at, n uint32) (subs []subscription, due time.Dur
 	return subs, due, 0
 }
 
-// events writes an event for each subscription that has come true, and returns their number.
+// events writes an event for each subscription that is ready, and returns their number.
 func (p *Process) events(subs []subscription, at uint32) (n uint32) {
 	now := p.node.Monotonic()
 	for _, s := range subs {

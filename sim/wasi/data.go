@@ -10,7 +10,7 @@ const (
 	sectionDataCount = 12
 )
 
-// segment is what one part of the memory contains when a program starts.
+// segment is a data segment: the initial contents of a range of memory.
 type segment struct {
 	at   int64
 	data []byte
@@ -18,11 +18,11 @@ type segment struct {
 
 func (s segment) end() int64 { return s.at + int64(len(s.data)) }
 
-// mostGap is how many zeros between two segments become a part of them.
-const mostGap = 256
+// maxGap is the longest run of zeros across which two segments are merged.
+const maxGap = 256
 
-// joinData joins the segments that the memory is filled with. The Go linker leaves out every few zeros, and
-// with 100,000 segments it takes longer to begin a program than to run it.
+// joinData merges adjacent data segments. The Go linker omits even short runs of zeros, and with
+// 100,000 segments instantiating a program takes longer than running it.
 func joinData(all []section) error {
 	at := slices.IndexFunc(all, func(s section) bool { return s.id == sectionData })
 	if at < 0 || slices.ContainsFunc(all, func(s section) bool { return s.id == sectionDataCount }) {
@@ -39,7 +39,7 @@ func joinData(all []section) error {
 			return errMalformed
 		}
 		if kind != 0 || op != opConst || end != opEnd {
-			return nil // another address than a constant, as in a library
+			return nil // not a constant address, as in a library
 		}
 		joined = join(joined, next)
 	}
@@ -55,13 +55,14 @@ func joinData(all []section) error {
 	return nil
 }
 
-// join adds next to the last segment if only a few zeros are between them, that no segment has filled.
+// join appends next, merging it into the last segment if only a short gap that no segment covers
+// separates them.
 func join(all []segment, next segment) []segment {
 	if n := len(all) - 1; n >= 0 {
 		last := &all[n]
 		gap := next.at - last.end()
 		filled := func(s segment) bool { return s.at < next.at && last.end() < s.end() }
-		if 0 <= gap && gap <= mostGap && !slices.ContainsFunc(all[:n], filled) {
+		if 0 <= gap && gap <= maxGap && !slices.ContainsFunc(all[:n], filled) {
 			last.data = append(append(last.data, make([]byte, gap)...), next.data...)
 			return all
 		}
@@ -69,7 +70,7 @@ func join(all []segment, next segment) []segment {
 	return append(all, segment{next.at, slices.Clone(next.data)})
 }
 
-// appendSigned appends v in the signed format LEB128.
+// appendSigned appends v in signed LEB128.
 func appendSigned(b []byte, v int64) []byte {
 	for v < -64 || v > 63 {
 		b = append(b, byte(v&0x7f)|0x80)

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// fill is the memory that segments leave behind.
+// fill returns the memory that the segments initialize.
 func fill(all []segment) []byte {
 	memory := make([]byte, 4096)
 	for _, s := range all {
@@ -42,9 +42,9 @@ func parse(t *rapid.T, b []byte) (all []segment) {
 	return all
 }
 
-// However the segments lie, and also if they overlap, the memory begins with the same contents.
-func TestJoinedDataIsTheSame(t *testing.T) {
-	most := 0
+// Merging does not change the initial memory, even if segments overlap.
+func TestJoinDataPreservesMemory(t *testing.T) {
+	limit := 0
 	rapid.Check(t, func(t *rapid.T) {
 		var all []segment
 		at := int64(0)
@@ -65,14 +65,14 @@ func TestJoinedDataIsTheSame(t *testing.T) {
 		if !bytes.Equal(fill(joined), fill(all)) {
 			t.Errorf("%v became %v", all, joined)
 		}
-		most = max(most, len(all)-len(joined))
+		limit = max(limit, len(all)-len(joined))
 	})
-	if most < 5 {
-		t.Errorf("at most %d segments were joined to others", most)
+	if limit < 5 {
+		t.Errorf("at most %d segments were joined to others", limit)
 	}
 }
 
-func TestNumbersAreReadAsTheyWereWritten(t *testing.T) {
+func TestSignedRoundTrip(t *testing.T) {
 	for _, v := range []int64{0, 1, 63, 64, -1, -64, -65, 1 << 31, -1 << 31, 1<<63 - 1, -1 << 63} {
 		r := reader{b: appendSigned(nil, v)}
 		if got := r.signed(); got != v || r.failed || len(r.b) > 0 {
@@ -81,9 +81,9 @@ func TestNumbersAreReadAsTheyWereWritten(t *testing.T) {
 	}
 }
 
-// A process finds zeros in the memory of one that has ended.
-func TestMemoryIsUsedAgainEmpty(t *testing.T) {
-	var m memories
+// Recycled memory is zeroed.
+func TestMemoryPoolZeroes(t *testing.T) {
+	var m memoryPool
 	first := m.Allocate(0, 1<<30)
 	b := first.Reallocate(100)
 	b[99] = 1

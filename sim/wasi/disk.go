@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// diskSize is how much a Disk holds.
+// diskSize is the capacity of a Disk.
 const diskSize = 1 << 30
 
-// Disk is a file system in memory. It outlives the processes that use it. Like a real one, it
-// keeps what was written when a process dies, but when the machine loses power it keeps only what
-// was synced: the data of a file when the file was, a new name when its directory was.
+// Disk is an in-memory file system that outlives the processes that use it. Like a real one, it
+// survives a process crash, but after a power loss it has only what was synced: a file's data if
+// the file was, and a new name if its directory was.
 type Disk struct {
 	root  *inode
-	last  uint64 // number of an inode
+	last  uint64 // last inode number
 	used  int
-	dirty []*inode // changed since they were last kept
+	dirty []*inode // changed since they were last synced
 	now   func() time.Duration
 }
 
@@ -30,12 +30,12 @@ type inode struct {
 	entries []entry // sorted by name
 	changed time.Duration
 
-	// What a loss of power leaves.
-	kept        []byte
-	keptEntries []entry
-	clean       int  // this many bytes of data are as in kept
-	dirty       bool // it is in disk.dirty
-	dirtySince  time.Duration
+	// The state that survives a power loss.
+	synced        []byte
+	syncedEntries []entry
+	clean         int  // length of the prefix of data that equals synced
+	dirty         bool // it is in disk.dirty
+	dirtySince    time.Duration
 }
 
 type entry struct {
@@ -43,7 +43,7 @@ type entry struct {
 	node *inode
 }
 
-// NewDisk returns an empty disk. now is the clock that it takes the times of its files from.
+// NewDisk returns an empty disk. now provides file times.
 func NewDisk(now func() time.Duration) *Disk {
 	d := &Disk{now: now}
 	d.root = d.create(true)
@@ -55,7 +55,7 @@ func (d *Disk) create(dir bool) *inode {
 	return &inode{disk: d, number: d.last, dir: dir, changed: d.now()}
 }
 
-// LosePower takes away what no one has asked the disk to keep.
+// LosePower discards everything that was not synced.
 func (d *Disk) LosePower() {
 	d.used = 0
 	d.root.restore()
@@ -63,28 +63,28 @@ func (d *Disk) LosePower() {
 }
 
 func (n *inode) restore() {
-	n.data, n.clean, n.dirty = slices.Clone(n.kept), len(n.kept), false
+	n.data, n.clean, n.dirty = slices.Clone(n.synced), len(n.synced), false
 	n.disk.used += len(n.data)
-	n.entries = slices.Clone(n.keptEntries)
+	n.entries = slices.Clone(n.syncedEntries)
 	for _, e := range n.entries {
 		e.node.restore()
 		e.node.links = 1
 	}
 }
 
-// How long an operating system leaves changes in memory that nobody syncs.
+// How long the operating system buffers changes that are not synced.
 const (
-	keepNamesAfter = 5 * time.Second
-	keepDataAfter  = 30 * time.Second
+	syncNamesAfter = 5 * time.Second
+	syncDataAfter  = 30 * time.Second
 )
 
-// WriteBack keeps what was changed long ago, as an operating system does by itself.
+// WriteBack syncs old changes, like the operating system's periodic writeback.
 func (d *Disk) WriteBack() {
 	now := d.now()
 	for _, n := range slices.Clone(d.dirty) {
-		after := keepDataAfter
+		after := syncDataAfter
 		if n.dir {
-			after = keepNamesAfter
+			after = syncNamesAfter
 		}
 		if now-n.dirtySince >= after {
 			n.sync()
@@ -92,7 +92,7 @@ func (d *Disk) WriteBack() {
 	}
 }
 
-// touch notes a change of n: of its data from byte from on, or of its entries.
+// touch marks n dirty: its data from offset from, or its entries.
 func (n *inode) touch(from int) {
 	n.changed = n.disk.now()
 	n.clean = min(n.clean, from)
@@ -106,9 +106,9 @@ func (n *inode) sync() {
 	if !n.dirty {
 		return
 	}
-	n.kept = append(n.kept[:n.clean], n.data[n.clean:]...)
-	n.clean = len(n.kept)
-	n.keptEntries = slices.Clone(n.entries)
+	n.synced = append(n.synced[:n.clean], n.data[n.clean:]...)
+	n.clean = len(n.synced)
+	n.syncedEntries = slices.Clone(n.entries)
 	n.dirty = false
 	n.disk.dirty = slices.DeleteFunc(n.disk.dirty, func(other *inode) bool { return other == n })
 }
@@ -121,7 +121,7 @@ func (n *inode) link(name string, to *inode) {
 	i, found := n.find(name)
 	to.links++
 	if found {
-		n.entries[i].node.dropped()
+		n.entries[i].node.unref()
 		n.entries[i].node = to
 	} else {
 		n.entries = slices.Insert(n.entries, i, entry{name, to})
@@ -131,21 +131,21 @@ func (n *inode) link(name string, to *inode) {
 
 func (n *inode) unlink(name string) {
 	if i, found := n.find(name); found {
-		n.entries[i].node.dropped()
+		n.entries[i].node.unref()
 		n.entries = slices.Delete(n.entries, i, i+1)
 		n.touch(0)
 	}
 }
 
-// dropped frees the space of n when its last name is gone.
-func (n *inode) dropped() {
+// unref drops a link to n, and frees its space with the last one.
+func (n *inode) unref() {
 	if n.links--; n.links == 0 {
 		n.disk.used -= len(n.data)
 	}
 }
 
-// lookup returns the file with an absolute path, and its directory and name. The file is nil if
-// there is none, the directory too if there is no such directory.
+// lookup resolves an absolute path to its directory, base name and file. found is nil if the file
+// does not exist, and dir is nil if the directory does not.
 func (d *Disk) lookup(file string) (dir *inode, name string, found *inode) {
 	file = path.Clean("/" + file)
 	if file == "/" {

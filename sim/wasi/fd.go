@@ -16,8 +16,8 @@ func (p *Process) fdRead(a args) errno {
 			return errIsDir
 		}
 		read = func(b []byte) (int, errno) {
-			n := f.readAt(b, d.at)
-			d.at += n
+			n := f.readAt(b, d.offset)
+			d.offset += n
 			return n, 0
 		}
 	}
@@ -41,12 +41,12 @@ func (p *Process) fdWrite(a args) errno {
 		}
 		write = func(b []byte) (int, errno) {
 			if d.flags&flagAppend != 0 {
-				d.at = len(f.data)
+				d.offset = len(f.data)
 			}
-			if e := f.writeAt(b, d.at); e != 0 {
+			if e := f.writeAt(b, d.offset); e != 0 {
 				return 0, e
 			}
-			d.at += len(b)
+			d.offset += len(b)
 			return len(b), 0
 		}
 	}
@@ -112,7 +112,7 @@ func (p *Process) fdSeek(a args) errno {
 	switch int(a.u32(2)) {
 	case io.SeekStart:
 	case io.SeekCurrent:
-		to += d.at
+		to += d.offset
 	case io.SeekEnd:
 		to += len(f.data)
 	default:
@@ -121,7 +121,7 @@ func (p *Process) fdSeek(a args) errno {
 	if to < 0 {
 		return errInvalid
 	}
-	d.at = to
+	d.offset = to
 	p.put64(a.u32(3), uint64(to))
 	return 0
 }
@@ -129,7 +129,7 @@ func (p *Process) fdSeek(a args) errno {
 func (p *Process) fdTell(a args) errno {
 	d, _, e := p.onDisk(a.u32(0))
 	if e == 0 {
-		p.put64(a.u32(1), uint64(d.at))
+		p.put64(a.u32(1), uint64(d.offset))
 	}
 	return e
 }
@@ -218,8 +218,8 @@ func (p *Process) fileStatSetSize(a args) errno {
 	return f.resize(int(a[1]))
 }
 
-// fdReadDir writes entries from the cookie on, the last of them perhaps cut off: the program then
-// asks again with a larger buffer.
+// fdReadDir writes entries starting at the cookie. The last may be truncated, in which case the
+// program retries with a larger buffer.
 func (p *Process) fdReadDir(a args) errno {
 	d := p.descriptor(a.u32(0))
 	if d == nil {
@@ -229,7 +229,7 @@ func (p *Process) fdReadDir(a args) errno {
 	if !ok || !f.dir {
 		return errNotDir
 	}
-	if a[3] == 0 { // from the beginning: names that come later are not seen
+	if a[3] == 0 { // rewind: take a snapshot of the names
 		d.names = d.names[:0]
 		for _, e := range f.entries {
 			d.names = append(d.names, e.name)

@@ -9,8 +9,8 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// file is what a descriptor stands for. No method blocks: errAgain says that there is nothing to
-// do yet, and readable or writable tells when that has changed.
+// file is the object behind a descriptor. No method blocks: read and write return errAgain until
+// readable or writable reports true.
 type file interface {
 	read(b []byte) (int, errno)
 	write(b []byte) (int, errno)
@@ -30,10 +30,10 @@ const (
 
 // descriptor is an open file of a process.
 type descriptor struct {
-	file  file
-	flags uint16
-	at    int      // where in a regular file
-	names []string // of a directory that is being read
+	file   file
+	flags  uint16
+	offset int      // offset in a regular file
+	names  []string // of a directory that is being read
 }
 
 // Flags of a descriptor, as WASI numbers them.
@@ -45,7 +45,7 @@ const (
 // diskFile is a file or directory of the disk.
 type diskFile struct{ *inode }
 
-func (f diskFile) read([]byte) (int, errno)  { return 0, errInvalid } // fdRead knows where
+func (f diskFile) read([]byte) (int, errno)  { return 0, errInvalid } // fdRead handles the offset
 func (f diskFile) write([]byte) (int, errno) { return 0, errInvalid }
 func (f diskFile) readable() bool            { return true }
 func (f diskFile) writable() bool            { return true }
@@ -107,15 +107,15 @@ func (f socket) writable() bool { return f.conn.Writable() }
 func (f socket) kind() byte     { return kindSocket }
 func (f socket) close()         { f.conn.Close() }
 
-// door is a socket that listens.
-type door struct{ listener *sim.Listener }
+// listenSocket is a listening socket.
+type listenSocket struct{ listener *sim.Listener }
 
-func (f door) read([]byte) (int, errno)  { return 0, errInvalid }
-func (f door) write([]byte) (int, errno) { return 0, errInvalid }
-func (f door) readable() bool            { return f.listener.Pending() }
-func (f door) writable() bool            { return false }
-func (f door) kind() byte                { return kindSocket }
-func (f door) close()                    { f.listener.Close() }
+func (f listenSocket) read([]byte) (int, errno)  { return 0, errInvalid }
+func (f listenSocket) write([]byte) (int, errno) { return 0, errInvalid }
+func (f listenSocket) readable() bool            { return f.listener.Pending() }
+func (f listenSocket) writable() bool            { return false }
+func (f listenSocket) kind() byte                { return kindSocket }
+func (f listenSocket) close()                    { f.listener.Close() }
 
 // open adds a file to the process, under the lowest free number.
 func (p *Process) open(f file, flags uint16) uint32 {
@@ -135,14 +135,14 @@ func (p *Process) descriptor(n uint32) *descriptor {
 	return p.files[n]
 }
 
-// The names of what is not on the disk. They are those of bash (/dev/tcp/HOST/PORT), and work in
-// any language that can open a file.
+// Path prefixes of network devices, modeled on bash's /dev/tcp/HOST/PORT. They work in any language
+// that can open a file.
 const (
 	dialPrefix   = "/dev/tcp/"
 	listenPrefix = "/dev/listen/"
 )
 
-// device opens one of those names. found is false for any other.
+// device opens a device path. found is false for any other path.
 func (p *Process) device(name string) (f file, found bool, e errno) {
 	if name == "/dev/null" {
 		return sink{func([]byte) {}}, true, 0
@@ -156,7 +156,7 @@ func (p *Process) device(name string) (f file, found bool, e errno) {
 		if err != nil {
 			return nil, true, errExists
 		}
-		return door{l}, true, 0
+		return listenSocket{l}, true, 0
 	}
 	address, ok := strings.CutPrefix(name, dialPrefix)
 	if !ok {
@@ -181,7 +181,7 @@ func (p *Process) sockAccept(a args) errno {
 	if d == nil {
 		return errBadFile
 	}
-	listening, ok := d.file.(door)
+	listening, ok := d.file.(listenSocket)
 	if !ok {
 		return errNotSocket
 	}
@@ -212,8 +212,7 @@ func (p *Process) sockShutdown(a args) errno {
 	return 0
 }
 
-// transfer reads or writes with do, and waits for that as long as it takes if the descriptor is
-// one that blocks.
+// transfer calls do, retrying until it is ready if the descriptor is blocking.
 func (p *Process) transfer(d *descriptor, b []byte, do func([]byte) (int, errno)) (int, errno) {
 	for {
 		n, e := do(b)
@@ -224,5 +223,5 @@ func (p *Process) transfer(d *descriptor, b []byte, do func([]byte) (int, errno)
 	}
 }
 
-// unix is t since 1970, as files have it.
+// unix converts a wall-clock reading to a file timestamp.
 func unix(t time.Duration) uint64 { return uint64(max(0, t)) }

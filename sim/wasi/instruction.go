@@ -61,7 +61,7 @@ func (r *reader) limits() {
 	r.uint()
 }
 
-// The instructions that are changed or looked for.
+// The opcodes that are rewritten or matched.
 const (
 	opBlock       = 0x02
 	opLoop        = 0x03
@@ -78,8 +78,7 @@ const (
 	noResult = 0x40 // the type of a block
 )
 
-// immediates skips what belongs to the instruction op. It returns false for one that it does not
-// know: those of WebAssembly 2.0 it knows.
+// immediates skips the immediate operands of op. It returns false if op is not in WebAssembly 2.0.
 func (r *reader) immediates(op byte) bool {
 	switch {
 	case op == opBlock, op == opLoop, op == opIf:
@@ -111,7 +110,7 @@ func (r *reader) immediates(op byte) bool {
 	return true
 }
 
-// bulk skips what belongs to an instruction on whole ranges of memory and tables.
+// bulk skips the immediates of a bulk memory or table instruction.
 func (r *reader) bulk(op uint64) bool {
 	switch {
 	case op <= 7: // conversions
@@ -125,7 +124,7 @@ func (r *reader) bulk(op uint64) bool {
 	return true
 }
 
-// vector skips what belongs to an instruction on 128 bits.
+// vector skips the immediates of a SIMD instruction.
 func (r *reader) vector(op uint64) bool {
 	switch {
 	case op <= 11, op == 92, op == 93: // loads and stores

@@ -2,9 +2,9 @@ package wasi
 
 import "encoding/binary"
 
-// WebAssembly has no goto. So the Go compiler makes each function a loop around a table of all places in it, and
-// each jump a turn of that loop. In machine code that is an indirect jump, which is slow. But a
-// jump forward can leave the blocks up to its place directly, which is the same to the program:
+// WebAssembly has no goto, so the Go compiler turns each function into a loop around a branch
+// table, and each jump into an iteration of that loop. That compiles to a slow indirect jump. A
+// forward jump can instead branch straight out of the enclosing blocks, with the same effect:
 //
 //	loop
 //	  block block block
@@ -14,18 +14,18 @@ import "encoding/binary"
 //	  end  c: ...
 //	end
 
-// jumps follows the instructions of one function, and knows where its jumps lead.
+// jumps tracks the block structure of one function in order to rewrite its forward jumps.
 type jumps struct {
-	depth  uint64   // of blocks that are open
-	loop   uint64   // depth inside of the loop around the table
-	open   uint64   // depth inside of the innermost block around the table that has not ended
-	places []uint64 // for each entry of the table, the depth inside of the block at whose end it leads
-	// lastLoop is the depth inside of a loop of which nothing but the beginnings of blocks has been seen, or 0.
+	depth   uint64   // of blocks that are open
+	loop    uint64   // depth inside of the loop around the table
+	open    uint64   // depth inside of the innermost block around the table that has not ended
+	targets []uint64 // for each table entry, the depth inside the block whose end it branches to
+	// lastLoop is the depth inside a loop that so far contains only block openings, or 0.
 	lastLoop uint64
 }
 
-// next is called with the code from each instruction on. If a faster one does the same as the first n bytes, it is
-// appended to out. Otherwise n is 0.
+// next is called with the code starting at each instruction. If it can replace the first n bytes
+// with faster code, it appends that to out. Otherwise n is 0.
 func (j *jumps) next(out, code []byte) (_ []byte, n int) {
 	loop := j.lastLoop
 	j.lastLoop = 0
@@ -54,26 +54,26 @@ func (j *jumps) next(out, code []byte) (_ []byte, n int) {
 	return out, 0
 }
 
-// table notes the table at the beginning of code, if there is one. Every call takes its first entry, so that is
-// tried first.
+// table records the branch table at the start of code, if any. Every call takes its first entry, so
+// a fast path for that is emitted first.
 func (j *jumps) table(out, code []byte, loop uint64) (_ []byte, n int) {
 	r := reader{b: code[1:]}
 	if r.uint() != 0 || r.byte() != opBranchTable {
 		return out, 0
 	}
-	j.loop, j.open, j.places = loop, j.depth, nil
+	j.loop, j.open, j.targets = loop, j.depth, nil
 	for left := r.uint(); left > 0 && !r.failed; left-- {
-		j.places = append(j.places, j.depth-r.uint())
+		j.targets = append(j.targets, j.depth-r.uint())
 	}
 	if r.uint(); r.failed || !j.ahead(0) {
 		return out, 0
 	}
 	n = len(code) - len(r.b)
-	out = binary.AppendUvarint(append(out, opLocalGet, 0, opIsZero, opBranchIf), j.depth-j.places[0])
+	out = binary.AppendUvarint(append(out, opLocalGet, 0, opIsZero, opBranchIf), j.depth-j.targets[0])
 	return append(out, code[:n]...), n
 }
 
-// jump shortens the jump forward at the beginning of code, if there is one.
+// jump rewrites the forward jump at the start of code, if any.
 func (j *jumps) jump(out, code []byte) (_ []byte, n int) {
 	r := reader{b: code[1:]}
 	entry := uint64(r.signed())
@@ -84,10 +84,11 @@ func (j *jumps) jump(out, code []byte) (_ []byte, n int) {
 	if j.depth-r.uint() != j.loop || r.failed || !j.ahead(entry) {
 		return out, 0
 	}
-	return binary.AppendUvarint(append(out, code[:label]...), j.depth-j.places[entry]), len(code) - len(r.b)
+	return binary.AppendUvarint(append(out, code[:label]...), j.depth-j.targets[entry]), len(code) - len(r.b)
 }
 
-// ahead reports whether an entry of the table leads to the end of a block in the loop that has not ended yet.
+// ahead reports whether a table entry branches to the end of a block that is still open inside the
+// loop.
 func (j *jumps) ahead(entry uint64) bool {
-	return entry < uint64(len(j.places)) && j.loop < j.places[entry] && j.places[entry] <= j.open
+	return entry < uint64(len(j.targets)) && j.loop < j.targets[entry] && j.targets[entry] <= j.open
 }

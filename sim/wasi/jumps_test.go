@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-func TestOnlyJumpsForwardAreShortened(t *testing.T) {
+func TestJumpsRewritesOnlyForward(t *testing.T) {
 	block, end := []byte{opBlock, noResult}, []byte{opEnd}
 	jump := func(entry, label byte) []byte { return []byte{opConst, entry, opLocalSet, 0, opBranch, label} }
-	// function has three places, and code at the first. There, label 2 is the loop.
+	// function has three jump targets, with code at the first, where label 2 is the loop.
 	function := func(first, code []byte) []byte {
 		return slices.Concat([]byte{0, opLoop, noResult}, block, block, block,
 			first, []byte{opLocalGet, 0, opBranchTable, 3, 0, 1, 2, 2}, end, code, end, end, end, end)
@@ -29,7 +29,7 @@ func TestOnlyJumpsForwardAreShortened(t *testing.T) {
 			t.Errorf("%s: % x, %v; want % x", name, got, err, want)
 		}
 	}
-	busy := function([]byte{0x10, 0}, jump(1, 2)) // a call at each turn, which a shorter jump would leave out
+	busy := function([]byte{0x10, 0}, jump(1, 2)) // a call in each iteration, which a direct jump would skip
 	if got, err := meterFunction(nil, busy, nil); err != nil || !bytes.Equal(got, busy) {
 		t.Errorf("a loop that does more than jump: % x, %v", got, err)
 	}

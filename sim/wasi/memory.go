@@ -6,24 +6,24 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 )
 
-// memories are those of processes that have ended, for the next ones. The operating system takes longer to
-// provide new memory than it takes to clear it.
-type memories struct {
+// memoryPool recycles the linear memories of exited processes. Clearing memory is faster than
+// getting it from the operating system.
+type memoryPool struct {
 	mu   sync.Mutex
 	free [][]byte // zeros
 }
 
-// memoryStep is by how much a memory grows at least, so that it is seldom copied.
+// memoryStep is the minimum growth of a memory, so that it is rarely copied.
 const memoryStep = 16 << 20
 
-// mostKept is the size of the largest memory that is used again.
-const mostKept = 4 * memoryStep
+// maxPooled is the size of the largest memory that is recycled.
+const maxPooled = 4 * memoryStep
 
 // Allocate implements experimental.MemoryAllocator.
-func (m *memories) Allocate(_, most uint64) experimental.LinearMemory {
+func (m *memoryPool) Allocate(_, limit uint64) experimental.LinearMemory {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	l := &linear{from: m, most: most}
+	l := &linear{pool: m, limit: limit}
 	if n := len(m.free); n > 0 {
 		l.b, m.free = m.free[n-1], m.free[:n-1]
 	}
@@ -32,15 +32,15 @@ func (m *memories) Allocate(_, most uint64) experimental.LinearMemory {
 
 // linear is the memory of a process.
 type linear struct {
-	from *memories
-	most uint64
-	b    []byte // up to its capacity, zeros follow
+	pool  *memoryPool
+	limit uint64
+	b     []byte // zero beyond its length
 }
 
 // Reallocate implements experimental.LinearMemory.
 func (l *linear) Reallocate(size uint64) []byte {
 	if size > uint64(cap(l.b)) {
-		grown := make([]byte, size, min(l.most, (size+size/4)/memoryStep*memoryStep+memoryStep))
+		grown := make([]byte, size, min(l.limit, (size+size/4)/memoryStep*memoryStep+memoryStep))
 		copy(grown, l.b)
 		l.b = grown
 	}
@@ -50,12 +50,12 @@ func (l *linear) Reallocate(size uint64) []byte {
 
 // Free implements experimental.LinearMemory.
 func (l *linear) Free() {
-	if cap(l.b) > mostKept {
+	if cap(l.b) > maxPooled {
 		return
 	}
 	clear(l.b)
-	l.from.mu.Lock()
-	defer l.from.mu.Unlock()
-	l.from.free = append(l.from.free, l.b[:0])
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	l.pool.free = append(l.pool.free, l.b[:0])
 	l.b = nil
 }

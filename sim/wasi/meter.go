@@ -8,18 +8,18 @@ import (
 	"strings"
 )
 
-// meter adds a counter to a program that every turn of a loop lowers, and that ends the program
-// below zero. Compiled code cannot be interrupted from outside, not even by the garbage collector,
-// so a program in an endless loop would stop this process. The counter is a global that the host
-// fills up again (budget), exported as fuelName:
+// meter instruments a program with a fuel counter that every loop iteration decrements, and that
+// traps below zero. Compiled code cannot be preempted, not even by the garbage collector, so an
+// endless loop would hang this process. The counter is a global, exported as fuelName, that the
+// host refills (see budget):
 //
 //	loop                       loop
 //	  ...              -->       fuel = fuel - 1; if fuel < 0 { unreachable }
 //	end                          ...
 //	                           end
 //
-// What that costs is less than what two runs differ by. Every function of a Go program that calls another one
-// has a loop, so this covers recursion as well.
+// The overhead is below measurement noise. Every Go function that makes a call has a loop, so this
+// covers recursion too.
 func meter(wasm []byte) ([]byte, error) {
 	sections, err := split(wasm)
 	if err != nil {
@@ -63,7 +63,7 @@ type section struct {
 	body []byte
 }
 
-var errMalformed = errors.New("the WebAssembly file is cut off or malformed")
+var errMalformed = errors.New("the WebAssembly file is truncated or malformed")
 
 // split returns the sections, without debugging information, whose addresses would be wrong.
 func split(wasm []byte) ([]section, error) {
@@ -89,7 +89,7 @@ func addFuel(all *[]section) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	// A 64-bit integer that changes and begins at 0.
+	// A mutable i64, initially 0.
 	declared, err := addToSection(all, sectionGlobal, []byte{0x7e, 1, 0x42, 0, 0x0b})
 	if err != nil {
 		return 0, err
@@ -150,7 +150,7 @@ func importedGlobals(all []section) (n uint64, err error) {
 	return n, nil
 }
 
-// fuelCheck is the code that lowers the counter and looks at it.
+// fuelCheck returns the code that decrements and tests the counter.
 func fuelCheck(global uint64) []byte {
 	get := binary.AppendUvarint([]byte{0x23}, global)
 	set := binary.AppendUvarint([]byte{0x24}, global)
@@ -182,7 +182,7 @@ func meterCode(body, check []byte) ([]byte, error) {
 // meterFunction appends a function to out, with check at the beginning of each loop, and with shorter jumps.
 func meterFunction(out, code, check []byte) ([]byte, error) {
 	r := reader{b: code}
-	r.uints(2 * int(r.uint())) // the variables: how many, and of which type
+	r.uints(2 * int(r.uint())) // local declarations: count and type
 	out = append(out, code[:len(code)-len(r.b)]...)
 	var j jumps
 	for len(r.b) > 0 && !r.failed {

@@ -12,38 +12,38 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 )
 
-// DefaultMemory is how much memory a program may use by default, in bytes.
-const DefaultMemory = 1 << 30
+// defaultMemory is the default of Config.Memory.
+const defaultMemory = 1 << 30
 
 const pageSize = 64 << 10
 
-// Module is a program that was compiled for this machine. It can run on any number of nodes, in
-// several worlds at a time. It must be closed.
+// Module is a compiled program. It can run on any number of nodes in several worlds at once. It
+// must be closed.
 type Module struct {
 	name     string
 	runtime  wazero.Runtime
 	compiled wazero.CompiledModule
 	cache    wazero.CompilationCache
-	// nonblock: standard input does not block, as the Go runtime prefers it. A read that blocks
-	// would stop all goroutines.
+	// nonblock makes standard input non-blocking, which Go programs need: a blocking read would
+	// stop all goroutines.
 	nonblock bool
-	memories memories
+	memories memoryPool
 }
 
-// Config says how to compile a program. Its zero value is ready for use.
+// Config configures Compile. The zero value is valid.
 type Config struct {
-	// Memory is the most that an instance may use, in bytes. Default DefaultMemory.
+	// Memory is the memory limit of an instance, in bytes. The default is 1 GiB.
 	Memory int64
-	// Cache is the directory that keeps the result for the next time. Compiling a large program
-	// takes half a minute. Default: lockproof/programs in the user's cache directory.
+	// Cache is the directory of the compilation cache; a large program takes half a minute to
+	// compile. The default is lockproof/programs in the user's cache directory.
 	Cache string
 }
 
-// Compile compiles a program. name is what messages call it. A program that imports what is not
-// simulated is refused with an *ImportError.
+// Compile compiles a program. name is used in error messages. Compile fails if the program imports
+// a function that is not simulated.
 func Compile(ctx context.Context, name string, wasm []byte, c Config) (*Module, error) {
 	if c.Memory == 0 {
-		c.Memory = DefaultMemory
+		c.Memory = defaultMemory
 	}
 	if c.Memory < pageSize || c.Memory > 4<<30 {
 		return nil, fmt.Errorf("program %s: Memory %d must be between 64 KiB and 4 GiB", name, c.Memory)
@@ -94,7 +94,7 @@ func cacheDir(dir string) (string, error) {
 	if dir == "" {
 		user, err := os.UserCacheDir()
 		if err != nil {
-			return "", fmt.Errorf("no place to keep compiled programs: %w", err)
+			return "", fmt.Errorf("no directory for the compilation cache: %w", err)
 		}
 		dir = filepath.Join(user, "lockproof", "programs")
 	}
@@ -110,6 +110,3 @@ func (m *Module) Close() {
 		_ = m.cache.Close(context.Background())
 	}
 }
-
-// Name returns the name given to Compile.
-func (m *Module) Name() string { return m.name }

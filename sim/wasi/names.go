@@ -8,10 +8,9 @@ import (
 	"strings"
 )
 
-// nameHosts lets the program look its hosts up. They are in /etc/hosts, with an address for each that has
-// only a name. Nothing answers requests for names, so nsswitch.conf says that there is no need to send any:
-// other names are unknown at once.
-func (p *Process) nameHosts() {
+// setUpHosts makes Options.Hosts resolvable through /etc/hosts, assigning an address to each name.
+// There is no DNS server, so nsswitch.conf disables DNS and other names fail immediately.
+func (p *Process) setUpHosts() {
 	p.hosts = maps.Clone(p.options.Hosts)
 	var list strings.Builder
 	for i, name := range slices.Sorted(maps.Keys(p.options.Hosts)) {
@@ -22,11 +21,11 @@ func (p *Process) nameHosts() {
 		p.hosts[address] = p.options.Hosts[name]
 		fmt.Fprintf(&list, "%s %s\n", address, name)
 	}
-	p.options.Disk.install(list.String())
+	p.options.Disk.installEtc(list.String())
 }
 
-// install makes /etc, as whoever installs a machine does, unless it is there.
-func (d *Disk) install(hosts string) {
+// installEtc creates /etc, unless it exists.
+func (d *Disk) installEtc(hosts string) {
 	if _, _, etc := d.lookup("/etc"); etc != nil {
 		return
 	}

@@ -2,7 +2,7 @@ package wasi
 
 import "path"
 
-// absolute returns the path that a program has given relative to a directory that it has opened.
+// absolute resolves a path relative to an open directory.
 func (p *Process) absolute(dir, at, size uint32) (string, errno) {
 	d := p.descriptor(dir)
 	if d == nil {

@@ -16,19 +16,19 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Options say what a process finds on its node.
+// Options configure a Process.
 type Options struct {
 	Args []string // after the program's name
 	Env  []string // NAME=value
 	// Hosts are the nodes that it can connect to, by name or address.
 	Hosts map[string]*sim.Node
-	// Disk is its file system. nil: an empty one, which ends with the process.
+	// Disk is its file system. If nil, the process gets an empty one of its own.
 	Disk *Disk
-	// Classify tells faults what the requests are that a server gets (sim.Node.Listen).
+	// Classify classifies a server's requests for faults; see sim.Node.Listen.
 	Classify func(request []byte) fault.Ops
-	// OnOutput is called with each line of standard output, without its end. It must not block.
+	// OnOutput is called with each line of standard output, without the newline. It must not block.
 	OnOutput func(line []byte)
-	// OnExit is called when the process has ended by itself, but not when the node has crashed.
+	// OnExit is called when the process exits, but not when its node crashes.
 	OnExit func()
 }
 
@@ -47,13 +47,13 @@ type Process struct {
 	files  []*descriptor
 	stdin  pipe
 	line   []byte // of standard output, not yet complete
-	stderr []byte // the last of it
+	stderr []byte // tail of standard error
 
 	wake    sim.Signal
 	clock   clock
 	budget  budget
 	killed  bool
-	ended   bool
+	exited  bool
 	failure error
 }
 
@@ -66,14 +66,14 @@ func Start(n *sim.Node, m *Module, o Options) *Process {
 	if o.Disk == nil {
 		p.options.Disk = NewDisk(n.Wall)
 	}
-	p.nameHosts()
+	p.setUpHosts()
 	input := uint16(0)
 	if m.nonblock {
 		input = flagNonblock
 	}
 	p.open(&p.stdin, input)
-	p.open(sink{p.output}, 0)
-	p.open(sink{p.complain}, 0)
+	p.open(sink{p.writeStdout}, 0)
+	p.open(sink{p.writeStderr}, 0)
 	p.open(diskFile{p.options.Disk.root}, 0)
 	n.Go(p.run)
 	return p
@@ -83,44 +83,44 @@ func (p *Process) run() {
 	ctx := experimental.WithMemoryAllocator(context.WithValue(context.Background(), processKey{}, p), &p.module.memories)
 	m, err := p.module.runtime.InstantiateModule(ctx, p.module.compiled, wazero.NewModuleConfig().WithName("").WithStartFunctions())
 	if err != nil {
-		p.end(err)
+		p.exit(err)
 		return
 	}
 	p.fuel = m.ExportedGlobal(fuelName).(api.MutableGlobal)
-	p.fuel.Set(api.EncodeI64(mostTurns))
-	p.budget.calls = mostCalls
+	p.fuel.Set(api.EncodeI64(maxIterations))
+	p.budget.calls = maxCalls
 	_, err = m.ExportedFunction("_start").Call(ctx)
-	if err != nil && !sim.IsUnwinding(err) && p.out() {
-		err = &SpinError{Stack: stackOf(err)}
+	if err != nil && !sim.IsUnwinding(err) && p.exhausted() {
+		err = &spinError{stack: stackOf(err)}
 	}
 	_ = m.Close(ctx)
 	p.memory, p.fuel = nil, nil
 	if !sim.IsUnwinding(err) {
-		p.end(err)
+		p.exit(err)
 	}
 }
 
 // errKilled ends a program that was killed.
 var errKilled = errors.New("killed")
 
-// Kill ends the program, as SIGKILL would. Options.Ended is not called.
+// Kill terminates the program, like SIGKILL. Options.OnExit is not called.
 func (p *Process) Kill() {
 	p.killed, p.options.OnExit = true, nil
 	p.wake.Wake()
 }
 
-// end notes why the program has ended, and closes its files.
-func (p *Process) end(err error) {
+// exit records why the program ended and closes its files.
+func (p *Process) exit(err error) {
 	var exit *sys.ExitError
 	switch {
 	case errors.As(err, &exit) && exit.ExitCode() == 0, errors.Is(err, errKilled):
 		err = nil
 	case errors.As(err, &exit):
 		err = fmt.Errorf("exited with code %d", exit.ExitCode())
-	case err != nil && !errors.As(err, new(*SpinError)):
-		err = fmt.Errorf("died of %w", err)
+	case err != nil && !errors.As(err, new(*spinError)):
+		err = fmt.Errorf("crashed: %w", err)
 	}
-	p.ended, p.failure = true, err
+	p.exited, p.failure = true, err
 	for _, d := range p.files {
 		if d != nil {
 			d.file.close()
@@ -132,20 +132,21 @@ func (p *Process) end(err error) {
 	}
 }
 
-// Exited reports whether the program has ended by itself.
-func (p *Process) Exited() bool { return p.ended }
+// Exited reports whether the program has exited or was killed. It is false after a node crash.
+func (p *Process) Exited() bool { return p.exited }
 
-// Err says what the program died of, in words that follow "the program ", with the end of what it
-// wrote to standard error. It is nil if the program runs, or has ended with code 0.
+// Err returns the reason for an abnormal exit, with the tail of standard error. The message
+// completes the sentence "the program ...". Err returns nil if the program is running or exited
+// with code 0.
 func (p *Process) Err() error {
 	if p.failure == nil {
 		return nil
 	}
-	said := strings.TrimSpace(string(p.stderr))
-	if said != "" {
-		said = "; it said:\n" + said
+	stderr := strings.TrimSpace(string(p.stderr))
+	if stderr != "" {
+		stderr = "; stderr:\n" + stderr
 	}
-	return fmt.Errorf("%w%s", p.failure, said)
+	return fmt.Errorf("%w%s", p.failure, stderr)
 }
 
 // WriteStdin writes b to the program's standard input.
@@ -158,19 +159,16 @@ func (p *Process) WriteStdin(b []byte) {
 	p.wake.Wake()
 }
 
-// CloseStdin ends the program's standard input.
+// CloseStdin closes the program's standard input.
 func (p *Process) CloseStdin() {
 	p.stdin.ended = true
 	p.wake.Wake()
 }
 
-// Stderr returns the end of what the program wrote to standard error.
-func (p *Process) Stderr() string { return string(p.stderr) }
+// maxLine is the maximum length of a line of standard output.
+const maxLine = 1 << 20
 
-// longestLine bounds a line of standard output that is kept.
-const longestLine = 1 << 20
-
-func (p *Process) output(b []byte) {
+func (p *Process) writeStdout(b []byte) {
 	p.node.World().AddToHash(b)
 	if p.options.OnOutput == nil {
 		return
@@ -178,8 +176,8 @@ func (p *Process) output(b []byte) {
 	for {
 		head, rest, ended := bytes.Cut(b, []byte("\n"))
 		p.line = append(p.line, head...)
-		if len(p.line) > longestLine {
-			panic(fmt.Errorf("it wrote a line of more than %d bytes to standard output", longestLine))
+		if len(p.line) > maxLine {
+			panic(fmt.Errorf("it wrote a line of more than %d bytes to standard output", maxLine))
 		}
 		if !ended {
 			return
@@ -191,13 +189,13 @@ func (p *Process) output(b []byte) {
 	}
 }
 
-// keptStderr is how much of standard error is kept.
-const keptStderr = 16 << 10
+// stderrTail is how much of standard error is retained.
+const stderrTail = 16 << 10
 
-func (p *Process) complain(b []byte) {
+func (p *Process) writeStderr(b []byte) {
 	p.stderr = append(p.stderr, b...)
-	if over := len(p.stderr) - 2*keptStderr; over > 0 {
-		p.stderr = append(p.stderr[:0], p.stderr[over+keptStderr:]...)
+	if over := len(p.stderr) - 2*stderrTail; over > 0 {
+		p.stderr = append(p.stderr[:0], p.stderr[over+stderrTail:]...)
 	}
 }
 

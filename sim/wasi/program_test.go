@@ -79,14 +79,14 @@ func (o *output) add(line []byte) {
 
 func (o *output) String() string { return strings.Join(o.lines, "\n") }
 
-// start runs one act of the guest on the client.
-func start(tb testing.TB, w *sim.World, act string) (*wasi.Process, *output) {
+// start runs one command of the guest on the client.
+func start(tb testing.TB, w *sim.World, command string) (*wasi.Process, *output) {
 	tb.Helper()
 	o := &output{w: w}
-	return wasi.Start(w.Node(0), compiled(tb), wasi.Options{Args: []string{act}, OnOutput: o.add}), o
+	return wasi.Start(w.Node(0), compiled(tb), wasi.Options{Args: []string{command}, OnOutput: o.add}), o
 }
 
-func TestAProgramSleepsOnTheNodesClock(t *testing.T) {
+func TestSleepUsesNodeClock(t *testing.T) {
 	w := world(t, 1, fault.Plan{
 		{Kind: fault.ClockRate, Duration: time.Hour, Amount: 100_000},
 		{Kind: fault.ClockJump, Start: 500 * time.Millisecond, Amount: int64(time.Hour)},
@@ -106,8 +106,8 @@ func TestAProgramSleepsOnTheNodesClock(t *testing.T) {
 	}
 }
 
-// What a program does by chance it does again with the same seed, and otherwise with another.
-func TestChanceComesFromTheSeed(t *testing.T) {
+// A program's randomness is the same for the same seed, and differs for another.
+func TestRandomnessFollowsSeed(t *testing.T) {
 	once := func(seed uint64) (string, uint64) {
 		w := world(t, seed, nil)
 		p, o := start(t, w, "disorder")
@@ -132,9 +132,8 @@ func TestChanceComesFromTheSeed(t *testing.T) {
 	}
 }
 
-// Goroutines go on while one waits for standard input, and a Go program that waits for signals costs
-// no more time than one that does not.
-func TestAProgramTalksToItsHost(t *testing.T) {
+// Other goroutines keep running while one reads standard input.
+func TestStdio(t *testing.T) {
 	w := world(t, 1, nil)
 	p, o := start(t, w, "echo")
 	w.At(1500*time.Millisecond, func() { p.WriteStdin([]byte("one\ntw")) })
@@ -146,9 +145,9 @@ func TestAProgramTalksToItsHost(t *testing.T) {
 	}
 }
 
-// While a Go program waits for signals, its runtime does not look for data that has arrived. If this test
-// fails, Go has changed that, and docs/your-own-lock.md must no longer warn of it.
-func TestAGoProgramThatWaitsForSignalsIsDeaf(t *testing.T) {
+// While a Go program waits for signals, its runtime does not poll for input. If this test fails, Go
+// has fixed that, and the warning in docs/your-own-lock.md can go.
+func TestSignalNotifyStarvesStdin(t *testing.T) {
 	w := world(t, 1, nil)
 	p, o := start(t, w, "deaf")
 	w.At(time.Second, func() { p.WriteStdin([]byte("hello\n")) })
@@ -158,23 +157,23 @@ func TestAGoProgramThatWaitsForSignalsIsDeaf(t *testing.T) {
 	}
 }
 
-func TestHowAProgramEnds(t *testing.T) {
-	for _, c := range []struct{ act, err string }{
+func TestExit(t *testing.T) {
+	for _, c := range []struct{ command, err string }{
 		{"signals", ""},
 		{"busy", ""},
 		{"exit", "exited with code 3"},
-		{"panic", "exited with code 2; it said:\npanic: on purpose"},
-		{"spin", "worked without end and never waited, in\n\tmain.init.func"},
-		{"spin-clock", "worked without end and never waited, in\n\t"},
+		{"panic", "exited with code 2; stderr:\npanic: on purpose"},
+		{"spin", "is spinning without ever blocking, in\n\tmain.init.func"},
+		{"spin-clock", "is spinning without ever blocking, in\n\t"},
 		{"allocate", "out of memory"},
-		{"nonsense", "exited with code 2; it said:\nunknown act nonsense"},
+		{"nonsense", "exited with code 2; stderr:\nunknown command nonsense"},
 	} {
-		t.Run(c.act, func(t *testing.T) {
-			if c.act == "allocate" && slow.Race {
+		t.Run(c.command, func(t *testing.T) {
+			if c.command == "allocate" && slow.Race {
 				t.Skip("too slow for the simulator's watchdog under the race detector")
 			}
 			w := world(t, 1, nil)
-			p, o := start(t, w, c.act)
+			p, o := start(t, w, c.command)
 			run(t, w, 3*time.Second)
 			switch err := p.Err(); {
 			case !p.Exited():
@@ -201,7 +200,7 @@ const (
 
 func exporting(function string) string { return "\x07\x0a\x01\x06_start\x00" + function }
 
-func TestATrapEndsAProgram(t *testing.T) {
+func TestTrap(t *testing.T) {
 	m, err := wasi.Compile(t.Context(), "x", []byte(magic+types+function+exporting("\x00")+trapping), wasi.Config{Cache: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
@@ -210,12 +209,12 @@ func TestATrapEndsAProgram(t *testing.T) {
 	w := world(t, 1, nil)
 	p := wasi.Start(w.Node(0), m, wasi.Options{})
 	run(t, w, time.Second)
-	if err := p.Err(); err == nil || !strings.HasPrefix(err.Error(), "died of wasm error: unreachable") {
+	if err := p.Err(); err == nil || !strings.HasPrefix(err.Error(), "crashed: wasm error: unreachable") {
 		t.Error(err)
 	}
 }
 
-func TestAKilledProgramIsGone(t *testing.T) {
+func TestKill(t *testing.T) {
 	w := world(t, 1, nil)
 	p, o := start(t, w, "echo")
 	w.At(1500*time.Millisecond, p.Kill)
@@ -225,11 +224,11 @@ func TestAKilledProgramIsGone(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoProgramIsRefused(t *testing.T) {
+func TestCompileErrors(t *testing.T) {
 	importing := magic + types + "\x02\x0b\x01\x03env\x03foo\x00\x00" + function + exporting("\x01") + trapping
 	for name, c := range map[string]struct{ wasm, err string }{
 		"a script":         {"#!/bin/sh\n", "program x is not a WebAssembly file; build it with GOOS=wasip1 GOARCH=wasm"},
-		"cut off":          {magic + "\x01\x04\x01", "program x: the WebAssembly file is cut off or malformed"},
+		"cut off":          {magic + "\x01\x04\x01", "program x: the WebAssembly file is truncated or malformed"},
 		"a library":        {magic, "program x: it is a library: it does not export _start"},
 		"unknown function": {importing, "program x: the program imports env.foo, which is not among the system calls"},
 	} {
@@ -243,8 +242,8 @@ func TestWhatIsNoProgramIsRefused(t *testing.T) {
 	}
 }
 
-// The disk keeps what a process wrote, and of that only what was synced when the power fails.
-func TestAFailureOfPowerTakesWhatWasNotSynced(t *testing.T) {
+// Writes survive a crash, but only synced writes survive a power loss.
+func TestDiskPowerLoss(t *testing.T) {
 	w := world(t, 1, nil)
 	disk := wasi.NewDisk(w.Node(0).Wall)
 	var found []string
@@ -271,7 +270,7 @@ func TestAFailureOfPowerTakesWhatWasNotSynced(t *testing.T) {
 	}
 }
 
-func TestProgramsTalkThroughTheClientsLink(t *testing.T) {
+func TestConnUnderFaults(t *testing.T) {
 	second := int64(time.Second)
 	for _, c := range []struct {
 		name  string
@@ -307,8 +306,8 @@ func TestProgramsTalkThroughTheClientsLink(t *testing.T) {
 	}
 }
 
-// A Go program that closes connections while it makes others goes on waiting for what is left, and for nothing else.
-func TestAProgramForgetsClosedConnections(t *testing.T) {
+// A Go program that closes connections while it opens others keeps polling only the open ones.
+func TestConnCloseDuringDial(t *testing.T) {
 	w, m := world(t, 1, nil), compiled(t)
 	w.Server(0).OnStart(func() {
 		wasi.Start(w.Server(0), m, wasi.Options{Args: []string{"listen"}})
@@ -324,8 +323,8 @@ func TestAProgramForgetsClosedConnections(t *testing.T) {
 	}
 }
 
-// Two programs with every fault that can happen to them take the same course with the same seed.
-func TestTheSameSeedTheSameCourse(t *testing.T) {
+// Two programs under every applicable fault produce the same trace for the same seed.
+func TestHashIsDeterministic(t *testing.T) {
 	slow.Test(t)
 	kinds, err := fault.ParseKinds("all")
 	if err != nil {

@@ -87,7 +87,7 @@ type target struct {
 
 // golden matches the tests that compare with recorded output or a trace hash. They fail for
 // any change, right or wrong, so they never count as catching a mutant.
-var golden = regexp.MustCompile("^(TestScripts|Test(Broken)?RunsAreAsRecorded|TestVerdictsGolden|TestHashIsTheSameOnEveryMachine)$")
+var golden = regexp.MustCompile("^(TestScripts|Test(Broken)?RunsAreAsRecorded|TestVerdictsGolden|TestHashIsStable)$")
 
 func targets() []target {
 	all := func(string) bool { return true }

@@ -13,7 +13,7 @@ func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, network, address)
 }
 
-// Listen accepts connections to a port of this machine.
+// Listen accepts connections to a port of this host.
 func Listen(port int) (net.Listener, error) {
 	return net.Listen("tcp", ":"+strconv.Itoa(port))
 }

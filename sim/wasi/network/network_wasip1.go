@@ -31,9 +31,9 @@ func dial(ctx context.Context, name string) (net.Conn, error) {
 		return nil, err
 	}
 	c, err := net.FileConn(f)
-	// The connection has a reference of its own. The runtime forgets what it waits for by the number of the file,
-	// which both have: if f were closed after somebody has waited for c, it could forget the wrong one, and then it
-	// would look at a file without end that is no longer there.
+	// c has its own reference to the descriptor, and the runtime's poller identifies both by the
+	// same number. If f were closed after a goroutine has waited on c, the poller could drop the
+	// wrong entry and then spin on a closed file.
 	if closeErr := f.Close(); err != nil {
 		return nil, errors.Join(err, closeErr)
 	}
@@ -43,7 +43,7 @@ func dial(ctx context.Context, name string) (net.Conn, error) {
 	return c, nil
 }
 
-// established waits until something can be written, which is when the other side has accepted.
+// established waits until c is writable, which means that the peer has accepted.
 func established(ctx context.Context, c net.Conn) error {
 	raw, err := c.(syscall.Conn).SyscallConn()
 	if err != nil {

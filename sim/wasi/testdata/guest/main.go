@@ -21,15 +21,15 @@ import (
 )
 
 func main() {
-	what, ok := acts[os.Args[1]]
+	what, ok := commands[os.Args[1]]
 	if !ok {
-		fmt.Fprintln(os.Stderr, "unknown act", os.Args[1])
+		fmt.Fprintln(os.Stderr, "unknown command", os.Args[1])
 		os.Exit(2)
 	}
 	what()
 }
 
-var acts = map[string]func(){
+var commands = map[string]func(){
 	"clock": func() {
 		for range 3 {
 			from, wall := time.Now(), time.Now().Round(0)
