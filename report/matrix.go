@@ -151,10 +151,10 @@ func (m *Matrix) BrokenBy(lock string, class lin.Class) []string {
 // worst returns the cell's worst property in a table. Among violations it prefers unmasked
 // ones, then the one with the most failed seeds. Checked is summed. The verdict is n/a if
 // nothing was checked.
-func (c *MatrixCell) worst(part tableSpec) MatrixProperty {
+func (c *MatrixCell) worst(spec tableSpec) MatrixProperty {
 	worst, checked := MatrixProperty{Verdict: lin.NotApplicable}, 0
 	for _, p := range c.Properties {
-		if part.class != "" && p.Class != part.class || part.only != "" && p.Name != part.only || p.Name == part.except {
+		if spec.class != "" && p.Class != spec.class || spec.only != "" && p.Name != spec.only || p.Name == spec.except {
 			continue
 		}
 		checked += p.Checked

@@ -127,17 +127,17 @@ func TestMatrixResultsMatchJSON(t *testing.T) {
 
 // excerpt returns the README's table: mutual exclusion, for the locks that promise it.
 func excerpt(m *Matrix) string {
-	columns, part := []string{"none", "clock", "network", "process", "store"}, m.tables()[0]
+	columns, spec := []string{"none", "clock", "network", "process", "store"}, m.tables()[0]
 	text := "| lock | no faults | " + strings.Join(columns[1:], " | ") + " | version, and what its documentation promises |\n" +
 		strings.Repeat("| --- ", len(columns)+2) + "|\n"
 	for _, l := range m.Locks {
-		if !l.promises(part, m.columns(part)) {
+		if !l.promises(spec, m.columns(spec)) {
 			continue
 		}
 		text += "| " + l.Name
 		for i, c := range l.Cells {
 			if slices.Contains(columns, m.Faults[i].Faults) {
-				text += " | " + strings.Replace(c.worst(part).label(), "violation", "**overlap**", 1)
+				text += " | " + strings.Replace(c.worst(spec).label(), "violation", "**overlap**", 1)
 			}
 		}
 		text += " | " + l.Documented + " |\n"

@@ -68,8 +68,8 @@ func (m *Matrix) HTML(w io.Writer) error {
 			{Class: "na", Verdict: notPromised, Notes: []string{"The lock does not claim it."}},
 		},
 	}
-	for _, part := range m.tables() {
-		p.Tables = append(p.Tables, m.pageTable(part))
+	for _, spec := range m.tables() {
+		p.Tables = append(p.Tables, m.pageTable(spec))
 	}
 	for i := range m.Locks {
 		p.Locks = append(p.Locks, m.section(&m.Locks[i]))

@@ -52,8 +52,8 @@ func (m *Matrix) writeTable(b *strings.Builder, p tableSpec) {
 	}
 }
 
-func (m *Matrix) markdownCell(c *MatrixCell, part tableSpec) string {
-	p := c.worst(part)
+func (m *Matrix) markdownCell(c *MatrixCell, spec tableSpec) string {
+	p := c.worst(spec)
 	switch {
 	case p.Masked:
 	case p.Verdict == lin.Violation && p.Shrunk != nil:

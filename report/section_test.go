@@ -15,16 +15,16 @@ import (
 
 // outcomes returns every way in which a command can end.
 func outcomes() map[string]struct {
-	parts   []Section
-	errs    []string
-	code    int
-	verdict lin.Status
+	sections []Section
+	errs     []string
+	code     int
+	verdict  lin.Status
 } {
 	type ending = struct {
-		parts   []Section
-		errs    []string
-		code    int
-		verdict lin.Status
+		sections []Section
+		errs     []string
+		code     int
+		verdict  lin.Status
 	}
 	p := sampleSections()
 	cut := passing()
@@ -65,7 +65,7 @@ func outcomes() map[string]struct {
 
 func TestExitCodeMatchesAllFormats(t *testing.T) {
 	for name, c := range outcomes() {
-		if got := ExitCode(c.errs, c.parts...); got != c.code {
+		if got := ExitCode(c.errs, c.sections...); got != c.code {
 			t.Errorf("%s: exit code %d, want %d", name, got, c.code)
 		}
 		var doc struct {
@@ -75,7 +75,7 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 			Errors   []string
 			Failures []Failure
 		}
-		if err := json.Unmarshal(render(t, func(b *bytes.Buffer) error { return JSON(b, c.errs, c.parts...) }), &doc); err != nil {
+		if err := json.Unmarshal(render(t, func(b *bytes.Buffer) error { return JSON(b, c.errs, c.sections...) }), &doc); err != nil {
 			t.Fatal(err)
 		}
 		if doc.ExitCode == nil || *doc.ExitCode != c.code || doc.Verdict != c.verdict || len(doc.Errors) != len(c.errs) || doc.Message == "" {
@@ -87,21 +87,21 @@ func TestExitCodeMatchesAllFormats(t *testing.T) {
 			}
 		}
 		var x junitSuites
-		if err := xml.Unmarshal(render(t, func(b *bytes.Buffer) error { return JUnit(b, c.errs, c.parts...) }), &x); err != nil {
+		if err := xml.Unmarshal(render(t, func(b *bytes.Buffer) error { return JUnit(b, c.errs, c.sections...) }), &x); err != nil {
 			t.Fatal(err)
 		}
 		// The violating fixture also has an undecided property.
-		differs := c.parts[0].Mismatch != ""
-		if failed := x.Failures > 0; failed != (c.verdict == lin.Violation || differs && c.parts[0].Result != nil) {
+		differs := c.sections[0].Mismatch != ""
+		if failed := x.Failures > 0; failed != (c.verdict == lin.Violation || differs && c.sections[0].Result != nil) {
 			t.Errorf("%s: JUnit has %d failures", name, x.Failures)
 		}
 		if c.code == ExitOK && x.Errors > 0 || c.code >= ExitUnknown && x.Errors == 0 {
 			t.Errorf("%s: JUnit has %d errors", name, x.Errors)
 		}
-		text := string(render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{}, c.parts...) }))
-		if worst := Worst(c.parts...); worst != c.verdict {
+		text := string(render(t, func(b *bytes.Buffer) error { return Terminal(b, TerminalOptions{}, c.sections...) }))
+		if worst := Worst(c.sections...); worst != c.verdict {
 			t.Errorf("%s: worst %s, want %s", name, worst, c.verdict)
-		} else if len(c.parts) == 1 && !bytes.HasPrefix([]byte(text), bytes.ToUpper([]byte(worst.String()))) {
+		} else if len(c.sections) == 1 && !bytes.HasPrefix([]byte(text), bytes.ToUpper([]byte(worst.String()))) {
 			t.Errorf("%s: the headline is %.60q", name, text)
 		}
 	}

@@ -256,22 +256,22 @@ func (t *terminal) throughput(v *view) {
 }
 
 func (t *terminal) failures(v *view) {
-	for _, part := range []struct {
+	for _, group := range []struct {
 		verdict   lin.Status
 		one, many string
 		all       int
 	}{{lin.Violation, "failure", "failures", v.failed}, {lin.Unknown, "unknown", "unknown", v.undecided}} {
 		var shown []Failure
 		for _, f := range v.failures {
-			if f.Verdict == part.verdict {
+			if f.Verdict == group.verdict {
 				shown = append(shown, f)
 			}
 		}
-		head := part.one
-		if part.all > len(shown) {
-			head = fmt.Sprintf("%s: the first %d of %s", part.many, len(shown), humanize.Count(int64(part.all)))
-		} else if part.all > 1 {
-			head = part.many
+		head := group.one
+		if group.all > len(shown) {
+			head = fmt.Sprintf("%s: the first %d of %s", group.many, len(shown), humanize.Count(int64(group.all)))
+		} else if group.all > 1 {
+			head = group.many
 		}
 		if len(shown) > 0 {
 			t.heading(head)

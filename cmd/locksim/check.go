@@ -63,11 +63,11 @@ func runCheck(cmd *cobra.Command, path string, set []string, whole bool, o outpu
 	if whole {
 		limit = math.MaxInt
 	}
-	part, err := checkHistory(cmd.Context(), path, set, limit)
+	section, err := checkHistory(cmd.Context(), path, set, limit)
 	if err != nil {
 		return err
 	}
-	return out.finish([]report.Section{part})
+	return out.finish([]report.Section{section})
 }
 
 // checkHistory reads and checks a history, as a stream if it has more than limit events.
@@ -111,11 +111,11 @@ func checkHistory(ctx context.Context, path string, set []string, limit int) (re
 			p.Detail = strings.Replace(p.Detail, "out of time", "interrupted", 1)
 		}
 	}
-	part := report.Section{Result: r}
+	section := report.Section{Result: r}
 	if folder != "" {
-		part.Folders = map[uint64]string{r.Scenario.Seed: folder}
+		section.Folders = map[uint64]string{r.Scenario.Seed: folder}
 	}
-	return part, nil
+	return section, nil
 }
 
 // historyPath returns the path of the history file. If path is a run folder, it also reads

@@ -59,7 +59,7 @@ func TestCheckStreamsLongHistory(t *testing.T) {
 		{"malformed.jsonl", good + strings.Replace(second, "201", "200", 1), 0, "malformed.jsonl: line 805"},
 	} {
 		write(t, c.name, c.content)
-		part, err := checkHistory(t.Context(), c.name, []string{"promises.tokens=false"}, 10)
+		section, err := checkHistory(t.Context(), c.name, []string{"promises.tokens=false"}, 10)
 		if c.says != "" {
 			if err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%s: %v, want %q", c.name, err, c.says)
@@ -70,7 +70,7 @@ func TestCheckStreamsLongHistory(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 			continue
 		}
-		if got := part.Result; got.Verdict.Verdict != c.want || got.Coverage.Grants < 200 || (len(got.History) > 0) != (c.want == linearizability.Violation) {
+		if got := section.Result; got.Verdict.Verdict != c.want || got.Coverage.Grants < 200 || (len(got.History) > 0) != (c.want == linearizability.Violation) {
 			t.Errorf("%s: %v, %d grants, %d events to show", c.name, got.Verdict.Verdict, got.Coverage.Grants, len(got.History))
 		}
 	}

@@ -58,10 +58,10 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 		}
 		return out.finish(sections)
 	}
-	part := report.Section{Summary: search.Summarize(r)}
+	section := report.Section{Summary: search.Summarize(r)}
 	var note string
-	note, part.Mismatch = compareRecording(recorded, r)
-	err = out.finish([]report.Section{part})
+	note, section.Mismatch = compareRecording(recorded, r)
+	err = out.finish([]report.Section{section})
 	fmt.Fprintln(cmd.ErrOrStderr(), note)
 	if recorded != nil && recorded.SubjectDigest != "" && recorded.SubjectDigest != r.SubjectDigest {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the subject's program has changed since this run was recorded")

@@ -142,7 +142,7 @@ func TestSweepTamperedSpecStartsNothing(t *testing.T) {
 	s := embeddedServer(t)
 	for _, backend := range []string{"nats", "sim"} {
 		base := scenario.Scenario{Subject: "exec:touch started", Backend: backend}.WithDefaults()
-		// Start stores the spec even if it then refuses it; the messages below show that it did.
+		// Start stores the spec even if it then rejects it; the messages below show that it did.
 		_, _ = fleet.Start(t.Context(), s.conn, backend, fleet.NewSpec(search.Sweep{Base: base, Seeds: 1}, fleet.Build{}, 1), fleet.Config{})
 		for _, command := range []string{"worker", "status"} {
 			wantRejected(t, "real server", "sweep", command, "--dir", "sweeps", "--name", backend)
@@ -156,15 +156,15 @@ func TestSweepTamperedSpecStartsNothing(t *testing.T) {
 func TestSweepServerRequiresToken(t *testing.T) {
 	t.Chdir(t.TempDir())
 	first := embeddedServer(t)
-	refuses := func(token string) {
+	wantDenied := func(token string) {
 		t.Helper()
 		conn, err := nats.Connect(first.embedded.URL(), nats.Token(token))
 		conn.Close()
 		if !errors.Is(err, nats.ErrAuthorization) {
-			t.Fatalf("token %q: got %v, want a refusal", token, err)
+			t.Fatalf("token %q: got %v, want an authorization error", token, err)
 		}
 	}
-	refuses("")
+	wantDenied("")
 	worker, back := embeddedServer(t), make(chan struct{}, 1)
 	worker.conn.SetReconnectHandler(func(*nats.Conn) { back <- struct{}{} })
 
@@ -175,7 +175,7 @@ func TestSweepServerRequiresToken(t *testing.T) {
 	}
 	first.close()
 	embeddedServer(t)
-	refuses(leaked)
+	wantDenied(leaked)
 	if info, err := os.Stat(path); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
 		t.Errorf("token file: %v, %v; want mode 0600", info, err)
 	}

@@ -79,8 +79,8 @@ func (v *sweepView) rate(now time.Time) string {
 }
 
 // printFailures prints each new failure mechanism once.
-func (v *sweepView) printFailures(part *search.ShardResult) {
-	for _, m := range part.Mechanisms {
+func (v *sweepView) printFailures(shard *search.ShardResult) {
+	for _, m := range shard.Mechanisms {
 		what := m.Property
 		if m.Cause != "" {
 			what += ": " + m.Cause
@@ -100,7 +100,7 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 		return err
 	}
 	var failed []uint64
-	c := fleet.Collector{Sweep: remote, OnResult: func(part *search.ShardResult) { failed = append(failed, part.Failed...) }}
+	c := fleet.Collector{Sweep: remote, OnResult: func(shard *search.ShardResult) { failed = append(failed, shard.Failed...) }}
 	p, err := c.Status(cmd.Context())
 	if err != nil {
 		return fmt.Errorf("sweep %s: %w", name, err)

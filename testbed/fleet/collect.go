@@ -214,17 +214,17 @@ func (c *Collector) add(m *jetstream.RawStreamMsg) error {
 		return err
 	}
 	c.done[n] = true
-	c.found.Add(r.Part)
-	c.stuck += len(r.Part.Stuck)
+	c.found.Add(r.Shard)
+	c.stuck += len(r.Shard.Stuck)
 	p := &c.progress
-	p.Seeds += len(r.Part.Hashes)
-	p.Failed += len(r.Part.Failed)
+	p.Seeds += len(r.Shard.Hashes)
+	p.Failed += len(r.Shard.Failed)
 	p.Dropped += r.Dropped
 	if m.Time.After(p.Last) {
 		p.Last = m.Time
 	}
 	if c.OnResult != nil {
-		c.OnResult(r.Part)
+		c.OnResult(r.Shard)
 	}
 	return nil
 }

@@ -142,17 +142,17 @@ func TestHashMismatchAbortsSweep(t *testing.T) {
 	if err := w.store(t.Context(), 1, r); err != nil {
 		t.Fatal(err)
 	}
-	r.Part.Hashes[6]++
+	r.Shard.Hashes[6]++
 	w.Name = "second"
 	err = w.store(t.Context(), 1, r)
 	if err == nil || !strings.Contains(err.Error(), "seed 7 ") || !strings.Contains(err.Error(), "on first") {
 		t.Fatalf("seed 7 has two hashes, and the error is %v", err)
 	}
-	var told *AbortError
-	if err := w.abort(t.Context(), err); !errors.As(err, &told) {
+	var aborted *AbortError
+	if err := w.abort(t.Context(), err); !errors.As(err, &aborted) {
 		t.Error(err)
 	}
-	if _, err := (&Collector{Sweep: s}).Collect(t.Context()); !errors.As(err, &told) || told.Worker != "second" {
+	if _, err := (&Collector{Sweep: s}).Collect(t.Context()); !errors.As(err, &aborted) || aborted.Worker != "second" {
 		t.Errorf("coordinator: got %v, want an AbortError from the second worker", err)
 	}
 	if err := <-startWorker(t, s, run); err != nil {
@@ -226,15 +226,15 @@ func TestFullObjectStoreDropsOnlyRunFolders(t *testing.T) {
 	}
 	wantComplete(t, run, merged)
 	if last.Dropped == 0 || last.Dropped >= last.Failed {
-		t.Errorf("%d of %d run folders were not kept in 100 kB", last.Dropped, last.Failed)
+		t.Errorf("%d of %d run folders were dropped with 100 kB of space", last.Dropped, last.Failed)
 	}
 	store, err := s.js.ObjectStore(t.Context(), runsPrefix+s.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept, err := store.List(t.Context())
-	if err != nil || len(kept) == 0 || !strings.HasSuffix(kept[0].Name, ".tar.gz") {
-		t.Errorf("kept %v, %v", kept, err)
+	objects, err := store.List(t.Context())
+	if err != nil || len(objects) == 0 || !strings.HasSuffix(objects[0].Name, ".tar.gz") {
+		t.Errorf("stored objects: %v, %v", objects, err)
 	}
 }
 
@@ -286,8 +286,8 @@ func TestMaxDeliveriesAbortsSweep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var told *AbortError
-	if err := <-startWorker(t, s, run); !errors.As(err, &told) || !strings.Contains(told.Reason, "seeds 1-4 were started") {
+	var aborted *AbortError
+	if err := <-startWorker(t, s, run); !errors.As(err, &aborted) || !strings.Contains(aborted.Reason, "seeds 1-4 were started") {
 		t.Errorf("the worker ends with %v", err)
 	}
 }
@@ -330,7 +330,7 @@ func TestResultRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, err := compress(result{Worker: "w", Part: p, Dropped: 1})
+	data, err := compress(result{Worker: "w", Shard: p, Dropped: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -338,7 +338,7 @@ func TestResultRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(p, got.Part, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(search.ShardResult{}, "Failures")); diff != "" {
+	if diff := cmp.Diff(p, got.Shard, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(search.ShardResult{}, "Failures")); diff != "" {
 		t.Error(diff)
 	}
 	if _, err := decodeResult(&jetstream.RawStreamMsg{Data: data[:len(data)/2]}); err == nil {

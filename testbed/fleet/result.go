@@ -26,7 +26,7 @@ import (
 // result is the message that a worker stores for a range.
 type result struct {
 	Worker string              `json:"worker"`
-	Part   *search.ShardResult `json:"part"`
+	Shard  *search.ShardResult `json:"part"`
 	// Dropped is the number of run folders that could not be stored.
 	Dropped int `json:"not_kept,omitempty"`
 }
@@ -59,7 +59,7 @@ func decompress(b []byte, v any) error {
 func decodeResult(m *jetstream.RawStreamMsg) (*result, error) {
 	r := new(result)
 	err := decompress(m.Data, r)
-	if err == nil && r.Part == nil {
+	if err == nil && r.Shard == nil {
 		err = errors.New("missing field \"part\"")
 	}
 	if err != nil {

@@ -145,15 +145,15 @@ func (w *Worker) abort(ctx context.Context, err error) error {
 // heartbeat marks m as in progress until stop is called.
 func (w *Worker) heartbeat(ctx context.Context, m jetstream.Msg) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	var told sync.WaitGroup
-	told.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		for sleep(ctx, w.timeout/4) == nil {
 			_ = m.InProgress() // if heartbeats are lost, another worker runs the range too
 		}
 	})
 	return func() {
 		cancel()
-		told.Wait()
+		wg.Wait()
 	}
 }
 
@@ -163,7 +163,7 @@ func (w *Worker) run(ctx context.Context, n int) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &result{Worker: w.Name, Part: p}
+	r := &result{Worker: w.Name, Shard: p}
 	if r.Dropped, err = w.Sweep.storeRuns(ctx, p.Failures); err != nil {
 		w.Log(fmt.Sprintf("%d run folders of %s were not stored: %v", r.Dropped, w.describe(n), err))
 	}
@@ -183,7 +183,7 @@ func (w *Worker) store(ctx context.Context, n int, r *result) error {
 	if other == nil || err != nil {
 		return err
 	}
-	if seed, hash, otherHash, differs := r.Part.Differs(other.Part, s.Spec.First); differs {
+	if seed, hash, otherHash, differs := r.Shard.Differs(other.Shard, s.Spec.First); differs {
 		return fmt.Errorf("seed %d has the trace hash %016x on %s and %016x on %s: the simulation is not deterministic", seed, hash, w.Name, otherHash, other.Worker)
 	}
 	return nil
