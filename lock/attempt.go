@@ -43,7 +43,7 @@ type attempt struct {
 	sessionFailed bool
 	// conflicts counts the grant writes that conflicted since the last wait.
 	conflicts int
-	backoffs  int // conflicts since the first backoff
+	backoffs  int // number of conflict backoffs so far
 
 	entryID             string        // id in the queue, and as holder after a hand-off
 	enqueued            bool          // the last reply contained entryID

@@ -31,12 +31,12 @@ func TestViewCacheEvictsInOrder(t *testing.T) {
 	for i := range 3 * viewCacheSize {
 		c.put(fmt.Sprint(i), &view{})
 		if n := len(c.byName); n != min(i+1, viewCacheSize) {
-			t.Fatalf("%d views are kept after %d", n, i+1)
+			t.Fatalf("%d views are cached after %d", n, i+1)
 		}
 	}
 	for i := range 3 * viewCacheSize {
 		if known := c.get(fmt.Sprint(i)) != nil; known != (i >= 2*viewCacheSize) {
-			t.Fatalf("view %d is kept: %v", i, known)
+			t.Fatalf("view %d is cached: %v", i, known)
 		}
 	}
 }

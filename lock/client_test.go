@@ -240,7 +240,7 @@ func TestClientLeaksNoTasks(t *testing.T) {
 						t.Errorf("%d tasks are left", n)
 					}
 					if leases, acquires, _ := c.Tracked(); leases+acquires != 0 {
-						t.Errorf("%d leases and %d acquires are kept", leases, acquires)
+						t.Errorf("%d leases and %d acquires are tracked", leases, acquires)
 					}
 				})
 			})
@@ -256,7 +256,7 @@ func TestClientUntracksLostLeasesAndRollbacks(t *testing.T) {
 		<-lost.Context().Done()
 		synctest.Wait()
 		if leases, _, _ := a.Tracked(); leases != 0 {
-			t.Errorf("%d leases are kept after the loss", leases)
+			t.Errorf("%d leases are tracked after the loss", leases)
 		}
 		a.store.always(loseRequest)
 		for range 5 {
@@ -266,7 +266,7 @@ func TestClientUntracksLostLeasesAndRollbacks(t *testing.T) {
 			time.Sleep(2 * ttl) // its rollback has ended
 		}
 		if _, acquires, background := a.Tracked(); acquires != 0 || background > 1 {
-			t.Errorf("%d acquires and %d background tasks are kept", acquires, background)
+			t.Errorf("%d acquires and %d background tasks are tracked", acquires, background)
 		}
 	})
 }
@@ -366,7 +366,7 @@ func TestClientUntracksLeaseLostDuringAcquire(t *testing.T) {
 		}
 		synctest.Wait()
 		if leases, _, _ := c.Tracked(); leases != 0 {
-			t.Errorf("%d leases are kept", leases)
+			t.Errorf("%d leases are tracked", leases)
 		}
 	})
 }
@@ -529,7 +529,7 @@ func TestForceReleaseChecksToken(t *testing.T) {
 		}
 		time.Sleep(renewEvery + time.Second)
 		if cause := context.Cause(l.Context()); !errors.Is(cause, lock.ErrLost) {
-			t.Errorf("the old holder was told: %v", cause)
+			t.Errorf("the old holder's context: %v", cause)
 		}
 	})
 }

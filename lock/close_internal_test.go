@@ -21,7 +21,7 @@ func TestCloseDoesNotTrackLateBackgroundTask(t *testing.T) {
 	c, _, rt := newManualClient(t)
 	rt.onGo = func() { c.closed = true }
 	if !c.startBackground(t.Context(), func(context.Context) {}) || len(c.background) != 0 {
-		t.Errorf("%d tasks are kept, which nobody waits for", len(c.background))
+		t.Errorf("%d tasks are tracked, but Close will not wait for them", len(c.background))
 	}
 }
 
@@ -37,7 +37,7 @@ func TestCloseTracksLostLeaseUntilReleased(t *testing.T) {
 	l.release = nil
 	l.untrackIfIdle()
 	if len(c.leases) != 0 {
-		t.Error("it is kept after its last task")
+		t.Error("it is still tracked after its last task")
 	}
 }
 
@@ -46,6 +46,6 @@ func TestCloseDoesNotTrackLeaseLostDuringAcquire(t *testing.T) {
 	l := newTestLease(c, s)
 	l.lost = &LostError{}
 	if !c.track(l) || len(c.leases) != 0 {
-		t.Errorf("%d leases are kept", len(c.leases))
+		t.Errorf("%d leases are tracked", len(c.leases))
 	}
 }

@@ -449,7 +449,7 @@ func TestCloseKeepsLockUntilUnlock(t *testing.T) {
 	})
 }
 
-// Close may be called between the end of an Acquire and its clean-up.
+// Close may be called between the end of an Acquire and its rollback.
 func TestCloseDuringRollbackStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := countingTasks()

@@ -32,7 +32,7 @@
 //
 //	holder     CAS sent ──► applied ──► reply      valid until sent + ttl·(1-drift)
 //	             t0          t1          t2
-//	contender                     read returned, seq n       may take over at t3 + ttl·(1+drift),
+//	contender                     read returned, seq n      may take over at t3 + ttl·(1+drift),
 //	                                   t3                   if seq is still n
 //
 // The holder counts from before its write was applied, the contender from after

@@ -18,7 +18,7 @@ func TestOptionsRejectUnknownMode(t *testing.T) {
 		if _, err := p[0].Acquire(t.Context(), "k", lock.InMode("update")); err == nil || !strings.Contains(err.Error(), `mode "update"`) {
 			t.Errorf("got %v", err)
 		}
-		wantCalls(t, p[0].store, "nothing was asked")
+		wantCalls(t, p[0].store, "an invalid mode")
 	})
 }
 

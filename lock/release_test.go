@@ -599,7 +599,7 @@ func TestReleaseOnUnavailableStoreBoundsRequests(t *testing.T) {
 		a.store.always(unavailable)
 		began := fakeNow()
 		if err := l.Release(t.Context()); err == nil || lock.Definite(err) {
-			t.Error("it says what became of the lock")
+			t.Error("the result is definite")
 		}
 		wantNear(t, "Release took", fakeNow()-began, ttl, 2*time.Second)
 		if n := len(a.store.takeCalls()); n < 20 || n > 80 {
@@ -689,7 +689,7 @@ func TestReleaseStaysInDoubtAfterConflict(t *testing.T) {
 			return pass
 		})
 		if err := l.Release(t.Context()); err != nil {
-			t.Errorf("error %v: nobody could take it over yet, so it was released", err)
+			t.Errorf("error %v: no takeover was possible yet, so the release succeeded", err)
 		}
 	})
 }

@@ -174,7 +174,7 @@ func TestRenewConfirmedAfterExpiryIsLoss(t *testing.T) {
 	}
 	store.lose = false
 	if err := l.Release(t.Context()); err != nil {
-		t.Errorf("release of what nobody took over: %v", err)
+		t.Errorf("release without a takeover: %v", err)
 	}
 }
 
@@ -369,7 +369,7 @@ func TestHeartbeatKeepsLease(t *testing.T) {
 	})
 }
 
-// Failed renewals are retried with growing pauses; a success resets them.
+// Failed renewals are retried with a growing backoff; a success resets it.
 func TestHeartbeatRetriesWithinLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
@@ -423,7 +423,7 @@ func TestManualRenewal(t *testing.T) {
 		a.store.takeCalls()
 		time.Sleep(validFor)
 		synctest.Wait()
-		wantCalls(t, a.store, "without being asked")
+		wantCalls(t, a.store, "without a call of Renew")
 		if why := lostReason(context.Cause(l.Context())); why != lock.LostExpired {
 			t.Errorf("cause %s", why)
 		}

@@ -201,7 +201,7 @@ func TestRollbackUndoesDelayedWrite(t *testing.T) {
 		})
 		time.Sleep(2 * time.Second)
 		if calls := a.store.takeCalls(); slices.Index(calls, "cas") != 0 || slices.Contains(calls[1:], "cas") {
-			t.Errorf("before its write landed, a asked %v; it must only read", calls)
+			t.Errorf("before its write was applied, a sent %v; it must only read", calls)
 		}
 		a.store.applyDelayed()
 		wantFreeWithin(t, b, 2*time.Second)
@@ -236,7 +236,7 @@ func TestRollbackRetries(t *testing.T) {
 }
 
 // The record may change between the read and the write, for example by a duplicate
-// that is applied late. Then the client retries without a pause.
+// that is applied late. Then the client retries without a backoff.
 func TestRollbackRetriesConflictAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()

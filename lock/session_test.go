@@ -85,7 +85,7 @@ func TestSessionLockIsReleasedToWaiter(t *testing.T) {
 				time.Sleep(3 * ttl)
 				released := fakeNow()
 				mustRelease(t, l)
-				wantNear(t, "granted", waiting.wait(t), released, ttl/8) // a poll, give or take a quarter
+				wantNear(t, "granted", waiting.wait(t), released, ttl/8) // a poll, with jitter
 			})
 		})
 	}
@@ -225,7 +225,7 @@ func TestSessionIsLeftByAdopt(t *testing.T) {
 	})
 }
 
-// A write that was lost for good must not be watched for as long as the session lives.
+// A write that was lost must not be watched for as long as the session lives.
 func TestSessionRollbackIsBounded(t *testing.T) {
 	for _, known := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

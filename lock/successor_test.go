@@ -91,7 +91,7 @@ func TestNameSuccessor(t *testing.T) {
 					if err := held.NameSuccessor(t.Context(), owner); !errors.Is(err, lock.ErrNotWaiting) || !held.Valid() {
 						t.Errorf("%s: %v", owner, err)
 					}
-					wantNear(t, "asked for", fakeNow()-began, ttl/2, ttl/2)
+					wantNear(t, "NameSuccessor took", fakeNow()-began, ttl/2, ttl/2)
 				}
 				if err := held.NameSuccessor(t.Context(), "c"); err != nil || !held.Valid() {
 					t.Error(err)

@@ -193,7 +193,7 @@ func TestTakeoverWaitRestartsAtEachHeartbeat(t *testing.T) {
 				}
 			}
 			renewed := fakeNow()
-			slack := ttl / 8 // a poll, give or take a quarter
+			slack := ttl / 8 // a poll, with jitter
 			if caps.Watch {
 				slack = 0
 			}

@@ -183,7 +183,7 @@ func (a *attempt) yieldToWaiters(ctx context.Context) {
 //	lease    0    1/12  ...  4/12   5/12   7/12   9/12  11/12
 //	queue    |-------writes---------|      |-writes-|      |-writes-
 //
-// They write between these windows because the holder may have died.
+// They resume in between because the holder may have died.
 func (v *view) renewalOverdue(now time.Duration) bool {
 	for i, h := range v.state.holders {
 		if h.session != "" {

@@ -15,10 +15,10 @@ func TestBackoffEndsAtTakeoverTime(t *testing.T) {
 		want          time.Duration
 	}{
 		{"the attempt knows the holder", time.Millisecond, true, false, time.Millisecond},
-		{"the client remembers it", time.Millisecond, false, true, time.Millisecond},
+		{"the holder is cached", time.Millisecond, false, true, time.Millisecond},
 		{"a nanosecond before", 1, true, false, 1},
 		{"the lease ends now", 0, true, false, testPoll},
-		{"nobody knows", time.Millisecond, false, false, testPoll},
+		{"the holder is unknown", time.Millisecond, false, false, testPoll},
 	} {
 		c, s, rt := newManualClient(t)
 		v := s.putView(c, exclusive(3, testHolder("b-1", 0)))
@@ -44,7 +44,7 @@ func (silentWatch) Wait(context.Context, string, Revision) (Record, error) {
 }
 
 func TestBackoffDistrustsSilentWatchAfterLongSleep(t *testing.T) {
-	for conflicts, reads := range map[int]bool{0: false, 4: false, 5: true} { // pauses of 1/4, 4 and 8 round trips
+	for conflicts, reads := range map[int]bool{0: false, 4: false, 5: true} { // backoffs of 1/4, 4 and 8 round trips
 		c, s, _ := newManualClient(t)
 		c.watcher = silentWatch{}
 		a := &attempt{c: c, name: "k", roundTrip: time.Millisecond, backoffs: conflicts}

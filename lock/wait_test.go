@@ -288,7 +288,7 @@ func TestBackoffIsResetByWatch(t *testing.T) {
 			}
 			return pass
 		})
-		// After it: a wait that fails, a poll, which fails, and its pause.
+		// After it: a wait that fails, a poll, which fails, and its backoff.
 		if want := time.Duration(42187500); waited < 0 || len(got) < waited+2 || got[waited+1] != want {
 			t.Errorf("intervals %v, want the third after number %d to be %v", got, waited, want)
 		}

@@ -151,7 +151,7 @@ func wantNoHolder(t *testing.T, err error) {
 		t.Errorf("error %v, want an ErrWaitLimit", err)
 	}
 	if held := (*lock.HeldError)(nil); errors.As(err, &held) {
-		t.Errorf("%q is said to have the lock", held.Owner)
+		t.Errorf("the error names holder %q", held.Owner)
 	}
 }
 

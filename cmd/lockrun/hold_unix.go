@@ -40,7 +40,7 @@ type holder struct {
 // signalError reports that a signal interrupted an operation.
 type signalError struct{ signal syscall.Signal }
 
-func (i *signalError) Error() string { return i.signal.String() }
+func (e *signalError) Error() string { return e.signal.String() }
 
 // hold acquires the lock, runs the job and releases the lock.
 func hold(ctx context.Context, o options, logf func(format string, args ...any)) (exitStatus, error) {
@@ -81,12 +81,12 @@ func notify(signals chan os.Signal, which ...os.Signal) {
 
 // untilSignal returns a context that is canceled by the next termination signal, but
 // not before minWait has passed. After stop returns, it consumes no more signals.
-func (h *holder) untilSignal(parent context.Context, least time.Duration) (ctx context.Context, stop func()) {
+func (h *holder) untilSignal(parent context.Context, minWait time.Duration) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	done := make(chan struct{})
 	go func() { // ends with ctx
 		defer close(done)
-		early := time.NewTimer(least)
+		early := time.NewTimer(minWait)
 		defer early.Stop()
 		by := h.nextTermSignal(ctx)
 		select {
@@ -129,12 +129,12 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 	ctx, stop := h.untilSignal(parent, 0)
 	defer stop()
 	opening, cancel := context.WithTimeout(ctx, openTimeout)
-	store, hangUp, err := h.kind.Open(opening, h.storeOptions())
+	store, closeStore, err := h.kind.Open(opening, h.storeOptions())
 	cancel()
 	if err != nil {
 		return end, causeOr(ctx, err)
 	}
-	defer hangUp()
+	defer closeStore()
 	client, err := lock.New(store, lock.SystemRuntime{}, h.config(lock.Hooks{RenewEnd: h.onRenewal}))
 	if err != nil {
 		return end, err
@@ -145,7 +145,7 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 		_ = client.Close(ctx) // cleanup only; release has reported any error
 	}()
 	lease, err := acquire(ctx, lock.SystemRuntime{}, client, h.options)
-	least := lock.SystemRuntime{}.Now() + h.atLeast
+	earliestRelease := lock.SystemRuntime{}.Now() + h.atLeast
 	stop()
 	if err != nil {
 		return end, causeOr(ctx, err)
@@ -161,7 +161,7 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 		return end, err
 	}
 	end = h.supervise(j, lease)
-	h.holdUntil(least, lease)
+	h.holdUntil(earliestRelease, lease)
 	h.release(parent, lease)
 	return end, nil
 }
