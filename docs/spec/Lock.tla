@@ -82,7 +82,7 @@ Live == {h \in rec.holders : now < TakeoverAt(h)}
 Left == {Live \cup late : late \in SUBSET (rec.holders \ Live)}
 
 (***************************************************************************)
-(* Grants: compatible, grantToken and grant in lock/rules.go.               *)
+(* Grants: compatible, grantToken and grant in lock/rules.go.              *)
 (***************************************************************************)
 Together(held, want) ==
     CASE Broken = "reader-joins-writer"  -> want = "shared"
