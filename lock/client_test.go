@@ -443,7 +443,7 @@ func TestConfigValidation(t *testing.T) {
 		{lock.Config{PollEvery: -1}, "lock: RenewEvery 3.333333333s, PollEvery -1ns and RequestTimeout 1.666666666s must not be negative"},
 		{lock.Config{RequestTimeout: -1}, "lock: RenewEvery 3.333333333s, PollEvery 1s and RequestTimeout -1ns must not be negative"},
 		{lock.Config{RenewEvery: 4 * time.Second}, "lock: RenewEvery 4s must be at most a third of TTL 10s"},
-		{lock.Config{RequestTimeout: 11 * time.Second}, "lock: RequestTimeout 11s must not be over TTL 10s"},
+		{lock.Config{RequestTimeout: 11 * time.Second}, "lock: RequestTimeout 11s must not exceed TTL 10s"},
 		{lock.Config{MaxClockDriftPPM: -1}, "lock: MaxClockDriftPPM -1 must be between 0 and 500000"},
 		{lock.Config{MaxClockDriftPPM: 500_001}, "lock: MaxClockDriftPPM 500001 must be between 0 and 500000"},
 	} {
@@ -496,7 +496,7 @@ func TestListOmitsSessions(t *testing.T) {
 		}
 		silent := struct{ lock.Store }{mem}
 		if names, err := newClient(t, silent, config("b")).List(t.Context(), ""); !errors.Is(err, lock.ErrRefused) {
-			t.Errorf("of a store that cannot name its keys: %q, %v", names, err)
+			t.Errorf("of a store that cannot list its keys: %q, %v", names, err)
 		}
 	})
 }

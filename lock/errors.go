@@ -123,7 +123,7 @@ type FormatError struct {
 
 func (e *FormatError) Error() string {
 	return fmt.Sprintf("the record of lock %q is not a lock record of format %d: %s; "+
-		"use another name, upgrade, or remove the record while it is not in use", e.Name, formatVersion, e.Detail)
+		"use another name, upgrade, or remove the record while nobody uses it", e.Name, formatVersion, e.Detail)
 }
 
 // Is makes a FormatError match ErrRefused.

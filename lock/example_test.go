@@ -264,7 +264,7 @@ func ExampleLease_SetData() {
 	fmt.Println("resuming from", string(lease.Data()))
 	// Output:
 	// false row 1200 map[version:7]
-	// going on from row 1200
+	// resuming from row 1200
 }
 
 // The context of a lease ends with it, and says why.

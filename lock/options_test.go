@@ -47,7 +47,7 @@ func TestOptionsValidation(t *testing.T) {
 		"TTL 10000h0m0s must be": {lock.WithTTL(10_000 * time.Hour)},
 		"MinHold -1s must be":    {lock.MinHold(-time.Second)},
 
-		"MinHold 1s does not go with ManualRenewal": {lock.MinHold(time.Second), lock.ManualRenewal()},
+		"MinHold 1s cannot be combined with ManualRenewal": {lock.MinHold(time.Second), lock.ManualRenewal()},
 	} {
 		a := newTestClient(t, memory.New(), "a")
 		if _, err := a.Acquire(t.Context(), "k", options...); err == nil || !strings.Contains(err.Error(), want) {

@@ -142,7 +142,7 @@ var fileKind = Kind{
 			return nil, nil, fmt.Errorf("a directory has no server, but %q was given", o.Server)
 		}
 		if o.Namespace == "" {
-			return nil, nil, errors.New("no directory given; pass --container")
+			return nil, nil, errors.New("no directory given; pass --namespace")
 		}
 		store, err := file.Open(o.Namespace, file.Config{})
 		if err != nil {

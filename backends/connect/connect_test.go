@@ -11,7 +11,7 @@ import (
 
 func TestOpenNamesMissingSetting(t *testing.T) {
 	for name, want := range map[string]string{
-		"nats": "set NATS_URL", "etcd": "set ETCDCTL_ENDPOINTS", "mongodb": "set MONGODB_URI", "redis": "set LOCKPROOF_REDIS_URL", "file": "--container",
+		"nats": "set NATS_URL", "etcd": "set ETCDCTL_ENDPOINTS", "mongodb": "set MONGODB_URI", "redis": "set LOCKPROOF_REDIS_URL", "file": "--namespace",
 	} {
 		k, err := connect.Find(name)
 		if err != nil {
