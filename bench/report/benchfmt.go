@@ -1,6 +1,7 @@
 package report
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"math"
@@ -9,103 +10,80 @@ import (
 	"strings"
 	"unicode"
 
+	"golang.org/x/perf/benchfmt"
+
 	"github.com/lockproof/lockproof/bench/result"
 )
 
-// writeBenchfmt writes r in the format of Go benchmarks (golang.org/design/14313), for
-// benchstat and whatever else reads it. A cell has one line for each round that
-// its metrics kept samples of; figures that were made once stand in the first
-// line alone, so that benchstat does not count them as often as there were
-// rounds. The error is that of w.
+// writeBenchfmt writes r in the Go benchmark format, for benchstat. A cell has one line
+// per round. Values without samples appear only in the first, so that benchstat does not
+// count them once per round.
 func writeBenchfmt(w io.Writer, r *result.Result) error {
-	var b strings.Builder
-	for _, f := range []fact{
-		{"goos", r.Machine.OS}, {"goarch", r.Machine.Arch}, {"cpu", r.Machine.CPU}, {"kind", string(r.Kind)},
-		// benchstat compares only what agrees in all lines above, so what may
-		// differ between two results is no line that it reads.
-		{"# go", r.Machine.Go}, {"# commit", r.Commit}, {"# command", r.Command},
-	} {
+	var b bytes.Buffer
+	// benchstat compares only results with equal configuration lines, so whatever may
+	// differ between two runs goes into comments.
+	for _, f := range []fact{{"go", r.Machine.Go}, {"commit", r.Commit}, {"command", r.Command}} {
 		if f.Value != "" {
-			fmt.Fprintf(&b, "%s: %s\n", f.Name, oneLine(f.Value))
+			fmt.Fprintf(&b, "# %s: %s\n", f.Name, oneLine(f.Value))
 		}
 	}
 	for _, note := range notes(r) {
 		fmt.Fprintf(&b, "# %s\n", oneLine(note))
 	}
-	b.WriteString("\n")
-	units(&b, r.Cells)
-	for _, c := range r.Cells {
-		for _, line := range rounds(c) {
-			fmt.Fprintf(&b, "Benchmark%s 1 %s\n", benchName(r, c), strings.Join(line, " "))
+	var config []benchfmt.Config
+	for _, f := range []fact{{"goos", r.Machine.OS}, {"goarch", r.Machine.Arch}, {"cpu", r.Machine.CPU}, {"kind", string(r.Kind)}} {
+		if f.Value != "" {
+			config = append(config, benchfmt.Config{Key: f.Name, Value: []byte(oneLine(f.Value)), File: true})
 		}
 	}
-	if _, err := io.WriteString(w, b.String()); err != nil {
+	records := unitRecords(r.Cells)
+	for _, c := range r.Cells {
+		for _, values := range roundValues(c) {
+			records = append(records, &benchfmt.Result{Config: config, Name: benchfmt.Name(benchName(r, c)), Iters: 1, Values: values})
+		}
+	}
+	out := benchfmt.NewWriter(&b)
+	for _, record := range records {
+		if err := out.Write(record); err != nil {
+			return fmt.Errorf("report: %w", err)
+		}
+	}
+	if _, err := b.WriteTo(w); err != nil {
 		return fmt.Errorf("report: write: %w", err)
 	}
 	return nil
 }
 
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
-
-// units says which way is better, once for each unit.
-func units(b *strings.Builder, cells []result.Cell) {
-	var done []string
+// unitRecords returns the direction of each unit that has one.
+func unitRecords(cells []result.Cell) []benchfmt.Record {
+	var records []benchfmt.Record
+	seen := make(map[string]bool)
 	for _, m := range distinctMetrics(cells) {
 		unit := benchUnit(m)
-		if (m.Better == result.LowerIsBetter || m.Better == result.HigherIsBetter) && !slices.Contains(done, unit) {
-			done = append(done, unit)
-			fmt.Fprintf(b, "Unit %s better=%s\n", unit, m.Better)
+		if (m.Better == result.LowerIsBetter || m.Better == result.HigherIsBetter) && !seen[unit] {
+			seen[unit] = true
+			records = append(records, &benchfmt.UnitMetadata{
+				UnitMetadataKey: benchfmt.UnitMetadataKey{Key: "better"}, OrigUnit: unit, Value: string(m.Better),
+			})
 		}
 	}
+	return records
 }
 
-// benchName is the name of a benchmark, with the number of processors behind it
-// as the testing package writes it.
-func benchName(r *result.Result, c result.Cell) string {
-	kind := []rune(string(r.Kind))
-	if len(kind) > 0 {
-		kind[0] = unicode.ToUpper(kind[0])
-	}
-	name := string(kind) + "/" + field(c.Name)
-	if r.Machine.Cores > 1 {
-		name += "-" + strconv.Itoa(r.Machine.Cores)
-	}
-	return name
-}
-
-// field keeps text in one field of a line.
-func field(s string) string {
-	s = strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, s)
-	return strings.Join(strings.Fields(s), "-")
-}
-
-// benchUnit is a metric as a unit: its name and, unless that is said, its unit.
-func benchUnit(m result.Metric) string {
-	if m.Unit == "" || m.Unit == unitRatio || nameHasUnit(m) {
-		return field(m.Name)
-	}
-	return field(m.Name + "-" + m.Unit)
-}
-
-// rounds are the values of a cell with their units, a line for each round.
-func rounds(c result.Cell) [][]string {
-	var lines [][]string
+// roundValues returns the finite values of a cell, grouped by round.
+func roundValues(c result.Cell) [][]benchfmt.Value {
+	var rounds [][]benchfmt.Value
 	add := func(round int, v float64, unit string) {
 		if math.IsNaN(v) || math.IsInf(v, 0) {
 			return
 		}
-		for len(lines) <= round {
-			lines = append(lines, nil)
+		for len(rounds) <= round {
+			rounds = append(rounds, nil)
 		}
-		if slices.Contains(lines[round], unit) {
-			return // a metric that repeats a quantile; a unit stands once in a line
+		// A metric may repeat a quantile, but a line can have each unit only once.
+		if !slices.ContainsFunc(rounds[round], func(x benchfmt.Value) bool { return x.Unit == unit }) {
+			rounds[round] = append(rounds[round], benchfmt.Value{Value: v, Unit: unit})
 		}
-		lines[round] = append(lines[round], strconv.FormatFloat(v, 'f', -1, 64), unit)
 	}
 	for _, m := range c.Metrics {
 		if len(m.Samples) == 0 {
@@ -120,5 +98,39 @@ func rounds(c result.Cell) [][]string {
 			add(0, float64(q.Value), field(d.Name+"-"+percentileName(q.Fraction)+"-ns"))
 		}
 	}
-	return slices.DeleteFunc(lines, func(line []string) bool { return len(line) == 0 })
+	return slices.DeleteFunc(rounds, func(values []benchfmt.Value) bool { return len(values) == 0 })
+}
+
+func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
+
+// benchName returns a cell's benchmark name, with a CPU count as package testing adds it.
+func benchName(r *result.Result, c result.Cell) string {
+	kind := []rune(string(r.Kind))
+	if len(kind) > 0 {
+		kind[0] = unicode.ToUpper(kind[0])
+	}
+	name := string(kind) + "/" + field(c.Name)
+	if r.Machine.Cores > 1 {
+		name += "-" + strconv.Itoa(r.Machine.Cores)
+	}
+	return name
+}
+
+// field replaces the white space and control characters in s with hyphens.
+func field(s string) string {
+	s = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, s)
+	return strings.Join(strings.Fields(s), "-")
+}
+
+// benchUnit returns a metric's name, followed by its unit unless that is redundant.
+func benchUnit(m result.Metric) string {
+	if m.Unit == "" || m.Unit == unitRatio || nameHasUnit(m) {
+		return field(m.Name)
+	}
+	return field(m.Name + "-" + m.Unit)
 }

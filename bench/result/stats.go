@@ -3,9 +3,11 @@ package result
 import (
 	"math"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+	"gonum.org/v1/gonum/stat/distuv"
 )
 
 // tail is the probability on each side of a 95% confidence interval.
@@ -48,70 +50,24 @@ func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 		return 0, 0, false
 	}
 	v := float64(n) * fraction * (1 - fraction)
-	if v > 1000 {
+	if v > 1000 { // normal approximation, with continuity correction
 		d := 1.959964*math.Sqrt(v) + 0.5
 		low, high = int64(math.Floor(float64(n)*fraction-d)), int64(math.Ceil(float64(n)*fraction+d))+1
 		return low, high, low >= 1 && high <= n
 	}
-	sum := 0.0 // the probability that at most k samples lie below
-	nothing := int64(float64(n)*fraction - 10*math.Sqrt(v) - 10)
-	for k := max(0, nothing); k <= n; k++ {
-		sum += binomial(n, k, fraction)
-		if sum <= tail {
-			low = k + 1
-		}
-		if sum >= 1-tail {
-			high = k + 1
-			break
-		}
-	}
-	return low, high, low >= 1 && high >= 1 && high <= n
-}
-
-// binomial is the probability of k in n.
-func binomial(n, k int64, p float64) float64 {
-	a, _ := math.Lgamma(float64(n) + 1)
-	b, _ := math.Lgamma(float64(k) + 1)
-	c, _ := math.Lgamma(float64(n-k) + 1)
-	return math.Exp(a - b - c + float64(k)*math.Log(p) + float64(n-k)*math.Log1p(-p))
+	below := distuv.Binomial{N: float64(n), P: fraction}
+	low = int64(sort.Search(int(n), func(k int) bool { return below.CDF(float64(k)) > tail }))
+	high = int64(sort.Search(int(n), func(k int) bool { return below.CDF(float64(k)) >= 1-tail })) + 1
+	return low, high, low >= 1 && high <= n
 }
 
 // PoissonInterval returns Garwood's exact 95% confidence interval for the mean of a
 // Poisson variable observed to be k.
 func PoissonInterval(k int64) (low, high float64) {
 	if k > 0 {
-		low = meanWhere(float64(k), func(mean float64) bool { return 1-poissonUpTo(k-1, mean) >= tail })
+		low = distuv.Gamma{Alpha: float64(k), Beta: 1}.Quantile(tail)
 	}
-	return low, meanWhere(float64(k)+1, func(mean float64) bool { return poissonUpTo(k, mean) <= tail })
-}
-
-// meanWhere finds by bisection the least mean at which reached becomes true.
-func meanWhere(guess float64, reached func(mean float64) bool) float64 {
-	below, above := 0.0, 2*guess+10
-	for !reached(above) {
-		above *= 2
-	}
-	for range 100 {
-		if middle := (below + above) / 2; reached(middle) {
-			above = middle
-		} else {
-			below = middle
-		}
-	}
-	return above
-}
-
-// poissonUpTo is the probability of k or less.
-func poissonUpTo(k int64, mean float64) float64 {
-	if mean == 0 {
-		return 1
-	}
-	sum := 0.0
-	for i := int64(0); i <= k; i++ {
-		f, _ := math.Lgamma(float64(i) + 1)
-		sum += math.Exp(float64(i)*math.Log(mean) - mean - f)
-	}
-	return min(sum, 1)
+	return low, distuv.Gamma{Alpha: float64(k + 1), Beta: 1}.Quantile(1 - tail)
 }
 
 // Jain returns the fairness index of R. Jain, D. Chiu and W. Hawe (1984): 1 if all values

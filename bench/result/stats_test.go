@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"gonum.org/v1/gonum/stat/distuv"
 )
 
 func TestRankInterval(t *testing.T) {
@@ -36,7 +38,7 @@ func TestRankIntervalCoverage(t *testing.T) {
 			}
 			covered := 0.0
 			for k := low; k < high; k++ {
-				covered += binomial(n, k, fraction)
+				covered += distuv.Binomial{N: float64(n), P: fraction}.Prob(float64(k))
 			}
 			if covered < 0.95 || n > 1000 && covered > 0.99 {
 				t.Errorf("ranks %d and %d of %d bound the quantile %g with %.4f", low, high, n, fraction, covered)
