@@ -115,6 +115,19 @@ func OpenCandidate(ctx context.Context, backend, name string, s subjects.Setting
 	return OpenCandidateIn(ctx, NewNamespace(), backend, name, s)
 }
 
+// OpenBackend finds or starts the server of a backend and creates a new namespace on it.
+func OpenBackend(ctx context.Context, name string) (backend.Instance, error) {
+	kind, err := testbed.Find(name)
+	if err != nil {
+		return nil, err
+	}
+	t, err := kind.Open(ctx, backend.Options{Namespace: NewNamespace()})
+	if err != nil {
+		return nil, fmt.Errorf("backend %s: %w", name, err)
+	}
+	return t, nil
+}
+
 // NewNamespace returns a random namespace name.
 func NewNamespace() string { return fmt.Sprintf("lockbench-%016x", lock.SystemRuntime{}.Uint64()) }
 
@@ -125,7 +138,7 @@ func IsNamespace(name string) bool { return namespacePattern.MatchString(name) }
 
 // OpenCandidateIn is like OpenCandidate but creates the given namespace, which must not
 // exist.
-func OpenCandidateIn(ctx context.Context, container, backendName, name string, s subjects.Settings) (c Candidate, closeAll func() error, err error) {
+func OpenCandidateIn(ctx context.Context, namespace, backendName, name string, s subjects.Settings) (c Candidate, closeAll func() error, err error) {
 	kind, err := testbed.Find(backendName)
 	if err != nil {
 		return c, nil, err
@@ -136,7 +149,7 @@ func OpenCandidateIn(ctx context.Context, container, backendName, name string, s
 	}
 	s = WithDefaults(s)
 	o := backend.Options{
-		Namespace: container,
+		Namespace: namespace,
 		PingEvery: min(max(s.TTL/2, 50*time.Millisecond), 5*time.Second),
 	}
 	if subject.BucketTTL {
@@ -149,7 +162,7 @@ func OpenCandidateIn(ctx context.Context, container, backendName, name string, s
 	c = NewCandidate(backendName, t, subject, s)
 	if kind.Attach != nil && c.networked() {
 		c.serverInfo = func(ctx context.Context, client int) (subjects.Server, error) {
-			return serverInfo(ctx, t, container, client)
+			return serverInfo(ctx, t, namespace, client)
 		}
 	}
 	return c, t.Close, nil
@@ -279,13 +292,13 @@ func (nopObserver) RenewInvoked(subjects.Lease)               {}
 func (nopObserver) RenewReturned(subjects.Lease, error, bool) {}
 
 // serverInfo returns what a client in another process needs to connect to t.
-func serverInfo(ctx context.Context, t backend.Instance, container string, client int) (subjects.Server, error) {
+func serverInfo(ctx context.Context, t backend.Instance, namespace string, client int) (subjects.Server, error) {
 	connection, err := t.Connect(ctx, client, "")
 	if err != nil {
 		return subjects.Server{}, fmt.Errorf("client c%d: %w", client, err)
 	}
 	defer connection.Close()
-	return subjects.Server{Address: t.Address(client), Namespace: container, Credentials: connection.Access}, nil
+	return subjects.Server{Address: t.Address(client), Namespace: namespace, Credentials: connection.Access}, nil
 }
 
 // openProcess is like Open but starts a separate process, whose requests are not traced.

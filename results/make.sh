@@ -3,7 +3,7 @@
 # documents. Under 40 minutes on two cores that do nothing else:
 #
 #	results/make.sh                     all of it
-#	results/make.sh acquire-nats sweep-nats
+#	results/make.sh acquire-nats tune-nats
 #
 # Nothing is replaced before all that was asked for is measured. Servers come
 # from `go run ./cmd/locksim servers get`; what needs one that is missing is left
@@ -11,7 +11,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-all="acquire-nats crowd-nats held-reference held-sessions acquire-memory acquire-file acquire-dynamodb acquire-kubernetes failover-nats failover-crash killed-job sweep-nats sweep-seeds compare compare-etcd scale"
+all="acquire-nats crowd-nats held-reference held-sessions acquire-memory acquire-file acquire-dynamodb acquire-kubernetes failover-nats failover-crash killed-job tune-nats tune-seeds peers peers-etcd scale"
 [ $# -gt 0 ] || set -- $all
 
 # What is built before anything changes is stamped with the commit alone.
@@ -30,13 +30,13 @@ measure() {
 	rm -f "$work/new/$name/result.csv" "$work/new/$name/result.bench" "$work/new/$name/report.html"
 }
 
-# seeds: the advice of ten sweeps, one line each.
+# seeds: the advice of lockbench tune for ten seeds, one line each.
 seeds() {
-	mkdir -p "$work/new/sweep-seeds"
-	echo "lockbench sweep --backend sim --seed N" >"$work/new/sweep-seeds/advice.txt"
+	mkdir -p "$work/new/tune-seeds"
+	echo "lockbench tune --backend sim --seed N" >"$work/new/tune-seeds/advice.txt"
 	for seed in 1 2 3 4 5 6 7 8 9 10; do
-		"$lockbench" sweep --backend sim --seed $seed >"$work/seed.txt" 2>"$work/sweep-seeds.log" || return
-		echo "seed $seed: $(tail -n 1 "$work/seed.txt")" >>"$work/new/sweep-seeds/advice.txt"
+		"$lockbench" tune --backend sim --seed $seed >"$work/seed.txt" 2>"$work/tune-seeds.log" || return
+		echo "seed $seed: $(tail -n 1 "$work/seed.txt")" >>"$work/new/tune-seeds/advice.txt"
 	done
 }
 
@@ -55,11 +55,11 @@ make_one() {
 	acquire-*) measure "$1" acquire --backend "${1#acquire-}" ;;
 	failover-nats) measure "$1" failover --backend nats ;;
 	failover-crash) measure "$1" failover --backend nats --failures crash --trials 400 --healthy 0s ;;
-	sweep-nats) measure "$1" sweep --backend nats --ttl 2s,5s,10s,20s,30s --live 2 --live-trials 40 ;;
-	sweep-seeds) seeds ;;
+	tune-nats) measure "$1" tune --backend nats --ttl 2s,5s,10s,20s,30s --live 2 --live-trials 40 ;;
+	tune-seeds) seeds ;;
 	killed-job) killed_job ;;
-	compare) measure "$1" compare --rounds 9 ;;
-	compare-etcd) measure "$1" compare --rounds 15 --servers etcd --clients 8,64 ;;
+	peers) measure "$1" peers --rounds 9 ;;
+	peers-etcd) measure "$1" peers --rounds 15 --servers etcd --clients 8,64 ;;
 	scale) go run -tags lite ./tools/scale -out "$work/scale.json" >"$work/$1.log" 2>&1 ;;
 	*) echo "there is no $1; there are $all" >&2; exit 3 ;;
 	esac

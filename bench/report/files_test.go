@@ -49,7 +49,7 @@ func TestWriteFilesReplacesOnlyItsOwn(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "mine.txt"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"failover", "sweep"} {
+	for _, name := range []string{"failover", "tune"} {
 		if err := WriteFiles(dir, example(t, name)); err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +86,7 @@ func TestWriteFilesErrorNamesFile(t *testing.T) {
 
 func TestWriteFilesRendersBeforeWriting(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "folder")
-	r := example(t, "sweep")
+	r := example(t, "tune")
 	r.Cells[0].Metrics[0].Value = math.NaN() // not representable in JSON
 	if err := WriteFiles(dir, r); err == nil || !strings.Contains(err.Error(), JSONFile) {
 		t.Errorf("%v", err)

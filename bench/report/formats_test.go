@@ -37,7 +37,7 @@ func parseBenchfmt(t *testing.T, r *result.Result) (results []*benchfmt.Result, 
 }
 
 func TestBenchfmtOneLinePerRound(t *testing.T) {
-	results, units := parseBenchfmt(t, example(t, "compare"))
+	results, units := parseBenchfmt(t, example(t, "peers"))
 	count := map[string]int{}
 	for _, one := range results {
 		count[string(one.Name)]++
@@ -88,7 +88,7 @@ func TestBenchfmtHostileNames(t *testing.T) {
 }
 
 func TestCSVHasEveryValue(t *testing.T) {
-	for _, r := range []*result.Result{example(t, "acquire"), example(t, "sweep"), hostile(t)} {
+	for _, r := range []*result.Result{example(t, "acquire"), example(t, "tune"), hostile(t)} {
 		rows, err := csv.NewReader(strings.NewReader(render(t, func(w io.Writer) error { return writeCSV(w, r) }))).ReadAll()
 		if err != nil {
 			t.Fatal(err)
@@ -120,7 +120,7 @@ func TestCSVHasEveryValue(t *testing.T) {
 func TestTerminalWidth(t *testing.T) {
 	for _, width := range []int{0, 72, 80, 100, 500} {
 		largest := min(max(width, minWidth), maxWidth)
-		for _, r := range []*result.Result{example(t, "acquire"), example(t, "failover"), example(t, "sweep"), example(t, "compare"), hostile(t)} {
+		for _, r := range []*result.Result{example(t, "acquire"), example(t, "failover"), example(t, "tune"), example(t, "peers"), hostile(t)} {
 			text := render(t, func(w io.Writer) error { return Terminal(w, r, width) })
 			for line := range strings.SplitSeq(text, "\n") {
 				if humanize.Columns(line) > largest && !strings.HasPrefix(line, "  command ") {
@@ -183,7 +183,7 @@ func TestRenderReturnsWriteError(t *testing.T) {
 }
 
 func TestRenderNonFiniteValues(t *testing.T) {
-	r := example(t, "sweep")
+	r := example(t, "tune")
 	for i, v := range []float64{math.NaN(), math.Inf(1), math.Inf(-1), -1, 0, math.MaxFloat64, math.SmallestNonzeroFloat64} {
 		for j := range r.Cells[i].Metrics {
 			m := &r.Cells[i].Metrics[j]
@@ -227,8 +227,8 @@ func FuzzShow(f *testing.F) {
 }
 
 func TestBenchfmtConfigIsComparableAcrossCommits(t *testing.T) {
-	old, fresh := example(t, "compare"), example(t, "compare")
-	fresh.Commit, fresh.Command, fresh.Machine.Go = "89abcdef", "lockbench compare --rounds 9", "go1.27"
+	old, fresh := example(t, "peers"), example(t, "peers")
+	fresh.Commit, fresh.Command, fresh.Machine.Go = "89abcdef", "lockbench peers --rounds 9", "go1.27"
 	a, _ := parseBenchfmt(t, old)
 	b, _ := parseBenchfmt(t, fresh)
 	for i, key := range a[0].Config {

@@ -17,7 +17,7 @@ import (
 var update = flag.Bool("update", false, "update the golden files")
 
 // examples returns the names of the made-up results in testdata.
-func examples() []string { return []string{"acquire", "failover", "sweep", "compare"} }
+func examples() []string { return []string{"acquire", "failover", "tune", "peers"} }
 
 func example(t testing.TB, name string) *result.Result {
 	t.Helper()
@@ -89,16 +89,16 @@ func TestExamplesAreMarkedMadeUp(t *testing.T) {
 
 func TestSVGChartsPerKind(t *testing.T) {
 	for name, want := range map[string][]svgChart{
-		"acquire": {svgCDF}, "failover": {svgCDF, svgFailover}, "sweep": {svgPareto}, "compare": nil,
+		"acquire": {svgCDF}, "failover": {svgCDF, svgFailover}, "tune": {svgPareto}, "peers": nil,
 	} {
 		if diff := cmp.Diff(want, svgChartsOf(example(t, name))); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
-	if err := writeSVG(io.Discard, example(t, "sweep"), svgCDF); err == nil {
+	if err := writeSVG(io.Discard, example(t, "tune"), svgCDF); err == nil {
 		t.Error("a chart without data was drawn")
 	}
-	if err := writeSVG(io.Discard, example(t, "sweep"), "pie"); err == nil {
+	if err := writeSVG(io.Discard, example(t, "tune"), "pie"); err == nil {
 		t.Error("an unknown chart was drawn")
 	}
 }

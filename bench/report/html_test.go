@@ -61,7 +61,7 @@ func hostile(t *testing.T) *result.Result {
 	r.Command, r.Commit, r.Advice = evil, evil, evil
 	r.Notes = append(r.Notes, evil)
 	r.Machine.CPU, r.Machine.OS = evil, evil
-	for _, more := range []string{"acquire", "sweep"} {
+	for _, more := range []string{"acquire", "tune"} {
 		r.Cells = append(r.Cells, example(t, more).Cells...)
 	}
 	for i := range r.Cells {

@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-// acquireFlags are the flags of lockbench acquire, as given.
+// acquireFlags are the flags of lockbench acquire.
 type acquireFlags struct {
 	lock     lockFlags
 	clients  string
@@ -27,15 +27,18 @@ type acquireFlags struct {
 }
 
 func acquireCommand() *cobra.Command {
-	f := acquireFlags{lock: lockFlags{publishes: true}}
+	f := acquireFlags{lock: lockFlags{usePublished: true}}
 	cmd := &cobra.Command{
 		Use:   "acquire",
-		Short: "Measure what an acquire costs",
-		Long: "Measures how long an acquire takes: of a free lock (new, last held by another\n" +
-			"client, or last held by the same client), under contention (closed loop), and\n" +
-			"at a fixed rate (open loop, timed from when the acquire was due). Each is\n" +
-			"compared with a raw compare-and-swap on the same connection.",
-		Args: takesNothing,
+		Short: "Measure acquire and hand-off latency",
+		Long: `Acquire measures the latency of acquiring a free lock (new, last held by another
+client, or last held by the same client), under contention (closed loop), and
+at a fixed rate (open loop, timed from when the acquire was due). The baseline
+is a raw compare-and-swap on the same connection.`,
+		Example: `  lockbench acquire
+  lockbench acquire --backend dynamodb --clients 8,64 --locks 1,16
+  lockbench acquire --clients none --held 10000 --out held`,
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
@@ -43,7 +46,7 @@ func acquireCommand() *cobra.Command {
 	fl.StringVar(&f.clients, "clients", "2,8", "numbers of contending clients, comma-separated, or none")
 	fl.StringVar(&f.locks, "locks", "1,8", "numbers of locks they contend for, comma-separated")
 	fl.StringVar(&f.rates, "rate", "100", "acquires per second of the open loop, comma-separated, or none")
-	fl.IntVar(&f.held, "held", 0, "also measure what it costs one client to hold so many locks")
+	fl.IntVar(&f.held, "held", 0, "also measure what it costs one client to hold this many locks")
 	fl.IntVar(&f.rounds, "rounds", 30, "rounds of each measurement without contention")
 	fl.IntVar(&f.samples, "samples", 100, "maximum number of acquires per round")
 	fl.DurationVar(&f.duration, "duration", 5*time.Second, "duration of each measurement")
@@ -99,12 +102,12 @@ func (f *acquireFlags) run(cmd *cobra.Command) error {
 	}
 	bar := out.progress("measuring on " + c.Candidate.Backend)
 	c.Progress = bar.set
-	result, err := bench.MeasureAcquire(cmd.Context(), c)
+	r, err := bench.MeasureAcquire(cmd.Context(), c)
 	bar.done()
-	return out.finish(result, err, closeAll())
+	return out.finish(r, err, closeAll())
 }
 
-// numbers reads a list, which is empty if it is "none".
+// numbers parses a comma-separated list, or "none" for an empty one.
 func numbers[T any](flag, text string, parse func(string) (T, error)) ([]T, error) {
 	var all []T
 	if text == "none" {

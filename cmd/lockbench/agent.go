@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -12,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	userstores "github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/bench/remote"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/fault"
@@ -21,23 +19,22 @@ import (
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects/reference"
 	"github.com/lockproof/lockproof/testbed/fleet"
-	"github.com/lockproof/lockproof/testbed/servers"
 )
 
-// agentClock is the clock of lockbench agent. Tests give it one that is wrong.
+// agentClock is the clock of lockbench agent. Tests replace it with a skewed one.
 var agentClock = lock.SystemRuntime{}.Now
 
 func agentCommand() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use:   "agent",
-		Short: "Run clients on this machine for lockbench machines",
-		Long: "agent joins the measurement of lockbench machines, or waits until there is one,\n" +
-			"and ends with it. It needs the same build of lockbench and the same NATS server,\n" +
-			"that of NATS_URL, with the credentials that the command nats takes from the\n" +
-			"environment. If another store is measured, its variable is needed here too\n" +
-			"(locksim doctor).",
-		Args: takesNothing,
+		Short: "Run clients on this host for lockbench machines",
+		Long: `Agent joins a measurement of lockbench machines, waiting for one if necessary,
+and exits when it ends. It needs the same build of lockbench and the same
+NATS_URL, with the credential variables of the nats command. If another store
+is measured, that store's variable must be set here too (see locksim doctor).`,
+		Example: `  NATS_URL=nats://nats.example.com lockbench agent`,
+		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := remote.CheckName(name); err != nil {
 				return fmt.Errorf("--name: %w", err)
@@ -66,26 +63,9 @@ func registerMeasurement(fl *pflag.FlagSet, name *string) {
 	fl.StringVar(name, "name", "machines", "name of the measurement, if there are several on one server")
 }
 
-// joinNATS connects to the server that the agents share, and says what build this is. The connection ends when it
-// breaks: what is measured then is of no use.
-func joinNATS(ctx context.Context) (conn *natsgo.Conn, build string, err error) {
-	url := servers.NATSURL()
-	if url == "" {
-		return nil, "", errors.New("no NATS server is named; set NATS_URL to one that all machines reach")
-	}
-	conn, err = userstores.NATS(url, natsgo.NoReconnect(), natsgo.Timeout(5*time.Second), natsgo.PingInterval(2*time.Second), natsgo.MaxPingsOutstanding(2))
-	if err != nil {
-		return nil, "", err
-	}
-	if build, err = buildOf(ctx); err != nil {
-		conn.Close()
-		return nil, "", err
-	}
-	return conn, build, nil
-}
-
-// buildOf identifies this program as locksim sweep does: by its source, and by a hash of what the lock does in the simulator.
-func buildOf(ctx context.Context) (string, error) {
+// buildID identifies this program as locksim sweep does: by its source, and by the trace
+// hashes of a few simulated runs.
+func buildID(ctx context.Context) (string, error) {
 	id, err := cli.Identify()
 	if err != nil {
 		return "", err
@@ -93,4 +73,16 @@ func buildOf(ctx context.Context) (string, error) {
 	base := scenario.Scenario{Subject: reference.Name, Backend: scenario.BackendSim, Kinds: fault.Kinds(), Duration: scenario.Duration(10 * time.Second)}
 	b, err := fleet.NewBuild(ctx, search.Sweep{Subject: reference.Subject(), Base: base.WithDefaults(), First: 1, Seeds: 8}, id.Source, id.Binary)
 	return b.String(), err
+}
+
+// joinNATS connects to the agents' NATS server and identifies this build.
+func joinNATS(ctx context.Context) (conn *natsgo.Conn, build string, err error) {
+	if conn, err = remote.Connect(); err != nil {
+		return nil, "", err
+	}
+	if build, err = buildID(ctx); err != nil {
+		conn.Close()
+		return nil, "", err
+	}
+	return conn, build, nil
 }

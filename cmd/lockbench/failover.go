@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/bench"
 )
 
-// failoverFlags are the flags of lockbench failover, as given.
+// failoverFlags are the flags of lockbench failover.
 type failoverFlags struct {
 	lock     lockFlags
 	failures string
@@ -33,30 +33,35 @@ func failoverCommand() *cobra.Command {
 	var f failoverFlags
 	cmd := &cobra.Command{
 		Use:   "failover",
-		Short: "Measure how long a lock is without a working holder when one fails",
-		Long: "Makes lock holders fail at random moments and measures\n\n" +
-			"  detect   from the failure until a waiting client first tries to take the lock\n" +
-			"  acquire  from then until it holds the lock\n" +
-			"  resume   from then until its first protected write is done\n" +
-			"  outage   from the old holder's last protected write to the new one's first\n\n" +
-			"as times and as fractions of the ttl. Then it measures how often a healthy\n" +
-			"holder loses its lock on a network with --latency, --jitter and --loss.",
-		Args: takesNothing,
+		Short: "Measure failover time and false failovers",
+		Long: `Failover makes lock holders fail at random moments and measures
+
+  detect   from the failure until a waiter sends the write that wins the lock
+  acquire  from then until it holds the lock
+  resume   from then until its first protected write is done
+  outage   from the old holder's last protected write to the new one's first
+
+as durations and as fractions of the ttl. It then measures how often a healthy
+holder loses its lock on a network with --latency, --jitter and --loss.`,
+		Example: `  lockbench failover
+  lockbench failover --failures crash,partition --trials 400 --ttl 3s
+  lockbench failover --failures crash --healthy 10m --jitter 200ms --loss 2%`,
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
 	f.lock.register(fl, time.Second)
 	fl.StringVar(&f.failures, "failures", "all", "all, or a comma-separated list of crash, partition, partition-requests, partition-replies, restart, pause, kill")
 	fl.IntVar(&f.trials, "trials", 60, "number of failures of each kind")
-	fl.IntVar(&f.parallel, "parallel", 20, "number of failures at a time")
+	fl.IntVar(&f.parallel, "parallel", 20, "number of concurrent trials")
 	fl.IntVar(&f.waiters, "waiters", 1, "number of clients waiting for each lock")
 	fl.DurationVar(&f.downtime, "downtime", 0, "downtime of a restarted server (default 1.5 ttl)")
 	fl.DurationVar(&f.resource, "resource-latency", 0, "latency of each access to the protected resource")
 	fl.DurationVar(&f.healthy, "healthy", 20*time.Second, "how long to watch healthy holders; 0s skips it")
 	fl.IntVar(&f.holders, "holders", 30, "number of healthy holders")
 	fl.DurationVar(&f.latency, "latency", 5*time.Millisecond, "one-way latency between a healthy holder and the server")
-	fl.DurationVar(&f.jitter, "jitter", 20*time.Millisecond, "maximum random latency on top")
-	fl.StringVar(&f.loss, "loss", "1%", "share of a healthy holder's requests, and of replies, to lose")
+	fl.DurationVar(&f.jitter, "jitter", 20*time.Millisecond, "maximum additional random latency")
+	fl.StringVar(&f.loss, "loss", "1%", "percentage of a healthy holder's requests, and of responses, to drop")
 	f.output.register(fl)
 	return cmd
 }
@@ -85,16 +90,16 @@ func (f *failoverFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	if c.Candidate.Address(0) == "" && !cmd.Flags().Changed("latency") && !cmd.Flags().Changed("jitter") {
-		c.Network.Latency, c.Network.Jitter = 0, 0 // no network, so none by default
+		c.Network.Latency, c.Network.Jitter = 0, 0 // the defaults need a network
 	}
 	bar := out.progress("measuring on " + c.Candidate.Backend)
 	c.Progress = bar.set
-	result, err := bench.MeasureFailover(cmd.Context(), c)
+	r, err := bench.MeasureFailover(cmd.Context(), c)
 	bar.done()
-	return out.finish(result, err, closeAll())
+	return out.finish(r, err, closeAll())
 }
 
-// check refuses what can be told to be wrong without a server.
+// check validates the flags without starting a server.
 func (f *failoverFlags) check(cmd *cobra.Command) (lossPerMille int64, err error) {
 	if err := f.lock.check(cmd); err != nil {
 		return 0, err
@@ -121,14 +126,14 @@ func (f *failoverFlags) check(cmd *cobra.Command) (lossPerMille int64, err error
 	return perMille(f.loss)
 }
 
-// perMille reads a share such as "0.5%".
+// perMille parses a percentage such as "0.5%".
 func perMille(text string) (int64, error) {
-	share, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)
-	if share != 0 && !strings.HasSuffix(text, "%") || err != nil || !(share >= 0 && share <= 100) {
-		return 0, fmt.Errorf("--loss %q is not a share between 0%% and 100%%", text)
+	percent, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)
+	if percent != 0 && !strings.HasSuffix(text, "%") || err != nil || !(percent >= 0 && percent <= 100) {
+		return 0, fmt.Errorf("--loss %q is not a percentage between 0%% and 100%%", text)
 	}
-	if m := 10 * share; m != math.Trunc(m) {
+	if m := 10 * percent; m != math.Trunc(m) {
 		return 0, fmt.Errorf("--loss %s is finer than a tenth of a percent", text)
 	}
-	return int64(10 * share), nil
+	return int64(10 * percent), nil
 }

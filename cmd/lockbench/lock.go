@@ -17,15 +17,15 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
-// lockFlags say which lock is measured, and on what.
+// lockFlags select the lock and its backend.
 type lockFlags struct {
 	name    string
 	backend string
 	ttl     time.Duration
 	renew   time.Duration
-	// publishes: a lock that publishes defaults is run with them, unless a flag
-	// says otherwise; published: it is.
-	publishes, published bool
+	// With usePublished, natslock runs with its published settings unless --ttl or --renew
+	// is given. check records the decision in published.
+	usePublished, published bool
 }
 
 func (f *lockFlags) register(fl *pflag.FlagSet, ttl time.Duration) {
@@ -35,7 +35,7 @@ func (f *lockFlags) register(fl *pflag.FlagSet, ttl time.Duration) {
 	fl.DurationVar(&f.renew, "renew", 0, "renewal interval (default ttl/3)")
 }
 
-// check refuses what is wrong whatever else is given.
+// check validates the flags without starting a server.
 func (f *lockFlags) check(cmd *cobra.Command) error {
 	if f.ttl <= 0 {
 		return fmt.Errorf("--ttl is %s and must be more than 0", f.ttl)
@@ -49,17 +49,17 @@ func (f *lockFlags) check(cmd *cobra.Command) error {
 	if _, err := registry.Find(f.name); err != nil {
 		return err
 	}
-	f.published = f.name == "natslock" && f.publishes && !cmd.Flags().Changed("ttl") && !cmd.Flags().Changed("renew")
+	f.published = f.name == "natslock" && f.usePublished && !cmd.Flags().Changed("ttl") && !cmd.Flags().Changed("renew")
 	if f.name != reference.Name {
 		return nil
 	}
-	// The lock itself knows which settings it can be run with.
-	_, err := lock.New(nothing{}, lock.SystemRuntime{}, lock.Config{TTL: f.ttl, RenewEvery: f.renew})
+	// Let the lock validate its settings.
+	_, err := lock.New(unusedStore{}, lock.SystemRuntime{}, lock.Config{TTL: f.ttl, RenewEvery: f.renew})
 	return err
 }
 
-// nothing is a store that is never asked.
-type nothing struct{ lock.Store }
+// unusedStore is a store whose methods are never called.
+type unusedStore struct{ lock.Store }
 
 func (f *lockFlags) settings() subjects.Settings {
 	if f.published {

@@ -1,10 +1,6 @@
-// Command lockbench measures distributed locks on real stores: what an acquire
-// costs, how long a lock is without a working holder when one fails, and what a
-// lease setting costs.
-//
-// Exit codes: 0 all was measured; 1 compare --gate found a regression; 2 it was
-// interrupted, or there are too few samples to report or compare; 3 it could not run,
-// or a result could not be written.
+// Command lockbench benchmarks distributed locks on real stores: acquire latency, failover
+// time, and the trade-offs of lease settings. Run "lockbench help" for its commands and
+// exit codes.
 package main
 
 import (
@@ -18,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/clientcmd"
+	"github.com/lockproof/lockproof/internal/humanize"
 )
 
 // Exit codes.
@@ -28,36 +25,25 @@ const (
 	exitCannotRun  = 3
 )
 
-// errIncomplete: there is a result, which was printed, and it is not all.
+// errIncomplete means that a partial result was printed.
 var errIncomplete = errors.New("incomplete")
 
-// errRegression: compare --gate found one, which was printed.
+// errRegression means that diff --gate found and printed a regression.
 var errRegression = errors.New("regression")
 
 func main() {
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run is main without the process: it returns the exit code.
+// run runs the command and returns its exit code.
 func run(args []string, stdout, stderr io.Writer) int {
 	ctx, stop := cli.Context(context.Background())
 	defer stop()
 	out := cli.NewOutput(stdout)
-	root := &cobra.Command{
-		Use:   "lockbench",
-		Short: "Measure distributed locks",
-		Long: "lockbench measures what an acquire costs, how long a failover takes and what a\n" +
-			"lease setting costs, on real stores, beside a raw compare-and-swap on the same\n" +
-			"connection in the same run.\n\n" +
-			"Exit codes: 0 all was measured; 1 compare --gate found a regression; 2 it was\n" +
-			"interrupted, or there are too few samples to report or compare; 3 it could not\n" +
-			"run, or a result could not be written.",
-	}
+	root := rootCommand()
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(stderr)
-	root.AddCommand(acquireCommand(), failoverCommand(), sweepCommand(), machinesCommand(), agentCommand(), compareCommand(), showCommand(), clientcmd.New())
-	cli.Prepare(root)
 	code := exitCode(ctx, root.ExecuteContext(ctx), stderr)
 	if err := out.Err(); err != nil && code == exitOK {
 		fmt.Fprintln(stderr, "lockbench:", err)
@@ -66,12 +52,58 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return code
 }
 
-// takesNothing refuses arguments.
-func takesNothing(cmd *cobra.Command, args []string) error {
+func rootCommand() *cobra.Command {
+	root := &cobra.Command{
+		Use:   "lockbench",
+		Short: "Benchmark distributed locks",
+		Long: `Lockbench measures the latency, failover time and request cost of distributed
+locks on real stores, relative to a raw compare-and-swap in the same run.
+
+Exit codes:
+  0  success
+  1  diff --gate found a regression
+  2  interrupted, or too few samples to report or compare
+  3  could not run, or could not write a result`,
+		Example: `  lockbench acquire                      # latency, on an embedded NATS server
+  lockbench failover --failures crash    # takeover time after a crash
+  lockbench tune --backend sim           # which ttl to use`,
+	}
+	for _, g := range []struct {
+		id, title string
+		commands  []*cobra.Command
+	}{
+		{"measure", "Measure a lock:", []*cobra.Command{acquireCommand(), failoverCommand(), peersCommand()}},
+		{"tune", "Choose lease settings:", []*cobra.Command{tuneCommand()}},
+		{"remote", "Measure across machines:", []*cobra.Command{machinesCommand(), agentCommand()}},
+		{"results", "Work with results:", []*cobra.Command{showCommand(), diffCommand()}},
+	} {
+		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
+		for _, cmd := range g.commands {
+			cmd.GroupID = g.id
+			root.AddCommand(cmd)
+		}
+	}
+	root.AddCommand(clientcmd.New())
+	cli.Prepare(root)
+	return root
+}
+
+// noArgs rejects positional arguments.
+func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%s takes no argument, but %q was given", cmd.CommandPath(), args[0])
+}
+
+// fileArgs requires exactly n file arguments.
+func fileArgs(n int) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) != n {
+			return fmt.Errorf("%s takes %s, but got %d", cmd.CommandPath(), humanize.Counted(n, "file"), len(args))
+		}
+		return nil
+	}
 }
 
 func exitCode(ctx context.Context, err error, stderr io.Writer) int {

@@ -7,13 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"github.com/vbauerster/mpb/v8"
-	"github.com/vbauerster/mpb/v8/decor"
 	"golang.org/x/term"
 
 	"github.com/lockproof/lockproof/bench/report"
@@ -22,34 +18,34 @@ import (
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
-// outputFlags say where results go.
+// outputFlags select where results are written.
 type outputFlags struct {
 	dir  string
 	json string
 }
 
 func (f *outputFlags) register(fl *pflag.FlagSet) {
-	fl.StringVar(&f.dir, "out", "", "folder for the result's files (default: none is written)")
+	fl.StringVar(&f.dir, "out", "", "write the result in all formats to this directory")
 	fl.StringVar(&f.json, "json", "", "write the result as JSON to this file, - for standard output")
 }
 
-// output is where the result of one command goes. Files are opened before
-// anything is measured, so that minutes do not end in "permission denied".
+// output is the destination of one command's result. Files are opened before measuring,
+// so that a long run does not end in "permission denied".
 type output struct {
 	command string
 	stdout  io.Writer
 	stderr  io.Writer
-	json    io.Writer // nil if nobody asked for it
+	json    io.Writer // nil without --json
 	files   resultfile.Set
 	dir     string // of --out
-	folder  string // dir, if it was made by us: taken back if it stays empty
+	created bool   // whether open created dir
 }
 
 func (f outputFlags) open(cmd *cobra.Command) (*output, error) {
 	o := &output{stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr(), command: commandLine(cmd), dir: f.dir}
 	if f.dir != "" {
 		if _, err := os.Stat(f.dir); errors.Is(err, os.ErrNotExist) {
-			o.folder = f.dir
+			o.created = true
 		}
 		if err := os.MkdirAll(f.dir, 0o777); err != nil {
 			return nil, fmt.Errorf("--out: %w", err)
@@ -80,7 +76,7 @@ func (f outputFlags) open(cmd *cobra.Command) (*output, error) {
 	return o, nil
 }
 
-// writable tries to make a file in dir.
+// writable checks that a file can be created in dir.
 func writable(dir string) error {
 	f, err := os.CreateTemp(dir, ".lockbench-")
 	if err != nil {
@@ -89,8 +85,7 @@ func writable(dir string) error {
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// commandLine is what to type to measure the same again: the flags that were
-// given, without those that say where the result goes.
+// commandLine returns the command line that repeats the run, without the output flags.
 func commandLine(cmd *cobra.Command) string {
 	words := []string{cmd.CommandPath()}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
@@ -108,15 +103,15 @@ func quoted(s string) string {
 	return s
 }
 
-// close takes back what nothing was written to.
+// close removes the files and the directory that open created, if they are empty.
 func (o *output) close() {
 	_ = o.files.Close()
-	if o.folder != "" {
-		_ = os.Remove(o.folder) // only if it is empty
+	if o.created {
+		_ = os.Remove(o.dir) // only if it is empty
 	}
 }
 
-// finish tells what there is, and then what went wrong.
+// finish writes r, if it has any cells, and returns errs joined with any write error.
 func (o *output) finish(r *result.Result, errs ...error) error {
 	if r != nil && len(r.Cells) > 0 {
 		r.Command = o.command
@@ -141,69 +136,27 @@ func (o *output) finish(r *result.Result, errs ...error) error {
 	return nil
 }
 
-// show prints a result. A sweep has a table of its own: a line for each setting.
+// show prints a result. A Tune result has its own, more compact table.
 func show(w io.Writer, r *result.Result) error {
 	if r.Kind == result.Tune {
-		return showSweep(w, r)
+		return printTune(w, r)
 	}
 	return report.Terminal(w, r, width(w))
 }
 
-// width is that of a terminal, within what can be read.
+// width returns the width for tables: the terminal's, within readable limits.
 func width(w io.Writer) int {
 	if f, ok := cli.Terminal(w); ok {
 		if columns, _, err := term.GetSize(int(f.Fd())); err == nil {
-			return min(max(columns, narrowest), widest)
+			return min(max(columns, minWidth), maxWidth)
 		}
 	}
-	return usual
+	return defaultWidth
 }
 
 // Widths of a table, in columns.
 const (
-	narrowest = 72
-	usual     = 100
-	widest    = 160
+	minWidth     = 72
+	defaultWidth = 100
+	maxWidth     = 160
 )
-
-// bar shows progress on a terminal; elsewhere nothing.
-type bar struct {
-	mu       sync.Mutex
-	what     string
-	out      *os.File // nil: not a terminal
-	progress *mpb.Progress
-	bar      *mpb.Bar
-}
-
-func (o *output) progress(what string) *bar {
-	f, ok := cli.Terminal(o.stderr)
-	if !ok || cli.Dumb() {
-		return &bar{}
-	}
-	return &bar{what: what, out: f}
-}
-
-// set says how much of the time is over.
-func (b *bar) set(done, total time.Duration) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.out == nil {
-		return
-	}
-	if b.progress == nil {
-		b.progress = mpb.New(mpb.WithOutput(b.out), mpb.WithWidth(48))
-		b.bar = b.progress.AddBar(int64(total/time.Second)+1, mpb.BarRemoveOnComplete(),
-			mpb.PrependDecorators(decor.Name(b.what+" ")), mpb.AppendDecorators(decor.CountersNoUnit("%d/%d s")))
-	}
-	b.bar.SetCurrent(int64(done / time.Second))
-}
-
-// done takes the bar off the screen.
-func (b *bar) done() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.progress != nil {
-		b.bar.Abort(true)
-		b.progress.Wait()
-	}
-}

@@ -15,13 +15,10 @@ func showCommand() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use:   "show RESULT.json",
-		Short: "Show a result file again, or make its page, tables and pictures",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return fmt.Errorf("%s takes one file, but %d were given", cmd.CommandPath(), len(args))
-			}
-			return nil
-		},
+		Short: "Print a result file, or render it as HTML, CSV and SVG",
+		Example: `  lockbench show result.json
+  lockbench show result.json --out report`,
+		Args: fileArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := readResult(args[0])
 			if err != nil {
@@ -45,7 +42,7 @@ func showCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "out", "", "folder for the result's files (default: none is written)")
+	cmd.Flags().StringVar(&dir, "out", "", "write the result in all formats to this directory")
 	return cmd
 }
 
@@ -62,4 +59,19 @@ func writerFor(dir, input string) (func(string, *result.Result) error, error) {
 		}
 	}
 	return write, nil
+}
+
+// maxResultSize limits the size of a result file. Real ones are a few megabytes.
+const maxResultSize = 256 << 20
+
+func readResult(path string) (*result.Result, error) {
+	b, err := resultfile.ReadFile(path, maxResultSize)
+	if err != nil {
+		return nil, err
+	}
+	r, err := result.Read(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return r, nil
 }

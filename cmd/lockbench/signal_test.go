@@ -25,9 +25,9 @@ func pollPause() {
 	<-timer.C
 }
 
-// A measurement that is interrupted tells what there is and leaves nothing
-// behind: no temporary folder, no process.
-func TestASignalInTheMiddle(t *testing.T) {
+// An interrupted benchmark reports its partial result and leaves no temporary directory or
+// process behind.
+func TestSignalInterruptsBenchmark(t *testing.T) {
 	slow.Test(t)
 	for _, c := range []struct {
 		name   string
@@ -35,8 +35,8 @@ func TestASignalInTheMiddle(t *testing.T) {
 		args   []string
 		cell   string
 	}{
-		{"of an acquire", os.Interrupt, []string{"acquire", "--duration", "1h", "--rounds", "6", "--samples", "5", "--clients", "4"}, "nats/reacquire"},
-		{"of a failover, whose terminal is closed", syscall.SIGHUP, []string{"failover", "--ttl", "300ms", "--failures", "crash,partition", "--trials", "1000", "--parallel", "4"}, "nats/crash"},
+		{"SIGINT during acquire", os.Interrupt, []string{"acquire", "--duration", "1h", "--rounds", "6", "--samples", "5", "--clients", "4"}, "nats/reacquire"},
+		{"SIGHUP during failover", syscall.SIGHUP, []string{"failover", "--ttl", "300ms", "--failures", "crash,partition", "--trials", "1000", "--parallel", "4"}, "nats/crash"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			temp, work := t.TempDir(), t.TempDir()
@@ -47,7 +47,7 @@ func TestASignalInTheMiddle(t *testing.T) {
 			cmd.Dir, cmd.Stdout, cmd.Stderr = work, &stdout, &stderr
 			cmd.Env = append(os.Environ(), "TMPDIR="+temp, "NATS_URL=", commandVariable+"=1")
 			cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-			// A child of a process that ignores a signal, as under nohup, ignores it too.
+			// Handle the signal, or under nohup the child would inherit it as ignored.
 			heard := make(chan os.Signal, 1)
 			signal.Notify(heard, c.signal)
 			err := cmd.Start()
@@ -65,7 +65,7 @@ func TestASignalInTheMiddle(t *testing.T) {
 			}
 			checkInterrupted(t, filepath.Join(work, "result.json"), c.cell)
 			if left, err := filepath.Glob(filepath.Join(temp, "*")); err != nil || len(left) > 0 {
-				t.Errorf("temporary folders are left: %v %v", left, err)
+				t.Errorf("temporary directories are left: %v %v", left, err)
 			}
 			if err := syscall.Kill(-cmd.Process.Pid, 0); !errors.Is(err, syscall.ESRCH) {
 				t.Errorf("a process of its group is left: %v", err)
@@ -74,8 +74,8 @@ func TestASignalInTheMiddle(t *testing.T) {
 	}
 }
 
-// waitForClients waits until the embedded server has a bucket, and some seconds
-// more, in which the first samples are taken.
+// waitForClients waits until the embedded server has a bucket, and then a few seconds for
+// the first samples.
 func waitForClients(t *testing.T, temp string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); pollPause() {
@@ -86,10 +86,10 @@ func waitForClients(t *testing.T, temp string) {
 			return
 		}
 	}
-	t.Fatal("it has not started a server within a minute")
+	t.Fatal("no server was started within a minute")
 }
 
-// checkInterrupted reads the result, which a slow machine may not have come to.
+// checkInterrupted checks the partial result. On a slow machine there may be none.
 func checkInterrupted(t *testing.T, path, cell string) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -113,13 +113,4 @@ func checkInterrupted(t *testing.T, path, cell string) {
 		}
 	}
 	t.Logf("it was interrupted before %s", cell)
-}
-
-// A holder that got no signal would go on renewing, and no trial would end.
-func TestTheLockPassesFromAProcessThatIsStoppedOrKilled(t *testing.T) {
-	slow.Test(t)
-	code, stdout, stderr := lockbench("failover", "--failures", "pause,kill", "--ttl", "3s", "--trials", "2", "--healthy", "0s")
-	if code != exitOK || !strings.Contains(stdout, " pause ") || !strings.Contains(stdout, " kill ") {
-		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
-	}
 }

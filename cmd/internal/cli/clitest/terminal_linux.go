@@ -1,4 +1,3 @@
-// Package clitest provides helpers for testing commands.
 package clitest
 
 import (
