@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/backends/backendtest"
+	"github.com/lockproof/lockproof/cmd/internal/table"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/lock"
@@ -190,11 +191,11 @@ func testBackend(ctx context.Context, k backend.Kind, progress io.Writer) (descr
 }
 
 func printDiagnoses(w io.Writer, all []diagnosis) error {
-	t := columns{header: []string{"backend", "state", ""}, wrapped: 2}
+	t := table.New("backend", "state", "").Wrap(2)
 	for _, d := range all {
-		t.add(d.name, string(d.health), redact.String(d.detail))
+		t.Add(d.name, string(d.health), redact.String(d.detail))
 	}
-	return t.print(w)
+	return t.Print(w)
 }
 
 // doctorResult returns the error that determines doctor's exit code.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/table"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
@@ -181,7 +182,7 @@ func exploreExitCode(r *search.ExplorationResult) int {
 
 // compare explores several locks and prints a line for each.
 func (f *exploreFlags) compare(cmd *cobra.Command, out *output, locks []subjects.Subject) error {
-	table := columns{header: []string{"lock", "schedules", "found"}, wrapped: 2}
+	summary := table.New("lock", "schedules", "found").Wrap(2)
 	worst := exitOK
 	for _, s := range locks {
 		r, err := f.explore(cmd, out, s)
@@ -201,9 +202,9 @@ func (f *exploreFlags) compare(cmd *cobra.Command, out *output, locks []subjects
 				worst = exitUnknown
 			}
 		}
-		table.add(s.Name, strconv.Itoa(r.Schedules), found)
+		summary.Add(s.Name, strconv.Itoa(r.Schedules), found)
 	}
-	if err := table.print(out.stdout); err != nil {
+	if err := summary.Print(out.stdout); err != nil {
 		return err
 	}
 	return exitWith(worst)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/table"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
@@ -23,40 +24,40 @@ func listCommand() *cobra.Command {
 }
 
 func list(w io.Writer) error {
-	locks := columns{header: []string{"name", "description"}, wrapped: 1}
+	locks := table.New("name", "description").Wrap(1)
 	for _, s := range registry.All() {
-		locks.add(s.Name, s.Summary)
+		locks.Add(s.Name, s.Summary)
 	}
-	stores := columns{header: []string{"name", "description"}, wrapped: 1}
+	stores := table.New("name", "description").Wrap(1)
 	for _, b := range backendNames() {
-		stores.add(b, describeBackend(b))
+		stores.Add(b, describeBackend(b))
 	}
-	faults := columns{header: []string{"kind", "description", "in all", "sim", "live", "processes"}, wrapped: 1}
+	faults := table.New("kind", "description", "in all", "sim", "live", "processes").Wrap(1)
 	for _, k := range fault.Kinds() {
 		d := fault.Describe(k)
-		faults.add(string(k), d.Summary, yesOrDash(d.Covered), injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
+		faults.Add(string(k), d.Summary, yesOrDash(d.Covered), injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
 	}
-	workload := columns{header: []string{"name", "value", "description"}, wrapped: 2}
+	workload := table.New("name", "value", "description").Wrap(2)
 	for _, s := range scenario.WorkloadSettings() {
-		workload.add(s.Name, s.Kind(), s.Usage)
+		workload.Add(s.Name, s.Kind(), s.Usage)
 	}
-	races := columns{header: []string{"name", "description"}, wrapped: 1}
+	races := table.New("name", "description").Wrap(1)
 	for _, r := range search.Repros() {
-		races.add(r.Name, r.Summary)
+		races.Add(r.Name, r.Summary)
 	}
 	for i, section := range []struct {
 		title string
-		table *columns
+		table *table.Table
 	}{
-		{"Subjects (--subject)", &locks}, {"Backends (--backend)", &stores},
-		{"Faults (--faults), and the worlds that can inject them", &faults},
-		{"Workload (--workload NAME=VALUE,...)", &workload}, {"Known races (locksim repro NAME)", &races},
+		{"Subjects (--subject)", locks}, {"Backends (--backend)", stores},
+		{"Faults (--faults), and the worlds that can inject them", faults},
+		{"Workload (--workload NAME=VALUE,...)", workload}, {"Known races (locksim repro NAME)", races},
 	} {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
 		fmt.Fprintln(w, section.title)
-		if err := section.table.print(w); err != nil {
+		if err := section.table.Print(w); err != nil {
 			return err
 		}
 	}

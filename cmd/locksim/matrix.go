@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/cmd/internal/table"
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
@@ -234,16 +235,16 @@ func (f *matrixFlags) simulate(cmd *cobra.Command, locks []subjects.Subject) ([]
 
 // printResult prints one line per lock and returns the exit status.
 func (f *matrixFlags) printResult(cmd *cobra.Command, m *report.Matrix, locks []subjects.Subject) error {
-	table := columns{header: []string{"lock", "safety", "all promises", "safety broken with --faults"}, wrapped: 3}
+	summary := table.New("lock", "safety", "all promises", "safety broken with --faults").Wrap(3)
 	worst := linearizability.OK
 	for _, s := range locks {
 		safety, all := m.Verdict(s.Name, linearizability.Safety), m.Verdict(s.Name, "")
-		table.add(s.Name, safety.String(), all.String(), strings.Join(m.BrokenBy(s.Name, linearizability.Safety), " | "))
+		summary.Add(s.Name, safety.String(), all.String(), strings.Join(m.BrokenBy(s.Name, linearizability.Safety), " | "))
 		if s.Breaks == "" {
 			worst = linearizability.Worst(worst, all)
 		}
 	}
-	if err := table.print(cmd.OutOrStdout()); err != nil {
+	if err := summary.Print(cmd.OutOrStdout()); err != nil {
 		return err
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n", filepath.Join(f.dir, matrixName+".md"))
