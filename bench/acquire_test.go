@@ -205,7 +205,7 @@ func TestOpenLoopReportsOverload(t *testing.T) {
 
 func TestAcquireMinimalClient(t *testing.T) {
 	inner := candidate(t, "memory", "reference", subjects.Settings{})
-	foreign := bench.Candidate{
+	minimal := bench.Candidate{
 		Name: "elsewhere", Settings: inner.Settings,
 		Open: func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
 			c, err := inner.Open(ctx, bench.ClientOptions{Number: o.Number})
@@ -215,7 +215,7 @@ func TestAcquireMinimalClient(t *testing.T) {
 			return &bench.Client{Locker: c.Locker, Close: c.Close}, nil
 		},
 	}
-	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{Candidate: foreign, Rounds: 6, Samples: 5, Duration: 100 * time.Millisecond, Clients: []int{2}})
+	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{Candidate: minimal, Rounds: 6, Samples: 5, Duration: 100 * time.Millisecond, Clients: []int{2}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +230,7 @@ func TestAcquireMinimalClient(t *testing.T) {
 			}
 		}
 	}
-	_, err = bench.MeasureFailover(t.Context(), bench.FailoverConfig{Candidate: foreign, Failures: []bench.Failure{bench.Crash}})
+	_, err = bench.MeasureFailover(t.Context(), bench.FailoverConfig{Candidate: minimal, Failures: []bench.Failure{bench.Crash}})
 	if err == nil || !strings.Contains(err.Error(), "cannot be killed") {
 		t.Errorf("a failover of it: %v", err)
 	}

@@ -220,7 +220,7 @@ type failoverRun struct {
 	result *result.Result
 	seed   uint64
 	trials int    // started so far
-	prefix string // lock name prefix, for runs that share a store
+	prefix string // lock name prefix, for runs that fraction a store
 	done   time.Duration
 	total  time.Duration
 }
@@ -498,11 +498,11 @@ func addTTLRatios(c *result.Cell, d result.Distribution, all []time.Duration, tt
 		samples[i] = float64(t) / float64(ttl)
 	}
 	for _, m := range []struct {
-		share   float64
-		name    string
-		samples []float64
+		fraction float64
+		name     string
+		samples  []float64
 	}{{0.5, "/ttl", samples}, {0.99, " p99/ttl", nil}} {
-		q, ok := d.Quantile(m.share)
+		q, ok := d.Quantile(m.fraction)
 		if !ok {
 			continue
 		}

@@ -415,23 +415,23 @@ func (r *peersRun) labels(p Peer) []result.Label {
 // the machine and the poll interval; why then explains the omission.
 func (r *peersRun) ratios(i int) (all []result.Metric, why string) {
 	peer := r.s.Peers[i]
-	ours := slices.IndexFunc(r.s.Peers, func(p Peer) bool { return p.Name == ReferencePeer && p.Preset == peer.Preset })
-	if peer.Name == ReferencePeer || ours < 0 || r.results[ours].err != nil {
+	ref := slices.IndexFunc(r.s.Peers, func(p Peer) bool { return p.Name == ReferencePeer && p.Preset == peer.Preset })
+	if peer.Name == ReferencePeer || ref < 0 || r.results[ref].err != nil {
 		return nil, ""
 	}
-	us := r.s.Peers[ours]
+	refPeer := r.s.Peers[ref]
 	for k, x := range r.results[i].series {
 		if !x.compared {
 			continue
 		}
-		if x.includesWait && (us.Settings.PollEvery > 0) != (peer.Settings.PollEvery > 0) {
+		if x.includesWait && (refPeer.Settings.PollEvery > 0) != (peer.Settings.PollEvery > 0) {
 			why = "no " + x.name + " ratio: one lock watches and the other polls"
 			continue
 		}
 		var samples []float64
-		mine := r.results[ours].series[k].samples
-		for round := range min(len(mine), len(x.samples)) {
-			samples = append(samples, mine[round]/x.samples[round])
+		refSamples := r.results[ref].series[k].samples
+		for round := range min(len(refSamples), len(x.samples)) {
+			samples = append(samples, refSamples[round]/x.samples[round])
 		}
 		all = append(all, result.MedianMetric(ReferencePeer+"/peer "+x.name, "x", samples))
 	}

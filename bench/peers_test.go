@@ -79,8 +79,8 @@ func TestPeersCells(t *testing.T) {
 		if !ok || len(ratio.Samples) != 9 || ratio.Unit != "x" {
 			t.Errorf("%s: ratio of %s: %+v", c.measure, c.metric, ratio)
 		}
-		ours := cells["memory/"+c.measure+"/lock=lockproof/settings=same"]
-		if _, ok := ours.Metric("lockproof/peer " + c.metric); ok {
+		ref := cells["memory/"+c.measure+"/lock=lockproof/settings=same"]
+		if _, ok := ref.Metric("lockproof/peer " + c.metric); ok {
 			t.Errorf("%s: the reference lock is compared with itself", c.measure)
 		}
 		if len(peer.Notes) != 0 || len(peer.Distributions) != 1 {

@@ -48,7 +48,7 @@ func openEtcd(_ context.Context, o Options) (lock.Store, func(), error) {
 // ETCDCTL_USER, ETCDCTL_PASSWORD, ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY. It
 // connects on the first request, or immediately if a user is set. The dial timeout is at
 // least 500ms. With e.Via, the certificate is verified against the first endpoint's name.
-func Etcd(e Endpoint) (*clientv3.Client, error) {
+func Etcd(e Endpoint, options ...grpc.DialOption) (*clientv3.Client, error) {
 	endpoints := strings.Split(e.Server, ",")
 	spec := &clientv3.ConfigSpec{
 		Endpoints: endpoints, DialTimeout: max(e.DialTimeout, time.Second/2),
@@ -79,6 +79,7 @@ func Etcd(e Endpoint) (*clientv3.Client, error) {
 	// gRPC's default reconnect backoff grows to two minutes.
 	reconnect := backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: config.DialTimeout}
 	config.DialOptions = []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: config.DialTimeout})}
+	config.DialOptions = append(config.DialOptions, options...)
 	client, err := clientv3.New(*config)
 	if err != nil {
 		return nil, fmt.Errorf("etcd client: %w", err)

@@ -99,10 +99,10 @@ func TestRenderEscapesUntrustedText(t *testing.T) {
 				break
 			}
 			if err != nil {
-				t.Fatalf("picture %s: %v", p, err)
+				t.Fatalf("chart %s: %v", p, err)
 			}
 			if e, ok := token.(xml.StartElement); ok && (e.Name.Local == "script" || e.Name.Local == "img") {
-				t.Errorf("picture %s has an element %s", p, e.Name.Local)
+				t.Errorf("chart %s has an element %s", p, e.Name.Local)
 			}
 		}
 	}

@@ -45,13 +45,13 @@ func Terminal(w io.Writer, r *result.Result, width int) error {
 		}
 		t.wrapped(head, f.Value)
 	}
-	figures := tables(r)
-	for _, one := range figures {
+	tabs := tables(r)
+	for _, one := range tabs {
 		t.line("")
 		t.table(one)
 	}
 	t.line("")
-	if len(figures) == 0 {
+	if len(tabs) == 0 {
 		t.wrapped("", "This result has no measurements.")
 	} else {
 		t.wrapped("", legend)

@@ -13,7 +13,7 @@ import (
 func TestRankInterval(t *testing.T) {
 	for _, c := range []struct {
 		n         int64
-		share     float64
+		fraction  float64
 		low, high int64
 		ok        bool
 	}{
@@ -22,9 +22,9 @@ func TestRankInterval(t *testing.T) {
 		{30, 0.5, 10, 21, true}, {60, 0.5, 22, 39, true}, {100, 0.5, 40, 61, true},
 		{0, 0.5, 0, 0, false}, {60, 0.99, 0, 0, false}, {367, 0.99, 0, 0, false}, {368, 0.99, 360, 368, true},
 	} {
-		low, high, ok := rankInterval(c.n, c.share)
+		low, high, ok := rankInterval(c.n, c.fraction)
 		if ok != c.ok || ok && (low != c.low || high != c.high) {
-			t.Errorf("RankInterval(%d, %g) = %d, %d, %v", c.n, c.share, low, high, ok)
+			t.Errorf("rankInterval(%d, %g) = %d, %d, %v", c.n, c.fraction, low, high, ok)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/lockproof/lockproof/backends/connect"
 	"github.com/lockproof/lockproof/internal/tempdir"
@@ -165,8 +166,8 @@ func (e *Etcd) Address() string { return connect.EtcdAddress(e.endpoints()) }
 
 // Connect returns a new client, which the caller must close. If via is not empty, it is the
 // host:port of a proxy to dial instead of the server.
-func (e *Etcd) Connect(via string, dialTimeout time.Duration) (*clientv3.Client, error) {
-	return connect.Etcd(connect.Endpoint{Server: e.endpoints(), Via: via, DialTimeout: dialTimeout})
+func (e *Etcd) Connect(via string, dialTimeout time.Duration, options ...grpc.DialOption) (*clientv3.Client, error) {
+	return connect.Etcd(connect.Endpoint{Server: e.endpoints(), Via: via, DialTimeout: dialTimeout}, options...)
 }
 
 // Stop stops a server started by this process, waits for it to exit and deletes its

@@ -73,7 +73,7 @@ func TestRenewerSignalsLoss(t *testing.T) {
 				defer k.Stop()
 				<-k.Lost().Done()
 				if took := time.Since(begun); took < c.after || took > c.after+c.every {
-					t.Errorf("told after %s, want %s", took, c.after)
+					t.Errorf("lost after %s, want %s", took, c.after)
 				}
 				if !errors.Is(context.Cause(k.Lost()), lock.ErrLost) {
 					t.Error(context.Cause(k.Lost()))

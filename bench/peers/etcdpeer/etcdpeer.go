@@ -1,18 +1,23 @@
+// Package etcdpeer compares the reference lock with etcd's concurrency.Mutex.
 package etcdpeer
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/version"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/lockproof/lockproof/backends/etcd"
 	"github.com/lockproof/lockproof/bench"
 	"github.com/lockproof/lockproof/bench/peers/adapter"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // Peers finds or starts a server and returns its peers. ttl applies to bench.SameSettings.
@@ -20,9 +25,9 @@ import (
 // default election timeout.
 func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	if ttl < 2*time.Second || ttl%time.Second != 0 {
-		return nil, fmt.Errorf("etcd: a lease of %s: it must be whole seconds, at least 2 (a shorter one is granted as 2 s)", ttl)
+		return nil, fmt.Errorf("etcd: ttl %s must be whole seconds and at least 2s", ttl)
 	}
-	s, err := Start(ctx)
+	s, err := servers.StartEtcd(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -39,10 +44,10 @@ func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 	}, nil
 }
 
-func referencePeer(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
+func referencePeer(s *servers.Etcd, preset bench.Preset, settings subjects.Settings) bench.Peer {
 	open := func(_ context.Context, o bench.ClientOptions) (*bench.Client, error) {
 		dialer := &adapter.Dialer{}
-		client, err := s.Client(dialer)
+		client, err := newClient(s, dialer)
 		if err != nil {
 			return nil, err
 		}
@@ -50,16 +55,16 @@ func referencePeer(s *Server, preset bench.Preset, settings subjects.Settings) b
 		if err != nil {
 			return nil, errors.Join(err, client.Close())
 		}
-		hangUp := func() {
+		closeStore := func() {
 			store.Close()
 			_ = client.Close()
 		}
-		return adapter.Subject(reference.Name, store, dialer, hangUp, settings, o)
+		return adapter.Subject(reference.Name, store, dialer, closeStore, settings, o)
 	}
 	return bench.Peer{Candidate: bench.Candidate{Name: bench.ReferencePeer, Settings: settings, Open: open}, Preset: preset}
 }
 
-func mutex(s *Server, preset bench.Preset, settings subjects.Settings) bench.Peer {
+func mutex(s *servers.Etcd, preset bench.Preset, settings subjects.Settings) bench.Peer {
 	open := func(context.Context, bench.ClientOptions) (*bench.Client, error) {
 		client, err := newMutexClient(s, settings)
 		if err != nil {
@@ -72,4 +77,24 @@ func mutex(s *Server, preset bench.Preset, settings subjects.Settings) bench.Pee
 		Module: "go.etcd.io/etcd/client/v3/concurrency " + version.Version,
 		Notes:  []string{"one Session per client, opened before anything is timed; its length is in whole seconds"},
 	}
+}
+
+// dialTimeout bounds the connection of a new client.
+const dialTimeout = 10 * time.Second
+
+// newClient returns a client that connects through dialer. It makes one request, so that
+// no benchmark includes the time to connect.
+func newClient(s *servers.Etcd, dialer *adapter.Dialer) (*clientv3.Client, error) {
+	client, err := s.Connect("", dialTimeout, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+		return dialer.DialContext(ctx, "tcp", address)
+	}))
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
+	defer cancel()
+	if _, err := client.MemberList(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("etcd: connect to %s: %w", s.Address(), err), client.Close())
+	}
+	return client, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/bench/peers/adapter"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 // defaultTTL is the default of concurrency.Session.
@@ -26,9 +27,9 @@ type mutexClient struct {
 }
 
 // newMutexClient opens a session. etcd supports only whole seconds as its TTL.
-func newMutexClient(s *Server, settings subjects.Settings) (*mutexClient, error) {
+func newMutexClient(s *servers.Etcd, settings subjects.Settings) (*mutexClient, error) {
 	dialer := &adapter.Dialer{}
-	client, err := s.Client(dialer)
+	client, err := newClient(s, dialer)
 	if err != nil {
 		return nil, err
 	}

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/testbed/require"
+	"github.com/lockproof/lockproof/testbed/servers"
 )
 
 func TestEtcdMinimumLease(t *testing.T) {
-	s, err := Start(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	s, err := servers.StartEtcd(t.Context())
+	require.Server(t, "etcd", err)
 	t.Cleanup(func() {
 		if err := s.Stop(); err != nil {
 			t.Error(err)

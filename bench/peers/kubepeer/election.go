@@ -36,7 +36,7 @@ func publishedElection() electionSettings {
 // stored in whole seconds.
 func sameElection(ttl time.Duration) (electionSettings, error) {
 	if ttl < 2*time.Second || ttl%time.Second != 0 {
-		return electionSettings{}, fmt.Errorf("kubernetes: a lease of %s: leader election writes it in whole seconds; at least 2 of them here", ttl)
+		return electionSettings{}, fmt.Errorf("kubernetes: ttl %s must be whole seconds and at least 2s", ttl)
 	}
 	return electionSettings{duration: ttl, deadline: ttl * 2 / 3, retry: ttl / 3}, nil
 }

@@ -22,9 +22,9 @@ type redislockClient struct {
 	lease  subjects.Settings
 }
 
-func newRedislock(s *Server, l subjects.Settings) *redislockClient {
+func newRedislock(s *redis.Options, l subjects.Settings) *redislockClient {
 	dialer := &adapter.Dialer{}
-	client := s.Client(dialer)
+	client := newClient(s, dialer)
 	return &redislockClient{client: client, dialer: dialer, locks: redislock.New(client), lease: l}
 }
 

@@ -31,9 +31,9 @@ type redsyncClient struct {
 	options []redsync.Option
 }
 
-func newRedsync(s *Server, preset bench.Preset, l subjects.Settings) *redsyncClient {
+func newRedsync(s *redis.Options, preset bench.Preset, l subjects.Settings) *redsyncClient {
 	dialer := &adapter.Dialer{}
-	client := s.Client(dialer)
+	client := newClient(s, dialer)
 	c := &redsyncClient{client: client, dialer: dialer, sync: redsync.New(redsyncredis.NewPool(client)), lease: l}
 	if preset == bench.SameSettings {
 		c.options = []redsync.Option{redsync.WithExpiry(l.TTL), redsync.WithRetryDelay(l.PollEvery)}
