@@ -30,8 +30,8 @@ func TestReadErrors(t *testing.T) {
 		{"bound overflows", `{"schema":"lockproof.history/v1","ttl":"87600h","liveness_ttls":999999}` + "\n", "line 1: liveness_ttls 999999 x ttl"},
 		{"pause ends before it starts", `{"schema":"lockproof.history/v1","faulty":[{"client":0,"from":"2s","to":"1s"}]}` + "\n", "line 1: invalid faulty interval of client 0"},
 		{"truncated inside a line", minimalHeader + event[:30], "line 2: truncated: the file ends inside a line"},
-		{"truncated between lines", `{"schema":"lockproof.history/v1","events":3}` + "\n" + event + "\n", "line 2: truncated: the header announces 3 events, but the file ends after 1"},
-		{"more than announced", `{"schema":"lockproof.history/v1","events":0}` + "\n" + event + "\n", "the header announces 0 events, but the file has 1"},
+		{"truncated between lines", `{"schema":"lockproof.history/v1","events":3}` + "\n" + event + "\n", "line 2: truncated: the header declares 3 events, but the file ends after 1"},
+		{"more than announced", `{"schema":"lockproof.history/v1","events":0}` + "\n" + event + "\n", "the header declares 0 events, but the file has 1"},
 		{"blank line", minimalHeader + "\n", "line 2: not a complete JSON object"},
 		{"unknown field", minimalHeader + `{"at":1,"op":"acquire","phase":"invoke","lock":"a","color":"red"}` + "\n", `line 2: json: unknown field "color"`},
 		{"unknown op", minimalHeader + event + "\n" + strings.Replace(event, "acquire", "steal", 1) + "\n", `line 3: unknown op "steal"`},
@@ -42,9 +42,9 @@ func TestReadErrors(t *testing.T) {
 		{"client too large", minimalHeader + strings.Replace(event, `"client":0`, `"client":99999999`, 1) + "\n", "line 2: client 99999999 is out of range"},
 		{"time is text", minimalHeader + strings.Replace(event, `"at":1`, `"at":"1"`, 1) + "\n", "line 2: json: cannot unmarshal"},
 		{"two values", minimalHeader + event + event + "\n", "line 2: more than one JSON value"},
-		{"no lock", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":""`, 1) + "\n", "line 2: no lock is named"},
+		{"no lock", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":""`, 1) + "\n", "line 2: lock is missing"},
 		{"grant on an invoke", minimalHeader + strings.Replace(event, `"lock"`, `"grant":1,"lock"`, 1) + "\n", "line 2: acquire invoke with grant 1"},
-		{"holder on an invoke", minimalHeader + strings.Replace(event, `"lock"`, `"holder":1,"lock"`, 1) + "\n", "line 2: acquire invoke names a holder"},
+		{"holder on an invoke", minimalHeader + strings.Replace(event, `"lock"`, `"holder":1,"lock"`, 1) + "\n", "line 2: acquire invoke: holder is only valid on"},
 		{"no time", minimalHeader + strings.Replace(event, `"at":1,`, "", 1) + "\n", "line 2: at is missing"},
 		{"no client", minimalHeader + strings.Replace(event, `"client":0,`, "", 1) + "\n", "line 2: client is missing"},
 		{"no process", minimalHeader + strings.Replace(event, `"process":0,`, "", 1) + "\n", "line 2: process is missing"},
@@ -54,11 +54,11 @@ func TestReadErrors(t *testing.T) {
 		{"duplicate nested key", `{"schema":"lockproof.history/v1","faulty":[{"client":0,"from":"1s","from":"2s","to":"3s"}]}` + "\n", `line 1: duplicate key "from"`},
 		{"end before the last event", `{"schema":"lockproof.history/v1","end":"1ns"}` + "\n" + event + "\n" + strings.Replace(event, `"at":1,"client":0,"process":0`, `"at":2,"client":1,"process":1`, 1) + "\n",
 			"line 3: the event is at 2ns, after the end of the run in the header, 1ns"},
-		{"lock is not UTF-8", minimalHeader + event + "\n" + strings.Replace(event, `"lock":"a"`, "\"lock\":\"a\xff\"", 1) + "\n", `line 3: the lock's name is not UTF-8: "\"a\xff\""`},
-		{"lock has a lone surrogate", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"a\ud800"`, 1) + "\n", `line 2: the lock's name has a lone surrogate: "a\ud800"`},
-		{"surrogates in the wrong order", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"\udc00\ud800"`, 1) + "\n", "line 2: the lock's name has a lone surrogate"},
+		{"lock is not UTF-8", minimalHeader + event + "\n" + strings.Replace(event, `"lock":"a"`, "\"lock\":\"a\xff\"", 1) + "\n", `line 3: lock name is not UTF-8: "\"a\xff\""`},
+		{"lock has a lone surrogate", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"a\ud800"`, 1) + "\n", `line 2: lock name has a lone surrogate: "a\ud800"`},
+		{"surrogates in the wrong order", minimalHeader + strings.Replace(event, `"lock":"a"`, `"lock":"\udc00\ud800"`, 1) + "\n", "line 2: lock name has a lone surrogate"},
 		{"promises and legacy fields", `{"schema":"lockproof.history/v1","tokens":true,"promises":{"release":"held"}}` + "\n", "line 1: promises_notice and tokens belong inside promises"},
-		{"unknown proof", `{"schema":"lockproof.history/v1","promises":{"release":"maybe"}}` + "\n", `line 1: release proves "maybe"`},
+		{"unknown proof", `{"schema":"lockproof.history/v1","promises":{"release":"maybe"}}` + "\n", `line 1: invalid release proof "maybe"`},
 		{"negative promise", `{"schema":"lockproof.history/v1","promises":{"release":"held","call_limit":"-1s"}}` + "\n", "line 1: promises: call_limit -1s is out of range"},
 		{"stall ends before it starts", `{"schema":"lockproof.history/v1","stalls":[{"from":"2s","to":"1s"}]}` + "\n", "line 1: invalid stall: 2s to 1s"},
 		{"line too long", minimalHeader + `{"detail":"` + strings.Repeat("x", 1<<20) + `"}` + "\n", "line 2: longer than 1048576 bytes"},
@@ -77,7 +77,7 @@ func TestReadLimits(t *testing.T) {
 	for text, want := range map[string]string{
 		header(`"end":"2ns","events":1`) + tamper:                          "",
 		header(`"end":"1ns"`) + tamper:                                     "line 2: the event is at 2ns",
-		header(`"events":0`) + tamper:                                      "line 2: the header announces 0",
+		header(`"events":0`) + tamper:                                      "line 2: the header declares 0",
 		header(`"events":2`) + tamper:                                      "line 2: truncated",
 		header(`"clients":-1`):                                             "line 1: clients",
 		header(`"stalls":[{"to":"1s"},{"to":"1s"}],"ttl":"1s","end":"1s"`): "",
@@ -178,7 +178,7 @@ func TestReadLegacyHeader(t *testing.T) {
 func TestWriteRejectsInvalidLockName(t *testing.T) {
 	h := history.Events{{Client: 1, Op: history.OpAcquire, Phase: history.Invoke, Lock: "a\xff"}}
 	var b bytes.Buffer
-	if err := history.Write(&b, history.Params{}, h); err == nil || !strings.Contains(err.Error(), "line 2: the lock's name is not UTF-8") {
+	if err := history.Write(&b, history.Params{}, h); err == nil || !strings.Contains(err.Error(), "line 2: lock name is not UTF-8") {
 		t.Errorf("%v", err)
 	}
 }

@@ -106,10 +106,10 @@ func (r *Reader) checkComplete() error {
 			fmt.Errorf("the event is at %s, after the end of the run in the header, %s", humanize.Exact(r.last), humanize.Exact(end)))
 	}
 	if r.want != nil && *r.want < n {
-		return lineError(*r.want+2, fmt.Errorf("the header announces %d events, but the file has %d", *r.want, n))
+		return lineError(*r.want+2, fmt.Errorf("the header declares %d events, but the file has %d", *r.want, n))
 	}
 	if r.want != nil && *r.want > n {
-		return lineError(n+1, fmt.Errorf("truncated: the header announces %d events, but the file ends after %d", *r.want, n))
+		return lineError(n+1, fmt.Errorf("truncated: the header declares %d events, but the file ends after %d", *r.want, n))
 	}
 	return nil
 }
@@ -362,9 +362,9 @@ func (n *lockName) UnmarshalJSON(b []byte) error {
 	}
 	switch {
 	case !utf8.Valid(b):
-		return fmt.Errorf("the lock's name is not UTF-8: %q", b)
+		return fmt.Errorf("lock name is not UTF-8: %q", b)
 	case loneSurrogate(b):
-		return fmt.Errorf("the lock's name has a lone surrogate: %s", b)
+		return fmt.Errorf("lock name has a lone surrogate: %s", b)
 	}
 	*n = lockName(s)
 	return nil

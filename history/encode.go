@@ -32,7 +32,7 @@ func Write(w io.Writer, p Params, h Events) error {
 	line := make([]byte, 0, 512)
 	for i := range h {
 		if !utf8.ValidString(h[i].Lock) {
-			return fmt.Errorf("history line %d: the lock's name is not UTF-8: %q", i+2, h[i].Lock)
+			return fmt.Errorf("history line %d: lock name is not UTF-8: %q", i+2, h[i].Lock)
 		}
 		line = append(appendEvent(line[:0], &h[i]), '\n')
 		if _, err := bw.Write(line); err != nil {

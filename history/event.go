@@ -238,7 +238,7 @@ func (e *Event) describe() string {
 		}
 		return e.byPhase("inspects "+e.Lock, "inspected "+e.Lock+": "+holder, "failed to inspect "+e.Lock, "inspection of "+e.Lock)
 	case OpTamper:
-		return "somebody changed the record of " + e.Lock
+		return "external modification of the record of " + e.Lock
 	case OpClose:
 		return e.byPhase("closes its client", "closed its client", "failed to close its client", "closing of its client")
 	}
@@ -327,11 +327,11 @@ func (e *Event) Validate() error {
 	case e.Mode > Shared:
 		return fmt.Errorf("mode %d is unknown", e.Mode)
 	case e.Lock == "" && e.Op != OpCrash && e.Op != OpClose && e.Op != OpTasks:
-		return errors.New("no lock is named")
+		return errors.New("lock is missing")
 	case len(e.Lock) > maxLockLen:
-		return fmt.Errorf("the lock's name is longer than %d bytes", maxLockLen)
+		return fmt.Errorf("lock name is longer than %d bytes", maxLockLen)
 	case !utf8.ValidString(e.Lock):
-		return errors.New("the lock's name is not UTF-8")
+		return errors.New("lock name is not UTF-8")
 	}
 	if err := e.checkPhase(); err != nil {
 		return err
@@ -347,32 +347,32 @@ func (e *Event) checkPhase() error {
 	switch e.Op {
 	case OpAcquire:
 		if granted != (e.Phase == OK) {
-			return fmt.Errorf("acquire %v with grant %d: the ok must have a grant, and nothing else may", e.Phase, e.Grant)
+			return fmt.Errorf("acquire %v with grant %d: grant must be set on the ok, and only there", e.Phase, e.Grant)
 		}
 		return nil
 	case OpRenew, OpRelease:
 	case OpExpire, OpLost, OpResume:
 		if e.Phase != Info {
-			return fmt.Errorf("%v %v: it can only be info", e.Op, e.Phase)
+			return fmt.Errorf("%v %v: phase must be info", e.Op, e.Phase)
 		}
 	case OpCrash, OpGiveUp, OpTamper:
 		if e.Phase != Info {
-			return fmt.Errorf("%v %v: it can only be info", e.Op, e.Phase)
+			return fmt.Errorf("%v %v: phase must be info", e.Op, e.Phase)
 		}
 		return e.checkNoGrant()
 	case OpInspect, OpClose, OpTasks:
 		return e.checkNoGrant()
 	case OpAsk, OpLoad:
 		if e.Phase != OK {
-			return fmt.Errorf("%v %v: it can only be ok", e.Op, e.Phase)
+			return fmt.Errorf("%v %v: phase must be ok", e.Op, e.Phase)
 		}
 	case OpStore:
 		if e.Phase != Invoke && e.Phase != OK {
-			return fmt.Errorf("store %v: it can only be invoke or ok", e.Phase)
+			return fmt.Errorf("store %v: phase must be invoke or ok", e.Phase)
 		}
 	case OpRead, OpWrite:
 		if e.Phase != OK && e.Phase != Fail {
-			return fmt.Errorf("%v %v: it can only be ok or fail", e.Op, e.Phase)
+			return fmt.Errorf("%v %v: phase must be ok or fail", e.Op, e.Phase)
 		}
 	default:
 		return fmt.Errorf("unknown op %d", e.Op)
@@ -386,16 +386,16 @@ func (e *Event) checkPhase() error {
 // checkOptional checks the fields that only some events may set.
 func (e *Event) checkOptional() error {
 	if e.Holder != 0 && (e.Op != OpAcquire || e.Phase != Fail) && (e.Op != OpInspect || e.Phase != OK) {
-		return fmt.Errorf("%v %v names a holder: only a failed acquire and the ok of an inspect can", e.Op, e.Phase)
+		return fmt.Errorf("%v %v: holder is only valid on acquire fail and inspect ok", e.Op, e.Phase)
 	}
 	if e.Since != 0 && e.Op != OpLost && (e.Phase != OK || e.Op != OpAcquire && e.Op != OpRenew && e.Op != OpAsk) {
-		return fmt.Errorf("%v %v has since: only the ok of an acquire, a renew or an ask, and a loss can", e.Op, e.Phase)
+		return fmt.Errorf("%v %v: since is only valid on lost and on the ok of acquire, renew and ask", e.Op, e.Phase)
 	}
 	if e.Since < 0 || e.Since > e.At {
-		return fmt.Errorf("since %d is not between 0 and the event's own time", e.Since)
+		return fmt.Errorf("since %d is not between 0 and at", e.Since)
 	}
 	if e.Until != 0 && (e.Phase != Info || e.Op != OpAcquire && e.Op != OpRelease && e.Op != OpRenew) {
-		return fmt.Errorf("%v %v has until: only the info of an operation can", e.Op, e.Phase)
+		return fmt.Errorf("%v %v: until is only valid on the info of acquire, renew and release", e.Op, e.Phase)
 	}
 	if e.Until > maxTime || e.Until < -1 {
 		return fmt.Errorf("until %d is out of range", e.Until)
@@ -403,24 +403,24 @@ func (e *Event) checkOptional() error {
 	access := e.Op == OpRead || e.Op == OpWrite
 	valued := access || e.Op == OpAsk || e.Op == OpLoad || e.Op == OpStore || e.Op == OpAcquire && (e.Phase == Fail || e.Phase == OK && e.Mode == Shared)
 	if e.Fenced && !access || e.Value != 0 && !valued {
-		return fmt.Errorf("%v has fenced or a value: only accesses, asks, data, refusals and downgrades can", e.Op)
+		return fmt.Errorf("%v: fenced is only valid on read and write, value also on ask, load, store, acquire fail and a downgrade", e.Op)
 	}
 	call := e.Op == OpAcquire || e.Op == OpRenew || e.Op == OpRelease || e.Op == OpInspect || e.Op == OpClose
 	switch {
 	case e.Requests < 0 || e.Requests != 0 && (!call || e.Phase == Invoke):
-		return fmt.Errorf("%v %v has %d requests: only the return of a call can", e.Op, e.Phase, e.Requests)
+		return fmt.Errorf("%v %v: requests %d must not be negative, and is only valid on the return of a call", e.Op, e.Phase, e.Requests)
 	case e.Held && (e.Op != OpAcquire || e.Phase != Fail):
-		return fmt.Errorf("%v %v is held: only a failed acquire can be", e.Op, e.Phase)
+		return fmt.Errorf("%v %v: held is only valid on acquire fail", e.Op, e.Phase)
 	case e.Refused && (!call || e.Phase != Fail && e.Phase != Info):
-		return fmt.Errorf("%v %v is refused: only the fail or info of a call can be", e.Op, e.Phase)
+		return fmt.Errorf("%v %v: refused is only valid on the fail or info of a call", e.Op, e.Phase)
 	case e.Unsure && (e.Op != OpAcquire || e.Phase != Fail):
-		return fmt.Errorf("%v %v is unsure: only a failed acquire can be", e.Op, e.Phase)
+		return fmt.Errorf("%v %v: unsure is only valid on acquire fail", e.Op, e.Phase)
 	case e.Limit && e.Op != OpGiveUp && (e.Op != OpAcquire || e.Phase != Fail && e.Phase != Info):
-		return fmt.Errorf("%v %v has a limit: only a give-up and an acquire that was not granted can", e.Op, e.Phase)
+		return fmt.Errorf("%v %v: limit is only valid on give-up and on the fail or info of acquire", e.Op, e.Phase)
 	case e.Try && (e.Op != OpAcquire || e.Phase != Invoke):
-		return fmt.Errorf("%v %v is a try: only the invoke of an acquire can be", e.Op, e.Phase)
+		return fmt.Errorf("%v %v: try is only valid on acquire invoke", e.Op, e.Phase)
 	case e.Renews && (e.Op != OpAcquire || e.Phase != OK) && (e.Op != OpRenew || e.Phase != Invoke):
-		return fmt.Errorf("%v %v renews: only the ok of an acquire and the invoke of a renew can", e.Op, e.Phase)
+		return fmt.Errorf("%v %v: renews is only valid on acquire ok and renew invoke", e.Op, e.Phase)
 	}
 	return nil
 }
@@ -428,7 +428,7 @@ func (e *Event) checkOptional() error {
 // checkNoGrant returns an error if an event other than a crash has a grant.
 func (e *Event) checkNoGrant() error {
 	if e.Grant > 0 && e.Op != OpCrash {
-		return fmt.Errorf("%v %v with grant %d: it must not have one", e.Op, e.Phase, e.Grant)
+		return fmt.Errorf("%v %v with grant %d: grant must not be set", e.Op, e.Phase, e.Grant)
 	}
 	return nil
 }

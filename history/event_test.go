@@ -105,7 +105,7 @@ func TestValidateRanges(t *testing.T) {
 
 func TestEventString(t *testing.T) {
 	for item, want := range map[string]string{
-		"tamper c0 1":                "somebody changed the record of a",
+		"tamper c0 1":                "external modification of the record of a",
 		"acquire c0 1 fail":          "c0 did not acquire a",
 		"acquire c0 1 info Until=1":  "c0 acquire of a: unknown outcome, applied by 1ns or never",
 		"lost c0 1":                  "c0 was told that grant 1 is lost",

@@ -151,19 +151,19 @@ func TestPromisesString(t *testing.T) {
 	const and = "mutual exclusion, "
 	for fields, want := range map[string]string{
 		"Holders=1": "mutual exclusion", "Holders=2": "at most 2 holders at once",
-		"FencedOnly":                                   "no mutual exclusion of holders that learn late of their loss",
-		"FencedOnly Tokens":                            "mutual exclusion where tokens are compared, fencing tokens",
-		"ShortestLease=1 ShortestBelief=1":             and + "leases of 1ns at the least, belief of 1ns at the least",
-		"ShortestLease=forever ShortestBelief=forever": and + "grants that do not end by themselves",
-		"Release=held":                                 and + "a release that succeeds proves that the lock was held",
-		"Release=gone":                                 and + "a release that succeeds proves that the grant is over",
-		"NoRetake EndIsFinal":                          and + "no grant to a client that holds the lock, no belief that comes back",
+		"FencedOnly":                                   "no mutual exclusion for holders that learn of a loss late",
+		"FencedOnly Tokens":                            "mutual exclusion at resources that check tokens, fencing tokens",
+		"ShortestLease=1 ShortestBelief=1":             and + "leases of at least 1ns, belief of at least 1ns",
+		"ShortestLease=forever ShortestBelief=forever": and + "grants that never expire",
+		"Release=held":                                 and + "a successful release proves that the lock was held",
+		"Release=gone":                                 and + "a successful release proves that the grant has ended",
+		"NoRetake EndIsFinal":                          and + "no grant to a client that holds the lock, an ended lease stays ended",
 		"LossNotice Tokens KeepsTrying":                and + "notice of every loss, fencing tokens, waiting until granted or given up",
 		"GrantsFree RenewalOff Exact":                  and + "a free lock is not refused, leases without renewal, exact answers about leases",
-		"CallLimit=1 RenewEvery=1":                     and + "calls that end within 1ns, a renewal every 1ns",
-		"WaitGrants=1 FairAfter=1":                     and + "at most 1 grant to others while one waits, no waiting client passed by one who came 1ns later",
-		"HandOff=1 TasksEnd=1":                         and + "a free lock granted to who waits within 1ns, no task left 1ns after a close",
-		"Acquire=1 Wait=2":                             and + "requests within acquire 1, renew 0, release 0, wait 2, contention 0",
+		"CallLimit=1 RenewEvery=1":                     and + "calls that return within 1ns, a renewal every 1ns",
+		"WaitGrants=1 FairAfter=1":                     and + "at most 1 grant to others while one waits, no waiter overtaken by one that arrived 1ns later",
+		"HandOff=1 TasksEnd=1":                         and + "hand-off to a waiter within 1ns, no leaked task 1ns after a close",
+		"Acquire=1 Wait=2":                             and + "request budgets: acquire 1, renew 0, release 0, wait 2, contention 0",
 	} {
 		if p, _ := historytest.Parse(fields); p.Promises.String() != want {
 			t.Errorf("%s:\n got %s\nwant %s", fields, p.Promises, want)

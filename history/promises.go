@@ -134,7 +134,7 @@ func (r *ReleaseProof) UnmarshalText(b []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("release proves %q: it must be nothing, gone or held", b)
+	return fmt.Errorf("invalid release proof %q: must be nothing, gone or held", b)
 }
 
 // Validate returns an error if a promise is out of range or contradicts another.
@@ -164,10 +164,10 @@ func (p *Promises) Validate() error {
 		}
 	}
 	if p.FencedOnly && !p.Tokens && p.ShortestLease == 0 {
-		return errors.New("promises: fenced_only needs tokens or a shortest_lease: without them nothing is excluded")
+		return errors.New("promises: fenced_only needs tokens or a shortest_lease")
 	}
 	if p.FencedOnly && p.Holders > 1 {
-		return errors.New("promises: fenced_only is for a lock with one holder: a resource that compares tokens admits no more")
+		return errors.New("promises: fenced_only needs a lock with one holder")
 	}
 	if p.Release > ReleaseProvesHeld {
 		return fmt.Errorf("promises: unknown release proof %d", uint8(p.Release))
@@ -270,9 +270,9 @@ func (p Promises) String() string {
 	case p.Holders > 1:
 		all[0] = fmt.Sprintf("at most %d holders at once", p.Holders)
 	case p.FencedOnly && p.Tokens:
-		all[0] = "mutual exclusion where tokens are compared"
+		all[0] = "mutual exclusion at resources that check tokens"
 	case p.FencedOnly:
-		all[0] = "no mutual exclusion of holders that learn late of their loss"
+		all[0] = "no mutual exclusion for holders that learn of a loss late"
 	}
 	add := func(promised bool, format string, args ...any) {
 		if promised {
@@ -280,27 +280,27 @@ func (p Promises) String() string {
 		}
 	}
 	expires := p.ShortestLease < Forever
-	add(p.ShortestLease > 0 && expires, "leases of %s at the least", humanize.Time(int64(p.ShortestLease)))
-	add(!expires, "grants that do not end by themselves")
-	add(p.ShortestBelief > 0 && p.ShortestBelief < Forever, "belief of %s at the least", humanize.Time(int64(p.ShortestBelief)))
-	add(p.Release == ReleaseProvesHeld, "a release that succeeds proves that the lock was held")
-	add(p.Release == ReleaseProvesGone, "a release that succeeds proves that the grant is over")
+	add(p.ShortestLease > 0 && expires, "leases of at least %s", humanize.Time(int64(p.ShortestLease)))
+	add(!expires, "grants that never expire")
+	add(p.ShortestBelief > 0 && p.ShortestBelief < Forever, "belief of at least %s", humanize.Time(int64(p.ShortestBelief)))
+	add(p.Release == ReleaseProvesHeld, "a successful release proves that the lock was held")
+	add(p.Release == ReleaseProvesGone, "a successful release proves that the grant has ended")
 	add(p.NoRetake, "no grant to a client that holds the lock")
-	add(p.EndIsFinal, "no belief that comes back")
+	add(p.EndIsFinal, "an ended lease stays ended")
 	add(p.LossNotice, "notice of every loss")
 	add(p.Tokens, "fencing tokens")
 	add(p.KeepsTrying, "waiting until granted or given up")
 	add(p.GrantsFree, "a free lock is not refused")
 	add(p.RenewalOff, "leases without renewal")
-	add(p.CallLimit > 0, "calls that end within %s", humanize.Time(int64(p.CallLimit)))
+	add(p.CallLimit > 0, "calls that return within %s", humanize.Time(int64(p.CallLimit)))
 	add(p.RenewEvery > 0, "a renewal every %s", humanize.Time(int64(p.RenewEvery)))
 	add(p.WaitGrants > 0, "at most %s to others while one waits", humanize.Counted(p.WaitGrants, "grant"))
-	add(p.FairAfter > 0, "no waiting client passed by one who came %s later", humanize.Time(int64(p.FairAfter)))
-	add(p.HandOff > 0, "a free lock granted to who waits within %s", humanize.Time(int64(p.HandOff)))
+	add(p.FairAfter > 0, "no waiter overtaken by one that arrived %s later", humanize.Time(int64(p.FairAfter)))
+	add(p.HandOff > 0, "hand-off to a waiter within %s", humanize.Time(int64(p.HandOff)))
 	add(p.Exact, "exact answers about leases")
-	add(p.TasksEnd > 0, "no task left %s after a close", humanize.Time(int64(p.TasksEnd)))
+	add(p.TasksEnd > 0, "no leaked task %s after a close", humanize.Time(int64(p.TasksEnd)))
 	if b := p.Requests; b != (RequestBudget{}) {
-		add(true, "requests within acquire %d, renew %d, release %d, wait %d, contention %d", b.Acquire, b.Renew, b.Release, b.Wait, b.Contention)
+		add(true, "request budgets: acquire %d, renew %d, release %d, wait %d, contention %d", b.Acquire, b.Renew, b.Release, b.Wait, b.Contention)
 	}
 	return strings.Join(all, ", ")
 }

@@ -52,7 +52,7 @@ func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 	x.tally[notExempt] = asked - x.tally[exemptRunEnded] - x.tally[exemptStalled]
 	switch {
 	case asked == 0:
-		return Property{Verdict: NotApplicable, Detail: "no lease was asked whether it is valid"}
+		return Property{Verdict: NotApplicable, Detail: "no lease was queried for its validity"}
 	case count == 0:
 		return Property{Verdict: OK, Detail: humanize.Counted(asked, "answer") + " about the validity of a lease, none wrong"}
 	}
@@ -239,7 +239,7 @@ func (c *Checker) holderAnswers(_ context.Context, p *history.Params) Property {
 	}
 	switch {
 	case checked == 0:
-		return Property{Verdict: NotApplicable, Detail: "no acquire was refused, and nobody asked who holds a lock"}
+		return Property{Verdict: NotApplicable, Detail: "no acquire was refused and no lock was inspected"}
 	case count == 0:
 		return Property{Verdict: OK, Detail: humanize.Counted(checked, "answer") + " about the holder of a lock, none wrong"}
 	}
@@ -263,7 +263,7 @@ func (x *index) checkWaitLimit(k *call, disturbances []history.Interval, p *hist
 	}
 	l := &x.locks[x.byName[e.Lock]]
 	if g := x.heldThroughout(l, x.grantsBefore(l, e.At), e.At-int64(p.TTL)/2, ret.At); g != nil {
-		return fmt.Sprintf("reached its wait limit and did not report that c%d held the lock all the time (grant %d)%s", g.client, g.id, detailSuffix(ret.Detail))
+		return fmt.Sprintf("reached its wait limit and did not report that c%d held the lock throughout (grant %d)%s", g.client, g.id, detailSuffix(ret.Detail))
 	}
 	return ""
 }

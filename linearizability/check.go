@@ -106,7 +106,7 @@ const maxEvents = 1<<31 - 1
 // checkAll checks the loaded history and adds the results to v.
 func (c *Checker) checkAll(ctx context.Context, p *history.Params, v *Verdict) {
 	for _, def := range properties {
-		property := Property{Detail: "not judged: the checker was stopped"}
+		property := Property{Detail: "not checked: the checker was stopped"}
 		switch {
 		case p.Promises.Holders > 1 && assumesOneHolder(def.name):
 			why := "not promised"

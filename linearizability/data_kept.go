@@ -67,7 +67,7 @@ func (c *Checker) dataKept(_ context.Context, _ *history.Params) Property {
 		}
 	}
 	if reads == 0 {
-		return Property{Verdict: NotApplicable, Detail: "no holder looked at the data of its lock"}
+		return Property{Verdict: NotApplicable, Detail: "no holder read the data of its lock"}
 	}
 	return Property{Verdict: OK, Detail: fmt.Sprintf("%s found the data that was stored before", humanize.Counted(reads, "holder"))}
 }

@@ -93,7 +93,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	after := int64(p.Promises.FairAfter)
 	if after == 0 {
-		return Property{Verdict: NotApplicable, Detail: "not promised: anybody may be granted a lock first"}
+		return Property{Verdict: NotApplicable, Detail: "not promised: waiters may be granted a lock in any order"}
 	}
 	disturbances := x.disturbances(p)
 	checked, count := 0, 0
@@ -130,7 +130,7 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	case checked == 0:
 		return Property{Verdict: NotApplicable, Detail: "no undisturbed client waited for longer than " + humanize.Time(after)}
 	case count == 0:
-		return Property{Verdict: OK, Detail: humanize.Counted(checked, "long wait") + ", nobody passed by one who came later"}
+		return Property{Verdict: OK, Detail: humanize.Counted(checked, "long wait") + ", no waiter was overtaken"}
 	}
 	if property.Count = count; count > 1 {
 		property.Detail += fmt.Sprintf(" (the longest of %d)", count)

@@ -257,7 +257,7 @@ func (x *index) build(p *history.Params, h history.Events) error {
 			return malformed(i, e, "%v", err)
 		}
 		if e.At < last {
-			return malformed(i, e, "time runs backwards: the previous event is at %s", humanize.Exact(last))
+			return malformed(i, e, "time goes backwards: the previous event is at %s", humanize.Exact(last))
 		}
 		last = e.At
 		if err := x.add(i, e); err != nil {

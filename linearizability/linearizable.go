@@ -52,7 +52,7 @@ func (c *Checker) lockLinearizability(ctx context.Context, p *history.Params) Pr
 	if unknown.Detail != "" {
 		return unknown
 	}
-	return Property{Verdict: OK, Detail: "the answers to " + humanize.Counted(answers, "acquire") + " are linearizable"}
+	return Property{Verdict: OK, Detail: "the responses to " + humanize.Counted(answers, "acquire") + " are linearizable"}
 }
 
 // countResponses tallies the acquires of a lock that were in progress while a conflicting grant
@@ -122,7 +122,7 @@ func (x *index) violation(sub *subhistory, lock int32, found conflict, c selecti
 		return x.wrongHolderViolation(property, sub, lock, found)
 	}
 	if len(sub.holds) == 0 || found.at >= len(sub.holds) {
-		property.Detail = "the answers of " + property.Lock + " are not linearizable"
+		property.Detail = "the responses of " + property.Lock + " are not linearizable"
 		return property
 	}
 	g := &x.grants[sub.holds[found.at].grant]
@@ -154,16 +154,16 @@ func (x *index) violation(sub *subhistory, lock int32, found conflict, c selecti
 		property.Detail = fmt.Sprintf("%s, but c%d still held it (grant %d): %s", acquired, blocker.client, blocker.id, blocker.whyStillHeld(p))
 		property.Size = max(0, sub.holds[found.blocker].endLo-g.ok)
 	case found.kind == endedTooEarly:
-		property.Detail = fmt.Sprintf("%s, and the answers about this grant contradict each other: %s", acquired, g.contradiction(x))
+		property.Detail = fmt.Sprintf("%s, and the responses about this grant contradict each other: %s", acquired, g.contradiction(x))
 		for _, at := range []int32{g.renewedEvent, g.renewFailEvent, g.releaseEvent} {
 			if at >= 0 {
 				events = append(events, int(at))
 			}
 		}
 	default:
-		property.Detail = acquired + ", which contradicts the answers around it"
+		property.Detail = acquired + ", which contradicts the responses around it"
 	}
-	property.Detail += fmt.Sprintf(" (proved from %s)", humanize.Counted(len(c.holds)+len(c.observed), "answer"))
+	property.Detail += fmt.Sprintf(" (proved from %s)", humanize.Counted(len(c.holds)+len(c.observed), "response"))
 	property.Events = sortedUnique(events)
 	return property
 }
@@ -211,15 +211,15 @@ func (g *grant) contradiction(x *index) string {
 	case g.renewFail != unset && g.releasePhase == history.OK:
 		return fmt.Sprintf("a renewal reported it lost at %s, but its release succeeded at %s", humanize.Time(g.renewFail), humanize.Time(g.released))
 	case g.renewFail != unset:
-		return fmt.Sprintf("a renewal reported it lost at %s, before it can have ended", humanize.Time(g.renewFail))
+		return fmt.Sprintf("a renewal reported it lost at %s, before it could have ended", humanize.Time(g.renewFail))
 	case g.releasePhase == history.OK && g.extended > g.released:
 		return fmt.Sprintf("it was released at %s, but renewed at %s", humanize.Time(g.released), humanize.Time(g.extended))
 	case g.releasePhase == history.OK:
-		return fmt.Sprintf("its release succeeded at %s, when it can no longer have held the lock", humanize.Time(g.released))
+		return fmt.Sprintf("its release succeeded at %s, after it must have lost the lock", humanize.Time(g.released))
 	case g.releasePhase == history.Fail:
 		return fmt.Sprintf("its release reported it lost at %s, but a renewal sent at %s succeeded", humanize.Time(g.released), humanize.Time(g.extended))
 	}
-	return "an answer says that it held the lock when it no longer can have"
+	return "a response shows it holding the lock after it must have ended"
 }
 
 func (x *index) wrongHolderViolation(property Property, sub *subhistory, lock int32, found conflict) Property {

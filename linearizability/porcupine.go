@@ -208,7 +208,7 @@ func (s lockState) String() string {
 }
 
 func (s *step) String() string {
-	verb := [...]string{"acquire", "acquire?", "release", "may end", "may end", "renew", "is gone", "is in the way"}[s.kind]
+	verb := [...]string{"acquire", "acquire?", "release", "may end", "may end", "renew", "is gone", "is reported as holder"}[s.kind]
 	if s.kind == stepTake && s.token != 0 {
 		verb = fmt.Sprintf("%s -> token %d", verb, s.token)
 	}

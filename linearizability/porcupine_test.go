@@ -18,7 +18,7 @@ func TestModelSteps(t *testing.T) {
 		step        step
 		text, after string // after is "" if the step is impossible
 	}{
-		{step{kind: stepObserved}, "c0 is in the way", ""},
+		{step{kind: stepObserved}, "c0 is reported as holder", ""},
 		{step{kind: stepTake, client: 1, token: 1}, "c1 acquire -> token 1", "held by c1, token 1"},
 		{step{kind: stepTake, holder: 1, mode: history.Shared}, "c0 (shared) acquire", ""},
 		{step{kind: stepRelease, client: 1, token: 1}, "c1 release", "free, token 1"},
@@ -30,7 +30,7 @@ func TestModelSteps(t *testing.T) {
 		{step{kind: stepTake, holder: 4}, "c0 acquire", ""},
 		{step{kind: stepGone, holder: big}, "c0 is gone", ""},
 		{step{kind: stepEnd, holder: 3}, "c0 may end", "read by c2 c16909060, token 2"},
-		{step{kind: stepObserved, client: big}, "c16909060 is in the way", "read by c2 c16909060, token 2"},
+		{step{kind: stepObserved, client: big}, "c16909060 is reported as holder", "read by c2 c16909060, token 2"},
 		{step{kind: stepHeld, holder: 3}, "c0 renew", ""},
 	} {
 		after := ""

@@ -13,7 +13,7 @@ import (
 func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if !p.Promises.RenewalOff {
-		return Property{Verdict: NotApplicable, Detail: "not promised: renewal cannot be switched off"}
+		return Property{Verdict: NotApplicable, Detail: "not promised: renewal cannot be disabled"}
 	}
 	checked, count := 0, 0
 	for i := range x.grants {
@@ -24,7 +24,7 @@ func (c *Checker) renewalOff(_ context.Context, p *history.Params) Property {
 	if checked == 0 || checked == len(x.grants) {
 		// If no grant has Renews set, the recorder may not support the field.
 		x.tally[exemptNotMeasured] = checked
-		return Property{Verdict: NotApplicable, Detail: "no lease was taken without renewal, beside others"}
+		return Property{Verdict: NotApplicable, Detail: "needs leases both with and without automatic renewal"}
 	}
 	x.tally[notExempt] = checked
 	property := Property{Verdict: OK, Detail: humanize.Counted(checked, "lease") + " without renewal, none renewed by the lock"}

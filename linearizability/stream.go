@@ -79,9 +79,9 @@ func (s *Stream) Add(ctx context.Context, e history.Event) bool {
 			s.malformed = err.Error()
 		}
 	case ended:
-		s.gaveUp = fmt.Sprintf("c%d's %v of %s at %s concerns grant %d, which had ended long before", e.Client, e.Op, e.Lock, humanize.Time(e.At), e.Grant)
+		s.gaveUp = fmt.Sprintf("c%d's %v of %s at %s concerns grant %d, which ended in an earlier part", e.Client, e.Op, e.Lock, humanize.Time(e.At), e.Grant)
 	case e.Op == history.OpTamper && s.parts > 0:
-		s.gaveUp = fmt.Sprintf("the record of %s was changed from outside at %s, which may excuse what happened long before", e.Lock, humanize.Time(e.At))
+		s.gaveUp = fmt.Sprintf("the record of %s was modified externally at %s, which may excuse much earlier events", e.Lock, humanize.Time(e.At))
 	case len(s.part) >= 2*s.maxSize:
 		s.gaveUp = "too many events have the same time, " + humanize.Time(e.At)
 	}
@@ -123,7 +123,7 @@ func (s *Stream) overall(p Property) Property {
 	case p.Verdict == Unknown:
 		p.Events = nil // indexes into a discarded part
 	case p.Verdict == OK && s.parts > 1:
-		p.Detail = fmt.Sprintf("held in %s, judged in %d parts", humanize.Counted(s.read, "event"), s.parts)
+		p.Detail = fmt.Sprintf("held in %s, checked in %d parts", humanize.Counted(s.read, "event"), s.parts)
 	}
 	return p
 }

@@ -168,7 +168,7 @@ func (c *Checker) noTaskLeak(_ context.Context, p *history.Params) Property {
 		}
 		if count++; to-due > worst.Size {
 			worst = Property{Verdict: Violation, At: due, Size: to - due, Events: []int{l.closed, l.at},
-				Detail: fmt.Sprintf("c%d was closed and its last call had returned at %s, but its lock had tasks running until %s, limit %s%s",
+				Detail: fmt.Sprintf("c%d was closed and its last call had returned at %s, but it had tasks running until %s, limit %s%s",
 					e.Client, humanize.Time(e.At), humanize.Time(to), humanize.Time(int64(p.Promises.TasksEnd)), x.stallNote(e.At, to))}
 		}
 	}

@@ -40,14 +40,14 @@ func (r *reader) operations(v any, add func(object) error) error {
 		}
 		return nil
 	}
-	return r.errorf("%T where an operation was to come", v)
+	return r.errorf("expected an operation, found %T", v)
 }
 
 // maxDepth limits the nesting of values.
 const maxDepth = 100
 
 // errEnd is returned at the end of the input, between values.
-var errEnd = errors.New("the file ends")
+var errEnd = errors.New("end of file")
 
 // closer is a closing bracket found in place of a value.
 type closer byte
@@ -85,14 +85,14 @@ func (r *reader) unread(c byte) {
 func (r *reader) value(depth int) (any, error) {
 	v, err := r.valueOrCloser(depth)
 	if b, ok := v.(closer); ok && err == nil {
-		return nil, r.errorf("%q closes nothing", string(b))
+		return nil, r.errorf("unexpected %q", string(b))
 	}
 	return v, err
 }
 
 func (r *reader) valueOrCloser(depth int) (any, error) {
 	if depth > maxDepth {
-		return nil, r.errorf("more than %d brackets within each other", maxDepth)
+		return nil, r.errorf("nested more than %d levels deep", maxDepth)
 	}
 	c, err := r.skip()
 	if err != nil {
@@ -147,7 +147,7 @@ func (r *reader) dispatch(depth int) (any, error) {
 	c, err := r.next()
 	switch {
 	case err != nil:
-		return nil, r.errorf("the file ends after #")
+		return nil, r.errorf("unexpected end of file after #")
 	case c == '{':
 		return r.list('}', depth+1)
 	case c == '_':
@@ -169,7 +169,7 @@ func (r *reader) dispatch(depth int) (any, error) {
 func (r *reader) required(depth int) (any, error) {
 	v, err := r.value(depth)
 	if errors.Is(err, errEnd) {
-		return nil, r.errorf("the file ends inside a value: it was cut")
+		return nil, r.errorf("unexpected end of file in a value")
 	}
 	return v, err
 }
@@ -180,13 +180,13 @@ func (r *reader) list(end byte, depth int) ([]any, error) {
 		v, err := r.valueOrCloser(depth)
 		switch b, closes := v.(closer); {
 		case errors.Is(err, errEnd):
-			return nil, r.errorf("the file ends before %q: it was cut", string(end))
+			return nil, r.errorf("unexpected end of file before %q", string(end))
 		case err != nil:
 			return nil, err
 		case closes && byte(b) == end:
 			return l, nil
 		case closes:
-			return nil, r.errorf("%q where %q was to come", string(b), string(end))
+			return nil, r.errorf("expected %q, found %q", string(end), string(b))
 		}
 		l = append(l, v)
 	}
@@ -212,14 +212,14 @@ func (r *reader) str() (string, error) {
 	for {
 		c, err := r.next()
 		if err != nil {
-			return "", r.errorf("the file ends inside a string: it was cut")
+			return "", r.errorf("unexpected end of file in a string")
 		}
 		switch c {
 		case '"':
 			return b.String(), nil
 		case '\\':
 			if c, err = r.next(); err != nil {
-				return "", r.errorf("the file ends inside a string: it was cut")
+				return "", r.errorf("unexpected end of file in a string")
 			}
 			switch c {
 			case 'n':
@@ -252,7 +252,7 @@ func (r *reader) word() (string, error) {
 		b.WriteByte(c)
 	}
 	if b.Len() == 0 {
-		return "", r.errorf("a character that begins no value")
+		return "", r.errorf("unexpected character")
 	}
 	return b.String(), nil
 }
@@ -278,7 +278,7 @@ func (r *reader) atom(word string) (any, error) {
 		return f, nil
 	}
 	if c := word[0]; c >= '0' && c <= '9' && !hexOrRatio.MatchString(word) {
-		return nil, r.errorf("%q is no number", word)
+		return nil, r.errorf("%q is not a number", word)
 	}
 	return word, nil
 }

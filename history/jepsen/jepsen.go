@@ -90,7 +90,7 @@ func read(in io.Reader) (history.Events, error) {
 	}
 	h := c.events()
 	if len(h) == 0 {
-		return nil, errors.New("no operation of a mutex is in it")
+		return nil, errors.New("no mutex operations found")
 	}
 	return h, nil
 }
@@ -173,11 +173,11 @@ func (c *converter) convert(t object) error {
 	}
 	phase, ok := phases[keyword(t.fields["type"])]
 	if !ok {
-		return fmt.Errorf("the :type of an operation is %v: there are :invoke, :ok, :fail and :info", t.fields["type"])
+		return fmt.Errorf("unknown :type %v: want :invoke, :ok, :fail or :info", t.fields["type"])
 	}
 	op, ok := functions[keyword(t.fields["f"])]
 	if !ok {
-		return fmt.Errorf("the :f of an operation is %v: those of a mutex are :acquire and :release", t.fields["f"])
+		return fmt.Errorf("unknown :f %v: want :acquire or :release", t.fields["f"])
 	}
 	lock, value := defaultLock, t.fields["value"]
 	if pair, ok := value.([]any); ok && len(pair) == 2 {
@@ -207,7 +207,7 @@ func (c *converter) time(t object) (int64, error) {
 		return 0, fmt.Errorf("the :time %v is not an integer", v)
 	}
 	if c.last >= 0 && timed != c.timed {
-		return 0, errors.New("some operations have a :time and this has none, or the other way round")
+		return 0, errors.New("either all operations must have a :time or none")
 	}
 	c.last, c.timed = max(at, c.last+1), timed
 	if at < 0 || c.last >= maxTime {
@@ -231,7 +231,7 @@ func (c *converter) newProcess() int {
 
 func (c *converter) invoke(cl *client, e history.Event) error {
 	if cl.open != nil {
-		return errors.New("has not finished what it invoked before")
+		return errors.New("already has an open operation")
 	}
 	if !c.locks[e.Lock] {
 		if probe := (history.Event{Op: history.OpAcquire, Phase: e.Phase, Lock: e.Lock}); probe.Validate() != nil {
@@ -252,13 +252,13 @@ func (c *converter) complete(cl *client, e history.Event, value any) error {
 	release := e.Op == history.OpRelease
 	switch {
 	case k == nil:
-		return errors.New("ends what it has not invoked")
+		return errors.New("completes an operation that it did not invoke")
 	case k.op != e.Op:
-		return fmt.Errorf("invoked %v and ends %v", k.op, e.Op)
+		return fmt.Errorf("invoked %v but completes %v", k.op, e.Op)
 	case e.Lock != k.lock && e.Lock != defaultLock && e.Phase == history.OK && !release:
-		return fmt.Errorf("names the key %s only when its acquire ends", e.Lock)
+		return fmt.Errorf("names the key %s only when its acquire completes", e.Lock)
 	case release && k.grant == 0 && e.Phase == history.OK:
-		return errors.New("released the lock, :ok, without having been granted it")
+		return errors.New("released a lock that it was never granted")
 	}
 	cl.open, e.Lock, e.Grant = nil, k.lock, k.grant
 	switch {

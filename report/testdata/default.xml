@@ -67,6 +67,6 @@
     <testcase name="request-budget" classname="lockproof.reference.nats.cost" time="0.000">
       <system-out>ok: held throughout</system-out>
     </testcase>
-    <system-out>7 properties held&#xA;Promised: mutual exclusion, leases of 10s at the least, belief of 10s at the least, a release that succeeds proves that the lock was held, no grant to a client that holds the lock, no belief that comes back, fencing tokens.</system-out>
+    <system-out>7 properties held&#xA;Promised: mutual exclusion, leases of at least 10s, belief of at least 10s, a successful release proves that the lock was held, no grant to a client that holds the lock, an ended lease stays ended, fencing tokens.</system-out>
   </testsuite>
 </testsuites>
