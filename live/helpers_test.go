@@ -1,7 +1,16 @@
 package live
 
 import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -31,4 +40,166 @@ func activeFaults(p *Proxy) (lanes [directions]lane, holds int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.lanes, p.holds
+}
+
+// testTimeout bounds the wait for an expected event; silence is how long a test waits for one that
+// must not happen.
+const (
+	testTimeout = 20 * time.Second
+	silence     = 50 * time.Millisecond
+)
+
+// lineServer echoes lines and reports what it received.
+type lineServer struct {
+	addr     string
+	received chan string // each line, and "end: ..." for each end of a connection
+}
+
+func newLineServer(t *testing.T) *lineServer {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &lineServer{addr: listener.Addr().String(), received: make(chan string, 10_000)}
+	r := NewRuntime(NewClock(func() time.Duration { return 0 }, ClockConfig{}))
+	r.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			r.Go(func() { s.answer(conn) })
+		}
+	})
+	t.Cleanup(func() {
+		_ = listener.Close()
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
+		defer cancel()
+		if err := r.Wait(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+func (s *lineServer) answer(conn net.Conn) {
+	defer conn.Close()
+	lines := bufio.NewReader(conn)
+	for {
+		line, err := lines.ReadString('\n')
+		if err != nil {
+			s.received <- "end: " + endOf(err)
+			return
+		}
+		s.received <- strings.TrimSuffix(line, "\n")
+		if _, err := io.WriteString(conn, line); err != nil {
+			s.received <- "end: " + endOf(err)
+			return
+		}
+	}
+}
+
+// endOf describes how a connection ended.
+func endOf(err error) string {
+	switch {
+	case errors.Is(err, io.EOF):
+		return "finished"
+	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		return "reset"
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return "silence"
+	}
+	return err.Error()
+}
+
+func (s *lineServer) expect(t *testing.T, want string) {
+	t.Helper()
+	select {
+	case got := <-s.received:
+		if got != want {
+			t.Fatalf("the server received %q, want %q", got, want)
+		}
+	case <-time.After(testTimeout):
+		t.Fatalf("the server did not receive %q", want)
+	}
+}
+
+func (s *lineServer) expectNothing(t *testing.T) {
+	t.Helper()
+	select {
+	case got := <-s.received:
+		t.Fatalf("the server received %q", got)
+	case <-time.After(silence):
+	}
+}
+
+// lineClient is a client of a lineServer.
+type lineClient struct {
+	t     *testing.T
+	conn  *net.TCPConn
+	lines *bufio.Reader
+}
+
+func dial(t *testing.T, p *Proxy) *lineClient {
+	t.Helper()
+	conn, err := net.DialTimeout("tcp", p.Addr(), testTimeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	return &lineClient{t, conn.(*net.TCPConn), bufio.NewReader(conn)}
+}
+
+func (c *lineClient) send(line string) {
+	c.t.Helper()
+	if _, err := io.WriteString(c.conn, line+"\n"); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// next returns the next line, or how the connection ended.
+func (c *lineClient) next(within time.Duration) string {
+	_ = c.conn.SetReadDeadline(time.Now().Add(within))
+	line, err := c.lines.ReadString('\n')
+	if err != nil {
+		return line + "end: " + endOf(err)
+	}
+	return strings.TrimSuffix(line, "\n")
+}
+
+func (c *lineClient) expect(want string) {
+	c.t.Helper()
+	if got := c.next(testTimeout); got != want {
+		c.t.Fatalf("the client received %q, want %q", got, want)
+	}
+}
+
+func (c *lineClient) expectNothing() {
+	c.t.Helper()
+	if got := c.next(silence); got != "end: silence" {
+		c.t.Fatalf("the client received %q", got)
+	}
+}
+
+// setUp starts a server and a proxy, and returns a working connection.
+func setUp(t *testing.T) (*lineServer, *Proxy, *lineClient) {
+	t.Helper()
+	s := newLineServer(t)
+	p := newProxy(t, s.addr)
+	c := dial(t, p)
+	c.send("hello")
+	s.expect(t, "hello")
+	c.expect("hello")
+	return s, p, c
+}
+
+// eventually polls until holds returns true.
+func eventually(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	for begun := time.Now(); !holds(); time.Sleep(time.Millisecond) {
+		if time.Since(begun) > testTimeout {
+			t.Fatalf("not within %s: %s", testTimeout, what)
+		}
+	}
 }

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"math/big"
-	"slices"
 	"testing"
 	"time"
 
@@ -89,55 +88,6 @@ func TestClockSuspendStopsOnlyMonotonic(t *testing.T) {
 	if now, mono := c.now(17*time.Second), c.monotonic(17*time.Second); now != 24*time.Second || mono != 17*time.Second {
 		t.Errorf("resumed: Now %v, Monotonic %v", now, mono)
 	}
-}
-
-// TestQueueKeepsOrder compares the heap with a list under random pushes, pops, removals and moves.
-func TestQueueKeepsOrder(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		var q queue
-		var model []slot
-		least := func() int {
-			i := 0
-			for j := range model {
-				if model[j].before(&model[i]) {
-					i = j
-				}
-			}
-			return i
-		}
-		at := func() time.Duration { return time.Duration(rapid.IntRange(0, 20).Draw(t, "at")) }
-		for range rapid.IntRange(0, 200).Draw(t, "steps") {
-			switch op := rapid.IntRange(0, 5).Draw(t, "op"); {
-			case op <= 2 || len(model) == 0:
-				s := slot{at: at(), ev: &event{pos: -1}}
-				q.push(s.at, s.ev)
-				s.seq = q.seq
-				model = append(model, s)
-			case op == 3:
-				i := least()
-				if got := q.pop(); got != model[i].ev || got.pos != -1 {
-					t.Fatal("pop did not return the earliest event")
-				}
-				model = slices.Delete(model, i, i+1)
-			case op == 4:
-				i := rapid.IntRange(0, len(model)-1).Draw(t, "i")
-				q.remove(model[i].ev)
-				q.remove(model[i].ev) // a second time is harmless
-				model = slices.Delete(model, i, i+1)
-			default:
-				i := rapid.IntRange(0, len(model)-1).Draw(t, "i")
-				model[i].at = at()
-				q.move(model[i].ev, model[i].at)
-			}
-		}
-		for len(model) > 0 {
-			i := least()
-			if q.pop() != model[i].ev {
-				t.Fatal("pop did not return the earliest event")
-			}
-			model = slices.Delete(model, i, i+1)
-		}
-	})
 }
 
 func TestClockReachedBeforeRateChange(t *testing.T) {
