@@ -39,7 +39,7 @@ func ExampleParseKinds() {
 	fmt.Println(err)
 	// Output:
 	// [clock-jump pause suspend crash] <nil>
-	// fault suspend cannot be injected in world live-processes: a real machine cannot be suspended for one client alone; only the simulator can do that
+	// fault suspend cannot be injected in world live-processes: a real host cannot be suspended for one client alone; only the simulator can do that
 }
 
 // lcg is a minimal Chooser. Real runs use sim.Random.

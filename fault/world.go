@@ -45,7 +45,7 @@ func Injectable(k Kind, w World) (ok bool, reason string) {
 	case ForeignRecord, RemoveRecord, RestoreRecord:
 		return false, "a live run has no connection of its own to change records with; only the simulator can do that"
 	case Suspend:
-		return false, "a real machine cannot be suspended for one client alone; only the simulator can do that"
+		return false, "a real host cannot be suspended for one client alone; only the simulator can do that"
 	case LostWrite:
 		return false, "a real server cannot be told to forget an acknowledged write; only the simulator can do that"
 	case StaleRead:

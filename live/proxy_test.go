@@ -224,8 +224,8 @@ func TestLatencyPerDirection(t *testing.T) {
 		heard := time.Since(begun)
 		c.expect(dir.String())
 		answered := time.Since(begun)
-		// A delay is never shorter than asked for; how much longer it is depends
-		// on the machine, and is not asserted.
+		// A delay is never shorter than asked for; how much longer it is depends on the host, and
+		// is not asserted.
 		if dir == Requests && heard < latency || answered < latency {
 			t.Errorf("%s with a latency of %s were heard after %s and answered after %s", dir, latency, heard, answered)
 		}

@@ -12,16 +12,16 @@ import (
 // link is the connection between one node and the store, with its active faults.
 // Simultaneous faults of one kind add up.
 //
-// A message is lost if its direction is cut when it is sent or when it would arrive. A message that
-// arrives during a hold is buffered and delivered at the instant the last hold ends, in order of
-// arrival. Requests can overtake each other, as each has its own latency.
+// A message is lost if its direction is partitioned when it is sent or when it would arrive. A
+// message that arrives during a hold is buffered and delivered at the instant the last hold ends,
+// in order of arrival. Requests can overtake each other, as each has its own latency.
 //
 // Of these faults, round trips to the resource (Node.RoundTrip) are subject only to
 // latency, jitter and hold: a lock must cope with a holder that can reach the resource
 // but not the store.
 type link struct {
 	w           *World
-	faulty      bool // any of what follows is not zero
+	faulty      bool // any of the fault fields below is set
 	byClass     [classes]classFaults
 	cutRequests int
 	cutReplies  int
@@ -252,7 +252,7 @@ func (n *Node) send(ctx context.Context, t *task, c *call) *call {
 	return c
 }
 
-// depart lets a request leave its process, if that is still running.
+// depart sends a request, unless its process is stopped or has crashed.
 func (n *Node) depart(ev *event) {
 	w, c := n.w, ev.call
 	if len(n.armed) > 0 && n.stopped == 0 && !c.sawBefore {

@@ -95,8 +95,7 @@ func (n *Node) stop() {
 	w.ready = kept
 }
 
-// run lets the process continue: its tasks now, its requests when they are ready to
-// depart.
+// run undoes one stop. After the last, tasks run at once and held requests depart.
 func (n *Node) run() {
 	n.stopped--
 	if n.stopped > 0 {

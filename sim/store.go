@@ -21,7 +21,7 @@ type server struct {
 	entries []*entry          // in the order of their first use
 	counter uint64            // revision of the last write
 
-	faulty     bool // any of what follows is not zero
+	faulty     bool // any of the fault fields below is set
 	down       int
 	restarting int
 	failing    int // in failover

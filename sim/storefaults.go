@@ -51,8 +51,8 @@ func (s *server) admit(ev *event) bool {
 	return true
 }
 
-// inFailover may or may not apply a request, and never answers: the old leader may have
-// replicated it before it died.
+// inFailover may or may not apply a request, and never answers: the old leader may have replicated
+// it before it crashed.
 func (s *server) inFailover(ev *event) {
 	w, c := s.w, ev.call
 	if w.choose(w.failover, 2) == 0 {

@@ -16,7 +16,7 @@ type Counters struct {
 	Choices      uint64 // made by the Chooser
 	Indefinite   uint64 // writes whose context ended before the reply
 	Unanswered   uint64 // reads and waits whose context ended before the reply
-	Unsent       uint64 // store calls whose context had ended before, or whose process died before departure
+	Unsent       uint64 // store calls whose context had ended before, or whose process crashed before departure
 	LostRequests uint64 // by links and by a store that was down or restarted
 	LostReplies  uint64 // by links and in a failover
 	Duplicates   uint64 // requests delivered twice

@@ -63,7 +63,7 @@ func serve(n *sim.Node, c *sim.Conn, h http.Handler) {
 			break
 		}
 	}
-	c.Close() // not deferred: if the process dies, its connections are reset
+	c.Close() // not deferred: if the process crashes, its connections are reset
 }
 
 // stream is a connection whose methods block the calling task.

@@ -99,7 +99,7 @@ func TestSleepUsesNodeClock(t *testing.T) {
 		t.Fatal("ended:", p.Exited(), p.Err(), o)
 	}
 	// The wall clock jumps in the first sleep and counts through the suspend in the second. The
-	// monotonic clock stops while the machine is suspended, but not while the process is paused.
+	// monotonic clock stops while the host is suspended, but not while the process is paused.
 	want := []string{"1s 1h0m1s", "1s 12s", "6.25s 6.25s"}
 	if got := o.String(); got != strings.Join(want, "\n") {
 		t.Errorf("got\n%s\nwant\n%s", got, strings.Join(want, "\n"))

@@ -98,7 +98,7 @@ func acquire(t *testing.T, l subjects.Locker, o subjects.Options) subjects.Lease
 }
 
 // sequence is the requests of an acquire, four seconds of holding the lock, a release, the four
-// seconds after it, a refused acquire, and the takeover from a client that died.
+// seconds after it, a refused acquire, and the takeover from a crashed client.
 type sequence struct{ Acquire, Hold, Release, After, Refused, Takeover string }
 
 func sequenceOf(t *testing.T, subject subjects.Subject) (s sequence) {

@@ -39,7 +39,7 @@ var commands = map[string]func(){
 	},
 	"echo": func() {
 		lines := bufio.NewScanner(os.Stdin)
-		go func() { // goroutines go on while another one reads
+		go func() { // goroutines keep running while another one reads
 			for range time.Tick(time.Second) {
 				fmt.Println("tick")
 			}
@@ -115,8 +115,8 @@ var commands = map[string]func(){
 	"redial": redial,
 }
 
-// files writes two files and says what it found before: one is synced with its directory, the other
-// is not.
+// files writes two files and prints what it found before: one is synced with its directory, the
+// other is not.
 func files() {
 	must(os.MkdirAll("/data/kept/gone/below", 0o700))
 	must(os.RemoveAll("/data/kept/gone")) // with paths that are relative to a directory
@@ -195,7 +195,8 @@ func dial() {
 	must(c.Close())
 }
 
-// redial closes a connection while another one is made, and that one while somebody reads from it.
+// redial closes a connection while another one is made, and that one while a goroutine reads from
+// it.
 func redial() {
 	connect := func() net.Conn {
 		c, err := network.Dial(context.Background(), "tcp", "server:80")
