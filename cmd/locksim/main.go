@@ -47,10 +47,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 	ctx, stop := cli.Context(context.Background())
 	defer stop()
 	out := cli.NewOutput(stdout)
-	root := rootCommand()
+	root := rootCommand(out, stderr)
 	root.SetArgs(args)
-	root.SetOut(out)
-	root.SetErr(stderr)
 	code := exitCode(ctx, root.ExecuteContext(ctx), stderr)
 	if err := out.Err(); err != nil && code == exitOK {
 		fmt.Fprintln(stderr, "locksim:", err)
@@ -59,7 +57,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return code
 }
 
-func rootCommand() *cobra.Command {
+func rootCommand(stdout, stderr io.Writer) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "locksim",
 		Short: "Test a distributed lock under faults",
@@ -91,6 +89,8 @@ Exit codes:
 		}
 	}
 	root.AddCommand(clientcmd.New())
+	root.SetOut(stdout)
+	root.SetErr(stderr)
 	cli.Prepare(root)
 	return root
 }

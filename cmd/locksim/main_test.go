@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"encoding/xml"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -134,7 +135,7 @@ func publicCommands(cmd *cobra.Command) []*cobra.Command {
 }
 
 func TestHelpExamplesParse(t *testing.T) {
-	for _, cmd := range publicCommands(rootCommand()) {
+	for _, cmd := range publicCommands(rootCommand(io.Discard, io.Discard)) {
 		if cmd.Example == "" {
 			t.Errorf("%s has no example", cmd.CommandPath())
 		}
@@ -145,7 +146,7 @@ func TestHelpExamplesParse(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %v", line, err)
 			}
-			sub, args, err := rootCommand().Find(args)
+			sub, args, err := rootCommand(io.Discard, io.Discard).Find(args)
 			if err == nil {
 				err = cmp.Or(sub.ParseFlags(args), sub.ValidateArgs(sub.Flags().Args()))
 			}
@@ -159,7 +160,7 @@ func TestHelpExamplesParse(t *testing.T) {
 func TestOutputFits80Columns(t *testing.T) {
 	hideServers(t)
 	all := [][]string{{"list"}, {"doctor"}, {"explore", "--faults", "0"}}
-	for _, cmd := range publicCommands(rootCommand()) {
+	for _, cmd := range publicCommands(rootCommand(io.Discard, io.Discard)) {
 		all = append(all, append(strings.Fields(cmd.CommandPath())[1:], "--help"))
 	}
 	for _, args := range all {

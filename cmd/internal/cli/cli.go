@@ -89,7 +89,8 @@ func Dumb() bool { return os.Getenv("TERM") == "dumb" }
 
 // Prepare adds --version and the help and completion commands to root, and makes it reject
 // unknown commands, unknown flags and empty flag values. A root without RunE prints its
-// help. Call Prepare after adding all subcommands.
+// help. Call Prepare after adding all subcommands and after SetOut, because cobra's
+// completion command captures the output.
 func Prepare(root *cobra.Command) {
 	root.Version = Version()
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
