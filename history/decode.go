@@ -231,7 +231,8 @@ func (d *decoder) fromJSON(j *eventJSON) (Event, error) {
 	return Event{
 		At: *j.At, Since: j.Since, Until: j.Until, Client: *j.Client, Process: *j.Process, Lock: d.intern(string(j.Lock)),
 		Token: j.Token, Grant: j.Grant, Holder: j.Holder, Value: j.Value, Detail: j.Detail,
-		Requests: j.Requests, Op: op, Phase: phase, Mode: mode, Fenced: j.Fenced, Held: j.Held, Refused: j.Refused, Unsure: j.Unsure, Limit: j.Limit, Try: j.Try, Renews: j.Renews,
+		Requests: j.Requests, Op: op, Phase: phase, Mode: mode, Fenced: j.Fenced,
+		Held: j.Held, Refused: j.Refused, Unsure: j.Unsure, Limit: j.Limit, Try: j.Try, Renews: j.Renews,
 	}, nil
 }
 

@@ -85,7 +85,8 @@ func (c *Checker) loadedCoverage(p *history.Params) Coverage {
 				}
 			}
 			continue
-		case history.OpRead, history.OpWrite, history.OpRenew, history.OpGiveUp, history.OpAsk, history.OpInspect, history.OpTamper, history.OpClose, history.OpTasks, history.OpLoad, history.OpStore:
+		case history.OpRead, history.OpWrite, history.OpRenew, history.OpGiveUp, history.OpAsk,
+			history.OpInspect, history.OpTamper, history.OpClose, history.OpTasks, history.OpLoad, history.OpStore:
 			continue
 		}
 		lock, known := x.byName[e.Lock]

@@ -71,13 +71,6 @@ func (x *index) stallNote(from, to int64) string {
 	return ""
 }
 
-// neverPaused reports whether no pause of the client and no host stall touches [from, to].
-func (x *index) neverPaused(client int32, from, to int64) bool {
-	return !slices.ContainsFunc(x.pauses, func(l history.Interval) bool {
-		return (l.Client == history.AllClients || l.Client == int(client)) && int64(l.From) <= to && int64(l.To) >= from
-	})
-}
-
 // afterRunning returns the time at which the client has run for d since from. pauses must be
 // sorted by start.
 func afterRunning(pauses []history.Interval, client int, from, d int64) int64 {

@@ -9,7 +9,7 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// A recorded history is judged offline.
+// Check a recorded history offline.
 func ExampleCheck() {
 	f, err := os.Open("testdata/bad-mutual-exclusion-holder-outlives-lease.jsonl")
 	if err != nil {

@@ -152,7 +152,8 @@ func (f *handOffChecker) held(l *lockIndex, k int) period {
 	}
 	// Even a release that proves nothing must free the lock if nothing kept it from the store.
 	// A client that may have retaken its own lease unknowingly may have to release it more than once.
-	if g.releasePhase == history.OK && (!g.reacquired || !g.mayEndEarly) && (f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.client, g.release, g.released)) {
+	if g.releasePhase == history.OK && (!g.reacquired || !g.mayEndEarly) &&
+		(f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.client, g.release, g.released)) {
 		return period{from, g.released}
 	}
 	if k+1 < len(l.grants) && f.p.Promises.Tokens {

@@ -72,7 +72,8 @@ func (c *Checker) progress(_ context.Context, p *history.Params) Property {
 	for i := range x.h {
 		e := &x.h[i]
 		switch e.Op {
-		case history.OpRead, history.OpWrite, history.OpRenew, history.OpGiveUp, history.OpAsk, history.OpInspect, history.OpTamper, history.OpTasks, history.OpLoad, history.OpStore:
+		case history.OpRead, history.OpWrite, history.OpRenew, history.OpGiveUp, history.OpAsk,
+			history.OpInspect, history.OpTamper, history.OpTasks, history.OpLoad, history.OpStore:
 			continue
 		case history.OpClose:
 			w.restart(e.Client)

@@ -76,7 +76,7 @@ func (x *index) budgetExemption(e, ret *history.Event, p *history.Params) exempt
 		return exemptDisturbed
 	case ret.Requests == 0:
 		return exemptNotMeasured
-	case !x.neverPaused(int32(e.Client), e.At, ret.At):
+	case !undisturbed(x.pauses, int32(e.Client), e.At, ret.At):
 		return exemptStalled
 	case x.damagedDuring(e.Lock, e.At, ret.At):
 		return exemptTampered

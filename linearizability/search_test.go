@@ -367,7 +367,7 @@ func TestSearchPrefixDominance(t *testing.T) {
 	}
 	o := orderSearch{next: make([]prefix, maxFrontier)}
 	if o.keep(&o.next, prefix{first: 1}); len(o.next) != maxFrontier || o.steps != maxFrontier {
-		t.Errorf("%d sketches after %d steps", len(o.next), o.steps)
+		t.Errorf("%d prefixes after %d steps", len(o.next), o.steps)
 	}
 }
 

@@ -55,7 +55,7 @@ func TestCheckStreamsLongHistory(t *testing.T) {
 		{"broken.jsonl", good + both, linearizability.Violation, ""},
 		{"cut.jsonl", good[:len(good)-9], 0, "cut.jsonl: history line 803: truncated"},
 		{"cut.jsonl.gz", gzipped(t, good)[:900], 0, "cut.jsonl.gz: history line"},
-		{"events.jsonl", strings.Replace(good, `"ttl"`, `"events":900,"ttl"`, 1), 0, "announces 900 events"},
+		{"events.jsonl", strings.Replace(good, `"ttl"`, `"events":900,"ttl"`, 1), 0, "declares 900 events"},
 		{"malformed.jsonl", good + strings.Replace(second, "201", "200", 1), 0, "malformed.jsonl: line 805"},
 	} {
 		write(t, c.name, c.content)
