@@ -164,7 +164,7 @@ func (p Section) singleRunView() view {
 func (p Section) sweepView() view {
 	s := p.Summary
 	v := view{
-		subject: s.Base.Subject, backend: s.Base.Backend, processes: s.Base.Processes, seed: s.Base.Seed, seeds: s.Seeds, wanted: s.Requested, gaps: s.Gaps(), failed: s.Failed,
+		subject: s.Base.Subject, backend: s.Base.Backend, processes: s.Base.Processes, seed: s.Base.Seed, seeds: s.Seeds, wanted: s.Requested, gaps: s.HasGaps(), failed: s.Failed,
 		undecided: s.UndecidedCount, verdict: s.Verdict, properties: sweepProperties(s), coverage: &s.Coverage, latencies: s.Latencies, counters: s.Counters,
 		ttl: s.Base.TTL.D(), traceHash: s.HashOfHashes, vacuous: s.Vacuous, interrupted: s.Interrupted,
 	}

@@ -11,17 +11,17 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// File is a store in a temporary directory of this host.
+// File returns the backend that stores locks in a temporary directory.
 func File() Kind {
 	return Kind{
-		Name: "file", Summary: "files of this host, in a temporary directory (TMPDIR)", Faults: InProcessFaults, Open: openFile,
+		Name: "file", Summary: "local files, in a temporary directory (TMPDIR)", Faults: InProcessFaults, Open: openFile,
 	}
 }
 
 // fileInstance is a directory, without a server or network.
 type fileInstance struct {
 	dir      string
-	baseline string       // another directory, which no client watches
+	baseline string       // a separate directory that no client watches
 	temp     *tempdir.Dir // the parent of both
 }
 
@@ -33,7 +33,7 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := fileInstance{filepath.Join(temp.Path(), "locks"), filepath.Join(temp.Path(), "floor"), temp}
+	f := fileInstance{filepath.Join(temp.Path(), "locks"), filepath.Join(temp.Path(), "baseline"), temp}
 	for _, dir := range []string{f.dir, f.baseline} {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return nil, errors.Join(fmt.Errorf("create a directory for the locks: %w", err), temp.Remove())
@@ -54,13 +54,13 @@ func (f fileInstance) Connect(context.Context, int, string) (*Connection, error)
 	if err != nil {
 		return nil, err
 	}
-	beside, err := file.Open(f.baseline, file.Config{AllowVolatile: true})
+	baseline, err := file.Open(f.baseline, file.Config{AllowVolatile: true})
 	if err != nil {
 		_ = store.Close()
 		return nil, err
 	}
-	return &Connection{Store: store, Baseline: storeBaseline(beside), Close: func() {
+	return &Connection{Store: store, Baseline: storeBaseline(baseline), Close: func() {
 		_ = store.Close()
-		_ = beside.Close()
+		_ = baseline.Close()
 	}}, nil
 }

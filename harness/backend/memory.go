@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Memory is a store in the memory of this process.
+// Memory returns the backend that stores locks in this process's memory.
 func Memory() Kind {
 	return Kind{Name: "memory", Summary: "a store in this process, in real time", Faults: InProcessFaults, Open: openMemory}
 }
@@ -32,7 +32,7 @@ func (m memoryInstance) Connect(context.Context, int, string) (*Connection, erro
 	return &Connection{Store: m.store, Baseline: storeBaseline(m.baseline), Close: func() {}}, nil
 }
 
-// storeBaseline is the floor of a store without a separate client library: its own compare-and-swap.
+// storeBaseline returns the baseline for a store without a client library: its own compare-and-swap.
 func storeBaseline(store lock.Store) func(context.Context, string) (Swap, error) {
 	return func(ctx context.Context, key string) (Swap, error) {
 		revision, err := store.CompareAndSwap(ctx, key, "", []byte("{}"))

@@ -10,10 +10,10 @@ import (
 // that is known only by its address: those of a proxy that does not parse the protocol, and crashes.
 const LibraryFaults = "latency,jitter,partition,partition-requests,partition-replies,hold,crash,store-down"
 
-// Server is a running server that is known only by its address, host:port. A run puts a proxy in front
-// of it for each client. It has no Store, so it is for locks that use their own client library
-// (subjects.Subject.RealServer). Their data remains on the server, under names that are unique to the
-// run.
+// Server returns a backend for a running server of which only the address, host:port, is known. A run
+// puts a proxy in front of it for each client. It has no Store, so it is for locks that use their own
+// client library (subjects.Subject.RealServer). Their data stays on the server, under names unique to
+// the run.
 func Server(name, address string) Kind {
 	return Kind{
 		Name: name, Summary: "a server at " + address, Faults: LibraryFaults,

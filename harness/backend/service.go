@@ -14,35 +14,36 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Service is a server in the simulator, for locks that are programs there: a real one that runs as a program
-// too, or one that was written for the simulator.
-// Their runs are as deterministic as any in the simulator.
+// Service is a server that runs in the simulator, for subjects that are programs there. It is either a
+// real server compiled to WebAssembly or a fake. Runs against it are deterministic.
 type Service struct {
 	// Description is the name and version of the server.
 	Description string
-	// Hosts and Port are where programs reach it: one host, or one for each server of a cluster, over which the clients
-	// are spread. They should be IP addresses: there is no name server.
+	// Hosts and Port are where programs reach the server. A cluster has one host per server, and
+	// clients are spread over them. Hosts should be IP addresses, because there is no DNS.
 	Hosts []string
 	Port  int
-	// Recovery is how long it may take to serve again after a fault of the store has ended, as when a cluster elects a
-	// leader. That time is not held against a lock.
+	// Recovery is how long the server may stay unavailable after a store fault ends, for example to
+	// elect a leader. That time does not count against the lock.
 	Recovery time.Duration
-	// WatchLag is how late a watch may learn of a change without any fault.
+	// WatchLag is the maximum delay of a watch without faults.
 	WatchLag time.Duration
-	// Access is what the server takes for credentials.
+	// Access has the credentials that the server accepts.
 	Access subjects.Credentials
-	// Start starts the server on n, and again whenever its process has died. ready reports whether
-	// clients can connect; of a cluster, one server must say so. failed is called if the server ends by itself.
+	// Start starts the server on n, and restarts it after each crash. ready reports whether clients
+	// can connect; in a cluster, one ready server is enough. failed is called if the server exits
+	// unexpectedly.
 	Start func(n *sim.Node, o Options, failed func(error)) (ready func() bool)
 }
 
-// Simulated returns a kind of store that is a Service. load is called for each run and sweep, and should
-// load the server only once.
+// Simulated returns the backend for a Service. load is called for every run, and should cache its
+// result.
 func Simulated(name, summary string, load func(ctx context.Context) (*Service, error)) Kind {
 	return Kind{Name: scenario.SimulatedPrefix + name, Summary: summary, Faults: simulatedFaults(), Load: load}
 }
 
-// simulatedFaults are all that a lock's promises cover and that programs in the simulator can have with one server.
+// simulatedFaults returns the faults that a lock's promises cover and that can be injected into
+// simulated programs with a single server.
 func simulatedFaults() string {
 	list := ""
 	for _, k := range fault.Kinds() {

@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// LeaseSettings are one client's settings. Those of the scenario are their maximum.
+// LeaseSettings are one client's settings. The scenario's own settings are their upper bounds.
 type LeaseSettings struct {
 	TTL            Duration `json:"ttl"`
 	RenewEvery     Duration `json:"renew_every"`
@@ -36,9 +36,9 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	if s.Workload.Spread == 0 || r.Choose("spread", 1000) >= s.Workload.Spread {
 		return nil
 	}
-	upTo := func(stream string, most Duration) Duration {
-		shortest := max(most/2, Duration(minInterval))
-		return shortest + Duration(r.Choose("spread/"+stream, uint64(max(0, most-shortest))+1))
+	upTo := func(stream string, limit Duration) Duration {
+		shortest := max(limit/2, Duration(minInterval))
+		return shortest + Duration(r.Choose("spread/"+stream, uint64(max(0, limit-shortest))+1))
 	}
 	leases := make([]LeaseSettings, s.Clients)
 	for i := range leases {
@@ -51,8 +51,8 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	return leases
 }
 
-// promisesFixedLease reports whether the lock promises the same lease or belief to the client with the
-// shortest ttl as with the scenario's. Such a constant was written for the scenario's ttl, and holds for no other.
+// promisesFixedLease reports whether the subject promises the same lease or belief for the shortest
+// ttl of any client as for the scenario's. Such a constant holds only for the scenario's ttl.
 func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	client := 0
 	for i, l := range s.Leases {
@@ -88,7 +88,8 @@ func (s Scenario) validateLeases() error {
 	return nil
 }
 
-// Promises returns what a lock promises to all clients, which may have different settings.
+// Promises returns the promises that subject makes to every client. In an exploration, these are only
+// the safety promises.
 func (s Scenario) Promises(subject subjects.Subject) history.Promises {
 	p := subject.PromisesFor(s.Settings(0))
 	for i := 1; i < len(s.Leases); i++ {

@@ -9,27 +9,27 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// Moves is the size of an exploration, and one of its schedules.
+// Moves has the bounds of an exploration, and one schedule within them.
 type Moves struct {
-	// Ops is the number of calls of each client: acquire, release, acquire and so on. The lock renews
-	// its leases by itself.
+	// Ops is the number of calls per client: acquire, release, acquire and so on. Renewals are not
+	// counted.
 	Ops int `json:"ops"`
-	// Tries is the most acquires of a schedule that do not wait, of all clients together.
+	// Tries is the maximum number of acquires that do not wait, over all clients.
 	Tries int `json:"tries,omitempty"`
-	// Faults is the most faults of a schedule, of all clients together, and Crashes, Drops and Pauses
-	// are the most of each kind. A drop loses a request or its answer.
+	// Faults is the maximum number of faults, over all clients. Crashes, Drops and Pauses are the
+	// maximums for each kind. A drop loses a request or its response.
 	Faults  int `json:"faults"`
 	Crashes int `json:"crashes"`
 	Drops   int `json:"drops"`
 	Pauses  int `json:"pauses"`
-	// Schedule says what was chosen, as far as it was not the first possibility.
+	// Schedule lists the choices of this run.
 	Schedule Schedule `json:"schedule"`
 }
 
-// maxMoves is the largest number of turns, and of faults of a kind.
+// maxMoves is the upper limit of each bound in Moves.
 const maxMoves = 100
 
-// DefaultMoves returns the default size of an exploration.
+// DefaultMoves returns the default bounds of an exploration.
 func DefaultMoves() Moves { return Moves{Ops: 2, Tries: 1, Faults: 2, Crashes: 1, Drops: 1, Pauses: 1} }
 
 func (s Scenario) validateMoves() error {
@@ -38,7 +38,7 @@ func (s Scenario) validateMoves() error {
 		return nil
 	}
 	if s.Backend != BackendSim || len(s.Plan) > 0 || s.Locks != 1 || s.World != nil && (s.World.PreemptEvery > 0 || s.World.Retry > 0 || s.World.WatchLag > 0) {
-		return errors.New("moves: an explored schedule has one lock, the simulated store, and no other faults, retries or interruptions")
+		return errors.New("moves: an explored schedule has one lock, the simulated store, and no other faults, retries or preemption")
 	}
 	for _, n := range []struct {
 		name  string
@@ -51,8 +51,8 @@ func (s Scenario) validateMoves() error {
 	return nil
 }
 
-// onlySafety returns what p promises about safety. An exploration has too little time, and too
-// many faults for it, to judge anything else.
+// onlySafety returns the safety promises of p. An exploration is too short, and has too many faults,
+// to check the others.
 func onlySafety(p history.Promises) history.Promises {
 	return history.Promises{
 		Holders: p.Holders, ShortestLease: p.ShortestLease, ShortestBelief: p.ShortestBelief, Release: p.Release, NoRetake: p.NoRetake,
@@ -60,11 +60,10 @@ func onlySafety(p history.Promises) history.Promises {
 	}
 }
 
-// Schedule is a list of choices. After them, the first possibility is always chosen, with which
-// nothing goes wrong.
+// Schedule is a list of choices. After its end a run always takes choice 0, which injects no fault.
 type Schedule []uint8
 
-// MarshalText writes numbers and spaces.
+// MarshalText encodes s as numbers separated by spaces.
 func (s Schedule) MarshalText() ([]byte, error) {
 	words := make([]string, len(s))
 	for i, v := range s {
@@ -73,7 +72,7 @@ func (s Schedule) MarshalText() ([]byte, error) {
 	return []byte(strings.Join(words, " ")), nil
 }
 
-// UnmarshalText reads what MarshalText writes.
+// UnmarshalText decodes the output of MarshalText.
 func (s *Schedule) UnmarshalText(text []byte) error {
 	*s = nil
 	for word := range strings.FieldsSeq(string(text)) {

@@ -23,10 +23,12 @@ type Opening struct {
 	// it begins later in a live run, for example because programs are slow to start, the faults are
 	// delayed by as much, and Result.Scenario has the times that applied.
 	HoldAt Duration `json:"hold_at"`
-	// HoldFor is how long c0 keeps the lock, unless its lease ends. The cut is a fault of the plan.
+	// HoldFor is how long c0 holds the lock, unless its lease ends first. The fault that cuts it off
+	// is part of the plan.
 	HoldFor Duration `json:"hold_for"`
-	// ReleaseFor is the time without faults after that. If c0's lease has ended, c0 releases it in this
-	// time, while another client holds the lock. 0: c0 releases it as soon as it has ended.
+	// ReleaseFor is a fault-free period after the hold. If c0's lease has ended, c0 releases it during
+	// this period, while another client holds the lock. If zero, c0 releases as soon as the lease
+	// ends.
 	ReleaseFor Duration `json:"release_for,omitzero"`
 }
 
@@ -34,14 +36,15 @@ const (
 	// openingLeases is the length of the undisturbed hold and of the cut, in leases. A contender that
 	// polls once per lease needs two of them to take over, and an overlap shows in the third.
 	openingLeases = 3
-	// releaseLeases is Opening.ReleaseFor in leases: for c0 to reconnect, and for a successor to hold the lock.
+	// releaseLeases is Opening.ReleaseFor in leases: time for c0 to reconnect, and for a successor to
+	// get the lock.
 	releaseLeases = 2
-	// openingOneIn is the share of seeds that have an opening if the server is simulated. Such runs
-	// come in sweeps, and the other seeds have faults while the clients start.
+	// openingOneIn n gives one in n seeds an opening if the server is simulated. Such runs come in
+	// sweeps, and the other seeds test faults during client startup.
 	openingOneIn = 4
 )
 
-// End returns the length of the opening, which may be nil.
+// End returns the time at which the opening ends, or 0 if o is nil.
 func (o *Opening) End() time.Duration {
 	if o == nil {
 		return 0
@@ -49,6 +52,7 @@ func (o *Opening) End() time.Duration {
 	return o.HoldEnd() + o.ReleaseFor.D()
 }
 
+// HoldEnd returns the time at which the long hold ends.
 func (o *Opening) HoldEnd() time.Duration { return (o.HoldAt + o.HoldFor).D() }
 
 func (s Scenario) validateOpening() error {
@@ -56,7 +60,7 @@ func (s Scenario) validateOpening() error {
 	case o == nil:
 		return nil
 	case s.Clients < 2:
-		return errors.New("opening: it needs at least 2 clients")
+		return errors.New("opening: needs at least 2 clients")
 	case min(o.HoldAt, o.HoldFor, o.ReleaseFor) < 0 || max(o.HoldAt, o.HoldFor, o.ReleaseFor).D() > maxDuration:
 		return fmt.Errorf("opening: hold_at %s, hold_for %s and release_for %s must be between 0 and 720h", o.HoldAt, o.HoldFor, o.ReleaseFor)
 	}
@@ -86,7 +90,8 @@ func (s Scenario) withOpening() Scenario {
 	return s
 }
 
-// cutOffFault returns a fault of one of the kinds that keeps c0 from renewing, without its times.
+// cutOffFault returns a fault, of one of the given kinds, that stops c0 from renewing. Its times are
+// not set.
 func cutOffFault(kinds []fault.Kind) (fault.Fault, bool) {
 	const always = 1000 // per mille
 	for _, f := range []fault.Fault{

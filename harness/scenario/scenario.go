@@ -25,7 +25,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// Schema names the format of a scenario file.
+// Schema identifies the format of a scenario file.
 const Schema = "lockproof.scenario/v1"
 
 // BackendSim is the backend whose store is simulated.
@@ -34,13 +34,13 @@ const BackendSim = "sim"
 // SimulatedPrefix begins the name of every backend that is a server running in the simulator.
 const SimulatedPrefix = "sim:"
 
-// Simulated reports whether runs on a backend are simulated: the store, or a real server as a program
-// (backend.Simulated). All others take real time.
+// Simulated reports whether a backend runs in the simulator, either as the simulated store or as a
+// simulated server. All other backends run in real time.
 func Simulated(backendName string) bool {
 	return backendName == BackendSim || strings.HasPrefix(backendName, SimulatedPrefix)
 }
 
-// Duration is a time.Duration that is written as "10s" in JSON.
+// Duration is a time.Duration that is encoded in JSON as text, such as "10s".
 type Duration time.Duration
 
 // D returns d as a time.Duration.
@@ -66,7 +66,7 @@ type Scenario struct {
 	Seed    uint64 `json:"seed"`
 	Clients int    `json:"clients"`
 	Locks   int    `json:"locks"`
-	// Processes: each client is a process of its own, on a real server.
+	// Processes reports whether each client runs in its own process, against a server.
 	Processes bool `json:"processes,omitempty"`
 
 	TTL              Duration `json:"ttl"`
@@ -74,27 +74,27 @@ type Scenario struct {
 	PollEvery        Duration `json:"poll_every"`
 	RequestTimeout   Duration `json:"request_timeout"`
 	MaxClockDriftPPM int64    `json:"max_clock_drift_ppm"`
-	// Leases are the settings of each client, if they differ. The four durations above are
-	// then their maximum.
+	// Leases has per-client settings, if the clients differ. The four durations above are then upper
+	// bounds.
 	Leases []LeaseSettings `json:"leases,omitempty"`
-	// Readers: half of the acquires are in shared mode, and their holders only read.
+	// Readers makes half of the acquires shared. Shared holders only read.
 	Readers bool `json:"readers,omitempty"`
-	// Data: holders use the data that the lock keeps for them.
+	// Data makes holders read and write the data stored with the lock.
 	Data bool `json:"data,omitempty"`
 
 	// Opening, if set, precedes the random workload. Draw sets it for runs against a server.
 	Opening *Opening `json:"opening,omitempty"`
-	// Duration is the length of the safety phase, with faults, after the opening. The liveness
-	// phase after it, without faults, lasts LivenessTTLs leases.
+	// Duration is the length of the safety phase, which follows the opening and has faults. The
+	// liveness phase after it has no faults and lasts LivenessTTLs times the ttl.
 	Duration     Duration `json:"duration"`
 	LivenessTTLs int      `json:"liveness_ttls"`
 
 	Workload Workload `json:"workload"`
 
-	// World is the kind of simulated store. nil: it is drawn from the seed, or the backend is a
-	// real server.
+	// World is the variant of the simulated store. If nil, it is drawn from the seed. Other backends
+	// have none.
 	World *Variant `json:"world,omitempty"`
-	// Moves, if set: the run is one schedule of an exploration.
+	// Moves, if set, makes the run one schedule of an exploration.
 	Moves *Moves `json:"moves,omitempty"`
 
 	// Kinds are the kinds of faults from which Plan was drawn. Only Plan has an effect.
@@ -108,7 +108,7 @@ type Scenario struct {
 	ShrunkFrom *uint64 `json:"shrunk_from_seed,omitempty"`
 }
 
-// Defaults of a scenario; those of the lease are lock.Config's.
+// Defaults for a Scenario. The lease settings default to those of lock.Config.
 const (
 	DefaultDuration     = 2 * time.Minute
 	DefaultClients      = 5
@@ -156,7 +156,8 @@ func (s Scenario) WithDefaults() Scenario {
 			s.Workload.intensify(ttl)
 		}
 		if !Simulated(s.Backend) {
-			// There may be only one seed, so it uses all that the lock has, with the ttl that was asked for.
+			// A live run may have only one seed, so exercise every feature, with exactly the given
+			// ttl.
 			s.Workload.Shared, s.Workload.Data, s.Workload.Spread = 1000, 1000, 0
 		}
 	}
@@ -173,14 +174,15 @@ func (s Scenario) WithLongHolds() Scenario {
 // shortest is the minimum of all intervals: with a retry every nanosecond, a simulation would
 // take forever. longest is the maximum duration of a run.
 const (
+	// Limits of a scenario. Without minInterval, a retry every nanosecond would make a simulation run
+	// forever.
 	minInterval = time.Millisecond
 	minTTL      = 30 * time.Millisecond
 	maxDuration = 30 * 24 * time.Hour
 )
 
-// Validate returns an error if the scenario cannot be run with any subject and backend. It does
-// not look them up, because a scenario may have been recorded with a lock or backend that is
-// not available here.
+// Validate returns an error if the scenario is invalid for every subject and backend. It does not look
+// up their names, because a recorded scenario may name ones that are not available.
 func (s Scenario) Validate() error {
 	if s.Schema != Schema {
 		return fmt.Errorf("scenario has schema %q; this version reads %q", s.Schema, Schema)
@@ -272,8 +274,7 @@ func (s Scenario) Length() time.Duration {
 	return s.HealAt() + time.Duration(s.LivenessTTLs)*s.TTL.D()
 }
 
-// ValidateFor is like Validate, but for a run with the given subject, which must be the
-// scenario's.
+// ValidateFor is like Validate, but also checks that subject is the scenario's and can run it.
 func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	switch {
 	case subject.New == nil && subject.Program == nil:
@@ -288,16 +289,16 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	case subject.Program != nil:
 		return s.validateProgram(subject)
 	case s.Processes:
-		return fmt.Errorf("subject %s is no program, so its clients cannot be processes of their own", s.Subject)
+		return fmt.Errorf("subject %s is not a program, so its clients cannot run as separate processes", s.Subject)
 	case subject.RealServer:
 		return s.validateLibrary()
 	}
 	return s.validatePreemption(subject)
 }
 
-// Draw returns s with the given seed and what is drawn from it: a world, the clients' settings
-// if they may differ, an opening, and a plan of the allowed kinds of faults. If ratePPM is not 0,
-// it is the rate of all clock-rate faults.
+// Draw returns s with the given seed and everything generated from it: the variant, per-client
+// settings, the opening, and a plan with faults of s.Kinds. If ratePPM is not 0, it is the rate of all
+// clock-rate faults.
 func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Scenario, error) {
 	s.Seed, s.ClockRatePPM, s.Leases = seed, ratePPM, s.drawLeases(seed)
 	if s.Leases != nil && s.promisesFixedLease(subject) {
@@ -324,7 +325,8 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	return s.withOpening(), nil
 }
 
-// Seeded reports whether s can be drawn again from its seed and the settings that have flags.
+// Seeded reports whether Draw reproduces s from its seed and the settings that have command-line
+// flags.
 func (s Scenario) Seeded(subject subjects.Subject) bool {
 	drawn, err := Scenario{
 		Subject: s.Subject, Backend: s.Backend, Clients: s.Clients, Locks: s.Locks, TTL: s.TTL, RenewEvery: s.RenewEvery,
@@ -333,7 +335,7 @@ func (s Scenario) Seeded(subject subjects.Subject) bool {
 	return err == nil && reflect.DeepEqual(drawn, s)
 }
 
-// Label names the run: "seed 7", or "seed 7 (shrunk)" for what is left of that run.
+// Label returns a name for the run: "seed 7", or "seed 7 (shrunk)" if it was shrunk from that seed.
 func (s Scenario) Label() string {
 	if s.ShrunkFrom != nil {
 		return fmt.Sprintf("seed %d (shrunk)", *s.ShrunkFrom)
@@ -370,29 +372,30 @@ func Decode(b []byte) (Scenario, error) {
 	return s, s.Validate()
 }
 
-// CommandPrefix begins the name of a subject that is a command of this machine.
+// CommandPrefix begins the name of a subject that is a command on the host.
 const CommandPrefix = "exec:"
 
-// StartsCommand reports whether running the scenario starts a program that its subject names.
+// StartsCommand reports whether running the scenario executes a command named in its Subject.
 func (s Scenario) StartsCommand() bool { return strings.HasPrefix(s.Subject, CommandPrefix) }
 
-// validateProgram returns an error if the scenario cannot be run with a lock that is a program.
+// validateProgram returns an error if the scenario cannot run with a subject that is a program.
 func (s Scenario) validateProgram(subject subjects.Subject) error {
 	if s.Backend == BackendSim {
-		return fmt.Errorf("subject %s is a program of this machine and needs a real server; it cannot run in the simulator", s.Subject)
+		return fmt.Errorf("subject %s is a native program and needs a real server; it cannot run in the simulator", s.Subject)
 	}
 	if !s.Processes {
-		return fmt.Errorf("subject %s is a program, and the scenario has no processes", s.Subject)
+		return fmt.Errorf("subject %s is a program, but the scenario does not set processes", s.Subject)
 	}
 	for _, k := range append(s.Plan.Kinds(), s.Kinds...) {
 		if !ReachesProgram(k, subject.Program) {
-			return fmt.Errorf("fault %s cannot be injected: the program reads the clock of this machine, which is that of all clients", k)
+			return fmt.Errorf("fault %s cannot be injected: the program reads the host's clock, which all clients share", k)
 		}
 	}
 	return nil
 }
 
-// ReachesProgram reports whether the program has the clock that a fault needs.
+// ReachesProgram reports whether faults of kind k can affect p. Clock faults need a program whose
+// clock can be set.
 func ReachesProgram(k fault.Kind, p *subjects.Program) bool {
 	return fault.Describe(k).Group != fault.Clock || slices.Contains(p.Can, protocol.CanSetClock)
 }

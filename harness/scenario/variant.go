@@ -8,22 +8,22 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Variant is the kind of simulated store and of scheduling in a run. All variants keep the
-// contracts of lock.Store and lock.Watcher, so a lock must work with each of them.
+// Variant selects the behavior of the simulated store and scheduler. Every variant satisfies the
+// contracts of lock.Store and lock.Watcher, so a lock must work with all of them.
 type Variant struct {
-	// Watch: the store can watch a key.
+	// Watch enables watches.
 	Watch bool `json:"watch"`
-	// ConflictReturnsCurrent: a conflict returns the current record.
+	// ConflictReturnsCurrent makes a conflict return the current record.
 	ConflictReturnsCurrent bool `json:"conflict_returns_current"`
-	// RevisionsPerKey: each key has its own revisions, so the same one can occur under many keys.
+	// RevisionsPerKey counts revisions per key, so the same revision can occur under many keys.
 	RevisionsPerKey bool `json:"revisions_per_key"`
-	// Retry is the time after which the SDK resends a request that lost a message, so that a write
-	// can conflict with itself. 0: the SDK does not retry.
+	// Retry is the time after which the SDK resends a request that got no response, so that a write
+	// can conflict with itself. Zero disables retries.
 	Retry Duration `json:"sdk_retry"`
-	// WatchLag is the greatest delay of a watch, and the greatest age of its answer. 0: it answers at
-	// once with the current record.
+	// WatchLag bounds both the delay of a watch and the age of the record it returns. If zero, a watch
+	// returns the current record at once.
 	WatchLag Duration `json:"watch_lag"`
-	// PreemptEvery n: a task is interrupted at about one in n readings of the clock. 0: never.
+	// PreemptEvery, if not zero, preempts a task at about one in that many clock reads.
 	PreemptEvery int `json:"preempt_every"`
 }
 
@@ -47,7 +47,7 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	return v
 }
 
-// WithVariant returns s with a World. If it has none, that is drawn from the seed.
+// WithVariant returns s with World drawn from the seed, if it is nil and the store is simulated.
 func (s Scenario) WithVariant(subject subjects.Subject) Scenario {
 	if s.World == nil && s.Backend == BackendSim {
 		s.World = s.drawVariant(subject)
@@ -61,7 +61,7 @@ func (s Scenario) validateVariant() error {
 	case v == nil:
 		return nil
 	case s.Backend != BackendSim:
-		return errors.New("world: only that of the simulated store can be chosen, not that of backend " + s.Backend)
+		return errors.New("world: only the simulated store has variants, not backend " + s.Backend)
 	case v.Retry < 0 || v.Retry > s.TTL:
 		return fmt.Errorf("world: sdk_retry %s must be between 0 and the ttl %s", v.Retry, s.TTL)
 	case v.WatchLag < 0 || v.WatchLag > s.TTL:

@@ -8,49 +8,51 @@ import (
 	"time"
 )
 
-// Workload is what the clients do. Probabilities are per mille.
+// Workload describes what the clients do. In each turn a client thinks, acquires a lock, holds it and
+// releases it. Probabilities are per mille.
 type Workload struct {
-	// HoldMax and ThinkMax are the longest times for which a client holds the lock and pauses
-	// before the next acquire. The times are drawn for each turn.
+	// HoldMax and ThinkMax bound how long a client holds the lock, and how long it sleeps before the
+	// next acquire. Both times are drawn for each turn.
 	HoldMax  Duration `json:"hold_max"`
 	ThinkMax Duration `json:"think_max"`
-	// Try: the turn uses TryAcquire instead of waiting.
+	// Try is the probability that an acquire does not wait.
 	Try uint64 `json:"try_permille"`
-	// GiveUp: a waiting acquire is cancelled after a while. WaitLimit: it has a wait limit.
+	// GiveUp and WaitLimit are the probabilities that a waiting acquire is cancelled after a while,
+	// and that it has a wait limit.
 	GiveUp    uint64 `json:"give_up_permille"`
 	WaitLimit uint64 `json:"wait_limit_permille,omitempty"`
-	// Abandon: the lease is not renewed and held past its end; in half of the cases it is never
-	// released.
+	// Abandon is the probability that a lease is not renewed and is held past its expiry. Half of
+	// those leases are never released.
 	Abandon uint64 `json:"abandon_permille"`
-	// Die: the holder's process crashes at a random moment, and restarts.
+	// Die is the probability that a holder crashes at a random moment and restarts.
 	Die uint64 `json:"die_permille"`
-	// Ask: the holder asks its lease how long it is still valid. Renew: it renews explicitly.
-	// Another: it acquires a second lock. These are drawn for each access.
+	// Ask, Renew and Another are the probabilities, at each access, that the holder queries the
+	// remaining validity of its lease, renews it manually, and acquires a second lock.
 	Ask     uint64 `json:"ask_permille,omitempty"`
 	Renew   uint64 `json:"renew_permille,omitempty"`
 	Another uint64 `json:"another_permille,omitempty"`
-	// Do: the turn runs a function under the lock. Inspect: it first asks who holds the lock.
-	// Close: it closes the client and opens another.
+	// Do, Inspect and Close are the probabilities that a turn runs a function under the lock, first
+	// looks up the holder, and closes and reopens the client.
 	Do      uint64 `json:"do_permille,omitempty"`
 	Inspect uint64 `json:"inspect_permille,omitempty"`
 	Close   uint64 `json:"close_permille,omitempty"`
-	// Parallel: a process uses its client from two or three goroutines. Spread: the clients of
-	// a run have different settings (Scenario.Leases).
+	// Parallel is the probability that a process uses its client from two or three goroutines.
 	Parallel uint64 `json:"parallel_permille,omitempty"`
-	Spread   uint64 `json:"spread_permille,omitempty"`
-	// Shared: clients acquire locks in shared mode too (Scenario.Readers).
+	// Spread is the probability that a run has per-client settings (Scenario.Leases).
+	Spread uint64 `json:"spread_permille,omitempty"`
+	// Shared is the probability that a run has shared acquires (Scenario.Readers).
 	Shared uint64 `json:"shared_permille,omitempty"`
-	// Data: holders use the data of the lock (Scenario.Data).
+	// Data is the probability that a run uses the lock's data (Scenario.Data).
 	Data uint64 `json:"data_permille,omitempty"`
-	// Transfer: the holder names the client that is to have the lock next, when it releases it.
+	// Transfer is the probability that a release names the next holder.
 	Transfer uint64 `json:"transfer_permille,omitempty"`
-	// Downgrade: a writer goes on as a reader before it releases the lock.
+	// Downgrade is the probability that a writer downgrades to a reader before it releases.
 	Downgrade uint64 `json:"downgrade_permille,omitempty"`
 	// EffectEvery is how often a holder reads and writes the resource.
 	EffectEvery Duration `json:"effect_every"`
 }
 
-// intensify makes more happen in a run that takes real time: shorter turns, more crashes.
+// intensify shortens turns and adds crashes, for runs that are too slow to cover many seeds.
 func (w *Workload) intensify(ttl time.Duration) {
 	w.HoldMax, w.ThinkMax = Duration(ttl/2), Duration(ttl/2)
 	w.Die *= 3
@@ -73,56 +75,56 @@ func (w Workload) validate() error {
 	return nil
 }
 
-// WorkloadSetting is a field of a Workload as text, for a flag.
+// WorkloadSetting gives access to one field of a Workload as text, for the command line.
 type WorkloadSetting struct {
-	// Name is the name of the flag, and Usage its description.
+	// Name identifies the setting, and Usage describes it.
 	Name, Usage string
 	// Exactly one of these is set and returns a pointer to the field.
 	duration func(*Workload) *Duration
 	chance   func(*Workload) *uint64 // per mille
 }
 
-// WorkloadSettings returns all fields of a Workload.
+// WorkloadSettings returns a setting for every field of Workload.
 func WorkloadSettings() []WorkloadSetting {
 	return []WorkloadSetting{
-		{"hold", "longest time for which a client keeps a lock", func(w *Workload) *Duration { return &w.HoldMax }, nil},
+		{"hold", "longest time that a client holds a lock", func(w *Workload) *Duration { return &w.HoldMax }, nil},
 		{"think", "longest time between a release and the next acquire", func(w *Workload) *Duration { return &w.ThinkMax }, nil},
-		{"effect-every", "time from one use of the protected resource to the next", func(w *Workload) *Duration { return &w.EffectEvery }, nil},
+		{"effect-every", "interval between accesses to the protected resource", func(w *Workload) *Duration { return &w.EffectEvery }, nil},
 		{"try", "share of acquires that do not wait", nil, func(w *Workload) *uint64 { return &w.Try }},
 		{"give-up", "share of waiting acquires that are cancelled after a while", nil, func(w *Workload) *uint64 { return &w.GiveUp }},
-		{"abandon", "share of grants that are not renewed, and held past their end", nil, func(w *Workload) *uint64 { return &w.Abandon }},
+		{"abandon", "share of grants that are not renewed, and held past their expiry", nil, func(w *Workload) *uint64 { return &w.Abandon }},
 		{"die", "share of grants whose holder crashes", nil, func(w *Workload) *uint64 { return &w.Die }},
 		{"wait-limit", "share of waiting acquires with a wait limit", nil, func(w *Workload) *uint64 { return &w.WaitLimit }},
-		{"ask", "share of accesses at which a holder asks its lease how long it is still valid", nil, func(w *Workload) *uint64 { return &w.Ask }},
-		{"renew", "share of accesses at which a holder renews its lease explicitly", nil, func(w *Workload) *uint64 { return &w.Renew }},
+		{"ask", "share of accesses at which a holder queries the validity of its lease", nil, func(w *Workload) *uint64 { return &w.Ask }},
+		{"renew", "share of accesses at which a holder renews its lease manually", nil, func(w *Workload) *uint64 { return &w.Renew }},
 		{"another", "share of accesses at which a holder acquires a second lock", nil, func(w *Workload) *uint64 { return &w.Another }},
 		{"do", "share of turns that run a function under the lock", nil, func(w *Workload) *uint64 { return &w.Do }},
-		{"inspect", "share of turns that first ask who holds the lock", nil, func(w *Workload) *uint64 { return &w.Inspect }},
+		{"inspect", "share of turns that first look up the holder", nil, func(w *Workload) *uint64 { return &w.Inspect }},
 		{"close", "share of turns that close the client and open another", nil, func(w *Workload) *uint64 { return &w.Close }},
 		{"parallel", "share of processes that use their client from several goroutines", nil, func(w *Workload) *uint64 { return &w.Parallel }},
 		{"spread", "share of runs whose clients have different lease settings", nil, func(w *Workload) *uint64 { return &w.Spread }},
-		{"shared", "share of runs in which every other acquire is in shared mode", nil, func(w *Workload) *uint64 { return &w.Shared }},
-		{"data", "share of runs whose holders use the data that the lock keeps for them", nil, func(w *Workload) *uint64 { return &w.Data }},
-		{"transfer", "share of releases that name the client that is to have the lock next", nil, func(w *Workload) *uint64 { return &w.Transfer }},
-		{"downgrade", "share of writers that go on as readers, if the lock lets them", nil, func(w *Workload) *uint64 { return &w.Downgrade }},
+		{"shared", "share of runs in which half of the acquires are shared", nil, func(w *Workload) *uint64 { return &w.Shared }},
+		{"data", "share of runs whose holders use the data stored with the lock", nil, func(w *Workload) *uint64 { return &w.Data }},
+		{"transfer", "share of releases that name the next holder", nil, func(w *Workload) *uint64 { return &w.Transfer }},
+		{"downgrade", "share of writers that downgrade to readers, if the lock supports it", nil, func(w *Workload) *uint64 { return &w.Downgrade }},
 	}
 }
 
 // ChangedWorkload returns the settings that differ from the scenario's default workload.
 func (s Scenario) ChangedWorkload() []WorkloadSetting {
-	standard := s
-	standard.Workload = Workload{}
-	standard = standard.WithDefaults()
+	defaults := s
+	defaults.Workload = Workload{}
+	defaults = defaults.WithDefaults()
 	var changed []WorkloadSetting
 	for _, setting := range WorkloadSettings() {
-		if setting.Text(&s.Workload) != setting.Text(&standard.Workload) {
+		if setting.Text(&s.Workload) != setting.Text(&defaults.Workload) {
 			changed = append(changed, setting)
 		}
 	}
 	return changed
 }
 
-// Kind is the type of the value in a usage text.
+// Kind returns the type of the value, for usage text: "duration" or "percent".
 func (s WorkloadSetting) Kind() string {
 	if s.duration != nil {
 		return "duration"

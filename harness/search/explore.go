@@ -15,50 +15,47 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Exploration runs a lock with all schedules of a size: every order in which the requests of its
-// clients can be served, and every way in which a few faults can hit them.
+// Exploration runs a lock with every schedule within given bounds: every order in which its clients'
+// requests can be served, and every way in which a few faults can hit them.
 //
-// Each run begins with the choices of a schedule and goes on with the first possibility of each
-// further choice. The other possibilities are schedules that are run later. A run ends early where
-// it reaches a state that another run has reached: from there on the two would be the same, and so
-// would be the verdicts, as the state contains what the clients have recorded.
+// Each run follows a schedule, and then takes choice 0 at every further choice point. The alternatives
+// become schedules for later runs. A run is pruned when it reaches a state that another run has
+// reached. The state includes the history, so both runs would get the same verdict.
 type Exploration struct {
 	Subject subjects.Subject
 	Clients int
-	// Moves is the size. It has no Schedule.
+	// Moves has the bounds. Its Schedule is not used.
 	Moves scenario.Moves
-	// Hold is how long a client holds the lock. Default DefaultHold.
+	// Hold is how long a client holds the lock. The default is DefaultHold.
 	Hold time.Duration
-	// MaxSchedules is the maximum number of schedules. 0: no limit.
+	// MaxSchedules, if not 0, limits the number of schedules.
 	MaxSchedules int
-	// Workers is the number of runs at a time. Default 1.
+	// Workers is the number of concurrent runs. The default is 1.
 	Workers int
-	// Progress, if set, is called now and then with the number of schedules that were run, and of
-	// those known to be left. Runs find further ones.
-	Progress func(done, left int)
+	// Progress, if set, is called periodically with the numbers of finished and pending schedules.
+	// Runs add pending ones.
+	Progress func(done, pending int)
 
-	// everything: runs do not end in known states, for the test that this changes nothing.
-	everything bool
+	// noPruning disables pruning, to test that it hides no violation.
+	noPruning bool
 }
 
-// DefaultHold is the default of Exploration.Hold: until half of the way from the first renewal to the
-// second.
+// DefaultHold is the default of Exploration.Hold. It ends between the first and the second renewal.
 const DefaultHold = 2500 * time.Millisecond
 
 // ExplorationResult is the result of an exploration.
 type ExplorationResult struct {
-	// Schedules is the number of schedules that were run, and Merged how many of them ended in a
-	// state that was known.
+	// Schedules is the number of schedules run. Pruned counts those that stopped in a known state.
 	Schedules, Pruned int
-	// States is the number of different states in which a move was chosen.
+	// States is the number of distinct states in which a move was chosen.
 	States int
-	// Pending is the number of schedules that are known and were not run. If it is 0 and there is no
-	// Failure, all schedules of this size were run.
+	// Pending is the number of schedules that were discovered but not run. If it is 0 and Failure is
+	// nil, the exploration was exhaustive.
 	Pending int
-	// Faults is the largest number of faults with which all schedules were run, or -1.
+	// Faults is the largest number of faults for which all schedules were run, or -1.
 	Faults int
-	// Failure is the first run that was found to violate a property, explained, or nil. None with
-	// fewer faults does so, if there was one worker.
+	// Failure is the first violating run, with its explanation, or nil. With one worker, no violation
+	// has fewer faults.
 	Failure *harness.Result
 	// Undecided is the number of runs for which a checker gave up, or in which a client could not
 	// make all its calls.
@@ -68,16 +65,16 @@ type ExplorationResult struct {
 	Contended int
 }
 
-// Run explores until all schedules were run, one of them is a violation, or ctx ends.
+// Run explores until all schedules have run, one has a violation, or ctx ends.
 func (x Exploration) Run(ctx context.Context) (*ExplorationResult, error) {
-	base := explored(x.Subject.Name, x.Clients, cmp.Or(x.Hold, DefaultHold), x.Moves)
+	base := explorationScenario(x.Subject.Name, x.Clients, cmp.Or(x.Hold, DefaultHold), x.Moves)
 	if err := base.ValidateFor(x.Subject); err != nil {
 		return nil, err
 	}
 	if x.Subject.Program != nil || x.Subject.RealServer {
 		return nil, fmt.Errorf("%s is a program or needs a real server; only locks of the simulator can be explored", x.Subject.Name)
 	}
-	f := &frontier{most: x.MaxSchedules, progress: x.Progress, everything: x.everything, seen: map[uint64]struct{}{}}
+	f := &frontier{maxSchedules: x.MaxSchedules, progress: x.Progress, noPruning: x.noPruning, seen: map[uint64]struct{}{}}
 	f.wake.L = &f.mu
 	f.add(branch{})
 	stop := context.AfterFunc(ctx, f.stop)
@@ -92,18 +89,18 @@ func (x Exploration) Run(ctx context.Context) (*ExplorationResult, error) {
 					return
 				}
 				path := next.schedule()
-				r, err := b.RunSchedule(x.Subject, base, path, f.isNew)
+				r, err := b.RunSchedule(x.Subject, base, path, f.visit)
 				f.done(path, next.faults, r, err)
 			}
 		})
 	}
 	workers.Wait()
 	result := f.result()
-	if f.err != nil || f.found == nil {
+	if f.err != nil || f.violation == nil {
 		return result, f.err
 	}
 	base.Moves = &x.Moves
-	base.Moves.Schedule = f.found
+	base.Moves.Schedule = f.violation
 	var err error
 	result.Failure, err = harness.Run(context.WithoutCancel(ctx), x.Subject, base)
 	if err == nil && result.Failure.Verdict.Verdict != linearizability.Violation {
@@ -112,8 +109,8 @@ func (x Exploration) Run(ctx context.Context) (*ExplorationResult, error) {
 	return result, err
 }
 
-// safety returns the worst result of the properties of safety.
-func safety(v linearizability.Verdict) linearizability.Status {
+// safetyVerdict returns the worst verdict of the safety properties.
+func safetyVerdict(v linearizability.Verdict) linearizability.Status {
 	worst := linearizability.NotApplicable
 	for _, p := range v.Properties {
 		if p.Class == linearizability.Safety && !p.Informational {
@@ -123,9 +120,9 @@ func safety(v linearizability.Verdict) linearizability.Status {
 	return worst
 }
 
-// explored is the scenario of an exploration. Most times are multiples of a twelfth of a lease, so
-// that timers of different clients go off in the same instant and their requests compete.
-func explored(subject string, clients int, hold time.Duration, m scenario.Moves) scenario.Scenario {
+// explorationScenario returns the scenario of an exploration. Most times are multiples of a twelfth of
+// the ttl, so that timers of different clients fire at the same instant and their requests race.
+func explorationScenario(subject string, clients int, hold time.Duration, m scenario.Moves) scenario.Scenario {
 	const ttl = 6 * time.Second
 	// Each acquire may wait until a lease expires, and each fault may cost another turn.
 	turns := clients*(m.Ops+1)/2 + m.Faults + 2
@@ -138,10 +135,10 @@ func explored(subject string, clients int, hold time.Duration, m scenario.Moves)
 	}
 }
 
-// branch is a schedule that has yet to be run: the choices of another run up to one, and then
-// another value. A million of them may wait, so they share the choices.
+// branch is a pending schedule: a prefix of another run's choices, and then a different value. A
+// million may be pending, so they share the prefix.
 type branch struct {
-	parent scenario.Schedule // after its end, the choices were 0
+	parent scenario.Schedule // choices past its end are 0
 	at     int
 	value  uint8
 	faults int
@@ -149,7 +146,7 @@ type branch struct {
 
 func (b branch) schedule() scenario.Schedule {
 	if b.value == 0 {
-		return nil // the first one
+		return nil // the root
 	}
 	s := make(scenario.Schedule, b.at+1)
 	copy(s, b.parent)
@@ -157,61 +154,63 @@ func (b branch) schedule() scenario.Schedule {
 	return s
 }
 
-// frontier is what the workers of an exploration share: the known states, and the schedules that
-// are left, by their number of faults. Those with the fewest are run first, so that the first
-// violation is a simple one.
+// frontier is the state that the workers of an exploration share: the visited states, and the pending
+// schedules by number of faults. Those with the fewest faults run first, so that the first violation
+// is a simple one.
 type frontier struct {
-	most       int
-	progress   func(done, left int)
-	everything bool
+	maxSchedules int
+	progress     func(done, pending int)
+	noPruning    bool
 
 	mu      sync.Mutex
 	wake    sync.Cond
 	levels  [][]branch
-	left    int
+	pending int
 	running int
-	begun   int
+	started int
 	seen    map[uint64]struct{}
 	stopped bool
 
-	merged, undecided int
+	pruned, undecided int
 	contended         int
-	found             scenario.Schedule
+	violation         scenario.Schedule
 	err               error
 }
 
-func (f *frontier) isNew(state uint64) bool {
+// visit marks a state as visited, and reports whether the run should continue.
+func (f *frontier) visit(state uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_, known := f.seen[state]
 	if !known {
 		f.seen[state] = struct{}{}
 	}
-	return !known || f.everything
+	return !known || f.noPruning
 }
 
-// add is called with f.mu held, or before the workers begin.
+// add queues b. f.mu must be held once the workers have started.
 func (f *frontier) add(b branch) {
 	for len(f.levels) <= b.faults {
 		f.levels = append(f.levels, nil)
 	}
 	f.levels[b.faults] = append(f.levels[b.faults], b)
-	f.left++
+	f.pending++
 }
 
-// take returns the next schedule. It waits while there is none but a run may find one.
+// take returns the next schedule. If none is pending, it waits for the runs in progress, which may add
+// some.
 func (f *frontier) take() (branch, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for f.left == 0 && f.running > 0 && !f.stopped {
+	for f.pending == 0 && f.running > 0 && !f.stopped {
 		f.wake.Wait()
 	}
-	if f.left == 0 || f.stopped || f.most > 0 && f.begun >= f.most {
+	if f.pending == 0 || f.stopped || f.maxSchedules > 0 && f.started >= f.maxSchedules {
 		return branch{}, false
 	}
-	f.left--
+	f.pending--
 	f.running++
-	f.begun++
+	f.started++
 	for i, level := range f.levels {
 		if last := len(level) - 1; last >= 0 {
 			b := level[last]
@@ -223,9 +222,9 @@ func (f *frontier) take() (branch, bool) {
 	panic("unreachable: f.left counts the branches")
 }
 
-// done notes how a run ended.
+// done records the result of running path, which has the given number of faults.
 func (f *frontier) done(path scenario.Schedule, faults int, r harness.ScheduleResult, err error) {
-	verdict := safety(r.Verdict)
+	verdict := safetyVerdict(r.Verdict)
 	exclusion, _ := r.Verdict.Property(linearizability.MutualExclusion)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -238,26 +237,26 @@ func (f *frontier) done(path scenario.Schedule, faults int, r harness.ScheduleRe
 		f.add(next)
 	}
 	if r.Pruned {
-		f.merged++
+		f.pruned++
 	}
 	switch {
 	case f.err != nil:
 	case err != nil:
 		f.err, f.stopped = err, true
-	case verdict == linearizability.Violation && f.found == nil:
-		f.found, f.stopped = append(scenario.Schedule{}, path...), true
+	case verdict == linearizability.Violation && f.violation == nil:
+		f.violation, f.stopped = append(scenario.Schedule{}, path...), true
 	case !r.Pruned && (r.Unfinished || verdict == linearizability.Unknown):
 		f.undecided++
 	case exclusion.Checked > 0 && verdict == linearizability.OK:
 		f.contended++
 	}
-	if f.progress != nil && f.begun%256 == 0 {
-		f.progress(f.begun, f.left)
+	if f.progress != nil && f.started%256 == 0 {
+		f.progress(f.started, f.pending)
 	}
 	f.wake.Broadcast()
 }
 
-// stop lets the workers end after their current runs.
+// stop makes the workers exit after their current runs.
 func (f *frontier) stop() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -265,9 +264,9 @@ func (f *frontier) stop() {
 	f.wake.Broadcast()
 }
 
-// result is called after the workers have ended.
+// result must be called after the workers have exited.
 func (f *frontier) result() *ExplorationResult {
-	r := &ExplorationResult{Schedules: f.begun, Pruned: f.merged, States: len(f.seen), Pending: f.left, Faults: len(f.levels) - 1, Undecided: f.undecided, Contended: f.contended}
+	r := &ExplorationResult{Schedules: f.started, Pruned: f.pruned, States: len(f.seen), Pending: f.pending, Faults: len(f.levels) - 1, Undecided: f.undecided, Contended: f.contended}
 	for i, level := range f.levels {
 		if len(level) > 0 {
 			r.Faults = i - 1

@@ -159,7 +159,7 @@ func TestRunsThatEndInAKnownStateHideNoViolation(t *testing.T) {
 		for _, size := range []scenario.Moves{{Ops: 2, Faults: 1, Drops: 1}, {Ops: 3}} {
 			var found [2]*ExplorationResult
 			for i := range found {
-				x := Exploration{Subject: s, Clients: 2, Moves: size, MaxSchedules: 5000, everything: i == 1}
+				x := Exploration{Subject: s, Clients: 2, Moves: size, MaxSchedules: 5000, noPruning: i == 1}
 				if found[i], err = x.Run(t.Context()); err != nil {
 					t.Fatalf("%s: %v", name, err)
 				}

@@ -7,8 +7,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// Latencies are the durations of a Coverage, of any number of runs. They take the same space for a thousand
-// runs as for a million.
+// Latencies has histograms of the durations in the Coverage of any number of runs. Its size does not
+// grow with the number of runs.
 type Latencies struct {
 	Uncontended   Histogram `json:"uncontended"`
 	Calm          Histogram `json:"calm"`
@@ -40,23 +40,23 @@ func (l *Latencies) merge(o *Latencies) {
 	l.Handoff.merge(o.Handoff)
 }
 
-// counts returns c without its durations.
-func counts(c linearizability.Coverage) linearizability.Coverage {
+// withoutDurations returns c without its durations.
+func withoutDurations(c linearizability.Coverage) linearizability.Coverage {
 	c.Uncontended, c.Calm, c.ContendedWait, c.Failover, c.Handoff = nil, nil, nil, nil, nil
 	return c
 }
 
-// Histogram counts durations. Those that agree in their first three digits are counted together.
+// Histogram counts durations, with a precision of three decimal digits.
 type Histogram struct {
-	// Max is the longest, to the nanosecond.
+	// Max is the exact maximum.
 	Max time.Duration `json:"max,omitempty"`
-	// Counts says how often each came. The keys are rounded down to durationDigits binary digits.
+	// Counts maps the lower bound of each bucket to the number of durations in it.
 	Counts map[time.Duration]int `json:"counts,omitempty"`
 }
 
-// durationDigits is how many binary digits of a duration are kept: as many as package report shows, whose
-// quantiles are exact to three decimal ones.
-const durationDigits = 11
+// significantBits is the precision of a Histogram. It is enough for the three decimal digits that
+// package report prints.
+const significantBits = 11
 
 func (d *Histogram) add(t time.Duration) {
 	if d.Counts == nil {
@@ -64,7 +64,7 @@ func (d *Histogram) add(t time.Duration) {
 	}
 	t = max(t, 0)
 	d.Max = max(d.Max, t)
-	rest := max(bits.Len64(uint64(t))-durationDigits, 0)
+	rest := max(bits.Len64(uint64(t))-significantBits, 0)
 	d.Counts[t>>rest<<rest]++
 }
 
@@ -78,7 +78,7 @@ func (d *Histogram) merge(o Histogram) {
 	}
 }
 
-// Count returns how many there are.
+// Count returns the number of durations.
 func (d Histogram) Count() int {
 	n := 0
 	for _, times := range d.Counts {

@@ -24,7 +24,7 @@ func TestLatenciesOfManyRunsTakeNoMoreSpace(t *testing.T) {
 		t.Errorf("%d durations of up to %s", n, all.Handoff.Max)
 	}
 	const octaves = 17 // from a millisecond to 100 s
-	if kept := len(all.Handoff.Counts); kept > octaves<<(durationDigits-1) {
+	if kept := len(all.Handoff.Counts); kept > octaves<<(significantBits-1) {
 		t.Errorf("100,000 durations take %d entries", kept)
 	}
 	if once.merge(&all); cmp.Diff(all, once) != "" {

@@ -15,24 +15,23 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Matrix describes sweeps of several subjects under several kinds of faults in the simulator.
-// In every sweep holds last up to three leases and some holders exit without a release, so that
-// every lock is taken over under all faults.
+// Matrix sweeps several subjects under several sets of faults in the simulator. In every sweep, holds
+// last up to three leases and some holders crash, so that every lock sees takeovers under all faults.
 type Matrix struct {
 	Subjects []subjects.Subject
 	// Backend, if set, is a server in the simulator that replaces the simulated store.
 	Backend *backend.Kind
-	// Faults are the columns, each in the words of fault.ParseKinds.
+	// Faults are the columns, each in the syntax of fault.ParseKinds.
 	Faults []string
-	// First and Seeds are those of each sweep. Workers is the number of runs at a time.
+	// First, Seeds and Workers are as in Sweep.
 	First   uint64
 	Seeds   int
 	Workers int
-	// ShrinkRuns is the most runs in which a smaller scenario is looked for, for each property that a sweep
-	// found broken. 0: none. What is masked or beyond the promises is not shrunk.
+	// ShrinkRuns is the maximum number of runs spent on shrinking each failure. Zero disables
+	// shrinking. Failures that are masked or beyond the promises are not shrunk.
 	ShrinkRuns int
-	// Progress, if set, is called after each run with the number of finished ones, without those for
-	// shrinking. Shrunk is called after each broken property with the number of finished ones, and of all.
+	// Progress, if set, is called after each run of a sweep with the total so far. ShrinkProgress, if
+	// set, is called after each failure is shrunk.
 	Progress       func(done int)
 	ShrinkProgress func(done, all int)
 }
@@ -51,7 +50,7 @@ func MatrixFaults() []string {
 type MatrixSweep struct {
 	Subject subjects.Subject
 	Faults  string
-	// BeyondPromises: some of the faults are beyond what a lock promises to survive.
+	// BeyondPromises reports that the column has faults that no lock promises to survive.
 	BeyondPromises bool
 	// Base is the scenario without its seed and plan.
 	Base       scenario.Scenario
@@ -68,33 +67,34 @@ type MatrixSweep struct {
 // MatrixFailure is a property that a subject violated in one column.
 type MatrixFailure struct {
 	Broken
-	// Scenario is the run of the seed First. Small is the smallest scenario that was found to violate
-	// the same property for the same cause, or nil.
+	// Scenario is the scenario of seed First. Shrunk is the smallest one found that violates the same
+	// property with the same cause, or nil.
 	Scenario scenario.Scenario
 	Shrunk   *scenario.Scenario
 	// Race names the known race that violates the property, if no seed of the sweep did.
 	Race string
-	// Masked: the subject violates the property without faults too, and no failure could be
-	// attributed to these faults. If some could, Broken is about their most frequent cause.
+	// Masked reports that the subject also violates the property without faults, and that no failure
+	// could be attributed to this column's faults. If some could, Broken describes their most frequent
+	// cause.
 	Masked bool
 
-	withoutFaults bool // it is violated in that column too
+	withoutFaults bool // also violated in the column without faults
 }
 
-// matrixExits is the share of holders, per mille, that exit without a release: a few in each run.
-const matrixExits = 100
+// matrixCrashPermille is the share of holders that crash: a few in each run.
+const matrixCrashPermille = 100
 
 // Run runs the sweeps, subject by subject. It returns an error if it is interrupted.
 func (m Matrix) Run(ctx context.Context) ([]MatrixSweep, error) {
 	plans := make([][]fault.Kind, len(m.Faults))
-	for i, words := range m.Faults {
+	for i, faults := range m.Faults {
 		var err error
 		if m.Backend != nil {
 			if words, err = m.Backend.ExpandFaults(words); err != nil {
 				return nil, err
 			}
 		}
-		if plans[i], err = fault.ParseKinds(words); err != nil {
+		if plans[i], err = fault.ParseKinds(faults); err != nil {
 			return nil, err
 		}
 	}
@@ -124,14 +124,14 @@ func (m Matrix) backends() []backend.Kind {
 // row runs the sweeps of one subject. before is the number of runs so far.
 func (m Matrix) row(ctx context.Context, subject subjects.Subject, plans [][]fault.Kind, before int) ([]MatrixSweep, error) {
 	row, summaries := make([]MatrixSweep, len(plans)), make([]*Summary, len(plans))
-	faultless := &Summary{}
+	noFaults := &Summary{}
 	for i, kinds := range plans {
 		base := scenario.Scenario{Subject: subject.Name, Kinds: kinds}
 		if m.Backend != nil {
 			base.Backend, base.TTL, base.Duration = m.Backend.Name, scenario.Duration(backend.ServiceTTL), scenario.Duration(backend.ServiceDuration)
 		}
 		base = base.WithDefaults().WithLongHolds()
-		base.Workload.Die = matrixExits
+		base.Workload.Die = matrixCrashPermille
 		sweep := Sweep{Subject: subject, Base: base, Backends: m.backends(), First: m.First, Seeds: m.Seeds, Workers: m.Workers}
 		if m.Progress != nil {
 			sweep.Progress = func(done, _ int) { m.Progress(before + i*m.Seeds + done) }
@@ -144,10 +144,10 @@ func (m Matrix) row(ctx context.Context, subject subjects.Subject, plans [][]fau
 			return nil, context.Cause(ctx)
 		}
 		if summaries[i] = s; len(kinds) == 0 {
-			faultless = s
+			noFaults = s
 		}
 		row[i] = MatrixSweep{
-			Subject: subject, Faults: m.Faults[i], BeyondPromises: beyond(kinds), Base: base,
+			Subject: subject, Faults: m.Faults[i], BeyondPromises: beyondPromises(kinds), Base: base,
 			Seeds: s.Seeds, Properties: s.Properties, Coverage: s.Coverage, Vacuous: vacuous(s),
 		}
 		if row[i].Vacuous == "" && s.Coverage.Takeovers == 0 {
@@ -155,7 +155,7 @@ func (m Matrix) row(ctx context.Context, subject subjects.Subject, plans [][]fau
 		}
 	}
 	for i, s := range summaries {
-		if err := row[i].addFailures(s, faultless); err != nil {
+		if err := row[i].addFailures(s, noFaults); err != nil {
 			return nil, err
 		}
 		if err := row[i].addKnownRaces(ctx); err != nil {
@@ -165,15 +165,15 @@ func (m Matrix) row(ctx context.Context, subject subjects.Subject, plans [][]fau
 	return row, nil
 }
 
-// addFailures adds what a sweep found broken. A property that is broken without faults too is held
-// against the faults only for a cause that did not occur without them.
-func (s *MatrixSweep) addFailures(found, faultless *Summary) error {
+// addFailures adds the properties that a sweep violated. A property that is also violated without
+// faults is attributed to the faults only for a cause that did not occur without them.
+func (s *MatrixSweep) addFailures(found, noFaults *Summary) error {
 	for _, b := range found.Broken {
 		f := MatrixFailure{Broken: b}
-		f.withoutFaults = found != faultless && slices.ContainsFunc(faultless.Broken, func(o Broken) bool { return o.Name == b.Name })
+		f.withoutFaults = found != noFaults && slices.ContainsFunc(noFaults.Broken, func(o Broken) bool { return o.Name == b.Name })
 		f.Masked = f.withoutFaults
 		for _, m := range found.Mechanisms {
-			known := slices.ContainsFunc(faultless.Mechanisms, func(o Mechanism) bool { return o.same(&m) })
+			known := slices.ContainsFunc(noFaults.Mechanisms, func(o Mechanism) bool { return o.same(&m) })
 			if f.withoutFaults && m.Property == b.Name && m.Cause != "" && !known && (f.Masked || m.Seeds > f.Seeds) {
 				f.Broken, f.Masked = Broken{Property: *m.Run.Violated(), First: m.Run.Scenario.Seed, Seeds: m.Seeds}, false
 			}
@@ -207,8 +207,8 @@ func (s *MatrixSweep) addKnownRaces(ctx context.Context) error {
 	return nil
 }
 
-// shrink sets Small of the failures. Each scenario is found by itself, so the number of workers makes no
-// difference.
+// shrink sets Shrunk for each failure. Failures are shrunk independently, so the result does not
+// depend on the number of workers.
 func (m Matrix) shrink(ctx context.Context, all []MatrixSweep) error {
 	type failure struct{ sweep, broken int }
 	var failures []failure
@@ -241,14 +241,14 @@ func (m Matrix) shrink(ctx context.Context, all []MatrixSweep) error {
 	return context.Cause(ctx)
 }
 
-// shrink sets Small, in at most the given number of runs.
+// shrink sets f.Shrunk, using at most the given number of runs.
 func (f *MatrixFailure) shrink(ctx context.Context, subject subjects.Subject, runs int, backends []backend.Kind) error {
 	r, err := harness.Simulate(ctx, subject, f.Scenario, nil, backends...)
 	if err != nil {
 		return err
 	}
 	// The plan gets most of the runs, and the rest is for fewer clients and a shorter run.
-	small, err := shrink(ctx, subject, r, shrinking{budget: max(1, runs/3*2), most: runs, property: f.Name, stores: backends})
+	small, err := shrink(ctx, subject, r, shrinkOptions{planRuns: max(1, runs/3*2), maxRuns: runs, property: f.Name, stores: backends})
 	if err != nil {
 		return err
 	}
@@ -256,7 +256,7 @@ func (f *MatrixFailure) shrink(ctx context.Context, subject subjects.Subject, ru
 	return nil
 }
 
-func beyond(kinds []fault.Kind) bool {
+func beyondPromises(kinds []fault.Kind) bool {
 	for _, k := range kinds {
 		if !fault.Describe(k).Covered {
 			return true

@@ -59,14 +59,14 @@ func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
 }
 
 func TestFaultsBeyondThePromisesAreMarkedInAMatrix(t *testing.T) {
-	for _, words := range MatrixFaults() {
-		m := Matrix{Subjects: []subjects.Subject{reference.Subject()}, Faults: []string{words}, First: 1, Seeds: 1}
+	for _, faults := range MatrixFaults() {
+		m := Matrix{Subjects: []subjects.Subject{reference.Subject()}, Faults: []string{faults}, First: 1, Seeds: 1}
 		sweeps, err := m.Run(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := words == "stale-read" || words == "lost-write"; sweeps[0].BeyondPromises != want {
-			t.Errorf("%s: beyond is %v", words, sweeps[0].BeyondPromises)
+		if want := faults == "stale-read" || faults == "lost-write"; sweeps[0].BeyondPromises != want {
+			t.Errorf("%s: beyond is %v", faults, sweeps[0].BeyondPromises)
 		}
 	}
 }

@@ -9,24 +9,24 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// partial is the result of one worker of a sweep so far.
-type partial struct {
-	seeds      int
-	hashes     map[int]uint64
-	properties []found
-	coverage   linearizability.Coverage // without durations
-	latencies  Latencies
-	counters   harness.Counters
-	failures   []*harness.Result
-	failed     []uint64 // seeds
-	mechanisms []Mechanism
-	undecided  []*harness.Result
-	gaveUp     int
-	stuck      []uint64        // seeds
-	sample     *harness.Result // of the first seed, if this worker ran it
+// tally accumulates the results of a worker or shard.
+type tally struct {
+	seeds          int
+	hashes         map[int]uint64
+	properties     []propertyResult
+	coverage       linearizability.Coverage // without durations
+	latencies      Latencies
+	counters       harness.Counters
+	failures       []*harness.Result
+	failed         []uint64 // seeds
+	mechanisms     []Mechanism
+	undecided      []*harness.Result
+	undecidedCount int
+	stuck          []uint64        // seeds
+	sample         *harness.Result // the run of the first seed, if it is in this tally
 }
 
-func (p *partial) add(n int, r *harness.Result) {
+func (p *tally) add(n int, r *harness.Result) {
 	p.seeds++
 	if n == 0 {
 		p.sample = cloneResult(r)
@@ -35,8 +35,8 @@ func (p *partial) add(n int, r *harness.Result) {
 	if r.Stuck != "" {
 		p.stuck = append(p.stuck, r.Scenario.Seed)
 	}
-	p.properties = worstOf(p.properties, foundIn(n, r.Verdict.Properties))
-	p.coverage.Add(counts(r.Coverage))
+	p.properties = mergeProperties(p.properties, propertyResults(n, r.Verdict.Properties))
+	p.coverage.Add(withoutDurations(r.Coverage))
 	latencies := LatenciesOf(&r.Coverage)
 	p.latencies.merge(&latencies)
 	addCounters(&p.counters, r.Counters)
@@ -44,69 +44,69 @@ func (p *partial) add(n int, r *harness.Result) {
 	case linearizability.Violation:
 		p.failed = append(p.failed, r.Scenario.Seed)
 		p.mechanisms = addMechanism(p.mechanisms, mechanismOf(r))
-		if len(p.failures) < keptFailures {
+		if len(p.failures) < maxFailures {
 			p.failures = append(p.failures, cloneResult(r))
 		}
 	case linearizability.Unknown:
 		if r.Verdict.Vacuous != "" {
-			return // the evidence of all runs counts together
+			return // evidence is summed over all runs
 		}
-		p.gaveUp++
-		if len(p.undecided) < keptFailures {
+		p.undecidedCount++
+		if len(p.undecided) < maxFailures {
 			p.undecided = append(p.undecided, cloneResult(r))
 		}
 	}
 }
 
-// keep returns a copy of r that does not use the worker's scratch memory.
+// cloneResult returns a copy of r that shares no memory with its Runner.
 func cloneResult(r *harness.Result) *harness.Result {
 	kept := *r
 	kept.History = slices.Clone(r.History)
 	return &kept
 }
 
-// found is a property of the n-th run of a sweep.
-type found struct {
+// propertyResult is the result of a property in the N-th run of a sweep.
+type propertyResult struct {
 	linearizability.Property
 	N int `json:"n"`
-	// Broken is the number of runs that violated the property, and First the first of them.
-	Broken int    `json:"broken,omitempty"`
-	First  *found `json:"first,omitempty"`
+	// Violations is the number of runs that violated the property, and First is the earliest of them.
+	Violations int             `json:"broken,omitempty"`
+	First      *propertyResult `json:"first,omitempty"`
 }
 
-func foundIn(n int, properties []linearizability.Property) []found {
-	all := make([]found, len(properties))
+func propertyResults(n int, properties []linearizability.Property) []propertyResult {
+	all := make([]propertyResult, len(properties))
 	for i, p := range properties {
-		all[i] = found{Property: p, N: n}
+		all[i] = propertyResult{Property: p, N: n}
 		if p.Verdict == linearizability.Violation && !p.Informational {
-			all[i].Broken, all[i].First = 1, &found{Property: p, N: n}
+			all[i].Violations, all[i].First = 1, &propertyResult{Property: p, N: n}
 		}
 	}
 	return all
 }
 
-// worstOf keeps the worse result for each property: of two violations the larger, and of two
-// equal ones that of the earlier run. So the order of merging makes no difference. A worker
-// that ran nothing has no properties.
-func worstOf(a, b []found) []found {
+// mergeProperties keeps the worse result for each property. Ties go to the larger violation and then
+// to the earlier run, so the order of merging does not matter. Either list may be empty.
+func mergeProperties(a, b []propertyResult) []propertyResult {
 	if len(a) == 0 || len(b) == 0 {
 		return append(a, b...)
 	}
 	for i := range a {
-		count, broken, first := a[i].Count+b[i].Count, a[i].Broken+b[i].Broken, a[i].First
+		count, broken, first := a[i].Count+b[i].Count, a[i].Violations+b[i].Violations, a[i].First
 		if first == nil || b[i].First != nil && b[i].First.N < first.N {
 			first = b[i].First
 		}
 		evidence := a[i].Plus(b[i].Evidence)
-		if preferred(b[i], a[i]) {
+		if worse(b[i], a[i]) {
 			a[i] = b[i]
 		}
-		a[i].Count, a[i].Broken, a[i].First, a[i].Evidence = count, broken, first, evidence
+		a[i].Count, a[i].Violations, a[i].First, a[i].Evidence = count, broken, first, evidence
 	}
 	return a
 }
 
-func preferred(b, a found) bool {
+// worse reports whether b should replace a.
+func worse(b, a propertyResult) bool {
 	if a.Verdict != b.Verdict {
 		return linearizability.Worst(a.Verdict, b.Verdict) == b.Verdict
 	}
@@ -116,48 +116,48 @@ func preferred(b, a found) bool {
 	return b.N < a.N
 }
 
-// join adds what another worker found. The order makes no difference.
-func (p *partial) join(o *partial) {
+// merge adds o to p. The order of merging does not matter.
+func (p *tally) merge(o *tally) {
 	p.seeds += o.seeds
 	for n, h := range o.hashes {
 		p.hashes[n] = h
 	}
-	p.properties = worstOf(p.properties, o.properties)
+	p.properties = mergeProperties(p.properties, o.properties)
 	p.coverage.Add(o.coverage)
 	p.latencies.merge(&o.latencies)
 	addCounters(&p.counters, o.counters)
 	p.failed = append(p.failed, o.failed...)
-	p.failures = firstFew(append(p.failures, o.failures...))
+	p.failures = lowestSeeds(append(p.failures, o.failures...))
 	for _, m := range o.mechanisms {
 		p.mechanisms = addMechanism(p.mechanisms, m)
 	}
-	p.gaveUp += o.gaveUp
-	p.undecided = firstFew(append(p.undecided, o.undecided...))
+	p.undecidedCount += o.undecidedCount
+	p.undecided = lowestSeeds(append(p.undecided, o.undecided...))
 	p.stuck = append(p.stuck, o.stuck...)
 	if o.sample != nil {
 		p.sample = o.sample
 	}
 }
 
-// merge combines the parts of a sweep.
-func merge(first scenario.Scenario, parts []*partial) *Summary {
-	all := &partial{hashes: map[int]uint64{}}
-	for _, p := range parts {
-		all.join(p)
+// merge combines tallies into a summary. first is the scenario of the first seed.
+func merge(first scenario.Scenario, tallies []*tally) *Summary {
+	all := &tally{hashes: map[int]uint64{}}
+	for _, p := range tallies {
+		all.merge(p)
 	}
 	return all.summary(first)
 }
 
-// summary returns what was found, in the order of the seeds.
-func (p *partial) summary(first scenario.Scenario) *Summary {
+// summary returns the tally as a Summary, ordered by seed.
+func (p *tally) summary(first scenario.Scenario) *Summary {
 	s := &Summary{
 		Base: first, Seeds: p.seeds, Coverage: p.coverage, Latencies: p.latencies, Counters: p.counters, Sample: p.sample,
-		Failures: p.failures, Failed: len(p.failed), FailedSeeds: p.failed, Mechanisms: p.mechanisms, Undecided: p.undecided, UndecidedCount: p.gaveUp,
+		Failures: p.failures, Failed: len(p.failed), FailedSeeds: p.failed, Mechanisms: p.mechanisms, Undecided: p.undecided, UndecidedCount: p.undecidedCount,
 	}
 	for _, p := range p.properties {
 		s.Properties = append(s.Properties, p.Property)
-		if p.Broken > 0 {
-			s.Broken = append(s.Broken, Broken{Property: p.First.Property, Seeds: p.Broken, First: uint64(p.First.N)})
+		if p.Violations > 0 {
+			s.Broken = append(s.Broken, Broken{Property: p.First.Property, Seeds: p.Violations, First: uint64(p.First.N)})
 		}
 	}
 	slices.Sort(s.FailedSeeds)
@@ -174,14 +174,14 @@ func (p *partial) summary(first scenario.Scenario) *Summary {
 	}
 }
 
-// firstFew returns the runs with the lowest seeds.
-func firstFew(all []*harness.Result) []*harness.Result {
+// lowestSeeds returns the runs with the lowest seeds.
+func lowestSeeds(all []*harness.Result) []*harness.Result {
 	slices.SortFunc(all, func(a, b *harness.Result) int { return cmp.Compare(a.Scenario.Seed, b.Scenario.Seed) })
-	return all[:min(len(all), keptFailures)]
+	return all[:min(len(all), maxFailures)]
 }
 
-// addMechanism adds one to a list, which has each once. It keeps a copy of the run only if
-// that is the first.
+// addMechanism merges m into a list of distinct mechanisms. It copies m's run only if that has the
+// lowest seed so far.
 func addMechanism(all []Mechanism, m Mechanism) []Mechanism {
 	i := slices.IndexFunc(all, func(o Mechanism) bool { return o.same(&m) })
 	if i < 0 {
@@ -195,7 +195,7 @@ func addMechanism(all []Mechanism, m Mechanism) []Mechanism {
 	return all
 }
 
-// byFirstSeed sorts mechanisms by their first seeds.
+// byFirstSeed orders mechanisms by their first seed.
 func byFirstSeed(a, b Mechanism) int {
 	return cmp.Compare(a.Run.Scenario.Seed, b.Run.Scenario.Seed)
 }

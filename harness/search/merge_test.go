@@ -24,9 +24,9 @@ func TestSweepSumsEvidence(t *testing.T) {
 	alone := contended[:2]
 	// Each history is a shard, whose properties travel as JSON.
 	sweep := func(histories ...history.Events) *Summary {
-		var shards []*partial
+		var shards []*tally
 		for n, h := range histories {
-			shard := &partial{hashes: map[int]uint64{}}
+			shard := &tally{hashes: map[int]uint64{}}
 			coverage := linearizability.CoverageOf(history.Params{}, h)
 			coverage.Accesses = coverage.Grants // as in a run
 			shard.add(n, &harness.Result{Verdict: linearizability.Check(t.Context(), history.Params{}, h), Coverage: coverage})
@@ -60,7 +60,7 @@ func judged(seed uint64, v linearizability.Status) *harness.Result {
 }
 
 func TestASweepKeepsTheRunsThatNobodyCouldJudge(t *testing.T) {
-	parts := []*partial{{hashes: map[int]uint64{}}, {hashes: map[int]uint64{}}}
+	tallies := []*tally{{hashes: map[int]uint64{}}, {hashes: map[int]uint64{}}}
 	for n := range 40 {
 		v := linearizability.OK
 		switch {
@@ -69,9 +69,9 @@ func TestASweepKeepsTheRunsThatNobodyCouldJudge(t *testing.T) {
 		case n%4 == 1 && n > 4:
 			v = linearizability.Unknown
 		}
-		parts[n%2].add(n, judged(uint64(100+n), v))
+		tallies[n%2].add(n, judged(uint64(100+n), v))
 	}
-	s := merge(scenario.Scenario{Backend: scenario.BackendSim}, parts)
+	s := merge(scenario.Scenario{Backend: scenario.BackendSim}, tallies)
 	if got, want := seedsOf(s.Failures), []uint64{103, 113, 123, 133}; !cmp.Equal(got, want) || s.Failed != 4 {
 		t.Errorf("%d failures, kept %v, want %v", s.Failed, got, want)
 	}
@@ -90,13 +90,13 @@ func TestTheNextSeedIsTheFirstThatWasNotRun(t *testing.T) {
 		next uint64
 		gaps bool
 	}{{nil, 100, false}, {[]int{0, 1, 2}, 103, false}, {[]int{0, 1, 3, 4}, 102, true}, {[]int{1, 2}, 100, true}} {
-		parts := []*partial{{hashes: map[int]uint64{}}, {hashes: map[int]uint64{}}}
+		tallies := []*tally{{hashes: map[int]uint64{}}, {hashes: map[int]uint64{}}}
 		for i, n := range c.ran {
-			parts[1-i%2].add(n, judged(uint64(100+n), linearizability.Violation))
+			tallies[1-i%2].add(n, judged(uint64(100+n), linearizability.Violation))
 		}
-		s := merge(scenario.Scenario{Seed: 100}, parts)
-		if s.Next != c.next || s.Gaps() != c.gaps || len(s.FailedSeeds) != len(c.ran) || !slices.IsSorted(s.FailedSeeds) {
-			t.Errorf("of %v: next %d, gaps %v, failed %v", c.ran, s.Next, s.Gaps(), s.FailedSeeds)
+		s := merge(scenario.Scenario{Seed: 100}, tallies)
+		if s.Next != c.next || s.HasGaps() != c.gaps || len(s.FailedSeeds) != len(c.ran) || !slices.IsSorted(s.FailedSeeds) {
+			t.Errorf("of %v: next %d, gaps %v, failed %v", c.ran, s.Next, s.HasGaps(), s.FailedSeeds)
 		}
 	}
 }

@@ -22,13 +22,13 @@ type Repro struct {
 	Summary string
 	// Subject is the lock that has it.
 	Subject subjects.Subject
-	// Cause is what lets it happen, as in Result.Cause; "" if the writes do not show it.
+	// Cause is the expected Result.Cause. It is empty if the writes do not establish one.
 	Cause string
-	// Sim is simulated with seeds from its own on until it fails for that cause, with faults of its Kinds.
+	// Sim is simulated with faults of its Kinds, from its Seed on, until it fails with that cause.
 	// Live is run a few times until it fails; it has no Backend if the race needs the simulator.
 	Sim  scenario.Scenario
 	Live scenario.Scenario
-	// Explain explains the race in a few lines.
+	// Explain describes the race in a few lines.
 	Explain string
 }
 
@@ -50,8 +50,8 @@ func FindRepro(name string) (Repro, error) {
 	return Repro{}, fmt.Errorf("unknown race %q; there are %s", name, strings.Join(names, ", "))
 }
 
-// natsGetPut is a race between two clients that both find no holder and then both write
-// themselves. It needs no fault other than latency.
+// natsGetPut returns a race in which two clients both read that there is no holder, and then both
+// write. It needs no fault other than latency.
 func natsGetPut() Repro {
 	busy := scenario.Workload{HoldMax: scenario.Duration(2 * time.Second), ThinkMax: scenario.Duration(time.Second), EffectEvery: scenario.Duration(500 * time.Millisecond)}
 	sim := scenario.Scenario{
@@ -87,7 +87,7 @@ func (r Repro) Simulate(ctx context.Context) (*harness.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return shrink(ctx, r.Subject, found, shrinking{budget: shrinkBudget, keepFault: len(found.Scenario.Kinds) > 0})
+	return shrink(ctx, r.Subject, found, shrinkOptions{planRuns: shrinkBudget, keepFault: len(found.Scenario.Kinds) > 0})
 }
 
 // Find searches for the race in the simulator and returns the first run that has it.
@@ -105,20 +105,20 @@ func (r Repro) Find(ctx context.Context) (*harness.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !result.Interrupted && safety(result.Verdict) == linearizability.Violation && result.Cause == r.Cause {
+		if !result.Interrupted && safetyVerdict(result.Verdict) == linearizability.Violation && result.Cause == r.Cause {
 			return result, nil
 		}
 	}
 	return nil, ErrNotReproduced
 }
 
-// RunLive searches for the race on the real server, which must be among stores. It returns nil
-// if the race did not occur in a few runs.
-func (r Repro) RunLive(ctx context.Context, stores ...backend.Kind) (*harness.Result, error) {
+// RunLive searches for the race on a real server, whose kind must be in backends. It returns nil if
+// the race did not occur in a few runs.
+func (r Repro) RunLive(ctx context.Context, backends ...backend.Kind) (*harness.Result, error) {
 	for seed := uint64(1); seed <= 3 && ctx.Err() == nil; seed++ {
 		s := r.Live
 		s.Seed = seed
-		result, err := (&harness.Runner{Backends: stores}).Run(ctx, r.Subject, s, harness.LogOperations)
+		result, err := (&harness.Runner{Backends: backends}).Run(ctx, r.Subject, s, harness.LogOperations)
 		if err != nil {
 			return nil, err
 		}
@@ -129,68 +129,68 @@ func (r Repro) RunLive(ctx context.Context, stores ...backend.Kind) (*harness.Re
 	return nil, ctx.Err()
 }
 
-// modelRaces returns the known races of the models of published protocols. Each is one mechanism.
+// modelRaces returns the known races in the models of published locks, one per mechanism.
 func modelRaces() []Repro {
 	return append(protocolRaces(), sourceRaces()...)
 }
 
-// sourceRaces returns those of the models that were made from the sources of libraries.
+// sourceRaces returns the races in models that were written from a library's source.
 func sourceRaces() []Repro {
 	election, etcd := models.LeaderElectionAlone(), models.EtcdMutexAlone()
-	cutOff := race("leaderelection-late-release", models.LeaderElection(), "", "client-go v0.36.3: a leader that was cut off gives up the lease of the next one",
-		"It stops renewing in time and begins to release. The network holds its read back until another client leads, and it gives up what it then reads.", fault.Hold)
+	cutOff := newRace("leaderelection-late-release", models.LeaderElection(), "", "client-go v0.36.3: a leader that was cut off gives up the lease of the next one",
+		"It stops renewing in time and begins to release. The network delays its read until another client leads, and it releases the Lease that it then reads.", fault.Hold)
 	cutOff.Sim = cutOff.Sim.WithLongHolds()
 	return []Repro{
-		cutOff.from(101),
-		race("leaderelection-old-release", models.LeaderElection(), "", "client-go v0.36.3: a leader that was paused gives up the lease of the next one",
-			"When it stops, it reads the Lease, and gives up what it has read. It does not look whose that is, but at what it knew before.", fault.Pause),
-		race("leaderelection-stops-last", election, harness.CauseOverstayed, "client-go v0.36.3: a leader that is cut off tries to release before it stops",
-			"It gives up renewing in time. But the context of its work ends only after the release, which gets no answer either.", fault.Partition).from(264),
-		race("leaderelection-paused", election, harness.CausePaused, "client-go v0.36.3: a leader that was paused believes in a lease that is over",
-			"Nothing tells it that the lease is over but a renewal that fails for RenewDeadline.", fault.Pause),
-		race("etcd-session-expired", etcd, harness.CauseStoreExpired, "etcd v3.7.3: the server ends the session of a holder that is paused",
-			"The holder learns of it by the channel Done, once its process goes on and has looked.", fault.Pause),
+		cutOff.withFirstSeed(101),
+		newRace("leaderelection-old-release", models.LeaderElection(), "", "client-go v0.36.3: a leader that was paused gives up the lease of the next one",
+			"On shutdown it reads the Lease and releases it. It checks the holder in its cached record, not in the one it has just read.", fault.Pause),
+		newRace("leaderelection-stops-last", election, harness.CauseOverstayed, "client-go v0.36.3: a leader that is cut off tries to release before it stops",
+			"It stops renewing in time, but its work's context is cancelled only after the release, which gets no response either.", fault.Partition).withFirstSeed(264),
+		newRace("leaderelection-paused", election, harness.CausePaused, "client-go v0.36.3: a leader that was paused believes in an expired lease",
+			"It learns that the lease has expired only when renewals have failed for RenewDeadline.", fault.Pause),
+		newRace("etcd-session-expired", etcd, harness.CauseStoreExpired, "etcd v3.7.3: the server ends the session of a holder that is paused",
+			"The holder learns of it through the Done channel, only after its process resumes and checks.", fault.Pause),
 	}
 }
 
-// protocolRaces returns those of the models that were made from descriptions.
+// protocolRaces returns the races in models that were written from a description.
 func protocolRaces() []Repro {
 	return []Repro{
-		race("natslock-unanswered-put", models.NATSLock(), harness.CauseNoWrite, "natslock v0.1.1: a Put without an answer counts as a success",
-			"The request of the Put was lost. The client took the lock for its own all the same, and so did the next one, which found no record.", fault.LoseRequest),
-		race("natslock-expired-record", models.NATSLock(), harness.CauseStoreExpired, "natslock v0.1.1: the bucket removes the record of a holder that is paused",
-			"The bucket's time to live ended the record while its holder stood still. When it went on, it still believed that it held the lock.", fault.Pause),
-		race("natslock-late-release", models.NATSLock(), harness.CauseLateRemoval, "natslock v0.1.1: a release that the network kept removes the record of a later holder",
-			"The removal has no condition. Its sender had given up on it long before it arrived.", fault.TargetedDelay).from(43),
-		race("doclock-old-release", models.DocLock(), harness.CauseOldRelease, "doclock e207442: a holder that was replaced removes the document of the next one",
-			"Unlock deletes the document without a look at whose it is, however long ago its own lease ended.", fault.TargetedPause),
-		race("doclock-blind-write", models.DocLock(), harness.CauseOverwritten, "doclock e207442: two clients find no document, and each writes one",
-			"The write has no condition, so the second document replaced the first, and both clients held the lock."),
-		race("doclock-clock-ahead", models.DocLock(), harness.CauseEarlyGrant, "doclock e207442: a wall clock that is ahead ends the lease of another client",
-			"The document holds the time at which it expires. By the clock of the second client that time had passed.", fault.ClockJump),
-		race("doclock-same-id", models.DocLockReused(), harness.CauseNoWrite, "doclock e207442: lock objects that are used again all have the same id",
-			"Unlock sets the id to 0. From then on each client finds its own id in the document of another, and takes the lock for its own."),
-		race("dynamolock-suspend", models.DynamoLock(), harness.CauseSuspended, "dynamolock v5: a holder whose machine was suspended believes in a lease that is over",
-			"Go's monotonic clock stands still while a Linux machine is suspended, and the lease was measured with it.", fault.Suspend),
-		race("lockgate-clock-ahead", models.LockGate2020(), harness.CauseEarlyGrant, "lockgate 32bcf5a: a wall clock that is ahead ends the lease of another client",
-			"The record holds the time at which it expires. By the clock of the second client that time had passed.", fault.ClockJump),
-		race("lockgate-cut-off", models.LockGate2020(), harness.CauseOverstayed, "lockgate 32bcf5a: a holder that is cut off never stops believing",
-			"The holder has no clock for its lease. It learns of the loss when a renewal gets through, and finds the record of another client.", fault.Partition).from(41),
-		race("lockgate-reader-joins-writer", models.LockGate(), harness.CauseEarlyGrant, "lockgate a030172 with AcquirerId: a reader joins a writer",
+		newRace("natslock-unanswered-put", models.NATSLock(), harness.CauseNoWrite, "natslock v0.1.1: a Put without a response counts as a success",
+			"The Put request was lost. The client assumed that it held the lock anyway, and so did the next one, which found no record.", fault.LoseRequest),
+		newRace("natslock-expired-record", models.NATSLock(), harness.CauseStoreExpired, "natslock v0.1.1: the bucket removes the record of a holder that is paused",
+			"The bucket's ttl expired the record while its holder was paused. When the holder resumed, it still believed that it held the lock.", fault.Pause),
+		newRace("natslock-late-release", models.NATSLock(), harness.CauseLateRemoval, "natslock v0.1.1: a delayed release removes the record of a later holder",
+			"The delete is unconditional. Its sender had timed out long before it arrived.", fault.TargetedDelay).withFirstSeed(43),
+		newRace("doclock-old-release", models.DocLock(), harness.CauseOldRelease, "doclock e207442: a holder that was replaced removes the document of the next one",
+			"Unlock deletes the document without checking its owner, however long ago the caller's lease expired.", fault.TargetedPause),
+		newRace("doclock-blind-write", models.DocLock(), harness.CauseOverwritten, "doclock e207442: two clients find no document, and each writes one",
+			"The write is unconditional, so the second document replaced the first, and both clients held the lock."),
+		newRace("doclock-clock-ahead", models.DocLock(), harness.CauseEarlyGrant, "doclock e207442: a wall clock that is ahead ends the lease of another client",
+			"The document holds its expiry time. By the second client's clock, that time had passed.", fault.ClockJump),
+		newRace("doclock-same-id", models.DocLockReused(), harness.CauseNoWrite, "doclock e207442: reused lock objects all have the same id",
+			"Unlock sets the id to 0. From then on each client finds its own id in another client's document, and assumes that it holds the lock."),
+		newRace("dynamolock-suspend", models.DynamoLock(), harness.CauseSuspended, "dynamolock v5: a holder whose machine was suspended believes in an expired lease",
+			"Go's monotonic clock stops while a Linux machine is suspended, and the lease was measured with it.", fault.Suspend),
+		newRace("lockgate-clock-ahead", models.LockGate2020(), harness.CauseEarlyGrant, "lockgate 32bcf5a: a wall clock that is ahead ends the lease of another client",
+			"The record holds its expiry time. By the second client's clock, that time had passed.", fault.ClockJump),
+		newRace("lockgate-cut-off", models.LockGate2020(), harness.CauseOverstayed, "lockgate 32bcf5a: a holder that is cut off never stops believing",
+			"The holder has no clock for its lease. It learns of the loss when a renewal gets through, and finds the record of another client.", fault.Partition).withFirstSeed(41),
+		newRace("lockgate-reader-joins-writer", models.LockGate(), harness.CauseEarlyGrant, "lockgate a030172 with AcquirerId: a reader joins a writer",
 			"When the last reader had left, the writer took over a record that still said shared. The next reader joined it."),
 	}
 }
 
-// race is a race that the simulator finds with the default settings and these kinds of faults.
-func race(name string, subject subjects.Subject, cause, summary, explain string, kinds ...fault.Kind) Repro {
+// newRace returns a race that the simulator finds with the default settings and the given faults.
+func newRace(name string, subject subjects.Subject, cause, summary, explain string, kinds ...fault.Kind) Repro {
 	return Repro{
 		Name: name, Subject: subject, Cause: cause, Summary: summary, Explain: explain,
 		Sim: scenario.Scenario{Subject: subject.Name, Backend: scenario.BackendSim, Kinds: kinds}.WithDefaults(),
 	}
 }
 
-// from returns r with the first seed to try, for a race that is rare.
-func (r Repro) from(seed uint64) Repro {
+// withFirstSeed returns r with the first seed to try, for a rare race.
+func (r Repro) withFirstSeed(seed uint64) Repro {
 	r.Sim.Seed = seed
 	return r
 }

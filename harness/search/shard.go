@@ -12,21 +12,21 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// ShardResult is what some seeds of a sweep came to, as JSON. It names the runs that a summary shows, and
-// Merge simulates these again: a run is determined by its seed, and its history is large.
+// ShardResult is the result of a range of a sweep's seeds, and can be encoded as JSON. Histories are
+// large, so it names runs by seed, and Sweep.Merge simulates the ones it needs again.
 type ShardResult struct {
-	// Hashes are the trace hashes. Their keys count from the first seed of the sweep.
+	// Hashes has the trace hashes, keyed by the offset from the sweep's first seed.
 	Hashes map[int]uint64 `json:"hashes"`
-	// Stuck are the seeds whose subject got stuck. Their hashes depend on the machine.
+	// Stuck lists the seeds whose subject got stuck. Their hashes depend on the host.
 	Stuck []uint64 `json:"stuck,omitempty"`
 	// Failed are the seeds that failed.
 	Failed []uint64 `json:"failed,omitempty"`
-	// Undecided are the first few seeds that ended unknown, and UndecidedCount is the number of all.
+	// Undecided lists the first few seeds with an unknown verdict. UndecidedCount counts all of them.
 	Undecided      []uint64 `json:"undecided,omitempty"`
 	UndecidedCount int      `json:"gave_up,omitempty"`
 
-	Properties []found                  `json:"properties"`
-	Mechanisms []partMechanism          `json:"mechanisms,omitempty"`
+	Properties []propertyResult         `json:"properties"`
+	Mechanisms []shardMechanism         `json:"mechanisms,omitempty"`
 	Coverage   linearizability.Coverage `json:"coverage"`
 	Latencies  Latencies                `json:"latencies"`
 	Counters   harness.Counters         `json:"counters"`
@@ -35,38 +35,38 @@ type ShardResult struct {
 	Failures []*harness.Result `json:"-"`
 }
 
-type partMechanism struct {
+type shardMechanism struct {
 	Property string `json:"property"`
 	Cause    string `json:"cause,omitempty"`
 	Seeds    int    `json:"seeds"`
 	First    uint64 `json:"first"`
 }
 
-// RunShard runs a number of the sweep's seeds, the first of which is the from-th. If ctx ends before they are
-// all run, it returns its error.
+// RunShard runs the given number of seeds, starting at offset from. If ctx ends first, it returns the
+// cause.
 func (sw Sweep) RunShard(ctx context.Context, from, seeds int) (*ShardResult, error) {
-	if err := sw.check(); err != nil {
+	if err := sw.validate(); err != nil {
 		return nil, err
 	}
 	if from < 0 || seeds < 1 || from > sw.Seeds-seeds {
-		return nil, fmt.Errorf("%d seeds from number %d are not part of a sweep of %d", seeds, from, sw.Seeds)
+		return nil, fmt.Errorf("%d seeds from offset %d are outside a sweep of %d", seeds, from, sw.Seeds)
 	}
 	watch := stopwatch.Start()
-	parts, err := sw.run(ctx, &queue{next: from, limit: from + seeds, round: 1})
+	tallies, err := sw.runWorkers(ctx, &seedQueue{next: from, limit: from + seeds, round: 1})
 	if err != nil {
 		return nil, err
 	}
-	s := merge(scenario.Scenario{}, parts)
+	s := merge(scenario.Scenario{}, tallies)
 	if s.Seeds < seeds && ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	s.Counters.Wall, s.Counters.CPUTime = watch.Read(min(len(parts), s.Seeds))
+	s.Counters.Wall, s.Counters.CPUTime = watch.Read(min(len(tallies), s.Seeds))
 	p := &ShardResult{
 		Hashes: map[int]uint64{}, Failed: s.FailedSeeds, UndecidedCount: s.UndecidedCount, Coverage: s.Coverage, Latencies: s.Latencies, Counters: s.Counters,
 		Failures: s.Failures,
 	}
-	for _, one := range parts {
-		p.Properties = worstOf(p.Properties, one.properties)
+	for _, one := range tallies {
+		p.Properties = mergeProperties(p.Properties, one.properties)
 		p.Stuck = append(p.Stuck, one.stuck...)
 		for n, hash := range one.hashes {
 			p.Hashes[n] = hash
@@ -77,15 +77,16 @@ func (sw Sweep) RunShard(ctx context.Context, from, seeds int) (*ShardResult, er
 		p.Undecided = append(p.Undecided, r.Scenario.Seed)
 	}
 	for _, m := range s.Mechanisms {
-		p.Mechanisms = append(p.Mechanisms, partMechanism{m.Property, m.Cause, m.Seeds, m.Run.Scenario.Seed})
+		p.Mechanisms = append(p.Mechanisms, shardMechanism{m.Property, m.Cause, m.Seeds, m.Run.Scenario.Seed})
 	}
 	return p, nil
 }
 
-// TooManyStuck reports whether so many subjects got stuck that a sweep ends.
-func TooManyStuck(stuck int) bool { return stuck >= stuckAtMost }
+// TooManyStuck reports whether a sweep should stop after this many stuck runs.
+func TooManyStuck(stuck int) bool { return stuck >= maxStuck }
 
-// Differs returns the first seed that both parts have run, with different trace hashes.
+// Differs returns the lowest seed for which both shards have different trace hashes. first is the
+// sweep's first seed.
 func (p *ShardResult) Differs(o *ShardResult, first uint64) (seed, hash, other uint64, differs bool) {
 	seed = math.MaxUint64
 	for n, h := range p.Hashes {
@@ -100,37 +101,37 @@ func (p *ShardResult) Differs(o *ShardResult, first uint64) (seed, hash, other u
 	return seed, hash, other, differs
 }
 
-// Merged is what several parts of a sweep came to together. Of each seed it keeps the trace hash; all else
-// grows only with the number of failures. The zero value has no parts.
-type Merged struct{ all partial }
+// Merged accumulates shard results. It stores one trace hash per seed, and otherwise grows only with
+// the number of failures. The zero value is empty and ready to use.
+type Merged struct{ all tally }
 
-// Add adds a part. Parts may come in any order and must not overlap.
+// Add adds a shard's result. Shards may be added in any order, and must not overlap.
 func (m *Merged) Add(p *ShardResult) {
 	if m.all.hashes == nil {
 		m.all.hashes = map[int]uint64{}
 	}
-	m.all.join(p.partial())
+	m.all.merge(p.tally())
 }
 
-// Seeds is the number of seeds that the parts have run.
+// Seeds returns the number of seeds in the shards added so far.
 func (m *Merged) Seeds() int { return m.all.seeds }
 
-// Merge returns the summary of a sweep that was run in parts. It is that of Run, apart from Counters.Wall,
-// which is the sum of the parts.
-func (sw Sweep) Merge(ctx context.Context, parts *Merged) (*Summary, error) {
-	if err := sw.check(); err != nil {
+// Merge returns the summary of a sweep that was run in shards. It equals the summary from Run, except
+// that Counters.Wall is the sum over the shards.
+func (sw Sweep) Merge(ctx context.Context, shards *Merged) (*Summary, error) {
+	if err := sw.validate(); err != nil {
 		return nil, err
 	}
 	first, err := sw.draw(0)
 	if err != nil {
 		return nil, err
 	}
-	again := runsAgain{sweep: &sw, hashes: parts.all.hashes, runs: map[uint64]*harness.Result{}}
-	s := parts.all.summary(first)
+	again := rerunner{sweep: &sw, hashes: shards.all.hashes, runs: map[uint64]*harness.Result{}}
+	s := shards.all.summary(first)
 	if _, ran := again.hashes[0]; ran {
 		s.Sample = placeholder(sw.First)
 	}
-	// An interrupted sweep shows its findings too, and these few runs take a moment.
+	// An interrupted sweep reports its failures too, and these few runs are quick.
 	if err := again.fill(context.WithoutCancel(ctx), s); err != nil {
 		return nil, err
 	}
@@ -141,38 +142,38 @@ func (sw Sweep) Merge(ctx context.Context, parts *Merged) (*Summary, error) {
 	return s, nil
 }
 
-// partial returns the part as merge takes it, with placeholders for its runs.
-func (p *ShardResult) partial() *partial {
-	part := &partial{
+// tally converts the result to a tally, with placeholders for its runs.
+func (p *ShardResult) tally() *tally {
+	t := &tally{
 		seeds: len(p.Hashes), hashes: p.Hashes, properties: slices.Clone(p.Properties), coverage: p.Coverage, latencies: p.Latencies,
-		counters: p.Counters, failed: p.Failed, gaveUp: p.UndecidedCount, stuck: p.Stuck,
+		counters: p.Counters, failed: p.Failed, undecidedCount: p.UndecidedCount, stuck: p.Stuck,
 	}
-	for _, seed := range p.Failed[:min(len(p.Failed), keptFailures)] {
-		part.failures = append(part.failures, placeholder(seed))
+	for _, seed := range p.Failed[:min(len(p.Failed), maxFailures)] {
+		t.failures = append(t.failures, placeholder(seed))
 	}
 	for _, seed := range p.Undecided {
-		part.undecided = append(part.undecided, placeholder(seed))
+		t.undecided = append(t.undecided, placeholder(seed))
 	}
 	for _, m := range p.Mechanisms {
-		part.mechanisms = append(part.mechanisms, Mechanism{Property: m.Property, Cause: m.Cause, Seeds: m.Seeds, Run: placeholder(m.First)})
+		t.mechanisms = append(t.mechanisms, Mechanism{Property: m.Property, Cause: m.Cause, Seeds: m.Seeds, Run: placeholder(m.First)})
 	}
-	return part
+	return t
 }
 
-// placeholder stands for the run of a seed.
+// placeholder returns a Result that has only its seed.
 func placeholder(seed uint64) *harness.Result {
 	return &harness.Result{Scenario: scenario.Scenario{Seed: seed}}
 }
 
-// runsAgain simulates runs of which only the seeds are known.
-type runsAgain struct {
+// rerunner simulates runs of which only the seeds are known.
+type rerunner struct {
 	sweep  *Sweep
 	hashes map[int]uint64
 	runs   map[uint64]*harness.Result
 }
 
 // fill replaces the placeholders in s.
-func (a *runsAgain) fill(ctx context.Context, s *Summary) error {
+func (a *rerunner) fill(ctx context.Context, s *Summary) error {
 	all := []**harness.Result{}
 	if s.Sample != nil {
 		all = append(all, &s.Sample)
@@ -195,17 +196,17 @@ func (a *runsAgain) fill(ctx context.Context, s *Summary) error {
 	return nil
 }
 
-func (a *runsAgain) run(ctx context.Context, seed uint64) (*harness.Result, error) {
+func (a *rerunner) run(ctx context.Context, seed uint64) (*harness.Result, error) {
 	if r := a.runs[seed]; r != nil {
 		return r, nil
 	}
 	n := int(seed - a.sweep.First)
-	r, err := a.sweep.one(ctx, n, &harness.Runner{StuckAfter: a.sweep.stuckAfter, Backends: a.sweep.Backends})
+	r, err := a.sweep.runSeed(ctx, n, &harness.Runner{StuckAfter: a.sweep.stuckAfter, Backends: a.sweep.Backends})
 	if err != nil {
 		return nil, err
 	}
 	if r.Stuck == "" && r.TraceHash != a.hashes[n] {
-		return nil, fmt.Errorf("seed %d has the trace hash %016x here, and had %016x where it was run first", seed, r.TraceHash, a.hashes[n])
+		return nil, fmt.Errorf("seed %d has the trace hash %016x here, but had %016x in its shard", seed, r.TraceHash, a.hashes[n])
 	}
 	a.runs[seed] = r
 	return r, nil

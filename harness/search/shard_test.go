@@ -17,7 +17,7 @@ import (
 // partsOf runs a sweep in parts of so many seeds, and returns them in no particular order, after JSON.
 func partsOf(t *testing.T, sw Sweep, size int) []*ShardResult {
 	t.Helper()
-	var parts []*ShardResult
+	var tallies []*ShardResult
 	for from := 0; from < sw.Seeds; from += size {
 		p, err := sw.RunShard(t.Context(), from, min(size, sw.Seeds-from))
 		if err != nil {
@@ -31,14 +31,14 @@ func partsOf(t *testing.T, sw Sweep, size int) []*ShardResult {
 		if err := json.Unmarshal(b, read); err != nil {
 			t.Fatal(err)
 		}
-		parts = append([]*ShardResult{read}, parts...)
+		tallies = append([]*ShardResult{read}, tallies...)
 	}
-	return parts
+	return tallies
 }
 
-func mergedOf(parts ...*ShardResult) *Merged {
+func mergedOf(tallies ...*ShardResult) *Merged {
 	all := new(Merged)
-	for _, p := range parts {
+	for _, p := range tallies {
 		all.Add(p)
 	}
 	return all

@@ -15,45 +15,46 @@ import (
 // The maximum number of runs for shrinking a plan: of one run, and of each mechanism of a sweep.
 // Each takes some milliseconds.
 const (
+	// Maximum numbers of runs for shrinking a plan: in Shrink, and for each mechanism of a sweep. A
+	// run takes a few milliseconds.
 	shrinkBudget      = 600
 	sweepShrinkBudget = 400
 )
 
-// Shrink searches for the smallest scenario that violates the same property as r, and for the
-// same cause or lack of one: fewer and shorter faults, a shorter run, fewer clients, a simpler
-// world. It returns a run that failed, which may have another seed. subject must be that of r, and its
-// backend among stores unless that is BackendSim.
-func Shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, stores ...backend.Kind) (*harness.Result, error) {
-	return shrink(ctx, subject, r, shrinking{budget: shrinkBudget, stores: stores})
+// Shrink searches for the smallest scenario that violates the same property as r, with the same cause
+// or lack of one. It tries fewer and shorter faults, a shorter run, fewer clients and a simpler
+// variant. It returns a failing run, which may have a different seed. subject must be r's subject, and
+// backends must contain r's backend unless that is scenario.BackendSim.
+func Shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, backends ...backend.Kind) (*harness.Result, error) {
+	return shrink(ctx, subject, r, shrinkOptions{planRuns: shrinkBudget, backends: backends})
 }
 
-// shrinking says how to shrink a run.
-type shrinking struct {
-	// budget is the most runs for the plan. most is that for everything, 0 for no limit.
-	budget, most int
-	// property is the one that must still be violated; "" is the first that r violates.
+type shrinkOptions struct {
+	// planRuns limits the runs spent on the plan. maxRuns, if not 0, limits all runs.
+	planRuns, maxRuns int
+	// property must still be violated. The default is the first one that the run violates.
 	property string
-	// keepFault keeps at least one fault: what fails without any would be something else.
+	// keepFault keeps at least one fault, because a failure without any would be a different bug.
 	keepFault bool
-	stores    []backend.Kind
+	backends  []backend.Kind
 }
 
-func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, how shrinking) (*harness.Result, error) {
+func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, opts shrinkOptions) (*harness.Result, error) {
 	if r.Stuck != "" {
 		return r, nil // every failing run would leak a goroutine
 	}
-	broken := how.property
+	broken := opts.property
 	if broken == "" {
 		broken = mechanismOf(r).Property
 	}
 	best, tried := r, 0
 	try := func(s scenario.Scenario) bool {
-		if ctx.Err() != nil || how.most > 0 && tried >= how.most || how.keepFault && len(s.Plan) == 0 || s.ValidateFor(subject) != nil {
+		if ctx.Err() != nil || opts.maxRuns > 0 && tried >= opts.maxRuns || opts.keepFault && len(s.Plan) == 0 || s.ValidateFor(subject) != nil {
 			return false
 		}
 		tried++
 		s.ShrunkFrom = cmp.Or(r.Scenario.ShrunkFrom, new(r.Scenario.Seed))
-		again, err := harness.Simulate(ctx, subject, s, nil, how.stores...)
+		again, err := harness.Simulate(ctx, subject, s, nil, opts.backends...)
 		if err != nil || again.Interrupted || again.Stuck != "" {
 			return false
 		}
@@ -74,7 +75,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, ho
 	s.Plan = nil
 	if !tryFresh(s, try) {
 		s = best.Scenario
-		s.Plan = fault.Shrink(s.Plan, how.budget, func(p fault.Plan) bool {
+		s.Plan = fault.Shrink(s.Plan, opts.planRuns, func(p fault.Plan) bool {
 			smaller := s
 			smaller.Plan = p
 			return try(smaller)
@@ -89,13 +90,13 @@ func shrink(ctx context.Context, subject subjects.Subject, r *harness.Result, ho
 		}
 	}
 	s = best.Scenario
-	for s.Duration > s.TTL && shorter(s, try) {
+	for s.Duration > s.TTL && tryShorter(s, try) {
 		s = best.Scenario
 	}
 	for s.Clients > 2 && try(withClients(s, s.Clients-1)) {
 		s = best.Scenario
 	}
-	simplerWorld(best.Scenario, try)
+	shrinkVariant(best.Scenario, try)
 	return harness.Explain(ctx, subject, best), ctx.Err()
 }
 
@@ -129,15 +130,14 @@ func withClients(s scenario.Scenario, n int) scenario.Scenario {
 	return s
 }
 
-// shorter tries a run of three quarters of the length.
-func shorter(s scenario.Scenario, try func(scenario.Scenario) bool) bool {
+// tryShorter tries a run of three quarters of the length.
+func tryShorter(s scenario.Scenario, try func(scenario.Scenario) bool) bool {
 	s.Duration = s.Duration / 4 * 3
 	return try(s)
 }
 
-// simplerWorld removes one property of the world of s after another, and keeps each change that
-// try accepts.
-func simplerWorld(s scenario.Scenario, try func(scenario.Scenario) bool) {
+// shrinkVariant turns off the features of s.World one by one, and keeps each change that try accepts.
+func shrinkVariant(s scenario.Scenario, try func(scenario.Scenario) bool) {
 	if s.World == nil {
 		return
 	}
@@ -149,11 +149,11 @@ func simplerWorld(s scenario.Scenario, try func(scenario.Scenario) bool) {
 		func(v *scenario.Variant) { v.ConflictReturnsCurrent = false },
 		func(v *scenario.Variant) { v.Watch, v.WatchLag = false, 0 },
 	} {
-		plainer := *s.World
-		simplify(&plainer)
+		variant := *s.World
+		simplify(&variant)
 		simpler := s
-		simpler.World = &plainer
-		if plainer != *s.World && try(simpler) {
+		simpler.World = &variant
+		if variant != *s.World && try(simpler) {
 			s = simpler
 		}
 	}

@@ -16,9 +16,9 @@ import (
 )
 
 // failing is a failing run of a subject.
-func failing(t testing.TB, subject string, words string) *harness.Result {
+func failing(t testing.TB, subject string, faults string) *harness.Result {
 	t.Helper()
-	s := sweep(t, Sweep{Base: fixture.Default(t, subject, words), First: 1, Seeds: 1000, StopAfter: 1})
+	s := sweep(t, Sweep{Base: fixture.Default(t, subject, faults), First: 1, Seeds: 1000, StopAfter: 1})
 	if len(s.Failures) == 0 {
 		t.Fatalf("%s does not fail in 1000 seeds", subject)
 	}
@@ -106,7 +106,7 @@ func TestAWorldIsMadePlainer(t *testing.T) {
 	before := *s.World
 	var best scenario.Variant
 	// It takes a store that watches, however late.
-	simplerWorld(s, func(s scenario.Scenario) bool {
+	shrinkVariant(s, func(s scenario.Scenario) bool {
 		if err := s.Validate(); err != nil {
 			t.Error(err)
 		}
@@ -135,7 +135,7 @@ func TestShrinkingEndsAfterItsRuns(t *testing.T) {
 	}
 	for _, most := range []int{1, 5} {
 		runs = 0
-		if _, err := shrink(t.Context(), counted, swept.Failures[0], shrinking{budget: most, most: most}); err != nil {
+		if _, err := shrink(t.Context(), counted, swept.Failures[0], shrinkOptions{planRuns: most, maxRuns: most}); err != nil {
 			t.Fatal(err)
 		}
 		if runs != most+1 { // the last one explains the result

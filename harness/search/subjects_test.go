@@ -16,7 +16,7 @@ import (
 
 func TestTheReferencePassesAllFaults(t *testing.T) {
 	first := fixture.FirstSeed(t)
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "all"), First: first, Seeds: max(enoughSeeds, fixture.Count(800, 25)), Workers: 2})
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "all"), First: first, Seeds: max(fullCoverageSeeds, fixture.Count(800, 25)), Workers: 2})
 	if s.Verdict != linearizability.OK {
 		for _, p := range s.Properties {
 			t.Logf("%s: %s: %s", p.Name, p.Verdict, p.Detail)
@@ -142,13 +142,13 @@ func TestAnAimedPauseFallsWhereARandomOneDoesNot(t *testing.T) {
 	slow.Simulation(t)
 	first := fixture.FirstSeed(t)
 	seeds := max(100, fixture.Count(150, 10))
-	found := func(words string) int {
-		base := fixture.Default(t, "lease-from-reply", words)
+	found := func(faults string) int {
+		base := fixture.Default(t, "lease-from-reply", faults)
 		base.Workload.Try = 1000
 		s := sweep(t, Sweep{Base: base, First: first, Seeds: seeds, Workers: 2})
 		for _, f := range s.Failures {
 			if p, _ := f.Verdict.Property(linearizability.MutualExclusion); p.Verdict != linearizability.Violation {
-				t.Errorf("%s: seed %d breaks something else", words, f.Scenario.Seed)
+				t.Errorf("%s: seed %d breaks something else", faults, f.Scenario.Seed)
 			}
 		}
 		return s.Failed

@@ -18,7 +18,7 @@ type Summary struct {
 	Seeds int               // number of runs
 	// Requested is the number of runs requested; 0 for a sweep with a time budget.
 	Requested int
-	// Groups are the groups of faults among which a sweep divided its seeds, if it did.
+	// Groups lists the fault kinds of each scenario in Sweep.Rotation.
 	Groups [][]fault.Kind
 	// Verdict is the worst of all runs, and Properties the worst result for each property, with
 	// the sum of its evidence.
@@ -26,7 +26,7 @@ type Summary struct {
 	Properties []linearizability.Property
 	// Broken are the properties that a sweep found violated, without informational ones.
 	Broken []Broken
-	// Coverage has no durations: these are in Latencies.
+	// Coverage has counts only. The durations are in Latencies.
 	Coverage  linearizability.Coverage
 	Latencies Latencies
 	Counters  harness.Counters
@@ -37,11 +37,12 @@ type Summary struct {
 	// Failures are the first few failing runs, by seed. Failed is the total number.
 	Failures []*harness.Result
 	Failed   int
-	// FailedSeeds are the seeds of all failing runs of a sweep, rising.
+	// FailedSeeds lists the seeds of all failing runs of a sweep, in increasing order.
 	FailedSeeds []uint64
-	// Next is the first seed that a sweep has not run. One that ended early may have run some beyond it.
+	// Next is the first seed that the sweep did not run. A sweep that stopped early may have run some
+	// later ones.
 	Next uint64
-	// Mechanisms are the ways in which runs failed, by their first seeds.
+	// Mechanisms are the distinct ways in which runs failed, ordered by first seed.
 	Mechanisms []Mechanism
 	// Undecided are the first few runs with an unknown verdict, by seed. UndecidedCount is the
 	// total number.
@@ -49,11 +50,11 @@ type Summary struct {
 	UndecidedCount int
 	// Vacuous says why an ok would prove nothing, or is "".
 	Vacuous string
-	// Interrupted: not all seeds were run, and the verdict is never ok.
+	// Interrupted reports that not all seeds were run. The verdict is then never ok.
 	Interrupted bool
 }
 
-// Broken says how often a sweep found a property violated.
+// Broken describes a property that a sweep found violated.
 type Broken struct {
 	// Property is the result of the first run that violated it, and First the seed of that run.
 	linearizability.Property
@@ -62,13 +63,14 @@ type Broken struct {
 	Seeds int
 }
 
-// Gaps reports whether a sweep left out seeds before the last that it ran. Which ones is chance.
-func (s *Summary) Gaps() bool { return s.Next-s.Base.Seed < uint64(s.Seeds) }
+// HasGaps reports whether the sweep skipped seeds below the highest one it ran. Which ones depends on
+// the timing of its workers.
+func (s *Summary) HasGaps() bool { return s.Next-s.Base.Seed < uint64(s.Seeds) }
 
 // Summarize returns the summary of a single run.
 func Summarize(r *harness.Result) *Summary {
 	s := &Summary{
-		Base: r.Scenario, Seeds: 1, Requested: 1, Properties: r.Verdict.Properties, Coverage: counts(r.Coverage), Latencies: LatenciesOf(&r.Coverage), Counters: r.Counters,
+		Base: r.Scenario, Seeds: 1, Requested: 1, Properties: r.Verdict.Properties, Coverage: withoutDurations(r.Coverage), Latencies: LatenciesOf(&r.Coverage), Counters: r.Counters,
 		HashOfHashes: r.TraceHash, Interrupted: r.Interrupted, Sample: r,
 	}
 	switch r.Verdict.Verdict {
@@ -97,11 +99,11 @@ func (s *Summary) conclude() {
 	}
 }
 
-// enoughSeeds is the number of simulated runs from which on a sweep must have covered everything.
-// Fewer need only contention and a takeover.
-const enoughSeeds = 50
+// fullCoverageSeeds is the number of simulated runs from which a sweep must cover every situation.
+// Smaller sweeps need only contention and a takeover.
+const fullCoverageSeeds = 50
 
-// vacuous says why a summary without a violation proves nothing, or returns "".
+// vacuous returns why a summary without a violation proves nothing, or "".
 func vacuous(s *Summary) string {
 	c, simulated := s.Coverage, s.Base.Backend == scenario.BackendSim
 	if c.Grants == 0 {
@@ -122,7 +124,7 @@ func vacuous(s *Summary) string {
 	}
 	abandons := promises.RenewalOff && s.Base.Workload.Abandon > 0
 	endsLeases := s.Seeds > 1 && (s.Base.Workload.Die > 0 || slices.ContainsFunc(s.Base.Kinds, stopsRenewals))
-	enough := !simulated || s.Seeds >= enoughSeeds
+	enough := !simulated || s.Seeds >= fullCoverageSeeds
 	for _, need := range []struct {
 		what    string
 		missing bool
@@ -162,18 +164,18 @@ func losesReplies(kinds []fault.Kind) bool {
 	return false
 }
 
-// Mechanism is one way in which a lock broke in a sweep. Failing runs that have it in common
-// differ only in times and clients.
+// Mechanism is one way in which a lock failed in a sweep. Runs with the same mechanism differ only in
+// times and clients.
 type Mechanism struct {
 	// Property is the violated property.
 	Property string
-	// Cause says what let it happen, in one clause; "" if only the property is known.
+	// Cause is the runs' Result.Cause, which may be empty.
 	Cause string
 	// Seeds is the number of runs that failed in this way, and Run the first of them.
 	Seeds int
 	Run   *harness.Result
-	// Shrunk is the smallest run that was found to fail in the same way; nil unless
-	// Sweep.Shrink is set.
+	// Shrunk is the smallest run found that fails in the same way. It is nil unless Sweep.Shrink is
+	// set.
 	Shrunk *harness.Result
 }
 

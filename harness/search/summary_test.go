@@ -15,8 +15,8 @@ import (
 )
 
 func TestWhatProvesNothingIsSaid(t *testing.T) {
-	kinds := func(words string) []fault.Kind {
-		k, err := fault.ParseKinds(words)
+	kinds := func(faults string) []fault.Kind {
+		k, err := fault.ParseKinds(faults)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -24,7 +24,7 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 	}
 	good := func() *Summary {
 		return &Summary{
-			Base: scenario.Scenario{Kinds: kinds("all")}.WithDefaults(), Seeds: enoughSeeds,
+			Base: scenario.Scenario{Kinds: kinds("all")}.WithDefaults(), Seeds: fullCoverageSeeds,
 			Coverage: linearizability.Coverage{Grants: 9, Contended: 1, Expired: 1, Takeovers: 1, Lost: 1, Accesses: 1},
 			Counters: harness.Counters{Indefinite: 1},
 			Sample:   &harness.Result{Params: history.Params{Promises: history.Promises{RenewalOff: true, LossNotice: true}}},
@@ -50,7 +50,7 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 		"nobody lets go":             {func(s *Summary) { s.Coverage.Expired, s.Base.Workload.Abandon = 0, 0 }, ""},
 		"all requests answered":      {func(s *Summary) { s.Counters.Indefinite = 0 }, "went unanswered"},
 		"nothing could be lost":      {func(s *Summary) { s.Counters.Indefinite, s.Base.Kinds = 0, kinds("clock") }, ""},
-		"a few seeds need not":       {func(s *Summary) { s.Seeds, s.Coverage.Expired = enoughSeeds-1, 0 }, ""},
+		"a few seeds need not":       {func(s *Summary) { s.Seeds, s.Coverage.Expired = fullCoverageSeeds-1, 0 }, ""},
 		"a live run has one":         {func(s *Summary) { s.Seeds, s.Base.Backend, s.Coverage.Expired = 1, "nats", 0 }, "no lease expired"},
 		"a bucket expires by itself": {func(s *Summary) { s.Sample.Params.Promises.RenewalOff, s.Coverage.Expired = false, 0 }, ""},
 	} {
@@ -141,7 +141,7 @@ func TestASweepShrinksEachMechanism(t *testing.T) {
 		if i > 0 && m.Run.Scenario.Seed < s.Mechanisms[i-1].Run.Scenario.Seed {
 			t.Errorf("the mechanisms are not sorted by their first seeds")
 		}
-		if i >= keptFailures {
+		if i >= maxFailures {
 			continue
 		}
 		if m.Shrunk == nil || m.Shrunk.Cause != m.Cause || len(m.Shrunk.Scenario.Plan) > len(m.Run.Scenario.Plan) {

@@ -18,54 +18,53 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// stuckAtMost is the number of stuck runs after which a sweep ends: each leaks a goroutine that
-// may keep a processor busy.
-const stuckAtMost = 3
+// maxStuck is the number of stuck runs after which a sweep stops. Each leaks a goroutine that may keep
+// a CPU busy.
+const maxStuck = 3
 
-// keptFailures is the maximum number of failing runs that a sweep returns.
-const keptFailures = 5
+// maxFailures is the maximum number of failing runs that a sweep returns.
+const maxFailures = 5
 
-// Sweep describes many runs of one scenario, simulated or live, with seeds First, First+1 and so on,
-// each with its own plan.
+// Sweep runs one scenario, simulated or live, with the seeds First, First+1 and so on. Each seed gets
+// its own fault plan.
 type Sweep struct {
 	// Subject is the lock under test.
 	Subject subjects.Subject
 	Base    scenario.Scenario
-	// Backends must contain the backend of Base, unless that is BackendSim.
+	// Backends must contain the backend of Base, unless that is scenario.BackendSim.
 	Backends []backend.Kind
 	First    uint64
-	// Seeds is the number of seeds. 0 with a Budget: as many as fit into it.
+	// Seeds is the number of seeds. It may be 0 if Budget is set, to run as many as fit.
 	Seeds int
-	// Budget, if not 0, is the wall-clock time after which no more runs begin. It affects only the
+	// Budget, if not 0, is the wall-clock time after which no more runs start. It affects only the
 	// number of seeds.
 	Budget time.Duration
-	// Rotation, if set, are used in turn instead of Base: the n-th seed runs the n-th of them, and
-	// after the last one comes the first. If the sweep ends because of its Budget, each of them
-	// has had the same number of seeds.
+	// Rotation, if set, replaces Base: the seeds use these scenarios round-robin. A sweep that ends
+	// because of its Budget has run each of them equally often.
 	Rotation []scenario.Scenario
 	// ClockRatePPM, if not 0, is the rate of every clock-rate fault.
 	ClockRatePPM int64
-	// FixedPlan: every seed runs with Base.Plan.
+	// FixedPlan makes every seed use Base.Plan.
 	FixedPlan bool
-	// Workers is the number of runs at a time. Default 1.
+	// Workers is the number of concurrent runs. The default is 1.
 	Workers int
-	// StopAfter ends the sweep after this number of failing runs. 0: never.
+	// StopAfter, if not 0, stops the sweep after this many failing runs.
 	StopAfter int
-	// Shrink also searches for the smallest run of each mechanism, a few hundred runs for each.
-	// The simplest of them replaces the first failure. A sweep of one seed is not shrunk.
+	// Shrink makes the sweep shrink the first run of each mechanism, at a cost of a few hundred runs
+	// each. The simplest result replaces the first failure. A sweep of one seed is not shrunk.
 	Shrink bool
-	// Progress, if set, is called after each seed with the numbers of finished and failed ones.
+	// Progress, if set, is called after each seed with the numbers of finished and failed seeds.
 	Progress func(done, failed int)
 
-	over func() bool // replaces Budget in tests
+	budgetExpired func() bool // replaces Budget in tests
 	// StuckAfter is sim.Config.StuckAfter, for tests.
 	stuckAfter time.Duration
 }
 
-// Run runs the sweep until it is done or ctx ends, and summarizes the runs so far. It returns an
-// error if a repeated run has a different trace hash, because that is a bug in the simulator.
+// Run runs the sweep until it is done or ctx ends, and summarizes the finished runs. It returns an
+// error if repeating a failed run gives a different trace hash, which is a bug in the simulator.
 func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
-	if err := sw.check(); err != nil {
+	if err := sw.validate(); err != nil {
 		return nil, err
 	}
 	first, err := sw.draw(0)
@@ -73,13 +72,13 @@ func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
 		return nil, err
 	}
 	watch := stopwatch.Start()
-	seeds := sw.queue()
-	parts, err := sw.run(ctx, seeds)
+	seeds := sw.newQueue()
+	tallies, err := sw.runWorkers(ctx, seeds)
 	if err != nil {
 		return nil, err
 	}
-	s := merge(first, parts)
-	s.Counters.Wall, s.Counters.CPUTime = watch.Read(min(len(parts), s.Seeds))
+	s := merge(first, tallies)
+	s.Counters.Wall, s.Counters.CPUTime = watch.Read(min(len(tallies), s.Seeds))
 	if !scenario.Simulated(first.Backend) {
 		s.Counters.CPUTime = 0
 	}
@@ -90,7 +89,7 @@ func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
 	return s, nil
 }
 
-// CheckSetup checks the set-up with the first run of s that did not pass, or else with its sample.
+// checkSetup looks for a set-up error in the first run of s that did not pass, or else in its sample.
 func (sw *Sweep) checkSetup(ctx context.Context, s *Summary) error {
 	r := slices.Concat(s.Failures, s.Undecided, []*harness.Result{s.Sample})[0]
 	if r == nil {
@@ -99,15 +98,16 @@ func (sw *Sweep) checkSetup(ctx context.Context, s *Summary) error {
 	return harness.CheckSetup(ctx, sw.Subject, r, s.Properties, sw.Backends)
 }
 
-// run runs the seeds of a queue, until it is empty, ctx ends, or enough have failed.
-func (sw *Sweep) run(outer context.Context, seeds *queue) ([]*partial, error) {
+// runWorkers runs seeds until the queue is empty, ctx ends, or enough have failed. It returns a tally
+// for each worker.
+func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) ([]*tally, error) {
 	ctx, cancel := context.WithCancelCause(outer)
 	defer cancel(nil)
 	var done, failed, stuck atomic.Int64
-	parts := make([]*partial, max(1, sw.Workers))
+	tallies := make([]*tally, max(1, sw.Workers))
 	var workers sync.WaitGroup
-	for i := range parts {
-		parts[i] = &partial{hashes: map[int]uint64{}}
+	for i := range tallies {
+		tallies[i] = &tally{hashes: map[int]uint64{}}
 		workers.Go(func() { // ends when there are no more seeds, or with ctx; awaited below
 			b := harness.Runner{StuckAfter: sw.stuckAfter, Backends: sw.Backends}
 			for ctx.Err() == nil {
@@ -115,21 +115,21 @@ func (sw *Sweep) run(outer context.Context, seeds *queue) ([]*partial, error) {
 				if !more {
 					return
 				}
-				r, err := sw.one(ctx, n, &b)
+				r, err := sw.runSeed(ctx, n, &b)
 				if err != nil {
 					cancel(err)
 					return
 				}
 				if ctx.Err() != nil {
-					return // it may not be completely judged, so do not count it
+					return // the checkers may have been interrupted, so do not count it
 				}
-				parts[i].add(n, r)
-				if r.Stuck != "" && stuck.Add(1) >= stuckAtMost {
-					cancel(errEnough)
+				tallies[i].add(n, r)
+				if r.Stuck != "" && stuck.Add(1) >= maxStuck {
+					cancel(errStopped)
 				}
 				if r.Verdict.Verdict == linearizability.Violation {
 					if f := failed.Add(1); sw.StopAfter > 0 && f >= int64(sw.StopAfter) {
-						cancel(errEnough)
+						cancel(errStopped)
 					}
 				}
 				if d := done.Add(1); sw.Progress != nil {
@@ -139,16 +139,17 @@ func (sw *Sweep) run(outer context.Context, seeds *queue) ([]*partial, error) {
 		})
 	}
 	workers.Wait()
-	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, errEnough) && !errors.Is(cause, context.Cause(outer)) {
+	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, errStopped) && !errors.Is(cause, context.Cause(outer)) {
 		return nil, cause
 	}
-	return parts, nil
+	return tallies, nil
 }
 
-// complete adds to a merged summary what depends on the whole sweep. finished: all its seeds were run.
+// complete fills in the fields of a merged summary that depend on the whole sweep. finished reports
+// whether all seeds were run.
 func (sw *Sweep) complete(ctx context.Context, s *Summary, finished bool) {
 	for i := range s.Broken {
-		s.Broken[i].First += sw.First // counted from the first seed until here
+		s.Broken[i].First += sw.First // was relative to the first seed
 	}
 	s.Requested = sw.Seeds
 	sw.shrink(ctx, s)
@@ -156,26 +157,26 @@ func (sw *Sweep) complete(ctx context.Context, s *Summary, finished bool) {
 		s.Groups = append(s.Groups, turn.Kinds)
 	}
 	s.Interrupted = ctx.Err() != nil && !finished
-	if s.Interrupted || s.Gaps() {
+	if s.Interrupted || s.HasGaps() {
 		s.HashOfHashes = 0 // it would depend on which seeds were run
 	}
 	s.conclude()
 }
 
-// shrink sets Mechanism.Small of the first few mechanisms, until ctx ends.
+// shrink sets Mechanism.Shrunk for the first few mechanisms, until ctx ends.
 func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
 	if !sw.Shrink || !scenario.Simulated(s.Base.Backend) {
 		return
 	}
-	if s.Seeds == 1 && len(s.Failures) > 0 { // this very run was asked for
+	if s.Seeds == 1 && len(s.Failures) > 0 { // the caller asked for exactly this run
 		s.Sample = harness.Explain(ctx, sw.Subject, s.Sample)
 		s.Failures[0] = s.Sample
 		return
 	}
 	var simplest *harness.Result
-	for i := range s.Mechanisms[:min(len(s.Mechanisms), keptFailures)] {
+	for i := range s.Mechanisms[:min(len(s.Mechanisms), maxFailures)] {
 		m := &s.Mechanisms[i]
-		small, err := shrink(ctx, sw.Subject, m.Run, shrinking{budget: sweepShrinkBudget, stores: sw.Backends})
+		small, err := shrink(ctx, sw.Subject, m.Run, shrinkOptions{planRuns: sweepShrinkBudget, backends: sw.Backends})
 		if err != nil {
 			return
 		}
@@ -189,9 +190,9 @@ func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
 	}
 }
 
-// check returns an error if no seed of the sweep could be run.
-func (sw *Sweep) check() error {
-	if sw.Seeds < 0 || sw.Seeds == 0 && sw.Budget <= 0 && sw.over == nil {
+// validate returns an error if the sweep's seeds or scenarios are invalid.
+func (sw *Sweep) validate() error {
+	if sw.Seeds < 0 || sw.Seeds == 0 && sw.Budget <= 0 && sw.budgetExpired == nil {
 		return fmt.Errorf("seeds %d must be at least 1", sw.Seeds)
 	}
 	if last := uint64(max(sw.Seeds, 1)) - 1; sw.First > math.MaxUint64-last {
@@ -205,7 +206,7 @@ func (sw *Sweep) check() error {
 	return nil
 }
 
-// base returns the scenario for the n-th seed, without that seed.
+// base returns the scenario from which the n-th seed is drawn.
 func (sw *Sweep) base(n int) scenario.Scenario {
 	if len(sw.Rotation) == 0 {
 		return sw.Base
@@ -213,20 +214,20 @@ func (sw *Sweep) base(n int) scenario.Scenario {
 	return sw.Rotation[n%len(sw.Rotation)]
 }
 
-// queue hands out the numbers of the seeds.
-type queue struct {
+// seedQueue hands out the indexes of a sweep's seeds.
+type seedQueue struct {
 	mu          sync.Mutex
 	next, limit int
 	round       int
-	over        func() bool
+	expired     func() bool
 	closed      bool
 }
 
-func (sw *Sweep) queue() *queue {
-	q := &queue{limit: sw.Seeds, round: max(1, len(sw.Rotation)), over: sw.over}
+func (sw *Sweep) newQueue() *seedQueue {
+	q := &seedQueue{limit: sw.Seeds, round: max(1, len(sw.Rotation)), expired: sw.budgetExpired}
 	if sw.Budget > 0 {
 		end := time.Now().Add(sw.Budget)
-		q.over = func() bool { return !time.Now().Before(end) }
+		q.expired = func() bool { return !time.Now().Before(end) }
 	}
 	if q.limit == 0 {
 		q.limit = math.MaxInt
@@ -234,12 +235,12 @@ func (sw *Sweep) queue() *queue {
 	return q
 }
 
-// take returns the next number. The time budget ends the queue only between two rounds, and never
-// before the first one.
-func (q *queue) take() (n int, more bool) {
+// take returns the next index. The time budget closes the queue only between rounds, and never before
+// the first.
+func (q *seedQueue) take() (n int, more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.next == q.limit || q.over != nil && q.next > 0 && q.next%q.round == 0 && q.over() {
+	if q.next == q.limit || q.expired != nil && q.next > 0 && q.next%q.round == 0 && q.expired() {
 		q.closed = true
 	}
 	if q.closed {
@@ -249,14 +250,14 @@ func (q *queue) take() (n int, more bool) {
 	return q.next - 1, true
 }
 
-// finished reports whether all seeds were handed out, and done is their number.
-func (q *queue) finished(done int) bool {
+// finished reports whether the queue is exhausted and all of the seeds it handed out are done.
+func (q *seedQueue) finished(done int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return done == q.next && (q.closed || q.next == q.limit)
 }
 
-// Scenario returns what the sweep runs with one of its seeds.
+// Scenario returns the scenario that the sweep runs for a seed.
 func (sw *Sweep) Scenario(seed uint64) (scenario.Scenario, error) {
 	return sw.draw(int(seed - sw.First))
 }
@@ -278,8 +279,9 @@ func (sw *Sweep) draw(n int) (scenario.Scenario, error) {
 	return s, s.ValidateFor(sw.Subject)
 }
 
-// one runs the n-th seed. If a simulated one fails, it is run again, to make sure that it can be replayed.
-func (sw *Sweep) one(ctx context.Context, n int, b *harness.Runner) (*harness.Result, error) {
+// runSeed runs the n-th seed. It repeats a failed simulation, to verify that it replays and to find
+// its cause.
+func (sw *Sweep) runSeed(ctx context.Context, n int, b *harness.Runner) (*harness.Result, error) {
 	s, err := sw.draw(n)
 	if err != nil {
 		return nil, err
@@ -308,4 +310,4 @@ func (sw *Sweep) one(ctx context.Context, n int, b *harness.Runner) (*harness.Re
 	return r, nil
 }
 
-var errEnough = errors.New("enough failures")
+var errStopped = errors.New("sweep stopped early")

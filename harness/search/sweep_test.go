@@ -110,8 +110,8 @@ func TestASweepStopsAfterEnoughFailures(t *testing.T) {
 		}
 	}
 	s := sweep(t, Sweep{Base: fixture.Short(t, "natslock", "all"), First: 1, Seeds: 30, Workers: 2})
-	if len(s.Failures) != keptFailures || s.Failed <= keptFailures {
-		t.Errorf("%d of %d failures were kept, want %d", len(s.Failures), s.Failed, keptFailures)
+	if len(s.Failures) != maxFailures || s.Failed <= maxFailures {
+		t.Errorf("%d of %d failures were kept, want %d", len(s.Failures), s.Failed, maxFailures)
 	}
 	if !slices.IsSorted(seedsOf(s.Failures)) {
 		t.Errorf("failures out of order: %v", seedsOf(s.Failures))
@@ -151,7 +151,7 @@ func TestASweepRefusesWhatCannotRun(t *testing.T) {
 func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 1000, Progress: func(done, _ int) {
-		if done == enoughSeeds+1 {
+		if done == fullCoverageSeeds+1 {
 			cancel()
 		}
 	}}.Run(ctx)
@@ -198,12 +198,12 @@ func TestWorkersThatWaitForEachOtherAreNotCountedTwice(t *testing.T) {
 
 func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
 	var turns []scenario.Scenario
-	for _, words := range []string{"all", "clock", "none"} {
-		turns = append(turns, fixture.Short(t, reference.Name, words))
+	for _, faults := range []string{"all", "clock", "none"} {
+		turns = append(turns, fixture.Short(t, reference.Name, faults))
 	}
 	for _, workers := range []int{1, 4} {
 		asked := 0
-		s := sweep(t, Sweep{Base: turns[0], Rotation: turns, First: 10, Workers: workers, over: func() bool { asked++; return asked == 3 }})
+		s := sweep(t, Sweep{Base: turns[0], Rotation: turns, First: 10, Workers: workers, budgetExpired: func() bool { asked++; return asked == 3 }})
 		if s.Seeds != 9 || s.Interrupted || s.Requested != 0 {
 			t.Errorf("%d workers: %d seeds, interrupted %v, wanted %d", workers, s.Seeds, s.Interrupted, s.Requested)
 		}
@@ -217,9 +217,9 @@ func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
 		}
 	}
 	sw := Sweep{Subject: reference.Subject(), Base: turns[0], Rotation: turns, First: 10}
-	for n, words := range []string{"all", "clock", "none", "all"} {
+	for n, faults := range []string{"all", "clock", "none", "all"} {
 		s, err := sw.draw(n)
-		want, _ := fault.ParseKinds(words)
+		want, _ := fault.ParseKinds(faults)
 		if err != nil || !cmp.Equal(s.Kinds, want) && len(want) > 0 || s.Seed != uint64(10+n) {
 			t.Errorf("turn %d: seed %d with %v, %v", n, s.Seed, s.Kinds, err)
 		}
@@ -319,7 +319,7 @@ func TestASubjectThatSpinsIsAFinding(t *testing.T) {
 	base := fixture.Short(t, reference.Name, "none")
 	base.Clients = 2
 	s := sweep(t, Sweep{Base: base, First: 1, Seeds: 12, Subject: subject, stuckAfter: 100 * time.Millisecond})
-	if s.Failed == 0 || s.Failed > stuckAtMost || len(s.Failures) != s.Failed || s.Seeds <= s.Failed {
+	if s.Failed == 0 || s.Failed > maxStuck || len(s.Failures) != s.Failed || s.Seeds <= s.Failed {
 		t.Fatalf("%d of %d runs failed, %d kept", s.Failed, s.Seeds, len(s.Failures))
 	}
 	r := s.Failures[0]

@@ -13,41 +13,41 @@ import (
 	runner "github.com/lockproof/lockproof/sim/wasi"
 )
 
-// Server is a program that serves in the simulator. It listens on a port when it is ready, and keeps its
-// data in /data. A server of a cluster writes the line "leads" to standard output whenever it has become the leader;
-// the cluster is ready when one has.
+// Server is a server program that runs in the simulator. It listens on Port when it is ready, and
+// stores its data in /data. A member of a cluster prints the line "leads" whenever it becomes the
+// leader; the cluster is ready once a member has done so.
 type Server struct {
 	Module *runner.Module
-	// Description, Hosts, Port and Recovery are those of the backend.Service.
+	// Description, Hosts, Port and Recovery are as in backend.Service.
 	Description string
 	Hosts       []string
 	Port        int
 	Recovery    time.Duration
 	// Args returns the arguments of the server on one of the hosts.
 	Args func(o backend.Options, host string) []string
-	// Requests tells which kind of request some bytes from a client are.
+	// Requests classifies the bytes of a client's request.
 	Requests func(request []byte) fault.Ops
 }
 
-// writeBack is how often the operating system looks for what to write to the disk.
-const writeBack = 5 * time.Second
+// writeBackInterval is how often the simulated operating system writes dirty data to disk.
+const writeBackInterval = 5 * time.Second
 
 // Service returns the server as a backend.
 func (s Server) Service() *backend.Service {
 	return &backend.Service{Description: s.Description, Hosts: s.Hosts, Port: s.Port, Recovery: s.Recovery, Start: s.start}
 }
 
-// start runs the server on n. It finds its data again after a restart, and what it had synced after a loss
-// of power.
+// start runs the server on n. All of its data survives a restart, and the synced data survives a power
+// loss.
 func (s Server) start(n *sim.Node, o backend.Options, failed func(error)) (ready func() bool) {
 	w := n.World()
 	disk := runner.NewDisk(n.Wall)
-	var keep func()
-	keep = func() {
+	var writeBack func()
+	writeBack = func() {
 		disk.WriteBack()
-		w.At(w.Now()+writeBack, keep)
+		w.At(w.Now()+writeBackInterval, writeBack)
 	}
-	w.At(writeBack, keep)
+	w.At(writeBackInterval, writeBack)
 	hosts := map[string]*sim.Node{}
 	for i, host := range s.Hosts {
 		hosts[host] = w.Server(i)
@@ -67,10 +67,10 @@ func (s Server) start(n *sim.Node, o backend.Options, failed func(error)) (ready
 					n.SetLeader()
 				}
 			},
-			OnExit: func() { failed(fmt.Errorf("the server %w", cmp.Or(p.Err(), errEnded))) },
+			OnExit: func() { failed(fmt.Errorf("the server %w", cmp.Or(p.Err(), errExited))) },
 		})
 	})
 	return func() bool { return hasLed && n.Listening(s.Port) }
 }
 
-var errEnded = errors.New("ended by itself")
+var errExited = errors.New("ended by itself")

@@ -1,6 +1,6 @@
-// Package wasm makes locks and servers of programs that were built for WASI, for runs in the simulator
-// that are as deterministic as any (package sim/wasi). A lock speaks the subject protocol
-// (docs/subject-protocol.md); one in Go is written with locktest/guest.
+// Package wasm runs WASI programs as subjects and servers in the simulator, deterministically (see
+// package sim/wasi). A subject speaks the subject protocol (docs/subject-protocol.md); in Go, write
+// one with locktest/guest.
 package wasm
 
 import (
@@ -21,20 +21,19 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// Lock returns the lock that a module is, under the given name. It starts the program once, to ask what it
-// promises. The error names the program's mistake, if it is one. The lock needs a backend whose server is a
-// program too.
+// Lock returns a subject with the given name for the lock that m implements. It starts the program
+// once to get its promises. The subject needs a backend whose server runs in the simulator too.
 func Lock(ctx context.Context, name string, m *runner.Module) (subjects.Subject, error) {
-	first, err := ask(ctx, m, subjects.Settings{TTL: 10 * time.Second, RenewEvery: 3 * time.Second, PollEvery: time.Second, RequestTimeout: time.Second, MaxClockDriftPPM: 10_000})
+	first, err := describe(ctx, m, subjects.Settings{TTL: 10 * time.Second, RenewEvery: 3 * time.Second, PollEvery: time.Second, RequestTimeout: time.Second, MaxClockDriftPPM: 10_000})
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
-	known := promises{m: m, of: map[subjects.Settings]history.Promises{}}
+	known := promiseCache{m: m, bySettings: map[subjects.Settings]history.Promises{}}
 	return subjects.Subject{
 		Name: name, Summary: first.Name, Source: name, SharedMode: slices.Contains(first.Can, protocol.CanShare),
-		BucketTTL: slices.Contains(first.Can, protocol.NeedsExpiry), Promises: known.with,
+		BucketTTL: slices.Contains(first.Can, protocol.NeedsExpiry), Promises: known.get,
 		New: func(env subjects.Env) (subjects.Locker, error) {
-			if err := known.failure(); err != nil {
+			if err := known.firstError(); err != nil {
 				return nil, err
 			}
 			n, ok := env.Node.(*sim.Node)
@@ -47,45 +46,46 @@ func Lock(ctx context.Context, name string, m *runner.Module) (subjects.Subject,
 			}
 			servers := n.World().Servers()
 			l := newLink(n, m, map[string]*sim.Node{host: servers[env.Client%len(servers)]})
-			// Programs that look for it read a clock that counts through suspends (protocol.Monotonic).
+			// The clock that programs read through protocol.Monotonic keeps counting during a suspend.
 			env.Monotonic = n.Local
 			return program.Start(env, l, first.Can).Locker(), nil
 		},
 	}, nil
 }
 
-// promises remembers what a program promises with which settings.
-type promises struct {
-	m   *runner.Module
-	mu  sync.Mutex
-	of  map[subjects.Settings]history.Promises
-	err error // the first of asking the program
+// promiseCache caches a program's promises for each combination of settings.
+type promiseCache struct {
+	m          *runner.Module
+	mu         sync.Mutex
+	bySettings map[subjects.Settings]history.Promises
+	err        error // the first error from describe
 }
 
-// failure returns why some promises are not known. A run without them would check too little.
-func (p *promises) failure() error {
+// firstError returns the error that left some promises unknown. A run without them would check too
+// little.
+func (p *promiseCache) firstError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.err
 }
 
-func (p *promises) with(s subjects.Settings) history.Promises {
+func (p *promiseCache) get(s subjects.Settings) history.Promises {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	known, ok := p.of[s]
+	known, ok := p.bySettings[s]
 	if !ok {
-		d, err := ask(context.Background(), p.m, s)
+		d, err := describe(context.Background(), p.m, s)
 		p.err = cmp.Or(p.err, err)
-		known, p.of[s] = d.Promises, d.Promises
+		known, p.bySettings[s] = d.Promises, d.Promises
 	}
 	return known
 }
 
-// mostAsking is the simulated time in which a program must have described itself.
-const mostAsking = time.Minute
+// describeTimeout is the simulated time within which a program must describe itself.
+const describeTimeout = time.Minute
 
-// ask asks a program what it is, in a world of its own.
-func ask(ctx context.Context, m *runner.Module, s subjects.Settings) (d program.Description, err error) {
+// describe starts a program in a separate world and returns its description.
+func describe(ctx context.Context, m *runner.Module, s subjects.Settings) (d program.Description, err error) {
 	w, err := sim.New(sim.Config{Chooser: sim.NewRandom(0), Clients: 1})
 	if err != nil {
 		return d, err
@@ -97,14 +97,14 @@ func ask(ctx context.Context, m *runner.Module, s subjects.Settings) (d program.
 		d, err = program.Describe(context.WithoutCancel(ctx), n.Runtime(), newLink(n, m, nil), s)
 		w.Stop()
 	})
-	return d, errors.Join(w.Run(mostAsking), err)
+	return d, errors.Join(w.Run(describeTimeout), err)
 }
 
-// environment lets programs in Go collect garbage less often: a run is short, and its heaps are small.
-// Others do not look at it.
+// environment returns the environment of a program. It makes Go programs collect garbage less often,
+// because runs are short and heaps are small.
 func environment() []string { return []string{"GOGC=400"} }
 
-// link is the standard input and output of a program.
+// link connects to the standard input and output of a program.
 type link struct {
 	node    *sim.Node
 	process *runner.Process

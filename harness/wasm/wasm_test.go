@@ -41,9 +41,8 @@ func pad(t *testing.T) *wasi.Module {
 	return m
 }
 
-// A lock that looks before it writes is found out, though server and clients are programs of which nothing is
-// known, and the failure can be repeated.
-func TestAProgramIsJudgedLikeAnyLock(t *testing.T) {
+// The lock reads and then writes unconditionally. Both it and its server are opaque programs.
+func TestProgramViolationIsFoundAndReplayed(t *testing.T) {
 	slow.Test(t)
 	m := pad(t)
 	lock, err := wasm.Lock(t.Context(), "wasm:pad", m)
@@ -72,7 +71,7 @@ func TestAProgramIsJudgedLikeAnyLock(t *testing.T) {
 	}
 	t.Logf("seed %d of %d, %d events, %s", r.Scenario.Seed, sum.Seeds, len(r.History), r.Counters.Wall)
 
-	// A client that is cut off from the beginning opens its lock later.
+	// A client that is partitioned from the start opens its lock later.
 	late := base
 	late.Duration = scenario.Duration(time.Minute)
 	late.Plan = fault.Plan{{Kind: fault.Partition, Target: 1, Duration: 50 * time.Second}}

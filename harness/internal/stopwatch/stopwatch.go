@@ -15,8 +15,8 @@ type Stopwatch struct {
 // Start returns a running Stopwatch.
 func Start() Stopwatch { return Stopwatch{time.Now(), cpuTime()} }
 
-// Read returns the wall-clock time since the start, and the processor time of all threads of this
-// process. If the latter is not available, it is estimated from the number of workers and cores.
+// Read returns the wall-clock time and the CPU time of this process since Start. If CPU time is not
+// available, it is estimated from the number of workers and cores.
 func (w Stopwatch) Read(workers int) (wall, cpu time.Duration) {
 	wall = time.Since(w.started)
 	if now := cpuTime(); now > w.cpu {

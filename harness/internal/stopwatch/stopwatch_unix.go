@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// cpuTime returns the processor time used by all threads of this process so far, or 0 if it
+// cpuTime returns the CPU time used by this process so far, or 0 if it
 // is not available.
 func cpuTime() time.Duration {
 	var u syscall.Rusage

@@ -1,5 +1,5 @@
-// Command pad is a server that remembers one line for each name, and a lock on it that looks before it
-// writes. As a server it is started with the argument "serve".
+// Command pad is a server that stores one line per name, and a broken lock on it that reads and then
+// writes unconditionally. The argument "serve" starts the server.
 package main
 
 import (
@@ -23,7 +23,7 @@ func main() {
 	}
 	guest.Main(func(env guest.Env) (guest.Locker, error) {
 		l := &locker{env: env}
-		_, err := l.ask(context.Background(), "get nothing") // as a library that looks at its settings
+		_, err := l.ask(context.Background(), "get nothing") // like a library that probes the server on open
 		return l, err
 	})
 }
