@@ -16,132 +16,130 @@ import (
 
 // grant is one successful acquire, with its client's belief that it holds the lock.
 //
-// A belief ends at the earliest of: the end of validity on the client's clock, the invoke
-// of a release, the notice of a loss, a crash. What is recorded is when each of these
-// happened in true time, and not when some goroutine noticed it, which may be much later on
-// a busy machine or if the process was stopped:
+// A belief ends at the earliest of: expiry on the client's clock, the invoke of a release, a loss
+// notice, a crash. The history has the true time of each of these, not the time at which a goroutine
+// noticed it, which can be much later on a busy host or in a paused process:
 //
 //	validity    |=================|
 //	the alarm                     :         (late)        alarm
 //	release                       :              release
 //	recorded                    expire           release
 //
-// So before a belief is ended or used, the lease is checked: if its validity has already
-// ended, that is recorded at its own time.
+// So the lease is polled before a belief is used or ended. If it has already expired, the expiry is
+// recorded at its own time.
 //
-// Uncertain times are rounded in favour of the lock: a recorded belief never begins earlier
+// Uncertain times are rounded in favor of the lock: a recorded belief never begins earlier
 // or ends later than the real one.
 type grant struct {
 	c     *client
 	lease subjects.Lease
 	event history.Event // client, process, lock, token and number
 	lock  int
-	// final: the lock promises that a belief that ended never comes back.
-	final    bool
-	requests *counter // of the acquire and the renewals after it
+	// endIsFinal is the lock's promise that an ended belief never resumes.
+	endIsFinal bool
+	requests   *requestCounter // of the acquire and the renewals after it
 	// rearm, if set, is called with the new end of a validity that was resumed.
 	rearm func(until time.Duration)
 
-	// byHand counts the renewals in progress that the holder asked for.
-	byHand atomic.Int32
-	// changes counts how often its holder changed the data of the lock. Only the holder's task
-	// uses it.
-	changes int64
+	// manualRenewals counts the manual renewals in progress.
+	manualRenewals atomic.Int32
+	// dataWrites counts the holder's changes to the lock's data. Only the holder's task uses it.
+	dataWrites int64
 
 	// The rest is guarded by c.mu.
-	from    time.Duration // true time from which the belief is recorded
-	until   time.Duration // the end of validity as last seen, on the client's clock
-	bounded bool          // there is such an end
-	seen    time.Duration // true time of the last look
-	expired bool          // the validity has ended and was not resumed
-	over    bool          // released, or reported lost
-	given   bool          // released by its holder or by the close of its client
-	left    bool          // its holder will not release it
-	by      int           // the process that released it
-	done    bool          // the release has returned
-	untidy  bool          // the release interrupted a renewal or came too late, and may need more requests
-	stop    func()        // cancels what follows the grant
-	// renewedAt is the time of the last event of a renewal by another process.
+	from             time.Duration // true time from which the belief is recorded
+	until            time.Duration // the end of validity as last seen, on the client's clock
+	bounded          bool          // until is set
+	lastPoll         time.Duration // in true time
+	expired          bool          // the validity has ended and was not resumed
+	ended            bool          // released, or reported lost
+	released         bool          // by its holder, or by closing its client
+	abandoned        bool          // its holder will not release it
+	releasedBy       int           // a process number
+	releaseReturned  bool
+	irregularRelease bool   // the release interrupted a renewal or came too late, and may need more requests
+	stop             func() // stops watching the grant
+	// renewedAt is the time of the last renewal event from another process.
 	renewedAt time.Duration
-	// renewing: the invoke of a renewal was recorded, but not its end. renewals counts those
-	// in progress. overlap: there was more than one at a time. When the first of them began,
-	// at begun, the acquire's counter was at before.
-	renewing bool
-	renewals int
-	overlap  bool
-	before   int32
-	begun    time.Duration
+	// renewing is set while a renewal's invoke is recorded and its return is not. renewals counts the
+	// renewals in progress, and overlap is set if there was more than one at a time. The first of them
+	// began at renewalStart, when the request count was requestsBefore.
+	renewing       bool
+	renewals       int
+	overlap        bool
+	requestsBefore int32
+	renewalStart   time.Duration
 }
 
-// glimpse is the state of a lease at true time at or later.
-type glimpse struct {
-	now     time.Duration // of the look
+// leaseSnapshot is the state of a lease at true time at, or later.
+type leaseSnapshot struct {
+	now     time.Duration // when it was taken
 	at      time.Duration // now, or earlier for a lease in another process
 	until   time.Duration
 	bounded bool
-	told    bool // of a loss
-	// Of a lease in another process: sure is the latest time at which it was certainly not lost.
-	// knew is when its holder had been told at the latest.
-	remote     bool
-	sure, knew time.Duration
+	lost    bool // the holder was notified of a loss
+	// For a lease in another process, heldUntil is the latest time at which it was certainly not lost,
+	// and notifiedBy is the time by which its holder certainly knew of the loss.
+	remote                bool
+	heldUntil, notifiedBy time.Duration
 }
 
-// final returns v for the end of a belief, when no later news of the lease will count.
-func (v glimpse) final() glimpse {
+// asFinal returns v for use at the end of a belief, when later reports no longer count.
+func (v leaseSnapshot) asFinal() leaseSnapshot {
 	v.at = v.now
 	return v
 }
 
-// look returns the state of the lease. It must be called without c.mu, because a lease may
-// have its own mutex and hold it while it calls the observer.
+// snapshot returns the state of the lease. c.mu must not be held, because a lease may hold its own
+// mutex while it calls the observer.
 //
 // The time is read first, so the state is at least as new. If the validity ended before that
 // time, there was certainly no renewal, and if no loss is reported, none was reported by then.
-func (g *grant) look() glimpse {
-	v := glimpse{now: g.c.run.rec.now()}
+func (g *grant) snapshot() leaseSnapshot {
+	v := leaseSnapshot{now: g.c.run.rec.now()}
 	v.at = v.now
 	if r, ok := g.lease.(subjects.Remote); ok {
-		return g.reported(r, v)
+		return g.remoteSnapshot(r, v)
 	}
 	v.until, v.bounded = g.lease.ValidUntil()
 	lost := g.lease.Lost()
-	v.told = lost.Err() != nil && !errors.Is(context.Cause(lost), lock.ErrReleased)
+	v.lost = lost.Err() != nil && !errors.Is(context.Cause(lost), lock.ErrReleased)
 	return v
 }
 
-// reported returns what another process last said of its lease. It may have extended the lease
-// since, and be stopped before it can say so. So an end of validity counts only once the process
-// has confirmed it, or when the belief ends anyway:
+// remoteSnapshot returns the state that another process last reported. The process may have renewed
+// since, and been paused before it could report that. So an expiry counts only once the process
+// confirms it, or when the belief ends anyway:
 //
 //	process   valid until |          renewed       | stopped      |
 //	reports   ............|..........              |              | valid until then
-func (g *grant) reported(r subjects.Remote, v glimpse) glimpse {
+func (g *grant) remoteSnapshot(r subjects.Remote, v leaseSnapshot) leaseSnapshot {
 	lost := r.Lost()
-	v.remote, v.knew, v.told = true, v.now, lost.Err() != nil && !errors.Is(context.Cause(lost), lock.ErrReleased)
+	v.remote, v.notifiedBy, v.lost = true, v.now, lost.Err() != nil && !errors.Is(context.Cause(lost), lock.ErrReleased)
 	report := r.Report()
 	v.until, v.bounded = report.Until, report.Bounded
-	if at, ok := g.c.m.passed(report.At, v.now); ok {
+	if at, ok := g.c.m.reachedAt(report.At, v.now); ok {
 		v.at = at
 	}
-	v.sure = min(g.c.m.trueAt(report.HeldUntil), v.at)
-	if by, ok := g.c.m.passed(report.By, v.now); ok {
-		v.knew = by
+	v.heldUntil = min(g.c.m.trueAt(report.HeldUntil), v.at)
+	if by, ok := g.c.m.reachedAt(report.By, v.now); ok {
+		v.notifiedBy = by
 	}
 	return v
 }
 
-// follow records changes of the belief up to now, and reports whether there can be more.
-func (g *grant) follow() bool { return g.saw(g.look()) }
+// poll records changes to the belief up to now, and reports whether more can follow.
+func (g *grant) poll() bool { return g.update(g.snapshot()) }
 
-// saw records what a look found, and reports whether there can be more.
-func (g *grant) saw(v glimpse) bool {
+// update records the changes that v shows, and reports whether more can follow.
+func (g *grant) update(v leaseSnapshot) bool {
 	g.c.mu.Lock()
 	if g.c.dead {
 		g.c.mu.Unlock()
 		return false
 	}
-	resumed := g.settle(v)
-	live, until := !g.over, g.until
+	resumed := g.apply(v)
+	live, until := !g.ended, g.until
 	g.c.mu.Unlock()
 	if resumed && g.rearm != nil {
 		g.rearm(until)
@@ -149,49 +147,49 @@ func (g *grant) saw(v glimpse) bool {
 	return live
 }
 
-// ahead returns the end of validity if it is in the future.
-func (g *grant) ahead() (until time.Duration, ok bool) {
+// nextExpiry returns the end of validity if it is in the future.
+func (g *grant) nextExpiry() (until time.Duration, ok bool) {
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
-	return g.until, g.bounded && !g.expired && !g.over && !g.c.dead
+	return g.until, g.bounded && !g.expired && !g.ended && !g.c.dead
 }
 
-// settle records what a look found. It is called with c.mu held.
-func (g *grant) settle(v glimpse) (resumed bool) {
-	if g.over || v.at < g.seen {
-		return false // a later look was settled first
+// apply records the changes that v shows, and reports whether the belief resumed. c.mu must be held.
+func (g *grant) apply(v leaseSnapshot) (resumed bool) {
+	if g.ended || v.at < g.lastPoll {
+		return false // ended, or a later snapshot was applied first
 	}
-	since, knew := v.sure, v.knew
+	since, knew := v.heldUntil, v.notifiedBy
 	if !v.remote {
-		since, knew = g.c.m.surely(g.seen, v.at), v.at
+		since, knew = g.c.m.certainUntil(g.lastPoll, v.at), v.at
 	}
-	if g.left {
-		v = v.final()
+	if g.abandoned {
+		v = v.asFinal()
 	}
 	if v.bounded {
-		resumed = g.validity(v)
+		resumed = g.applyValidity(v)
 	}
-	if v.told {
-		g.lose(since, knew)
-		g.over = true
-		g.drop()
+	if v.lost {
+		g.recordLoss(since, knew)
+		g.ended = true
+		g.forgetIfDone()
 	}
-	g.seen = v.at
+	g.lastPoll = v.at
 	return resumed
 }
 
-// validity records the end of validity, and when it is resumed. If the end lay between two
-// looks and the lease was extended between them too, there may have been a gap:
+// applyValidity records the expiry and resumption of a lease. If the old expiry lay between two polls,
+// and the lease was also extended between them, there may have been a gap:
 //
-//	looks       |        seen                 now       |
+//	polls       |        last                 now       |
 //	validity    |==================|  ?    ?=================|
 //
 // A lock that promises EndIsFinal must have extended the lease in time. For any other lock,
 // the holder did not certainly believe in its lease in between.
-func (g *grant) validity(v glimpse) (resumed bool) {
+func (g *grant) applyValidity(v leaseSnapshot) (resumed bool) {
 	before, was := g.until, g.bounded
 	g.until, g.bounded = v.until, true
-	end, ended := g.c.m.passed(v.until, v.at)
+	end, ended := g.c.m.reachedAt(v.until, v.at)
 	switch {
 	case ended:
 		if !g.expired {
@@ -199,15 +197,15 @@ func (g *grant) validity(v glimpse) (resumed bool) {
 		}
 		return false
 	case g.expired:
-	case !was || g.final || v.until <= before:
+	case !was || g.endIsFinal || v.until <= before:
 		return false
 	default:
-		if end, ended = g.c.m.passed(before, v.at); !ended {
+		if end, ended = g.c.m.reachedAt(before, v.at); !ended {
 			return false
 		}
 		g.expire(end)
 	}
-	if v.told {
+	if v.lost {
 		return false
 	}
 	g.resume()
@@ -219,8 +217,8 @@ func (g *grant) expire(at time.Duration) {
 	g.expired = true
 }
 
-// resume is recorded with the current time, because the lease may have become valid again
-// only after the look began.
+// resume records that the belief resumed. It uses the current time, because the lease may have become
+// valid again only after the poll began.
 func (g *grant) resume() {
 	g.expired = false
 	g.from = max(g.from, g.c.run.rec.now())
@@ -235,9 +233,9 @@ func (g *grant) record(at time.Duration, op history.Op) {
 	g.c.run.rec.addAt(max(at, g.from), e)
 }
 
-// lose records that the holder was told of a loss between two times: it certainly believed
-// until the first, and certainly knew by the second.
-func (g *grant) lose(since, at time.Duration) {
+// recordLoss records a loss notice between two times: the holder certainly believed until since, and
+// certainly knew by at.
+func (g *grant) recordLoss(since, at time.Duration) {
 	since, at = max(since, g.from), max(at, g.from)
 	e := g.event
 	e.Op, e.Phase = history.OpLost, history.Info
@@ -247,56 +245,56 @@ func (g *grant) lose(since, at time.Duration) {
 	g.c.run.rec.addAt(at, e)
 }
 
-// end looks a last time and ends the belief with op, at the time of that look. It returns
-// false if the process has crashed or the lock was already released.
+// end polls a last time and ends the belief with op, at the time of that poll. It returns false if the
+// process has crashed or the lock was already released.
 func (g *grant) end(op history.Op, phase history.Phase) bool {
 	return g.endBy(g.event.Process, op, phase)
 }
 
-// endBy is like end for another process of the client, which closes it.
+// endBy is like end, on behalf of the process that closes the client.
 func (g *grant) endBy(process int, op history.Op, phase history.Phase) bool {
-	v := g.look().final()
+	v := g.snapshot().asFinal()
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
-	if g.c.dead || g.given {
+	if g.c.dead || g.released {
 		return false
 	}
-	g.settle(v)
-	g.untidy = g.renewals > 0 || g.expired || g.over
-	g.over, g.given = true, true
+	g.apply(v)
+	g.irregularRelease = g.renewals > 0 || g.expired || g.ended
+	g.ended, g.released = true, true
 	if g.stop != nil {
 		g.stop()
 	}
-	g.by = process
+	g.releasedBy = process
 	e := g.event
 	e.Process, e.Op, e.Phase = process, op, phase
 	g.c.run.rec.addAt(max(v.at, g.from), e)
 	return true
 }
 
-// begin records with e that an acquire was granted, and follows the grant from then on.
-func (a *asking) begin(e history.Event, lease subjects.Lease) *grant {
+// granted records e as a successful acquire, and starts watching the grant.
+func (a *acquireCall) granted(e history.Event, lease subjects.Lease) *grant {
 	c := a.t.c
 	e.Phase, e.Token, e.Grant = history.OK, lease.Token(), c.run.rec.newGrant()
-	g := &grant{c: c, lease: lease, event: e, lock: a.lock, final: c.run.promises.EndIsFinal, requests: a.requests}
+	g := &grant{c: c, lease: lease, event: e, lock: a.lock, endIsFinal: c.run.promises.EndIsFinal, requests: a.requests}
 	g.event.Renews, g.event.Requests, g.event.Value = false, 0, 0
 	c.mu.Lock()
 	a.ended = true
 	if !c.dead {
 		g.from = c.run.rec.add(e)
 		if _, remote := lease.(subjects.Remote); !remote {
-			g.seen = g.from
+			g.lastPoll = g.from
 		}
 		c.grants[lease] = g
 	}
-	closed := c.closed != a.closed
+	closed := c.closes != a.closes
 	c.mu.Unlock()
 	if closed && g.end(history.OpRelease, history.Invoke) {
 		// A close since the grant has released it.
-		g.returned(history.Info, byClose, 0)
+		g.recordRelease(history.Info, byClose, 0)
 		return g
 	}
-	c.m.follow(g)
+	c.m.watch(g)
 	return g
 }
 
@@ -310,44 +308,43 @@ func (c *client) crash() {
 	}
 	c.dead = true
 	at := c.run.rec.now()
-	live, process := c.live(), c.tasks[0].process
+	live, process := c.liveGrants(), c.tasks[0].process
 	c.mu.Unlock()
-	for _, g := range live { // nothing else settles them after this
-		v := g.look()
+	for _, g := range live { // nothing polls them after this
+		v := g.snapshot()
 		v.now, v.at = at, at
-		v = g.unconfirmed(v)
+		v = g.afterCrash(v)
 		c.mu.Lock()
-		g.settle(v)
+		g.apply(v)
 		c.mu.Unlock()
 	}
 	c.run.rec.addAt(at, history.Event{Client: c.index, Process: process, Op: history.OpCrash, Phase: history.Info})
 }
 
-// unconfirmed returns v for a holder that cannot be asked again, because it has crashed.
-// A program whose lease has no end may have known of a loss without having had the chance to say so. So if
-// there was a later grant, its belief is certain only up to its last answer.
-func (g *grant) unconfirmed(v glimpse) glimpse {
+// afterCrash adjusts v for a holder that has crashed and cannot be queried again. A program whose
+// lease has no expiry may have known of a loss and had no chance to report it. So if there was a later
+// grant, its belief is certain only up to its last response.
+func (g *grant) afterCrash(v leaseSnapshot) leaseSnapshot {
 	r := g.c.run
-	if v.remote && !v.bounded && !v.told && r.rec.grantedAfter(g.event.Grant) && v.now-v.sure >= r.promises.ShortestBelief {
-		v.told, v.knew = true, v.now
+	if v.remote && !v.bounded && !v.lost && r.rec.grantedAfter(g.event.Grant) && v.now-v.heldUntil >= r.promises.ShortestBelief {
+		v.lost, v.notifiedBy = true, v.now
 	}
 	return v
 }
 
-// live returns the grants that were not released, the oldest first. It is called with c.mu
-// held.
-func (c *client) live() []*grant {
+// liveGrants returns the unreleased grants, oldest first. c.mu must be held.
+func (c *client) liveGrants() []*grant {
 	return slices.SortedFunc(maps.Values(c.grants), func(a, b *grant) int {
 		return cmp.Compare(a.event.Grant, b.event.Grant)
 	})
 }
 
-// settleAll records the changes of all beliefs up to the end of the history, without ending any.
-func (c *client) settleAll() {
+// flushGrants records changes to all beliefs up to the end of the history, without ending any.
+func (c *client) flushGrants() {
 	c.mu.Lock()
-	live := c.live()
+	live := c.liveGrants()
 	c.mu.Unlock()
 	for _, g := range live {
-		g.saw(g.look().final())
+		g.update(g.snapshot().asFinal())
 	}
 }

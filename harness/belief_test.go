@@ -15,82 +15,81 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// stillMachine is a machine on which nothing runs by itself, as in a process that
-// was stopped: no alarm goes off and nobody waits for a notice. Its clock shows
-// the true time less boot.
-type stillMachine struct {
+// stoppedMachine is a machine on which nothing runs spontaneously, like a paused process: no alarm
+// fires and no task waits for a loss notice. Its clock reads the true time minus boot.
+type stoppedMachine struct {
 	machine
 	boot time.Duration
 }
 
-func (m stillMachine) follow(*grant) {}
+func (m stoppedMachine) watch(*grant) {}
 
-func (m stillMachine) passed(local, now time.Duration) (time.Duration, bool) {
+func (m stoppedMachine) reachedAt(local, now time.Duration) (time.Duration, bool) {
 	return local + m.boot, local+m.boot <= now
 }
 
-func (m stillMachine) trueAt(local time.Duration) time.Duration { return local + m.boot }
+func (m stoppedMachine) trueAt(local time.Duration) time.Duration { return local + m.boot }
 
-func (m stillMachine) surely(last, _ time.Duration) time.Duration { return last }
+func (m stoppedMachine) certainUntil(last, _ time.Duration) time.Duration { return last }
 
-// stillRuntime is not asked for the time by what is tested here.
-type stillRuntime struct{ lock.Runtime }
+// stoppedRuntime has a clock that stays at zero, and runs no tasks.
+type stoppedRuntime struct{ lock.Runtime }
 
-func (stillRuntime) Now() time.Duration { return 0 }
+func (stoppedRuntime) Now() time.Duration { return 0 }
 
-func (stillRuntime) Go(func()) (join func()) { return func() {} }
+func (stoppedRuntime) Go(func()) (join func()) { return func() {} }
 
-// paperLease is a lease that says what it is told to.
-type paperLease struct {
+// fakeLease is a lease whose state the test sets.
+type fakeLease struct {
 	until time.Duration
 	lost  context.Context
 	lose  context.CancelCauseFunc
 }
 
-func (l *paperLease) Token() uint64                     { return 1 }
-func (l *paperLease) ValidUntil() (time.Duration, bool) { return l.until, true }
-func (l *paperLease) Lost() context.Context             { return l.lost }
-func (l *paperLease) Release(context.Context) error     { return nil }
+func (l *fakeLease) Token() uint64                     { return 1 }
+func (l *fakeLease) ValidUntil() (time.Duration, bool) { return l.until, true }
+func (l *fakeLease) Lost() context.Context             { return l.lost }
+func (l *fakeLease) Release(context.Context) error     { return nil }
 
-// paperRun is a run whose time stands still until a test moves it.
-type paperRun struct {
+// fakeRun is a run whose time only the test advances.
+type fakeRun struct {
 	*run
 	now time.Duration
 }
 
-func newPaperRun(final bool) *paperRun {
-	p := &paperRun{}
+func newFakeRun(final bool) *fakeRun {
+	p := &fakeRun{}
 	p.run = newRun(scenario.Scenario{Clients: 2, Locks: 1, TTL: scenario.Duration(10 * time.Second)}, subjects.Subject{}, func() time.Duration { return p.now })
 	p.promises.EndIsFinal = final
 	return p
 }
 
-func (p *paperRun) client(index int) *client {
-	c := &client{run: p.run, m: stillMachine{boot: -100}, index: index, grants: map[subjects.Lease]*grant{}}
-	c.running = &lockTasks{c: c}
+func (p *fakeRun) client(index int) *client {
+	c := &client{run: p.run, m: stoppedMachine{boot: -100}, index: index, grants: map[subjects.Lease]*grant{}}
+	c.lockTasks = &lockTasks{c: c}
 	c.newTask()
-	c.rt, c.locker = stillRuntime{}, scripted(nil)
+	c.rt, c.locker = stoppedRuntime{}, lockerFunc(nil)
 	return c
 }
 
-// grantAt lets c be granted the lock at a true time, valid until another.
-func (p *paperRun) grantAt(c *client, at, until time.Duration) (*grant, *paperLease) {
+// grantAt grants c the lock at one true time, valid until another.
+func (p *fakeRun) grantAt(c *client, at, until time.Duration) (*grant, *fakeLease) {
 	return p.grantAfterWait(c, at, at, until)
 }
 
 // grantAfterWait is grantAt for an acquire that was invoked earlier.
-func (p *paperRun) grantAfterWait(c *client, invoked, at, until time.Duration) (*grant, *paperLease) {
+func (p *fakeRun) grantAfterWait(c *client, invoked, at, until time.Duration) (*grant, *fakeLease) {
 	p.now = invoked
-	l := &paperLease{until: until + 100}
+	l := &fakeLease{until: until + 100}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	o := subjects.Options{Try: true}
-	call := c.tasks[0].ask(context.Background(), 0, &o, false)
+	call := c.tasks[0].beginAcquire(context.Background(), 0, &o, false)
 	p.now = at
 	return call.returned(l, nil), l
 }
 
-// told is the history as "10 expire, 15 release".
-func (p *paperRun) told(c *client) string {
+// events closes the history and returns c's events, as in "10 expire, 15 release".
+func (p *fakeRun) events(c *client) string {
 	p.rec.close()
 	var all []string
 	for _, e := range p.rec.history {
@@ -105,104 +104,104 @@ func (p *paperRun) told(c *client) string {
 	return strings.Join(all, ", ")
 }
 
-// What ends a belief is heard of late, and recorded when it was.
-func TestABeliefEndsWhenItDid(t *testing.T) {
+// The end of a belief is recorded at the time it happened, however late it is noticed.
+func TestBeliefEndIsBackdated(t *testing.T) {
 	for name, c := range map[string]struct {
-		act  func(*paperRun, *client, *grant, *paperLease)
+		act  func(*fakeRun, *client, *grant, *fakeLease)
 		want string
 	}{
-		"released in time": {func(p *paperRun, _ *client, g *grant, _ *paperLease) {
+		"released in time": {func(p *fakeRun, _ *client, g *grant, _ *fakeLease) {
 			p.now = 9
 			g.end(history.OpRelease, history.Invoke)
 		}, "9 release"},
-		"released late": {func(p *paperRun, _ *client, g *grant, _ *paperLease) {
+		"released late": {func(p *fakeRun, _ *client, g *grant, _ *fakeLease) {
 			p.now = 15
 			g.end(history.OpRelease, history.Invoke)
 		}, "10 expire, 15 release"},
-		"released late, seen before": {func(p *paperRun, _ *client, g *grant, _ *paperLease) {
+		"released late, seen before": {func(p *fakeRun, _ *client, g *grant, _ *fakeLease) {
 			p.now = 12
-			g.follow()
+			g.poll()
 			p.now = 15
 			g.end(history.OpRelease, history.Invoke)
 		}, "10 expire, 15 release"},
-		"crashed late": {func(p *paperRun, c *client, _ *grant, _ *paperLease) {
+		"crashed late": {func(p *fakeRun, c *client, _ *grant, _ *fakeLease) {
 			p.now = 15
 			c.crash()
 		}, "10 expire, 15 crash"},
-		"crashed in time": {func(p *paperRun, c *client, _ *grant, _ *paperLease) {
+		"crashed in time": {func(p *fakeRun, c *client, _ *grant, _ *fakeLease) {
 			p.now = 7
 			c.crash()
 		}, "7 crash"},
-		"crashed, and then released": {func(p *paperRun, c *client, g *grant, _ *paperLease) {
+		"crashed, and then released": {func(p *fakeRun, c *client, g *grant, _ *fakeLease) {
 			p.now = 7
 			c.crash()
 			p.now = 8
 			if g.end(history.OpRelease, history.Invoke) {
-				t.Error("a dead process releases")
+				t.Error("a crashed process released the lock")
 			}
 			p.now = 15
-			g.follow()
+			g.poll()
 		}, "7 crash"},
-		"renewed in between": {func(p *paperRun, _ *client, g *grant, l *paperLease) {
+		"renewed in between": {func(p *fakeRun, _ *client, g *grant, l *fakeLease) {
 			p.now = 9
 			l.until = 120
-			g.follow()
+			g.poll()
 			p.now = 15
 			g.end(history.OpRelease, history.Invoke)
 		}, "15 release"},
-		"renewed, then late": {func(p *paperRun, _ *client, g *grant, l *paperLease) {
+		"renewed, then late": {func(p *fakeRun, _ *client, g *grant, l *fakeLease) {
 			l.until = 113
 			p.now = 15
 			g.end(history.OpRelease, history.Invoke)
 		}, "13 expire, 15 release"},
-		"told, and heard of it late": {func(p *paperRun, _ *client, g *grant, l *paperLease) {
+		"lost, noticed late": {func(p *fakeRun, _ *client, g *grant, l *fakeLease) {
 			p.now = 3
-			g.follow()
+			g.poll()
 			l.lose(errors.New("taken"))
 			p.now = 7
-			g.follow()
+			g.poll()
 			p.now = 15
 			g.end(history.OpRelease, history.Invoke)
 		}, "3-7 lost, 15 release"},
-		"told, and released before anybody heard": {func(p *paperRun, _ *client, g *grant, l *paperLease) {
+		"lost, released before the next poll": {func(p *fakeRun, _ *client, g *grant, l *fakeLease) {
 			p.now = 3
-			g.follow()
+			g.poll()
 			l.lose(errors.New("taken"))
 			p.now = 7
 			g.end(history.OpRelease, history.Invoke)
 		}, "3-7 lost, 7 release"},
-		"released is no loss": {func(p *paperRun, _ *client, g *grant, l *paperLease) {
+		"a release is not a loss": {func(p *fakeRun, _ *client, g *grant, l *fakeLease) {
 			l.lose(lock.ErrReleased)
 			p.now = 7
-			g.follow()
+			g.poll()
 		}, ""},
-		"granted too late to believe": {func(p *paperRun, c *client, _ *grant, _ *paperLease) {
+		"granted too late to believe": {func(p *fakeRun, c *client, _ *grant, _ *fakeLease) {
 			p.now = 16
-			c.settleAll()
+			c.flushGrants()
 			g, _ := p.grantAt(c, 20, 18)
-			g.follow()
+			g.poll()
 		}, "10 expire, 20 expire"},
-		"over at the end of the run": {func(p *paperRun, c *client, _ *grant, _ *paperLease) {
+		"over at the end of the run": {func(p *fakeRun, c *client, _ *grant, _ *fakeLease) {
 			p.now = 15
 			p.rec.cut()
 			p.now = 18
-			c.settleAll()
+			c.flushGrants()
 		}, "10 expire"},
-		"believed at the end of the run": {func(p *paperRun, c *client, g *grant, _ *paperLease) {
+		"believed at the end of the run": {func(p *fakeRun, c *client, g *grant, _ *fakeLease) {
 			p.now = 8
 			p.rec.cut()
 			p.now = 18
-			c.settleAll()
+			c.flushGrants()
 			g.end(history.OpRelease, history.Invoke)
 		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPaperRun(true)
+			p := newFakeRun(true)
 			holder := p.client(0)
 			g, l := p.grantAt(holder, 1, 10)
-			g.follow()
+			g.poll()
 			c.act(p, holder, g, l)
-			if got := p.told(holder); got != c.want {
+			if got := p.events(holder); got != c.want {
 				t.Errorf("recorded %q, want %q", got, c.want)
 			}
 			if err := linearizability.Validate(p.rec.history); err != nil {
@@ -212,48 +211,46 @@ func TestABeliefEndsWhenItDid(t *testing.T) {
 	}
 }
 
-// A belief that ended may come back. Where nobody looked in between, a lock that
-// promises that an end is final has extended it in time; of any other that is not
-// sure.
-func TestABeliefThatEndedComesBack(t *testing.T) {
+// An expired belief may resume. If no poll saw the expiry, a lock that promises EndIsFinal is assumed
+// to have renewed in time, and any other lock is not.
+func TestBeliefResumes(t *testing.T) {
 	for name, c := range map[string]struct {
 		final  bool
 		looked bool
 		want   string
 	}{
-		"seen to end":                    {false, true, "10 expire, 12 resume, 20 expire"},
-		"seen to end, against its word":  {true, true, "10 expire, 12 resume, 20 expire"},
-		"not seen":                       {false, false, "10 expire, 12 resume, 20 expire"},
-		"not seen, and the end is final": {true, false, "20 expire"},
+		"seen to end":                      {false, true, "10 expire, 12 resume, 20 expire"},
+		"seen to end, despite the promise": {true, true, "10 expire, 12 resume, 20 expire"},
+		"not seen":                         {false, false, "10 expire, 12 resume, 20 expire"},
+		"not seen, and the end is final":   {true, false, "20 expire"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPaperRun(c.final)
+			p := newFakeRun(c.final)
 			holder := p.client(0)
 			g, l := p.grantAt(holder, 1, 10)
-			g.follow()
+			g.poll()
 			if c.looked {
 				p.now = 11
-				g.follow()
+				g.poll()
 			}
 			l.until = 120
 			p.now = 12
-			g.follow()
+			g.poll()
 			p.now = 30
-			g.follow()
-			if got := p.told(holder); got != c.want {
+			g.poll()
+			if got := p.events(holder); got != c.want {
 				t.Errorf("recorded %q, want %q", got, c.want)
 			}
 		})
 	}
 }
 
-// Two holders, one after the other, on a machine that was stopped for long: the
-// first gives back late what ended in time.
-func TestALateReleaseAccusesNobody(t *testing.T) {
-	p := newPaperRun(true)
+// The first holder's lease expires in time, but its release comes after the second holder's grant.
+func TestBeliefLateReleaseIsNoViolation(t *testing.T) {
+	p := newFakeRun(true)
 	first, second := p.client(0), p.client(1)
 	old, _ := p.grantAt(first, 1, 10)
-	old.follow()
+	old.poll()
 	late, _ := p.grantAfterWait(second, 2, 12, 22)
 	p.now = 15
 	old.end(history.OpRelease, history.Invoke)
@@ -265,22 +262,22 @@ func TestALateReleaseAccusesNobody(t *testing.T) {
 	}
 }
 
-// A loss that was heard of late ends the belief when it may have been told, and is
-// reported when it was heard: neither of the two accuses a correct lock.
-func TestALateNoticeAccusesNobody(t *testing.T) {
-	p := newPaperRun(true)
+// A loss that is noticed late ends the belief at the earliest possible time, and counts as notified at
+// the latest. Neither may fail a correct lock.
+func TestBeliefLateNoticeIsNoViolation(t *testing.T) {
+	p := newFakeRun(true)
 	p.promises = history.LeasePromises(10, 0)
 	first, second := p.client(0), p.client(1)
 	g, l := p.grantAt(first, 1, 11)
 	p.now = 2
 	try := subjects.Options{Try: true}
-	second.tasks[0].ask(t.Context(), 0, &try, false).returned(nil, lock.ErrHeld) // contention, so that exclusion is checked
+	second.tasks[0].beginAcquire(t.Context(), 0, &try, false).returned(nil, lock.ErrHeld) // contention, so that exclusion is checked
 	p.now = 4
-	g.follow()
+	g.poll()
 	l.lose(errors.New("the clock says so"))
 	h, _ := p.grantAt(second, 12, 22)
 	p.now = 14
-	g.follow()
+	g.poll()
 	h.end(history.OpRelease, history.Invoke)
 	p.rec.close()
 	v := new(linearizability.Checker).Check(t.Context(),
@@ -292,95 +289,95 @@ func TestALateNoticeAccusesNobody(t *testing.T) {
 	}
 }
 
-// distantLease is a lease of which is known what its holder, another process, reported last.
-type distantLease struct {
-	*paperLease
+// fakeRemoteLease is a lease in another process, known only from its last report.
+type fakeRemoteLease struct {
+	*fakeLease
 	report subjects.Report
 }
 
-func (l *distantLease) Check(context.Context) error { return nil }
-func (l *distantLease) Report() subjects.Report     { return l.report }
+func (l *fakeRemoteLease) Check(context.Context) error { return nil }
+func (l *fakeRemoteLease) Report() subjects.Report     { return l.report }
 
-// says makes the holder report its lease, valid until a true time, as it was at another.
-func (l *distantLease) says(at, until time.Duration) {
+// reportAt sets the report made at one true time, of a lease valid until another.
+func (l *fakeRemoteLease) reportAt(at, until time.Duration) {
 	l.report = subjects.Report{At: at + 100, By: at + 100, HeldUntil: at + 100, Until: until + 100, Bounded: true}
 }
 
-// The holder was granted the lock at 0 until 10, and said so.
-func TestABeliefInAnotherProcessEndsWhenThatSaysSo(t *testing.T) {
+// In each case the holder has reported a grant at 0 that is valid until 10.
+func TestBeliefOfRemoteLease(t *testing.T) {
 	for name, c := range map[string]struct {
-		act  func(*paperRun, *client, *grant, *distantLease)
+		act  func(*fakeRun, *client, *grant, *fakeRemoteLease)
 		want string
 	}{
-		"renewed in time, reported late": {func(p *paperRun, _ *client, g *grant, l *distantLease) {
+		"renewed in time, reported late": {func(p *fakeRun, _ *client, g *grant, l *fakeRemoteLease) {
 			p.now = 12
-			g.follow() // the process is stopped
-			l.says(9, 19)
-			g.follow()
+			g.poll() // the process is stopped
+			l.reportAt(9, 19)
+			g.poll()
 			p.now = 15
 			g.end(history.OpRelease, history.Invoke)
 		}, "15 release"},
-		"confirmed to be over": {func(p *paperRun, _ *client, g *grant, l *distantLease) {
+		"confirmed to be over": {func(p *fakeRun, _ *client, g *grant, l *fakeRemoteLease) {
 			p.now = 14
-			l.says(13, 10)
-			g.follow()
+			l.reportAt(13, 10)
+			g.poll()
 			p.now = 15
 			g.end(history.OpRelease, history.Invoke)
 		}, "10 expire, 15 release"},
-		"released without news": {func(p *paperRun, _ *client, g *grant, _ *distantLease) {
+		"released without a report": {func(p *fakeRun, _ *client, g *grant, _ *fakeRemoteLease) {
 			p.now = 15
 			g.end(history.OpRelease, history.Invoke)
 		}, "10 expire, 15 release"},
-		"crashed without news": {func(p *paperRun, c *client, _ *grant, _ *distantLease) {
+		"crashed without a report": {func(p *fakeRun, c *client, _ *grant, _ *fakeRemoteLease) {
 			p.now = 15
 			c.crash()
 		}, "10 expire, 15 crash"},
-		"left without news": {func(p *paperRun, _ *client, g *grant, _ *distantLease) {
+		"left without a report": {func(p *fakeRun, _ *client, g *grant, _ *fakeRemoteLease) {
 			p.now = 9
-			g.leave()
+			g.abandon()
 			p.now = 15
-			g.follow()
+			g.poll()
 		}, "10 expire"},
-		"at the end of the history": {func(p *paperRun, c *client, _ *grant, _ *distantLease) {
+		"at the end of the history": {func(p *fakeRun, c *client, _ *grant, _ *fakeRemoteLease) {
 			p.now = 15
-			c.settleAll()
+			c.flushGrants()
 		}, "10 expire"},
-		"lost, heard of late": {func(p *paperRun, _ *client, g *grant, l *distantLease) {
+		"lost, reported late": {func(p *fakeRun, _ *client, g *grant, l *fakeRemoteLease) {
 			p.now = 8
 			l.report.HeldUntil, l.report.At, l.report.By = 103, 105, 105
 			l.lose(lock.ErrLost)
-			g.follow()
+			g.poll()
 		}, "3-5 lost"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPaperRun(true)
+			p := newFakeRun(true)
 			client := p.client(0)
-			paper := &paperLease{}
-			paper.lost, paper.lose = context.WithCancelCause(context.Background())
-			l := &distantLease{paperLease: paper}
-			l.says(0, 10)
+			fake := &fakeLease{}
+			fake.lost, fake.lose = context.WithCancelCause(context.Background())
+			l := &fakeRemoteLease{fakeLease: fake}
+			l.reportAt(0, 10)
 			o := subjects.Options{Try: true}
-			g := client.tasks[0].ask(context.Background(), 0, &o, false).returned(l, nil)
+			g := client.tasks[0].beginAcquire(context.Background(), 0, &o, false).returned(l, nil)
 			c.act(p, client, g, l)
-			if got := p.told(client); got != c.want {
+			if got := p.events(client); got != c.want {
 				t.Errorf("%s, want %s", got, c.want)
 			}
 		})
 	}
 }
 
-// A wait limit that was over before the answer came is recorded before it, when it
-// was over, whichever task got to run first.
-func TestAWaitLimitIsOverWhenItIs(t *testing.T) {
-	p := newPaperRun(true)
+// A wait limit reached before the acquire returned is recorded at its own time, whichever task runs
+// first.
+func TestWaitLimitIsBackdated(t *testing.T) {
+	p := newFakeRun(true)
 	c := p.client(0)
 	p.now = 5
-	o := subjects.Options{WaitLimit: 110 * time.Nanosecond} // of a clock that reads 100 more than true
-	a := c.tasks[0].ask(t.Context(), 0, &o, false)
-	a.done()
+	o := subjects.Options{WaitLimit: 110 * time.Nanosecond} // the local clock is 100 ahead of true time
+	a := c.tasks[0].beginAcquire(t.Context(), 0, &o, false)
+	a.cleanup()
 	p.now = 20
 	a.returned(nil, errors.New("not granted in time"))
-	if got := p.told(c); got != "10 give-up" {
+	if got := p.events(c); got != "10 give-up" {
 		t.Errorf("recorded %q, want the give-up at 10", got)
 	}
 	if err := linearizability.Validate(p.rec.history); err != nil {
@@ -388,19 +385,19 @@ func TestAWaitLimitIsOverWhenItIs(t *testing.T) {
 	}
 }
 
-// A grant that its client's close gave back before it could be recorded is none.
-func TestAGrantThatMeetsAClose(t *testing.T) {
-	p := newPaperRun(true)
+// If the client is closed before a grant is recorded, the grant is released at once.
+func TestCloseDuringAcquireReleasesGrant(t *testing.T) {
+	p := newFakeRun(true)
 	c := p.client(0)
 	p.now = 1
 	o := subjects.Options{Try: true}
-	a := c.tasks[0].ask(t.Context(), 0, &o, false)
-	c.closed++
+	a := c.tasks[0].beginAcquire(t.Context(), 0, &o, false)
+	c.closes++
 	p.now = 3
-	l := &paperLease{until: 110}
+	l := &fakeLease{until: 110}
 	l.lost, l.lose = context.WithCancelCause(t.Context())
 	a.returned(l, nil)
-	if got := p.told(c); got != "3 release, 3 release" {
+	if got := p.events(c); got != "3 release, 3 release" {
 		t.Errorf("recorded %q, want the release at once", got)
 	}
 	if err := linearizability.Validate(p.rec.history); err != nil {
@@ -408,19 +405,18 @@ func TestAGrantThatMeetsAClose(t *testing.T) {
 	}
 }
 
-// A lease that its holder left to run out, and that a close gave back before its
-// holder was told, is given back: nobody owes a notice any more.
-func TestACloseGivesBackWhatWasLeft(t *testing.T) {
-	p := newPaperRun(true)
+// Closing releases an abandoned lease, so that no loss notice is owed for it.
+func TestCloseReleasesAbandonedGrant(t *testing.T) {
+	p := newFakeRun(true)
 	c := p.client(0)
 	g, _ := p.grantAt(c, 1, 10)
 	p.now = 11
-	g.leave()
+	g.abandon()
 	p.now = 12
-	if live := c.live(); len(live) != 1 || !live[0].endBy(c.newTask().process, history.OpRelease, history.Invoke) {
-		t.Error("a close finds nothing to give back")
+	if live := c.liveGrants(); len(live) != 1 || !live[0].endBy(c.newTask().process, history.OpRelease, history.Invoke) {
+		t.Error("close found no grant to release")
 	}
-	if got := p.told(c); got != "10 expire, 12 release" {
+	if got := p.events(c); got != "10 expire, 12 release" {
 		t.Errorf("recorded %q", got)
 	}
 }

@@ -11,45 +11,45 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// asking is an acquire in progress.
-type asking struct {
+// acquireCall is an acquire in progress.
+type acquireCall struct {
 	t          *task
 	lock       int
 	event      history.Event // of its invoke
 	locker     subjects.Locker
-	closed     int // client.closed at the invoke
+	closes     int // client.closes at the invoke
 	tasks      *lockTasks
 	renews     bool
-	downgrades uint64          // the token of the grant that is exchanged for this one, or 0
+	downgrades uint64          // the token of the grant being downgraded, or 0
 	ctx        context.Context // the call's
-	requests   *counter
-	// limit is the reading of the clock at which its wait limit is reached, if it has one.
-	limit   time.Duration
-	waits   time.Duration // the wait limit itself
-	limited bool
-	done    func() // ends what was started for it, and waits for that
+	requests   *requestCounter
+	// deadline is the clock reading at which the wait limit, if any, is reached.
+	deadline  time.Duration
+	waitLimit time.Duration
+	limited   bool
+	cleanup   func() // cancels the call's timer task and waits for it
 
 	// Guarded by c.mu:
 	gaveUp bool
 	ended  bool
 }
 
-// ask records the invoke of an acquire of lock i with options o. It returns nil while the
+// beginAcquire records the invoke of an acquire of lock i with options o. It returns nil while the
 // client is being closed. If cancellable is set, the caller may give up.
-func (t *task) ask(ctx context.Context, i int, o *subjects.Options, cancellable bool) *asking {
+func (t *task) beginAcquire(ctx context.Context, i int, o *subjects.Options, cancellable bool) *acquireCall {
 	c := t.c
 	w := c.run.scenario.Workload
 	if !o.Try && o.WaitLimit == 0 && c.chance("wait-limit", w.WaitLimit) {
-		o.WaitLimit = c.upTo("wait-limit/after", 2*c.run.scenario.TTL.D())
+		o.WaitLimit = c.randomDuration("wait-limit/after", 2*c.run.scenario.TTL.D())
 	}
-	a := &asking{t: t, lock: i, renews: !o.NoRenewal, limited: o.WaitLimit > 0}
-	ctx, a.requests = c.run.counted(ctx)
+	a := &acquireCall{t: t, lock: i, renews: !o.NoRenewal, limited: o.WaitLimit > 0}
+	ctx, a.requests = c.run.countRequests(ctx)
 	c.mu.Lock()
 	if a.locker = c.locker; a.locker == nil {
 		c.mu.Unlock()
 		return nil
 	}
-	a.closed, a.tasks = c.closed, c.running.called()
+	a.closes, a.tasks = c.closes, c.lockTasks.called()
 	a.event = history.Event{
 		Client: c.index, Process: t.process, Lock: c.run.locks[i], Op: history.OpAcquire, Phase: history.Invoke, Try: o.Try,
 	}
@@ -61,25 +61,25 @@ func (t *task) ask(ctx context.Context, i int, o *subjects.Options, cancellable 
 	}
 	c.mu.Unlock()
 	a.event.Try = false
-	a.limit, a.waits = c.rt.Now()+o.WaitLimit, o.WaitLimit
-	a.wait(ctx, o, cancellable)
+	a.deadline, a.waitLimit = c.rt.Now()+o.WaitLimit, o.WaitLimit
+	a.startTimeout(ctx, o, cancellable)
 	return a
 }
 
-// wait starts the task in which the caller gives up: at a random time, or some time after
-// its wait limit, which not every lock supports. The task ends with the call.
-func (a *asking) wait(ctx context.Context, o *subjects.Options, cancellable bool) {
+// startTimeout starts the task that gives up on the call: at a random time, or shortly after the wait
+// limit, which not every lock supports. The task ends with the call.
+func (a *acquireCall) startTimeout(ctx context.Context, o *subjects.Options, cancellable bool) {
 	c := a.t.c
 	ctx, cancel := context.WithCancel(ctx)
-	a.ctx, a.done = ctx, cancel
+	a.ctx, a.cleanup = ctx, cancel
 	after, grace := o.WaitLimit, c.env.Settings.RequestTimeout
 	if !a.limited {
 		if o.Try || !cancellable || !c.chance("give-up", c.run.scenario.Workload.GiveUp) {
 			return
 		}
-		after, grace = c.upTo("patience", 2*c.run.scenario.TTL.D()), 0
+		after, grace = c.randomDuration("patience", 2*c.run.scenario.TTL.D()), 0
 	}
-	patience := c.rt.Go(func() {
+	joinTimer := c.rt.Go(func() {
 		if c.rt.Sleep(ctx, after) != nil {
 			return
 		}
@@ -88,64 +88,64 @@ func (a *asking) wait(ctx context.Context, o *subjects.Options, cancellable bool
 			cancel()
 		}
 	})
-	a.done = func() {
+	a.cleanup = func() {
 		cancel()
-		patience()
+		joinTimer()
 	}
 }
 
 // giveUp records that the caller gave up.
-func (a *asking) giveUp() {
+func (a *acquireCall) giveUp() {
 	c := a.t.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !a.ended && !a.gaveUp && !c.dead {
 		a.gaveUp = true
-		c.run.rec.add(a.gone())
+		c.run.rec.add(a.giveUpEvent())
 	}
 }
 
-func (a *asking) gone() history.Event {
+func (a *acquireCall) giveUpEvent() history.Event {
 	e := a.event
 	e.Op, e.Phase, e.Limit = history.OpGiveUp, history.Info, a.limited
 	return e
 }
 
-// overdue records that the wait limit was reached before the acquire returned, even if the
-// task that should have recorded it did not run in time. It is called with c.mu held.
-func (a *asking) overdue(now time.Duration) {
+// recordWaitLimit records that the wait limit was reached before the acquire returned, even if the
+// timer task did not run in time. c.mu must be held.
+func (a *acquireCall) recordWaitLimit(now time.Duration) {
 	c := a.t.c
 	if !a.limited || a.gaveUp || c.dead {
 		return
 	}
-	if at, over := c.m.passed(a.limit, now); over {
+	if at, over := c.m.reachedAt(a.deadline, now); over {
 		a.gaveUp = true
-		c.run.rec.addAt(at, a.gone())
+		c.run.rec.addAt(at, a.giveUpEvent())
 	}
 }
 
-// limitedByProgram reports whether the wait limit may have been reached on the clock of a client that
-// is a program, though not yet on that of this machine. It is called with c.mu held.
-func (a *asking) limitedByProgram() bool {
+// limitedByProgram reports whether the wait limit may have been reached on a program's clock, though
+// not yet on the host's. c.mu must be held.
+func (a *acquireCall) limitedByProgram() bool {
 	c := a.t.c
 	if c.run.subject.Program == nil || !a.limited || a.gaveUp || c.dead {
 		return false
 	}
 	fast := max(c.run.scenario.MaxClockDriftPPM, c.run.scenario.ClockRatePPM)
-	return c.rt.Now() >= a.limit-a.waits*time.Duration(fast)/time.Duration(1_000_000)
+	return c.rt.Now() >= a.deadline-a.waitLimit*time.Duration(fast)/time.Duration(1_000_000)
 }
 
 // returned records the end of an acquire immediately, before anything can block.
-func (a *asking) returned(lease subjects.Lease, err error) *grant {
+func (a *acquireCall) returned(lease subjects.Lease, err error) *grant {
 	c := a.t.c
 	e := a.event
 	e.Requests = a.requests.sent()
 	if err == nil {
 		e.Renews, e.Value = a.renews, int64(a.downgrades)
-		return a.begin(e, lease)
+		return a.granted(e, lease)
 	}
 	e.Phase, e.Detail, e.Refused = history.Info, err.Error(), a.requests.refused.Load()
-	if c.run.subject.Program != nil { // its requests are not seen here, only what it says of them
+	if c.run.subject.Program != nil { // its requests are not visible, only its errors
 		e.Refused = errors.Is(err, lock.ErrRefused)
 	}
 	var held *lock.HeldError
@@ -157,13 +157,13 @@ func (a *asking) returned(lease subjects.Lease, err error) *grant {
 		e.Phase = history.Fail
 	}
 	e.Limit = errors.Is(err, lock.ErrWaitLimit)
-	e.Unsure = e.Phase == history.Fail && a.requests.unsure.Load()
+	e.Unsure = e.Phase == history.Fail && a.requests.inDoubt.Load()
 	now := c.run.rec.now()
 	c.mu.Lock()
-	a.overdue(now)
+	a.recordWaitLimit(now)
 	if e.Limit && a.limitedByProgram() {
 		a.gaveUp = true
-		c.run.rec.addAt(now, a.gone())
+		c.run.rec.addAt(now, a.giveUpEvent())
 	}
 	a.ended = true
 	if !c.dead {
@@ -171,7 +171,7 @@ func (a *asking) returned(lease subjects.Lease, err error) *grant {
 	}
 	c.mu.Unlock()
 	if e.Phase == history.Info {
-		a.t.renewProcess()
+		a.t.nextProcess()
 	}
 	return nil
 }
@@ -184,47 +184,47 @@ func (t *task) acquire(ctx context.Context, i int, o subjects.Options) *grant {
 
 // acquireOrError is like acquire, and also returns why there is no grant.
 func (t *task) acquireOrError(ctx context.Context, i int, o subjects.Options) (*grant, error) {
-	a := t.ask(ctx, i, &o, true)
+	a := t.beginAcquire(ctx, i, &o, true)
 	if a == nil {
 		return nil, lock.ErrClosed
 	}
 	lease, err := a.locker.Acquire(a.ctx, a.event.Lock, o)
 	g := a.returned(lease, err)
 	a.tasks.returned()
-	a.done()
+	a.cleanup()
 	return g, err
 }
 
 // do runs a turn with the lock's Do method, and reports whether it has one. The caller does
 // not give up, because the lease ends with the caller's context.
 func (t *task) do(ctx context.Context, i int) bool {
-	if _, ok := t.c.locked().(subjects.Doer); !ok {
+	if _, ok := t.c.currentLocker().(subjects.Doer); !ok {
 		return false
 	}
 	o := subjects.Options{}
-	a := t.ask(ctx, i, &o, false)
+	a := t.beginAcquire(ctx, i, &o, false)
 	if a == nil {
 		return true
 	}
 	var g *grant
-	given := false
+	released := false
 	err := a.locker.(subjects.Doer).Do(a.ctx, a.event.Lock, o, func(_ context.Context, lease subjects.Lease) error {
 		g = a.returned(lease, nil)
-		t.hold(ctx, g, t.c.upTo("hold", t.c.run.scenario.Workload.HoldMax.D()))
-		given = g.end(history.OpRelease, history.Invoke)
+		t.hold(ctx, g, t.c.randomDuration("hold", t.c.run.scenario.Workload.HoldMax.D()))
+		released = g.end(history.OpRelease, history.Invoke)
 		return nil
 	})
 	a.tasks.returned()
 	switch {
 	case g == nil:
 		a.returned(nil, err)
-	case given && err == nil:
-		g.returned(history.OK, "", 0)
-	case given: // Do may report an expiry by the clock although it released the lock
-		g.returned(history.Info, err.Error(), 0)
-		t.renewProcess()
+	case released && err == nil:
+		g.recordRelease(history.OK, "", 0)
+	case released: // Do may report an expiry by the clock although it released the lock
+		g.recordRelease(history.Info, err.Error(), 0)
+		t.nextProcess()
 	}
-	a.done()
+	a.cleanup()
 	return true
 }
 
@@ -234,28 +234,28 @@ func (t *task) release(ctx context.Context, g *grant) {
 	if r, ok := g.lease.(subjects.Remote); ok {
 		_ = r.Check(ctx) // a process that is stopped releases nothing
 	}
-	given := g.end(history.OpRelease, history.Invoke)
-	if !given && t.c.died() {
+	released := g.end(history.OpRelease, history.Invoke)
+	if !released && t.c.crashed() {
 		return
 	}
-	asked, requests := t.c.run.counted(ctx)
-	err := g.free(asked)
-	if !given {
+	callCtx, requests := t.c.run.countRequests(ctx)
+	err := g.callRelease(callCtx)
+	if !released {
 		return
 	}
 	switch {
 	case err == nil:
-		g.returned(history.OK, "", requests.sent())
+		g.recordRelease(history.OK, "", requests.sent())
 	case errors.Is(err, lock.ErrLost):
-		g.returned(history.Fail, err.Error(), requests.sent())
+		g.recordRelease(history.Fail, err.Error(), requests.sent())
 	default:
-		g.returned(history.Info, err.Error(), requests.sent())
-		t.renewProcess()
+		g.recordRelease(history.Info, err.Error(), requests.sent())
+		t.nextProcess()
 	}
 }
 
-// free calls the lease's Release, or its ReleaseTo.
-func (g *grant) free(ctx context.Context) error {
+// callRelease calls the lease's Release or ReleaseTo.
+func (g *grant) callRelease(ctx context.Context) error {
 	c := g.c
 	if to, ok := g.lease.(subjects.Transferrer); ok && c.chance("transfer", c.run.scenario.Workload.Transfer) {
 		return to.ReleaseTo(ctx, ownerName(int(c.m.choose("transfer/to", uint64(c.run.scenario.Clients)))))
@@ -263,78 +263,78 @@ func (g *grant) free(ctx context.Context) error {
 	return g.lease.Release(ctx)
 }
 
-// returned records the end of a release that began with end.
-func (g *grant) returned(phase history.Phase, detail string, requests int32) {
+// recordRelease records the return of a release whose invoke was recorded by end.
+func (g *grant) recordRelease(phase history.Phase, detail string, requests int32) {
 	e := g.event
 	e.Op, e.Phase, e.Detail = history.OpRelease, phase, detail
 	g.c.mu.Lock()
-	if !g.untidy {
+	if !g.irregularRelease {
 		e.Requests = requests
 	}
-	e.Process, g.done = g.by, true
-	g.drop()
+	e.Process, g.releaseReturned = g.releasedBy, true
+	g.forgetIfDone()
 	g.c.mu.Unlock()
 	g.c.record(e)
 }
 
-// leave lets a lease expire without a release. A close may still release it.
-func (g *grant) leave() {
-	g.follow()
+// abandon lets a lease expire without a release. Closing the client may still release it.
+func (g *grant) abandon() {
+	g.poll()
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
-	g.left = true
-	g.drop()
+	g.abandoned = true
+	g.forgetIfDone()
 }
 
-// drop removes a grant that will have no more events: it was released, or left and reported
-// lost, and no renewal is in progress. It is called with c.mu held.
-func (g *grant) drop() {
-	if (g.done || g.left && g.over) && g.renewals == 0 {
+// forgetIfDone removes a grant that will have no more events: it was released, or abandoned and
+// reported lost, and no renewal is in progress. c.mu must be held.
+func (g *grant) forgetIfDone() {
+	if (g.releaseReturned || g.abandoned && g.ended) && g.renewals == 0 {
 		delete(g.c.grants, g.lease)
 	}
 }
 
-// renew renews the lease explicitly, if the lock supports that. The observer records it.
+// renew renews the lease manually, if the lock supports that. The observer records it.
 func (g *grant) renew(ctx context.Context) {
 	if r, ok := g.lease.(subjects.Renewer); ok {
-		g.byHand.Add(1)
-		err := r.Renew(g.requests.in(ctx))
-		g.byHand.Add(-1)
-		if err == nil && g.changes > 0 {
-			g.data(history.OpStore, history.OK, g.value())
+		g.manualRenewals.Add(1)
+		err := r.Renew(g.requests.attach(ctx))
+		g.manualRenewals.Add(-1)
+		if err == nil && g.dataWrites > 0 {
+			g.recordData(history.OpStore, history.OK, g.dataValue())
 		}
 	}
 }
 
-// load looks at the data that the lock keeps, if it does.
-func (g *grant) load() {
+// loadData reads and records the data stored with the lock, if the run uses it.
+func (g *grant) loadData() {
 	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data {
-		value, _ := strconv.ParseInt(string(k.Data()), 10, 64) // of a new lock it is empty
-		g.data(history.OpLoad, history.OK, value)
+		value, _ := strconv.ParseInt(string(k.Data()), 10, 64) // empty for a new lock
+		g.recordData(history.OpLoad, history.OK, value)
 	}
 }
 
-// store changes the data to a value that nobody has stored before. A shared holder only looks.
-func (g *grant) store() {
+// storeData sets the lock's data to a unique value. It does nothing for a shared holder.
+func (g *grant) storeData() {
 	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data && g.event.Mode == history.Exclusive {
-		g.changes++
-		g.data(history.OpStore, history.Invoke, g.value())
-		k.SetData(strconv.AppendInt(nil, g.value(), 10))
+		g.dataWrites++
+		g.recordData(history.OpStore, history.Invoke, g.dataValue())
+		k.SetData(strconv.AppendInt(nil, g.dataValue(), 10))
 	}
 }
 
-// value is what the holder last changed the data to.
-func (g *grant) value() int64 { return g.event.Grant*1000 + g.changes }
+// dataValue returns the value that the holder stored last.
+func (g *grant) dataValue() int64 { return g.event.Grant*1000 + g.dataWrites }
 
-func (g *grant) data(op history.Op, phase history.Phase, value int64) {
+func (g *grant) recordData(op history.Op, phase history.Phase, value int64) {
 	e := g.event
 	e.Op, e.Phase, e.Value = op, phase, value
 	g.c.record(e)
 }
 
-// ask asks the lease how long it is still valid. The answer applies to some moment between
-// the two recorded times.
-func (g *grant) ask() {
+// queryValidity may query and record the remaining validity of the lease. The result applies to some
+// moment between the event's two times.
+func (g *grant) queryValidity() {
 	asker, ok := g.lease.(subjects.ValidityChecker)
 	if !ok || !g.c.chance("ask", g.c.run.scenario.Workload.Ask) {
 		return

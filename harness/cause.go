@@ -12,6 +12,7 @@ import (
 
 // Some causes, as Result.Cause has them.
 const (
+	// Common values of Result.Cause.
 	CauseNoWrite      = "a client was granted the lock without a write to its record"
 	CauseEarlyGrant   = "the next holder took the record of the holder before its ttl had passed"
 	CauseOverstayed   = "the holder still believed in a lease that it had not renewed for a ttl"
@@ -23,8 +24,8 @@ const (
 	CauseOldRelease   = "the release of an earlier holder freed the lock of the holder"
 )
 
-// cause says how a second client was let in while the first still believed that it held the lock.
-// writes are those that the store applied. It returns "" for other violations, and if the writes
+// cause returns how a second client got the lock while the first still believed that it held it.
+// writes are the writes that the store applied. It returns "" for other violations, and if the writes
 // allow more than one explanation.
 //
 //	holder   ── writes its record ── believes ───────────────────────
@@ -59,8 +60,8 @@ func cause(r *Result, writes []sim.Write) string {
 	return causeAfter(r, writes[held:], writes[took])
 }
 
-// causeAfter follows the record from writes[0], with which the holder acquired the lock. With took,
-// the next holder did.
+// causeAfter follows the record from writes[0], with which the holder acquired the lock, to took, with
+// which the next holder did.
 //
 // Records are opaque: a conditional write may end a lease, or only add a waiter. So a write is
 // blamed only if no other client has changed the record since the holder wrote it.
@@ -87,7 +88,7 @@ func causeAfter(r *Result, writes []sim.Write, took sim.Write) string {
 			if w.Client != holder && releasing(r.History, w) {
 				return CauseOldRelease
 			}
-			return ended(w, holder, took.Client)
+			return describeOverwrite(w, holder, took.Client)
 		case w != took:
 			others, found = append(others, w), ""
 		case w.At >= end:
@@ -109,15 +110,15 @@ func overstayed(r *Result, holder int, end time.Duration) string {
 		case f.Target != holder || f.Start > end || f.End() < end:
 		case f.Kind == fault.Suspend:
 			return CauseSuspended
-		case stops(f):
+		case suspendsProcess(f):
 			found = CausePaused
 		}
 	}
 	return found
 }
 
-// grantedBy reports whether the client of w was granted the lock between w and at. Until then, a
-// release may be what lets it in from a queue.
+// grantedBy reports whether w's client was granted the lock between w and at. Before that, a release
+// may legitimately hand it the lock from a queue.
 func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
 	return slices.ContainsFunc(h, func(e history.Event) bool {
 		return e.Op == history.OpAcquire && e.Phase == history.OK && e.Client == w.Client && e.Lock == w.Key &&
@@ -146,9 +147,9 @@ func releasing(h history.Events, w sim.Write) bool {
 	return release && acquires == 0 && !w.Late
 }
 
-// ended describes a removal or an unconditional write that ended the holder's record before the
+// describeOverwrite describes a removal or an unconditional write that ended the holder's record before the
 // second client acquired the lock.
-func ended(w sim.Write, holder, second int) string {
+func describeOverwrite(w sim.Write, holder, second int) string {
 	who := "a third client"
 	switch w.Client {
 	case holder:

@@ -21,17 +21,17 @@ type client struct {
 	rt    lock.Runtime
 	env   subjects.Env
 
-	mu      sync.Mutex
-	locker  subjects.Locker // nil while it is being closed
-	closed  int             // number of closes
-	running *lockTasks      // of the current lock
-	dead    bool
-	tasks   []*task
-	grants  map[subjects.Lease]*grant
+	mu        sync.Mutex
+	locker    subjects.Locker // nil while it is being closed
+	closes    int             // number of closes
+	lockTasks *lockTasks      // of the current locker
+	dead      bool
+	tasks     []*task
+	grants    map[subjects.Lease]*grant
 }
 
-// task is one goroutine of a client. It is a process of the history: it has one open call at
-// a time, and gets a new number after a call with an unknown outcome.
+// task is one goroutine of a client, and one process in the history. It has at most one call in
+// progress, and gets a new process number after a call whose outcome is unknown.
 type task struct {
 	c       *client
 	process int // guarded by c.mu
@@ -42,14 +42,14 @@ func (r *run) start(index int, m machine) (*client, error) {
 	c := &client{run: r, m: m, index: index, env: m.env(), grants: map[subjects.Lease]*grant{}}
 	c.env.Observe = observer{c}
 	c.env.Fail = func(err error) {
-		if !c.died() {
+		if !c.crashed() {
 			r.fail(fmt.Errorf("client %s: %w", ownerName(index), err))
 		}
 	}
 	if r.ops != nil {
 		c.env.Store = r.ops.logged(index, c.env.Store)
 	}
-	c.env.Store = r.counting(c.env.Store)
+	c.env.Store = r.withCounting(c.env.Store)
 	c.rt = c.env.Runtime
 	c.newTask()
 	var err error
@@ -70,7 +70,7 @@ func (c *client) newTask() *task {
 func (c *client) loop(ctx context.Context) {
 	first := c.tasks[0]
 	if c.run.scenario.Moves != nil {
-		first.turns(ctx)
+		first.runSchedule(ctx)
 		return
 	}
 	if !first.playOpening(ctx) {
@@ -100,23 +100,22 @@ func (t *task) event(op history.Op, phase history.Phase) history.Event {
 	return history.Event{Client: t.c.index, Process: t.process, Op: op, Phase: phase}
 }
 
-// renewProcess gives the task a new process number, because the last operation of the old one
-// may still take effect.
-func (t *task) renewProcess() {
+// nextProcess gives the task a new process number, because its last operation may still take effect.
+func (t *task) nextProcess() {
 	p := t.c.run.rec.newProcess()
 	t.c.mu.Lock()
 	t.process = p
 	t.c.mu.Unlock()
 }
 
-func (c *client) died() bool {
+func (c *client) crashed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.dead
 }
 
-// locked returns the client's lock, or nil while it is being closed.
-func (c *client) locked() subjects.Locker {
+// currentLocker returns the client's locker, or nil while it is being closed.
+func (c *client) currentLocker() subjects.Locker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.locker
@@ -125,8 +124,8 @@ func (c *client) locked() subjects.Locker {
 // byClose is the detail of a release that was part of a close.
 const byClose = "by close"
 
-// close closes the lock while other goroutines may use it, and opens another. The close
-// releases the client's grants, but does not report the results.
+// close closes the locker, which other goroutines may be using, and opens another. Closing releases
+// the client's grants but does not report the outcomes.
 func (t *task) close(ctx context.Context) {
 	c := t.c
 	c.mu.Lock()
@@ -136,29 +135,29 @@ func (t *task) close(ctx context.Context) {
 		return
 	}
 	c.locker = nil
-	c.closed++
+	c.closes++
 	e := history.Event{Client: c.index, Process: t.process, Op: history.OpClose, Phase: history.Invoke}
 	c.run.rec.add(e)
-	live := c.live()
+	live := c.liveGrants()
 	c.mu.Unlock()
-	var given []*grant
+	var released []*grant
 	for _, g := range live {
 		if g.endBy(e.Process, history.OpRelease, history.Invoke) {
-			given = append(given, g)
+			released = append(released, g)
 		}
 	}
 
-	asked, requests := t.c.run.counted(ctx)
-	err := closer.Close(asked)
-	for _, g := range given {
-		g.returned(history.Info, byClose, 0)
+	callCtx, requests := t.c.run.countRequests(ctx)
+	err := closer.Close(callCtx)
+	for _, g := range released {
+		g.recordRelease(history.Info, byClose, 0)
 	}
 	e.Phase, e.Requests = history.OK, requests.sent()
 	if err != nil {
 		e.Phase, e.Detail = history.Info, err.Error()
 	}
 	c.record(e)
-	c.running.closed(e.Process)
+	c.lockTasks.closed(e.Process)
 	c.reopen()
 }
 
@@ -177,17 +176,17 @@ func (c *client) reopen() {
 	}
 }
 
-// inspect asks who holds a lock, and records the call.
+// inspect looks up the holder of lock i, and records the call.
 func (t *task) inspect(ctx context.Context, i int) {
-	inspector, ok := t.c.locked().(subjects.Inspector)
+	inspector, ok := t.c.currentLocker().(subjects.Inspector)
 	if !ok {
 		return
 	}
 	e := t.event(history.OpInspect, history.Invoke)
 	e.Lock = t.c.run.locks[i]
 	t.c.record(e)
-	asked, requests := t.c.run.counted(ctx)
-	owner, token, err := describe(asked, inspector, e.Lock)
+	callCtx, requests := t.c.run.countRequests(ctx)
+	owner, token, err := inspectHolder(callCtx, inspector, e.Lock)
 	e.Phase, e.Requests = history.OK, requests.sent()
 	switch {
 	case err != nil:
@@ -229,12 +228,12 @@ func (o observer) RenewReturned(l subjects.Lease, err error, lost bool) {
 // renew records a renewal if its grant is known. A lock may begin one before Acquire has
 // returned. Missing renewals make the checks weaker, but never wrong.
 func (o observer) renew(l subjects.Lease, phase history.Phase, detail string) {
-	if g := o.c.renewed(l, phase, detail); g != nil {
-		g.follow()
+	if g := o.c.recordRenewal(l, phase, detail); g != nil {
+		g.poll()
 	}
 }
 
-func (c *client) renewed(l subjects.Lease, phase history.Phase, detail string) *grant {
+func (c *client) recordRenewal(l subjects.Lease, phase history.Phase, detail string) *grant {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := c.grants[l]
@@ -249,21 +248,21 @@ func (c *client) renewed(l subjects.Lease, phase history.Phase, detail string) *
 	return g
 }
 
-// renewInvoked records a renewal. If another one is in progress it ends that with an unknown
-// outcome, because a later return cannot be assigned to either. It is called with c.mu held.
+// renewInvoked records the start of a renewal. If another is in progress, that one ends with an
+// unknown outcome, because a later return could belong to either. c.mu must be held.
 func (g *grant) renewInvoked() {
 	g.renewals++
 	if g.renewals > 1 {
 		g.overlap = true
 		g.recordRenew(history.Info, "another one began", 0)
 	} else {
-		g.overlap, g.before, g.begun = false, g.requests.Load(), g.c.run.rec.now()
+		g.overlap, g.requestsBefore, g.renewalStart = false, g.requests.Load(), g.c.run.rec.now()
 	}
 	g.recordRenew(history.Invoke, "", 0)
 }
 
-// renewReturned records the end of a renewal, with its requests if there was no other at the
-// same time. It is called with c.mu held.
+// renewReturned records the end of a renewal, with its request count if no other renewal overlapped
+// it. c.mu must be held.
 func (g *grant) renewReturned(phase history.Phase, detail string) {
 	if g.renewals == 0 {
 		return // it began before its grant was known
@@ -276,9 +275,9 @@ func (g *grant) renewReturned(phase history.Phase, detail string) {
 	case phase != history.OK: // interrupted, or it may have needed more requests
 		g.recordRenew(phase, detail, 0)
 	default:
-		g.recordRenew(phase, detail, g.requests.since(g.begun, g.before))
+		g.recordRenew(phase, detail, g.requests.since(g.renewalStart, g.requestsBefore))
 	}
-	g.drop()
+	g.forgetIfDone()
 }
 
 func (g *grant) recordRenew(phase history.Phase, detail string, requests int32) {
@@ -288,7 +287,7 @@ func (g *grant) recordRenew(phase history.Phase, detail string, requests int32) 
 	g.renewing = phase == history.Invoke
 	e := g.event
 	e.Op, e.Phase, e.Detail, e.Requests = history.OpRenew, phase, detail, requests
-	e.Renews = phase == history.Invoke && g.byHand.Load() == 0
+	e.Renews = phase == history.Invoke && g.manualRenewals.Load() == 0
 	if r, ok := g.lease.(subjects.Remote); ok {
 		g.renewedAt = max(g.renewedAt, g.from, g.reportedRenewal(r.Report(), phase))
 		g.c.run.rec.addAt(g.renewedAt, e)
@@ -297,15 +296,24 @@ func (g *grant) recordRenew(phase history.Phase, detail string, requests int32) 
 	g.c.run.rec.add(e)
 }
 
-// reportedRenewal returns when a renewal began or ended that another process has just reported. That may
-// have been some time ago.
+// reportedRenewal returns the true time of the start or end of a renewal that another process has just
+// reported. That may be some time ago.
 func (g *grant) reportedRenewal(r subjects.Report, phase history.Phase) time.Duration {
 	now, at := g.c.run.rec.now(), r.By
 	if phase == history.Invoke {
 		at = r.At
 	}
-	if t, ok := g.c.m.passed(at, now); ok {
+	if t, ok := g.c.m.reachedAt(at, now); ok {
 		return t
 	}
 	return now
+}
+
+// inspectHolder returns the holder of a lock, and its token if the subject reports one.
+func inspectHolder(ctx context.Context, i subjects.Inspector, name string) (owner string, token uint64, err error) {
+	if d, ok := i.(subjects.Describer); ok {
+		return d.Describe(ctx, name)
+	}
+	owner, err = i.Inspect(ctx, name)
+	return owner, 0, err
 }

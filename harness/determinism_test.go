@@ -16,48 +16,48 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-// twice runs a scenario two times and says how the runs differ, or "".
-func twice(t testing.TB, s scenario.Scenario) string {
+// compareTwoRuns runs a scenario twice and returns how the runs differ, or "".
+func compareTwoRuns(t testing.TB, s scenario.Scenario) string {
 	a, b := recordOnly(t, s), recordOnly(t, s)
 	switch {
 	case a.TraceHash != b.TraceHash:
 		return fmt.Sprintf("trace hashes %016x and %016x", a.TraceHash, b.TraceHash)
 	case !slices.Equal(a.History, b.History):
-		return "one trace hash, two histories"
+		return "same trace hash, different histories"
 	case a.TraceHash == 0:
 		return "no trace hash"
 	}
 	return ""
 }
 
-// recordOnly is a simulation whose history is not judged.
+// recordOnly simulates s without checking its history.
 func recordOnly(t testing.TB, s scenario.Scenario) *harness.Result {
 	t.Helper()
 	subject, err := registry.Find(s.Subject)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := harness.Experiment(s, subject, sim.Config{Chooser: sim.NewRandom(s.Seed)})
+	r, err := harness.SimulateUnchecked(s, subject, sim.Config{Chooser: sim.NewRandom(s.Seed)})
 	if err != nil {
 		t.Fatalf("seed %d: %v", s.Seed, err)
 	}
 	return r
 }
 
-func TestOneScenarioIsOneRun(t *testing.T) {
+func TestDeterminismOfVariedScenarios(t *testing.T) {
 	first := fixture.FirstSeed(t)
 	n := fixture.Count(300, 300)
 	t.Logf("%d scenarios, each run twice (%s=1 for more)", n, fixture.LongVariable)
 	for seed := first; seed < first+uint64(n); seed++ {
 		s := fixture.Varied(t, seed)
-		if differs := twice(t, s); differs != "" {
+		if differs := compareTwoRuns(t, s); differs != "" {
 			b, _ := s.Encode()
 			t.Fatalf("seed %d: %s\n%s\n%s", seed, differs, fixture.ReplayHint(s), b)
 		}
 	}
 }
 
-func TestTheVerdictOfARunIsAPartOfItsSameness(t *testing.T) {
+func TestDeterminismOfResults(t *testing.T) {
 	first := fixture.FirstSeed(t)
 	for seed := first; seed < first+uint64(fixture.Count(50, 10)); seed++ {
 		s := fixture.Varied(t, seed)
@@ -74,7 +74,7 @@ func TestTheVerdictOfARunIsAPartOfItsSameness(t *testing.T) {
 	}
 }
 
-func TestRecordedChoicesGiveTheSameRun(t *testing.T) {
+func TestChoicesReplay(t *testing.T) {
 	first := fixture.FirstSeed(t)
 	for seed := first; seed < first+uint64(fixture.Count(40, 10)); seed++ {
 		s := fixture.Varied(t, seed)
@@ -97,7 +97,7 @@ func TestRecordedChoicesGiveTheSameRun(t *testing.T) {
 	}
 }
 
-func TestChoicesOfAnotherRunAreRefused(t *testing.T) {
+func TestChoicesOfOtherRunAreRejected(t *testing.T) {
 	s := fixture.Draw(t, fixture.Short(t, reference.Name, "all"), 1)
 	recorder := sim.NewRecorder(sim.NewRandom(s.Seed))
 	if _, err := harness.Simulate(t.Context(), fixture.Subject(t, s), s, recorder); err != nil {
@@ -107,7 +107,7 @@ func TestChoicesOfAnotherRunAreRefused(t *testing.T) {
 	other.Clients--
 	other.Plan = nil
 	if _, err := harness.Simulate(t.Context(), fixture.Subject(t, other), other, sim.NewReplayer(recorder.Choices())); err == nil {
-		t.Error("the choices of one scenario were replayed in another one")
+		t.Error("replaying the choices of a different scenario succeeded")
 	}
 }
 
@@ -116,7 +116,7 @@ func TestSeedsDiffer(t *testing.T) {
 	for seed := range uint64(50) {
 		h := recordOnly(t, fixture.Draw(t, fixture.Short(t, reference.Name, "all"), seed)).TraceHash
 		if other, ok := hashes[h]; ok {
-			t.Errorf("seeds %d and %d have one trace hash", seed, other)
+			t.Errorf("seeds %d and %d have the same trace hash", seed, other)
 		}
 		hashes[h] = seed
 	}

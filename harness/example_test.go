@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// A store is handed over too: one of package target, or a kind of one's own.
+// Real backends are passed in: one from package backend, or your own.
 func ExampleRun() {
 	s := scenario.Scenario{
 		Backend: "memory", Clients: 2, TTL: scenario.Duration(200 * time.Millisecond), Duration: scenario.Duration(time.Second), LivenessTTLs: 3,

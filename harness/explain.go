@@ -17,12 +17,13 @@ import (
 // The maximum number of store operations in an explanation, and of those that ended before the
 // first client was granted the lock.
 const (
-	mostSteps  = 12
-	mostBefore = 4
+	// Limits on the store operations in an explanation: in total, and before the first grant.
+	maxSteps       = 12
+	maxStepsBefore = 4
 )
 
-// Explain returns the result of simulating r's scenario again, this time with StoreOps. It
-// returns r itself if that is not possible, or if r violates nothing.
+// Explain simulates r's scenario again and returns the result with StoreOps. It returns r itself if
+// that is not possible, or if r has no violation.
 func Explain(ctx context.Context, subject subjects.Subject, r *Result) *Result {
 	if r.Scenario.Backend != scenario.BackendSim || r.Stuck != "" || r.Interrupted || r.Violated() == nil {
 		return r
@@ -42,7 +43,7 @@ type Step struct {
 	Text   string
 }
 
-// Who names the client, or the store.
+// Who returns the name of the step's client, or "store".
 func (s Step) Who() string {
 	if s.Client == fault.Store {
 		return "store"
@@ -96,9 +97,9 @@ func leadingEvents(h history.Events, p *linearizability.Property) []int {
 	return p.Events
 }
 
-// LeadingFaults returns the faults that may have led to r's violation: those of the store and of
-// the clients in its Steps that were active during these, and their pauses and suspends up to a
-// ttl earlier.
+// LeadingFaults returns the faults that may have led to r's violation: those on the store or on a
+// client in its Steps that were active during those steps, and pauses and suspends of those clients up
+// to one ttl earlier.
 func (r *Result) LeadingFaults() fault.Plan {
 	p := r.Violated()
 	if p == nil {
@@ -113,33 +114,34 @@ func (r *Result) LeadingFaults() fault.Plan {
 		involved[op.Client], from = true, min(from, op.From)
 	}
 	return slices.DeleteFunc(r.injected(), func(f fault.Fault) bool {
-		lasts := f.End() >= from || stops(f) && f.End()+r.Params.TTL >= from || f.Kind == fault.ClockJump || f.Kind == fault.ClockOffset
+		lasts := f.End() >= from || suspendsProcess(f) && f.End()+r.Params.TTL >= from || f.Kind == fault.ClockJump || f.Kind == fault.ClockOffset
 		return !involved[f.Target] || !lasts || int64(f.Start) > p.At
 	})
 }
 
-// stops reports whether a fault stops a process for a while.
-func stops(f fault.Fault) bool {
+// suspendsProcess reports whether a fault stops a process for a while.
+func suspendsProcess(f fault.Fault) bool {
 	return f.Kind == fault.Pause || f.Kind == fault.TargetedPause || f.Kind == fault.Suspend
 }
 
-// injected is like Faults, but without the targeted faults of a simulation that never struck, and with
+// injected is like Faults, but omits targeted faults that never fired in a simulation, and includes
 // the faults that an exploration chose.
 func (r *Result) injected() fault.Plan {
 	plan := slices.DeleteFunc(slices.Clone(r.Scenario.Plan), func(f fault.Fault) bool {
 		return scenario.Simulated(r.Scenario.Backend) && len(fault.Describe(f.Kind).Moments) > 0
 	})
-	for _, s := range r.Strikes {
+	for _, s := range r.Firings {
 		s.Fault.Start = s.At.Truncate(time.Microsecond)
 		plan = append(plan, s.Fault)
 	}
 	return plan
 }
 
-// Faults returns the plan as it happened: a targeted fault that has struck begins then, and not when it was armed.
+// Faults returns the plan as it happened: a targeted fault starts when it fired, not when it was
+// armed.
 func (r *Result) Faults() fault.Plan {
 	plan := slices.Clone(r.Scenario.Plan)
-	for _, s := range r.Strikes {
+	for _, s := range r.Firings {
 		if i := slices.Index(plan, s.Fault); i >= 0 {
 			plan[i].Start = s.At.Truncate(time.Microsecond)
 		}
@@ -147,9 +149,9 @@ func (r *Result) Faults() fault.Plan {
 	return plan
 }
 
-// leadingTo returns the last operations of the clients involved in r's violation, until it
+// opsLeadingTo returns the last operations of the clients involved in r's violation, until it
 // happened.
-func leadingTo(r *Result, ops []StoreOp) []StoreOp {
+func opsLeadingTo(r *Result, ops []StoreOp) []StoreOp {
 	property := r.Violated()
 	if property == nil {
 		return nil
@@ -174,11 +176,10 @@ func leadingTo(r *Result, ops []StoreOp) []StoreOp {
 	slices.SortStableFunc(kept, func(a, b StoreOp) int { return cmp.Compare(a.To, b.To) })
 	kept = withoutPolls(kept)
 	before, _ := slices.BinarySearchFunc(kept, r.History[property.Events[0]].At, func(o StoreOp, at int64) int { return cmp.Compare(int64(o.To), at+1) })
-	return kept[max(0, before-mostBefore, len(kept)-mostSteps):]
+	return kept[max(0, before-maxStepsBefore, len(kept)-maxSteps):]
 }
 
-// withoutPolls removes the reads between the first and the last of those in which a client found
-// the same.
+// withoutPolls keeps only the first and last of a client's consecutive reads with the same outcome.
 func withoutPolls(ops []StoreOp) []StoreOp {
 	last := map[int]int{} // the position of a client's last operation
 	between := make([]bool, len(ops))
@@ -186,7 +187,7 @@ func withoutPolls(ops []StoreOp) []StoreOp {
 		op := &ops[i]
 		if at, seen := last[op.Client]; seen {
 			before := &ops[at]
-			if op.What == "Get" && before.What == op.What && before.Key == op.Key && before.Outcome == op.Outcome {
+			if op.Op == "Get" && before.Op == op.Op && before.Key == op.Key && before.Outcome == op.Outcome {
 				op.Repeated = before.Repeated + 1
 				between[at] = before.Repeated > 0
 			}

@@ -11,9 +11,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// The two belong together for a minute, and ask the store all the time: what is told
-// is how it came to that.
-func TestAnExplanationEndsWhereTheHarmIsDone(t *testing.T) {
+// Two holders overlap for a minute and keep polling. The steps must show only what led to the overlap.
+func TestStepsEndAtViolation(t *testing.T) {
 	const s = int64(time.Second)
 	acquire := func(client int, at, grant int64) history.Event {
 		e := history.Event{At: at, Client: client, Process: client, Lock: "k", Op: history.OpAcquire, Phase: history.Invoke}
@@ -28,38 +27,38 @@ func TestAnExplanationEndsWhereTheHarmIsDone(t *testing.T) {
 		Name: linearizability.MutualExclusion, Verdict: linearizability.Violation, At: 3 * s, Lock: "k", Events: []int{2, 3, 4},
 	}}
 	var ops []StoreOp
-	add := func(client int, at int64, what string) {
-		ops = append(ops, StoreOp{From: time.Duration(at) - 1, To: time.Duration(at), Client: client, What: what, Key: "k", Outcome: "done", Applied: what != "Get"})
+	add := func(client int, at int64, op string) {
+		ops = append(ops, StoreOp{From: time.Duration(at) - 1, To: time.Duration(at), Client: client, Op: op, Key: "k", Outcome: "done", Applied: op != "Get"})
 	}
 	add(0, s+1, "Get")
 	add(1, s+2, "Get")
-	add(2, s+3, "Get")    // somebody else's
-	add(3, s+4, "Delete") // too, but it is the reason
+	add(2, s+3, "Get")    // an uninvolved client
+	add(3, s+4, "Delete") // also uninvolved, but it is the cause
 	add(0, 2*s, "Put")
 	add(1, 3*s, "Put")
 	for i := range int64(50) {
 		add(0, (4+i)*s, "Poll")
 	}
-	r.StoreOps = leadingTo(r, ops)
+	r.StoreOps = opsLeadingTo(r, ops)
 	told := ""
 	for _, step := range Steps(r) {
 		told += step.String() + "\n"
 	}
 	for _, want := range []string{"c0  Get", "c1  Get", "c0  Put", "c1  Put", "(grant 1)", "(grant 2)", "releases grant 1", "c3  Delete"} {
 		if !strings.Contains(told, want) {
-			t.Errorf("%q is not told", want)
+			t.Errorf("%q is missing", want)
 		}
 	}
 	for _, not := range []string{"Poll", "c2"} {
 		if strings.Contains(told, not) {
-			t.Errorf("%q is told", not)
+			t.Errorf("%q is shown", not)
 		}
 	}
 	if t.Failed() {
 		t.Log(told)
 	}
-	if got := leadingTo(&Result{}, ops); got != nil {
-		t.Errorf("of nothing violated: %v", got)
+	if got := opsLeadingTo(&Result{}, ops); got != nil {
+		t.Errorf("without a violation: %v", got)
 	}
 }
 

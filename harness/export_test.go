@@ -9,8 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
-// takesRealTime leaves a test out under -short, and checks that it leaves nothing
-// behind: no goroutine and no temporary folder.
+// takesRealTime marks a test as slow, and checks that it leaks no goroutine or temporary file.
 func takesRealTime(t *testing.T) {
 	t.Helper()
 	slow.Test(t)
@@ -21,17 +20,17 @@ func takesRealTime(t *testing.T) {
 		goleak.VerifyNone(t, before)
 		left, err := filepath.Glob(filepath.Join(temp, "*"))
 		if err != nil || len(left) > 0 {
-			t.Errorf("left in the temporary folder: %v, %v", left, err)
+			t.Errorf("left in the temporary directory: %v, %v", left, err)
 		}
 	})
 }
 
 // For the tests in package harness_test, which need package search and so cannot be in this one.
 var (
-	TakesRealTime = takesRealTime
-	Experiment    = experiment
-	OwnerName     = ownerName
-	Sleep         = waitUntil
+	TakesRealTime     = takesRealTime
+	SimulateUnchecked = simulateUnchecked
+	OwnerName         = ownerName
+	Sleep             = sleep
 )
 
-type NoStore = unknown
+type NoStore = noStore

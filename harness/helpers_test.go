@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// sweep runs a sweep that must not end in an error.
+// sweep runs s, by default with the subject that it names, and fails the test on an error.
 func sweep(t testing.TB, s search.Sweep) *search.Summary {
 	t.Helper()
 	if s.Subject.New == nil {
@@ -24,7 +24,7 @@ func sweep(t testing.TB, s search.Sweep) *search.Summary {
 	return summary
 }
 
-// property returns what a summary says of one property.
+// property returns the summary's result for one property.
 func property(t testing.TB, s *search.Summary, name string) linearizability.Property {
 	t.Helper()
 	for _, p := range s.Properties {
@@ -36,7 +36,7 @@ func property(t testing.TB, s *search.Summary, name string) linearizability.Prop
 	return linearizability.Property{}
 }
 
-// simulated runs a scenario in the simulator; it must run.
+// simulated runs s in the simulator, and fails the test on an error.
 func simulated(t testing.TB, s scenario.Scenario) *harness.Result {
 	t.Helper()
 	r, err := harness.Run(context.Background(), fixture.Subject(t, s), s)

@@ -20,9 +20,9 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// lockServer is a small lock service with a protocol of its own. A connection is a
-// session: it takes the lock by a line with its name, is told of the grant by a number
-// that rises, and gives it back by ending.
+// lockServer is a small lock service with its own protocol. Each connection is a session: the client
+// sends a line with the lock's name, receives an increasing grant number, and releases by
+// disconnecting.
 type lockServer struct {
 	mu     sync.Mutex
 	grants int
@@ -119,7 +119,7 @@ func (l lockLibrary) lock(ctx context.Context, name string) (*lockSession, error
 	return s, nil
 }
 
-// libraryLock wraps that library as it is.
+// libraryLock returns a subject that uses lockLibrary unmodified.
 func libraryLock() subjects.Subject {
 	return subjects.Subject{
 		Name: "library", RealServer: true,
@@ -139,13 +139,13 @@ type libraryLocker struct {
 }
 
 func (l libraryLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	asked := ctx
+	callCtx := ctx
 	if o.Try {
 		limited, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 		defer cancel()
-		asked = limited
+		callCtx = limited
 	}
-	s, err := l.lock(asked, l.prefix+"/"+name)
+	s, err := l.lock(callCtx, l.prefix+"/"+name)
 	if o.Try && err != nil && ctx.Err() == nil {
 		return nil, &lock.HeldError{Name: name}
 	}
@@ -160,7 +160,7 @@ func (s *lockSession) ValidUntil() (time.Duration, bool) { return 0, false }
 func (s *lockSession) Lost() context.Context             { return s.lost }
 func (s *lockSession) Release(context.Context) error     { return s.conn.Close() }
 
-func TestAClientLibraryMeetsTheNetworkAndDies(t *testing.T) {
+func TestLibrarySurvivesCrashesAndOutage(t *testing.T) {
 	harness.TakesRealTime(t)
 	kind := backend.Server("locks", startLockServer(t))
 	s := liveScenario(t, "locks", "latency,partition,partition-replies,hold,crash,store-down", 300*time.Millisecond, 3*time.Second)
@@ -186,20 +186,18 @@ func TestAClientLibraryMeetsTheNetworkAndDies(t *testing.T) {
 			continue
 		}
 		if at > 2100*time.Millisecond && at < 2900*time.Millisecond {
-			t.Errorf("c%d was granted the lock at %s, while nothing arrives", e.Client, at)
+			t.Errorf("c%d was granted the lock at %s, while the store was down", e.Client, at)
 		}
 		if at > 3*time.Second {
 			late++
 		}
 	}
 	if late == 0 {
-		t.Error("no grant after all was healed")
+		t.Error("no grant after the faults ended")
 	}
 }
 
-// What cannot reach a client library is refused, and so is a world that has no server
-// for it, or nothing but a server.
-func TestWhereAClientLibraryCannotRunIsSaid(t *testing.T) {
+func TestLibraryUnsupportedSetups(t *testing.T) {
 	harness.TakesRealTime(t)
 	address := startLockServer(t)
 	kinds := []backend.Kind{backend.Memory(), backend.Server("locks", address), backend.Server("nowhere", "localhost")}
@@ -216,11 +214,11 @@ func TestWhereAClientLibraryCannotRunIsSaid(t *testing.T) {
 		{libraryLock(), "locks", "lose-reply", "fault lose-reply cannot be injected on backend locks: the server's protocol is not given"},
 		{reference, "locks", "none", "backend locks is known only by its address"},
 	} {
-		kindsOfFault, err := fault.ParseKinds(c.faults)
+		faultKinds, err := fault.ParseKinds(c.faults)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := scenario.Scenario{Subject: c.subject.Name, Backend: c.backend, Kinds: kindsOfFault, TTL: scenario.Duration(300 * time.Millisecond), Duration: scenario.Duration(time.Second)}
+		s := scenario.Scenario{Subject: c.subject.Name, Backend: c.backend, Kinds: faultKinds, TTL: scenario.Duration(300 * time.Millisecond), Duration: scenario.Duration(time.Second)}
 		if s, err = s.WithDefaults().Draw(c.subject, 1, 0); err != nil {
 			t.Fatal(err)
 		}

@@ -13,89 +13,87 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// gatedTarget is a target whose connections take until they are let in, as in
-// the middle of a partition.
-type gatedTarget struct {
+// gatedInstance blocks Connect until its gate is closed, as a partition would.
+type gatedInstance struct {
 	backend.Instance
-	asked chan struct{}
-	gate  chan struct{}
+	connecting chan struct{}
+	gate       chan struct{}
 }
 
-func (g gatedTarget) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
-	g.asked <- struct{}{}
+func (g gatedInstance) Connect(ctx context.Context, client int, via string) (*backend.Connection, error) {
+	g.connecting <- struct{}{}
 	<-g.gate
 	return g.Instance.Connect(ctx, client, via)
 }
 
-// slotUnderTest returns a slot that is down once, and its gate.
-func slotUnderTest(t *testing.T) (*slot, gatedTarget) {
+// slotUnderTest returns a crashed slot and its backend.
+func slotUnderTest(t *testing.T) (*slot, gatedInstance) {
 	t.Helper()
 	memory, err := backend.Memory().Open(t.Context(), backend.Options{Namespace: "slots"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := gatedTarget{memory, make(chan struct{}, 8), make(chan struct{})}
+	g := gatedInstance{memory, make(chan struct{}, 8), make(chan struct{})}
 	s := scenario.Scenario{Backend: "memory", TTL: scenario.Duration(time.Second)}.WithDefaults()
-	l := &liveRun{target: g, started: time.Now(), choices: live.NewSyncChooser(sim.NewRandom(1))}
+	l := &liveRun{instance: g, started: time.Now(), choices: live.NewSyncChooser(sim.NewRandom(1))}
 	l.run = newRun(s, reference.Subject(), l.now)
 	l.ctx, l.stop = context.WithCancelCause(t.Context())
 	slot := &slot{run: l, down: 1, faults: live.NewStoreFaults("c0", l.choices)}
 	slot.clock = live.NewClock(l.now, live.ClockConfig{Wall: sim.Epoch})
 	l.slots = append(l.slots, slot)
 	t.Cleanup(func() {
-		if err := l.windDown(); err != nil {
+		if err := l.shutdown(); err != nil {
 			t.Error(err)
 		}
 	})
 	return slot, g
 }
 
-// Two crashes whose restarts overlap leave one process. They left two once: one
-// of them renewed for ever, and nobody else got the lock.
-func TestRestartsThatOverlapLeaveOneProcess(t *testing.T) {
+// Overlapping restarts must leave one process. They used to leave two, one of which renewed forever.
+func TestSlotOverlappingRestarts(t *testing.T) {
 	s, g := slotUnderTest(t)
 	var restarts sync.WaitGroup
 	restarts.Go(s.restart)
-	<-g.asked // the first restart is connecting
+	<-g.connecting // the first restart is connecting
 	s.crash(nil)
 	restarts.Go(s.restart)
-	<-g.asked // and so is the second
+	<-g.connecting // and so is the second
 	close(g.gate)
 	restarts.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failed != nil || s.current == nil || !s.current.lives() {
+	if s.failed != nil || s.current == nil || !s.current.running() {
 		t.Fatalf("no process runs: %v", s.failed)
 	}
-	if len(s.finished) != 1 || s.finished[0].lives() {
-		t.Errorf("%d processes were given up; one was wanted, and it must not run", len(s.finished))
+	if len(s.finished) != 1 || s.finished[0].running() {
+		t.Errorf("%d processes were discarded, want one that is not running", len(s.finished))
 	}
 }
 
-func (in *incarnation) lives() bool {
+func (in *incarnation) running() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.client != nil && !in.ended
 }
 
-// A process that comes up after the client crashed again must not run.
-func TestAProcessThatComesUpWhileDownIsGivenUp(t *testing.T) {
+// A process that connects after the client has crashed again must not run.
+func TestSlotDiscardsRestartWhileDown(t *testing.T) {
 	s, g := slotUnderTest(t)
 	var restarts sync.WaitGroup
 	restarts.Go(s.restart)
-	<-g.asked
+	<-g.connecting
 	s.crash(nil)
 	close(g.gate)
 	restarts.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.current != nil || len(s.finished) != 1 || s.finished[0].lives() {
+	if s.current != nil || len(s.finished) != 1 || s.finished[0].running() {
 		t.Error("a process runs although the client is down")
 	}
 }
 
-// A process that has crashed cannot take its successor with it.
-func TestAProcessDiesForItselfAlone(t *testing.T) {
+// A crash meant for an earlier process must not kill its successor.
+func TestSlotIgnoresStaleCrash(t *testing.T) {
 	s, g := slotUnderTest(t)
 	close(g.gate)
 	s.restart()
@@ -103,17 +101,17 @@ func TestAProcessDiesForItselfAlone(t *testing.T) {
 	s.crash(nil)
 	s.restart()
 	if s.crash(first) {
-		t.Error("a process that was gone crashed once more")
+		t.Error("an ended process crashed again")
 	}
-	if s.current == nil || !s.current.lives() || s.current == first {
+	if s.current == nil || !s.current.running() || s.current == first {
 		t.Error("the second process does not run")
 	}
 }
 
-// A client may die while the run is wound down: what it then wants started must
-// neither run nor race with the wait (go test -race is what sees the latter).
-func TestTasksStartNothingOnceTheyAreWaitedFor(t *testing.T) {
-	var background tasks
+// A client may crash during shutdown. Its restart must neither run nor race with wait; -race detects
+// the latter.
+func TestTaskGroupIgnoresGoAfterWait(t *testing.T) {
+	var background taskGroup
 	first := make(chan struct{})
 	background.Go(func() { <-first })
 	var started sync.WaitGroup

@@ -18,10 +18,10 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// Command returns the lock that a program is (docs/subject-protocol.md). It starts the program to ask
-// what it is and what it promises. The error names the program's mistake, if it is one.
+// Command returns a subject for a program that speaks the subject protocol (docs/subject-protocol.md).
+// It starts the program to get its name, capabilities and promises.
 func Command(ctx context.Context, name string, command ...string) (subjects.Subject, error) {
-	first, err := askProgram(ctx, command, scenario.Scenario{}.WithDefaults().Settings(0))
+	first, err := describeProgram(ctx, command, scenario.Scenario{}.WithDefaults().Settings(0))
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
@@ -33,7 +33,7 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 		defer mu.Unlock()
 		p, ok := known[s]
 		if !ok {
-			d, err := askProgram(context.WithoutCancel(ctx), command, s)
+			d, err := describeProgram(context.WithoutCancel(ctx), command, s)
 			failed = cmp.Or(failed, err)
 			p, known[s] = d.Promises, d.Promises
 		}
@@ -51,30 +51,30 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 	}, nil
 }
 
-// describeLimit ends the wait for a description even if the program is short of CPU time all along.
-const describeLimit = 2 * time.Minute
+// describeTimeout bounds the wait for a description, even if the program is starved of CPU time
+// throughout.
+const describeTimeout = 2 * time.Minute
 
-func askProgram(ctx context.Context, command []string, s subjects.Settings) (program.Description, error) {
+func describeProgram(ctx context.Context, command []string, s subjects.Settings) (program.Description, error) {
 	p, err := live.StartProcess(command)
 	if err != nil {
 		return program.Description{}, err
 	}
 	began := time.Now()
-	stalls := stallWatch{now: func() time.Duration { return time.Since(began) }}
+	stalls := stallMonitor{now: func() time.Duration { return time.Since(began) }}
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
-	ctx, cancel := context.WithTimeoutCause(ctx, describeLimit, fmt.Errorf("the program did not answer %q within %s", protocol.Describe, describeLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, describeTimeout, fmt.Errorf("the program did not answer %q within %s", protocol.Describe, describeTimeout))
 	defer cancel()
 	rt := live.NewRuntime(live.NewClock(stalls.now, live.ClockConfig{}))
 	return program.Describe(ctx, rt, stalls.watchProcess(ctx, watchers.Go, p), s)
 }
 
-// ProgramKinds returns the kinds of faults of a store that can be injected into a lock that is a
-// program.
+// ProgramKinds returns the backend's default faults for a subject that is the program p.
 func ProgramKinds(k backend.Kind, p *subjects.Program) ([]fault.Kind, error) {
 	kinds, err := fault.ParseKinds(cmp.Or(k.Faults, backend.LibraryFaults))
 	if k.Protocol != "" {
-		kinds = append(kinds, singleCalls...)
+		kinds = append(kinds, perRequestFaults...)
 	}
 	if k.Restarts != nil && k.Restarts() {
 		kinds = append(kinds, fault.StoreRestart)
@@ -82,20 +82,20 @@ func ProgramKinds(k backend.Kind, p *subjects.Program) ([]fault.Kind, error) {
 	if live.CanStop {
 		kinds = append(kinds, fault.Pause)
 	}
-	var reach []fault.Kind
+	var injectable []fault.Kind
 	for _, kind := range fault.Kinds() {
 		world, _ := fault.Injectable(kind, fault.LiveProcesses)
 		protocol, _ := k.Protocol.Injectable(kind)
 		if world && protocol && scenario.ReachesProgram(kind, p) && slices.Contains(kinds, kind) {
-			reach = append(reach, kind)
+			injectable = append(injectable, kind)
 		}
 	}
-	return reach, err
+	return injectable, err
 }
 
-// programs are the processes of one client whose lock is a program, one after the other. Faults that
-// last longer than a process affect the next one too.
-type programs struct {
+// programState tracks the successive processes of a client whose subject is a program. A fault that
+// outlasts one process affects the next one too.
+type programState struct {
 	mu      sync.Mutex
 	process *live.Process // the current one, or the last
 	client  *program.Client
@@ -112,7 +112,7 @@ func (in *incarnation) launch(env subjects.Env) (subjects.Locker, error) {
 	}
 	link := in.slot.run.stalls.watchProcess(in.slot.run.ctx, in.slot.run.background.Go, process)
 	c := program.Start(env, link, described.Can)
-	p := &in.slot.programs
+	p := &in.slot.program
 	p.mu.Lock()
 	p.process, p.client = process, c
 	if p.stops > 0 {
@@ -127,7 +127,7 @@ func (in *incarnation) launch(env subjects.Env) (subjects.Locker, error) {
 }
 
 // kill kills the current process, if there is one.
-func (p *programs) kill() {
+func (p *programState) kill() {
 	p.mu.Lock()
 	process := p.process
 	p.mu.Unlock()
@@ -137,7 +137,7 @@ func (p *programs) kill() {
 }
 
 // stop stops the client's process until resume.
-func (p *programs) stop() {
+func (p *programState) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stops++; p.stops == 1 && p.process != nil {
@@ -145,7 +145,7 @@ func (p *programs) stop() {
 	}
 }
 
-func (p *programs) resume() {
+func (p *programState) resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stops--; p.stops == 0 && p.process != nil {
@@ -154,15 +154,15 @@ func (p *programs) resume() {
 }
 
 // AddRate implements live.ClockFaults.
-func (p *programs) AddRate(ppm int64) { p.turn(protocol.ClockSkew{RatePPM: ppm}) }
+func (p *programState) AddRate(ppm int64) { p.addSkew(protocol.ClockSkew{RatePPM: ppm}) }
 
 // AddOffset implements live.ClockFaults.
-func (p *programs) AddOffset(d time.Duration) { p.turn(protocol.ClockSkew{Wall: int64(d)}) }
+func (p *programState) AddOffset(d time.Duration) { p.addSkew(protocol.ClockSkew{Wall: int64(d)}) }
 
 // Jump implements live.ClockFaults.
-func (p *programs) Jump(d time.Duration) { p.AddOffset(d) }
+func (p *programState) Jump(d time.Duration) { p.AddOffset(d) }
 
-func (p *programs) turn(by protocol.ClockSkew) {
+func (p *programState) addSkew(by protocol.ClockSkew) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.skew.RatePPM += by.RatePPM
@@ -172,8 +172,8 @@ func (p *programs) turn(by protocol.ClockSkew) {
 	}
 }
 
-// startPrograms prepares the clients whose lock is a program. Their clocks are the one that all
-// processes of this machine read, so that what a program says of its times can be compared.
+// startPrograms prepares the clients of a subject that is a program. They all use the host's monotonic
+// clock, so that the times that programs report are comparable.
 func (l *liveRun) startPrograms() error {
 	if failed := l.subject.Program.DescribeErr; failed != nil && failed() != nil {
 		return failed()
@@ -188,7 +188,7 @@ func (l *liveRun) startPrograms() error {
 		if err != nil {
 			return fmt.Errorf("client c%d: %w", s.index, err)
 		}
-		s.take(in)
+		s.install(in)
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ func (s *slot) prepareProgram() (*incarnation, error) {
 		return nil, err
 	}
 	return &incarnation{
-		slot: s, runtime: live.NewRuntime(s.clock), store: live.NewStore(subjects.CASOnly(unknown{}), s.faults), library: library,
-		hangUp: func() {}, done: make(chan struct{}),
+		slot: s, runtime: live.NewRuntime(s.clock), store: live.NewStore(subjects.CASOnly(noStore{}), s.faults), library: library,
+		disconnect: func() {}, done: make(chan struct{}),
 	}, nil
 }

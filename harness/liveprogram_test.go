@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// programVariable names the program that the test binary plays instead of running tests.
+// programVariable names the program that the test binary runs instead of the tests.
 const programVariable = "LOCKPROOF_TEST_PROGRAM"
 
 func TestMain(m *testing.M) {
@@ -41,8 +41,8 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// playedBy returns the test binary as a program under test.
-func playedBy(t *testing.T, program string) subjects.Subject {
+// testProgram returns the test binary as a program under test.
+func testProgram(t *testing.T, program string) subjects.Subject {
 	t.Helper()
 	t.Setenv(programVariable, program)
 	s, err := harness.Command(t.Context(), program, os.Args[0])
@@ -53,10 +53,10 @@ func playedBy(t *testing.T, program string) subjects.Subject {
 }
 
 // The processes of a lock are stopped, killed and cut off, and the lock keeps its promises.
-func TestTheClientsOfAProgramAreProcesses(t *testing.T) {
+func TestProgramSurvivesProcessFaults(t *testing.T) {
 	harness.TakesRealTime(t)
 	kind := backend.Server("locks", startLockServer(t))
-	subject := playedBy(t, "library")
+	subject := testProgram(t, "library")
 	s := scenario.Scenario{Subject: subject.Name, Backend: "locks", Clients: 3, TTL: scenario.Duration(300 * time.Millisecond), Duration: scenario.Duration(3 * time.Second), Processes: true}.WithDefaults()
 	s.Plan = fault.Plan{
 		{Kind: fault.Pause, Target: 0, Start: 300 * time.Millisecond, Duration: 500 * time.Millisecond},
@@ -80,13 +80,13 @@ func TestTheClientsOfAProgramAreProcesses(t *testing.T) {
 	}
 }
 
-func TestAProgramSaysThatItsKeysMustExpire(t *testing.T) {
-	if playedBy(t, "library").BucketTTL || !playedBy(t, "expiring").BucketTTL {
+func TestProgramNeedsExpiry(t *testing.T) {
+	if testProgram(t, "library").BucketTTL || !testProgram(t, "expiring").BucketTTL {
 		t.Error("only the second lock needs a store that removes old keys")
 	}
 }
 
-func TestAProgramThatCannotBeAskedIsExplained(t *testing.T) {
+func TestProgramStartErrors(t *testing.T) {
 	harness.TakesRealTime(t)
 	t.Setenv(programVariable, "exits")
 	for command, want := range map[string]string{
@@ -100,7 +100,7 @@ func TestAProgramThatCannotBeAskedIsExplained(t *testing.T) {
 }
 
 func TestProgramDescribeErrorFailsRun(t *testing.T) {
-	subject := playedBy(t, "picky")
+	subject := testProgram(t, "picky")
 	s := scenario.Scenario{Subject: subject.Name, Backend: "locks", TTL: scenario.Duration(100 * time.Millisecond), Duration: 1, Processes: true}.WithDefaults()
 	if _, err := harness.Run(t.Context(), subject, s, backend.Server("locks", startLockServer(t))); err == nil || !strings.Contains(err.Error(), "shortest_lease") {
 		t.Errorf("error %v, want that of the promises", err)

@@ -13,33 +13,34 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/live"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// windDown is how long the tasks of a live run may take to end after the run. Taking longer
-// is an error, for example of a request that ignores its context.
-const windDown = 10 * time.Second
+// shutdownTimeout is how long the tasks of a live run may take to exit after the run. Taking longer is
+// an error; for example, a request may be ignoring its context.
+const shutdownTimeout = 10 * time.Second
 
-// liveNoticeSlack is how late a loss may be reported on a machine that is not busy. The
-// additional lateness of this machine is measured during the run, and extends it.
+// liveNoticeSlack is how late a loss may be reported on an idle host. Timer lateness measured during
+// the run extends it.
 const liveNoticeSlack = 500 * time.Millisecond
 
 // liveRun is one run against a real server.
 type liveRun struct {
 	*run
-	target backend.Instance
-	// secrets redacts what the server, its client library and the subject say.
+	instance backend.Instance
+	// secrets redacts messages from the server, its client library and the subject.
 	secrets *redact.Redactor
-	// container names the data of the run.
-	container string
-	protocol  live.Protocol // in which single calls of a client library go wrong
+	// namespace holds the run's data.
+	namespace string
+	protocol  live.Protocol // parsed by the proxies, for per-request faults
 	choices   *live.SyncChooser
 	started   time.Time
 	slots     []*slot
-	// background are the restarts in progress and the monitor for stalls.
-	background tasks
-	stalls     stallWatch
+	// background has the restarts in progress and the stall monitor.
+	background taskGroup
+	stalls     stallMonitor
 	healed     time.Duration // when the last fault was over
 	injected   []sim.Firing  // when each fault really began and ended
 
@@ -48,30 +49,30 @@ type liveRun struct {
 }
 
 // runLive runs a scenario against a real server.
-func (b *Runner) runLive(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log LogLevel) (_ *Result, err error) {
+func (rn *Runner) runLive(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log LogLevel) (_ *Result, err error) {
 	secrets := redact.FromProcess()
 	defer func() { err = secrets.Error(err) }()
-	kind, err := backend.Find(b.Backends, s.Backend)
+	kind, err := backend.Find(rn.Backends, s.Backend)
 	if err != nil {
 		return nil, err
 	}
-	protocol, err := spoken(subject, s, kind)
+	protocol, err := proxyProtocol(subject, s, kind)
 	if err != nil {
 		return nil, err
 	}
-	srv, container, err := openTarget(ctx, subject, s, kind)
+	srv, namespace, err := openBackend(ctx, subject, s, kind)
 	if err != nil {
 		return nil, err
 	}
-	l := &liveRun{target: srv, secrets: secrets, container: container, protocol: protocol, started: time.Now(), choices: live.NewSyncChooser(sim.NewRandom(s.Seed))}
+	l := &liveRun{instance: srv, secrets: secrets, namespace: namespace, protocol: protocol, started: time.Now(), choices: live.NewSyncChooser(sim.NewRandom(s.Seed))}
 	l.run = newRun(s, subject, l.now)
-	l.control = b.control
-	l.answers.now, l.answers.lease = l.now, s.TTL.D()
+	l.control = rn.control
+	l.health.now, l.health.lease = l.now, s.TTL.D()
 	if log == LogOperations {
 		l.run.ops = &opLog{now: l.now}
 	}
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
-	result, err := l.perform(ctx)
+	result, err := l.execute(ctx)
 	if closeErr := srv.Close(); err == nil && closeErr != nil {
 		err = fmt.Errorf("backend %s: %w", s.Backend, closeErr)
 	}
@@ -79,7 +80,7 @@ func (b *Runner) runLive(ctx context.Context, subject subjects.Subject, s scenar
 		return nil, err
 	}
 	if l.ops != nil {
-		result.StoreOps = leadingTo(result, l.ops.ops)
+		result.StoreOps = opsLeadingTo(result, l.ops.ops)
 	}
 	return result, nil
 }
@@ -87,26 +88,26 @@ func (b *Runner) runLive(ctx context.Context, subject subjects.Subject, s scenar
 // now is the true time: the host's monotonic clock since the start of the run.
 func (l *liveRun) now() time.Duration { return time.Since(l.started) }
 
-// perform starts the clients, injects the faults, and always stops everything at the end.
-func (l *liveRun) perform(caller context.Context) (*Result, error) {
+// execute starts the clients, injects the faults, and always stops everything at the end.
+func (l *liveRun) execute(caller context.Context) (*Result, error) {
 	defer l.closeProxies()
 	ctx, cancel := context.WithCancel(caller)
 	defer cancel()
-	l.over = cancel
+	l.endEarly = cancel
 	if err := l.connect(ctx); err != nil {
-		return nil, errors.Join(err, l.windDown())
+		return nil, errors.Join(err, l.shutdown())
 	}
 	l.started = time.Now()
 	if l.subject.Program != nil {
 		if err := l.startPrograms(); err != nil {
-			return nil, errors.Join(err, l.windDown())
+			return nil, errors.Join(err, l.shutdown())
 		}
 	}
 	l.stalls.now = l.now
 	l.stalls.watch(l.ctx, l.background.Go)
 	for _, s := range l.slots {
 		if err := s.current.start(); err != nil {
-			return nil, errors.Join(err, l.windDown())
+			return nil, errors.Join(err, l.shutdown())
 		}
 	}
 	timed := l.awaitOpening(ctx)
@@ -117,33 +118,34 @@ func (l *liveRun) perform(caller context.Context) (*Result, error) {
 	}
 	end := l.rec.cut()
 	for _, s := range l.slots {
-		s.settle()
+		s.flushGrants()
 	}
 	l.rec.close()
 	interrupted := caller.Err() != nil
-	if err := errors.Join(err, l.windDown(), l.failure(), l.misread()); err != nil && !interrupted {
+	if err := errors.Join(err, l.shutdown(), l.failure(), l.protocolError()); err != nil && !interrupted {
 		return nil, err
 	}
 	l.scenario = timed // the clients, which read it, have ended
 	return l.result(caller, end, interrupted), nil
 }
 
-// awaitEnd waits until the liveness phase is over. The phase is extended by the time in which
-// the process was stalled, up to maxExtension times. If that is not enough, liveness is
+// awaitEnd waits until the liveness phase is over. The phase is extended by the time for which the
+// process was stalled, up to maxExtension times its length. If that is not enough, progress is
 // unknown.
 func (l *liveRun) awaitEnd(ctx context.Context) {
 	const maxExtension = 4
 	phase := l.scenario.Length() - l.scenario.HealAt()
 	for ctx.Err() == nil {
-		left := l.healed + phase + min(l.stalls.lost(l.healed), maxExtension*phase) - l.now()
+		left := l.healed + phase + min(l.stalls.stalledSince(l.healed), maxExtension*phase) - l.now()
 		if left <= 0 {
 			return
 		}
-		waitUntil(ctx, left)
+		sleep(ctx, left)
 	}
 }
 
-func waitUntil(ctx context.Context, d time.Duration) {
+// sleep waits for d, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(max(0, d))
 	defer timer.Stop()
 	select {
@@ -159,7 +161,7 @@ func (l *liveRun) connect(ctx context.Context) error {
 		s.clock = live.NewClock(l.now, live.ClockConfig{
 			Now: time.Duration(l.choices.Choose("boot", uint64(time.Hour))), Wall: sim.Epoch,
 		})
-		if address := l.target.Address(i); address != "" {
+		if address := l.instance.Address(i); address != "" {
 			p, err := live.NewProxy(address, live.ProxyConfig{Name: ownerName(i), Chooser: l.choices, Protocol: l.protocol, Faults: s.faults})
 			if err != nil {
 				return err
@@ -168,7 +170,7 @@ func (l *liveRun) connect(ctx context.Context) error {
 		}
 		l.slots = append(l.slots, s)
 		if l.subject.Program != nil {
-			if err := s.admit(ctx); err != nil {
+			if err := s.fetchCredentials(ctx); err != nil {
 				return err
 			}
 			continue
@@ -177,14 +179,14 @@ func (l *liveRun) connect(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.take(in)
+		s.install(in)
 	}
 	return nil
 }
 
-// admit gets the credentials with which the client's program connects to the server.
-func (s *slot) admit(ctx context.Context) error {
-	connection, err := s.run.target.Connect(ctx, s.index, "")
+// fetchCredentials gets the credentials with which the client's program connects to the server.
+func (s *slot) fetchCredentials(ctx context.Context) error {
+	connection, err := s.run.instance.Connect(ctx, s.index, "")
 	if err != nil {
 		return fmt.Errorf("client c%d: %w", s.index, err)
 	}
@@ -206,11 +208,11 @@ func (l *liveRun) closeProxies() {
 	}
 }
 
-// windDown ends every client and waits for everything that they started.
-func (l *liveRun) windDown() error {
+// shutdown stops every client and waits for everything that they started.
+func (l *liveRun) shutdown() error {
 	l.stop(errors.New("the run is over"))
 	l.background.wait()
-	ctx, cancel := context.WithTimeout(context.Background(), windDown)
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	var errs []error
 	for _, s := range l.slots {
@@ -232,14 +234,14 @@ func (l *liveRun) windDown() error {
 func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted bool) *Result {
 	r := &Result{
 		Scenario: l.scenario, SubjectDigest: l.subject.Digest,
-		Server: l.secrets.String(l.target.Describe()), Params: l.params(end), History: l.rec.history, Interrupted: interrupted,
+		Server: l.secrets.String(l.instance.Describe()), Params: l.params(end), History: l.rec.history, Interrupted: interrupted,
 	}
 	for i, e := range r.History { // before the checkers quote them
 		if e.Phase == history.Fail || e.Phase == history.Info {
 			r.History[i].Detail = l.secrets.String(e.Detail)
 		}
 	}
-	stalls, lateness := l.stalls.found()
+	stalls, lateness := l.stalls.result()
 	r.Params.Stalls, r.Params.Lateness = stalls, lateness
 	r.Params.NoticeSlack = liveNoticeSlack
 	r.Params.HealAt = min(l.healed, end)
@@ -247,11 +249,11 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 		ctx = context.WithoutCancel(ctx)
 	}
 	if l.external() { // for other locks, the counts of requests show which calls were undisturbed
-		l.disturbed(&r.Params, nil, l.injected)
+		l.setDisturbed(&r.Params, nil, l.injected)
 	}
 	l.check(ctx, r, new(linearizability.Checker))
 	if l.opening.missed.Load() && r.Verdict.Verdict == linearizability.OK {
-		r.overrule(linearizability.Progress, linearizability.Unknown, "c0 was not granted the lock before the faults began, so no long hold was tested")
+		r.override(linearizability.Progress, linearizability.Unknown, "c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
 	r.Bypassed = l.bypassed(r.Coverage.Grants)
 	for _, s := range l.slots {
@@ -269,16 +271,16 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 // inject applies the plan and returns when the safety phase is over.
 func (l *liveRun) inject(ctx context.Context, timed scenario.Scenario) error {
 	targets := live.Targets{}
-	can := l.target.Faults()
+	can := l.instance.Faults()
 	targets.Server = live.Server{Stop: can.Stop, Start: can.Start, Failover: can.Failover}
 	for _, s := range l.slots {
 		// Connecting is slow; other faults must not wait for it.
 		crash, restart := func() { s.crash(nil) }, func() { l.background.Go(s.restart) }
 		c := live.Client{Clock: s.clock, Proxy: s.proxy, Store: s.faults, Crash: crash, Restart: restart}
 		if l.subject.Program != nil {
-			c.Clock = &s.programs
+			c.Clock = &s.program
 			if live.CanStop {
-				c.Stop, c.Continue = s.programs.stop, s.programs.resume
+				c.Stop, c.Continue = s.program.stop, s.program.resume
 			}
 		}
 		targets.Clients = append(targets.Clients, c)
@@ -296,6 +298,60 @@ func (l *liveRun) inject(ctx context.Context, timed scenario.Scenario) error {
 	for _, a := range applied {
 		l.injected = append(l.injected, sim.Firing(a))
 	}
-	waitUntil(ctx, timed.HealAt()-l.now())
+	sleep(ctx, timed.HealAt()-l.now())
 	return nil
 }
+
+// openBackend opens the scenario's backend with a new namespace, and returns both.
+func openBackend(ctx context.Context, subject subjects.Subject, s scenario.Scenario, k backend.Kind) (t backend.Instance, namespace string, err error) {
+	o := backend.Options{Namespace: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()), PingEvery: s.TTL.D() / 2}
+	if subject.BucketTTL {
+		o.Expiry = s.TTL.D()
+	}
+	t, err = k.Open(ctx, o)
+	if err != nil {
+		return nil, "", fmt.Errorf("backend %s: %w", s.Backend, err)
+	}
+	if subject.RealServer && t.Address(0) == "" {
+		err := fmt.Errorf("backend %s has no network address for a proxy, which subject %s needs because it uses its own client library", s.Backend, s.Subject)
+		return nil, "", errors.Join(err, t.Close())
+	}
+	return t, o.Namespace, nil
+}
+
+// rawStore returns store with the unconditional writes that the subject needs, or an error.
+// If the store has none and the subject needs none, they always fail.
+func rawStore(s scenario.Scenario, subject subjects.Subject, store lock.Store) (subjects.RawStore, error) {
+	if store == nil {
+		if !subject.RealServer {
+			return nil, fmt.Errorf("backend %s is known only by its address, and subject %s needs a store", s.Backend, s.Subject)
+		}
+		store = noStore{}
+	}
+	if _, ok := store.(subjects.ConditionalStore); subject.ValueConditions && !ok {
+		return nil, fmt.Errorf("backend %s has no writes that depend on the value, which subject %s needs; the simulator has them", s.Backend, s.Subject)
+	}
+	if raw, ok := store.(subjects.RawStore); ok {
+		return raw, nil
+	}
+	if subject.Raw {
+		return nil, fmt.Errorf("backend %s has no unconditional writes, which subject %s needs", s.Backend, s.Subject)
+	}
+	return subjects.CASOnly(store), nil
+}
+
+// noStore stands in for the store of a server that is known only by its address. Every call fails.
+type noStore struct{}
+
+var errNoStore = fmt.Errorf("this server is known only by its address; use Env.Server: %w", lock.ErrRefused)
+
+// Get implements lock.Store.
+func (noStore) Get(context.Context, string) (lock.Record, error) { return lock.Record{}, errNoStore }
+
+// CompareAndSwap implements lock.Store.
+func (noStore) CompareAndSwap(context.Context, string, lock.Revision, []byte) (lock.Revision, error) {
+	return "", errNoStore
+}
+
+// Delete implements lock.Store.
+func (noStore) Delete(context.Context, string, lock.Revision) error { return errNoStore }

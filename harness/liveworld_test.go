@@ -18,9 +18,9 @@ import (
 )
 
 // liveScenario is a scenario that takes real time.
-func liveScenario(t testing.TB, backend, words string, ttl, duration time.Duration) scenario.Scenario {
+func liveScenario(t testing.TB, backend, faults string, ttl, duration time.Duration) scenario.Scenario {
 	t.Helper()
-	kinds, err := fault.ParseKinds(words)
+	kinds, err := fault.ParseKinds(faults)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func wantNoViolation(t *testing.T, r *harness.Result) {
 	}
 }
 
-func TestTheReferenceOnMemory(t *testing.T) {
+func TestLiveReferenceOnMemory(t *testing.T) {
 	harness.TakesRealTime(t)
 	r, err := harness.Run(t.Context(), reference.Subject(), liveScenario(t, "memory", "clock", 300*time.Millisecond, 2*time.Second), backend.Memory())
 	if err != nil {
@@ -57,7 +57,7 @@ func TestTheReferenceOnMemory(t *testing.T) {
 	}
 }
 
-func TestALiveRunThatIsInterruptedIsCleanedUp(t *testing.T) {
+func TestLiveInterruptedRunCleansUp(t *testing.T) {
 	harness.TakesRealTime(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
 	defer cancel()
@@ -71,7 +71,7 @@ func TestALiveRunThatIsInterruptedIsCleanedUp(t *testing.T) {
 	wantNoViolation(t, r)
 }
 
-func TestAPlanThatNeedsWhatTheWorldLacksIsRefused(t *testing.T) {
+func TestLiveRejectsUnsupportedFaults(t *testing.T) {
 	harness.TakesRealTime(t)
 	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
 	for kind, want := range map[fault.Kind]string{
@@ -103,7 +103,7 @@ func TestAPlanThatNeedsWhatTheWorldLacksIsRefused(t *testing.T) {
 	}
 }
 
-func TestASubjectThatNeedsWhatTheStoreLacksIsRefused(t *testing.T) {
+func TestLiveRejectsUnsupportedExpiry(t *testing.T) {
 	harness.TakesRealTime(t)
 	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
 	s.Subject = "natslock"
@@ -112,9 +112,8 @@ func TestASubjectThatNeedsWhatTheStoreLacksIsRefused(t *testing.T) {
 	}
 }
 
-// A backend that was not handed over is refused by name, and a lock that the
-// scenario does not name too: a run of another lock would be told as one of it.
-func TestWhatWasNotHandedOverIsRefused(t *testing.T) {
+// Running a different subject than the scenario names would attribute the result to the wrong lock.
+func TestRunRejectsWrongBackendOrSubject(t *testing.T) {
 	s := liveScenario(t, "nats", "none", 300*time.Millisecond, time.Second)
 	for want, run := range map[string]func() (*harness.Result, error){
 		`backend "nats": no real store`: func() (*harness.Result, error) { return harness.Run(t.Context(), reference.Subject(), s) },

@@ -9,14 +9,14 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// lockTasks counts the running tasks and the acquires in progress of one lock of a client.
-// If tasks are still running when the lock is closed and has no acquire left, that is
-// recorded. Its fields are guarded by client.mu.
+// lockTasks counts the running tasks and the acquires in progress of one locker. It records a leak if
+// tasks are still running when the locker is closed and has no acquire left. Its fields are guarded by
+// client.mu.
 type lockTasks struct {
 	c              *client
 	running, calls int
-	over           bool // the lock was closed
-	left           bool // running tasks were recorded
+	isClosed       bool
+	leaked         bool // a leak was recorded
 	process        int  // that closed the lock
 }
 
@@ -24,7 +24,7 @@ type lockTasks struct {
 func (c *client) open() (subjects.Locker, error) {
 	n := &lockTasks{c: c}
 	c.mu.Lock()
-	c.running = n
+	c.lockTasks = n
 	c.mu.Unlock()
 	env := c.env
 	env.Runtime = countingTasks(env.Runtime, n)
@@ -34,7 +34,7 @@ func (c *client) open() (subjects.Locker, error) {
 	return c.run.subject.New(env)
 }
 
-// called counts an acquire. It is called with c.mu held.
+// called counts an acquire. c.mu must be held.
 func (n *lockTasks) called() *lockTasks {
 	n.calls++
 	return n
@@ -42,17 +42,17 @@ func (n *lockTasks) called() *lockTasks {
 
 func (n *lockTasks) returned() { n.change(func() { n.calls-- }) }
 
-func (n *lockTasks) closed(process int) { n.change(func() { n.over, n.process = true, process }) }
+func (n *lockTasks) closed(process int) { n.change(func() { n.isClosed, n.process = true, process }) }
 
 func (n *lockTasks) change(f func()) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	f()
-	left := n.over && n.calls == 0 && n.running > 0
-	if left == n.left {
+	left := n.isClosed && n.calls == 0 && n.running > 0
+	if left == n.leaked {
 		return
 	}
-	n.left = left
+	n.leaked = left
 	e := history.Event{Client: n.c.index, Process: n.process, Op: history.OpTasks, Phase: history.OK}
 	if left {
 		e.Phase = history.Invoke

@@ -28,12 +28,13 @@ const (
 // openingState is the progress of a run's opening.
 type openingState struct {
 	stage   atomic.Int32
-	entered [2]atomic.Bool // a client that restarts does not play its part again
+	entered [2]atomic.Bool // a restarted client does not repeat its script
 	missed  atomic.Bool    // c0 was not granted the lock for its long hold
 	bypass  atomic.Bool    // c0 got the lock back from c1 without using its proxy
 }
 
-// playOpening plays the client's part of the opening, and reports whether the random workload follows.
+// playOpening runs the client's script in the opening, and reports whether the random workload
+// follows.
 func (t *task) playOpening(ctx context.Context) bool {
 	c := t.c
 	o, state := c.run.scenario.Opening, &c.run.opening
@@ -54,32 +55,32 @@ func (t *task) playOpening(ctx context.Context) bool {
 func (c *client) awaitStage(ctx context.Context, stage int32) bool {
 	r := c.run
 	for r.opening.stage.Load() < stage {
-		if !r.faultsWait() && r.rec.now() >= r.scenario.Opening.End() {
+		if !r.faultsDeferred() && r.rec.now() >= r.scenario.Opening.End() {
 			return false // the client that is waited for may have crashed
 		}
-		if c.rt.Sleep(ctx, r.lookEvery()) != nil {
+		if c.rt.Sleep(ctx, r.pollInterval()) != nil {
 			return false
 		}
 	}
 	return true
 }
 
-// faultsWait reports whether no fault begins before stageLongHold. The simulator's plan cannot be delayed.
-func (r *run) faultsWait() bool {
+// faultsDeferred reports whether no fault begins before stageLongHold. The simulator's plan cannot be delayed.
+func (r *run) faultsDeferred() bool {
 	return !scenario.Simulated(r.scenario.Backend) || r.control != nil
 }
 
-// playHolder is the part of c0.
+// playHolder runs the script of c0.
 func (t *task) playHolder(ctx context.Context, o *scenario.Opening) {
 	c, r := t.c, t.c.run
 	g := t.acquireFirst(ctx)
 	if g != nil {
-		before, proxied := c.m.sent()
+		before, proxied := c.m.bytesSent()
 		t.release(ctx, g)
 		r.opening.stage.CompareAndSwap(stageStart, stageFirstDone)
 		c.awaitStage(ctx, stageHandOff)
-		g, _ = t.acquireWithin(ctx, subjects.Options{WaitLimit: r.patience()})
-		after, _ := c.m.sent()
+		g, _ = t.acquireWithin(ctx, subjects.Options{WaitLimit: r.acquireTimeout()})
+		after, _ := c.m.bytesSent()
 		r.opening.bypass.Store(proxied && g != nil && after == before)
 	}
 	r.opening.missed.Store(g == nil)
@@ -90,7 +91,7 @@ func (t *task) playHolder(ctx context.Context, o *scenario.Opening) {
 	hold := max(o.HoldFor.D(), o.HoldEnd()-r.rec.now())
 	until := r.rec.now() + hold
 	t.hold(ctx, g, hold)
-	kept := !g.believedOut()
+	kept := !g.leaseEnded()
 	if r.control != nil {
 		r.control.crashHolder(c, kept)
 		return
@@ -115,7 +116,7 @@ func (t *task) releaseLate(ctx context.Context, g *grant, from, to time.Duration
 	}
 	r.opening.stage.Store(stageOverdue)
 	for r.opening.stage.Load() < stageSuccessor && r.rec.now() < to {
-		if c.rt.Sleep(ctx, r.lookEvery()) != nil {
+		if c.rt.Sleep(ctx, r.pollInterval()) != nil {
 			return
 		}
 	}
@@ -126,27 +127,29 @@ func (t *task) releaseLate(ctx context.Context, g *grant, from, to time.Duration
 	}
 }
 
-// succeeds reports whether g is the grant that releaseLate waits for. Its holder then keeps it for a lease.
-func (o *openingState) succeeds(g *grant) bool {
+// isSuccessor reports whether g is the grant that releaseLate waits for. Its holder then keeps it for
+// one ttl.
+func (o *openingState) isSuccessor(g *grant) bool {
 	return g.lock == 0 && o.stage.CompareAndSwap(stageOverdue, stageSuccessor)
 }
 
 // letExpire acquires the first lock without renewal, and abandons it once it has expired.
 func (t *task) letExpire(ctx context.Context) {
 	r := t.c.run
-	g, _ := t.acquireWithin(ctx, subjects.Options{NoRenewal: true, WaitLimit: r.patience()})
+	g, _ := t.acquireWithin(ctx, subjects.Options{NoRenewal: true, WaitLimit: r.acquireTimeout()})
 	if g == nil {
 		return
 	}
 	t.hold(ctx, g, 2*r.scenario.TTL.D())
-	if g.believedOut() {
+	if g.leaseEnded() {
 		t.abandon(ctx, g)
 	} else {
 		t.release(ctx, g)
 	}
 }
 
-// playContender is the part of c1. If the run has readers, it is one, and holds for several leases too.
+// playContender runs the script of c1. If the run has readers, c1 is one, and also holds for several
+// leases.
 func (t *task) playContender(ctx context.Context, o *scenario.Opening) {
 	c, r := t.c, t.c.run
 	ttl := r.scenario.TTL.D()
@@ -158,7 +161,7 @@ func (t *task) playContender(ctx context.Context, o *scenario.Opening) {
 		g = t.tryAlone(ctx)
 	}
 	if g == nil {
-		g, _ = t.acquireWithin(ctx, subjects.Options{WaitLimit: r.patience()})
+		g, _ = t.acquireWithin(ctx, subjects.Options{WaitLimit: r.acquireTimeout()})
 	}
 	r.opening.stage.CompareAndSwap(stageFirstDone, stageHandOff)
 	if g != nil {
@@ -181,10 +184,10 @@ func (t *task) playContender(ctx context.Context, o *scenario.Opening) {
 	t.release(ctx, g)
 }
 
-// tryAlone tries the first lock, and keeps a refusal apart from the calls before and after it. Any
-// other call in progress would excuse the refusal, even one at the same timestamp.
+// tryAlone tries the first lock, with a gap between a refusal and the calls around it. Any concurrent
+// call would excuse the refusal, even one with the same timestamp.
 func (t *task) tryAlone(ctx context.Context) *grant {
-	c, gap := t.c, t.c.run.lookEvery()
+	c, gap := t.c, t.c.run.pollInterval()
 	if c.rt.Sleep(ctx, gap) != nil {
 		return nil
 	}
@@ -195,8 +198,8 @@ func (t *task) tryAlone(ctx context.Context) *grant {
 	return g
 }
 
-// patience returns how long the opening waits for a lock that is free, or soon will be.
-func (r *run) patience() time.Duration { return startupTime + 2*r.scenario.TTL.D() }
+// acquireTimeout returns how long the opening waits for a lock that is free, or soon will be.
+func (r *run) acquireTimeout() time.Duration { return startupTime + 2*r.scenario.TTL.D() }
 
 // acquireFirst makes the first acquire of a run. If that only yields errors, the run fails with the last one.
 func (t *task) acquireFirst(ctx context.Context) *grant {
@@ -205,11 +208,11 @@ func (t *task) acquireFirst(ctx context.Context) *grant {
 	// A waiting acquire may hide the store's error behind its retries, so the second round only tries.
 	for _, try := range []bool{false, true} {
 		var g *grant
-		if g, err = t.acquireWithin(ctx, subjects.Options{Try: try, WaitLimit: r.patience()}); g != nil || errors.Is(err, lock.ErrHeld) {
+		if g, err = t.acquireWithin(ctx, subjects.Options{Try: try, WaitLimit: r.acquireTimeout()}); g != nil || errors.Is(err, lock.ErrHeld) {
 			return g // the store was reached
 		}
 	}
-	if r.faultsWait() && ctx.Err() == nil {
+	if r.faultsDeferred() && ctx.Err() == nil {
 		r.fail(fmt.Errorf("%w: a single client cannot acquire the lock without faults: %w", ErrSetup, err))
 	}
 	return nil
@@ -234,11 +237,11 @@ func (l *liveRun) awaitOpening(ctx context.Context) scenario.Scenario {
 	}
 	// The script has four rounds of acquires up to then. A call that hangs is left to the checkers.
 	for l.opening.stage.Load() < stageLongHold && ctx.Err() == nil {
-		if l.now() > 4*l.patience() {
+		if l.now() > 4*l.acquireTimeout() {
 			l.opening.missed.Store(true)
 			l.opening.stage.Store(stageLongHold)
 		}
-		waitUntil(ctx, stallTick)
+		sleep(ctx, stallTick)
 	}
 	return s.DelayOpening(max(0, l.now().Round(time.Millisecond)-s.Opening.HoldAt.D()))
 }

@@ -37,8 +37,8 @@ func plainLive(p plain) subjects.Subject {
 	return subject
 }
 
-// sweepLive makes live runs on the memory store in virtual time, with a ttl of 100ms. The phase
-// with random faults is too short to matter.
+// sweepLive sweeps live runs on the memory store in virtual time, with a ttl of 100ms. The phase with
+// random faults is too short to matter.
 func sweepLive(t *testing.T, subject subjects.Subject, faults string, seeds int) (*search.Summary, error) {
 	t.Helper()
 	return sweepLiveWithTTL(t, subject, faults, seeds, 100*time.Millisecond)

@@ -18,26 +18,27 @@ import (
 type StoreOp struct {
 	From, To time.Duration
 	Client   int
-	What     string // "Get", "Put", ...
+	Op       string // "Get", "Put", ...
 	Key      string
 	Outcome  string
 	Applied  bool // it certainly changed the record
-	// Repeated is the number of earlier reads with the same outcome that are left out.
+	// Repeated is the number of omitted earlier reads with the same outcome.
 	Repeated int
-	// Fate says what became of a write without an answer, if that is known.
-	Fate string
-	// Late: it was applied after its client had given up. To is then when it was applied.
+	// Resolution says whether a write in doubt was applied, if that is known.
+	Resolution string
+	// Late reports that the write was applied after its client had given up. To is then the time at
+	// which it was applied.
 	Late bool
 }
 
-// longID is a random id in a record, of which the beginning is enough.
+// longID matches a random id in a record. Its first eight digits are enough to print.
 var longID = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24}\b`)
 
 // String describes the operation without its client and time.
 func (o StoreOp) String() string {
-	text := o.What + " " + o.Key + " -> " + longID.ReplaceAllString(o.Outcome, "$1...")
-	if o.Fate != "" {
-		text += ", " + o.Fate
+	text := o.Op + " " + o.Key + " -> " + longID.ReplaceAllString(o.Outcome, "$1...")
+	if o.Resolution != "" {
+		text += ", " + o.Resolution
 	}
 	if o.Repeated > 1 {
 		text = fmt.Sprintf("%s (as %d times before)", text, o.Repeated)
@@ -45,15 +46,14 @@ func (o StoreOp) String() string {
 	return text
 }
 
-// tellFates says of each write without an answer whether the store applied it. writes are those
-// that it applied.
-func tellFates(ops []StoreOp, writes []sim.Write) {
+// resolveInDoubt sets the Resolution of each write in doubt, given the writes that the store applied.
+func resolveInDoubt(ops []StoreOp, writes []sim.Write) {
 	for i := range ops {
 		o := &ops[i]
-		if o.Outcome != noAnswer || o.What == "Get" {
+		if o.Outcome != noResponse || o.Op == "Get" {
 			continue
 		}
-		o.Fate = "never applied"
+		o.Resolution = "never applied"
 		at := slices.IndexFunc(writes, func(w sim.Write) bool {
 			return w.Client == o.Client && w.Key == o.Key && w.Sent >= o.From && w.Sent <= o.To
 		})
@@ -61,14 +61,14 @@ func tellFates(ops []StoreOp, writes []sim.Write) {
 			continue
 		}
 		w := writes[at]
-		o.Applied, o.Fate = true, fmt.Sprintf("applied at %vs", w.At.Round(time.Millisecond).Seconds())
+		o.Applied, o.Resolution = true, fmt.Sprintf("applied at %vs", w.At.Round(time.Millisecond).Seconds())
 		if w.At > o.To {
-			o.Late, o.To, o.Fate = true, w.At, fmt.Sprintf("sent at %.3fs, applied now", w.Sent.Seconds())
+			o.Late, o.To, o.Resolution = true, w.At, fmt.Sprintf("sent at %.3fs, applied now", w.Sent.Seconds())
 		}
 	}
 }
 
-const noAnswer = "no answer"
+const noResponse = "no answer"
 
 // opLog collects store operations for an explanation.
 type opLog struct {
@@ -100,7 +100,7 @@ func (l *opLog) logged(client int, store subjects.RawStore) subjects.RawStore {
 
 func (s loggedStore) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(s.RawStore) }
 
-func (s loggedStore) note(from time.Duration, what, key, outcome string, err error) {
+func (s loggedStore) record(from time.Duration, op, key, outcome string, err error) {
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
 	switch {
@@ -111,58 +111,58 @@ func (s loggedStore) note(from time.Duration, what, key, outcome string, err err
 	case err != nil && lock.Definite(err):
 		outcome = "refused"
 	case err != nil:
-		outcome = noAnswer
+		outcome = noResponse
 	}
 	s.log.ops = append(s.log.ops, StoreOp{
-		From: from, To: s.log.now(), Client: s.client, What: what, Key: key, Outcome: outcome, Applied: err == nil && what != "Get",
+		From: from, To: s.log.now(), Client: s.client, Op: op, Key: key, Outcome: outcome, Applied: err == nil && op != "Get",
 	})
 }
 
 func (s loggedStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	from := s.log.now()
 	rec, err := s.RawStore.Get(ctx, key)
-	s.note(from, "Get", key, fmt.Sprintf("revision %s: %s", rec.Revision, rec.Value), err)
+	s.record(from, "Get", key, fmt.Sprintf("revision %s: %s", rec.Revision, rec.Value), err)
 	return rec, err
 }
 
 func (s loggedStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	from := s.log.now()
 	rev, err := s.RawStore.CompareAndSwap(ctx, key, old, value)
-	s.note(from, fmt.Sprintf("CompareAndSwap(%q)", old), key, "revision "+string(rev), err)
+	s.record(from, fmt.Sprintf("CompareAndSwap(%q)", old), key, "revision "+string(rev), err)
 	return rev, err
 }
 
 func (s loggedStore) Delete(ctx context.Context, key string, old lock.Revision) error {
 	from := s.log.now()
 	err := s.RawStore.Delete(ctx, key, old)
-	s.note(from, fmt.Sprintf("Delete(%q)", old), key, "done", err)
+	s.record(from, fmt.Sprintf("Delete(%q)", old), key, "done", err)
 	return err
 }
 
 func (s loggedStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	from := s.log.now()
 	rev, err := s.RawStore.Put(ctx, key, value)
-	s.note(from, "Put", key, "revision "+string(rev), err)
+	s.record(from, "Put", key, "revision "+string(rev), err)
 	return rev, err
 }
 
 func (s loggedStore) PutIf(ctx context.Context, key string, value []byte, holds func(current []byte) bool) (lock.Revision, error) {
 	from := s.log.now()
 	rev, err := subjects.PutIf(ctx, s.RawStore, key, value, holds)
-	s.note(from, "PutIf", key, "revision "+string(rev), err)
+	s.record(from, "PutIf", key, "revision "+string(rev), err)
 	return rev, err
 }
 
 func (s loggedStore) Change(ctx context.Context, key string, change func(now time.Duration, current []byte) ([]byte, bool)) (lock.Record, error) {
 	from := s.log.now()
 	rec, err := subjects.Change(ctx, s.RawStore, key, change)
-	s.note(from, "Change", key, fmt.Sprintf("revision %s: %s", rec.Revision, rec.Value), err)
+	s.record(from, "Change", key, fmt.Sprintf("revision %s: %s", rec.Revision, rec.Value), err)
 	return rec, err
 }
 
 func (s loggedStore) Remove(ctx context.Context, key string) error {
 	from := s.log.now()
 	err := s.RawStore.Remove(ctx, key)
-	s.note(from, "Remove", key, "done", err)
+	s.record(from, "Remove", key, "done", err)
 	return err
 }

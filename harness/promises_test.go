@@ -19,9 +19,9 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Locks that promise something else than the reference lock are right where they
-// keep their word. Where they promise too much, or are broken, they are caught.
-func TestLocksAreHeldToTheirWord(t *testing.T) {
+// A lock passes if it keeps its own promises, even if they differ from the reference lock's. It fails
+// if it promises too much or has a bug.
+func TestPromisesDecideVerdict(t *testing.T) {
 	slow.Simulation(t)
 	const ttl = 10 * time.Second
 	lease := func(ttl time.Duration, change func(*history.Promises)) history.Promises {
@@ -37,50 +37,50 @@ func TestLocksAreHeldToTheirWord(t *testing.T) {
 		faults   string
 		broken   string // the property that is violated; "" for none
 	}{
-		{"a lease as ours", plain{}, lease(ttl, func(*history.Promises) {}), "all", ""},
+		{"standard lease", plain{}, lease(ttl, func(*history.Promises) {}), "all", ""},
 
 		{"leases of whole seconds", plain{wholeSeconds: true},
 			lease(ttl-time.Second, func(*history.Promises) {}), "all", ""},
-		{"leases of whole seconds, promised whole", plain{wholeSeconds: true},
+		{"leases of whole seconds, full ttl promised", plain{wholeSeconds: true},
 			lease(ttl, func(p *history.Promises) {}), "crash", linearizability.LockLinearizability},
-		{"leases of whole seconds, believed whole", plain{wholeSeconds: true, deaf: true},
+		{"leases of whole seconds, full ttl believed", plain{wholeSeconds: true, ignoresRounding: true},
 			lease(ttl-time.Second, func(*history.Promises) {}), "all", linearizability.MutualExclusion},
 
-		{"its own lease again", plain{stable: true},
+		{"retakes own lease", plain{stable: true},
 			lease(ttl, func(p *history.Promises) { p.NoRetake, p.Release = false, history.ReleaseProvesGone }), "all", ""},
-		{"its own lease again, promised never", plain{stable: true},
+		{"retakes own lease, NoRetake promised", plain{stable: true},
 			lease(ttl, func(p *history.Promises) {}), "all", linearizability.LockLinearizability},
-		{"somebody else's lease again", plain{stable: true, paired: true},
+		{"retakes another client's lease", plain{stable: true, paired: true},
 			lease(ttl, func(p *history.Promises) { p.NoRetake, p.Release = false, history.ReleaseProvesGone }), "all", linearizability.MutualExclusion},
 
-		{"a silent release", plain{silent: true},
+		{"silent release", plain{silent: true},
 			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesNothing }), "all", ""},
-		{"a silent release, promised to prove", plain{silent: true},
+		{"silent release, ReleaseProvesHeld promised", plain{silent: true},
 			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesHeld }), "all", linearizability.LockLinearizability},
-		{"a release of whatever there is", plain{silent: true, blindRelease: true},
+		{"unconditional release", plain{silent: true, blindRelease: true},
 			lease(ttl, func(p *history.Promises) { p.Release = history.ReleaseProvesNothing }), "all", linearizability.MutualExclusion},
 
-		{"goes on after a pause", plain{resumes: true},
+		{"resumes after pause", plain{resumes: true},
 			lease(ttl, func(p *history.Promises) { p.EndIsFinal = false }), "all", ""},
-		{"goes on after a pause, promised never", plain{resumes: true},
+		{"resumes after pause, EndIsFinal promised", plain{resumes: true},
 			lease(ttl, func(p *history.Promises) { p.EndIsFinal = true }), "all", linearizability.EndIsFinal},
-		{"goes on whatever there is", plain{resumes: true, blindRenewal: true},
+		{"unconditional renewal", plain{resumes: true, blindRenewal: true},
 			lease(ttl, func(p *history.Promises) { p.EndIsFinal = false }), "all", linearizability.MutualExclusion},
 
-		{"a lock for one, promised to two", plain{},
+		{"mutex, two holders promised", plain{},
 			lease(ttl, func(p *history.Promises) { p.Holders = 2 }), "all", linearizability.Progress},
 
 		{"cannot stop renewing", plain{endless: true},
 			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "none", ""},
-		{"cannot stop renewing, promised to", plain{endless: true},
+		{"cannot stop renewing, RenewalOff promised", plain{endless: true},
 			lease(ttl, func(p *history.Promises) { p.RenewalOff = true }), "none", linearizability.MutualExclusion},
-		{"cannot stop believing", plain{endless: true},
+		{"no local expiry", plain{endless: true},
 			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "pause", linearizability.MutualExclusion},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			subject := c.lock.subject(c.promises)
 			base := fixture.Default(t, subject.Name, c.faults)
-			base.Workload.Spread = 0 // the promises are of these settings
+			base.Workload.Spread = 0 // the promises hold only for these settings
 			sw := search.Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: fixture.Count(100, 40), Subject: subject}
 			if c.broken != "" {
 				sw.StopAfter = 20 // the first may break something else
@@ -105,8 +105,8 @@ func TestLocksAreHeldToTheirWord(t *testing.T) {
 	}
 }
 
-// A lock that says that its holders may overlap is right where they do, as long as its tokens rise.
-func TestTheMutexOfEtcdKeepsWhatEtcdPromises(t *testing.T) {
+// A lock that promises only fencing may have overlapping holders, as long as its tokens increase.
+func TestPromisesFencedOnlyAllowsOverlap(t *testing.T) {
 	s := sweep(t, search.Sweep{Base: fixture.Default(t, "etcd-mutex", "pause"), First: 1, Seeds: 20, Workers: 2})
 	overlap := property(t, s, linearizability.MutualExclusion)
 	if s.Failed > 0 || overlap.Verdict != linearizability.Violation || !overlap.Informational {
@@ -114,28 +114,27 @@ func TestTheMutexOfEtcdKeepsWhatEtcdPromises(t *testing.T) {
 	}
 }
 
-// plain is a lease lock that is not ours: one record that names its holder, taken
-// over when it was seen unchanged for a lease. What it does differently from the
-// reference lock is what its fields say; each has a right way and a wrong one.
+// plain is a simple lease lock: one record names the holder, and a contender takes over after seeing
+// it unchanged for a ttl. Its fields select deviations, some legitimate and some bugs.
 type plain struct {
-	// wholeSeconds: a lease ends up to a second early, as where a server rounds
-	// its end down; its holder believes in what is left for sure.
+	// wholeSeconds expires a lease up to a second early, like a server that rounds down. The holder
+	// allows for that.
 	wholeSeconds bool
-	// deaf: the holder believes in the whole of it all the same (wrong).
-	deaf bool
-	// stable: a client has one name, and is granted its own lease again.
+	// ignoresRounding makes the holder believe in the full ttl anyway (a bug).
+	ignoresRounding bool
+	// stable gives a client a fixed id, so that it can retake its own lease.
 	stable bool
-	// paired: two clients have one name (wrong with stable).
+	// paired gives two clients the same id (a bug, with stable).
 	paired bool
-	// silent: the release of a lease that is gone returns nil.
+	// silent makes the release of a lost lease return nil.
 	silent bool
-	// blindRelease: a release frees whatever there is (wrong).
+	// blindRelease deletes the record unconditionally (a bug).
 	blindRelease bool
-	// resumes: a holder whose lease ran out goes on if its record is unchanged.
+	// resumes lets a holder continue after expiry if its record is unchanged.
 	resumes bool
-	// blindRenewal: a renewal writes whatever there is (wrong).
+	// blindRenewal renews unconditionally (a bug).
 	blindRenewal bool
-	// endless: the holder has no end of its own, and goes on until it is told.
+	// endless removes local expiry: the holder believes until a renewal shows a loss.
 	endless bool
 }
 
@@ -144,7 +143,7 @@ type plainRecord struct {
 	Beat uint64 `json:"beat"`
 }
 
-// subject is the lock with promises.
+// subject returns the lock as a subject with the given promises.
 func (p plain) subject(promised history.Promises) subjects.Subject {
 	return subjects.Subject{
 		Name: "plain", Raw: true, Preemptible: true,
@@ -183,7 +182,7 @@ func (p *plainLocker) id() string {
 	return fmt.Sprint(p.env.Owner, "-", p.boot, "-", p.attempts)
 }
 
-// limited gives a request the time of a request.
+// limited applies the request timeout to ctx.
 func (p *plainLocker) limited(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	join := p.env.Runtime.Go(func() {
@@ -221,16 +220,16 @@ func (p *plainLocker) swap(ctx context.Context, key string, old lock.Revision, r
 	return p.env.Store.CompareAndSwap(ctx, key, old, b)
 }
 
-// lease is how long a holder believes after it asked, and after how long without a
-// change a contender that saw the record at a time takes over.
+// lease returns how long a holder believes after sending its request.
 func (p *plainLocker) lease() time.Duration {
 	ttl := p.env.Settings.TTL
-	if p.wholeSeconds && !p.deaf {
+	if p.wholeSeconds && !p.ignoresRounding {
 		ttl -= time.Second
 	}
 	return ttl - ttl*time.Duration(p.env.Settings.MaxClockDriftPPM)/1e6
 }
 
+// takeover returns how long a record first seen at seenAt must stay unchanged before a takeover.
 func (p *plainLocker) takeover(seenAt time.Duration) time.Duration {
 	ttl := p.env.Settings.TTL
 	if p.wholeSeconds {
@@ -242,7 +241,7 @@ func (p *plainLocker) takeover(seenAt time.Duration) time.Duration {
 // Acquire implements subjects.Locker.
 func (p *plainLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	id := p.id()
-	open := time.Duration(-1) // when the first write without an answer was sent
+	open := time.Duration(-1) // when the first write in doubt was sent
 	for ctx.Err() == nil {
 		r, rev, err := p.get(ctx, name)
 		now := p.env.Runtime.Now()
@@ -273,7 +272,7 @@ func (p *plainLocker) Acquire(ctx context.Context, name string, o subjects.Optio
 	return nil, errors.New("gave up; may have been granted")
 }
 
-// owner names a client where an id tells it.
+// owner returns the client that an id belongs to, or "".
 func (p *plainLocker) owner(id string) string {
 	var client int
 	if _, err := fmt.Sscanf(id, "c%d", &client); err != nil {
@@ -372,7 +371,7 @@ func (l *plainLease) renew() error {
 	l.mu.Unlock()
 	sent := p.env.Runtime.Now()
 	rev, err := p.write(l.work, l.name, old, next)
-	now := p.env.Runtime.Now() // no mutex is held: it may interrupt
+	now := p.env.Runtime.Now() // may preempt, so no mutex is held
 	switch {
 	case err == nil:
 		l.mu.Lock()
@@ -391,7 +390,7 @@ func (l *plainLease) renew() error {
 	case r.ID != next.ID || r.Beat > next.Beat:
 		return lock.ErrLost
 	}
-	l.mu.Lock() // an earlier renewal came through
+	l.mu.Lock() // an earlier renewal was applied
 	l.r, l.rev = r, rev
 	l.mu.Unlock()
 	return errors.New("renewed by an earlier request")

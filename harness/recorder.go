@@ -75,42 +75,42 @@ func (r *recorder) newProcess() int {
 type resource struct {
 	mu       sync.Mutex
 	rec      *recorder
-	fenced   []guarded
+	fenced   []fencedCounter
 	unfenced []int64
 }
 
-// guarded is a counter that rejects tokens smaller than the greatest seen, for reads and
+// fencedCounter is a counter that rejects tokens smaller than the greatest seen, for reads and
 // writes. If it checked only writes, an old holder could still write between the read and the
 // write of a new one.
-type guarded struct {
+type fencedCounter struct {
 	value int64
 	token uint64
 }
 
 func newResource(locks int, rec *recorder) *resource {
-	return &resource{rec: rec, fenced: make([]guarded, locks), unfenced: make([]int64, locks)}
+	return &resource{rec: rec, fenced: make([]fencedCounter, locks), unfenced: make([]int64, locks)}
 }
 
-// base contains the values that a holder has read, on which its next write is based.
-type base struct {
+// readValues are the values that a holder has read, on which it bases its next write.
+type readValues struct {
 	unfenced int64
 	fenced   int64
-	admitted bool // the fenced read was accepted
+	accepted bool // the fenced read was accepted
 }
 
 // read performs a read of both counters by the grant in e.
-func (r *resource) read(lockIndex int, e history.Event) base {
+func (r *resource) read(lockIndex int, e history.Event) readValues {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.Op, e.Phase, e.Fenced, e.Value = history.OpRead, history.OK, false, r.unfenced[lockIndex]
 	r.rec.add(e)
-	b := base{unfenced: r.unfenced[lockIndex]}
+	b := readValues{unfenced: r.unfenced[lockIndex]}
 	if e.Token == 0 {
 		return b
 	}
 	g := &r.fenced[lockIndex]
 	e.Fenced, e.Value = true, g.value
-	if b.admitted = e.Token >= g.token; b.admitted {
+	if b.accepted = e.Token >= g.token; b.accepted {
 		g.token, b.fenced = e.Token, g.value
 	} else {
 		e.Phase = history.Fail
@@ -120,13 +120,13 @@ func (r *resource) read(lockIndex int, e history.Event) base {
 }
 
 // write performs a write of both counters, each with the value read plus one.
-func (r *resource) write(lockIndex int, e history.Event, b base) {
+func (r *resource) write(lockIndex int, e history.Event, b readValues) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.Op, e.Phase, e.Fenced, e.Value = history.OpWrite, history.OK, false, b.unfenced+1
 	r.unfenced[lockIndex] = e.Value
 	r.rec.add(e)
-	if e.Token == 0 || !b.admitted {
+	if e.Token == 0 || !b.accepted {
 		return
 	}
 	g := &r.fenced[lockIndex]

@@ -8,7 +8,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-func TestTheRecorderStandsInOrderOfTime(t *testing.T) {
+func TestRecorderSortsByTime(t *testing.T) {
 	var now time.Duration
 	r := &recorder{now: func() time.Duration { return now }}
 	event := func(client int) history.Event { return history.Event{Client: client} }
@@ -16,8 +16,8 @@ func TestTheRecorderStandsInOrderOfTime(t *testing.T) {
 	r.add(event(0))
 	now = 30
 	r.add(event(1))
-	r.addAt(20, event(2)) // heard of late
-	r.addAt(30, event(3)) // at the time of another: after it
+	r.addAt(20, event(2)) // noticed late
+	r.addAt(30, event(3)) // same time as event 1, so after it
 	now = 40
 	r.add(event(4))
 	r.close()
@@ -32,7 +32,7 @@ func TestTheRecorderStandsInOrderOfTime(t *testing.T) {
 	}
 }
 
-func TestTheRecorderNumbersGrantsAndProcesses(t *testing.T) {
+func TestRecorderNumbering(t *testing.T) {
 	r := &recorder{}
 	if a, b := r.newGrant(), r.newGrant(); a != 1 || b != 2 {
 		t.Errorf("grants %d and %d", a, b)
@@ -42,10 +42,9 @@ func TestTheRecorderNumbersGrantsAndProcesses(t *testing.T) {
 	}
 }
 
-// TestTheResourceGuardsItself lets two holders, with tokens 1 and 2, read and
-// write in some order. Small letters read, capitals write: a and A are the old
-// holder's.
-func TestTheResourceGuardsItself(t *testing.T) {
+// TestResourceFencing interleaves the accesses of two holders, with tokens 1 (a) and 2 (b). Lowercase
+// letters are reads, and uppercase letters are writes.
+func TestResourceFencing(t *testing.T) {
 	for _, c := range []struct {
 		steps            string
 		fenced, unfenced int64 // the counters at the end
@@ -53,19 +52,19 @@ func TestTheResourceGuardsItself(t *testing.T) {
 		why              string
 	}{
 		{"aAbB", 2, 2, 0, "one after the other"},
-		{"abAB", 1, 1, 1, "the old holder's write is refused; without a guard the new one's is lost"},
-		{"abBA", 1, 1, 1, "the old holder's write is refused; without a guard it is a lost update"},
-		{"bBaA", 1, 2, 1, "the old holder's read is refused, so it does not write with a guard"},
-		{"baBA", 1, 1, 1, "a guard on writes alone would have let the read through"},
+		{"abAB", 1, 1, 1, "the old holder's write is refused; without fencing the new one's is lost"},
+		{"abBA", 1, 1, 1, "the old holder's write is refused; without fencing it is a lost update"},
+		{"bBaA", 1, 2, 1, "the old holder's read is refused, so it does not make a fenced write"},
+		{"baBA", 1, 1, 1, "fencing only the writes would have let the read through"},
 		{"aAaAbBbB", 4, 4, 0, "several in one grant"},
 		{"bBaAbB", 2, 3, 1, "the old holder comes between two of the new one's"},
 	} {
 		rec := &recorder{now: func() time.Duration { return 0 }}
 		r := newResource(1, rec)
 		grants := map[rune]history.Event{'a': {Client: 0, Token: 1, Grant: 1}, 'b': {Client: 1, Token: 2, Grant: 2}}
-		read := map[rune]base{}
+		read := map[rune]readValues{}
 		for _, step := range c.steps {
-			who := step | ' ' // its small letter
+			who := step | ' ' // lowercase
 			if step == who {
 				read[who] = r.read(0, grants[who])
 			} else {
@@ -88,7 +87,7 @@ func TestTheResourceGuardsItself(t *testing.T) {
 	}
 }
 
-func TestAGrantWithoutATokenIsNotFenced(t *testing.T) {
+func TestResourceWithoutTokenIsUnfenced(t *testing.T) {
 	rec := &recorder{now: func() time.Duration { return 0 }}
 	r := newResource(2, rec)
 	r.write(1, history.Event{}, r.read(1, history.Event{}))

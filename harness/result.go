@@ -13,8 +13,9 @@ import (
 // Result is the result of one run of a scenario.
 type Result struct {
 	Scenario scenario.Scenario
-	// Seeded: the seed and the flags of "locksim run" describe the scenario. That is not so if it
-	// was shrunk, explored or edited. A sweep sets it only for runs that did not pass.
+	// Seeded reports that the seed and the flags of "locksim run" reproduce the scenario. It is false
+	// if the scenario was shrunk, explored or edited. A simulated sweep sets it only for runs that did
+	// not pass.
 	Seeded bool
 	// SubjectDigest is the Digest of the subject that was run.
 	SubjectDigest string
@@ -27,29 +28,29 @@ type Result struct {
 	Verdict linearizability.Verdict
 	// Coverage counts what the history covered, and contains its latencies.
 	Coverage linearizability.Coverage
-	// TraceHash is a hash of every decision of a simulated run; 0 for a live one.
+	// TraceHash is a hash of every decision in a simulated run, and 0 for a live run.
 	TraceHash uint64
 	Counters  Counters
-	// Cause says in one clause what let a simulated run violate mutual exclusion. It is ""
-	// for other runs, and if the store's writes do not establish a cause.
+	// Cause says in one clause why a simulated run violated mutual exclusion. It is empty for other
+	// runs, and if the store's writes do not establish a cause.
 	Cause string
-	// StoreOps are the store operations that led to the violation, in the order of their ends;
-	// nil where they were not logged.
+	// StoreOps are the store operations that led to the violation, ordered by their end. It is nil if
+	// they were not logged.
 	StoreOps []StoreOp
-	// Strikes are the targeted faults that have struck in a simulated run.
-	Strikes []sim.Firing
+	// Firings are the targeted faults that fired in a simulated run.
+	Firings []sim.Firing
 	// Stuck describes how the subject got stuck, with the stacks of its goroutines; "" if it
 	// did not.
 	Stuck string
-	// Interrupted: the run ended early. The verdict applies to the part that was run, and is
-	// never ok.
+	// Interrupted reports that the run ended early. The verdict covers what was run, and is never ok.
 	Interrupted bool
-	// Bypassed: the subject of a live run did not use its proxy, so no network fault reached it.
+	// Bypassed reports that the subject of a live run did not use its proxy, so no network fault
+	// reached it.
 	Bypassed bool
 }
 
-// overrule replaces the result of a property by one that the history alone does not show.
-func (r *Result) overrule(name string, status linearizability.Status, detail string) {
+// override replaces the verdict of a property with one that the history alone does not show.
+func (r *Result) override(name string, status linearizability.Status, detail string) {
 	for i := range r.Verdict.Properties {
 		if p := &r.Verdict.Properties[i]; p.Name == name {
 			*p = linearizability.Property{Name: name, Class: p.Class, Verdict: status, Detail: detail}
@@ -73,14 +74,13 @@ type Counters struct {
 	Stalled time.Duration `json:",omitempty"`
 	// Wall is the time from the start of the first run to the end of the last one.
 	Wall time.Duration
-	// CPUTime is what Wall would have been on a single dedicated core. It is the processor
-	// time of the whole process, including the garbage collector, or, if that is not available,
-	// Wall times the number of cores used. It is 0 for a live run, which mostly waits, and for
-	// a single run of a sweep.
+	// CPUTime is the CPU time of the whole process, including the garbage collector. Where that is not
+	// available, it is Wall times the number of cores used. It is 0 for a live run, which mostly
+	// waits, and for an individual run of a sweep.
 	CPUTime time.Duration `json:"CoreTime"`
 }
 
-func (r *Result) judge(ctx context.Context, c *linearizability.Checker) {
+func (r *Result) runCheckers(ctx context.Context, c *linearizability.Checker) {
 	r.Verdict = c.Check(ctx, r.Params, r.History)
 	if r.Interrupted && r.Verdict.Verdict == linearizability.OK {
 		r.Verdict.Verdict = linearizability.Unknown // the rest was not run
@@ -88,8 +88,9 @@ func (r *Result) judge(ctx context.Context, c *linearizability.Checker) {
 	r.Coverage = c.Coverage(r.Params, r.History)
 }
 
-// cutShort marks a run as interrupted. It has no trace hash, as that would cover only a part.
-func (r *Result) cutShort() {
+// markInterrupted marks the run as interrupted and clears its trace hash, which would cover only a
+// prefix.
+func (r *Result) markInterrupted() {
 	r.Interrupted, r.TraceHash = true, 0
 	r.Params.HealAt = min(r.Params.HealAt, r.Params.End)
 }

@@ -2,6 +2,7 @@ package harness
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -16,76 +17,81 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// Run runs one scenario with its subject on the scenario's backend. A real backend must be among
-// stores. If the run is interrupted, it returns a result with Interrupted set, and no error. If the
-// adapter or the settings do not fit the lock, the error wraps ErrSetup.
-func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, stores ...backend.Kind) (*Result, error) {
+// Run runs a scenario with subject, checks its history, and explains any violation. backends must
+// contain the scenario's backend, unless that is scenario.BackendSim. If ctx ends first, Run returns a
+// result with Interrupted set, and no error. If the adapter or the settings do not fit the lock, the
+// error wraps ErrSetup.
+func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends ...backend.Kind) (*Result, error) {
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
 	var r *Result
 	var err error
 	if scenario.Simulated(s.Backend) {
-		r, err = Simulate(ctx, subject, s, nil, stores...)
+		r, err = Simulate(ctx, subject, s, nil, backends...)
 	} else {
-		r, err = (&Runner{Backends: stores}).runLive(ctx, subject, s, LogNothing)
+		r, err = (&Runner{Backends: backends}).runLive(ctx, subject, s, LogNothing)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := CheckSetup(ctx, subject, r, r.Verdict.Properties, stores); err != nil {
+	if err := CheckSetup(ctx, subject, r, r.Verdict.Properties, backends); err != nil {
 		return nil, err
 	}
 	if scenario.Simulated(s.Backend) {
-		s = r.Scenario // with its world; that of a live run has delayed faults instead
+		s = r.Scenario // now with its variant; a live result's has delayed faults instead
 	}
 	r.Seeded = s.Seeded(subject)
 	return Explain(ctx, subject, r), nil
 }
 
-// Simulate is like Run in the simulator, but chooser makes every choice.
-func Simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, stores ...backend.Kind) (*Result, error) {
+// Simulate runs a scenario in the simulator and checks its history. Unlike Run, it neither looks for
+// set-up errors nor explains a violation. chooser makes every choice; if it is nil, the scenario's
+// seed does.
+func Simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, backends ...backend.Kind) (*Result, error) {
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
 	watch := stopwatch.Start()
-	r, err := (&Runner{Backends: stores}).simulate(ctx, subject, s, chooser, LogWrites)
+	r, err := (&Runner{Backends: backends}).simulate(ctx, subject, s, chooser, LogWrites)
 	if err == nil {
 		_, r.Counters.CPUTime = watch.Read(1)
 	}
 	return r, err
 }
 
-// Runner is memory that is reused for each run. A result's history is valid until the next run.
+// Runner runs many scenarios, one at a time, and reuses memory between them. The history of a result
+// is valid only until the next run. The zero value can run on the simulated store.
 type Runner struct {
 	history history.Events
 	checker linearizability.Checker
-	// StuckAfter is sim.Config.StuckAfter, for tests.
+	// StuckAfter is passed on as sim.Config.StuckAfter.
 	StuckAfter time.Duration
-	// Backends contains the server of a run, if it is a program.
+	// Backends must contain the backend of each scenario, unless that is scenario.BackendSim.
 	Backends []backend.Kind
 	// control is set for a control run.
 	control *control
 }
 
-// LogLevel is what a simulation logs of the store.
+// LogLevel selects how much store traffic a run logs.
 type LogLevel int
 
 const (
 	LogNothing    LogLevel = iota
-	LogWrites              // those that the store applied, for Result.Cause
-	LogOperations          // of the clients too, for an explanation
+	LogWrites              // applied writes, for Result.Cause; only in the simulator
+	LogOperations          // also the clients' operations, for Result.StoreOps
 )
 
-// Run runs a valid scenario in the world of its backend.
-func (b *Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log LogLevel) (*Result, error) {
+// Run runs a scenario in the world of its backend, and checks its history. s must be valid for
+// subject. Unlike the function Run, it does not look for set-up errors.
+func (rn *Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log LogLevel) (*Result, error) {
 	if scenario.Simulated(s.Backend) {
-		return b.simulate(ctx, subject, s, nil, log)
+		return rn.simulate(ctx, subject, s, nil, log)
 	}
-	return b.runLive(ctx, subject, s, log)
+	return rn.runLive(ctx, subject, s, log)
 }
 
-// run is one run of a scenario, simulated or live.
+// run is the state of one run, simulated or live.
 type run struct {
 	scenario scenario.Scenario
 	subject  subjects.Subject
@@ -95,15 +101,15 @@ type run struct {
 	locks    []string
 	ops      *opLog           // nil unless store operations are logged
 	service  *backend.Service // nil unless the server is a program in the simulator
-	answers  answers
+	health   serverHealth
 	opening  openingState
 	control  *control // nil unless this is a control run
-	calls    []int    // that each client has made, with Scenario.Moves
+	calls    []int    // per client, with Scenario.Moves
 	tries    int      // acquires that did not wait, with Scenario.Moves
 
-	mu     sync.Mutex
-	failed error  // a subject that could not be opened or reopened, or cannot be tested
-	over   func() // if set, ends the run early
+	mu       sync.Mutex
+	failed   error  // the first error passed to fail
+	endEarly func() // if set, ends the run early
 }
 
 func newRun(s scenario.Scenario, subject subjects.Subject, now func() time.Duration) *run {
@@ -122,8 +128,8 @@ func (r *run) fail(err error) {
 	if r.failed == nil {
 		r.failed = err
 	}
-	if r.over != nil {
-		r.over()
+	if r.endEarly != nil {
+		r.endEarly()
 	}
 }
 
@@ -161,8 +167,8 @@ func (r *run) params(end time.Duration) history.Params {
 	return p
 }
 
-// check sets the verdict and coverage of the run's result. A promise that cannot be checked in this run is
-// taken out of the parameters, and reported with the reason.
+// check sets the verdict and coverage of result. A promise that cannot be checked in this run is
+// removed from the parameters, and reported with the reason.
 func (r *run) check(ctx context.Context, result *Result, c *linearizability.Checker) {
 	p := &result.Params.Promises
 	var unchecked [][2]string
@@ -171,7 +177,7 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 	if r.service != nil && r.service.WatchLag > 0 {
 		late = true
 		if p.HandOff > 0 {
-			p.HandOff += 2 * r.service.WatchLag // as in Variant.allow
+			p.HandOff += 2 * r.service.WatchLag // as in allowForVariant
 		}
 	}
 	if p.FairAfter > 0 && late {
@@ -186,11 +192,85 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 		p.Requests = history.RequestBudget{}
 		skip(linearizability.RequestBudget, "the requests of a library or program are not visible")
 	}
-	result.judge(ctx, c)
+	result.runCheckers(ctx, c)
 	if off, _ := result.Verdict.Property(linearizability.RenewalOff); off.Verdict == linearizability.OK && r.external() && !reportsRenewals(result.History) {
 		skip(linearizability.RenewalOff, "the lock reports no renewals")
 	}
 	for _, u := range unchecked {
-		result.overrule(u[0], linearizability.NotApplicable, "cannot be checked: "+u[1])
+		result.override(u[0], linearizability.NotApplicable, "cannot be checked: "+u[1])
 	}
+}
+
+// setDisturbed sets p.Disturbed to the intervals in which faults may have kept a client from the
+// store, including their aftermath: a late message, a timeout, the backoff before a retry. It covers
+// the faults of plan, at their planned times, and those in firings.
+func (r *run) setDisturbed(p *history.Params, plan fault.Plan, firings []sim.Firing) {
+	s := r.scenario
+	after := s.RequestTimeout.D() + 2*s.PollEvery.D()
+	add := func(f fault.Fault, from, to time.Duration) {
+		if f.Kind == fault.ClockOffset || f.Kind == fault.ClockJump || f.Kind == fault.ClockRate && max(f.Amount, -f.Amount) <= s.MaxClockDriftPPM {
+			return
+		}
+		i := history.Interval{Client: f.Target, From: from, To: max(from, min(to, p.HealAt)+after)}
+		if f.Target == fault.Store {
+			i.Client, i.To = -1, i.To+r.recovery()
+		}
+		if f.Kind == fault.Latency || f.Kind == fault.Jitter {
+			i.To += time.Duration(f.Amount)
+		}
+		p.Disturbed = append(p.Disturbed, i)
+	}
+	for _, f := range plan {
+		if len(fault.Describe(f.Kind).Moments) == 0 {
+			add(f, f.Start, f.End())
+		}
+	}
+	for _, x := range firings {
+		add(x.Fault, x.At, x.Until)
+	}
+	if r.external() {
+		p.Disturbed = untilConnected(p, r.rec.history)
+	}
+	for _, stall := range p.Stalls {
+		if stall.To-stall.From >= s.RequestTimeout.D() {
+			p.Disturbed = append(p.Disturbed, history.Interval{Client: -1, From: stall.From, To: stall.To})
+		}
+	}
+	if len(p.Disturbed) == 0 {
+		// An empty list would mean that all clients were disturbed until HealAt.
+		p.Disturbed = []history.Interval{{Client: -1}}
+	}
+	slices.SortStableFunc(p.Disturbed, func(a, b history.Interval) int { return int(a.From - b.From) })
+}
+
+// untilConnected returns p.Disturbed for a library that makes its own connections. Such a library has
+// its own timeouts and backoff, so after each start and each fault a client counts as disturbed until
+// a grant, refusal or renewal shows that it reaches the store.
+func untilConnected(p *history.Params, h history.Events) []history.Interval {
+	causes := append([]history.Interval{{Client: -1}}, p.Disturbed...)
+	responses := make([][]time.Duration, p.Clients)
+	for _, e := range h {
+		switch at := time.Duration(e.At); e.Op {
+		case history.OpCrash, history.OpClose:
+			causes = append(causes, history.Interval{Client: e.Client, From: at, To: at})
+		case history.OpAcquire, history.OpRenew:
+			if e.Phase == history.OK || e.Held && !e.Limit {
+				responses[e.Client] = append(responses[e.Client], at)
+			}
+		}
+	}
+	var all []history.Interval
+	for _, cause := range causes {
+		for client, times := range responses {
+			if cause.Client >= 0 && cause.Client != client {
+				continue
+			}
+			to := max(cause.To, p.End)
+			if next, _ := slices.BinarySearch(times, cause.To); next < len(times) {
+				to = times[next]
+			}
+			all = append(all, history.Interval{Client: client, From: cause.From, To: to})
+		}
+	}
+	return all
 }

@@ -19,15 +19,15 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-func TestExtremeScenariosRunToTheirEnd(t *testing.T) {
+func TestRunExtremeScenarios(t *testing.T) {
 	slow.Simulation(t)
 	for name, change := range map[string]func(*scenario.Scenario){
-		"as fast as it goes": func(s *scenario.Scenario) {
+		"shortest intervals": func(s *scenario.Scenario) {
 			s.TTL = scenario.Duration(time.Second)
 			s.RenewEvery, s.PollEvery, s.RequestTimeout = scenario.Duration(time.Millisecond), scenario.Duration(time.Millisecond), scenario.Duration(time.Millisecond)
 			s.Workload.HoldMax, s.Workload.ThinkMax, s.Workload.EffectEvery = 1, 1, 1
 		},
-		"as slow as it goes": func(s *scenario.Scenario) {
+		"longest intervals": func(s *scenario.Scenario) {
 			s.Workload.HoldMax, s.Workload.ThinkMax, s.Workload.EffectEvery = scenario.Duration(720*time.Hour), scenario.Duration(720*time.Hour), scenario.Duration(720*time.Hour)
 		},
 		"a long lease":  func(s *scenario.Scenario) { s.TTL = scenario.Duration(24 * time.Hour) },
@@ -56,7 +56,7 @@ func TestExtremeScenariosRunToTheirEnd(t *testing.T) {
 	}
 }
 
-func TestARunThatIsInterruptedSaysSo(t *testing.T) {
+func TestRunInterrupted(t *testing.T) {
 	s := fixture.Short(t, reference.Name, "none")
 	s.Duration = scenario.Duration(720 * time.Hour)
 	ctx, cancel := fixture.CancelAfterChecks(t, 20)
@@ -69,12 +69,12 @@ func TestARunThatIsInterruptedSaysSo(t *testing.T) {
 		t.Errorf("interrupted %v, hash %x, %s of %s, %d events", r.Interrupted, r.TraceHash, r.Counters.Virtual, s.Length(), len(r.History))
 	}
 	if r.Verdict.Malformed != "" {
-		t.Errorf("what there was is malformed: %s", r.Verdict.Malformed)
+		t.Errorf("the partial history is malformed: %s", r.Verdict.Malformed)
 	}
 }
 
-// TestAnAimedPauseExcusesWhoWasPausedWhenItStruck: the plan does not say when.
-func TestAnAimedPauseExcusesWhoWasPausedWhenItStruck(t *testing.T) {
+// The plan has only the time at which the fault is armed.
+func TestTargetedPauseIsExcusedWhenItFires(t *testing.T) {
 	s := fixture.Short(t, reference.Name, "none")
 	s.World = &scenario.Variant{}
 	s.Plan = fault.Plan{{Kind: fault.TargetedPause, Target: 1, Start: 5 * time.Second, Duration: 12 * time.Second,
@@ -89,7 +89,7 @@ func TestAnAimedPauseExcusesWhoWasPausedWhenItStruck(t *testing.T) {
 	}
 }
 
-func TestAnOperatorsEditIsPartOfTheHistory(t *testing.T) {
+func TestTamperingIsRecorded(t *testing.T) {
 	for _, c := range []struct {
 		fault string
 		times []time.Duration
@@ -122,16 +122,15 @@ func TestAnOperatorsEditIsPartOfTheHistory(t *testing.T) {
 	}
 }
 
-// TestSimulatedRunIsHeldToTheseNumbers pins what the checkers measure by. A bound ten
-// times too large would let every stall and every late notice pass, and no run of a
-// correct lock would tell.
-func TestSimulatedRunIsHeldToTheseNumbers(t *testing.T) {
+// TestRunParams pins the bounds that the checkers use. A bound ten times too large would let every
+// stall and late notice pass, and no run of a correct lock would reveal it.
+func TestRunParams(t *testing.T) {
 	for _, world := range []struct {
 		variant scenario.Variant
 		slack   time.Duration
 	}{
 		{scenario.Variant{}, time.Millisecond},
-		{scenario.Variant{PreemptEvery: 50}, 3 * time.Millisecond}, // whoever is interrupted hears of it later
+		{scenario.Variant{PreemptEvery: 50}, 3 * time.Millisecond}, // a preempted task notices later
 	} {
 		s := scenario.Scenario{Seed: 1, Duration: scenario.Duration(20 * time.Second), World: &world.variant}.WithDefaults()
 		r, err := harness.Run(context.Background(), reference.Subject(), s)
@@ -158,9 +157,9 @@ func TestSimulatedRunIsHeldToTheseNumbers(t *testing.T) {
 	}
 }
 
-// TestFindingsStayFixed runs scenarios in which a checker once raised a false alarm; see
+// TestFalseAlarmRegressions runs scenarios in which a checker once raised a false alarm; see
 // results/track-record.md. Bugs of the lock have scripted tests instead (tools/reverts).
-func TestFindingsStayFixed(t *testing.T) {
+func TestFalseAlarmRegressions(t *testing.T) {
 	files, err := filepath.Glob("testdata/regressions/*.json")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no regressions found", err)
@@ -189,11 +188,12 @@ func TestFindingsStayFixed(t *testing.T) {
 	}
 }
 
-// TestLongRunsAreJudgedInPartsAsTheWhole simulates good and broken locks for so long that a run has several parts.
-func TestLongRunsAreJudgedInPartsAsTheWhole(t *testing.T) {
+// TestStreamCheckMatchesFullCheck uses runs long enough that the streaming checker splits them into
+// several segments.
+func TestStreamCheckMatchesFullCheck(t *testing.T) {
 	slow.Simulation(t)
 	first := fixture.FirstSeed(t)
-	judged, undecided, broken := 0, 0, map[string]int{}
+	compared, undecided, broken := 0, 0, map[string]int{}
 	for _, subject := range []string{"reference", "natslock", "queue-ignored", "data-remembered"} {
 		for seed := first; seed < first+uint64(fixture.Count(2, 10)); seed++ {
 			s := fixture.Default(t, subject, "all")
@@ -207,21 +207,21 @@ func TestLongRunsAreJudgedInPartsAsTheWhole(t *testing.T) {
 			}
 			v, _ := stream.Finish(context.Background())
 			for i, p := range v.Properties {
-				judged++
+				compared++
 				whole := r.Verdict.Properties[i]
 				switch {
 				case p.Verdict == linearizability.Unknown && strings.HasPrefix(p.Detail, "undecided"):
 					undecided++
 				case p.Verdict != whole.Verdict:
-					t.Errorf("%s, seed %d, %d events: %s is %v (%s), in parts %v (%s)", subject, seed, len(r.History), p.Name, whole.Verdict, whole.Detail, p.Verdict, p.Detail)
+					t.Errorf("%s, seed %d, %d events: %s is %v (%s), streamed %v (%s)", subject, seed, len(r.History), p.Name, whole.Verdict, whole.Detail, p.Verdict, p.Detail)
 				case p.Verdict == linearizability.Violation:
 					broken[p.Name]++
 				}
 			}
 		}
 	}
-	t.Logf("%d judged, %d undecided, broken %v", judged, undecided, broken)
-	if undecided > judged/2 || len(broken) == 0 {
-		t.Errorf("too little was compared: %d of %d undecided, broken %v", undecided, judged, broken)
+	t.Logf("%d compared, %d undecided, broken %v", compared, undecided, broken)
+	if undecided > compared/2 || len(broken) == 0 {
+		t.Errorf("too little was compared: %d of %d undecided, broken %v", undecided, compared, broken)
 	}
 }

@@ -16,8 +16,8 @@ import (
 // tryStream chooses which acquires do not wait.
 const tryStream = "moves/try"
 
-// config is nil if m is. A pause lasts until the lease is over, and at most until the next holder
-// is in the middle of its turn.
+// movesConfig converts m, which may be nil, for the simulator. A pause lasts at least until the lease
+// expires, and at most until the next holder is in the middle of its turn.
 func movesConfig(m *scenario.Moves, ttl time.Duration) *sim.Moves {
 	if m == nil {
 		return nil
@@ -25,17 +25,18 @@ func movesConfig(m *scenario.Moves, ttl time.Duration) *sim.Moves {
 	return &sim.Moves{Faults: m.Faults, Crashes: m.Crashes, Drops: m.Drops, Pauses: m.Pauses, PauseMin: ttl, PauseMax: ttl * 4 / 3}
 }
 
-// turns makes the calls of the client. Then its process exits: at once if it holds the lock, which it
-// never releases, and otherwise after the time of a renewal, in which the lock should do nothing more.
-// After a crash it begins again with the acquire that it had not released.
-func (t *task) turns(ctx context.Context) {
+// runSchedule makes the client's calls in an exploration, and then exits the process. If the client
+// ends up holding the lock, it exits at once, without a release. Otherwise it first waits one renewal
+// interval, in which the lock should do nothing. After a crash, it repeats the acquire that it had not
+// released.
+func (t *task) runSchedule(ctx context.Context) {
 	c := t.c
 	holds := false
 	for c.run.calls[c.index] < c.run.scenario.Moves.Ops {
-		g := t.acquire(ctx, 0, subjects.Options{Try: c.tries()})
+		g := t.acquire(ctx, 0, subjects.Options{Try: c.chooseTry()})
 		last := c.run.calls[c.index]+1 == c.run.scenario.Moves.Ops
 		if g != nil {
-			t.use(g, last)
+			t.useOnce(g, last)
 		}
 		if g != nil && !last {
 			t.release(ctx, g)
@@ -50,8 +51,8 @@ func (t *task) turns(ctx context.Context) {
 	_ = c.rt.Sleep(context.Background(), forever)
 }
 
-// tries chooses whether the next acquire does not wait.
-func (c *client) tries() bool {
+// chooseTry chooses whether the next acquire does not wait.
+func (c *client) chooseTry() bool {
 	if c.run.tries >= c.run.scenario.Moves.Tries || c.m.choose(tryStream, 2) == 0 {
 		return false
 	}
@@ -59,44 +60,44 @@ func (c *client) tries() bool {
 	return true
 }
 
-// use reads the resource, holds the lock over a renewal, and writes the resource. The last time it
-// only reads.
-func (t *task) use(g *grant, last bool) {
+// useOnce reads the resource, holds the lock across a renewal, and writes the resource. If last is
+// set, it only reads.
+func (t *task) useOnce(g *grant, last bool) {
 	c := t.c
-	g.load()
-	var b base
+	g.loadData()
+	var b readValues
 	err := c.access(g, func() {
-		g.follow()
+		g.poll()
 		b = c.run.resource.read(0, g.event)
 	})
 	if last {
 		return
 	}
-	g.store()
-	if err == nil && c.rt.Sleep(g.lease.Lost(), c.run.scenario.Workload.HoldMax.D()) == nil && !g.believedOut() {
+	g.storeData()
+	if err == nil && c.rt.Sleep(g.lease.Lost(), c.run.scenario.Workload.HoldMax.D()) == nil && !g.leaseEnded() {
 		_ = c.access(g, func() {
-			g.follow()
+			g.poll()
 			c.run.resource.write(0, g.event, b)
 		})
 	}
 }
 
-// schedule is the sim.Chooser of an exploration. It explores which move is made, what comes first after
-// a pause, and which acquires do not wait. Everything else is the same in all runs.
-type schedule struct {
-	path   scenario.Schedule
-	taken  int // explored choices so far
-	fixed  *sim.Random
-	beyond func(stream string, n uint64) // called for each choice after path, if set
-	err    error
+// scheduleChooser is the sim.Chooser of an exploration. The schedule determines each move, what runs
+// first after a pause, and which acquires do not wait. All other choices are the same in every run.
+type scheduleChooser struct {
+	path        scenario.Schedule
+	taken       int // explored choices so far
+	fixed       *sim.Random
+	onNewChoice func(stream string, n uint64) // called for each choice after path, if set
+	err         error
 }
 
-func newSchedule(path scenario.Schedule) *schedule {
-	return &schedule{path: path, fixed: sim.NewRandom(1)}
+func newScheduleChooser(path scenario.Schedule) *scheduleChooser {
+	return &scheduleChooser{path: path, fixed: sim.NewRandom(1)}
 }
 
 // Choose implements sim.Chooser.
-func (s *schedule) Choose(stream string, n uint64) uint64 {
+func (s *scheduleChooser) Choose(stream string, n uint64) uint64 {
 	switch stream {
 	case sim.MoveStream, sim.TimeoutStream, tryStream:
 	default:
@@ -111,14 +112,14 @@ func (s *schedule) Choose(stream string, n uint64) uint64 {
 		if s.err == nil {
 			s.err = fmt.Errorf("%w: choice %d of the schedule is %d, and there are only %d", sim.ErrDiverged, i, s.path[i], n)
 		}
-	case s.beyond != nil:
-		s.beyond(stream, n)
+	case s.onNewChoice != nil:
+		s.onNewChoice(stream, n)
 	}
 	return 0
 }
 
-// Err returns the first choice that did not exist.
-func (s *schedule) Err() error { return s.err }
+// Err returns an error for the first choice in the schedule that was out of range.
+func (s *scheduleChooser) Err() error { return s.err }
 
 // ScheduleResult is the result of Runner.RunSchedule.
 type ScheduleResult struct {
@@ -143,24 +144,24 @@ type Branch struct {
 // RunSchedule simulates one schedule of an exploration. s must be valid and have Moves. The run makes
 // the choices in path, and then always the first one. Before each of those later moves it calls visit
 // with a hash of its state, and stops if visit returns false.
-func (b *Runner) RunSchedule(subject subjects.Subject, s scenario.Scenario, path scenario.Schedule, visit func(state uint64) bool) (ScheduleResult, error) {
+func (rn *Runner) RunSchedule(subject subjects.Subject, s scenario.Scenario, path scenario.Schedule, visit func(state uint64) bool) (ScheduleResult, error) {
 	var result ScheduleResult
-	chooser := newSchedule(path)
-	w, _, err := b.world(context.Background(), subject, s, chooser)
+	chooser := newScheduleChooser(path)
+	w, _, err := rn.newWorld(context.Background(), subject, s, chooser)
 	if err != nil {
 		return result, err
 	}
 	defer w.Close()
 	r := newRun(s, subject, w.Now)
-	r.rec.history = b.history[:0]
-	past := past{run: r}
-	chooser.beyond = func(stream string, n uint64) {
+	r.rec.history = rn.history[:0]
+	seen := historyHash{run: r}
+	chooser.onNewChoice = func(stream string, n uint64) {
 		if result.Pruned {
 			return
 		}
 		var moves []sim.Move
 		if stream == sim.MoveStream {
-			if !visit(mixed(w.State(), past.hash())) {
+			if !visit(mix(w.State(), seen.sum())) {
 				result.Pruned = true
 				w.Stop()
 				return
@@ -171,28 +172,28 @@ func (b *Runner) RunSchedule(subject subjects.Subject, s scenario.Scenario, path
 			result.Branches = append(result.Branches, Branch{At: chooser.taken - 1, Value: uint8(v), Fault: len(moves) > 0 && moves[v].Kind.Fault()})
 		}
 	}
-	if err = r.populate(w); err == nil && !result.Pruned {
+	if err = r.startClients(w); err == nil && !result.Pruned {
 		err = w.Run(s.Length())
 	}
 	if err != nil || result.Pruned {
 		return result, errors.Join(err, r.failure())
 	}
 	r.rec.close()
-	b.history = r.rec.history
+	rn.history = r.rec.history
 	result.Unfinished = slices.Min(r.calls) < s.Moves.Ops
-	result.Verdict = b.checker.Check(context.Background(), r.params(w.Now()), r.rec.history)
+	result.Verdict = rn.checker.Check(context.Background(), r.params(w.Now()), r.rec.history)
 	return result, r.failure()
 }
 
-// past is a hash of what the verdict will depend on of the run so far: its events in their order,
-// and the calls made. Numbers of processes and grants are left out, as they only name things.
-type past struct {
+// historyHash hashes everything so far that the verdict depends on: the events in order, and the calls
+// made. It omits process and grant numbers, which are only names.
+type historyHash struct {
 	run    *run
 	events uint64
-	read   int // events of the history
+	read   int // number of events hashed
 }
 
-func (p *past) hash() uint64 {
+func (p *historyHash) sum() uint64 {
 	h := p.run.rec.history
 	for ; p.read < len(h); p.read++ {
 		e := &h[p.read]
@@ -202,19 +203,19 @@ func (p *past) hash() uint64 {
 				kind |= 1 << i
 			}
 		}
-		x := mixed(mixed(uint64(e.At), kind), e.Token)
-		x = mixed(mixed(mixed(x, uint64(e.Value)), uint64(e.Since)), uint64(e.Until))
-		p.events = mixed(p.events, x)
+		x := mix(mix(uint64(e.At), kind), e.Token)
+		x = mix(mix(mix(x, uint64(e.Value)), uint64(e.Since)), uint64(e.Until))
+		p.events = mix(p.events, x)
 	}
-	sum := mixed(p.events, uint64(p.run.tries))
+	sum := mix(p.events, uint64(p.run.tries))
 	for _, calls := range p.run.calls {
-		sum = mixed(sum, uint64(calls))
+		sum = mix(sum, uint64(calls))
 	}
 	return sum
 }
 
-// mixed adds x to the hash h.
-func mixed(h, x uint64) uint64 {
+// mix adds x to the hash h.
+func mix(h, x uint64) uint64 {
 	h = (h ^ x) * 0x9e3779b97f4a7c15
 	h ^= h >> 32
 	h *= 0xd6e8feb86659fd93

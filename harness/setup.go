@@ -20,14 +20,14 @@ import (
 // example because a table does not exist. Such a run has no verdict.
 var ErrSetup = errors.New("set-up error")
 
-// longestFixedLease is how long a control run waits for a takeover. Libraries with a lease of their own
+// maxFixedLease is how long a control run waits for a takeover. Libraries with their own lease setting
 // default to a minute or less.
-const longestFixedLease = 70 * time.Second
+const maxFixedLease = 70 * time.Second
 
-// CheckSetup returns an error that wraps ErrSetup if the verdict of r is due to its set-up. A symptom alone
-// could be a bug of the lock, so the cause is established by control runs. properties are those of r or of
-// its sweep: a set-up error never hides two holders.
-func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, properties []linearizability.Property, stores []backend.Kind) error {
+// CheckSetup returns an error that wraps ErrSetup if r's verdict is caused by the set-up. A symptom
+// alone could be a bug in the lock, so it confirms the cause with control runs. properties are the
+// results of r or of its sweep; they ensure that a set-up error never hides two concurrent holders.
+func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, properties []linearizability.Property, backends []backend.Kind) error {
 	s := r.Scenario
 	if r.Interrupted || r.Stuck != "" || s.Moves != nil {
 		return nil
@@ -45,7 +45,7 @@ func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 		p, _ := r.Verdict.Property(name)
 		return p.Verdict
 	}
-	c := controls{subject, s, stores}
+	c := controlRunner{subject, s, backends}
 	switch lease := r.Params.Promises.ShortestLease; {
 	case lease > s.TTL.D() && lease < history.Forever && slices.Equal(unsafe, []string{linearizability.LockLinearizability}):
 		return fmt.Errorf("%w: the lock promises a shortest_lease of %s, but the ttl is %s; derive the promise from the settings, or raise the ttl",
@@ -63,7 +63,7 @@ func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 			return err
 		}
 	}
-	if r.Coverage.Grants > 0 && (status(linearizability.Progress) == linearizability.Violation || outlastedCut(r)) {
+	if r.Coverage.Grants > 0 && (status(linearizability.Progress) == linearizability.Violation || noTakeoverInOpening(r)) {
 		if err := c.fixedLease(ctx, time.Duration(r.Params.LivenessTTLs)*s.TTL.D()); err != nil {
 			return err
 		}
@@ -74,8 +74,8 @@ func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 	return nil
 }
 
-// outlastedCut reports whether nobody took over from the holder that the opening cut off.
-func outlastedCut(r *Result) bool {
+// noTakeoverInOpening reports whether nobody took over from the holder that the opening cut off.
+func noTakeoverInOpening(r *Result) bool {
 	s := r.Scenario
 	if len(s.Plan) == 0 || s.Plan[0].Start >= s.Opening.End() {
 		return false
@@ -104,8 +104,8 @@ func releaseError(h history.Events) (last string) {
 	return last
 }
 
-// controls makes control runs for a scenario.
-type controls struct {
+// controlRunner makes control runs for a scenario.
+type controlRunner struct {
 	subject  subjects.Subject
 	scenario scenario.Scenario
 	stores   []backend.Kind
@@ -113,9 +113,9 @@ type controls struct {
 
 // fixedLease returns an error if a takeover takes longer than the liveness bound whatever the ttl is. If it
 // grows with the ttl or never happens, the lock is to blame.
-func (c controls) fixedLease(ctx context.Context, bound time.Duration) error {
+func (c controlRunner) fixedLease(ctx context.Context, bound time.Duration) error {
 	ttl := c.scenario.TTL
-	first, err := c.run(ctx, ttl, 0, longestFixedLease)
+	first, err := c.run(ctx, ttl, 0, maxFixedLease)
 	if err != nil || first.takeover <= bound {
 		return err
 	}
@@ -130,7 +130,7 @@ func (c controls) fixedLease(ctx context.Context, bound time.Duration) error {
 }
 
 // failingReleases returns an error if no release succeeds even without faults.
-func (c controls) failingReleases(ctx context.Context) error {
+func (c controlRunner) failingReleases(ctx context.Context) error {
 	found, err := c.run(ctx, c.scenario.TTL, 0, c.scenario.TTL.D())
 	if err != nil || found.releaseError == "" {
 		return err
@@ -139,11 +139,11 @@ func (c controls) failingReleases(ctx context.Context) error {
 }
 
 // unreportedRenewals returns an error if a lease outlasts several ttl without a reported renewal.
-func (c controls) unreportedRenewals(ctx context.Context) error {
+func (c controlRunner) unreportedRenewals(ctx context.Context) error {
 	ttl := c.scenario.TTL
 	hold := 3 * ttl
 	found, err := c.run(ctx, ttl, hold, (hold + ttl).D())
-	if err != nil || !found.kept || found.stolen || found.renewed {
+	if err != nil || !found.held || found.stolen || found.renewed {
 		return err
 	}
 	return fmt.Errorf("%w: the lock promises renew_every and kept a lease of %s for %s, but reported no renewal; "+
@@ -152,11 +152,11 @@ func (c controls) unreportedRenewals(ctx context.Context) error {
 
 // run makes a control run in which c0 holds the lock for hold, and c1 waits for at most wait. It returns only
 // errors that wrap ErrSetup: a control run that fails otherwise has no findings, and the verdict stands.
-func (c controls) run(ctx context.Context, ttl, hold scenario.Duration, wait time.Duration) (*control, error) {
+func (c controlRunner) run(ctx context.Context, ttl, hold scenario.Duration, wait time.Duration) (*control, error) {
 	found := &control{wait: wait}
 	s := c.scenario
 	s.Clients, s.Locks, s.TTL, s.Leases, s.Kinds, s.Plan = 2, 1, ttl, nil, nil, nil
-	s.Opening, s.Duration = &scenario.Opening{HoldFor: hold}, scenario.Duration(wait+mostWarmUp)
+	s.Opening, s.Duration = &scenario.Opening{HoldFor: hold}, scenario.Duration(wait+maxWarmUp)
 	s.Workload.Renew = 0
 	r, err := (&Runner{Backends: c.stores, control: found}).Run(ctx, c.subject, s, LogWrites)
 	switch {
@@ -169,14 +169,14 @@ func (c controls) run(ctx context.Context, ttl, hold scenario.Duration, wait tim
 	return &control{}, nil
 }
 
-// control is a run of the opening alone, without faults: c0 crashes at the end of its hold, and the run ends
-// when c1 has taken over.
+// control is the state of a control run, which plays only the opening, without faults. c0 crashes at
+// the end of its hold, and the run ends when c1 has taken over.
 type control struct {
 	wait    time.Duration // how long c1 waits
 	crashed atomic.Int64  // true time; 0 before the crash
 
 	// The findings are read after the run.
-	kept     bool          // c0 considered its lease valid until it crashed
+	held     bool          // c0 considered its lease valid until it crashed
 	stolen   bool          // c1 was granted the lock before that
 	renewed  bool          // a renewal was reported
 	takeover time.Duration // from the crash to c1's grant; 0 if there was none
@@ -185,7 +185,7 @@ type control struct {
 }
 
 func (k *control) crashHolder(c *client, kept bool) {
-	k.kept = kept
+	k.held = kept
 	k.crashed.Store(int64(c.run.rec.now()))
 	c.m.die(c.run.scenario.Length())
 	_ = c.rt.Sleep(context.Background(), forever)
@@ -200,7 +200,7 @@ func (k *control) takeOver(ctx context.Context, t *task) {
 		}
 		t.release(ctx, g)
 	}
-	if r.over != nil {
-		r.over()
+	if r.endEarly != nil {
+		r.endEarly()
 	}
 }

@@ -39,7 +39,7 @@ func TestSetupErrors(t *testing.T) {
 	}
 }
 
-func TestSetupErrorOfSweepInParts(t *testing.T) {
+func TestSetupErrorInShards(t *testing.T) {
 	sw := expiring{failure: "no such table"}.newSweep(t, "crash", 2)
 	var shards search.Merged
 	for n := range sw.Seeds {
@@ -119,13 +119,13 @@ func TestSetupCheckKeepsViolations(t *testing.T) {
 	}
 }
 
-type deafObserver struct{}
+type nopObserver struct{}
 
-func (deafObserver) RenewInvoked(subjects.Lease)               {}
-func (deafObserver) RenewReturned(subjects.Lease, error, bool) {}
+func (nopObserver) RenewInvoked(subjects.Lease)               {}
+func (nopObserver) RenewReturned(subjects.Lease, error, bool) {}
 
 func TestSetupUnreportedRenewals(t *testing.T) {
-	subject := adapted(plain{}.subject(history.Promises{RenewEvery: 4 * time.Second}), func(env *subjects.Env) { env.Observe = deafObserver{} })
+	subject := adapted(plain{}.subject(history.Promises{RenewEvery: 4 * time.Second}), func(env *subjects.Env) { env.Observe = nopObserver{} })
 	_, err := harness.Run(t.Context(), subject, fixture.Default(t, subject.Name, "none"))
 	wantSetupError(t, err, "reported no renewal")
 }

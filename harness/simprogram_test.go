@@ -20,7 +20,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
-// expiring is a program in the simulator whose lock is one key that expires and is never renewed. It speaks
+// expiring is a simulated program whose lock is one key that expires and is never renewed. It speaks
 // the subject protocol, but needs no compiler. The zero value is correct.
 type expiring struct {
 	promises history.Promises
@@ -243,7 +243,7 @@ func TestProgramPromisesWithoutEvidence(t *testing.T) {
 }
 
 // The holder sleeps past the end of validity that it last reported, but by its own clock time is left.
-func TestProgramAskedAfterSuspend(t *testing.T) {
+func TestProgramQueriedAfterSuspend(t *testing.T) {
 	sw := expiring{monotonic: true}.newSweep(t, "none", 5)
 	sw.FixedPlan, sw.Base.Opening, sw.Base.Duration = true, &scenario.Opening{HoldFor: sw.Base.TTL}, 2*sw.Base.TTL
 	sw.Base.Plan = fault.Plan{{Kind: fault.Suspend, Start: 600 * time.Millisecond, Duration: 2 * time.Second}}

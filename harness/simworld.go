@@ -3,7 +3,10 @@ package harness
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/harness/internal/stopwatch"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
 )
@@ -36,21 +40,21 @@ func (m *simMachine) choose(stream string, n uint64) uint64 { return m.w.Choose(
 
 func (m *simMachine) access(ctx context.Context, f func()) error { return m.n.RoundTrip(ctx, f) }
 
-// follow implements machine. An alarm looks at the very instant at which the validity ends, even
-// if the process is stopped. A task looks when the lock reports a loss, and ends with the lease.
-func (m *simMachine) follow(g *grant) {
+// watch implements machine. An alarm polls at the exact instant of expiry, even if the process is
+// paused. A task polls when the lock reports a loss, and ends with the lease.
+func (m *simMachine) watch(g *grant) {
 	armed := false
 	var alarm sim.Alarm
 	var arm func(until time.Duration)
 	arm = func(until time.Duration) {
 		if armed {
-			return // it is set again for the later end when it goes off
+			return // the alarm rearms itself for the later expiry
 		}
 		armed = true
 		alarm = m.n.AtLocal(until, func() {
 			armed = false
-			g.follow()
-			if until, ok := g.ahead(); ok {
+			g.poll()
+			if until, ok := g.nextExpiry(); ok {
 				arm(until)
 			}
 		})
@@ -62,51 +66,53 @@ func (m *simMachine) follow(g *grant) {
 	rt, lost := m.n.Runtime(), g.lease.Lost()
 	rt.Go(func() {
 		_ = rt.Sleep(lost, forever)
-		g.follow()
+		g.poll()
 	})
 }
 
-// passed implements machine: an alarm notices an earlier end at once.
-func (m *simMachine) passed(local, now time.Duration) (at time.Duration, ok bool) {
+// reachedAt implements machine. Returning now is exact, because the alarm polls at the instant of
+// expiry.
+func (m *simMachine) reachedAt(local, now time.Duration) (at time.Duration, ok bool) {
 	return now, m.n.Local() >= local
 }
 
 // trueAt implements machine.
 func (m *simMachine) trueAt(local time.Duration) time.Duration { return m.n.TrueAt(local) }
 
-// surely implements machine: everything is noticed when it happens.
-func (m *simMachine) surely(_, now time.Duration) time.Duration { return now }
+// certainUntil implements machine: everything is noticed when it happens.
+func (m *simMachine) certainUntil(_, now time.Duration) time.Duration { return now }
 
-// sent implements machine: the simulator has no proxies.
-func (m *simMachine) sent() (n uint64, ok bool) { return 0, false }
+// bytesSent implements machine: the simulator has no proxies.
+func (m *simMachine) bytesSent() (n uint64, ok bool) { return 0, false }
 
 func (m *simMachine) die(d time.Duration) { m.n.Crash(d) }
 
 // launch implements machine. Scenario.ValidateFor refuses such a subject.
 func (m *simMachine) launch(subjects.Env) (subjects.Locker, error) {
-	return nil, errors.New("a program of this machine cannot run in the simulator")
+	return nil, errors.New("a native program cannot run in the simulator")
 }
 
-// world makes the world of a scenario. chooser may be nil. service is the server that runs in it, if any.
-func (b *Runner) world(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser) (w *sim.World, service *backend.Service, err error) {
+// newWorld creates the world of a scenario. chooser may be nil. service is the server that runs in the
+// world, if any.
+func (rn *Runner) newWorld(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser) (w *sim.World, service *backend.Service, err error) {
 	switch {
 	case chooser != nil:
 	case s.Moves != nil:
-		chooser = newSchedule(s.Moves.Schedule)
+		chooser = newScheduleChooser(s.Moves.Schedule)
 	default:
 		chooser = sim.NewRandom(s.Seed)
 	}
 	cfg := variantConfig(s.World)
 	cfg.Moves = movesConfig(s.Moves, s.TTL.D())
 	cfg.Chooser, cfg.Plan, cfg.Clients = chooser, s.Plan, s.Clients
-	cfg.StuckAfter = b.StuckAfter
+	cfg.StuckAfter = rn.StuckAfter
 	if subject.BucketTTL {
 		cfg.Store.BucketTTL = s.TTL.D()
 	}
 	if subject.Expire != nil {
 		cfg.Store.Expire, cfg.Store.Watch = subject.Expire, true
 	}
-	if service, err = loadService(ctx, s, b.Backends); err != nil {
+	if service, err = loadService(ctx, s, rn.Backends); err != nil {
 		return nil, nil, err
 	}
 	if service != nil {
@@ -118,17 +124,17 @@ func (b *Runner) world(ctx context.Context, subject subjects.Subject, s scenario
 	return w, service, nil
 }
 
-func (b *Runner) simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, log LogLevel) (*Result, error) {
+func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scenario.Scenario, chooser sim.Chooser, log LogLevel) (*Result, error) {
 	watch := stopwatch.Start()
 	s = s.WithVariant(subject)
-	w, service, err := b.world(ctx, subject, s, chooser)
+	w, service, err := rn.newWorld(ctx, subject, s, chooser)
 	if err != nil {
 		return nil, err
 	}
 	defer w.Close()
 	r := newRun(s, subject, w.Now)
-	r.service, r.control = service, b.control
-	w.OnTamper(r.tampered)
+	r.service, r.control = service, rn.control
+	w.OnTamper(r.recordTamper)
 	var writes []sim.Write
 	if log >= LogWrites {
 		w.OnWrite(func(x sim.Write) { writes = append(writes, x) })
@@ -136,11 +142,11 @@ func (b *Runner) simulate(ctx context.Context, subject subjects.Subject, s scena
 	if log == LogOperations {
 		r.ops = &opLog{now: w.Now}
 	}
-	r.rec.history = b.history[:0]
-	if err := r.serve(w); err != nil {
+	r.rec.history = rn.history[:0]
+	if err := r.startService(w); err != nil {
 		return nil, err
 	}
-	if err := r.populate(w); err != nil {
+	if err := r.startClients(w); err != nil {
 		return nil, err
 	}
 	if err = r.runTo(ctx, w, s.HealAt()); err == nil {
@@ -148,24 +154,24 @@ func (b *Runner) simulate(ctx context.Context, subject subjects.Subject, s scena
 		err = r.runTo(ctx, w, s.Length()+r.recovery())
 	}
 	if errors.Is(err, sim.ErrStuck) {
-		b.history = nil
-		return r.stuck(ctx, err), nil
+		rn.history = nil
+		return r.stuckResult(ctx, err), nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	r.rec.close()
-	b.history = r.rec.history
-	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File, Server: r.server(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
+	rn.history = r.rec.history
+	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File, Server: r.serverDescription(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
 	allowForVariant(s.World, &result.Params, w)
-	result.Strikes = w.Firings()
-	r.disturbed(&result.Params, s.Plan, result.Strikes)
+	result.Firings = w.Firings()
+	r.setDisturbed(&result.Params, s.Plan, result.Firings)
 	counters := w.Counters()
 	if w.Now() < s.Length()+r.recovery() {
-		result.cutShort()
+		result.markInterrupted()
 		ctx = context.WithoutCancel(ctx)
 	}
-	r.check(ctx, result, &b.checker)
+	r.check(ctx, result, &rn.checker)
 	result.Counters = Counters{
 		StoreOps: int64(counters.StoreOps), Events: int64(counters.Events), Indefinite: int64(counters.Indefinite),
 		Virtual: w.Now(),
@@ -173,20 +179,20 @@ func (b *Runner) simulate(ctx context.Context, subject subjects.Subject, s scena
 	result.Counters.Wall, _ = watch.Read(1)
 	result.Cause = cause(result, writes)
 	if r.ops != nil {
-		tellFates(r.ops.ops, writes)
-		result.StoreOps = leadingTo(result, r.ops.ops)
+		resolveInDoubt(r.ops.ops, writes)
+		result.StoreOps = opsLeadingTo(result, r.ops.ops)
 	}
 	return result, nil
 }
 
-// glance is the true time between two checks of the context: some milliseconds of work.
-const glance = 5 * time.Minute
+// ctxCheckInterval is the simulated time between checks of the context: a few milliseconds of work.
+const ctxCheckInterval = 5 * time.Minute
 
 // runTo runs the world until end, or until ctx ends. How often it checks ctx has no effect on the
 // run.
 func (r *run) runTo(ctx context.Context, w *sim.World, end time.Duration) error {
 	// More clients and shorter leases mean more work in the same time.
-	step := max(time.Millisecond, min(glance, 100*r.scenario.TTL.D())/time.Duration(r.scenario.Clients))
+	step := max(time.Millisecond, min(ctxCheckInterval, 100*r.scenario.TTL.D())/time.Duration(r.scenario.Clients))
 	for w.Now() < end && ctx.Err() == nil && r.failure() == nil {
 		if err := w.Run(min(w.Now()+step, end)); err != nil {
 			return err
@@ -195,9 +201,9 @@ func (r *run) runTo(ctx context.Context, w *sim.World, end time.Duration) error 
 	return r.failure()
 }
 
-// populate starts a client on each node, and again after each crash. If the subject cannot be
+// startClients starts a client on each node, and again after each crash. If the subject cannot be
 // opened, the run ends with an error.
-func (r *run) populate(w *sim.World) error {
+func (r *run) startClients(w *sim.World) error {
 	for i := range r.scenario.Clients {
 		n := w.Node(i)
 		var current *client
@@ -207,7 +213,7 @@ func (r *run) populate(w *sim.World) error {
 			}
 		})
 		n.OnStart(func() {
-			c, err := r.start(i, &simMachine{w: w, n: n, index: i, setting: r.scenario.Settings(i), server: r.address(i)})
+			c, err := r.start(i, &simMachine{w: w, n: n, index: i, setting: r.scenario.Settings(i), server: r.serviceAddress(i)})
 			if err != nil {
 				r.fail(err)
 				w.Stop()
@@ -223,7 +229,7 @@ func (r *run) populate(w *sim.World) error {
 	return r.failure()
 }
 
-// config returns the part of the simulator's configuration that depends on the variant.
+// variantConfig returns the part of the simulator's configuration that depends on v.
 func variantConfig(v *scenario.Variant) sim.Config {
 	if v == nil { // a real server runs in the simulator
 		return sim.Config{}
@@ -237,11 +243,11 @@ func variantConfig(v *scenario.Variant) sim.Config {
 	}
 }
 
-// allow adds to the parameters when aimed faults struck, and extends limits by the delays that the
-// variant causes.
+// allowForVariant extends the limits in p by the delays that v causes, and adds the targeted pauses
+// that fired.
 func allowForVariant(v *scenario.Variant, p *history.Params, w *sim.World) {
 	if v != nil && p.Promises.HandOff > 0 {
-		p.Promises.HandOff += 2 * v.WatchLag.D() // a late answer with an old record
+		p.Promises.HandOff += 2 * v.WatchLag.D() // a late response with a stale record
 	}
 	if v != nil && v.PreemptEvery > 0 {
 		p.NoticeSlack += 4 * sim.MaxPreempt
@@ -253,16 +259,16 @@ func allowForVariant(v *scenario.Variant, p *history.Params, w *sim.World) {
 	}
 }
 
-// tampered records that a record was changed from outside.
-func (r *run) tampered(x sim.Tamper) {
-	if name := r.lockUnder(x.Key); name != "" {
+// recordTamper records that a record was changed from outside.
+func (r *run) recordTamper(x sim.Tamper) {
+	if name := r.lockForKey(x.Key); name != "" {
 		r.rec.addAt(x.At, history.Event{Op: history.OpTamper, Phase: history.Info, Lock: name})
 	}
 }
 
-// lockUnder returns the lock whose record has the given key: its name, perhaps with a prefix added
-// by the subject.
-func (r *run) lockUnder(key string) string {
+// lockForKey returns the lock whose record has the given key, or "". The key is the lock's name,
+// possibly with a prefix added by the subject.
+func (r *run) lockForKey(key string) string {
 	i := slices.IndexFunc(r.locks, func(name string) bool { return key == name })
 	if i < 0 {
 		i = slices.IndexFunc(r.locks, func(name string) bool { return strings.HasSuffix(key, name) })
@@ -271,4 +277,120 @@ func (r *run) lockUnder(key string) string {
 		return ""
 	}
 	return r.locks[i]
+}
+
+// loadService loads the server of a scenario's simulated backend. It returns nil for the simulated
+// store.
+func loadService(ctx context.Context, s scenario.Scenario, backends []backend.Kind) (*backend.Service, error) {
+	if s.Backend == scenario.BackendSim {
+		return nil, nil
+	}
+	k, err := backend.Find(backends, s.Backend)
+	if err != nil {
+		return nil, err
+	}
+	if k.Load == nil {
+		return nil, fmt.Errorf("backend %s cannot be simulated", s.Backend)
+	}
+	service, err := k.Load(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("backend %s: %w", s.Backend, err)
+	}
+	return service, nil
+}
+
+// serviceNamespace is the namespace of every run. Each run has its own server.
+const serviceNamespace = "lockproof"
+
+// maxWarmUp is how long a server may take to accept connections in the absence of faults.
+const maxWarmUp = 30 * time.Second
+
+// startService starts the run's simulated server, if it has one, and waits until clients can connect.
+func (r *run) startService(w *sim.World) error {
+	if r.service == nil {
+		return nil
+	}
+	o := backend.Options{Namespace: serviceNamespace, PingEvery: r.scenario.TTL.D() / 2}
+	if r.subject.BucketTTL {
+		o.Expiry = r.scenario.TTL.D()
+	}
+	var servers []func() (ready bool)
+	for _, n := range w.Servers() {
+		servers = append(servers, r.service.Start(n, o, func(err error) {
+			r.fail(fmt.Errorf("backend %s: %w", r.scenario.Backend, err))
+			w.Stop()
+		}))
+	}
+	for !slices.ContainsFunc(servers, func(ready func() bool) bool { return ready() }) {
+		if err := errors.Join(w.Run(w.Now()+time.Millisecond), r.failure()); err != nil {
+			return err
+		}
+		if w.Now() > r.scenario.HealAt()+maxWarmUp {
+			return fmt.Errorf("backend %s is not ready after %s without faults", r.scenario.Backend, maxWarmUp)
+		}
+	}
+	return nil
+}
+
+// serviceAddress returns how a client's program reaches its server.
+func (r *run) serviceAddress(client int) subjects.Server {
+	if r.service == nil {
+		return subjects.Server{}
+	}
+	return subjects.Server{
+		Address: net.JoinHostPort(r.service.Hosts[client%len(r.service.Hosts)], strconv.Itoa(r.service.Port)), Namespace: serviceNamespace,
+		Credentials: r.service.Access,
+	}
+}
+
+// serverDescription returns the value for Result.Server.
+func (r *run) serverDescription() string {
+	if r.service == nil {
+		return "simulated"
+	}
+	return r.service.Description + ", simulated network"
+}
+
+// recovery returns how long the server may need after a fault of the store.
+func (r *run) recovery() time.Duration {
+	if r.service == nil {
+		return 0
+	}
+	return r.service.Recovery
+}
+
+// stuckResult returns the result of a run in which the subject got stuck: it loops forever, or blocks
+// outside of its Runtime and Store. That is a violation by the subject, and not an error that
+// would end a sweep.
+//
+// The stuck goroutine cannot be stopped and may still record events. So the memory of this run is
+// not reused, and the world is not accessed any more.
+func (r *run) stuckResult(ctx context.Context, cause error) *Result {
+	r.rec.close()
+	end := time.Duration(0)
+	if last := len(r.rec.history) - 1; last >= 0 {
+		end = time.Duration(r.rec.history[last].At)
+	}
+	result := &Result{
+		Scenario: r.scenario, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File,
+		Server: r.serverDescription(), Params: r.params(end), History: r.rec.history, Stuck: cause.Error(),
+	}
+	result.Params.HealAt = min(result.Params.HealAt, end)
+	r.check(ctx, result, new(linearizability.Checker))
+	result.override(linearizability.CallReturns, linearizability.Violation, "a call of the subject got stuck at "+end.String()+
+		": it loops forever or blocks outside of its Runtime and Store, "+innermostFrame(result.Stuck))
+	result.Counters = Counters{Events: int64(len(result.History)), Virtual: end}
+	return result
+}
+
+// innermostFrame names the first function on a stack that is not part of the standard library.
+func innermostFrame(stack string) string {
+	for line := range strings.Lines(stack) {
+		line = strings.TrimSpace(line)
+		name, _, call := strings.Cut(line, "(")
+		if call && strings.Contains(name, "/") && !strings.Contains(line, " ") {
+			return "in " + line[:strings.LastIndex(line, "(")]
+		}
+	}
+	return "in an unknown function"
 }

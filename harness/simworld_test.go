@@ -18,9 +18,8 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-// experiment is simulate with a subject that is not in the registry, with what a
-// test sets of the world, and without a verdict.
-func experiment(s scenario.Scenario, subject subjects.Subject, cfg sim.Config) (*Result, error) {
+// simulateUnchecked simulates s with any subject and configuration, and does not check the history.
+func simulateUnchecked(s scenario.Scenario, subject subjects.Subject, cfg sim.Config) (*Result, error) {
 	cfg.Plan, cfg.Clients, cfg.Store.Watch = s.Plan, s.Clients, true
 	if subject.BucketTTL {
 		cfg.Store.BucketTTL = s.TTL.D()
@@ -31,7 +30,7 @@ func experiment(s scenario.Scenario, subject subjects.Subject, cfg sim.Config) (
 	}
 	defer w.Close()
 	r := newRun(s, subject, w.Now)
-	if err := r.populate(w); err != nil {
+	if err := r.startClients(w); err != nil {
 		return nil, err
 	}
 	if err := w.Run(s.HealAt()); err != nil {
@@ -44,15 +43,15 @@ func experiment(s scenario.Scenario, subject subjects.Subject, cfg sim.Config) (
 	return &Result{Scenario: s, Params: r.params(s.Length()), History: r.rec.history, TraceHash: w.Hash()}, nil
 }
 
-// scripted is a lock whose Acquire a test writes.
-type scripted func(context.Context) (subjects.Lease, error)
+// lockerFunc adapts a function to subjects.Locker.
+type lockerFunc func(context.Context) (subjects.Lease, error)
 
-func (f scripted) Acquire(ctx context.Context, _ string, _ subjects.Options) (subjects.Lease, error) {
+func (f lockerFunc) Acquire(ctx context.Context, _ string, _ subjects.Options) (subjects.Lease, error) {
 	return f(ctx)
 }
 
-func TestASubjectThatFailsIsAnErrorAndNoHang(t *testing.T) {
-	cause := errors.New("the subject's own trouble")
+func TestSubjectFailureIsError(t *testing.T) {
+	cause := errors.New("subject failed")
 	outside := make(chan struct{})
 	t.Cleanup(func() { close(outside) })
 	for name, c := range map[string]struct {
@@ -60,18 +59,18 @@ func TestASubjectThatFailsIsAnErrorAndNoHang(t *testing.T) {
 		want error
 	}{
 		"refuses its settings": {func(subjects.Env) (subjects.Locker, error) { return nil, cause }, cause},
-		"panics when made":     {func(subjects.Env) (subjects.Locker, error) { panic(cause) }, cause},
+		"panics in New":        {func(subjects.Env) (subjects.Locker, error) { panic(cause) }, cause},
 		"panics in Acquire": {func(subjects.Env) (subjects.Locker, error) {
-			return scripted(func(context.Context) (subjects.Lease, error) { panic(cause) }), nil
+			return lockerFunc(func(context.Context) (subjects.Lease, error) { panic(cause) }), nil
 		}, cause},
 		"panics in a task": {func(e subjects.Env) (subjects.Locker, error) {
-			return scripted(func(ctx context.Context) (subjects.Lease, error) {
+			return lockerFunc(func(ctx context.Context) (subjects.Lease, error) {
 				e.Runtime.Go(func() { panic(cause) })
 				return nil, e.Runtime.Sleep(ctx, time.Second)
 			}), nil
 		}, cause},
 		"blocks outside of the world": {func(subjects.Env) (subjects.Locker, error) {
-			return scripted(func(context.Context) (subjects.Lease, error) {
+			return lockerFunc(func(context.Context) (subjects.Lease, error) {
 				<-outside
 				return nil, cause
 			}), nil
@@ -80,7 +79,7 @@ func TestASubjectThatFailsIsAnErrorAndNoHang(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := fixture.Short(t, reference.Name, "none")
 			s.Clients = 2
-			_, err := experiment(s, subjects.Subject{Name: name, New: c.make},
+			_, err := simulateUnchecked(s, subjects.Subject{Name: name, New: c.make},
 				sim.Config{Chooser: sim.NewRandom(1), StuckAfter: 50 * time.Millisecond})
 			if !errors.Is(err, c.want) {
 				t.Errorf("error %v, want %v", err, c.want)
@@ -89,12 +88,12 @@ func TestASubjectThatFailsIsAnErrorAndNoHang(t *testing.T) {
 	}
 }
 
-func TestAnAcquireThatIsRefusedIsRecordedAsWhatItWas(t *testing.T) {
-	refusal := errors.New("who knows")
+func TestIndefiniteAcquireEndsProcess(t *testing.T) {
+	refusal := errors.New("unknown outcome")
 	s := fixture.Short(t, reference.Name, "none")
 	s.Clients = 1
-	r, err := experiment(s, subjects.Subject{New: func(e subjects.Env) (subjects.Locker, error) {
-		return scripted(func(ctx context.Context) (subjects.Lease, error) {
+	r, err := simulateUnchecked(s, subjects.Subject{New: func(e subjects.Env) (subjects.Locker, error) {
+		return lockerFunc(func(ctx context.Context) (subjects.Lease, error) {
 			_ = e.Runtime.Sleep(ctx, time.Second)
 			return nil, refusal
 		}), nil
@@ -108,32 +107,31 @@ func TestAnAcquireThatIsRefusedIsRecordedAsWhatItWas(t *testing.T) {
 			continue
 		}
 		if processes[e.Process] {
-			t.Errorf("process %d went on after an acquire with an open end", e.Process)
+			t.Errorf("process %d continued after an acquire with an unknown outcome", e.Process)
 		}
 		processes[e.Process] = true
 	}
 	if len(processes) == 0 {
-		t.Error("an error that leaves everything open was recorded as something else")
+		t.Error("no acquire was recorded with an unknown outcome")
 	}
 	if err := linearizability.Validate(r.History); err != nil {
 		t.Error(err)
 	}
 }
 
-// A subject that can be made once and not again ends the run with its error; it
-// was swallowed once, and the run never came to its end.
-func TestASubjectThatCannotStartAgainEndsTheRun(t *testing.T) {
+// This error used to be swallowed, and the run never ended.
+func TestSubjectRestartFailureEndsRun(t *testing.T) {
 	refused := errors.New("not twice")
 	subject, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	make, made := subject.New, 0
+	open, made := subject.New, 0
 	subject.New = func(env subjects.Env) (subjects.Locker, error) {
 		if made++; made > 3 {
 			return nil, refused
 		}
-		return make(env)
+		return open(env)
 	}
 	s := scenario.Scenario{Clients: 3}.WithDefaults()
 	w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: s.Clients})
@@ -142,7 +140,7 @@ func TestASubjectThatCannotStartAgainEndsTheRun(t *testing.T) {
 	}
 	defer w.Close()
 	r := newRun(s, subject, w.Now)
-	if err := r.populate(w); err != nil {
+	if err := r.startClients(w); err != nil {
 		t.Fatal(err)
 	}
 	w.Node(0).Crash(0)
@@ -154,7 +152,7 @@ func TestASubjectThatCannotStartAgainEndsTheRun(t *testing.T) {
 	}
 }
 
-func TestTheWorldReachesTheSimulator(t *testing.T) {
+func TestVariantConfig(t *testing.T) {
 	v := &scenario.Variant{Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2, PreemptEvery: 3}
 	want := sim.Config{PreemptEvery: 3, Store: sim.StoreConfig{
 		Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2}}

@@ -7,14 +7,13 @@ import (
 	"time"
 )
 
-// threads measures how long the threads of a process waited for a processor while ready to run.
-// A busy machine may delay one of them for most of a second while the others run. That delays its
-// goroutine, and every other one that waits for a mutex held by it. Timers do not show this, because
-// they run on the other threads.
+// threads measures how long the runnable threads of a process waited for a CPU. A busy host may delay
+// one thread for most of a second while the others run. That delays its goroutine, and any other that
+// waits for a mutex it holds. Timers do not show this, because they run on the other threads.
 type threads struct {
 	directory string // with a subdirectory for each thread (proc(5))
 	known     map[string]*thread
-	begun     bool
+	primed    bool
 	text      [64]byte
 }
 
@@ -35,12 +34,12 @@ func threadsOf(id int) *threads {
 // waited returns the longest wait of a thread that ended since the last call, or 0 if that is not
 // available.
 func (t *threads) waited() (longest time.Duration) {
-	folder, err := os.Open(t.directory)
+	dir, err := os.Open(t.directory)
 	if err != nil {
 		return 0
 	}
-	names, _ := folder.Readdirnames(-1) // as many as can be read
-	_ = folder.Close()
+	names, _ := dir.Readdirnames(-1) // as many as can be read
+	_ = dir.Close()
 	if t.known == nil {
 		t.known = map[string]*thread{}
 	}
@@ -51,14 +50,14 @@ func (t *threads) waited() (longest time.Duration) {
 		}
 		one.seen = true
 		waited, ok := one.read(t.text[:])
-		if ok && (t.begun || !isNew) {
+		if ok && (t.primed || !isNew) {
 			longest = max(longest, waited-one.waited)
 		}
 		if ok {
 			one.waited = waited
 		}
 	}
-	t.begun = true
+	t.primed = true
 	for name, one := range t.known {
 		if !one.seen {
 			_ = one.file.Close()

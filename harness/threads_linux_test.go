@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// More threads than processors: one has to wait.
-func TestThreadsThatWaitAreNoticed(t *testing.T) {
+// With more threads than CPUs, some must wait.
+func TestThreadWaitsAreMeasured(t *testing.T) {
 	takesRealTime(t)
 	all := threadsOf(0)
 	if _, err := os.Stat(all.directory + "/" + strconv.Itoa(os.Getpid()) + "/schedstat"); err != nil {
-		t.Skip("this system keeps no account of it:", err)
+		t.Skip("no schedstat on this system:", err)
 	}
 	defer all.close()
 	all.waited()
@@ -33,6 +33,6 @@ func TestThreadsThatWaitAreNoticed(t *testing.T) {
 		t.Errorf("the longest wait is %s", longest)
 	}
 	if longest := threadsOf(0).waited(); longest != 0 {
-		t.Errorf("%s were waited before anybody looked", longest)
+		t.Errorf("the first sample reports a wait of %s, want 0", longest)
 	}
 }

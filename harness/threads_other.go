@@ -4,8 +4,8 @@ package harness
 
 import "time"
 
-// threads measures nothing here: only Linux tells how long a thread waited for a processor. Stalls
-// are then found only by late timers.
+// threads measures nothing on this system: only Linux reports how long a thread waited for a CPU.
+// Stalls are detected only through late timers.
 type threads struct{}
 
 func threadsOf(int) *threads { return &threads{} }

@@ -16,22 +16,23 @@ type machine interface {
 	choose(stream string, n uint64) uint64
 	// access makes a round trip to the protected resource, where f runs.
 	access(ctx context.Context, f func()) error
-	// follow calls g.follow whenever the belief in the grant may have changed by itself.
-	follow(g *grant)
-	// passed returns the true time, rounded down, at which the runtime's clock reached local. ok is
+	// watch calls g.poll whenever the lease may have expired or been lost.
+	watch(g *grant)
+	// reachedAt returns the true time, rounded down, at which the runtime's clock reached local. ok is
 	// false if it had not by the true time now.
-	passed(local, now time.Duration) (at time.Duration, ok bool)
+	reachedAt(local, now time.Duration) (at time.Duration, ok bool)
 	// trueAt returns the true time of a past reading of the runtime's clock that a program reports.
 	trueAt(local time.Duration) time.Duration
-	// surely returns the latest time until which a state certainly lasted that was seen at last and
-	// had changed at now.
-	surely(last, now time.Duration) time.Duration
-	// sent returns how many bytes the client has sent to its proxy. ok is false unless the subject is to
-	// connect to one by itself.
-	sent() (n uint64, ok bool)
+	// certainUntil returns the latest time at which a state certainly still held, if it was seen at
+	// last and had changed by now.
+	certainUntil(last, now time.Duration) time.Duration
+	// bytesSent returns the number of bytes that the client has sent to its proxy. ok is false unless
+	// the subject makes its own connections.
+	bytesSent() (n uint64, ok bool)
 	// die crashes the process and restarts it after d. The caller must then block.
 	die(d time.Duration)
-	// launch starts the client's program, for a subject that is one. It ends with the process.
+	// launch starts the client's program, if the subject is one. The program ends with the
+	// incarnation.
 	launch(env subjects.Env) (subjects.Locker, error)
 }
 
@@ -40,17 +41,17 @@ func (t *task) loop(ctx context.Context) {
 	c := t.c
 	w := c.run.scenario.Workload
 	for ctx.Err() == nil {
-		if c.rt.Sleep(ctx, c.upTo("think", w.ThinkMax.D())) != nil {
+		if c.rt.Sleep(ctx, c.randomDuration("think", w.ThinkMax.D())) != nil {
 			return
 		}
 		t.turn(ctx)
 	}
 }
 
-// upTo draws a duration up to most. Short ones are more likely.
-func (c *client) upTo(stream string, most time.Duration) time.Duration {
+// randomDuration draws a duration of up to limit, biased toward short ones.
+func (c *client) randomDuration(stream string, limit time.Duration) time.Duration {
 	scale := []uint64{1, 2, 8, 8}[c.m.choose(stream+"/scale", 4)]
-	return time.Duration(1 + c.m.choose(stream, uint64(most)/9*scale+1))
+	return time.Duration(1 + c.m.choose(stream, uint64(limit)/9*scale+1))
 }
 
 func (c *client) chance(stream string, permille uint64) bool {
@@ -78,8 +79,8 @@ func (t *task) turn(ctx context.Context) {
 	if g == nil {
 		return
 	}
-	hold := c.upTo("hold", w.HoldMax.D())
-	if c.run.opening.succeeds(g) {
+	hold := c.randomDuration("hold", w.HoldMax.D())
+	if c.run.opening.isSuccessor(g) {
 		hold = c.run.scenario.TTL.D()
 	} else if !o.NoRenewal && c.chance("die", w.Die) {
 		t.holdAndDie(ctx, g)
@@ -89,7 +90,7 @@ func (t *task) turn(ctx context.Context) {
 		hold = 3 * c.run.scenario.TTL.D() / 2
 	}
 	t.hold(ctx, g, hold)
-	if o.NoRenewal && c.m.choose("leave", 2) == 0 && g.believedOut() {
+	if o.NoRenewal && c.m.choose("leave", 2) == 0 && g.leaseEnded() {
 		t.abandon(ctx, g)
 		return
 	}
@@ -98,24 +99,24 @@ func (t *task) turn(ctx context.Context) {
 	}
 }
 
-// abandon lets others take over a lease that is over for its holder. A library may keep a local mutex or a
-// thread for the lease until it is released, so there it is released a lease later.
+// abandon lets others take over a lease that has ended for its holder. A library may keep a local
+// mutex or a thread until the lease is released, so an external lock is released one ttl later.
 func (t *task) abandon(ctx context.Context, g *grant) {
 	c := t.c
 	switch {
 	case !c.run.external():
-		g.leave()
+		g.abandon()
 	case c.rt.Sleep(ctx, c.run.scenario.TTL.D()) == nil:
 		t.release(ctx, g)
 	}
 }
 
-// believedOut reports whether the lease is over for its holder. A program is asked before its lease
-// is taken to have expired: its clock may have stood still since it last answered.
-func (g *grant) believedOut() bool {
+// leaseEnded reports whether the lease has ended for its holder. A program is queried before its lease
+// counts as expired, because its clock may have stopped since its last response.
+func (g *grant) leaseEnded() bool {
 	if r, ok := g.lease.(subjects.Remote); ok && r.Lost().Err() == nil && g.lapsed() {
-		_ = r.Check(context.Background()) // without an answer, the last one counts
-		g.follow()
+		_ = r.Check(context.Background()) // without a response, the previous one counts
+		g.poll()
 	}
 	return g.lapsed()
 }
@@ -140,47 +141,47 @@ func (t *task) hold(ctx context.Context, g *grant, d time.Duration) {
 		now = c.env.Monotonic // work continues after a suspend, which shows what the program then believes
 	}
 	until := now() + d
-	g.load()
-	for now() < until && !g.believedOut() {
-		g.ask()
-		g.store()
+	g.loadData()
+	for now() < until && !g.leaseEnded() {
+		g.queryValidity()
+		g.storeData()
 		c.effect(g)
 		if c.chance("renew", w.Renew) {
 			g.renew(ctx)
 		}
 		if g.lock+1 < len(c.run.locks) && c.chance("another", w.Another) {
-			t.another(ctx, g)
+			t.acquireSecond(ctx, g)
 		}
-		pause := min(every/2+c.upTo("effect", every), max(0, until-now()))
+		pause := min(every/2+c.randomDuration("effect", every), max(0, until-now()))
 		if c.rt.Sleep(g.lease.Lost(), pause) != nil {
 			return
 		}
 	}
 }
 
-// another acquires and uses a second lock while g is held. It has a greater index, to avoid
-// deadlocks, and the acquire has a wait limit.
-func (t *task) another(ctx context.Context, g *grant) {
+// acquireSecond acquires and uses a second lock while g is held. To avoid deadlocks, that lock has a
+// higher index, and the acquire has a wait limit.
+func (t *task) acquireSecond(ctx context.Context, g *grant) {
 	c := t.c
 	i := g.lock + 1 + int(c.m.choose("another/lock", uint64(len(c.run.locks)-g.lock-1)))
-	h := t.acquire(ctx, i, subjects.Options{WaitLimit: c.upTo("another/wait", c.run.scenario.TTL.D())})
+	h := t.acquire(ctx, i, subjects.Options{WaitLimit: c.randomDuration("another/wait", c.run.scenario.TTL.D())})
 	if h == nil {
 		return
 	}
-	t.hold(ctx, h, c.upTo("another/hold", c.run.scenario.TTL.D()/2))
+	t.hold(ctx, h, c.randomDuration("another/hold", c.run.scenario.TTL.D()/2))
 	t.release(ctx, h)
 }
 
 // forever is longer than any run.
 const forever = 1 << 61
 
-// holdAndDie keeps the lock and crashes at a random moment between renewals, from which the failover
-// time is measured.
+// holdAndDie holds the lock and crashes at a random moment between renewals. Failover time is measured
+// from that moment.
 func (t *task) holdAndDie(ctx context.Context, g *grant) {
 	c := t.c
 	ttl := uint64(c.run.scenario.TTL)
 	t.hold(ctx, g, time.Duration(c.m.choose("die/after", ttl)))
-	if g.believedOut() {
+	if g.leaseEnded() {
 		t.abandon(ctx, g)
 		return
 	}
@@ -188,9 +189,9 @@ func (t *task) holdAndDie(ctx context.Context, g *grant) {
 	_ = c.rt.Sleep(context.Background(), forever)
 }
 
-// access makes a round trip to the resource by the holder of g, where f runs. A holder in another
-// process has decided to make it when it is asked; if it is stopped before, it does so later,
-// whatever has become of the lease.
+// access makes a round trip to the resource for the holder of g, and runs f there. A holder in another
+// process commits to the access when it is queried. If it is paused first, it makes the access
+// afterwards, whatever has happened to the lease.
 func (c *client) access(g *grant, f func()) error {
 	r, ok := g.lease.(subjects.Remote)
 	if !ok {
@@ -204,20 +205,56 @@ func (c *client) access(g *grant, f func()) error {
 
 // effect reads the resource, waits for a moment, and writes. A shared holder only reads.
 func (c *client) effect(g *grant) {
-	var b base
+	var b readValues
 	err := c.access(g, func() {
-		g.follow()
+		g.poll()
 		b = c.run.resource.read(g.lock, g.event)
 	})
 	if err != nil || g.event.Mode == history.Shared {
 		return
 	}
-	if c.rt.Sleep(g.lease.Lost(), c.upTo("park", c.run.scenario.Workload.EffectEvery.D()/4)) != nil || g.believedOut() {
+	if c.rt.Sleep(g.lease.Lost(), c.randomDuration("park", c.run.scenario.Workload.EffectEvery.D()/4)) != nil || g.leaseEnded() {
 		return
 	}
-	g.ask()
+	g.queryValidity()
 	_ = c.access(g, func() {
-		g.follow()
+		g.poll()
 		c.run.resource.write(g.lock, g.event, b)
 	})
+}
+
+// downgrade may downgrade a writer to a reader, hold the lock and release it. It reports whether it
+// did. The history shows a downgrade as a release and a concurrent shared acquire that does not wait.
+func (t *task) downgrade(ctx context.Context, g *grant, o subjects.Options) bool {
+	c := t.c
+	w := c.run.scenario.Workload
+	writer, ok := g.lease.(subjects.Downgrader)
+	if !ok || o.Shared || !c.chance("downgrade", w.Downgrade) || c.currentLocker() == nil {
+		return false
+	}
+	if !g.end(history.OpRelease, history.Invoke) {
+		return false // closing the client has already released it
+	}
+	t.nextProcess()
+	o = subjects.Options{Try: true, Shared: true, NoRenewal: o.NoRenewal}
+	a := t.beginAcquire(ctx, g.lock, &o, false)
+	if a == nil {
+		g.recordRelease(history.Info, byClose, 0)
+		return true
+	}
+	a.downgrades = g.event.Token
+	lease, err := writer.Downgrade(a.ctx)
+	if err == nil {
+		g.recordRelease(history.OK, "by downgrade", 0)
+	} else {
+		g.recordRelease(history.Info, err.Error(), 0)
+	}
+	reader := a.returned(lease, err)
+	a.tasks.returned()
+	a.cleanup()
+	if reader != nil {
+		t.hold(ctx, reader, c.randomDuration("hold", w.HoldMax.D()))
+		t.release(ctx, reader)
+	}
+	return true
 }

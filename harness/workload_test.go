@@ -21,7 +21,7 @@ import (
 )
 
 // What the workload can do, it does.
-func TestTheWorkloadUsesTheWholeInterface(t *testing.T) {
+func TestWorkloadCoversAllOperations(t *testing.T) {
 	first := fixture.FirstSeed(t)
 	ops := map[history.Op]int{}
 	requests := map[history.Op]int{}
@@ -73,12 +73,12 @@ func TestTheWorkloadUsesTheWholeInterface(t *testing.T) {
 		}
 	}
 	if tasks < 2 || several == 0 {
-		t.Errorf("at most %d acquires of a client at once, %d grants beside another", tasks, several)
+		t.Errorf("at most %d acquires of a client at once, %d grants while holding another", tasks, several)
 	}
 }
 
-// Files from before a probability was known leave out what it stands for.
-func TestAnOldScenarioDoesWhatItDid(t *testing.T) {
+// An older scenario file lacks the newer probabilities, and must run without their operations.
+func TestWorkloadOmittedFieldsAreOff(t *testing.T) {
 	b, err := fixture.Draw(t, fixture.Default(t, reference.Name, "all"), 7).Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func TestAnOldScenarioDoesWhatItDid(t *testing.T) {
 	}
 }
 
-// ownTTL is a contender that counts with its own ttl, whatever the record says.
+// ownTTL makes a contender use its own ttl instead of the one in the record.
 type ownTTL struct {
 	subjects.RawStore
 	ttl time.Duration
@@ -129,17 +129,16 @@ func (s ownTTL) Get(ctx context.Context, key string) (lock.Record, error) {
 	return rec, err
 }
 
-// A contender that does not read how long the holder's lease is, is caught where
-// leases differ, and nowhere else.
-func TestAContenderWithItsOwnTTLIsCaught(t *testing.T) {
+// A contender that ignores the holder's ttl is caught only if the clients' settings differ.
+func TestWorkloadSpreadCatchesIgnoredTTL(t *testing.T) {
 	subject, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	make := subject.New
+	open := subject.New
 	subject.New = func(env subjects.Env) (subjects.Locker, error) {
 		env.Store = ownTTL{env.Store, env.Settings.TTL}
-		return make(env)
+		return open(env)
 	}
 	base := fixture.Default(t, reference.Name, "none")
 	for spread, want := range map[uint64]linearizability.Status{0: linearizability.OK, 1000: linearizability.Violation} {

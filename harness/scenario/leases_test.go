@@ -12,9 +12,8 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// The settings of clients differ in some seeds, are part of the file, and bounded by
-// the scenario's own.
-func TestClientsHaveSettingsOfTheirOwn(t *testing.T) {
+// In some seeds the clients' settings differ. They are encoded, and bounded by the scenario's.
+func TestLeasesPerClient(t *testing.T) {
 	base := fixture.Default(t, reference.Name, "none")
 	same, differ := 0, 0
 	for seed := uint64(1); seed <= 40; seed++ {
@@ -38,7 +37,7 @@ func TestClientsHaveSettingsOfTheirOwn(t *testing.T) {
 			}
 		}
 		if s.Settings(0).TTL == s.Settings(1).TTL {
-			t.Errorf("seed %d: two clients have one ttl", seed)
+			t.Errorf("seed %d: two clients have the same ttl", seed)
 		}
 	}
 	if same == 0 || differ == 0 {
@@ -67,8 +66,7 @@ func TestClientsHaveSettingsOfTheirOwn(t *testing.T) {
 	}
 }
 
-// What is promised to all clients is what is promised to each.
-func TestPromisesOfDifferentSettings(t *testing.T) {
+func TestCommonPromises(t *testing.T) {
 	all := history.Promises{}
 	v := reflect.ValueOf(&all).Elem()
 	var fill func(v reflect.Value)
@@ -87,11 +85,11 @@ func TestPromisesOfDifferentSettings(t *testing.T) {
 		}
 	}
 	fill(v)
-	all.FencedOnly = false // which takes a promise back
+	all.FencedOnly = false // FencedOnly weakens the promises
 	if got := scenario.CommonPromises(all, history.Promises{FencedOnly: true}); !got.FencedOnly {
-		t.Error("one lock of two does not exclude, and both are said to")
+		t.Error("FencedOnly was lost")
 	}
-	all.Holders = 0 // more of them promise less
+	all.Holders = 0 // so do more holders
 	if got := scenario.CommonPromises(history.Promises{Holders: 2}, history.Promises{Holders: 3}); got.Holders != 3 {
 		t.Errorf("two holders and three: %d", got.Holders)
 	}

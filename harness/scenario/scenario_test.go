@@ -47,7 +47,7 @@ func anyScenario(t *rapid.T) scenario.Scenario {
 	return s
 }
 
-func TestAScenarioFileReadsBack(t *testing.T) {
+func TestEncodeDecodeRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := anyScenario(t)
 		b, err := s.Encode()
@@ -101,7 +101,7 @@ func FuzzScenario(f *testing.F) {
 	})
 }
 
-func TestWhatIsWrongWithAScenarioIsNamed(t *testing.T) {
+func TestValidateErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*scenario.Scenario)
 		want   []string // what was given, and what is accepted
@@ -134,10 +134,10 @@ func TestWhatIsWrongWithAScenarioIsNamed(t *testing.T) {
 		"no hold":          {func(s *scenario.Scenario) { s.Workload.HoldMax = 0 }, []string{"hold_max 0s", "more than 0"}},
 		"endless think":    {func(s *scenario.Scenario) { s.Workload.ThinkMax = math.MaxInt64 }, []string{"think_max 2562047h", "720h"}},
 		"no effects":       {func(s *scenario.Scenario) { s.Workload.EffectEvery = -1 }, []string{"effect_every -1ns", "more than 0"}},
-		"certain try":      {func(s *scenario.Scenario) { s.Workload.Try = 1001 }, []string{"try_permille 1001", "0 and 1000"}},
-		"certain death":    {func(s *scenario.Scenario) { s.Workload.Die = math.MaxUint64 }, []string{"die_permille 18446744073709551615", "0 and 1000"}},
+		"try above 100%":   {func(s *scenario.Scenario) { s.Workload.Try = 1001 }, []string{"try_permille 1001", "0 and 1000"}},
+		"die above 100%":   {func(s *scenario.Scenario) { s.Workload.Die = math.MaxUint64 }, []string{"die_permille 18446744073709551615", "0 and 1000"}},
 		"unknown kind":     {func(s *scenario.Scenario) { s.Kinds = []fault.Kind{"fire"} }, []string{`"fire"`, "partition"}},
-		"plan at nobody": {func(s *scenario.Scenario) {
+		"fault on unknown client": {func(s *scenario.Scenario) {
 			s.Plan = fault.Plan{{Kind: fault.Pause, Target: 5, Duration: time.Second}}
 		}, []string{"c5", "Target"}},
 		"plan too long": {func(s *scenario.Scenario) {
@@ -174,7 +174,7 @@ func TestWhatIsWrongWithAScenarioIsNamed(t *testing.T) {
 	}
 }
 
-func TestAFileThatIsNoScenarioIsRefused(t *testing.T) {
+func TestDecodeErrors(t *testing.T) {
 	whole, err := fixture.Draw(t, fixture.Short(t, reference.Name, "all"), 3).Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -209,7 +209,7 @@ func TestAFileThatIsNoScenarioIsRefused(t *testing.T) {
 	}
 }
 
-func TestDrawingAPlanDependsOnTheSeedAlone(t *testing.T) {
+func TestDrawDependsOnlyOnSeed(t *testing.T) {
 	b := fixture.Default(t, reference.Name, "all")
 	seen := map[string]bool{}
 	for seed := range uint64(100) {
@@ -230,7 +230,7 @@ func TestDrawingAPlanDependsOnTheSeedAlone(t *testing.T) {
 	}
 }
 
-func TestDefaultsFillWhatIsZeroAndNothingElse(t *testing.T) {
+func TestWithDefaultsKeepsSetFields(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := anyScenario(t)
 		if diff := cmp.Diff(s, s.WithDefaults()); diff != "" {
@@ -239,8 +239,8 @@ func TestDefaultsFillWhatIsZeroAndNothingElse(t *testing.T) {
 	})
 }
 
-// A scenario can be read wherever it was recorded, and whoever's lock it is of.
-func TestAScenarioOfAnUnknownLockOnAnUnknownStoreIsRead(t *testing.T) {
+// A scenario can be decoded even if its subject and backend are not available.
+func TestDecodeAcceptsUnknownNames(t *testing.T) {
 	s := fixture.Default(t, "somebody-elses", "none")
 	s.Backend = "etcd"
 	text, err := s.Encode()

@@ -10,9 +10,8 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// TestEverySeedNamesItsWorld: the world of a seed is written into its scenario,
-// and over the seeds every kind of world comes up about as often as it should.
-func TestEverySeedNamesItsWorld(t *testing.T) {
+// Each seed's variant is stored in its scenario, and every feature occurs about as often as intended.
+func TestVariantDistribution(t *testing.T) {
 	const seeds = 2000
 	counts := map[string]int{}
 	note := func(what string, yes bool) {
@@ -24,7 +23,7 @@ func TestEverySeedNamesItsWorld(t *testing.T) {
 		s := fixture.Draw(t, fixture.Default(t, reference.Name, "none"), seed)
 		v := s.World
 		if v == nil {
-			t.Fatalf("seed %d names no world", seed)
+			t.Fatalf("seed %d has no variant", seed)
 		}
 		if again := fixture.Draw(t, fixture.Default(t, reference.Name, "none"), seed); *again.World != *v {
 			t.Fatalf("seed %d: %+v and %+v", seed, *v, *again.World)
@@ -53,9 +52,9 @@ func TestEverySeedNamesItsWorld(t *testing.T) {
 	}
 }
 
-func TestWorldsThatCannotBeAreRefused(t *testing.T) {
+func TestVariantValidation(t *testing.T) {
 	for want, change := range map[string]func(*scenario.Scenario){
-		"only that of the simulated store":       func(s *scenario.Scenario) { s.Backend = "memory" },
+		"only the simulated store has variants":  func(s *scenario.Scenario) { s.Backend = "memory" },
 		"sdk_retry -1ns":                         func(s *scenario.Scenario) { s.World.Retry = -1 },
 		"sdk_retry 11s":                          func(s *scenario.Scenario) { s.World.Retry = scenario.Duration(11 * time.Second) },
 		"watch_lag 11s":                          func(s *scenario.Scenario) { s.World.WatchLag = scenario.Duration(11 * time.Second) },

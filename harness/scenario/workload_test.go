@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-func TestEveryFieldOfTheWorkloadCanBeSet(t *testing.T) {
+func TestWorkloadSettingsCoverAllFields(t *testing.T) {
 	zero := scenario.Scenario{Subject: reference.Name}.WithDefaults().Workload
 	seen := map[string]string{}
 	for _, s := range scenario.WorkloadSettings() {
@@ -25,7 +25,7 @@ func TestEveryFieldOfTheWorkloadCanBeSet(t *testing.T) {
 			t.Errorf("%s: %v", s.Name, err)
 		}
 		if got := s.Text(&w); got != value {
-			t.Errorf("%s: set to %s, and it reads %s", s.Name, value, got)
+			t.Errorf("%s: set to %s, got %s", s.Name, value, got)
 		}
 		before, after := reflect.ValueOf(zero), reflect.ValueOf(w)
 		for i := range before.NumField() {
@@ -45,14 +45,14 @@ func TestEveryFieldOfTheWorkloadCanBeSet(t *testing.T) {
 	}
 }
 
-func TestAWorkloadSettingRefusesWhatIsNone(t *testing.T) {
+func TestWorkloadSettingParsing(t *testing.T) {
 	for _, s := range scenario.WorkloadSettings() {
 		for _, text := range []string{"", "x", "5", "-1s", "0s", "721h", "-1%", "101%", "0.05%", "NaN%", "1e400%", "10s%"} {
 			w := scenario.Workload{}
 			if err := s.Set(&w, text); err == nil {
-				t.Errorf("%s: %q was taken for %s", s.Name, text, s.Text(&w))
+				t.Errorf("%s: %q was parsed as %s", s.Name, text, s.Text(&w))
 			} else if w != (scenario.Workload{}) {
-				t.Errorf("%s: %q was refused and set", s.Name, text)
+				t.Errorf("%s: %q was rejected but changed the workload", s.Name, text)
 			}
 		}
 	}

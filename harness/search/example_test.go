@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// noLock grants to everybody.
+// noLock grants every request.
 type noLock struct{}
 
 func (noLock) Acquire(context.Context, string, subjects.Options) (subjects.Lease, error) {
@@ -31,7 +31,7 @@ func (noLease) Lost() context.Context { return context.Background() }
 
 func (noLease) Release(context.Context) error { return nil }
 
-// A lock of one's own is a value. Nothing has to know its name.
+// A subject is a plain value and needs no registration.
 func ExampleSweep() {
 	mine := subjects.Subject{Name: "no-lock", New: func(subjects.Env) (subjects.Locker, error) { return noLock{}, nil }}
 	base := scenario.Scenario{Subject: mine.Name, Clients: 2, Duration: scenario.Duration(10 * time.Second)}.WithDefaults()

@@ -12,13 +12,13 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-// explore explores a lock with two clients. The size is small, so that it takes about a second.
+// explore explores a lock with two clients.
 func explore(t *testing.T, name string, m scenario.Moves, most int) *ExplorationResult {
 	t.Helper()
 	return exploreHolding(t, name, 0, m, most)
 }
 
-// exploreHolding is explore with clients that hold the lock for so long.
+// exploreHolding is like explore, with the given hold time.
 func exploreHolding(t *testing.T, name string, hold time.Duration, m scenario.Moves, most int) *ExplorationResult {
 	t.Helper()
 	s, err := registry.Find(name)
@@ -32,14 +32,14 @@ func exploreHolding(t *testing.T, name string, hold time.Duration, m scenario.Mo
 	return r
 }
 
-func TestTheReferencePassesEverySmallSchedule(t *testing.T) {
+func TestExplorationPassesReference(t *testing.T) {
 	r := explore(t, reference.Name, scenario.Moves{Ops: 2, Tries: 1, Faults: 1, Crashes: 1, Drops: 1, Pauses: 1}, 0)
 	if r.Failure != nil || r.Pending != 0 || r.Undecided != 0 || r.Faults != 1 || r.Schedules < 500 {
 		t.Errorf("explored %+v", r)
 	}
 }
 
-func TestExplorationFindsEachMistakeThatExistsAtItsSize(t *testing.T) {
+func TestExplorationFindsBugs(t *testing.T) {
 	small := scenario.Moves{Ops: 2, Faults: 2, Crashes: 1, Drops: 1, Pauses: 1}
 	leaving := small
 	leaving.Ops = 3
@@ -70,9 +70,9 @@ func TestExplorationFindsEachMistakeThatExistsAtItsSize(t *testing.T) {
 	}
 }
 
-// These need a client that does not wait and is told of a holder that does not hold the lock, or one that
-// holds it for longer than another is paused.
-func TestExplorationFindsMistakesThatOnlyOthersNotice(t *testing.T) {
+// These bugs need a non-waiting client that is told of the wrong holder, or a hold that outlasts
+// another client's pause.
+func TestExplorationFindsBugsThatNeedObserver(t *testing.T) {
 	for _, x := range []struct {
 		name, breaks string
 		hold         time.Duration
@@ -93,7 +93,7 @@ func TestExplorationFindsMistakesThatOnlyOthersNotice(t *testing.T) {
 	}
 }
 
-func TestAFoundScheduleIsAScenario(t *testing.T) {
+func TestExplorationFailureReplays(t *testing.T) {
 	r := explore(t, "no-local-end", scenario.Moves{Ops: 2, Faults: 1, Pauses: 1}, 0)
 	if r.Failure == nil {
 		t.Fatalf("nothing found: %+v", r)
@@ -120,7 +120,7 @@ func TestAFoundScheduleIsAScenario(t *testing.T) {
 	}
 }
 
-func TestTheNumberOfSchedulesDoesNotDependOnTheWorkers(t *testing.T) {
+func TestExplorationIsIndependentOfWorkers(t *testing.T) {
 	s := reference.Subject()
 	x := Exploration{Subject: s, Clients: 2, Moves: scenario.Moves{Ops: 3, Faults: 1, Drops: 1}}
 	one, err := x.Run(t.Context())
@@ -137,7 +137,7 @@ func TestTheNumberOfSchedulesDoesNotDependOnTheWorkers(t *testing.T) {
 	}
 }
 
-func TestAnExplorationThatIsCutShortSaysHowFarItCame(t *testing.T) {
+func TestExplorationStoppedEarly(t *testing.T) {
 	r := explore(t, reference.Name, scenario.Moves{Ops: 2, Faults: 1, Drops: 1}, 20)
 	if r.Schedules != 20 || r.Pending == 0 || r.Faults != 0 {
 		t.Errorf("explored %+v", r)
@@ -150,7 +150,7 @@ func TestAnExplorationThatIsCutShortSaysHowFarItCame(t *testing.T) {
 	}
 }
 
-func TestRunsThatEndInAKnownStateHideNoViolation(t *testing.T) {
+func TestExplorationPruningHidesNoViolation(t *testing.T) {
 	for _, name := range []string{reference.Name, "successor-token-not-raised", "release-blind", "unanswered-is-success", "takeover-blind", "lockgate-2020"} {
 		s, err := registry.Find(name)
 		if err != nil {
@@ -165,7 +165,7 @@ func TestRunsThatEndInAKnownStateHideNoViolation(t *testing.T) {
 				}
 			}
 			if (found[0].Failure == nil) != (found[1].Failure == nil) {
-				t.Errorf("%s, %+v: %+v, but if every run goes on to its end %+v", name, size, found[0], found[1])
+				t.Errorf("%s, %+v: %+v, but without pruning %+v", name, size, found[0], found[1])
 			}
 			t.Logf("%s: %d schedules instead of %d", name, found[0].Schedules, found[1].Schedules)
 		}

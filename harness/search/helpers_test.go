@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-// sweep runs a sweep that must not end in an error.
+// sweep runs s, by default with the subject that it names, and fails the test on an error.
 func sweep(t testing.TB, s Sweep) *Summary {
 	t.Helper()
 	if s.Subject.New == nil {
@@ -23,7 +23,7 @@ func sweep(t testing.TB, s Sweep) *Summary {
 	return summary
 }
 
-// property returns what a summary says of one property.
+// property returns the summary's result for one property.
 func property(t testing.TB, s *Summary, name string) linearizability.Property {
 	t.Helper()
 	for _, p := range s.Properties {
@@ -35,7 +35,7 @@ func property(t testing.TB, s *Summary, name string) linearizability.Property {
 	return linearizability.Property{}
 }
 
-// simulated runs a scenario in the simulator; it must run.
+// simulated runs s in the simulator, and fails the test on an error.
 func simulated(t testing.TB, s scenario.Scenario) *harness.Result {
 	t.Helper()
 	r, err := harness.Run(context.Background(), fixture.Subject(t, s), s)

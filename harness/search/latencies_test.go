@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-func TestLatenciesOfManyRunsTakeNoMoreSpace(t *testing.T) {
+func TestLatenciesHaveBoundedSize(t *testing.T) {
 	var all, once Latencies
 	for run := range 1000 {
 		var c linearizability.Coverage
@@ -28,11 +28,11 @@ func TestLatenciesOfManyRunsTakeNoMoreSpace(t *testing.T) {
 		t.Errorf("100,000 durations take %d entries", kept)
 	}
 	if once.merge(&all); cmp.Diff(all, once) != "" {
-		t.Error("merged with nothing, they are others")
+		t.Error("merging into empty Latencies changed them")
 	}
 }
 
-func TestADurationKeepsItsFirstDigits(t *testing.T) {
+func TestHistogramPrecision(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		length := time.Duration(rapid.Int64Range(0, int64(30*24*time.Hour)).Draw(t, "length"))
 		var d Histogram

@@ -90,7 +90,7 @@ func (m Matrix) Run(ctx context.Context) ([]MatrixSweep, error) {
 	for i, faults := range m.Faults {
 		var err error
 		if m.Backend != nil {
-			if words, err = m.Backend.ExpandFaults(words); err != nil {
+			if faults, err = m.Backend.ExpandFaults(faults); err != nil {
 				return nil, err
 			}
 		}
@@ -248,7 +248,7 @@ func (f *MatrixFailure) shrink(ctx context.Context, subject subjects.Subject, ru
 		return err
 	}
 	// The plan gets most of the runs, and the rest is for fewer clients and a shorter run.
-	small, err := shrink(ctx, subject, r, shrinkOptions{planRuns: max(1, runs/3*2), maxRuns: runs, property: f.Name, stores: backends})
+	small, err := shrink(ctx, subject, r, shrinkOptions{planRuns: max(1, runs/3*2), maxRuns: runs, property: f.Name, backends: backends})
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
+func TestMatrixReportsFirstFailingSeed(t *testing.T) {
 	slow.Simulation(t)
 	m := Matrix{
 		Subjects: []subjects.Subject{reference.Subject(), models.NATSLock()}, Faults: []string{"none", "clock"},
@@ -25,7 +25,7 @@ func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
 	}
 	runs := 0
 	m.Progress = func(done int) { runs = max(runs, done) }
-	m.Workers = 1 // Progress is called by each of them
+	m.Workers = 1 // Progress is not synchronized
 	sweeps, err := m.Run(t.Context())
 	if err != nil || len(sweeps) != 4 || runs != 80 {
 		t.Fatalf("%d sweeps, %d runs, %v", len(sweeps), runs, err)
@@ -58,7 +58,7 @@ func TestAMatrixNamesTheFirstSeedThatBreaksALock(t *testing.T) {
 	}
 }
 
-func TestFaultsBeyondThePromisesAreMarkedInAMatrix(t *testing.T) {
+func TestMatrixMarksFaultsBeyondPromises(t *testing.T) {
 	for _, faults := range MatrixFaults() {
 		m := Matrix{Subjects: []subjects.Subject{reference.Subject()}, Faults: []string{faults}, First: 1, Seeds: 1}
 		sweeps, err := m.Run(t.Context())
@@ -71,20 +71,20 @@ func TestFaultsBeyondThePromisesAreMarkedInAMatrix(t *testing.T) {
 	}
 }
 
-func TestAMatrixKeepsASmallScenarioOfEachFailure(t *testing.T) {
+func TestMatrixShrinksEachFailure(t *testing.T) {
 	slow.Test(t)
 	m := Matrix{
 		Subjects: []subjects.Subject{fixture.Subject(t, scenario.Scenario{Subject: "takeover-blind"})}, Faults: []string{"network"}, First: 1, Seeds: 2, Workers: 1, ShrinkRuns: 40,
 	}
-	var told []int
-	m.ShrinkProgress = func(done, all int) { told = append(told, done, all) }
+	var progress []int
+	m.ShrinkProgress = func(done, all int) { progress = append(progress, done, all) }
 	sweeps, err := m.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := sweeps[0]
-	if n := len(s.Broken); n < 2 || len(told) != 2*n || told[2*n-2] != n {
-		t.Fatalf("%d properties are broken, progress %v", len(s.Broken), told)
+	if n := len(s.Broken); n < 2 || len(progress) != 2*n || progress[2*n-2] != n {
+		t.Fatalf("%d properties are broken, progress %v", len(s.Broken), progress)
 	}
 	for _, b := range s.Broken {
 		first, small := fixture.Draw(t, s.Base, b.First), *b.Shrunk
@@ -97,19 +97,19 @@ func TestAMatrixKeepsASmallScenarioOfEachFailure(t *testing.T) {
 	}
 }
 
-// mute is a lock that is never granted.
-type mute struct{ env subjects.Env }
+// neverGranted is a lock that is never granted.
+type neverGranted struct{ env subjects.Env }
 
 // Acquire implements subjects.Locker.
-func (m mute) Acquire(ctx context.Context, _ string, _ subjects.Options) (subjects.Lease, error) {
+func (m neverGranted) Acquire(ctx context.Context, _ string, _ subjects.Options) (subjects.Lease, error) {
 	_ = m.env.Runtime.Sleep(ctx, time.Hour)
 	return nil, lock.ErrHeld
 }
 
-func TestAViolationDoesNotHideThatASweepIsVacuous(t *testing.T) {
+func TestMatrixReportsVacuityDespiteViolation(t *testing.T) {
 	silent := subjects.Subject{
 		Name: "mute", Raw: true, Preemptible: true, Promises: reference.Subject().Promises,
-		New: func(env subjects.Env) (subjects.Locker, error) { return mute{env}, nil },
+		New: func(env subjects.Env) (subjects.Locker, error) { return neverGranted{env}, nil },
 	}
 	sweeps, err := Matrix{Subjects: []subjects.Subject{silent}, Faults: []string{"none"}, First: 1, Seeds: 2}.Run(t.Context())
 	if err != nil {
@@ -120,7 +120,7 @@ func TestAViolationDoesNotHideThatASweepIsVacuous(t *testing.T) {
 	}
 }
 
-func TestAnInterruptedMatrixIsAnError(t *testing.T) {
+func TestMatrixInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	m := Matrix{Subjects: []subjects.Subject{reference.Subject()}, Faults: []string{"none"}, First: 1, Seeds: 1000}
 	m.Progress = func(int) { cancel() }

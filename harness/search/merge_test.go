@@ -52,14 +52,14 @@ func TestSweepSumsEvidence(t *testing.T) {
 	}
 }
 
-// judged is a run of that seed with that verdict on lock-linearizability.
-func judged(seed uint64, v linearizability.Status) *harness.Result {
-	p := linearizability.Property{Name: linearizability.LockLinearizability, Verdict: v, Detail: "as the test says"}
+// resultWith returns a run with the given seed and verdict for lock-linearizability.
+func resultWith(seed uint64, v linearizability.Status) *harness.Result {
+	p := linearizability.Property{Name: linearizability.LockLinearizability, Verdict: v, Detail: "set by the test"}
 	return &harness.Result{Scenario: scenario.Scenario{Seed: seed, Backend: scenario.BackendSim}, Coverage: linearizability.Coverage{Grants: 1},
 		Verdict: linearizability.Verdict{Verdict: v, Properties: []linearizability.Property{p}}}
 }
 
-func TestASweepKeepsTheRunsThatNobodyCouldJudge(t *testing.T) {
+func TestMergeKeepsUndecidedRuns(t *testing.T) {
 	tallies := []*tally{{hashes: map[int]uint64{}}, {hashes: map[int]uint64{}}}
 	for n := range 40 {
 		v := linearizability.OK
@@ -69,7 +69,7 @@ func TestASweepKeepsTheRunsThatNobodyCouldJudge(t *testing.T) {
 		case n%4 == 1 && n > 4:
 			v = linearizability.Unknown
 		}
-		tallies[n%2].add(n, judged(uint64(100+n), v))
+		tallies[n%2].add(n, resultWith(uint64(100+n), v))
 	}
 	s := merge(scenario.Scenario{Backend: scenario.BackendSim}, tallies)
 	if got, want := seedsOf(s.Failures), []uint64{103, 113, 123, 133}; !cmp.Equal(got, want) || s.Failed != 4 {
@@ -78,13 +78,13 @@ func TestASweepKeepsTheRunsThatNobodyCouldJudge(t *testing.T) {
 	if got, want := seedsOf(s.Undecided), []uint64{105, 109, 117, 121, 125}; !cmp.Equal(got, want) || s.UndecidedCount != 7 {
 		t.Errorf("%d undecided, kept %v, want %v", s.UndecidedCount, got, want)
 	}
-	if one := Summarize(judged(7, linearizability.Unknown)); len(one.Undecided) != 1 || one.UndecidedCount != 1 {
+	if one := Summarize(resultWith(7, linearizability.Unknown)); len(one.Undecided) != 1 || one.UndecidedCount != 1 {
 		t.Errorf("one run: %d undecided", one.UndecidedCount)
 	}
 }
 
-// What was run of a sweep that ended early depends on its workers. Who goes on from Next leaves out no seed.
-func TestTheNextSeedIsTheFirstThatWasNotRun(t *testing.T) {
+// A sweep that stops early may leave gaps. Resuming from Next must skip no seed.
+func TestMergeNextSeed(t *testing.T) {
 	for _, c := range []struct {
 		ran  []int
 		next uint64
@@ -92,7 +92,7 @@ func TestTheNextSeedIsTheFirstThatWasNotRun(t *testing.T) {
 	}{{nil, 100, false}, {[]int{0, 1, 2}, 103, false}, {[]int{0, 1, 3, 4}, 102, true}, {[]int{1, 2}, 100, true}} {
 		tallies := []*tally{{hashes: map[int]uint64{}}, {hashes: map[int]uint64{}}}
 		for i, n := range c.ran {
-			tallies[1-i%2].add(n, judged(uint64(100+n), linearizability.Violation))
+			tallies[1-i%2].add(n, resultWith(uint64(100+n), linearizability.Violation))
 		}
 		s := merge(scenario.Scenario{Seed: 100}, tallies)
 		if s.Next != c.next || s.HasGaps() != c.gaps || len(s.FailedSeeds) != len(c.ran) || !slices.IsSorted(s.FailedSeeds) {

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-func TestNATSGetPutInTheSimulator(t *testing.T) {
+func TestReproNATSGetPut(t *testing.T) {
 	race, err := FindRepro("nats-get-put")
 	if err != nil {
 		t.Fatal(err)
@@ -50,11 +50,11 @@ func TestNATSGetPutInTheSimulator(t *testing.T) {
 		}
 	}
 	if puts < 2 || grants != 2 {
-		t.Errorf("the steps do not tell the race:\n%s", harness.Steps(shown))
+		t.Errorf("the steps do not show the race:\n%s", harness.Steps(shown))
 	}
 }
 
-func TestTheCorpusIsRunnable(t *testing.T) {
+func TestReprosAreValid(t *testing.T) {
 	for _, r := range Repros() {
 		if err := r.Sim.ValidateFor(r.Subject); err != nil {
 			t.Errorf("%s, simulated: %v", r.Name, err)
@@ -71,7 +71,7 @@ func TestTheCorpusIsRunnable(t *testing.T) {
 	}
 }
 
-func TestAStoryHasALateWriteWhereItWasApplied(t *testing.T) {
+func TestStepsShowLateWriteWhenApplied(t *testing.T) {
 	race, err := FindRepro("natslock-late-release")
 	if err != nil {
 		t.Fatal(err)
@@ -81,8 +81,8 @@ func TestAStoryHasALateWriteWhereItWasApplied(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := regexp.MustCompile(`targeted-delay.*acquired.*Remove lock-0 -> no answer, sent at \S+ applied now.*acquired`)
-	if story := fmt.Sprint(harness.Steps(r)); !want.MatchString(story) {
-		t.Error(story)
+	if steps := fmt.Sprint(harness.Steps(r)); !want.MatchString(steps) {
+		t.Error(steps)
 	}
 }
 

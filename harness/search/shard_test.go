@@ -14,8 +14,9 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-// partsOf runs a sweep in parts of so many seeds, and returns them in no particular order, after JSON.
-func partsOf(t *testing.T, sw Sweep, size int) []*ShardResult {
+// runShards runs a sweep in shards of the given size, and returns them in reverse order after a JSON
+// round trip.
+func runShards(t *testing.T, sw Sweep, size int) []*ShardResult {
 	t.Helper()
 	var tallies []*ShardResult
 	for from := 0; from < sw.Seeds; from += size {
@@ -44,7 +45,7 @@ func mergedOf(tallies ...*ShardResult) *Merged {
 	return all
 }
 
-func TestASweepInPartsHasTheSummaryOfTheWhole(t *testing.T) {
+func TestShardsMergeToSameSummary(t *testing.T) {
 	slow.Test(t)
 	for _, name := range []string{reference.Name, "natslock"} {
 		subject, err := registry.Find(name)
@@ -56,19 +57,19 @@ func TestASweepInPartsHasTheSummaryOfTheWhole(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := sw.Merge(t.Context(), mergedOf(partsOf(t, sw, 16)...))
+		got, err := sw.Merge(t.Context(), mergedOf(runShards(t, sw, 16)...))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(harness.Counters{}, "Wall", "CPUTime")); diff != "" {
-			t.Errorf("%s, in one and in parts:\n%s", name, diff)
+			t.Errorf("%s, whole and sharded:\n%s", name, diff)
 		}
 	}
 }
 
-func TestPartsOfDifferentLocksDiffer(t *testing.T) {
+func TestShardHashMismatch(t *testing.T) {
 	sw := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 5, Seeds: 4}
-	a, b := partsOf(t, sw, 4)[0], partsOf(t, sw, 4)[0]
+	a, b := runShards(t, sw, 4)[0], runShards(t, sw, 4)[0]
 	if _, _, _, differs := a.Differs(b, sw.First); differs {
 		t.Error("two runs of the same seeds differ")
 	}
@@ -78,13 +79,13 @@ func TestPartsOfDifferentLocksDiffer(t *testing.T) {
 		t.Errorf("differs %v: seed %d, %x and %x", differs, seed, hash, other)
 	}
 	if _, err := sw.Merge(t.Context(), mergedOf(b)); err != nil {
-		t.Errorf("nothing of seeds 7 and 8 is shown, so nobody runs them again: %v", err)
+		t.Errorf("seeds 7 and 8 are not rerun, so Merge should succeed: %v", err)
 	}
 	b.Hashes[0]++
 	if _, err := sw.Merge(t.Context(), mergedOf(b)); err == nil {
-		t.Error("the first seed has another hash here, and nobody minds")
+		t.Error("Merge accepted a wrong hash for the first seed")
 	}
 	if _, err := sw.RunShard(t.Context(), 3, 2); err == nil {
-		t.Error("it ran seeds beyond the last")
+		t.Error("RunShard accepted seeds beyond the last")
 	}
 }

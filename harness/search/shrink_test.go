@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/reference"
 )
 
-// failing is a failing run of a subject.
+// failing returns the first failing run of a subject.
 func failing(t testing.TB, subject string, faults string) *harness.Result {
 	t.Helper()
 	s := sweep(t, Sweep{Base: fixture.Default(t, subject, faults), First: 1, Seeds: 1000, StopAfter: 1})
@@ -25,7 +25,7 @@ func failing(t testing.TB, subject string, faults string) *harness.Result {
 	return s.Failures[0]
 }
 
-func brokenIn(r *harness.Result) string {
+func firstViolation(r *harness.Result) string {
 	for _, p := range r.Verdict.Properties {
 		if p.Verdict == linearizability.Violation && !p.Informational {
 			return p.Name
@@ -34,7 +34,7 @@ func brokenIn(r *harness.Result) string {
 	return ""
 }
 
-func TestAShrunkRunFailsInTheSameWayAndIsSmaller(t *testing.T) {
+func TestShrinkKeepsViolation(t *testing.T) {
 	slow.Test(t)
 	broken := []string{"natslock", "no-drift-margin", "wall-clock"}
 	if slow.Race {
@@ -51,38 +51,38 @@ func TestAShrunkRunFailsInTheSameWayAndIsSmaller(t *testing.T) {
 			}
 			after, _ := r.Scenario.Encode()
 			if diff := cmp.Diff(string(before), string(after)); diff != "" {
-				t.Errorf("shrinking changed what it was given:\n%s", diff)
+				t.Errorf("Shrink modified its input:\n%s", diff)
 			}
-			if brokenIn(small) != brokenIn(r) {
-				t.Errorf("it broke %s, shrunk it breaks %s", brokenIn(r), brokenIn(small))
+			if firstViolation(small) != firstViolation(r) {
+				t.Errorf("it broke %s, shrunk it breaks %s", firstViolation(r), firstViolation(small))
 			}
 			a, b := r.Scenario, small.Scenario
 			t.Logf("%d faults became %d, %s became %s, %d clients became %d", len(a.Plan), len(b.Plan), a.Duration, b.Duration, a.Clients, b.Clients)
 			if len(b.Plan) > len(a.Plan) || b.Duration > a.Duration || b.Clients > a.Clients {
-				t.Error("it has grown")
+				t.Error("the scenario grew")
 			}
 			if len(b.Plan) == len(a.Plan) && b.Duration == a.Duration && b.Clients == a.Clients {
-				t.Error("it is no smaller")
+				t.Error("the scenario did not shrink")
 			}
 			again := simulated(t, b)
-			if again.TraceHash != small.TraceHash || brokenIn(again) != brokenIn(r) {
-				t.Errorf("run again: trace hash %016x for %016x, broken %q", again.TraceHash, small.TraceHash, brokenIn(again))
+			if again.TraceHash != small.TraceHash || firstViolation(again) != firstViolation(r) {
+				t.Errorf("run again: trace hash %016x for %016x, broken %q", again.TraceHash, small.TraceHash, firstViolation(again))
 			}
 			if subject != broken[0] {
-				return // one of them tells whether shrinking depends on anything else
+				return // one subject is enough to test determinism
 			}
 			twin, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(small.Scenario, twin.Scenario); diff != "" || twin.TraceHash != small.TraceHash {
-				t.Errorf("shrunk again, it is another one:\n%s", diff)
+				t.Errorf("shrinking twice gave different results:\n%s", diff)
 			}
 		})
 	}
 }
 
-func TestWhatDoesNotFailIsNotShrunk(t *testing.T) {
+func TestShrinkIgnoresPassingRun(t *testing.T) {
 	r := simulated(t, fixture.Draw(t, fixture.Short(t, reference.Name, "none"), 1))
 	small, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
 	if err != nil || small != r {
@@ -90,7 +90,7 @@ func TestWhatDoesNotFailIsNotShrunk(t *testing.T) {
 	}
 }
 
-func TestAShrinkThatIsInterruptedReturnsWhatItHas(t *testing.T) {
+func TestShrinkInterrupted(t *testing.T) {
 	r := failing(t, "natslock", "all")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -100,12 +100,12 @@ func TestAShrinkThatIsInterruptedReturnsWhatItHas(t *testing.T) {
 	}
 }
 
-func TestAWorldIsMadePlainer(t *testing.T) {
+func TestShrinkVariant(t *testing.T) {
 	s := fixture.Default(t, reference.Name, "none")
 	s.World = &scenario.Variant{Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2, PreemptEvery: 3}
 	before := *s.World
 	var best scenario.Variant
-	// It takes a store that watches, however late.
+	// The failure needs a store with watches, whatever their lag.
 	shrinkVariant(s, func(s scenario.Scenario) bool {
 		if err := s.Validate(); err != nil {
 			t.Error(err)
@@ -116,11 +116,11 @@ func TestAWorldIsMadePlainer(t *testing.T) {
 		return s.World.Watch
 	})
 	if want := (scenario.Variant{Watch: true}); best != want || *s.World != before {
-		t.Errorf("came down to %+v from %+v", best, *s.World)
+		t.Errorf("shrunk to %+v from %+v", best, *s.World)
 	}
 }
 
-func TestShrinkingEndsAfterItsRuns(t *testing.T) {
+func TestShrinkRunLimit(t *testing.T) {
 	base := fixture.Default(t, "natslock", "none")
 	base.Workload.Die, base.Workload.Close = 0, 0 // a client is then opened once in each run
 	swept := sweep(t, Sweep{Base: base, First: 1, Seeds: 100, StopAfter: 1})

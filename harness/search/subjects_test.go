@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-func TestTheReferencePassesAllFaults(t *testing.T) {
+func TestReferencePassesAllFaults(t *testing.T) {
 	first := fixture.FirstSeed(t)
 	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "all"), First: first, Seeds: max(fullCoverageSeeds, fixture.Count(800, 25)), Workers: 2})
 	if s.Verdict != linearizability.OK {
@@ -27,9 +27,9 @@ func TestTheReferencePassesAllFaults(t *testing.T) {
 		t.Fatalf("the verdict is %s (%s) with %d of %d seeds failed", s.Verdict, s.Vacuous, s.Failed, s.Seeds)
 	}
 	c := s.Coverage
-	for _, went := range []struct {
-		through string
-		count   int64
+	for _, covered := range []struct {
+		name  string
+		count int64
 	}{
 		{"grants", int64(c.Grants)}, {"contended", int64(c.Contended)}, {"failed", int64(c.Failed)}, {"renews", int64(c.Renews)},
 		{"releases", int64(c.Releases)}, {"expired", int64(c.Expired)}, {"lost", int64(c.Lost)}, {"takeovers", int64(c.Takeovers)},
@@ -37,11 +37,11 @@ func TestTheReferencePassesAllFaults(t *testing.T) {
 		{"accesses", int64(c.Accesses)}, {"rejected", int64(c.Rejected)}, {"unanswered", s.Counters.Indefinite},
 		{"failovers", int64(s.Latencies.Failover.Count())},
 	} {
-		if went.count < int64(s.Seeds)/25 {
-			t.Errorf("%s: %d in %d seeds: the sweep proves little", went.through, went.count, s.Seeds)
+		if covered.count < int64(s.Seeds)/25 {
+			t.Errorf("%s: %d in %d seeds: the sweep proves little", covered.name, covered.count, s.Seeds)
 		}
 	}
-	// Every property of which something is promised was judged at least once.
+	// Every promised property was checked at least once.
 	for _, p := range s.Properties {
 		if p.Verdict == linearizability.NotApplicable && !strings.HasPrefix(p.Detail, "not promised") {
 			t.Errorf("%s does not apply: %s", p.Name, p.Detail)
@@ -49,8 +49,8 @@ func TestTheReferencePassesAllFaults(t *testing.T) {
 	}
 }
 
-// caught sweeps a subject until one seed breaks what it is said to break, and
-// returns that seed's number.
+// caught sweeps until a run violates subject.Breaks, and returns that run and the number of seeds it
+// took.
 func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (after int, r *harness.Result) {
 	t.Helper()
 	for after < most {
@@ -65,7 +65,7 @@ func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (aft
 	return 0, nil
 }
 
-func TestEveryBrokenLockIsCaughtByTheChecker(t *testing.T) {
+func TestEveryBrokenLockIsCaught(t *testing.T) {
 	slow.Simulation(t)
 	first := fixture.FirstSeed(t)
 	for _, subject := range registry.All() {
@@ -78,27 +78,27 @@ func TestEveryBrokenLockIsCaughtByTheChecker(t *testing.T) {
 			if r == nil {
 				t.Fatalf("no violation of %s in 1000 seeds from %d", subject.Breaks, first)
 			}
-			// Nothing but the history tells: judged again without its name, it fails again.
+			// The history alone must show the violation.
 			v := linearizability.Check(t.Context(), r.Params, r.History)
 			p, _ := v.Property(subject.Breaks)
 			if p.Verdict != linearizability.Violation || len(p.Events) == 0 {
-				t.Errorf("judged again: %s: %s, witness %v\n%s", p.Verdict, p.Detail, p.Events, fixture.ReplayHint(r.Scenario))
+				t.Errorf("checked again: %s: %s, witness %v\n%s", p.Verdict, p.Detail, p.Events, fixture.ReplayHint(r.Scenario))
 			}
 			t.Logf("after %d seeds: %s", after, p.Detail)
 		})
 	}
 }
 
-func TestClocksBeyondTheAssumptionBreakBeliefsAndFencingHolds(t *testing.T) {
+func TestExcessiveClockDriftBreaksExclusionNotFencing(t *testing.T) {
 	first := fixture.FirstSeed(t)
 	s := sweep(t, Sweep{
 		Base: fixture.Default(t, reference.Name, "clock-rate"), First: first, Seeds: max(20, fixture.Count(60, 50)), ClockRatePPM: 50_000, Workers: 2,
 	})
 	if p := property(t, s, linearizability.MutualExclusion); p.Verdict != linearizability.Violation {
-		t.Errorf("clocks that are wrong by 5%%: mutual-exclusion is %s: %s", p.Verdict, p.Detail)
+		t.Errorf("5%% clock drift: mutual-exclusion is %s: %s", p.Verdict, p.Detail)
 	}
 	if p := property(t, s, linearizability.ProtectedEffectFenced); p.Verdict != linearizability.OK {
-		t.Errorf("clocks that are wrong by 5%%: protected-effect-fenced is %s: %s", p.Verdict, p.Detail)
+		t.Errorf("5%% clock drift: protected-effect-fenced is %s: %s", p.Verdict, p.Detail)
 	}
 	for _, f := range s.Failures {
 		for _, x := range f.Scenario.Plan {
@@ -109,36 +109,32 @@ func TestClocksBeyondTheAssumptionBreakBeliefsAndFencingHolds(t *testing.T) {
 	}
 }
 
-func TestAStoreThatForgetsIsSaidToHaveBrokenItsContract(t *testing.T) {
+func TestLostWriteIsBlamedOnStore(t *testing.T) {
 	first := fixture.FirstSeed(t)
-	// Seed 2 is left to the long sweeps: whether there is an order of its answers
-	// takes the checker its whole ten seconds.
+	// Leave seed 2 to the long sweeps: its linearizability search uses the checker's whole budget.
 	if os.Getenv(fixture.LongVariable) == "" {
 		first += 40
 	}
 	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Default(t, reference.Name, "lost-write"), First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
 	if s.Verdict != linearizability.Violation || len(s.Failures) == 0 {
-		t.Fatalf("the verdict is %s: a store that forgets writes breaks any lock", s.Verdict)
+		t.Fatalf("the verdict is %s: a store that loses writes breaks any lock", s.Verdict)
 	}
 	for _, f := range s.Failures {
 		if !f.Verdict.StoreContractBroken || !f.Params.StoreContractBroken {
-			t.Errorf("seed %d accuses the lock, not the store", f.Scenario.Seed)
+			t.Errorf("seed %d blames the lock, not the store", f.Scenario.Seed)
 		}
 	}
 	honest := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: first, Seeds: 10})
 	if honest.Sample.Verdict.StoreContractBroken {
-		t.Error("the kinds of all do not break the store's contract, and it is said that they did")
+		t.Error("StoreContractBroken is set, but the faults of \"all\" keep the contract")
 	}
 }
 
-// TestAnAimedPauseFallsWhereARandomOneDoesNot: a lock that counts its lease from
-// the reply is wrong by as long as it stands still between its request and the
-// reply, some milliseconds in a run of two minutes. Pauses at random instants hardly ever
-// fall there; those that are aimed at a request do. Nobody waits in this run, because a lock
-// that is handed over in the queue counts from when its client notices, which any pause shows.
-// It is the lock that is found, not the fault: the reference stands up to both
-// (TestTheReferencePassesAllFaults).
-func TestAnAimedPauseFallsWhereARandomOneDoesNot(t *testing.T) {
+// A lock that counts its lease from the response is wrong only if it is paused between request and
+// response, a few milliseconds in a two-minute run. Random pauses rarely hit that window; targeted
+// ones do. Nobody waits in this run, because after a hand-off any pause exposes the bug. The reference
+// lock survives both kinds of pause (TestReferencePassesAllFaults).
+func TestTargetedPauseFindsNarrowRace(t *testing.T) {
 	slow.Simulation(t)
 	first := fixture.FirstSeed(t)
 	seeds := max(100, fixture.Count(150, 10))
@@ -153,15 +149,15 @@ func TestAnAimedPauseFallsWhereARandomOneDoesNot(t *testing.T) {
 		}
 		return s.Failed
 	}
-	random, aimed := found("pause"), found("targeted-pause")
-	t.Logf("in %d seeds a random pause found it %d times, an aimed one %d times", seeds, random, aimed)
-	if aimed == 0 || aimed < 4*random {
-		t.Errorf("in %d seeds a random pause found it %d times, an aimed one %d times", seeds, random, aimed)
+	random, targeted := found("pause"), found("targeted-pause")
+	t.Logf("in %d seeds a random pause found it %d times, a targeted one %d times", seeds, random, targeted)
+	if targeted == 0 || targeted < 4*random {
+		t.Errorf("in %d seeds a random pause found it %d times, a targeted one %d times", seeds, random, targeted)
 	}
 }
 
-// BenchmarkSimulate is the reference lock under all faults, five clients, a lease
-// of 10 s, with its verdict, on one core; an operation is one seed.
+// BenchmarkSimulate simulates and checks one seed per operation: the reference lock under all faults,
+// with five clients and a ttl of 10 s, on one core.
 func BenchmarkSimulate(b *testing.B) {
 	b.ReportAllocs()
 	s := sweep(b, Sweep{Subject: reference.Subject(), Base: fixture.Default(b, reference.Name, "all"), First: 1, Seeds: b.N})
@@ -174,8 +170,7 @@ func BenchmarkSimulate(b *testing.B) {
 	b.ReportMetric(s.Counters.Virtual.Seconds()/seconds, "x-real-time")
 }
 
-// BenchmarkMutantsCaught is how many seeds it takes until each broken lock is
-// seen to break what it is said to break.
+// BenchmarkMutantsCaught measures how many seeds it takes to catch each broken lock.
 func BenchmarkMutantsCaught(b *testing.B) {
 	for _, subject := range registry.All() {
 		if subject.Breaks == "" {

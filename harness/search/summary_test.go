@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 )
 
-func TestWhatProvesNothingIsSaid(t *testing.T) {
+func TestSummaryVacuous(t *testing.T) {
 	kinds := func(faults string) []fault.Kind {
 		k, err := fault.ParseKinds(faults)
 		if err != nil {
@@ -34,7 +34,7 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 		change func(*Summary)
 		want   string
 	}{
-		"all of it":                  {func(*Summary) {}, ""},
+		"complete":                   {func(*Summary) {}, ""},
 		"no grant":                   {func(s *Summary) { s.Coverage.Grants = 0 }, "never granted"},
 		"no grant in one seed":       {func(s *Summary) { s.Coverage.Grants, s.Seeds = 0, 1 }, "never granted"},
 		"no lease was used":          {func(s *Summary) { s.Coverage.Accesses = 0 }, "before its holder could use it"},
@@ -46,12 +46,12 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 		"no takeover of a permit":    {func(s *Summary) { s.Sample.Params.Promises.Holders, s.Coverage.Takeovers = 2, 0 }, "taken over"},
 		"no takeover by faults":      {func(s *Summary) { s.Sample.Params.Promises.RenewalOff, s.Coverage.Takeovers = false, 0 }, "taken over"},
 		"no loss":                    {func(s *Summary) { s.Coverage.Lost = 0 }, "told of a loss"},
-		"nobody is promised notice":  {func(s *Summary) { s.Coverage.Lost, s.Sample.Params.Promises.LossNotice = 0, false }, ""},
-		"nobody lets go":             {func(s *Summary) { s.Coverage.Expired, s.Base.Workload.Abandon = 0, 0 }, ""},
+		"no loss notice promised":    {func(s *Summary) { s.Coverage.Lost, s.Sample.Params.Promises.LossNotice = 0, false }, ""},
+		"no lease abandoned":         {func(s *Summary) { s.Coverage.Expired, s.Base.Workload.Abandon = 0, 0 }, ""},
 		"all requests answered":      {func(s *Summary) { s.Counters.Indefinite = 0 }, "went unanswered"},
 		"nothing could be lost":      {func(s *Summary) { s.Counters.Indefinite, s.Base.Kinds = 0, kinds("clock") }, ""},
-		"a few seeds need not":       {func(s *Summary) { s.Seeds, s.Coverage.Expired = fullCoverageSeeds-1, 0 }, ""},
-		"a live run has one":         {func(s *Summary) { s.Seeds, s.Base.Backend, s.Coverage.Expired = 1, "nats", 0 }, "no lease expired"},
+		"small sweep":                {func(s *Summary) { s.Seeds, s.Coverage.Expired = fullCoverageSeeds-1, 0 }, ""},
+		"single live run":            {func(s *Summary) { s.Seeds, s.Base.Backend, s.Coverage.Expired = 1, "nats", 0 }, "no lease expired"},
 		"a bucket expires by itself": {func(s *Summary) { s.Sample.Params.Promises.RenewalOff, s.Coverage.Expired = false, 0 }, ""},
 	} {
 		s := good()
@@ -68,7 +68,7 @@ func TestWhatProvesNothingIsSaid(t *testing.T) {
 	}
 }
 
-func TestTheVerdictOfASummary(t *testing.T) {
+func TestSummaryVerdict(t *testing.T) {
 	property := func(v linearizability.Status, informational bool) linearizability.Property {
 		return linearizability.Property{Class: linearizability.Safety, Verdict: v, Informational: informational}
 	}
@@ -76,12 +76,12 @@ func TestTheVerdictOfASummary(t *testing.T) {
 		properties []linearizability.Property
 		want       linearizability.Status
 	}{
-		"nothing":                  {nil, linearizability.Unknown},
-		"nothing applies":          {[]linearizability.Property{property(linearizability.NotApplicable, false)}, linearizability.Unknown},
-		"a violation outweighs":    {[]linearizability.Property{property(linearizability.Unknown, false), property(linearizability.Violation, false)}, linearizability.Violation},
-		"unknown is no ok":         {[]linearizability.Property{property(linearizability.OK, false), property(linearizability.Unknown, false)}, linearizability.Unknown},
-		"information does not":     {[]linearizability.Property{property(linearizability.OK, false), property(linearizability.Violation, true)}, linearizability.OK},
-		"only information: no say": {[]linearizability.Property{property(linearizability.OK, true)}, linearizability.Unknown},
+		"nothing":                 {nil, linearizability.Unknown},
+		"nothing applies":         {[]linearizability.Property{property(linearizability.NotApplicable, false)}, linearizability.Unknown},
+		"violation beats unknown": {[]linearizability.Property{property(linearizability.Unknown, false), property(linearizability.Violation, false)}, linearizability.Violation},
+		"unknown beats ok":        {[]linearizability.Property{property(linearizability.OK, false), property(linearizability.Unknown, false)}, linearizability.Unknown},
+		"informational violation": {[]linearizability.Property{property(linearizability.OK, false), property(linearizability.Violation, true)}, linearizability.OK},
+		"only informational":      {[]linearizability.Property{property(linearizability.OK, true)}, linearizability.Unknown},
 	} {
 		s := &Summary{
 			Base: scenario.Scenario{}.WithDefaults(), Seeds: 1, Properties: c.properties,
@@ -112,7 +112,7 @@ func causes(t *testing.T, subject, faults string, seeds int) []string {
 	return all
 }
 
-func TestACauseIsTheWriteThatLetASecondClientIn(t *testing.T) {
+func TestMechanismCauses(t *testing.T) {
 	slow.Simulation(t)
 	for _, c := range []struct {
 		subject, faults, cause string
@@ -131,7 +131,7 @@ func TestACauseIsTheWriteThatLetASecondClientIn(t *testing.T) {
 	}
 }
 
-func TestASweepShrinksEachMechanism(t *testing.T) {
+func TestMechanismsAreShrunk(t *testing.T) {
 	slow.Simulation(t)
 	s := sweep(t, Sweep{Base: fixture.Default(t, "natslock", "all"), First: 1, Seeds: 10, Workers: 2, Shrink: true})
 	if len(s.Mechanisms) < 2 {
@@ -145,7 +145,7 @@ func TestASweepShrinksEachMechanism(t *testing.T) {
 			continue
 		}
 		if m.Shrunk == nil || m.Shrunk.Cause != m.Cause || len(m.Shrunk.Scenario.Plan) > len(m.Run.Scenario.Plan) {
-			t.Errorf("%s: its smallest run has another cause, or more faults", m.Cause)
+			t.Errorf("%s: the shrunk run has a different cause, or more faults", m.Cause)
 		}
 	}
 }

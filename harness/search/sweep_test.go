@@ -24,11 +24,11 @@ import (
 	"github.com/lockproof/lockproof/subjects/registry"
 )
 
-func TestASweepIsTheSameWhateverItsWorkers(t *testing.T) {
+func TestSweepIsIndependentOfWorkers(t *testing.T) {
 	first := fixture.FirstSeed(t)
 	for _, subject := range []string{reference.Name, "natslock"} {
 		var sums []*Summary
-		// More workers than seeds: some find nothing left to do.
+		// With more workers than seeds, some get none.
 		for _, workers := range []int{1, 2, 7, 50} {
 			sums = append(sums, sweep(t, Sweep{Base: fixture.Short(t, subject, "all"), First: first, Seeds: max(8, fixture.Count(40, 1)), Workers: workers}))
 		}
@@ -41,12 +41,12 @@ func TestASweepIsTheSameWhateverItsWorkers(t *testing.T) {
 				{sums[0].Verdict, s.Verdict}, {sums[0].Broken, s.Broken}, {sums[0].Sample.TraceHash, s.Sample.TraceHash}, {seedsOf(sums[0].Failures), seedsOf(s.Failures)},
 			} {
 				if diff := cmp.Diff(part[0], part[1], cmpopts.IgnoreFields(harness.Counters{}, "Wall", "CPUTime")); diff != "" {
-					t.Errorf("%s: other workers, another summary:\n%s", subject, diff)
+					t.Errorf("%s: summary depends on the workers:\n%s", subject, diff)
 				}
 			}
 			anyOrder := cmpopts.SortSlices(func(a, b time.Duration) bool { return a < b })
 			if diff := cmp.Diff(sums[0].Coverage, s.Coverage, anyOrder); diff != "" {
-				t.Errorf("%s: other workers, another coverage:\n%s", subject, diff)
+				t.Errorf("%s: coverage depends on the workers:\n%s", subject, diff)
 			}
 		}
 	}
@@ -60,7 +60,7 @@ func seedsOf(results []*harness.Result) []uint64 {
 	return seeds
 }
 
-func TestASweepThatIsInterruptedTellsWhatWasDone(t *testing.T) {
+func TestSweepInterruptedReportsFinishedSeeds(t *testing.T) {
 	for name, cause := range map[string]error{"cancelled": nil, "by a signal": errors.New("interrupt signal received")} {
 		for _, workers := range []int{1, 2} {
 			ctx, cancel := context.WithCancelCause(t.Context())
@@ -83,14 +83,14 @@ func TestASweepThatIsInterruptedTellsWhatWasDone(t *testing.T) {
 			}
 			for _, p := range s.Properties {
 				if p.Verdict == linearizability.Unknown {
-					t.Errorf("%s: a run that was judged in part was counted: %s: %s", name, p.Name, p.Detail)
+					t.Errorf("%s: a partly checked run was counted: %s: %s", name, p.Name, p.Detail)
 				}
 			}
 		}
 	}
 }
 
-func TestASweepThatIsInterruptedAtOnceIsUnknown(t *testing.T) {
+func TestSweepInterruptedAtStartIsUnknown(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 10, Workers: 3}.Run(ctx)
@@ -102,7 +102,7 @@ func TestASweepThatIsInterruptedAtOnceIsUnknown(t *testing.T) {
 	}
 }
 
-func TestASweepStopsAfterEnoughFailures(t *testing.T) {
+func TestSweepStopAfter(t *testing.T) {
 	for _, stop := range []int{1, 3} {
 		s := sweep(t, Sweep{Base: fixture.Short(t, "natslock", "all"), First: 1, Seeds: 1000, StopAfter: stop})
 		if s.Failed != stop || len(s.Failures) != stop || s.Seeds == 1000 || s.Interrupted {
@@ -118,7 +118,7 @@ func TestASweepStopsAfterEnoughFailures(t *testing.T) {
 	}
 }
 
-func TestASweepWithAFixedPlanKeepsIt(t *testing.T) {
+func TestSweepFixedPlan(t *testing.T) {
 	b := fixture.Draw(t, fixture.Short(t, reference.Name, "partition,crash"), 7)
 	s := sweep(t, Sweep{Base: b, First: 100, Seeds: 3, FixedPlan: true})
 	if diff := cmp.Diff(b.Plan, s.Sample.Scenario.Plan); diff != "" {
@@ -129,7 +129,7 @@ func TestASweepWithAFixedPlanKeepsIt(t *testing.T) {
 	}
 }
 
-func TestASweepRefusesWhatCannotRun(t *testing.T) {
+func TestSweepRejectsInvalidScenario(t *testing.T) {
 	b := fixture.Short(t, reference.Name, "all")
 	b.Clients = 0
 	for name, s := range map[string]Sweep{
@@ -148,7 +148,7 @@ func TestASweepRefusesWhatCannotRun(t *testing.T) {
 	}
 }
 
-func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
+func TestInterruptedIsNeverOK(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 1000, Progress: func(done, _ int) {
 		if done == fullCoverageSeeds+1 {
@@ -177,26 +177,26 @@ func TestWhatIsInterruptedIsNeverOk(t *testing.T) {
 	}
 }
 
-// Two workers that share a core take no more time together than has passed.
-func TestWorkersThatWaitForEachOtherAreNotCountedTwice(t *testing.T) {
+// Workers that share a core must not report more wall-clock time than has passed.
+func TestSweepTimeIsNotSummedOverWorkers(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	began := time.Now()
 	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: fixture.Count(100, 1), Workers: 4})
 	passed := time.Since(began)
 	if s.Counters.Wall > passed || s.Counters.Wall <= 0 {
-		t.Errorf("it took %s, and %s are said to have passed", passed, s.Counters.Wall)
+		t.Errorf("took %s, but Wall is %s", passed, s.Counters.Wall)
 	}
 	if s.Counters.CPUTime <= 0 {
-		t.Errorf("processor time %s", s.Counters.CPUTime)
+		t.Errorf("CPU time %s", s.Counters.CPUTime)
 	}
 	for _, r := range append(s.Failures, s.Sample) {
 		if r.Counters.CPUTime != 0 {
-			t.Error("the processor time of the whole process is not that of one run among others")
+			t.Error("an individual run of a sweep has a CPU time")
 		}
 	}
 }
 
-func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
+func TestSweepBudgetEndsBetweenRounds(t *testing.T) {
 	var turns []scenario.Scenario
 	for _, faults := range []string{"all", "clock", "none"} {
 		turns = append(turns, fixture.Short(t, reference.Name, faults))
@@ -210,10 +210,10 @@ func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
 		if len(s.Groups) != 3 || len(s.Groups[2]) != 0 {
 			t.Errorf("%d groups", len(s.Groups))
 		}
-		// The same number of seeds without a clock is the same sweep.
+		// The same number of seeds without a budget gives the same sweep.
 		again := sweep(t, Sweep{Base: turns[0], Rotation: turns, First: 10, Seeds: 9})
 		if again.HashOfHashes != s.HashOfHashes || again.Verdict != s.Verdict {
-			t.Errorf("nine seeds: %016x %s; until time was over: %016x %s", again.HashOfHashes, again.Verdict, s.HashOfHashes, s.Verdict)
+			t.Errorf("nine seeds: %016x %s; with a budget: %016x %s", again.HashOfHashes, again.Verdict, s.HashOfHashes, s.Verdict)
 		}
 	}
 	sw := Sweep{Subject: reference.Subject(), Base: turns[0], Rotation: turns, First: 10}
@@ -226,14 +226,14 @@ func TestABudgetEndsBetweenRoundsAndEachTurnGetsItsShare(t *testing.T) {
 	}
 }
 
-func TestABudgetThatIsTooSmallRunsOneRound(t *testing.T) {
+func TestSweepBudgetRunsAtLeastOneRound(t *testing.T) {
 	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Nanosecond, Workers: 2})
 	if s.Seeds < 1 || s.Seeds > 2 || s.Interrupted || s.Verdict != linearizability.OK {
 		t.Errorf("%d seeds, interrupted %v, verdict %s", s.Seeds, s.Interrupted, s.Verdict)
 	}
 }
 
-func TestABudgetThatIsInterruptedSaysSo(t *testing.T) {
+func TestSweepBudgetInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Hour, Progress: func(done, _ int) {
 		if done == 5 {
@@ -245,7 +245,7 @@ func TestABudgetThatIsInterruptedSaysSo(t *testing.T) {
 	}
 }
 
-func TestASweepRefusesBeforeItWorks(t *testing.T) {
+func TestSweepValidatesBeforeRunning(t *testing.T) {
 	many := fixture.Default(t, reference.Name, "all")
 	many.Clients, many.Duration = 1_000_000, scenario.Duration(720*time.Hour)
 	many.Plan = nil
@@ -253,9 +253,9 @@ func TestASweepRefusesBeforeItWorks(t *testing.T) {
 		sw   Sweep
 		want string
 	}{
-		"more clients than there may be": {Sweep{Subject: reference.Subject(), Base: many, First: 1, Seeds: 1}, "clients 1000000"},
-		"seeds beyond the last one":      {Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: math.MaxUint64 - 3, Seeds: 5}, "largest seed"},
-		"no seeds":                       {Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1}, "seeds 0"},
+		"too many clients":          {Sweep{Subject: reference.Subject(), Base: many, First: 1, Seeds: 1}, "clients 1000000"},
+		"seeds beyond the last one": {Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: math.MaxUint64 - 3, Seeds: 5}, "largest seed"},
+		"no seeds":                  {Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1}, "seeds 0"},
 	} {
 		if _, err := c.sw.Run(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
@@ -267,19 +267,19 @@ func TestASweepRefusesBeforeItWorks(t *testing.T) {
 	}
 }
 
-// spinAfter is the reference until so many acquires were asked for, in all; from
-// then on it computes until over is closed.
+// spinAfter returns the reference lock, except that c1 spins after the given number of acquires, until
+// over is closed.
 func spinAfter(t *testing.T, acquires int, over <-chan struct{}) subjects.Subject {
 	t.Helper()
 	subject, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	make := subject.New
+	open := subject.New
 	subject.New = func(env subjects.Env) (subjects.Locker, error) {
-		locker, err := make(env)
+		locker, err := open(env)
 		asked := 0
-		return acquirer(func(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+		return lockerFunc(func(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 			if asked++; env.Client == 1 && asked > acquires {
 				spin(over)
 			}
@@ -290,12 +290,12 @@ func spinAfter(t *testing.T, acquires int, over <-chan struct{}) subjects.Subjec
 }
 
 func spin(over <-chan struct{}) {
-	for !spinOver(over) {
+	for !spinDone(over) {
 	}
 	panic("the test is over")
 }
 
-func spinOver(c <-chan struct{}) bool {
+func spinDone(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true
@@ -304,15 +304,15 @@ func spinOver(c <-chan struct{}) bool {
 	}
 }
 
-type acquirer func(context.Context, string, subjects.Options) (subjects.Lease, error)
+type lockerFunc func(context.Context, string, subjects.Options) (subjects.Lease, error)
 
-func (f acquirer) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (f lockerFunc) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
 	return f(ctx, name, o)
 }
 
-// A subject that computes for ever fails its run, with the seed and the place, and
-// the sweep goes on; it was the end of the whole sweep once.
-func TestASubjectThatSpinsIsAFinding(t *testing.T) {
+// A subject that spins forever fails its run, which names the seed and the function. It used to abort
+// the whole sweep.
+func TestStuckSubjectIsViolation(t *testing.T) {
 	over := make(chan struct{})
 	t.Cleanup(func() { close(over) })
 	subject := spinAfter(t, 12, over)
@@ -335,8 +335,8 @@ func TestASubjectThatSpinsIsAFinding(t *testing.T) {
 	}
 }
 
-// The hash of a run that got stuck depends on when it was given up, so nobody may compare it.
-func TestASweepInPartsEndsWhenSubjectsGetStuck(t *testing.T) {
+// The hash of a stuck run depends on when it timed out, so Merge must not compare it.
+func TestStuckSubjectsStopShard(t *testing.T) {
 	over := make(chan struct{})
 	t.Cleanup(func() { close(over) })
 	base := fixture.Short(t, reference.Name, "none")
@@ -358,16 +358,16 @@ func TestASweepInPartsEndsWhenSubjectsGetStuck(t *testing.T) {
 	}
 }
 
-func TestAWorldThatIsNamedIsKept(t *testing.T) {
+func TestSweepVariant(t *testing.T) {
 	s := fixture.Short(t, reference.Name, "all")
 	s.World = &scenario.Variant{Watch: true, WatchLag: scenario.Duration(time.Second)}
 	for _, f := range []bool{false, true} {
 		sw := sweep(t, Sweep{Base: s, First: 1, Seeds: 3, FixedPlan: f})
 		if kept := *sw.Base.World == *s.World; kept != f {
-			t.Errorf("with a fixed plan %v: the world is %+v, named was %+v", f, *sw.Base.World, *s.World)
+			t.Errorf("with a fixed plan %v: the world is %+v, given %+v", f, *sw.Base.World, *s.World)
 		}
 	}
-	// A scenario without one, as a person writes it, has that of its seed.
+	// A handwritten scenario without a variant gets that of its seed.
 	whole := fixture.Draw(t, fixture.Short(t, reference.Name, "all"), 3)
 	short := whole
 	short.World = nil
@@ -376,6 +376,6 @@ func TestAWorldThatIsNamedIsKept(t *testing.T) {
 		t.Errorf("trace hashes %016x and %016x, world %v", a.TraceHash, b.TraceHash, b.Scenario.World)
 	}
 	if live := fixture.Draw(t, scenario.Scenario{Backend: "memory"}.WithDefaults(), 1); live.World != nil {
-		t.Errorf("a real world was drawn: %+v", *live.World)
+		t.Errorf("a variant was drawn for a live run: %+v", *live.World)
 	}
 }
