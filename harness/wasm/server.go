@@ -73,4 +73,4 @@ func (s Server) start(n *sim.Node, o backend.Options, failed func(error)) (ready
 	return func() bool { return hasLed && n.Listening(s.Port) }
 }
 
-var errExited = errors.New("ended by itself")
+var errExited = errors.New("exited unexpectedly")

@@ -142,7 +142,7 @@ func (l *link) Receive() ([]byte, error) {
 		case l.process.Err() != nil:
 			return nil, l.process.Err()
 		case l.process.Exited():
-			return nil, errors.New("ended by itself")
+			return nil, errors.New("exited unexpectedly")
 		}
 		l.node.Await(&l.wake, -1)
 	}

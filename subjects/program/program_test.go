@@ -46,7 +46,7 @@ func (s *script) Receive() ([]byte, error) {
 	select {
 	case line := <-s.lines:
 		if line == "exit" {
-			return nil, errors.New("ended by itself")
+			return nil, errors.New("exited unexpectedly")
 		}
 		return []byte(line), nil
 	case <-s.stopped:
@@ -207,7 +207,7 @@ func TestProtocolViolationFailsRun(t *testing.T) {
 		`a second response`:                          respondWith(`{"type":"ok","id":ID}`, `{"type":"ok","id":ID}`),
 		`invalid response to "acquire"`:              respondWith(`{"type":"lost","id":ID}`),
 		`a lease that was never granted`:             respondWith(`{"type":"lost","lease":77}`),
-		`ended by itself`:                            respondWith("exit"),
+		`exited unexpectedly`:                        respondWith("exit"),
 		`more than 10000 unsolicited messages`: func(r protocol.Request) []string {
 			var flood []string
 			for range 10_001 {
