@@ -44,6 +44,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(stderr)
+	cli.Prepare(root) // after SetOut: the completion command keeps the writer it finds
 	code := exitCode(ctx, root.ExecuteContext(ctx), stderr)
 	if err := out.Err(); err != nil && code == exitOK {
 		fmt.Fprintln(stderr, "lockbench:", err)
@@ -84,7 +85,6 @@ Exit codes:
 		}
 	}
 	root.AddCommand(clientcmd.New())
-	cli.Prepare(root)
 	return root
 }
 
