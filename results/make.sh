@@ -51,7 +51,8 @@ make_one() {
 	case $1 in
 	acquire-nats) measure "$1" acquire --backend nats --clients 2,8,64 ;;
 	crowd-nats) measure "$1" acquire --backend nats --clients 512 --locks 1 --rate none --duration 30s ;;
-	held-*) measure "$1" acquire --backend nats --lock "${1#held-}" --clients none --held 10000 ;;
+	held-reference) measure "$1" acquire --backend nats --lock reference --clients none --held 10000 ;;
+	held-sessions) measure "$1" acquire --backend nats --lock reference/sessions --clients none --held 10000 ;;
 	acquire-*) measure "$1" acquire --backend "${1#acquire-}" ;;
 	failover-nats) measure "$1" failover --backend nats ;;
 	failover-crash) measure "$1" failover --backend nats --failures crash --trials 400 --healthy 0s ;;
