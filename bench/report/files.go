@@ -14,15 +14,15 @@ import (
 // File names in a result directory.
 const (
 	JSONFile  = "result.json"
-	TextFile  = "result.txt"
-	CSVFile   = "result.csv"
-	BenchFile = "result.bench"
+	textFile  = "result.txt"
+	csvFile   = "result.csv"
+	benchFile = "result.bench"
 	HTMLFile  = "report.html"
 )
 
 // Paths returns every path in dir that WriteFiles may write or remove.
 func Paths(dir string) []string {
-	names := []string{JSONFile, TextFile, CSVFile, BenchFile, HTMLFile}
+	names := []string{JSONFile, textFile, csvFile, benchFile, HTMLFile}
 	for _, p := range allSVGCharts() {
 		names = append(names, p.file())
 	}
@@ -55,9 +55,9 @@ type file struct {
 // writeFiles writes the given files and then the views of r.
 func writeFiles(dir string, r *result.Result, files ...file) error {
 	files = append(files, []file{
-		{TextFile, func(w io.Writer) error { return Terminal(w, r, textWidth) }},
-		{CSVFile, func(w io.Writer) error { return writeCSV(w, r) }},
-		{BenchFile, func(w io.Writer) error { return writeBenchfmt(w, r) }},
+		{textFile, func(w io.Writer) error { return Terminal(w, r, textWidth) }},
+		{csvFile, func(w io.Writer) error { return writeCSV(w, r) }},
+		{benchFile, func(w io.Writer) error { return writeBenchfmt(w, r) }},
 		{HTMLFile, func(w io.Writer) error { return writeHTML(w, r) }},
 	}...)
 	drawn := make(map[svgChart]bool)

@@ -31,7 +31,7 @@ func TestWriteFiles(t *testing.T) {
 	if err := WriteFiles(dir, example(t, "failover")); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"cdf.svg", "failover.svg", HTMLFile, BenchFile, CSVFile, JSONFile, TextFile}
+	want := []string{"cdf.svg", "failover.svg", HTMLFile, benchFile, csvFile, JSONFile, textFile}
 	if diff := cmp.Diff(want, namesIn(t, dir)); diff != "" {
 		t.Error(diff)
 	}
@@ -54,7 +54,7 @@ func TestWriteFilesReplacesOnlyItsOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := []string{"mine.txt", "pareto.svg", HTMLFile, BenchFile, CSVFile, JSONFile, TextFile}
+	want := []string{"mine.txt", "pareto.svg", HTMLFile, benchFile, csvFile, JSONFile, textFile}
 	if diff := cmp.Diff(want, namesIn(t, dir)); diff != "" {
 		t.Error(diff)
 	}

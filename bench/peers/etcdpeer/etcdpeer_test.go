@@ -16,7 +16,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestPeers(t *testing.T) {
 	a, err := etcdpeer.Peers(t.Context(), 2*time.Second)
-	require.Server(t, "etcd", err)
+	require.Available(t, "etcd", err)
 	t.Cleanup(func() {
 		if err := a.Stop(); err != nil {
 			t.Error(err)

@@ -11,7 +11,7 @@ import (
 
 func TestEtcdMinimumLease(t *testing.T) {
 	s, err := servers.StartEtcd(t.Context())
-	require.Server(t, "etcd", err)
+	require.Available(t, "etcd", err)
 	t.Cleanup(func() {
 		if err := s.Stop(); err != nil {
 			t.Error(err)

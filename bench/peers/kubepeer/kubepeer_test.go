@@ -11,8 +11,9 @@ import (
 )
 
 func TestPeers(t *testing.T) {
+	require.Enabled(t, "kubernetes")
 	a, err := kubepeer.Peers(t.Context(), 3*time.Second)
-	require.Server(t, "kubernetes", err)
+	require.Available(t, "kubernetes", err)
 	t.Cleanup(func() {
 		if err := a.Stop(); err != nil {
 			t.Error(err)

@@ -62,8 +62,9 @@ func (g *gate) hold() (open func()) {
 //	a  leads ────── held back ─────────── gives up ──► the Lease of b has no holder
 //	b  waits ─────────────────── leads ────────────────────────────────────────────
 func TestLeaderElectionGivesUpTheLeaseOfTheNextLeader(t *testing.T) {
+	require.Enabled(t, "kubernetes")
 	server, err := servers.StartKubernetes(t.Context(), servers.KubernetesConfig{})
-	require.Server(t, "kubernetes", err)
+	require.Available(t, "kubernetes", err)
 	t.Cleanup(func() {
 		if err := server.Stop(); err != nil {
 			t.Error(err)

@@ -14,8 +14,9 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestPeers(t *testing.T) {
+	require.Enabled(t, "postgres")
 	s, err := pgpeer.Peers(t.Context(), 2*time.Second)
-	require.Server(t, "postgres", err)
+	require.Available(t, "postgres", err)
 	t.Cleanup(func() {
 		if err := s.Stop(); err != nil {
 			t.Error(err)

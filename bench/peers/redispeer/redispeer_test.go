@@ -16,7 +16,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestPeers(t *testing.T) {
 	s, err := redispeer.Peers(t.Context(), 2*time.Second)
-	require.Server(t, "redis", err)
+	require.Available(t, "redis", err)
 	t.Cleanup(func() {
 		if err := s.Stop(); err != nil {
 			t.Error(err)
