@@ -5,9 +5,10 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"runtime/debug"
 	"sync"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/backend"
@@ -31,7 +32,7 @@ const natsRecovery = 20 * time.Second
 // simNATS returns a function that loads a NATS service with the given number of servers.
 func simNATS(servers int, recovery time.Duration) func(context.Context) (*backend.Service, error) {
 	hosts := simulatedHosts(servers)
-	describe := "nats-server " + moduleVersion("github.com/nats-io/nats-server/v2")
+	describe := "nats-server v" + server.VERSION
 	if servers > 1 {
 		describe += fmt.Sprintf(", a cluster of %d", servers)
 	}
@@ -76,19 +77,6 @@ func simulatedHosts(servers int) (hosts []string) {
 		hosts = append(hosts, fmt.Sprint("10.0.0.", i+1))
 	}
 	return hosts
-}
-
-// moduleVersion returns the version of a module linked into this executable.
-func moduleVersion(path string) string {
-	info, _ := debug.ReadBuildInfo()
-	if info != nil {
-		for _, m := range info.Deps {
-			if m.Path == path {
-				return m.Version
-			}
-		}
-	}
-	return "(unknown version)"
 }
 
 // natsRequests classifies the requests of a key-value client: writes publish to the key's
