@@ -177,6 +177,7 @@ func (c FailoverConfig) withDefaults() FailoverConfig {
 	return c
 }
 
+// Validate checks c, including that the candidate supports its failures.
 func (c FailoverConfig) Validate() error {
 	if err := c.Candidate.validate(); err != nil {
 		return err

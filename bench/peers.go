@@ -94,6 +94,7 @@ func (c PeersConfig) withDefaults() PeersConfig {
 	return c
 }
 
+// Validate checks the counts in c.
 func (c PeersConfig) Validate() error {
 	if c.Rounds < 0 || c.Operations < 0 || c.HandOffs < 0 || c.HandOffTime < 0 || c.Failovers < 0 {
 		return errors.New("a number of rounds, operations, hand-offs or failovers is negative")

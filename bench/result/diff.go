@@ -25,8 +25,9 @@ type Verdict string
 const (
 	// Same means no significant change. There may be one too small to detect.
 	Same Verdict = "same"
-	// Improved and Regressed are significant changes in a metric that has a Direction.
-	Improved  Verdict = "improved"
+	// Improved is a significant change in the metric's better direction.
+	Improved Verdict = "improved"
+	// Regressed is a significant change in the other direction.
 	Regressed Verdict = "regressed"
 	// Changed is a significant change in an informational metric.
 	Changed Verdict = "changed"
