@@ -77,7 +77,7 @@ func causeAfter(r *Result, writes []sim.Write, took sim.Write) string {
 			if w.Sent < writes[0].Sent && w.Kind == sim.Conditional {
 				return "" // it may be an earlier release
 			}
-			end = max(end, w.Sent+lease) // a heartbeat may have a key of its own
+			end = max(end, w.Sent+lease) // a heartbeat may have a separate key
 		case w.Key != key:
 		case w.Client == fault.Store && w.At >= end:
 			return CauseStoreExpired

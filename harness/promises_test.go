@@ -363,7 +363,7 @@ func (l *plainLease) renewing() {
 	}
 }
 
-// renew returns ErrLost if the record names somebody else.
+// renew returns ErrLost if the record names another client.
 func (l *plainLease) renew() error {
 	p := l.p
 	l.mu.Lock()

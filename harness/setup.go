@@ -74,7 +74,7 @@ func CheckSetup(ctx context.Context, subject subjects.Subject, r *Result, proper
 	return nil
 }
 
-// noTakeoverInOpening reports whether nobody took over from the holder that the opening cut off.
+// noTakeoverInOpening reports whether no client took over from the holder that the opening cut off.
 func noTakeoverInOpening(r *Result) bool {
 	s := r.Scenario
 	if len(s.Plan) == 0 || s.Plan[0].Start >= s.Opening.End() {

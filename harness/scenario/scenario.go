@@ -110,7 +110,7 @@ type Scenario struct {
 
 // Defaults for a Scenario. The lease settings default to those of lock.Config.
 const (
-	DefaultDuration     = 2 * time.Minute
+	defaultDuration     = 2 * time.Minute
 	DefaultClients      = 5
 	DefaultLivenessTTLs = 6
 )
@@ -141,7 +141,7 @@ func (s Scenario) WithDefaults() Scenario {
 	s.TTL, s.RenewEvery, s.MaxClockDriftPPM = Duration(ttl), Duration(lease.RenewEvery), lease.MaxClockDriftPPM
 	s.PollEvery, s.RequestTimeout = Duration(lease.PollEvery), Duration(lease.RequestTimeout)
 	if s.Duration == 0 {
-		s.Duration = Duration(DefaultDuration)
+		s.Duration = Duration(defaultDuration)
 	}
 	if s.Workload == (Workload{}) {
 		s.Workload = Workload{
