@@ -87,7 +87,7 @@ type target struct {
 
 // golden matches the tests that compare with recorded output or a trace hash. They fail for
 // any change, right or wrong, so they never count as catching a mutant.
-var golden = regexp.MustCompile("^(TestScripts|Test(Broken)?RunsAreAsRecorded|TestVerdictsGolden|TestHashIsStable)$")
+var golden = regexp.MustCompile("^(TestScripts|TestPinnedTraceHashes|TestVerdictsGolden|TestHashIsStable)$")
 
 func targets() []target {
 	all := func(string) bool { return true }
@@ -114,7 +114,7 @@ func targets() []target {
 			// The code that records a history.
 			files: withPrefix("harness/belief", "harness/calls", "harness/client", "harness/recorder", "harness/requests", "harness/workload"),
 			// Live runs are not deterministic.
-			skip: regexp.MustCompile("Live(Reference|Interrupted)|Stalls|Interrupted|DeterminismOfVaried|ExampleRun|TestLibrary"),
+			skip: regexp.MustCompile("Live(Reference|Interrupted)|Stalls|Interrupted|DeterminismOf(Varied|Full)|ExampleRun|TestLibrary"),
 		},
 		{
 			name: "sim", pkg: "./sim", seeds: 50, known: true, oneIn: 8,
