@@ -107,7 +107,7 @@ func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
 	fl.DurationVar(&f.duration, "duration", 0, "length of the fault phase (default 2m simulated, 10s live)")
 	fl.StringVar(&f.drift, "max-clock-drift", "1%", "clock drift that the lock tolerates")
 	registerWorkers(fl, &f.workers)
-	fl.StringArrayVar(&f.workload, "workload", nil, "change what the clients do: `NAME=VALUE,...` such as hold=5s,try=20% (see locksim list)")
+	fl.StringArrayVar(&f.workload, "workload", nil, "client behavior as `NAME=VALUE,...`, such as hold=5s,try=20% (see locksim list)")
 }
 
 func registerWorkers(fl *pflag.FlagSet, workers *int) {
