@@ -195,6 +195,11 @@ func TestIncompatibleSchemaIsRejectedButRemovable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Keep one stream: after deleting the last, the server removes the account's directory
+	// in the background, which races with creating the next stream.
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "placeholder"}); err != nil {
+		t.Fatal(err)
+	}
 	for name, metadata := range map[string]map[string]string{
 		"later": {specKey: `{"schema":"lockproof.sweep/v9","build":{"version":"v9"}}`}, "broken": {specKey: "{"}, "other": nil,
 		"empty": {specKey: `{"schema":"` + specSchema + `"}`},
