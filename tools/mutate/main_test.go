@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -268,6 +269,40 @@ func TestReportKeepsOtherTargets(t *testing.T) {
 		}
 		if p.Name != all[i] || p.Commit != want {
 			t.Errorf("target %d is %s of commit %s, want %s of %s", i, p.Name, p.Commit, all[i], want)
+		}
+	}
+}
+
+// TestPatternsMatchTests fails when a renamed test no longer matches the pattern that excludes it.
+func TestPatternsMatchTests(t *testing.T) {
+	testName := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example)\w*)`)
+	var all []string
+	for _, p := range targets() {
+		files, _ := filepath.Glob(filepath.Join("..", "..", p.pkg, "*_test.go")) // the pattern is valid
+		var names []string
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range testName.FindAllSubmatch(text, -1) {
+				names = append(names, string(m[1]))
+			}
+		}
+		if p.skip != nil {
+			wantEachMatched(t, p.skip, names)
+		}
+		all = append(all, names...)
+	}
+	wantEachMatched(t, golden, all)
+}
+
+// wantEachMatched requires every alternative of a flat alternation to match one of names.
+func wantEachMatched(t *testing.T, re *regexp.Regexp, names []string) {
+	t.Helper()
+	for word := range strings.SplitSeq(strings.Trim(re.String(), "^()$"), "|") {
+		if !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, word) }) {
+			t.Errorf("no test name contains %q", word)
 		}
 	}
 }
