@@ -75,7 +75,7 @@ func TestLiveRejectsUnsupportedFaults(t *testing.T) {
 	harness.TakesRealTime(t)
 	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
 	for kind, want := range map[fault.Kind]string{
-		fault.Partition: "no proxy", fault.StoreDown: "store", fault.Pause: "cannot be paused one by one", fault.LostWrite: "only the simulator",
+		fault.Partition: "no proxy", fault.StoreDown: "store", fault.Pause: "cannot be paused individually", fault.LostWrite: "only the simulator",
 		fault.TargetedPause: "chosen moment of a request", fault.ClockStop: "cannot be stopped or set back", fault.RemoveRecord: "no connection of its own",
 		fault.Throttle: "reads from writes",
 	} {

@@ -76,6 +76,7 @@ type Runner struct {
 // LogLevel selects how much store traffic a run logs.
 type LogLevel int
 
+// Log levels. Each includes the one before it.
 const (
 	LogNothing    LogLevel = iota
 	LogWrites              // applied writes, for Result.Cause; only in the simulator

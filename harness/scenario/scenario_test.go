@@ -145,7 +145,7 @@ func TestValidateErrors(t *testing.T) {
 		}, []string{"1h", "2m0s"}},
 		"kind of another world": {func(s *scenario.Scenario) {
 			s.Backend, s.Kinds = "memory", []fault.Kind{fault.Pause}
-		}, []string{"pause", "cannot be injected", "one by one"}},
+		}, []string{"pause", "cannot be injected", "individually"}},
 		"plan of another world": {func(s *scenario.Scenario) {
 			s.Backend, s.Plan = "memory", fault.Plan{{Kind: fault.Suspend, Duration: time.Second}}
 		}, []string{"suspend", "cannot be injected", "suspended"}},
