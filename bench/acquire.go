@@ -255,10 +255,14 @@ func (r *acquireRun) client(ctx context.Context, client int) (*Client, backend.S
 	return r.clients[client], r.baselines[client], nil
 }
 
-func (r *acquireRun) close() {
+func (r *acquireRun) close() { closeClients(r.clients) }
+
+// closeClients closes each client's locker, which waits for its background work, and then
+// its connections.
+func closeClients(clients []*Client) {
 	ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
 	defer cancel()
-	for _, s := range r.clients {
+	for _, s := range clients {
 		if c, ok := s.Locker.(subjects.Closer); ok {
 			_ = c.Close(ctx) // a session outlives its locks
 		}

@@ -17,9 +17,7 @@ func MeasureRequestRate(ctx context.Context, candidate Candidate, n int) (perLoc
 	defer func() {
 		cancel()
 		waiting.Wait()
-		for _, client := range clients {
-			client.Close()
-		}
+		closeClients(clients)
 	}()
 	for i := range n {
 		client, err := candidate.Open(ctx, ClientOptions{Number: i})
