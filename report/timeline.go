@@ -325,8 +325,8 @@ func faultLabel(f fault.Fault) string {
 	if amount := faultAmount(f); amount != "" && f.Amount != 0 {
 		text += " " + amount
 	}
-	if aim := f.Selector.String(); aim != "" {
-		text += " " + aim
+	if selector := f.Selector.String(); selector != "" {
+		text += " " + selector
 	}
 	return text
 }

@@ -24,7 +24,7 @@ import (
 
 // sweepSeeds allows a long manual run:
 //
-//	go test -tags lite ./cmd/locksim -run SweepWhoseProcesses -v -timeout 2h -sweep-seeds 100000
+//	LOCKPROOF_FULL=1 go test -tags lite ./cmd/locksim -run SweepSurvivesKills -v -timeout 2h -sweep-seeds 100000
 var sweepSeeds = flag.Int("sweep-seeds", 240, "number of seeds in TestSweepSurvivesKills")
 
 // sweepCluster starts the server, coordinator and workers of a sweep as separate processes.

@@ -97,7 +97,7 @@ func load(t *testing.T) []*source {
 
 var loaded = sync.OnceValues(func() ([]*source, error) { return read("../..") })
 
-// read reads all modules of the tree, without test data and hidden folders.
+// read reads all modules of the tree, without test data and hidden directories.
 func read(root string) ([]*source, error) {
 	var out []*source
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
