@@ -201,7 +201,7 @@ func TestUnknownBackendAndUnsupportedExpiry(t *testing.T) {
 
 // An SDK that connects by itself can use the connection's credentials to reach the run's data.
 func TestCredentialsWorkForSDKs(t *testing.T) {
-	for name, look := range map[string]func(t *testing.T, address, container string, a subjects.Credentials) error{
+	for name, look := range map[string]func(t *testing.T, address, namespace string, a subjects.Credentials) error{
 		"nats": accessNATS, "dynamodb": accessDynamoDB, "kubernetes": accessKubernetes,
 	} {
 		t.Run(name, func(t *testing.T) {
