@@ -164,7 +164,7 @@ func writeRepeated(b *testing.B, name string, p history.Params, h history.Events
 	var batch history.Events
 	flush := func() {
 		_, lines, _ := strings.Cut(historytest.Encode(p, batch), "\n")
-		w.WriteString(lines)
+		fmt.Fprint(w, lines)
 		events, batch = events+len(batch), batch[:0]
 	}
 	repeated(p, h, times, func(e *history.Event) {

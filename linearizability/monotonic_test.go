@@ -55,7 +55,7 @@ func TestHostStallsAddNoViolations(t *testing.T) {
 		p.Promises, _ = genPromises(t, p.Promises)
 		q := p
 		from := rapid.Int64Range(0, 20).Draw(t, "from")
-		q.Stalls = []history.Stall{{time.Duration(from) * time.Second, time.Duration(from+rapid.Int64Range(0, 9).Draw(t, "for")) * time.Second}}
+		q.Stalls = []history.Stall{{From: time.Duration(from) * time.Second, To: time.Duration(from+rapid.Int64Range(0, 9).Draw(t, "for")) * time.Second}}
 		q.Lateness = time.Duration(rapid.Int64Range(0, int64(time.Second)).Draw(t, "late"))
 		kept, stalled := Check(context.Background(), p, h), Check(context.Background(), q, h)
 		for i, property := range stalled.Properties {

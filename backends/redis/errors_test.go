@@ -12,25 +12,25 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// errorReply is an error reply from the server.
-type errorReply string
+// replyError is an error reply from the server.
+type replyError string
 
-func (a errorReply) Error() string { return string(a) }
-func (errorReply) RedisError()     {}
+func (a replyError) Error() string { return string(a) }
+func (replyError) RedisError()     {}
 
 func TestErrorsAreClassified(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want error // nil: indefinite
 	}{
-		{errorReply("OOM command not allowed when used memory > 'maxmemory'."), lock.ErrUnavailable},
-		{errorReply("READONLY You can't write against a read only replica."), lock.ErrUnavailable},
-		{errorReply("LOADING Redis is loading the dataset in memory"), lock.ErrUnavailable},
-		{errorReply("MOVED 1 127.0.0.1:7000"), lock.ErrUnavailable},
-		{errorReply("NOPERM this user has no permissions to run the 'evalsha' command"), lock.ErrRefused},
-		{errorReply("WRONGTYPE Operation against a key holding the wrong kind of value"), lock.ErrRefused},
-		{errorReply("ERR something else"), nil},
-		{errorReply("upstream failure"), nil}, // from a proxy, which may have forwarded the command
+		{replyError("OOM command not allowed when used memory > 'maxmemory'."), lock.ErrUnavailable},
+		{replyError("READONLY You can't write against a read only replica."), lock.ErrUnavailable},
+		{replyError("LOADING Redis is loading the dataset in memory"), lock.ErrUnavailable},
+		{replyError("MOVED 1 127.0.0.1:7000"), lock.ErrUnavailable},
+		{replyError("NOPERM this user has no permissions to run the 'evalsha' command"), lock.ErrRefused},
+		{replyError("WRONGTYPE Operation against a key holding the wrong kind of value"), lock.ErrRefused},
+		{replyError("ERR something else"), nil},
+		{replyError("upstream failure"), nil}, // from a proxy, which may have forwarded the command
 		{redis.ErrPoolTimeout, lock.ErrUnavailable},
 		{redis.ErrClosed, lock.ErrUnavailable},
 		{&net.OpError{Op: "dial", Err: io.EOF}, lock.ErrUnavailable},

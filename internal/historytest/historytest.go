@@ -58,7 +58,7 @@ func (s *scriptState) item(process int, words []string) {
 	from, to, isCall := strings.Cut(words[2], "-")
 	op, isOp := Named(words[0], history.OpStore)
 	if !isOp {
-		s.interval(words[0], history.Interval{client, time.Duration(number(from)), time.Duration(number(to))})
+		s.interval(words[0], history.Interval{Client: client, From: time.Duration(number(from)), To: time.Duration(number(to))})
 		return
 	}
 	e := s.defaults(history.Event{At: number(from), Client: client, Process: process, Op: op, Phase: history.OK, Lock: "a"})
@@ -124,7 +124,7 @@ func (s *scriptState) interval(kind string, i history.Interval) {
 	case "disturbed":
 		s.p.Disturbed = append(s.p.Disturbed, i)
 	case "stall":
-		s.p.Stalls = append(s.p.Stalls, history.Stall{i.From, i.To})
+		s.p.Stalls = append(s.p.Stalls, history.Stall{From: i.From, To: i.To})
 	default:
 		panic("script: unknown item " + kind)
 	}

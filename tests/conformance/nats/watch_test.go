@@ -403,7 +403,11 @@ func writeWithOtherWaiters(b *testing.B, clients int) {
 		}
 		defer waiter.Close()
 		done := storetest.StartWait(ctx, waiter, "waited"+strconv.Itoa(i), "")
-		defer func() { <-done }()
+		defer func() {
+			if err := <-done; err == nil {
+				b.Error("a wait for an unchanged key returned no error")
+			}
+		}()
 		received = append(received, func() uint64 { return js.Conn().Stats().InMsgs })
 	}
 	defer cancel()
