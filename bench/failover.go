@@ -52,7 +52,7 @@ func ParseFailures(text string) ([]Failure, error) {
 	for name := range strings.SplitSeq(text, ",") {
 		f := Failure(strings.TrimSpace(name))
 		if !slices.Contains(allFailures(), f) {
-			return nil, fmt.Errorf("unknown failure %q; there are %s", f, joinFailures(allFailures()))
+			return nil, fmt.Errorf("unknown failure %q; available: %s", f, joinFailures(allFailures()))
 		}
 		if !slices.Contains(found, f) {
 			found = append(found, f)

@@ -162,7 +162,7 @@ func TestFailoverInterrupted(t *testing.T) {
 
 func TestFailoverInvalidConfig(t *testing.T) {
 	c := candidate(t, "memory", "reference", subjects.Settings{})
-	if _, err := bench.ParseFailures("quake"); err == nil || !strings.Contains(err.Error(), "there are crash") {
+	if _, err := bench.ParseFailures("quake"); err == nil || !strings.Contains(err.Error(), "available: crash") {
 		t.Errorf("unknown failure: %v", err)
 	}
 	if all, err := bench.ParseFailures("all"); err != nil || all != nil {

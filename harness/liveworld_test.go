@@ -117,7 +117,7 @@ func TestRunRejectsWrongBackendOrSubject(t *testing.T) {
 	s := liveScenario(t, "nats", "none", 300*time.Millisecond, time.Second)
 	for want, run := range map[string]func() (*harness.Result, error){
 		`backend "nats": no real store`: func() (*harness.Result, error) { return harness.Run(t.Context(), reference.Subject(), s) },
-		`"nats"; there are memory, file`: func() (*harness.Result, error) {
+		`"nats"; available: memory, file`: func() (*harness.Result, error) {
 			return harness.Run(t.Context(), reference.Subject(), s, backend.Memory(), backend.File())
 		},
 		`for subject "reference", not for "natslock"`: func() (*harness.Result, error) { return harness.Run(t.Context(), models.NATSLock(), s) },

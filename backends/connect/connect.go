@@ -83,7 +83,7 @@ func Find(name string) (Kind, error) {
 		}
 		names = append(names, k.Name)
 	}
-	return Kind{}, fmt.Errorf("unknown backend %q; there are %s%s", name, strings.Join(names, ", "), liteHint)
+	return Kind{}, fmt.Errorf("unknown backend %q; available: %s%s", name, strings.Join(names, ", "), liteHint)
 }
 
 func (o Options) namespace() string { return cmp.Or(o.Namespace, defaultNamespace) }

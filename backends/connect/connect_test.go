@@ -27,7 +27,7 @@ func TestOpenNamesMissingSetting(t *testing.T) {
 }
 
 func TestFindListsBackends(t *testing.T) {
-	if _, err := connect.Find("oracle"); err == nil || !strings.Contains(err.Error(), "there are file, nats") {
+	if _, err := connect.Find("oracle"); err == nil || !strings.Contains(err.Error(), "available: file, nats") {
 		t.Error(err)
 	}
 }

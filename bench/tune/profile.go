@@ -142,7 +142,7 @@ func baseProfile(part string) (p Profile, named bool, err error) {
 		}
 		names = append(names, info.Profile.Name)
 	}
-	return Profile{}, false, fmt.Errorf("unknown profile %q; there are %s", part, strings.Join(names, ", "))
+	return Profile{}, false, fmt.Errorf("unknown profile %q; available: %s", part, strings.Join(names, ", "))
 }
 
 func (p *Profile) set(key, value string) (err error) {
@@ -160,7 +160,7 @@ func (p *Profile) set(key, value string) (err error) {
 	case "suspend":
 		p.Suspend, err = parseEpisodes(value)
 	default:
-		err = errors.New("unknown key; there are rtt, loss, partition, pause, suspend, drift and name")
+		err = errors.New("unknown key; available: rtt, loss, partition, pause, suspend, drift and name")
 	}
 	return err
 }

@@ -63,7 +63,7 @@ func TestParseProfileOverrides(t *testing.T) {
 func TestParseProfileErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                      "unknown profile",
-		"moon":                  "there are calm, lan",
+		"moon":                  "available: calm, lan",
 		"lan,":                  "key=value",
 		"lan,speed=1":           "unknown key",
 		"lan,loss=100%":         "under 100%",

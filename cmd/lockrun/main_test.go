@@ -34,7 +34,7 @@ func TestUsageErrors(t *testing.T) {
 		{"--backend nats nightly -- ./job", `unexpected argument "nightly" before --`},
 		{"--lock a -- ./job", "--backend is required"},
 		{"--backend nats -- ./job", "--lock is required"},
-		{"--backend oracle --lock a -- ./job", `unknown backend "oracle"; there are file, nats`},
+		{"--backend oracle --lock a -- ./job", `unknown backend "oracle"; available: file, nats`},
 		{"--backend nats --lock= -- ./job", "--lock is empty"},
 		{"--backend nats --lock a --try --wait 1s -- ./job", "--try and --wait are mutually exclusive"},
 		{"--backend nats --lock a --wait 0s -- ./job", "--wait is 0s"},

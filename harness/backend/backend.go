@@ -118,7 +118,7 @@ func Find(kinds []Kind, name string) (Kind, error) {
 	if len(names) == 0 {
 		return Kind{}, fmt.Errorf("backend %q: no real stores were given", name)
 	}
-	return Kind{}, fmt.Errorf("unknown backend %q; there are %s", name, strings.Join(names, ", "))
+	return Kind{}, fmt.Errorf("unknown backend %q; available: %s", name, strings.Join(names, ", "))
 }
 
 // RejectExpiry returns an error if o.Expiry is set. Backends that cannot expire keys call it from

@@ -217,7 +217,7 @@ func (s Scenario) Validate() error {
 	}
 	for _, k := range s.Kinds {
 		if fault.Describe(k).Kind == "" {
-			return fmt.Errorf("kinds: unknown fault %q; there are %v", k, fault.Kinds())
+			return fmt.Errorf("kinds: unknown fault %q; available: %v", k, fault.Kinds())
 		}
 	}
 	// The plan may not contain all requested kinds, but they must all be injectable.

@@ -47,7 +47,7 @@ func FindRepro(name string) (Repro, error) {
 		}
 		names = append(names, r.Name)
 	}
-	return Repro{}, fmt.Errorf("unknown race %q; there are %s", name, strings.Join(names, ", "))
+	return Repro{}, fmt.Errorf("unknown race %q; available: %s", name, strings.Join(names, ", "))
 }
 
 // natsGetPut returns a race in which two clients both read that there is no holder, and then both

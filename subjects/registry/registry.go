@@ -30,5 +30,5 @@ func Find(name string) (subjects.Subject, error) {
 		}
 		names = append(names, s.Name)
 	}
-	return subjects.Subject{}, fmt.Errorf("unknown subject %q; there are %s", name, strings.Join(names, ", "))
+	return subjects.Subject{}, fmt.Errorf("unknown subject %q; available: %s", name, strings.Join(names, ", "))
 }

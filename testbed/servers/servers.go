@@ -61,7 +61,7 @@ func FindKind(name string) (Kind, error) {
 		}
 		names = append(names, k.Name)
 	}
-	return Kind{}, fmt.Errorf("unknown server %q; there are %s", name, strings.Join(names, ", "))
+	return Kind{}, fmt.Errorf("unknown server %q; available: %s", name, strings.Join(names, ", "))
 }
 
 // describeVariable formats an environment variable, without any password.
