@@ -35,7 +35,7 @@ for as long as it still fails. It writes the result to a new run folder.`,
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
-			out, err := o.open(cmd, append(subjectFiles(s.Subject), args[0])...)
+			out, err := o.open(cmd, append(subjectFiles(s.Subject), subject.File, args[0])...)
 			if err != nil {
 				return err
 			}

@@ -48,11 +48,20 @@ func wasmFileSubject(ctx context.Context, name, file string) (s subjects.Subject
 }
 
 // recordedSubject is scenarioSubject for a recorded run; recorded may be nil. If the
-// subject's wasm file is not found from this directory, it uses the recorded path.
+// subject's wasm file is not found from this directory, it uses the recorded path, but
+// only if the file there has the recorded hash: that path is not shown in any report.
 func recordedSubject(ctx context.Context, s scenario.Scenario, recorded *harness.Result, t trust) (subjects.Subject, error) {
 	subject, err := scenarioSubject(ctx, s, t)
 	if !errors.Is(err, fs.ErrNotExist) || !strings.HasPrefix(s.Subject, wasm.Prefix) || recorded == nil || recorded.SubjectFile == "" {
 		return subject, err
+	}
+	digest, err := resultfile.Digest(recorded.SubjectFile, cli.MaxProgramSize)
+	if err != nil {
+		return subject, err
+	}
+	if digest != recorded.SubjectDigest {
+		return subject, fmt.Errorf("%q is not the program that was recorded; to run another one, change to a directory that has %q",
+			recorded.SubjectFile, strings.TrimPrefix(s.Subject, wasm.Prefix))
 	}
 	if subject, err = wasmFileSubject(ctx, s.Subject, recorded.SubjectFile); err != nil {
 		return subject, err

@@ -77,6 +77,38 @@ func TestWasmReplayFromAnotherDirectory(t *testing.T) {
 	}
 }
 
+func TestWasmRecordedPath(t *testing.T) {
+	buildMyLock(t)
+	program, err := filepath.Abs("mylock.wasm")
+	if err != nil {
+		t.Fatal(err)
+	}
+	code, err := os.ReadFile(program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	folder := filepath.Join(t.TempDir(), "run")
+	mustExit(t, exitViolation, runMyLock+" --faults none --out "+folder)
+	t.Chdir(t.TempDir())
+	for _, command := range []string{"replay", "shrink"} {
+		mustExit(t, 3, command+" "+folder+" --json "+program) // would overwrite an input
+	}
+
+	// An extra custom section changes the hash of a program, but not its behavior.
+	if err := os.WriteFile(program, append(code, 0, 3, 1, 'x', 0), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"replay", "shrink"} {
+		if out := mustExit(t, 3, command+" "+folder); !strings.Contains(out, "is not the program that was recorded") {
+			t.Error(out)
+		}
+	}
+	t.Chdir(filepath.Dir(program))
+	if out := mustExit(t, exitViolation, "replay "+folder); !strings.Contains(out, "has changed since") {
+		t.Error(out)
+	}
+}
+
 func TestWasmMatrix(t *testing.T) {
 	buildMyLock(t)
 	if out := mustExit(t, 3, "matrix --subject wasm:mylock.wasm"); !strings.Contains(out, "--backend") {
