@@ -64,7 +64,7 @@ func (e expiring) newSweep(t *testing.T, faults string, seeds int) search.Sweep 
 		}}, nil
 	})
 	subject := subjects.Subject{
-		Name: "expiring", Promises: func(subjects.Settings) history.Promises { return e.promises },
+		Name: "expiring", SimulatedServer: true, Promises: func(subjects.Settings) history.Promises { return e.promises },
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			n := env.Node.(*sim.Node)
 			env.Monotonic = n.Local

@@ -107,6 +107,12 @@ func Run(t *testing.T, subject subjects.Subject, options ...Option) {
 	for _, option := range options {
 		option(c)
 	}
+	switch {
+	case len(c.subtests()) == 0:
+		t.Fatal("locktest: the list passed to Faults is empty")
+	case c.backend != nil && c.backend.Name == "":
+		t.Fatal("locktest: On: the backend has no name")
+	}
 	run := c.simulate
 	if c.backend != nil && c.backend.Load == nil {
 		run = c.runLive

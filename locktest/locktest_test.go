@@ -1,6 +1,7 @@
 package locktest_test
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"regexp"
@@ -10,10 +11,12 @@ import (
 
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
+	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects/models"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -56,6 +59,17 @@ func TestChild(t *testing.T) {
 		t.Fail() // to show the log
 	case "word":
 		locktest.Run(t, reference.Subject(), locktest.Faults("clocks"))
+	case "no subtests":
+		locktest.Run(t, models.NATSLock(), locktest.Faults([]string{}...))
+	case "zero backend":
+		locktest.Run(t, reference.Subject(), locktest.On(backend.Kind{}))
+	case "native":
+		idle := backend.Simulated("idle", "", func(context.Context) (*backend.Service, error) {
+			return &backend.Service{Hosts: []string{"idle"}, Start: func(*sim.Node, backend.Options, func(error)) func() bool {
+				return func() bool { return true }
+			}}, nil
+		})
+		locktest.Run(t, reference.Subject(), locktest.On(idle), locktest.Faults("none"))
 	}
 }
 
@@ -118,5 +132,19 @@ func TestVacuousOrInvalidTestFails(t *testing.T) {
 	}
 	if out := child(t, "word"); !strings.Contains(out, `"clocks"`) {
 		t.Error(out)
+	}
+}
+
+func TestMisconfiguredTestFails(t *testing.T) {
+	for role, want := range map[string]string{
+		"no subtests":  "Faults is empty",
+		"zero backend": "the backend has no name",
+		"native":       "backend sim:idle needs a WebAssembly program",
+	} {
+		t.Run(role, func(t *testing.T) {
+			if out := child(t, role); !strings.Contains(out, want) {
+				t.Errorf("%q is missing:\n%s", want, out)
+			}
+		})
 	}
 }

@@ -102,6 +102,9 @@ type Subject struct {
 	// Env.Server. It cannot run in the simulator, and clock faults do not affect it because it
 	// reads the process's clock.
 	RealServer bool
+	// SimulatedServer means that the lock connects through Env.Server to a server in the simulator,
+	// as a WebAssembly program does. Backends such as sim:nats accept no other subject.
+	SimulatedServer bool
 	// Program is set if the lock is a separate program. The world then starts one process per
 	// client, and New is not used.
 	Program *Program

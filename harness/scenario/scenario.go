@@ -286,6 +286,8 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 		return err
 	}
 	switch {
+	case strings.HasPrefix(s.Backend, SimulatedPrefix) && !subject.SimulatedServer:
+		return fmt.Errorf("backend %s needs a WebAssembly program; subject %s cannot connect to it", s.Backend, s.Subject)
 	case subject.Program != nil:
 		return s.validateProgram(subject)
 	case s.Processes:

@@ -31,7 +31,7 @@ func Lock(ctx context.Context, name string, m *runner.Module) (subjects.Subject,
 	known := promiseCache{m: m, bySettings: map[subjects.Settings]history.Promises{}}
 	return subjects.Subject{
 		Name: name, Summary: first.Name, Source: name, SharedMode: slices.Contains(first.Can, protocol.CanShare),
-		BucketTTL: slices.Contains(first.Can, protocol.NeedsExpiry), Promises: known.get,
+		BucketTTL: slices.Contains(first.Can, protocol.NeedsExpiry), Promises: known.get, SimulatedServer: true,
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			if err := known.firstError(); err != nil {
 				return nil, err
