@@ -55,7 +55,8 @@ func find(kinds []backend.Kind, name string) (backend.Kind, error) {
 // `locksim list` prints the names. Each run starts and stops its own server.
 //
 // If the server is not installed, Backend skips the test and says how to get it, or
-// fails the test if the environment variable LOCKPROOF_REQUIRE lists the server.
+// fails the test if the environment variable LOCKPROOF_REQUIRE lists the backend or its
+// server.
 func Backend(t testing.TB, name string) backend.Kind {
 	t.Helper()
 	k, err := find(append(All(), Simulated()...), name)
@@ -67,7 +68,10 @@ func Backend(t testing.TB, name string) backend.Kind {
 		if err == nil {
 			_, err = server.Source(t.Context())
 		}
-		require.Available(t, k.Server, err)
+		if !require.Required(name) {
+			name = k.Server
+		}
+		require.Available(t, name, err)
 	}
 	return k
 }

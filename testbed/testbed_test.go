@@ -309,6 +309,38 @@ func accessKubernetes(t *testing.T, address, namespace string, a subjects.Creden
 	return nil
 }
 
+// outcome records whether a test was failed or skipped, without ending it.
+type outcome struct {
+	testing.TB
+	failed, skipped bool
+}
+
+func (o *outcome) Fatal(...any) { o.failed = true }
+func (o *outcome) Skip(...any)  { o.skipped = true }
+
+func TestBackendRequiredByEitherName(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	t.Setenv("KUBECONFIG", "")
+	t.Setenv("KUBEBUILDER_ASSETS", "")
+	const name = "kubernetes-annotation"
+	run := func(required string) *outcome {
+		t.Setenv("LOCKPROOF_REQUIRE", required)
+		o := &outcome{TB: t}
+		testbed.Backend(o, name)
+		return o
+	}
+	if !run("").skipped {
+		t.Skip("the server cannot be hidden on this host")
+	}
+	for _, required := range []string{"kubernetes", name} {
+		if !run(required).failed {
+			t.Errorf("LOCKPROOF_REQUIRE=%s: a missing server did not fail the test", required)
+		}
+	}
+}
+
 // A test is skipped, rather than failed, if its server is not installed.
 func TestBackendSkipsWithoutServer(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
