@@ -114,7 +114,7 @@ func targets() []target {
 			// The code that records a history.
 			files: withPrefix("harness/belief", "harness/calls", "harness/client", "harness/recorder", "harness/requests", "harness/workload"),
 			// Live runs are not deterministic.
-			skip: regexp.MustCompile("Live(Reference|Interrupted)|Stalls|Interrupted|DeterminismOf(Varied|Full)|ExampleRun|TestLibrary"),
+			skip: regexp.MustCompile("LiveReference|Stalls|Interrupted|DeterminismOfVaried|DeterminismOfFull|ExampleRun|TestLibrary"),
 		},
 		{
 			name: "sim", pkg: "./sim", seeds: 50, known: true, oneIn: 8,

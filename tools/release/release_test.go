@@ -45,8 +45,19 @@ func TestModulesAreSortedByRequirements(t *testing.T) {
 		for _, m := range all {
 			tags = append(tags, m.tag("v1.0.0"))
 		}
-		if tags[0] != "v1.0.0" || !slices.Contains(tags, "backends/nats/v1.0.0") || tags[len(tags)-1] != "cmd/v1.0.0" {
+		if tags[0] != "v1.0.0" || !slices.Contains(tags, "backends/nats/v1.0.0") || !slices.Contains(tags, "cmd/v1.0.0") {
 			t.Errorf("%s: tags %v", name, tags)
+		}
+		for i, m := range all {
+			mod, err := readMod(filepath.Join(root, m.dir))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, r := range mod.Require {
+				if slices.ContainsFunc(all[i:], func(later module) bool { return later.path == r.Mod.Path }) {
+					t.Errorf("%s: %s comes before %s, which it requires", name, m.path, r.Mod.Path)
+				}
+			}
 		}
 	}
 }

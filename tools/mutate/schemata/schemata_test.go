@@ -76,7 +76,7 @@ func TestMutantsBehaveAsNamed(t *testing.T) {
 	}
 	byName := map[string]*Mutant{}
 	for _, m := range s.Mutants {
-		byName[strings.TrimPrefix(m.Key(), "tools/mutate/schemata/testdata/sample/sample.go ")] = m
+		byName[strings.TrimPrefix(m.Key(), "mutate/schemata/testdata/sample/sample.go ")] = m
 	}
 	for name, want := range map[string]string{
 		"edge: n < limit => true":                                 "true true false 3 odd second text! 4 4 false -1 2s",
