@@ -101,6 +101,8 @@ import (
 	"` + rootModule + `/fault"
 	"` + rootModule + `/harness"
 	"` + rootModule + `/harness/backend"
+	"` + rootModule + `/harness/scenario"
+	"` + rootModule + `/harness/search"
 	"` + rootModule + `/linearizability"
 	"` + rootModule + `/subjects/reference"
 )
