@@ -96,6 +96,11 @@ const (
 	TargetedLoseRequest Kind = "targeted-lose-request"
 	// TargetedLoseReply loses the reply to one request, which was applied.
 	TargetedLoseReply Kind = "targeted-lose-reply"
+	// TargetedReset resets the connection of one request, before it is delivered if the moment is
+	// Sent, and instead of its reply if it is Applied. The call fails at once, and is in doubt.
+	TargetedReset Kind = "targeted-reset"
+	// TargetedReject answers one request with a transient error. The request is not applied.
+	TargetedReject Kind = "targeted-reject"
 )
 
 // Store is the Target of faults that affect the store. Any other Target is a client index.

@@ -25,6 +25,9 @@ type Selector struct {
 	// Moment and Nth, counted from 1, are the point at which a targeted fault fires.
 	Moment Moment
 	Nth    int
+	// Op, if set, restricts a targeted fault to requests with that operation, as it is logged
+	// (wire.Request.Op).
+	Op string
 }
 
 // Ops is a class of requests to the store.

@@ -48,7 +48,7 @@ func noisyPlan() Plan {
 		{Crash, 4, 44_444_444_444, 5_555_555_555, 0, Selector{}},
 		{StoreDown, Store, 51_234_567_890, 6_543_210_987, 0, Selector{}},
 		{LostWrite, Store, 66_666_666_666, 0, 987_654_321, Selector{}},
-		{TargetedPause, 2, 12_345_678_901, 13_131_313_131, 9_876_543_210, Selector{Writes, Answered, 14}},
+		{TargetedPause, 2, 12_345_678_901, 13_131_313_131, 9_876_543_210, Selector{Ops: Writes, Moment: Answered, Nth: 14}},
 	}
 	Sort(plan)
 	return plan

@@ -39,11 +39,11 @@ var samplePlan = Plan{
 	{LostWrite, Store, 125 * time.Second, 0, int64(10 * time.Second), Selector{}},
 	{Latency, 0, 126 * time.Second, 9 * time.Second, int64(80 * time.Millisecond), Selector{Ops: Writes}},
 	{Throttle, Store, 127 * time.Second, time.Second, 300, Selector{Ops: Reads}},
-	{TargetedPause, 3, 128 * time.Second, 12 * time.Second, 0, Selector{Writes, Before, 2}},
-	{TargetedPartition, 3, 129 * time.Second, 5 * time.Second, int64(9890 * time.Millisecond), Selector{Writes, Answered, 1}},
-	{TargetedCrash, 3, 130 * time.Second, 0, 0, Selector{AllOps, Sent, 10}},
-	{TargetedLoseReply, 3, 131 * time.Second, 0, 0, Selector{Writes, Applied, 1}},
-	{TargetedDelay, 1, 132 * time.Second, 2 * time.Second, 0, Selector{Waits, Sent, 3}},
+	{TargetedPause, 3, 128 * time.Second, 12 * time.Second, 0, Selector{Ops: Writes, Moment: Before, Nth: 2}},
+	{TargetedPartition, 3, 129 * time.Second, 5 * time.Second, int64(9890 * time.Millisecond), Selector{Ops: Writes, Moment: Answered, Nth: 1}},
+	{TargetedCrash, 3, 130 * time.Second, 0, 0, Selector{Ops: AllOps, Moment: Sent, Nth: 10}},
+	{TargetedLoseReply, 3, 131 * time.Second, 0, 0, Selector{Ops: Writes, Moment: Applied, Nth: 1}},
+	{TargetedDelay, 1, 132 * time.Second, 2 * time.Second, 0, Selector{Ops: Waits, Moment: Sent, Nth: 3}},
 }
 
 func TestPlanText(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // Result is the result of one run of a scenario.
@@ -37,7 +38,11 @@ type Result struct {
 	// StoreOps are the store operations that led to the violation, ordered by their end. It is nil if
 	// they were not logged.
 	StoreOps []StoreOp
-	// Firings are the targeted faults that fired in a simulated run.
+	// Requests are the requests of all clients of a probe, in the order of sending.
+	Requests []wire.Request
+	// Outcome is set for a probe.
+	Outcome *Outcome
+	// Firings are the targeted faults that fired in a simulated run, or the fault of a probe.
 	Firings []sim.Firing
 	// Stuck describes how the subject got stuck, with the stacks of its goroutines; "" if it
 	// did not.

@@ -96,6 +96,8 @@ type Scenario struct {
 	World *Variant `json:"world,omitempty"`
 	// Moves, if set, makes the run one schedule of an exploration.
 	Moves *Moves `json:"moves,omitempty"`
+	// Probe, if set, makes the run one probe. The workload, the opening and the plan are not used.
+	Probe *Probe `json:"probe,omitempty"`
 
 	// Kinds are the kinds of faults from which Plan was drawn. Only Plan has an effect.
 	Kinds []fault.Kind `json:"kinds"`

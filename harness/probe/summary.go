@@ -1,0 +1,88 @@
+package probe
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+// Summary is the result of probing one lock on one backend.
+type Summary struct {
+	// Scenario has the subject, the backend and the lease settings. Its Probe is nil.
+	Scenario scenario.Scenario
+	// Library is the subject's own description, and Server the name and version of the server.
+	Library, Server string
+	Profile         scenario.Profile
+	// Calls are the victim's requests without faults, in the order of the scripts.
+	Calls []Call
+	// Probes has one run of each probe, in a fixed order. Each has Scenario.Probe and Outcome. For a
+	// probe that was repeated, it is the run that decided the status.
+	Probes []*harness.Result
+	// Findings are ordered with violations first.
+	Findings []Finding
+	// NotTested lists what could not be probed.
+	NotTested []NotTested
+	// Notes are remarks on the measurement, such as request counts that vary.
+	Notes []string
+	// Planned is the number of probes. It is greater than len(Probes) only if Interrupted is set.
+	Planned     int
+	Interrupted bool
+	Wall        time.Duration
+}
+
+// Call lists the requests of one step of a script.
+type Call struct {
+	Step scenario.Step `json:"step"`
+	// Ops has the operation of each request; Ops[i] is the request with Point.Index i+1.
+	Ops []string `json:"ops"`
+}
+
+// NotTested is a fault or script that was left out.
+type NotTested struct {
+	What string `json:"what"`
+	// Why gives the reason and, if there is one, the remedy.
+	Why string `json:"why"`
+}
+
+// Finding is a group of probes that went wrong by the same mechanism.
+type Finding struct {
+	// ID names the mechanism, and is the same in every run, such as "release/late/two-holders".
+	ID string
+	// Title describes it in one line of at most 60 characters. Advice says what to do about a
+	// limitation.
+	Title, Advice string
+	Limitation    bool
+	// Accepted reports that Config.Accepted lists the ID. It then does not affect the verdict.
+	Accepted bool
+	// Probes are the probes that showed it. The first is the clearest, and Symptom is its symptom.
+	Probes  []*harness.Result
+	Symptom harness.Symptom
+	// The first probe was run Runs times, and showed the symptom in Shown of them.
+	Shown, Runs int
+}
+
+// Count returns the number of probes with the given status.
+func (s *Summary) Count(status harness.ProbeStatus) int {
+	n := 0
+	for _, r := range s.Probes {
+		if r.Outcome.Status == status {
+			n++
+		}
+	}
+	return n
+}
+
+// Verdict returns Violation if a finding is neither a limitation nor accepted. Otherwise it returns
+// OK, or Unknown with the reason if too little was tested.
+func (s *Summary) Verdict() (status linearizability.Status, reason string) {
+	switch {
+	case slices.ContainsFunc(s.Findings, func(f Finding) bool { return !f.Limitation && !f.Accepted }):
+		return linearizability.Violation, ""
+	case s.Interrupted:
+		return linearizability.Unknown, "interrupted"
+	}
+	return linearizability.OK, ""
+}

@@ -1,0 +1,109 @@
+// Package wire splits the traffic between a client and a server into requests and replies, and logs
+// them. Both worlds use it to show requests in reports, and to find the request at which a targeted
+// fault fires.
+package wire
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+)
+
+// Request is one request of a client, with its reply. Times are true times; 0 means that it did not
+// happen. No field contains credentials.
+type Request struct {
+	Client int `json:"client"`
+	// Server is the index of the server, if there are several.
+	Server int `json:"server,omitempty"`
+	// Op names the operation, such as "SETNX", "UPDATE" or "PutItem". It does not depend on keys,
+	// values or ids, so it identifies the same request in another run. For an unknown protocol it is
+	// the size of the write, such as "57 bytes".
+	Op string `json:"op"`
+	// Text is the request on one line, and Reply its reply.
+	Text  string `json:"text"`
+	Reply string `json:"reply,omitempty"`
+	// Opaque reports that the protocol is unknown or encrypted.
+	Opaque bool `json:"opaque,omitempty"`
+	// Background reports that the request only sets up or maintains its connection: a handshake, a
+	// login or a ping. A targeted fault never counts it.
+	Background bool `json:"background,omitempty"`
+	// Sent is when the request left the client, Delivered when it was passed to the server, and
+	// Answered when its reply was passed to the client.
+	Sent      time.Duration `json:"sent_ns"`
+	Delivered time.Duration `json:"delivered_ns,omitempty"`
+	Answered  time.Duration `json:"answered_ns,omitempty"`
+	// Fault is the targeted fault that fired at this request, if any.
+	Fault fault.Kind `json:"fault,omitempty"`
+}
+
+// ID identifies a request in a Log. The zero ID is no request.
+type ID int
+
+// Log collects the requests of a run. It is safe for concurrent use.
+type Log struct {
+	now     func() time.Duration
+	changed func()
+
+	mu       sync.Mutex
+	requests []Request
+}
+
+// NewLog returns a log that reads the true time from now. If changed is not nil, it is called after
+// each change, and must not block.
+func NewLog(now func() time.Duration, changed func()) *Log { return &Log{now: now, changed: changed} }
+
+// Sent adds a request that leaves its client now.
+func (l *Log) Sent(r Request) ID {
+	l.mu.Lock()
+	r.Sent = l.now()
+	l.requests = append(l.requests, r)
+	id := ID(len(l.requests))
+	l.mu.Unlock()
+	l.notify()
+	return id
+}
+
+// Delivered records that a request is passed to the server now.
+func (l *Log) Delivered(id ID) { l.update(id, func(r *Request) { r.Delivered = l.now() }) }
+
+// Replied records the server's reply, which the client may never get.
+func (l *Log) Replied(id ID, reply string) { l.update(id, func(r *Request) { r.Reply = reply }) }
+
+// Answered records that the reply is passed to the client now.
+func (l *Log) Answered(id ID) { l.update(id, func(r *Request) { r.Answered = l.now() }) }
+
+// Hit records that a targeted fault fired at a request.
+func (l *Log) Hit(id ID, k fault.Kind) { l.update(id, func(r *Request) { r.Fault = k }) }
+
+func (l *Log) update(id ID, f func(*Request)) {
+	if id == 0 {
+		return
+	}
+	l.mu.Lock()
+	f(&l.requests[id-1])
+	l.mu.Unlock()
+	l.notify()
+}
+
+func (l *Log) notify() {
+	if l.changed != nil {
+		l.changed()
+	}
+}
+
+// Get returns the request with the given ID, which must not be 0.
+func (l *Log) Get(id ID) Request {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.requests[id-1]
+}
+
+// Since returns the requests that were sent at or after a true time, in the order of sending.
+func (l *Log) Since(at time.Duration) []Request {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i, _ := slices.BinarySearchFunc(l.requests, at, func(r Request, at time.Duration) int { return int(r.Sent - at) })
+	return slices.Clone(l.requests[i:])
+}
