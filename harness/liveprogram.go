@@ -3,6 +3,7 @@ package harness
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -96,6 +97,9 @@ func ProgramKinds(k backend.Kind, p *subjects.Program) ([]fault.Kind, error) {
 // programState tracks the successive processes of a client whose subject is a program. A fault that
 // outlasts one process affects the next one too.
 type programState struct {
+	// fakeClock is set, before the first launch, if the client will get wall-clock faults.
+	fakeClock bool
+
 	mu      sync.Mutex
 	process *live.Process // the current one, or the last
 	client  *program.Client
@@ -151,6 +155,13 @@ func (p *programState) resume() {
 	if p.stops--; p.stops == 0 && p.process != nil {
 		p.process.Continue()
 	}
+}
+
+// clockError returns nil if AddOffset and Jump are known to reach the client's program. Otherwise it
+// returns the reason and the remedy, wrapping errors.ErrUnsupported. It may wait for the program to
+// start.
+func (p *programState) clockError() error {
+	return fmt.Errorf("the program reads the host's clock: %w", errors.ErrUnsupported)
 }
 
 // AddRate implements live.ClockFaults.

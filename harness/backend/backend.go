@@ -63,6 +63,9 @@ type Options struct {
 	// PingEvery is the interval at which a client checks its connection, and half of its connect
 	// timeout. The default is 500 ms.
 	PingEvery time.Duration
+	// ClockFaults asks for Faults.Clock. The server then runs under libfaketime, which slows it down.
+	// Open does not fail if that is impossible.
+	ClockFaults bool
 }
 
 // Instance is an open backend that clients can connect to. Connect is safe for concurrent use.
@@ -104,6 +107,10 @@ type Faults struct {
 	Stop, Start func() error
 	// Failover stops the leader of a cluster. restore starts that server again.
 	Failover func() (restore func() error, err error)
+	// Clock sets the offset of the server's wall clock from the host's, and asks the server for its
+	// time to confirm it. The error wraps errors.ErrUnsupported, and names the remedy, if the clock
+	// cannot be set on this host. Clock needs Options.ClockFaults, and a server that Open started.
+	Clock func(offset time.Duration) error
 }
 
 // Find returns the kind with the given name.
