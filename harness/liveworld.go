@@ -161,8 +161,14 @@ func (l *liveRun) connect(ctx context.Context) error {
 		s.clock = live.NewClock(l.now, live.ClockConfig{
 			Now: time.Duration(l.choices.Choose("boot", uint64(time.Hour))), Wall: sim.Epoch,
 		})
+		config := live.ProxyConfig{Name: ownerName(i), Chooser: l.choices, Protocol: l.protocol, Faults: s.faults, Client: i}
+		if l.external() {
+			config.Log = l.requests
+		} else {
+			s.faults.LogTo(l.requests, i)
+		}
 		if address := l.instance.Address(i); address != "" {
-			p, err := live.NewProxy(address, live.ProxyConfig{Name: ownerName(i), Chooser: l.choices, Protocol: l.protocol, Faults: s.faults})
+			p, err := live.NewProxy(address, config)
 			if err != nil {
 				return err
 			}
@@ -268,15 +274,18 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 	return r
 }
 
-// inject applies the plan and returns when the safety phase is over.
-func (l *liveRun) inject(ctx context.Context, timed scenario.Scenario) error {
+// targets returns the components of the run that faults are injected into.
+func (l *liveRun) targets() live.Targets {
 	targets := live.Targets{}
 	can := l.instance.Faults()
 	targets.Server = live.Server{Stop: can.Stop, Start: can.Start, Failover: can.Failover}
 	for _, s := range l.slots {
 		// Connecting is slow; other faults must not wait for it.
 		crash, restart := func() { s.crash(nil) }, func() { l.background.Go(s.restart) }
-		c := live.Client{Clock: s.clock, Proxy: s.proxy, Store: s.faults, Crash: crash, Restart: restart}
+		c := live.Client{Clock: s.clock, Store: s.faults, Crash: crash, Restart: restart}
+		if s.proxy != nil {
+			c.Proxies = []*live.Proxy{s.proxy}
+		}
 		if l.subject.Program != nil {
 			c.Clock = &s.program
 			if live.CanStop {
@@ -285,7 +294,12 @@ func (l *liveRun) inject(ctx context.Context, timed scenario.Scenario) error {
 		}
 		targets.Clients = append(targets.Clients, c)
 	}
-	injector, err := live.NewInjector(timed.Plan, targets)
+	return targets
+}
+
+// inject applies the plan and returns when the safety phase is over.
+func (l *liveRun) inject(ctx context.Context, timed scenario.Scenario) error {
+	injector, err := live.NewInjector(timed.Plan, l.targets())
 	if err != nil {
 		return err
 	}

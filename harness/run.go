@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // Run runs a scenario with subject, checks its history, and explains any violation. backends must
@@ -101,6 +102,7 @@ type run struct {
 	resource *resource
 	locks    []string
 	ops      *opLog           // nil unless store operations are logged
+	requests *wire.Log        // nil unless requests are logged
 	service  *backend.Service // nil unless the server is a program in the simulator
 	health   serverHealth
 	opening  openingState

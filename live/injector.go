@@ -22,8 +22,9 @@ type Targets struct {
 // Client holds the fault targets of one client.
 type Client struct {
 	Clock ClockFaults
-	Proxy *Proxy
-	Store *StoreFaults
+	// Proxies has one proxy for each server. A network fault affects all of them.
+	Proxies []*Proxy
+	Store   *StoreFaults
 	// Stop and Continue pause and resume the client's process. They are nil for in-process clients.
 	Stop     func()
 	Continue func()
@@ -183,7 +184,7 @@ func (c Client) missing(f fault.Fault) string {
 			return "the client has no clock of its own"
 		}
 	case fault.Latency, fault.Jitter, fault.Partition, fault.PartitionRequests, fault.PartitionReplies, fault.Hold:
-		if c.Proxy == nil {
+		if len(c.Proxies) == 0 {
 			return "there is no proxy between the client and the store"
 		}
 	case fault.LoseRequest, fault.LoseReply, fault.DuplicateRequest:
@@ -204,7 +205,7 @@ func (c Client) missing(f fault.Fault) string {
 
 // allProxied reports whether the store can be partitioned from every client.
 func (t Targets) allProxied() bool {
-	return len(t.Clients) > 0 && !slices.ContainsFunc(t.Clients, func(c Client) bool { return c.Proxy == nil })
+	return len(t.Clients) > 0 && !slices.ContainsFunc(t.Clients, func(c Client) bool { return len(c.Proxies) == 0 })
 }
 
 // Run applies the plan and returns when its last fault has ended. now returns the true
@@ -338,23 +339,9 @@ func (c Client) apply(f fault.Fault, ends bool) {
 		c.Clock.AddRate(amount)
 	case fault.ClockJump:
 		c.Clock.Jump(d)
-	case fault.Latency:
-		c.Proxy.AddLatency(Requests, d)
-		c.Proxy.AddLatency(Replies, d)
-	case fault.Jitter:
-		c.Proxy.AddJitter(Requests, d)
-		c.Proxy.AddJitter(Replies, d)
-	case fault.Partition:
-		c.Proxy.setPartition(ends, Requests, Replies)
-	case fault.PartitionRequests:
-		c.Proxy.setPartition(ends, Requests)
-	case fault.PartitionReplies:
-		c.Proxy.setPartition(ends, Replies)
-	case fault.Hold:
-		if ends {
-			c.Proxy.Release()
-		} else {
-			c.Proxy.Hold()
+	case fault.Latency, fault.Jitter, fault.Partition, fault.PartitionRequests, fault.PartitionReplies, fault.Hold:
+		for _, p := range c.Proxies {
+			p.apply(f.Kind, d, ends)
 		}
 	case fault.LoseRequest:
 		c.Store.AddLoseRequest(amount)
@@ -373,6 +360,30 @@ func (c Client) apply(f fault.Fault, ends bool) {
 			c.Restart()
 		} else {
 			c.Crash()
+		}
+	}
+}
+
+// apply starts or ends a network fault.
+func (p *Proxy) apply(k fault.Kind, d time.Duration, ends bool) {
+	switch k {
+	case fault.Latency:
+		p.AddLatency(Requests, d)
+		p.AddLatency(Replies, d)
+	case fault.Jitter:
+		p.AddJitter(Requests, d)
+		p.AddJitter(Replies, d)
+	case fault.Partition:
+		p.setPartition(ends, Requests, Replies)
+	case fault.PartitionRequests:
+		p.setPartition(ends, Requests)
+	case fault.PartitionReplies:
+		p.setPartition(ends, Replies)
+	case fault.Hold:
+		if ends {
+			p.Release()
+		} else {
+			p.Hold()
 		}
 	}
 }
@@ -419,7 +430,7 @@ func (i *Injector) setStoreDown(f fault.Fault, ends bool) {
 	switch {
 	case i.targets.allProxied():
 		for _, c := range i.targets.Clients {
-			c.Proxy.setPartition(ends, Requests, Replies)
+			c.apply(fault.Fault{Kind: fault.Partition}, ends)
 		}
 	case ends:
 		i.start(f)
@@ -432,8 +443,8 @@ func (i *Injector) setStoreDown(f fault.Fault, ends bool) {
 // proxies refuse connections as the server's host would.
 func (i *Injector) stop(f fault.Fault) {
 	for _, c := range i.targets.Clients {
-		if c.Proxy != nil {
-			c.Proxy.RefuseDials()
+		for _, p := range c.Proxies {
+			p.RefuseDials()
 		}
 	}
 	if i.stops++; i.stops == 1 {
@@ -448,8 +459,8 @@ func (i *Injector) start(f fault.Fault) {
 		i.recordError(f, "start", i.targets.Server.Start())
 	}
 	for _, c := range i.targets.Clients {
-		if c.Proxy != nil {
-			i.recordError(f, "allow dials", c.Proxy.AllowDials())
+		for _, p := range c.Proxies {
+			i.recordError(f, "allow dials", p.AllowDials())
 		}
 	}
 }

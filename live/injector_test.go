@@ -38,7 +38,7 @@ func newRig(proxies ...*Proxy) *rig {
 			Restart: func() { note(&r.log, "restart") },
 		}
 		if n := len(r.targets.Clients); n < len(proxies) {
-			c.Proxy = proxies[n]
+			c.Proxies = proxies[n : n+1]
 		}
 		r.targets.Clients = append(r.targets.Clients, c)
 	}

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/lockproof/lockproof/wire"
 )
 
 // Direction is one of the two directions through a Proxy.
@@ -36,6 +38,10 @@ type ProxyConfig struct {
 	// times out.
 	Protocol Protocol
 	Faults   *StoreFaults
+	// Log, if set, receives the requests, as those of client Client to server Server. Targeted faults
+	// need it.
+	Log            *wire.Log
+	Client, Server int
 }
 
 // Proxy forwards the TCP connections between one client and the server on the loopback

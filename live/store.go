@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/wire"
 )
 
 var (
@@ -51,6 +52,8 @@ func (e *noAnswerError) Unwrap() error {
 type StoreFaults struct {
 	name    string
 	chooser *SyncChooser
+	log     *wire.Log // nil unless calls are logged
+	client  int
 
 	throttle    atomic.Int64
 	refuse      atomic.Int64
@@ -90,6 +93,10 @@ type StoreCounts struct {
 func NewStoreFaults(name string, chooser *SyncChooser) *StoreFaults {
 	return &StoreFaults{name: name, chooser: chooser}
 }
+
+// LogTo logs the calls of the client's stores as requests, which targeted faults need. It must be
+// called before the first call, and not for a client whose proxies log.
+func (f *StoreFaults) LogTo(log *wire.Log, client int) { f.log, f.client = log, client }
 
 // addThrottle increases the probability, per mille, that a call fails without being
 // applied. A negative value undoes an earlier call.

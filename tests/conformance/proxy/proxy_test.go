@@ -188,7 +188,7 @@ func TestNATSFaultPlan(t *testing.T) {
 		180ms +50ms  store-restart store
 		300ms +50ms  store-down store`),
 		live.Targets{
-			Clients: []live.Client{{Proxy: r.proxy}},
+			Clients: []live.Client{{Proxies: []*live.Proxy{r.proxy}}},
 			Server: live.Server{
 				Stop:  func() error { r.server.Shutdown(); return nil },
 				Start: func() error { return r.server.Start(context.Background()) },
