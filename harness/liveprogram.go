@@ -45,11 +45,10 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 		defer mu.Unlock()
 		return failed
 	}
-	return subjects.Subject{
-		Name: name, Summary: first.Name, Source: name, RealServer: true, SharedMode: slices.Contains(first.Can, protocol.CanShare),
-		BucketTTL: slices.Contains(first.Can, protocol.NeedsExpiry),
-		Promises:  promises, Program: &subjects.Program{Command: command, Can: first.Can, DescribeErr: describeErr},
-	}, nil
+	s := first.Subject(name)
+	s.RealServer, s.Promises = true, promises
+	s.Program = &subjects.Program{Command: command, Can: first.Can, DescribeErr: describeErr}
+	return s, nil
 }
 
 // describeTimeout bounds the wait for a description, even if the program is starved of CPU time

@@ -232,6 +232,9 @@ func (t *task) downgrade(ctx context.Context, g *grant, o subjects.Options) bool
 	if !ok || o.Shared || !c.chance("downgrade", w.Downgrade) || c.currentLocker() == nil {
 		return false
 	}
+	if r, ok := g.lease.(subjects.Remote); ok {
+		_ = r.Check(ctx) // a process that is stopped downgrades nothing
+	}
 	if !g.end(history.OpRelease, history.Invoke) {
 		return false // closing the client has already released it
 	}

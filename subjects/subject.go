@@ -98,6 +98,14 @@ type Subject struct {
 	ValueConditions bool
 	// SharedMode means that the lock supports Options.Shared.
 	SharedMode bool
+	// LossSignal means that the lock has some way to tell a holder of a loss: a callback, a canceled
+	// context, or a test of whether the lease is still valid. Unlike Promises.LossNotice, it says
+	// nothing about when.
+	LossSignal bool
+	// Reentrant means that the lock's leases implement Reentrant.
+	Reentrant bool
+	// Downgrades means that the lock's exclusive leases implement Downgrader. It needs SharedMode.
+	Downgrades bool
 	// RealServer means that the lock is a client library that opens its own connections through
 	// Env.Server. It cannot run in the simulator, and clock faults do not affect it because it
 	// reads the process's clock.
@@ -207,6 +215,14 @@ type Transferrer interface {
 type Downgrader interface {
 	// Downgrade ends the lease like Release. After an error, the client holds the lock in neither mode.
 	Downgrade(ctx context.Context) (Lease, error)
+}
+
+// Reentrant is a Lease whose holder can acquire the lock again. It is used only if the subject sets
+// Subject.Reentrant.
+type Reentrant interface {
+	// Reenter acquires the same lock again, in the same mode and as the same owner or thread. The
+	// inner lease that it returns is released first, and the lock stays held until the outer one is.
+	Reenter(ctx context.Context) (Lease, error)
 }
 
 // DataCarrier is a Lease whose lock stores data for later holders.

@@ -26,7 +26,7 @@ import (
 // Subject returns the Mutex as a subject for locktest.
 func Subject() subjects.Subject {
 	return subjects.Subject{
-		Name: "etcd-mutex", RealServer: true, Promises: promises,
+		Name: "etcd-mutex", RealServer: true, LossSignal: true, Promises: promises,
 		Source: "go.etcd.io/etcd/client/v3/concurrency, unmodified",
 		New:    func(env subjects.Env) (subjects.Locker, error) { return open(env) },
 	}

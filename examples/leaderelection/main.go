@@ -28,7 +28,7 @@ import (
 )
 
 func main() {
-	guest.Run(subjects.Subject{Name: "client-go's leader election", New: open, RealServer: true, Promises: promises})
+	guest.Run(subjects.Subject{Name: "client-go's leader election", New: open, RealServer: true, LossSignal: true, Promises: promises})
 }
 
 // promises returns only what the package documents: it "does not guarantee that only one

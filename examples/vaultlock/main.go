@@ -32,7 +32,7 @@ import (
 )
 
 func main() {
-	guest.Run(subjects.Subject{Name: "Vault's lock on DynamoDB", New: open, RealServer: true, Promises: promises})
+	guest.Run(subjects.Subject{Name: "Vault's lock on DynamoDB", New: open, RealServer: true, LossSignal: true, Promises: promises})
 }
 
 // promises allows a holder to learn of a loss late, because it does not track its expiry. The

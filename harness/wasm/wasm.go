@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 	runner "github.com/lockproof/lockproof/sim/wasi"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/program"
-	"github.com/lockproof/lockproof/subjects/protocol"
 )
 
 // Lock returns a subject with the given name for the lock that m implements. It starts the program
@@ -29,28 +27,27 @@ func Lock(ctx context.Context, name string, m *runner.Module) (subjects.Subject,
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
 	known := promiseCache{m: m, bySettings: map[subjects.Settings]history.Promises{}}
-	return subjects.Subject{
-		Name: name, Summary: first.Name, Source: name, SharedMode: slices.Contains(first.Can, protocol.CanShare),
-		BucketTTL: slices.Contains(first.Can, protocol.NeedsExpiry), Promises: known.get, SimulatedServer: true,
-		New: func(env subjects.Env) (subjects.Locker, error) {
-			if err := known.firstError(); err != nil {
-				return nil, err
-			}
-			n, ok := env.Node.(*sim.Node)
-			if !ok || env.Server.Address == "" {
-				return nil, errors.New("a program for WASI needs a server in the simulator, such as --backend sim:nats")
-			}
-			host, _, err := net.SplitHostPort(env.Server.Address)
-			if err != nil {
-				return nil, err
-			}
-			servers := n.World().Servers()
-			l := newLink(n, m, map[string]*sim.Node{host: servers[env.Client%len(servers)]})
-			// The clock that programs read through protocol.Monotonic keeps counting during a suspend.
-			env.Monotonic = n.Local
-			return program.Start(env, l, first.Can).Locker(), nil
-		},
-	}, nil
+	s := first.Subject(name)
+	s.SimulatedServer, s.Promises = true, known.get
+	s.New = func(env subjects.Env) (subjects.Locker, error) {
+		if err := known.firstError(); err != nil {
+			return nil, err
+		}
+		n, ok := env.Node.(*sim.Node)
+		if !ok || env.Server.Address == "" {
+			return nil, errors.New("a program for WASI needs a server in the simulator, such as --backend sim:nats")
+		}
+		host, _, err := net.SplitHostPort(env.Server.Address)
+		if err != nil {
+			return nil, err
+		}
+		servers := n.World().Servers()
+		l := newLink(n, m, map[string]*sim.Node{host: servers[env.Client%len(servers)]})
+		// The clock that programs read through protocol.Monotonic keeps counting during a suspend.
+		env.Monotonic = n.Local
+		return program.Start(env, l, first.Can).Locker(), nil
+	}
+	return s, nil
 }
 
 // promiseCache caches a program's promises for each combination of settings.

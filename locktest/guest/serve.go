@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/live"
@@ -104,7 +105,7 @@ func (s *server) handle(r protocol.Request) {
 		if cancel != nil {
 			cancel()
 		}
-	case protocol.Acquire:
+	case protocol.Acquire, protocol.Reenter, protocol.Downgrade:
 		ctx, cancel := context.WithCancel(context.Background())
 		s.mu.Lock()
 		s.calls[r.ID] = cancel
@@ -130,14 +131,16 @@ func (s *server) describe(r protocol.Request) protocol.Response {
 		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: err.Error()}
 	}
 	can := []protocol.Capability{protocol.CanRenew, protocol.CanClose}
-	if s.subject.SharedMode {
-		can = append(can, protocol.CanShare)
-	}
-	if !s.subject.RealServer {
-		can = append(can, protocol.CanSetClock)
-	}
-	if s.subject.BucketTTL {
-		can = append(can, protocol.NeedsExpiry)
+	for _, c := range []struct {
+		has bool
+		protocol.Capability
+	}{
+		{s.subject.SharedMode, protocol.CanShare}, {!s.subject.RealServer, protocol.CanSetClock}, {s.subject.BucketTTL, protocol.NeedsExpiry},
+		{s.subject.LossSignal, protocol.CanSignalLoss}, {s.subject.Reentrant, protocol.CanReenter}, {s.subject.Downgrades, protocol.CanDowngrade},
+	} {
+		if c.has {
+			can = append(can, c.Capability)
+		}
 	}
 	return protocol.Response{
 		Type: protocol.OK, ID: r.ID, Protocol: protocol.Version, Name: s.subject.Name, Promises: promises, Can: can,
@@ -246,9 +249,11 @@ type heldLease struct {
 	// lastHeld is the latest time at which the lease was known to be held. It is guarded by
 	// server.mu.
 	lastHeld time.Duration
+	// releaseFailed marks a lease that is kept only so that its release can be retried.
+	releaseFailed atomic.Bool
 }
 
-// acquire handles an Acquire request.
+// acquire handles a request that grants a lease.
 func (s *server) acquire(ctx context.Context, r protocol.Request) {
 	defer s.endCall(r.ID)
 	select {
@@ -257,11 +262,13 @@ func (s *server) acquire(ctx context.Context, r protocol.Request) {
 		s.send(protocol.Response{Type: protocol.Error, ID: r.ID, Message: s.notOpened(), Definite: true})
 		return
 	}
-	lease, err := s.locker.Acquire(ctx, r.Lock, subjects.Options{
-		Try: r.Try, Shared: r.Shared, NoRenewal: r.NoRenewal, WaitLimit: time.Duration(r.WaitLimit),
-	})
+	lease, err := s.obtain(ctx, r)
 	if err != nil {
-		s.send(errorResponse(r.ID, err))
+		a := errorResponse(r.ID, err)
+		if a.Type == protocol.Held && r.Type == protocol.Downgrade {
+			a = protocol.Response{Type: protocol.Error, ID: r.ID, Message: err.Error()}
+		}
+		s.send(a)
 		return
 	}
 	h := &heldLease{Lease: lease, id: r.ID}
@@ -275,6 +282,34 @@ func (s *server) acquire(ctx context.Context, r protocol.Request) {
 	}
 	s.send(a)
 	go s.watch(h)
+}
+
+// obtain makes the call that r asks for.
+func (s *server) obtain(ctx context.Context, r protocol.Request) (subjects.Lease, error) {
+	if r.Type == protocol.Acquire {
+		return s.locker.Acquire(ctx, r.Lock, subjects.Options{
+			Try: r.Try, Shared: r.Shared, NoRenewal: r.NoRenewal, WaitLimit: time.Duration(r.WaitLimit),
+		})
+	}
+	h := s.lease(r.Lease)
+	if h == nil {
+		return nil, lock.ErrLost
+	}
+	if outer, ok := h.Lease.(subjects.Reentrant); ok && r.Type == protocol.Reenter {
+		return outer.Reenter(ctx)
+	}
+	if writer, ok := h.Lease.(subjects.Downgrader); ok && r.Type == protocol.Downgrade {
+		defer s.forget(r.Lease)
+		return writer.Downgrade(ctx)
+	}
+	return nil, fmt.Errorf("a lease of type %T cannot %s", h.Lease, r.Type)
+}
+
+// forget removes a lease that has ended.
+func (s *server) forget(id int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.leases, id)
 }
 
 // endCall cancels and unregisters an acquire.
@@ -384,9 +419,11 @@ func (s *server) release(r protocol.Request) protocol.Response {
 		return s.timestamp(protocol.Response{Type: protocol.Lost, ID: r.ID}, s.clock.True())
 	}
 	err := h.Release(context.Background())
-	s.mu.Lock()
-	delete(s.leases, r.Lease)
-	s.mu.Unlock()
+	if err == nil || errors.Is(err, lock.ErrLost) {
+		s.forget(r.Lease)
+	} else {
+		h.releaseFailed.Store(true)
+	}
 	if err != nil {
 		return errorResponse(r.ID, err)
 	}
@@ -398,7 +435,9 @@ func (s *server) close(r protocol.Request) protocol.Response {
 	s.mu.Lock()
 	var leases []*heldLease
 	for _, h := range s.leases {
-		leases = append(leases, h)
+		if !h.releaseFailed.Load() {
+			leases = append(leases, h)
+		}
 	}
 	for _, cancel := range s.calls {
 		cancel()
@@ -431,7 +470,7 @@ func (s *server) find(l subjects.Lease) (h *heldLease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.leases {
-		if h.Lease == l {
+		if h.Lease == l && !h.releaseFailed.Load() {
 			return h
 		}
 	}

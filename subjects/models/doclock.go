@@ -19,7 +19,7 @@ const docLockSource = "a model of the protocol of doclock at e207442, from its d
 func DocLock() subjects.Subject {
 	return subjects.Subject{
 		Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
-		Source: docLockSource, Breaks: "mutual-exclusion", Raw: true, Promises: docLockPromises,
+		Source: docLockSource, Breaks: "mutual-exclusion", Raw: true, LossSignal: true, Promises: docLockPromises,
 		Documented: "commit e207442: a mutex with a TTL, and a channel that closes on a loss; silent on clocks and pauses",
 		New:        func(env subjects.Env) (subjects.Locker, error) { return &docLocker{env: env}, nil },
 	}

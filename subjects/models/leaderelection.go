@@ -19,6 +19,7 @@ func LeaderElection() subjects.Subject {
 		Source:     "a model of k8s.io/client-go/tools/leaderelection v0.36.3, made from its source; not the library itself",
 		Documented: `client-go v0.36.3, with ReleaseOnCancel: "does not guarantee that only one client is acting as a leader"`,
 		Breaks:     "lock-linearizability", // if a leader was paused or partitioned
+		LossSignal: true,
 		Promises:   leaderElectionPromises,
 		New:        func(env subjects.Env) (subjects.Locker, error) { return newElectorLocker(env), nil },
 	}

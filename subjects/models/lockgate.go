@@ -32,7 +32,7 @@ func lockGate(name, summary, revision, remark string, times gateVersion) subject
 		Name: name, Summary: summary,
 		Source:     "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
 		Documented: "commit " + revision + ": shared and exclusive locks, and a callback for a lost lease; " + remark,
-		Breaks:     "mutual-exclusion", SharedMode: true, Promises: lockGatePromises,
+		Breaks:     "mutual-exclusion", SharedMode: true, LossSignal: true, Promises: lockGatePromises,
 		New: func(env subjects.Env) (subjects.Locker, error) { return &gateLocker{env: env, gateVersion: times}, nil },
 	}
 }

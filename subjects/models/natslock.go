@@ -19,6 +19,7 @@ func NATSLock() subjects.Subject {
 		Documented: "v0.1.1: one leader, but its README warns of the race between Get and Put",
 		Breaks:     "mutual-exclusion",
 		BucketTTL:  true,
+		LossSignal: true,
 		Raw:        true,
 		Promises:   natslockPromises,
 		New:        func(env subjects.Env) (subjects.Locker, error) { return newNATSLock(env), nil },

@@ -36,7 +36,7 @@ type call struct {
 
 	// Guarded by Client.mu:
 	response *protocol.Response
-	lease    *lease // granted by this Acquire
+	lease    *lease // granted by this request
 	wake     context.CancelFunc
 }
 
@@ -53,14 +53,16 @@ const maxUnsolicited = 10_000
 
 // validResponses lists the valid response types for each request type.
 var validResponses = map[protocol.RequestType][]protocol.ResponseType{
-	protocol.Describe: {protocol.OK, protocol.Error},
-	protocol.Init:     {protocol.OK, protocol.Error},
-	protocol.Acquire:  {protocol.OK, protocol.Held, protocol.Error},
-	protocol.Check:    {protocol.OK, protocol.Lost},
-	protocol.Renew:    {protocol.OK, protocol.Lost, protocol.Error},
-	protocol.Release:  {protocol.OK, protocol.Lost, protocol.Error},
-	protocol.Close:    {protocol.OK, protocol.Error},
-	protocol.Clock:    {protocol.OK},
+	protocol.Describe:  {protocol.OK, protocol.Error},
+	protocol.Init:      {protocol.OK, protocol.Error},
+	protocol.Acquire:   {protocol.OK, protocol.Held, protocol.Error},
+	protocol.Reenter:   {protocol.OK, protocol.Held, protocol.Lost, protocol.Error},
+	protocol.Downgrade: {protocol.OK, protocol.Lost, protocol.Error},
+	protocol.Check:     {protocol.OK, protocol.Lost},
+	protocol.Renew:     {protocol.OK, protocol.Lost, protocol.Error},
+	protocol.Release:   {protocol.OK, protocol.Lost, protocol.Error},
+	protocol.Close:     {protocol.OK, protocol.Error},
+	protocol.Clock:     {protocol.OK},
 }
 
 func newClient(env subjects.Env, transport Transport) *Client {
@@ -70,8 +72,8 @@ func newClient(env subjects.Env, transport Transport) *Client {
 func (c *Client) supports(a protocol.Capability) bool { return slices.Contains(c.can, a) }
 
 // roundTrip sends a request and waits for the response. If prompt is set, the program must respond
-// without blocking. When ctx is done, an Acquire is canceled and its response still awaited; any
-// other call is abandoned.
+// without blocking. When ctx is done, a request for a lease is canceled and its response still awaited;
+// any other call is abandoned.
 func (c *Client) roundTrip(ctx context.Context, r protocol.Request, prompt bool) (*call, error) {
 	k, err := c.call(r)
 	if k == nil {
@@ -79,7 +81,7 @@ func (c *Client) roundTrip(ctx context.Context, r protocol.Request, prompt bool)
 	}
 	// If the send failed, the read loop will soon report why.
 	err = c.wait(ctx, k, prompt || err != nil)
-	if err != nil && r.Type == protocol.Acquire && ctx.Err() != nil {
+	if err != nil && r.Type.Grants() && ctx.Err() != nil {
 		if err := c.send(protocol.Request{Type: protocol.Cancel, ID: k.request.ID}); err != nil {
 			return nil, err
 		}
@@ -230,13 +232,13 @@ func (c *Client) handle(line []byte) error {
 		return fmt.Errorf("sent an invalid response to %q", k.request.Type)
 	}
 	delete(c.calls, a.ID)
-	if k.request.Type == protocol.Acquire && a.Type == protocol.OK {
+	if k.request.Type.Grants() && a.Type == protocol.OK {
 		k.lease = c.grant(k, a, now)
 	} else if l := c.leases[k.request.Lease]; l != nil {
 		l.update(a, k.sent, now)
-		if k.request.Type == protocol.Release && a.Type != protocol.Error {
-			delete(c.leases, k.request.Lease)
-		}
+	}
+	if k.request.Type == protocol.Downgrade || k.request.Type == protocol.Release && a.Type != protocol.Error {
+		delete(c.leases, k.request.Lease)
 	}
 	k.response = &a
 	if k.wake != nil {

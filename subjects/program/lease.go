@@ -2,6 +2,8 @@ package program
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -14,6 +16,8 @@ import (
 type lease struct {
 	client *Client
 	id     int64
+	name   string // of the lock
+	shared bool
 	token  uint64
 	lost   context.Context
 	lose   context.CancelCauseFunc
@@ -24,16 +28,26 @@ type lease struct {
 }
 
 var (
-	_ subjects.Remote  = (*lease)(nil)
-	_ subjects.Renewer = renewable{}
+	_ subjects.Remote     = (*lease)(nil)
+	_ subjects.Reentrant  = (*lease)(nil)
+	_ subjects.Renewer    = renewable{}
+	_ subjects.Downgrader = downgradable{}
+	_ subjects.Downgrader = renewableDowngradable{}
 )
 
-// renewable is a lease that supports manual renewal.
-type renewable struct{ *lease }
+// The workload uses the optional interfaces that a lease implements, so each combination is a type.
+type (
+	renewable             struct{ *lease }
+	downgradable          struct{ *lease }
+	renewableDowngradable struct{ renewable }
+)
 
 // grant returns the lease granted in response to k. c.mu must be held.
 func (c *Client) grant(k *call, a protocol.Response, now instant) *lease {
-	l := &lease{client: c, id: k.request.ID, token: a.Token, last: k.sent}
+	l := &lease{client: c, id: k.request.ID, token: a.Token, last: k.sent, name: k.request.Lock, shared: k.request.Shared}
+	if from := c.leases[k.request.Lease]; from != nil {
+		l.name, l.shared = from.name, from.shared || k.request.Type == protocol.Downgrade
+	}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	l.update(a, k.sent, now)
 	c.leases[l.id] = l
@@ -80,8 +94,14 @@ func (l *lease) lastUpdate() instant {
 
 // self returns the lease as Acquire returns it.
 func (l *lease) self() subjects.Lease {
-	if l.client.supports(protocol.CanRenew) {
+	renews, downgrades := l.client.supports(protocol.CanRenew), l.client.supports(protocol.CanDowngrade) && !l.shared
+	switch {
+	case renews && downgrades:
+		return renewableDowngradable{renewable{l}}
+	case renews:
 		return renewable{l}
+	case downgrades:
+		return downgradable{l}
 	}
 	return l
 }
@@ -130,11 +150,37 @@ func (l renewable) Renew(ctx context.Context) error {
 	return responseError(*k.response)
 }
 
+// Reenter implements subjects.Reentrant.
+func (l *lease) Reenter(ctx context.Context) (subjects.Lease, error) {
+	if !l.client.supports(protocol.CanReenter) {
+		return nil, fmt.Errorf("the program does not declare %q: %w", protocol.CanReenter, errors.ErrUnsupported)
+	}
+	return l.client.obtain(ctx, l.name, protocol.Request{Type: protocol.Reenter, Lease: l.id})
+}
+
+// Downgrade implements subjects.Downgrader.
+func (l downgradable) Downgrade(ctx context.Context) (subjects.Lease, error) { return l.downgrade(ctx) }
+
+// Downgrade implements subjects.Downgrader.
+func (l renewableDowngradable) Downgrade(ctx context.Context) (subjects.Lease, error) {
+	return l.downgrade(ctx)
+}
+
+func (l *lease) downgrade(ctx context.Context) (subjects.Lease, error) {
+	defer l.lose(lock.ErrReleased)
+	return l.client.obtain(ctx, l.name, protocol.Request{Type: protocol.Downgrade, Lease: l.id})
+}
+
 // Acquire implements subjects.Locker.
 func (c *Client) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	k, err := c.roundTrip(ctx, protocol.Request{
+	return c.obtain(ctx, name, protocol.Request{
 		Type: protocol.Acquire, Lock: name, Try: o.Try, Shared: o.Shared, NoRenewal: o.NoRenewal, WaitLimit: int64(o.WaitLimit),
-	}, false)
+	})
+}
+
+// obtain sends a request that grants a lease on the lock called name.
+func (c *Client) obtain(ctx context.Context, name string, r protocol.Request) (subjects.Lease, error) {
+	k, err := c.roundTrip(ctx, r, false)
 	switch {
 	case err != nil:
 		return nil, err

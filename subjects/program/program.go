@@ -48,7 +48,21 @@ type Description struct {
 }
 
 // capabilities are the valid elements of Description.Can.
-var capabilities = []protocol.Capability{protocol.CanShare, protocol.CanRenew, protocol.CanClose, protocol.CanSetClock, protocol.NeedsExpiry}
+var capabilities = []protocol.Capability{
+	protocol.CanShare, protocol.CanRenew, protocol.CanClose, protocol.CanSetClock, protocol.NeedsExpiry,
+	protocol.CanSignalLoss, protocol.CanReenter, protocol.CanDowngrade,
+}
+
+// Subject returns a subject with the given name and the program's capabilities. The caller sets its
+// promises, which depend on the settings, and how it is started.
+func (d Description) Subject(name string) subjects.Subject {
+	can := func(c protocol.Capability) bool { return slices.Contains(d.Can, c) }
+	return subjects.Subject{
+		Name: name, Summary: d.Name, Source: name,
+		SharedMode: can(protocol.CanShare), BucketTTL: can(protocol.NeedsExpiry), Reentrant: can(protocol.CanReenter),
+		Downgrades: can(protocol.CanDowngrade), LossSignal: can(protocol.CanSignalLoss) || d.Promises.LossNotice,
+	}
+}
 
 // Describe asks a program for its description and closes the transport.
 func Describe(ctx context.Context, rt lock.Runtime, transport Transport, s subjects.Settings) (Description, error) {
@@ -63,7 +77,11 @@ func Describe(ctx context.Context, rt lock.Runtime, transport Transport, s subje
 	if err != nil {
 		return Description{}, err
 	}
-	a := k.response
+	return description(*k.response)
+}
+
+// description validates and converts the response to Describe.
+func description(a protocol.Response) (Description, error) {
 	d := Description{Name: a.Name, Can: a.Can}
 	for _, can := range a.Can {
 		if !slices.Contains(capabilities, can) {
@@ -74,6 +92,19 @@ func Describe(ctx context.Context, rt lock.Runtime, transport Transport, s subje
 		if err := d.Promises.UnmarshalJSON(a.Promises); err != nil {
 			return Description{}, &Error{fmt.Errorf("declares invalid promises: %w", err)}
 		}
+	}
+	if slices.Contains(a.Can, protocol.CanDowngrade) && !slices.Contains(a.Can, protocol.CanShare) {
+		return Description{}, &Error{fmt.Errorf("declares %q without %q", protocol.CanDowngrade, protocol.CanShare)}
+	}
+	if a.Permits == 0 {
+		return d, nil
+	}
+	if d.Promises.Holders != 0 && d.Promises.Holders != a.Permits {
+		return Description{}, &Error{fmt.Errorf("declares %d permits, but promises %d holders", a.Permits, d.Promises.Holders)}
+	}
+	d.Promises.Holders = a.Permits
+	if err := d.Promises.Validate(); err != nil {
+		return Description{}, &Error{fmt.Errorf("declares %d permits: %w", a.Permits, err)}
 	}
 	return d, nil
 }

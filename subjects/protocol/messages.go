@@ -15,8 +15,13 @@ const (
 	Init RequestType = "init"
 	// Acquire acquires a lock. The ID of this request identifies the lease.
 	Acquire RequestType = "acquire"
-	// Cancel cancels the acquire with the same ID, which must then get a prompt response. Cancel
-	// itself gets none.
+	// Reenter acquires the lock of a lease again, as the same owner. Downgrade ends an exclusive lease
+	// and grants a shared one, with no other writer in between. The ID of either request identifies
+	// the new lease.
+	Reenter   RequestType = "reenter"
+	Downgrade RequestType = "downgrade"
+	// Cancel cancels the Acquire, Reenter or Downgrade with the same ID, which must then get a prompt
+	// response. Cancel itself gets none.
 	Cancel RequestType = "cancel"
 	// Check asks for the state of a lease. The harness accesses the protected resource when the
 	// response arrives, whatever it says, like a holder that was paused between checking its lease
@@ -30,6 +35,9 @@ const (
 	// Clock sets the clock skew of a client that can simulate it.
 	Clock RequestType = "clock"
 )
+
+// Grants reports whether a request of this type grants a lease if it succeeds.
+func (t RequestType) Grants() bool { return t == Acquire || t == Reenter || t == Downgrade }
 
 // Request is a line from the harness to the program. Fields that do not apply are absent.
 type Request struct {
@@ -55,7 +63,7 @@ type Request struct {
 	NoRenewal bool   `json:"no_renewal,omitempty"`
 	WaitLimit int64  `json:"wait_limit_ns,omitempty"`
 
-	// Check, Renew and Release: the ID of the acquire that granted the lease.
+	// Check, Renew, Release, Reenter and Downgrade: the ID of the request that granted the lease.
 	Lease int64 `json:"lease,omitempty"`
 }
 
@@ -161,6 +169,8 @@ type Response struct {
 	Name     string          `json:"name,omitempty"`
 	Promises json.RawMessage `json:"promises,omitempty"`
 	Can      []Capability    `json:"can,omitempty"`
+	// Permits is the number of permits of a semaphore. It is short for the promise "holders".
+	Permits int `json:"permits,omitempty"`
 }
 
 // Capability is an optional feature of a program.
@@ -168,10 +178,14 @@ type Capability string
 
 // The capabilities.
 const (
-	CanShare    Capability = "shared" // acquire in shared mode
-	CanRenew    Capability = "renew"  // Renew
-	CanClose    Capability = "close"  // Close
-	CanSetClock Capability = "clock"  // Clock: the lock reads a clock that can be set
+	CanShare     Capability = "shared"    // acquire in shared mode
+	CanRenew     Capability = "renew"     // Renew
+	CanClose     Capability = "close"     // Close
+	CanSetClock  Capability = "clock"     // Clock: the lock reads a clock that can be set
+	CanReenter   Capability = "reentrant" // Reenter
+	CanDowngrade Capability = "downgrade" // Downgrade; needs CanShare
+	// CanSignalLoss means that the lock has some way to tell a holder of a loss.
+	CanSignalLoss Capability = "loss"
 	// NeedsExpiry requires the server to remove keys that have not been written for one ttl.
 	NeedsExpiry Capability = "expiry"
 )

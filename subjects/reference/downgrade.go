@@ -12,6 +12,7 @@ import (
 func Downgrade() subjects.Subject {
 	s := Subject()
 	s.Name, s.Summary = "reference/downgrade", "package lock: writers downgrade to readers; each acquire has its own ttl and owner"
+	s.Downgrades = true
 	s.New = func(env subjects.Env) (subjects.Locker, error) { return newDowngrade(env, env.Runtime) }
 	return s
 }

@@ -17,7 +17,7 @@ import (
 func Election() subjects.Subject {
 	return subjects.Subject{
 		Name: "reference/election", Summary: "package lock/election: leader callbacks on the reference lock",
-		Source: "lock/election", Promises: electionPromises, Preemptible: true,
+		Source: "lock/election", Promises: electionPromises, Preemptible: true, LossSignal: true,
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return &electionLocker{env: env, elections: map[string]*election.Election{}, terms: map[termID]*electionLease{}}, nil
 		},

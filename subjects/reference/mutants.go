@@ -100,7 +100,7 @@ func downgradeMutants() []subjects.Subject {
 	inside := func(name, summary, breaks string) subjects.Subject {
 		return mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) { return newDowngrade(env, mutate(env.Runtime, name)) })
 	}
-	return []subjects.Subject{
+	mutants := []subjects.Subject{
 		inside("downgrade-blind", "downgrades a lock that another client has taken over", "mutual-exclusion"),
 		inside("downgrade-same-token", "keeps its write token after a downgrade", "token-order"),
 		mutant("downgrade-lets-go", "downgrades by a release and an acquire", "token-order", func(env subjects.Env) (subjects.Locker, error) {
@@ -109,6 +109,10 @@ func downgradeMutants() []subjects.Subject {
 			return r, err
 		}),
 	}
+	for i := range mutants {
+		mutants[i].Downgrades = true
+	}
+	return mutants
 }
 
 type reacquiringLease struct {
@@ -135,7 +139,7 @@ func unsortedMutant() subjects.Subject {
 func mutant(name, summary, breaks string, build func(subjects.Env) (subjects.Locker, error)) subjects.Subject {
 	return subjects.Subject{
 		Name: name, Summary: "mutant: " + summary, Source: "lock/, with one rule broken",
-		Mutant: true, Breaks: breaks, Promises: referencePromises, Preemptible: true, SharedMode: true, New: build,
+		Mutant: true, Breaks: breaks, Promises: referencePromises, Preemptible: true, LossSignal: true, SharedMode: true, New: build,
 	}
 }
 

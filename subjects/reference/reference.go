@@ -22,7 +22,7 @@ func Subject() subjects.Subject {
 		Name:     Name,
 		Summary:  "package lock: a lease lock with fencing tokens over compare-and-swap",
 		Source:   "lock/",
-		Promises: referencePromises, Preemptible: true, SharedMode: true,
+		Promises: referencePromises, Preemptible: true, LossSignal: true, SharedMode: true,
 		New: func(env subjects.Env) (subjects.Locker, error) {
 			return newLocker(env, env.Store, env.Runtime, plain)
 		},

@@ -16,7 +16,7 @@ const semaphoreHolders = 2
 func Semaphore() subjects.Subject {
 	return subjects.Subject{
 		Name: "reference/semaphore", Summary: "package lock: a semaphore for two holders (AcquireAny)", Source: "lock/",
-		Promises: semaphorePromises, Preemptible: true,
+		Promises: semaphorePromises, Preemptible: true, LossSignal: true,
 		New: func(env subjects.Env) (subjects.Locker, error) { return newSemaphore(env) },
 	}
 }

@@ -18,7 +18,7 @@ import (
 func Several() subjects.Subject {
 	return subjects.Subject{
 		Name: "reference/several", Summary: "package lock: two locks at once (AcquireAll)", Source: "lock/",
-		Promises: severalPromises, Preemptible: true, SharedMode: true,
+		Promises: severalPromises, Preemptible: true, LossSignal: true, SharedMode: true,
 		New: func(env subjects.Env) (subjects.Locker, error) { return newSeveral(env, env.Runtime) },
 	}
 }
