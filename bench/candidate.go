@@ -117,7 +117,7 @@ func OpenCandidate(ctx context.Context, backend, name string, s subjects.Setting
 
 // OpenBackend finds or starts the server of a backend and creates a new namespace on it.
 func OpenBackend(ctx context.Context, name string) (backend.Instance, error) {
-	kind, err := testbed.Find(name)
+	kind, err := testbed.FindStore(name)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func IsNamespace(name string) bool { return namespacePattern.MatchString(name) }
 // OpenCandidateIn is like OpenCandidate but creates the given namespace, which must not
 // exist.
 func OpenCandidateIn(ctx context.Context, namespace, backendName, name string, s subjects.Settings) (c Candidate, closeAll func() error, err error) {
-	kind, err := testbed.Find(backendName)
+	kind, err := testbed.FindStore(backendName)
 	if err != nil {
 		return c, nil, err
 	}

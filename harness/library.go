@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
@@ -17,17 +18,23 @@ import (
 // library is the connection to the server of a subject that uses its own client library, for
 // one incarnation of a client. It is nil for other subjects.
 type library struct {
-	endpoint  *live.Endpoint
+	endpoints []*live.Endpoint // one for each server
+	directory string           // set if there is no server
 	namespace string
 	access    subjects.Credentials
 }
 
 func (s *slot) openLibrary(access subjects.Credentials) (*library, error) {
-	endpoint, err := s.proxy.NewEndpoint()
-	if err != nil {
-		return nil, fmt.Errorf("client c%d: %w", s.index, err)
+	l := &library{directory: backend.Directory(s.run.instance), namespace: s.run.namespace, access: access}
+	for _, p := range s.proxies {
+		endpoint, err := p.NewEndpoint()
+		if err != nil {
+			l.close()
+			return nil, fmt.Errorf("client c%d: %w", s.index, err)
+		}
+		l.endpoints = append(l.endpoints, endpoint)
 	}
-	return &library{endpoint, s.run.namespace, access}, nil
+	return l, nil
 }
 
 // server returns Env.Server. life ends with the incarnation.
@@ -35,13 +42,28 @@ func (l *library) server(life context.Context) subjects.Server {
 	if l == nil {
 		return subjects.Server{}
 	}
-	return subjects.Server{Address: l.endpoint.Addr(), Dial: l.endpoint.Dial, Namespace: l.namespace, Lifetime: life, Credentials: l.access}
+	s := subjects.Server{Directory: l.directory, Namespace: l.namespace, Lifetime: life, Credentials: l.access}
+	if len(l.endpoints) == 0 {
+		return s
+	}
+	for _, e := range l.endpoints {
+		s.Addresses = append(s.Addresses, e.Addr())
+	}
+	s.Address = s.Addresses[0]
+	s.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		i := slices.IndexFunc(l.endpoints, func(e *live.Endpoint) bool { return e.Addr() == address })
+		return l.endpoints[max(0, i)].Dial(ctx, network, address)
+	}
+	return s
 }
 
-// cutOffFault closes the connections of the incarnation.
+// close closes the connections of the incarnation.
 func (l *library) close() {
-	if l != nil {
-		l.endpoint.Close()
+	if l == nil {
+		return
+	}
+	for _, e := range l.endpoints {
+		e.Close()
 	}
 }
 
@@ -51,10 +73,10 @@ func (l *liveRun) bypassed(grants int) bool {
 		group := fault.Describe(f.Kind).Group
 		return group == fault.Network || group == fault.StoreSide
 	}
-	if !l.subject.RealServer || grants == 0 || !slices.ContainsFunc(l.scenario.Plan, needsProxy) {
+	if !l.subject.RealServer || len(l.slots[0].proxies) == 0 || grants == 0 || !slices.ContainsFunc(l.scenario.Plan, needsProxy) {
 		return false
 	}
-	return l.opening.bypass.Load() || !slices.ContainsFunc(l.slots, func(s *slot) bool { return s.proxy.Counts().Sent > 0 })
+	return l.opening.bypass.Load() || !slices.ContainsFunc(l.slots, func(s *slot) bool { return s.bytesSent() > 0 })
 }
 
 // LibraryKinds returns the backend's default faults for a subject that uses an unmodified client
@@ -105,8 +127,10 @@ func proxyProtocol(subject subjects.Subject, s scenario.Scenario, k backend.Kind
 // per-request faults were then not injected.
 func (l *liveRun) protocolError() error {
 	for _, s := range l.slots {
-		if s.proxy != nil && s.proxy.ProtocolError() != nil {
-			return fmt.Errorf("client c%d: %w", s.index, s.proxy.ProtocolError())
+		for _, p := range s.proxies {
+			if err := p.ProtocolError(); err != nil {
+				return fmt.Errorf("client c%d: %w", s.index, err)
+			}
 		}
 	}
 	return nil

@@ -209,10 +209,10 @@ func TestLibraryUnsupportedSetups(t *testing.T) {
 	}{
 		{libraryLock(), scenario.BackendSim, "none", "subject library needs a real server"},
 		{libraryLock(), "memory", "none", "backend memory has no network address"},
-		{libraryLock(), "nowhere", "none", `the address of nowhere is "localhost"; it must be host:port`},
+		{libraryLock(), "nowhere", "none", `the address "localhost" is not host:port`},
 		{libraryLock(), "locks", "clock-rate", "clock-rate cannot be injected in world live-library: client libraries share the process's clock"},
 		{libraryLock(), "locks", "lose-reply", "fault lose-reply cannot be injected on backend locks: the server's protocol is not given"},
-		{reference, "locks", "none", "backend locks is known only by its address"},
+		{reference, "locks", "none", "needs a store, and backend locks has none"},
 	} {
 		faultKinds, err := fault.ParseKinds(c.faults)
 		if err != nil {

@@ -12,11 +12,11 @@ import (
 
 // slot is the state of a live client that survives crashes.
 type slot struct {
-	run    *liveRun
-	index  int
-	clock  *live.Clock
-	faults *live.StoreFaults
-	proxy  *live.Proxy // nil if there is no network
+	run     *liveRun
+	index   int
+	clock   *live.Clock
+	faults  *live.StoreFaults
+	proxies []*live.Proxy // one for each server; none if there is no network
 	// For a subject that is a program: its process state, and its credentials for the server.
 	program programState
 	access  subjects.Credentials
@@ -48,8 +48,8 @@ func (s *slot) prepare(ctx context.Context) (*incarnation, error) {
 		return s.prepareProgram()
 	}
 	via := ""
-	if s.proxy != nil {
-		via = s.proxy.Addr()
+	if len(s.proxies) > 0 {
+		via = s.proxies[0].Addr()
 	}
 	connection, err := s.run.instance.Connect(ctx, s.index, via)
 	if err != nil {
@@ -306,8 +306,13 @@ var _ machine = (*incarnation)(nil)
 
 // bytesSent implements machine.
 func (in *incarnation) bytesSent() (n uint64, ok bool) {
-	if in.library == nil {
-		return 0, false
+	return in.slot.bytesSent(), in.library != nil && len(in.slot.proxies) > 0
+}
+
+// bytesSent returns how much the client has sent through its proxies.
+func (s *slot) bytesSent() (n uint64) {
+	for _, p := range s.proxies {
+		n += p.Counts().Sent
 	}
-	return in.slot.proxy.Counts().Sent, true
+	return n
 }

@@ -167,14 +167,17 @@ func (l *liveRun) connect(ctx context.Context) error {
 		} else {
 			s.faults.LogTo(l.requests, i)
 		}
-		if address := l.instance.Address(i); address != "" {
+		l.slots = append(l.slots, s)
+		for server, address := range backend.Addresses(l.instance, i) {
+			if config.Server = server; server > 0 {
+				config.Name = fmt.Sprintf("%s/%d", ownerName(i), server)
+			}
 			p, err := live.NewProxy(address, config)
 			if err != nil {
 				return err
 			}
-			s.proxy = p
+			s.proxies = append(s.proxies, p)
 		}
-		l.slots = append(l.slots, s)
 		if l.subject.Program != nil {
 			if err := s.fetchCredentials(ctx); err != nil {
 				return err
@@ -208,8 +211,8 @@ func (s *slot) fetchCredentials(ctx context.Context) error {
 
 func (l *liveRun) closeProxies() {
 	for _, s := range l.slots {
-		if s.proxy != nil {
-			_ = s.proxy.Close()
+		for _, p := range s.proxies {
+			_ = p.Close()
 		}
 	}
 }
@@ -282,10 +285,7 @@ func (l *liveRun) targets() live.Targets {
 	for _, s := range l.slots {
 		// Connecting is slow; other faults must not wait for it.
 		crash, restart := func() { s.crash(nil) }, func() { l.background.Go(s.restart) }
-		c := live.Client{Clock: s.clock, Store: s.faults, Crash: crash, Restart: restart}
-		if s.proxy != nil {
-			c.Proxies = []*live.Proxy{s.proxy}
-		}
+		c := live.Client{Clock: s.clock, Proxies: s.proxies, Store: s.faults, Crash: crash, Restart: restart}
 		if l.subject.Program != nil {
 			c.Clock = &s.program
 			if live.CanStop {
@@ -322,15 +322,23 @@ func openBackend(ctx context.Context, subject subjects.Subject, s scenario.Scena
 	if subject.BucketTTL {
 		o.Expiry = s.TTL.D()
 	}
+	if k.NoStore && !subject.RealServer {
+		return nil, "", errNeedsStore(s)
+	}
 	t, err = k.Open(ctx, o)
 	if err != nil {
 		return nil, "", fmt.Errorf("backend %s: %w", s.Backend, err)
 	}
-	if subject.RealServer && t.Address(0) == "" {
+	if subject.RealServer && t.Address(0) == "" && backend.Directory(t) == "" {
 		err := fmt.Errorf("backend %s has no network address for a proxy, which subject %s needs because it uses its own client library", s.Backend, s.Subject)
 		return nil, "", errors.Join(err, t.Close())
 	}
 	return t, o.Namespace, nil
+}
+
+func errNeedsStore(s scenario.Scenario) error {
+	return fmt.Errorf("subject %s needs a store, and backend %s has none: it is for a lock that makes its own connections, such as a program (exec:COMMAND)",
+		s.Subject, s.Backend)
 }
 
 // rawStore returns store with the unconditional writes that the subject needs, or an error.
@@ -338,7 +346,7 @@ func openBackend(ctx context.Context, subject subjects.Subject, s scenario.Scena
 func rawStore(s scenario.Scenario, subject subjects.Subject, store lock.Store) (subjects.RawStore, error) {
 	if store == nil {
 		if !subject.RealServer {
-			return nil, fmt.Errorf("backend %s is known only by its address, and subject %s needs a store", s.Backend, s.Subject)
+			return nil, errNeedsStore(s)
 		}
 		store = noStore{}
 	}
@@ -354,10 +362,10 @@ func rawStore(s scenario.Scenario, subject subjects.Subject, store lock.Store) (
 	return subjects.CASOnly(store), nil
 }
 
-// noStore stands in for the store of a server that is known only by its address. Every call fails.
+// noStore stands in for the store of a backend that has none. Every call fails.
 type noStore struct{}
 
-var errNoStore = fmt.Errorf("this server is known only by its address; use Env.Server: %w", lock.ErrRefused)
+var errNoStore = fmt.Errorf("this backend has no store; use Env.Server: %w", lock.ErrRefused)
 
 // Get implements lock.Store.
 func (noStore) Get(context.Context, string) (lock.Record, error) { return lock.Record{}, errNoStore }

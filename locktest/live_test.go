@@ -89,7 +89,7 @@ func TestLiveFailureReport(t *testing.T) {
 
 // The scenario must be accepted, so the run gets as far as the invalid address.
 func TestProgramWithFixedPlan(t *testing.T) {
-	if out := child(t, "live-program"); strings.Count(out, "it must be host:port") != 2 {
+	if out := child(t, "live-program"); strings.Count(out, "is not host:port") != 2 {
 		t.Error(out)
 	}
 }

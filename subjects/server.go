@@ -14,8 +14,12 @@ import (
 type Server struct {
 	// Address is the address of the client's proxy, host:port.
 	Address string
-	// Dial connects to Address and ignores the address it is given, so a library can be configured
-	// with the host name in the server's certificate.
+	// Addresses has one proxy for each server, if the lock uses several. The first is Address.
+	Addresses []string
+	// Directory is set instead of the addresses if there is no server. All clients of a run share it.
+	Directory string
+	// Dial connects to the address it is given if that is one of Addresses, and otherwise to Address, so
+	// a library can be configured with the host name in the server's certificate.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Namespace is the bucket, table, collection or Kubernetes namespace created for this run. If
 	// the server is known only by its address, nothing is created and Namespace is a unique prefix

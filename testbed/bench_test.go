@@ -19,7 +19,7 @@ var value = []byte(`{"v":1,"token":1000,"mode":"x","holders":[{"id":"0123456789a
 
 // eachBackend runs f on every backend that is available.
 func eachBackend(b *testing.B, f func(b *testing.B, t backend.Instance)) {
-	for _, k := range testbed.All() {
+	for _, k := range testbed.Stores() {
 		b.Run(k.Name, func(b *testing.B) {
 			require.Enabled(b, k.Server)
 			t, err := k.Open(b.Context(), backend.Options{Namespace: "lockproof-bench"})

@@ -44,7 +44,7 @@ func get(t *testing.T, store lock.Store, key string) string {
 
 func TestRestartKeepsData(t *testing.T) {
 	slow.Test(t)
-	for _, k := range testbed.All() {
+	for _, k := range testbed.Stores() {
 		t.Run(k.Name, func(t *testing.T) {
 			opened := open(t, k)
 			can := opened.Faults()

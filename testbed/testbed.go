@@ -19,6 +19,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lockproof/lockproof/harness/backend"
@@ -31,7 +33,12 @@ import (
 // All returns the backends that run in real time. To add one, write a file for it and
 // list it in sdkKinds.
 func All() []backend.Kind {
-	return append([]backend.Kind{backend.Memory(), backend.File(), natsKind, natsClusterKind}, sdkKinds()...)
+	return slices.Concat([]backend.Kind{backend.Memory(), backend.File(), natsKind, natsClusterKind}, sdkKinds(), []backend.Kind{backend.None()})
+}
+
+// Stores returns the backends in [All] that have a lock.Store.
+func Stores() []backend.Kind {
+	return slices.DeleteFunc(All(), func(k backend.Kind) bool { return k.NoStore })
 }
 
 // Simulated returns the backends whose server runs in the simulator. Their subjects must
@@ -40,12 +47,20 @@ func Simulated() []backend.Kind {
 	return []backend.Kind{simNATSKind, simNATSClusterKind, simDynamoDBKind, simKubernetesKind}
 }
 
-// Find returns the backend in [All] with the given name.
+// Find returns the backend in [All] with the given name, or the one at tcp://HOST:PORT[,HOST:PORT...].
 func Find(name string) (backend.Kind, error) { return find(All(), name) }
+
+// FindStore is like [Find], but fails for a backend without a lock.Store.
+func FindStore(name string) (backend.Kind, error) {
+	if k, err := Find(name); err == nil && k.NoStore {
+		return k, fmt.Errorf("backend %s has no store", name)
+	}
+	return find(Stores(), name)
+}
 
 func find(kinds []backend.Kind, name string) (backend.Kind, error) {
 	k, err := backend.Find(kinds, name)
-	if err != nil {
+	if err != nil && !strings.HasPrefix(name, backend.TCPPrefix) {
 		err = fmt.Errorf("%w%s", err, LiteHint)
 	}
 	return k, err

@@ -55,7 +55,7 @@ func open(t *testing.T, k backend.Kind) backend.Instance {
 // A lock passes between two clients, each behind its own proxy if there is a network, and then
 // to one that attaches as a child process would.
 func TestLockHandOff(t *testing.T) {
-	for _, k := range testbed.All() {
+	for _, k := range testbed.Stores() {
 		t.Run(k.Name, func(t *testing.T) {
 			opened := open(t, k)
 			if opened.Describe() == "" {
@@ -136,7 +136,7 @@ func handOver(t *testing.T, first, second *lock.Client) {
 // The baseline is a real conditional write. It succeeds repeatedly, even with the same value,
 // and refuses to create an existing key.
 func TestBaselineIsConditionalWrite(t *testing.T) {
-	for _, k := range testbed.All() {
+	for _, k := range testbed.Stores() {
 		t.Run(k.Name, func(t *testing.T) {
 			opened := open(t, k)
 			c, err := opened.Connect(t.Context(), 0, "")

@@ -43,7 +43,7 @@ func (f *lockFlags) check(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("renew") && f.renew <= 0 {
 		return fmt.Errorf("--renew is %s and must be more than 0", f.renew)
 	}
-	if _, err := testbed.Find(f.backend); err != nil {
+	if _, err := testbed.FindStore(f.backend); err != nil {
 		return err
 	}
 	if _, err := registry.Find(f.name); err != nil {

@@ -170,7 +170,7 @@ func (f *tuneFlags) config(cmd *cobra.Command) (c tune.Config, err error) {
 			return c, fmt.Errorf("--live %d: nothing can be measured live on a simulated store", f.live)
 		}
 		c.Live = 0
-	} else if _, err := testbed.Find(f.backend); err != nil {
+	} else if _, err := testbed.FindStore(f.backend); err != nil {
 		return c, fmt.Errorf("%w, %s, %s", err, backendSim, backendSimPoll)
 	}
 	if c.TTLs, err = listOf("--ttl", f.ttl, time.ParseDuration); err != nil {

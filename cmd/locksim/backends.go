@@ -12,6 +12,9 @@ import (
 	"github.com/lockproof/lockproof/testbed"
 )
 
+// tcpBackend stands for the backends that are named by their addresses.
+const tcpBackend = backend.TCPPrefix + "HOST:PORT"
+
 // backendKinds lists the backends with a server, live or in the simulator.
 func backendKinds() []backend.Kind { return append(testbed.All(), testbed.Simulated()...) }
 
@@ -43,8 +46,12 @@ func describeBackend(name string) string {
 
 // checkBackend returns an error that lists the backends if name is unknown.
 func checkBackend(name string) error {
+	if strings.HasPrefix(name, backend.TCPPrefix) {
+		_, err := backend.Find(nil, name)
+		return err
+	}
 	if !slices.Contains(backendNames(), name) {
-		return fmt.Errorf("unknown backend %q; available: %s%s", name, strings.Join(backendNames(), ", "), testbed.LiteHint)
+		return fmt.Errorf("unknown backend %q; available: %s, %s%s", name, strings.Join(backendNames(), ", "), tcpBackend, testbed.LiteHint)
 	}
 	return nil
 }

@@ -52,7 +52,8 @@ func doctorCommand() *cobra.Command {
 		Short: "Check which backends are available and working",
 		Long: `Doctor shows how the server of each backend would be started, or how to install
 it. With --start it starts each server, tests the store contract over two
-connections, and stops it.
+connections, and stops it. For tcp://HOST:PORT it checks that the server accepts
+connections.
 
 Exit codes:
   0  no backend is broken
@@ -125,7 +126,7 @@ func diagnose(ctx context.Context, k backend.Kind, start bool, progress io.Write
 			return d.failed(ctx, err)
 		}
 	}
-	if !start {
+	if !start && !strings.HasPrefix(k.Name, backend.TCPPrefix) { // trying an address starts nothing
 		return d
 	}
 	description, err := testBackend(ctx, k, progress)
@@ -167,6 +168,9 @@ func testBackend(ctx context.Context, k backend.Kind, progress io.Writer) (descr
 		return "", err
 	}
 	defer func() { err = errors.Join(err, t.Close()) }()
+	if k.NoStore {
+		return t.Describe(), nil
+	}
 	var stores []lock.Store
 	for i := range 2 {
 		c, err := t.Connect(ctx, i, "")

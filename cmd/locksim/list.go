@@ -32,6 +32,7 @@ func list(w io.Writer) error {
 	for _, b := range backendNames() {
 		stores.Add(b, describeBackend(b))
 	}
+	stores.Add(tcpBackend, "any running server, or several separated by commas, for a subject that is a program")
 	faults := table.New("kind", "description", "in all", "sim", "live", "processes").Wrap(1)
 	for _, k := range fault.Kinds() {
 		d := fault.Describe(k)

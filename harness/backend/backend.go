@@ -27,6 +27,9 @@ type Kind struct {
 	Server string
 	// Faults are the faults that a run injects by default, in the syntax of --faults.
 	Faults string
+	// NoStore means that a Connection has no Store. The backend is then only for subjects that use their
+	// own client library, or are programs.
+	NoStore bool
 	// Protocol is the server's wire protocol. If the proxy can parse it (HTTP or NATS, but not TLS),
 	// it can drop individual requests and responses of a client library.
 	Protocol live.Protocol
@@ -83,9 +86,30 @@ type Instance interface {
 	Close() error
 }
 
+// Addresses returns the host:port of every server that a client talks to. That is only Address, unless
+// the instance has a method Addresses() []string, as one with several independent servers does.
+func Addresses(i Instance, client int) []string {
+	if several, ok := i.(interface{ Addresses() []string }); ok {
+		return several.Addresses()
+	}
+	if address := i.Address(client); address != "" {
+		return []string{address}
+	}
+	return nil
+}
+
+// Directory returns the directory that the clients share in place of a server, or "". An instance offers
+// one by a method Directory() string.
+func Directory(i Instance) string {
+	if local, ok := i.(interface{ Directory() string }); ok {
+		return local.Directory()
+	}
+	return ""
+}
+
 // Connection is one client's connection to the store.
 type Connection struct {
-	// Store is nil if the server is known only by its address.
+	// Store and Baseline are nil if Kind.NoStore is set.
 	Store lock.Store
 	// Access contains the credentials for a client library that connects by itself.
 	Access subjects.Credentials
@@ -103,17 +127,21 @@ type Swap func(ctx context.Context, value []byte) error
 
 // Faults has the functions that inject faults into the server. Unsupported ones are nil.
 type Faults struct {
-	// Stop and Start stop and start the server, which keeps its address and data.
+	// Stop and Start stop and start the server, which keeps its address and data. Of several
+	// independent servers, they affect the first.
 	Stop, Start func() error
 	// Failover stops the leader of a cluster. restore starts that server again.
 	Failover func() (restore func() error, err error)
+	// LoseWrites detaches the replica from a primary that goes on acknowledging writes. failover promotes
+	// the replica, so that those writes are lost, and restores a healthy pair. It must be called.
+	LoseWrites func() (failover func() error, err error)
 	// Clock sets the offset of the server's wall clock from the host's, and asks the server for its
 	// time to confirm it. The error wraps errors.ErrUnsupported, and names the remedy, if the clock
 	// cannot be set on this host. Clock needs Options.ClockFaults, and a server that Open started.
 	Clock func(offset time.Duration) error
 }
 
-// Find returns the kind with the given name.
+// Find returns the kind with the given name: one of kinds, or a [Server] if the name has [TCPPrefix].
 func Find(kinds []Kind, name string) (Kind, error) {
 	var names []string
 	for _, k := range kinds {
@@ -121,6 +149,9 @@ func Find(kinds []Kind, name string) (Kind, error) {
 			return k, nil
 		}
 		names = append(names, k.Name)
+	}
+	if strings.HasPrefix(name, TCPPrefix) {
+		return parseTCP(name)
 	}
 	if len(names) == 0 {
 		return Kind{}, fmt.Errorf("backend %q: no real stores were given", name)

@@ -4,34 +4,93 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
 )
 
 // LibraryFaults are the faults that can be injected into an unmodified client library on a server
 // that is known only by its address: those of a proxy that does not parse the protocol, and crashes.
 const LibraryFaults = "latency,jitter,partition,partition-requests,partition-replies,hold,crash,store-down"
 
-// Server returns a backend for a running server of which only the address, host:port, is known. A run
-// puts a proxy in front of it for each client. It has no Store, so it is for locks that use their own
-// client library (subjects.Subject.RealServer). Their data stays on the server, under names unique to
-// the run.
-func Server(name, address string) Kind {
+// TCPPrefix begins the name of a backend that consists of addresses, as in
+// tcp://HOST:PORT[,HOST:PORT...]. [Find] accepts any such name.
+const TCPPrefix = "tcp://"
+
+// dialTimeout is how long Open waits for a server to accept a connection.
+const dialTimeout = 10 * time.Second
+
+// Server returns a backend for one or more running servers of which only the addresses, host:port, are
+// known. A run puts a proxy in front of each for each client, and never stops them. It has no Store, so
+// it is for locks that use their own client library (subjects.Subject.RealServer). Their data stays on
+// the servers, under names unique to the run. Open fails if a server does not accept connections.
+func Server(name, address string, more ...string) Kind {
+	addresses := append([]string{address}, more...)
+	summary := "a server at " + address
+	if len(more) > 0 {
+		summary = "servers at " + strings.Join(addresses, ", ")
+	}
 	return Kind{
-		Name: name, Summary: "a server at " + address, Faults: LibraryFaults,
-		Open: func(context.Context, Options) (Instance, error) {
-			if host, port, err := net.SplitHostPort(address); err != nil || host == "" || port == "" {
-				return nil, fmt.Errorf("the address of %s is %q; it must be host:port", name, address)
+		Name: name, Summary: summary, Faults: LibraryFaults, NoStore: true,
+		Open: func(ctx context.Context, _ Options) (Instance, error) {
+			if err := checkAddresses(addresses); err != nil {
+				return nil, err
 			}
-			return serverInstance{name, address}, nil
+			for _, address := range addresses {
+				conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+				if err != nil {
+					return nil, fmt.Errorf("no server is reachable at %s; start it first: %w", address, err)
+				}
+				_ = conn.Close()
+			}
+			return serverInstance{summary, addresses}, nil
 		},
 	}
 }
 
-type serverInstance struct{ name, address string }
+// parseTCP returns the backend for a name with TCPPrefix. Every address may repeat the prefix.
+func parseTCP(name string) (Kind, error) {
+	const usage = "the form is " + TCPPrefix + "HOST:PORT[,HOST:PORT...]"
+	if strings.Contains(name, "@") { // not quoted, since it may have a password
+		return Kind{}, fmt.Errorf("a backend's address cannot have credentials, which the subject must supply itself; %s", usage)
+	}
+	var addresses []string
+	for address := range strings.SplitSeq(name, ",") {
+		addresses = append(addresses, strings.TrimPrefix(address, TCPPrefix))
+	}
+	if err := checkAddresses(addresses); err != nil {
+		return Kind{}, fmt.Errorf("backend %s: %w; %s", name, err, usage)
+	}
+	return Server(name, addresses[0], addresses[1:]...), nil
+}
 
-func (s serverInstance) Describe() string   { return s.name + " at " + s.address }
-func (s serverInstance) Address(int) string { return s.address }
-func (s serverInstance) Faults() Faults     { return Faults{} }
-func (s serverInstance) Close() error       { return nil }
+func checkAddresses(addresses []string) error {
+	for i, address := range addresses {
+		host, port, err := net.SplitHostPort(address)
+		if err != nil || host == "" || strings.ContainsAny(host, "/ ") {
+			return fmt.Errorf("the address %q is not host:port", address)
+		}
+		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
+			return fmt.Errorf("the port of %q is not a number from 1 to 65535", address)
+		}
+		if slices.Contains(addresses[:i], address) {
+			return fmt.Errorf("the address %s is given twice", address)
+		}
+	}
+	return nil
+}
+
+type serverInstance struct {
+	description string
+	addresses   []string
+}
+
+func (s serverInstance) Describe() string    { return s.description }
+func (s serverInstance) Address(int) string  { return s.addresses[0] }
+func (s serverInstance) Addresses() []string { return s.addresses }
+func (s serverInstance) Faults() Faults      { return Faults{} }
+func (s serverInstance) Close() error        { return nil }
 
 func (s serverInstance) Connect(context.Context, int, string) (*Connection, error) {
 	return &Connection{Close: func() {}}, nil

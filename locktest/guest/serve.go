@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -170,7 +171,8 @@ func (s *server) init(r protocol.Request) protocol.Response {
 			return protocol.Response{Type: protocol.Error, ID: r.ID, Message: err.Error()}
 		}
 		s.env.Server = subjects.Server{
-			Address: r.Server.Address, Namespace: r.Server.Namespace, Lifetime: context.Background(), Dial: dialer(r.Server.Address),
+			Address: r.Server.Address, Addresses: r.Server.Addresses, Directory: r.Server.Directory,
+			Namespace: r.Server.Namespace, Lifetime: context.Background(), Dial: dialer(r.Server),
 			Credentials: subjects.Credentials{User: r.Server.User, Password: r.Server.Password, Token: r.Server.Token, TLS: config, PEM: r.Server.TLS},
 		}
 	}
@@ -178,10 +180,13 @@ func (s *server) init(r protocol.Request) protocol.Response {
 	return a
 }
 
-// dialer returns a function that always connects to one address.
-func dialer(to string) func(ctx context.Context, network, address string) (net.Conn, error) {
-	return func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return network.Dial(ctx, "tcp", to)
+// dialer returns a function that connects only to the client's proxies.
+func dialer(s *protocol.Server) func(ctx context.Context, network, address string) (net.Conn, error) {
+	return func(ctx context.Context, _, address string) (net.Conn, error) {
+		if !slices.Contains(s.Addresses, address) {
+			address = s.Address
+		}
+		return network.Dial(ctx, "tcp", address)
 	}
 }
 

@@ -129,11 +129,12 @@ func settings(s subjects.Settings) *protocol.Settings {
 
 // server returns how the client reaches the server, or nil if there is none.
 func server(s subjects.Server) *protocol.Server {
-	if s.Address == "" {
+	if s.Address == "" && s.Directory == "" {
 		return nil
 	}
 	return &protocol.Server{
-		Address: s.Address, Namespace: s.Namespace, User: s.User, Password: s.Password, Token: s.Token, TLS: s.PEM,
+		Address: s.Address, Addresses: s.Addresses, Directory: s.Directory, Namespace: s.Namespace,
+		User: s.User, Password: s.Password, Token: s.Token, TLS: s.PEM,
 	}
 }
 

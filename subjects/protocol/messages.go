@@ -81,6 +81,10 @@ type Settings struct {
 type Server struct {
 	// Address is host:port of the proxy.
 	Address string `json:"address,omitempty"`
+	// Addresses has one proxy for each server. The first is Address.
+	Addresses []string `json:"addresses,omitempty"`
+	// Directory is set instead of the addresses if there is no server. All clients of a run share it.
+	Directory string `json:"directory,omitempty"`
 	// Namespace is the run's bucket, table, collection or Kubernetes namespace, or a unique prefix
 	// for keys.
 	Namespace string `json:"container,omitempty"`

@@ -16,7 +16,7 @@ import (
 // Each server is started once, because that takes longer than the tests. Each
 // subtest uses its own lock.
 func TestAllBackends(t *testing.T) {
-	for _, k := range testbed.All() {
+	for _, k := range testbed.Stores() {
 		t.Run(k.Name, func(t *testing.T) {
 			require.Enabled(t, k.Server)
 			t.Parallel() // most of the time is spent waiting for disks and timers

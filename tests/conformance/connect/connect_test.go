@@ -31,7 +31,7 @@ func TestBackendsMatchTestbed(t *testing.T) {
 	for _, k := range connect.All() {
 		names = append(names, k.Name)
 	}
-	for _, k := range testbed.All() {
+	for _, k := range testbed.Stores() {
 		if slices.Contains(names, k.Name) == (testbedOnly[k.Name] != "") {
 			t.Errorf("%s: add it to package connect or to testbedOnly", k.Name)
 		}
