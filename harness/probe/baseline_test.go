@@ -1,0 +1,69 @@
+package probe_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/harness/probe"
+)
+
+func writeBaseline(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "known.txt")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
+	const before = "# ours\r\n\n a/gone # see issue 7\na/known"
+	path := writeBaseline(t, before)
+	s := &probe.Summary{Findings: []probe.Finding{
+		{ID: "a/new", Title: "Two\nlines"}, {ID: "a/known", Accepted: true}, {ID: "a/limit", Limitation: true},
+	}}
+	added, err := probe.UpdateBaseline(path, s)
+	if err != nil || !slices.Equal(added, []string{"a/new"}) {
+		t.Fatalf("added %q, %v", added, err)
+	}
+	if !s.Findings[0].Accepted || !s.Findings[1].Accepted || s.Findings[2].Accepted {
+		t.Errorf("findings: %+v", s.Findings)
+	}
+	if b, _ := os.ReadFile(path); string(b) != before+"\na/new  # Two lines\n" {
+		t.Errorf("the file has %q", b)
+	}
+	if ids, err := probe.ReadBaseline(path); err != nil || !slices.Equal(ids, []string{"a/gone", "a/known", "a/new"}) {
+		t.Errorf("read %q, %v", ids, err)
+	}
+}
+
+func TestBaselineRejectsOtherFiles(t *testing.T) {
+	for _, text := range []string{"a/b\nimport redis\n", "a/b\na/b a/c\n", "#\nword\n"} {
+		path := writeBaseline(t, text)
+		if _, err := probe.UpdateBaseline(path, &probe.Summary{}); err == nil || !strings.Contains(err.Error(), "known.txt:2:") {
+			t.Errorf("%q: got %v, want an error for line 2", text, err)
+		}
+	}
+}
+
+func TestBaselineStaleEntriesNeedAFullRun(t *testing.T) {
+	accepted := []string{"a/gone", "a/known"}
+	for _, c := range []struct {
+		only        []string
+		interrupted bool
+		want        []string
+	}{
+		{want: []string{"in the baseline, but not found in this run: a/gone"}},
+		{only: []string{"release"}},
+		{interrupted: true},
+	} {
+		s := &probe.Summary{Findings: []probe.Finding{{ID: "a/known"}}, Interrupted: c.interrupted}
+		s.NoteStale(probe.Config{Accepted: accepted, Only: c.only})
+		if !slices.Equal(s.Notes, c.want) {
+			t.Errorf("%+v: notes %q", c, s.Notes)
+		}
+	}
+}
