@@ -1,6 +1,18 @@
 package wire
 
-import "fmt"
+import (
+	"bytes"
+	"slices"
+	"sync"
+)
+
+const (
+	// maxMessage is the size of the largest message that is buffered. A larger one makes its
+	// connection opaque. The stores' own limits for a value are far lower.
+	maxMessage = 16 << 20
+	// maxPending bounds the memory for requests that are never answered.
+	maxPending = 1 << 14
+)
 
 // Frame is a part of a connection's stream. Forwarding all frames in order reproduces the stream.
 type Frame struct {
@@ -8,16 +20,67 @@ type Frame struct {
 	// ID is the request that the frame is, or answers. It is 0 for other bytes, such as a server's
 	// notification or a later part of a streamed reply.
 	ID ID
+	// Continues is set in a later part of a streamed reply, to the request that it answers.
+	Continues ID
 }
 
 // Conn splits the two streams of one connection into frames, and logs each request (Log.Sent) and reply
-// (Log.Replied). The caller logs their delivery. It recognizes the protocol by its first bytes. Its
-// methods may be called concurrently.
+// (Log.Replied). The caller logs their delivery. Its methods may be called concurrently.
+//
+// It recognizes the protocol by its first bytes, and buffers an incomplete message only after that. In
+// an unknown protocol, and from the first byte that does not parse, each write is an opaque request.
 type Conn struct {
 	log            *Log
 	client, server int
-	last           ID
+
+	mu       sync.Mutex
+	decoder  decoder // nil until the protocol is recognized
+	up, down stream
+	pending  []call // unanswered requests, oldest first
 }
+
+// stream is the state of one direction.
+type stream struct {
+	buffered []byte // the beginning of a message
+	passed   int    // how much of it was returned already
+}
+
+// call is a request that awaits its reply.
+type call struct {
+	id ID
+	op string
+	// detail is what else the decoder needs to recognize or read the reply.
+	detail any
+	// committed reports that a rejection would leave client and server in different states.
+	committed bool
+}
+
+// A decoder parses one protocol. Each method gets bytes that begin with a message, and has no effect if
+// that message is incomplete.
+type decoder interface {
+	fromClient(c *Conn, b []byte) message
+	fromServer(c *Conn, b []byte) message
+}
+
+// A rejecter is a decoder whose protocol has a transient error.
+type rejecter interface {
+	// reject returns the reply to c.pending[i] and its text, or nil.
+	reject(c *Conn, i int) (reply []byte, text string)
+}
+
+// message is a frame without its bytes.
+type message struct {
+	size          int // or incomplete, or invalid
+	id, continues ID
+	// early is how much of an incomplete message must pass, because its sender awaits an answer to it.
+	early int
+}
+
+// The sizes of what is not a message.
+const (
+	incomplete = 0
+	invalid    = -1
+)
 
 // NewConn returns the Conn for a new connection between a client and a server.
 func (l *Log) NewConn(client, server int) *Conn { return &Conn{log: l, client: client, server: server} }
@@ -25,31 +88,201 @@ func (l *Log) NewConn(client, server int) *Conn { return &Conn{log: l, client: c
 // FromClient returns the frames that b completes, and buffers the rest. It does not retain b. A nil b
 // ends the stream, and returns what is buffered.
 func (c *Conn) FromClient(b []byte) []Frame {
-	if len(b) == 0 {
-		return nil
-	}
-	op := fmt.Sprintf("%d bytes", len(b))
-	id := c.log.Sent(Request{Client: c.client, Server: c.server, Op: op, Text: "write " + op, Opaque: true})
-	c.log.mu.Lock()
-	c.last = id
-	c.log.mu.Unlock()
-	return []Frame{{append([]byte(nil), b...), id}}
+	return c.split(&c.up, b, clientSignatures, decoder.fromClient)
 }
 
 // FromServer is like FromClient, for the other direction.
 func (c *Conn) FromServer(b []byte) []Frame {
+	return c.split(&c.down, b, serverSignatures, decoder.fromServer)
+}
+
+func (c *Conn) split(s *stream, b []byte, signatures []signature, decode func(decoder, *Conn, []byte) message) []Frame {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if b == nil {
+		return s.take(nil, message{size: len(s.buffered)})
+	}
 	if len(b) == 0 {
 		return nil
 	}
-	c.log.mu.Lock()
-	id := c.last
-	c.last = 0
-	c.log.mu.Unlock()
-	c.log.Replied(id, fmt.Sprintf("%d bytes", len(b)))
-	return []Frame{{append([]byte(nil), b...), id}}
+	s.buffered = append(s.buffered, b...)
+	if c.decoder == nil {
+		if c.decoder = recognize(signatures, s.buffered); c.decoder == nil {
+			// The peer may be waiting for these bytes, if the protocol is none of ours.
+			return s.pass(nil, len(s.buffered))
+		}
+	}
+	var frames []Frame
+	for len(s.buffered) > 0 {
+		m := decode(c.decoder, c, s.buffered)
+		if m.size == incomplete && len(s.buffered) <= maxMessage {
+			return s.pass(frames, m.early)
+		}
+		if m.size == incomplete || m.size == invalid {
+			c.fallBack(s.buffered)
+			continue
+		}
+		if s.passed > 0 && s == &c.up {
+			c.commit(m.id)
+		}
+		frames = s.take(frames, m)
+	}
+	return frames
+}
+
+// fallBack gives up on the protocol at the bytes b. They may begin a TLS handshake, as in NATS.
+func (c *Conn) fallBack(b []byte) {
+	if _, was := c.decoder.(*tls); !was && match(tlsHello, b) > 0 {
+		c.decoder = newTLS()
+	} else {
+		c.decoder = opaque{}
+	}
+}
+
+// pass appends a frame for the first n bytes of an incomplete message, and keeps them in the buffer.
+func (s *stream) pass(frames []Frame, n int) []Frame {
+	if n > s.passed {
+		frames = append(frames, Frame{Bytes: bytes.Clone(s.buffered[s.passed:n])})
+		s.passed = n
+	}
+	return frames
+}
+
+// take removes a message from the buffer and appends its frame.
+func (s *stream) take(frames []Frame, m message) []Frame {
+	if m.size > s.passed {
+		frames = append(frames, Frame{s.buffered[s.passed:m.size:m.size], m.id, m.continues})
+	}
+	s.buffered, s.passed = s.buffered[m.size:], max(0, s.passed-m.size)
+	if len(s.buffered) == 0 {
+		s.buffered = nil
+	}
+	return frames
 }
 
 // Reject returns a transient error reply to request id, to be sent to the client instead of
-// forwarding the request. ok is false if the protocol has none, or if replies to earlier requests
-// are outstanding and must come first.
-func (c *Conn) Reject(id ID) (reply []byte, ok bool) { return nil, false }
+// forwarding the request, and logs it. ok is false if the protocol has none, if the request is part of
+// a transaction, or if replies to earlier requests are outstanding and must come first.
+func (c *Conn) Reject(id ID) (reply []byte, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r, ok := c.decoder.(rejecter)
+	i := c.index(id)
+	if !ok || i < 0 || c.pending[i].committed {
+		return nil, false
+	}
+	reply, text := r.reject(c, i)
+	if reply == nil {
+		return nil, false
+	}
+	c.answer(i, text)
+	return reply, true
+}
+
+func (c *Conn) index(id ID) int {
+	return slices.IndexFunc(c.pending, func(p call) bool { return p.id == id })
+}
+
+// commit rules out the rejection of a request.
+func (c *Conn) commit(id ID) {
+	if i := c.index(id); i >= 0 {
+		c.pending[i].committed = true
+	}
+}
+
+// tell logs a request that has no reply.
+func (c *Conn) tell(r Request) ID {
+	r.Client, r.Server, r.Op, r.Text = c.client, c.server, line(r.Op), line(r.Text)
+	return c.log.Sent(r)
+}
+
+// ask logs a request and adds it to those that await a reply.
+func (c *Conn) ask(r Request, detail any) ID {
+	id := c.tell(r)
+	if len(c.pending) == maxPending {
+		// Forgetting one would shift all later replies.
+		c.decoder, c.pending = opaque{}, nil
+	}
+	c.pending = append(c.pending, call{id: id, op: r.Op, detail: detail})
+	return id
+}
+
+// answer logs the reply to c.pending[i], and removes it.
+func (c *Conn) answer(i int, text string) ID {
+	id := c.pending[i].id
+	c.pending = slices.Delete(c.pending, i, i+1)
+	c.log.Replied(id, line(text))
+	return id
+}
+
+// background returns a request that is shown by its name only.
+func background(op string) Request { return Request{Op: op, Text: op, Background: true} }
+
+// signature is how the stream of a protocol begins.
+type signature struct {
+	// pattern matches itself, except that '?' matches any byte, and '~' all bytes up to the pattern's
+	// next one, within a line.
+	pattern string
+	decoder func() decoder
+}
+
+var serverSignatures = []signature{{"INFO {", newNATS}}
+
+var clientSignatures = []signature{
+	{"*~\r\n$", newRESP},
+	// Inline commands. Those that other text protocols have too, such as "get", are left out.
+	{"PING\r\n", newRESP},
+	{"AUTH ~\n", newRESP},
+	{"SET ~\n", newRESP},
+	{"SETNX ~\n", newRESP},
+	{"\x00\x00??\x00\x03\x00?", newPostgres},    // StartupMessage
+	{"\x00\x00\x00?\x04\xd2\x16?", newPostgres}, // SSLRequest, GSSENCRequest, CancelRequest
+	{"CONNECT {", newNATS},
+	{"GET ~ HTTP/1.", newHTTP},
+	{"HEAD ~ HTTP/1.", newHTTP},
+	{"POST ~ HTTP/1.", newHTTP},
+	{"PUT ~ HTTP/1.", newHTTP},
+	{"PATCH ~ HTTP/1.", newHTTP},
+	{"DELETE ~ HTTP/1.", newHTTP},
+	{"OPTIONS ~ HTTP/1.", newHTTP},
+	{http2Preface, newHTTP2},
+	{tlsHello, newTLS},
+}
+
+// maxSignature is the longest request line that common HTTP servers accept.
+const maxSignature = 8 << 10
+
+// recognize returns the decoder for a stream that begins with b, or nil if b is too short to tell.
+func recognize(signatures []signature, b []byte) decoder {
+	var d decoder = opaque{}
+	for _, s := range signatures {
+		switch n := match(s.pattern, b); {
+		case n > 0:
+			return s.decoder()
+		case n == incomplete && len(b) < maxSignature:
+			d = nil
+		}
+	}
+	return d
+}
+
+// match returns the length of the prefix of b that matches a signature's pattern, incomplete or invalid.
+func match(pattern string, b []byte) int {
+	at := 0
+	for i := range len(pattern) {
+		if pattern[i] == '~' {
+			for at < len(b) && b[at] != pattern[i+1] && b[at] != '\n' {
+				at++
+			}
+			continue
+		}
+		if at == len(b) {
+			return incomplete
+		}
+		if pattern[i] != '?' && pattern[i] != b[at] {
+			return invalid
+		}
+		at++
+	}
+	return at
+}

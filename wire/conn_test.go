@@ -1,0 +1,280 @@
+package wire
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+	"unicode"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// secret stands for every credential in the conversations.
+const secret = "hunter2"
+
+// A turn is what one side sends before it waits for the other.
+type turn struct {
+	client bool
+	bytes  string
+}
+
+func up(parts ...string) turn   { return turn{true, strings.Join(parts, "")} }
+func down(parts ...string) turn { return turn{false, strings.Join(parts, "")} }
+
+type conversation struct {
+	name  string
+	turns []turn
+	want  []string // see session.requests
+	// byWrites is set if the requests depend on how the stream is split.
+	byWrites bool
+}
+
+func conversations() []conversation {
+	return slices.Concat(respConversations, postgresConversations, httpConversations, natsConversations, otherConversations)
+}
+
+// session is a Conn with everything that went in and came out.
+type session struct {
+	*Conn
+	in, out map[bool][]byte
+}
+
+func newSession(turns ...turn) *session {
+	s := &session{NewLog(func() time.Duration { return 1 }, nil).NewConn(1, 2), map[bool][]byte{}, map[bool][]byte{}}
+	for _, turn := range turns {
+		s.send(turn)
+	}
+	return s
+}
+
+func (s *session) send(t turn) []Frame { return s.feed(t.client, []byte(t.bytes)) }
+
+func (s *session) feed(client bool, b []byte) []Frame {
+	split := s.FromServer
+	if client {
+		split = s.FromClient
+	}
+	s.in[client] = append(s.in[client], b...)
+	frames := split(b)
+	clear(b) // a Conn must not retain it
+	for _, f := range frames {
+		s.out[client] = append(s.out[client], f.Bytes...)
+	}
+	return frames
+}
+
+func (s *session) checkPassed(t *testing.T) {
+	t.Helper()
+	for _, client := range []bool{true, false} {
+		if !bytes.Equal(s.in[client], s.out[client]) {
+			t.Fatalf("from client = %v: frames are\n%q, want\n%q", client, s.out[client], s.in[client])
+		}
+	}
+}
+
+// requests returns the log as "[Op] rest of Text -> Reply". A background request begins with "~".
+func (s *session) requests() []string {
+	var lines []string
+	for _, r := range s.log.Since(0) {
+		text := "[" + r.Op + "]" + labeled(" ", strings.TrimSpace(strings.TrimPrefix(r.Text, r.Op))) + labeled(" -> ", r.Reply)
+		if r.Background {
+			text = "~" + text
+		}
+		lines = append(lines, text)
+	}
+	return lines
+}
+
+// After each turn nothing may be withheld, or both sides would wait forever.
+func TestConversations(t *testing.T) {
+	for _, c := range conversations() {
+		t.Run(c.name, func(t *testing.T) {
+			s := newSession()
+			for _, turn := range c.turns {
+				s.send(turn)
+				s.checkPassed(t)
+			}
+			if diff := cmp.Diff(c.want, s.requests()); diff != "" {
+				t.Errorf("requests (-want +got):\n%s", diff)
+			}
+			if log := fmt.Sprint(s.log.Since(0)); strings.Contains(strings.ToLower(log), secret) {
+				t.Errorf("the log has a credential: %s", log)
+			}
+		})
+	}
+}
+
+func TestSplitAtEveryByte(t *testing.T) {
+	for _, c := range conversations() {
+		t.Run(c.name, func(t *testing.T) {
+			longest := len(slices.MaxFunc(c.turns, func(a, b turn) int { return len(a.bytes) - len(b.bytes) }).bytes)
+			for at := range longest {
+				s := newSession()
+				for _, turn := range c.turns {
+					parts := strings.Split(turn.bytes, "")
+					if at > 0 {
+						n := min(at, len(turn.bytes))
+						parts = []string{turn.bytes[:n], turn.bytes[n:]}
+					}
+					for _, part := range parts {
+						s.feed(turn.client, []byte(part))
+					}
+					s.checkPassed(t)
+				}
+				if diff := cmp.Diff(c.want, s.requests()); diff != "" && !c.byWrites {
+					t.Fatalf("split at %d (0 is everywhere): requests (-want +got):\n%s", at, diff)
+				}
+			}
+		})
+	}
+}
+
+func TestFramesNameTheirRequests(t *testing.T) {
+	get, del, message := cmd("GET", "k"), cmd("DEL", "k"), ">3\r\n+message\r\n+c\r\n+m\r\n"
+	watch, head := httpRequest("GET /events", ""), "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+	frame := func(b string, id, continues ID) Frame { return Frame{[]byte(b), id, continues} }
+	for _, c := range []struct {
+		turns []turn
+		want  []Frame
+	}{
+		{
+			[]turn{up(get, del[:9]), up(del[9:]), down(message, "$-1\r\n:0\r\n")},
+			[]Frame{frame(get, 1, 0), frame(del, 2, 0), frame(message, 0, 0), frame("$-1\r\n", 1, 0), frame(":0\r\n", 2, 0)},
+		},
+		{
+			[]turn{up(watch), down(head, "1\r\na\r\n"), down("0\r\n\r\n")},
+			[]Frame{frame(watch, 1, 0), frame(head, 1, 0), frame("1\r\na\r\n", 0, 1), frame("0\r\n\r\n", 0, 1)},
+		},
+		{
+			[]turn{up("\x01a"), up("\x01b"), down("c"), down("d")},
+			[]Frame{frame("\x01a", 1, 0), frame("\x01b", 2, 0), frame("c", 2, 0), frame("d", 0, 0)},
+		},
+	} {
+		s := newSession()
+		var got []Frame
+		for _, turn := range c.turns {
+			got = append(got, s.send(turn)...)
+		}
+		if diff := cmp.Diff(c.want, got); diff != "" {
+			t.Errorf("frames (-want +got):\n%s", diff)
+		}
+		if r := s.log.Get(1); r.Client != 1 || r.Server != 2 {
+			t.Errorf("logged %+v, want client 1 and server 2", r)
+		}
+	}
+}
+
+func TestHugeMessageIsNotBuffered(t *testing.T) {
+	s := newSession(up("POST / HTTP/1.1\r\nX: "), up(strings.Repeat("x", maxMessage)))
+	s.checkPassed(t)
+}
+
+func TestReject(t *testing.T) {
+	update := pg('Q', "UPDATE t SET a = 1\x00")
+	natsLogin := []turn{down("INFO {}\r\n"), up(`CONNECT {"no_responders":true}`, "\r\nSUB in.* 7\r\n")}
+	for _, c := range []struct {
+		name  string
+		turns []turn // the last request is rejected
+		want  string // its logged reply, if that is possible
+	}{
+		{"RESP", []turn{up(cmd("DEL", "k"))}, "error BUSY"},
+		{"RESP pipeline", []turn{up(cmd("GET", "k"), cmd("DEL", "k"))}, ""},
+		{"RESP MULTI", []turn{up(cmd("MULTI"))}, ""},
+		{"RESP EXEC", []turn{up(cmd("MULTI")), down("+OK\r\n"), up(cmd("EXEC"))}, ""},
+		{"RESP after EXEC", []turn{up(cmd("MULTI"), cmd("EXEC")), down("+OK\r\n*0\r\n"), up(cmd("DEL", "k"))}, "error BUSY"},
+		{"partly passed", []turn{up("*"), up(cmd("DEL", "k")[1:])}, ""},
+		{"PostgreSQL", afterLogin(up(update)), "error 53200 out of memory"},
+		{"PostgreSQL transaction", afterLogin(up(pg('Q', "BEGIN\x00")), down(pg('C', "BEGIN\x00"), pg('Z', "T")), up(update)), ""},
+		{"PostgreSQL Flush", afterLogin(up(pgParse("", "COMMIT"), pgBind(""), pgExecute, pg('H', "")), up(pgSync)), ""},
+		{"PostgreSQL startup", []turn{up(pgStartup)}, ""},
+		{"DynamoDB", []turn{up(dynamoRequest("PutItem", "{}"))}, "error ThrottlingException"},
+		{"Kubernetes", []turn{up(httpRequest("GET "+leases+"/a", ""))}, "error ServiceUnavailable"},
+		{"HTTP", []turn{up(httpRequest("HEAD /", ""))}, "503 Service Unavailable"},
+		{"HTTP while streaming", []turn{up(httpRequest("GET /", "")), down("HTTP/1.1 200 OK\r\n\r\n"), up(httpRequest("GET /", ""))}, ""},
+		{"NATS", append(natsLogin, up("PUB a in.1 0\r\n\r\nPUB a in.2 0\r\n\r\n")), "status 503 no responders"},
+		{"NATS without subscription", append(natsLogin, up("PUB a out.1 0\r\n\r\n")), ""},
+		{"NATS without the option", []turn{up("CONNECT {}\r\nSUB > 1\r\nPUB a in.1 0\r\n\r\n")}, ""},
+		{"opaque", []turn{up("\x01")}, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newSession(c.turns...)
+			id := ID(len(s.requests()))
+			reply, ok := s.Reject(id)
+			if got := s.log.Get(id).Reply; got != c.want || ok != (c.want != "") {
+				t.Fatalf("Reject = %q, %v and logged %q, want %q", reply, ok, got, c.want)
+			}
+			if !ok {
+				return
+			}
+			if s.index(id) >= 0 {
+				t.Error("the server's next reply would be taken for that of the rejected request")
+			}
+			frames := newSession(c.turns...).feed(false, bytes.Clone(reply))
+			if diff := cmp.Diff([]Frame{{Bytes: reply, ID: id}}, frames); diff != "" {
+				t.Errorf("the rejection is not one reply to its request (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+// FuzzConn splits its input into turns at each separator, and alternates between the sides.
+func FuzzConn(f *testing.F) {
+	const separator = "\xfe\xfe"
+	for _, c := range conversations() {
+		input, client := "", true
+		for _, turn := range c.turns {
+			if turn.client != client {
+				input, client = input+separator, turn.client
+			}
+			input += turn.bytes
+		}
+		f.Add(input, uint8(7))
+		f.Add(input, uint8(255))
+	}
+	f.Fuzz(func(t *testing.T, input string, step uint8) {
+		s := newSession()
+		for i, part := range strings.Split(input, separator) {
+			for b := range slices.Chunk([]byte(part), int(step)+1) {
+				for _, frame := range s.feed(i%2 == 0, b) {
+					if i%2 == 0 && frame.ID%8 == 7 {
+						s.Reject(frame.ID)
+					}
+				}
+			}
+		}
+		s.feed(true, nil)
+		s.feed(false, nil)
+		s.checkPassed(t)
+		for _, r := range s.log.Since(0) {
+			for _, text := range []string{r.Op, r.Text, r.Reply} {
+				if len(text) > maxLine || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+					t.Errorf("%q is not a short printable line", text)
+				}
+			}
+		}
+	})
+}
+
+func TestValue(t *testing.T) {
+	for in, want := range map[string]string{
+		"":                                      `""`,
+		"a b\n":                                 `"a b\n"`,
+		"1766711641000000000":                   "1766711641000000000",
+		"lock:0123456789abcdef0123456789abcdef": "lock:0123..cdef",
+		"123e4567-e89b-12d3-a456-426614174000":  "123e..4000",
+		"ConditionalCheckFailedException":       "ConditionalCheckFailedException",
+		"\x00\x01":                              "0x0001",
+		"\xff\x01........\x02\x03":              "0xff01..0203",
+		"redis://me:" + secret + "@host/0":      "redis://***@host/0",
+		`{"password":"` + secret + `","a":1}`:   `{"password":***,"a":1}`,
+		"host=h&Password=" + secret:             "host=h&Password=***",
+		strings.Repeat("é", 100):                strings.Repeat("é", 34) + "...",
+	} {
+		if got := value(in, maxValue); got != want {
+			t.Errorf("value(%q) = %s, want %s", in, got, want)
+		}
+	}
+}

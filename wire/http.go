@@ -1,0 +1,188 @@
+package wire
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+)
+
+// maxDescribed is how much of a streamed body is kept to describe it.
+const maxDescribed = 64 << 10
+
+// http1 decodes HTTP/1.1 (RFC 9112). A request is one frame, and so is a response of known length.
+// Any other response may never end, so its head is the reply and its body continues it.
+type http1 struct {
+	body *streamedBody
+}
+
+// streamedBody is the body of the current response.
+type streamedBody struct {
+	id      ID
+	call    httpCall
+	status  int
+	chunked bool
+	data    []byte
+}
+
+// httpCall is the detail of a call.
+type httpCall struct {
+	method string
+	api    api
+}
+
+func newHTTP() decoder { return &http1{} }
+
+// headSize returns the size of the lines up to the first empty one, or incomplete.
+func headSize(b []byte) int {
+	at := 0
+	for l := range bytes.Lines(b) {
+		if at += len(l); string(l) == "\r\n" || string(l) == "\n" {
+			return at
+		}
+	}
+	return incomplete
+}
+
+// readChunk returns the data of the chunk at the beginning of b and its size, or incomplete or invalid.
+// The last chunk has no data, and includes the trailer.
+func readChunk(b []byte) (data []byte, size int) {
+	head, rest, complete := bytes.Cut(b, []byte("\n"))
+	if !complete {
+		return nil, incomplete
+	}
+	digits, _, _ := strings.Cut(string(head), ";")
+	n, err := strconv.ParseUint(strings.TrimSpace(digits), 16, 64)
+	switch {
+	case err != nil || n > maxMessage:
+		return nil, invalid
+	case n == 0 && headSize(rest) > 0:
+		return nil, len(head) + 1 + headSize(rest)
+	case n == 0 || len(rest) < int(n)+len("\r\n"):
+		return nil, incomplete
+	}
+	return rest[:n], len(head) + 1 + int(n) + len("\r\n")
+}
+
+// readBody returns the body that follows a head of the given size, and the size of both. A negative
+// length stands for chunks.
+func readBody(b []byte, head int, length int64) (body []byte, size int) {
+	switch {
+	case length > maxMessage:
+		return nil, invalid
+	case length > int64(len(b)-head):
+		return nil, incomplete
+	case length >= 0:
+		return b[head : head+int(length)], head + int(length)
+	}
+	for size = head; ; {
+		data, n := readChunk(b[size:])
+		if n <= 0 {
+			return nil, n
+		}
+		if size += n; data == nil {
+			return body, size
+		}
+		body = append(body, data...)
+	}
+}
+
+func (*http1) fromClient(c *Conn, b []byte) message {
+	if b[0] < 'A' || b[0] > 'Z' {
+		return message{size: invalid}
+	}
+	head := headSize(b)
+	if head == incomplete {
+		return message{}
+	}
+	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(b[:head])))
+	if err != nil || r.ProtoMajor != 1 || r.Method == http.MethodConnect {
+		return message{size: invalid}
+	}
+	body, size := readBody(b, head, r.ContentLength)
+	if size == incomplete && strings.EqualFold(r.Header.Get("Expect"), "100-continue") {
+		return message{early: head}
+	}
+	if size <= 0 {
+		return message{size: size}
+	}
+	api := apiOf(r)
+	return message{size: size, id: c.ask(api.request(r, body), httpCall{r.Method, api})}
+}
+
+func (d *http1) fromServer(c *Conn, b []byte) message {
+	if d.body != nil {
+		return d.continueBody(c, b)
+	}
+	head := headSize(b)
+	switch {
+	case match("HTTP/1.", b) == invalid:
+		return message{size: invalid}
+	case head == incomplete:
+		return message{}
+	}
+	var call httpCall
+	if len(c.pending) > 0 {
+		call, _ = c.pending[0].detail.(httpCall)
+	}
+	r, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(b[:head])), &http.Request{Method: call.method})
+	if err != nil {
+		return message{size: invalid}
+	}
+	hasBody := r.Body != http.NoBody
+	_ = r.Body.Close() // the reader holds only the head
+	var body []byte
+	m := message{size: head}
+	switch {
+	case r.StatusCode == http.StatusSwitchingProtocols:
+		c.decoder = opaque{}
+	case r.StatusCode < http.StatusOK:
+		return m
+	case call.api == nil: // a timeout, or the refusal of a request whose body was never sent
+		return message{size: invalid}
+	case hasBody && r.ContentLength < 0:
+		d.body = &streamedBody{id: c.pending[0].id, call: call, status: r.StatusCode, chunked: len(r.TransferEncoding) > 0}
+	case hasBody:
+		if body, m.size = readBody(b, head, r.ContentLength); m.size <= 0 {
+			return m
+		}
+	}
+	if call.api != nil {
+		m.id = c.answer(0, call.api.reply(r.StatusCode, body))
+	}
+	return m
+}
+
+// continueBody passes a part of a streamed body, and describes the reply again at its end.
+func (d *http1) continueBody(c *Conn, b []byte) message {
+	body := d.body
+	if !body.chunked {
+		return message{size: len(b), continues: body.id}
+	}
+	data, size := readChunk(b)
+	if len(body.data)+len(data) <= maxDescribed {
+		body.data = append(body.data, data...)
+	}
+	if size > 0 && data == nil {
+		c.log.Replied(body.id, line(body.call.api.reply(body.status, body.data)))
+		d.body = nil
+	}
+	return message{size: size, continues: body.id}
+}
+
+func (d *http1) reject(c *Conn, i int) (reply []byte, text string) {
+	call, ok := c.pending[i].detail.(httpCall)
+	if !ok || i > 0 || d.body != nil {
+		return nil, ""
+	}
+	status, contentType, body := call.api.rejection()
+	reply = fmt.Appendf(nil, "HTTP/1.1 %s\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n", statusText(status), contentType, len(body))
+	if call.method != http.MethodHead {
+		reply = append(reply, body...)
+	}
+	return reply, call.api.reply(status, []byte(body))
+}
+
+func statusText(status int) string { return words(strconv.Itoa(status), http.StatusText(status)) }

@@ -1,0 +1,84 @@
+package wire
+
+import (
+	"encoding/binary"
+	"strconv"
+)
+
+// opaque decodes an unknown protocol. Each write of the client is a request, and the server's next
+// write is the reply to the latest. Their bytes are never shown, since they may be credentials.
+type opaque struct{}
+
+func (opaque) fromClient(c *Conn, b []byte) message { return write(c, len(b)) }
+
+func (opaque) fromServer(c *Conn, b []byte) message {
+	m := message{size: len(b)}
+	if len(c.pending) > 0 {
+		m.id = c.answer(len(c.pending)-1, size(len(b)))
+		c.pending = nil
+	}
+	return m
+}
+
+// write logs an opaque request of n bytes.
+func write(c *Conn, n int) message {
+	c.pending = nil
+	return message{size: n, id: c.ask(Request{Op: size(n), Text: "write " + size(n), Opaque: true}, nil)}
+}
+
+func size(n int) string { return strconv.Itoa(n) + " bytes" }
+
+// The record layer of TLS (RFC 8446, section 5).
+const (
+	tlsHello = "\x16\x03???\x01" // a handshake record with a ClientHello
+
+	tlsHeader           = 5
+	tlsChangeCipherSpec = 20
+	tlsHandshake        = 22
+	tlsApplicationData  = 23
+
+	// TLS 1.3 disguises these messages as application data, but their sizes give them away.
+	tlsAlertSize          = 19
+	tlsFinishedSHA256Size = 53
+	tlsFinishedSHA384Size = 69
+	tlsLastFlight         = 3 // records: Certificate, CertificateVerify, Finished
+)
+
+// tls decodes TLS. Each record of application data is an opaque request.
+type tls struct {
+	opaque
+	encrypting bool // the client has sent ChangeCipherSpec
+	disguised  int  // how many more records of application data may be part of the handshake
+}
+
+func newTLS() decoder { return &tls{disguised: tlsLastFlight} }
+
+func (d *tls) fromClient(c *Conn, b []byte) message {
+	kind := b[0]
+	if kind < tlsChangeCipherSpec || kind > tlsApplicationData {
+		return message{size: invalid}
+	}
+	if len(b) < tlsHeader {
+		return message{}
+	}
+	n := int(binary.BigEndian.Uint16(b[3:]))
+	if len(b) < tlsHeader+n {
+		return message{}
+	}
+	switch {
+	case kind == tlsChangeCipherSpec:
+		d.encrypting = true
+	case kind == tlsHandshake && d.encrypting: // Finished, in TLS 1.2
+		d.disguised = 0
+	case kind != tlsApplicationData || n == tlsAlertSize:
+	case d.disguised == 0:
+		return write(c, tlsHeader+n)
+	case n == tlsFinishedSHA256Size || n == tlsFinishedSHA384Size:
+		d.disguised = 0
+	default:
+		d.disguised--
+	}
+	r := background("TLS")
+	r.Opaque = true
+	return message{size: tlsHeader + n, id: c.tell(r)}
+}

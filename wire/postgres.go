@@ -1,0 +1,372 @@
+package wire
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The codes that take the place of the version in the first message.
+const (
+	pgCancelRequest = 80877102
+	pgSSLRequest    = 80877103
+	pgGSSENCRequest = 80877104
+)
+
+const (
+	pgHeader = 5 // a type and a length
+	// The authentication messages after which the server goes on without waiting for the client.
+	pgAuthenticationOK = 0
+	pgSASLFinal        = 12
+)
+
+// postgres decodes version 3 of PostgreSQL's frontend/backend protocol. A request is a simple query, or
+// the messages of an extended query up to Sync. Its reply ends with ReadyForQuery.
+type postgres struct {
+	started    bool              // the client has sent StartupMessage
+	idle       bool              // the server's last status was "not in a transaction"
+	statements map[string]string // the SQL of prepared statements, by name
+	portals    map[string]pgStatement
+
+	// The request and the reply so far, which Flush may have split into several frames.
+	executed []pgStatement
+	prepared string
+	flushed  bool
+	row      string
+	results  []string
+}
+
+// pgStatement is SQL with the text of its parameters.
+type pgStatement struct{ sql, parameters string }
+
+func newPostgres() decoder {
+	return &postgres{statements: map[string]string{}, portals: map[string]pgStatement{}}
+}
+
+// pgBody reads the fields of a message. Past its end they are zero.
+type pgBody []byte
+
+func (b *pgBody) bytes(n int) []byte {
+	n = max(0, min(n, len(*b)))
+	field := (*b)[:n]
+	*b = (*b)[n:]
+	return field
+}
+
+// int reads a signed integer of n bytes.
+func (b *pgBody) int(n int) int64 {
+	var v int64
+	for i, digit := range b.bytes(n) {
+		if v = v<<8 | int64(digit); i == 0 {
+			v = int64(int8(digit))
+		}
+	}
+	return v
+}
+
+func (b *pgBody) string() string {
+	field, rest, _ := bytes.Cut(*b, []byte{0})
+	*b = rest
+	return string(field)
+}
+
+// values reads a list of parameters or columns.
+func (b *pgBody) values() []string {
+	var values []string
+	for range min(b.int(2), maxItems) {
+		if n := b.int(4); n < 0 {
+			values = append(values, "NULL")
+		} else {
+			values = append(values, pgValue(b.bytes(int(n))))
+		}
+	}
+	return values
+}
+
+// pgValue shows a value whose type is unknown. Binary data that can be a boolean or an integer is shown
+// as a number; a floating-point number would be a huge one, and is not.
+func pgValue(b pgBody) string {
+	const plausible = 1 << 53
+	s := string(b)
+	if n := len(b); !isText(s) && (n == 1 || n == 2 || n == 4 || n == 8) {
+		if v := b.int(n); -plausible < v && v < plausible {
+			return strconv.FormatInt(v, 10)
+		}
+	}
+	return value(s, maxValue)
+}
+
+// pgScan returns the size of the messages at the beginning of b, up to the first for which last is true.
+// types lists the valid message types.
+func pgScan(b []byte, types string, last func(kind byte, body pgBody, end int) bool) int {
+	for at := 0; at < len(b); {
+		if strings.IndexByte(types, b[at]) < 0 {
+			return invalid
+		}
+		if len(b) < at+pgHeader {
+			break
+		}
+		n := binary.BigEndian.Uint32(b[at+1:])
+		if n < pgHeader-1 || n > maxMessage {
+			return invalid
+		}
+		end := at + 1 + int(n)
+		if len(b) < end {
+			break
+		}
+		if last(b[at], b[at+pgHeader:end], end) {
+			return end
+		}
+		at = end
+	}
+	return incomplete
+}
+
+// The message types. Those of COPY and of function calls are left out: they make a connection opaque.
+const (
+	pgClientTypes = "BCDEHPQSXp"
+	pgServerTypes = "123ACDEIKNRSTZnstv"
+)
+
+func (d *postgres) fromClient(c *Conn, b []byte) message {
+	if !d.started {
+		return d.startup(c, b)
+	}
+	// After Flush the client may wait for the server, unless it has sent more.
+	var last byte
+	m := message{size: pgScan(b, pgClientTypes, func(kind byte, _ pgBody, end int) bool {
+		last = kind
+		return strings.IndexByte("QSXp", kind) >= 0 || kind == 'H' && (end == len(b) || b[end] != 'S')
+	})}
+	if m.size <= 0 {
+		return m
+	}
+	pgScan(b[:m.size], pgClientTypes, func(kind byte, body pgBody, _ int) bool {
+		d.readRequest(kind, body)
+		return false
+	})
+	switch last {
+	case 'H':
+		d.flushed = true
+	case 'X':
+		m.id = c.tell(background("Terminate"))
+	case 'p':
+		m.id = c.ask(background("Authenticate"), nil)
+		c.commit(m.id)
+	default:
+		if m.id = c.ask(d.request(), nil); d.flushed {
+			c.commit(m.id)
+		}
+		d.executed, d.prepared, d.flushed = nil, "", false
+	}
+	return m
+}
+
+// startup decodes the first messages, which have no type.
+func (d *postgres) startup(c *Conn, b []byte) message {
+	const header = 8 // a length and a version
+	if b[0] != 0 {
+		return message{size: invalid}
+	}
+	body := pgBody(b)
+	size, code := int(body.int(4)), body.int(4)
+	switch {
+	case len(b) < header || len(b) < size:
+		return message{}
+	case size < header:
+		return message{size: invalid}
+	case code == pgCancelRequest:
+		return message{size: size, id: c.tell(Request{Op: "CancelRequest", Text: "CancelRequest"})}
+	case code == pgSSLRequest:
+		return message{size: size, id: c.ask(background("SSLRequest"), nil)}
+	case code == pgGSSENCRequest:
+		return message{size: size, id: c.ask(background("GSSENCRequest"), nil)}
+	}
+	d.started = true
+	return message{size: size, id: c.ask(background("Startup"), nil)}
+}
+
+func (d *postgres) readRequest(kind byte, body pgBody) {
+	switch kind {
+	case 'Q':
+		d.executed = append(d.executed, pgStatement{sql: body.string()})
+	case 'P':
+		name := body.string()
+		d.prepared = body.string()
+		d.statements[name] = d.prepared
+	case 'B':
+		portal, name := body.string(), body.string()
+		body.bytes(2 * int(body.int(2))) // formats
+		parameters := body.values()
+		for i, p := range parameters {
+			parameters[i] = fmt.Sprintf("$%d=%s", i+1, p)
+		}
+		// A statement that PREPARE has defined is known by name only.
+		sql, ok := d.statements[name]
+		if !ok {
+			sql = "EXECUTE " + name
+		}
+		if strings.Contains(strings.ToLower(sql), "password") {
+			parameters = nil
+		}
+		d.portals[portal] = pgStatement{sql, strings.Join(parameters, " ")}
+	case 'E':
+		if portal := body.string(); len(d.executed) < maxItems {
+			d.executed = append(d.executed, d.portals[portal])
+		}
+	case 'C':
+		if what := body.int(1); what == 'S' {
+			delete(d.statements, body.string())
+		} else {
+			delete(d.portals, body.string())
+		}
+	}
+}
+
+var sqlComment = pattern(`(?s)'[^']*'|--[^\n]*|/\*.*?\*/`)
+
+// plainSQL returns SQL on one line, without comments.
+func plainSQL(sql string) string {
+	return strings.Trim(words(sqlComment().ReplaceAllStringFunc(sql, func(s string) string {
+		if s[0] == '\'' {
+			return s
+		}
+		return " "
+	})), "; ")
+}
+
+// request describes the statements since the last request. It is named after the first that does more
+// than to set up the session or to begin a transaction.
+func (d *postgres) request() Request {
+	if len(d.executed) == 0 {
+		// Drivers prepare a statement once for each connection.
+		r := background("Sync")
+		if d.prepared != "" {
+			r.Op, r.Text = "Parse", "Parse "+tidy(plainSQL(d.prepared), maxPart)
+		}
+		return r
+	}
+	var texts []string
+	var op, begin, setup string
+	for _, s := range d.executed {
+		sql := plainSQL(s.sql)
+		for statement := range strings.SplitSeq(strings.ToUpper(sql), ";") {
+			statement = strings.TrimLeft(statement, " (")
+			verb := statement[:len(statement)-len(strings.TrimLeft(statement, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"))]
+			switch {
+			case verb == "BEGIN" || verb == "START":
+				begin = verb
+			case statement == "SELECT 1" || slices.Contains([]string{"", "SET", "SHOW", "RESET", "DEALLOCATE"}, verb):
+				setup = cmp.Or(setup, verb)
+			default:
+				op = cmp.Or(op, verb)
+			}
+		}
+		limit := maxLine
+		if s.parameters != "" {
+			limit = maxPart
+		}
+		texts = append(texts, words(cutMiddle(tidy(sql, maxScanned), limit), labeled("with ", s.parameters)))
+	}
+	text := cmp.Or(strings.Join(texts, "; "), "ping")
+	return Request{Op: cmp.Or(op, begin, setup, "ping"), Text: text, Background: op == "" && begin == ""}
+}
+
+// cutMiddle is like cut, but keeps the end, where a statement has its condition.
+func cutMiddle(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	return cut(s, limit/2) + strings.ToValidUTF8(s[len(s)-limit/2:], "")
+}
+
+func (d *postgres) fromServer(c *Conn, b []byte) message {
+	if !d.started {
+		return d.encryption(c, b)
+	}
+	// A notification, a notice, and what the server sends because of Flush, pass one by one.
+	alone := len(c.pending) == 0 || b[0] == 'A' || b[0] == 'N'
+	m := message{size: pgScan(b, pgServerTypes, func(kind byte, body pgBody, _ int) bool {
+		switch kind {
+		case 'R':
+			code := body.int(4)
+			return alone || code != pgAuthenticationOK && code != pgSASLFinal
+		case 'E':
+			return alone || pgFields(body)['V'] != "ERROR" // a fatal error ends the connection
+		}
+		return alone || kind == 'Z'
+	})}
+	if m.size <= 0 {
+		return m
+	}
+	pgScan(b[:m.size], pgServerTypes, func(kind byte, body pgBody, _ int) bool {
+		d.readReply(kind, body)
+		return false
+	})
+	if !alone {
+		m.id = c.answer(0, cmp.Or(strings.Join(d.results, "; "), "OK"))
+		d.row, d.results = "", nil
+	}
+	return m
+}
+
+// encryption decodes the byte that answers a request for encryption.
+func (*postgres) encryption(c *Conn, b []byte) message {
+	switch {
+	case len(c.pending) == 0:
+	case b[0] == 'N':
+		return message{size: 1, id: c.answer(0, "no")}
+	case b[0] == 'S':
+		c.decoder = newTLS()
+		return message{size: 1, id: c.answer(0, "yes")}
+	}
+	return message{size: invalid}
+}
+
+func (d *postgres) readReply(kind byte, body pgBody) {
+	var result string
+	switch kind {
+	case 'D':
+		if d.row == "" {
+			d.row = "(" + strings.Join(body.values(), ", ") + ")"
+		}
+	case 'C', 's':
+		result, d.row = words(body.string(), d.row), ""
+	case 'E':
+		fields := pgFields(body)
+		if result = "error " + fields['C']; fields['V'] == "ERROR" { // a failed login names the user
+			result += " " + tidy(fields['M'], maxPart)
+		}
+	case 'Z':
+		d.idle = body.int(1) == 'I'
+	}
+	if result != "" && len(d.results) < maxItems {
+		d.results = append(d.results, result)
+	}
+}
+
+// pgFields returns the fields of an ErrorResponse. 'V' is the severity in English, if the server is a
+// pooler or an old one that only sends 'S'.
+func pgFields(body pgBody) map[byte]string {
+	fields := map[byte]string{}
+	for field := body.string(); field != ""; field = body.string() {
+		fields[field[0]] = field[1:]
+	}
+	fields['V'] = cmp.Or(fields['V'], fields['S'])
+	return fields
+}
+
+// reject fails a request as if its first message had. Within a transaction it does not, because the
+// server would not know that the transaction is aborted.
+func (d *postgres) reject(_ *Conn, i int) (reply []byte, text string) {
+	const fields = "SERROR\x00VERROR\x00C53200\x00Mout of memory\x00\x00"
+	if i > 0 || !d.idle {
+		return nil, ""
+	}
+	reply = binary.BigEndian.AppendUint32([]byte("E"), uint32(pgHeader-1+len(fields)))
+	return append(reply, fields+"Z\x00\x00\x00\x05I"...), "error 53200 out of memory"
+}

@@ -1,0 +1,231 @@
+package wire
+
+import (
+	"bytes"
+	"crypto/sha1" //nolint:gosec // Redis names scripts by SHA-1
+	"encoding/hex"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const (
+	// maxDepth bounds the recursion on nested values.
+	maxDepth = 32
+	// maxItems is how many elements of an aggregate are kept. More would not fit in a line.
+	maxItems = 48
+	// scriptDigits is how much of its hash names a script.
+	scriptDigits = 4
+)
+
+// resp decodes RESP2 and RESP3, the protocol of Redis (redis.io, "Redis serialization protocol
+// specification"). Each command is a request, and replies come in the same order.
+type resp struct {
+	multi      bool // between MULTI and EXEC
+	subscribed bool // in RESP2, arrays may be published messages
+	confirming int  // further confirmations of the last answered (un)subscription
+}
+
+func newRESP() decoder { return &resp{} }
+
+// respValue is a value of any type. kind is its first byte, or '_' for every null.
+type respValue struct {
+	kind  byte
+	text  string
+	items []respValue
+}
+
+// readRESP returns the value at the beginning of b and its size, or incomplete or invalid.
+func readRESP(b []byte, depth int) (respValue, int) {
+	if len(b) == 0 {
+		return respValue{}, incomplete
+	}
+	v := respValue{kind: b[0]}
+	if depth > maxDepth || !strings.Contains("+-:_#,($!=*~>%|", string(b[:1])) {
+		return v, invalid
+	}
+	at := bytes.IndexByte(b, '\n') + 1
+	if at == 0 {
+		return v, incomplete
+	}
+	head := strings.TrimSuffix(string(b[1:at-1]), "\r")
+	if strings.IndexByte("+-:_#,(", v.kind) >= 0 {
+		v.text = head
+		return v, at
+	}
+	n, err := strconv.Atoi(head)
+	switch {
+	case err != nil || n < -1 || n > maxMessage:
+		return v, invalid
+	case n == -1:
+		return respValue{kind: '_'}, at
+	case v.kind == '$' || v.kind == '!' || v.kind == '=':
+		if len(b) < at+n+len("\r\n") {
+			return v, incomplete
+		}
+		if string(b[at+n:at+n+len("\r\n")]) != "\r\n" {
+			return v, invalid
+		}
+		v.text = string(b[at : at+n])
+		return v, at + n + len("\r\n")
+	case v.kind == '%':
+		n *= 2
+	case v.kind == '|': // attributes, followed by the value that they describe
+		n = 2*n + 1
+	}
+	var item respValue
+	for range n {
+		var size int
+		if item, size = readRESP(b[at:], depth+1); size <= 0 {
+			return v, size
+		}
+		if at += size; len(v.items) < maxItems {
+			v.items = append(v.items, item)
+		}
+	}
+	if v.kind == '|' {
+		return item, at
+	}
+	return v, at
+}
+
+func (v respValue) String() string {
+	switch v.kind {
+	case '_':
+		return "nil"
+	case '-', '!':
+		return "error " + tidy(v.text, maxPart)
+	case '+', ':', ',', '(':
+		return tidy(v.text, maxPart)
+	case '#':
+		return strconv.FormatBool(v.text == "t")
+	case '$', '=':
+		return value(v.text, maxPart)
+	}
+	items := make([]string, len(v.items))
+	for i, item := range v.items {
+		items[i] = item.String()
+	}
+	return cut("["+strings.Join(items, " ")+"]", maxLine)
+}
+
+// readCommand returns the words of the command at the beginning of b, and its size.
+func readCommand(b []byte) (args []string, size int) {
+	if b[0] != '*' {
+		inline, _, complete := bytes.Cut(b, []byte("\n"))
+		switch {
+		case bytes.ContainsFunc(inline, func(r rune) bool { return r < ' ' && r != '\r' && r != '\t' }):
+			return nil, invalid
+		case !complete:
+			return nil, incomplete
+		}
+		return strings.Fields(string(inline)), len(inline) + 1
+	}
+	v, size := readRESP(b, 0)
+	for _, item := range v.items {
+		args = append(args, item.text)
+	}
+	return args, size
+}
+
+func (d *resp) fromClient(c *Conn, b []byte) message {
+	args, size := readCommand(b)
+	if size <= 0 || len(args) == 0 {
+		return message{size: size}
+	}
+	r := command(args)
+	if r.Op == "CLIENT REPLY" { // from here on, commands may have no reply
+		return message{size: invalid}
+	}
+	id := c.ask(r, len(args)-1)
+	if d.multi || r.Op == "MULTI" || strings.HasSuffix(r.Op, "SUBSCRIBE") {
+		c.commit(id)
+	}
+	switch r.Op {
+	case "MULTI":
+		d.multi = true
+	case "EXEC", "DISCARD", "RESET":
+		d.multi = false
+	}
+	return message{size: size, id: id}
+}
+
+// command describes a command.
+func command(args []string) Request {
+	op, args := strings.ToUpper(args[0]), args[1:]
+	if slices.Contains([]string{"CLIENT", "SCRIPT", "FUNCTION", "CONFIG", "ACL", "CLUSTER", "SENTINEL"}, op) && len(args) > 0 {
+		op, args = op+" "+strings.ToUpper(args[0]), args[1:]
+	}
+	switch name, _, _ := strings.Cut(op, " "); name {
+	case "AUTH", "HELLO", "SELECT", "CLIENT", "PING", "ECHO", "QUIT", "INFO", "COMMAND", "READONLY", "CLUSTER", "SENTINEL":
+		return background(op)
+	case "CONFIG", "ACL", "MIGRATE", "FUNCTION": // their arguments may be passwords
+		return Request{Op: op, Text: op}
+	}
+	if len(args) > 0 {
+		switch op {
+		case "EVAL", "EVAL_RO", "SCRIPT LOAD":
+			sum := sha1.Sum([]byte(args[0])) //nolint:gosec // see the import
+			op, args = op+" "+hex.EncodeToString(sum[:])[:scriptDigits], args[min(2, len(args)):]
+		case "EVALSHA", "EVALSHA_RO":
+			op, args = op+" "+strings.ToLower(args[0][:min(scriptDigits, len(args[0]))]), args[min(2, len(args)):]
+		case "FCALL", "FCALL_RO":
+			op, args = op+" "+args[0], args[min(2, len(args)):]
+		}
+	}
+	text := []string{op}
+	for _, arg := range args[:min(maxItems, len(args))] {
+		text = append(text, value(arg, maxValue))
+	}
+	// Most clients load a script only when the server lacks it.
+	isSetup := strings.HasPrefix(op, "SCRIPT LOAD") || op == "SCRIPT EXISTS"
+	return Request{Op: op, Text: strings.Join(text, " "), Background: isSetup}
+}
+
+func (d *resp) fromServer(c *Conn, b []byte) message {
+	v, size := readRESP(b, 0)
+	if size <= 0 || d.unsolicited(c, v) || len(c.pending) == 0 {
+		return message{size: size}
+	}
+	text := v.String()
+	// These replies describe the server and its users.
+	switch name, _, _ := strings.Cut(c.pending[0].op, " "); name {
+	case "AUTH", "HELLO", "CLIENT", "ECHO", "INFO", "COMMAND", "CONFIG", "ACL", "SENTINEL":
+		if text = "OK"; v.kind == '-' || v.kind == '!' {
+			code, _, _ := strings.Cut(v.text, " ") // the rest may repeat the arguments
+			text = "error " + code
+		}
+	case "RESET":
+		d.subscribed = false
+	}
+	return message{size: size, id: c.answer(0, text)}
+}
+
+// unsolicited reports whether v is not the reply to the oldest command. A subscription is confirmed
+// once for each channel, and the first confirmation is its reply.
+func (d *resp) unsolicited(c *Conn, v respValue) bool {
+	if len(v.items) < 3 {
+		return v.kind == '>'
+	}
+	kind := strings.ToUpper(v.items[0].text)
+	awaited := len(c.pending) > 0 && c.pending[0].op == kind
+	if !strings.HasSuffix(kind, "SUBSCRIBE") || !awaited && !d.subscribed && v.kind != '>' {
+		return v.kind == '>' || d.subscribed && strings.HasSuffix(kind, "MESSAGE")
+	}
+	d.subscribed = v.kind == '*' && v.items[2].text != "0"
+	if d.confirming > 0 || !awaited {
+		d.confirming = max(0, d.confirming-1)
+		return true
+	}
+	channels, _ := c.pending[0].detail.(int)
+	d.confirming = max(0, channels-1)
+	return false
+}
+
+func (*resp) reject(_ *Conn, i int) (reply []byte, text string) {
+	const busy = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
+	if i > 0 {
+		return nil, ""
+	}
+	return []byte("-" + busy + "\r\n"), "error BUSY"
+}
