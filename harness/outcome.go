@@ -38,6 +38,8 @@ type Symptom struct {
 	Kind SymptomKind `json:"kind"`
 	// Limitation reports that the symptom is not a violation.
 	Limitation bool `json:"limitation,omitempty"`
+	// Timing reports that a slow host or server could have caused it, so that it must be repeated.
+	Timing bool `json:"timing,omitempty"`
 	// Property is the name of the property in package linearizability that it belongs to.
 	Property string `json:"property"`
 	// Detail describes it in one sentence, and Note in a few words, such as "two holders".
@@ -49,8 +51,38 @@ type Symptom struct {
 	At     time.Duration `json:"at_ns"`
 }
 
-// SymptomKind classifies symptoms, such as "two-holders" or "stuck".
+// SymptomKind classifies symptoms. The kind of a broken promise is the name of its property.
 type SymptomKind string
+
+// The symptoms that are checked for every lock.
+const (
+	// TwoHolders means that more clients believed that they held the lock than it allows.
+	TwoHolders SymptomKind = "two-holders"
+	// StaleHolder means that a holder still believed in a lease that had ended, when another client
+	// was granted the lock.
+	StaleHolder SymptomKind = "stale-holder"
+	// NeverTold means that such a holder got no loss signal after the fault, though the lock has one.
+	NeverTold SymptomKind = "never-told"
+	// SharedByThreads means that two threads of one client held the lock at once.
+	SharedByThreads SymptomKind = "shared-by-threads"
+	// LeaseLost means that an undisturbed holder lost the lock within its lease.
+	LeaseLost SymptomKind = "lease-lost"
+	// ExpiredGrant means that an undisturbed client was granted a lease that had already expired.
+	ExpiredGrant SymptomKind = "expired-grant"
+	// Stuck means that nobody held the lock, and an undisturbed client could not acquire it.
+	Stuck SymptomKind = "stuck"
+	// NoRecovery means that only the victim could not acquire it.
+	NoRecovery SymptomKind = "no-recovery"
+	// NotFreed means that the lock was refused after a successful release.
+	NotFreed SymptomKind = "not-freed"
+	// MissedRelease means that a waiter slept on while the lock was free.
+	MissedRelease SymptomKind = "missed-release"
+	// CallHangs means that a call did not return, and CallFails that it failed without a fault.
+	CallHangs SymptomKind = "call-hangs"
+	CallFails SymptomKind = "call-fails"
+	// RequestsContinue means that a client kept sending requests for a lock that it had given up.
+	RequestsContinue SymptomKind = "requests-continue"
+)
 
 // StepSpan is the true time in which a step of a script ran.
 type StepSpan struct {

@@ -1,6 +1,13 @@
 package scenario
 
-import "strconv"
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+)
 
 // The roles of a probe's clients, by index. Only the victim is disturbed.
 const (
@@ -37,14 +44,150 @@ type Probe struct {
 // Script names a sequence of calls.
 type Script string
 
-// Step names a part of a script in which the victim makes requests.
+// The scripts. Those with steps are also run with faults.
+const (
+	// ScriptTurn acquires the lock, holds it briefly and releases it, twice.
+	ScriptTurn Script = "turn"
+	// ScriptHold holds the lock for several leases while the contender waits. If the lease is not
+	// renewed, the victim overstays it and releases late.
+	ScriptHold Script = "hold"
+	// ScriptWait tries a held lock, waits for it, and is handed it.
+	ScriptWait Script = "wait"
+	// ScriptLongWait waits for longer than a lease.
+	ScriptLongWait Script = "long-wait"
+	// ScriptExpiry crashes the holder. The contender waits, and the observer only tries.
+	ScriptExpiry Script = "expiry"
+	// ScriptTakeover crashes the holder, whose next process then takes over.
+	ScriptTakeover Script = "takeover"
+	// ScriptIdle leaves a connected client idle for a lease.
+	ScriptIdle Script = "idle"
+	// ScriptShared is like ScriptTurn in shared mode, and ScriptReaders like ScriptHold with a second
+	// reader that comes and goes.
+	ScriptShared  Script = "shared"
+	ScriptReaders Script = "readers"
+	// ScriptDowngrade downgrades while a writer waits, and ScriptReenter acquires a held lock again.
+	ScriptDowngrade Script = "downgrade"
+	ScriptReenter   Script = "reenter"
+	// ScriptThreads contends for one lock from two threads of a client. ScriptTwoLocks holds one lock
+	// while it acquires and releases another.
+	ScriptThreads  Script = "threads"
+	ScriptTwoLocks Script = "two-locks"
+	// ScriptClose closes a client that holds one lock and waits for another.
+	ScriptClose Script = "close"
+	// ScriptBurst and ScriptTryBurst let all clients contend as fast as they can.
+	ScriptBurst    Script = "burst"
+	ScriptTryBurst Script = "try-burst"
+)
+
+// QueueScripts returns the scripts in which one client holds the lock and two others queue up. Their
+// names give the modes in that order, such as "queue-wrw" for a writer, a reader and a writer.
+func QueueScripts(shared bool) []Script {
+	if !shared {
+		return []Script{"queue-www"}
+	}
+	return []Script{"queue-www", "queue-wwr", "queue-wrw", "queue-wrr", "queue-rww", "queue-rwr", "queue-rrw", "queue-rrr"}
+}
+
+// Step names a part of a script.
 type Step string
+
+// The steps in which a fault can begin. Each belongs to one script.
+const (
+	StepAcquire       Step = "acquire"
+	StepHold          Step = "hold"
+	StepRenew         Step = "renew" // a manual renewal
+	StepRelease       Step = "release"
+	StepReacquire     Step = "reacquire" // of a lock that was used before
+	StepTry           Step = "try"       // of a held lock
+	StepWait          Step = "wait"      // the start of a wait
+	StepWaiting       Step = "waiting"   // between its requests
+	StepHandOff       Step = "hand-off"  // from the holder's release to the waiter's grant
+	StepTakeover      Step = "takeover"
+	StepAcquireShared Step = "acquire-shared"
+	StepHoldShared    Step = "hold-shared"
+	StepReleaseShared Step = "release-shared"
+	StepDowngrade     Step = "downgrade"
+	StepReenter       Step = "reenter"
+	StepReleaseInner  Step = "release-inner"
+)
+
+// The steps without faults.
+const (
+	StepIdle Step = "idle"
+	// StepRetry is an acquire, and StepLateRelease a release, by a victim whose lease has ended.
+	StepRetry       Step = "retry"
+	StepLateRelease Step = "late-release"
+	// StepRecover checks that the lock is available again, and StepReuse that the victim still works.
+	StepRecover Step = "recover"
+	StepReuse   Step = "reuse"
+)
 
 // ProbeFault names the fault of a probe.
 type ProbeFault string
 
+// The faults at a request.
+const (
+	// Turn holds the request back just long enough for the contender to make one attempt.
+	Turn ProbeFault = "turn"
+	// DelayRequest and DelayReply hold a message back until the contender has the lock.
+	DelayRequest ProbeFault = "delay-request"
+	DelayReply   ProbeFault = "delay-reply"
+	LoseRequest  ProbeFault = "lose-request"
+	LoseReply    ProbeFault = "lose-reply"
+	ResetRequest ProbeFault = "reset-request"
+	ResetReply   ProbeFault = "reset-reply"
+	ErrorReply   ProbeFault = "error-reply"
+	// CancelRequest and CancelReply cancel an acquire while that message is in flight.
+	CancelRequest ProbeFault = "cancel-request"
+	CancelReply   ProbeFault = "cancel-reply"
+)
+
+// The faults after a request was applied, or between requests.
+const (
+	Partition ProbeFault = "partition"
+	Pause     ProbeFault = "pause"
+	Crash     ProbeFault = "crash"
+)
+
+// The faults between requests.
+const (
+	Cancel         ProbeFault = "cancel"
+	ClockAhead     ProbeFault = "clock-ahead"
+	ClockBehind    ProbeFault = "clock-behind"
+	ServerRestart  ProbeFault = "server-restart"
+	ServerFailover ProbeFault = "server-failover"
+	// ServerClockAhead and ServerLosesWrites break the server's contract.
+	ServerClockAhead  ProbeFault = "server-clock-ahead"
+	ServerLosesWrites ProbeFault = "server-loses-writes"
+)
+
+// OnServer reports whether the fault disturbs every client.
+func (f ProbeFault) OnServer() bool {
+	return f == ServerRestart || f == ServerFailover || f.BreaksContract()
+}
+
+// BreaksContract reports whether no lock can be expected to withstand the fault.
+func (f ProbeFault) BreaksContract() bool { return f == ServerClockAhead || f == ServerLosesWrites }
+
+// OnClock reports whether the fault changes the victim's wall clock.
+func (f ProbeFault) OnClock() bool { return f == ClockAhead || f == ClockBehind }
+
+// Cancels reports whether the fault cancels the victim's acquire.
+func (f ProbeFault) Cancels() bool { return f == Cancel || f == CancelRequest || f == CancelReply }
+
 // Reaction names a variant of a probe.
 type Reaction string
+
+// The reactions.
+const (
+	// Stays means that the contender still holds the lock when the fault ends.
+	Stays Reaction = ""
+	// Leaves means that the contender has come and gone by then. The victim acquires again before it
+	// releases.
+	Leaves Reaction = "leaves"
+	// Overlaps means that the victim makes its next call while the request is in flight.
+	Overlaps Reaction = "overlaps"
+)
 
 // Point is a request of the victim, or the start of a step.
 type Point struct {
@@ -90,4 +233,71 @@ type Profile struct {
 	Deadline   bool `json:"deadline,omitempty"`
 	LossSignal bool `json:"loss_signal,omitempty"`
 	Tokens     bool `json:"tokens,omitempty"`
+}
+
+// clockShiftLeases is the size of a clock fault, in leases. It exceeds any allowance for skew that
+// is proportional to the lease, and any wait of a script.
+const clockShiftLeases = 60
+
+// Injected returns the fault that a world injects for the probe, given the ttl. ok is false if there
+// is none: the probe has no fault, or one that the harness or the backend applies.
+func (p Probe) Injected(ttl time.Duration) (f fault.Fault, ok bool) {
+	shift := int64(clockShiftLeases * max(ttl, p.Profile.Takeover.D()))
+	if p.Point.Index == 0 {
+		f, ok = map[ProbeFault]fault.Fault{
+			Partition:      {Kind: fault.Partition},
+			Pause:          {Kind: fault.Pause},
+			Crash:          {Kind: fault.Crash},
+			ClockAhead:     {Kind: fault.ClockOffset, Amount: shift},
+			ClockBehind:    {Kind: fault.ClockOffset, Amount: -shift},
+			ServerRestart:  {Kind: fault.StoreRestart, Target: fault.Store},
+			ServerFailover: {Kind: fault.StoreFailover, Target: fault.Store},
+		}[p.Fault]
+		return f, ok
+	}
+	at := func(k fault.Kind, m fault.Moment) fault.Fault {
+		return fault.Fault{Kind: k, Selector: fault.Selector{Moment: m, Nth: p.Point.Nth, Op: p.Point.Op}}
+	}
+	f, ok = map[ProbeFault]fault.Fault{
+		Turn:          at(fault.TargetedDelay, fault.Sent),
+		DelayRequest:  at(fault.TargetedDelay, fault.Sent),
+		DelayReply:    at(fault.TargetedDelay, fault.Applied),
+		LoseRequest:   at(fault.TargetedLoseRequest, fault.Sent),
+		LoseReply:     at(fault.TargetedLoseReply, fault.Applied),
+		ResetRequest:  at(fault.TargetedReset, fault.Sent),
+		ResetReply:    at(fault.TargetedReset, fault.Applied),
+		ErrorReply:    at(fault.TargetedReject, fault.Sent),
+		CancelRequest: at(fault.TargetedDelay, fault.Sent),
+		CancelReply:   at(fault.TargetedDelay, fault.Applied),
+		Partition:     at(fault.TargetedPartition, fault.Applied),
+		Pause:         at(fault.TargetedPause, fault.Applied),
+		Crash:         at(fault.TargetedCrash, fault.Applied),
+	}[p.Fault]
+	return f, ok
+}
+
+func (s Scenario) validateProbe() error {
+	p := s.Probe
+	if p == nil {
+		return nil
+	}
+	_, injected := p.Injected(s.TTL.D())
+	between := p.Point.Index == 0 && (p.Fault == "" || p.Fault == Cancel || p.Fault.BreaksContract())
+	m := p.Profile
+	switch {
+	case s.Clients < ProbeClients || s.Locks != 2:
+		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", ProbeClients)
+	case len(s.Plan) > 0 || s.Opening != nil || s.Moves != nil:
+		return errors.New("probe: cannot be combined with a plan, an opening or moves")
+	case !injected && !between:
+		return fmt.Errorf("probe: there is no fault %q at request %d", p.Fault, p.Point.Index)
+	case p.Point.Index < 0 || p.Point.Index > 0 && p.Point.Nth < 1:
+		return errors.New("probe: index and nth of a request count from 1")
+	case p.Reaction != Stays && p.Reaction != Leaves && p.Reaction != Overlaps:
+		return fmt.Errorf("probe: unknown reaction %q", p.Reaction)
+	case min(m.Lease, m.Takeover, m.RenewEvery, m.PollEvery, m.HandOff) < 0 ||
+		max(m.Lease, m.Takeover, m.RenewEvery, m.PollEvery, m.HandOff).D() > maxDuration:
+		return errors.New("probe: the durations of the profile must be between 0 and 720h")
+	}
+	return nil
 }

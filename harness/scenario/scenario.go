@@ -217,6 +217,9 @@ func (s Scenario) Validate() error {
 	if err := s.validateMoves(); err != nil {
 		return err
 	}
+	if err := s.validateProbe(); err != nil {
+		return err
+	}
 	for _, k := range s.Kinds {
 		if fault.Describe(k).Kind == "" {
 			return fmt.Errorf("kinds: unknown fault %q; available: %v", k, fault.Kinds())
