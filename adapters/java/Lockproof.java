@@ -1,0 +1,772 @@
+import java.io.BufferedReader;
+import java.io.FileDescriptor;
+import java.io.FileOutputStream;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.lang.reflect.Method;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.StringJoiner;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * Lockproof's adapter kit for Java: makes a lock library testable by locksim.
+ *
+ * <pre>{@code
+ * public class Adapter extends Lockproof<RLock> {
+ *   RedissonClient client;
+ *
+ *   protected void connect() {
+ *     var config = new Config().setLockWatchdogTimeout(env.ttl.toMillis());
+ *     config.useSingleServer().setAddress("redis://" + env.address);
+ *     client = Redisson.create(config);
+ *   }
+ *
+ *   protected RLock tryAcquire(Call call) {
+ *     var lock = client.getLock(call.key);
+ *     return lock.tryLock() ? lock : null;
+ *   }
+ *
+ *   protected void release(RLock lock) { lock.unlock(); }
+ *
+ *   public static void main(String[] args) { new Adapter().run(); }
+ * }
+ * }</pre>
+ *
+ * <p>Each client is a process with one adapter. Override {@link #tryAcquire} and {@link #release}, and of the
+ * rest what the library has; set the fields in the constructor. Each lease has a thread of its own, on which
+ * it is acquired, tested and released. An exception fails the call and leaves its outcome open; a release
+ * that failed may be called again.
+ *
+ * <p>The kit speaks the subject protocol (docs/subject-protocol.md) on standard input and output, and sends
+ * {@code System.out} to standard error. It needs Java 11 and nothing else.
+ *
+ * @param <L> a lock that is held: whatever {@link #release} needs
+ */
+public abstract class Lockproof<L> {
+  private static final long CONNECT_EVERY_MS = 200; // between attempts to connect
+  private static final int CONNECT_FAILURES = 3; // that an acquire waits through: clients that start together may collide once
+  private static final long CHECK_LIMIT_MS = 5000; // for isValid: half of what the harness allows for an answer
+  private static final long ROUNDING_NS = 1_000_000; // of a lease's length by a server that counts in milliseconds
+  private static final int MESSAGE_LIMIT = 2000; // characters of an error, far below the limit of a line
+
+  private static final FileOutputStream OUT = new FileOutputStream(FileDescriptor.out);
+
+  static {
+    System.setOut(System.err);
+  }
+
+  /** The library and its version, for reports. */
+  protected String name = getClass().getSimpleName();
+  /** Set it if the library calls back on a loss, and have it call {@link Call#lost}. */
+  protected boolean lossCallback;
+  /** Set it if the library has read locks, and look at {@link Call#shared}. */
+  protected boolean shared;
+  /** The number of holders that a semaphore admits. */
+  protected int permits = 1;
+  /** Set it if the server must remove keys that have not been written for {@code env.ttl}. */
+  protected boolean needsExpiry;
+  /** The settings and the server, from {@link #connect} and {@link #promises} on. */
+  protected volatile Env env;
+
+  /** Connects to the server in {@link #env}. It is called again until it throws no exception. */
+  protected void connect() throws Exception {}
+
+  /** Tries once to acquire {@code call.key}. Returns the lock, or null if another client holds it. */
+  protected abstract L tryAcquire(Call call) throws Exception;
+
+  /** Releases a lock. Throws {@link Lost} if the library says that it was no longer held. */
+  protected abstract void release(L lock) throws Exception;
+
+  /**
+   * Like {@link #tryAcquire}, but waits in the library's own way. Without it, the kit polls tryAcquire. The
+   * thread is interrupted when the caller gives up. After null it is called again.
+   */
+  protected L acquire(Call call) throws Exception {
+    throw new UnsupportedOperationException();
+  }
+
+  /** The library's "do I still hold it?". A holder that gets an exception or no answer does not use the lock. */
+  protected boolean isValid(L lock) throws Exception {
+    return true;
+  }
+
+  /** The time that the library says is left of the lease. It runs on any thread and must not block. */
+  protected Duration remaining(L lock) {
+    return null;
+  }
+
+  /** The fencing token, a positive number. */
+  protected long token(L lock) throws Exception {
+    return 0;
+  }
+
+  /** Acquires the lock again as its holder. Returns the inner lock, or null if it is refused. */
+  protected L reenter(L lock, Call call) throws Exception {
+    throw new UnsupportedOperationException();
+  }
+
+  /** Turns an exclusive lock into a shared one and returns that. After an exception, lock is released. */
+  protected L downgrade(L lock, Call call) throws Exception {
+    throw new UnsupportedOperationException();
+  }
+
+  /** Closes the client. Override it only if the library says that this releases its locks. */
+  protected void close() throws Exception {}
+
+  /** What the library promises beyond mutual exclusion, such as {@code Map.of("tokens", true)}. */
+  protected Map<String, ?> promises() {
+    return Map.of();
+  }
+
+  /** Serves the harness until standard input ends, and exits. */
+  public final void run() {
+    guard(new Server()::serve);
+    Runtime.getRuntime().halt(0); // without the library's shutdown hooks, which may wait for the server
+  }
+
+  /** Throw it from release, reenter or downgrade if the library says that the lease was already over. */
+  public static final class Lost extends Exception {
+    private static final long serialVersionUID = 1;
+  }
+
+  /** The settings of a run, and how this client reaches the server. What does not apply is null. */
+  public static final class Env {
+    /** Configure the library with these where it allows that. */
+    public final Duration ttl, renewEvery, pollEvery, requestTimeout;
+    /** The error of a clock's rate, such as 0.01. */
+    public final double maxClockDrift;
+    /** This client's proxy, as host:port and in parts. No fault reaches a connection to any other address. */
+    public final String address, host;
+    public final int port;
+    /** One proxy for each of several servers. */
+    public final List<String> addresses;
+    /** Shared by all clients if there is no server. */
+    public final String directory;
+    /** The bucket or table of this run, or a prefix for keys. */
+    public final String namespace;
+    /** Credentials, if the server needs them. */
+    public final String user, password, token;
+    public final Map<String, Object> tls;
+    /** This client's number and name. */
+    public final int client;
+    public final String owner;
+
+    @SuppressWarnings("unchecked")
+    private Env(Json request) {
+      Json settings = request.object("settings"), server = request.object("server");
+      ttl = Duration.ofNanos(settings.number("ttl_ns"));
+      renewEvery = Duration.ofNanos(settings.number("renew_every_ns"));
+      pollEvery = Duration.ofNanos(settings.number("poll_every_ns"));
+      requestTimeout = Duration.ofNanos(settings.number("request_timeout_ns"));
+      maxClockDrift = settings.number("max_clock_drift_ppm") / 1e6;
+      address = server.text("address");
+      int colon = address == null ? -1 : address.lastIndexOf(':');
+      host = colon < 0 ? null : address.substring(0, colon).replace("[", "").replace("]", "");
+      port = colon < 0 ? 0 : Integer.parseInt(address.substring(colon + 1));
+      addresses = (List<String>) server.getOrDefault("addresses", address == null ? List.of() : List.of(address));
+      directory = server.text("directory");
+      namespace = (String) server.getOrDefault("container", "");
+      user = server.text("user");
+      password = server.text("password");
+      token = server.text("token");
+      tls = (Json) server.get("tls");
+      client = (int) request.number("client");
+      owner = request.text("owner");
+    }
+  }
+
+  /** One attempt to acquire a lock, and the hold that follows if it succeeds. */
+  public final class Call {
+    /** The lock's name. */
+    public final String name;
+    /** The name within {@code env.namespace}. Use it unless the namespace is a table or bucket. */
+    public final String key;
+    /** A read lock is wanted. */
+    public final boolean shared;
+    /** False if the lease should not be renewed in the background. */
+    public final boolean renew;
+
+    private final Server server;
+    private final BlockingQueue<Action> jobs = new LinkedBlockingQueue<>();
+    private final List<Lease> leases = new ArrayList<>();
+    private volatile Long began, until;
+    private boolean lost;
+
+    private Call(Server server, Json request) {
+      this.server = server;
+      name = request.text("lock");
+      key = env.namespace.isEmpty() ? name : env.namespace + "-" + name;
+      shared = request.is("shared");
+      renew = !request.is("no_renewal");
+    }
+
+    /** Call it, on any thread, when the library reports a loss. */
+    public void lost() {
+      if (!lossCallback) {
+        fatal("the adapter uses call.lost: set lossCallback = true");
+      }
+      server.lose(this);
+    }
+
+    /**
+     * Says, in tryAcquire, that the server grants a lease of this length, so the holder stops in time. The
+     * lease counts from before the request, less a margin for clock drift.
+     */
+    public void validFor(Duration lease) {
+      Long since = began;
+      if (since == null) {
+        fatal("outside tryAcquire, call.validFor needs since: when the request was sent");
+      }
+      validFor(lease, since);
+    }
+
+    /** Like {@link #validFor(Duration)}, for acquire and renewals: since is a System.nanoTime() from before the request. */
+    public void validFor(Duration lease, long since) {
+      until = since + (long) (lease.toNanos() * (1 - env.maxClockDrift)) - ROUNDING_NS;
+    }
+  }
+
+  private final class Lease {
+    final long id;
+    final Call call;
+    final L lock;
+    volatile boolean ending; // its release has begun, so a loss is no news
+
+    Lease(long id, Call call, L lock) {
+      this.id = id;
+      this.call = call;
+      this.lock = lock;
+    }
+  }
+
+  /** A request that can be cancelled. */
+  private static final class Waiter {
+    private final CountDownLatch cancelled = new CountDownLatch(1);
+    private Thread thread; // while it may be interrupted
+
+    synchronized void cancel() {
+      cancelled.countDown();
+      if (thread != null) {
+        thread.interrupt();
+      }
+    }
+
+    /** Waits for at most nanos, and reports whether the request is cancelled. */
+    boolean await(long nanos) throws InterruptedException {
+      return cancelled.await(nanos, TimeUnit.NANOSECONDS);
+    }
+
+    synchronized void allowInterrupt() {
+      thread = Thread.currentThread();
+      if (cancelled.getCount() == 0) {
+        thread.interrupt();
+      }
+    }
+
+    /** Keeps an interrupt that came too late from failing the release. */
+    synchronized void forbidInterrupt() {
+      thread = null;
+      Thread.interrupted();
+    }
+  }
+
+  /** The server's monitor orders the messages, and guards the leases and their loss. */
+  private final class Server {
+    private final Set<String> overridden = new HashSet<>();
+    private final Map<Long, Waiter> waiters = new ConcurrentHashMap<>();
+    private final Map<Long, Lease> leases = new ConcurrentHashMap<>();
+    private volatile boolean connected;
+    private volatile int connectFailures;
+    private volatile String connectError = "no answer yet";
+
+    Server() {
+      Set<String> declared = new HashSet<>();
+      for (Class<?> c = Lockproof.this.getClass(); c != Lockproof.class; c = c.getSuperclass()) {
+        for (Method m : c.getDeclaredMethods()) {
+          declared.add(m.getName() + List.of(m.getParameterTypes())); // an override has a bridge with the erased types
+        }
+      }
+      for (Method m : Lockproof.class.getDeclaredMethods()) {
+        if (declared.contains(m.getName() + List.of(m.getParameterTypes()))) {
+          overridden.add(m.getName());
+        }
+      }
+    }
+
+    void serve() throws Exception {
+      var in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+      for (String line; (line = in.readLine()) != null; ) {
+        dispatch((Json) new Parser(line).value());
+      }
+    }
+
+    synchronized void send(Json message) {
+      try {
+        OUT.write(Json.format(message).concat("\n").getBytes(StandardCharsets.UTF_8));
+      } catch (IOException e) {
+        Runtime.getRuntime().halt(0); // the harness is gone
+      }
+    }
+
+    void answer(Json request, String type, Json fields) {
+      waiters.remove(request.number("id"));
+      send(fields.with("type", type).with("id", request.number("id")));
+    }
+
+    void refuse(Json request, String message, boolean definite) {
+      answer(request, "error", new Json().with("message", message).with("definite", definite));
+    }
+
+    void fail(Json request, Exception error) {
+      if (error instanceof Lost && request.containsKey("lease")) {
+        answer(request, "lost", new Json().with("at_ns", System.nanoTime()));
+      } else {
+        refuse(request, explain(error), false);
+      }
+    }
+
+    Waiter cancellable(Json request) {
+      var waiter = new Waiter();
+      waiters.put(request.number("id"), waiter);
+      return waiter;
+    }
+
+    void dispatch(Json request) {
+      String type = request.text("type");
+      if (type.equals("describe")) {
+        describe(request);
+      } else if (type.equals("init")) {
+        env = new Env(request);
+        answer(request, "ok", new Json().with("protocol", 1));
+        start(this::keepConnecting);
+      } else if (type.equals("acquire")) {
+        Waiter waiter = cancellable(request);
+        start(() -> hold(request, waiter));
+      } else if (type.equals("cancel")) {
+        waiters.getOrDefault(request.number("id"), new Waiter()).cancel();
+      } else if (type.equals("check")) {
+        check(request);
+      } else if (List.of("release", "reenter", "downgrade").contains(type) && overridden.contains(type)) {
+        enqueue(request, cancellable(request));
+      } else if (type.equals("close") && overridden.contains(type)) {
+        start(() -> closeAll(request));
+      } else {
+        refuse(request, "the adapter cannot " + type, true);
+      }
+    }
+
+    void describe(Json request) {
+      if (env == null) {
+        env = new Env(request);
+      }
+      Json can = new Json().with("shared", shared).with("loss", lossCallback || overridden.contains("isValid"))
+          .with("reentrant", overridden.contains("reenter")).with("downgrade", overridden.contains("downgrade"))
+          .with("close", overridden.contains("close")).with("expiry", needsExpiry);
+      can.values().removeAll(List.of(false));
+      answer(request, "ok", new Json().with("protocol", 1).with("name", name).with("promises", promises())
+          .with("can", can.keySet()).with("permits", permits == 1 ? null : permits));
+    }
+
+    void keepConnecting() throws InterruptedException {
+      while (!connected) {
+        try {
+          connect();
+          connected = true;
+        } catch (Exception e) {
+          if (connectFailures == 0) {
+            e.printStackTrace();
+          }
+          connectError = explain(e);
+          connectFailures++;
+          Thread.sleep(CONNECT_EVERY_MS);
+        }
+      }
+    }
+
+    /** The thread of a lease: acquires it, and makes all later calls on it. */
+    void hold(Json request, Waiter waiter) throws Exception {
+      for (int limit = connectFailures + CONNECT_FAILURES; !connected; ) {
+        if (connectFailures >= limit || waiter.await(TimeUnit.MILLISECONDS.toNanos(CONNECT_EVERY_MS / 10))) {
+          refuse(request, "cannot connect: " + connectError, true);
+          return;
+        }
+      }
+      Call call = obtain(request, waiter);
+      while (call != null && !(call.leases.isEmpty() && call.jobs.isEmpty())) {
+        try {
+          call.jobs.take().run();
+        } catch (InterruptedException e) {
+          // The library interrupted its holder, or restored the flag. Later requests still need this thread.
+        }
+      }
+    }
+
+    /** Answers an acquire, and returns its call if it was granted. */
+    Call obtain(Json request, Waiter waiter) throws Exception {
+      boolean waits = overridden.contains("acquire") && !request.is("try");
+      Call call = null;
+      for (long pause = 0; !waiter.await(pause); pause = env.pollEvery.toNanos()) {
+        call = new Call(this, request);
+        L lock;
+        try {
+          if (waits) {
+            waiter.allowInterrupt();
+          } else {
+            call.began = System.nanoTime();
+          }
+          lock = waits ? acquire(call) : tryAcquire(call);
+        } catch (Exception e) {
+          fail(request, e);
+          return null;
+        } finally {
+          waiter.forbidInterrupt();
+          call.began = null;
+        }
+        if (lock != null) {
+          grant(request, call, lock);
+          return call;
+        }
+        if (request.is("try")) {
+          answer(request, "held", new Json());
+          return null;
+        }
+      }
+      refuse(request, "the caller gave up", !waits || call == null);
+      return null;
+    }
+
+    void grant(Json request, Call call, L lock) {
+      var lease = new Lease(request.number("id"), call, lock);
+      var fields = new Json();
+      guard(() -> fields.put("token", token(lock)));
+      fields.putAll(validity(lease, System.nanoTime()));
+      synchronized (this) {
+        leases.put(lease.id, lease);
+        call.leases.add(lease);
+        answer(request, "ok", fields);
+        if (call.lost) {
+          sendLost(lease);
+        }
+      }
+    }
+
+    Json validity(Lease lease, long at) {
+      Duration left = remaining(lease.lock);
+      Long until = lease.call.until;
+      if (left == null && until != null) {
+        left = Duration.ofNanos(until - at);
+      }
+      return new Json().with("at_ns", at).with("valid_ns", left == null ? null : left.toNanos());
+    }
+
+    void sendLost(Lease lease) {
+      send(new Json().with("type", "lost").with("lease", lease.id).with("at_ns", System.nanoTime()));
+    }
+
+    synchronized void lose(Call call) {
+      List<Lease> holding = new ArrayList<>(call.leases);
+      holding.removeIf(lease -> lease.ending);
+      if (!call.lost && (call.leases.isEmpty() || !holding.isEmpty())) {
+        call.lost = true;
+        holding.forEach(this::sendLost);
+      }
+    }
+
+    void check(Json request) {
+      long at = System.nanoTime();
+      Lease lease;
+      synchronized (this) {
+        lease = leases.get(request.number("lease"));
+        if (lease != null && overridden.contains("isValid") && !lease.call.lost && !lease.ending) {
+          var asking = new FutureTask<Void>(() -> {
+            if (!lease.ending && !isValid(lease.lock)) {
+              lose(lease.call);
+            }
+            return null;
+          });
+          lease.call.jobs.add(asking::run);
+          start(() -> report(request, lease, at, answers(asking)));
+          return;
+        }
+      }
+      report(request, lease, at, true);
+    }
+
+    /** Reports whether isValid answered in time. */
+    boolean answers(FutureTask<Void> asking) throws InterruptedException {
+      try {
+        asking.get(CHECK_LIMIT_MS, TimeUnit.MILLISECONDS);
+        return true;
+      } catch (ExecutionException | TimeoutException e) {
+        System.err.println("isValid: " + explain(e));
+        asking.cancel(false);
+        return false;
+      }
+    }
+
+    void report(Json request, Lease lease, long at, boolean sure) {
+      Json fields = lease != null && sure ? validity(lease, at) : new Json().with("at_ns", at).with("valid_ns", 0);
+      synchronized (this) {
+        if (lease == null || lease.call.lost) {
+          fail(request, new Lost());
+        } else {
+          answer(request, "ok", fields);
+        }
+      }
+    }
+
+    /** Hands a release, reenter or downgrade to the thread of its lease. */
+    synchronized void enqueue(Json request, Waiter waiter) {
+      Lease lease = leases.get(request.number("lease"));
+      if (lease == null) {
+        fail(request, new Lost());
+        return;
+      }
+      lease.call.jobs.add(() -> {
+        if (!leases.containsKey(lease.id)) {
+          fail(request, new Lost());
+        } else if (request.text("type").equals("release")) {
+          end(request, lease);
+        } else {
+          derive(request, lease, waiter);
+        }
+      });
+    }
+
+    synchronized void forget(Lease lease) {
+      leases.remove(lease.id);
+      lease.call.leases.remove(lease);
+    }
+
+    void end(Json request, Lease lease) {
+      lease.ending = true;
+      try {
+        release(lease.lock);
+        forget(lease);
+        answer(request, "ok", new Json());
+      } catch (Exception e) {
+        if (e instanceof Lost) {
+          forget(lease);
+        }
+        fail(request, e);
+      }
+    }
+
+    /** Answers a reenter or a downgrade. */
+    void derive(Json request, Lease lease, Waiter waiter) {
+      boolean downgrades = request.text("type").equals("downgrade");
+      L lock = null;
+      Exception error = null;
+      try {
+        waiter.allowInterrupt();
+        lease.call.began = System.nanoTime();
+        lock = downgrades ? downgrade(lease.lock, lease.call) : reenter(lease.lock, lease.call);
+      } catch (Exception e) {
+        error = e;
+      }
+      waiter.forbidInterrupt();
+      lease.call.began = null;
+      if (downgrades && lock == null) {
+        error = error != null ? error : new IllegalStateException("downgrade returned no lock");
+        lease.ending = true;
+        try {
+          release(lease.lock);
+        } catch (Exception e) {
+          e.printStackTrace();
+        }
+      }
+      if (downgrades) {
+        forget(lease);
+      }
+      if (error != null) {
+        fail(request, error);
+      } else if (lock == null) {
+        answer(request, "held", new Json());
+      } else {
+        grant(request, lease.call, lock);
+      }
+    }
+
+    void closeAll(Json request) {
+      leases.values().forEach(lease -> lease.ending = true);
+      waiters.values().forEach(Waiter::cancel);
+      try {
+        if (connected) {
+          close();
+        }
+        answer(request, "ok", new Json());
+      } catch (Exception e) {
+        fail(request, e);
+      }
+    }
+  }
+
+  private interface Action {
+    void run() throws Exception;
+  }
+
+  private static void start(Action action) {
+    new Thread(() -> guard(action)).start();
+  }
+
+  /** Runs action. Whatever it throws, such as a NoClassDefFoundError, would leave a request unanswered, so it is fatal. */
+  private static void guard(Action action) {
+    try {
+      action.run();
+    } catch (Throwable e) {
+      e.printStackTrace();
+      fatal(explain(e));
+    }
+  }
+
+  private static void fatal(String message) {
+    System.err.println("lockproof: " + message);
+    Runtime.getRuntime().halt(1);
+  }
+
+  /** Returns an error with its causes, which is where frameworks put the reason. */
+  private static String explain(Throwable error) {
+    var text = new StringBuilder(error.toString());
+    for (Throwable e = error.getCause(); e != null && text.length() < MESSAGE_LIMIT; e = e.getCause()) {
+      text.append("; caused by ").append(e);
+    }
+    return text.substring(0, Math.min(text.length(), MESSAGE_LIMIT));
+  }
+
+  /** A JSON object. The JDK has no JSON library. */
+  private static final class Json extends LinkedHashMap<String, Object> {
+    private static final long serialVersionUID = 1;
+
+    Json with(String key, Object value) {
+      if (value != null) {
+        put(key, value);
+      }
+      return this;
+    }
+
+    String text(String key) {
+      return (String) get(key);
+    }
+
+    long number(String key) {
+      return ((Number) getOrDefault(key, 0)).longValue();
+    }
+
+    boolean is(String key) {
+      return Boolean.TRUE.equals(get(key));
+    }
+
+    Json object(String key) {
+      return (Json) getOrDefault(key, new Json());
+    }
+
+    static String format(Object value) {
+      if (value instanceof Map) {
+        var fields = new StringJoiner(",", "{", "}");
+        for (Map.Entry<?, ?> e : ((Map<?, ?>) value).entrySet()) {
+          fields.add(format(e.getKey()).concat(":").concat(format(e.getValue())));
+        }
+        return fields.toString();
+      }
+      if (value instanceof Iterable) {
+        var elements = new StringJoiner(",", "[", "]");
+        for (Object e : (Iterable<?>) value) {
+          elements.add(format(e));
+        }
+        return elements.toString();
+      }
+      if (value == null || value instanceof Number || value instanceof Boolean) {
+        return String.valueOf(value);
+      }
+      var text = new StringBuilder("\"");
+      for (char c : (value instanceof Duration ? ((Duration) value).toNanos() + "ns" : value.toString()).toCharArray()) {
+        if (c < ' ' || c == '"' || c == '\\') {
+          text.append(String.format("\\u%04x", (int) c));
+        } else {
+          text.append(c);
+        }
+      }
+      return text.append('"').toString();
+    }
+  }
+
+  /** Parses JSON from the harness, which is known to be valid. */
+  private static final class Parser {
+    private final String text;
+    private int next;
+
+    Parser(String text) {
+      this.text = text;
+    }
+
+    /** Skips white space and separators, and consumes c if it comes next. */
+    private boolean take(char c) {
+      while (" \t\r,:".indexOf(text.charAt(next)) >= 0) {
+        next++;
+      }
+      boolean found = text.charAt(next) == c;
+      next += found ? 1 : 0;
+      return found;
+    }
+
+    Object value() {
+      if (take('{')) {
+        var object = new Json();
+        while (!take('}')) {
+          object.with((String) value(), value());
+        }
+        return object;
+      }
+      if (take('[')) {
+        var array = new ArrayList<Object>();
+        while (!take(']')) {
+          array.add(value());
+        }
+        return array;
+      }
+      return take('"') ? string() : literal();
+    }
+
+    private String string() {
+      var s = new StringBuilder();
+      for (char c; (c = text.charAt(next++)) != '"'; s.append(c)) {
+        if (c == '\\' && text.charAt(next) == 'u') {
+          c = (char) Integer.parseInt(text.substring(next + 1, next += 5), 16);
+        } else if (c == '\\') {
+          c = "\"\\/\b\f\n\r\t".charAt("\"\\/bfnrt".indexOf(text.charAt(next++)));
+        }
+      }
+      return s.toString();
+    }
+
+    private Object literal() {
+      int start = next;
+      while (" \t\r,]}".indexOf(text.charAt(next)) < 0) {
+        next++;
+      }
+      String word = text.substring(start, next);
+      if (Character.isLetter(word.charAt(0))) {
+        return word.equals("null") ? null : Boolean.valueOf(word);
+      }
+      try {
+        return Long.valueOf(word);
+      } catch (NumberFormatException e) {
+        return Double.valueOf(word);
+      }
+    }
+  }
+}

@@ -1,0 +1,410 @@
+// Lockproof's adapter kit for Node: makes a lock library testable by locksim.
+//
+//   import { run } from './lockproof.cjs'
+//   import Redis from 'ioredis'
+//   import { Mutex } from 'redis-semaphore'
+//
+//   let redis
+//   run({
+//     lossCallback: true,
+//     connect(env) { redis = new Redis(env.port, env.host) },
+//     async tryAcquire(call) {
+//       const options = { lockTimeout: call.env.ttl, acquireAttemptsLimit: 1, onLockLost: call.lost }
+//       const mutex = new Mutex(redis, call.key, options)
+//       return (await mutex.tryAcquire()) && mutex
+//     },
+//     release: mutex => mutex.release(),
+//   })
+//
+// The kit speaks the subject protocol (docs/subject-protocol.md) on standard input and output. From its
+// import on, whatever else is written to process.stdout goes to standard error. An unhandled rejection is
+// logged and does not end the process. Durations are in milliseconds. It needs Node 18 and nothing else.
+'use strict'
+
+/**
+ * A lock library under test. Each client is a process with one adapter. Write tryAcquire and release, and of
+ * the rest what the library has. All functions but remaining, token and promises may be async. An exception
+ * fails the call and leaves its outcome open; a release that failed may be called again.
+ *
+ * @template Lock whatever tryAcquire or acquire returns
+ * @typedef {object} Adapter
+ * @property {string} [name] The library and its version, for reports.
+ * @property {(env: Env) => unknown} [connect] Connects to the server. It is called again until it succeeds.
+ * @property {(call: Call) => Lock | Promise<Lock>} tryAcquire Tries once to acquire call.key. Returns the
+ *   lock, or null, undefined or false if another client holds it.
+ * @property {(lock: Lock) => unknown} release Throws Lost if the library says that the lock was no longer held.
+ * @property {(call: Call) => Promise<Lock>} [acquire] Like tryAcquire, but waits in the library's own way.
+ *   Without it, the kit polls tryAcquire. It must settle soon after call.signal aborts. If it returns no lock,
+ *   it is called again.
+ * @property {boolean} [lossCallback] Set it if the library calls back on a loss, and pass it call.lost.
+ * @property {(lock: Lock) => boolean | Promise<boolean>} [isValid] The library's "do I still hold it?". A holder
+ *   that gets an exception or no answer does not use the lock.
+ * @property {(lock: Lock) => number} [remaining] The time that the library says is left of the lease.
+ * @property {(lock: Lock) => number | bigint | string} [token] The fencing token, a positive integer.
+ * @property {boolean} [shared] Set it if the library has read locks, and look at call.shared.
+ * @property {(lock: Lock, call: Call) => Lock | Promise<Lock>} [reenter] Acquires the lock again as its holder.
+ *   Returns the inner lock, or none if it is refused.
+ * @property {(lock: Lock, call: Call) => Lock | Promise<Lock>} [downgrade] Turns an exclusive lock into a shared
+ *   one and returns that. After an exception, lock is released.
+ * @property {number} [permits] The number of holders that a semaphore admits.
+ * @property {() => unknown} [close] Closes the client. Write it only if that is said to release its locks.
+ * @property {boolean} [needsExpiry] Set it if the server must remove keys that have not been written for env.ttl.
+ * @property {(env: Env) => object} [promises] What the library promises beyond mutual exclusion, such as { tokens: true }.
+ */
+
+const CONNECT_EVERY = 200 // between attempts to connect
+const CONNECT_FAILURES = 3 // that an acquire waits through: clients that start together may collide once
+const CHECK_LIMIT = 5000 // for isValid: half of what the harness allows for an answer
+const ROUNDING = 1 // of a lease's length by a server that counts in milliseconds
+const MESSAGE_LIMIT = 2000 // characters of an error, far below the limit of a line
+
+const write = process.stdout.write.bind(process.stdout)
+process.stdout.write = process.stderr.write.bind(process.stderr)
+process.stdout.on('error', () => process.exit(0)) // the harness is gone
+
+/** Throw it from release, reenter or downgrade if the library says that the lease was already over. */
+class Lost extends Error {}
+
+/** The settings of a run, and how this client reaches the server. */
+class Env {
+  constructor({ settings, server = {}, client = 0, owner }) {
+    const ms = ns => Math.ceil(ns / 1e6)
+    /** Configure the library with these four where it allows that. */
+    this.ttl = ms(settings.ttl_ns)
+    this.renewEvery = ms(settings.renew_every_ns)
+    this.pollEvery = ms(settings.poll_every_ns)
+    this.requestTimeout = ms(settings.request_timeout_ns)
+    /** The error of a clock's rate, such as 0.01. */
+    this.maxClockDrift = settings.max_clock_drift_ppm / 1e6
+    /** This client's number and name. */
+    this.client = client
+    this.owner = owner
+    /** This client's proxy, as host:port and in parts. No fault reaches a connection to any other address. */
+    this.address = server.address
+    const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(server.address ?? '') ?? []
+    this.host = host
+    this.port = port && Number(port)
+    /** One proxy for each of several servers. */
+    this.addresses = server.addresses ?? (server.address ? [server.address] : [])
+    /** Shared by all clients if there is no server. */
+    this.directory = server.directory
+    /** The bucket or table of this run, or a prefix for keys. */
+    this.namespace = server.container ?? ''
+    /** Credentials, if the server needs them. */
+    this.user = server.user
+    this.password = server.password
+    this.token = server.token
+    this.tls = server.tls
+  }
+}
+
+/** One attempt to acquire a lock, and the hold that follows if it succeeds. */
+class Call {
+  #server
+  #hold
+
+  constructor(server, request, hold) {
+    this.#server = server
+    this.#hold = hold
+    /** @type {Env} */
+    this.env = server.env
+    /** The lock's name. */
+    this.name = request.lock
+    /** The name within env.namespace. Use it unless the namespace is a table or bucket. */
+    this.key = this.env.namespace ? `${this.env.namespace}-${this.name}` : this.name
+    /** A read lock is wanted. */
+    this.shared = Boolean(request.shared)
+    /** False if the lease should not be renewed in the background. */
+    this.renew = !request.no_renewal
+  }
+
+  /** @returns {AbortSignal} Aborts when the caller gives up. */
+  get signal() {
+    return this.#hold.signal
+  }
+
+  /** @returns {() => void} The function to call when the library reports a loss. */
+  get lost() {
+    if (!this.#server.adapter.lossCallback) fatal('the adapter uses call.lost: set lossCallback: true')
+    return () => this.#server.lose(this.#hold)
+  }
+
+  /**
+   * Says that the server grants a lease of this length, so the holder stops in time. The lease counts from
+   * before the request, less a margin for clock drift. In tryAcquire the kit knows that time. In acquire and
+   * after a renewal, pass a process.hrtime.bigint() from before the request.
+   */
+  validFor(ms, since = this.#hold.began) {
+    if (since === undefined) fatal('outside tryAcquire, call.validFor needs since: when the request was sent')
+    this.#hold.until = since + nanoseconds(ms * (1 - this.env.maxClockDrift) - ROUNDING)
+  }
+}
+
+/** The kit's side of a Call. */
+class Hold {
+  leases = new Set()
+  lost = false
+  turn = Promise.resolve() // the last release, reenter or downgrade
+
+  constructor(server, request) {
+    this.call = new Call(server, request, this)
+  }
+
+  /** Returns the lock that attempt returns, or undefined. */
+  async attempt(signal, waits, attempt) {
+    this.signal = signal
+    this.began = waits ? undefined : now()
+    try {
+      const lock = await attempt(this.call)
+      return lock === null || lock === false ? undefined : lock
+    } finally {
+      this.began = undefined
+    }
+  }
+}
+
+class Server {
+  waiters = new Map() // the AbortControllers of requests in progress
+  leases = new Map()
+  connected = false
+  connectFailures = 0
+  connectError = 'no answer yet'
+
+  constructor(adapter) {
+    this.adapter = adapter
+  }
+
+  answer(request, type, fields) {
+    this.waiters.delete(request.id)
+    send({ type, id: request.id, ...fields })
+  }
+
+  fail(request, error) {
+    if (error instanceof Lost && request.lease) this.answer(request, 'lost', { at_ns: now() })
+    else this.answer(request, 'error', { message: describe(error) })
+  }
+
+  cancellable(request) {
+    const controller = new AbortController()
+    this.waiters.set(request.id, controller)
+    return controller.signal
+  }
+
+  async dispatch(request) {
+    switch (request.type) {
+      case 'describe':
+        return this.describe(request)
+      case 'init':
+        this.env = new Env(request)
+        this.answer(request, 'ok', { protocol: 1 })
+        return this.connect()
+      case 'acquire':
+        return this.acquire(request, this.cancellable(request))
+      case 'cancel':
+        return this.waiters.get(request.id)?.abort()
+      case 'check':
+        return this.check(request)
+      case 'release':
+      case 'reenter':
+      case 'downgrade':
+        if (this.adapter[request.type]) return this.enqueue(request, this.cancellable(request))
+        break
+      case 'close':
+        if (this.adapter.close) return this.close(request)
+    }
+    this.answer(request, 'error', { message: `the adapter cannot ${request.type}`, definite: true })
+  }
+
+  describe(request) {
+    const a = this.adapter
+    const can = {
+      shared: a.shared, loss: a.lossCallback || a.isValid, reentrant: a.reenter,
+      downgrade: a.downgrade, close: a.close, expiry: a.needsExpiry,
+    }
+    this.answer(request, 'ok', {
+      protocol: 1, name: a.name ?? 'a lock in Node', promises: a.promises?.(new Env(request)),
+      can: Object.keys(can).filter(c => can[c]), permits: a.permits,
+    })
+  }
+
+  async connect() {
+    while (!this.connected) {
+      try {
+        await this.adapter.connect?.(this.env)
+        this.connected = true
+      } catch (error) {
+        if (!this.connectFailures++) console.error(error)
+        this.connectError = describe(error)
+        await sleep(CONNECT_EVERY)
+      }
+    }
+  }
+
+  async acquire(request, signal) {
+    for (const limit = this.connectFailures + CONNECT_FAILURES; !this.connected; await sleep(CONNECT_EVERY / 10)) {
+      if (this.connectFailures >= limit || signal.aborted) {
+        return this.answer(request, 'error', { message: `cannot connect: ${this.connectError}`, definite: true })
+      }
+    }
+    const waits = Boolean(this.adapter.acquire) && !request.try
+    let hold, lock
+    while (!signal.aborted) {
+      hold = new Hold(this, request)
+      try {
+        lock = await hold.attempt(signal, waits, call => this.adapter[waits ? 'acquire' : 'tryAcquire'](call))
+      } catch (error) {
+        return this.fail(request, error)
+      }
+      if (lock !== undefined) return this.grant(request, hold, lock)
+      if (request.try) return this.answer(request, 'held')
+      await sleep(this.env.pollEvery, signal)
+    }
+    this.answer(request, 'error', { message: 'the caller gave up', definite: !(waits && hold) })
+  }
+
+  grant(request, hold, lock) {
+    const lease = { id: request.id, hold, lock, ending: false } // once it is ending, a loss is no news
+    this.leases.set(lease.id, lease)
+    hold.leases.add(lease)
+    const token = this.adapter.token && BigInt(this.adapter.token(lock))
+    this.answer(request, 'ok', { token, ...this.validity(lease, now()) })
+    if (hold.lost) send({ type: 'lost', lease: lease.id, at_ns: now() })
+  }
+
+  validity({ hold, lock }, at) {
+    if (this.adapter.remaining) return { at_ns: at, valid_ns: nanoseconds(this.adapter.remaining(lock)) }
+    return { at_ns: at, valid_ns: hold.until === undefined ? undefined : hold.until - at }
+  }
+
+  lose(hold) {
+    const holding = [...hold.leases].filter(lease => !lease.ending)
+    if (hold.lost || (hold.leases.size && !holding.length)) return
+    hold.lost = true
+    for (const lease of holding) send({ type: 'lost', lease: lease.id, at_ns: now() })
+  }
+
+  async check(request) {
+    const at = now()
+    const lease = this.leases.get(request.lease)
+    const asks = lease && this.adapter.isValid && !lease.hold.lost && !lease.ending
+    const sure = !asks || (await this.ask(lease))
+    if (!lease || lease.hold.lost) this.fail(request, new Lost())
+    else this.answer(request, 'ok', sure ? this.validity(lease, at) : { at_ns: at, valid_ns: 0 })
+  }
+
+  /** Calls isValid, and reports whether it answered in time. */
+  async ask(lease) {
+    const done = new AbortController()
+    const asking = async () => {
+      if (!(await this.adapter.isValid(lease.lock))) this.lose(lease.hold)
+      return true
+    }
+    const sure = await Promise.race([asking().catch(console.error), sleep(CHECK_LIMIT, done.signal)])
+    done.abort()
+    return sure
+  }
+
+  /** Runs a release, reenter or downgrade after the earlier ones of its lock. */
+  enqueue(request, signal) {
+    const lease = this.leases.get(request.lease)
+    if (!lease) return this.fail(request, new Lost())
+    return (lease.hold.turn = lease.hold.turn.then(() => {
+      if (!this.leases.has(lease.id)) return this.fail(request, new Lost())
+      return request.type === 'release' ? this.release(request, lease) : this.derive(request, lease, signal)
+    }))
+  }
+
+  forget(lease) {
+    this.leases.delete(lease.id)
+    lease.hold.leases.delete(lease)
+  }
+
+  async release(request, lease) {
+    lease.ending = true
+    try {
+      await this.adapter.release(lease.lock)
+    } catch (error) {
+      if (error instanceof Lost) this.forget(lease)
+      return this.fail(request, error)
+    }
+    this.forget(lease)
+    this.answer(request, 'ok')
+  }
+
+  /** Answers a reenter or a downgrade. */
+  async derive(request, lease, signal) {
+    const downgrades = request.type === 'downgrade'
+    let lock
+    try {
+      lock = await lease.hold.attempt(signal, false, call => this.adapter[request.type](lease.lock, call))
+      if (downgrades && lock === undefined) throw new Error('downgrade returned no lock')
+    } catch (error) {
+      if (downgrades) {
+        lease.ending = true
+        await (async () => this.adapter.release(lease.lock))().catch(console.error)
+      }
+      return this.fail(request, error)
+    } finally {
+      if (downgrades) this.forget(lease)
+    }
+    if (lock === undefined) this.answer(request, 'held')
+    else this.grant(request, lease.hold, lock)
+  }
+
+  async close(request) {
+    for (const lease of this.leases.values()) lease.ending = true
+    for (const waiter of this.waiters.values()) waiter.abort()
+    try {
+      if (this.connected) await this.adapter.close()
+    } catch (error) {
+      return this.fail(request, error)
+    }
+    this.answer(request, 'ok')
+  }
+}
+
+const now = () => process.hrtime.bigint()
+const nanoseconds = ms => BigInt(Math.floor(ms * 1e6))
+const describe = error => (String(error) || 'failed').slice(0, MESSAGE_LIMIT)
+
+/** Resolves after ms, or when signal aborts. */
+function sleep(ms, signal) {
+  return new Promise(resolve => {
+    const wake = () => {
+      clearTimeout(timer)
+      signal?.removeEventListener('abort', wake)
+      resolve()
+    }
+    const timer = setTimeout(wake, signal?.aborted ? 0 : ms)
+    signal?.addEventListener('abort', wake)
+  })
+}
+
+/** Writes a message. JSON.stringify refuses a bigint, and a number would round a clock reading. */
+function send(message) {
+  const fields = Object.entries(message).filter(([, value]) => value !== undefined)
+  write(`{${fields.map(([key, value]) => `"${key}":${typeof value === 'bigint' ? value : JSON.stringify(value)}`)}}\n`)
+}
+
+function fatal(reason) {
+  console.error('lockproof:', reason)
+  process.exit(1)
+}
+
+/**
+ * Serves the harness until standard input ends, and exits.
+ *
+ * @template Lock
+ * @param {Adapter<Lock>} adapter
+ */
+function run(adapter) {
+  if (!adapter.tryAcquire || !adapter.release) fatal('an adapter needs tryAcquire and release')
+  const server = new Server(adapter)
+  process.on('unhandledRejection', error => console.error('unhandled rejection:', error))
+  require('node:readline')
+    .createInterface({ input: process.stdin })
+    .on('line', line => server.dispatch(JSON.parse(line)).catch(fatal))
+    .on('close', () => process.exit(0))
+}
+
+module.exports = { run, Lost }

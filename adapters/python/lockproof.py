@@ -1,0 +1,472 @@
+"""Lockproof's adapter kit for Python: makes a lock library testable by locksim.
+
+    import lockproof, redis
+
+    class RedisLock(lockproof.Adapter):
+        def connect(self):
+            self.redis = redis.Redis(self.env.host, self.env.port)
+
+        def try_acquire(self, call):
+            lock = self.redis.lock(call.key, timeout=self.env.ttl)
+            call.valid_for(self.env.ttl)
+            return lock if lock.acquire(blocking=False) else None
+
+        def release(self, lock):
+            lock.release()
+
+    RedisLock().run()
+
+The kit speaks the subject protocol (docs/subject-protocol.md) on standard input and output. From its
+import on, whatever else is written to standard output goes to standard error. Durations are in seconds.
+It needs Python 3.8 and nothing else.
+"""
+
+import json
+import os
+import queue
+import sys
+import threading
+import time
+
+__all__ = ["Adapter", "Call", "Env", "Lost"]
+
+_CONNECT_EVERY = 0.2  # between attempts to connect
+_CONNECT_FAILURES = 3  # that an acquire waits through: clients that start together may collide once
+_CANCEL_EVERY = 0.1  # between calls of an on_cancel function, which may have come too early
+_CHECK_LIMIT = 5  # for is_valid: half of what the harness allows for an answer
+_ROUNDING = 0.001  # of a lease's length by a server that counts in milliseconds
+_MESSAGE_LIMIT = 2000  # characters of an error, far below the limit of a line
+
+_out = os.fdopen(os.dup(1), "wb")
+os.dup2(2, 1)
+sys.stdout = sys.stderr
+
+
+class Lost(Exception):
+    """Raise it from release, reenter or downgrade if the library says that the lease was already over."""
+
+
+class Adapter:
+    """A lock library under test. Each client is a process with one adapter.
+
+    Define try_acquire and release, and of the rest what the library has. `lock` is whatever try_acquire
+    or acquire returned. Each lease has a thread of its own, on which it is acquired, tested and released.
+    An exception fails the call and leaves its outcome open; a release that failed may be called again.
+
+    Optional methods:
+
+    acquire(call)
+        Like try_acquire, but waits in the library's own way. Without it, the kit polls try_acquire. It must
+        return or raise soon after call.cancelled is set: see Call.on_cancel. After None it is called again.
+    is_valid(lock)
+        The library's "do I still hold it?". A holder that gets an exception or no answer does not use the lock.
+    remaining(lock)
+        The seconds that the library says are left of the lease. It runs on any thread and must not block.
+    token(lock)
+        The fencing token, a positive integer.
+    reenter(lock, call)
+        Acquires the lock again as its holder. Returns the inner lock, or None if it is refused.
+    downgrade(lock, call)
+        Turns an exclusive lock into a shared one and returns that. After an exception, lock is released.
+    close()
+        Closes the client. Define it only if the library says that this releases its locks.
+    """
+
+    name = None
+    """The library and its version, for reports. The default is the name of the class."""
+    loss_callback = False
+    """Set it if the library calls back on a loss, and pass it call.lost."""
+    shared = False
+    """Set it if the library has read locks, and look at call.shared."""
+    permits = 1
+    """The number of holders that a semaphore admits."""
+    needs_expiry = False
+    """Set it if the server must remove keys that have not been written for env.ttl."""
+    env = None
+    """The Env, from connect and promises on."""
+
+    def connect(self):
+        """Connects to the server in self.env. It is called again until it raises no exception."""
+
+    def try_acquire(self, call):
+        """Tries once to acquire call.key. Returns the lock, or None or False if another client holds it."""
+        raise NotImplementedError("the adapter has no try_acquire")
+
+    def release(self, lock):
+        """Releases a lock. Raises Lost if the library says that it was no longer held."""
+        raise NotImplementedError("the adapter has no release")
+
+    def promises(self):
+        """Returns what the library promises beyond mutual exclusion, such as {"tokens": True}."""
+        return {}
+
+    def run(self):
+        """Serves the harness until standard input ends, and exits."""
+        _Server(self).serve()
+
+
+class Env:
+    """The settings of a run, and how this client reaches the server.
+
+    ttl, renew_every, poll_every, request_timeout: configure the library with them where it allows that.
+    ttl_ms: ttl in whole milliseconds. max_clock_drift: the error of a clock's rate, such as 0.01.
+    address, or host and port: this client's proxy. No fault reaches a connection to any other address.
+    addresses: one proxy for each of several servers. directory: shared by all clients if there is no server.
+    namespace: the bucket or table of this run, or a prefix for keys.
+    user, password, token, tls: credentials, or None. client, owner: this client's number and name.
+    """
+
+    def __init__(self, request):
+        settings, server = request["settings"], request.get("server", {})
+        self.ttl, self.ttl_ms = settings["ttl_ns"] / 1e9, settings["ttl_ns"] // 1_000_000
+        self.renew_every = settings["renew_every_ns"] / 1e9
+        self.poll_every = settings["poll_every_ns"] / 1e9
+        self.request_timeout = settings["request_timeout_ns"] / 1e9
+        self.max_clock_drift = settings["max_clock_drift_ppm"] / 1e6
+        self.client, self.owner = request.get("client", 0), request.get("owner")
+        self.address, self.directory = server.get("address"), server.get("directory")
+        self.addresses = server.get("addresses", [self.address] if self.address else [])
+        host, _, port = (self.address or "").rpartition(":")
+        self.host, self.port = host.strip("[]") or None, int(port) if port else None
+        self.namespace = server.get("container", "")
+        self.user, self.password, self.token, self.tls = map(server.get, ("user", "password", "token", "tls"))
+
+
+class Call:
+    """One attempt to acquire a lock, and the hold that follows if it succeeds.
+
+    name: the lock's name. key: the name within env.namespace; use it unless the namespace is a table or bucket.
+    shared: a read lock is wanted. renew: false if the lease should not be renewed in the background.
+    cancelled: a threading.Event that is set when the caller gives up.
+    """
+
+    def __init__(self, server, request):
+        namespace = server.adapter.env.namespace
+        self.name = request["lock"]
+        self.key = f"{namespace}-{self.name}" if namespace else self.name
+        self.shared, self.renew = request.get("shared", False), not request.get("no_renewal")
+        self.cancelled = self._waiter = self._began = self._until = None
+        self._server, self._lost, self._leases, self._jobs = server, False, {}, queue.SimpleQueue()
+
+    def on_cancel(self, function):
+        """Has function called on another thread when the caller gives up, and again until acquire returns."""
+        self._waiter.on_cancel = function
+
+    @property
+    def lost(self):
+        """The function to call, on any thread, when the library reports a loss. It ignores its arguments."""
+        if not self._server.adapter.loss_callback:
+            _fatal("the adapter uses call.lost: set loss_callback = True")
+        return lambda *_, **__: self._server.lose(self)
+
+    def valid_for(self, seconds, since=None):
+        """Says that the server grants a lease of this length, so the holder stops in time.
+
+        The lease counts from before the request, less a margin for clock drift. In try_acquire the kit
+        knows that time. In acquire and after a renewal, pass a time.monotonic() from before the request.
+        """
+        since = self._began if since is None else since
+        if since is None:
+            _fatal("outside try_acquire, call.valid_for needs since: when the request was sent")
+        self._until = since + seconds * (1 - self._server.adapter.env.max_clock_drift) - _ROUNDING
+
+    def _attempt(self, waiter, function, *arguments, waits=False):
+        self._waiter, self.cancelled = waiter, waiter.cancelled
+        self._began = None if waits else time.monotonic()
+        try:
+            lock = function(*arguments, self)
+            return None if lock is False else lock
+        finally:
+            self._began = waiter.on_cancel = None
+
+
+class _Waiter:
+    """A request that can be cancelled."""
+
+    def __init__(self):
+        self.cancelled, self.done, self.on_cancel = threading.Event(), threading.Event(), None
+
+    def cancel(self):
+        self.cancelled.set()
+        _start(self.insist)
+
+    def insist(self):
+        while not self.done.is_set():
+            if function := self.on_cancel:
+                try:
+                    function()
+                except Exception as e:
+                    _log(e)
+            self.done.wait(_CANCEL_EVERY)
+
+
+class _Lease:
+    def __init__(self, id, call, lock):
+        self.id, self.call, self.lock = id, call, lock
+        self.ending = False  # its release has begun, so a loss is no news
+
+
+class _Server:
+    def __init__(self, adapter):
+        self.adapter, self.waiters, self.leases = adapter, {}, {}
+        self.mutex = threading.RLock()  # orders the messages, and guards the leases and their loss
+        self.connected, self.connect_failures, self.connect_error = False, 0, "no answer yet"
+
+    def has(self, method):
+        return callable(getattr(self.adapter, method, None))
+
+    def serve(self):
+        try:
+            for line in sys.stdin.buffer:
+                self.dispatch(json.loads(line))
+        except BaseException as e:
+            _log(e)
+            os._exit(1)
+        os._exit(0)  # without waiting for the library's threads
+
+    def send(self, message):
+        with self.mutex:
+            try:
+                _out.write(json.dumps(message).encode() + b"\n")
+                _out.flush()
+            except OSError:
+                os._exit(0)  # the harness is gone
+
+    def answer(self, request, type="ok", **fields):
+        if waiter := self.waiters.pop(request["id"], None):
+            waiter.done.set()
+        self.send({"type": type, "id": request["id"], **fields})
+
+    def fail(self, request, error):
+        if isinstance(error, Lost) and "lease" in request:
+            self.answer(request, "lost", at_ns=time.monotonic_ns())
+        else:
+            self.answer(request, "error", message=_describe(error))
+
+    def dispatch(self, request):
+        kind = request["type"]
+        if kind == "describe":
+            self.describe(request)
+        elif kind == "init":
+            self.adapter.env = Env(request)
+            self.answer(request, protocol=1)
+            _start(self.connect)
+        elif kind == "acquire":
+            self.waiters[request["id"]] = waiter = _Waiter()
+            _start(self.hold, request, waiter)
+        elif kind == "cancel":
+            if waiter := self.waiters.get(request["id"]):
+                waiter.cancel()
+        elif kind == "check":
+            self.check(request)
+        elif kind == "release" or kind in ("reenter", "downgrade") and self.has(kind):
+            self.enqueue(request)
+        elif kind == "close" and self.has(kind):
+            _start(self.close, request)
+        else:
+            self.answer(request, "error", message=f"the adapter cannot {kind}", definite=True)
+
+    def describe(self, request):
+        a = self.adapter
+        a.env = a.env or Env(request)
+        can = {
+            "shared": a.shared, "loss": a.loss_callback or self.has("is_valid"), "reentrant": self.has("reenter"),
+            "downgrade": self.has("downgrade"), "close": self.has("close"), "expiry": a.needs_expiry,
+        }
+        permits = {} if a.permits == 1 else {"permits": a.permits}
+        name = a.name or type(a).__name__
+        self.answer(request, protocol=1, name=name, promises=a.promises(), can=[c for c in can if can[c]], **permits)
+
+    def connect(self):
+        while not self.connected:
+            try:
+                self.adapter.connect()
+                self.connected = True
+            except Exception as e:
+                if not self.connect_failures:
+                    _log(e)
+                self.connect_error = _describe(e)
+                self.connect_failures += 1
+                time.sleep(_CONNECT_EVERY)
+
+    def hold(self, request, waiter):
+        """The thread of a lease: acquires it, and makes all later calls on it."""
+        limit = self.connect_failures + _CONNECT_FAILURES
+        while not self.connected:
+            if self.connect_failures >= limit or waiter.cancelled.wait(_CONNECT_EVERY / 10):
+                return self.answer(request, "error", message="cannot connect: " + self.connect_error, definite=True)
+        call = self.acquire(request, waiter)
+        while call and call._leases:
+            call._jobs.get()()
+        while call and not call._jobs.empty():  # requests that came while the last lease was released
+            call._jobs.get()()
+
+    def acquire(self, request, waiter):
+        """Answers an acquire, and returns its call if it was granted."""
+        waits = self.has("acquire") and not request.get("try")
+        function, asked = self.adapter.acquire if waits else self.adapter.try_acquire, False
+        while not waiter.cancelled.is_set():
+            call, asked = Call(self, request), True
+            try:
+                lock = call._attempt(waiter, function, waits=waits)
+            except BaseException as e:
+                return self.fail(request, e)
+            if lock is not None:
+                self.grant(request, call, lock)
+                return call
+            if request.get("try"):
+                return self.answer(request, "held")
+            waiter.cancelled.wait(self.adapter.env.poll_every)
+        return self.answer(request, "error", message="the caller gave up", definite=not (waits and asked))
+
+    def grant(self, request, call, lock):
+        lease = _Lease(request["id"], call, lock)
+        token = {"token": int(self.adapter.token(lock))} if self.has("token") else {}
+        validity = self.validity(lease, time.monotonic_ns())
+        with self.mutex:
+            self.leases[lease.id] = call._leases[lease.id] = lease
+            self.answer(request, **token, **validity)
+            if call._lost:
+                self.send({"type": "lost", "lease": lease.id, "at_ns": time.monotonic_ns()})
+
+    def validity(self, lease, at):
+        if self.has("remaining"):
+            return {"at_ns": at, "valid_ns": int(self.adapter.remaining(lease.lock) * 1e9)}
+        until = lease.call._until
+        return {"at_ns": at} if until is None else {"at_ns": at, "valid_ns": int(until * 1e9) - at}
+
+    def lose(self, call):
+        with self.mutex:
+            holding = [lease for lease in call._leases.values() if not lease.ending]
+            if call._lost or call._leases and not holding:
+                return
+            call._lost = True
+            for lease in holding:
+                self.send({"type": "lost", "lease": lease.id, "at_ns": time.monotonic_ns()})
+
+    def check(self, request):
+        at, once = time.monotonic_ns(), threading.Lock()
+
+        def report(sure):
+            if not once.acquire(blocking=False):
+                return
+            validity = lease and (self.validity(lease, at) if sure else {"at_ns": at, "valid_ns": 0})
+            with self.mutex:
+                if lease and not lease.call._lost:
+                    self.answer(request, **validity)
+                else:
+                    self.fail(request, Lost())
+
+        def ask():
+            sure = True
+            try:
+                if not (once.locked() or lease.ending or self.adapter.is_valid(lease.lock)):
+                    self.lose(lease.call)
+            except Exception as e:
+                _log(e)
+                sure = False
+            timer.cancel()
+            report(sure)
+
+        with self.mutex:
+            lease = self.leases.get(request["lease"])
+            if lease and self.has("is_valid") and not (lease.call._lost or lease.ending):
+                timer = threading.Timer(_CHECK_LIMIT, report, [False])
+                timer.start()
+                lease.call._jobs.put(ask)
+                return
+        report(True)
+
+    def enqueue(self, request):
+        """Hands a release, reenter or downgrade to the thread of its lease."""
+        self.waiters[request["id"]] = waiter = _Waiter()
+
+        def job():
+            if lease.id not in self.leases:
+                self.fail(request, Lost())
+            elif request["type"] == "release":
+                self.release(request, lease)
+            else:
+                self.derive(request, lease, waiter)
+
+        with self.mutex:
+            if lease := self.leases.get(request["lease"]):
+                lease.call._jobs.put(job)
+            else:
+                self.fail(request, Lost())
+
+    def forget(self, lease):
+        with self.mutex:
+            del self.leases[lease.id], lease.call._leases[lease.id]
+
+    def release(self, request, lease):
+        lease.ending = True
+        try:
+            self.adapter.release(lease.lock)
+        except BaseException as e:
+            if isinstance(e, Lost):
+                self.forget(lease)
+            return self.fail(request, e)
+        self.forget(lease)
+        return self.answer(request)
+
+    def derive(self, request, lease, waiter):
+        """Answers a reenter or a downgrade."""
+        downgrades, lock, error = request["type"] == "downgrade", None, None
+        try:
+            lock = lease.call._attempt(waiter, getattr(self.adapter, request["type"]), lease.lock)
+        except BaseException as e:
+            error = e
+        if downgrades and lock is None:
+            error, lease.ending = error or RuntimeError("downgrade returned no lock"), True
+            try:
+                self.adapter.release(lease.lock)
+            except Exception as e:
+                _log(e)
+        if downgrades:
+            self.forget(lease)
+        if error:
+            self.fail(request, error)
+        elif lock is None:
+            self.answer(request, "held")
+        else:
+            self.grant(request, lease.call, lock)
+
+    def close(self, request):
+        with self.mutex:
+            for lease in self.leases.values():
+                lease.ending = True
+        for waiter in list(self.waiters.values()):
+            waiter.cancel()
+        try:
+            if self.connected:
+                self.adapter.close()
+        except Exception as e:
+            return self.fail(request, e)
+        return self.answer(request)
+
+
+def _start(function, *arguments):
+    """Runs function on a new thread. An exception there would leave a request unanswered, so it is fatal."""
+
+    def run():
+        try:
+            function(*arguments)
+        except BaseException as e:
+            _log(e)
+            os._exit(1)
+
+    threading.Thread(target=run, daemon=True).start()
+
+
+def _describe(error):
+    return f"{type(error).__name__}: {error}"[:_MESSAGE_LIMIT]
+
+
+def _log(error):
+    sys.__excepthook__(type(error), error, error.__traceback__)
+
+
+def _fatal(message):
+    print("lockproof:", message, file=sys.stderr, flush=True)
+    os._exit(1)
