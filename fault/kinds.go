@@ -149,6 +149,8 @@ var table = [...]Info{
 	{TargetedDelay, Targeted, "one request, or its reply, is delayed", NoUnit, 0, 0, Lasting, client, covered, byOps, []Moment{Sent, Applied}},
 	{TargetedLoseRequest, Targeted, "one request is lost", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Sent}},
 	{TargetedLoseReply, Targeted, "one reply is lost after its request was applied", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Applied}},
+	{TargetedReset, Targeted, "the connection is reset at one request, or at its reply", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Sent, Applied}},
+	{TargetedReject, Targeted, "one request gets a transient error and is not applied", NoUnit, 0, 0, Instant, client, covered, byOps, []Moment{Sent}},
 }
 
 // Kinds returns every kind, always in the same order.
@@ -215,6 +217,8 @@ const (
 //
 // "all" and the groups select only the kinds that a lock's promises cover. Others must be named, as
 // in "all,lost-write", so that users do not see violations that no lock could avoid.
+// [TargetedReset] and [TargetedReject] must be named too: selecting them would change the plan of
+// every seed.
 func ParseKinds(s string) ([]Kind, error) {
 	if strings.TrimSpace(s) == wordNone {
 		return nil, nil
@@ -247,7 +251,12 @@ func (i Info) matches(word string) bool {
 	if word == string(i.Kind) {
 		return true
 	}
-	return i.Covered && (word == wordAll || word == string(i.Group))
+	return i.InAll() && (word == wordAll || word == string(i.Group))
+}
+
+// InAll reports whether "all" and the name of its group select the kind; see [ParseKinds].
+func (i Info) InAll() bool {
+	return i.Covered && i.Kind != TargetedReset && i.Kind != TargetedReject
 }
 
 // vocabulary returns every word that ParseKinds accepts.

@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,8 +39,8 @@ func TestKindTable(t *testing.T) {
 			t.Errorf("%s: unit %q with amounts from %d to %d", k, info.Unit, info.MinAmount, info.MaxAmount)
 		}
 	}
-	if len(seen) != 33 {
-		t.Errorf("%d kinds, want 33", len(seen))
+	if len(seen) != 35 {
+		t.Errorf("%d kinds, want 35", len(seen))
 	}
 	if diff := cmp.Diff(Info{}, Describe("weather")); diff != "" {
 		t.Errorf("a kind that does not exist is described:\n%s", diff)
@@ -132,13 +133,13 @@ func TestPlanKindsAreInTableOrder(t *testing.T) {
 }
 
 func targeted() []Kind {
-	return []Kind{TargetedPause, TargetedCrash, TargetedPartition, TargetedDelay, TargetedLoseRequest, TargetedLoseReply}
+	return []Kind{TargetedPause, TargetedCrash, TargetedPartition, TargetedDelay, TargetedLoseRequest, TargetedLoseReply, TargetedReset, TargetedReject}
 }
 
 func TestParseKinds(t *testing.T) {
 	var covered []Kind
 	for _, k := range Kinds() {
-		if Describe(k).Covered {
+		if Describe(k).Covered && k != TargetedReset && k != TargetedReject {
 			covered = append(covered, k)
 		}
 	}
@@ -153,9 +154,9 @@ func TestParseKinds(t *testing.T) {
 		{"process,clock-rate", []Kind{ClockRate, Pause, Suspend, Crash}},
 		{"store", []Kind{StoreDown, StoreRestart, StoreFailover, Throttle, Refuse}},
 		{"store,stale-read", []Kind{StoreDown, StoreRestart, StoreFailover, Throttle, Refuse, StaleRead}},
-		{"targeted", targeted()},
+		{"targeted,targeted-reject", slices.DeleteFunc(targeted(), func(k Kind) bool { return k == TargetedReset })},
 		{"clock,clock-stop", []Kind{ClockOffset, ClockRate, ClockJump, ClockStop}},
-		{"all,stale-read,lost-write,clock-stop,clock-back,foreign-record,remove-record,restore-record", Kinds()},
+		{"all,stale-read,lost-write,clock-stop,clock-back,foreign-record,remove-record,restore-record,targeted-reset,targeted-reject", Kinds()},
 	} {
 		got, err := ParseKinds(c.given)
 		if err != nil {

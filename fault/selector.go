@@ -2,6 +2,7 @@ package fault
 
 import (
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,7 +27,7 @@ type Selector struct {
 	Moment Moment
 	Nth    int
 	// Op, if set, restricts a targeted fault to requests with that operation, as it is logged
-	// (wire.Request.Op).
+	// (wire.Request.Op). It cannot be combined with Before.
 	Op string
 }
 
@@ -62,6 +63,9 @@ const (
 	Answered Moment = "answered"
 )
 
+// opPrefix precedes Selector.Op in the text form.
+const opPrefix = "op="
+
 // maxNth bounds Nth.
 const maxNth = 1_000_000
 
@@ -82,12 +86,16 @@ func (i Info) checkSelector(s Selector) *fieldError {
 		return fieldErrorf("Ops", "%q is not one of %s", s.Ops, orList(namedOps()))
 	case len(i.Moments) == 0 && (s.Moment != "" || s.Nth != 0):
 		return fieldErrorf("Moment", "%s is invalid; %s begins at its start", s.moment(), i.Kind)
+	case len(i.Moments) == 0 && s.Op != "":
+		return fieldErrorf("Op", "%q is invalid; only a targeted fault selects an operation", s.Op)
 	case len(i.Moments) == 0:
 		return nil
 	case s.Moment == "":
 		return fieldErrorf("Moment", "missing; %s takes %s, as in %s:1", i.Kind, orList(i.Moments), i.Moments[0])
 	case !slices.Contains(i.Moments, s.Moment):
 		return fieldErrorf("Moment", "%q is invalid; %s takes %s", s.Moment, i.Kind, orList(i.Moments))
+	case s.Op != "" && s.Moment == Before:
+		return fieldErrorf("Op", "%q is invalid with %s; a request's operation is known once it is sent", s.Op, Before)
 	case s.Nth < 1 || s.Nth > maxNth:
 		return fieldErrorf("Nth", "%d is invalid; it must be from 1 to %d", s.Nth, maxNth)
 	}
@@ -104,6 +112,9 @@ func (s Selector) words() string {
 	var b strings.Builder
 	if s.Ops != AllOps {
 		b.WriteString(" " + string(s.Ops))
+	}
+	if s.Op != "" {
+		b.WriteString(" " + opPrefix + url.QueryEscape(s.Op))
 	}
 	if s.Moment != "" || s.Nth != 0 {
 		b.WriteString(" " + s.moment())
@@ -125,6 +136,12 @@ func parseSelector(words []string) (s Selector, rest []string, err error) {
 			s.Moment, s.Nth = Moment(moment), int(count)
 			words = words[:n-1]
 		}
+	}
+	if n := len(words); n > 0 && strings.HasPrefix(words[n-1], opPrefix) {
+		if s.Op, err = url.QueryUnescape(words[n-1][len(opPrefix):]); err != nil || s.Op == "" {
+			return s, nil, fmt.Errorf("Op: %q is not an operation such as op=Get or op=57+bytes", words[n-1])
+		}
+		words = words[:n-1]
 	}
 	if n := len(words); n > 0 && slices.Contains(namedOps(), Ops(words[n-1])) {
 		s.Ops = Ops(words[n-1])

@@ -10,16 +10,17 @@ import (
 
 // String returns the fault as one line that [ParseFault] reads back:
 //
-//	START [+DURATION] KIND TARGET [AMOUNT] [OPS] [MOMENT:NTH]
+//	START [+DURATION] KIND TARGET [AMOUNT] [OPS] [op=OP] [MOMENT:NTH]
 //	12.5s +3s clock-rate c2 +50000ppm
 //	31s clock-jump c0 -1h0m0s
 //	40s +2s store-down store
 //	41s +9s latency c1 80ms writes
 //	1m0s +12s targeted-pause c3 writes before:2
 //	1m0s +5s targeted-partition c3 9.89s writes answered:1
+//	1m5s targeted-reset c0 op=CompareAndSwap applied:2
 //
 // A zero duration, an optional amount of zero and AllOps are omitted. Signed amounts always include
-// their sign.
+// their sign. OP is escaped as in a URL query, so a space is "+".
 func (f Fault) String() string {
 	var b strings.Builder
 	b.WriteString(f.Start.String())
@@ -139,7 +140,7 @@ func ParseFault(line string) (Fault, error) {
 }
 
 func parseFields(words []string) (Fault, error) {
-	const shape = "want START [+DURATION] KIND TARGET [AMOUNT] [OPS] [MOMENT:NTH]"
+	const shape = "want START [+DURATION] KIND TARGET [AMOUNT] [OPS] [op=OP] [MOMENT:NTH]"
 	var f Fault
 	if len(words) < 3 {
 		return f, errors.New(shape)

@@ -26,6 +26,7 @@ const sampleText = `12.5s +3s clock-rate c2 +50000ppm
 2m10s targeted-crash c3 sent:10
 2m11s targeted-lose-reply c3 writes applied:1
 2m12s +2s targeted-delay c1 waits sent:3
+2m13s targeted-reset c0 writes op=PUT+a%2Fb%3A%23 applied:2
 `
 
 var samplePlan = Plan{
@@ -44,6 +45,7 @@ var samplePlan = Plan{
 	{TargetedCrash, 3, 130 * time.Second, 0, 0, Selector{Ops: AllOps, Moment: Sent, Nth: 10}},
 	{TargetedLoseReply, 3, 131 * time.Second, 0, 0, Selector{Ops: Writes, Moment: Applied, Nth: 1}},
 	{TargetedDelay, 1, 132 * time.Second, 2 * time.Second, 0, Selector{Ops: Waits, Moment: Sent, Nth: 3}},
+	{TargetedReset, 0, 133 * time.Second, 0, 0, Selector{Ops: Writes, Op: "PUT a/b:#", Moment: Applied, Nth: 2}},
 }
 
 func TestPlanText(t *testing.T) {
@@ -113,6 +115,9 @@ func TestParseErrors(t *testing.T) {
 		{"5s +1s targeted-pause c1 sent:0", `Nth: "0" is not a positive integer`},
 		{"5s +1s targeted-pause c1 sent:1000001", "Nth: 1000001 is invalid; it must be from 1 to 1000000"},
 		{"5s +1s targeted-pause c1 sent:99999999999", `Nth: "99999999999" is not a positive integer`},
+		{"5s +1s targeted-pause c1 op=Get before:1", `Op: "Get" is invalid with before`},
+		{"5s +1s pause c1 op=Get", "only a targeted fault selects an operation"},
+		{"5s targeted-reject c1 op= sent:1", `Op: "op=" is not an operation`},
 		{"5s +1s targeted-delay c1 before:1", `Moment: "before" is invalid; targeted-delay takes sent or applied`},
 		{"5s +1s targeted-pause c1 -1s sent:1", "Amount: -1s is invalid"},
 		{"5s +1s targeted-pause c1 sent:1 writes", `Amount: "sent:1" is not a duration`},

@@ -170,6 +170,7 @@ func Sort(plan Plan) {
 			cmp.Compare(a.Selector.Ops, b.Selector.Ops),
 			cmp.Compare(a.Selector.Moment, b.Selector.Moment),
 			cmp.Compare(a.Selector.Nth, b.Selector.Nth),
+			cmp.Compare(a.Selector.Op, b.Selector.Op),
 		)
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/wire"
 )
 
 type opKind uint8
@@ -83,6 +84,13 @@ type call struct {
 	extraDelay   time.Duration // a targeted fault delays its next message by this
 	replyTransit time.Duration // transit time of the reply, if measured
 	measured     bool          // the round trip was drawn from a table
+
+	logged    wire.ID    // its request in World.log
+	conn      *Conn      // the end that sends it, if it is a frame
+	hit       fault.Kind // what a targeted fault does to its next message, apart from lost and extraDelay
+	hitBy     *injection // that fault, if it was injected
+	rejection []byte     // the reply of a TargetedReject on conn
+	wasReset  bool       // the client gets an error instead of the reply
 
 	key   string
 	old   lock.Revision

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // Errors of a Conn.
@@ -57,6 +58,7 @@ type Conn struct {
 	arriving    time.Duration // earliest arrival time of the next message
 	blocked     time.Duration // when a fault began to block inFlight, or -1
 	last        opKind        // kind of the last request received, which the next message replies to
+	framer
 }
 
 type connState uint8
@@ -83,6 +85,8 @@ type message struct {
 	data []byte
 	at   time.Duration
 	call call
+	// requests are the logged requests that data completes, or whose replies it completes.
+	requests []wire.ID
 }
 
 // Listener accepts the connections to one port of a node, until its process crashes.
@@ -138,6 +142,10 @@ func (l *Listener) Close() {
 func (n *Node) Dial(server *Node, port int) *Conn {
 	c := &Conn{node: n, link: &n.link, isClient: true, blocked: -1}
 	c.peer = &Conn{node: server, link: &n.link, peer: c, blocked: -1}
+	if log := n.w.log; log != nil && !n.isServer() {
+		c.decoder = log.NewConn(n.index, server.index-n.w.config.Clients)
+		c.peer.decoder = c.decoder
+	}
 	n.conns = append(n.conns, c)
 	n.w.counters.Dials++
 	c.send(&message{kind: messageDial, call: call{kind: opTrip, incarnation: uint64(port)}})
@@ -304,11 +312,22 @@ func (c *Conn) depart() {
 		n.undeparted = append(n.undeparted, ev)
 	default:
 		c.unsent = c.unsent[1:]
-		if c.isClient {
-			n.reach(&m.call, fault.Sent)
-		} else if c.peer.node.reach(&m.call, fault.Applied); c.err != nil && !errors.Is(c.err, ErrConnClosed) {
-			return
+		if c.decoder != nil {
+			c.decode(m)
+		} else {
+			c.pass(m)
 		}
+	}
+}
+
+// pass lets the targeted faults see a departing message, and transmits it.
+func (c *Conn) pass(m *message) {
+	if c.isClient {
+		c.node.reach(&m.call, fault.Sent)
+	} else if c.peer.node.reach(&m.call, fault.Applied); c.err != nil && !errors.Is(c.err, ErrConnClosed) {
+		return
+	}
+	if m.call.hit == "" || !c.intercept(m) {
 		c.transmit(m)
 	}
 }
@@ -316,6 +335,10 @@ func (c *Conn) depart() {
 // transmit puts m in flight, or breaks the connection if m is lost.
 func (c *Conn) transmit(m *message) {
 	if c.lostMessage {
+		return
+	}
+	if c.held != nil {
+		c.held = append(c.held, m)
 		return
 	}
 	w, l := c.node.w, c.link
@@ -411,7 +434,7 @@ func (c *Conn) deliver(m *message) {
 		return
 	}
 	if p.err != nil {
-		if m.kind == messageData {
+		if m.kind == messageData && !p.lingers {
 			// The peer has closed its end.
 			c.node.after(c.node.w.oneWay(), func() { c.fail(ErrConnReset) })
 		}
@@ -426,6 +449,13 @@ func (c *Conn) deliver(m *message) {
 		p.last = m.call.kind
 	} else if p.node.reach(&m.call, fault.Answered); p.err != nil {
 		return
+	}
+	for _, id := range m.requests {
+		if c.isClient {
+			c.node.w.log.Delivered(id)
+		} else {
+			c.node.w.log.Answered(id)
+		}
 	}
 	p.in = append(p.in, m.data...)
 	p.notify()

@@ -16,7 +16,8 @@ type activeFault struct {
 	reached    int    // how often the moment of a targeted fault has occurred
 	key        *entry // where a foreign record was written
 	original   lock.Record
-	restore    func() // ends the failover of a cluster
+	restore    func()     // ends the failover of a cluster
+	injection  *injection // nil for a fault of Config.Plan
 }
 
 // lasting reports whether a kind has an end.
@@ -40,6 +41,9 @@ func (w *World) armPlan(p fault.Plan) {
 	w.plan = make([]activeFault, len(p))
 	for i, f := range p {
 		w.plan[i].Fault = f
+		if w.plan[i].byRequest() {
+			w.targetRequests()
+		}
 		w.plan[i].start = w.armFault(evFaultStart, i, f.Start)
 		if lasting(f.Kind) && !targeted(f.Kind) {
 			w.plan[i].end = w.armFault(evFaultEnd, i, f.Start+f.Duration)
@@ -56,10 +60,15 @@ func (w *World) armFault(kind eventKind, i int, at time.Duration) *event {
 
 // Heal ends every active fault of the plan now, in the plan's order, and cancels those
 // that have not begun: links work, clocks run at the correct rate, crashed processes
-// restart. Clocks are not corrected for the time they have already gained or lost.
+// restart. Clocks are not corrected for the time they have already gained or lost. Injected
+// faults end too.
 func (w *World) Heal() {
 	for i := range w.plan {
 		p := &w.plan[i]
+		if p.injection != nil {
+			w.endInjected(i)
+			continue
+		}
 		for _, ev := range []**event{&p.start, &p.end} {
 			if *ev != nil {
 				w.queue.remove(*ev)

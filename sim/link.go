@@ -89,6 +89,9 @@ func (w *World) perMille(s *stream, p int64) bool {
 // request sends the departing request of ev, which becomes its arrival.
 func (l *link) request(ev *event) {
 	w, c := l.w, ev.call
+	if c.hit != "" && l.interceptRequest(ev) {
+		return
+	}
 	if c.lost {
 		c.lost = false
 		w.lose(ev, &w.counters.LostRequests)
@@ -131,12 +134,18 @@ func (w *World) arrive(ev *event) {
 		w.lose(ev, &w.counters.LostRequests)
 		return
 	}
+	if c.logged != 0 && !c.answered {
+		w.log.Delivered(c.logged)
+	}
 	w.store.arrive(ev)
 }
 
 // reply sends the reply to ev's call.
 func (l *link) reply(ev *event) {
 	w, c := l.w, ev.call
+	if c.hit != "" && l.interceptReply(ev) {
+		return
+	}
 	if c.lost || l.faulty && c.kind != opTrip && (l.cutReplies > 0 || w.perMille(w.loss, l.byClass[c.kind.class()].loseReply)) {
 		c.lost = false
 		w.lose(ev, &w.counters.LostReplies)
@@ -165,6 +174,9 @@ func (l *link) deliver(ev *event) {
 	if c.task == nil {
 		w.counters.LateReplies++
 	} else {
+		if c.logged != 0 && !c.wasReset {
+			w.log.Answered(c.logged)
+		}
 		w.wake(c.task)
 	}
 	w.release(c)
@@ -267,6 +279,9 @@ func (n *Node) depart(ev *event) {
 		n.undeparted = append(n.undeparted, ev)
 	default:
 		c.departedAt = w.now
+		if w.log != nil && c.kind != opTrip {
+			c.logged = w.log.Sent(c.request())
+		}
 		n.reach(c, fault.Sent)
 		n.link.request(ev)
 	}

@@ -102,6 +102,9 @@ func (s *server) answer(ev *event, record lock.Record, err error) {
 		return
 	}
 	c.answered, c.record, c.err = true, record, err
+	if c.logged != 0 {
+		s.w.log.Replied(c.logged, c.replyText())
+	}
 	ev.node.link.reply(ev)
 }
 

@@ -5,16 +5,34 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/wire"
 )
 
-// Firing is a targeted fault that has fired, with the true times of its start and end.
+// Firing is a targeted or injected fault that has fired, with the true times of its start and end.
 type Firing struct {
 	Fault     fault.Fault
 	At, Until time.Duration
 }
 
-// Firings returns the targeted faults that have fired so far, in order.
-func (w *World) Firings() []Firing { return slices.Clone(w.firings) }
+// Firings returns the targeted and injected faults that have fired so far, in order. An injected
+// fault that has not ended is shown as ending now.
+func (w *World) Firings() []Firing {
+	firings := slices.Clone(w.firings)
+	for i := range firings {
+		if firings[i].Until == never {
+			firings[i].endAt(w.now)
+		}
+	}
+	return firings
+}
+
+// endAt sets the end of an injected fault, and keeps the fault valid.
+func (f *Firing) endAt(now time.Duration) {
+	f.Until = now
+	if lasting(f.Fault.Kind) {
+		f.Fault.Duration = max(1, now-f.At)
+	}
+}
 
 // baseKind returns the kind that a targeted fault acts as once it has fired, or "" if it affects
 // only one message.
@@ -37,15 +55,14 @@ func (n *Node) reach(c *call, at fault.Moment) {
 	if len(n.armed) == 0 || c.kind == opTrip {
 		return
 	}
-	ops := c.kind.class().ops()
 	// Firing removes a fault from the list, so iterate over a copy.
 	var few [8]int
 	for _, i := range append(few[:0], n.armed...) {
 		p := &n.w.plan[i]
-		if p.Selector.Moment != at || !p.Selector.Ops.Has(ops) {
+		if !p.selects(c, n.w.log) || !p.count(c, at) {
 			continue
 		}
-		if p.reached++; p.reached < p.Selector.Nth {
+		if p.Kind == fault.TargetedReject && c.conn != nil && !c.conn.prepareRejection(c) {
 			continue
 		}
 		switch {
@@ -57,6 +74,44 @@ func (n *Node) reach(c *call, at fault.Moment) {
 			n.w.queue.move(p.start, n.w.now+time.Duration(p.Amount))
 		}
 	}
+}
+
+// byRequest reports whether the fault counts logged requests. Other targeted faults count every
+// write to a connection.
+func (p *activeFault) byRequest() bool {
+	return p.injection != nil || p.Selector.Op != "" || p.Kind == fault.TargetedReset || p.Kind == fault.TargetedReject
+}
+
+// selects reports whether the fault counts the request of c.
+func (p *activeFault) selects(c *call, log *wire.Log) bool {
+	switch {
+	case !p.Selector.Ops.Has(c.kind.class().ops()):
+		return false
+	case !p.byRequest():
+		return true
+	case c.logged == 0:
+		return false
+	}
+	r := log.Get(c.logged)
+	return !r.Background && (p.Selector.Op == "" || p.Selector.Op == r.Op)
+}
+
+// count records that a selected request has reached a moment, and reports whether the fault is due.
+func (p *activeFault) count(c *call, at fault.Moment) bool {
+	if in := p.injection; in != nil {
+		// Requests count in the order of sending, so a reply to an earlier one does not.
+		if at == fault.Sent {
+			if p.reached++; p.reached == p.Selector.Nth {
+				in.request = c.logged
+			}
+		}
+		return at == p.Selector.Moment && c.logged == in.request
+	}
+	if at != p.Selector.Moment {
+		return false
+	}
+	p.reached++
+	return p.reached >= p.Selector.Nth
 }
 
 // arm makes a targeted fault wait for its moment.
@@ -84,6 +139,13 @@ func (w *World) fire(i int, c *call) {
 	if w.trace != nil {
 		w.tracef("fire %s", p.Fault)
 	}
+	if c != nil && c.logged != 0 {
+		w.log.Hit(c.logged, p.Kind)
+	}
+	if p.injection != nil {
+		w.fireInjected(i, c)
+		return
+	}
 	until := w.now + p.Duration
 	w.firings = append(w.firings, Firing{p.Fault, w.now, until})
 	switch p.Kind {
@@ -92,6 +154,9 @@ func (w *World) fire(i int, c *call) {
 		return
 	case fault.TargetedLoseRequest, fault.TargetedLoseReply:
 		c.lost = true
+		return
+	case fault.TargetedReset, fault.TargetedReject:
+		c.hit = p.Kind
 		return
 	}
 	p.active = true

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // Epoch is every node's Wall at the start of a run, apart from clock-offset faults. It is
@@ -145,8 +146,14 @@ type World struct {
 	current *task
 	nodes   []*Node
 	store   *server
-	mover   *mover // nil without Config.Moves
-	plan    []activeFault
+	mover   *mover        // nil without Config.Moves
+	plan    []activeFault // Config.Plan, then the injected faults
+
+	log     *wire.Log // nil unless requests are logged
+	byFrame bool      // connections carry whole frames, so that a fault can hit one request
+	// scripted reports that any step or event may end a context of any node. Checking that costs
+	// time, so otherwise only observers and the node's own tasks may.
+	scripted bool
 
 	schedule, latency, departure, jitter     *stream
 	loss, duplicate, throttle, failover      *stream
@@ -279,6 +286,9 @@ func (w *World) loop(until time.Duration) {
 					w.now, w.atInstant = at, 0
 				}
 				w.deliver(w.queue.pop())
+				if w.scripted {
+					w.endAllContexts()
+				}
 				continue
 			}
 		}
@@ -292,6 +302,9 @@ func (w *World) loop(until time.Duration) {
 			return
 		}
 		w.step(w.pick())
+		if w.scripted {
+			w.endAllContexts()
+		}
 	}
 }
 
@@ -343,6 +356,10 @@ func (w *World) deliver(ev *event) {
 func (w *World) observe(f func()) {
 	w.heartbeat(nil)
 	f()
+	w.endAllContexts()
+}
+
+func (w *World) endAllContexts() {
 	for _, n := range w.nodes {
 		w.endContexts(n)
 	}

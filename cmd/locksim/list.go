@@ -36,7 +36,7 @@ func list(w io.Writer) error {
 	faults := table.New("kind", "description", "in all", "sim", "live", "processes").Wrap(1)
 	for _, k := range fault.Kinds() {
 		d := fault.Describe(k)
-		faults.Add(string(k), d.Summary, yesOrDash(d.Covered), injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
+		faults.Add(string(k), d.Summary, yesOrDash(d.InAll()), injectable(k, fault.Sim), injectable(k, fault.LiveOneProcess), injectable(k, fault.LiveProcesses))
 	}
 	workload := table.New("name", "value", "description").Wrap(2)
 	for _, s := range scenario.WorkloadSettings() {

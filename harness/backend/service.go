@@ -42,12 +42,12 @@ func Simulated(name, summary string, load func(ctx context.Context) (*Service, e
 	return Kind{Name: scenario.SimulatedPrefix + name, Summary: summary, Faults: simulatedFaults(), Load: load}
 }
 
-// simulatedFaults returns the faults that a lock's promises cover and that can be injected into
+// simulatedFaults returns the faults of "all" that can be injected into
 // simulated programs with a single server.
 func simulatedFaults() string {
 	list := ""
 	for _, k := range fault.Kinds() {
-		if ok, _ := fault.Injectable(k, fault.SimPrograms); ok && fault.Describe(k).Covered && k != fault.StoreFailover {
+		if ok, _ := fault.Injectable(k, fault.SimPrograms); ok && fault.Describe(k).InAll() && k != fault.StoreFailover {
 			list += "," + string(k)
 		}
 	}

@@ -1,0 +1,141 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// LogRequests records the clients' requests in log: their store calls, and the requests on their
+// connections to servers. It must be called before the first Run. The log's callback is called as an
+// observer. Logging does not change the run or its Hash.
+func (w *World) LogRequests(log *wire.Log) { w.log, w.scripted = log, true }
+
+// targetRequests prepares for faults that count logged requests.
+func (w *World) targetRequests() {
+	w.byFrame = true
+	if w.log == nil {
+		w.log = wire.NewLog(w.Now, nil)
+	}
+}
+
+// methodNames are the names of ClientStore's methods.
+var methodNames = [...]string{
+	opGet: "Get", opCAS: "CompareAndSwap", opDelete: "Delete", opPut: "Put", opRemove: "Remove", opWait: "Wait",
+	opPutIf: "PutIf", opChange: "Change",
+}
+
+// request describes a store call for the log.
+func (c *call) request() wire.Request {
+	op := methodNames[c.kind]
+	text := op + " " + c.key
+	switch {
+	case c.kind == opWait && c.old != "":
+		text += " after revision " + string(c.old)
+	case c.old != "":
+		text += " if revision " + string(c.old)
+	case c.kind == opCAS:
+		text += " if absent"
+	}
+	return wire.Request{Client: c.node.index, Op: op, Text: text + valueText(c.value)}
+}
+
+// replyText describes the reply to a store call for the log.
+func (c *call) replyText() string {
+	switch {
+	case errors.Is(c.err, lock.ErrNotFound):
+		return "not found"
+	case errors.Is(c.err, lock.ErrConflict):
+		return "conflict"
+	case errors.Is(c.err, lock.ErrUnavailable):
+		return "unavailable"
+	case errors.Is(c.err, lock.ErrRefused):
+		return "refused"
+	case c.err != nil:
+		return "connection reset"
+	case c.record.Revision == "":
+		return "done"
+	}
+	return "revision " + string(c.record.Revision) + valueText(c.record.Value)
+}
+
+// longID matches a random id in a record. Its first eight digits are enough to print.
+var longID = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24}\b`)
+
+// maxValueText is the number of characters of a value that fit on a line of a report.
+const maxValueText = 80
+
+// valueText returns ": " and the start of a value on one line, or "" if it is empty.
+func valueText(value []byte) string {
+	if len(value) == 0 {
+		return ""
+	}
+	text := longID.ReplaceAllString(string(value), "$1...")
+	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
+		text = fmt.Sprintf("%+q", text)
+	}
+	if len(text) > maxValueText {
+		text = text[:maxValueText] + "..."
+	}
+	return ": " + text
+}
+
+// framer is the state of a Conn whose requests are logged.
+type framer struct {
+	decoder *wire.Conn // shared by both ends
+	ahead   int        // bytes that were transmitted before the decoder had completed their frame
+	held    []*message // by an injected fault
+	lingers bool       // a request was held, so the server is not reset when it writes to this end in vain
+}
+
+// decode logs the requests or replies in a departing message, and passes it on. That leaves the
+// messages as they are, unless a fault needs each frame in a message of its own.
+func (c *Conn) decode(m *message) {
+	var frames []wire.Frame
+	switch {
+	case m.kind == messageDial:
+	case c.isClient:
+		frames = c.decoder.FromClient(m.data)
+	default:
+		frames = c.decoder.FromServer(m.data)
+	}
+	if c.node.w.byFrame {
+		c.passFrames(m, frames)
+		return
+	}
+	c.ahead += len(m.data)
+	for _, f := range frames {
+		c.ahead -= len(f.Bytes)
+		if f.ID != 0 {
+			m.requests = append(m.requests, f.ID)
+			m.call.logged = f.ID
+		}
+	}
+	c.pass(m)
+}
+
+// passFrames passes on the frames that m completes, instead of its data.
+func (c *Conn) passFrames(m *message, frames []wire.Frame) {
+	c.unread -= len(m.data) // what the decoder buffers must not fill the window
+	for _, f := range frames {
+		sent := min(c.ahead, len(f.Bytes))
+		frame := &message{kind: messageData, data: f.Bytes[sent:], call: call{kind: m.call.kind, logged: f.ID, conn: c}}
+		if f.ID != 0 {
+			frame.requests = []wire.ID{f.ID}
+		}
+		c.unread += len(frame.data)
+		c.pass(frame)
+		c.ahead -= sent
+		if c.state == connBroken {
+			return // the process has crashed
+		}
+	}
+	if m.kind != messageData {
+		c.pass(m)
+	}
+	c.notify()
+}
