@@ -75,12 +75,11 @@ func TestInjectable(t *testing.T) {
 	rejected := map[World][]Kind{
 		Sim:         nil,
 		SimPrograms: {DuplicateRequest, Throttle, Refuse, StaleRead, ForeignRecord, RemoveRecord, RestoreRecord},
-		LiveOneProcess: append([]Kind{ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
-			ForeignRecord, RemoveRecord, RestoreRecord}, targeted()...),
-		LiveLibrary: append([]Kind{ClockOffset, ClockRate, ClockJump, ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
-			ForeignRecord, RemoveRecord, RestoreRecord}, targeted()...),
-		LiveProcesses: append([]Kind{ClockStop, ClockBack, Suspend, StaleRead, LostWrite,
-			ForeignRecord, RemoveRecord, RestoreRecord}, targeted()...),
+		LiveOneProcess: {ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
+			ForeignRecord, RemoveRecord, RestoreRecord, TargetedPause},
+		LiveLibrary: {ClockOffset, ClockRate, ClockJump, ClockStop, ClockBack, Pause, Suspend, StaleRead, LostWrite,
+			ForeignRecord, RemoveRecord, RestoreRecord, TargetedPause},
+		LiveProcesses: {ClockStop, ClockBack, Suspend, StaleRead, LostWrite, ForeignRecord, RemoveRecord, RestoreRecord},
 	}
 	for _, w := range []World{Sim, SimPrograms, LiveOneProcess, LiveLibrary, LiveProcesses} {
 		var got []Kind

@@ -36,9 +36,6 @@ func Injectable(k Kind, w World) (ok bool, reason string) {
 	default:
 		return false, fmt.Sprintf("unknown world %q", w)
 	}
-	if len(Describe(k).Moments) > 0 {
-		return false, "a live run cannot inject a fault at a chosen moment of a request; only the simulator can"
-	}
 	switch k {
 	case ClockStop, ClockBack:
 		return false, "the monotonic clock of a real process cannot be stopped or set back; only the simulator can do that"
@@ -59,7 +56,7 @@ func Injectable(k Kind, w World) (ok bool, reason string) {
 		if w == LiveLibrary {
 			return false, "client libraries share the process's clock; only a lock that reads its Runtime's clock can be skewed"
 		}
-	case Pause:
+	case Pause, TargetedPause:
 		return false, "clients in one process cannot be paused individually; each needs a process of its own"
 	}
 	return true, ""

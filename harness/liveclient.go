@@ -141,7 +141,7 @@ func (in *incarnation) end(crashed bool) {
 	in.library.close() // first, so that the library cannot log out
 	in.runtime.Kill(live.ErrKilled)
 	in.store.Kill(live.ErrKilled)
-	in.disconnect()
+	in.store.AfterDelayed(in.disconnect)
 }
 
 // restart starts a new process when all current crashes of the slot have ended.

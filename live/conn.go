@@ -1,12 +1,16 @@
 package live
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/lockproof/lockproof/wire"
 )
 
 const (
@@ -28,19 +32,34 @@ type conn struct {
 	ctx      context.Context // canceled when the connection ends
 	end      context.CancelFunc
 
+	decoder *wire.Conn // nil unless requests are logged
+	queues  [directions]chan *chunk
+	// replying is held from decoding replies until they are queued, so that the proxy's own replies
+	// cannot overtake them.
+	replying   sync.Mutex
+	clientGone atomic.Bool // the end of its stream has been read
+
+	// Used only by the goroutine that delivers the direction.
+	muted       [directions]bool // the client crashed at a message, so only the end of the stream passes
+	lingerUntil time.Time        // before which the end of the requests does not pass
+
 	// Guarded by proxy.mu.
 	server  *net.TCPConn     // nil until dialled
 	broken  [directions]bool // dropped a chunk, so delivers nothing more
 	closed  bool
 	crashed bool // the client's process crashed, which closed its end
+	lingers bool // a request was held, which must arrive even if the client has gone
 	drained bool // the client's data and EOF have all been delivered
 }
 
 // chunk is some bytes in transit, or the end of the stream.
 type chunk struct {
 	bytes []byte
-	due   time.Time
-	end   streamEnd
+	id    wire.ID // the request that the bytes are, or answer
+	// answer is sent to the client on behalf of the server when the chunk arrives.
+	answer []byte
+	due    time.Time
+	end    streamEnd
 }
 
 type streamEnd int
@@ -94,61 +113,96 @@ func (c *conn) connect() bool {
 // forward copies one direction until the stream ends. A second goroutine reads chunks and sets
 // their due times; this one delivers them.
 func (c *conn) forward(dir Direction, from, to *net.TCPConn) {
-	queue := make(chan chunk, maxChunksInFlight)
 	var reader sync.WaitGroup
-	reader.Go(func() {
-		defer close(queue)
-		c.read(dir, from, queue)
-	})
+	reader.Go(func() { c.read(dir, from) })
 	defer reader.Wait()
-	for next := range queue {
-		if c.arrive(dir, next.due) && (c.deliver(dir, to, next) || c.abort(dir)) {
-			continue
+	for next := c.dequeue(dir); next != nil; next = c.dequeue(dir) {
+		if !c.arrive(dir, next.due) || !c.intercept(dir, next) || !c.deliver(dir, to, next) && !c.abort(dir) {
+			break
 		}
-		// The stream has a gap. Read and discard what follows, so that the sender
-		// notices nothing until the connection is reset.
-		for range queue {
-			c.proxy.counts.lost.Add(1)
+		if next.end != notEnded {
+			return
 		}
-		<-c.ctx.Done()
+	}
+	// The stream has a gap. Read and discard what follows, so that the sender notices nothing until
+	// the connection is reset.
+	for c.dequeue(dir) != nil {
+		c.proxy.counts.lost.Add(1)
+	}
+}
+
+// enqueue queues a chunk, unless the connection ends first.
+func (c *conn) enqueue(dir Direction, next *chunk) {
+	select {
+	case c.queues[dir] <- next:
+	case <-c.ctx.Done():
+	}
+}
+
+// dequeue returns the next chunk, or nil if the connection ends first.
+func (c *conn) dequeue(dir Direction) *chunk {
+	select {
+	case next := <-c.queues[dir]:
+		return next
+	case <-c.ctx.Done():
+		return nil
 	}
 }
 
 // read queues the bytes from one side, followed by the end of the stream.
-func (c *conn) read(dir Direction, from *net.TCPConn, queue chan<- chunk) {
+func (c *conn) read(dir Direction, from *net.TCPConn) {
 	buffer := make([]byte, chunkSize)
-	var last time.Time
 	for {
 		n, err := from.Read(buffer)
+		b, over := bytes.Clone(buffer[:n]), err != nil
+		due := time.Now().Add(c.proxy.delay(dir))
+		c.depart(dir)
 		if dir == Requests {
 			c.proxy.counts.sent.Add(uint64(n))
+			c.clientGone.Store(over)
+			c.queueRequests(b, over, due)
+		} else {
+			// Random faults come first, so that the decoder does not see the reply to a duplicate.
+			b, _, protocolErr := c.exchange.pass(Replies, b)
+			c.proxy.recordProtocolError(protocolErr)
+			if over {
+				b = append(b, c.exchange.end(Replies)...)
+			}
+			c.queueReplies(b, over, due)
 		}
-		due := time.Now().Add(c.proxy.delay(dir))
-		if due.Before(last) {
-			due = last
+		if !over {
+			continue
 		}
-		last = due
-		c.depart(dir)
-		next := chunk{due: due}
-		if n > 0 {
-			next.bytes = append([]byte(nil), buffer[:n]...)
+		end := aborted
+		if errors.Is(err, io.EOF) || c.endsNormally(dir) {
+			end = finished
 		}
-		switch {
-		case errors.Is(err, io.EOF):
-			next.end = finished
-		case err != nil && !c.senderCrashed(dir):
-			next.end = aborted
-		case err != nil:
-			next.end = finished
-		}
-		select {
-		case queue <- next:
-		case <-c.ctx.Done():
-			return
-		}
-		if err != nil {
-			return
-		}
+		c.enqueue(dir, &chunk{due: due, end: end})
+		return
+	}
+}
+
+// queueRequests queues bytes from the client, and draws the random faults of their requests.
+func (c *conn) queueRequests(b []byte, over bool, due time.Time) {
+	for _, f := range c.frames(Requests, b, over) {
+		passed, answer, err := c.exchange.pass(Requests, f.Bytes)
+		c.proxy.recordProtocolError(err)
+		c.enqueue(Requests, &chunk{bytes: passed, id: f.ID, answer: answer, due: due})
+	}
+	if !over {
+		return
+	}
+	if rest := c.exchange.end(Requests); len(rest) > 0 {
+		c.enqueue(Requests, &chunk{bytes: rest, due: due})
+	}
+}
+
+// queueReplies queues bytes from the server, or on its behalf.
+func (c *conn) queueReplies(b []byte, over bool, due time.Time) {
+	c.replying.Lock()
+	defer c.replying.Unlock()
+	for _, f := range c.frames(Replies, b, over) {
+		c.enqueue(Replies, &chunk{bytes: f.Bytes, id: f.ID, due: due})
 	}
 }
 
@@ -174,12 +228,12 @@ func (c *conn) depart(dir Direction) {
 	}
 }
 
-// senderCrashed reports whether the sender is a crashed process, whose operating system closes the
-// stream normally.
-func (c *conn) senderCrashed(dir Direction) bool {
+// endsNormally reports whether a reset by the sender must reach the receiver as a normal end of the
+// stream: as from a crashed process, or because it would overtake a held request.
+func (c *conn) endsNormally(dir Direction) bool {
 	c.proxy.mu.Lock()
 	defer c.proxy.mu.Unlock()
-	return dir == Requests && c.crashed
+	return dir == Requests && (c.crashed || c.lingers)
 }
 
 // arrive waits until a chunk is due and no hold is active. It returns false if the chunk is lost:
@@ -219,24 +273,20 @@ func (c *conn) arrive(dir Direction, due time.Time) bool {
 
 // deliver writes a chunk to its receiver, or closes the receiver's stream. It returns
 // false if the connection must be reset.
-func (c *conn) deliver(dir Direction, to *net.TCPConn, next chunk) bool {
+func (c *conn) deliver(dir Direction, to *net.TCPConn, next *chunk) bool {
 	if c.exchange.losesEncrypted(dir, next.bytes) {
 		return false
 	}
-	bytes, answer, err := c.exchange.pass(dir, next.bytes)
-	c.proxy.recordProtocolError(err)
-	if next.end != notEnded {
-		bytes = append(bytes, c.exchange.end(dir)...)
+	if len(next.answer) > 0 {
+		c.queueReplies(next.answer, false, time.Now().Add(c.proxy.delay(Replies)))
 	}
-	if len(answer) > 0 && !c.respond(answer) {
-		return false
-	}
-	cut := false
+	passed, cut := next.bytes, false
 	if dir == Replies {
-		bytes, cut = c.proxy.truncateReply(bytes)
+		passed, cut = c.proxy.truncateReply(passed)
 	}
-	if len(bytes) > 0 {
-		if _, err := to.Write(bytes); err != nil && !c.draining(dir) {
+	if len(passed) > 0 {
+		c.logDelivery(dir, next.id)
+		if _, err := to.Write(passed); err != nil && !c.draining(dir) {
 			return false
 		}
 	}
@@ -252,22 +302,12 @@ func (c *conn) deliver(dir Direction, to *net.TCPConn, next chunk) bool {
 	return true
 }
 
-// draining reports whether data from a crashed client is still in flight. An undeliverable reply
-// must then not cause a reset, which would overtake that data.
+// draining reports whether data from a client that may have gone is still in flight. An undeliverable
+// reply must then not cause a reset, which would overtake that data.
 func (c *conn) draining(dir Direction) bool {
 	c.proxy.mu.Lock()
 	defer c.proxy.mu.Unlock()
-	return dir == Replies && c.crashed && !c.drained
-}
-
-// respond sends the client a reply on behalf of the server. It is delayed, held or lost like a real
-// one.
-func (c *conn) respond(bytes []byte) bool {
-	if !c.arrive(Replies, time.Now().Add(c.proxy.delay(Replies))) {
-		return true // lost, which the client does not notice
-	}
-	_, err := c.client.Write(bytes)
-	return err == nil
+	return dir == Replies && (c.crashed || c.lingers) && !c.drained
 }
 
 // truncateReply returns the part of a reply to forward, and whether to reset the connection after

@@ -99,6 +99,12 @@ func (d *Endpoint) accept(client *net.TCPConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := &conn{proxy: p, endpoint: d, client: client, exchange: newExchange(p.config.Protocol, p.config.Faults)}
+	if log := p.config.Log; log != nil {
+		c.decoder = log.NewConn(p.config.Client, p.config.Server)
+	}
+	for dir := range directions {
+		c.queues[dir] = make(chan *chunk, maxChunksInFlight)
+	}
 	c.ctx, c.end = context.WithCancel(context.Background())
 	if d.listener == nil || d.closed {
 		c.reset()

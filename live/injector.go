@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -129,13 +130,17 @@ func NewInjector(plan fault.Plan, targets Targets) (*Injector, error) {
 	if len(refused) > 0 {
 		return nil, fmt.Errorf("live: %w", errors.Join(refused...))
 	}
+	return newInjector(plan, targets), nil
+}
+
+func newInjector(plan fault.Plan, targets Targets) *Injector {
 	return &Injector{
 		plan:    slices.Clone(plan),
 		targets: targets,
 		applied: make([]Applied, len(plan)),
 		state:   make([]state, len(plan)),
 		restore: make([]func() error, len(plan)),
-	}, nil
+	}
 }
 
 // world returns the kind of world that the targets make up.
@@ -148,8 +153,8 @@ func (t Targets) world() fault.World {
 
 // missing describes what a fault needs that its target lacks, or returns "".
 func (t Targets) missing(f fault.Fault) string {
-	if f.Selector.Ops != fault.AllOps {
-		return "the live world cannot distinguish reads from writes; only the simulator can"
+	if f.Selector.Ops != fault.AllOps && (!targeted(f) || !t.Clients[f.Target].storeLogs()) {
+		return "the live world cannot distinguish reads from writes, except for a targeted fault at a store call"
 	}
 	if f.Target != fault.Store {
 		return t.Clients[f.Target].missing(f)
@@ -178,6 +183,9 @@ func (t Targets) missing(f fault.Fault) string {
 }
 
 func (c Client) missing(f fault.Fault) string {
+	if targeted(f) && c.tap().log == nil {
+		return "the client's requests pass through no proxy or store that logs them"
+	}
 	switch f.Kind {
 	case fault.ClockOffset, fault.ClockRate, fault.ClockJump:
 		if c.Clock == nil {
@@ -191,11 +199,11 @@ func (c Client) missing(f fault.Fault) string {
 		if c.Store == nil {
 			return "the client's calls are not wrapped"
 		}
-	case fault.Pause:
+	case fault.Pause, fault.TargetedPause:
 		if c.Stop == nil || c.Continue == nil {
 			return "the client's process cannot be stopped"
 		}
-	case fault.Crash:
+	case fault.Crash, fault.TargetedCrash:
 		if c.Crash == nil || c.Restart == nil {
 			return "the client cannot be killed and restarted"
 		}
@@ -211,7 +219,7 @@ func (t Targets) allProxied() bool {
 // Run applies the plan and returns when its last fault has ended. now returns the true
 // time since the start of the run. When ctx ends, faults that have not begun are dropped,
 // and active ones end at once, in the plan's order: crashed clients and the server are
-// restarted.
+// restarted. A targeted fault stays armed until it fires or ctx ends; see [Targets.Inject].
 //
 // Run returns the injected faults, in the plan's order. An error means that the server could not be
 // stopped or started as planned; the rest of the plan was still applied.
@@ -226,25 +234,63 @@ func (i *Injector) Run(ctx context.Context, now func() time.Duration) ([]Applied
 			i.perform(a)
 		}
 	}()
+	var armed sync.WaitGroup
+	for index, f := range i.plan {
+		if targeted(f) {
+			armed.Go(func() { i.runTargeted(ctx, index) })
+		}
+	}
 	i.schedule(ctx, actions, server)
-	for index := range i.plan {
-		if i.state[index] == begun && hasEnd(i.plan[index]) {
+	for index, f := range i.plan {
+		if !targeted(f) && i.state[index] == begun && hasEnd(f) {
 			i.dispatch(action{index: index, ends: true}, server)
 		}
 	}
 	close(server)
 	<-done
+	armed.Wait()
 	var applied []Applied
 	for index, s := range i.state {
 		if s != pending {
 			applied = append(applied, i.applied[index])
 		}
 	}
-	if len(i.failures) > 0 {
-		return applied, fmt.Errorf("live: %w", errors.Join(i.failures...))
-	}
-	return applied, nil
+	return applied, i.failure()
 }
+
+// failure returns the errors of the server so far.
+func (i *Injector) failure() error {
+	if len(i.failures) > 0 {
+		return fmt.Errorf("live: %w", errors.Join(i.failures...))
+	}
+	return nil
+}
+
+// runTargeted arms a targeted fault at its start, and ends it when it has lasted for its duration or
+// ctx ends. After a lost message a connection stays silent, so that fault lasts until ctx ends.
+func (i *Injector) runTargeted(ctx context.Context, index int) {
+	f, record := i.plan[index], &i.applied[index]
+	if !sleepUntil(ctx, time.Now().Add(f.Start-i.now())) || ctx.Err() != nil {
+		return
+	}
+	c, fired := i.targets.Clients[f.Target], make(chan struct{})
+	armed := c.arm(f, func() {
+		record.Fault, record.At, i.state[index] = f, i.now(), ended
+		close(fired)
+	})
+	select {
+	case <-fired:
+		if lost := f.Kind == fault.TargetedLoseRequest || f.Kind == fault.TargetedLoseReply; lost && !c.storeLogs() {
+			<-ctx.Done()
+		}
+		sleepUntil(ctx, time.Now().Add(f.Duration))
+	case <-ctx.Done():
+	}
+	armed.end()
+	record.Until = i.now()
+}
+
+func targeted(f fault.Fault) bool { return f.Selector.Moment != "" }
 
 // schedule performs each action at its time, until ctx is done.
 func (i *Injector) schedule(ctx context.Context, actions []action, server chan<- action) {
@@ -266,11 +312,14 @@ func (i *Injector) schedule(ctx context.Context, actions []action, server chan<-
 	}
 }
 
-// actions returns the starts and ends of the plan's faults in time order. At equal times ends come
-// first, except that no fault ends before it starts.
+// actions returns the starts and ends of the plan's untargeted faults in time order. At equal times
+// ends come first, except that no fault ends before it starts.
 func (i *Injector) actions() []action {
 	var all []action
 	for index, f := range i.plan {
+		if targeted(f) {
+			continue
+		}
 		all = append(all, action{index, f.Start, false})
 		if hasEnd(f) {
 			all = append(all, action{index, f.End(), true})
@@ -315,17 +364,22 @@ func (i *Injector) perform(a action) {
 	if !a.ends {
 		record.Fault, record.At = f, i.now()
 	}
-	if f.Target == fault.Store {
-		i.applyToStore(a, f)
-	} else {
-		i.targets.Clients[f.Target].apply(f, a.ends)
-	}
+	i.apply(a)
 	if a.ends || !hasEnd(f) {
 		record.Until = i.now()
 	}
 }
 
-// apply starts or ends a client fault.
+// apply starts or ends a fault.
+func (i *Injector) apply(a action) {
+	if f := i.plan[a.index]; f.Target == fault.Store {
+		i.applyToStore(a, f)
+	} else {
+		i.targets.Clients[f.Target].apply(f, a.ends)
+	}
+}
+
+// apply starts or ends a client fault. Of a targeted fault it applies what affects the whole client.
 func (c Client) apply(f fault.Fault, ends bool) {
 	amount := f.Amount
 	if ends {
@@ -343,19 +397,25 @@ func (c Client) apply(f fault.Fault, ends bool) {
 		for _, p := range c.Proxies {
 			p.apply(f.Kind, d, ends)
 		}
+	case fault.TargetedPartition:
+		if c.storeLogs() {
+			c.Store.setPartition(ends)
+		} else {
+			c.apply(fault.Fault{Kind: fault.Partition}, ends)
+		}
 	case fault.LoseRequest:
 		c.Store.AddLoseRequest(amount)
 	case fault.LoseReply:
 		c.Store.AddLoseReply(amount)
 	case fault.DuplicateRequest:
 		c.Store.AddDuplicate(amount)
-	case fault.Pause:
+	case fault.Pause, fault.TargetedPause:
 		if ends {
 			c.Continue()
 		} else {
 			c.Stop()
 		}
-	case fault.Crash:
+	case fault.Crash, fault.TargetedCrash:
 		if ends {
 			c.Restart()
 		} else {

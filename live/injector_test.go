@@ -262,7 +262,7 @@ func TestInjectorRejectsUnsupportedPlan(t *testing.T) {
 		{"1s +1s refuse store 5permille", "the calls of c0", bare},
 		{"1s +1s refuse store 5permille writes", "cannot distinguish reads from writes", newRig().targets},
 		{"1s +1s latency c0 5ms writes", "cannot distinguish reads from writes", newRig().targets},
-		{"1s +1s targeted-pause c0 sent:1", "only the simulator can", newRig().targets},
+		{"1s +1s targeted-pause c0 sent:1", "each needs a process of its own", newRig().targets},
 		{"1s +1s clock-stop c0", "only the simulator can", newRig().targets},
 		{"1s remove-record store", "only the simulator can", newRig().targets},
 		{"1s +1s store-down store", "not every client has a proxy", bare},

@@ -96,8 +96,9 @@ type Proxy struct {
 	closed      bool
 	protocolErr error // the first protocol violation
 
-	counts proxyCounts
-	wg     sync.WaitGroup // the accept loops and each conn's goroutines
+	triggers triggers
+	counts   proxyCounts
+	wg       sync.WaitGroup // the accept loops and each conn's goroutines
 }
 
 // lane contains the active faults of one direction.

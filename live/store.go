@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/wire"
@@ -24,7 +25,7 @@ var (
 	errNoWatch   = fmt.Errorf("live: the store cannot watch: %w", lock.ErrRefused)
 )
 
-// duplicateTimeout is the timeout of a duplicate whose call has no deadline.
+// duplicateTimeout is the timeout of a delayed request, and of a duplicate whose call has no deadline.
 const duplicateTimeout = 30 * time.Second
 
 // noAnswerError is an indefinite error caused by an injected fault.
@@ -54,6 +55,9 @@ type StoreFaults struct {
 	chooser *SyncChooser
 	log     *wire.Log // nil unless calls are logged
 	client  int
+
+	triggers   triggers
+	partitions atomic.Int64 // while positive, every request and reply is lost
 
 	throttle    atomic.Int64
 	refuse      atomic.Int64
@@ -162,7 +166,9 @@ type Store struct {
 	cancelDuplicates context.CancelFunc
 	mu               sync.Mutex
 	drained          bool           // no more duplicates are sent
-	duplicates       sync.WaitGroup // goroutines of duplicates, bounded by duplicateTimeout
+	duplicates       sync.WaitGroup // goroutines of duplicates and delayed requests
+	delayed          int            // requests that a targeted fault holds, or that are being applied after it
+	afterDelayed     func()
 }
 
 // NewStore wraps inner for a client that has just started.
@@ -184,8 +190,19 @@ func (s *Store) Kill(cause error) {
 	s.kill(cause)
 }
 
-// Drain waits for the duplicates in progress, cancels them when ctx ends, and prevents new
-// ones. Call it after the client has ended.
+// AfterDelayed calls f once no delayed request is on its way, which may be at once. A crashed client's
+// connection to the server must stay open until then. A later call replaces an f that is still waiting.
+func (s *Store) AfterDelayed(f func()) {
+	s.mu.Lock()
+	if s.delayed > 0 {
+		s.afterDelayed, f = f, func() {}
+	}
+	s.mu.Unlock()
+	f()
+}
+
+// Drain waits for the duplicates and delayed requests in progress, cancels them when ctx ends, and
+// prevents new ones. Call it after the client has ended.
 func (s *Store) Drain(ctx context.Context) {
 	s.mu.Lock()
 	s.drained = true
@@ -205,7 +222,7 @@ func (s *Store) Capabilities() lock.Capabilities {
 
 // Get implements lock.Store.
 func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
-	return do(ctx, s, opGet, func(ctx context.Context) (lock.Record, error) {
+	return do(ctx, s, call{method: methodGet, key: key}, func(ctx context.Context) (lock.Record, error) {
 		return s.inner.Get(ctx, key)
 	})
 }
@@ -213,14 +230,14 @@ func (s *Store) Get(ctx context.Context, key string) (lock.Record, error) {
 // CompareAndSwap implements lock.Store.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	value = bytes.Clone(value) // a duplicate may outlive the call
-	return do(ctx, s, opWrite, func(ctx context.Context) (lock.Revision, error) {
+	return do(ctx, s, call{"CompareAndSwap", key, old, value}, func(ctx context.Context) (lock.Revision, error) {
 		return s.inner.CompareAndSwap(ctx, key, old, value)
 	})
 }
 
 // Delete implements lock.Store.
 func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error {
-	_, err := do(ctx, s, opWrite, func(ctx context.Context) (struct{}, error) {
+	_, err := do(ctx, s, call{method: "Delete", key: key, old: old}, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, s.inner.Delete(ctx, key, old)
 	})
 	return err
@@ -229,14 +246,14 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 // Put implements subjects.RawStore.
 func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	value = bytes.Clone(value) // a duplicate may outlive the call
-	return do(ctx, s, opWrite, func(ctx context.Context) (lock.Revision, error) {
+	return do(ctx, s, call{method: "Put", key: key, value: value}, func(ctx context.Context) (lock.Revision, error) {
 		return s.inner.Put(ctx, key, value)
 	})
 }
 
 // Remove implements subjects.RawStore.
 func (s *Store) Remove(ctx context.Context, key string) error {
-	_, err := do(ctx, s, opWrite, func(ctx context.Context) (struct{}, error) {
+	_, err := do(ctx, s, call{method: "Remove", key: key}, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, s.inner.Remove(ctx, key)
 	})
 	return err
@@ -247,52 +264,48 @@ func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock
 	if s.watcher == nil {
 		return lock.Record{}, errNoWatch
 	}
-	return do(ctx, s, opWait, func(ctx context.Context) (lock.Record, error) {
+	return do(ctx, s, call{method: methodWait, key: key, old: after}, func(ctx context.Context) (lock.Record, error) {
 		return s.watcher.Wait(ctx, key, after)
 	})
 }
 
-// op is a class of calls for the counts.
-type op int
-
-const (
-	opGet op = iota
-	opWrite
-	opWait
-)
-
 // do performs one call with faults and counts its outcome.
-func do[T any](ctx context.Context, s *Store, kind op, send func(context.Context) (T, error)) (T, error) {
-	f := s.faults
-	if kind == opWait {
+func do[T any](ctx context.Context, s *Store, c call, send func(context.Context) (T, error)) (T, error) {
+	f, class := s.faults, classOf(c.method)
+	if class == fault.Waits {
 		f.waits.Add(1)
 	} else {
 		f.operations.Add(1)
 	}
-	answer, err := withFaults(ctx, s, kind, send)
-	if err != nil && kind != opWait && !lock.Definite(err) {
+	answer, err := withFaults(ctx, s, c, send)
+	if err != nil && class != fault.Waits && !lock.Definite(err) {
 		f.indefinite.Add(1)
-		if kind == opWrite {
+		if class == fault.Writes {
 			f.indefiniteWrites.Add(1)
 		}
 	}
 	return answer, err
 }
 
-func withFaults[T any](ctx context.Context, s *Store, kind op, send func(context.Context) (T, error)) (T, error) {
+func withFaults[T any](ctx context.Context, s *Store, c call, send func(context.Context) (T, error)) (T, error) {
 	var none T
 	if s.ctx.Err() != nil {
 		return none, s.killedError()
 	}
-	f := s.faults
+	f, isWait := s.faults, c.method == methodWait
+	id := f.logSent(ctx, c)
 	if f.happens("throttle", f.throttle.Load(), &f.throttled) {
-		return none, errThrottled
+		return none, f.reject(id, errThrottled)
 	}
 	if f.happens("refuse", f.refuse.Load(), &f.refused) {
-		return none, errDenied
+		return none, f.reject(id, errDenied)
 	}
 	if f.happens("lose-request", f.loseRequest.Load(), &f.lostRequests) {
 		return none, s.unanswered(ctx, "the request was lost")
+	}
+	held, err := s.intercept(ctx, id, fault.Sent)
+	if err != nil {
+		return none, err
 	}
 	alive, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(s.ctx, func() { cancel(context.Cause(s.ctx)) })
@@ -300,8 +313,14 @@ func withFaults[T any](ctx context.Context, s *Store, kind op, send func(context
 		stop()
 		cancel(nil)
 	}()
-	if kind != opWait && f.happens("duplicate-request", f.duplicate.Load(), &f.duplicates) {
+	if !isWait && f.happens("duplicate-request", f.duplicate.Load(), &f.duplicates) {
 		send = twice(s, send)
+	}
+	send = logged(f, id, send)
+	if held != nil && !isWait {
+		send = delayed(s, held, send)
+	} else if err := s.await(ctx, held); err != nil { // a Wait has no effect without its caller
+		return none, err
 	}
 	answer, err := send(alive)
 	if s.ctx.Err() != nil {
@@ -309,6 +328,11 @@ func withFaults[T any](ctx context.Context, s *Store, kind op, send func(context
 	}
 	if f.happens("lose-reply", f.loseReply.Load(), &f.lostReplies) {
 		return none, s.unanswered(ctx, "the reply was lost")
+	}
+	if isReply(ctx, err) {
+		if err := s.passReply(ctx, id); err != nil {
+			return none, err
+		}
 	}
 	return answer, err
 }

@@ -100,6 +100,13 @@ func (l *Log) Get(id ID) Request {
 	return l.requests[id-1]
 }
 
+// Last returns the ID of the latest request, or 0 if there is none. IDs are consecutive.
+func (l *Log) Last() ID {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return ID(len(l.requests))
+}
+
 // Since returns the requests that were sent at or after a true time, in the order of sending.
 func (l *Log) Since(at time.Duration) []Request {
 	l.mu.Lock()

@@ -1,0 +1,52 @@
+package wire
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// StoreCall returns the request for a client's call of a store method, such as "Get". old is the
+// revision that the call names and value the value that it writes, if any.
+func StoreCall(client int, method, key, old string, value []byte) Request {
+	text := method + " " + key
+	switch {
+	case method == "Wait" && old != "":
+		text += " after revision " + old
+	case old != "":
+		text += " if revision " + old
+	case method == "CompareAndSwap":
+		text += " if absent"
+	}
+	return Request{Client: client, Op: method, Text: text + recordText(value)}
+}
+
+// StoreReply describes the reply to a successful store call. revision and value are empty if the
+// method does not return them.
+func StoreReply(revision string, value []byte) string {
+	if revision == "" {
+		return "done"
+	}
+	return "revision " + revision + recordText(value)
+}
+
+// recordID matches a random id in a record. Its first eight digits are enough to print.
+var recordID = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24}\b`)
+
+// maxRecordText is the number of characters of a record that fit on a line of a report.
+const maxRecordText = 80
+
+// recordText returns ": " and the start of a record on one line, or "" if it is empty.
+func recordText(value []byte) string {
+	if len(value) == 0 {
+		return ""
+	}
+	text := recordID.ReplaceAllString(string(value), "$1...")
+	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
+		text = fmt.Sprintf("%+q", text)
+	}
+	if len(text) > maxRecordText {
+		text = text[:maxRecordText] + "..."
+	}
+	return ": " + text
+}
