@@ -42,6 +42,9 @@
 //
 //	task   call ---- before | sent ------> applied ------> answered | continues
 //
+// A script can also start and end faults during the run (World.Inject), and record the requests
+// that they may fire at (World.LogRequests).
+//
 // # Kinds of stores
 //
 // StoreConfig makes the store behave like different real ones: revisions may be per key,
