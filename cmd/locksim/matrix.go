@@ -22,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/report"
@@ -60,7 +61,8 @@ safety-matrix.md, .html and .json. It shrinks each violation and writes the
 scenarios to the folder safety-matrix, replacing the .json files there. If it is
 interrupted, it writes nothing.
 
-Published locks that are known to be broken do not affect the exit code.`,
+Published locks that are known to be broken do not affect the exit code. It
+is 2 if no promise of some lock was checked.`,
 		Example: `  locksim matrix
   locksim matrix --subject reference,natslock --faults none --faults clock
   locksim matrix --subject reference,wasm:mylock.wasm --backend sim:nats`,
@@ -237,8 +239,13 @@ func (f *matrixFlags) simulate(cmd *cobra.Command, locks []subjects.Subject) ([]
 func (f *matrixFlags) printResult(cmd *cobra.Command, m *report.Matrix, locks []subjects.Subject) error {
 	summary := table.New("lock", "safety", "all promises", "safety broken with --faults").Wrap(3)
 	worst := linearizability.OK
+	var unchecked []string
 	for _, s := range locks {
 		safety, all := m.Verdict(s.Name, linearizability.Safety), m.Verdict(s.Name, "")
+		if all == linearizability.NotApplicable {
+			safety, all = linearizability.Unknown, linearizability.Unknown
+			worst, unchecked = linearizability.Worst(worst, all), append(unchecked, s.Name)
+		}
 		summary.Add(s.Name, safety.String(), all.String(), strings.Join(m.BrokenBy(s.Name, linearizability.Safety), " | "))
 		if s.Breaks == "" {
 			worst = linearizability.Worst(worst, all)
@@ -246,6 +253,10 @@ func (f *matrixFlags) printResult(cmd *cobra.Command, m *report.Matrix, locks []
 	}
 	if err := summary.Print(cmd.OutOrStdout()); err != nil {
 		return err
+	}
+	if len(unchecked) > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n", humanize.Wrap("No promise of "+strings.Join(unchecked, ", ")+
+			" was checked. Columns with faults that break the store's contract do not count; add one such as --faults all.", textWidth))
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n", filepath.Join(f.dir, matrixName+".md"))
 	switch worst {
