@@ -341,6 +341,15 @@ func TestBackendRequiredByEitherName(t *testing.T) {
 	}
 }
 
+func TestEveryBackendCanBeRequired(t *testing.T) {
+	for _, k := range append(testbed.All(), testbed.Simulated()...) {
+		t.Setenv("LOCKPROOF_REQUIRE", k.Name+","+k.Server)
+		if err := require.Validate(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // A test is skipped, rather than failed, if its server is not installed.
 func TestBackendSkipsWithoutServer(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())

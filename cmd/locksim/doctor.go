@@ -59,7 +59,7 @@ Exit codes:
   0  no backend is broken
   1  a server did not start, or broke the store contract
   2  interrupted or timed out
-  3  a server named in LOCKPROOF_REQUIRE is missing`,
+  3  a server named in LOCKPROOF_REQUIRE is missing or unknown`,
 		Example: `  locksim doctor
   locksim doctor --start nats dynamodb`,
 		RunE: func(cmd *cobra.Command, names []string) error { return doctor(cmd, names, start, timeout) },
@@ -73,6 +73,9 @@ Exit codes:
 func doctor(cmd *cobra.Command, names []string, start bool, timeout time.Duration) error {
 	if timeout <= 0 {
 		return fmt.Errorf("--timeout is %s and must be more than 0", timeout)
+	}
+	if err := require.Validate(); err != nil {
+		return err
 	}
 	kinds := testbed.All()
 	if len(names) > 0 {

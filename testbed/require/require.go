@@ -3,7 +3,7 @@
 // By default the test is skipped with a message that says how to get the server. It fails
 // instead if the environment variable LOCKPROOF_REQUIRE, a comma-separated list such as
 // "nats,dynamodb", names the server; CI sets it. A server that is installed but broken always
-// fails the test.
+// fails the test, and so does a missing one if the list has a name that is not known.
 //
 // [Enabled] and [Server] are for this repository's tests, which use external servers only with
 // LOCKPROOF_FULL=1.
@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,6 +21,25 @@ import (
 )
 
 const variable = "LOCKPROOF_REQUIRE"
+
+// names are the valid entries of the variable: all servers and backends, including those that a
+// build tag leaves out. Package testbed, which imports this one, tests that none is missing.
+var names = []string{
+	"docker", "docstore", "docstore-dynamodb", "docstore-firestore", "docstore-mem", "dynamodb", "etcd", "file", "firestore",
+	"kubernetes", "kubernetes-annotation", "memory", "mongodb", "mongodb-cluster", "nats", "nats-cluster", "none", "postgres",
+	"redis", "redis-quorum", "redis-replica", "sim:dynamodb", "sim:kubernetes", "sim:nats", "zookeeper",
+}
+
+// Validate returns an error if LOCKPROOF_REQUIRE has a name that is neither a server nor a backend.
+// A misspelled name would let the tests that it was meant to require be skipped.
+func Validate() error {
+	for name := range strings.SplitSeq(os.Getenv(variable), ",") {
+		if name = strings.TrimSpace(name); name != "" && !slices.Contains(names, name) {
+			return fmt.Errorf("%s: unknown server %q; available: %s", variable, name, strings.Join(names, ", "))
+		}
+	}
+	return nil
+}
 
 // Required reports whether LOCKPROOF_REQUIRE names the server.
 func Required(server string) bool {
@@ -72,6 +92,9 @@ func decide(server string, err error) (skip bool, text string) {
 		return false, err.Error()
 	case Required(server):
 		return false, fmt.Sprintf("%s contains %s: %v", variable, server, err)
+	}
+	if invalid := Validate(); invalid != nil {
+		return false, fmt.Sprintf("%v\n%v", invalid, err)
 	}
 	return true, err.Error()
 }

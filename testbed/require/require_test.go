@@ -22,7 +22,8 @@ func TestMissingServerSkipsUnlessRequired(t *testing.T) {
 	}{
 		{"missing", "", missing(true), true, "start it like this"},
 		{"missing, wrapped", "", fmt.Errorf("open: %w", missing(true)), true, "start it like this"},
-		{"missing, another is required", "nats,dynamodb2", missing(true), true, "start it like this"},
+		{"missing, another is required", "nats,docstore-dynamodb,", missing(true), true, "start it like this"},
+		{"missing and misspelled", "nats,dynamdb", missing(true), false, `LOCKPROOF_REQUIRE: unknown server "dynamdb"`},
 		{"missing and required", "nats, dynamodb", missing(true), false, "LOCKPROOF_REQUIRE contains dynamodb: start it like this"},
 		{"broken", "", errors.New("port in use"), false, "port in use"},
 		{"Missing is false", "", missing(false), false, "start it like this"},

@@ -16,12 +16,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/lockproof/lockproof/testbed/require"
 )
 
 var scripts = flag.String("scripts", "", "directory in testdata whose scripts to run: smoke or examples")
@@ -49,10 +50,10 @@ func TestScripts(t *testing.T) {
 				return false, fmt.Errorf("unknown condition %q", cond)
 			}
 			err := exec.CommandContext(t.Context(), filepath.Join(bin, "locksim"), "servers", "get", name).Run()
-			if slices.Contains(strings.Split(os.Getenv("LOCKPROOF_REQUIRE"), ","), name) {
+			if require.Required(name) {
 				return true, err
 			}
-			return err == nil, nil
+			return err == nil, require.Validate()
 		},
 		Setup: func(env *testscript.Env) error {
 			// The go command and the servers need the user's caches and proxy settings.
