@@ -45,7 +45,8 @@ type ClockFaults interface {
 // Server is the target of store faults. Its functions are called one at a time and may be slow;
 // other faults do not wait for them.
 type Server struct {
-	// Stop stops the server, and Start starts it with all acknowledged data.
+	// Stop stops the server, and Start starts it with all acknowledged data. Of several servers, they
+	// affect the first.
 	Stop  func() error
 	Start func() error
 	// Failover stops a cluster's leader. restore starts that server again.
@@ -503,8 +504,8 @@ func (i *Injector) setStoreDown(f fault.Fault, ends bool) {
 // proxies refuse connections as the server's host would.
 func (i *Injector) stop(f fault.Fault) {
 	for _, c := range i.targets.Clients {
-		for _, p := range c.Proxies {
-			p.RefuseDials()
+		if len(c.Proxies) > 0 {
+			c.Proxies[0].RefuseDials()
 		}
 	}
 	if i.stops++; i.stops == 1 {
@@ -519,8 +520,8 @@ func (i *Injector) start(f fault.Fault) {
 		i.recordError(f, "start", i.targets.Server.Start())
 	}
 	for _, c := range i.targets.Clients {
-		for _, p := range c.Proxies {
-			i.recordError(f, "allow dials", p.AllowDials())
+		if len(c.Proxies) > 0 {
+			i.recordError(f, "allow dials", c.Proxies[0].AllowDials())
 		}
 	}
 }

@@ -4,6 +4,8 @@ package testbed_test
 
 import (
 	"context"
+	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -75,6 +77,62 @@ func TestRestartKeepsData(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Probes share one server among 30 sessions of three clients, and restart it more than once.
+func TestManyClientsAndRepeatedRestarts(t *testing.T) {
+	slow.Test(t)
+	const clients = 90
+	for _, name := range []string{"file", "nats", "dynamodb", "kubernetes", "postgres", "redis"} {
+		t.Run(name, func(t *testing.T) {
+			opened := open(t, testbed.Backend(t, name))
+			ctx, cancel := context.WithTimeout(t.Context(), 5*recoveryTimeout)
+			defer cancel()
+			stores := make([]lock.Store, clients)
+			var group sync.WaitGroup
+			for i := range stores {
+				group.Go(func() {
+					c, err := opened.Connect(ctx, i%3, "")
+					if err != nil {
+						t.Errorf("client %d: %v", i, err)
+						return
+					}
+					t.Cleanup(c.Close)
+					stores[i] = c.Store
+					if err := takeTurn(ctx, c.Store, fmt.Sprint("lock-", i/3)); err != nil {
+						t.Errorf("client %d: %v", i, err)
+					}
+				})
+			}
+			if group.Wait(); t.Failed() {
+				return
+			}
+			if can := opened.Faults(); can.Stop != nil {
+				_, err := stores[0].CompareAndSwap(ctx, "k", "", []byte("kept"))
+				must(t, err)
+				for round := range 2 {
+					must(t, can.Stop())
+					must(t, can.Start())
+					if got := get(t, stores[round], "k"); got != "kept" {
+						t.Errorf("the value became %q", got)
+					}
+				}
+			}
+		})
+	}
+}
+
+// takeTurn acquires and releases a lock.
+func takeTurn(ctx context.Context, store lock.Store, name string) error {
+	client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{TTL: recoveryTimeout, PollEvery: 200 * time.Millisecond})
+	if err != nil {
+		return err
+	}
+	lease, err := client.Acquire(ctx, name)
+	if err != nil {
+		return err
+	}
+	return lease.Release(ctx)
 }
 
 // A failover cuts off only the client of the stopped server.

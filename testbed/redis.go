@@ -5,6 +5,7 @@ package testbed
 import (
 	"context"
 	"fmt"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -35,8 +36,10 @@ func openRedis(ctx context.Context, o backend.Options) (backend.Instance, error)
 }
 
 type redisInstance struct {
-	server *servers.Redis
-	o      backend.Options
+	server interface {
+		Connect(via string, dialTimeout time.Duration) (*goredis.Client, error)
+	}
+	o backend.Options
 }
 
 func (r redisInstance) connect(ctx context.Context, via string) (*backend.Connection, error) {

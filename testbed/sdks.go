@@ -23,7 +23,8 @@ const LiteHint = ""
 func sdkKinds() []backend.Kind {
 	return []backend.Kind{
 		dynamodbKind, kubernetesKind, kubernetesAnnotationKind,
-		docstoreMemKind, docstoreDynamoDBKind, docstoreFirestoreKind, etcdKind, mongodbKind, mongodbClusterKind, postgresKind, redisKind,
+		docstoreMemKind, docstoreDynamoDBKind, docstoreFirestoreKind, etcdKind, mongodbKind, mongodbClusterKind, postgresKind,
+		redisKind, redisQuorumKind, redisReplicaKind,
 	}
 }
 

@@ -44,6 +44,11 @@ func StartRedis(ctx context.Context, options ...string) (*Redis, error) {
 		r.description = redisName(info) + ", at " + r.Address()
 		return r, nil
 	}
+	return StartLocalRedis(ctx, options...)
+}
+
+// StartLocalRedis is like [StartRedis], but ignores LOCKPROOF_REDIS_URL.
+func StartLocalRedis(ctx context.Context, options ...string) (*Redis, error) {
 	program, err := redisProgram()
 	if err != nil {
 		return nil, err

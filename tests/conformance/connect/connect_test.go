@@ -19,6 +19,7 @@ import (
 var testbedOnly = map[string]string{
 	"memory":                "it ends with the process",
 	"docstore-mem":          "it ends with the process",
+	"redis-replica":         "it is the same store as redis",
 	"nats-cluster":          "it is the same store as nats",
 	"mongodb-cluster":       "it is the same store as mongodb",
 	"docstore-dynamodb":     "dynamodb is the better way to the same server",
