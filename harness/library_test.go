@@ -3,8 +3,10 @@ package harness_test
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -194,6 +196,81 @@ func TestLibrarySurvivesCrashesAndOutage(t *testing.T) {
 	}
 	if late == 0 {
 		t.Error("no grant after the faults ended")
+	}
+}
+
+// placeSubject returns a subject that reports its Env.Server to seen, and then behaves like libraryLock on the
+// server that dial reaches.
+func placeSubject(seen func(subjects.Env), dial func(context.Context, subjects.Server) (net.Conn, error)) subjects.Subject {
+	subject := libraryLock()
+	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+		seen(env)
+		return libraryLocker{env.Server.Namespace, lockLibrary{func(ctx context.Context) (net.Conn, error) { return dial(ctx, env.Server) }}}, nil
+	}
+	return subject
+}
+
+func TestSeveralServersHaveOwnProxies(t *testing.T) {
+	harness.TakesRealTime(t)
+	idle, err := net.Listen("tcp", "127.0.0.1:0") // never answers, so a grant comes from the second server
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer idle.Close()
+	servers := []string{idle.Addr().String(), startLockServer(t)}
+	var mu sync.Mutex
+	known := map[string]bool{servers[0]: true, servers[1]: true}
+	subject := placeSubject(func(env subjects.Env) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, address := range env.Server.Addresses {
+			if known[address] || env.Server.Addresses[0] != env.Server.Address {
+				t.Errorf("c%d has %s and %v, which are not its own proxies", env.Client, env.Server.Address, env.Server.Addresses)
+			}
+			known[address] = true
+		}
+	}, func(ctx context.Context, s subjects.Server) (net.Conn, error) {
+		return s.Dial(ctx, "tcp", s.Addresses[1])
+	})
+	s := liveScenario(t, "tcp://"+strings.Join(servers, ","), "latency", 300*time.Millisecond, 300*time.Millisecond)
+	s.Subject = subject.Name
+	r, err := harness.Run(t.Context(), subject, s) // the name alone is enough
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Coverage.Grants == 0 || r.Bypassed || len(known) != 2+2*s.Clients {
+		t.Errorf("%d grants, bypassed %t, addresses %v", r.Coverage.Grants, r.Bypassed, known)
+	}
+}
+
+func TestNoServerSharesDirectory(t *testing.T) {
+	harness.TakesRealTime(t)
+	address := startLockServer(t)
+	var mu sync.Mutex
+	directories := map[string]bool{}
+	subject := placeSubject(func(env subjects.Env) {
+		mu.Lock()
+		defer mu.Unlock()
+		directories[env.Server.Directory] = true
+		if _, err := os.Stat(env.Server.Directory); err != nil || env.Server.Address != "" || env.Server.Namespace == "" {
+			t.Errorf("%+v: %v", env.Server, err)
+		}
+	}, func(ctx context.Context, _ subjects.Server) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	})
+	s := liveScenario(t, "none", "none", 300*time.Millisecond, 300*time.Millisecond)
+	s.Subject = subject.Name
+	r, err := harness.Run(t.Context(), subject, s, backend.None())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Coverage.Grants == 0 || r.Bypassed || len(directories) != 1 {
+		t.Errorf("%d grants, bypassed %t, directories %v", r.Coverage.Grants, r.Bypassed, directories)
+	}
+	for directory := range directories {
+		if _, err := os.Stat(directory); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("%s is left behind: %v", directory, err)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/subjects/registry"
 )
@@ -25,9 +26,17 @@ func registerCompletions(cmd *cobra.Command) {
 		locks = append(locks, s.Name)
 	}
 	_ = cmd.RegisterFlagCompletionFunc("subject", completeNames(locks))
-	_ = cmd.RegisterFlagCompletionFunc("backend", completeNames(backendNames()))
+	_ = cmd.RegisterFlagCompletionFunc("backend", completeBackends)
 	_ = cmd.RegisterFlagCompletionFunc("faults", completeFaults)
 	_ = cmd.RegisterFlagCompletionFunc("workload", completeWorkload)
+}
+
+// completeBackends completes a backend's name, or the prefix of an address.
+func completeBackends(_ *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	if typed != "" && strings.HasPrefix(backend.TCPPrefix, typed) {
+		return []string{backend.TCPPrefix}, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+	}
+	return append(backendNames(), backend.TCPPrefix), cobra.ShellCompDirectiveNoFileComp
 }
 
 // completeFaults completes the last name of a list.

@@ -83,7 +83,7 @@ A seed determines the faults and every choice that the clients make. Use
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.subject, "subject", "reference", "lock under test: a name from locksim list, or a program that speaks the subject protocol (exec:COMMAND or wasm:FILE)")
-	fl.StringVar(&f.backend, "backend", "", "sim, or a server (see locksim list)")
+	fl.StringVar(&f.backend, "backend", "", "sim, a server (see locksim list), tcp://HOST:PORT[,...] or none")
 	f.registerSettings(fl)
 	fl.Uint64Var(&f.seed, "seed", 1, "first seed; without --seeds, the only one")
 	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed; 1 by default on a real server")
