@@ -1,0 +1,90 @@
+package faketime
+
+import (
+	"bytes"
+	"debug/buildinfo"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Reaches returns nil if the running process pid and all its descendants read this clock. It takes all
+// of them because it cannot tell a wrapper from the program that it wraps. The error names the remedy,
+// and wraps errors.ErrUnsupported.
+func (c *Clock) Reaches(pid int) error {
+	for _, id := range processTree(pid) {
+		dir := filepath.Join("/proc", strconv.Itoa(id))
+		mapped, err := os.ReadFile(filepath.Join(dir, "maps"))
+		switch {
+		case os.IsPermission(err):
+			return Unsupportedf("the program cannot be inspected (%v); report wall_ns in its description", err)
+		case len(mapped) == 0 && id == pid:
+			return Unsupportedf("the program exited before it could be inspected; keep it running until its input ends")
+		case len(mapped) == 0: // a child that has exited
+			continue
+		}
+		if err := c.reachesProcess(dir, mapped); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reachesProcess checks one process, given its directory in /proc and its memory map.
+func (c *Clock) reachesProcess(dir string, mapped []byte) error {
+	if bytes.Contains(mapped, []byte(c.file(binaryFile))) {
+		return nil
+	}
+	exe := filepath.Join(dir, "exe")
+	path, _ := os.Readlink(exe) // only for the message
+	name := filepath.Base(path)
+	if _, err := buildinfo.ReadFile(exe); err == nil {
+		// With cgo it does load libfaketime, but never calls it.
+		return Unsupportedf("%s is a Go program, which ignores libfaketime; build it with locksim build --native, and start it directly", name)
+	}
+	if _, err := installed(); err != nil {
+		return err
+	}
+	if !bytes.Contains(mapped, []byte(c.file(libraryFile))) {
+		return Unsupportedf("%s does not load libfaketime; link it dynamically, and pass LD_PRELOAD on to it", name)
+	}
+	if env, _ := os.ReadFile(filepath.Join(dir, "environ")); !bytes.Contains(env, []byte(c.file(textFile))) {
+		return Unsupportedf("%s lacks the settings of libfaketime; pass the whole environment on to it", name)
+	}
+	return nil
+}
+
+// processTree returns root, the other members of its process group, and their descendants.
+func processTree(root int) []int {
+	tree := []int{root}
+	parents := map[int]int{}
+	entries, _ := os.ReadDir("/proc") // Reaches then fails to read the root's map
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil || pid == root {
+			continue
+		}
+		stat, _ := os.ReadFile(filepath.Join("/proc", entry.Name(), "stat"))
+		// PID (COMMAND) STATE PARENT GROUP ...
+		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+		switch {
+		case len(fields) < 3: // it has exited
+		case fields[2] == strconv.Itoa(root):
+			tree = append(tree, pid)
+		default:
+			parents[pid], _ = strconv.Atoi(fields[1])
+		}
+	}
+	others := slices.Sorted(maps.Keys(parents))
+	for i := 0; i < len(tree); i++ {
+		for _, pid := range others {
+			if parents[pid] == tree[i] {
+				tree = append(tree, pid)
+			}
+		}
+	}
+	return tree
+}
