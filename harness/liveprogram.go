@@ -3,7 +3,6 @@ package harness
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/program"
@@ -22,7 +22,8 @@ import (
 // Command returns a subject for a program that speaks the subject protocol (docs/subject-protocol.md).
 // It starts the program to get its name, capabilities and promises.
 func Command(ctx context.Context, name string, command ...string) (subjects.Subject, error) {
-	first, err := describeProgram(ctx, command, scenario.Scenario{}.WithDefaults().Settings(0))
+	defaults := scenario.Scenario{}.WithDefaults().Settings(0)
+	first, err := describeProgram(ctx, command, defaults, nil, nil)
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
@@ -34,7 +35,7 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 		defer mu.Unlock()
 		p, ok := known[s]
 		if !ok {
-			d, err := describeProgram(context.WithoutCancel(ctx), command, s)
+			d, err := describeProgram(context.WithoutCancel(ctx), command, s, nil, nil)
 			failed = cmp.Or(failed, err)
 			p, known[s] = d.Promises, d.Promises
 		}
@@ -48,6 +49,7 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 	s := first.Subject(name)
 	s.RealServer, s.Promises = true, promises
 	s.Program = &subjects.Program{Command: command, Can: first.Can, DescribeErr: describeErr}
+	s.Program.WallClockErr = sync.OnceValue(func() error { return verifyClock(context.WithoutCancel(ctx), command, defaults) })
 	return s, nil
 }
 
@@ -55,8 +57,24 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 // throughout.
 const describeTimeout = 2 * time.Minute
 
-func describeProgram(ctx context.Context, command []string, s subjects.Settings) (program.Description, error) {
-	p, err := live.StartProcess(command)
+// inspectedProcess is a process that is inspected before it is closed.
+type inspectedProcess struct {
+	*watchedProcess
+	inspect func(pid int) // may be nil
+}
+
+// Close implements program.Transport.
+func (p inspectedProcess) Close() {
+	if p.inspect != nil {
+		p.inspect(p.PID())
+	}
+	p.watchedProcess.Close()
+}
+
+// describeProgram starts a program with the additional variables env, and gets its description. If
+// inspect is not nil, it is called before the program is told to exit.
+func describeProgram(ctx context.Context, command []string, s subjects.Settings, env []string, inspect func(pid int)) (program.Description, error) {
+	p, err := live.StartProcess(command, env...)
 	if err != nil {
 		return program.Description{}, err
 	}
@@ -67,12 +85,13 @@ func describeProgram(ctx context.Context, command []string, s subjects.Settings)
 	ctx, cancel := context.WithTimeoutCause(ctx, describeTimeout, fmt.Errorf("the program did not answer %q within %s", protocol.Describe, describeTimeout))
 	defer cancel()
 	rt := live.NewRuntime(live.NewClock(stalls.now, live.ClockConfig{}))
-	return program.Describe(ctx, rt, stalls.watchProcess(ctx, watchers.Go, p), s)
+	return program.Describe(ctx, rt, inspectedProcess{stalls.watchProcess(ctx, watchers.Go, p), inspect}, s)
 }
 
 // ProgramKinds returns the backend's default faults for a subject that is the program p.
 func ProgramKinds(k backend.Kind, p *subjects.Program) ([]fault.Kind, error) {
 	kinds, err := fault.ParseKinds(cmp.Or(k.Faults, backend.LibraryFaults))
+	kinds = append(kinds, fault.ClockOffset, fault.ClockJump)
 	if k.Protocol != "" {
 		kinds = append(kinds, perRequestFaults...)
 	}
@@ -86,7 +105,7 @@ func ProgramKinds(k backend.Kind, p *subjects.Program) ([]fault.Kind, error) {
 	for _, kind := range fault.Kinds() {
 		world, _ := fault.Injectable(kind, fault.LiveProcesses)
 		protocol, _ := k.Protocol.Injectable(kind)
-		if world && protocol && scenario.ReachesProgram(kind, p) && slices.Contains(kinds, kind) {
+		if world && protocol && slices.Contains(kinds, kind) && scenario.ProgramFaultError(kind, p) == nil {
 			injectable = append(injectable, kind)
 		}
 	}
@@ -96,7 +115,9 @@ func ProgramKinds(k backend.Kind, p *subjects.Program) ([]fault.Kind, error) {
 // programState tracks the successive processes of a client whose subject is a program. A fault that
 // outlasts one process affects the next one too.
 type programState struct {
-	// fakeClock is set, before the first launch, if the client will get wall-clock faults.
+	described *subjects.Program
+	// fakeClock is set, before the first launch, if the client will get wall-clock faults. Other
+	// clients run without libfaketime.
 	fakeClock bool
 
 	mu      sync.Mutex
@@ -104,12 +125,18 @@ type programState struct {
 	client  *program.Client
 	stops   int
 	skew    protocol.ClockSkew
+	wall    *faketime.Clock // nil unless the wall clock is set from outside
+	wallErr error           // the first failure to set it
 }
 
 // launch implements machine.
 func (in *incarnation) launch(env subjects.Env) (subjects.Locker, error) {
 	described := in.slot.run.subject.Program
-	process, err := live.StartProcess(described.Command)
+	clockEnv, err := in.slot.program.clockEnv()
+	if err != nil {
+		return nil, err
+	}
+	process, err := live.StartProcess(described.Command, clockEnv...)
 	if err != nil {
 		return nil, err
 	}
@@ -156,32 +183,6 @@ func (p *programState) resume() {
 	}
 }
 
-// clockError returns nil if AddOffset and Jump are known to reach the client's program. Otherwise it
-// returns the reason and the remedy, wrapping errors.ErrUnsupported. It may wait for the program to
-// start.
-func (p *programState) clockError() error {
-	return fmt.Errorf("the program reads the host's clock: %w", errors.ErrUnsupported)
-}
-
-// AddRate implements live.ClockFaults.
-func (p *programState) AddRate(ppm int64) { p.addSkew(protocol.ClockSkew{RatePPM: ppm}) }
-
-// AddOffset implements live.ClockFaults.
-func (p *programState) AddOffset(d time.Duration) { p.addSkew(protocol.ClockSkew{Wall: int64(d)}) }
-
-// Jump implements live.ClockFaults.
-func (p *programState) Jump(d time.Duration) { p.AddOffset(d) }
-
-func (p *programState) addSkew(by protocol.ClockSkew) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.skew.RatePPM += by.RatePPM
-	p.skew.Wall += by.Wall
-	if p.client != nil {
-		p.client.SetClock(p.skew)
-	}
-}
-
 // startPrograms prepares the clients of a subject that is a program. They all use the host's monotonic
 // clock, so that the times that programs report are comparable.
 func (l *liveRun) startPrograms() error {
@@ -193,6 +194,8 @@ func (l *liveRun) startPrograms() error {
 		boot = time.Duration(l.choices.Choose("boot", uint64(time.Hour)))
 	}
 	for _, s := range l.slots {
+		s.program.described = l.subject.Program
+		s.program.fakeClock = s.program.fakeClock || skewsWall(l.scenario.Plan, s.index)
 		s.clock = live.NewClock(l.now, live.ClockConfig{Now: boot, Wall: time.Duration(l.started.UnixNano())})
 		in, err := s.prepareProgram()
 		if err != nil {

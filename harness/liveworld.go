@@ -236,6 +236,7 @@ func (l *liveRun) shutdown() error {
 			in.end(false)
 			errs = append(errs, in.wait(ctx))
 		}
+		errs = append(errs, s.program.closeClock())
 	}
 	return errors.Join(errs...)
 }

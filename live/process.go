@@ -41,12 +41,13 @@ const (
 	exitTimeout = time.Second
 )
 
-// StartProcess starts a program. The caller must call Close or Kill.
-func StartProcess(command []string) (*Process, error) {
+// StartProcess starts a program, with env added to its environment. The caller must call Close or Kill.
+func StartProcess(command []string, env ...string) (*Process, error) {
 	if len(command) == 0 {
 		return nil, errors.New("live: no command")
 	}
 	p := &Process{cmd: exec.Command(command[0], command[1:]...), done: make(chan struct{})}
+	p.cmd.Env = append(os.Environ(), env...)
 	stdin, in, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("live: %w", err)

@@ -128,6 +128,9 @@ type Program struct {
 	// DescribeErr, if set, returns the first error that Subject.Promises got from the program. The
 	// run fails with it, since it would otherwise check no promises.
 	DescribeErr func() error
+	// WallClockErr, if set, returns nil if the program's wall clock can be offset from outside, and
+	// otherwise the reason and the remedy. The first call starts the program to find out.
+	WallClockErr func() error
 }
 
 // PromisesFor returns what the lock promises with the given settings.

@@ -394,17 +394,23 @@ func (s Scenario) validateProgram(subject subjects.Subject) error {
 		return fmt.Errorf("subject %s is a program, but the scenario does not set processes", s.Subject)
 	}
 	for _, k := range append(s.Plan.Kinds(), s.Kinds...) {
-		if !ReachesProgram(k, subject.Program) {
-			return fmt.Errorf("fault %s cannot be injected: the program reads the host's clock, which all clients share", k)
+		if err := ProgramFaultError(k, subject.Program); err != nil {
+			return fmt.Errorf("fault %s cannot be injected: %w", k, err)
 		}
 	}
 	return nil
 }
 
-// ReachesProgram reports whether faults of kind k can affect p. Clock faults need a program whose
-// clock can be set.
-func ReachesProgram(k fault.Kind, p *subjects.Program) bool {
-	return fault.Describe(k).Group != fault.Clock || slices.Contains(p.Can, protocol.CanSetClock)
+// ProgramFaultError returns why faults of kind k cannot affect p, or nil if they can. The wall clock of
+// most programs can be offset from outside; other clock faults need protocol.CanSetClock.
+func ProgramFaultError(k fault.Kind, p *subjects.Program) error {
+	switch {
+	case fault.Describe(k).Group != fault.Clock || slices.Contains(p.Can, protocol.CanSetClock):
+		return nil
+	case (k == fault.ClockOffset || k == fault.ClockJump) && p.WallClockErr != nil:
+		return p.WallClockErr()
+	}
+	return fmt.Errorf("%w unless the program has the ability %q", errors.ErrUnsupported, protocol.CanSetClock)
 }
 
 // validateLibrary returns an error if the scenario cannot be run with an unmodified client library.

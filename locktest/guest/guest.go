@@ -35,8 +35,8 @@ func Main(open func(Env) (Locker, error)) {
 //
 // s.New is called once the harness has initialized the client, and is retried if it fails,
 // because the server may be unreachable. The lock connects through Env.Server; Env.Store is
-// nil. Clock faults affect only a subject without RealServer, through the clock of
-// Env.Runtime.
+// nil. Clock faults affect a subject without RealServer through the clock of Env.Runtime. For
+// one with RealServer, offsets and jumps affect time.Now if `locksim build` compiled it.
 func Run(s subjects.Subject) {
 	err := serve(s, os.Stdin, os.Stdout)
 	if err != nil {

@@ -143,9 +143,13 @@ func (s *server) describe(r protocol.Request) protocol.Response {
 			can = append(can, c.Capability)
 		}
 	}
-	return protocol.Response{
+	a := protocol.Response{
 		Type: protocol.OK, ID: r.ID, Protocol: protocol.Version, Name: s.subject.Name, Promises: promises, Can: can,
 	}
+	if s.readsHostWall() {
+		a.Wall = int64(hostWall())
+	}
+	return a
 }
 
 func settings(s protocol.Settings) subjects.Settings {
@@ -165,6 +169,9 @@ func (s *server) init(r protocol.Request) protocol.Response {
 		Client: r.Client, Owner: r.Owner, Runtime: live.NewRuntime(s.clock), Monotonic: s.clock.Monotonic, Wall: s.clock.Wall,
 		Settings: settings(*r.Settings), Observe: observer{s}, Fail: fail,
 	}
+	if s.readsHostWall() {
+		s.env.Wall = hostWall
+	}
 	if r.Server != nil {
 		config, err := tlsConfig(r.Server.TLS)
 		if err != nil {
@@ -179,6 +186,12 @@ func (s *server) init(r protocol.Request) protocol.Response {
 	go s.open()
 	return a
 }
+
+// readsHostWall reports whether clock faults change the wall clock of package time, and not s.clock.
+func (s *server) readsHostWall() bool { return s.subject.RealServer && runtime.GOOS != "wasip1" }
+
+// hostWall reads the wall clock of package time.
+func hostWall() time.Duration { return time.Duration(time.Now().UnixNano()) }
 
 // dialer returns a function that connects only to the client's proxies.
 func dialer(s *protocol.Server) func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
@@ -45,6 +46,8 @@ type Description struct {
 	Name     string
 	Promises history.Promises
 	Can      []protocol.Capability
+	// Wall is the program's wall clock when it responded, or zero if it did not say.
+	Wall time.Time
 }
 
 // capabilities are the valid elements of Description.Can.
@@ -83,6 +86,9 @@ func Describe(ctx context.Context, rt lock.Runtime, transport Transport, s subje
 // description validates and converts the response to Describe.
 func description(a protocol.Response) (Description, error) {
 	d := Description{Name: a.Name, Can: a.Can}
+	if a.Wall != 0 {
+		d.Wall = time.Unix(0, a.Wall)
+	}
 	for _, can := range a.Can {
 		if !slices.Contains(capabilities, can) {
 			return Description{}, &Error{fmt.Errorf("declares the unknown capability %q; valid capabilities are %v", can, capabilities)}

@@ -175,6 +175,9 @@ type Response struct {
 	Can      []Capability    `json:"can,omitempty"`
 	// Permits is the number of permits of a semaphore. It is short for the promise "holders".
 	Permits int `json:"permits,omitempty"`
+	// Wall is the program's wall clock, in nanoseconds since 1970. It is optional, and lets the harness
+	// see that clock faults reach the program.
+	Wall int64 `json:"wall_ns,omitempty"`
 }
 
 // Capability is an optional feature of a program.
