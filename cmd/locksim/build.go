@@ -14,6 +14,7 @@ import (
 func buildCommand() *cobra.Command {
 	out := "."
 	var tags []string
+	var nativeOnly bool
 	cmd := &cobra.Command{
 		Use:   "build DIR",
 		Short: "Compile a lock for the simulator and for real servers",
@@ -23,18 +24,22 @@ locktest/guest, into two programs:
   NAME        for --subject exec:./NAME, on real servers
   NAME.wasm   for --subject wasm:NAME.wasm, in the simulator (--backend sim:...)
 
-If the lock cannot be compiled for the simulator, build explains why.`,
+Unlike the output of go build, NAME has a wall clock that faults can offset.
+If the lock cannot be compiled for the simulator, build explains why; use
+--native to leave it out.`,
 		Example: `  locksim build ./mylock --out bin
   locksim run --backend sim:nats --subject wasm:bin/mylock.wasm`,
 		Args: namedArgs("DIR"),
-		RunE: func(cmd *cobra.Command, args []string) error { return build(cmd, args[0], out, tags) },
+		RunE: func(cmd *cobra.Command, args []string) error { return build(cmd, args[0], out, tags, nativeOnly) },
 	}
 	cmd.Flags().StringVar(&out, "out", out, "output directory")
 	cmd.Flags().StringSliceVar(&tags, "wasm-tags", nil, "comma-separated build tags for the wasm program")
+	cmd.Flags().BoolVar(&nativeOnly, "native", false, "build only the program for real servers")
+	cmd.MarkFlagsMutuallyExclusive("native", "wasm-tags")
 	return cmd
 }
 
-func build(cmd *cobra.Command, dir, out string, tags []string) error {
+func build(cmd *cobra.Command, dir, out string, tags []string, nativeOnly bool) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
@@ -48,13 +53,17 @@ func build(cmd *cobra.Command, dir, out string, tags []string) error {
 	if filepath.Base(native) == native {
 		command = "./" + native // the working directory is not in PATH
 	}
-	for _, program := range []struct {
+	programs := []struct {
 		file, subject string
 		build         func(dir, file string) error
 	}{
-		{native, scenario.CommandPrefix + command, func(dir, file string) error { return wasm.BuildNative(cmd.Context(), dir, file) }},
+		{native, scenario.CommandPrefix + command, func(dir, file string) error { return buildForHost(cmd, dir, file) }},
 		{name + ".wasm", wasm.Prefix + name + ".wasm", func(dir, file string) error { return buildForSimulator(cmd, dir, file, tags) }},
-	} {
+	}
+	if nativeOnly {
+		programs = programs[:1]
+	}
+	for _, program := range programs {
 		file, err := filepath.Abs(program.file)
 		if err == nil {
 			err = program.build(dir, file)
@@ -65,6 +74,14 @@ func build(cmd *cobra.Command, dir, out string, tags []string) error {
 		fmt.Fprintf(cmd.OutOrStdout(), "%s  (--subject %s)\n", program.file, program.subject)
 	}
 	return nil
+}
+
+func buildForHost(cmd *cobra.Command, dir, file string) error {
+	patched, err := wasm.BuildNative(cmd.Context(), dir, file)
+	if err == nil && !patched {
+		fmt.Fprintln(cmd.ErrOrStderr(), "locksim: clock faults will not reach this program: that needs Linux, and a Go that is installed (not fetched by GOTOOLCHAIN) and not newer than locksim")
+	}
+	return err
 }
 
 func buildForSimulator(cmd *cobra.Command, dir, file string, tags []string) error {

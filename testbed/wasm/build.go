@@ -16,6 +16,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/faketime"
 )
 
 // Build compiles the main package in dir to the WebAssembly file, with the given build tags.
@@ -50,8 +52,36 @@ func buildWASI(ctx context.Context, dir, file string, tags, env []string) (netPa
 }
 
 // BuildNative compiles the main package in dir for the host into file.
-func BuildNative(ctx context.Context, dir, file string) error {
-	return goBuild(ctx, dir, file, nil, nil, func(output string) string { return output })
+//
+// timePatched reports whether clock faults reach the program's time.Now. It is false on systems other
+// than Linux, and for an installation of Go that this package cannot patch.
+func BuildNative(ctx context.Context, dir, file string) (timePatched bool, err error) {
+	work, err := os.MkdirTemp("", "lockproof-")
+	if err != nil {
+		return false, err
+	}
+	defer os.RemoveAll(work)
+	flags, err := timeOverlay(ctx, dir, work)
+	if err != nil {
+		return false, err
+	}
+	return flags != nil, goBuild(ctx, dir, file, flags, nil, func(output string) string { return output })
+}
+
+// timeOverlay writes a patch of package time to the directory work, and returns the go build flags that
+// apply it, or nil if there can be none.
+func timeOverlay(ctx context.Context, dir, work string) (flags []string, err error) {
+	env, err := goEnv(ctx, dir)
+	// The go command refuses to patch a toolchain that it has downloaded into the module cache.
+	if err != nil || env.GOOS != "linux" || strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator)) {
+		return nil, err
+	}
+	files, err := faketime.GoOverlay(env.GOROOT)
+	if err != nil || files == nil {
+		return nil, err
+	}
+	flag, err := writeOverlay(work, files)
+	return []string{flag}, err
 }
 
 // killGrace is how long the go command may take to exit after it is interrupted.
@@ -68,10 +98,12 @@ func goBuild(ctx context.Context, dir, file string, flags, env []string, explain
 	return err
 }
 
+var errNoGo = errors.New("no go command in PATH; install Go (https://go.dev/dl)")
+
 func runGo(ctx context.Context, dir, file string, flags, env []string) (output []byte, err error) {
 	tool, err := exec.LookPath("go")
 	if err != nil {
-		return nil, errors.New("no go command in PATH; install Go (https://go.dev/dl)")
+		return nil, errNoGo
 	}
 	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", file}, flags...)
 	cmd := exec.CommandContext(ctx, tool, append(args, ".")...)
@@ -132,11 +164,11 @@ const socketHook = `
 // overlay writes a patch of package net to the directory work, and returns the go build flag
 // that applies it. known is false if this version of package net cannot be patched.
 func overlay(ctx context.Context, dir, work string) (flag string, known bool, err error) {
-	root, err := goRoot(ctx, dir)
+	env, err := goEnv(ctx, dir)
 	if err != nil {
 		return "", false, err
 	}
-	fake := filepath.Join(root, "src", "net", "net_fake.go")
+	fake := filepath.Join(env.GOROOT, "src", "net", "net_fake.go")
 	text, err := os.ReadFile(fake)
 	if err != nil {
 		return "", false, err
@@ -145,30 +177,47 @@ func overlay(ctx context.Context, dir, work string) (flag string, known bool, er
 	if at == nil {
 		return "", false, nil
 	}
-	patched := string(text[:at[1]]) + socketHook + string(text[at[1]:])
-	files := map[string]string{}
-	for name, text := range map[string]string{"net_fake.go": patched, "simulated_wasip1.go": string(simulatedNet)} {
-		file := filepath.Join(work, name)
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			return "", false, err
-		}
-		files[filepath.Join(filepath.Dir(fake), name)] = file
-	}
-	list, err := json.Marshal(map[string]any{"Replace": files})
-	if err != nil {
-		return "", false, err
-	}
-	file := filepath.Join(work, "overlay.json")
-	return "-overlay=" + file, true, os.WriteFile(file, list, 0o600)
+	flag, err = writeOverlay(work, map[string][]byte{
+		fake: slices.Concat(text[:at[1]], []byte(socketHook), text[at[1]:]),
+		filepath.Join(filepath.Dir(fake), "simulated_wasip1.go"): simulatedNet,
+	})
+	return flag, true, err
 }
 
-// goRoot returns the GOROOT of the toolchain that builds dir, which its go.mod may select.
-func goRoot(ctx context.Context, dir string) (string, error) {
-	cmd := exec.CommandContext(ctx, "go", "env", "GOROOT")
+// writeOverlay writes the files of one package to the directory work, and returns the go build flag
+// that puts them at their paths.
+func writeOverlay(work string, files map[string][]byte) (flag string, err error) {
+	replace := map[string]string{}
+	for path, text := range files {
+		replace[path] = filepath.Join(work, filepath.Base(path))
+		if err := os.WriteFile(replace[path], text, 0o600); err != nil {
+			return "", err
+		}
+	}
+	list, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return "", err
+	}
+	file := filepath.Join(work, "overlay.json")
+	return "-overlay=" + file, os.WriteFile(file, list, 0o600)
+}
+
+// toolchain holds variables of go env.
+type toolchain struct{ GOROOT, GOMODCACHE, GOOS string }
+
+// goEnv describes the toolchain that builds dir, which its go.mod may select.
+func goEnv(ctx context.Context, dir string) (env toolchain, err error) {
+	cmd := exec.CommandContext(ctx, "go", "env", "-json", "GOROOT", "GOMODCACHE", "GOOS")
 	cmd.Dir = dir
 	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("go env GOROOT: %w", err)
+	if errors.Is(err, exec.ErrNotFound) {
+		return env, errNoGo
 	}
-	return strings.TrimSpace(string(out)), nil
+	if err == nil {
+		err = json.Unmarshal(out, &env)
+	}
+	if err != nil {
+		return env, fmt.Errorf("go env in %s: %w", dir, err)
+	}
+	return env, nil
 }

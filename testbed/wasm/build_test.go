@@ -35,7 +35,7 @@ func TestBuildExplainsWASIErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, dir, "other/go.mod", "module example.com/other\n\ngo 1.26.0\n")
-	if err := BuildNative(t.Context(), dir, filepath.Join(dir, "mylock")); err != nil {
+	if _, err := BuildNative(t.Context(), dir, filepath.Join(dir, "mylock")); err != nil {
 		t.Error(err)
 	}
 	output := "main.go:3:8: build constraints exclude all Go files in /mod/flock"
