@@ -38,7 +38,7 @@ func openPostgres(ctx context.Context, o backend.Options) (backend.Instance, err
 	if err := p.create(ctx); err != nil {
 		return nil, errors.Join(err, server.Stop())
 	}
-	return singleServer{server, p.connect, p.drop}, nil
+	return singleServer{server, p.connect, p.drop}.withClock(ctx, o)
 }
 
 type postgresInstance struct {

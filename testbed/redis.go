@@ -32,7 +32,7 @@ func openRedis(ctx context.Context, o backend.Options) (backend.Instance, error)
 		return nil, err
 	}
 	r := redisInstance{server, o}
-	return singleServer{server, r.connect, r.drop}, nil
+	return singleServer{server, r.connect, r.drop}.withClock(ctx, o)
 }
 
 type redisInstance struct {

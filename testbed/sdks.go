@@ -56,6 +56,42 @@ func (s singleServer) Faults() backend.Faults {
 	return backend.Faults{Stop: process.Shutdown, Start: func() error { return process.Start(context.Background()) }}
 }
 
+// clockedServer is a singleServer with Faults.Clock.
+type clockedServer struct {
+	singleServer
+	clock func(offset time.Duration) error
+}
+
+func (s clockedServer) Faults() backend.Faults {
+	faults := s.singleServer.Faults()
+	faults.Clock = s.clock
+	return faults
+}
+
+// withClock returns s, with Faults.Clock if o asks for it. If it fails, it closes s.
+func (s singleServer) withClock(ctx context.Context, o backend.Options) (backend.Instance, error) {
+	clock, err := serverClock(ctx, o, s.server.Local())
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return clockedServer{s, clock}, nil
+}
+
+// serverClock returns Faults.Clock for a server that has no clients yet. It is nil unless o asks for it
+// and the server is a child process.
+func serverClock(ctx context.Context, o backend.Options, p *servers.Process) (func(time.Duration) error, error) {
+	if !o.ClockFaults || p == nil {
+		return nil, nil
+	}
+	switch err := p.FakeClock(ctx); {
+	case errors.Is(err, errors.ErrUnsupported):
+		return func(time.Duration) error { return err }, nil
+	case err != nil:
+		return nil, err
+	}
+	return func(offset time.Duration) error { return p.SetClock(context.Background(), offset) }, nil
+}
+
 func (s singleServer) Close() error {
 	var err error
 	if s.server.Local() == nil {

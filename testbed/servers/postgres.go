@@ -67,7 +67,7 @@ func StartPostgres(ctx context.Context) (*Postgres, error) {
 	data := filepath.Join(dir.Path(), postgresData)
 	p := &Postgres{}
 	p.local = &Process{
-		name: "PostgreSQL", dir: dir, quit: syscall.SIGINT, // fast shutdown, which disconnects clients
+		name: "PostgreSQL", dir: dir, now: postgresTime, quit: syscall.SIGINT, // fast shutdown, which disconnects clients
 		command: func(port int) (*exec.Cmd, error) {
 			cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-h", "127.0.0.1", "-p", strconv.Itoa(port),
 				"-c", "unix_socket_directories=", "-c", "max_connections=500", "-c", "shared_buffers=32MB")
@@ -156,6 +156,16 @@ func queryPostgres(ctx context.Context, url, sql string) (response string, err e
 	defer closePool()
 	err = pool.QueryRow(ctx, sql).Scan(&response)
 	return response, err
+}
+
+// postgresTime returns the result of clock_timestamp(), using a temporary connection.
+func postgresTime(ctx context.Context, address string) (time.Time, error) {
+	text, err := queryPostgres(ctx, localPostgres(address), "SELECT (extract(epoch FROM clock_timestamp()) * 1e6)::bigint::text")
+	if err != nil {
+		return time.Time{}, err
+	}
+	microseconds, err := strconv.ParseInt(text, 10, 64)
+	return time.UnixMicro(microseconds), err
 }
 
 // Describe returns a short description of the server, such as its name and version.

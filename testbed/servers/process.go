@@ -4,6 +4,7 @@ package servers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
@@ -41,11 +43,14 @@ type Process struct {
 	// that took the port first.
 	ping func(ctx context.Context, address string, pid int) error
 	quit os.Signal // requests a graceful shutdown
+	// now asks the server at address for its wall clock. It is nil if the clock cannot be set.
+	now func(ctx context.Context, address string) (time.Time, error)
 
 	port atomic.Int64 // fixed by the first start
 
 	mu      sync.Mutex
-	local   *childProcess // nil while shut down
+	local   *childProcess   // nil while shut down
+	clock   *faketime.Clock // nil unless FakeClock has succeeded
 	stopped bool
 }
 
@@ -113,6 +118,9 @@ func (p *Process) launch(ctx context.Context, port int) error {
 	if err != nil {
 		return err
 	}
+	if p.clock != nil {
+		cmd.Env = append(cmd.Environ(), p.clock.Env(libc)...)
+	}
 	local, err := startChild(cmd)
 	if err != nil {
 		return err
@@ -172,5 +180,5 @@ func (p *Process) Stop() error {
 	defer p.mu.Unlock()
 	p.shutdown()
 	p.stopped = true
-	return p.dir.Remove()
+	return errors.Join(p.closeClock(), p.dir.Remove())
 }

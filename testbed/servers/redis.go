@@ -59,7 +59,7 @@ func StartLocalRedis(ctx context.Context, options ...string) (*Redis, error) {
 	}
 	r := &Redis{}
 	r.local = &Process{
-		name: "Redis", dir: dir, quit: syscall.SIGTERM,
+		name: "Redis", dir: dir, quit: syscall.SIGTERM, now: redisTime,
 		command: func(port int) (*exec.Cmd, error) {
 			args := []string{"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir.Path(),
 				"--appendonly", "yes", "--save", "", "--daemonize", "no"}
@@ -116,6 +116,16 @@ func redisInfo(ctx context.Context, url string) (map[string]string, error) {
 		info[name] = value
 	}
 	return info, err
+}
+
+// redisTime returns the result of TIME, using a temporary connection.
+func redisTime(ctx context.Context, address string) (time.Time, error) {
+	client, err := connect.Redis(connect.Endpoint{Server: "redis://" + address})
+	if err != nil {
+		return time.Time{}, err
+	}
+	defer func() { _ = client.Close() }()
+	return client.Time(ctx).Result()
 }
 
 // redisName describes a server's release and persistence.
