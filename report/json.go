@@ -36,6 +36,7 @@ type jsonRun struct {
 	Failed              int             `json:"failed"`
 	Undecided           int             `json:"undecided"`
 	Vacuous             string          `json:"vacuous,omitempty"`
+	NotTested           []string        `json:"not_tested,omitempty"`
 	Interrupted         bool            `json:"interrupted,omitempty"`
 	StoreContractBroken bool            `json:"store_contract_broken,omitempty"`
 	TTL                 time.Duration   `json:"ttl_ns,omitempty"`
@@ -140,7 +141,7 @@ func (v *view) json() jsonRun {
 		Seeds: v.numRuns(), Wanted: v.wanted, Failed: v.failed, Undecided: v.undecided, Vacuous: v.vacuous, Interrupted: v.interrupted,
 		StoreContractBroken: v.storeBroken, TTL: v.ttl,
 		Classes: classesOf(v.properties), Properties: append([]lin.Property{}, v.properties...), Failures: append([]Failure{}, v.failures...),
-		Mechanisms: v.mechanisms,
+		Mechanisms: v.mechanisms, NotTested: v.notTested,
 		Throughput: &jsonThroughput{
 			StoreOps: c.StoreOps, Events: c.Events, VirtualSeconds: rounded(c.Virtual.Seconds()),
 			WallSeconds: rounded(c.Wall.Seconds()), StoreOpsPerSecond: rounded(perSecond(c.StoreOps, c.Wall)),

@@ -31,6 +31,8 @@ type Section struct {
 	// Mismatch describes how a replay differs from its recording. If it is set, the
 	// verdict is unknown, because this is not the run that was requested.
 	Mismatch string
+	// NotTested lists default faults that could not be injected, each with its reason and remedy.
+	NotTested []string
 }
 
 // NotRun describes a section that could not be run or was interrupted before it had a result.
@@ -53,6 +55,7 @@ type view struct {
 	verdict                  lin.Status
 	headline                 headline
 	warnings, notes          []string
+	notTested                []string
 	promised, vacuous        string
 	properties               []lin.Property
 	coverage                 *lin.Coverage
@@ -105,7 +108,10 @@ func (p Section) view() view {
 	default:
 		return view{headline: headline{lead: "nothing was run"}}
 	}
-	v.reportPath = p.ReportPath
+	v.reportPath, v.notTested = p.ReportPath, p.NotTested
+	for _, what := range p.NotTested {
+		v.notes = append(v.notes, "not tested: "+what)
+	}
 	if v.vacuous != "" {
 		v.caveats = append(v.caveats, caveat{"not-vacuous", v.vacuous})
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/cmd/internal/table"
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/testbed"
@@ -108,7 +109,11 @@ func doctor(cmd *cobra.Command, names []string, start bool, timeout time.Duratio
 			fmt.Fprintf(cmd.ErrOrStderr(), "%-22s %-8s %s\n", d.name, d.health, time.Since(started).Round(100*time.Millisecond))
 		}
 	}
-	if err := printDiagnoses(cmd.OutOrStdout(), all); err != nil {
+	err := printDiagnoses(cmd.OutOrStdout(), all)
+	if err == nil && len(names) == 0 {
+		err = printFaketime(cmd.OutOrStdout())
+	}
+	if err != nil {
 		return errors.Join(err, doctorResult(cmd.Context(), all))
 	}
 	return doctorResult(cmd.Context(), all)
@@ -203,6 +208,17 @@ func printDiagnoses(w io.Writer, all []diagnosis) error {
 		t.Add(d.name, string(d.health), redact.String(d.detail))
 	}
 	return t.Print(w)
+}
+
+// printFaketime says whether clock faults can reach programs and servers. The line does not have the
+// form of a backend's row, which scripts select by its state.
+func printFaketime(w io.Writer) error {
+	state, err := faketime.Library()
+	if err != nil {
+		state = "unavailable; " + err.Error()
+	}
+	_, err = fmt.Fprintf(w, "\nlibfaketime, for clock faults in programs and servers:\n  %s\n", state)
+	return err
 }
 
 // doctorResult returns the error that determines doctor's exit code.

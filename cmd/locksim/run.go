@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/report"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed"
@@ -156,7 +157,7 @@ func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, 
 		if err != nil {
 			return interruptedSection(cmd.Context(), f.subject, f.backend, err)
 		}
-		return []report.Section{{Summary: live}}, nil
+		return []report.Section{live}, nil
 	}
 	simulated, err := f.runSimulated(cmd, out)
 	if err != nil {
@@ -172,7 +173,7 @@ func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, 
 		// Report the simulated section anyway.
 		return append(sections, report.Section{NotRun: &report.NotRun{Subject: f.subject, Backend: "nats", Err: err, Interrupted: interrupted(cmd.Context(), err)}}), nil
 	}
-	return append(sections, report.Section{Summary: live}), nil
+	return append(sections, live), nil
 }
 
 // interruptedSection returns a section for a run that was interrupted before it had a
@@ -403,10 +404,10 @@ func (f *runFlags) budgetScenarios(s scenario.Scenario, rate int64) []scenario.S
 }
 
 // runLive runs on a live backend.
-func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults string) (*search.Summary, error) {
+func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults string) (section report.Section, err error) {
 	s, rate, err := f.base(backend, faults)
 	if err != nil {
-		return nil, err
+		return section, err
 	}
 	if s.TTL == 0 {
 		s.TTL = scenario.Duration(liveDefaultTTL)
@@ -417,17 +418,35 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	s.Processes = f.processes || s.StartsCommand()
 	subject, err := findSubject(cmd.Context(), s.Subject, backend, s.Processes, trusted)
 	if err != nil {
-		return nil, err
+		return section, err
 	}
 	if faults == "all" && (subject.Program != nil || !cmd.Flags().Changed("faults")) {
 		if s.Kinds, err = injectableKinds(backend, subject); err != nil {
-			return nil, err
+			return section, err
 		}
+		section.NotTested = untestedKinds(subject)
 	}
 	s = f.withWorkload(s)
 	if err := s.ValidateFor(subject); err != nil {
-		return nil, err
+		return section, err
 	}
+	section.Summary, err = f.runLiveSeeds(cmd, out, subject, s, rate)
+	return section, err
+}
+
+// untestedKinds says which default faults do not reach a subject, if the user can change that.
+func untestedKinds(subject subjects.Subject) []string {
+	if subject.Program == nil {
+		return nil
+	}
+	if err := scenario.ProgramFaultError(fault.ClockOffset, subject.Program); err != nil {
+		return []string{fmt.Sprintf("%s and %s: %s", fault.ClockOffset, fault.ClockJump, redact.String(err.Error()))}
+	}
+	return nil
+}
+
+// runLiveSeeds runs the seeds of s that the flags select. rate is the --clock-rate in ppm.
+func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subjects.Subject, s scenario.Scenario, rate int64) (_ *search.Summary, err error) {
 	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
 		// Run one seed at a time: concurrent runs would disturb each other's timing.
 		sweep := search.Sweep{Subject: subject, Base: s, Backends: testbed.All(), First: f.seed, Budget: f.budget, ClockRatePPM: rate}
@@ -439,7 +458,7 @@ func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults stri
 	if s, err = s.Draw(subject, f.seed, rate); err != nil {
 		return nil, err
 	}
-	bar := out.progress("running on "+backend, int64(s.Length()/time.Second)+1)
+	bar := out.progress("running on "+s.Backend, int64(s.Length()/time.Second)+1)
 	stop := bar.tick(cmd.Context())
 	r, err := harness.Run(cmd.Context(), subject, s, testbed.All()...)
 	stop()
