@@ -22,6 +22,8 @@ type Frame struct {
 	ID ID
 	// Continues is set in a later part of a streamed reply, to the request that it answers.
 	Continues ID
+	// Duplicate reports that the frame answers a copy of a request (see Conn.Repeat). It has no ID.
+	Duplicate bool
 }
 
 // Conn splits the two streams of one connection into frames, and logs each request (Log.Sent) and reply
@@ -47,7 +49,7 @@ type stream struct {
 
 // call is a request that awaits its reply.
 type call struct {
-	id ID
+	id ID // duplicate for a copy
 	op string
 	// detail is what else the decoder needs to recognize or read the reply.
 	detail any
@@ -55,9 +57,13 @@ type call struct {
 	committed bool
 }
 
+// duplicate takes the place of the ID of a repeated request.
+const duplicate ID = -1
+
 // A decoder parses one protocol. Each method gets bytes that begin with a message, and has no effect if
 // that message is incomplete.
 type decoder interface {
+	name() string
 	fromClient(c *Conn, b []byte) message
 	fromServer(c *Conn, b []byte) message
 }
@@ -151,7 +157,10 @@ func (s *stream) pass(frames []Frame, n int) []Frame {
 // take removes a message from the buffer and appends its frame.
 func (s *stream) take(frames []Frame, m message) []Frame {
 	if m.size > s.passed {
-		frames = append(frames, Frame{s.buffered[s.passed:m.size:m.size], m.id, m.continues})
+		frames = append(frames, Frame{
+			Bytes: s.buffered[s.passed:m.size:m.size],
+			ID:    max(0, m.id), Continues: max(0, m.continues), Duplicate: m.id == duplicate || m.continues == duplicate,
+		})
 	}
 	s.buffered, s.passed = s.buffered[m.size:], max(0, s.passed-m.size)
 	if len(s.buffered) == 0 {
@@ -179,6 +188,46 @@ func (c *Conn) Reject(id ID) (reply []byte, ok bool) {
 	return reply, true
 }
 
+// Separable reports whether request id awaits a reply, and is all in one frame and outside of any
+// transaction, so that it can be dropped or repeated.
+func (c *Conn) Separable(id ID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i := c.index(id)
+	return i >= 0 && !c.pending[i].committed
+}
+
+// Drop notes that the server will not get request id, but may get later ones.
+func (c *Conn) Drop(id ID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if i := c.index(id); i >= 0 {
+		c.pending = slices.Delete(c.pending, i, i+1)
+	}
+}
+
+// Repeat notes that the server will get request id twice in a row.
+func (c *Conn) Repeat(id ID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if i := c.index(id); i >= 0 {
+		second := c.pending[i]
+		second.id = duplicate
+		c.pending = slices.Insert(c.pending, i+1, second)
+	}
+}
+
+// Protocol returns the protocol that the connection follows: "resp", "postgres", "http/1.1", "h2c",
+// "nats", "tls" or "opaque". It is "" until that is known.
+func (c *Conn) Protocol() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.decoder == nil {
+		return ""
+	}
+	return c.decoder.name()
+}
+
 func (c *Conn) index(id ID) int {
 	return slices.IndexFunc(c.pending, func(p call) bool { return p.id == id })
 }
@@ -199,7 +248,7 @@ func (c *Conn) tell(r Request) ID {
 // ask logs a request and adds it to those that await a reply.
 func (c *Conn) ask(r Request, detail any) ID {
 	id := c.tell(r)
-	if len(c.pending) == maxPending {
+	if len(c.pending) >= maxPending {
 		// Forgetting one would shift all later replies.
 		c.decoder, c.pending = opaque{}, nil
 	}

@@ -135,7 +135,7 @@ func TestSplitAtEveryByte(t *testing.T) {
 func TestFramesNameTheirRequests(t *testing.T) {
 	get, del, message := cmd("GET", "k"), cmd("DEL", "k"), ">3\r\n+message\r\n+c\r\n+m\r\n"
 	watch, head := httpRequest("GET /events", ""), "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
-	frame := func(b string, id, continues ID) Frame { return Frame{[]byte(b), id, continues} }
+	frame := func(b string, id, continues ID) Frame { return Frame{Bytes: []byte(b), ID: id, Continues: continues} }
 	for _, c := range []struct {
 		turns []turn
 		want  []Frame
@@ -164,6 +164,25 @@ func TestFramesNameTheirRequests(t *testing.T) {
 		if r := s.log.Get(1); r.Client != 1 || r.Server != 2 {
 			t.Errorf("logged %+v, want client 1 and server 2", r)
 		}
+	}
+}
+
+func TestDropAndRepeat(t *testing.T) {
+	s := newSession(up(httpRequest("HEAD /a", ""), httpRequest("GET /b", ""), httpRequest("GET /c", "")))
+	if !s.Separable(1) || s.Protocol() != "http/1.1" {
+		t.Fatalf("Separable = %v in %q", s.Separable(1), s.Protocol())
+	}
+	s.Drop(1)
+	s.Repeat(2)
+	first, head, last := httpResponse("200 OK", "b"), chunked("HTTP/1.1 409 Conflict"), httpResponse("404 Not Found", "c")
+	want := []Frame{
+		{Bytes: []byte(first), ID: 2}, {Bytes: []byte(head), Duplicate: true}, {Bytes: []byte("0\r\n\r\n"), Duplicate: true}, {Bytes: []byte(last), ID: 3},
+	}
+	if diff := cmp.Diff(want, s.send(down(first, head, "0\r\n\r\n", last))); diff != "" {
+		t.Errorf("frames (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff([]string{"[HEAD] /a", "[GET] /b -> 200 OK", "[GET] /c -> 404 Not Found"}, s.requests()); diff != "" {
+		t.Errorf("requests (-want +got):\n%s", diff)
 	}
 }
 

@@ -33,6 +33,8 @@ type httpCall struct {
 	api    api
 }
 
+func (*http1) name() string { return "http/1.1" }
+
 func newHTTP() decoder { return &http1{} }
 
 // headSize returns the size of the lines up to the first empty one, or incomplete.
@@ -123,8 +125,10 @@ func (d *http1) fromServer(c *Conn, b []byte) message {
 	case head == incomplete:
 		return message{}
 	}
-	var call httpCall
+	// A server may speak unasked, as with 408 Request Timeout.
+	id, call := ID(0), httpCall{api: plainHTTP{}}
 	if len(c.pending) > 0 {
+		id = c.pending[0].id
 		call, _ = c.pending[0].detail.(httpCall)
 	}
 	r, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(b[:head])), &http.Request{Method: call.method})
@@ -140,16 +144,16 @@ func (d *http1) fromServer(c *Conn, b []byte) message {
 		c.decoder = opaque{}
 	case r.StatusCode < http.StatusOK:
 		return m
-	case call.api == nil: // a timeout, or the refusal of a request whose body was never sent
+	case id == 0 && c.up.passed > 0: // the body of this request may never be sent
 		return message{size: invalid}
 	case hasBody && r.ContentLength < 0:
-		d.body = &streamedBody{id: c.pending[0].id, call: call, status: r.StatusCode, chunked: len(r.TransferEncoding) > 0}
+		d.body = &streamedBody{id: id, call: call, status: r.StatusCode, chunked: len(r.TransferEncoding) > 0}
 	case hasBody:
 		if body, m.size = readBody(b, head, r.ContentLength); m.size <= 0 {
 			return m
 		}
 	}
-	if call.api != nil {
+	if id != 0 {
 		m.id = c.answer(0, call.api.reply(r.StatusCode, body))
 	}
 	return m

@@ -34,6 +34,8 @@ type http2 struct {
 	ops     map[uint32]string // by open stream
 }
 
+func (*http2) name() string { return "h2c" }
+
 func newHTTP2() decoder { return &http2{ops: map[uint32]string{}} }
 
 type http2Frame struct {

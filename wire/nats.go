@@ -25,6 +25,8 @@ type subscription struct{ subject, sid string }
 // inbox is the detail of a call: the subject of its reply.
 type inbox string
 
+func (*nats) name() string { return "nats" }
+
 func newNATS() decoder { return &nats{} }
 
 // natsMessage is a line with the message that follows it, if any.

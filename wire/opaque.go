@@ -9,6 +9,8 @@ import (
 // write is the reply to the latest. Their bytes are never shown, since they may be credentials.
 type opaque struct{}
 
+func (opaque) name() string { return "opaque" }
+
 func (opaque) fromClient(c *Conn, b []byte) message { return write(c, len(b)) }
 
 func (opaque) fromServer(c *Conn, b []byte) message {
@@ -50,6 +52,8 @@ type tls struct {
 	encrypting bool // the client has sent ChangeCipherSpec
 	disguised  int  // how many more records of application data may be part of the handshake
 }
+
+func (*tls) name() string { return "tls" }
 
 func newTLS() decoder { return &tls{disguised: tlsLastFlight} }
 

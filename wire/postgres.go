@@ -43,6 +43,8 @@ type postgres struct {
 // pgStatement is SQL with the text of its parameters.
 type pgStatement struct{ sql, parameters string }
 
+func (*postgres) name() string { return "postgres" }
+
 func newPostgres() decoder {
 	return &postgres{statements: map[string]string{}, portals: map[string]pgStatement{}}
 }

@@ -26,6 +26,8 @@ type resp struct {
 	confirming int  // further confirmations of the last answered (un)subscription
 }
 
+func (*resp) name() string { return "resp" }
+
 func newRESP() decoder { return &resp{} }
 
 // respValue is a value of any type. kind is its first byte, or '_' for every null.
