@@ -149,6 +149,17 @@ func (r *Result) Faults() fault.Plan {
 	return plan
 }
 
+// leadingOps returns the StoreOps of a result, from whichever log the run has.
+func (r *run) leadingOps(result *Result, redact func(string) string) []StoreOp {
+	switch {
+	case r.ops != nil:
+		return opsLeadingTo(result, r.ops.ops)
+	case r.requests != nil:
+		return requestsLeadingTo(result, r.requests, redact)
+	}
+	return nil
+}
+
 // opsLeadingTo returns the last operations of the clients involved in r's violation, until it
 // happened.
 func opsLeadingTo(r *Result, ops []StoreOp) []StoreOp {
@@ -156,14 +167,7 @@ func opsLeadingTo(r *Result, ops []StoreOp) []StoreOp {
 	if property == nil {
 		return nil
 	}
-	involved := map[int]bool{}
-	from := int64(-1)
-	for _, i := range property.Events {
-		involved[r.History[i].Client] = true
-		if began := invokeOf(r.History, i); from < 0 || began < from {
-			from = began
-		}
-	}
+	involved, from := involvedIn(r.History, property)
 	// Operations after the violation explain nothing, and there may be many. Of other clients,
 	// only changes of the lock's record matter: one may have removed it.
 	var kept []StoreOp
@@ -177,6 +181,18 @@ func opsLeadingTo(r *Result, ops []StoreOp) []StoreOp {
 	kept = withoutPolls(kept)
 	before, _ := slices.BinarySearchFunc(kept, r.History[property.Events[0]].At, func(o StoreOp, at int64) int { return cmp.Compare(int64(o.To), at+1) })
 	return kept[max(0, before-maxStepsBefore, len(kept)-maxSteps):]
+}
+
+// involvedIn returns the clients in a violation's events, and when the first of their calls began.
+func involvedIn(h history.Events, p *linearizability.Property) (clients map[int]bool, from int64) {
+	clients, from = map[int]bool{}, -1
+	for _, i := range p.Events {
+		clients[h[i].Client] = true
+		if began := invokeOf(h, i); from < 0 || began < from {
+			from = began
+		}
+	}
+	return clients, from
 }
 
 // withoutPolls keeps only the first and last of a client's consecutive reads with the same outcome.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
@@ -16,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // shutdownTimeout is how long the tasks of a live run may take to exit after the run. Taking longer is
@@ -37,6 +39,7 @@ type liveRun struct {
 	protocol  live.Protocol // parsed by the proxies, for per-request faults
 	choices   *live.SyncChooser
 	started   time.Time
+	begun     atomic.Bool // started is final
 	slots     []*slot
 	// background has the restarts in progress and the stall monitor.
 	background taskGroup
@@ -68,7 +71,9 @@ func (rn *Runner) runLive(ctx context.Context, subject subjects.Subject, s scena
 	l.run = newRun(s, subject, l.now)
 	l.control = rn.control
 	l.health.now, l.health.lease = l.now, s.TTL.D()
-	if log == LogOperations {
+	if l.external() {
+		l.requests = wire.NewLog(l.requestTime, nil)
+	} else if log == LogOperations {
 		l.run.ops = &opLog{now: l.now}
 	}
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -79,14 +84,20 @@ func (rn *Runner) runLive(ctx context.Context, subject subjects.Subject, s scena
 	if err != nil {
 		return nil, err
 	}
-	if l.ops != nil {
-		result.StoreOps = opsLeadingTo(result, l.ops.ops)
-	}
+	result.StoreOps = l.leadingOps(result, secrets.String)
 	return result, nil
 }
 
 // now is the true time: the host's monotonic clock since the start of the run.
 func (l *liveRun) now() time.Duration { return time.Since(l.started) }
+
+// requestTime is like now, but 0 while the clients connect, before the run starts.
+func (l *liveRun) requestTime() time.Duration {
+	if !l.begun.Load() {
+		return 0
+	}
+	return l.now()
+}
 
 // execute starts the clients, injects the faults, and always stops everything at the end.
 func (l *liveRun) execute(caller context.Context) (*Result, error) {
@@ -98,6 +109,7 @@ func (l *liveRun) execute(caller context.Context) (*Result, error) {
 		return nil, errors.Join(err, l.shutdown())
 	}
 	l.started = time.Now()
+	l.begun.Store(true)
 	if l.subject.Program != nil {
 		if err := l.startPrograms(); err != nil {
 			return nil, errors.Join(err, l.shutdown())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,7 +15,8 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-// StoreOp is one store operation as seen by its client, in true time.
+// StoreOp is one store operation as seen by its client, in true time. For a library or a program it is
+// one request: Op is its text, and To the time at which it reached the server.
 type StoreOp struct {
 	From, To time.Duration
 	Client   int
@@ -36,7 +38,7 @@ var longID = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24}\b`)
 
 // String describes the operation without its client and time.
 func (o StoreOp) String() string {
-	text := o.Op + " " + o.Key + " -> " + longID.ReplaceAllString(o.Outcome, "$1...")
+	text := strings.TrimSpace(o.Op+" "+o.Key) + " -> " + longID.ReplaceAllString(o.Outcome, "$1...")
 	if o.Resolution != "" {
 		text += ", " + o.Resolution
 	}

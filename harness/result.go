@@ -36,7 +36,7 @@ type Result struct {
 	// runs, and if the store's writes do not establish a cause.
 	Cause string
 	// StoreOps are the store operations that led to the violation, ordered by their end. It is nil if
-	// they were not logged.
+	// they were not logged. The requests of a library or a program always are.
 	StoreOps []StoreOp
 	// Requests are the requests of all clients of a probe, in the order of sending.
 	Requests []wire.Request

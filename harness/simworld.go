@@ -15,9 +15,11 @@ import (
 	"github.com/lockproof/lockproof/harness/internal/stopwatch"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // simMachine is one incarnation of a simulated node.
@@ -139,7 +141,10 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 	if log >= LogWrites {
 		w.OnWrite(func(x sim.Write) { writes = append(writes, x) })
 	}
-	if log == LogOperations {
+	if service != nil { // too slow to run again for an explanation
+		r.requests = wire.NewLog(w.Now, nil)
+		w.LogRequests(r.requests)
+	} else if log == LogOperations {
 		r.ops = &opLog{now: w.Now}
 	}
 	r.rec.history = rn.history[:0]
@@ -180,8 +185,8 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 	result.Cause = cause(result, writes)
 	if r.ops != nil {
 		resolveInDoubt(r.ops.ops, writes)
-		result.StoreOps = opsLeadingTo(result, r.ops.ops)
 	}
+	result.StoreOps = r.leadingOps(result, redact.String)
 	return result, nil
 }
 
