@@ -4,6 +4,7 @@
 package wire
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -41,13 +42,19 @@ type Request struct {
 // ID identifies a request in a Log. The zero ID is no request.
 type ID int
 
-// Log collects the requests of a run. It is safe for concurrent use.
+// kept is how many requests a Log keeps at least from each end of a run: about 15 MB, or a minute of
+// busy polling. The first violation is usually near the beginning, and a probe is at the end.
+const kept = 1 << 16
+
+// Log collects the requests of a run. In a very long one it forgets those in the middle. It is safe for
+// concurrent use.
 type Log struct {
 	now     func() time.Duration
 	changed func()
 
 	mu       sync.Mutex
 	requests []Request
+	dropped  int // how many were removed after the first kept
 }
 
 // NewLog returns a log that reads the true time from now. If changed is not nil, it is called after
@@ -58,8 +65,11 @@ func NewLog(now func() time.Duration, changed func()) *Log { return &Log{now: no
 func (l *Log) Sent(r Request) ID {
 	l.mu.Lock()
 	r.Sent = l.now()
+	if len(l.requests) == 3*kept {
+		l.requests, l.dropped = slices.Delete(l.requests, kept, 2*kept), l.dropped+kept
+	}
 	l.requests = append(l.requests, r)
-	id := ID(len(l.requests))
+	id := ID(l.dropped + len(l.requests))
 	l.mu.Unlock()
 	l.notify()
 	return id
@@ -78,13 +88,23 @@ func (l *Log) Answered(id ID) { l.update(id, func(r *Request) { r.Answered = l.n
 func (l *Log) Hit(id ID, k fault.Kind) { l.update(id, func(r *Request) { r.Fault = k }) }
 
 func (l *Log) update(id ID, f func(*Request)) {
-	if id == 0 {
+	if id <= 0 {
 		return
 	}
 	l.mu.Lock()
-	f(&l.requests[id-1])
+	f(l.find(id))
 	l.mu.Unlock()
 	l.notify()
+}
+
+func (l *Log) find(id ID) *Request {
+	switch i := int(id) - 1; {
+	case i < kept:
+		return &l.requests[i]
+	case i-l.dropped >= kept:
+		return &l.requests[i-l.dropped]
+	}
+	return new(Request)
 }
 
 func (l *Log) notify() {
@@ -93,24 +113,24 @@ func (l *Log) notify() {
 	}
 }
 
-// Get returns the request with the given ID, which must not be 0.
+// Get returns the request with the given ID, which must not be 0. It is zero if the log has forgotten it.
 func (l *Log) Get(id ID) Request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.requests[id-1]
+	return *l.find(id)
 }
 
 // Last returns the ID of the latest request, or 0 if there is none. IDs are consecutive.
 func (l *Log) Last() ID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return ID(len(l.requests))
+	return ID(l.dropped + len(l.requests))
 }
 
 // Since returns the requests that were sent at or after a true time, in the order of sending.
 func (l *Log) Since(at time.Duration) []Request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	i, _ := slices.BinarySearchFunc(l.requests, at, func(r Request, at time.Duration) int { return int(r.Sent - at) })
+	i, _ := slices.BinarySearchFunc(l.requests, at, func(r Request, at time.Duration) int { return cmp.Compare(r.Sent, at) })
 	return slices.Clone(l.requests[i:])
 }
