@@ -162,12 +162,6 @@ func (c *conn) read(dir Direction, from *net.TCPConn) {
 			c.clientGone.Store(over)
 			c.queueRequests(b, over, due)
 		} else {
-			// Random faults come first, so that the decoder does not see the reply to a duplicate.
-			b, _, protocolErr := c.exchange.pass(Replies, b)
-			c.proxy.recordProtocolError(protocolErr)
-			if over {
-				b = append(b, c.exchange.end(Replies)...)
-			}
 			c.queueReplies(b, over, due)
 		}
 		if !over {
@@ -185,25 +179,27 @@ func (c *conn) read(dir Direction, from *net.TCPConn) {
 // queueRequests queues bytes from the client, and draws the random faults of their requests.
 func (c *conn) queueRequests(b []byte, over bool, due time.Time) {
 	for _, f := range c.frames(Requests, b, over) {
-		passed, answer, err := c.exchange.pass(Requests, f.Bytes)
-		c.proxy.recordProtocolError(err)
+		passed, answer := c.exchange.request(f)
 		c.enqueue(Requests, &chunk{bytes: passed, id: f.ID, answer: answer, due: due})
-	}
-	if !over {
-		return
-	}
-	if rest := c.exchange.end(Requests); len(rest) > 0 {
-		c.enqueue(Requests, &chunk{bytes: rest, due: due})
 	}
 }
 
-// queueReplies queues bytes from the server, or on its behalf.
+// queueReplies queues bytes from the server, and draws the random faults of their replies.
 func (c *conn) queueReplies(b []byte, over bool, due time.Time) {
 	c.replying.Lock()
 	defer c.replying.Unlock()
 	for _, f := range c.frames(Replies, b, over) {
-		c.enqueue(Replies, &chunk{bytes: f.Bytes, id: f.ID, due: due})
+		if !c.exchange.dropsReply(f) {
+			c.enqueue(Replies, &chunk{bytes: f.Bytes, id: f.ID, due: due})
+		}
 	}
+}
+
+// respond queues a reply on behalf of the server. It is delayed, held or lost like a real one.
+func (c *conn) respond(id wire.ID, reply []byte) {
+	c.replying.Lock()
+	defer c.replying.Unlock()
+	c.enqueue(Replies, &chunk{bytes: reply, id: id, due: time.Now().Add(c.proxy.delay(Replies))})
 }
 
 // delay draws the transit time of a chunk that departs now.
@@ -278,7 +274,7 @@ func (c *conn) deliver(dir Direction, to *net.TCPConn, next *chunk) bool {
 		return false
 	}
 	if len(next.answer) > 0 {
-		c.queueReplies(next.answer, false, time.Now().Add(c.proxy.delay(Replies)))
+		c.respond(next.id, next.answer)
 	}
 	passed, cut := next.bytes, false
 	if dir == Replies {

@@ -98,10 +98,11 @@ func (d *Endpoint) accept(client *net.TCPConn) {
 	p := d.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := &conn{proxy: p, endpoint: d, client: client, exchange: newExchange(p.config.Protocol, p.config.Faults)}
+	c := &conn{proxy: p, endpoint: d, client: client}
 	if log := p.config.Log; log != nil {
 		c.decoder = log.NewConn(p.config.Client, p.config.Server)
 	}
+	c.exchange = newExchange(p.config, c.decoder)
 	for dir := range directions {
 		c.queues[dir] = make(chan *chunk, maxChunksInFlight)
 	}

@@ -1,10 +1,11 @@
 package live
 
 import (
+	"bytes"
 	"fmt"
-	"sync"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // Protocol is a wire protocol that a Proxy can parse to inject per-request faults. The empty
@@ -41,41 +42,21 @@ func (p Protocol) Injectable(k fault.Kind) (ok bool, reason string) {
 	return true, ""
 }
 
-// exchange tracks the requests and replies of one connection and injects per-request faults. Each
-// direction is used by one goroutine.
+// exchange injects the random per-request faults into the frames of one connection. A nil exchange
+// injects none. Each direction is used by one goroutine.
 type exchange struct {
 	protocol Protocol
 	faults   *StoreFaults
-	split    [directions]splitter
-	// State of the current message, used only by the goroutine of its direction.
-	dropped [directions]bool
-	copy    []byte // of a request that will be sent twice
-	copying bool
-
-	mu      sync.Mutex
-	pending []pendingRequest    // HTTP: unanswered requests; replies come in the same order
-	inboxes map[string]struct{} // NATS: subjects on which replies are expected
+	log      *wire.Log
+	decoder  *wire.Conn
+	lost     wire.ID // the request whose reply was lost last
 }
 
-// pendingRequest is a forwarded request. The reply to a duplicate is dropped.
-type pendingRequest struct {
-	method    string
-	duplicate bool
-}
-
-func newExchange(protocol Protocol, faults *StoreFaults) *exchange {
-	if protocol == "" {
+func newExchange(config ProxyConfig, decoder *wire.Conn) *exchange {
+	if config.Protocol == "" {
 		return nil
 	}
-	x := &exchange{protocol: protocol, faults: faults, inboxes: map[string]struct{}{}}
-	for d := range directions {
-		x.split[d].grammar = natsWire{}
-	}
-	if protocol == HTTP1 {
-		x.split[Requests].grammar = &http1{}
-		x.split[Replies].grammar = &http1{method: x.method}
-	}
-	return x
+	return &exchange{protocol: config.Protocol, faults: config.Faults, log: config.Log, decoder: decoder}
 }
 
 // losesEncrypted draws whether encrypted bytes are lost, after which the rest of the stream cannot
@@ -91,129 +72,63 @@ func (x *exchange) losesEncrypted(dir Direction, b []byte) bool {
 	return f.happens("lose-reply", f.loseReply.Load(), &f.lostReplies)
 }
 
-// pass returns the bytes to forward, and a reply to send on behalf of the server, if any.
-// A nil exchange forwards everything.
-func (x *exchange) pass(dir Direction, b []byte) (passed, answer []byte, err error) {
+// check returns an error if the connection has stopped following the protocol.
+func (x *exchange) check(dir Direction) error {
 	if x == nil || x.protocol == TLS {
-		return b, nil, nil
-	}
-	for _, p := range x.split[dir].split(b) {
-		switch {
-		case p.opaque:
-			err = fmt.Errorf("live: %s do not follow the protocol %s, so no per-request faults are injected: %.40q", dir, x.protocol, p.bytes)
-			passed = append(passed, p.bytes...)
-			continue
-		case dir == Requests:
-			if p.first {
-				answer = append(answer, x.begin(p.message)...)
-			}
-		case p.first:
-			x.dropped[dir] = x.dropsReply(p.message)
-		}
-		if x.dropped[dir] {
-			continue
-		}
-		passed = append(passed, p.bytes...)
-		if dir == Requests && x.copying {
-			passed = x.duplicate(passed, p)
-		}
-	}
-	return passed, answer, err
-}
-
-// end returns the bytes still buffered when a direction's stream ends.
-func (x *exchange) end(dir Direction) []byte {
-	if x == nil {
 		return nil
 	}
-	return x.split[dir].rest()
-}
-
-// begin draws the faults of a request. If the request is throttled or refused, it returns
-// the reply.
-func (x *exchange) begin(m message) []byte {
-	f := x.faults
-	x.dropped[Requests], x.copying, x.copy = false, false, nil
-	if !m.isRequest {
-		return nil
-	}
-	f.operations.Add(1)
-	if x.protocol == HTTP1 {
-		for _, rejection := range []struct {
-			happens bool
-			status  string
-		}{
-			{f.happens("throttle", f.throttle.Load(), &f.throttled), "503 Service Unavailable"},
-			{f.happens("refuse", f.refuse.Load(), &f.refused), "403 Forbidden"},
-		} {
-			if rejection.happens {
-				x.dropped[Requests] = true
-				return []byte("HTTP/1.1 " + rejection.status + "\r\nContent-Length: 0\r\n\r\n")
-			}
-		}
-	}
-	if f.happens("lose-request", f.loseRequest.Load(), &f.lostRequests) {
-		x.dropped[Requests] = true
-		return nil
-	}
-	x.copying = f.happens("duplicate-request", f.duplicate.Load(), &f.duplicates)
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.protocol == HTTP1 {
-		x.pending = append(x.pending, pendingRequest{method: m.method})
-	} else {
-		x.inboxes[m.id] = struct{}{}
+	if found := x.decoder.Protocol(); found != "" && found != string(x.protocol) {
+		return fmt.Errorf("live: %s do not follow the protocol %s, so no per-request faults are injected: they are %s", dir, x.protocol, found)
 	}
 	return nil
 }
 
-// duplicate appends the copy of a request once it is complete.
-func (x *exchange) duplicate(passed []byte, p piece) []byte {
-	x.copy = append(x.copy, p.bytes...)
-	if !p.last {
-		return passed
-	}
-	if x.protocol == HTTP1 {
-		x.mu.Lock()
-		x.pending = append(x.pending, pendingRequest{method: p.message.method, duplicate: true})
-		x.mu.Unlock()
-	}
-	passed = append(passed, x.copy...)
-	x.copying, x.copy = false, nil
-	return passed
+// disturbs reports whether a request and its reply are subject to faults. The messages that keep the
+// connection alive are not, because the protocol depends on them.
+func (x *exchange) disturbs(id wire.ID) bool {
+	return x != nil && id != 0 && x.protocol != TLS && x.decoder.Protocol() == string(x.protocol) && !x.log.Get(id).Background
 }
 
-// method returns the method of the request that the next response belongs to.
-func (x *exchange) method() string {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if len(x.pending) == 0 {
-		return ""
+// request draws the faults of a frame from the client. It returns the bytes to forward, and the reply
+// to send on behalf of the server if the request is throttled or refused.
+func (x *exchange) request(frame wire.Frame) (passed, answer []byte) {
+	if !x.disturbs(frame.ID) || !x.decoder.Separable(frame.ID) {
+		return frame.Bytes, nil
 	}
-	return x.pending[0].method
+	f := x.faults
+	f.operations.Add(1)
+	var status string
+	switch {
+	case x.protocol == HTTP1 && f.happens("throttle", f.throttle.Load(), &f.throttled):
+		status = "503 Service Unavailable"
+	case x.protocol == HTTP1 && f.happens("refuse", f.refuse.Load(), &f.refused):
+		status = "403 Forbidden"
+	case f.happens("lose-request", f.loseRequest.Load(), &f.lostRequests):
+		x.decoder.Drop(frame.ID)
+		return nil, nil
+	case f.happens("duplicate-request", f.duplicate.Load(), &f.duplicates):
+		x.decoder.Repeat(frame.ID)
+		return bytes.Repeat(frame.Bytes, 2), nil
+	default:
+		return frame.Bytes, nil
+	}
+	x.decoder.Drop(frame.ID)
+	x.log.Replied(frame.ID, status)
+	return nil, []byte("HTTP/1.1 " + status + "\r\nContent-Length: 0\r\n\r\n")
 }
 
-// dropsReply draws whether a reply is lost. Unsolicited messages from the server are never lost,
-// because the protocol depends on them.
-func (x *exchange) dropsReply(m message) (lost bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.protocol == NATS {
-		if _, asked := x.inboxes[m.id]; !asked {
-			return false
-		}
-		delete(x.inboxes, m.id)
-	} else {
-		if len(x.pending) == 0 {
-			return false
-		}
-		next := x.pending[0]
-		if m.status >= 200 { // 1xx are interim responses
-			x.pending = x.pending[1:]
-		}
-		if next.duplicate || m.status < 200 {
-			return next.duplicate
-		}
+// dropsReply draws whether a frame from the server is lost.
+func (x *exchange) dropsReply(frame wire.Frame) bool {
+	switch {
+	case x == nil:
+		return false
+	case frame.Duplicate:
+		return x.protocol == HTTP1 // the client would take it for the reply to its next request
+	case frame.Continues != 0:
+		return frame.Continues == x.lost
+	case x.disturbs(frame.ID) && x.faults.happens("lose-reply", x.faults.loseReply.Load(), &x.faults.lostReplies):
+		x.lost = frame.ID
+		return true
 	}
-	return x.faults.happens("lose-reply", x.faults.loseReply.Load(), &x.faults.lostReplies)
+	return false
 }

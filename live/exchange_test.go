@@ -100,11 +100,13 @@ func TestProtocolHTTPFaults(t *testing.T) {
 	} {
 		before := w.served.Load()
 		c.add(1000)
-		if got := w.post(t, "length", c.within); got != c.want {
-			t.Errorf("%s: %s, want %s", c.name, got, c.want)
+		for _, path := range []string{"length", "chunks"} {
+			if got := w.post(t, path, c.within); got != c.want {
+				t.Errorf("%s with %s: %s, want %s", c.name, path, got, c.want)
+			}
 		}
 		c.add(-1000)
-		eventually(t, c.name+" is served as often as it arrives", func() bool { return w.served.Load() == before+c.served })
+		eventually(t, c.name+" is served as often as it arrives", func() bool { return w.served.Load() == before+2*c.served })
 		whole("after " + c.name)
 	}
 	if err := w.proxy.ProtocolError(); err != nil {
@@ -120,18 +122,15 @@ func TestProtocolErrorIsForwardedAndReported(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = p.Close() })
 	c := dial(t, p)
-	c.send("PING")
-	s.expect(t, "PING")
-	c.expect("PING")
-	if err := p.ProtocolError(); err != nil {
+	c.send("CONNECT {}")
+	s.expect(t, "CONNECT {}")
+	c.expect("CONNECT {}") // which no NATS server would send
+	if err := p.ProtocolError(); err == nil || !strings.Contains(err.Error(), "replies do not follow the protocol nats, so no per-request faults are injected") {
 		t.Error(err)
 	}
 	c.send("hello")
 	s.expect(t, "hello")
 	c.expect("hello")
-	if err := p.ProtocolError(); err == nil || !strings.Contains(err.Error(), `requests do not follow the protocol nats, so no per-request faults are injected: "hello`) {
-		t.Error(err)
-	}
 }
 
 func TestProtocolInjectable(t *testing.T) {

@@ -26,6 +26,7 @@ func (c *conn) frames(dir Direction, b []byte, over bool) (frames []wire.Frame) 
 	}
 	if len(b) > 0 {
 		frames = decode(b)
+		c.proxy.recordProtocolError(c.exchange.check(dir))
 	}
 	if over {
 		frames = append(frames, decode(nil)...)
@@ -64,9 +65,7 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 			next.bytes, next.end = nil, aborted
 		case fault.TargetedReject:
 			next.bytes = nil
-			c.replying.Lock()
-			c.enqueue(Replies, &chunk{bytes: rejection, id: next.id, due: time.Now().Add(p.delay(Replies))})
-			c.replying.Unlock()
+			c.respond(next.id, rejection)
 		case fault.TargetedCrash:
 			c.muted[dir] = true
 		}

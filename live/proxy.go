@@ -130,6 +130,9 @@ func NewProxy(upstream string, config ProxyConfig) (*Proxy, error) {
 	if config.Protocol != "" && config.Faults == nil {
 		return nil, fmt.Errorf("live: ProxyConfig.Faults is nil; the proxy %q needs it with Protocol %s", config.Name, config.Protocol)
 	}
+	if config.Protocol != "" && config.Log == nil { // the decoder needs one
+		config.Log = wire.NewLog(func() time.Duration { return 0 }, nil)
+	}
 	p := &Proxy{
 		config:   config,
 		upstream: upstream,
