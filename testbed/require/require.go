@@ -27,7 +27,7 @@ const variable = "LOCKPROOF_REQUIRE"
 var names = []string{
 	"docker", "docstore", "docstore-dynamodb", "docstore-firestore", "docstore-mem", "dynamodb", "etcd", "file", "firestore",
 	"kubernetes", "kubernetes-annotation", "memory", "mongodb", "mongodb-cluster", "nats", "nats-cluster", "none", "postgres",
-	"redis", "redis-quorum", "redis-replica", "sim:dynamodb", "sim:kubernetes", "sim:nats", "zookeeper",
+	"redis", "redis-quorum", "redis-replica", "sim:dynamodb", "sim:kubernetes", "sim:nats", "sim:nats-cluster", "zookeeper",
 }
 
 // Validate returns an error if LOCKPROOF_REQUIRE has a name that is neither a server nor a backend.
