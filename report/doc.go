@@ -64,4 +64,22 @@
 // failures. Coverage, throughput and latency cannot be summed and are in runs[] only.
 // Different subjects and backends are joined with "+". A section that could not be run is
 // included as "unknown".
+//
+// For the probes of a lock, or a replay of one, [JSON] writes "lockproof.probe/v1". Among
+// several sections, the fields from library on are in runs[].probing.
+//
+//	schema, exit_code, errors[], subject, backend, server, verdict, message,
+//	interrupted, ttl_ns, trace_hash, wall_seconds
+//	              as above
+//	library       the subject's description of itself
+//	findings[]    id, title, limitation, accepted, advice; probe: the clearest
+//	              probe, which showed the symptom in shown of runs; symptom;
+//	              probes[]: the names of all that showed it; story[]; replay
+//	profile       what was measured without faults (scenario.Profile)
+//	calls[]       step, ops[]: the victim's requests without faults
+//	not_tested[]  what, why
+//	notes[]
+//	planned       the number of probes, including those that were not run
+//	probes[]      name; status: "ok", "violation", "limitation", "not reached"
+//	              or "unknown"; reason; symptoms[]
 package report

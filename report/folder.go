@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	lin "github.com/lockproof/lockproof/linearizability"
 )
@@ -59,6 +60,7 @@ type verdictFile struct {
 	TraceHash   string           `json:"trace_hash,omitempty"`
 	Interrupted bool             `json:"interrupted,omitempty"`
 	Counters    harness.Counters `json:"counters"`
+	Outcome     *harness.Outcome `json:"outcome,omitempty"`
 	lin.Verdict
 }
 
@@ -77,36 +79,46 @@ func WriteFolder(dir string, r *harness.Result) (Folder, error) {
 func WriteFolderWithReplay(dir string, r *harness.Result, replay string) (Folder, error) {
 	dir = filepath.Clean(dir)
 	f := Folder{Dir: dir, Source: dir, Replay: replay, missingFiles: map[string]bool{}}
-	if _, err := checkTarget(dir, r); err != nil {
-		return Folder{}, err
-	}
-	parent := filepath.Dir(dir)
-	if err := os.MkdirAll(parent, 0o755); err != nil {
-		return Folder{}, fmt.Errorf("run folder %s: %w", dir, err)
-	}
-	temp, err := os.MkdirTemp(parent, ".lockproof-*")
-	if err != nil {
-		return Folder{}, fmt.Errorf("run folder %s: %w", dir, err)
-	}
-	defer os.RemoveAll(temp) // a no-op after the rename
-	if err := os.Chmod(temp, 0o755); err != nil {
-		return Folder{}, fmt.Errorf("run folder %s: %w", dir, err)
-	}
-	if err := f.fill(temp, r); err != nil {
-		return Folder{}, fmt.Errorf("run folder %s: %w", dir, err)
-	}
-	if f.Missing != nil {
-		f.Missing = fmt.Errorf("run folder %s: incomplete: %w", dir, f.Missing)
-	}
-	if err := install(temp, dir, r); err != nil {
+	same := func(dir string) error { return containsRun(dir, r) }
+	if err := f.create(same, func(temp string) error { return f.fill(temp, r) }); err != nil {
 		return Folder{}, err
 	}
 	return f, nil
 }
 
+// A sameRun returns nil if a directory, which is not empty, holds the run that is being written.
+type sameRun func(dir string) error
+
+// create fills a temporary directory and renames it to f.Dir.
+func (f *Folder) create(same sameRun, fill func(temp string) error) error {
+	dir := f.Dir
+	if _, err := checkTarget(dir, same); err != nil {
+		return err
+	}
+	parent := filepath.Dir(dir)
+	if err := os.MkdirAll(parent, 0o755); err != nil {
+		return fmt.Errorf("run folder %s: %w", dir, err)
+	}
+	temp, err := os.MkdirTemp(parent, ".lockproof-*")
+	if err != nil {
+		return fmt.Errorf("run folder %s: %w", dir, err)
+	}
+	defer os.RemoveAll(temp) // a no-op after the rename
+	if err := os.Chmod(temp, 0o755); err != nil {
+		return fmt.Errorf("run folder %s: %w", dir, err)
+	}
+	if err := fill(temp); err != nil {
+		return fmt.Errorf("run folder %s: %w", dir, err)
+	}
+	if f.Missing != nil {
+		f.Missing = fmt.Errorf("run folder %s: incomplete: %w", dir, f.Missing)
+	}
+	return install(temp, dir, same)
+}
+
 // checkTarget reports whether dir holds the same run; another run is an error. It retries
 // if another process replaces dir meanwhile.
-func checkTarget(dir string, r *harness.Result) (same bool, err error) {
+func checkTarget(dir string, same sameRun) (bool, error) {
 	for attempt := 1; ; attempt++ {
 		before, err := os.Stat(dir)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -115,9 +127,12 @@ func checkTarget(dir string, r *harness.Result) (same bool, err error) {
 		if err != nil {
 			return false, fmt.Errorf("run folder %s: %w", dir, err)
 		}
-		same, err := containsRun(dir, r)
+		entries, err := os.ReadDir(dir)
+		if err == nil && len(entries) > 0 {
+			err = same(dir)
+		}
 		if err == nil {
-			return same, nil
+			return len(entries) > 0, nil
 		}
 		if after, statErr := os.Stat(dir); attempt == maxFolderAttempts || statErr == nil && os.SameFile(before, after) {
 			return false, fmt.Errorf("run folder %s: %w", dir, err)
@@ -128,39 +143,35 @@ func checkTarget(dir string, r *harness.Result) (same bool, err error) {
 // maxFolderAttempts bounds the retries when processes race for one folder.
 const maxFolderAttempts = 100
 
-// containsRun reports whether dir holds the same run. It is false for an empty directory.
-func containsRun(dir string, r *harness.Result) (same bool, err error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil || len(entries) == 0 {
-		return false, err
-	}
+// containsRun is the sameRun for the folder of r.
+func containsRun(dir string, r *harness.Result) error {
 	existing, err := ReadScenario(dir)
 	if err != nil {
-		return false, ErrOtherRun
+		return ErrOtherRun
 	}
 	old, err := existing.Encode()
 	if err != nil {
-		return false, ErrOtherRun
+		return ErrOtherRun
 	}
 	current, err := r.Scenario.Encode()
 	if err != nil {
-		return false, err
+		return err
 	}
 	v, err := readVerdict(filepath.Join(dir, VerdictFile))
 	if err != nil || r.TraceHash == 0 || v.TraceHash != hexHash(r.TraceHash) || !bytes.Equal(old, current) {
-		return false, fmt.Errorf("%w: %s on %s, seed %d; choose another folder or remove it",
+		return fmt.Errorf("%w: %s on %s, seed %d; choose another folder or remove it",
 			ErrOtherRun, existing.Subject, existing.Backend, existing.Seed)
 	}
-	return true, nil
+	return nil
 }
 
 // install renames temp to dir. Renaming onto a non-empty directory fails, so only one of
 // several concurrent processes wins; the others check dir again.
-func install(temp, dir string, r *harness.Result) error {
+func install(temp, dir string, isSame sameRun) error {
 	old := temp + "-old"
 	defer os.RemoveAll(old)
 	for attempt := 1; ; attempt++ {
-		same, err := checkTarget(dir, r)
+		same, err := checkTarget(dir, isSame)
 		if err != nil {
 			return err
 		}
@@ -236,7 +247,9 @@ func (f *Folder) fill(temp string, r *harness.Result) error {
 		f.Replay = replayFolderLine(f.Source, r.Scenario)
 	}
 	o := HTMLOptions{Replay: f.Replay}
-	if f.visualizationErr = visualize(temp, r); f.visualizationErr == nil {
+	if isProbe(r) {
+		add(RequestsFile, func(w io.Writer) error { return writeRequests(w, r) })
+	} else if f.visualizationErr = visualize(temp, r); f.visualizationErr == nil {
 		o.Visualization = visualizationFile
 	}
 	add(ReportFile, func(w io.Writer) error { return HTML(w, r, o) })
@@ -270,6 +283,9 @@ func visualize(temp string, r *harness.Result) error {
 
 func writeVerdict(w io.Writer, r *harness.Result) error {
 	v := verdictFile{Schema: verdictSchema, Subject: r.SubjectDigest, SubjectFile: r.SubjectFile, Server: r.Server, Interrupted: r.Interrupted, Counters: r.Counters, Verdict: r.Verdict}
+	if r.Outcome != nil {
+		v.Outcome = redactOutcome(redact.FromProcess(), r.Outcome)
+	}
 	if r.TraceHash != 0 {
 		v.TraceHash = hexHash(r.TraceHash)
 	}

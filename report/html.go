@@ -88,6 +88,11 @@ type quantileRow struct {
 
 // HTML writes the report of one run as a single self-contained page.
 func HTML(w io.Writer, r *harness.Result, o HTMLOptions) error {
+	if isProbe(r) {
+		p := Section{Result: r}.view().probes
+		p.replay = o.Replay
+		return p.html(w)
+	}
 	p := newPage(r, o)
 	css, err := styles("report.css")
 	if err != nil {

@@ -49,6 +49,7 @@ type jsonRun struct {
 	Failover            *jsonFailover   `json:"failover,omitempty"`
 	Failures            []Failure       `json:"failures"`
 	Mechanisms          []mechanism     `json:"mechanisms,omitempty"`
+	Probing             *jsonProbing    `json:"probing,omitempty"`
 }
 
 // classVerdicts holds the worst verdict of each class.
@@ -105,21 +106,28 @@ type jsonRatios struct {
 // JSON writes one indented object followed by a newline. Several sections are combined,
 // and listed individually in "runs". errs are errors that belong to no section.
 func JSON(w io.Writer, errs []string, sections ...Section) error {
-	doc := jsonDocument{Schema: runSchema, ExitCode: ExitCode(errs, sections...), Errors: errs}
-	runs := runsOf(sections)
-	if len(runs) == 1 {
-		doc.jsonRun = runs[0]
-	} else {
-		doc.jsonRun = combine(runs)
-		doc.Runs = runs
-	}
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", "  ")
-	if err := enc.Encode(doc); err != nil {
+	if err := enc.Encode(document(errs, sections)); err != nil {
 		return fmt.Errorf("report: write JSON: %w", err)
 	}
 	return nil
+}
+
+func document(errs []string, sections []Section) any {
+	doc := jsonDocument{Schema: runSchema, ExitCode: ExitCode(errs, sections...), Errors: errs}
+	if len(sections) != 1 {
+		doc.Runs = runsOf(sections)
+		doc.jsonRun = combine(doc.Runs)
+		return doc
+	}
+	v := sections[0].view()
+	if v.probes != nil {
+		return v.probeDocument(doc.ExitCode, errs)
+	}
+	doc.jsonRun = v.json()
+	return doc
 }
 
 // Message returns the headline of the worst section, as in the "message" field of [JSON].
@@ -149,6 +157,9 @@ func (v *view) json() jsonRun {
 			CoreSeconds: rounded(c.CPUTime.Seconds()), StoreOpsPerCoreSecond: rounded(perSecond(c.StoreOps, c.CPUTime)),
 			XRealTimePerCore: rounded(perSecond(int64(c.Virtual), c.CPUTime) / float64(time.Second)),
 		},
+	}
+	if v.probes != nil {
+		run.Probing, run.Throughput = v.probes.json(), nil
 	}
 	if !v.bareHistory {
 		run.Seed = &v.seed

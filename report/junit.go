@@ -60,6 +60,9 @@ type junitMessage struct {
 // is skipped. An informational property never fails. Other reasons for an unknown verdict
 // get their own test case with an error: "not-vacuous", "not-interrupted", "as-recorded",
 // "could-be-run". errs are reported in the suite "outputs".
+//
+// The suite for probes has a test case for each finding, which fails unless it is a limitation or
+// accepted, and one for each probe.
 func JUnit(w io.Writer, errs []string, sections ...Section) error {
 	all := junitSuites{Name: "lockproof"}
 	seconds := 0.0
@@ -95,6 +98,9 @@ func JUnit(w io.Writer, errs []string, sections ...Section) error {
 func junitTime(seconds float64) string { return strconv.FormatFloat(seconds, 'f', 3, 64) }
 
 func (v *view) junit() junitSuite {
+	if v.probes != nil {
+		return v.probes.junit(v)
+	}
 	s := junitSuite{Name: v.title(), Time: junitTime(v.counters.Wall.Seconds()), Properties: []junitProperty{
 		{"subject", v.subject}, {"backend", v.backend}, {"seeds", strconv.Itoa(v.numRuns())}, {"verdict", v.verdict.String()},
 	}}

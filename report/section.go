@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -17,12 +18,18 @@ import (
 	lin "github.com/lockproof/lockproof/linearizability"
 )
 
-// Section is one section of a report: a sweep or a single run. Exactly one of Summary,
-// Result and NotRun is set.
+// Section is one section of a report: a sweep, a single run, or the probes of a lock.
+// Exactly one of Summary, Result, Probes and NotRun is set.
 type Section struct {
 	Summary *search.Summary
 	Result  *harness.Result
+	Probes  *probe.Summary
 	NotRun  *NotRun
+	// ProbeFolder is the folder that [WriteProbeFolder] wrote for Probes, or "".
+	ProbeFolder string
+	// ProbeReplay, if set, returns the command that repeats a finding, for a lock that locksim does
+	// not know.
+	ProbeReplay func(probe.Finding) string
 	// Folders maps seeds to the run folders written for them. A failure with a folder is
 	// replayed from it.
 	Folders map[uint64]string
@@ -73,6 +80,8 @@ type view struct {
 	reportPath string
 	// caveats are reasons for an unknown verdict other than a property.
 	caveats []caveat
+	// probes is set for a section about one or more probes.
+	probes *probeView
 }
 
 // caveat is a reason for an unknown verdict. Its name is that of a JUnit test case.
@@ -99,6 +108,10 @@ func (p Section) view() view {
 	switch {
 	case p.NotRun != nil:
 		return p.NotRun.view()
+	case p.Probes != nil:
+		v = p.probesView()
+	case isProbe(p.Result):
+		v = p.probeRunView()
 	case p.Summary != nil && p.Summary.Seeds == 1 && p.Summary.Requested < 2 && p.Summary.Sample != nil:
 		v = p.singleRunView()
 	case p.Summary != nil:
@@ -144,6 +157,9 @@ func (p Section) resultView() view {
 		traceHash: r.TraceHash, interrupted: r.Interrupted, storeBroken: r.Verdict.StoreContractBroken, sample: r,
 	}
 	v.promised, v.vacuous = r.Params.Promises.String(), r.Verdict.Vacuous
+	if r.Scenario.Probe != nil {
+		v.notes = append(v.notes, "This checks only the history of the probe "+probeName(r)+". A replay also applies the probe's own checks.")
+	}
 	if f, found := p.failure(r); found {
 		v.failures = []Failure{f}
 		if f.Verdict == lin.Violation {
@@ -317,6 +333,9 @@ func (p Section) replay(r *harness.Result) string {
 
 // title describes the section in one line, without its verdict.
 func (v *view) title() string {
+	if v.probes != nil {
+		return v.probes.title()
+	}
 	text := v.subject
 	if v.backend != "" {
 		text += " on " + worldName(v.backend)

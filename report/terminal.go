@@ -42,10 +42,12 @@ func Terminal(w io.Writer, o TerminalOptions, sections ...Section) error {
 		if i > 0 {
 			t.line("")
 		}
-		v := p.view()
-		if o.Verbose {
+		switch v := p.view(); {
+		case v.probes != nil:
+			t.probes(&v)
+		case o.Verbose:
 			t.verbose(&v)
-		} else {
+		default:
 			t.summary(&v)
 		}
 	}

@@ -18,8 +18,8 @@ func completeNames(names []string) cobra.CompletionFunc {
 	}
 }
 
-// registerCompletions adds completion to the flags shared by run, gate and sweep start.
-// Registration fails only for a flag that does not exist.
+// registerCompletions adds completion to the flags shared by probe, run, gate and sweep
+// start. Registration fails only for a flag that the command does not have.
 func registerCompletions(cmd *cobra.Command) {
 	var locks []string
 	for _, s := range registry.All() {

@@ -69,7 +69,8 @@ Exit codes:
   1  violation
   2  unknown: a checker gave up, the run was interrupted, or too little happened
   3  could not run, or could not write a result`,
-		Example: `  locksim run                                  # test the reference lock
+		Example: `  locksim probe --subject natslock             # try each fault at each request
+  locksim run                                  # test the reference lock
   locksim run --subject natslock --seeds 50    # find a violation
   locksim repro nats-get-put                   # see a known race, step by step`,
 	}
@@ -77,7 +78,7 @@ Exit codes:
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"test", "Test a lock:", []*cobra.Command{runCommand(), exploreCommand(), checkCommand(), buildCommand()}},
+		{"test", "Test a lock:", []*cobra.Command{probeCommand(), runCommand(), exploreCommand(), checkCommand(), buildCommand()}},
 		{"debug", "Debug a failure:", []*cobra.Command{replayCommand(), shrinkCommand(), reproCommand()}},
 		{"scale", "Test in CI and at scale:", []*cobra.Command{gateCommand(), sweepCommand(), matrixCommand()}},
 		{"setup", "Set up:", []*cobra.Command{listCommand(), doctorCommand(), serversCommand()}},

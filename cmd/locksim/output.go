@@ -153,19 +153,7 @@ func (o *output) finish(sections []report.Section) error {
 		}
 	}
 	for i := range sections {
-		r := representative(sections[i].Summary)
-		if r == nil {
-			continue
-		}
-		folder, err := o.writeFolder(r)
-		failed(errors.Join(err, folder.Missing))
-		if err == nil {
-			sections[i].Folders = map[uint64]string{r.Scenario.Seed: folder.Source}
-			sections[i].ReportPath = folder.Dir
-			if folder.HasReport() {
-				sections[i].ReportPath = filepath.Join(folder.Dir, report.ReportFile)
-			}
-		}
+		failed(o.writeFolder(&sections[i]))
 	}
 	options := terminalOptions(o.stdout)
 	options.Verbose = o.flags.verbose
@@ -246,13 +234,43 @@ func representative(s *search.Summary) *harness.Result {
 	return s.Sample
 }
 
-// writeFolder writes a run folder. If the name is taken by another run, an input or
-// another result of this command, it appends a number.
-func (o *output) writeFolder(r *harness.Result) (report.Folder, error) {
-	dir := o.flags.dir
-	if dir == "" {
-		dir = filepath.Join("runs", folderName(r.Scenario))
+// writeFolder writes the run folder of a section, if it has one, and records it there.
+func (o *output) writeFolder(s *report.Section) error {
+	r := representative(s.Summary)
+	if s.Result != nil && s.Result.Outcome != nil {
+		r = s.Result
 	}
+	var folder report.Folder
+	var err error
+	switch {
+	case s.Probes != nil:
+		folder, err = o.freeFolder(probeFolderName(s.Probes.Scenario), func(dir string) (report.Folder, error) { return report.WriteProbeFolder(dir, *s) })
+		s.ProbeFolder = folder.Dir
+	case r != nil:
+		if folder, err = o.runFolder(r); err == nil {
+			s.Folders = map[uint64]string{r.Scenario.Seed: folder.Source}
+		}
+	default:
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.ReportPath = folder.Dir
+	if folder.HasReport() {
+		s.ReportPath = filepath.Join(folder.Dir, report.ReportFile)
+	}
+	return folder.Missing
+}
+
+func (o *output) runFolder(r *harness.Result) (report.Folder, error) {
+	return o.freeFolder(folderName(r.Scenario), func(dir string) (report.Folder, error) { return report.WriteFolder(dir, r) })
+}
+
+// freeFolder calls write with --out, or with a default name. If the name is taken by
+// another run, an input or another result of this command, it appends a number.
+func (o *output) freeFolder(defaultName string, write func(dir string) (report.Folder, error)) (report.Folder, error) {
+	dir := cmp.Or(o.flags.dir, filepath.Join("runs", defaultName))
 	for n := 1; ; n++ {
 		name := filepath.Clean(dir)
 		if n > 1 {
@@ -261,7 +279,7 @@ func (o *output) writeFolder(r *harness.Result) (report.Folder, error) {
 		if o.files.Uses(name) {
 			continue
 		}
-		folder, err := report.WriteFolder(name, r)
+		folder, err := write(name)
 		if err == nil || !errors.Is(err, report.ErrOtherRun) || n >= 1000 {
 			return folder, err
 		}
@@ -283,11 +301,19 @@ func terminalOptions(w io.Writer) report.TerminalOptions {
 
 var nonWordChars = regexp.MustCompile(`\W+`)
 
-// folderName returns the default name of a run folder. It is sanitized and truncated,
-// because a subject may be a long command with paths.
+// safeName sanitizes and truncates the name of a folder, because a subject may be a long
+// command with paths.
+func safeName(name string) string {
+	name = nonWordChars.ReplaceAllString(name, "-")
+	return name[max(0, len(name)-100):]
+}
+
+// folderName returns the default name of a run folder.
 func folderName(s scenario.Scenario) string {
-	name := nonWordChars.ReplaceAllString(s.Subject+"-"+s.Backend, "-")
-	name = name[max(0, len(name)-100):]
+	if s.Probe != nil {
+		return safeName(probeFolderName(s) + "-" + s.Probe.Name())
+	}
+	name := safeName(s.Subject + "-" + s.Backend)
 	if s.ShrunkFrom != nil {
 		return fmt.Sprintf("%s-%d-shrunk", name, *s.ShrunkFrom)
 	}

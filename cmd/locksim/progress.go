@@ -62,6 +62,14 @@ func (b *progressBar) status() string {
 	return fmt.Sprintf(", %d failed%s", b.failed, b.suffix)
 }
 
+// above returns a writer whose lines appear above the bar, or w if there is no bar.
+func (b *progressBar) above(w io.Writer) io.Writer {
+	if b.progress == nil {
+		return w
+	}
+	return b.progress
+}
+
 // setSuffix sets the text after the counters.
 func (b *progressBar) setSuffix(text string) {
 	b.mu.Lock()

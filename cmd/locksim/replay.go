@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
-	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/report"
 )
@@ -25,7 +24,9 @@ input.
 
 A simulated run is repeated exactly. If its trace hash or history differs from
 the recording, replay shows where and exits with code 2. A live run cannot be
-repeated exactly; replay runs the same scenario again.`,
+repeated exactly; replay runs the same scenario again.
+
+The replay of a probe prints its story, and exits with 0 for a limitation.`,
 		Example: `  locksim replay runs/natslock-sim-2
   locksim replay scenario.json --verbose`,
 		Args: namedArgs("DIR|FILE"),
@@ -58,7 +59,7 @@ func replay(cmd *cobra.Command, path string, o *outputFlags, allowExec bool) err
 		}
 		return out.finish(sections)
 	}
-	section := report.Section{Summary: search.Summarize(r)}
+	section := sectionOf(r)
 	var note string
 	note, section.Mismatch = compareRecording(recorded, r)
 	err = out.finish([]report.Section{section})

@@ -136,7 +136,7 @@ func printRace(w io.Writer, r *harness.Result, dir string) error {
 		text := humanize.Wrap(humanize.Line(step.Text), textWidth-len(head))
 		fmt.Fprintln(w, head+strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(head))))
 	}
-	folder, err := (&output{flags: outputFlags{dir: dir}}).writeFolder(r)
+	folder, err := (&output{flags: outputFlags{dir: dir}}).runFolder(r)
 	if err != nil {
 		return fmt.Errorf("run folder: %w", err)
 	}

@@ -83,14 +83,14 @@ A seed determines the faults and every choice that the clients make. Use
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.subject, "subject", "reference", "lock under test: a name from locksim list, or a program that speaks the subject protocol (exec:COMMAND or wasm:FILE)")
-	fl.StringVar(&f.backend, "backend", "", "sim, a server (see locksim list), tcp://HOST:PORT[,...] or none")
+	registerSubject(fl, &f.subject)
+	fl.StringVar(&f.backend, "backend", "", backendUsage)
 	f.registerSettings(fl)
 	fl.Uint64Var(&f.seed, "seed", 1, "first seed; without --seeds, the only one")
 	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed; 1 by default on a real server")
 	fl.DurationVar(&f.budget, "budget", 0, "run as many seeds as fit into this time, divided evenly among fault groups")
 	fl.StringVar(&f.scenario, "scenario", "", "run the scenario in this file, - for standard input")
-	fl.BoolVar(&f.processes, "processes", false, "on a real server, run each client as a process, which can be paused and killed")
+	registerProcesses(fl, &f.processes)
 	registerAllowExec(fl, &f.allowExec)
 	f.output.register(fl)
 	registerCompletions(cmd)
@@ -110,6 +110,18 @@ func (f *runFlags) registerSettings(fl *pflag.FlagSet) {
 	registerWorkers(fl, &f.workers)
 	fl.StringArrayVar(&f.workload, "workload", nil, "client behavior as `NAME=VALUE,...`, such as hold=5s,try=20% (see locksim list)")
 }
+
+const backendUsage = "sim, a server (see locksim list), tcp://HOST:PORT[,...] or none"
+
+func registerSubject(fl *pflag.FlagSet, subject *string) {
+	fl.StringVar(subject, "subject", "reference", "lock under test: a name from locksim list, or a program that speaks the subject protocol (exec:COMMAND or wasm:FILE)")
+}
+
+func registerProcesses(fl *pflag.FlagSet, processes *bool) {
+	fl.BoolVar(processes, "processes", false, "on a real server, run each client as a process, which can be paused and killed")
+}
+
+var errProcessesNeedServer = errors.New("--processes needs a real server: select one with --backend")
 
 func registerWorkers(fl *pflag.FlagSet, workers *int) {
 	fl.IntVar(workers, "workers", min(runtime.GOMAXPROCS(0), maxWorkers), "number of parallel simulations")
@@ -150,7 +162,7 @@ func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, 
 		if err != nil {
 			return interruptedSection(cmd.Context(), s.Subject, s.Backend, err)
 		}
-		return []report.Section{{Summary: search.Summarize(r)}}, nil
+		return []report.Section{sectionOf(r)}, nil
 	}
 	if f.backend != "" && !scenario.Simulated(f.backend) {
 		live, err := f.runLive(cmd, out, f.backend, f.faults)
@@ -174,6 +186,14 @@ func (f *runFlags) sections(cmd *cobra.Command, out *output) ([]report.Section, 
 		return append(sections, report.Section{NotRun: &report.NotRun{Subject: f.subject, Backend: "nats", Err: err, Interrupted: interrupted(cmd.Context(), err)}}), nil
 	}
 	return append(sections, live), nil
+}
+
+// sectionOf returns the section for one run of a scenario.
+func sectionOf(r *harness.Result) report.Section {
+	if r.Outcome != nil {
+		return report.Section{Result: r}
+	}
+	return report.Section{Summary: search.Summarize(r)}
 }
 
 // interruptedSection returns a section for a run that was interrupted before it had a
@@ -231,7 +251,7 @@ func (f *runFlags) validateCombination(changed func(flag string) bool) error {
 		}
 	}
 	if f.processes && (f.backend == "" || scenario.Simulated(f.backend)) {
-		return errors.New("--processes needs a real server: select one with --backend")
+		return errProcessesNeedServer
 	}
 	if changed("budget") && changed("seeds") {
 		return errors.New("--budget and --seeds cannot be combined")

@@ -28,6 +28,9 @@ for as long as it still fails. It writes the result to a new run folder.`,
 			if err != nil {
 				return err
 			}
+			if s.Probe != nil {
+				return errors.New("a probe needs no shrinking: it has at most one fault; locksim replay shows its story")
+			}
 			if !scenario.Simulated(s.Backend) {
 				return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
 			}

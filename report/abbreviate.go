@@ -1,0 +1,172 @@
+package report
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/redact"
+)
+
+// An abbreviator rewrites the texts of one probe so that they are short, and the same in every run. The
+// lock's name becomes "lock", and a second one "lock2". A random id is named after the client that first sent it, such as "vic1".
+// A timestamp is shown relative to the first one, such as "T+1.002s".
+type abbreviator struct {
+	secrets *redact.Redactor
+	// locks are the names in the history, and patterns match each with its namespace.
+	locks    []string
+	patterns []*regexp.Regexp
+	ids      map[string]string
+	epoch    time.Time
+	// values has the values of each field of a JSON record, up to two.
+	values map[string][]string
+}
+
+// namespacePattern matches the namespace of a live or simulated server.
+const namespacePattern = `lockproof(?:[-_][[:xdigit:]]{16})?`
+
+var (
+	namespace = regexp.MustCompile(`lockproof[-_][[:xdigit:]]{16}`)
+	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id.
+	randomID  = regexp.MustCompile(`\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|\b(?:0x)?\w{4}\.\.\w{4}\b|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
+	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1\d{9}(?:\.\d+|(?:\d{3}){0,3})\b`)
+	jsonField = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
+	jsonKey   = regexp.MustCompile(`"(\w+)":`)
+)
+
+func newAbbreviator(r *harness.Result) *abbreviator {
+	a := &abbreviator{secrets: redact.FromProcess(), ids: map[string]string{}, values: map[string][]string{}}
+	for i := range r.History {
+		if name := r.History[i].Lock; name != "" {
+			a.locks = appendNew(a.locks, name)
+		}
+	}
+	slices.Sort(a.locks)
+	for _, name := range a.locks {
+		a.patterns = append(a.patterns, regexp.MustCompile(`(?:`+namespacePattern+`[-_:/.]?)?`+regexp.QuoteMeta(strings.ToValidUTF8(name, ""))))
+	}
+	issued := map[string]int{} // by prefix
+	for _, q := range r.Requests {
+		if q.Background {
+			continue
+		}
+		for i, text := range []string{q.Text, q.Reply} {
+			text = a.names(text)
+			for _, id := range randomID.FindAllString(text, -1) {
+				if a.ids[id] != "" {
+					continue
+				}
+				prefix := "id" // chosen by the server, or by every client alike
+				if i == 0 && q.Client < scenario.ProbeClients && !sharedID(r, q.Client, id) {
+					prefix = scenario.RoleName(q.Client)[:3]
+				}
+				issued[prefix]++
+				a.ids[id] = prefix + strconv.Itoa(issued[prefix])
+			}
+			for _, m := range jsonField.FindAllStringSubmatch(text, -1) {
+				if seen := a.values[m[1]]; len(seen) < 2 && !slices.Contains(seen, m[2]) {
+					a.values[m[1]] = append(seen, m[2])
+				}
+			}
+		}
+	}
+	return a
+}
+
+// sharedID reports whether another client sent an id without having been told it.
+func sharedID(r *harness.Result, owner int, id string) bool {
+	told := map[int]bool{owner: true}
+	for _, q := range r.Requests {
+		if !told[q.Client] && strings.Contains(q.Text, id) {
+			return true
+		}
+		told[q.Client] = told[q.Client] || strings.Contains(q.Reply, id)
+	}
+	return false
+}
+
+// names shortens the names of the lock and the namespace, and timestamps.
+func (a *abbreviator) names(text string) string {
+	for i, pattern := range a.patterns {
+		name := "lock"
+		if i > 0 {
+			name += strconv.Itoa(i + 1)
+		}
+		text = pattern.ReplaceAllString(text, name)
+	}
+	return timestamp.ReplaceAllStringFunc(namespace.ReplaceAllString(text, "ns"), a.relative)
+}
+
+// text abbreviates a message, and removes credentials and control characters from it.
+func (a *abbreviator) text(text string) string {
+	if text == "" {
+		return ""
+	}
+	return humanize.Line(randomID.ReplaceAllStringFunc(a.names(a.secrets.String(text)), func(id string) string {
+		if name := a.ids[id]; name != "" {
+			return name
+		}
+		return id
+	}))
+}
+
+// longRecord is the length from which a request does not fit on a line beside its time and client.
+const longRecord = 50
+
+// request abbreviates a request or reply. Of a long JSON record it keeps the fields that change during the
+// probe.
+func (a *abbreviator) request(text string) string {
+	text = a.text(text)
+	if len(text) > longRecord {
+		changing := jsonField.ReplaceAllStringFunc(text, func(field string) string {
+			if name := jsonField.FindStringSubmatch(field)[1]; len(a.values[name]) == 1 {
+				return ""
+			}
+			return field
+		})
+		if jsonField.MatchString(changing) {
+			text = strings.ReplaceAll(changing, ",}", "}")
+		}
+	}
+	return jsonKey.ReplaceAllString(text, "$1:")
+}
+
+// relative returns a timestamp relative to the first one, or unchanged if it is none.
+func (a *abbreviator) relative(text string) string {
+	t, ok := parseTimestamp(text)
+	if ok && a.epoch.IsZero() {
+		a.epoch = t
+	}
+	// A number that is further off is more likely an id than a skewed clock.
+	const maxOffset = 30 * 24 * time.Hour
+	switch d := t.Sub(a.epoch).Round(time.Millisecond); {
+	case !ok || d.Abs() > maxOffset:
+		return text
+	case d == 0:
+		return "T"
+	case d.Abs() < time.Minute:
+		return "T" + map[bool]string{true: "+"}[d > 0] + strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"
+	default:
+		return "T" + map[bool]string{true: "+"}[d > 0] + d.Round(time.Second).String()
+	}
+}
+
+// parseTimestamp parses a date and time, or a Unix time in seconds or any of their thousandths.
+func parseTimestamp(text string) (time.Time, bool) {
+	if strings.Contains(text, ":") {
+		for _, zone := range []string{"Z07:00", "Z0700", "Z07", ""} {
+			if t, err := time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1)); err == nil {
+				return t, true
+			}
+		}
+		return time.Time{}, false
+	}
+	const digits = 19 // of a Unix time in nanoseconds
+	ns, err := strconv.ParseInt((strings.Replace(text, ".", "", 1) + strings.Repeat("0", digits))[:digits], 10, 64)
+	return time.Unix(0, ns), err == nil
+}

@@ -1,0 +1,260 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/redact"
+	lin "github.com/lockproof/lockproof/linearizability"
+)
+
+// probeView is the content of a section about probes.
+type probeView struct {
+	*probe.Summary
+	// single reports that the section is one run of one probe.
+	single   bool
+	verdict  lin.Status
+	reason   string // why the verdict is unknown
+	findings []findingView
+	// replay is the command that repeats a single run, for its page.
+	replay string
+}
+
+// findingView is a finding with its number in the report and the command that repeats it, if there is one.
+type findingView struct {
+	probe.Finding
+	number int
+	replay string
+}
+
+// fails reports whether the finding makes the verdict a violation.
+func (f *findingView) fails() bool { return !f.Limitation && !f.Accepted }
+
+func (f *findingView) name() string { return probeName(f.Probes[0]) }
+
+func probeName(r *harness.Result) string { return r.Scenario.Probe.Name() }
+
+// isProbe reports whether r is the result of running a probe, as opposed to checking its history.
+func isProbe(r *harness.Result) bool { return r != nil && r.Outcome != nil && r.Scenario.Probe != nil }
+
+// findingFolder returns the run folder of the finding with the given number.
+func findingFolder(dir string, number int) string { return filepath.Join(dir, strconv.Itoa(number)) }
+
+func (p Section) probesView() view {
+	pv := &probeView{Summary: p.Probes}
+	pv.verdict, pv.reason = p.Probes.Verdict()
+	for i, f := range p.Probes.Findings {
+		fv := findingView{Finding: f, number: i + 1}
+		if p.ProbeFolder != "" {
+			fv.replay = replayFolderLine(findingFolder(p.ProbeFolder, fv.number), f.Probes[0].Scenario)
+		}
+		if p.ProbeReplay != nil {
+			fv.replay = p.ProbeReplay(f)
+		}
+		pv.findings = append(pv.findings, fv)
+	}
+	return pv.view()
+}
+
+// probeRunView returns the view of one run of one probe. Its finding is its first symptom.
+func (p Section) probeRunView() view {
+	r := p.Result
+	s := &probe.Summary{
+		Scenario: r.Scenario, Server: r.Server, Profile: r.Scenario.Probe.Profile, Probes: []*harness.Result{r}, Planned: 1,
+		Interrupted: r.Interrupted, Wall: r.Counters.Wall,
+	}
+	pv := &probeView{Summary: s, single: true, verdict: lin.OK}
+	switch status := r.Outcome.Status; {
+	case status == harness.ProbeViolation:
+		pv.verdict = lin.Violation
+	case r.Interrupted:
+		pv.verdict, pv.reason = lin.Unknown, "interrupted"
+	case status != harness.ProbeOK && status != harness.ProbeLimitation:
+		pv.verdict, pv.reason = lin.Unknown, withDetail(string(status), r.Outcome.Reason)
+	}
+	if symptom := firstSymptom(r); symptom != nil && pv.verdict != lin.Unknown {
+		f := probe.Finding{Title: symptom.Note, Limitation: pv.verdict == lin.OK, Probes: s.Probes, Symptom: *symptom, Shown: 1, Runs: 1}
+		pv.findings = []findingView{{Finding: f, number: 1}}
+		if dir, ok := p.Folders[r.Scenario.Seed]; ok {
+			pv.findings[0].replay = replayFolderLine(dir, r.Scenario)
+		}
+	}
+	return pv.view()
+}
+
+func firstSymptom(r *harness.Result) *harness.Symptom {
+	if len(r.Outcome.Symptoms) == 0 {
+		return nil
+	}
+	return &r.Outcome.Symptoms[0]
+}
+
+func (p *probeView) view() view {
+	v := view{
+		probes: p, subject: p.Scenario.Subject, backend: p.Scenario.Backend, server: p.Server, bareHistory: true, verdict: p.verdict,
+		headline: headline{lead: p.counts()}, ttl: p.Scenario.TTL.D(), interrupted: p.Interrupted, counters: harness.Counters{Wall: p.Wall},
+	}
+	if p.reason != "" && !p.single {
+		v.headline.found = p.reason
+	}
+	for i := range p.findings {
+		if f := &p.findings[i]; f.fails() {
+			v.headline.found = cmp.Or(v.headline.found, f.Title)
+			v.failures = append(v.failures, Failure{
+				Seed: p.Scenario.Seed, Verdict: lin.Violation, Property: f.Symptom.Property, Message: f.Title + " (" + f.name() + ")", Replay: f.replay,
+			})
+		}
+	}
+	v.failed = len(v.failures)
+	return v
+}
+
+// lock names the lock under test.
+func (p *probeView) lock() string { return cmp.Or(p.Library, p.Scenario.Subject) }
+
+func (p *probeView) title() string { return p.lock() + " on " + worldName(p.Scenario.Backend) }
+
+// counts returns the answer in a few words, such as "2 findings, 3 of 84 probes".
+func (p *probeView) counts() string {
+	if p.single {
+		return "probe " + probeName(p.Probes[0])
+	}
+	var failing []*harness.Result
+	var findings, limitations, accepted int
+	for i := range p.findings {
+		switch f := &p.findings[i]; {
+		case f.Limitation:
+			limitations++
+		case f.Accepted:
+			accepted++
+		default:
+			findings++
+			for _, r := range f.Probes {
+				if !slices.Contains(failing, r) {
+					failing = append(failing, r)
+				}
+			}
+		}
+	}
+	probes := humanize.Counted(len(p.Probes), "probe")
+	text := "no violation in " + probes
+	switch {
+	case findings > 0:
+		text = fmt.Sprintf("%s, %d of %s", humanize.Counted(findings, "finding"), len(failing), probes)
+	case accepted > 0:
+		text = "no new violation in " + probes
+	}
+	var rest []string
+	for _, c := range []struct {
+		n         int
+		one, many string
+	}{
+		{accepted, "accepted", "accepted"}, {limitations, "limitation", "limitations"},
+		{p.Count(harness.ProbeNotReached), "not reached", "not reached"}, {p.Count(harness.ProbeUnknown), "unknown", "unknown"},
+		{p.Planned - len(p.Probes), "not run", "not run"},
+	} {
+		if c.n > 0 {
+			rest = append(rest, plural(c.n, c.one, c.many))
+		}
+	}
+	return headline{text, strings.Join(rest, ", ")}.String()
+}
+
+// profileFacts describes the lock as it was measured without faults.
+func (p *probeView) profileFacts() []fact {
+	m := p.Profile
+	if m == (scenario.Profile{}) {
+		return nil
+	}
+	show := func(d scenario.Duration) string { return humanize.Duration(d.D()) }
+	lease := show(m.Lease)
+	switch {
+	case m.Lease.D() < p.Scenario.TTL.D()/10:
+		lease = "ends with the holder's process"
+	case m.Renewed && m.RenewEvery > 0:
+		lease += ", renewed every " + show(m.RenewEvery)
+	case m.Renewed:
+		lease += ", kept without requests"
+	default:
+		lease += ", not renewed"
+	}
+	waiters := "do not poll"
+	if m.PollEvery > 0 {
+		waiters = "poll every " + show(m.PollEvery)
+	}
+	if m.HandOff > 0 {
+		waiters += "; hand-off " + show(m.HandOff)
+	}
+	var gets []string
+	for _, c := range []struct {
+		has  bool
+		name string
+	}{{m.Deadline, "a deadline"}, {m.LossSignal, "a loss signal"}, {m.Tokens, "a fencing token"}} {
+		if c.has {
+			gets = append(gets, c.name)
+		}
+	}
+	return []fact{
+		{"lease", lease + "; takeover " + show(m.Takeover)}, {"waiters", waiters},
+		{"holder", "gets " + cmp.Or(strings.Join(gets, ", "), "no deadline, loss signal or fencing token")},
+	}
+}
+
+// callFacts lists the requests of each step. Unless all is set, it omits steps that repeat an earlier one.
+func (p *probeView) callFacts(all bool) []fact {
+	var facts []fact
+	for _, c := range p.Calls {
+		ops := countRepeats(c.Ops)
+		if all || ops != "" && !slices.ContainsFunc(facts, func(f fact) bool { return f.Value == ops }) {
+			facts = append(facts, fact{string(c.Step), cmp.Or(ops, "no requests")})
+		}
+	}
+	return facts
+}
+
+// countRepeats joins words, and writes repeats as in "GET x3".
+func countRepeats(words []string) string {
+	var parts []string
+	for i := 0; i < len(words); {
+		n := 1
+		for i+n < len(words) && words[i+n] == words[i] {
+			n++
+		}
+		parts = append(parts, words[i])
+		if n > 1 {
+			parts[len(parts)-1] += " x" + strconv.Itoa(n)
+		}
+		i += n
+	}
+	return strings.Join(parts, ", ")
+}
+
+// evidence says how often a finding showed.
+func (f *findingView) evidence() string {
+	text := fmt.Sprintf("seen in %d of %s", f.Shown, humanize.Counted(f.Runs, "run"))
+	if others := len(f.Probes) - 1; others > 0 {
+		text += " and in " + humanize.Counted(others, "other probe")
+	}
+	return text
+}
+
+// symptomText returns the description of a symptom.
+func symptomText(r *harness.Result, s *harness.Symptom) string {
+	return newAbbreviator(r).text(s.Detail)
+}
+
+// statusText returns the status of a probe with its reason or its first symptom.
+func statusText(r *harness.Result) string {
+	if s := firstSymptom(r); s != nil {
+		return withDetail(string(r.Outcome.Status), symptomText(r, s))
+	}
+	return withDetail(string(r.Outcome.Status), redact.String(r.Outcome.Reason))
+}

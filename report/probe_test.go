@@ -1,0 +1,301 @@
+package report
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/sim"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// probeScript builds the result of a probe; times are in milliseconds.
+type probeScript struct {
+	script
+	*harness.Result
+}
+
+const probedKey = "lockproof-0123456789abcdef:orders"
+
+func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+func newProbeScript(step scenario.Step, index int, f scenario.ProbeFault, status harness.ProbeStatus) *probeScript {
+	s := scenario.Scenario{Subject: "exec:python3 mylock.py", Backend: "redis", TTL: scenario.Duration(time.Second), Clients: 3, Locks: 2, Processes: true}.WithDefaults()
+	s.Probe = &scenario.Probe{Script: scenario.ScriptTurn, Point: scenario.Point{Step: step, Index: index, Nth: min(index, 1)}, Fault: f}
+	params := history.Params{TTL: time.Second, End: 10 * time.Second, Clients: 3}
+	return &probeScript{Result: &harness.Result{Scenario: s, Params: params, Outcome: &harness.Outcome{Status: status}}}
+}
+
+// request adds a request that is answered within a millisecond.
+func (p *probeScript) request(ms int64, client int, text, reply string) *wire.Request {
+	op, _, _ := strings.Cut(text, " ")
+	p.Requests = append(p.Requests, wire.Request{
+		Client: client, Op: op, Text: strings.ReplaceAll(text, "KEY", probedKey), Reply: reply,
+		Sent: millis(ms) + 1, Delivered: millis(ms) + 2, Answered: millis(ms) + 3,
+	})
+	return &p.Requests[len(p.Requests)-1]
+}
+
+func clientToken(client int) string { return strings.Repeat(fmt.Sprint("a", client), 16) }
+
+// take adds an acquire that polls every 100 ms from one time until it succeeds at another.
+func (p *probeScript) take(from, to int64, client int) {
+	p.acquire(from, client)
+	for ms := from; ms < to; ms += 100 {
+		p.request(ms, client, "SETNX KEY "+clientToken(client), "0")
+	}
+	p.request(to, client, "SETNX KEY "+clientToken(client), "1")
+	p.request(to+1, client, "PEXPIRE KEY 1000", "1")
+	p.grant(to+2, client, int64(client+1), 0)
+}
+
+func (p *probeScript) fire(from, to int64) {
+	f, _ := p.Scenario.Probe.Injected(time.Second)
+	p.Firings = append(p.Firings, sim.Firing{Fault: f, At: millis(from), Until: millis(to)})
+}
+
+func (p *probeScript) end(ms int64, client int, note, detail string) *harness.Result {
+	p.Outcome.Symptoms = []harness.Symptom{{
+		Kind: harness.TwoHolders, Property: "mutual-exclusion", Client: client, At: millis(ms), Note: note, Detail: detail,
+		Limitation: p.Outcome.Status == harness.ProbeLimitation,
+	}}
+	return p.done()
+}
+
+func (p *probeScript) done() *harness.Result {
+	slices.SortStableFunc(p.h, func(a, b history.Event) int { return int(a.At - b.At) })
+	slices.SortStableFunc(p.Requests, func(a, b wire.Request) int { return int(a.Sent - b.Sent) })
+	p.History = p.h
+	return p.Result
+}
+
+// lateRelease is a release that reads and then deletes, with the delete delayed past the lease.
+func lateRelease() *harness.Result {
+	p := newProbeScript(scenario.StepRelease, 2, scenario.DelayRequest, harness.ProbeViolation)
+	p.request(0, scenario.Victim, "PING", "PONG").Background = true
+	p.take(1, 1, scenario.Victim)
+	p.event(452, scenario.Victim, history.OpRelease, history.Invoke, 1, 0)
+	p.request(452, scenario.Victim, "GET KEY", clientToken(scenario.Victim))
+	q := p.request(453, scenario.Victim, "DEL KEY", "1")
+	q.Fault, q.Delivered, q.Answered = fault.TargetedDelay, millis(1070), millis(1071)
+	p.fire(453, 1070)
+	p.take(460, 1060, scenario.Contender)
+	p.event(1072, scenario.Victim, history.OpRelease, history.OK, 1, 0)
+	p.take(1231, 1231, scenario.Observer)
+	p.request(1300, scenario.Contender, "GET KEY", clientToken(scenario.Observer))
+	return p.end(1233, scenario.Observer, "two holders", "the contender held orders when the observer acquired it")
+}
+
+// lostExpiry is an acquire that sets a key and then its expiry, with a crash in between.
+func lostExpiry() *harness.Result {
+	p := newProbeScript(scenario.StepAcquire, 1, scenario.Crash, harness.ProbeViolation)
+	p.acquire(1, scenario.Victim)
+	q := p.request(1, scenario.Victim, "SETNX KEY "+clientToken(scenario.Victim), "1")
+	q.Fault, q.Answered = fault.TargetedCrash, 0
+	p.event(2, scenario.Victim, history.OpCrash, history.Info, 0, 0)
+	p.fire(2, 50)
+	p.acquire(60, scenario.Observer)
+	for ms := int64(60); ms < 4000; ms += 100 {
+		p.request(ms, scenario.Observer, "SETNX KEY "+clientToken(scenario.Observer), "0")
+	}
+	return p.end(4060, scenario.Observer, "nobody holds it: stuck", "the observer was not granted the lock within 4s, though nobody held it")
+}
+
+func pausedHolder() *harness.Result {
+	p := newProbeScript(scenario.StepHold, 0, scenario.Pause, harness.ProbeLimitation)
+	p.take(1, 1, scenario.Victim)
+	p.fire(10, 1100)
+	p.take(20, 1020, scenario.Contender)
+	return p.end(1022, scenario.Contender, "the victim still believes that it holds it", "the victim's lease had ended without its knowledge")
+}
+
+func probeSummary() *probe.Summary {
+	late, stuck, paused := lateRelease(), lostExpiry(), pausedHolder()
+	plain := newProbeScript("", 0, "", harness.ProbeOK)
+	plain.take(1, 1, scenario.Victim)
+	missed := newProbeScript(scenario.StepAcquire, 2, scenario.LoseReply, harness.ProbeNotReached)
+	missed.Outcome.Reason = "the victim did not send that request"
+	finding := func(id, title string, r *harness.Result) probe.Finding {
+		s := r.Outcome.Symptoms[0]
+		return probe.Finding{ID: id, Title: title, Limitation: s.Limitation, Probes: []*harness.Result{r}, Symptom: s, Shown: 3, Runs: 3}
+	}
+	s := &probe.Summary{
+		Scenario: late.Scenario, Library: "mylock 1.0", Server: "Redis 7.0", Planned: 5, Wall: 12 * time.Second,
+		Profile: scenario.Profile{
+			Lease: scenario.Duration(time.Second), Takeover: scenario.Duration(millis(1060)), PollEvery: scenario.Duration(millis(100)), HandOff: scenario.Duration(millis(50)),
+		},
+		Calls:  []probe.Call{{Step: "acquire", Ops: []string{"SETNX", "PEXPIRE"}}, {Step: "hold"}, {Step: "release", Ops: []string{"GET", "DEL"}}},
+		Probes: []*harness.Result{plain.done(), stuck, missed.done(), paused, late},
+		Findings: []probe.Finding{
+			finding("release/late/two-holders", "A late release removes the next holder's lock", late),
+			finding("acquire/crash/stuck", "A crash during acquire leaves the lock held for ever", stuck),
+			finding("hold/stale-holder", "A holder outlives its lease", paused),
+		},
+		NotTested: []probe.NotTested{{What: "clock-ahead", Why: "libfaketime is not installed"}},
+		Notes:     []string{"the number of requests of wait varies"},
+	}
+	s.Scenario.Probe, s.Findings[2].Advice = nil, "Finish well within the lease, or use a lock with fencing tokens."
+	return s
+}
+
+func terminalText(t *testing.T, o TerminalOptions, sections ...Section) string {
+	t.Helper()
+	var b bytes.Buffer
+	if err := Terminal(&b, o, sections...); err != nil {
+		t.Fatal(err)
+	}
+	return b.String()
+}
+
+func TestProbesGolden(t *testing.T) {
+	s := Section{Probes: probeSummary(), ProbeFolder: "runs/mylock", ReportPath: "runs/mylock/report.html"}
+	golden(t, "probes.txt", []byte(terminalText(t, TerminalOptions{}, s)))
+	golden(t, "probes-verbose.txt", []byte(terminalText(t, TerminalOptions{Verbose: true}, s)))
+	var j, x bytes.Buffer
+	if err := errors.Join(JSON(&j, nil, s), JUnit(&x, nil, s)); err != nil {
+		t.Fatal(err)
+	}
+	golden(t, "probes.json", j.Bytes())
+	golden(t, "probes.xml", x.Bytes())
+}
+
+func TestProbesExitCode(t *testing.T) {
+	one := func(status harness.ProbeStatus) Section {
+		r := pausedHolder()
+		r.Outcome.Status = status
+		return Section{Result: r}
+	}
+	accepted, interrupted, mismatch := probeSummary(), probeSummary(), one(harness.ProbeOK)
+	accepted.Findings[0].Accepted, accepted.Findings[1].Accepted = true, true
+	accepted.Probes = slices.DeleteFunc(accepted.Probes, func(r *harness.Result) bool { return r.Outcome.Status == harness.ProbeNotReached })
+	accepted.Planned = len(accepted.Probes)
+	interrupted.Findings, interrupted.Interrupted, interrupted.Planned = nil, true, 80
+	mismatch.Mismatch = "another hash"
+	for _, c := range []struct {
+		section Section
+		code    int
+		text    string
+	}{
+		{Section{Probes: probeSummary()}, ExitViolation, "2 findings, 2 of 5 probes; 1 limitation, 1 not reached"},
+		{Section{Probes: accepted}, ExitOK, "no new violation in 4 probes; 2 accepted, 1 limitation"},
+		{Section{Probes: interrupted}, ExitUnknown, "75 not run"},
+		{one(harness.ProbeViolation), ExitViolation, "probe hold/0/pause"},
+		{one(harness.ProbeLimitation), ExitOK, "This is a limitation"},
+		{one(harness.ProbeNotReached), ExitUnknown, "not reached"},
+		{one(harness.ProbeUnknown), ExitUnknown, "UNKNOWN"},
+		{mismatch, ExitUnknown, "not the run that was recorded: another hash"},
+	} {
+		if code, text := ExitCode(nil, c.section), terminalText(t, TerminalOptions{}, c.section); code != c.code || !strings.Contains(text, c.text) {
+			t.Errorf("exit code %d, want %d with %q:\n%s", code, c.code, c.text, text)
+		}
+	}
+}
+
+func TestStoryWithoutReadableRequests(t *testing.T) {
+	none, opaque := lateRelease(), lateRelease()
+	none.Requests = nil
+	for i := range opaque.Requests {
+		q := &opaque.Requests[i]
+		q.Text, q.Reply, q.Opaque = fmt.Sprintf("write %d bytes", len(q.Text)), "4 bytes", true
+	}
+	golden(t, "probe-opaque.txt", []byte(terminalText(t, TerminalOptions{}, Section{Result: opaque}, Section{Result: none})))
+}
+
+func TestStoryKeepsFaultAndSymptomWithinLimit(t *testing.T) {
+	r := lateRelease()
+	for i := range 40 {
+		at := millis(int64(500 + i))
+		r.Requests = append(r.Requests, wire.Request{Client: i % 3, Text: "OP" + strings.Repeat("x y", 5*i), Reply: "ok", Sent: at, Delivered: at, Answered: at})
+	}
+	if s := tell(r, firstSymptom(r), storyLimit); len(s.lines) != storyLimit || s.omitted != 38 {
+		t.Errorf("%d lines, %d omitted", len(s.lines), s.omitted)
+	}
+	rows := storyText(r, firstSymptom(r))
+	for _, want := range []string{"GET lock -> vic1", "delayed", "arrives", "acquired: two holders", "38 lines omitted"} {
+		if text := strings.Join(rows, "\n"); !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+	for row := range strings.Lines(terminalText(t, TerminalOptions{Verbose: true}, Section{Result: r})) {
+		if humanize.Columns(strings.TrimSuffix(row, "\n")) > defaultWidth {
+			t.Errorf("too wide: %s", row)
+		}
+	}
+}
+
+func TestStoryAbbreviations(t *testing.T) {
+	p := newProbeScript("", 0, "", harness.ProbeOK)
+	p.acquire(0, scenario.Victim)
+	cases := []struct {
+		client     int
+		text, want string
+	}{
+		{0, "EVALSHA e0e1..f8db KEY:queue 0a1b..9c8d", "EVALSHA id1 lock:queue vic1"},
+		{1, "EVALSHA e0e1..f8db KEY:queue 77aa..9c8d", "EVALSHA id1 lock:queue con1"},
+		{0, "SET until 2026-01-02 03:04:05.5", "SET until T"},
+		{1, "SET until 2026-01-02T03:04:06.75Z", "SET until T+1.25s"},
+		{1, "SET until 1767322985500 id 1234567890123", "SET until T-1m0s id 1234567890123"},
+		{0, `Put KEY {"version":1,"owner":"me","lease_ms":1000,"format":"a long text"}`, `Put lock {owner:"me"}`},
+		{1, `Put KEY {"version":1,"owner":"you","lease_ms":1000,"format":"a long text"}`, `Put lock {owner:"you"}`},
+	}
+	for i, c := range cases {
+		p.request(int64(i), c.client, c.text, "")
+	}
+	short := newAbbreviator(p.done())
+	for i, c := range cases {
+		if got := short.request(p.Requests[i].Text); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.text, got, c.want)
+		}
+	}
+}
+
+func TestProbeFolder(t *testing.T) {
+	const secret, hostile = "hunter2-hunter2", "<script>\x1b[2J"
+	t.Setenv("PGPASSWORD", secret)
+	s := probeSummary()
+	late := s.Findings[0].Probes[0]
+	late.Requests[3].Reply = hostile + secret
+	late.Outcome.Symptoms[0].Detail += secret
+	s.Findings[0].Symptom, s.Notes = late.Outcome.Symptoms[0], []string{secret}
+	dir := filepath.Join(t.TempDir(), "run")
+	if f, err := WriteProbeFolder(dir, Section{Probes: s}); err != nil || f.Missing != nil {
+		t.Fatal(err, f.Missing)
+	}
+	if r, err := ReadFolder(findingFolder(dir, 1)); err != nil || probeName(r) != "release/2/delay-request" || len(r.History) != len(late.History) {
+		t.Errorf("the folder of finding 1: %v", err)
+	}
+	texts := map[string]string{"terminal": terminalText(t, TerminalOptions{}, Section{Probes: s})}
+	for _, name := range []string{SummaryFile, JUnitFile, ReportFile, "1/" + ReportFile, "1/" + RequestsFile, "1/" + VerdictFile} {
+		b, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		texts[name] = string(b)
+	}
+	for name, text := range texts {
+		if strings.Contains(text, secret) || strings.Contains(text, "\x1b") || strings.HasSuffix(name, ".html") && strings.Contains(text, "<script") {
+			t.Errorf("%s has a credential or unescaped text", name)
+		}
+	}
+	for i, r := range s.Probes {
+		cell := fmt.Sprintf(`popovertarget="p%d" title="%[2]s" aria-label="%[2]s: %s"`, i, probeName(r), r.Outcome.Status)
+		if page := texts[ReportFile]; !strings.Contains(page, cell) || !strings.Contains(page, fmt.Sprintf(`<div id="p%d" popover>`, i)) {
+			t.Errorf("the page has no cell or no diagram for %s", probeName(r))
+		}
+	}
+	if _, err := WriteProbeFolder(dir, Section{Probes: s}); !errors.Is(err, ErrOtherRun) {
+		t.Errorf("a second live run into the folder: got %v, want ErrOtherRun", err)
+	}
+}

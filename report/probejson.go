@@ -1,0 +1,174 @@
+package report
+
+import (
+	"cmp"
+	"encoding/json"
+	"hash/fnv"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/redact"
+	lin "github.com/lockproof/lockproof/linearizability"
+)
+
+// probeSchema identifies the format that JSON writes for probes. The package comment describes it.
+const probeSchema = "lockproof.probe/v1"
+
+type jsonProbeDocument struct {
+	Schema      string        `json:"schema"`
+	ExitCode    int           `json:"exit_code"`
+	Errors      []string      `json:"errors,omitempty"`
+	Subject     string        `json:"subject"`
+	Backend     string        `json:"backend"`
+	Server      string        `json:"server,omitempty"`
+	Verdict     lin.Status    `json:"verdict"`
+	Message     string        `json:"message"`
+	Interrupted bool          `json:"interrupted,omitempty"`
+	TTL         time.Duration `json:"ttl_ns"`
+	TraceHash   string        `json:"trace_hash,omitempty"`
+	WallSeconds float64       `json:"wall_seconds"`
+	jsonProbing
+}
+
+type jsonProbing struct {
+	Library   string            `json:"library,omitempty"`
+	Findings  []jsonFinding     `json:"findings"`
+	Profile   scenario.Profile  `json:"profile"`
+	Calls     []probe.Call      `json:"calls,omitempty"`
+	NotTested []probe.NotTested `json:"not_tested,omitempty"`
+	Notes     []string          `json:"notes,omitempty"`
+	Planned   int               `json:"planned"`
+	Probes    []jsonProbe       `json:"probes"`
+}
+
+type jsonFinding struct {
+	ID         string          `json:"id,omitempty"`
+	Title      string          `json:"title"`
+	Limitation bool            `json:"limitation"`
+	Accepted   bool            `json:"accepted"`
+	Advice     string          `json:"advice,omitempty"`
+	Probe      string          `json:"probe"`
+	Shown      int             `json:"shown"`
+	Runs       int             `json:"runs"`
+	Symptom    harness.Symptom `json:"symptom"`
+	Probes     []string        `json:"probes"`
+	Story      []string        `json:"story"`
+	Replay     string          `json:"replay,omitempty"`
+}
+
+type jsonProbe struct {
+	Name     string              `json:"name"`
+	Status   harness.ProbeStatus `json:"status"`
+	Reason   string              `json:"reason,omitempty"`
+	Symptoms []harness.Symptom   `json:"symptoms,omitempty"`
+}
+
+func (v *view) probeDocument(exitCode int, errs []string) jsonProbeDocument {
+	return jsonProbeDocument{
+		Schema: probeSchema, ExitCode: exitCode, Errors: errs, Subject: v.subject, Backend: v.backend, Server: v.server, Verdict: v.verdict,
+		Message: redact.String(v.headline.String()), Interrupted: v.interrupted, TTL: v.ttl, TraceHash: probesHash(v.probes.Summary),
+		WallSeconds: rounded(v.probes.Wall.Seconds()), jsonProbing: *v.probes.json(),
+	}
+}
+
+func (p *probeView) json() *jsonProbing {
+	secrets := redact.FromProcess()
+	j := &jsonProbing{Library: p.Library, Findings: []jsonFinding{}, Profile: p.Profile, Calls: p.Calls, Planned: p.Planned, Probes: []jsonProbe{}}
+	for _, n := range p.NotTested {
+		j.NotTested = append(j.NotTested, probe.NotTested{What: n.What, Why: secrets.String(n.Why)})
+	}
+	for _, note := range p.Notes {
+		j.Notes = append(j.Notes, secrets.String(note))
+	}
+	for i := range p.findings {
+		f := &p.findings[i]
+		one := jsonFinding{
+			ID: f.ID, Title: f.Title, Limitation: f.Limitation, Accepted: f.Accepted, Advice: f.Advice, Probe: f.name(), Shown: f.Shown, Runs: f.Runs,
+			Symptom: f.Symptom, Replay: f.replay, Story: storyText(f.Probes[0], &f.Symptom),
+		}
+		one.Symptom.Detail = secrets.String(f.Symptom.Detail)
+		for _, r := range f.Probes {
+			one.Probes = append(one.Probes, probeName(r))
+		}
+		j.Findings = append(j.Findings, one)
+	}
+	for _, r := range p.Probes {
+		o := redactOutcome(secrets, r.Outcome)
+		j.Probes = append(j.Probes, jsonProbe{probeName(r), o.Status, o.Reason, o.Symptoms})
+	}
+	return j
+}
+
+// redactOutcome returns a copy of an outcome without credentials.
+func redactOutcome(secrets *redact.Redactor, outcome *harness.Outcome) *harness.Outcome {
+	o := *outcome
+	o.Reason, o.Symptoms = secrets.String(o.Reason), slices.Clone(o.Symptoms)
+	for i := range o.Symptoms {
+		o.Symptoms[i].Detail = secrets.String(o.Symptoms[i].Detail)
+	}
+	return &o
+}
+
+// storyText returns the rows of a story as a terminal shows them.
+func storyText(r *harness.Result, symptom *harness.Symptom) []string {
+	t := &terminal{TerminalOptions: TerminalOptions{Width: defaultWidth}}
+	t.story(r, symptom)
+	return strings.Split(strings.TrimSuffix(t.b.String(), "\n"), "\n")
+}
+
+// probesHash returns a hash of the scenario and of all simulated probes with their results, or "" if they
+// cannot be repeated exactly.
+func probesHash(s *probe.Summary) string {
+	if s.Interrupted || !scenario.Simulated(s.Scenario.Backend) {
+		return ""
+	}
+	h := fnv.New64a()
+	values := []any{s.Scenario}
+	for _, r := range s.Probes {
+		values = append(values, probeName(r), r.TraceHash)
+	}
+	if err := json.NewEncoder(h).Encode(values); err != nil {
+		return ""
+	}
+	return hexHash(h.Sum64())
+}
+
+// junit returns a suite with a test case for each finding and each probe. Only findings fail, so that a
+// bug counts once. A probe that is not ok is skipped, with the reason.
+func (p *probeView) junit(v *view) junitSuite {
+	s := junitSuite{Name: p.title(), Time: junitTime(p.Wall.Seconds()), Out: redact.String(v.headline.String()), Properties: []junitProperty{
+		{"subject", v.subject}, {"backend", v.backend}, {"probes", strconv.Itoa(len(p.Probes))}, {"verdict", v.verdict.String()},
+	}}
+	class := "lockproof." + classSegment(v.subject) + "." + classSegment(v.backend)
+	for i := range p.findings {
+		f := &p.findings[i]
+		t := &terminal{TerminalOptions: TerminalOptions{Width: defaultWidth}}
+		t.finding(f, true)
+		c := junitCase{Name: cmp.Or(f.ID, f.name()), Class: class + ".findings", Time: junitTime(0)}
+		switch {
+		case f.fails():
+			c.Failure = &junitMessage{Message: f.Title, Type: "violation", Text: t.b.String()}
+		case f.Limitation:
+			c.Skipped, c.Out = &junitMessage{Message: "limitation: " + f.Title}, t.b.String()
+		default:
+			c.Skipped, c.Out = &junitMessage{Message: "accepted: " + f.Title}, t.b.String()
+		}
+		s.add(c)
+	}
+	for _, r := range p.Probes {
+		c := junitCase{Name: probeName(r), Class: class + ".probes", Time: junitTime(r.Counters.Wall.Seconds())}
+		if r.Outcome.Status != harness.ProbeOK {
+			c.Skipped = &junitMessage{Message: statusText(r)}
+		}
+		s.add(c)
+	}
+	if v.verdict == lin.Unknown {
+		s.add(junitCase{Name: "decided", Class: class, Time: junitTime(0), Error: &junitMessage{Message: s.Out, Type: "unknown"}})
+	}
+	return s
+}

@@ -1,0 +1,269 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/redact"
+	lin "github.com/lockproof/lockproof/linearizability"
+)
+
+// Limits that keep the output short unless it is verbose.
+const (
+	storyLimit = 12 // lines
+	maxStories = 5
+	maxCalls   = 4 // steps whose requests are listed
+	// A line of a story takes at most maxRows rows of the terminal, or one more if a fault hit it.
+	maxRows = 2
+)
+
+// findingIndent aligns the lines of a finding with its title.
+const findingIndent = "   "
+
+// probes writes a section about probes: the answer, the violations with their stories, and then briefly
+// everything else.
+func (t *terminal) probes(v *view) {
+	p := v.probes
+	head, columns := t.status(v.verdict)+"  ", len(v.verdict.String())+2
+	if text := humanize.Line(p.title() + ": " + p.counts()); humanize.Columns(text) <= t.Width-columns {
+		t.line(head + t.bold(text))
+	} else {
+		t.title(v)
+		t.hanging(strings.Repeat(" ", columns), columns, p.counts())
+	}
+	for _, c := range v.caveats {
+		if c.name == "as-recorded" {
+			t.wrapped(indent, v.headline.lead)
+		}
+	}
+	if p.reason != "" {
+		t.wrapped(indent, redact.String(p.reason))
+	}
+	if p.single {
+		t.probeRun(p)
+	} else {
+		t.findings(p)
+		t.profile(p)
+		t.remarks(p)
+	}
+	if v.reportPath != "" {
+		t.line("")
+		t.line("report: " + humanize.Line(v.reportPath))
+	}
+}
+
+// probeRun writes the story of one probe, whatever its status.
+func (t *terminal) probeRun(p *probeView) {
+	r := p.Probes[0]
+	if r.Outcome.Status == harness.ProbeLimitation {
+		t.wrapped(indent, "This is a limitation, not a violation: the lock offers nothing against it, or the server broke its contract.")
+	}
+	t.line("")
+	t.story(r, firstSymptom(r))
+	for i := range r.Outcome.Symptoms {
+		t.wrapped(findingIndent, symptomText(r, &r.Outcome.Symptoms[i]))
+	}
+}
+
+func (t *terminal) findings(p *probeView) {
+	told := 0
+	for i := range p.findings {
+		if f := &p.findings[i]; f.fails() || t.Verbose {
+			told++
+			t.line("")
+			t.finding(f, t.Verbose || told <= maxStories)
+		}
+	}
+	if t.Verbose {
+		return
+	}
+	t.briefFindings(p, "accepted in the baseline", func(f *findingView) bool { return f.Accepted && !f.Limitation })
+	t.briefFindings(p, "limitations (--strict makes them violations)", func(f *findingView) bool { return f.Limitation })
+}
+
+func (t *terminal) finding(f *findingView, withStory bool) {
+	title := strconv.Itoa(f.number) + ". " + f.Title
+	switch {
+	case f.Limitation:
+		title += " (limitation)"
+	case f.Accepted:
+		title += " (accepted)"
+	}
+	t.spread(title, f.name(), t.bold)
+	if withStory {
+		t.story(f.Probes[0], &f.Symptom)
+	}
+	t.wrapped(findingIndent, symptomText(f.Probes[0], &f.Symptom))
+	if f.Advice != "" {
+		t.wrapped(findingIndent, f.Advice)
+	}
+	t.wrapped(findingIndent, f.evidence()+"; id "+f.ID)
+	if t.Verbose && len(f.Probes) > 1 {
+		var names []string
+		for _, r := range f.Probes[1:] {
+			names = append(names, probeName(r))
+		}
+		t.wrapped(findingIndent, "also: "+strings.Join(names, ", "))
+	}
+	if f.replay != "" {
+		t.line(findingIndent + "replay: " + humanize.Line(f.replay))
+	}
+}
+
+// spread writes left and right at the two ends of a line, or on two lines if they do not fit.
+func (t *terminal) spread(left, right string, style func(string) string) {
+	left, right = humanize.Line(left), humanize.Line(right)
+	room := t.Width - humanize.Columns(right)
+	if gap := room - humanize.Columns(left); gap >= len(indent) {
+		t.line(style(left) + strings.Repeat(" ", gap) + right)
+		return
+	}
+	t.line(style(left))
+	t.line(strings.Repeat(" ", max(0, room)) + right)
+}
+
+// briefFindings lists findings without their stories. Advice follows the last finding that it applies to.
+func (t *terminal) briefFindings(p *probeView, heading string, selected func(*findingView) bool) {
+	findings := slices.DeleteFunc(slices.Clone(p.findings), func(f findingView) bool { return !selected(&f) })
+	if len(findings) == 0 {
+		return
+	}
+	t.line("")
+	t.line(t.bold(heading))
+	for i, f := range findings {
+		t.spread(strconv.Itoa(f.number)+". "+f.Title, humanize.Counted(len(f.Probes), "probe"), func(s string) string { return s })
+		if f.Advice != "" && (i == len(findings)-1 || findings[i+1].Advice != f.Advice) {
+			t.wrapped(findingIndent, f.Advice)
+		}
+	}
+	if f := findings[0]; f.replay != "" {
+		t.line(fmt.Sprintf("%sreplay %d: %s", findingIndent, f.number, humanize.Line(f.replay)))
+	}
+}
+
+func (t *terminal) profile(p *probeView) {
+	facts, calls := p.profileFacts(), p.callFacts(t.Verbose)
+	if !t.Verbose {
+		calls = calls[:min(len(calls), maxCalls)]
+	}
+	if facts = append(facts, calls...); len(facts) == 0 {
+		return
+	}
+	t.line("")
+	t.line(t.bold("measured without faults"))
+	width := 0
+	for _, f := range facts {
+		width = max(width, len(f.Name))
+	}
+	for _, f := range facts {
+		head := fmt.Sprintf("%s%-*s  ", findingIndent, width, humanize.Line(f.Name))
+		t.hanging(head, len(head), f.Value)
+	}
+}
+
+// remarks writes what was not tested, and the notes.
+func (t *terminal) remarks(p *probeView) {
+	var untested, undecided []string
+	for _, n := range p.NotTested {
+		untested = append(untested, n.What+": "+n.Why)
+	}
+	for _, r := range p.Probes {
+		if s := r.Outcome.Status; s == harness.ProbeUnknown && (t.Verbose || len(undecided) == 0) || s == harness.ProbeNotReached && t.Verbose {
+			undecided = append(undecided, probeName(r)+": "+statusText(r))
+		}
+	}
+	for _, list := range []struct {
+		heading string
+		items   []string
+	}{{"not tested", append(untested, undecided...)}, {"notes", p.Notes}} {
+		if len(list.items) > 0 {
+			t.line("")
+			t.line(t.bold(list.heading))
+		}
+		for _, item := range list.items {
+			t.hanging(" - ", len(findingIndent), redact.String(item))
+		}
+	}
+}
+
+// noteColumn is where the notes of a story begin, counted from the start of its texts.
+const noteColumn = 34
+
+// story writes the story of a probe, with a note that it is abridged if it is.
+func (t *terminal) story(r *harness.Result, symptom *harness.Symptom) {
+	limit := storyLimit
+	if t.Verbose {
+		limit = 0
+	}
+	s := tell(r, symptom, limit)
+	for i := range s.lines {
+		t.storyLine(&s.lines[i])
+	}
+	if s.omitted > 0 {
+		t.line(fmt.Sprintf("%s(%s omitted; see --verbose)", findingIndent, humanize.Counted(s.omitted, "line")))
+	}
+}
+
+func (t *terminal) storyLine(l *storyLine) {
+	head := fmt.Sprintf("%s%7ss  %-9s  ", findingIndent, formatTime(int64(l.at), false), l.who())
+	width := t.Width - len(head)
+	rows := maxRows
+	if l.faulted || t.Verbose {
+		rows++
+	}
+	texts := strings.Split(humanize.Wrap(humanize.Line(l.fitted(width, rows)), width), "\n")
+	style := func(s string) string { return s }
+	switch {
+	case l.symptom:
+		style = func(s string) string { return t.colored(lin.Violation, s) }
+	case l.faulted:
+		style = func(s string) string { return t.colored(lin.Unknown, s) }
+	}
+	for note := range strings.SplitSeq(humanize.Wrap(humanize.Line(l.note()), width-len(indent)), "\n") {
+		if note == "" {
+			texts[0] = style(texts[0])
+			break
+		}
+		used, needed := humanize.Columns(texts[len(texts)-1]), humanize.Columns(note)
+		if used+len(indent)+needed > width {
+			texts, used = append(texts, ""), 0
+		}
+		texts[len(texts)-1] += strings.Repeat(" ", max(min(noteColumn, width-needed)-used, len(indent))) + style(note)
+	}
+	for _, text := range texts {
+		t.line(head + text)
+		head = strings.Repeat(" ", len(head))
+	}
+}
+
+// fitted returns the request and its reply, cut so that they wrap to at most the given number of rows.
+func (l *storyLine) fitted(width, rows int) string {
+	for room := width * rows; ; room -= len(ellipsis) {
+		text := cutMiddle(l.text, room)
+		if l.reply != "" {
+			const arrow = " -> "
+			reply := cutMiddle(l.reply, max(room/2, room-len(arrow)-len(l.text)))
+			text = cutMiddle(l.text, room-len(arrow)-len(reply)) + arrow + reply
+		}
+		if room <= width || strings.Count(humanize.Wrap(text, width), "\n") < rows {
+			return text
+		}
+	}
+}
+
+const ellipsis = "..."
+
+// cutMiddle cuts text to n characters. It keeps both ends: a request begins with its operation, and ends
+// with its condition or arguments.
+func cutMiddle(text string, n int) string {
+	runes := []rune(text)
+	if len(runes) <= n {
+		return text
+	}
+	keep := max(n-len(ellipsis), 2)
+	return string(runes[:keep-keep/2]) + ellipsis + string(runes[len(runes)-keep/2:])
+}

@@ -1,0 +1,283 @@
+package report
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+)
+
+// A story tells what happened in one probe: its requests, the results of its calls and its fault, in
+// the order in which they took effect.
+type story struct {
+	lines []storyLine
+	// omitted counts the lines that were dropped to meet the limit.
+	omitted int
+}
+
+// storyLine is a request, a late reply, an event of the history, or the start or end of a fault.
+type storyLine struct {
+	kind lineKind
+	// at is the time of the first of count like lines, and until that of the last.
+	at, until time.Duration
+	count     int
+	client    int // or fault.Store
+	// text is the request or event. For an event, brief replaces it if the line is merged into a request.
+	text, brief string
+	reply       string
+	notes       []string
+	// sent and answered are the times of a request; answered is 0 if the client got no reply.
+	sent, answered time.Duration
+	// undelivered reports that the request has not reached the server at this line, and unanswered that
+	// its reply has not reached the client.
+	undelivered, unanswered bool
+	// call is the call that a request was sent in, or that an event begins or ends; nil if none.
+	call *storyCall
+	// landmark reports that the line changes who holds or wants the lock.
+	landmark, faulted, symptom bool
+	// holders has a bit for each client that believes that it holds the lock after this line.
+	holders uint
+}
+
+// lineKind also orders lines of the same instant.
+type lineKind int
+
+const (
+	lineFault lineKind = iota
+	lineReply
+	lineEvent
+	lineRequest
+)
+
+func (l *storyLine) isMessage() bool { return l.kind == lineRequest || l.kind == lineReply }
+
+func (l *storyLine) who() string {
+	if l.client == fault.Store {
+		return "server"
+	}
+	return scenario.RoleName(l.client)
+}
+
+// note returns the remarks beside the line.
+func (l *storyLine) note() string {
+	notes := l.notes
+	if l.count > 1 {
+		notes = append(slices.Clip(notes), "x"+strconv.Itoa(l.count)+" until "+formatTime(int64(l.until), false)+"s")
+	}
+	return strings.Join(notes, ", ")
+}
+
+// tell returns the story of a probe in at most limit lines, or in full if limit is 0. If symptom is not
+// nil, the story ends with it.
+func tell(r *harness.Result, symptom *harness.Symptom, limit int) story {
+	short := newAbbreviator(r)
+	calls := callsOf(r.History)
+	lines := slices.Concat(eventLines(r, calls, short), faultLines(r), requestLines(r, calls, short))
+	slices.SortStableFunc(lines, func(a, b storyLine) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.kind, b.kind)) })
+	if symptom != nil {
+		lines = endWith(lines, symptom)
+	}
+	markHolders(lines, r.History, short.locks)
+	lines = collapse(mergeEvents(lines, promptly(r)))
+	if limit > 0 && len(lines) > limit {
+		return story{lines: prune(lines, limit), omitted: len(lines) - limit}
+	}
+	return story{lines: lines}
+}
+
+// promptly returns the time within which one thing is taken to follow directly from another.
+func promptly(r *harness.Result) time.Duration { return r.Scenario.TTL.D() / 10 }
+
+// endWith drops what follows a symptom, and notes the symptom on its line.
+func endWith(lines []storyLine, s *harness.Symptom) []storyLine {
+	lines = slices.DeleteFunc(lines, func(l storyLine) bool { return l.at > s.At })
+	for i := len(lines) - 1; i >= 0 && lines[i].at == s.At; i-- {
+		if l := &lines[i]; l.client == s.Client && l.kind == lineEvent && !l.begins() {
+			l.symptom, l.notes = true, append(l.notes, s.Note)
+			return lines[:i+1]
+		}
+	}
+	return append(lines, storyLine{kind: lineEvent, at: s.At, client: s.Client, text: s.Note, symptom: true})
+}
+
+// begins reports whether an event is the start of its call.
+func (l *storyLine) begins() bool { return l.call != nil && l.brief == l.call.starts() }
+
+// markHolders sets the holders of each line, for the first of the locks.
+func markHolders(lines []storyLine, events history.Events, locks []string) {
+	owner := map[int64]int{} // by grant
+	for i := range lines {
+		for ; len(events) > 0 && time.Duration(events[0].At) <= lines[i].at; events = events[1:] {
+			switch e := &events[0]; {
+			case e.Lock != "" && e.Lock != locks[0]:
+			case e.Op == history.OpAcquire && e.Phase == history.OK, e.Op == history.OpResume:
+				owner[e.Grant] = e.Client
+			case e.Op == history.OpRelease, e.Op == history.OpLost, e.Op == history.OpExpire:
+				delete(owner, e.Grant)
+			case e.Op == history.OpCrash:
+				maps.DeleteFunc(owner, func(_ int64, client int) bool { return client == e.Client })
+			}
+		}
+		for _, client := range owner {
+			lines[i].holders |= 1 << uint(client)
+		}
+	}
+}
+
+// mergeEvents turns the start of a call into a note on its first request, and its result into a note on
+// its last one, if little time and nothing of importance lies between them.
+func mergeEvents(lines []storyLine, gap time.Duration) []storyLine {
+	var merged []storyLine
+	for i, l := range lines {
+		switch {
+		case l.kind != lineEvent || l.brief == "":
+		case l.begins():
+			if next := neighbor(lines[i+1:], l.client, slices.All); next != nil && next.call == l.call && next.sent-l.at <= gap {
+				// The other clients only acquire and release, which the results of their calls show.
+				if next.kind == lineRequest && (l.client == scenario.Victim || strings.HasPrefix(l.call.name, "shared")) {
+					next.notes = slices.Insert(next.notes, 0, l.brief)
+				}
+				if next.kind == lineRequest || next.at-l.at <= gap {
+					continue
+				}
+			}
+		default:
+			last := neighbor(merged, l.client, slices.Backward)
+			if last != nil && last.isMessage() && last.call == l.call && last.answered > 0 && l.at-last.answered <= gap {
+				last.absorb(&l)
+				continue
+			}
+		}
+		merged = append(merged, l)
+	}
+	return merged
+}
+
+// neighbor returns the first line of a client in the given order, or nil if another client's landmark or
+// a fault comes first.
+func neighbor(lines []storyLine, client int, order func([]storyLine) iter.Seq2[int, storyLine]) *storyLine {
+	for i, l := range order(lines) {
+		if l.client == client {
+			return &lines[i]
+		}
+		if l.landmark || l.faulted {
+			break
+		}
+	}
+	return nil
+}
+
+// absorb adds the result of a call to the line of its last request.
+func (l *storyLine) absorb(result *storyLine) {
+	l.notes = slices.DeleteFunc(l.notes, func(note string) bool { return note == result.call.starts() })
+	l.notes = append(l.notes, strings.Join(append([]string{result.brief}, result.notes...), ": "))
+	l.landmark, l.symptom, l.holders = l.landmark || result.landmark, result.symptom, result.holders
+}
+
+// collapse counts repeated polls and renewals instead of listing them. A run of repeats ends at the
+// client's next landmark or fault. The victim's also ends at those of others: its requests before and
+// after them may look alike, but mean different things.
+func collapse(lines []storyLine) []storyLine {
+	var kept []storyLine
+	runs := map[int]map[string]int{} // by client and shape, the index in kept
+	for _, l := range lines {
+		if l.landmark || l.faulted || l.symptom {
+			delete(runs, l.client)
+			delete(runs, scenario.Victim)
+			kept = append(kept, l)
+			continue
+		}
+		key := l.shape()
+		if i, ok := runs[l.client][key]; ok {
+			kept[i].count, kept[i].until = max(kept[i].count, 1)+1, l.at
+			continue
+		}
+		if runs[l.client] == nil {
+			runs[l.client] = map[string]int{}
+		}
+		runs[l.client][key] = len(kept)
+		kept = append(kept, l)
+	}
+	return kept
+}
+
+// shape is the same for lines that differ only in counters, times and fresh ids.
+func (l *storyLine) shape() string {
+	notes := slices.DeleteFunc(slices.Clone(l.notes), func(note string) bool { return l.call != nil && note == l.call.starts() })
+	key := strings.Join(append(notes, l.text, l.reply), "\n")
+	if l.call != nil {
+		key += "\n" + l.call.name
+	}
+	return varying.ReplaceAllString(key, "$1#")
+}
+
+// varying matches the numbers of ids, and other numbers except 0 and 1, which often mean no and yes.
+var varying = regexp.MustCompile(`\b(vic|con|obs|id)\d+|\bT(?:[+-][\dhms.]+)?\b|\b(?:\d[\d.]+|[2-9])(?:m?s)?\b`)
+
+// The ranks of lines. Those of the lowest rank are dropped first.
+const (
+	rankOther     = iota
+	rankContext   // leads up to a grant or to the symptom, or shows what the victim did after the fault
+	rankLandmark  // also the victim's requests in the call that the fault hit
+	rankEssential // the fault and the symptom
+)
+
+// leadUp is how many requests before a grant or a symptom belong to it, such as a read before a write.
+const leadUp = 2
+
+// prune keeps the limit most important lines. Within a rank it prefers those near a fault or the symptom.
+func prune(lines []storyLine, limit int) []storyLine {
+	ranks := rankLines(lines)
+	distance := func(i int) int {
+		nearest := len(lines)
+		for j, rank := range ranks {
+			if rank == rankEssential {
+				nearest = min(nearest, max(i-j, j-i))
+			}
+		}
+		return nearest
+	}
+	order, distances := make([]int, len(lines)), make([]int, len(lines))
+	for i := range order {
+		order[i], distances[i] = i, distance(i)
+	}
+	slices.SortStableFunc(order, func(a, b int) int {
+		return cmp.Or(cmp.Compare(ranks[b], ranks[a]), cmp.Compare(distances[a], distances[b]))
+	})
+	kept := make([]storyLine, limit)
+	for i, at := range slices.Sorted(slices.Values(order[:limit])) {
+		kept[i] = lines[at]
+	}
+	return kept
+}
+
+func rankLines(lines []storyLine) []int {
+	hit := slices.IndexFunc(lines, func(l storyLine) bool { return l.faulted })
+	ranks := make([]int, len(lines))
+	wanted := map[int]int{} // by client, how many earlier lines lead up to a later one
+	for i, l := range slices.Backward(lines) {
+		victim := l.client == scenario.Victim && hit >= 0
+		switch {
+		case l.faulted || l.symptom:
+			ranks[i] = rankEssential
+		case l.landmark, victim && l.call != nil && l.call == lines[hit].call && max(i-hit, hit-i) <= 2*leadUp:
+			ranks[i] = rankLandmark
+		case wanted[l.client] > 0, victim && i > hit:
+			ranks[i] = rankContext
+		}
+		wanted[l.client]--
+		if l.symptom || l.faulted || l.landmark && l.call != nil && l.call.op == history.OpAcquire {
+			wanted[l.client] = leadUp
+		}
+	}
+	return ranks
+}

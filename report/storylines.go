@@ -1,0 +1,327 @@
+package report
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// storyCall is a call of the lock's API.
+type storyCall struct {
+	op              history.Op
+	name            string
+	client, process int
+	from, to        time.Duration
+}
+
+func (c *storyCall) starts() string { return c.name + " starts" }
+
+// callsOf returns for each event the call that it begins or ends, or nil.
+func callsOf(events history.Events) []*storyCall {
+	calls := make([]*storyCall, len(events))
+	var open []*storyCall
+	for i, e := range events {
+		at := time.Duration(e.At)
+		switch {
+		case e.Op == history.OpCrash:
+			open = slices.DeleteFunc(open, func(c *storyCall) bool {
+				if c.client == e.Client {
+					c.to = at
+				}
+				return c.client == e.Client
+			})
+		case !slices.Contains([]history.Op{history.OpAcquire, history.OpRenew, history.OpRelease, history.OpClose}, e.Op):
+		case e.Phase == history.Invoke:
+			calls[i] = &storyCall{op: e.Op, name: callName(&e), client: e.Client, process: e.Process, from: at, to: math.MaxInt64}
+			open = append(open, calls[i])
+		default:
+			if j := slices.IndexFunc(open, func(c *storyCall) bool { return c.op == e.Op && c.client == e.Client && c.process == e.Process }); j >= 0 {
+				calls[i], open[j].to = open[j], at
+				open = slices.Delete(open, j, j+1)
+			}
+		}
+	}
+	return calls
+}
+
+func callName(e *history.Event) string {
+	name := e.Op.String()
+	if e.Try {
+		name = "try"
+	}
+	if e.Op == history.OpAcquire && e.Mode == history.Shared {
+		name = "shared " + name
+	}
+	return name
+}
+
+// callAt returns the latest call of a client that was in progress at a time, or nil.
+func callAt(calls []*storyCall, client int, at time.Duration) *storyCall {
+	var latest *storyCall
+	for _, c := range calls {
+		if c != nil && c.client == client && c.from <= at && at < c.to && (latest == nil || c.from > latest.from) {
+			latest = c
+		}
+	}
+	return latest
+}
+
+// eventLines returns the lines for the events that a caller of the lock would see.
+func eventLines(r *harness.Result, calls []*storyCall, short *abbreviator) []storyLine {
+	var lines []storyLine
+	for i := range r.History {
+		e := &r.History[i]
+		l := storyLine{kind: lineEvent, at: time.Duration(e.At), client: e.Client, call: calls[i], landmark: true}
+		switch {
+		case l.call != nil && e.Phase == history.Invoke:
+			l.text, l.brief, l.landmark = l.call.starts(), l.call.starts(), false
+		case l.call != nil:
+			l.describeResult(e, short)
+		case e.Op == history.OpLost:
+			l.text = withDetail("is told that the lock is lost", short.text(e.Detail))
+		case e.Op == history.OpExpire:
+			l.text = "sees that its lease is over"
+		case e.Op == history.OpResume:
+			l.text = "sees that its lease is valid again"
+		case e.Op == history.OpCrash:
+			l.text, l.faulted = "crashes", true
+		case e.Op == history.OpGiveUp && e.Limit:
+			l.text = "reaches its wait limit"
+		case e.Op == history.OpGiveUp:
+			l.text, l.landmark = "cancels its acquire", e.Client == scenario.Victim
+		case e.Op == history.OpAsk && e.Value <= 0:
+			continue // an expiry follows
+		case e.Op == history.OpAsk && isSymptom(r, e) && !asksAtOnce(r.History, i):
+			l.text = "is told that its lease is valid for " + humanize.Duration(time.Duration(e.Value))
+		case e.Op != history.OpAsk && isSymptom(r, e):
+			l.text = short.text(e.Text())
+		default:
+			continue
+		}
+		if len(short.locks) > 0 && e.Lock != "" && e.Lock != short.locks[0] {
+			l.text, l.brief = l.text+" ("+short.text(e.Lock)+")", ""
+		}
+		lines = append(lines, l)
+	}
+	return lines
+}
+
+// asksAtOnce reports whether event i has the time of its predecessor, which is then the one to be shown.
+func asksAtOnce(events history.Events, i int) bool { return i > 0 && events[i-1].At == events[i].At }
+
+func isSymptom(r *harness.Result, e *history.Event) bool {
+	return slices.ContainsFunc(r.Outcome.Symptoms, func(s harness.Symptom) bool { return s.Client == e.Client && int64(s.At) == e.At })
+}
+
+// describeResult describes the return of a call. Only a result without an error message has a brief form.
+func (l *storyLine) describeResult(e *history.Event, short *abbreviator) {
+	switch {
+	case e.Phase == history.OK && e.Op == history.OpAcquire:
+		l.brief = "acquired"
+		if e.Mode == history.Shared {
+			l.brief += " shared"
+		}
+		if e.Token != 0 {
+			l.brief += " (token " + strconv.FormatUint(e.Token, 10) + ")"
+		}
+	case e.Phase == history.OK:
+		l.brief = map[history.Op]string{history.OpRenew: "renewed", history.OpRelease: "released", history.OpClose: "closed"}[e.Op]
+		l.landmark = e.Op != history.OpRenew
+	case e.Held:
+		l.brief, l.landmark = "not acquired", false
+	case e.Phase == history.Fail && e.Op != history.OpAcquire && e.Detail == "":
+		l.brief = l.call.name + " fails: not the holder"
+	default:
+		l.text = withDetail(l.call.name+" fails", short.text(e.Detail))
+		return
+	}
+	l.text = l.brief
+}
+
+func withDetail(text, detail string) string {
+	if detail == "" {
+		return text
+	}
+	return text + ": " + detail
+}
+
+// faultLines returns the start and end of faults, except what the line of a request or an event shows.
+func faultLines(r *harness.Result) []storyLine {
+	var lines []storyLine
+	add := func(at time.Duration, target int, text string) {
+		if text != "" {
+			lines = append(lines, storyLine{kind: lineFault, at: at, client: target, text: text, faulted: true})
+		}
+	}
+	for _, f := range r.Firings {
+		begins, ends := faultTexts(f.Fault)
+		add(f.At, f.Fault.Target, begins)
+		add(faultEnd(r, f.Fault.Target, f.At, f.Until), f.Fault.Target, ends)
+	}
+	p := r.Scenario.Probe
+	if i := slices.IndexFunc(r.Outcome.Steps, func(s harness.StepSpan) bool { return s.Step == p.Point.Step }); i >= 0 {
+		switch p.Fault {
+		case scenario.ServerClockAhead:
+			add(r.Outcome.Steps[i].From, fault.Store, "wall clock jumps ahead")
+		case scenario.ServerLosesWrites:
+			add(r.Params.HealAt, fault.Store, "fails over to a replica that lacks the latest writes")
+		}
+	}
+	return lines
+}
+
+// faultEnd returns when a fault ended. A live run notes that afterwards, when the target may have gone on.
+func faultEnd(r *harness.Result, target int, from, noted time.Duration) time.Duration {
+	end := noted
+	seen := func(client int, at time.Duration) {
+		if client == target && at > max((from+noted)/2, noted-promptly(r)) {
+			end = min(end, at)
+		}
+	}
+	for _, q := range r.Requests {
+		seen(q.Client, q.Delivered)
+		seen(q.Client, q.Answered)
+	}
+	for i := range r.History {
+		seen(r.History[i].Client, time.Duration(r.History[i].At))
+	}
+	return end
+}
+
+func faultTexts(f fault.Fault) (begins, ends string) {
+	amount := humanize.Duration(time.Duration(f.Amount).Abs())
+	switch f.Kind {
+	case fault.Pause:
+		return "is paused", "resumes"
+	case fault.TargetedPause:
+		return "", "resumes"
+	case fault.Partition:
+		return "is cut off from the server", "can reach the server again"
+	case fault.TargetedPartition:
+		return "", "can reach the server again"
+	case fault.Crash, fault.TargetedCrash: // the history has the crash
+		return "", ""
+	case fault.ClockJump, fault.ClockOffset:
+		direction := "ahead"
+		if f.Amount < 0 {
+			direction = "back"
+		}
+		if f.Kind == fault.ClockOffset {
+			return "wall clock is set " + amount + " " + direction, "wall clock is set right"
+		}
+		return "wall clock jumps " + amount + " " + direction, ""
+	case fault.StoreRestart:
+		return "stops", "is up again"
+	case fault.StoreFailover:
+		return "fails over to a replica", ""
+	}
+	if fault.Describe(f.Kind).Group == fault.Targeted {
+		return "", ""
+	}
+	return string(f.Kind) + " begins", string(f.Kind) + " ends"
+}
+
+// requestLines returns a line for each request, at the time at which the server got it. A request or reply
+// that a fault held has two lines.
+func requestLines(r *harness.Result, calls []*storyCall, short *abbreviator) []storyLine {
+	var lines []storyLine
+	several := slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.Server > 0 })
+	for i := range r.Requests {
+		q := &r.Requests[i]
+		if q.Background {
+			continue
+		}
+		l := storyLine{
+			kind: lineRequest, at: max(q.Sent, q.Delivered), client: q.Client, text: short.request(q.Text), reply: short.request(q.Reply),
+			sent: q.Sent, answered: q.Answered, undelivered: q.Delivered == 0, unanswered: q.Answered == 0, call: callAt(calls, q.Client, q.Sent),
+		}
+		if several {
+			l.text = "@" + strconv.Itoa(q.Server+1) + " " + l.text
+		}
+		if l.call == nil {
+			l.notes = []string{"in background"}
+		}
+		if q.Fault != "" {
+			lines = append(lines, l.hit(q, r.Scenario)...)
+			continue
+		}
+		lines = append(lines, l.plain(r, q))
+	}
+	return lines
+}
+
+// plain completes the line of a request that no fault was aimed at.
+func (l storyLine) plain(r *harness.Result, q *wire.Request) storyLine {
+	late := promptly(r)
+	disturbed := false
+	for _, f := range r.Firings {
+		disturbed = disturbed || f.Fault.Target == q.Client && f.At <= max(q.Delivered, q.Answered) && q.Sent <= f.Until
+	}
+	switch {
+	case q.Delivered == 0:
+		l.notes = append(l.notes, "not delivered")
+	case q.Delivered-q.Sent > late:
+		l.notes = append(l.notes, "sent at "+formatTime(int64(q.Sent), false)+"s")
+	case q.Answered == 0 && q.Reply != "" && disturbed:
+		l.notes = append(l.notes, "reply lost")
+	case q.Answered-q.Delivered > late && !disturbed:
+		l.at = q.Answered // the server let it wait
+		l.kind = lineReply
+	}
+	return l
+}
+
+// hit returns the lines of the request that a fault was aimed at.
+func (l storyLine) hit(q *wire.Request, s scenario.Scenario) []storyLine {
+	l.faulted = true
+	f, _ := s.Probe.Injected(s.TTL.D())
+	before := f.Selector.Moment != fault.Applied
+	first, second := l, l
+	first.notes = append(slices.Clip(l.notes), hitNote(q.Fault, before))
+	switch {
+	case q.Fault == fault.TargetedReject:
+		return []storyLine{first}
+	case before:
+		first.at, first.reply, first.answered, first.undelivered, first.unanswered = q.Sent, "", 0, true, true
+		second.notes = []string{"arrives"}
+		if q.Delivered == 0 {
+			return []storyLine{first}
+		}
+	default:
+		first.answered, first.unanswered = 0, true
+		second.kind, second.at, second.notes = lineReply, q.Answered, []string{"reply arrives"}
+		if q.Answered == 0 {
+			return []storyLine{first}
+		}
+	}
+	return []storyLine{first, second}
+}
+
+// hitNote says what a fault did to a request, before or after the server applied it.
+func hitNote(k fault.Kind, before bool) string {
+	notes, ok := map[fault.Kind][2]string{
+		fault.TargetedDelay:       {"delayed", "reply delayed"},
+		fault.TargetedLoseRequest: {"lost", "lost"},
+		fault.TargetedLoseReply:   {"applied, reply lost", "applied, reply lost"},
+		fault.TargetedReset:       {"not delivered: connection reset", "applied, then connection reset"},
+		fault.TargetedReject:      {"injected error", "injected error"},
+		fault.TargetedPartition:   {"not delivered: cut off", "applied, then cut off"},
+		fault.TargetedPause:       {"paused before sending", "applied, then paused"},
+		fault.TargetedCrash:       {"never sent", "applied"},
+	}[k]
+	switch {
+	case !ok:
+		return string(k)
+	case before:
+		return notes[0]
+	}
+	return notes[1]
+}
