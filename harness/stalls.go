@@ -3,7 +3,6 @@ package harness
 import (
 	"cmp"
 	"context"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,9 +18,6 @@ const (
 	// stallThreshold is how late a tick must be to count as a stall. Less is ordinary lateness of
 	// timers.
 	stallThreshold = 20 * time.Millisecond
-	// stallWatchers is the maximum number of goroutines that check. A busy host may delay only some
-	// threads of a process.
-	stallWatchers = 4
 )
 
 // stallMonitor measures when the process was stalled, and how late timers fired, because the process
@@ -29,17 +25,48 @@ const (
 type stallMonitor struct {
 	now func() time.Duration
 
+	measuring sync.Mutex
+	sources   []*func() // each brings a measurement up to date
+
 	mu       sync.Mutex
-	stalls   []history.Stall // in the order in which they were noticed
+	stalls   []history.Stall // in no particular order
 	lateness time.Duration   // the longest delay that was not a stall
 }
 
-// watch starts the goroutines that measure; they end with ctx.
+// watch measures the stalls of this process until ctx ends. start must run its function in a new
+// goroutine.
 func (w *stallMonitor) watch(ctx context.Context, start func(func())) {
-	for range min(runtime.GOMAXPROCS(0), stallWatchers) {
-		start(func() { w.watchTimers(ctx) })
+	leave := host.join(w)
+	remove := w.addSource(host.catchUp)
+	start(func() {
+		<-ctx.Done()
+		remove()
+		leave()
+	})
+}
+
+// addSource makes result call catchUp first. remove calls it for the last time.
+func (w *stallMonitor) addSource(catchUp func()) (remove func()) {
+	w.measuring.Lock()
+	defer w.measuring.Unlock()
+	w.sources = append(w.sources, &catchUp)
+	return func() {
+		w.measuring.Lock()
+		defer w.measuring.Unlock()
+		catchUp()
+		w.sources = slices.DeleteFunc(w.sources, func(f *func()) bool { return f == &catchUp })
 	}
-	start(func() { w.watchThreads(ctx, 0, stallTick, new(atomic.Bool)) })
+}
+
+// origin returns the instant at which the true time was 0. A delay between the two readings of the
+// clock makes an estimate too early, so it takes the latest of several.
+func (w *stallMonitor) origin() (origin time.Time) {
+	for range 3 {
+		if estimate := time.Now().Add(-w.now()); estimate.After(origin) {
+			origin = estimate
+		}
+	}
+	return origin
 }
 
 // processTick is the interval at which another process's threads are sampled. It affects only the
@@ -49,7 +76,13 @@ const processTick = 4 * stallTick
 // watchedProcess is a client's process as a program.Transport.
 type watchedProcess struct {
 	*live.Process
-	starved atomic.Bool // it waited for a CPU within the last starvedFor
+	monitor *stallMonitor
+	origin  time.Time
+	spoke   atomic.Bool  // it has written a line
+	starved atomic.Int64 // until this true time
+
+	mu      sync.Mutex
+	members map[int]*threads // of its process group
 }
 
 // starvedFor is how long a process counts as starved after it waited for a CPU. A wait is visible only
@@ -57,50 +90,78 @@ type watchedProcess struct {
 const starvedFor = 500 * time.Millisecond
 
 // Stopped reports whether the process is paused or starved, and so may be unable to respond.
-func (p *watchedProcess) Stopped() bool { return p.Process.Stopped() || p.starved.Load() }
+func (p *watchedProcess) Stopped() bool {
+	return p.Process.Stopped() || p.monitor.now() < time.Duration(p.starved.Load())
+}
 
-// watchProcess measures how long a client's process waited for a CPU, until it ends.
+// Receive implements program.Transport.
+func (p *watchedProcess) Receive() ([]byte, error) {
+	line, err := p.Process.Receive()
+	p.spoke.Store(true)
+	return line, err
+}
+
+// watchProcess measures how long a client's processes waited for a CPU, until the first one ends.
 func (w *stallMonitor) watchProcess(ctx context.Context, start func(func()), p *live.Process) *watchedProcess {
-	ctx, cancel := context.WithCancel(ctx)
-	start(func() {
-		select {
-		case <-p.Done():
-		case <-ctx.Done():
-		}
-		cancel()
-	})
-	watched := &watchedProcess{Process: p}
-	start(func() { w.watchThreads(ctx, p.PID(), processTick, &watched.starved) })
+	watched := &watchedProcess{Process: p, monitor: w, origin: w.origin(), members: map[int]*threads{}}
+	start(func() { watched.watch(ctx) })
 	return watched
 }
 
-func (w *stallMonitor) watchTimers(ctx context.Context) {
-	for ctx.Err() == nil {
-		from := w.now()
-		sleep(ctx, stallTick)
-		w.recordTick(from, w.now())
+// watch samples the process group, because the program may be the child of a wrapper. Listing the
+// group is slow, so it does that at doubling intervals, and when the program has first spoken.
+func (p *watchedProcess) watch(ctx context.Context) {
+	defer p.closeMembers()
+	defer p.monitor.addSource(p.sample)()
+	timer := time.NewTimer(processTick)
+	defer timer.Stop()
+	spoke := false
+	for n, due := 0, 0; ; n++ {
+		if n == due || !spoke && p.spoke.Load() {
+			spoke, due = p.spoke.Load(), 2*n+1
+			p.findMembers()
+		}
+		// All processes are sampled at the same instants, which wakes this one less often.
+		timer.Reset(processTick - time.Duration(time.Now().UnixNano())%processTick)
+		select {
+		case <-timer.C:
+			p.sample()
+		case <-p.Done():
+			return
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
-// watchThreads records when threads of a process waited for a CPU, and keeps starved up to date.
-func (w *stallMonitor) watchThreads(ctx context.Context, process int, every time.Duration, starved *atomic.Bool) {
-	t := threadsOf(process)
-	defer t.close()
-	t.waited()
-	var starvedUntil time.Duration
-	for from := w.now(); ; {
-		sleep(ctx, every)
-		over := ctx.Err() != nil
-		longest, to := t.waited(), w.now()
-		w.recordThreadWait(from, to, longest)
-		if longest >= stallThreshold {
-			starvedUntil = to + starvedFor
+func (p *watchedProcess) findMembers() {
+	group := p.Group()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, id := range group {
+		if p.members[id] == nil {
+			p.members[id] = threadsOf(id)
 		}
-		starved.Store(to < starvedUntil)
-		if over {
-			return
-		}
-		from = to
+	}
+}
+
+func (p *watchedProcess) closeMembers() {
+	for _, t := range p.members {
+		t.close()
+	}
+}
+
+func (p *watchedProcess) sample() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, t := range p.members {
+		t.sample(true, func(after time.Time, wait time.Duration) {
+			now := p.monitor.now()
+			p.monitor.recordThreadWait(after.Sub(p.origin), now, wait)
+			if wait >= stallThreshold {
+				p.starved.Store(int64(now + starvedFor))
+			}
+		})
 	}
 }
 
@@ -137,17 +198,22 @@ func (w *stallMonitor) recordTick(from, to time.Duration) {
 
 // result returns the stalls, sorted and merged, and the longest delay outside of them.
 func (w *stallMonitor) result() (stalls []history.Stall, lateness time.Duration) {
+	w.measuring.Lock()
+	for _, catchUp := range w.sources {
+		(*catchUp)()
+	}
+	w.measuring.Unlock()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	all := slices.Clone(w.stalls)
-	slices.SortFunc(all, func(a, b history.Stall) int { return cmp.Compare(a.From, b.From) })
-	for _, s := range all {
+	slices.SortFunc(w.stalls, func(a, b history.Stall) int { return cmp.Compare(a.From, b.From) })
+	for _, s := range w.stalls {
 		if last := len(stalls) - 1; last >= 0 && s.From <= stalls[last].To+stallTick {
 			stalls[last].To = max(stalls[last].To, s.To)
 			continue
 		}
 		stalls = append(stalls, s)
 	}
+	w.stalls = append(w.stalls[:0], stalls...)
 	return stalls, w.lateness
 }
 

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -32,5 +33,42 @@ func TestStallsAreMeasured(t *testing.T) {
 	}
 	if got := w.stalledSince(10100 * ms); got != 10755*ms {
 		t.Errorf("lost %s since 10.1s, want 10.755s", got)
+	}
+}
+
+// Runs share the watchers, and each gets a stall in its own time, even one that no watcher has
+// recorded yet.
+func TestHostStallReachesEveryRun(t *testing.T) {
+	h := hostWatch{origins: map[*stallMonitor]time.Time{}, threads: threadsOf(os.Getpid())}
+	defer h.threads.close()
+	var early, late stallMonitor
+	began := time.Now()
+	h.origins[&early], h.origins[&late] = began.Add(-3*time.Hour), began.Add(-2*time.Hour)
+	h.asleep = []time.Time{began.Add(-time.Hour)}
+	for w, want := range map[*stallMonitor]time.Duration{&early: 2 * time.Hour, &late: time.Hour} {
+		w.addSource(h.catchUp)
+		if stalls, _ := w.result(); len(stalls) != 1 || stalls[0].From != want || stalls[0].To < want+time.Hour {
+			t.Errorf("stalls %v, want one of an hour from %s", stalls, want)
+		}
+	}
+}
+
+func TestHostIsWatchedUntilLastRunEnds(t *testing.T) {
+	var h hostWatch
+	began := time.Now()
+	now := func() time.Duration { return time.Since(began) }
+	for range 2 { // it can be started again
+		second := &stallMonitor{now: now}
+		leaveFirst, leaveSecond := h.join(&stallMonitor{now: now}), h.join(second)
+		leaveFirst()
+		second.mu.Lock()
+		second.stalls, second.lateness = nil, 0
+		second.mu.Unlock()
+		for stalls, lateness := second.result(); len(stalls) == 0 && lateness == 0; stalls, lateness = second.result() {
+			if time.Sleep(time.Millisecond); now() > time.Minute {
+				t.Fatal("no tick was measured")
+			}
+		}
+		leaveSecond()
 	}
 }

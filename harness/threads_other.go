@@ -10,6 +10,6 @@ type threads struct{}
 
 func threadsOf(int) *threads { return &threads{} }
 
-func (*threads) waited() time.Duration { return 0 }
+func (*threads) sample(bool, func(time.Time, time.Duration)) {}
 
 func (*threads) close() {}
