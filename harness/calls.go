@@ -188,6 +188,11 @@ func (t *task) acquireOrError(ctx context.Context, i int, o subjects.Options) (*
 	if a == nil {
 		return nil, lock.ErrClosed
 	}
+	return a.call(o)
+}
+
+// call makes the acquire and records its return.
+func (a *acquireCall) call(o subjects.Options) (*grant, error) {
 	lease, err := a.locker.Acquire(a.ctx, a.event.Lock, o)
 	g := a.returned(lease, err)
 	a.tasks.returned()
@@ -230,20 +235,21 @@ func (t *task) do(ctx context.Context, i int) bool {
 
 // release releases the lock. The belief ends at the invoke. A grant that was already
 // released by the client's close is released again, which is not recorded.
-func (t *task) release(ctx context.Context, g *grant) {
+func (t *task) release(ctx context.Context, g *grant) { _ = t.releaseOrError(ctx, g) }
+
+// releaseOrError is like release, and also returns the error of the call.
+func (t *task) releaseOrError(ctx context.Context, g *grant) error {
 	if r, ok := g.lease.(subjects.Remote); ok {
 		_ = r.Check(ctx) // a process that is stopped releases nothing
 	}
 	released := g.end(history.OpRelease, history.Invoke)
 	if !released && t.c.crashed() {
-		return
+		return nil
 	}
 	callCtx, requests := t.c.run.countRequests(ctx)
 	err := g.callRelease(callCtx)
-	if !released {
-		return
-	}
 	switch {
+	case !released:
 	case err == nil:
 		g.recordRelease(history.OK, "", requests.sent())
 	case errors.Is(err, lock.ErrLost):
@@ -252,6 +258,7 @@ func (t *task) release(ctx context.Context, g *grant) {
 		g.recordRelease(history.Info, err.Error(), requests.sent())
 		t.nextProcess()
 	}
+	return err
 }
 
 // callRelease calls the lease's Release or ReleaseTo.
@@ -295,15 +302,18 @@ func (g *grant) forgetIfDone() {
 }
 
 // renew renews the lease manually, if the lock supports that. The observer records it.
-func (g *grant) renew(ctx context.Context) {
-	if r, ok := g.lease.(subjects.Renewer); ok {
-		g.manualRenewals.Add(1)
-		err := r.Renew(g.requests.attach(ctx))
-		g.manualRenewals.Add(-1)
-		if err == nil && g.dataWrites > 0 {
-			g.recordData(history.OpStore, history.OK, g.dataValue())
-		}
+func (g *grant) renew(ctx context.Context) error {
+	r, ok := g.lease.(subjects.Renewer)
+	if !ok {
+		return errors.ErrUnsupported
 	}
+	g.manualRenewals.Add(1)
+	err := r.Renew(g.requests.attach(ctx))
+	g.manualRenewals.Add(-1)
+	if err == nil && g.dataWrites > 0 {
+		g.recordData(history.OpStore, history.OK, g.dataValue())
+	}
+	return err
 }
 
 // loadData reads and records the data stored with the lock, if the run uses it.

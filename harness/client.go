@@ -68,6 +68,10 @@ func (c *client) newTask() *task {
 // loop takes turns until ctx or the runtime ends. Other goroutines that use the client end
 // with the runtime.
 func (c *client) loop(ctx context.Context) {
+	if c.run.dispatcher != nil {
+		c.run.dispatcher.serve(ctx, c)
+		return
+	}
 	first := c.tasks[0]
 	if c.run.scenario.Moves != nil {
 		first.runSchedule(ctx)

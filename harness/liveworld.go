@@ -105,22 +105,8 @@ func (l *liveRun) execute(caller context.Context) (*Result, error) {
 	ctx, cancel := context.WithCancel(caller)
 	defer cancel()
 	l.endEarly = cancel
-	if err := l.connect(ctx); err != nil {
+	if err := l.startAll(ctx); err != nil {
 		return nil, errors.Join(err, l.shutdown())
-	}
-	l.started = time.Now()
-	l.begun.Store(true)
-	if l.subject.Program != nil {
-		if err := l.startPrograms(); err != nil {
-			return nil, errors.Join(err, l.shutdown())
-		}
-	}
-	l.stalls.now = l.now
-	l.stalls.watch(l.ctx, l.background.Go)
-	for _, s := range l.slots {
-		if err := s.current.start(); err != nil {
-			return nil, errors.Join(err, l.shutdown())
-		}
 	}
 	timed := l.awaitOpening(ctx)
 	err := l.inject(ctx, timed)
@@ -139,6 +125,28 @@ func (l *liveRun) execute(caller context.Context) (*Result, error) {
 	}
 	l.scenario = timed // the clients, which read it, have ended
 	return l.result(caller, end, interrupted), nil
+}
+
+// startAll connects and starts the clients. True time counts from when they are connected.
+func (l *liveRun) startAll(ctx context.Context) error {
+	if err := l.connect(ctx); err != nil {
+		return err
+	}
+	l.started = time.Now()
+	l.begun.Store(true)
+	if l.subject.Program != nil {
+		if err := l.startPrograms(); err != nil {
+			return err
+		}
+	}
+	l.stalls.now = l.now
+	l.stalls.watch(l.ctx, l.background.Go)
+	for _, s := range l.slots {
+		if err := s.current.start(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // awaitEnd waits until the liveness phase is over. The phase is extended by the time for which the
@@ -332,6 +340,7 @@ func (l *liveRun) inject(ctx context.Context, timed scenario.Scenario) error {
 // openBackend opens the scenario's backend with a new namespace, and returns both.
 func openBackend(ctx context.Context, subject subjects.Subject, s scenario.Scenario, k backend.Kind) (t backend.Instance, namespace string, err error) {
 	o := backend.Options{Namespace: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()), PingEvery: s.TTL.D() / 2}
+	o.ClockFaults = s.Probe != nil && subject.RealServer // a lock.Store never depends on the server's clock
 	if subject.BucketTTL {
 		o.Expiry = s.TTL.D()
 	}

@@ -29,6 +29,9 @@ type Outcome struct {
 	Reason string `json:"reason,omitempty"`
 	// Symptoms are what went wrong, violations first.
 	Symptoms []Symptom `json:"symptoms,omitempty"`
+	// Validity is how long the first grant of scenario.ScriptExpiry was valid for its holder, or 0 if the
+	// lock has no deadline.
+	Validity time.Duration `json:"validity_ns,omitempty"`
 	// Steps are the parts of the script that were run, in order.
 	Steps []StepSpan `json:"steps,omitempty"`
 }

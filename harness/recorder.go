@@ -158,3 +158,22 @@ func (r *recorder) close() {
 		slices.SortStableFunc(r.history, inTime)
 	}
 }
+
+// take returns the events since a true time that concern the given locks or a whole client, sorted and
+// with times that count from there. It then starts a new history.
+func (r *recorder) take(since time.Duration, locks []string) history.Events {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	from := int64(since)
+	h := slices.DeleteFunc(r.history, func(e history.Event) bool {
+		return e.At < from || e.Lock != "" && !slices.Contains(locks, e.Lock)
+	})
+	r.history = nil
+	for i := range h {
+		if h[i].At -= from; h[i].Since > 0 {
+			h[i].Since = max(1, h[i].Since-from)
+		}
+	}
+	slices.SortStableFunc(h, func(a, b history.Event) int { return cmp.Compare(a.At, b.At) })
+	return h
+}

@@ -26,6 +26,9 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err
 	}
+	if s.Probe != nil {
+		return runOneProbe(ctx, subject, s, backends)
+	}
 	var r *Result
 	var err error
 	if scenario.Simulated(s.Backend) {
@@ -87,6 +90,9 @@ const (
 // Run runs a scenario in the world of its backend, and checks its history. s must be valid for
 // subject. Unlike the function Run, it does not look for set-up errors.
 func (rn *Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, log LogLevel) (*Result, error) {
+	if s.Probe != nil {
+		return runOneProbe(ctx, subject, s, rn.Backends)
+	}
 	if scenario.Simulated(s.Backend) {
 		return rn.simulate(ctx, subject, s, nil, log)
 	}
@@ -109,6 +115,9 @@ type run struct {
 	control  *control // nil unless this is a control run
 	calls    []int    // per client, with Scenario.Moves
 	tries    int      // acquires that did not wait, with Scenario.Moves
+	// dispatcher is set if the run plays probes. sendsRequests is false if its lock has no server.
+	dispatcher    *dispatcher
+	sendsRequests bool
 
 	mu       sync.Mutex
 	failed   error  // the first error passed to fail

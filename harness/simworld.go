@@ -168,8 +168,8 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 	r.rec.close()
 	rn.history = r.rec.history
 	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File, Server: r.serverDescription(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
-	allowForVariant(s.World, &result.Params, w)
 	result.Firings = w.Firings()
+	allowForVariant(s.World, &result.Params, result.Firings)
 	r.setDisturbed(&result.Params, s.Plan, result.Firings)
 	counters := w.Counters()
 	if w.Now() < s.Length()+r.recovery() {
@@ -250,14 +250,14 @@ func variantConfig(v *scenario.Variant) sim.Config {
 
 // allowForVariant extends the limits in p by the delays that v causes, and adds the targeted pauses
 // that fired.
-func allowForVariant(v *scenario.Variant, p *history.Params, w *sim.World) {
+func allowForVariant(v *scenario.Variant, p *history.Params, firings []sim.Firing) {
 	if v != nil && p.Promises.HandOff > 0 {
 		p.Promises.HandOff += 2 * v.WatchLag.D() // a late response with a stale record
 	}
 	if v != nil && v.PreemptEvery > 0 {
 		p.NoticeSlack += 4 * sim.MaxPreempt
 	}
-	for _, x := range w.Firings() {
+	for _, x := range firings {
 		if x.Fault.Kind == fault.TargetedPause {
 			p.Faulty = append(p.Faulty, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
 		}

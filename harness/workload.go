@@ -147,7 +147,7 @@ func (t *task) hold(ctx context.Context, g *grant, d time.Duration) {
 		g.storeData()
 		c.effect(g)
 		if c.chance("renew", w.Renew) {
-			g.renew(ctx)
+			_ = g.renew(ctx) // the observer records the result
 		}
 		if g.lock+1 < len(c.run.locks) && c.chance("another", w.Another) {
 			t.acquireSecond(ctx, g)
@@ -224,29 +224,42 @@ func (c *client) effect(g *grant) {
 }
 
 // downgrade may downgrade a writer to a reader, hold the lock and release it. It reports whether it
-// did. The history shows a downgrade as a release and a concurrent shared acquire that does not wait.
+// did.
 func (t *task) downgrade(ctx context.Context, g *grant, o subjects.Options) bool {
 	c := t.c
 	w := c.run.scenario.Workload
-	writer, ok := g.lease.(subjects.Downgrader)
+	_, ok := g.lease.(subjects.Downgrader)
 	if !ok || o.Shared || !c.chance("downgrade", w.Downgrade) || c.currentLocker() == nil {
 		return false
 	}
+	reader, err := t.convertToShared(ctx, g, o.NoRenewal)
+	if reader != nil {
+		t.hold(ctx, reader, c.randomDuration("hold", w.HoldMax.D()))
+		t.release(ctx, reader)
+	}
+	return !errors.Is(err, errReleasedByClose)
+}
+
+var errReleasedByClose = errors.New("closing the client has released the lease")
+
+// convertToShared downgrades g, whose lease must be a Downgrader. The history shows that as a release
+// and a concurrent shared acquire that does not wait.
+func (t *task) convertToShared(ctx context.Context, g *grant, noRenewal bool) (*grant, error) {
 	if r, ok := g.lease.(subjects.Remote); ok {
 		_ = r.Check(ctx) // a process that is stopped downgrades nothing
 	}
 	if !g.end(history.OpRelease, history.Invoke) {
-		return false // closing the client has already released it
+		return nil, errReleasedByClose
 	}
 	t.nextProcess()
-	o = subjects.Options{Try: true, Shared: true, NoRenewal: o.NoRenewal}
+	o := subjects.Options{Try: true, Shared: true, NoRenewal: noRenewal}
 	a := t.beginAcquire(ctx, g.lock, &o, false)
 	if a == nil {
 		g.recordRelease(history.Info, byClose, 0)
-		return true
+		return nil, lock.ErrClosed
 	}
 	a.downgrades = g.event.Token
-	lease, err := writer.Downgrade(a.ctx)
+	lease, err := g.lease.(subjects.Downgrader).Downgrade(a.ctx)
 	if err == nil {
 		g.recordRelease(history.OK, "by downgrade", 0)
 	} else {
@@ -255,9 +268,5 @@ func (t *task) downgrade(ctx context.Context, g *grant, o subjects.Options) bool
 	reader := a.returned(lease, err)
 	a.tasks.returned()
 	a.cleanup()
-	if reader != nil {
-		t.hold(ctx, reader, c.randomDuration("hold", w.HoldMax.D()))
-		t.release(ctx, reader)
-	}
-	return true
+	return reader, err
 }

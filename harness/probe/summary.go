@@ -84,5 +84,21 @@ func (s *Summary) Verdict() (status linearizability.Status, reason string) {
 	case s.Interrupted:
 		return linearizability.Unknown, "interrupted"
 	}
+	reached := map[scenario.Point]bool{}
+	for _, r := range s.Probes {
+		p := r.Scenario.Probe
+		if r.Outcome.Status == harness.ProbeUnknown {
+			return linearizability.Unknown, fmt.Sprintf("%s undecided; %s: %s", humanize.Counted(s.Count(harness.ProbeUnknown), "probe"), p.Name(), r.Outcome.Reason)
+		}
+		reached[p.Point] = reached[p.Point] || r.Outcome.Status != harness.ProbeNotReached
+	}
+	for _, r := range s.Probes {
+		if p := r.Scenario.Probe.Point; !reached[p] {
+			return linearizability.Unknown, fmt.Sprintf("no fault reached request %d of the step %s; the lock's requests vary between runs", p.Index, p.Step)
+		}
+	}
+	if len(s.Probes) == 0 {
+		return linearizability.Unknown, "no probe could be run"
+	}
 	return linearizability.OK, ""
 }

@@ -37,6 +37,8 @@ type Probe struct {
 	Fault ProbeFault `json:"fault,omitempty"`
 	// Reaction is what the other clients do during the fault, and the victim after it.
 	Reaction Reaction `json:"reaction,omitempty"`
+	// Strict makes every limitation a violation.
+	Strict bool `json:"strict,omitempty"`
 	// Profile is what was measured about the lock. Scripts take their timing from it.
 	Profile Profile `json:"profile,omitzero"`
 }

@@ -1,0 +1,313 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+)
+
+// mechanism is what the probes of a finding have in common: a symptom, and what led to it.
+type mechanism struct {
+	call    string // a callKind, a step after the fault, a script, or "lock" if the symptom says it all
+	trigger string // how the call was disturbed
+	symptom harness.SymptomKind
+}
+
+// The triggers.
+const (
+	noFault     = "no-fault"
+	anyFault    = "any"
+	late        = "late"
+	interrupted = "interrupted"
+	canceled    = "canceled"
+	clockSkew   = "clock"
+	serverDown  = "server"
+	serverLies  = "server-contract"
+)
+
+func (m mechanism) id() string { return m.call + "/" + m.trigger + "/" + string(m.symptom) }
+
+func triggerOf(f scenario.ProbeFault) string {
+	switch {
+	case f == "":
+		return noFault
+	case f.BreaksContract():
+		return serverLies
+	case f.OnServer():
+		return serverDown
+	case f.OnClock():
+		return clockSkew
+	case f.Cancels():
+		return canceled
+	case f == scenario.Turn || f == scenario.DelayRequest || f == scenario.DelayReply || f == scenario.Pause:
+		return late
+	}
+	return interrupted
+}
+
+// mechanismOf classifies a symptom of r.
+func mechanismOf(r *harness.Result, s harness.Symptom) mechanism {
+	p := r.Scenario.Probe
+	m := mechanism{call: string(p.Script), trigger: triggerOf(p.Fault), symptom: s.Kind}
+	if i := slices.IndexFunc(stepPlans, func(plan stepPlan) bool { return plan.step == p.Point.Step }); i >= 0 {
+		m.call = string(stepPlans[i].call)
+	} else if strings.HasPrefix(m.call, "queue-") {
+		m.call = "queue"
+	}
+	var during scenario.Step
+	for _, step := range r.Outcome.Steps {
+		if step.From <= s.At {
+			during = step.Step
+		}
+	}
+	harms := s.Kind == harness.TwoHolders || s.Kind == harness.LeaseLost
+	switch {
+	case m.trigger == serverLies:
+		return mechanism{"server", string(p.Fault), "broken-contract"}
+	case s.Kind == harness.StaleHolder || s.Kind == harness.SharedByThreads || s.Kind == harness.ExpiredGrant:
+		m.call, m.trigger = "lock", anyFault
+	case s.Kind == harness.NeverTold:
+		m.call, m.trigger = string(renewing), anyFault
+	case m.trigger == clockSkew:
+		m.call = "lock"
+	case harms && during == scenario.StepLateRelease:
+		m.call, m.trigger, m.symptom = string(releasing), late, harness.TwoHolders
+	case harms && (during == scenario.StepRetry || during == scenario.StepReuse):
+		m.call, m.trigger = string(during), anyFault
+	}
+	return m
+}
+
+// title describes the mechanism. It names only what the probe establishes: the disturbed call, and the
+// symptom that did not occur without the fault.
+func (m mechanism) title() string {
+	if title, ok := titles[m.id()]; ok {
+		return title
+	}
+	effect, ok := effects[m.symptom]
+	if !ok {
+		effect = "breaks the promise " + string(m.symptom)
+	}
+	cause := map[string]string{
+		late: "A late %s", interrupted: "An interrupted %s", canceled: "A canceled %s", serverDown: "A server outage during the %s",
+		noFault: "Without any fault, the script %s", anyFault: "The %s after a fault", clockSkew: "A client's clock skew%.0s",
+	}[m.trigger]
+	return fmt.Sprintf(cause, m.call) + " " + effect
+}
+
+var titles = map[string]string{
+	"release/late/two-holders":                   "A late release removes the next holder's lock",
+	"retry/any/two-holders":                      "A client that lost the lock takes it from the next holder",
+	"reuse/any/two-holders":                      "After a fault, the client's next lease does not hold",
+	"queue/no-fault/stuck":                       "Queued waiters block each other while the lock is free",
+	"burst/no-fault/two-holders":                 "Plain contention, with no fault, gives two holders",
+	"try-burst/no-fault/two-holders":             "Plain contention, with no fault, gives two holders",
+	"renewal/any/never-told":                     "A holder that lost the lock never gets the loss signal",
+	"lock/any/expired-grant":                     "A waiter is granted a lease that has already expired",
+	"lock/any/stale-holder":                      "A holder whose lease has ended goes on believing in it",
+	"lock/any/shared-by-threads":                 "Threads of one client do not exclude each other",
+	"server/server-clock-ahead/broken-contract":  "If the server's clock jumps, leases end early",
+	"server/server-loses-writes/broken-contract": "If a failover loses a write, the lock is granted twice",
+}
+
+var effects = map[harness.SymptomKind]string{
+	harness.TwoHolders:       "gives two holders",
+	harness.LeaseLost:        "ends a valid lease",
+	harness.Stuck:            "leaves the lock stuck",
+	harness.NoRecovery:       "leaves the client unable to acquire",
+	harness.NotFreed:         "keeps a released lock held",
+	harness.MissedRelease:    "misses the release",
+	harness.CallHangs:        "leaves a call hanging",
+	harness.CallFails:        "has a call that fails",
+	harness.RequestsContinue: "leaves requests running",
+}
+
+// advice says what to do about a limitation.
+func (e *engine) advice(m mechanism) string {
+	switch {
+	case m.symptom == harness.SharedByThreads:
+		return "Give each thread its own client, or put a local mutex in front of the lock."
+	case m.call == "server" && m.trigger == string(scenario.ServerClockAhead):
+		return "Let the server's clock be slewed and never stepped, or check fencing tokens."
+	case m.call == "server":
+		return "Replicate synchronously, or use a store with consensus."
+	case e.Profile.Tokens:
+		return "Check the fencing token at the protected resource."
+	case !e.Profile.Renewed:
+		return "Finish well within the lease, counted from before the acquire, or use fencing tokens."
+	}
+	return "A paused or cut-off holder overlaps the next one. If that is unsafe, use fencing tokens."
+}
+
+// group is a finding with its entries.
+type group struct {
+	mechanism
+	limitation bool
+	entries    []*entry // the clearest is first
+	symptoms   map[*entry]harness.Symptom
+}
+
+// leading returns the symptoms of r that count for findings. Of the violations that is only the gravest,
+// since the others tend to follow from it. An expired grant does not depend on the fault, and hides none.
+func leading(r *harness.Result) []harness.Symptom {
+	var all []harness.Symptom
+	violated := false
+	for _, s := range r.Outcome.Symptoms {
+		independent := s.Limitation || s.Kind == harness.ExpiredGrant || s.Kind == harness.StaleHolder
+		if independent || !violated {
+			all = append(all, s)
+		}
+		violated = violated || !independent
+	}
+	return all
+}
+
+// groups returns the findings so far, in the order of their first probe.
+func (e *engine) groups() []*group {
+	var all []*group
+	// Every probe includes a plain turn and hold. What goes wrong there needs no fault.
+	basic := map[harness.SymptomKind]mechanism{}
+	for _, x := range e.entries {
+		if x.result == nil || x.is(harness.ProbeUnknown) || x.is(harness.ProbeNotReached) {
+			continue
+		}
+		for _, s := range leading(x.result) {
+			m := mechanismOf(x.result, s)
+			if known, ok := basic[s.Kind]; ok && !s.Limitation {
+				m = known
+			} else if m.trigger == noFault && (x.probe.Script == scenario.ScriptTurn || x.probe.Script == scenario.ScriptHold) {
+				basic[s.Kind] = m
+			}
+			if m.call == string(scenario.ScriptTryBurst) {
+				m.call = string(scenario.ScriptBurst)
+			}
+			i := slices.IndexFunc(all, func(g *group) bool { return g.mechanism == m && g.limitation == s.Limitation })
+			if i < 0 {
+				i, all = len(all), append(all, &group{mechanism: m, limitation: s.Limitation, symptoms: map[*entry]harness.Symptom{}})
+			}
+			if _, known := all[i].symptoms[x]; !known {
+				all[i].entries, all[i].symptoms[x] = append(all[i].entries, x), s
+			}
+		}
+	}
+	for _, g := range all {
+		slices.SortStableFunc(g.entries, func(a, b *entry) int { return g.obscurity(a) - g.obscurity(b) })
+	}
+	return all
+}
+
+// obscurity ranks the probes of a group. The clearest was confirmed, shows the group's symptom, and has
+// no fault or one in the call that the group is named after.
+func (g *group) obscurity(x *entry) int {
+	rank := 0
+	for _, obscure := range []bool{
+		x.runs == 0,
+		g.symptoms[x].Kind != g.symptom,
+		x.probe.Fault != "" && !slices.ContainsFunc(stepPlans, func(p stepPlan) bool { return p.step == x.probe.Point.Step && string(p.call) == g.call }),
+		x.probe.Fault != "",
+		x.probe.Reaction == scenario.Overlaps,
+	} {
+		if rank *= 2; obscure {
+			rank++
+		}
+	}
+	return rank
+}
+
+// repeats is how often a violation is run again.
+const repeats = 2
+
+// confirm repeats the clearest probe of each new violation. A symptom that a slow host could have caused
+// must show again; if it does not, the next probe of its group is tried.
+func (e *engine) confirm(ctx context.Context) error {
+	for {
+		groups := filter(e.groups(), func(g *group) bool { return !g.limitation && g.entries[0].runs == 0 })
+		var probes []scenario.Probe
+		for _, g := range groups {
+			probes = append(probes, slices.Repeat([]scenario.Probe{g.entries[0].probe}, repeats)...)
+		}
+		if len(probes) == 0 {
+			return nil
+		}
+		results, err := e.runEach(ctx, probes)
+		if err != nil {
+			return err
+		}
+		for i, g := range groups {
+			g.settle(results[i*repeats:][:repeats])
+		}
+	}
+}
+
+// settle updates the group's first entry with the results of repeating it.
+func (g *group) settle(again []*harness.Result) {
+	x := g.entries[0]
+	first, s := x.result, g.symptoms[x]
+	x.runs, x.shown = 1+len(again), 1
+	for _, r := range again {
+		if slices.ContainsFunc(r.Outcome.Symptoms, func(other harness.Symptom) bool { return other.Kind == s.Kind && !other.Limitation }) {
+			x.shown++
+		}
+	}
+	if x.shown > 1 || !s.Timing {
+		return
+	}
+	// If the host stalled, that explains the symptom, and a clean repetition stands for the probe.
+	clean := slices.IndexFunc(again, func(r *harness.Result) bool {
+		return r.Outcome.Status == harness.ProbeOK || r.Outcome.Status == harness.ProbeLimitation
+	})
+	if first.Counters.Stalled > 0 && clean >= 0 {
+		x.result = again[clean]
+		return
+	}
+	first.Outcome.Status, first.Outcome.Reason = harness.ProbeUnknown, fmt.Sprintf("in 1 of %d runs, %s", x.runs, s.Detail)
+}
+
+// summarize completes the summary.
+func (e *engine) summarize() {
+	planned := e.planned()
+	e.Planned = len(planned)
+	for _, x := range planned {
+		if x.result != nil {
+			e.Probes = append(e.Probes, x.result)
+		}
+	}
+	for _, g := range e.groups() {
+		x := g.entries[0]
+		f := Finding{
+			ID: g.id(), Title: g.title(), Limitation: g.limitation, Accepted: slices.Contains(e.Accepted, g.id()),
+			Symptom: g.symptoms[x], Shown: max(1, x.shown), Runs: max(1, x.runs),
+		}
+		if g.limitation {
+			f.Advice = e.advice(g.mechanism)
+		}
+		for _, x := range g.entries {
+			f.Probes = append(f.Probes, x.result)
+		}
+		e.Findings = append(e.Findings, f)
+	}
+	rank := func(f Finding) int {
+		return slices.Index([]bool{!f.Limitation && f.Symptom.Kind == harness.TwoHolders, !f.Limitation, true}, true)
+	}
+	slices.SortStableFunc(e.Findings, func(a, b Finding) int { return cmp.Compare(rank(a), rank(b)) })
+	for _, f := range slices.Sorted(maps.Keys(e.unsupported)) {
+		why := e.unsupported[f]
+		if i := slices.IndexFunc(e.NotTested, func(n NotTested) bool { return n.Why == why }); i >= 0 {
+			e.NotTested[i].What += ", " + string(f)
+		} else {
+			e.NotTested = append(e.NotTested, NotTested{What: string(f), Why: why})
+		}
+	}
+	if len(e.varying) > 0 {
+		e.Notes = append(e.Notes, "the requests vary between runs, and only those that always occur were probed: "+strings.Join(e.varying, ", "))
+	}
+	if slices.Contains(slices.Collect(maps.Values(e.idleOps)), true) {
+		e.Notes = append(e.Notes, "writes that an idle client sends too were taken for pings, and not probed")
+	}
+}

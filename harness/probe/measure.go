@@ -1,0 +1,162 @@
+package probe
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// samples returns each script's probe twice, or once in the simulator, where runs do not differ.
+func (e *engine) samples(scripts ...scenario.Script) []scenario.Probe {
+	var probes []scenario.Probe
+	for _, script := range scripts {
+		probes = append(probes, scenario.Probe{Script: script})
+	}
+	if e.simulated() {
+		return probes
+	}
+	return slices.Concat(probes, probes)
+}
+
+// measure sets the profile. It measures the lease first, because the other scripts are timed by it. A
+// busy host makes every time longer, so of two samples the shorter counts.
+func (e *engine) measure(ctx context.Context) error {
+	results, err := e.runEach(ctx, e.samples(scenario.ScriptExpiry))
+	if err != nil {
+		return err
+	}
+	var m scenario.Profile
+	for _, r := range results {
+		measureLease(&m, r)
+	}
+	m.Lease = min(m.Lease, m.Takeover)
+	e.Profile, e.Server = m, results[0].Server
+
+	if results, err = e.runEach(ctx, e.samples(scenario.ScriptHold, scenario.ScriptWait, scenario.ScriptIdle)); err != nil {
+		return err
+	}
+	e.idleOps = map[string]bool{}
+	for _, r := range results {
+		for _, q := range stepRequests(r, scenario.StepIdle) {
+			e.idleOps[q.Op] = e.idleOps[q.Op] || q.Opaque
+		}
+	}
+	for _, r := range results {
+		switch r.Scenario.Probe.Script {
+		case scenario.ScriptHold:
+			e.measureHold(&m, r)
+		case scenario.ScriptWait:
+			// A waiter that polls may just have been lucky, so here the longer sample counts.
+			if s, ok := findStep(r, scenario.StepHandOff); ok {
+				m.HandOff = max(m.HandOff, scenario.Duration(s.To-s.From))
+			}
+		}
+	}
+	m.LossSignal = e.subject.LossSignal || e.Scenario.Promises(e.subject).LossNotice
+	e.Profile = m
+	return nil
+}
+
+// shorter returns the smaller of two durations, where 0 means unknown.
+func shorter(known scenario.Duration, sample time.Duration) scenario.Duration {
+	if known == 0 || sample > 0 && sample < known.D() {
+		return scenario.Duration(sample)
+	}
+	return known
+}
+
+func isGrant(e history.Event) bool { return e.Op == history.OpAcquire && e.Phase == history.OK }
+
+// succession returns the victim's first grant and the next grant to another role. ok is false if there
+// are no such two.
+func succession(h history.Events) (first, next history.Event, ok bool) {
+	i := slices.IndexFunc(h, func(e history.Event) bool { return isGrant(e) && e.Client == scenario.Victim })
+	if i < 0 {
+		return first, next, false
+	}
+	j := slices.IndexFunc(h[i:], func(e history.Event) bool {
+		return isGrant(e) && (e.Client == scenario.Contender || e.Client == scenario.Observer)
+	})
+	return h[i], h[i+max(0, j)], j > 0
+}
+
+// measureLease adds a run of ScriptExpiry to m.
+func measureLease(m *scenario.Profile, r *harness.Result) {
+	first, next, ok := succession(r.History)
+	if !ok {
+		return
+	}
+	m.Takeover = shorter(m.Takeover, time.Duration(next.At-first.At))
+	m.Deadline, m.Tokens = r.Outcome.Validity > 0, first.Token != 0
+	lease := r.Outcome.Validity
+	var invoked int64
+	for _, e := range r.History {
+		switch {
+		case m.Deadline || e.Client != scenario.Observer || e.Op != history.OpAcquire || e.At > next.At:
+		case e.Phase == history.Invoke:
+			invoked = e.At
+		case e.Held:
+			lease = time.Duration(invoked - first.At)
+		}
+	}
+	m.Lease = max(m.Lease, scenario.Duration(lease))
+}
+
+// measureHold adds a run of ScriptHold to m. The lease is renewed if it lasted half as long again as one
+// that is not, or if the lock reports renewals.
+func (e *engine) measureHold(m *scenario.Profile, r *harness.Result) {
+	first, next, ok := succession(r.History)
+	hold, _ := findStep(r, scenario.StepHold)
+	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Renews })
+	lease := max(m.Takeover, e.Scenario.TTL).D()
+	if reports || !ok || time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2 || time.Duration(next.At) > hold.To {
+		m.Renewed = true
+		m.RenewEvery = shorter(m.RenewEvery, e.interval(r, scenario.Victim, hold))
+	}
+	m.PollEvery = shorter(m.PollEvery, e.interval(r, scenario.Contender, hold))
+}
+
+// interval returns the median time between a client's most frequent requests in a step, or 0 if none is
+// repeated. Requests in quick succession count as one.
+func (e *engine) interval(r *harness.Result, client int, step harness.StepSpan) time.Duration {
+	succession := e.Scenario.TTL.D() / 200
+	last, gaps := map[string]time.Duration{}, map[string][]time.Duration{}
+	var most []time.Duration
+	for _, q := range r.Requests {
+		if q.Client != client || q.Background || e.idleOps[q.Op] || q.Sent < step.From || q.Sent > step.To {
+			continue
+		}
+		if before, ok := last[q.Op]; ok && q.Sent-before > succession {
+			if gaps[q.Op] = append(gaps[q.Op], q.Sent-before); len(gaps[q.Op]) > len(most) {
+				most = gaps[q.Op]
+			}
+		}
+		last[q.Op] = q.Sent
+	}
+	if len(most) == 0 {
+		return 0
+	}
+	slices.Sort(most)
+	return most[len(most)/2]
+}
+
+func findStep(r *harness.Result, name scenario.Step) (harness.StepSpan, bool) {
+	i := slices.IndexFunc(r.Outcome.Steps, func(s harness.StepSpan) bool { return s.Step == name })
+	if i < 0 {
+		return harness.StepSpan{}, false
+	}
+	return r.Outcome.Steps[i], true
+}
+
+// stepRequests returns the victim's requests in a step, without those in the background.
+func stepRequests(r *harness.Result, name scenario.Step) []wire.Request {
+	s, ok := findStep(r, name)
+	return filter(r.Requests, func(q wire.Request) bool {
+		return ok && q.Client == scenario.Victim && !q.Background && q.Sent >= s.From && q.Sent < s.To
+	})
+}

@@ -1,0 +1,217 @@
+package probe
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/wire"
+)
+
+// callKind is the kind of call that a step makes. It decides which faults apply, and is part of the ID
+// of a finding.
+type callKind string
+
+const (
+	acquiring   callKind = "acquire"
+	renewing    callKind = "renewal"
+	releasing   callKind = "release"
+	downgrading callKind = "downgrade"
+	reentering  callKind = "reentry"
+)
+
+// stepPlan says how a step is probed.
+type stepPlan struct {
+	step   scenario.Step
+	script scenario.Script
+	call   callKind
+	// repeats is set if the step lasts for a time, and so has as many requests as fit into it.
+	repeats bool
+	// like lists earlier steps. If this one makes no other requests than they do, it is left out.
+	like []scenario.Step
+	// between are the faults that begin with the step.
+	between []scenario.ProbeFault
+}
+
+var (
+	clockFaults   = []scenario.ProbeFault{scenario.ClockAhead, scenario.ClockBehind}
+	processFaults = []scenario.ProbeFault{scenario.Partition, scenario.Pause, scenario.Crash}
+	serverFaults  = []scenario.ProbeFault{scenario.ServerRestart, scenario.ServerFailover, scenario.ServerClockAhead, scenario.ServerLosesWrites}
+)
+
+var stepPlans = []stepPlan{
+	{step: scenario.StepAcquire, script: scenario.ScriptTurn, call: acquiring, between: clockFaults},
+	{step: scenario.StepHold, script: scenario.ScriptTurn, call: renewing, repeats: true, between: slices.Concat(processFaults, clockFaults, serverFaults)},
+	{step: scenario.StepRenew, script: scenario.ScriptTurn, call: renewing},
+	{step: scenario.StepRelease, script: scenario.ScriptTurn, call: releasing},
+	{step: scenario.StepReacquire, script: scenario.ScriptTurn, call: acquiring, like: []scenario.Step{scenario.StepAcquire}},
+	{step: scenario.StepTry, script: scenario.ScriptWait, call: acquiring},
+	{step: scenario.StepWait, script: scenario.ScriptWait, call: acquiring, repeats: true},
+	{step: scenario.StepWaiting, script: scenario.ScriptWait, call: acquiring,
+		between: slices.Concat(processFaults, clockFaults, []scenario.ProbeFault{scenario.Cancel, scenario.ServerRestart})},
+	{step: scenario.StepHandOff, script: scenario.ScriptWait, call: acquiring, repeats: true},
+	{step: scenario.StepTakeover, script: scenario.ScriptTakeover, call: acquiring, repeats: true,
+		like: []scenario.Step{scenario.StepAcquire, scenario.StepReacquire, scenario.StepWait}},
+	{step: scenario.StepAcquireShared, script: scenario.ScriptShared, call: acquiring},
+	{step: scenario.StepHoldShared, script: scenario.ScriptShared, call: renewing, repeats: true, between: processFaults},
+	{step: scenario.StepReleaseShared, script: scenario.ScriptShared, call: releasing},
+	{step: scenario.StepDowngrade, script: scenario.ScriptDowngrade, call: downgrading},
+	{step: scenario.StepReenter, script: scenario.ScriptReenter, call: reentering},
+	{step: scenario.StepReleaseInner, script: scenario.ScriptReenter, call: reentering},
+}
+
+// variant is a fault with a reaction.
+type variant struct {
+	fault    scenario.ProbeFault
+	reaction scenario.Reaction
+}
+
+// variants returns what is tried at each request of a call.
+func variants(call callKind) []variant {
+	all := []variant{
+		{scenario.Turn, scenario.Stays}, {scenario.Turn, scenario.Leaves},
+		{scenario.DelayRequest, scenario.Stays}, {scenario.DelayRequest, scenario.Leaves}, {scenario.DelayRequest, scenario.Overlaps},
+		{scenario.DelayReply, scenario.Stays}, {scenario.DelayReply, scenario.Leaves},
+	}
+	faults := append([]scenario.ProbeFault{
+		scenario.LoseRequest, scenario.LoseReply, scenario.ResetRequest, scenario.ResetReply, scenario.ErrorReply,
+	}, processFaults...)
+	switch call {
+	case acquiring:
+		faults = append(faults, scenario.CancelRequest, scenario.CancelReply)
+	case renewing:
+		all = append(all, variant{scenario.DelayReply, scenario.Overlaps})
+	}
+	for _, f := range faults {
+		all = append(all, variant{fault: f})
+	}
+	return all
+}
+
+// scripts returns the scripts that the subject's abilities allow.
+func (e *engine) scripts() []scenario.Script {
+	all := []scenario.Script{
+		scenario.ScriptTurn, scenario.ScriptWait, scenario.ScriptTakeover, scenario.ScriptHold, scenario.ScriptLongWait, scenario.ScriptExpiry,
+		scenario.ScriptIdle, scenario.ScriptThreads, scenario.ScriptTwoLocks, scenario.ScriptClose,
+	}
+	if e.subject.SharedMode {
+		all = append(all, scenario.ScriptShared, scenario.ScriptReaders)
+	}
+	if e.subject.Downgrades {
+		all = append(all, scenario.ScriptDowngrade)
+	}
+	if e.subject.Reentrant {
+		all = append(all, scenario.ScriptReenter)
+	}
+	return append(all, scenario.QueueScripts(e.subject.SharedMode)...)
+}
+
+// plan records the requests of the scripts without faults, and lists the probes.
+func (e *engine) plan(ctx context.Context) error {
+	scripts := e.scripts()
+	runs, err := e.runEach(ctx, e.samples(filter(scripts, func(s scenario.Script) bool {
+		return slices.ContainsFunc(stepPlans, func(p stepPlan) bool { return p.script == s })
+	})...))
+	if err != nil {
+		return err
+	}
+	for _, script := range scripts {
+		e.entries = append(e.entries, &entry{probe: scenario.Probe{Script: script}})
+	}
+	for _, p := range stepPlans {
+		e.planStep(p, filter(runs, func(r *harness.Result) bool {
+			_, ok := findStep(r, p.step)
+			return ok && r.Scenario.Probe.Script == p.script
+		}))
+	}
+	e.entries = append(e.entries, &entry{probe: scenario.Probe{Script: scenario.ScriptBurst}}, &entry{probe: scenario.Probe{Script: scenario.ScriptTryBurst}})
+	if len(e.Only) > 0 {
+		e.entries = filter(e.entries, func(x *entry) bool {
+			return slices.ContainsFunc(e.Only, func(prefix string) bool { return strings.HasPrefix(x.probe.Name(), prefix) })
+		})
+		if len(e.entries) == 0 {
+			return fmt.Errorf("no probe has a name that begins with %s", strings.Join(e.Only, " or "))
+		}
+	}
+	return nil
+}
+
+// planStep adds the probes of a step, given runs of its script without faults.
+func (e *engine) planStep(p stepPlan, runs []*harness.Result) {
+	if len(runs) == 0 {
+		return
+	}
+	add := func(at scenario.Point, v variant) {
+		e.entries = append(e.entries, &entry{probe: scenario.Probe{Script: p.script, Point: at, Fault: v.fault, Reaction: v.reaction}})
+	}
+	for _, f := range p.between {
+		add(scenario.Point{Step: p.step}, variant{fault: f})
+		if p.call == renewing && (f == scenario.Pause || f == scenario.Partition) {
+			add(scenario.Point{Step: p.step}, variant{f, scenario.Leaves})
+		}
+	}
+	points, requests := e.points(p, runs)
+	call := Call{Step: p.step}
+	for _, q := range requests {
+		call.Ops = append(call.Ops, q.Op)
+	}
+	if len(points) == 0 || e.covered(call, p.like) {
+		return
+	}
+	e.Calls = append(e.Calls, call)
+	for i, at := range points {
+		for _, v := range variants(p.call) {
+			if v.fault == scenario.ErrorReply && requests[i].Opaque {
+				e.unsupported[v.fault] = "the protocol is unknown or encrypted"
+			}
+			add(at, v)
+		}
+	}
+}
+
+// covered reports whether one of the given steps has the same operations as call.
+func (e *engine) covered(call Call, like []scenario.Step) bool {
+	ops := slices.Compact(slices.Clone(call.Ops))
+	return slices.ContainsFunc(e.Calls, func(c Call) bool {
+		return slices.Contains(like, c.Step) && (slices.Equal(c.Ops, call.Ops) || call.Step == scenario.StepTakeover && slices.Equal(slices.Compact(slices.Clone(c.Ops)), ops))
+	})
+}
+
+// maxRepeats is how many requests with the same operation are probed in a step that polls or renews.
+// The second may differ from the first, such as the check after a subscription; later ones do not.
+const maxRepeats = 2
+
+// points returns the requests of a step that occur in all runs, and notes if others occur in some.
+func (e *engine) points(p stepPlan, runs []*harness.Result) (points []scenario.Point, requests []wire.Request) {
+	var samples [][]wire.Request
+	for _, r := range runs {
+		samples = append(samples, filter(stepRequests(r, p.step), func(q wire.Request) bool { return !e.idleOps[q.Op] }))
+	}
+	first, last := samples[0], samples[len(samples)-1]
+	// Writes whose size varies, such as those with a random number as text, are known only by position.
+	bySize := !slices.ContainsFunc(first, func(q wire.Request) bool {
+		return q.Opaque && !slices.ContainsFunc(last, func(other wire.Request) bool { return other.Op == q.Op })
+	})
+	seen, texts := map[string]int{}, map[string]bool{}
+	for _, q := range first {
+		op := q.Op
+		if q.Opaque && !bySize {
+			op = ""
+		}
+		seen[op]++
+		inLast := len(filter(last, func(other wire.Request) bool { return op == "" || other.Op == op }))
+		poll := p.repeats && (op != "" && seen[op] > maxRepeats || seen[op] > maxRepeats*maxRepeats || texts[q.Text] && !q.Opaque && q.Op == requests[len(requests)-1].Op)
+		if seen[op] <= inLast && !poll {
+			texts[q.Text] = true
+			requests = append(requests, q)
+			points = append(points, scenario.Point{Step: p.step, Index: len(requests), Op: op, Nth: seen[op]})
+		}
+	}
+	if !p.repeats && (len(points) < len(first) || len(points) < len(last)) {
+		e.varying = append(e.varying, fmt.Sprintf("%s (%d and %d)", p.step, len(first), len(last)))
+	}
+	return points, requests
+}

@@ -1,0 +1,509 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+const (
+	victim    = scenario.Victim
+	contender = scenario.Contender
+	observer  = scenario.Observer
+)
+
+// findScript returns the function that plays a script.
+func findScript(name scenario.Script) (func(*director), error) {
+	if slices.Contains(scenario.QueueScripts(true), name) {
+		return (*director).playQueue, nil
+	}
+	play, ok := map[scenario.Script]func(*director){
+		scenario.ScriptTurn:      (*director).playTurn,
+		scenario.ScriptHold:      (*director).playHold,
+		scenario.ScriptWait:      (*director).playWait,
+		scenario.ScriptLongWait:  (*director).playLongWait,
+		scenario.ScriptExpiry:    (*director).playExpiry,
+		scenario.ScriptTakeover:  (*director).playTakeover,
+		scenario.ScriptIdle:      (*director).playIdle,
+		scenario.ScriptShared:    (*director).playShared,
+		scenario.ScriptReaders:   (*director).playReaders,
+		scenario.ScriptDowngrade: (*director).playDowngrade,
+		scenario.ScriptReenter:   (*director).playReenter,
+		scenario.ScriptThreads:   (*director).playThreads,
+		scenario.ScriptTwoLocks:  (*director).playTwoLocks,
+		scenario.ScriptClose:     (*director).playClose,
+		scenario.ScriptBurst:     (*director).playBurst,
+		scenario.ScriptTryBurst:  (*director).playBurst,
+	}[name]
+	if !ok {
+		return nil, fmt.Errorf("probe: unknown script %q", name)
+	}
+	return play, nil
+}
+
+// direct runs the probe.
+func (d *director) direct(script func(*director)) {
+	if f := d.probe.Fault; f.BreaksContract() {
+		var err error
+		d.beginFault, d.endFault, err = d.world.breakContract(f, 2*d.period())
+		d.fail(err)
+	}
+	d.fillPermits()
+	script(d)
+	d.endStep()
+	if d.reacting = true; d.hasFired() {
+		d.react()
+	}
+	d.heal()
+	for _, k := range d.claims {
+		d.release(k)
+	}
+	d.endStep()
+}
+
+// fillPermits lets the extra clients hold all permits of a semaphore but one, so that the scripts can
+// treat it as a mutex.
+func (d *director) fillPermits() {
+	for _, k := range d.fillers {
+		d.release(k)
+	}
+	d.fillers = nil
+	for client := scenario.ProbeClients; client < d.run.scenario.Clients; client++ {
+		d.fillers = append(d.fillers, d.acquire(client))
+	}
+}
+
+// warmUpTime is how long a client may need for its first turn, which includes the start of its process.
+const warmUpTime = 2 * startupTime
+
+// warmUp lets each client take a turn on a lock of its own, so that it is connected and has loaded what
+// it needs. It fails with ErrSetup if that does not work.
+func (d *director) warmUp(clients []int) {
+	var claims []*claim
+	for _, client := range clients {
+		claims = append(claims, d.startOn(client, client, subjects.Options{}))
+	}
+	for _, k := range claims {
+		if err := d.firstTurn(k); err != nil && !d.halted() {
+			d.fail(fmt.Errorf("%w: %w", ErrSetup, err))
+		}
+	}
+}
+
+func (d *director) firstTurn(k *claim) error {
+	const attempts = 3 // a lease can expire while a process starts
+	from := d.now()
+	for attempt := 1; ; attempt++ {
+		if k = d.persist(k, warmUpTime); !k.holding() {
+			return d.whyNoGrant(k)
+		}
+		k.beginRelease()
+		if !d.within(warmUpTime, k.done) {
+			return errors.New("a release does not return, even without faults")
+		}
+		err := k.state().err
+		if err == nil {
+			break
+		}
+		if attempt == attempts {
+			return fmt.Errorf("every release fails, even without faults: %w", err)
+		}
+		k = d.startOn(k.client, k.lock, k.opts)
+	}
+	if d.run.sendsRequests && len(d.requests(k.client, min(from, k.state().invoked))) == 0 {
+		return errors.New("the lock was granted without a request to the client's proxy, so no fault reaches it; " +
+			"connect only to the server address that the harness gives, or use the backend none")
+	}
+	return nil
+}
+
+// whyNoGrant returns the error for a first acquire that failed. A waiting acquire may hide the store's
+// error behind its retries, so it tries once more.
+func (d *director) whyNoGrant(k *claim) error {
+	k.cancel()
+	d.within(startupTime, k.returned)
+	k = d.startOn(k.client, k.lock, subjects.Options{Try: true})
+	if d.within(startupTime, k.returned) && k.refused() {
+		return errors.New("a lock that nobody has used is refused as held; pass the lock's name to the library")
+	}
+	return errors.New("a single client cannot acquire the lock without faults" + d.lastError(k.client))
+}
+
+// acquireStep acquires the lock for the victim as a step.
+func (d *director) acquireStep(name scenario.Step, o subjects.Options) *claim {
+	k := &claim{d: d, claimState: claimState{phase: claimDone}}
+	d.step(name, func() { k = d.start(victim, o) })
+	k = d.obtain(k)
+	d.endStep()
+	return k
+}
+
+// callStep makes a call on k's lease as a step.
+func (d *director) callStep(name scenario.Step, k *claim, begin func()) {
+	d.step(name, begin)
+	d.succeed(k, string(name))
+	d.endStep()
+}
+
+// holdStep holds the lock until its first renewal is complete.
+func (d *director) holdStep(name scenario.Step) {
+	d.step(name, nil)
+	if hold := 3 * d.probe.Profile.RenewEvery.D() / 2; name == d.probe.Point.Step {
+		d.within(2*hold, d.hasFired)
+	} else if d.probe.Fault == "" {
+		d.sleep(hold)
+	}
+	d.endStep()
+}
+
+func (d *director) playTurn() {
+	k := d.acquireStep(scenario.StepAcquire, subjects.Options{})
+	d.holdStep(scenario.StepHold)
+	if k.canRenew() {
+		d.callStep(scenario.StepRenew, k, k.beginRenew)
+	}
+	if d.probe.Fault == "" {
+		d.challenge(observer, k)
+	}
+	d.callStep(scenario.StepRelease, k, k.beginRelease)
+	d.expectFree(k)
+	k = d.acquireStep(scenario.StepReacquire, subjects.Options{})
+	d.challenge(observer, k)
+	d.release(k)
+	d.expectFree(k)
+	d.expectSilence()
+}
+
+func (d *director) playShared() {
+	k := d.acquireStep(scenario.StepAcquireShared, subjects.Options{Shared: true})
+	d.holdStep(scenario.StepHoldShared)
+	if d.probe.Fault == "" {
+		d.challenge(observer, k)
+	}
+	d.callStep(scenario.StepReleaseShared, k, k.beginRelease)
+	d.expectFree(k)
+	d.expectSilence()
+}
+
+// holdLeases is the length of a long hold. A lock that fails to renew is taken over in the second
+// lease, and one that renews only once in the third.
+const holdLeases = 3
+
+// holdOut holds k for a number of leases while the contender waits, and then hands the lock over.
+func (d *director) holdOut(k *claim, leases float64) {
+	next := d.start(contender, subjects.Options{})
+	for until := d.now() + time.Duration(leases*float64(d.period())); d.now() < until && !d.superseded(k) && !d.halted(); {
+		if next.done() {
+			next = d.start(contender, subjects.Options{})
+		}
+		if !d.upTo(d.period()/4, next.holding) {
+			d.challenge(observer, nil)
+		}
+	}
+	d.endStep()
+	if d.superseded(k) {
+		d.resolve(d.persist(next, d.expiry()))
+		return
+	}
+	d.release(k)
+	d.release(d.obtain(next))
+}
+
+func (d *director) playHold() {
+	k := d.acquire(victim)
+	d.step(scenario.StepHold, nil)
+	d.holdOut(k, holdLeases)
+	d.expectSilence()
+}
+
+func (d *director) playReaders() {
+	k := d.obtain(d.start(victim, subjects.Options{Shared: true}))
+	d.release(d.obtain(d.start(observer, subjects.Options{Shared: true})))
+	d.challenge(contender, k)
+	d.holdOut(k, holdLeases)
+}
+
+func (d *director) playWait() {
+	holder := d.acquire(contender)
+	k := &claim{d: d, claimState: claimState{phase: claimDone}}
+	d.step(scenario.StepTry, func() { k = d.start(victim, subjects.Options{Try: true}) })
+	d.finish(k)
+	d.endStep()
+	d.release(k)
+	d.step(scenario.StepWait, func() { k = d.start(victim, subjects.Options{}) })
+	d.enqueue(k)
+	if d.probe.Point.Step == scenario.StepWait {
+		d.within(d.brief(), d.hasFired)
+	}
+	d.step(scenario.StepWaiting, nil)
+	d.step(scenario.StepHandOff, holder.beginRelease)
+	k = d.obtain(k)
+	d.endStep()
+	d.finish(holder)
+	d.challenge(observer, k)
+	d.release(k)
+	d.expectFree(k)
+}
+
+// playLongWait keeps the victim waiting for two leases. If the lease is not renewed, the contender
+// releases and acquires again, for as long as it is faster than the victim.
+func (d *director) playLongWait() {
+	holder := d.acquire(contender)
+	k := d.enqueue(d.start(victim, subjects.Options{}))
+	for until := d.now() + 3*d.period()/2; holder.holding() && d.now() < until && !d.upTo(2*d.lease()/3, k.returned) && !d.halted(); {
+		if !d.probe.Profile.Renewed && d.now() < until {
+			d.release(holder)
+			holder = d.attempt(contender)
+		}
+	}
+	d.release(holder)
+	k = d.obtain(k)
+	d.challenge(observer, k)
+	d.holdOut(k, 1.5)
+}
+
+// maxMeasuredLease is how long the harness waits for a takeover if it does not know the lease yet.
+func (d *director) maxMeasuredLease() time.Duration {
+	return max(maxFixedLease, d.patience(contender))
+}
+
+// playExpiry measures the lease: the observer's refusals show how long it lasts at least.
+func (d *director) playExpiry() {
+	const samples = 25 // tries per lease
+	k := d.acquire(victim)
+	if s := k.state(); s.grant != nil {
+		d.validity = s.validity
+	}
+	if d.validity > d.maxMeasuredLease() {
+		d.fail(&LongLeaseError{Lease: d.validity, Known: true})
+	}
+	d.restart()
+	from, limit := d.now(), d.maxMeasuredLease()
+	if d.probe.Profile.Takeover > 0 {
+		d.release(d.acquire(contender))
+		return
+	}
+	next := d.start(contender, subjects.Options{})
+	for !d.halted() && !next.holding() {
+		if d.now()-from > limit {
+			d.fail(&LongLeaseError{Lease: limit})
+		}
+		if next.done() {
+			next = d.start(contender, subjects.Options{})
+		}
+		try := d.attempt(observer)
+		if try.holding() {
+			d.release(try)
+			break
+		}
+		d.upTo(max(d.period(), d.now()-from)/samples, next.returned)
+	}
+	d.release(d.obtain(next))
+}
+
+// LongLeaseError is the error of a probe whose lock has a much longer lease than the ttl. It wraps
+// ErrSetup.
+type LongLeaseError struct {
+	// Lease is the lease if Known is set, and otherwise a lower bound.
+	Lease time.Duration
+	Known bool
+}
+
+func (e *LongLeaseError) Error() string {
+	if e.Known {
+		return fmt.Sprintf("%v: the lease lasts %s", ErrSetup, e.Lease.Round(time.Second))
+	}
+	return fmt.Sprintf("%v: the lock of a crashed holder was not freed within %s", ErrSetup, e.Lease.Round(time.Second))
+}
+
+// Unwrap returns ErrSetup.
+func (e *LongLeaseError) Unwrap() error { return ErrSetup }
+
+func (d *director) playTakeover() {
+	d.acquire(victim)
+	d.restart()
+	d.release(d.obtain(d.startOn(victim, 1, subjects.Options{}))) // connects the new process
+	k := d.acquireStep(scenario.StepTakeover, subjects.Options{})
+	d.challenge(observer, k)
+	d.release(k)
+}
+
+func (d *director) playIdle() {
+	d.release(d.acquire(victim))
+	d.sleep(d.brief())
+	d.step(scenario.StepIdle, nil)
+	d.sleep(d.period())
+	d.endStep()
+	k := d.acquire(victim)
+	d.challenge(observer, k)
+	d.release(k)
+}
+
+// playQueue lets the victim and then the observer queue up behind the contender. Each must get its turn.
+func (d *director) playQueue() {
+	_, modes, _ := strings.Cut(string(d.probe.Script), "-")
+	mode := func(i int) subjects.Options { return subjects.Options{Shared: modes[i] == 'r'} }
+	holder := d.obtain(d.start(contender, mode(0)))
+	waiters := []*claim{d.enqueue(d.start(victim, mode(1))), d.enqueue(d.start(observer, mode(2)))}
+	d.release(holder)
+	for len(waiters) > 0 && !d.halted() {
+		from := d.now()
+		if !d.within(d.patience(observer), func() bool { return slices.ContainsFunc(waiters, (*claim).returned) }) {
+			d.report(Stuck, linearizability.Progress, waiters[0].client, "nobody holds it: stuck",
+				"was not granted the lock within %s, though nobody held it", humanize.Time(int64(d.now()-from)))
+			d.aborted = true
+			return
+		}
+		i := slices.IndexFunc(waiters, (*claim).returned)
+		k := waiters[i]
+		waiters = slices.Delete(waiters, i, i+1)
+		if k.holding() {
+			d.upTo(d.brief(), func() bool { return slices.ContainsFunc(waiters, (*claim).returned) || len(waiters) == 0 })
+			d.release(k)
+		} else if len(waiters) == 0 {
+			d.release(d.obtain(k))
+		}
+	}
+}
+
+func (d *director) playDowngrade() {
+	k := d.acquire(victim)
+	if d.probe.Fault == "" {
+		d.enqueue(d.start(observer, subjects.Options{}))
+	}
+	d.callStep(scenario.StepDowngrade, k, k.beginDowngrade)
+	for _, writer := range d.open(observer) {
+		d.upTo(d.brief(), writer.returned)
+		d.release(writer)
+	}
+	d.challenge(observer, k)
+	d.holdOut(k, 1.5)
+}
+
+func (d *director) playReenter() {
+	k := d.acquire(victim)
+	d.callStep(scenario.StepReenter, k, k.beginReenter)
+	d.challenge(observer, k)
+	d.callStep(scenario.StepReleaseInner, k, k.beginReleaseInner)
+	d.challenge(observer, k)
+	d.holdOut(k, 1.5)
+	k = d.acquire(victim)
+	k.beginReenter()
+	d.finish(k)
+	d.release(k)
+	d.expectFree(k)
+	d.expectSilence()
+}
+
+// playThreads checks that a second thread neither shares nor harms the lease of the first, whether it is
+// refused, gives up or succeeds it.
+func (d *director) playThreads() {
+	first := d.acquire(victim)
+	second := d.attempt(victim)
+	if !second.holding() {
+		second = d.enqueue(d.start(victim, subjects.Options{}))
+	}
+	if second.holding() && !d.outlived(first) {
+		d.symptoms = append(d.symptoms, Symptom{
+			Kind: SharedByThreads, Limitation: true, Property: linearizability.MutualExclusion, Client: victim, At: second.state().granted,
+			Note: "granted to a second thread", Detail: "two threads of the victim held the lock at once",
+		})
+		first.beginRelease() // either release may end both leases
+		return
+	}
+	d.release(second)
+	d.challenge(observer, first)
+	d.holdOut(first, 1.5)
+
+	first = d.acquire(victim)
+	second = d.enqueue(d.start(victim, subjects.Options{}))
+	d.release(first)
+	second = d.obtain(second)
+	d.challenge(observer, second)
+	d.holdOut(second, 1.5)
+}
+
+func (d *director) playTwoLocks() {
+	other := d.obtain(d.startOn(victim, 1, subjects.Options{}))
+	k := d.acquire(victim)
+	d.release(other)
+	d.release(d.obtain(d.startOn(victim, 1, subjects.Options{})))
+	d.challenge(observer, k)
+	d.holdOut(k, 1.5)
+}
+
+func (d *director) playClose() {
+	k, other := d.acquire(victim), d.obtain(d.startOn(contender, 1, subjects.Options{}))
+	waiter := d.enqueue(d.startOn(victim, 1, subjects.Options{}))
+	closable := false
+	k.begin("close", func(ctx context.Context, t *task, _ *grant) error {
+		if _, closable = t.c.currentLocker().(subjects.Closer); closable {
+			t.c.newTask().close(ctx)
+			k.update(func(s *claimState) { s.phase = claimReleasing })
+		}
+		return nil
+	})
+	if d.finish(k); d.halted() || !closable {
+		return
+	}
+	d.reopened = true
+	d.finish(waiter)
+	d.release(other)
+	for lock := range d.run.locks {
+		d.release(d.obtain(d.startOn(observer, lock, subjects.Options{})))
+	}
+	d.expectSilence()
+}
+
+// A burst ends after burstLeases, or after burstTurns acquires per client. In the simulator, a lock has
+// no races but those between its requests, which a few turns cover.
+const (
+	burstLeases   = 3
+	burstTurns    = 5000
+	simBurstTurns = 40
+)
+
+// playBurst finds races that have no request to aim at, such as those between system calls.
+func (d *director) playBurst() {
+	o := subjects.Options{Try: d.probe.Script == scenario.ScriptTryBurst}
+	turns, until := burstTurns, d.now()+burstLeases*d.period()
+	if scenario.Simulated(d.run.scenario.Backend) {
+		turns = simBurstTurns
+	}
+	var running, granted atomic.Int32
+	for index := range scenario.ProbeClients {
+		running.Add(1)
+		d.run.dispatcher.submit(index, func(ctx context.Context, c *client) {
+			defer d.changed.notify()
+			defer running.Add(-1)
+			t := c.newTask()
+			for i := 0; i < turns && d.now() < until && ctx.Err() == nil; i++ {
+				g, err := t.acquireOrError(ctx, 0, o)
+				switch {
+				case g != nil:
+					granted.Add(1)
+					_ = c.rt.Sleep(ctx, c.randomDuration("burst", 2*time.Millisecond))
+					t.release(ctx, g)
+				case !errors.Is(err, lock.ErrHeld):
+					_ = c.rt.Sleep(ctx, c.env.Settings.PollEvery)
+				}
+			}
+		})
+	}
+	limit := burstLeases*d.period() + scenario.ProbeClients*d.patience(observer)
+	if !d.within(limit, func() bool { return running.Load() == 0 }) {
+		d.report(Stuck, linearizability.Progress, observer, "a call never returns", "or another client still waits, after %d grants", granted.Load())
+		d.aborted = true
+	}
+	d.release(d.acquire(observer))
+}
