@@ -40,7 +40,7 @@ type task struct {
 // start creates a client with its lock. It fails only if the subject refuses the settings.
 func (r *run) start(index int, m machine) (*client, error) {
 	c := &client{run: r, m: m, index: index, env: m.env(), grants: map[subjects.Lease]*grant{}}
-	c.env.Observe = observer{c}
+	c.env.Observe = renewalRecorder{c}
 	c.env.Fail = func(err error) {
 		if !c.crashed() {
 			r.fail(fmt.Errorf("client %s: %w", ownerName(index), err))
@@ -213,12 +213,12 @@ func ownerIndex(owner string) int {
 	return -1
 }
 
-// observer records the renewals of a lock.
-type observer struct{ c *client }
+// renewalRecorder records the renewals of a lock.
+type renewalRecorder struct{ c *client }
 
-func (o observer) RenewInvoked(l subjects.Lease) { o.renew(l, history.Invoke, "") }
+func (o renewalRecorder) RenewInvoked(l subjects.Lease) { o.renew(l, history.Invoke, "") }
 
-func (o observer) RenewReturned(l subjects.Lease, err error, lost bool) {
+func (o renewalRecorder) RenewReturned(l subjects.Lease, err error, lost bool) {
 	switch {
 	case err == nil:
 		o.renew(l, history.OK, "")
@@ -231,7 +231,7 @@ func (o observer) RenewReturned(l subjects.Lease, err error, lost bool) {
 
 // renew records a renewal if its grant is known. A lock may begin one before Acquire has
 // returned. Missing renewals make the checks weaker, but never wrong.
-func (o observer) renew(l subjects.Lease, phase history.Phase, detail string) {
+func (o renewalRecorder) renew(l subjects.Lease, phase history.Phase, detail string) {
 	if g := o.c.recordRenewal(l, phase, detail); g != nil {
 		g.poll()
 	}

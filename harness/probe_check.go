@@ -14,7 +14,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
-	"github.com/lockproof/lockproof/sim"
 	"github.com/lockproof/lockproof/wire"
 )
 

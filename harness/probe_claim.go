@@ -144,7 +144,10 @@ func (k *claim) keep(ctx context.Context, t *task) {
 	d := k.d
 	own, next := d.grants.Load(), d.now()+d.lease()/checksPerLease
 	seen := own
-	due := func() bool { s := k.state(); return len(s.calls) > 0 || s.phase == claimDone || d.grants.Load() != seen }
+	due := func() bool {
+		s := k.state()
+		return len(s.calls) > 0 || s.phase == claimDone || d.grants.Load() != seen
+	}
 	for d.changed.wait(t.c.rt, next-d.now(), due) && !k.done() {
 		s := k.state()
 		if len(s.calls) > 0 {

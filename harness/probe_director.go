@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
@@ -46,13 +47,13 @@ type director struct {
 	firedAt atomic.Int64 // 0 until the fault fires
 
 	began, ended time.Duration // without the warm-up
-	history history.Events
-	validity time.Duration // see Outcome.Validity
-	claims   []*claim
-	fillers  []*claim // hold all permits of a semaphore but one
-	steps    []StepSpan
-	symptoms []Symptom
-	firings  []sim.Firing
+	history      history.Events
+	validity     time.Duration // see Outcome.Validity
+	claims       []*claim
+	fillers      []*claim // hold all permits of a semaphore but one
+	steps        []StepSpan
+	symptoms     []Symptom
+	firings      []sim.Firing
 	// beginFault and endFault are set once the fault is prepared or armed.
 	beginFault, endFault func() error
 	healedAt             time.Duration
@@ -61,8 +62,8 @@ type director struct {
 	aborted bool
 	// reopened is set when the script has replaced the victim's locker.
 	reopened bool
-	doubt   string // why the probe may have missed a bug
-	err     error
+	doubt    string // why the probe may have missed a bug
+	err      error
 }
 
 // maxStallExtension is how many times its own length a timeout is extended while the host stalls.

@@ -2,9 +2,11 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/subjects"
 )
 

@@ -1,11 +1,13 @@
 package probe
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 )
 
