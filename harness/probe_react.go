@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
@@ -81,9 +82,12 @@ func (d *director) contend() *claim {
 	if f == scenario.Crash || f.OnServer() && f != scenario.ServerClockAhead {
 		d.heal() // the restart
 	}
+	goesOn := f != scenario.Turn && !holdsBack(f)
+	if goesOn {
+		d.settle(from)
+	}
 	for _, k := range d.open(contender) {
-		if f != scenario.Turn && !holdsBack(f) && k.holding() {
-			d.settle(from) // the victim goes on, and must not get the lock
+		if goesOn && k.holding() {
 			d.challenge(observer, k)
 		}
 		d.release(k)
@@ -176,13 +180,14 @@ func (d *director) resolve(holder *claim) {
 	d.expectAvailable()
 }
 
-// superseded reports whether another client was granted the lock after k's acquire had begun, and k's
-// lease may be older than that grant.
+// superseded reports whether another client was granted the lock since k was, in a conflicting mode.
 func (d *director) superseded(k *claim) bool {
 	s := k.state()
 	return slices.ContainsFunc(d.claims, func(other *claim) bool {
 		o := other.state()
-		return other.client != k.client && other.client < scenario.ProbeClients && other.lock == k.lock && o.grant != nil && o.granted > s.granted
+		rival := other.client != k.client && other.client < scenario.ProbeClients && other.lock == k.lock
+		return rival && s.grant != nil && o.grant != nil && o.granted > s.granted &&
+			(s.grant.event.Mode == history.Exclusive || o.grant.event.Mode == history.Exclusive)
 	})
 }
 
