@@ -26,7 +26,12 @@ type conversation struct {
 
 func converse(t *testing.T) *conversation {
 	t.Helper()
-	s, store := reference.Subject(), memory.New()
+	return converseWith(t, reference.Subject())
+}
+
+func converseWith(t *testing.T, s subjects.Subject) *conversation {
+	t.Helper()
+	store := memory.New()
 	open := s.New
 	s.New = func(env subjects.Env) (subjects.Locker, error) {
 		env.Store = subjects.CASOnly(store)
@@ -129,6 +134,71 @@ func TestServeClockRate(t *testing.T) {
 	if a := c.receive(3); a.Valid == nil || time.Duration(*a.Valid) > 30*time.Second || *a.Valid <= 0 {
 		t.Errorf("%+v", a)
 	}
+}
+
+func TestServeDowngrade(t *testing.T) {
+	c := converseWith(t, reference.Downgrade())
+	c.send(`{"type":"describe","id":1,"protocol":1,"settings":{"ttl_ns":60000000000}}`)
+	if a := c.receive(1); fmt.Sprint(a.Can) != "[renew close shared clock loss downgrade]" {
+		t.Errorf("%+v", a)
+	}
+	c.send(`{"type":"init","id":1,"protocol":1,"owner":"c0","settings":{"ttl_ns":600000000000,"renew_every_ns":100000000000,"poll_every_ns":1000000000,"request_timeout_ns":60000000000}}`)
+	c.receive(1)
+	c.expect(2, `"type":"acquire","lock":"a"`, protocol.OK)
+	c.expect(3, `"type":"acquire","lock":"a","try":true,"shared":true`, protocol.Held)
+	c.expect(4, `"type":"reenter","lease":2`, protocol.Error)
+	c.expect(5, `"type":"downgrade","lease":2`, protocol.OK)
+	c.expect(6, `"type":"check","lease":2`, protocol.Lost)
+	c.expect(7, `"type":"acquire","lock":"a","try":true`, protocol.Held)
+	c.expect(8, `"type":"acquire","lock":"a","try":true,"shared":true`, protocol.OK)
+	c.expect(9, `"type":"release","lease":5`, protocol.OK)
+	c.expect(10, `"type":"release","lease":8`, protocol.OK)
+}
+
+// expect sends a request with the given fields and checks the type of its response.
+func (c *conversation) expect(id int64, fields string, want protocol.ResponseType) protocol.Response {
+	c.t.Helper()
+	c.send(`{"id":%d,%s}`, id, fields)
+	a := c.receive(id)
+	if a.Type != want {
+		c.t.Errorf("%s: got %+v, want %q", fields, a, want)
+	}
+	return a
+}
+
+// nested is a reentrant lock whose token is its depth, and whose first release fails.
+type nested struct {
+	depth    uint64
+	releases int
+}
+
+func (*nested) Acquire(context.Context, string, Options) (Lease, error) {
+	return &nested{depth: 1}, nil
+}
+func (n *nested) Reenter(context.Context) (Lease, error) { return &nested{depth: n.depth + 1}, nil }
+func (n *nested) Token() uint64                          { return n.depth }
+func (*nested) ValidUntil() (time.Duration, bool)        { return 0, false }
+func (*nested) Lost() context.Context                    { return context.Background() }
+
+func (n *nested) Release(context.Context) error {
+	if n.releases++; n.releases == 1 {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+
+func TestServeReenterAndRetriedRelease(t *testing.T) {
+	c := converseWith(t, subjects.Subject{Reentrant: true, New: func(Env) (Locker, error) { return new(nested), nil }})
+	c.send(initLine)
+	c.receive(1)
+	c.expect(2, `"type":"acquire","lock":"a"`, protocol.OK)
+	if a := c.expect(3, `"type":"reenter","lease":2`, protocol.OK); a.Token != 2 {
+		t.Errorf("%+v is not the inner lease", a)
+	}
+	c.expect(4, `"type":"release","lease":3`, protocol.Error)
+	c.expect(5, `"type":"release","lease":3`, protocol.OK)
+	c.expect(6, `"type":"check","lease":2`, protocol.OK)
+	c.expect(7, `"type":"reenter","lease":3`, protocol.Lost)
 }
 
 func TestServeInvalidInput(t *testing.T) {

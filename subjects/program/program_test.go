@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -60,6 +61,12 @@ func (s *script) Close() { close(s.stopped) }
 // Env.Fail, if any.
 func play(t *testing.T, answer func(protocol.Request) []string, f func(t *testing.T, c *program.Client, s *script)) (failed error) {
 	t.Helper()
+	return playWith(t, []protocol.Capability{protocol.CanRenew}, answer, f)
+}
+
+// playWith is like play, for a program with the given capabilities.
+func playWith(t *testing.T, can []protocol.Capability, answer func(protocol.Request) []string, f func(*testing.T, *program.Client, *script)) (failed error) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		started := time.Now()
 		now := func() time.Duration { return time.Since(started) }
@@ -70,7 +77,7 @@ func play(t *testing.T, answer func(protocol.Request) []string, f func(t *testin
 			Owner: "c0", Runtime: rt, Monotonic: clock.Monotonic, Settings: subjects.Settings{TTL: 10 * time.Second},
 			Fail: func(err error) { failed = err }, Observe: nopObserver{},
 		}
-		c := program.Start(env, s, []protocol.Capability{protocol.CanRenew})
+		c := program.Start(env, s, can)
 		f(t, c, s)
 		s.Close()
 		synctest.Wait()
@@ -247,6 +254,54 @@ func TestCheckMustNotFail(t *testing.T) {
 	}
 }
 
+// The workload downgrades any lease that can, so only a declared exclusive lease may.
+func TestOptionalInterfaces(t *testing.T) {
+	for _, can := range [][]protocol.Capability{nil, {protocol.CanRenew}, {protocol.CanDowngrade}, {protocol.CanRenew, protocol.CanDowngrade}} {
+		_ = playWith(t, can, respondWith(`{"type":"ok","id":ID}`), func(t *testing.T, c *program.Client, _ *script) {
+			for _, shared := range []bool{false, true} {
+				l, _ := c.Acquire(t.Context(), "a", subjects.Options{Shared: shared})
+				_, renews := l.(subjects.Renewer)
+				_, downgrades := l.(subjects.Downgrader)
+				if renews != slices.Contains(can, protocol.CanRenew) || downgrades != (slices.Contains(can, protocol.CanDowngrade) && !shared) {
+					t.Errorf("%v, shared %t: renews %t, downgrades %t", can, shared, renews, downgrades)
+				}
+				if _, err := l.(subjects.Reentrant).Reenter(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
+					t.Errorf("%v: Reenter returned %v", can, err)
+				}
+			}
+		})
+	}
+}
+
+func TestReenterAndDowngrade(t *testing.T) {
+	var sent []string
+	failed := playWith(t, []protocol.Capability{protocol.CanReenter, protocol.CanDowngrade}, func(r protocol.Request) []string {
+		sent = append(sent, fmt.Sprint(r.Type, " ", r.ID, " ", r.Lease))
+		if r.Type == protocol.Reenter {
+			return nil // until it is canceled
+		}
+		return respondWith(`{"type":"ok","id":ID,"token":ID}`)(r)
+	}, func(t *testing.T, c *program.Client, _ *script) {
+		outer, _ := c.Acquire(t.Context(), "a", subjects.Options{})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		inner, err := outer.(subjects.Reentrant).Reenter(ctx)
+		if err != nil || inner.Token() != 3 || inner.Release(t.Context()) != nil || outer.Lost().Err() != nil {
+			t.Errorf("Reenter: %v; the outer lease: %v", err, context.Cause(outer.Lost()))
+		}
+		reader, err := outer.(subjects.Downgrader).Downgrade(t.Context())
+		_, again := reader.(subjects.Downgrader)
+		if err != nil || again || reader.Lost().Err() != nil || !errors.Is(context.Cause(outer.Lost()), lock.ErrReleased) {
+			t.Errorf("Downgrade: %v, again %t; the writer: %v", err, again, context.Cause(outer.Lost()))
+		}
+		_ = reader.Release(t.Context())
+	})
+	want := "init 1 0, acquire 2 0, reenter 3 2, cancel 3 0, release 4 3, downgrade 5 2, release 6 5"
+	if got := strings.Join(sent, ", "); failed != nil || got != want {
+		t.Errorf("sent %s (%v), want %s", got, failed, want)
+	}
+}
+
 func TestDescribe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		started := time.Now()
@@ -270,6 +325,24 @@ func TestDescribe(t *testing.T) {
 		}
 		if _, err := describe(`{},"can":["share"]`); err == nil || !strings.Contains(err.Error(), `unknown capability "share"`) {
 			t.Errorf("a misspelled capability: %v", err)
+		}
+		for text, want := range map[string]string{
+			`{},"can":["downgrade"]`: `without "shared"`, `{"holders":2},"permits":3`: "3 permits, but promises 2", `{},"permits":-1`: "-1 permits",
+		} {
+			if _, err := describe(text); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v, want %q", text, err, want)
+			}
+		}
+		for text, want := range map[string]string{
+			`{}`:                     "0 false false false",
+			`{"loss_notice":true}`:   "0 true false false",
+			`{},"can":["reentrant"]`: "0 false true false",
+			`{},"permits":3,"can":["loss","shared","downgrade"]`: "3 true false true",
+		} {
+			d, err := describe(text)
+			if s := d.Subject("x"); err != nil || fmt.Sprint(d.Promises.Holders, s.LossSignal, s.Reentrant, s.Downgrades) != want {
+				t.Errorf("%s: %+v, %v; want holders, loss signal, reentrancy and downgrade to be %s", text, d, err, want)
+			}
 		}
 	})
 }
