@@ -15,4 +15,6 @@
 //
 // Compiled to WebAssembly, the same program runs in the simulator. The lock implements the
 // interfaces of package subjects, but may use its own goroutines, clocks and connections.
+//
+// To test a library on real servers only, the adapter kit in adapters/go/lockproof needs less code.
 package guest

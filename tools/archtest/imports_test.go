@@ -24,6 +24,7 @@ var layers = []layer{
 	{dir: "backends/internal", only: []string{"lock"}},
 	{dir: "backends", only: []string{"lock", "backends/internal"}, external: true},
 	{dir: "backends/connect", only: []string{"lock", "backends", "internal"}, external: true},
+	{dir: "adapters", only: []string{}},
 	{dir: "fault", only: []string{}},
 	{dir: "wire", only: []string{"internal", "fault"}, external: true},
 	{dir: "history", only: []string{"internal"}},

@@ -1,0 +1,599 @@
+// Package lockproof is Lockproof's adapter kit for Go: it makes a lock library testable by locksim.
+//
+//	func main() {
+//		var client *redis.Client
+//		lockproof.Run(lockproof.Adapter[*redislock.Lock]{
+//			Connect: func(env lockproof.Env) error {
+//				client = redis.NewClient(&redis.Options{Addr: env.Address})
+//				return nil
+//			},
+//			TryAcquire: func(ctx context.Context, call *lockproof.Call) (*redislock.Lock, error) {
+//				call.ValidFor(call.TTL)
+//				lock, err := redislock.Obtain(ctx, client, call.Key, call.TTL, nil)
+//				if errors.Is(err, redislock.ErrNotObtained) {
+//					return nil, lockproof.ErrHeld
+//				}
+//				return lock, err
+//			},
+//			Release: func(ctx context.Context, lock *redislock.Lock) error { return lock.Release(ctx) },
+//		})
+//	}
+//
+// The kit speaks the subject protocol (docs/subject-protocol.md) on standard input and output. From
+// Run on, whatever else is written to os.Stdout goes to standard error. It is one file that needs Go
+// 1.22 and only the standard library, so it can be copied into any module.
+package lockproof
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"time"
+	_ "unsafe" // for go:linkname
+)
+
+// Adapter is a lock library under test. L is a lock that is held: whatever Release needs. Each client
+// is a process with one adapter.
+//
+// Set TryAcquire and Release, and of the rest what the library has. An error fails the call and leaves
+// its outcome open; a release that failed may be called again.
+type Adapter[L any] struct {
+	// Name is the library and its version, for reports.
+	Name string
+	// Connect connects to the server. It is called again until it succeeds.
+	Connect func(Env) error
+	// TryAcquire tries once to acquire call.Key, and returns ErrHeld if another client holds it. The
+	// context is canceled only if the caller gives up, so a library may tie its renewals to it.
+	TryAcquire func(context.Context, *Call) (L, error)
+	// Release returns ErrLost if the library says that the lock was no longer held.
+	Release func(context.Context, L) error
+
+	// Acquire is like TryAcquire, but waits in the library's own way. Without it, the kit polls
+	// TryAcquire. After ErrHeld it is called again.
+	Acquire func(context.Context, *Call) (L, error)
+	// LossCallback says that the library reports a loss, and that the adapter then calls Call.Lost.
+	LossCallback bool
+	// IsValid is the library's "do I still hold it?". A holder that gets an error or no answer does
+	// not use the lock.
+	IsValid func(context.Context, L) (bool, error)
+	// Remaining is the time that the library says is left of the lease. It must not block.
+	Remaining func(L) time.Duration
+	// Token returns the fencing token, a positive number.
+	Token func(L) uint64
+	// Shared says that the library has read locks, and that the adapter looks at Call.Shared.
+	Shared bool
+	// Reenter acquires the lock again as its holder. It returns the inner lock, or ErrHeld.
+	Reenter func(context.Context, L, *Call) (L, error)
+	// Downgrade turns an exclusive lock into a shared one. After an error, the lock is released.
+	Downgrade func(context.Context, L, *Call) (L, error)
+	// Permits is the number of holders that a semaphore admits.
+	Permits int
+	// Close closes the client. Set it only if the library says that this releases its locks.
+	Close func() error
+	// NeedsExpiry says that the server must remove keys that have not been written for Env.TTL.
+	NeedsExpiry bool
+	// Promises returns what the library promises beyond mutual exclusion, such as {"tokens": true}.
+	Promises func(Env) map[string]any
+}
+
+var (
+	// ErrHeld means that the lock was not acquired because another client holds it.
+	ErrHeld = errors.New("the lock is held")
+	// ErrLost, from Release, Reenter or Downgrade, means that the lease was already over.
+	ErrLost = errors.New("the lease was lost")
+)
+
+// Env is the settings of a run, and how this client reaches the server.
+type Env struct {
+	Settings `json:"settings"`
+	Server   `json:"server"`
+	// Client and Owner are this client's number and name.
+	Client int    `json:"client"`
+	Owner  string `json:"owner"`
+}
+
+// Settings are what to configure the library with, where it allows that.
+type Settings struct {
+	TTL              time.Duration `json:"ttl_ns"`
+	RenewEvery       time.Duration `json:"renew_every_ns"`
+	PollEvery        time.Duration `json:"poll_every_ns"`
+	RequestTimeout   time.Duration `json:"request_timeout_ns"`
+	MaxClockDriftPPM int64         `json:"max_clock_drift_ppm"`
+}
+
+// Server is how this client reaches the server.
+type Server struct {
+	// Address is this client's proxy, as host:port, and Host and Port are its parts. No fault reaches
+	// a connection to any other address.
+	Address    string `json:"address"`
+	Host, Port string `json:"-"`
+	// Addresses has one proxy for each of several servers.
+	Addresses []string `json:"addresses"`
+	// Directory is shared by all clients if there is no server.
+	Directory string `json:"directory"`
+	// Namespace is the bucket or table of this run, or a prefix for keys.
+	Namespace string `json:"container"`
+	// The credentials are set if the server needs them.
+	User     string            `json:"user"`
+	Password string            `json:"password"`
+	Token    string            `json:"token"`
+	TLS      map[string]string `json:"tls"`
+}
+
+// Call is one attempt to acquire a lock, and the hold that follows if it succeeds.
+type Call struct {
+	Env
+	// Name is the lock's name. Key is the name within Namespace: use it unless the namespace is a
+	// table or bucket.
+	Name, Key string
+	// Shared asks for a read lock. Renew is false if the lease should not be renewed in the background.
+	Shared, Renew bool
+
+	session *session
+	turn    sync.Mutex // held by a release, reenter or downgrade
+
+	// Guarded by session.mu:
+	began, until time.Time // zero if unknown
+	lost         bool
+	leases       []*lease
+}
+
+// Lost is to be called, from any goroutine, when the library reports a loss. If the library cancels a
+// context instead, use context.AfterFunc(ctx, call.Lost).
+func (c *Call) Lost() {
+	if !c.session.lossCallback {
+		fatal("the adapter uses Call.Lost: set LossCallback")
+	}
+	c.session.lose(c)
+}
+
+// ValidFor says, in TryAcquire, that the server grants a lease of this length, so the holder stops in
+// time. The lease counts from before the request, less a margin for clock drift.
+func (c *Call) ValidFor(lease time.Duration) {
+	c.session.mu.Lock()
+	began := c.began
+	c.session.mu.Unlock()
+	if began.IsZero() {
+		fatal("outside TryAcquire, the kit does not know when the request was sent: use Call.ValidSince")
+	}
+	c.ValidSince(began, lease)
+}
+
+// ValidSince is like ValidFor, for Acquire and renewals: sent is a time.Now from before the request.
+func (c *Call) ValidSince(sent time.Time, lease time.Duration) {
+	c.session.mu.Lock()
+	defer c.session.mu.Unlock()
+	c.until = sent.Add(lease - time.Duration(float64(lease)*float64(c.MaxClockDriftPPM)/1e6) - rounding)
+}
+
+func (c *Call) setBegan(t time.Time) {
+	c.session.mu.Lock()
+	defer c.session.mu.Unlock()
+	c.began = t
+}
+
+const (
+	connectEvery    = 200 * time.Millisecond // between attempts to connect
+	connectFailures = 3                      // that an acquire waits through: clients that start together may collide once
+	checkLimit      = 5 * time.Second        // for IsValid: half of what the harness allows for an answer
+	rounding        = time.Millisecond       // of a lease's length by a server that counts in milliseconds
+	messageLimit    = 2000                   // characters of an error, far below the limit of a line
+)
+
+// Run serves the harness until standard input ends, and exits.
+func Run[L any](a Adapter[L]) {
+	if a.TryAcquire == nil || a.Release == nil {
+		fatal("an adapter needs TryAcquire and Release")
+	}
+	out := *os.Stdout
+	*os.Stdout = *os.Stderr // also for a logger that has already taken the pointer
+	s := &server[L]{a, &session{
+		out: json.NewEncoder(&out), lossCallback: a.LossCallback, connectError: errors.New("no answer yet"),
+		cancels: map[int64]context.CancelFunc{}, leases: map[int64]*lease{},
+	}}
+	for in := json.NewDecoder(os.Stdin); ; {
+		var r request
+		if err := in.Decode(&r); errors.Is(err, io.EOF) {
+			os.Exit(0)
+		} else if err != nil {
+			fatal(err)
+		}
+		s.dispatch(r)
+	}
+}
+
+type request struct {
+	Env
+	Type      string `json:"type"`
+	ID        int64  `json:"id"`
+	Lease     int64  `json:"lease"`
+	Lock      string `json:"lock"`
+	Try       bool   `json:"try"`
+	Shared    bool   `json:"shared"`
+	NoRenewal bool   `json:"no_renewal"`
+}
+
+type message = map[string]any
+
+type lease struct {
+	id     int64
+	call   *Call
+	lock   any  // an L
+	ending bool // its release has begun, so a loss is no news. Guarded by session.mu
+}
+
+// session is the part of the server that does not depend on the type of the lock.
+type session struct {
+	env          Env
+	lossCallback bool
+
+	mu           sync.Mutex // also orders the messages
+	out          *json.Encoder
+	cancels      map[int64]context.CancelFunc // of the requests in progress
+	leases       map[int64]*lease
+	connectError error // nil once connected
+	failures     int   // to connect
+}
+
+// send writes a message. s.mu must be held.
+func (s *session) send(m message) {
+	if err := s.out.Encode(m); err != nil {
+		fatal(err)
+	}
+}
+
+// answerLocked answers r. s.mu must be held.
+func (s *session) answerLocked(r request, kind string, m message) {
+	delete(s.cancels, r.ID)
+	m["type"], m["id"] = kind, r.ID
+	s.send(m)
+}
+
+func (s *session) answer(r request, kind string, m message) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.answerLocked(r, kind, m)
+}
+
+func (s *session) refuse(r request, reason string, definite bool) {
+	s.answer(r, "error", message{"message": fmt.Sprintf("%.*s", messageLimit, reason), "definite": definite})
+}
+
+// finish answers a request that grants nothing.
+func (s *session) finish(r request, err error) {
+	switch {
+	case err == nil:
+		s.answer(r, "ok", message{})
+	case errors.Is(err, ErrLost) && r.Lease != 0:
+		s.answer(r, "lost", message{"at_ns": nanotime()})
+	case errors.Is(err, ErrHeld) && (r.Type == "acquire" || r.Type == "reenter"):
+		s.answer(r, "held", message{})
+	default:
+		s.refuse(r, err.Error(), false)
+	}
+}
+
+func (s *session) cancellable(r request) context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cancels[r.ID] = cancel
+	return ctx
+}
+
+func (s *session) cancel(id int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if cancel := s.cancels[id]; cancel != nil {
+		cancel()
+	}
+}
+
+func (s *session) lose(c *Call) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	holding := slices.DeleteFunc(slices.Clone(c.leases), func(l *lease) bool { return l.ending })
+	if c.lost || len(c.leases) > 0 && len(holding) == 0 {
+		return
+	}
+	c.lost = true
+	for _, l := range holding {
+		s.send(message{"type": "lost", "lease": l.id, "at_ns": nanotime()})
+	}
+}
+
+// find returns a lease, or nil if it was released. active means that it is neither lost nor ending.
+func (s *session) find(id int64) (l *lease, active bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l = s.leases[id]
+	return l, l != nil && !l.ending && !l.call.lost
+}
+
+func (s *session) forget(l *lease) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.leases, l.id)
+	l.call.leases = slices.DeleteFunc(l.call.leases, func(other *lease) bool { return other == l })
+}
+
+func (s *session) connection() (failures int, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failures, s.connectError
+}
+
+func (s *session) awaitConnection(ctx context.Context) error {
+	for before, _ := s.connection(); ; sleep(ctx, connectEvery/10) {
+		if failures, err := s.connection(); err == nil || failures >= before+connectFailures || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// server handles the harness's requests. Its goroutines end with the process.
+type server[L any] struct {
+	Adapter[L]
+	*session
+}
+
+func (s *server[L]) dispatch(r request) {
+	switch {
+	case r.Type == "describe":
+		s.describe(r)
+	case r.Type == "init":
+		s.env = r.Env
+		s.env.Host, s.env.Port, _ = net.SplitHostPort(r.Address) // empty without a server
+		if r.Addresses == nil && r.Address != "" {
+			s.env.Addresses = []string{r.Address}
+		}
+		s.answer(r, "ok", message{"protocol": 1})
+		go s.connect()
+	case r.Type == "acquire":
+		go s.acquire(s.cancellable(r), r)
+	case r.Type == "cancel":
+		s.cancel(r.ID)
+	case r.Type == "check":
+		go s.check(r)
+	case r.Type == "release", r.Type == "reenter" && s.Reenter != nil, r.Type == "downgrade" && s.Downgrade != nil:
+		go s.takeTurn(s.cancellable(r), r)
+	case r.Type == "close" && s.Close != nil:
+		go s.close(r)
+	default:
+		s.refuse(r, "the adapter cannot "+r.Type, true)
+	}
+}
+
+func (s *server[L]) describe(r request) {
+	var can []string
+	for ability, has := range map[string]bool{
+		"shared": s.Shared, "loss": s.LossCallback || s.IsValid != nil, "reentrant": s.Reenter != nil,
+		"downgrade": s.Downgrade != nil, "close": s.Close != nil, "expiry": s.NeedsExpiry,
+	} {
+		if has {
+			can = append(can, ability)
+		}
+	}
+	slices.Sort(can)
+	m := message{"protocol": 1, "name": cmp.Or(s.Name, "a lock in Go"), "can": can, "permits": s.Permits}
+	if s.Promises != nil {
+		m["promises"] = s.Promises(r.Env)
+	}
+	s.answer(r, "ok", m)
+}
+
+func (s *server[L]) connect() {
+	for first := true; ; first = false {
+		var err error
+		if s.Connect != nil {
+			err = s.Connect(s.env)
+		}
+		s.mu.Lock()
+		s.connectError = err
+		s.failures++
+		s.mu.Unlock()
+		if err == nil {
+			return
+		}
+		if first {
+			fmt.Fprintln(os.Stderr, "cannot connect:", err)
+		}
+		time.Sleep(connectEvery)
+	}
+}
+
+func (s *server[L]) acquire(ctx context.Context, r request) {
+	if err := s.awaitConnection(ctx); err != nil {
+		s.refuse(r, "cannot connect: "+err.Error(), true)
+		return
+	}
+	key := r.Lock
+	if s.env.Namespace != "" {
+		key = s.env.Namespace + "-" + r.Lock
+	}
+	waits, asked := s.Acquire != nil && !r.Try, false
+	for ; ctx.Err() == nil; sleep(ctx, s.env.PollEvery) {
+		call := &Call{Env: s.env, Name: r.Lock, Key: key, Shared: r.Shared, Renew: !r.NoRenewal, session: s.session}
+		attempt := s.Acquire
+		if !waits {
+			attempt, call.began = s.TryAcquire, time.Now()
+		}
+		lock, err := attempt(ctx, call)
+		call.setBegan(time.Time{})
+		if err == nil {
+			s.grant(r, call, lock)
+			return
+		}
+		if r.Try || !errors.Is(err, ErrHeld) {
+			s.finish(r, err)
+			return
+		}
+		asked = true
+	}
+	s.refuse(r, "the caller gave up", !waits || !asked)
+}
+
+// lockOf returns the adapter's lock. It is nil if L is an interface and the adapter returned nil.
+func (s *server[L]) lockOf(l *lease) L {
+	lock, _ := l.lock.(L)
+	return lock
+}
+
+func (s *server[L]) grant(r request, call *Call, lock L) {
+	l := &lease{id: r.ID, call: call, lock: lock}
+	m := s.validity(l)
+	if s.Token != nil {
+		m["token"] = s.Token(lock)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.leases[l.id], call.leases = l, append(call.leases, l)
+	s.answerLocked(r, "ok", m)
+	if call.lost {
+		s.send(message{"type": "lost", "lease": l.id, "at_ns": nanotime()})
+	}
+}
+
+func (s *server[L]) validity(l *lease) message {
+	m := message{"at_ns": nanotime()}
+	s.mu.Lock()
+	until := l.call.until
+	s.mu.Unlock()
+	if s.Remaining != nil {
+		m["valid_ns"] = s.Remaining(s.lockOf(l))
+	} else if !until.IsZero() {
+		m["valid_ns"] = time.Until(until)
+	}
+	return m
+}
+
+func (s *server[L]) check(r request) {
+	l, active := s.find(r.Lease)
+	if l == nil {
+		s.finish(r, ErrLost)
+		return
+	}
+	m := s.validity(l)
+	if active && s.IsValid != nil && !s.ask(l) {
+		m["valid_ns"] = 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l.call.lost {
+		s.answerLocked(r, "lost", message{"at_ns": nanotime()})
+	} else {
+		s.answerLocked(r, "ok", m)
+	}
+}
+
+// ask calls IsValid, and reports whether it answered in time.
+func (s *server[L]) ask(l *lease) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), checkLimit)
+	defer cancel()
+	answered := make(chan bool, 1)
+	go func() {
+		valid, err := s.IsValid(ctx, s.lockOf(l))
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "IsValid:", err)
+		} else if !valid {
+			s.lose(l.call)
+		}
+		answered <- err == nil
+	}()
+	select {
+	case sure := <-answered:
+		return sure
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// takeTurn handles a release, reenter or downgrade, one at a time for each lock.
+func (s *server[L]) takeTurn(ctx context.Context, r request) {
+	if l, _ := s.find(r.Lease); l != nil {
+		l.call.turn.Lock()
+		defer l.call.turn.Unlock()
+	}
+	switch l, _ := s.find(r.Lease); {
+	case l == nil:
+		s.finish(r, ErrLost)
+	case r.Type == "release":
+		err := s.release(l)
+		if err == nil || errors.Is(err, ErrLost) {
+			s.forget(l)
+		}
+		s.finish(r, err)
+	default:
+		s.derive(ctx, r, l)
+	}
+}
+
+func (s *server[L]) release(l *lease) error {
+	s.mu.Lock()
+	l.ending = true
+	s.mu.Unlock()
+	return s.Release(context.Background(), s.lockOf(l))
+}
+
+// derive answers a reenter or a downgrade.
+func (s *server[L]) derive(ctx context.Context, r request, l *lease) {
+	attempt := s.Reenter
+	if r.Type == "downgrade" {
+		attempt = s.Downgrade
+	}
+	l.call.setBegan(time.Now())
+	lock, err := attempt(ctx, s.lockOf(l), l.call)
+	l.call.setBegan(time.Time{})
+	if r.Type == "downgrade" {
+		if err != nil {
+			_ = s.release(l) // err already leaves the outcome open
+		}
+		s.forget(l)
+	}
+	if err != nil {
+		s.finish(r, err)
+		return
+	}
+	s.grant(r, l.call, lock)
+}
+
+func (s *server[L]) close(r request) {
+	s.mu.Lock()
+	for _, l := range s.leases {
+		l.ending = true
+	}
+	for _, cancel := range s.cancels {
+		cancel()
+	}
+	connected := s.connectError == nil
+	s.mu.Unlock()
+	var err error
+	if connected {
+		err = s.Close()
+	}
+	s.finish(r, err)
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	<-ctx.Done()
+}
+
+func fatal(reason any) {
+	fmt.Fprintln(os.Stderr, "lockproof:", reason)
+	os.Exit(1)
+}
+
+// nanotime reads CLOCK_MONOTONIC, which package time does not reveal. The runtime keeps this name for
+// such uses (go.dev/issue/67401).
+//
+//go:linkname nanotime runtime.nanotime
+func nanotime() int64
