@@ -11,14 +11,16 @@ With --broken it writes without looking at the revision, as many locks do.
 import base64
 import collections
 import json
+import pathlib
 import secrets
 import socket
 import sys
 import time
 
-from program import Cancelled, Held, Lost, Program
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "adapters" / "python"))
+import lockproof
 
-Lease = collections.namedtuple("Lease", "name token until")
+Lease = collections.namedtuple("Lease", "name token")
 
 WRONG_REVISION, NO_MESSAGE = 10071, 10037
 
@@ -43,23 +45,22 @@ def request(address, subject, payload, headers, timeout):
         raise ConnectionError("the server closed the connection")
 
 
-class Lock:
-    def __init__(self, server, owner, settings):
-        self.server, self.owner, self.settings = server, owner, settings
-        self.ttl = settings["ttl_ns"]
-        self.drift = self.ttl * settings["max_clock_drift_ppm"] // 1_000_000
+class Lock(lockproof.Adapter):
+    name = "natslock.py"
+
+    def __init__(self):
         self.seen = {}  # by lock: the last revision, and when it was first seen
 
     def request(self, subject, payload, headers={}):
-        return request(self.server["address"], subject, payload, headers, self.settings["request_timeout_ns"] / 1e9)
+        return request(self.env.address, subject, payload, headers, self.env.request_timeout)
 
     def subject(self, name):
-        return f"$KV.{self.server['container']}.{name}"
+        return f"$KV.{self.env.namespace}.{name}"
 
     def read(self, name):
         """Returns the record and its revision."""
         asked = json.dumps({"last_by_subj": self.subject(name)}).encode()
-        reply = self.request(f"$JS.API.STREAM.MSG.GET.KV_{self.server['container']}", asked)
+        reply = self.request(f"$JS.API.STREAM.MSG.GET.KV_{self.env.namespace}", asked)
         if "error" in reply:
             if reply["error"].get("err_code") == NO_MESSAGE:
                 return {}, 0
@@ -76,55 +77,59 @@ class Lock:
             raise RuntimeError(reply["error"])
         return reply["seq"]
 
-    def acquire(self, name, only_try, cancelled):
-        grant = {"owner": self.owner, "id": secrets.token_hex(8), "ttl_ns": self.ttl}
+    def try_acquire(self, call):
+        return self.acquire(call, only_try=True)
+
+    def acquire(self, call, only_try=False):
+        grant = {"owner": self.env.owner, "id": secrets.token_hex(8), "ttl": self.env.ttl}
         unanswered = None  # when the first write was sent that has no reply, and so may still be applied
         while True:
             try:
-                record, revision = self.read(name)
+                record, revision = self.read(call.name)
                 if record.get("id") == grant["id"]:
-                    return Lease(name, revision, unanswered + self.ttl - self.drift)
-                if self.is_free(name, record, revision):
-                    sent = time.monotonic_ns()
+                    call.valid_for(self.env.ttl, since=unanswered)
+                    return Lease(call.name, revision)
+                if self.is_free(call.name, record, revision):
+                    sent = time.monotonic()
                     try:
-                        token = self.write(name, grant, revision)
+                        token = self.write(call.name, grant, revision)
                     except OSError:
                         unanswered = unanswered or sent
                         raise
                     if token is not None:
-                        return Lease(name, token, sent + self.ttl - self.drift)
-                elif only_try and not unanswered:
-                    raise Held(record["owner"])
+                        call.valid_for(self.env.ttl, since=sent)
+                        return Lease(call.name, token)
+                elif only_try:
+                    return None
             except OSError:
                 if only_try:
                     raise
-            if cancelled.wait(self.settings["poll_every_ns"] / 1e9):
-                if unanswered:
-                    raise TimeoutError("gave up, and a write may still be applied")
-                raise Cancelled("gave up")
+            if call.cancelled.wait(self.env.poll_every):
+                raise TimeoutError("gave up")
 
     def is_free(self, name, record, revision):
-        now = time.monotonic_ns()
+        now = time.monotonic()
         if self.seen.get(name, (None, 0))[0] != revision:
             self.seen[name] = (revision, now)
-        return "owner" not in record or now - self.seen[name][1] > record["ttl_ns"] + self.drift
+        return "owner" not in record or now - self.seen[name][1] > record["ttl"] * (1 + self.env.max_clock_drift)
+
+    def token(self, lease):
+        return lease.token
 
     def release(self, lease):
         if self.write(lease.name, {}, lease.token) is None:
-            raise Lost()
+            raise lockproof.Lost()
 
-
-def promises(settings):
-    margin = settings["ttl_ns"] * settings["max_clock_drift_ppm"] // 1_000_000
-    return {
-        "shortest_lease": f"{settings['ttl_ns'] - margin}ns",
-        "release": "held",
-        "no_retake": True,
-        "end_is_final": True,
-        "tokens": True,
-        "renewal_off": True,  # it never renews
-    }
+    def promises(self):
+        return {
+            "shortest_lease": f"{self.env.ttl * (1 - self.env.max_clock_drift):.9f}s",
+            "release": "held",
+            "no_retake": True,
+            "end_is_final": True,
+            "tokens": True,
+            "renewal_off": True,  # it never renews
+        }
 
 
 if __name__ == "__main__":
-    Program("natslock.py", Lock, promises).run()
+    Lock().run()

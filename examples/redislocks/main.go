@@ -20,76 +20,56 @@ import (
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 
-	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/locktest/guest"
+	"github.com/lockproof/lockproof/adapters/go/lockproof"
 )
 
 func main() {
-	try := map[string]library{"redsync": withRedsync, "redislock": withRedislock}[os.Args[len(os.Args)-1]]
-	if try == nil {
-		log.Fatal("usage: redislocks redsync|redislock")
+	switch os.Args[len(os.Args)-1] {
+	case "redsync":
+		withRedsync()
+	case "redislock":
+		withRedislock()
 	}
-	guest.Main(func(env guest.Env) (guest.Locker, error) {
-		client := redis.NewClient(&redis.Options{Addr: env.Server.Address, Username: env.Server.User, Password: env.Server.Password, ContextTimeoutEnabled: true})
-		return locker{env, client, try}, nil
+	log.Fatal("usage: redislocks redsync|redislock")
+}
+
+var client *redis.Client
+
+func connect(env lockproof.Env) error {
+	client = redis.NewClient(&redis.Options{Addr: env.Address, Username: env.User, Password: env.Password, ContextTimeoutEnabled: true})
+	return nil
+}
+
+func withRedsync() {
+	lockproof.Run(lockproof.Adapter[*redsync.Mutex]{
+		Name: "redsync", Connect: connect,
+		TryAcquire: func(ctx context.Context, call *lockproof.Call) (*redsync.Mutex, error) {
+			m := redsync.New(goredis.NewPool(client)).NewMutex(call.Key, redsync.WithExpiry(call.TTL))
+			err := m.TryLockContext(ctx)
+			if errors.As(err, new(*redsync.ErrTaken)) {
+				return nil, lockproof.ErrHeld
+			}
+			return m, err
+		},
+		Remaining: func(m *redsync.Mutex) time.Duration { return time.Until(m.Until()) },
+		Release: func(ctx context.Context, m *redsync.Mutex) error {
+			_, err := m.UnlockContext(ctx)
+			return err
+		},
 	})
 }
 
-// library tries once to acquire a lock, and returns its expiry.
-type library func(ctx context.Context, client *redis.Client, key string, ttl time.Duration) (until time.Time, unlock func(context.Context) error, err error)
-
-func withRedsync(ctx context.Context, client *redis.Client, key string, ttl time.Duration) (time.Time, func(context.Context) error, error) {
-	m := redsync.New(goredis.NewPool(client)).NewMutex(key, redsync.WithExpiry(ttl))
-	err := m.TryLockContext(ctx)
-	if errors.As(err, new(*redsync.ErrTaken)) {
-		err = &lock.HeldError{Name: key}
-	}
-	return m.Until(), func(ctx context.Context) error {
-		_, err := m.UnlockContext(ctx)
-		return err
-	}, err
+func withRedislock() {
+	lockproof.Run(lockproof.Adapter[*redislock.Lock]{
+		Name: "redislock", Connect: connect,
+		TryAcquire: func(ctx context.Context, call *lockproof.Call) (*redislock.Lock, error) {
+			call.ValidFor(call.TTL) // the library does not track the expiry
+			l, err := redislock.Obtain(ctx, client, call.Key, call.TTL, nil)
+			if errors.Is(err, redislock.ErrNotObtained) {
+				return nil, lockproof.ErrHeld
+			}
+			return l, err
+		},
+		Release: func(ctx context.Context, l *redislock.Lock) error { return l.Release(ctx) },
+	})
 }
-
-// withRedislock tracks the expiry itself, since the library does not. It must count from
-// before the call, because the response may be delayed. The 1% margin allows for Redis's clock
-// and its rounding to milliseconds.
-func withRedislock(ctx context.Context, client *redis.Client, key string, ttl time.Duration) (time.Time, func(context.Context) error, error) {
-	until := time.Now().Add(ttl - ttl/100)
-	held, err := redislock.Obtain(ctx, client, key, ttl, nil)
-	if errors.Is(err, redislock.ErrNotObtained) {
-		err = &lock.HeldError{Name: key}
-	}
-	return until, held.Release, err
-}
-
-type locker struct {
-	env    guest.Env
-	client *redis.Client
-	try    library
-}
-
-func (l locker) Acquire(ctx context.Context, name string, o guest.Options) (guest.Lease, error) {
-	for {
-		until, unlock, err := l.try(ctx, l.client, l.env.Server.Namespace+":"+name, l.env.Settings.TTL)
-		if err == nil {
-			return &lease{l.env.Runtime.Now() + time.Until(until), unlock}, nil
-		}
-		if o.Try {
-			return nil, err
-		}
-		if err := l.env.Runtime.Sleep(ctx, l.env.Settings.PollEvery); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// lease has no fencing token, and does not detect loss.
-type lease struct {
-	until  time.Duration
-	unlock func(context.Context) error
-}
-
-func (l *lease) Token() uint64                     { return 0 }
-func (l *lease) ValidUntil() (time.Duration, bool) { return l.until, true }
-func (l *lease) Lost() context.Context             { return context.Background() }
-func (l *lease) Release(ctx context.Context) error { return l.unlock(ctx) }
