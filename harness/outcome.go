@@ -92,4 +92,8 @@ type StepSpan struct {
 	Step scenario.Step `json:"step"`
 	From time.Duration `json:"from_ns"`
 	To   time.Duration `json:"to_ns"`
+	// The requests of the step are Result.Requests[First:End]. Times would not tell, because in the
+	// simulator much happens at one instant.
+	First int `json:"first_request"`
+	End   int `json:"end_request"`
 }

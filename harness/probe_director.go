@@ -142,7 +142,7 @@ func (d *director) step(name scenario.Step, start func()) {
 	if d.halted() {
 		return
 	}
-	d.steps = append(d.steps, StepSpan{Step: name, From: d.now()})
+	d.steps = append(d.steps, StepSpan{Step: name, From: d.now(), First: len(d.run.requests.Since(d.began))})
 	if name == d.probe.Point.Step && d.probe.Fault != "" && !d.reacting {
 		d.arm()
 		d.reacting = true // the call is made even if the fault has begun
@@ -159,6 +159,7 @@ func (d *director) endStep() {
 	if last < 0 || d.steps[last].To != 0 {
 		return
 	}
+	d.steps[last].End = len(d.run.requests.Since(d.began))
 	d.steps[last].To = d.now()
 	if d.steps[last].Step == d.probe.Point.Step && !d.hasFired() {
 		d.heal()

@@ -114,9 +114,9 @@ func runOneProbe(ctx context.Context, subject subjects.Subject, s scenario.Scena
 
 // forProbes makes r play probes in place of the random workload. It returns the notifier of their
 // directors.
-func (r *run) forProbes(sendsRequests bool) *notifier {
+func (r *run) forProbes(now func() time.Duration, sendsRequests bool) *notifier {
 	changed := new(notifier)
-	r.dispatcher, r.requests, r.sendsRequests = newDispatcher(), wire.NewLog(r.rec.now, changed.notify), sendsRequests
+	r.dispatcher, r.requests, r.sendsRequests = newDispatcher(), wire.NewLog(now, changed.notify), sendsRequests
 	return changed
 }
 
@@ -191,7 +191,7 @@ func (p *Prober) simulate(ctx context.Context, s scenario.Scenario, script func(
 	defer w.Close()
 	r := newRun(settings, p.subject, w.Now)
 	r.service = service
-	d := &director{run: r, probe: *s.Probe, world: simProbeWorld{w}, ctx: ctx, changed: r.forProbes(true)}
+	d := &director{run: r, probe: *s.Probe, world: simProbeWorld{w}, ctx: ctx, changed: r.forProbes(w.Now, true)}
 	w.LogRequests(r.requests)
 	r.dispatcher.submit(observer, func(_ context.Context, c *client) {
 		d.rt = c.rt
@@ -326,7 +326,7 @@ func (p *Prober) takeSession(ctx context.Context) (*session, error) {
 	l.run = newRun(p.scenario, p.subject, l.now)
 	l.health.now, l.health.lease = l.now, p.scenario.TTL.D()
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
-	s := &session{liveRun: l, changed: l.forProbes(!l.external() || p.instance.Address(0) != ""), cold: allClients(p.scenario)}
+	s := &session{liveRun: l, changed: l.forProbes(l.requestTime, !l.external() || p.instance.Address(0) != ""), cold: allClients(p.scenario)}
 	l.endEarly = s.changed.notify
 	err := l.startAll(ctx)
 	if err == nil {

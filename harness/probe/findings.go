@@ -59,6 +59,8 @@ func mechanismOf(r *harness.Result, s harness.Symptom) mechanism {
 		m.call = string(stepPlans[i].call)
 	} else if strings.HasPrefix(m.call, "queue-") {
 		m.call = "queue"
+	} else if p.Script == scenario.ScriptTryBurst {
+		m.call = string(scenario.ScriptBurst)
 	}
 	var during scenario.Step
 	for _, step := range r.Outcome.Steps {
@@ -70,7 +72,7 @@ func mechanismOf(r *harness.Result, s harness.Symptom) mechanism {
 	switch {
 	case m.trigger == serverLies:
 		return mechanism{"server", string(p.Fault), "broken-contract"}
-	case s.Kind == harness.StaleHolder || s.Kind == harness.SharedByThreads || s.Kind == harness.ExpiredGrant:
+	case s.Kind == harness.StaleHolder || s.Kind == harness.SharedByThreads || s.Kind == harness.ExpiredGrant || string(s.Kind) == s.Property:
 		m.call, m.trigger = "lock", anyFault
 	case s.Kind == harness.NeverTold:
 		m.call, m.trigger = string(renewing), anyFault
@@ -92,7 +94,7 @@ func (m mechanism) title() string {
 	}
 	effect, ok := effects[m.symptom]
 	if !ok {
-		effect = "breaks the promise " + string(m.symptom)
+		return "The lock violates " + string(m.symptom)
 	}
 	cause := map[string]string{
 		late: "A late %s", interrupted: "An interrupted %s", canceled: "A canceled %s", serverDown: "A server outage during the %s",
@@ -107,7 +109,6 @@ var titles = map[string]string{
 	"reuse/any/two-holders":                      "After a fault, the client's next lease does not hold",
 	"queue/no-fault/stuck":                       "Queued waiters block each other while the lock is free",
 	"burst/no-fault/two-holders":                 "Plain contention, with no fault, gives two holders",
-	"try-burst/no-fault/two-holders":             "Plain contention, with no fault, gives two holders",
 	"renewal/any/never-told":                     "A holder that lost the lock never gets the loss signal",
 	"lock/any/expired-grant":                     "A waiter is granted a lease that has already expired",
 	"lock/any/stale-holder":                      "A holder whose lease has ended goes on believing in it",
@@ -171,21 +172,25 @@ func leading(r *harness.Result) []harness.Symptom {
 // groups returns the findings so far, in the order of their first probe.
 func (e *engine) groups() []*group {
 	var all []*group
-	// Every probe includes a plain turn and hold. What goes wrong there needs no fault.
-	basic := map[harness.SymptomKind]mechanism{}
+	type occurrence struct {
+		script  scenario.Script
+		symptom harness.SymptomKind
+	}
+	faultless := map[occurrence]mechanism{}
 	for _, x := range e.entries {
 		if x.result == nil || x.is(harness.ProbeUnknown) || x.is(harness.ProbeNotReached) {
 			continue
 		}
 		for _, s := range leading(x.result) {
 			m := mechanismOf(x.result, s)
-			if known, ok := basic[s.Kind]; ok && !s.Limitation {
-				m = known
-			} else if m.trigger == noFault && (x.probe.Script == scenario.ScriptTurn || x.probe.Script == scenario.ScriptHold) {
-				basic[s.Kind] = m
+			// What a script shows without a fault is not due to one. Every probe includes a turn and a hold.
+			for _, script := range []scenario.Script{x.probe.Script, scenario.ScriptHold, scenario.ScriptTurn} {
+				if known, ok := faultless[occurrence{script, m.symptom}]; ok && !s.Limitation {
+					m = known
+				}
 			}
-			if m.call == string(scenario.ScriptTryBurst) {
-				m.call = string(scenario.ScriptBurst)
+			if x.probe.Fault == "" && !s.Limitation {
+				faultless[occurrence{x.probe.Script, m.symptom}] = m
 			}
 			i := slices.IndexFunc(all, func(g *group) bool { return g.mechanism == m && g.limitation == s.Limitation })
 			if i < 0 {
@@ -196,10 +201,24 @@ func (e *engine) groups() []*group {
 			}
 		}
 	}
+	all = filter(all, func(g *group) bool { return !g.mergeInto(all) })
 	for _, g := range all {
 		slices.SortStableFunc(g.entries, func(a, b *entry) int { return g.obscurity(a) - g.obscurity(b) })
 	}
 	return all
+}
+
+// mergeInto moves the entries of a group whose holders lost the lock to the group in which the same cause
+// gave two holders, and reports whether there is one.
+func (g *group) mergeInto(all []*group) bool {
+	i := slices.IndexFunc(all, func(other *group) bool {
+		return g.symptom == harness.LeaseLost && other.mechanism == mechanism{g.call, g.trigger, harness.TwoHolders}
+	})
+	if i >= 0 {
+		all[i].entries = append(all[i].entries, g.entries...)
+		maps.Copy(all[i].symptoms, g.symptoms)
+	}
+	return i >= 0
 }
 
 // obscurity ranks the probes of a group. The clearest was confirmed, shows the group's symptom, and has
@@ -211,7 +230,9 @@ func (g *group) obscurity(x *entry) int {
 		g.symptoms[x].Kind != g.symptom,
 		x.probe.Fault != "" && !slices.ContainsFunc(stepPlans, func(p stepPlan) bool { return p.step == x.probe.Point.Step && string(p.call) == g.call }),
 		x.probe.Fault != "",
-		x.probe.Reaction == scenario.Overlaps,
+		x.probe.Reaction != scenario.Stays,
+		// These show the fewest steps: one late request, or a client that is gone.
+		x.probe.Fault != scenario.DelayRequest && x.probe.Fault != scenario.Crash && x.probe.Fault != scenario.CancelReply,
 	} {
 		if rank *= 2; obscure {
 			rank++

@@ -127,8 +127,8 @@ func (e *engine) interval(r *harness.Result, client int, step harness.StepSpan) 
 	succession := e.Scenario.TTL.D() / 200
 	last, gaps := map[string]time.Duration{}, map[string][]time.Duration{}
 	var most []time.Duration
-	for _, q := range r.Requests {
-		if q.Client != client || q.Background || e.idleOps[q.Op] || q.Sent < step.From || q.Sent > step.To {
+	for _, q := range r.Requests[step.First:step.End] {
+		if q.Client != client || q.Background || e.idleOps[q.Op] || q.Op == "Wait" { // a watch returns when others write
 			continue
 		}
 		if before, ok := last[q.Op]; ok && q.Sent-before > succession {
@@ -155,8 +155,6 @@ func findStep(r *harness.Result, name scenario.Step) (harness.StepSpan, bool) {
 
 // stepRequests returns the victim's requests in a step, without those in the background.
 func stepRequests(r *harness.Result, name scenario.Step) []wire.Request {
-	s, ok := findStep(r, name)
-	return filter(r.Requests, func(q wire.Request) bool {
-		return ok && q.Client == scenario.Victim && !q.Background && q.Sent >= s.From && q.Sent < s.To
-	})
+	s, _ := findStep(r, name)
+	return filter(r.Requests[s.First:s.End], func(q wire.Request) bool { return q.Client == scenario.Victim && !q.Background })
 }

@@ -298,7 +298,7 @@ func (e *engine) announce() {
 }
 
 func estimate(lease time.Duration, probes, workers int) string {
-	return humanize.Time(int64((lease * leasesPerProbe * time.Duration(probes/workers+1)).Round(10 * time.Second)))
+	return (lease * leasesPerProbe * time.Duration(probes/workers+1)).Round(10 * time.Second).String()
 }
 
 // explain adds the remedy to the error about a long lease.
