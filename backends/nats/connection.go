@@ -76,3 +76,24 @@ func (c *connection) check(ctx context.Context) error {
 		return fmt.Errorf("%w: the connection is %s", lock.ErrUnavailable, status)
 	}
 }
+
+// untilDone returns the result of request, or ctx.Err() as soon as ctx is done. If
+// the connection breaks during a request, the client library blocks it until the
+// attempt to reconnect ends, whatever its context.
+func untilDone[T any](ctx context.Context, request func() (*T, error)) (*T, error) {
+	type result struct {
+		resp *T
+		err  error
+	}
+	done := make(chan result, 1)
+	go func() { // exits when ctx is done and the connection attempt has ended
+		resp, err := request()
+		done <- result{resp, err}
+	}()
+	select {
+	case r := <-done:
+		return r.resp, r.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}

@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,11 +52,11 @@ func (s *Store) prepare(ctx context.Context, key string) (name string, err error
 func (s *Store) write(ctx context.Context, name string, header natsgo.Header, value []byte, options ...jetstream.PublishOpt) (uint64, error) {
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	message := &natsgo.Msg{Subject: s.publish + name, Header: header, Data: value}
+	message := &natsgo.Msg{Subject: s.publish + name, Header: header, Data: bytes.Clone(value)} // may outlive the call
 	// No responders means that nothing was written. The library would retry, and
 	// report a timeout if ctx expired in between.
 	options = append(options, jetstream.WithRetryAttempts(0), jetstream.WithExpectStream(s.stream))
-	ack, err := s.js.PublishMsg(ctx, message, options...)
+	ack, err := untilDone(ctx, func() (*jetstream.PubAck, error) { return s.js.PublishMsg(ctx, message, options...) })
 	if err != nil {
 		return 0, writeError(ctx, err)
 	}
@@ -170,7 +171,7 @@ func (s *Store) last(ctx context.Context, name string) (entry, error) {
 	if err != nil {
 		return entry{}, err
 	}
-	resp, err := s.conn.RequestWithContext(ctx, s.get, request)
+	resp, err := untilDone(ctx, func() (*natsgo.Msg, error) { return s.conn.RequestWithContext(ctx, s.get, request) })
 	if err != nil {
 		return entry{}, readError(ctx, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -284,12 +285,26 @@ type hanging struct {
 	first   chan struct{} // holds one token
 	dialing chan struct{}
 	release chan struct{}
+	muted   *atomic.Bool // drops what the client writes
+}
+
+type mutable struct {
+	net.Conn
+	muted *atomic.Bool
+}
+
+func (c mutable) Write(b []byte) (int, error) {
+	if c.muted.Load() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
 }
 
 func (h hanging) Dial(network, address string) (net.Conn, error) {
 	select {
 	case <-h.first:
-		return net.Dial(network, address)
+		conn, err := net.Dial(network, address)
+		return mutable{conn, h.muted}, err
 	case h.dialing <- struct{}{}:
 	case <-h.release:
 	}
@@ -298,14 +313,14 @@ func (h hanging) Dial(network, address string) (net.Conn, error) {
 }
 
 // nats.go holds its mutex while it reconnects, which blocks every call. A request
-// must still return when its context is done.
+// must still return when its context is done, whether it began before or after.
 func TestCancelDuringReconnect(t *testing.T) {
 	srv, err := servers.StartNATS(t.Context(), servers.NATSConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = srv.Stop() })
-	h := hanging{first: make(chan struct{}, 1), dialing: make(chan struct{}), release: make(chan struct{})}
+	h := hanging{first: make(chan struct{}, 1), dialing: make(chan struct{}), release: make(chan struct{}), muted: new(atomic.Bool)}
 	h.first <- struct{}{}
 	js := connect(t, srv, natsgo.SetCustomDialer(h), natsgo.ReconnectWait(time.Millisecond))
 	t.Cleanup(func() { close(h.release) }) // before the connection is closed
@@ -318,8 +333,26 @@ func TestCancelDuringReconnect(t *testing.T) {
 	}
 	t.Cleanup(store.Close)
 	warmUp(t, store)
+	h.muted.Store(true)
+	inFlight, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+	sent, results := js.Conn().Stats().OutMsgs, make(chan error, 2)
+	go func() { _, err := store.Get(inFlight, "a"); results <- err }()
+	go func() { _, err := store.CompareAndSwap(inFlight, "a", "", []byte("v")); results <- err }()
+	storetest.Eventually(t, "both requests are sent", func() bool { return js.Conn().Stats().OutMsgs == sent+2 })
 	srv.Shutdown()
 	<-h.dialing
+	giveUp()
+	for range cap(results) {
+		select {
+		case err := <-results:
+			if !errors.Is(err, context.Canceled) || lock.Definite(err) {
+				t.Errorf("a request in flight: got %v", err)
+			}
+		case <-time.After(storetest.Timeout):
+			t.Fatal("a request in flight did not return")
+		}
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if _, err := store.Get(ctx, "a"); !errors.Is(err, lock.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
