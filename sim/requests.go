@@ -2,9 +2,6 @@ package sim
 
 import (
 	"errors"
-	"fmt"
-	"regexp"
-	"strings"
 
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/wire"
@@ -31,17 +28,7 @@ var methodNames = [...]string{
 
 // request describes a store call for the log.
 func (c *call) request() wire.Request {
-	op := methodNames[c.kind]
-	text := op + " " + c.key
-	switch {
-	case c.kind == opWait && c.old != "":
-		text += " after revision " + string(c.old)
-	case c.old != "":
-		text += " if revision " + string(c.old)
-	case c.kind == opCAS:
-		text += " if absent"
-	}
-	return wire.Request{Client: c.node.index, Op: op, Text: text + valueText(c.value)}
+	return wire.StoreCall(c.node.index, methodNames[c.kind], c.key, string(c.old), c.value)
 }
 
 // replyText describes the reply to a store call for the log.
@@ -57,31 +44,8 @@ func (c *call) replyText() string {
 		return "refused"
 	case c.err != nil:
 		return "connection reset"
-	case c.record.Revision == "":
-		return "done"
 	}
-	return "revision " + string(c.record.Revision) + valueText(c.record.Value)
-}
-
-// longID matches a random id in a record. Its first eight digits are enough to print.
-var longID = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24}\b`)
-
-// maxValueText is the number of characters of a value that fit on a line of a report.
-const maxValueText = 80
-
-// valueText returns ": " and the start of a value on one line, or "" if it is empty.
-func valueText(value []byte) string {
-	if len(value) == 0 {
-		return ""
-	}
-	text := longID.ReplaceAllString(string(value), "$1...")
-	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
-		text = fmt.Sprintf("%+q", text)
-	}
-	if len(text) > maxValueText {
-		text = text[:maxValueText] + "..."
-	}
-	return ": " + text
+	return wire.StoreReply(string(c.record.Revision), c.record.Value)
 }
 
 // framer is the state of a Conn whose requests are logged.
