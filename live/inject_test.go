@@ -217,6 +217,54 @@ func TestInjectCountsOverAllServers(t *testing.T) {
 	}
 }
 
+func TestInjectSelectsWithinPipeline(t *testing.T) {
+	n := newNetwork(t)
+	c := n.connect(0)
+	in := inject(t, n.targets, fault.TargetedPartition, fault.Selector{Op: "DEL", Moment: fault.Sent, Nth: 2})
+	c.command("DEL a", "GET b", "DEL c", "GET d")
+	n.servers[0].expect(t, "a")
+	n.servers[0].expect(t, "b")
+	in.await()
+	in.end()
+	if got := <-n.servers[0].received; !strings.HasPrefix(got, "end: ") {
+		t.Errorf("the server received %q", got)
+	}
+	expectFate(t, n.log.Get(4), "targeted-partition")
+}
+
+func TestInjectReject(t *testing.T) {
+	n := newNetwork(t)
+	c := n.connect(0)
+	in := inject(t, n.targets, fault.TargetedReject, first(fault.Sent))
+	c.command("PING background")
+	n.servers[0].expect(t, "background")
+	c.expectReply("background")
+	c.command("SET rejected", "GET next")
+	if got := c.next(testTimeout); !strings.HasPrefix(got, "-") {
+		t.Fatalf("the client received %q, want an error", got)
+	}
+	in.await()
+	n.servers[0].expect(t, "next")
+	c.expectReply("next")
+	expectFate(t, n.log.Get(3), "targeted-reject replied answered")
+	expectFate(t, n.log.Get(4), "delivered replied answered")
+}
+
+func TestInjectCannotRejectUnknownProtocol(t *testing.T) {
+	s := newLineServer(t)
+	log := wire.NewLog(func() time.Duration { return 1 }, nil)
+	p, err := NewProxy(s.addr, ProxyConfig{Chooser: seeded(), Log: log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	in := inject(t, Targets{Clients: []Client{{Proxies: []*Proxy{p}}}}, fault.TargetedReject, first(fault.Sent))
+	c := dial(t, p)
+	c.send("hello")
+	c.expect("hello")
+	in.expectArmed()
+}
+
 func TestInjectDelayedRequestOutlivesClient(t *testing.T) {
 	n := newNetwork(t)
 	c := n.connect(0)
@@ -224,6 +272,7 @@ func TestInjectDelayedRequestOutlivesClient(t *testing.T) {
 	c.command("DEL late")
 	in.await()
 	abort(c.conn)
+	n.push <- "undeliverable"
 	n.push <- "undeliverable"
 	n.servers[0].expectNothing(t)
 	in.end()

@@ -1,0 +1,48 @@
+package live
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+)
+
+// stateOf returns the state of a process as ps shows it, or 'Z' if it is gone.
+func stateOf(id int) byte {
+	stat, err := os.ReadFile("/proc/" + strconv.Itoa(id) + "/stat")
+	if err != nil {
+		return 'Z'
+	}
+	return stat[bytes.LastIndexByte(stat, ')')+2]
+}
+
+func TestProcessBehindWrapper(t *testing.T) {
+	// The child of the wrapper ignores the end of its input.
+	p, err := StartProcess([]string{"sh", "-c", "sh -c 'echo ready; exec sleep 600'; exit"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Kill()
+	if _, err := p.Receive(); err != nil {
+		t.Fatal(err)
+	}
+	group := p.Group()
+	if len(group) != 2 || p.Memory() == 0 {
+		t.Fatalf("the group is %v and uses %d bytes, want the wrapper and its child", group, p.Memory())
+	}
+	all := func(want byte) func() bool {
+		return func() bool { return !slices.ContainsFunc(group, func(id int) bool { return stateOf(id) != want }) }
+	}
+	p.Stop()
+	eventually(t, "all are stopped", all('T'))
+	p.Continue()
+	eventually(t, "all have resumed", all('S'))
+	p.Stop()
+	eventually(t, "all are stopped again", all('T'))
+	p.Kill()
+	eventually(t, "all have ended", all('Z'))
+	if got := p.Memory(); got != 0 {
+		t.Errorf("a program that has ended uses %d bytes", got)
+	}
+}
