@@ -124,12 +124,12 @@ func suspendsProcess(f fault.Fault) bool {
 	return f.Kind == fault.Pause || f.Kind == fault.TargetedPause || f.Kind == fault.Suspend
 }
 
-// injected is like Faults, but omits targeted faults that never fired in a simulation, and includes
-// the faults that an exploration chose.
+func isTargeted(f fault.Fault) bool { return len(fault.Describe(f.Kind).Moments) > 0 }
+
+// injected is like Faults, but omits targeted faults that never fired, and includes the faults that an
+// exploration chose.
 func (r *Result) injected() fault.Plan {
-	plan := slices.DeleteFunc(slices.Clone(r.Scenario.Plan), func(f fault.Fault) bool {
-		return scenario.Simulated(r.Scenario.Backend) && len(fault.Describe(f.Kind).Moments) > 0
-	})
+	plan := slices.DeleteFunc(slices.Clone(r.Scenario.Plan), isTargeted)
 	for _, s := range r.Firings {
 		s.Fault.Start = s.At.Truncate(time.Microsecond)
 		plan = append(plan, s.Fault)

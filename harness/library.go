@@ -71,7 +71,7 @@ func (l *library) close() {
 func (l *liveRun) bypassed(grants int) bool {
 	needsProxy := func(f fault.Fault) bool {
 		group := fault.Describe(f.Kind).Group
-		return group == fault.Network || group == fault.StoreSide
+		return group == fault.Network || group == fault.StoreSide || group == fault.Targeted
 	}
 	if !l.subject.RealServer || len(l.slots[0].proxies) == 0 || grants == 0 || !slices.ContainsFunc(l.scenario.Plan, needsProxy) {
 		return false
@@ -118,7 +118,7 @@ func proxyProtocol(subject subjects.Subject, s scenario.Scenario, k backend.Kind
 		}
 	}
 	if !single {
-		return "", nil // no need to parse
+		return "", errors.Join(refused...) // no need to parse
 	}
 	return k.Protocol, errors.Join(refused...)
 }

@@ -37,6 +37,10 @@ type incarnation struct {
 	disconnect func()
 	done       chan struct{} // closed when the loop has returned
 
+	// Guarded by slot.program.mu.
+	process *live.Process // nil unless the subject is a program
+	killed  bool
+
 	mu     sync.Mutex
 	client *client // nil before the start
 	ended  bool    // a process that ended before its start is never started
@@ -135,9 +139,7 @@ func (in *incarnation) end(crashed bool) {
 	if crashed && c != nil {
 		c.crash()
 	}
-	if in.slot.run.subject.Program != nil {
-		in.slot.program.kill() // closes its connections as it would without a proxy
-	}
+	in.killProgram()   // closes its connections as it would without a proxy
 	in.library.close() // first, so that the library cannot log out
 	in.runtime.Kill(live.ErrKilled)
 	in.store.Kill(live.ErrKilled)

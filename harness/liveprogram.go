@@ -144,22 +144,25 @@ func (in *incarnation) launch(env subjects.Env) (subjects.Locker, error) {
 	c := program.Start(env, link, described.Can)
 	p := &in.slot.program
 	p.mu.Lock()
-	p.process, p.client = process, c
+	defer p.mu.Unlock()
+	if in.killed { // the client crashed meanwhile
+		process.Kill()
+		return c.Locker(), nil
+	}
+	in.process, p.process, p.client = process, process, c
 	if p.stops > 0 {
 		process.Stop()
 	}
 	c.SetClock(p.skew)
-	p.mu.Unlock()
-	if in.runtime.Context().Err() != nil {
-		process.Kill() // the client crashed meanwhile
-	}
 	return c.Locker(), nil
 }
 
-// kill kills the current process, if there is one.
-func (p *programState) kill() {
+// killProgram kills the incarnation's process, if it has one, and any that it is launching.
+func (in *incarnation) killProgram() {
+	p := &in.slot.program
 	p.mu.Lock()
-	process := p.process
+	process := in.process
+	in.killed = true
 	p.mu.Unlock()
 	if process != nil {
 		process.Kill()

@@ -71,9 +71,10 @@ func (rn *Runner) runLive(ctx context.Context, subject subjects.Subject, s scena
 	l.run = newRun(s, subject, l.now)
 	l.control = rn.control
 	l.health.now, l.health.lease = l.now, s.TTL.D()
-	if l.external() {
+	if l.external() || slices.ContainsFunc(s.Plan, isTargeted) {
 		l.requests = wire.NewLog(l.requestTime, nil)
-	} else if log == LogOperations {
+	}
+	if !l.external() && log == LogOperations {
 		l.run.ops = &opLog{now: l.now}
 	}
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -278,6 +279,12 @@ func (l *liveRun) result(ctx context.Context, end time.Duration, interrupted boo
 	if interrupted {
 		ctx = context.WithoutCancel(ctx)
 	}
+	for _, x := range l.injected {
+		if isTargeted(x.Fault) {
+			r.Firings = append(r.Firings, x)
+		}
+	}
+	allowForPauses(&r.Params, r.Firings)
 	if l.external() { // for other locks, the counts of requests show which calls were undisturbed
 		l.setDisturbed(&r.Params, nil, l.injected)
 	}
@@ -312,6 +319,8 @@ func (l *liveRun) targets() live.Targets {
 			if live.CanStop {
 				c.Stop, c.Continue = s.program.stop, s.program.resume
 			}
+		} else if l.subject.RealServer {
+			c.Clock = nil // a library reads the clock of this process
 		}
 		targets.Clients = append(targets.Clients, c)
 	}

@@ -57,6 +57,28 @@ func TestLiveReferenceOnMemory(t *testing.T) {
 	}
 }
 
+func TestLiveTargetedFaults(t *testing.T) {
+	harness.TakesRealTime(t)
+	s := liveScenario(t, "memory", "none", 300*time.Millisecond, 3*time.Second)
+	var err error
+	s.Plan, err = fault.Parse(`
+		0s +600ms targeted-delay c0 sent:1
+		0s +100ms targeted-crash c1 applied:1
+		0s +600ms targeted-partition c2 answered:1
+		0s        targeted-reject c2 op=Remove sent:1`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := harness.Run(t.Context(), reference.Subject(), s, backend.Memory())
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantNoViolation(t, r)
+	if len(r.Firings) != 3 {
+		t.Errorf("fired %v, want all but the fault at a request that the lock never makes", r.Firings)
+	}
+}
+
 func TestLiveInterruptedRunCleansUp(t *testing.T) {
 	harness.TakesRealTime(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)

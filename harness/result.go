@@ -42,7 +42,7 @@ type Result struct {
 	Requests []wire.Request
 	// Outcome is set for a probe.
 	Outcome *Outcome
-	// Firings are the targeted faults that fired in a simulated run, or the fault of a probe.
+	// Firings are the targeted faults that fired, or the fault of a probe.
 	Firings []sim.Firing
 	// Stuck describes how the subject got stuck, with the stacks of its goroutines; "" if it
 	// did not.

@@ -257,6 +257,11 @@ func allowForVariant(v *scenario.Variant, p *history.Params, firings []sim.Firin
 	if v != nil && v.PreemptEvery > 0 {
 		p.NoticeSlack += 4 * sim.MaxPreempt
 	}
+	allowForPauses(p, firings)
+}
+
+// allowForPauses adds the targeted pauses that fired to p.
+func allowForPauses(p *history.Params, firings []sim.Firing) {
 	for _, x := range firings {
 		if x.Fault.Kind == fault.TargetedPause {
 			p.Faulty = append(p.Faulty, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})

@@ -5,7 +5,7 @@
 //	         └── Store (wraps a subjects.RawStore)  lost requests and replies
 //	               └── SDK ── Proxy ── server       network faults, on TCP connections
 //
-// An [Injector] applies a fault.Plan to all of these.
+// An [Injector] applies a fault.Plan to all of these, and [Targets.Inject] a single fault.
 //
 // # What is real
 //
@@ -23,7 +23,7 @@
 // Network faults act on bytes in a proxy on the loopback interface. [Proxy] describes partitions
 // and holds, and how they differ from packet loss below TCP. LoseRequest, LoseReply,
 // DuplicateRequest and Throttle act on requests: in the Store, or in a proxy that knows the
-// [Protocol].
+// [Protocol]. Targeted faults fire at whichever of the two logs the client's requests.
 //
 // # Guarantees
 //

@@ -30,6 +30,10 @@ func (p Protocol) Injectable(k fault.Kind) (ok bool, reason string) {
 		if p == NATS {
 			return false, "the NATS protocol has no reply that throttles or refuses a request; HTTP does"
 		}
+	case fault.TargetedReject:
+		if p != TLS { // the log recognizes more protocols
+			return true, ""
+		}
 	default:
 		return true, ""
 	}
