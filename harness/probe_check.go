@@ -165,6 +165,25 @@ func (c *probeCheck) overloaded(at time.Duration) bool {
 	return stalled > lease/3
 }
 
+// leaseStart returns the earliest time from which the server may count g's lease. That is shortly before
+// the last request of the acquire, or before the fault if that hit the acquire.
+func (c *probeCheck) leaseStart(g hold) time.Duration {
+	lease := c.probe.Profile.Lease.D()
+	start := g.granted
+	if len(c.Requests) > 0 {
+		start = g.granted - lease/2 // the reply may be to an old request, such as a watch
+	}
+	for _, q := range c.Requests {
+		if q.Client == g.event.Client && q.Sent <= g.granted {
+			start = max(start, q.Sent)
+		}
+	}
+	if c.disturbed(g.event.Client, g.granted) && g.invoked <= c.Params.HealAt {
+		start = min(start, c.firedAt)
+	}
+	return max(g.invoked, start-lease/10)
+}
+
 // earliestExpiry returns the earliest time at which the lease of g can have ended without a bug in the
 // lock and without its holder's knowledge. ok is false if it cannot.
 func (c *probeCheck) earliestExpiry(g hold) (at time.Duration, ok bool) {
@@ -176,10 +195,10 @@ func (c *probeCheck) earliestExpiry(g hold) (at time.Duration, ok bool) {
 		return c.firedAt, true // the lease is tied to a connection, which the fault has broken
 	case !m.Renewed:
 		// The measured lease is a lower bound, but another run may differ by the server's resolution.
-		return g.invoked + min(ttl, m.Lease.D())*9/10, true
+		return c.leaseStart(g) + min(ttl, m.Lease.D())*9/10, true
 	case hit:
 		// The lease may belong to a session, which was last renewed before the acquire.
-		return max(c.firedAt, g.invoked+min(ttl, max(m.Lease.D(), ttl/2))/2), true
+		return max(c.firedAt, c.leaseStart(g)+min(ttl, max(m.Lease.D(), ttl/2))/2), true
 	}
 	return 0, false
 }
@@ -299,7 +318,13 @@ func (c *probeCheck) checkPromises() {
 
 // checkUndisturbed checks that an undisturbed client is granted a valid lease, and keeps it.
 func (c *probeCheck) checkUndisturbed() {
-	m := c.probe.Profile
+	m, recovered := c.probe.Profile, c.Params.End
+	if i := slices.IndexFunc(c.Outcome.Steps, func(s StepSpan) bool { return s.Step == scenario.StepReuse }); i >= 0 && !c.probe.Fault.OnServer() {
+		recovered = c.Outcome.Steps[i].From
+	}
+	if slices.ContainsFunc(c.Outcome.Symptoms, func(s Symptom) bool { return s.Kind == SharedByThreads }) {
+		return // either release may end both leases
+	}
 	for _, g := range c.holds {
 		who, s := scenario.RoleName(g.event.Client), Symptom{Property: linearizability.LeaseKept, Timing: true, Client: g.event.Client, At: g.end}
 		lost := g.endedBy == history.OpLost || g.endedBy == history.OpExpire && m.Renewed
@@ -307,12 +332,12 @@ func (c *probeCheck) checkUndisturbed() {
 			lost, s.At = true, g.releaseFailed
 		}
 		switch {
-		case c.disturbed(g.event.Client, s.At) && (g.invoked <= c.Params.HealAt || g.endedBy != history.OpLost || !m.Renewed):
+		case c.disturbed(g.event.Client, s.At) && g.invoked < recovered:
 			continue
 		case g.endedBy == history.OpExpire && g.end == g.granted:
 			s.Kind, s.Note = ExpiredGrant, "already expired"
 			s.Detail = fmt.Sprintf("the %s waited for %s, and was granted a lease that had already expired", who, humanize.Time(int64(g.granted-g.invoked)))
-		case lost && m.Takeover > 0 && (m.Renewed || s.At-g.invoked < min(c.Scenario.TTL, m.Lease).D()*9/10):
+		case lost && m.Takeover > 0 && (m.Renewed || s.At-c.leaseStart(g) < min(c.Scenario.TTL, m.Lease).D()*9/10):
 			s.Kind, s.Note = LeaseLost, "lost, though undisturbed"
 			s.Detail = fmt.Sprintf("the %s lost the lock %s after its grant, though no fault had hit it since", who, humanize.Time(int64(s.At-g.granted)))
 		default:

@@ -161,7 +161,11 @@ func (d *director) endStep() {
 	}
 	d.steps[last].End = len(d.run.requests.Since(d.began))
 	d.steps[last].To = d.now()
-	if d.steps[last].Step == d.probe.Point.Step && !d.hasFired() {
+	until := d.probe.Point.Step
+	if until == scenario.StepWait {
+		until = scenario.StepHandOff // a watch gets its reply only then
+	}
+	if d.steps[last].Step == until && !d.hasFired() {
 		d.heal()
 	}
 }
@@ -438,7 +442,10 @@ func (d *director) usesLock(since time.Duration) bool {
 func (d *director) expectSilence() {
 	const periods = 3 // longer than a retry of a release, which is pointless once the lease has expired
 	m, from := d.probe.Profile, d.now()
-	gap := max(3*m.RenewEvery.D()/2, min(3*m.PollEvery.D()/2, d.brief()))
+	gap := min(3*m.PollEvery.D()/2, d.brief())
+	if m.RenewEvery > 0 {
+		gap = max(3*m.RenewEvery.D()/2, d.period()/2)
+	}
 	for gap > 0 && !d.halted() {
 		since := d.now()
 		if !d.upTo(gap, func() bool { return d.usesLock(since + 1) }) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/wire"
@@ -167,7 +168,10 @@ func (e *engine) planStep(p stepPlan, runs []*harness.Result) {
 			if v.fault == scenario.ErrorReply && requests[i].Opaque {
 				e.unsupported[v.fault] = "the protocol is unknown or encrypted"
 			}
-			add(at, v)
+			f, _ := scenario.Probe{Point: at, Fault: v.fault}.Injected(0)
+			if f.Selector.Moment != fault.Applied || requests[i].Answered > 0 { // not every request has a reply
+				add(at, v)
+			}
 		}
 	}
 }

@@ -1,0 +1,244 @@
+package probe_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/registry"
+)
+
+// watchable is a simulated store without surprises.
+var watchable = scenario.Scenario{World: &scenario.Variant{Watch: true}}
+
+func run(t *testing.T, subject subjects.Subject, s scenario.Scenario, c probe.Config) *probe.Summary {
+	t.Helper()
+	summary, err := probe.Run(t.Context(), subject, s, c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return summary
+}
+
+func builtIn(t *testing.T, name string) subjects.Subject {
+	t.Helper()
+	subject, err := registry.Find(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return subject
+}
+
+// ids returns the IDs of the violations, or of the limitations.
+func ids(s *probe.Summary, limitations bool) []string {
+	var all []string
+	for _, f := range s.Findings {
+		if f.Limitation == limitations {
+			all = append(all, f.ID)
+		}
+	}
+	return all
+}
+
+func wantVerdict(t *testing.T, s *probe.Summary, want linearizability.Status) {
+	t.Helper()
+	if got, reason := s.Verdict(); got != want {
+		t.Errorf("verdict %s (%s), want %s", got, reason, want)
+		for _, f := range s.Findings {
+			t.Logf("%s in %s: %s", f.ID, f.Probes[0].Scenario.Probe.Name(), f.Symptom.Detail)
+		}
+	}
+}
+
+func TestCorrectLocksPass(t *testing.T) {
+	stale := []string{"lock/any/stale-holder"}
+	for name, c := range map[string]struct {
+		toy         toy
+		limitations []string
+	}{
+		"deadline":              {toy{}, nil},
+		"renewed":               {toy{renews: true}, nil},
+		"watch":                 {toy{watches: true}, nil},
+		"reentrant":             {toy{reentrant: true}, nil},
+		"no deadline":           {toy{noDeadline: true}, stale},
+		"renewed, no deadline":  {toy{renews: true, noDeadline: true}, stale},
+		"loss signal":           {toy{renews: true, noDeadline: true, signals: true}, stale},
+		"one lease for threads": {toy{sharedByThreads: true}, []string{"lock/any/shared-by-threads"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			config := probe.Config{}
+			if c.toy.sharedByThreads {
+				config.Only = []string{"threads"}
+			}
+			s := run(t, c.toy.subject(), watchable, config)
+			wantVerdict(t, s, linearizability.OK)
+			if got := ids(s, true); !slices.Equal(got, c.limitations) {
+				t.Errorf("limitations %q, want %q", got, c.limitations)
+			}
+			if n := s.Count(harness.ProbeNotReached); n > 0 {
+				t.Errorf("%d probes were not reached", n)
+			}
+			m := s.Profile
+			if m.Renewed != c.toy.renews || m.Deadline == c.toy.noDeadline || m.LossSignal != c.toy.signals || (m.RenewEvery > 0) != c.toy.renews {
+				t.Errorf("profile %+v", m)
+			}
+			if ttl := s.Scenario.TTL; m.Lease < ttl*9/10 || m.Lease > ttl || m.Takeover < m.Lease || m.Takeover > ttl*11/10 {
+				t.Errorf("lease %s and takeover %s, with a ttl of %s", m.Lease, m.Takeover, ttl)
+			}
+		})
+	}
+}
+
+func TestBugsAreFoundAndNamed(t *testing.T) {
+	for _, c := range []struct {
+		toy       toy
+		id, probe string
+	}{
+		{toy{readThenRemove: true}, "release/late/two-holders", "release/2/delay-request"},
+		{toy{readThenRemove: true, noDeadline: true}, "release/late/two-holders", ""},
+		{toy{releaseNothing: true}, "turn/no-fault/not-freed", "turn"},
+		{toy{leaseFromFirstTry: true}, "lock/any/expired-grant", ""},
+		{toy{renews: true, noDeadline: true, signals: true, renewalRecreates: true}, "renewal/any/never-told", ""},
+		{toy{renews: true, renewsAfterCancel: true}, "acquire/canceled/stuck", "acquire/1/cancel-reply"},
+		{toy{renews: true, renewsAfterRelease: true}, "turn/no-fault/requests-continue", "turn"},
+		{toy{renews: true, noDeadline: true, renewerDies: true}, "reuse/any/two-holders", ""},
+		{toy{renews: true, renewerDies: true}, "reuse/any/lease-lost", ""},
+		{toy{watches: true, watchesTooLate: true}, "acquire/late/missed-release", "wait/2/turn/leaves"},
+		{toy{hangsAfterError: true}, "release/interrupted/call-hangs", ""},
+		{toy{errorIsSuccess: true, noDeadline: true}, "acquire/interrupted/two-holders", ""},
+		{toy{reentrant: true, innerReleaseFrees: true}, "reenter/no-fault/two-holders", "reenter"},
+		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},
+	} {
+		t.Run(c.id, func(t *testing.T) {
+			t.Parallel()
+			subject := c.toy.subject()
+			s := run(t, subject, watchable, probe.Config{})
+			wantVerdict(t, s, linearizability.Violation)
+			i := slices.IndexFunc(s.Findings, func(f probe.Finding) bool { return f.ID == c.id && !f.Limitation })
+			if i < 0 {
+				t.Fatalf("found only %q", ids(s, false))
+			}
+			f := s.Findings[i]
+			first := f.Probes[0]
+			if name := first.Scenario.Probe.Name(); c.probe != "" && name != c.probe || f.Shown != 3 || f.Runs != 3 {
+				t.Errorf("shown by %s in %d of %d runs, want %s in 3 of 3", name, f.Shown, f.Runs, c.probe)
+			}
+			encoded, err := first.Scenario.Encode()
+			if err != nil {
+				t.Fatal(err)
+			}
+			saved, err := scenario.Decode(encoded)
+			if err != nil {
+				t.Fatal(err)
+			}
+			again, err := harness.Run(t.Context(), subject, saved)
+			if err != nil || again.TraceHash != first.TraceHash || again.Verdict.Verdict != linearizability.Violation {
+				t.Errorf("the replay differs: %v", err)
+			}
+		})
+	}
+}
+
+func TestStrictMakesLimitationsViolations(t *testing.T) {
+	s := run(t, toy{noDeadline: true}.subject(), watchable, probe.Config{Strict: true, Only: []string{"hold/0"}})
+	wantVerdict(t, s, linearizability.Violation)
+	if got := ids(s, false); !slices.Equal(got, []string{"lock/any/stale-holder"}) {
+		t.Errorf("violations %q", got)
+	}
+}
+
+func TestDeclaredLossSignalMustBeGiven(t *testing.T) {
+	subject := toy{renews: true, noDeadline: true}.subject()
+	subject.LossSignal = true
+	if got := ids(run(t, subject, watchable, probe.Config{Only: []string{"hold/0"}}), false); !slices.Equal(got, []string{"renewal/any/never-told"}) {
+		t.Errorf("violations %q", got)
+	}
+}
+
+func TestAcceptedFindingsPassAndNewOnesFail(t *testing.T) {
+	c := probe.Config{Accepted: []string{"release/late/two-holders"}, Only: []string{"release"}}
+	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), linearizability.OK)
+	wantVerdict(t, run(t, toy{readThenRemove: true, hangsAfterError: true}.subject(), watchable, c), linearizability.Violation)
+}
+
+func TestSetupErrors(t *testing.T) {
+	for want, toy := range map[string]toy{
+		"cannot acquire the lock without faults: connection refused": {unreachable: true},
+		"accept that time with --ttl 5m0s":                           {lease: 5 * time.Minute},
+	} {
+		if _, err := probe.Run(t.Context(), toy.subject(), watchable, probe.Config{}); !errors.Is(err, harness.ErrSetup) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want a set-up error with %q", err, want)
+		}
+	}
+	forever := toy{noDeadline: true}.subject()
+	forever.BucketTTL = false
+	if _, err := probe.Run(t.Context(), forever, watchable, probe.Config{}); !errors.Is(err, harness.ErrSetup) || !strings.Contains(err.Error(), "not freed within") {
+		t.Errorf("a lock that never expires: %v", err)
+	}
+	if _, err := probe.Run(t.Context(), toy{}.subject(), watchable, probe.Config{Only: []string{"relaese"}}); err == nil {
+		t.Error("a prefix that selects nothing was accepted")
+	}
+}
+
+func TestInterruptedRunIsNotOK(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	s, err := probe.Run(ctx, toy{}.subject(), watchable, probe.Config{Progress: func(p probe.Progress) {
+		if p.Done == 5 {
+			cancel()
+		}
+	}})
+	if err != nil || !s.Interrupted || len(s.Probes) >= s.Planned {
+		t.Fatalf("%v, %+v", err, s)
+	}
+	wantVerdict(t, s, linearizability.Unknown)
+}
+
+func TestVerdictNeedsEveryFirstRequestReached(t *testing.T) {
+	result := func(index int, status harness.ProbeStatus) *harness.Result {
+		p := &scenario.Probe{Fault: scenario.Turn, Point: scenario.Point{Step: scenario.StepAcquire, Index: index, Nth: 1}}
+		return &harness.Result{Scenario: scenario.Scenario{Probe: p}, Outcome: &harness.Outcome{Status: status}}
+	}
+	ok := result(1, harness.ProbeOK)
+	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(1, harness.ProbeNotReached)}}, linearizability.OK)
+	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(2, harness.ProbeNotReached)}}, linearizability.Unknown)
+	wantVerdict(t, &probe.Summary{Probes: []*harness.Result{ok, result(1, harness.ProbeUnknown)}}, linearizability.Unknown)
+	wantVerdict(t, &probe.Summary{}, linearizability.Unknown)
+}
+
+func TestReferencePasses(t *testing.T) {
+	names, seeds := []string{"reference"}, uint64(1)
+	if slow.Enabled() {
+		names, seeds = []string{"reference", "reference/sessions", "reference/semaphore", "reference/several", "reference/downgrade", "reference/election"}, 4
+	}
+	for _, name := range names {
+		for seed := range seeds {
+			s := run(t, builtIn(t, name), scenario.Scenario{Seed: seed}, probe.Config{})
+			if wantVerdict(t, s, linearizability.OK); len(s.Findings) > 0 {
+				t.Errorf("%s, seed %d: %q", name, seed, ids(s, true))
+			}
+		}
+	}
+}
+
+func TestLiveProbesShareClients(t *testing.T) {
+	slow.Test(t)
+	c := probe.Config{Backends: []backend.Kind{backend.Memory()}, Only: []string{"release", "turn"}}
+	s := run(t, builtIn(t, "reference"), scenario.Scenario{Backend: "memory"}, c)
+	if len(s.Findings) > 0 || s.Count(harness.ProbeOK) == 0 {
+		t.Errorf("findings %q, and %d probes ok", ids(s, false), s.Count(harness.ProbeOK))
+	}
+	if !slices.ContainsFunc(s.NotTested, func(n probe.NotTested) bool { return strings.Contains(n.What, string(scenario.Pause)) }) {
+		t.Errorf("a client in this process cannot be paused, but not tested is only %v", s.NotTested)
+	}
+}

@@ -1,0 +1,237 @@
+package probe_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// toy is a lock in the style of those for Redis: a key that the store expires. Its zero value is correct
+// and has a deadline. Each field changes one thing.
+type toy struct {
+	// Features:
+	renews, noDeadline, signals, watches, reentrant bool
+	// Bugs:
+	readThenRemove     bool // the release is not atomic
+	releaseNothing     bool
+	leaseFromFirstTry  bool
+	renewalRecreates   bool
+	renewsAfterCancel  bool
+	renewsAfterRelease bool
+	renewerDies        bool // a failed renewal stops those of later leases too
+	watchesTooLate     bool // a release between the failed write and the watch is missed
+	hangsAfterError    bool
+	errorIsSuccess     bool
+	sharedByThreads    bool
+	innerReleaseFrees  bool
+	giveUpAfterError   bool // the client never works again
+	// Set-up errors:
+	unreachable bool
+	lease       time.Duration // the reported validity, instead of the ttl
+}
+
+func (t toy) subject() subjects.Subject {
+	return subjects.Subject{
+		Name: "toy", Raw: true, BucketTTL: true, Reentrant: t.reentrant,
+		New: func(env subjects.Env) (subjects.Locker, error) {
+			return &toyClient{toy: t, env: env, held: map[string]*toyLease{}}, nil
+		},
+	}
+}
+
+type toyClient struct {
+	toy
+	env    subjects.Env
+	broken atomic.Bool
+	held   map[string]*toyLease // only with sharedByThreads
+}
+
+type toyLease struct {
+	c     *toyClient
+	name  string
+	value []byte
+	lost  context.Context
+	lose  context.CancelCauseFunc
+	stop  func() // stops the renewals
+
+	mu    sync.Mutex
+	until time.Duration
+}
+
+// call makes a request with a timeout of half a lease.
+func (c *toyClient) call(ctx context.Context, request func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c.env.Runtime.Go(func() {
+		_ = c.env.Runtime.Sleep(ctx, c.env.Settings.TTL/2)
+		cancel()
+	})
+	return request(ctx)
+}
+
+func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+	if c.unreachable || c.giveUpAfterError && c.broken.Load() {
+		return nil, errors.New("connection refused")
+	}
+	rt := c.env.Runtime
+	l := &toyLease{c: c, name: name, value: fmt.Append(nil, rt.Uint64()), stop: func() {}}
+	l.lost, l.lose = context.WithCancelCause(context.Background())
+	if first := c.held[name]; first != nil {
+		l.until, l.value = first.until, first.value
+		return l, nil
+	}
+	for began := rt.Now(); ; {
+		if !c.leaseFromFirstTry {
+			began = rt.Now()
+		}
+		err := c.call(ctx, func(ctx context.Context) error {
+			_, err := c.env.Store.CompareAndSwap(ctx, name, "", l.value)
+			return err
+		})
+		conflict := errors.Is(err, lock.ErrConflict)
+		switch {
+		case err == nil || c.errorIsSuccess && !conflict:
+			l.grant(began)
+			return l, nil
+		case !conflict:
+			if c.broken.Store(true); c.renewsAfterCancel && ctx.Err() != nil {
+				l.grant(began)
+			}
+			return nil, err
+		case o.Try:
+			return nil, &lock.HeldError{Name: name}
+		}
+		if err := c.pause(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// pause waits until the lock may be free.
+func (c *toyClient) pause(ctx context.Context, name string) error {
+	if !c.watches {
+		return c.env.Runtime.Sleep(ctx, c.env.Settings.PollEvery)
+	}
+	free := false
+	_ = c.call(ctx, func(ctx context.Context) error {
+		r, err := c.env.Store.Get(ctx, name)
+		free = errors.Is(err, lock.ErrNotFound)
+		if err == nil {
+			_, err = c.env.Store.(lock.Watcher).Wait(ctx, name, r.Revision)
+		}
+		return err
+	})
+	if free && c.watchesTooLate {
+		return c.env.Runtime.Sleep(ctx, c.env.Settings.TTL)
+	}
+	return ctx.Err()
+}
+
+func (l *toyLease) grant(sent time.Duration) {
+	c := l.c
+	l.extend(sent)
+	if c.sharedByThreads {
+		c.held[l.name] = l
+	}
+	if !c.renews || c.renewerDies && c.broken.Load() {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	join := c.env.Runtime.Go(func() {
+		for c.env.Runtime.Sleep(ctx, c.env.Settings.RenewEvery) == nil && (l.renew() || c.renewsAfterRelease) {
+		}
+	})
+	l.stop = func() {
+		if !c.renewsAfterRelease {
+			cancel()
+			join()
+		}
+	}
+}
+
+func (l *toyLease) extend(sent time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.until = sent + max(l.c.lease, l.c.env.Settings.TTL*99/100)
+}
+
+// renew reports whether the lease may still be held.
+func (l *toyLease) renew() bool {
+	c, sent := l.c, l.c.env.Runtime.Now()
+	err := l.ifOurs(func(ctx context.Context, r lock.Record) error {
+		_, err := c.env.Store.CompareAndSwap(ctx, l.name, r.Revision, l.value)
+		return err
+	}, c.renewalRecreates)
+	switch {
+	case err == nil:
+		l.extend(sent)
+	case errors.Is(err, lock.ErrLost) && c.signals:
+		l.lose(err)
+	default:
+		c.broken.Store(true)
+	}
+	return !errors.Is(err, lock.ErrLost)
+}
+
+// ifOurs calls write with the lock's record, unless that belongs to another lease.
+func (l *toyLease) ifOurs(write func(context.Context, lock.Record) error, orFree bool) error {
+	return l.c.call(context.Background(), func(ctx context.Context) error {
+		r, err := l.c.env.Store.Get(ctx, l.name)
+		free := errors.Is(err, lock.ErrNotFound)
+		switch {
+		case err != nil && !free:
+			return err
+		case string(r.Value) != string(l.value) && !(free && orFree):
+			return lock.ErrLost
+		}
+		return write(ctx, r)
+	})
+}
+
+func (l *toyLease) Token() uint64         { return 0 }
+func (l *toyLease) Lost() context.Context { return l.lost }
+
+func (l *toyLease) ValidUntil() (time.Duration, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.until, !l.c.noDeadline
+}
+
+func (l *toyLease) Release(ctx context.Context) error {
+	c := l.c
+	l.stop()
+	defer l.lose(lock.ErrReleased)
+	if c.sharedByThreads {
+		delete(c.held, l.name)
+	}
+	err := l.ifOurs(func(ctx context.Context, r lock.Record) error {
+		switch {
+		case c.releaseNothing:
+			return nil
+		case c.readThenRemove:
+			return c.env.Store.Remove(ctx, l.name)
+		}
+		return c.env.Store.Delete(ctx, l.name, r.Revision)
+	}, false)
+	if err != nil && !errors.Is(err, lock.ErrLost) && c.hangsAfterError {
+		return c.env.Runtime.Sleep(ctx, time.Hour)
+	}
+	return err
+}
+
+func (l *toyLease) Reenter(context.Context) (subjects.Lease, error) { return innerLease{l}, nil }
+
+type innerLease struct{ *toyLease }
+
+func (l innerLease) Release(context.Context) error {
+	if !l.c.innerReleaseFrees {
+		return nil
+	}
+	return l.ifOurs(func(ctx context.Context, r lock.Record) error { return l.c.env.Store.Delete(ctx, l.name, r.Revision) }, false)
+}
