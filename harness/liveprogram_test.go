@@ -106,3 +106,26 @@ func TestProgramDescribeErrorFailsRun(t *testing.T) {
 		t.Errorf("error %v, want that of the promises", err)
 	}
 }
+
+func TestProgramSurvivesTargetedFaults(t *testing.T) {
+	harness.TakesRealTime(t)
+	kind := backend.Server("locks", startLockServer(t))
+	subject := testProgram(t, "library")
+	s := scenario.Scenario{Subject: subject.Name, Backend: "locks", Clients: 3, TTL: scenario.Duration(300 * time.Millisecond), Duration: scenario.Duration(4 * time.Second), Processes: true}.WithDefaults()
+	var err error
+	s.Plan, err = fault.Parse(`
+		0s +500ms targeted-pause c0 applied:1
+		0s +300ms targeted-crash c1 sent:1
+		0s +500ms targeted-delay c2 sent:1`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := harness.Run(t.Context(), subject, s, kind)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantNoViolation(t, r)
+	if len(r.Firings) != 3 || r.Coverage.Crashes == 0 || len(r.Params.Faulty) != 1 {
+		t.Errorf("fired %v, with %d crashes and the pauses %v", r.Firings, r.Coverage.Crashes, r.Params.Faulty)
+	}
+}

@@ -98,7 +98,7 @@ func TestLiveRejectsUnsupportedFaults(t *testing.T) {
 	s := liveScenario(t, "memory", "none", 300*time.Millisecond, time.Second)
 	for kind, want := range map[fault.Kind]string{
 		fault.Partition: "no proxy", fault.StoreDown: "store", fault.Pause: "cannot be paused individually", fault.LostWrite: "only the simulator",
-		fault.TargetedPause: "chosen moment of a request", fault.ClockStop: "cannot be stopped or set back", fault.RemoveRecord: "no connection of its own",
+		fault.TargetedPause: "a process of its own", fault.ClockStop: "cannot be stopped or set back", fault.RemoveRecord: "no connection of its own",
 		fault.Throttle: "reads from writes",
 	} {
 		f := fault.Fault{Kind: kind, Target: 0, Start: time.Millisecond, Duration: 100 * time.Millisecond}
