@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -271,6 +273,28 @@ func TestNoServerSharesDirectory(t *testing.T) {
 		if _, err := os.Stat(directory); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s is left behind: %v", directory, err)
 		}
+	}
+}
+
+// Each client has a lock of its own, so they overlap.
+func TestLibraryViolationShowsRequests(t *testing.T) {
+	harness.TakesRealTime(t)
+	subject := libraryLock()
+	subject.Promises = func(subjects.Settings) history.Promises { return history.Promises{EndIsFinal: true} }
+	open := subject.New
+	var clients atomic.Int64
+	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+		env.Server.Namespace += fmt.Sprint(clients.Add(1))
+		return open(env)
+	}
+	s := liveScenario(t, "locks", "none", 300*time.Millisecond, 2*time.Second)
+	s.Subject = "library"
+	r, err := (&harness.Runner{Backends: []backend.Kind{backend.Server("locks", startLockServer(t))}}).Run(t.Context(), subject, s, harness.LogNothing)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if steps := fmt.Sprint(harness.Steps(r)); !regexp.MustCompile(`write \d+ bytes -> \d+ bytes`).MatchString(steps) {
+		t.Errorf("the steps show no request: %s", steps)
 	}
 }
 
