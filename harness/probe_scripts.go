@@ -465,21 +465,24 @@ func (d *director) playClose() {
 	d.expectSilence()
 }
 
-// A burst ends after burstLeases, or after burstTurns acquires per client. In the simulator, a lock has
-// no races but those between its requests, which a few turns cover.
-const (
-	burstLeases   = 3
-	burstTurns    = 5000
-	simBurstTurns = 40
-)
+// burstSize returns after how many grants or how much time a burst ends.
+func (d *director) burstSize() (grants int32, limit time.Duration) {
+	switch {
+	case scenario.Simulated(d.run.scenario.Backend):
+		return 100, 3 * d.period() // a simulated lock has no races but those between its requests
+	case d.run.sendsRequests:
+		return 500, 3 * d.period()
+	}
+	// Without requests, only chance finds a race. Its window may be one system call in a turn of
+	// milliseconds, so it takes hundreds of grants.
+	return 2000, 20 * d.period()
+}
 
-// playBurst finds races that have no request to aim at, such as those between system calls.
+// playBurst finds races that have no request to aim at.
 func (d *director) playBurst() {
 	o := subjects.Options{Try: d.probe.Script == scenario.ScriptTryBurst}
-	turns, until := burstTurns, d.now()+burstLeases*d.period()
-	if scenario.Simulated(d.run.scenario.Backend) {
-		turns = simBurstTurns
-	}
+	grants, limit := d.burstSize()
+	from := d.now()
 	var running, granted atomic.Int32
 	for index := range scenario.ProbeClients {
 		running.Add(1)
@@ -487,23 +490,29 @@ func (d *director) playBurst() {
 			defer d.changed.notify()
 			defer running.Add(-1)
 			t := c.newTask()
-			for i := 0; i < turns && d.now() < until && ctx.Err() == nil; i++ {
+			for granted.Load() < grants && d.now() < from+limit && ctx.Err() == nil && d.ctx.Err() == nil {
 				g, err := t.acquireOrError(ctx, 0, o)
+				pause := time.Duration(0)
 				switch {
 				case g != nil:
 					granted.Add(1)
 					_ = c.rt.Sleep(ctx, c.randomDuration("burst", 2*time.Millisecond))
 					t.release(ctx, g)
 				case !errors.Is(err, lock.ErrHeld):
-					_ = c.rt.Sleep(ctx, c.env.Settings.PollEvery)
+					pause = c.env.Settings.PollEvery
+				case d.run.sendsRequests:
+					pause = time.Millisecond // the refusal may have needed no request, and taken no time
 				}
+				_ = c.rt.Sleep(ctx, pause)
 			}
 		})
 	}
-	limit := burstLeases*d.period() + scenario.ProbeClients*d.patience(observer)
-	if !d.within(limit, func() bool { return running.Load() == 0 }) {
+	if !d.within(limit+scenario.ProbeClients*d.patience(observer), func() bool { return running.Load() == 0 }) {
 		d.report(Stuck, linearizability.Progress, observer, "a call never returns", "or another client still waits, after %d grants", granted.Load())
 		d.aborted = true
+	}
+	if !d.run.sendsRequests && granted.Load() < grants/4 && d.world.stalledSince(from) > limit/2 {
+		d.doubt = fmt.Sprintf("the host was so busy that the lock was granted only %d times", granted.Load())
 	}
 	d.release(d.acquire(observer))
 }

@@ -127,12 +127,8 @@ func (e *engine) probe(ctx context.Context) error {
 		return err
 	}
 	e.announce()
-	// Clock faults come late because they need a victim that runs under libfaketime, and faults of the
-	// server last because they run alone.
-	for _, group := range []func(scenario.ProbeFault) bool{
-		func(f scenario.ProbeFault) bool { return !f.OnClock() && !f.OnServer() }, scenario.ProbeFault.OnClock, scenario.ProbeFault.OnServer,
-	} {
-		entries := filter(e.entries, func(x *entry) bool { return group(x.probe.Fault) })
+	for round := range rounds {
+		entries := filter(e.entries, func(x *entry) bool { return roundOf(x.probe) == round })
 		if err := e.runAll(ctx, filter(entries, func(x *entry) bool { return x.result == nil }), e.workers()); err != nil {
 			return err
 		}
@@ -141,6 +137,27 @@ func (e *engine) probe(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// The probes run in rounds.
+const (
+	mainRound   = iota
+	burstRound  // takes all the CPU time that it can get
+	clockRound  // leaves victims that run under libfaketime
+	serverRound // disturbs every client, so its probes run one at a time
+	rounds
+)
+
+func roundOf(p scenario.Probe) int {
+	switch {
+	case p.Script == scenario.ScriptBurst || p.Script == scenario.ScriptTryBurst:
+		return burstRound
+	case p.Fault.OnClock():
+		return clockRound
+	case p.Fault.OnServer():
+		return serverRound
+	}
+	return mainRound
 }
 
 func filter[T any](all []T, keep func(T) bool) []T {
