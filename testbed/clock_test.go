@@ -15,18 +15,18 @@ import (
 )
 
 func TestServerClock(t *testing.T) {
-	for _, name := range []string{"redis", "postgres"} {
+	for _, name := range []string{"redis", "redis-quorum", "postgres"} {
 		t.Run(name, func(t *testing.T) {
-			require.Enabled(t, name)
 			k, err := testbed.Find(name)
 			if err != nil {
 				t.Fatal(err)
 			}
+			require.Enabled(t, k.Server)
 			if open(t, k).Faults().Clock != nil {
 				t.Error("the server has a fake clock that nobody asked for")
 			}
 			instance, err := k.Open(t.Context(), backend.Options{Namespace: fmt.Sprintf("lockproof-%x", lock.SystemRuntime{}.Uint64()), ClockFaults: true})
-			require.Available(t, name, err)
+			require.Available(t, k.Server, err)
 			defer func() {
 				if err := instance.Close(); err != nil {
 					t.Error(err)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/testbed/servers"
@@ -33,7 +34,21 @@ func openRedisQuorum(ctx context.Context, o backend.Options) (backend.Instance, 
 		}
 		q = append(q, server)
 	}
-	return q, nil
+	clock, err := serverClock(ctx, o, q[0].Local())
+	if err != nil {
+		return nil, errors.Join(err, q.Close())
+	}
+	return clockedQuorum{q, clock}, nil
+}
+
+// clockedQuorum is a redisQuorum with Faults.Clock for its first server.
+type clockedQuorum struct {
+	redisQuorum
+	clock func(offset time.Duration) error
+}
+
+func (q clockedQuorum) Faults() backend.Faults {
+	return clockedServer{singleServer{server: q.redisQuorum[0]}, q.clock}.Faults()
 }
 
 func (q redisQuorum) Describe() string {
