@@ -378,7 +378,8 @@ public abstract class Lockproof<L> {
           .with("close", overridden.contains("close")).with("expiry", needsExpiry);
       can.values().removeAll(List.of(false));
       answer(request, "ok", new Json().with("protocol", 1).with("name", name).with("promises", promises())
-          .with("can", can.keySet()).with("permits", permits == 1 ? null : permits));
+          .with("can", can.keySet()).with("permits", permits == 1 ? null : permits)
+          .with("wall_ns", System.currentTimeMillis() * 1_000_000));
     }
 
     void keepConnecting() throws InterruptedException {

@@ -223,7 +223,7 @@ class Server {
     }
     this.answer(request, 'ok', {
       protocol: 1, name: a.name ?? 'a lock in Node', promises: a.promises?.(new Env(request)),
-      can: Object.keys(can).filter(c => can[c]), permits: a.permits,
+      can: Object.keys(can).filter(c => can[c]), permits: a.permits, wall_ns: Date.now() * 1e6,
     })
   }
 

@@ -275,7 +275,8 @@ class _Server:
         }
         permits = {} if a.permits == 1 else {"permits": a.permits}
         name = a.name or type(a).__name__
-        self.answer(request, protocol=1, name=name, promises=a.promises(), can=[c for c in can if can[c]], **permits)
+        self.answer(request, protocol=1, name=name, promises=a.promises(), can=[c for c in can if can[c]],
+                    wall_ns=int(time.time() * 1e9), **permits)
 
     def connect(self):
         while not self.connected:
