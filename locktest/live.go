@@ -39,6 +39,11 @@ func (c *config) runLive(t *testing.T, subject subjects.Subject, faults string) 
 	if err != nil {
 		t.Fatal(err)
 	}
+	if faults == "all" && subject.Program != nil {
+		if err := scenario.ProgramFaultError(fault.ClockOffset, subject.Program); err != nil {
+			t.Logf("not tested: %s and %s: %v", fault.ClockOffset, fault.ClockJump, err)
+		}
+	}
 	base, needsLongHolds := c.complete(scenario.Scenario{
 		Subject: subject.Name, Backend: c.backend.Name, Kinds: kinds, Clients: liveClients, Processes: subject.Program != nil,
 		TTL: scenario.Duration(liveTTL), Duration: scenario.Duration(liveDuration),

@@ -43,6 +43,14 @@ func mustExit(t *testing.T, want int, line string) string {
 
 const runMyLock = "run --subject wasm:mylock.wasm --backend sim:dynamodb --seed 1 --duration 2s --clients 2"
 
+func TestBuildNativeOnly(t *testing.T) {
+	buildMyLock(t)
+	out := mustExit(t, 0, "build ./mylock --native --out bin")
+	if files, _ := filepath.Glob("bin/*"); len(files) != 1 || strings.Contains(out, "wasm") {
+		t.Errorf("built %v:\n%s", files, out)
+	}
+}
+
 func TestBuildSuggestsSubjectsThatExist(t *testing.T) {
 	out := buildMyLock(t)
 	suggested := regexp.MustCompile(`--subject \w+:([^)]+)`).FindAllStringSubmatch(out, -1)
