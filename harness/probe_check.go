@@ -165,6 +165,13 @@ func (c *probeCheck) overloaded(at time.Duration) bool {
 	return stalled > lease/3
 }
 
+// shortestLease returns how long a lease that is not renewed lasts in every run. If the measured lease
+// exceeds the ttl, the server may round expiry times to seconds. A tenth is left for clock drift.
+func (c *probeCheck) shortestLease() time.Duration {
+	measured := c.probe.Profile.Lease.D()
+	return max(min(measured, c.Scenario.TTL.D()), measured-time.Second) * 9 / 10
+}
+
 // leaseStart returns the earliest time from which the server may count g's lease. That is shortly before
 // the last request of the acquire, or before the fault if that hit the acquire.
 func (c *probeCheck) leaseStart(g hold) time.Duration {
@@ -189,13 +196,12 @@ func (c *probeCheck) leaseStart(g hold) time.Duration {
 func (c *probeCheck) earliestExpiry(g hold) (at time.Duration, ok bool) {
 	m, f, ttl := c.probe.Profile, c.probe.Fault, c.Scenario.TTL.D()
 	switch hit := c.disturbed(g.event.Client, g.end) && g.invoked <= c.Params.HealAt && !f.OnClock(); {
-	case m.Deadline:
+	case m.Deadline || m.Permanent:
 		return 0, false
 	case m.Lease.D() < ttl/4 && hit && f != scenario.Turn && f != scenario.DelayRequest && f != scenario.DelayReply:
 		return c.firedAt, true // the lease is tied to a connection, which the fault has broken
 	case !m.Renewed:
-		// The measured lease is a lower bound, but another run may differ by the server's resolution.
-		return c.leaseStart(g) + min(ttl, m.Lease.D())*9/10, true
+		return c.leaseStart(g) + c.shortestLease(), true
 	case hit:
 		// The lease may belong to a session, which was last renewed before the acquire.
 		return max(c.firedAt, c.leaseStart(g)+min(ttl, max(m.Lease.D(), ttl/2))/2), true
@@ -337,7 +343,7 @@ func (c *probeCheck) checkUndisturbed() {
 		case g.endedBy == history.OpExpire && g.end == g.granted:
 			s.Kind, s.Note = ExpiredGrant, "already expired"
 			s.Detail = fmt.Sprintf("the %s waited for %s, and was granted a lease that had already expired", who, humanize.Time(int64(g.granted-g.invoked)))
-		case lost && m.Takeover > 0 && (m.Renewed || s.At-c.leaseStart(g) < min(c.Scenario.TTL, m.Lease).D()*9/10):
+		case lost && m.Takeover > 0 && (m.Renewed || s.At-c.leaseStart(g) < c.shortestLease()):
 			s.Kind, s.Note = LeaseLost, "lost, though undisturbed"
 			s.Detail = fmt.Sprintf("the %s lost the lock %s after its grant, though no fault had hit it since", who, humanize.Time(int64(s.At-g.granted)))
 		default:
@@ -370,7 +376,9 @@ func (c *probeCheck) slowReturn(g hold) bool {
 func (c *probeCheck) conclude() {
 	o := c.Outcome
 	for i := range o.Symptoms {
-		o.Symptoms[i].Limitation = !c.probe.Strict && (o.Symptoms[i].Limitation || c.probe.Fault.BreaksContract() && c.firedAt > 0)
+		s := &o.Symptoms[i]
+		unavoidable := c.probe.Fault.BreaksContract() || c.probe.Profile.Permanent && (s.Kind == Stuck || s.Kind == NoRecovery)
+		s.Limitation = !c.probe.Strict && (s.Limitation || unavoidable && c.firedAt > 0)
 	}
 	slices.SortStableFunc(o.Symptoms, func(a, b Symptom) int { return cmp.Or(a.rank()-b.rank(), cmp.Compare(a.At, b.At)) })
 	status := linearizability.Unknown

@@ -404,8 +404,8 @@ func (d *director) enqueue(k *claim) *claim {
 	return k
 }
 
-// expectFree checks that the lock is free promptly after k's release. Only a refusal counts against
-// it, and only if that comes later than a release in the background could explain.
+// expectFree checks that the lock is free promptly after k's release. Only a failed try counts against
+// it, and only if that began later than a release in the background could explain.
 func (d *director) expectFree(k *claim) {
 	s := k.state()
 	if s.err != nil || s.retired == 0 || d.halted() {
@@ -415,7 +415,7 @@ func (d *director) expectFree(k *claim) {
 		late := d.now()-s.retired-d.world.stalledSince(s.retired) > d.period()/4
 		next := d.attempt(scenario.Observer)
 		switch {
-		case !next.refused():
+		case next.holding() || d.halted():
 			if d.now()-s.retired > d.period()/2 && d.world.stalledSince(s.retired) > d.period()/4 {
 				d.doubt = "the host stalled after a release, so the lease may have expired instead"
 			}

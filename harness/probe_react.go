@@ -66,7 +66,10 @@ func (d *director) overlapCall() {
 	for _, k := range calls {
 		k.cancel()
 	}
-	d.upTo(d.expiry(), d.start(victim, subjects.Options{}).returned)
+	// If the first call has not returned, the next one is another thread's.
+	if !d.probe.Profile.SharedByThreads || d.upTo(d.expiry(), func() bool { return len(d.open(victim)) == 0 }) {
+		d.upTo(d.expiry(), d.start(victim, subjects.Options{}).returned)
+	}
 	d.healAndSettle()
 }
 

@@ -143,8 +143,12 @@ func (d *director) whyNoGrant(k *claim) error {
 func (d *director) acquireStep(name scenario.Step, o subjects.Options) *claim {
 	k := &claim{d: d, claimState: claimState{phase: claimDone}}
 	d.step(name, func() { k = d.start(victim, o) })
+	first := k
 	k = d.obtain(k)
 	d.endStep()
+	if k != first && name != scenario.StepTakeover { // a waiter may give up before a lease has expired
+		d.report(CallFails, linearizability.CallReturns, victim, "fails, though the lock is free", "could not acquire a free lock: %v", first.state().err)
+	}
 	return k
 }
 

@@ -42,7 +42,6 @@ type Prober struct {
 
 	mu   sync.Mutex
 	idle []*session
-	errs []error // from closing sessions
 }
 
 // NewProber opens the backend of s, which gives the settings of all probes. The caller must call Close.
@@ -93,10 +92,10 @@ func (p *Prober) Close() error {
 	p.closeIdle()
 	if p.instance != nil {
 		if err := p.instance.Close(); err != nil {
-			p.errs = append(p.errs, fmt.Errorf("backend %s: %w", p.scenario.Backend, err))
+			return p.secrets.Error(fmt.Errorf("backend %s: %w", p.scenario.Backend, err))
 		}
 	}
-	return p.secrets.Error(errors.Join(p.errs...))
+	return nil
 }
 
 // runOneProbe runs a scenario that has a probe.
@@ -352,18 +351,14 @@ func (p *Prober) popIdle() *session {
 
 // putSession keeps a session for another probe if it is sound, and otherwise closes it.
 func (p *Prober) putSession(s *session, sound bool) {
-	var err error
 	if !sound {
-		err = s.shutdown()
+		_ = s.shutdown() // it fails if a call hangs, which the probe has reported
 		s.closeProxies()
+		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if sound {
-		p.idle = append(p.idle, s)
-	} else if err != nil {
-		p.errs = append(p.errs, err)
-	}
+	p.idle = append(p.idle, s)
 }
 
 func (p *Prober) closeIdle() {

@@ -120,12 +120,16 @@ func (p *Params) Validate() error {
 	return p.Promises.Validate()
 }
 
-// duration is a time.Duration that is encoded as a JSON string, such as "10s".
+// duration is a time.Duration that is encoded as a JSON string, such as "10s". It also reads "forever".
 type duration time.Duration
 
 func (s duration) MarshalText() ([]byte, error) { return []byte(time.Duration(s).String()), nil }
 
 func (s *duration) UnmarshalText(b []byte) error {
+	if string(b) == "forever" {
+		*s = duration(Forever)
+		return nil
+	}
 	d, err := time.ParseDuration(string(b))
 	*s = duration(d)
 	return err

@@ -76,6 +76,8 @@ func mechanismOf(r *harness.Result, s harness.Symptom) mechanism {
 		m.call, m.trigger = "lock", anyFault
 	case s.Kind == harness.NeverTold:
 		m.call, m.trigger = string(renewing), anyFault
+	case p.Profile.Permanent && p.Fault != "" && (s.Kind == harness.Stuck || s.Kind == harness.NoRecovery):
+		return mechanism{"lock", anyFault, "no-expiry"}
 	case m.trigger == clockSkew:
 		m.call = "lock"
 	case harms && during == scenario.StepLateRelease:
@@ -112,6 +114,7 @@ var titles = map[string]string{
 	"renewal/any/never-told":                     "A holder that lost the lock never gets the loss signal",
 	"lock/any/expired-grant":                     "A waiter is granted a lease that has already expired",
 	"lock/any/stale-holder":                      "A holder whose lease has ended goes on believing in it",
+	"lock/any/no-expiry":                         "A fault leaves the lock held, since it never expires",
 	"lock/any/shared-by-threads":                 "Threads of one client do not exclude each other",
 	"server/server-clock-ahead/broken-contract":  "If the server's clock jumps, leases end early",
 	"server/server-loses-writes/broken-contract": "If a failover loses a write, the lock is granted twice",
@@ -134,6 +137,8 @@ func (e *engine) advice(m mechanism) string {
 	switch {
 	case m.symptom == harness.SharedByThreads:
 		return "Give each thread its own client, or put a local mutex in front of the lock."
+	case e.Profile.Permanent && m.call == "lock":
+		return "Provide a way for an operator to free the lock."
 	case m.call == "server" && m.trigger == string(scenario.ServerClockAhead):
 		return "Let the server's clock be slewed and never stepped, or check fencing tokens."
 	case m.call == "server":

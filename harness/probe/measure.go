@@ -26,21 +26,26 @@ func (e *engine) samples(scripts ...scenario.Script) []scenario.Probe {
 // measure sets the profile. It measures the lease first, because the other scripts are timed by it. A
 // busy host makes every time longer, so of two samples the shorter counts.
 func (e *engine) measure(ctx context.Context) error {
-	results, err := e.runEach(ctx, e.samples(scenario.ScriptExpiry))
+	promises := e.Scenario.Promises(e.subject)
+	m := scenario.Profile{Permanent: true, Renewed: true, Lease: e.Scenario.TTL, Takeover: e.Scenario.TTL, Tokens: promises.Tokens}
+	if promises.ShortestLease < history.Forever {
+		results, err := e.runEach(ctx, e.samples(scenario.ScriptExpiry))
+		if err != nil {
+			return err
+		}
+		m = scenario.Profile{}
+		for _, r := range results {
+			measureLease(&m, r)
+		}
+		m.Lease = min(m.Lease, m.Takeover)
+	}
+	e.Profile = m
+
+	results, err := e.runEach(ctx, append(e.samples(scenario.ScriptHold, scenario.ScriptWait, scenario.ScriptIdle), scenario.Probe{Script: scenario.ScriptThreads}))
 	if err != nil {
 		return err
 	}
-	var m scenario.Profile
-	for _, r := range results {
-		measureLease(&m, r)
-	}
-	m.Lease = min(m.Lease, m.Takeover)
-	e.Profile, e.Server = m, results[0].Server
-
-	if results, err = e.runEach(ctx, e.samples(scenario.ScriptHold, scenario.ScriptWait, scenario.ScriptIdle)); err != nil {
-		return err
-	}
-	e.idleOps = map[string]bool{}
+	e.Server, e.idleOps = results[0].Server, map[string]bool{}
 	for _, r := range results {
 		for _, q := range stepRequests(r, scenario.StepIdle) {
 			e.idleOps[q.Op] = e.idleOps[q.Op] || q.Opaque
@@ -50,6 +55,8 @@ func (e *engine) measure(ctx context.Context) error {
 		switch r.Scenario.Probe.Script {
 		case scenario.ScriptHold:
 			e.measureHold(&m, r)
+		case scenario.ScriptThreads:
+			m.SharedByThreads = slices.ContainsFunc(r.Outcome.Symptoms, func(s harness.Symptom) bool { return s.Kind == harness.SharedByThreads })
 		case scenario.ScriptWait:
 			// A waiter that polls may just have been lucky, so here the longer sample counts.
 			if s, ok := findStep(r, scenario.StepHandOff); ok {
@@ -57,7 +64,7 @@ func (e *engine) measure(ctx context.Context) error {
 			}
 		}
 	}
-	m.LossSignal = e.subject.LossSignal || e.Scenario.Promises(e.subject).LossNotice
+	m.LossSignal = e.subject.LossSignal || promises.LossNotice
 	e.Profile = m
 	return nil
 }

@@ -98,6 +98,9 @@ func (e *engine) scripts() []scenario.Script {
 		scenario.ScriptTurn, scenario.ScriptWait, scenario.ScriptTakeover, scenario.ScriptHold, scenario.ScriptLongWait, scenario.ScriptExpiry,
 		scenario.ScriptIdle, scenario.ScriptThreads, scenario.ScriptTwoLocks, scenario.ScriptClose,
 	}
+	if e.Profile.Permanent {
+		all = filter(all, func(s scenario.Script) bool { return s != scenario.ScriptTakeover && s != scenario.ScriptExpiry })
+	}
 	if e.subject.SharedMode {
 		all = append(all, scenario.ScriptShared, scenario.ScriptReaders)
 	}

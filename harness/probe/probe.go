@@ -58,11 +58,10 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c C
 		return nil, err
 	}
 	err = e.probe(ctx)
-	closeErr := e.prober.Close()
-	if e.Interrupted = ctx.Err() != nil; e.Interrupted {
-		err, closeErr = nil, nil
+	if err := e.prober.Close(); err != nil {
+		e.Notes = append(e.Notes, "the clean-up failed: "+err.Error())
 	}
-	if err := errors.Join(err, closeErr); err != nil {
+	if e.Interrupted = ctx.Err() != nil; err != nil && !e.Interrupted {
 		return nil, e.explain(err)
 	}
 	e.summarize()
@@ -325,7 +324,7 @@ func (e *engine) explain(err error) error {
 	if !ok {
 		return err
 	}
-	remedy := "pass the ttl of the settings to the library, or give its lease as the ttl"
+	remedy := `pass the ttl of the settings to the library, or give its lease with --ttl. If it has no expiry, promise a shortest_lease of "forever"`
 	if long.Known {
 		remedy = fmt.Sprintf("pass the ttl of the settings to the library, or accept that time with --ttl %s", long.Lease.Round(time.Second))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
@@ -23,6 +24,9 @@ var watchable = scenario.Scenario{World: &scenario.Variant{Watch: true}}
 
 func run(t *testing.T, subject subjects.Subject, s scenario.Scenario, c probe.Config) *probe.Summary {
 	t.Helper()
+	if len(c.Only) == 0 && slow.Race {
+		t.Skip("hundreds of simulations; run it without -race")
+	}
 	summary, err := probe.Run(t.Context(), subject, s, c)
 	if err != nil {
 		t.Fatal(err)
@@ -118,6 +122,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{hangsAfterError: true}, "release/interrupted/call-hangs", ""},
 		{toy{errorIsSuccess: true, noDeadline: true}, "acquire/interrupted/two-holders", ""},
 		{toy{reentrant: true, innerReleaseFrees: true}, "reenter/no-fault/two-holders", "reenter"},
+		{toy{failsSometimes: true}, "turn/no-fault/call-fails", "turn"},
 		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},
 	} {
 		t.Run(c.id, func(t *testing.T) {
@@ -185,6 +190,11 @@ func TestSetupErrors(t *testing.T) {
 	forever.BucketTTL = false
 	if _, err := probe.Run(t.Context(), forever, watchable, probe.Config{}); !errors.Is(err, harness.ErrSetup) || !strings.Contains(err.Error(), "not freed within") {
 		t.Errorf("a lock that never expires: %v", err)
+	}
+	forever.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
+	s := run(t, forever, watchable, probe.Config{})
+	if wantVerdict(t, s, linearizability.OK); !slices.Equal(ids(s, true), []string{"lock/any/no-expiry"}) {
+		t.Errorf("a lock that promises never to expire has the limitations %q", ids(s, true))
 	}
 	if _, err := probe.Run(t.Context(), toy{}.subject(), watchable, probe.Config{Only: []string{"relaese"}}); err == nil {
 		t.Error("a prefix that selects nothing was accepted")

@@ -30,6 +30,7 @@ type toy struct {
 	errorIsSuccess     bool
 	sharedByThreads    bool
 	innerReleaseFrees  bool
+	failsSometimes     bool
 	giveUpAfterError   bool // the client never works again
 	// Set-up errors:
 	unreachable bool
@@ -49,6 +50,7 @@ type toyClient struct {
 	toy
 	env    subjects.Env
 	broken atomic.Bool
+	calls  atomic.Int32
 	held   map[string]*toyLease // only with sharedByThreads
 }
 
@@ -76,7 +78,7 @@ func (c *toyClient) call(ctx context.Context, request func(context.Context) erro
 }
 
 func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	if c.unreachable || c.giveUpAfterError && c.broken.Load() {
+	if c.unreachable || c.failsSometimes && c.calls.Add(1)%3 == 0 || c.giveUpAfterError && c.broken.Load() {
 		return nil, errors.New("connection refused")
 	}
 	rt := c.env.Runtime

@@ -227,6 +227,10 @@ type Profile struct {
 	// between its requests, or 0 if it sends none.
 	Renewed    bool     `json:"renewed,omitempty"`
 	RenewEvery Duration `json:"renew_every,omitzero"`
+	// Permanent reports that the lock promises never to expire. Lease and Takeover are then the ttl.
+	Permanent bool `json:"permanent,omitempty"`
+	// SharedByThreads reports that the lock belongs to a client, and does not exclude its threads.
+	SharedByThreads bool `json:"shared_by_threads,omitempty"`
 	// PollEvery is the interval between a waiter's requests, or 0 if it does not poll.
 	PollEvery Duration `json:"poll_every,omitzero"`
 	// HandOff is the time from a release to the grant to a waiter.
