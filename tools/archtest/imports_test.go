@@ -25,6 +25,7 @@ var layers = []layer{
 	{dir: "backends", only: []string{"lock", "backends/internal"}, external: true},
 	{dir: "backends/connect", only: []string{"lock", "backends", "internal"}, external: true},
 	{dir: "adapters", only: []string{}},
+	{dir: "adapters/libraries", only: []string{}, external: true},
 	{dir: "fault", only: []string{}},
 	{dir: "wire", only: []string{"internal", "fault"}, external: true},
 	{dir: "history", only: []string{"internal"}},

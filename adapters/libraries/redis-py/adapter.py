@@ -1,0 +1,28 @@
+"""redis-py's Lock: a fixed lease on one Redis server."""
+
+import lockproof
+
+import redis
+from redis.exceptions import LockError
+from redis.lock import Lock
+
+
+class RedisPy(lockproof.Adapter):
+    name = f"redis-py {redis.__version__}"
+
+    def connect(self):
+        self.redis = redis.StrictRedis(self.env.host, self.env.port, password=self.env.password)
+
+    def try_acquire(self, call):
+        lock = Lock(self.redis, call.key, timeout=self.env.ttl)
+        call.valid_for(self.env.ttl)
+        return lock if lock.acquire(blocking=False) else None
+
+    def release(self, lock):
+        try:
+            lock.release()
+        except LockError as e:
+            raise lockproof.Lost from e
+
+
+RedisPy().run()

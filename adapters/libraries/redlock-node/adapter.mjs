@@ -1,0 +1,28 @@
+// Redlock, of the npm package redlock: a fixed lease on a majority of Redis servers.
+
+import { run } from './lockproof.cjs'
+
+import Redis from 'ioredis'
+import Redlock from 'redlock'
+
+let once, retrying
+
+// Both mean that no majority agreed, in versions 4 and 5.
+function refused(error) {
+  if (!['LockError', 'ExecutionError'].includes(error.name)) throw error
+}
+
+run({
+  name: 'redlock (Node)',
+
+  connect({ addresses, password }) {
+    const servers = addresses.map(a => new Redis(`redis://${a}`, { password }).on('error', e => console.error(e.message)))
+    once = new Redlock(servers, { retryCount: 0 })
+    retrying = new Redlock(servers)
+  },
+
+  tryAcquire: call => once.acquire([call.key], call.env.ttl).catch(refused),
+  acquire: call => retrying.acquire([call.key], call.env.ttl).catch(refused),
+  remaining: lock => lock.expiration - Date.now(),
+  release: lock => once.release(lock),
+})
