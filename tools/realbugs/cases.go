@@ -1,0 +1,170 @@
+package main
+
+import "strings"
+
+// A library is a lock library that has an adapter.
+type library struct {
+	adapter  string // its directory in adapters/libraries
+	registry *registry
+	name     string   // in the registry
+	requires []string // pinned packages that every version is installed with
+	backend  string
+}
+
+// A version is one side of a case.
+type version struct {
+	number   string
+	option   string   // arguments of the adapter
+	requires []string // pinned packages that only this version needs
+}
+
+func (v version) String() string { return strings.TrimSpace(v.number + " " + v.option) }
+
+// A bug is a case of the corpus: a reported bug, with a version that has it and one that does not.
+type bug struct {
+	id            string
+	library       library
+	broken, fixed version
+	summary       string
+	reports       []string // URLs
+	// want has the IDs of the findings that are this bug. It is empty if the probes miss it.
+	want []string
+	// others explains other findings, by ID, from the library's source.
+	others map[string]string
+	// first is the result of the first run, for a case that was chosen to test the probes. It is never updated.
+	first string
+}
+
+var (
+	ioredis = []string{
+		"ioredis@5.4.1", "@ioredis/commands@1.11.0", "cluster-key-slot@1.1.2", "debug@4.4.3", "denque@2.1.0", "lodash.defaults@4.2.0",
+		"lodash.isarguments@3.1.0", "ms@2.1.3", "redis-errors@1.2.0", "redis-parser@3.0.0", "standard-as-callback@2.1.0",
+	}
+	redisClient = []string{"redis==3.5.3"}
+
+	filelock = library{"filelock", pypi, "filelock", nil, "none"}
+	redisson = library{"redisson", maven, "org.redisson:redisson", nil, "redis"}
+)
+
+var cases = []bug{
+	{
+		id:      "R1",
+		library: library{"redis-py", pypi, "redis", nil, "redis"},
+		broken:  version{number: "2.10.6"},
+		fixed:   version{number: "3.0.1"},
+		summary: "Release reads the key and then deletes it, so a late release removes the next holder's lock. Acquire sets the key and then its expiry, so a crash between them leaves it for ever.",
+		reports: []string{"https://github.com/redis/redis-py/pull/1031", "https://github.com/redis/redis-py/issues/554"},
+	},
+	{
+		id:      "R2",
+		library: library{"spring-integration", maven, "org.springframework.integration:spring-integration-redis", []string{"redis.clients:jedis:4.3.2"}, "redis"},
+		broken:  version{number: "6.1.2"},
+		fixed:   version{number: "6.1.3"},
+		summary: "Unlock reads the key and then deletes it, so a late unlock removes the next holder's lock.",
+		reports: []string{"https://github.com/spring-projects/spring-integration/issues/8699"},
+	},
+	{
+		id:      "R3",
+		library: library{"shedlock-redis", maven, "net.javacrumbs.shedlock:shedlock-provider-redis-spring", []string{"redis.clients:jedis:5.2.0"}, "redis"},
+		broken:  version{number: "6.6.0"},
+		fixed:   version{number: "6.7.0", option: "safeUpdate"},
+		summary: "Unlock deletes the key whoever holds it, so a late unlock removes the next holder's lock.",
+		reports: []string{"https://github.com/lukas-krecan/ShedLock/pull/2584"},
+	},
+	{
+		id:      "R4",
+		library: library{"shedlock-jdbc", maven, "net.javacrumbs.shedlock:shedlock-provider-jdbc-template", []string{"org.postgresql:postgresql:42.7.4"}, "postgres"},
+		broken:  version{number: "4.9.3"},
+		fixed:   version{number: "4.9.3", option: "usingDbTime"},
+		summary: "Expiry is by the clients' wall clocks, so a client whose clock is ahead takes a lock that is held. ShedLock documents that it assumes synchronized clocks.",
+		reports: []string{"https://github.com/lukas-krecan/ShedLock/issues/231"},
+	},
+	{
+		id:      "R5",
+		library: library{"redis-semaphore", npm, "redis-semaphore", ioredis, "redis"},
+		broken:  version{number: "5.3.0"},
+		fixed:   version{number: "5.3.1"},
+		summary: "A renewal recreates a key that has expired, so the holder never learns that another client had the lock meanwhile.",
+		reports: []string{"https://github.com/swarthy/redis-semaphore/issues/175"},
+	},
+	{
+		id:      "R6",
+		library: redisson,
+		broken:  version{number: "3.16.2"},
+		fixed:   version{number: "3.16.3"},
+		summary: "If a thread is interrupted while its acquire is in flight, the call fails, but the watchdog renews the lock for ever.",
+		reports: []string{"https://github.com/redisson/redisson/issues/2714"},
+	},
+	{
+		id:      "R7",
+		library: library{"pglock", goModules, "cirello.io/pglock", []string{"github.com/lib/pq@v1.10.5"}, "postgres"},
+		broken:  version{number: "v1.8.0"},
+		fixed:   version{number: "v1.9.0"},
+		summary: "A failed heartbeat ends the heartbeats, but IsReleased stays false, so the holder never learns of the loss.",
+		reports: []string{"https://github.com/cirello-io/pglock/issues/18"},
+	},
+	{
+		id:      "R8",
+		library: library{"redlock-node", npm, "redlock", ioredis, "redis"},
+		broken:  version{number: "5.0.0-beta.2", requires: []string{"node-abort-controller@3.1.1"}},
+		fixed:   version{number: "4.2.0", requires: []string{"bluebird@3.7.2"}},
+		summary: "A lock's expiry counts from the first attempt, so after a wait it is granted already expired. The fix was never released; version 4 is right.",
+		reports: []string{"https://github.com/mike-marcacci/node-redlock/issues/296"},
+	},
+	{
+		id:      "R9",
+		library: library{"kazoo", pypi, "kazoo", []string{"six==1.16.0"}, zooKeeper},
+		broken:  version{number: "2.8.0"},
+		fixed:   version{number: "2.9.0"},
+		summary: "A reader waits for a writer that came later and that waits for the reader.",
+		reports: []string{"https://github.com/python-zk/kazoo/issues/649"},
+	},
+	{
+		id:      "R10",
+		library: filelock,
+		broken:  version{number: "3.0.0"},
+		fixed:   version{number: "3.0.4"},
+		summary: "Release unlinks the file, so two clients can lock two files of the same name.",
+		reports: []string{"https://github.com/tox-dev/filelock/issues/27"},
+	},
+	{
+		id:      "R11",
+		library: library{"walrus", pypi, "walrus", redisClient, "redis"},
+		broken:  version{number: "0.8.0"},
+		fixed:   version{number: "0.8.1"},
+		summary: "A waiter passes the ttl in milliseconds as a timeout in seconds, so it sleeps for 1,000 leases if the holder dies.",
+		reports: []string{"https://github.com/coleifer/walrus/issues/110"},
+	},
+	{
+		id:      "R12",
+		library: library{"python-redis-lock", pypi, "python-redis-lock", redisClient, "redis"},
+		broken:  version{number: "2.3.0"},
+		fixed:   version{number: "3.0.0"},
+		summary: "A blocking acquire without a timeout fails if the holder keeps the lock for longer than one lease.",
+		reports: []string{"https://github.com/ionelmc/python-redis-lock/pull/35"},
+	},
+	{
+		id:      "R13",
+		library: filelock,
+		broken:  version{number: "3.10.7", option: "one-object"},
+		fixed:   version{number: "3.11.0", option: "one-object"},
+		summary: "The reentrancy count is shared by all threads, so a second thread enters a lock that the first one holds.",
+		reports: []string{"https://github.com/tox-dev/filelock/pull/219"},
+	},
+	{
+		id:      "R14",
+		library: redisson,
+		broken:  version{number: "3.8.0", option: "read-write"},
+		fixed:   version{number: "3.8.1", option: "read-write"},
+		summary: "The watchdog does not renew each reader's own key, so readers that hold the lock for longer than one lease lose it when another one unlocks.",
+		reports: []string{"https://github.com/redisson/redisson/issues/1604"},
+	},
+	{
+		id:      "R15",
+		library: redisson,
+		broken:  version{number: "3.12.0"},
+		fixed:   version{number: "3.12.1"},
+		summary: "After one renewal has failed, the client never again renews a lock of that name.",
+		reports: []string{"https://github.com/redisson/redisson/issues/2515"},
+	},
+}
