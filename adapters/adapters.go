@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-//go:embed python/*.py node/*js java/*.java go/main.go go/lockproof/lockproof.go
+//go:embed python/*.py node/*js java/*.java go/mylock/main.go go/lockproof/lockproof.go
 var sources embed.FS
 
 // Kit is the adapter kit of one language.
@@ -36,7 +36,8 @@ func Kits() []Kit {
 		{"node", "lockproof.cjs", "adapter.mjs", "", "node adapter.mjs"},
 		// The flags save CPU time and memory, since dozens of short-lived processes run at once.
 		{"java", "Lockproof.java", "Adapter.java", "javac -d classes Adapter.java Lockproof.java", "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp classes Adapter"},
-		{"go", "lockproof/lockproof.go", "main.go", "env GOWORK=off go build -o adapter .", "./adapter"},
+		// Unlike go build, locksim build lets clock faults reach the program.
+		{"go", "lockproof/lockproof.go", "mylock/main.go", "locksim build --native --out bin mylock", "bin/mylock"},
 	}
 }
 
