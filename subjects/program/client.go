@@ -234,7 +234,8 @@ func (c *Client) handle(line []byte) error {
 	delete(c.calls, a.ID)
 	if k.request.Type.Grants() && a.Type == protocol.OK {
 		k.lease = c.grant(k, a, now)
-	} else if l := c.leases[k.request.Lease]; l != nil {
+	} else if l := c.leases[k.request.Lease]; l != nil && !k.request.Type.Grants() {
+		// That a Reenter fails is no loss signal: a holder that does not reenter would never get it.
 		l.update(a, k.sent, now)
 	}
 	if k.request.Type == protocol.Downgrade || k.request.Type == protocol.Release && a.Type != protocol.Error {

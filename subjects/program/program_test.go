@@ -302,6 +302,20 @@ func TestReenterAndDowngrade(t *testing.T) {
 	}
 }
 
+func TestFailedReenterIsNoLossSignal(t *testing.T) {
+	_ = playWith(t, []protocol.Capability{protocol.CanReenter}, func(r protocol.Request) []string {
+		if r.Type == protocol.Reenter {
+			return []string{`{"type":"lost","id":ID}`}
+		}
+		return respondWith(`{"type":"ok","id":ID}`)(r)
+	}, func(t *testing.T, c *program.Client, _ *script) {
+		outer, _ := c.Acquire(t.Context(), "a", subjects.Options{})
+		if _, err := outer.(subjects.Reentrant).Reenter(t.Context()); !errors.Is(err, lock.ErrLost) || outer.Lost().Err() != nil {
+			t.Errorf("Reenter returned %v; the outer lease: %v", err, context.Cause(outer.Lost()))
+		}
+	})
+}
+
 func TestDescribe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		started := time.Now()
