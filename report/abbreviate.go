@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // An abbreviator rewrites the texts of one probe so that they are short, and the same in every run. The
@@ -34,8 +35,11 @@ var (
 	namespace = regexp.MustCompile(`lockproof[-_][[:xdigit:]]{16}`)
 	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id.
 	randomID  = regexp.MustCompile(`\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|\b(?:0x)?\w{4}\.\.\w{4}\b|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
-	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1\d{9}(?:\.\d+|(?:\d{3}){0,3})\b`)
+	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[6-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)
 	jsonField = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
+	shortID   = regexp.MustCompile(`\b(vic|con|obs)\d`)
+	// probeLock matches the name of any probe's lock.
+	probeLock = regexp.MustCompile(`lock-\d{5}`)
 	jsonKey   = regexp.MustCompile(`"(\w+)":`)
 )
 
@@ -52,7 +56,7 @@ func newAbbreviator(r *harness.Result) *abbreviator {
 	}
 	issued := map[string]int{} // by prefix
 	for _, q := range r.Requests {
-		if q.Background {
+		if !a.concerns(&q) {
 			continue
 		}
 		for i, text := range []string{q.Text, q.Reply} {
@@ -76,6 +80,13 @@ func newAbbreviator(r *harness.Result) *abbreviator {
 		}
 	}
 	return a
+}
+
+// concerns reports whether a request belongs in the story. A client that served earlier probes may still
+// keep a session for one of their locks.
+func (a *abbreviator) concerns(q *wire.Request) bool {
+	names := probeLock.FindAllString(q.Text, -1)
+	return !q.Background && (len(names) == 0 || q.Fault != "" || slices.ContainsFunc(names, func(name string) bool { return slices.Contains(a.locks, name) }))
 }
 
 // sharedID reports whether another client sent an id without having been told it.
@@ -119,12 +130,12 @@ func (a *abbreviator) text(text string) string {
 const longRecord = 50
 
 // request abbreviates a request or reply. Of a long JSON record it keeps the fields that change during the
-// probe.
+// probe, or name a client.
 func (a *abbreviator) request(text string) string {
 	text = a.text(text)
 	if len(text) > longRecord {
 		changing := jsonField.ReplaceAllStringFunc(text, func(field string) string {
-			if name := jsonField.FindStringSubmatch(field)[1]; len(a.values[name]) == 1 {
+			if name := jsonField.FindStringSubmatch(field)[1]; len(a.values[name]) == 1 && !shortID.MatchString(field) {
 				return ""
 			}
 			return field
@@ -144,16 +155,17 @@ func (a *abbreviator) relative(text string) string {
 	}
 	// A number that is further off is more likely an id than a skewed clock.
 	const maxOffset = 30 * 24 * time.Hour
-	switch d := t.Sub(a.epoch).Round(time.Millisecond); {
-	case !ok || d.Abs() > maxOffset:
+	d, sign := t.Sub(a.epoch).Round(time.Millisecond), "+"
+	if d < 0 {
+		d, sign = -d, "-"
+	}
+	switch {
+	case !ok || d < 0 || d > maxOffset:
 		return text
 	case d == 0:
 		return "T"
-	case d.Abs() < time.Minute:
-		return "T" + map[bool]string{true: "+"}[d > 0] + strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"
-	default:
-		return "T" + map[bool]string{true: "+"}[d > 0] + d.Round(time.Second).String()
 	}
+	return "T" + sign + strings.TrimSuffix(strings.TrimRight(formatTime(int64(d), false), "0"), ".") + "s"
 }
 
 // parseTimestamp parses a date and time, or a Unix time in seconds or any of their thousandths.

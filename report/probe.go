@@ -117,8 +117,13 @@ func (p *probeView) view() view {
 	return v
 }
 
-// lock names the lock under test.
-func (p *probeView) lock() string { return cmp.Or(p.Library, p.Scenario.Subject) }
+// lock names the lock under test. A program has a better name than its command.
+func (p *probeView) lock() string {
+	if strings.Contains(p.Scenario.Subject, ":") {
+		return cmp.Or(p.Library, p.Scenario.Subject)
+	}
+	return p.Scenario.Subject
+}
 
 func (p *probeView) title() string { return p.lock() + " on " + worldName(p.Scenario.Backend) }
 

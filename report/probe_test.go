@@ -246,7 +246,7 @@ func TestStoryAbbreviations(t *testing.T) {
 		{1, "EVALSHA e0e1..f8db KEY:queue 77aa..9c8d", "EVALSHA id1 lock:queue con1"},
 		{0, "SET until 2026-01-02 03:04:05.5", "SET until T"},
 		{1, "SET until 2026-01-02T03:04:06.75Z", "SET until T+1.25s"},
-		{1, "SET until 1767322985500 id 1234567890123", "SET until T-1m0s id 1234567890123"},
+		{1, "SET until 1767322985500 id 1234567890123", "SET until T-60s id 1234567890123"},
 		{0, `Put KEY {"version":1,"owner":"me","lease_ms":1000,"format":"a long text"}`, `Put lock {owner:"me"}`},
 		{1, `Put KEY {"version":1,"owner":"you","lease_ms":1000,"format":"a long text"}`, `Put lock {owner:"you"}`},
 	}

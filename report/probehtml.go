@@ -52,7 +52,7 @@ type pageProbe struct {
 	Omitted                                 int
 }
 
-type diagramLine struct{ Class, Time, Who, Text, Reply, Note string }
+type diagramLine struct{ Class, Time, Who, Starts, Text, Reply, Note string }
 
 // gridRow has the probes of one point, for each fault. Step is set in the first row of a step.
 type gridRow struct {
@@ -92,7 +92,7 @@ func (page *probePage) addFindings(p *probeView) {
 		f := &p.findings[i]
 		one := pageFinding{
 			Number: f.number, ID: f.ID, Title: f.Title, Kind: "violation", Class: "violation", Advice: f.Advice, Evidence: f.evidence(), Replay: f.replay,
-			Open: f.fails(), Probe: newPageProbe(f.Probes[0], &f.Symptom, findingDiagramLines),
+			Open: f.fails() && i < maxStories, Probe: newPageProbe(f.Probes[0], &f.Symptom, findingDiagramLines),
 		}
 		switch {
 		case f.Limitation:
@@ -109,6 +109,11 @@ func (page *probePage) addGrid(p *probeView) {
 	var points []scenario.Point
 	samePoint := func(a scenario.Point) func(scenario.Point) bool {
 		return func(b scenario.Point) bool { return a.Step == b.Step && a.Index == b.Index }
+	}
+	for _, r := range p.Probes { // faults at requests come first, because their columns are the full ones
+		if q := r.Scenario.Probe; q.Point.Index > 0 {
+			page.Faults = appendNew(page.Faults, string(q.Fault))
+		}
 	}
 	for _, r := range p.Probes {
 		if q := r.Scenario.Probe; q.Fault != "" {
@@ -159,7 +164,7 @@ func appendNew[T comparable](all []T, one T) []T {
 // pointName names a point within its step.
 func (p *probeView) pointName(point scenario.Point) string {
 	if point.Index == 0 {
-		return "between requests"
+		return "between"
 	}
 	op := point.Op
 	for _, c := range p.Calls {
@@ -194,7 +199,11 @@ func newPageProbe(r *harness.Result, symptom *harness.Symptom, limit int) *pageP
 	}
 	for i := range s.lines {
 		l := &s.lines[i]
-		p.Lines = append(p.Lines, diagramLine{l.classes(), formatTime(int64(l.at), false), l.who(), l.text, l.reply, l.note()})
+		starts := "" // goes above the arrow
+		if l.call != nil && len(l.notes) > 0 && l.notes[0] == l.call.starts() {
+			starts, l.notes = l.notes[0], l.notes[1:]
+		}
+		p.Lines = append(p.Lines, diagramLine{l.classes(), formatTime(int64(l.at), false), l.who(), starts, l.text, l.reply, l.note()})
 	}
 	return p
 }
@@ -210,7 +219,7 @@ func (l *storyLine) classes() string {
 		name string
 		set  bool
 	}{
-		{"q", l.isMessage()}, {"u", l.undelivered}, {"w", l.unanswered}, {"f", l.faulted}, {"x", l.symptom},
+		{"q", l.isMessage()}, {"u", l.undelivered}, {"w", l.unanswered}, {"d", l.held}, {"f", l.faulted}, {"x", l.symptom},
 		{"h0", l.holders&(1<<scenario.Victim) != 0}, {"h1", l.holders&(1<<scenario.Contender) != 0}, {"h2", l.holders&(1<<scenario.Observer) != 0},
 	} {
 		if c.set {

@@ -97,7 +97,9 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 	if withStory {
 		t.story(f.Probes[0], &f.Symptom)
 	}
-	t.wrapped(findingIndent, symptomText(f.Probes[0], &f.Symptom))
+	if t.Verbose || f.Symptom.Kind != harness.TwoHolders { // which the title and the story say better
+		t.wrapped(findingIndent, symptomText(f.Probes[0], &f.Symptom))
+	}
 	if f.Advice != "" {
 		t.wrapped(findingIndent, f.Advice)
 	}

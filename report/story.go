@@ -2,7 +2,6 @@ package report
 
 import (
 	"cmp"
-	"iter"
 	"maps"
 	"regexp"
 	"slices"
@@ -40,6 +39,8 @@ type storyLine struct {
 	// undelivered reports that the request has not reached the server at this line, and unanswered that
 	// its reply has not reached the client.
 	undelivered, unanswered bool
+	// held reports that the message goes on in a later line.
+	held bool
 	// call is the call that a request was sent in, or that an event begins or ends; nil if none.
 	call *storyCall
 	// landmark reports that the line changes who holds or wants the lock.
@@ -141,17 +142,11 @@ func mergeEvents(lines []storyLine, gap time.Duration) []storyLine {
 		switch {
 		case l.kind != lineEvent || l.brief == "":
 		case l.begins():
-			if next := neighbor(lines[i+1:], l.client, slices.All); next != nil && next.call == l.call && next.sent-l.at <= gap {
-				// The other clients only acquire and release, which the results of their calls show.
-				if next.kind == lineRequest && (l.client == scenario.Victim || strings.HasPrefix(l.call.name, "shared")) {
-					next.notes = slices.Insert(next.notes, 0, l.brief)
-				}
-				if next.kind == lineRequest || next.at-l.at <= gap {
-					continue
-				}
+			if l.introduce(lines[i+1:], gap) {
+				continue
 			}
 		default:
-			last := neighbor(merged, l.client, slices.Backward)
+			last := lastLine(merged, l.client)
 			if last != nil && last.isMessage() && last.call == l.call && last.answered > 0 && l.at-last.answered <= gap {
 				last.absorb(&l)
 				continue
@@ -159,13 +154,34 @@ func mergeEvents(lines []storyLine, gap time.Duration) []storyLine {
 		}
 		merged = append(merged, l)
 	}
+	// A result that was merged leaves later lines behind the symptom.
+	if i := slices.IndexFunc(merged, func(l storyLine) bool { return l.symptom }); i >= 0 {
+		return merged[:i+1]
+	}
 	return merged
 }
 
-// neighbor returns the first line of a client in the given order, or nil if another client's landmark or
-// a fault comes first.
-func neighbor(lines []storyLine, client int, order func([]storyLine) iter.Seq2[int, storyLine]) *storyLine {
-	for i, l := range order(lines) {
+// introduce notes the start of a call on the first of the later lines that belongs to it. It reports whether
+// that makes the line of the start redundant.
+func (l *storyLine) introduce(later []storyLine, gap time.Duration) bool {
+	i := slices.IndexFunc(later, func(next storyLine) bool { return next.call == l.call })
+	switch {
+	case i < 0:
+		return false
+	case !later[i].isMessage():
+		return later[i].at-l.at <= gap && !slices.ContainsFunc(later[:i], func(l storyLine) bool { return l.landmark || l.faulted })
+	case later[i].sent-l.at > gap:
+		return false
+	// The other clients only acquire and release, which the results of their calls show.
+	case l.client == scenario.Victim || strings.HasPrefix(l.call.name, "shared"):
+		later[i].notes = slices.Insert(later[i].notes, 0, l.brief)
+	}
+	return true
+}
+
+// lastLine returns the last line of a client, or nil if a fault or another client's landmark follows it.
+func lastLine(lines []storyLine, client int) *storyLine {
+	for i, l := range slices.Backward(lines) {
 		if l.client == client {
 			return &lines[i]
 		}

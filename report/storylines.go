@@ -20,6 +20,8 @@ type storyCall struct {
 	name            string
 	client, process int
 	from, to        time.Duration
+	// sent reports that a request was attributed to the call, and abandoned that its caller gave up.
+	sent, abandoned bool
 }
 
 func (c *storyCall) starts() string { return c.name + " starts" }
@@ -38,6 +40,10 @@ func callsOf(events history.Events) []*storyCall {
 				}
 				return c.client == e.Client
 			})
+		case e.Op == history.OpGiveUp:
+			for _, c := range open {
+				c.abandoned = c.abandoned || c.client == e.Client && c.process == e.Process
+			}
 		case !slices.Contains([]history.Op{history.OpAcquire, history.OpRenew, history.OpRelease, history.OpClose}, e.Op):
 		case e.Phase == history.Invoke:
 			calls[i] = &storyCall{op: e.Op, name: callName(&e), client: e.Client, process: e.Process, from: at, to: math.MaxInt64}
@@ -63,15 +69,19 @@ func callName(e *history.Event) string {
 	return name
 }
 
-// callAt returns the latest call of a client that was in progress at a time, or nil.
+// callAt attributes a request to one of its client's calls in progress: to the earliest that has no request
+// yet, or else to the latest. It returns nil if there is none.
 func callAt(calls []*storyCall, client int, at time.Duration) *storyCall {
-	var latest *storyCall
+	var found *storyCall
 	for _, c := range calls {
-		if c != nil && c.client == client && c.from <= at && at < c.to && (latest == nil || c.from > latest.from) {
-			latest = c
+		if c != nil && c.client == client && c.from <= at && at < c.to && (found == nil || found.sent && c.from > found.from) {
+			found = c
 		}
 	}
-	return latest
+	if found != nil {
+		found.sent = true
+	}
+	return found
 }
 
 // eventLines returns the lines for the events that a caller of the lock would see.
@@ -93,10 +103,12 @@ func eventLines(r *harness.Result, calls []*storyCall, short *abbreviator) []sto
 			l.text = "sees that its lease is valid again"
 		case e.Op == history.OpCrash:
 			l.text, l.faulted = "crashes", true
+		case e.Op == history.OpGiveUp && e.Client != scenario.Victim:
+			continue // the result of the call says so
 		case e.Op == history.OpGiveUp && e.Limit:
 			l.text = "reaches its wait limit"
 		case e.Op == history.OpGiveUp:
-			l.text, l.landmark = "cancels its acquire", e.Client == scenario.Victim
+			l.text = "cancels its acquire"
 		case e.Op == history.OpAsk && e.Value <= 0:
 			continue // an expiry follows
 		case e.Op == history.OpAsk && isSymptom(r, e) && !asksAtOnce(r.History, i):
@@ -135,6 +147,9 @@ func (l *storyLine) describeResult(e *history.Event, short *abbreviator) {
 	case e.Phase == history.OK:
 		l.brief = map[history.Op]string{history.OpRenew: "renewed", history.OpRelease: "released", history.OpClose: "closed"}[e.Op]
 		l.landmark = e.Op != history.OpRenew
+	case l.call.abandoned && e.Client != scenario.Victim:
+		l.text, l.landmark = "stops waiting", false
+		return
 	case e.Held:
 		l.brief, l.landmark = "not acquired", false
 	case e.Phase == history.Fail && e.Op != history.OpAcquire && e.Detail == "":
@@ -180,7 +195,7 @@ func faultLines(r *harness.Result) []storyLine {
 
 // faultEnd returns when a fault ended. A live run notes that afterwards, when the target may have gone on.
 func faultEnd(r *harness.Result, target int, from, noted time.Duration) time.Duration {
-	end := noted
+	end := noted + 1 // after what the others did at that instant
 	seen := func(client int, at time.Duration) {
 		if client == target && at > max((from+noted)/2, noted-promptly(r)) {
 			end = min(end, at)
@@ -236,7 +251,7 @@ func requestLines(r *harness.Result, calls []*storyCall, short *abbreviator) []s
 	several := slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.Server > 0 })
 	for i := range r.Requests {
 		q := &r.Requests[i]
-		if q.Background {
+		if !short.concerns(q) {
 			continue
 		}
 		l := storyLine{
@@ -302,6 +317,7 @@ func (l storyLine) hit(q *wire.Request, s scenario.Scenario) []storyLine {
 			return []storyLine{first}
 		}
 	}
+	first.held = true
 	return []storyLine{first, second}
 }
 

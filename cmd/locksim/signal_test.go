@@ -208,6 +208,7 @@ func TestSignalIsReportedInEveryOutput(t *testing.T) {
 		{"a budget", []string{"run", "--budget", "1000h"}, false, "interrupted after"},
 		{"a long seed", []string{"run", "--seed", "1", "--duration", "720h", "--ttl", "30ms", "--faults", "none"}, false, "interrupted after"},
 		{"a live run", []string{"run", "--backend", "nats", "--duration", "1h"}, true, "interrupted after"},
+		{"live probes", []string{"probe", "--backend", "nats", "--processes", "--ttl", "1m"}, true, "interrupted"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := start(t, append(c.args, "--json", "x.json", "--junit", "x.xml")...)
