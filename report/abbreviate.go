@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strconv"
@@ -132,7 +133,7 @@ const longRecord = 50
 // request abbreviates a request or reply. Of a long JSON record it keeps the fields that change during the
 // probe, or name a client.
 func (a *abbreviator) request(text string) string {
-	text = a.text(text)
+	text = inlineParameters(a.text(text))
 	if len(text) > longRecord {
 		changing := jsonField.ReplaceAllStringFunc(text, func(field string) string {
 			if name := jsonField.FindStringSubmatch(field)[1]; len(a.values[name]) == 1 && !shortID.MatchString(field) {
@@ -145,6 +146,24 @@ func (a *abbreviator) request(text string) string {
 		}
 	}
 	return jsonKey.ReplaceAllString(text, "$1:")
+}
+
+var (
+	placeholder = regexp.MustCompile(`\$\d+`)
+	parameter   = regexp.MustCompile(` (\$\d+)=("[^"]*"|\S*)`)
+)
+
+// inlineParameters rewrites "WHERE a = $1 with $1=7" as "WHERE a = 7".
+func inlineParameters(text string) string {
+	i := strings.LastIndex(text, " with $1=")
+	if i < 0 {
+		return text
+	}
+	values := map[string]string{}
+	for _, m := range parameter.FindAllStringSubmatch(text[i:], -1) {
+		values[m[1]] = m[2]
+	}
+	return placeholder.ReplaceAllStringFunc(text[:i], func(name string) string { return cmp.Or(values[name], name) })
 }
 
 // relative returns a timestamp relative to the first one, or unchanged if it is none.

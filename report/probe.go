@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
@@ -14,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/redact"
 	lin "github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // probeView is the content of a section about probes.
@@ -32,6 +34,8 @@ type probeView struct {
 type findingView struct {
 	probe.Finding
 	number int
+	// unsent says which request the fault prevented, if any.
+	unsent string
 	replay string
 }
 
@@ -52,7 +56,7 @@ func (p Section) probesView() view {
 	pv := &probeView{Summary: p.Probes}
 	pv.verdict, pv.reason = p.Probes.Verdict()
 	for i, f := range p.Probes.Findings {
-		fv := findingView{Finding: f, number: i + 1}
+		fv := findingView{Finding: f, number: i + 1, unsent: unsent(p.Probes.Calls, f.Probes[0], f.Symptom.At)}
 		if p.ProbeFolder != "" {
 			fv.replay = replayFolderLine(findingFolder(p.ProbeFolder, fv.number), f.Probes[0].Scenario)
 		}
@@ -62,6 +66,22 @@ func (p Section) probesView() view {
 		pv.findings = append(pv.findings, fv)
 	}
 	return pv.view()
+}
+
+// unsent describes the request that follows the faulted one in a run without faults, if the victim has
+// not sent it by the given time. A story cannot show what is missing.
+func unsent(calls []probe.Call, r *harness.Result, by time.Duration) string {
+	point := r.Scenario.Probe.Point
+	i := slices.IndexFunc(calls, func(c probe.Call) bool { return c.Step == point.Step })
+	hit := slices.IndexFunc(r.Requests, func(q wire.Request) bool { return q.Fault != "" })
+	if i < 0 || hit < 0 || r.Requests[hit].Opaque || point.Index < 1 || point.Index >= len(calls[i].Ops) {
+		return ""
+	}
+	next := calls[i].Ops[point.Index]
+	if slices.ContainsFunc(r.Requests[hit+1:], func(q wire.Request) bool { return q.Client == scenario.Victim && q.Op == next && q.Sent <= by }) {
+		return ""
+	}
+	return "the victim did not send " + next + ", which follows " + r.Requests[hit].Op + " if there is no fault"
 }
 
 // probeRunView returns the view of one run of one probe. Its finding is its first symptom.

@@ -110,7 +110,9 @@ func lostExpiry() *harness.Result {
 	for ms := int64(60); ms < 4000; ms += 100 {
 		p.request(ms, scenario.Observer, "SETNX KEY "+clientToken(scenario.Observer), "0")
 	}
-	return p.end(4060, scenario.Observer, "nobody holds it: stuck", "the observer was not granted the lock within 4s, though nobody held it")
+	r := p.end(4060, scenario.Observer, "nobody holds it: stuck", "the observer was not granted the lock within 4s, though nobody held it")
+	r.Outcome.Symptoms[0].Kind, r.Outcome.Symptoms[0].Property = harness.Stuck, "progress"
+	return r
 }
 
 func pausedHolder() *harness.Result {
@@ -247,6 +249,7 @@ func TestStoryAbbreviations(t *testing.T) {
 		{0, "SET until 2026-01-02 03:04:05.5", "SET until T"},
 		{1, "SET until 2026-01-02T03:04:06.75Z", "SET until T+1.25s"},
 		{1, "SET until 1767322985500 id 1234567890123", "SET until T-60s id 1234567890123"},
+		{0, `UPDATE t SET a = $1 WHERE b = $2 AND c = $3 with $1="a b" $2=KEY`, `UPDATE t SET a = "a b" WHERE b = lock AND c = $3`},
 		{0, `Put KEY {"version":1,"owner":"me","lease_ms":1000,"format":"a long text"}`, `Put lock {owner:"me"}`},
 		{1, `Put KEY {"version":1,"owner":"you","lease_ms":1000,"format":"a long text"}`, `Put lock {owner:"you"}`},
 	}

@@ -39,10 +39,10 @@ type probePage struct {
 }
 
 type pageFinding struct {
-	Number                                           int
-	ID, Title, Kind, Class, Advice, Evidence, Replay string
-	Open                                             bool
-	Probe                                            *pageProbe
+	Number                                                   int
+	ID, Title, Kind, Class, Advice, Unsent, Evidence, Replay string
+	Open                                                     bool
+	Probe                                                    *pageProbe
 }
 
 // pageProbe is a probe with its sequence diagram.
@@ -91,7 +91,7 @@ func (page *probePage) addFindings(p *probeView) {
 	for i := range p.findings {
 		f := &p.findings[i]
 		one := pageFinding{
-			Number: f.number, ID: f.ID, Title: f.Title, Kind: "violation", Class: "violation", Advice: f.Advice, Evidence: f.evidence(), Replay: f.replay,
+			Number: f.number, ID: f.ID, Title: f.Title, Kind: "violation", Class: "violation", Advice: f.Advice, Unsent: f.unsent, Evidence: f.evidence(), Replay: f.replay,
 			Open: f.fails() && i < maxStories, Probe: newPageProbe(f.Probes[0], &f.Symptom, findingDiagramLines),
 		}
 		switch {

@@ -17,7 +17,7 @@ const (
 	storyLimit = 12 // lines
 	maxStories = 5
 	maxCalls   = 4 // steps whose requests are listed
-	// A line of a story takes at most maxRows rows of the terminal, or one more if a fault hit it.
+	// A line of a story takes at most maxRows rows of the terminal, or one more for a fault or the symptom.
 	maxRows = 2
 )
 
@@ -96,6 +96,9 @@ func (t *terminal) finding(f *findingView, withStory bool) {
 	t.spread(title, f.name(), t.bold)
 	if withStory {
 		t.story(f.Probes[0], &f.Symptom)
+	}
+	if f.unsent != "" && withStory {
+		t.wrapped(findingIndent, f.unsent)
 	}
 	if t.Verbose || f.Symptom.Kind != harness.TwoHolders { // which the title and the story say better
 		t.wrapped(findingIndent, symptomText(f.Probes[0], &f.Symptom))
@@ -214,7 +217,7 @@ func (t *terminal) storyLine(l *storyLine) {
 	head := fmt.Sprintf("%s%7ss  %-9s  ", findingIndent, formatTime(int64(l.at), false), l.who())
 	width := t.Width - len(head)
 	rows := maxRows
-	if l.faulted || t.Verbose {
+	if l.faulted || l.symptom || t.Verbose {
 		rows++
 	}
 	texts := strings.Split(humanize.Wrap(humanize.Line(l.fitted(width, rows)), width), "\n")

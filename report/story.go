@@ -88,7 +88,7 @@ func tell(r *harness.Result, symptom *harness.Symptom, limit int) story {
 		lines = endWith(lines, symptom)
 	}
 	markHolders(lines, r.History, short.locks)
-	lines = collapse(mergeEvents(lines, promptly(r)))
+	lines = collapse(mergeEvents(lines, r.Scenario.TTL.D()/4, r.Scenario.Probe.Fault == ""))
 	if limit > 0 && len(lines) > limit {
 		return story{lines: prune(lines, limit), omitted: len(lines) - limit}
 	}
@@ -135,14 +135,15 @@ func markHolders(lines []storyLine, events history.Events, locks []string) {
 }
 
 // mergeEvents turns the start of a call into a note on its first request, and its result into a note on
-// its last one, if little time and nothing of importance lies between them.
-func mergeEvents(lines []storyLine, gap time.Duration) []storyLine {
+// its last one, if little time and nothing of importance lies between them. The start of a
+// plain acquire is noted only for the victim, unless all is set.
+func mergeEvents(lines []storyLine, gap time.Duration, all bool) []storyLine {
 	var merged []storyLine
 	for i, l := range lines {
 		switch {
 		case l.kind != lineEvent || l.brief == "":
 		case l.begins():
-			if l.introduce(lines[i+1:], gap) {
+			if l.introduce(lines[i+1:], gap, all || l.client == scenario.Victim || strings.HasPrefix(l.call.name, "shared")) {
 				continue
 			}
 		default:
@@ -163,19 +164,19 @@ func mergeEvents(lines []storyLine, gap time.Duration) []storyLine {
 
 // introduce notes the start of a call on the first of the later lines that belongs to it. It reports whether
 // that makes the line of the start redundant.
-func (l *storyLine) introduce(later []storyLine, gap time.Duration) bool {
+func (l *storyLine) introduce(later []storyLine, gap time.Duration, noted bool) bool {
 	i := slices.IndexFunc(later, func(next storyLine) bool { return next.call == l.call })
 	switch {
 	case i < 0:
 		return false
 	case !later[i].isMessage():
 		return later[i].at-l.at <= gap && !slices.ContainsFunc(later[:i], func(l storyLine) bool { return l.landmark || l.faulted })
+	case !noted:
+		return true
 	case later[i].sent-l.at > gap:
 		return false
-	// The other clients only acquire and release, which the results of their calls show.
-	case l.client == scenario.Victim || strings.HasPrefix(l.call.name, "shared"):
-		later[i].notes = slices.Insert(later[i].notes, 0, l.brief)
 	}
+	later[i].notes = slices.Insert(later[i].notes, 0, l.brief)
 	return true
 }
 
@@ -229,12 +230,14 @@ func collapse(lines []storyLine) []storyLine {
 // shape is the same for lines that differ only in counters, times and fresh ids.
 func (l *storyLine) shape() string {
 	notes := slices.DeleteFunc(slices.Clone(l.notes), func(note string) bool { return l.call != nil && note == l.call.starts() })
-	key := strings.Join(append(notes, l.text, l.reply), "\n")
+	key := strings.Join(append(notes, anyID.ReplaceAllString(l.text, "#"), l.reply), "\n")
 	if l.call != nil {
 		key += "\n" + l.call.name
 	}
 	return varying.ReplaceAllString(key, "$1#")
 }
+
+var anyID = regexp.MustCompile(`\b(vic|con|obs|id)\d+`)
 
 // varying matches the numbers of ids, and other numbers except 0 and 1, which often mean no and yes.
 var varying = regexp.MustCompile(`\b(vic|con|obs|id)\d+|\bT(?:[+-][\dhms.]+)?\b|\b(?:\d[\d.]+|[2-9])(?:m?s)?\b`)
@@ -287,6 +290,8 @@ func rankLines(lines []storyLine) []int {
 			ranks[i] = rankEssential
 		case l.landmark, victim && l.call != nil && l.call == lines[hit].call && max(i-hit, hit-i) <= 2*leadUp:
 			ranks[i] = rankLandmark
+		case l.call != nil && l.call.to > lines[len(lines)-1].at && (l.begins() || slices.Contains(l.notes, l.call.starts())):
+			ranks[i] = rankLandmark // a wait that lasts to the end
 		case wanted[l.client] > 0, victim && i > hit:
 			ranks[i] = rankContext
 		}

@@ -251,7 +251,8 @@ func requestLines(r *harness.Result, calls []*storyCall, short *abbreviator) []s
 	several := slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.Server > 0 })
 	for i := range r.Requests {
 		q := &r.Requests[i]
-		if !short.concerns(q) {
+		// Of unreadable requests, only the victim's say something: where the fault lies among them.
+		if !short.concerns(q) || q.Opaque && (q.Client != scenario.Victim || r.Scenario.Probe.Fault == "") {
 			continue
 		}
 		l := storyLine{
