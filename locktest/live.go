@@ -44,10 +44,9 @@ func (c *config) runLive(t *testing.T, subject subjects.Subject, faults string) 
 			t.Logf("not tested: %s and %s: %v", fault.ClockOffset, fault.ClockJump, err)
 		}
 	}
-	base, needsLongHolds := c.complete(scenario.Scenario{
-		Subject: subject.Name, Backend: c.backend.Name, Kinds: kinds, Clients: liveClients, Processes: subject.Program != nil,
-		TTL: scenario.Duration(liveTTL), Duration: scenario.Duration(liveDuration),
-	}, subject)
+	base := c.base(subject)
+	base.Kinds = kinds
+	base, needsLongHolds := c.complete(base, subject)
 	if needsLongHolds {
 		base.Workload.HoldMax = 4 * base.TTL
 	}

@@ -48,6 +48,8 @@ func runLiveChild(t *testing.T, role string) {
 	on := locktest.On(backend.Memory())
 	switch role {
 	case "live-broken":
+		locktest.Run(t, subject, on, locktest.Scenario(shortRun), locktest.Faults("none", "all"))
+	case "live-probe":
 		locktest.Run(t, subject, on, locktest.Scenario(shortRun))
 	case "live-refused":
 		locktest.Run(t, subject, on, locktest.Scenario(shortRun), locktest.Faults("pause"))
@@ -55,7 +57,7 @@ func runLiveChild(t *testing.T, role string) {
 		subject.RealServer = true
 		locktest.Run(t, subject, locktest.Faults("none"))
 	case "live-program":
-		subject.Program = &subjects.Program{Command: []string{"./no-such-program"}}
+		subject.RealServer, subject.Program = true, &subjects.Program{Command: []string{"./no-such-program"}}
 		locktest.Run(t, subject, locktest.On(backend.Server("nowhere", "localhost")), locktest.Scenario(func(s *scenario.Scenario) {
 			s.Plan = fault.Plan{{Kind: fault.Partition, Duration: time.Second}}
 		}))
@@ -84,6 +86,12 @@ func TestLiveFailureReport(t *testing.T) {
 	}
 	if t.Failed() {
 		t.Log(out)
+	}
+}
+
+func TestLiveProbeFails(t *testing.T) {
+	if out := child(t, "live-probe", "-test.run=^TestChild$/^probe$"); !strings.Contains(out, "--- FAIL: TestChild/probe") || !strings.Contains(out, "two holders") {
+		t.Error(out)
 	}
 }
 

@@ -6,12 +6,14 @@
 //		locktest.Run(t, subjects.Subject{Name: "mylock", New: newMyLock, Promises: myPromises})
 //	}
 //
-// The lock must do all its I/O and timing through [subjects.Env]. [Run] has a subtest
-// without faults, one with all faults and one per fault group, each simulating many
-// seeds. When a seed violates one of the lock's promises, Run shrinks the run and reports
-// the property, the counterexample, its store operations and a command to reproduce it.
+// The lock must do all its I/O and timing through [subjects.Env]. [Run] first probes the
+// lock: it tries each fault at each request of a few short scripts, and reports a finding as
+// the requests that led to it. It then has a subtest without faults, one with all faults and
+// one per fault group, each simulating many seeds. When a seed violates one of the lock's
+// promises, Run shrinks the run and reports the property, the counterexample, its store
+// operations and a command to reproduce it.
 //
-// A pass means that these seeds found no violation; it is not a proof. A vacuous test, in
+// A pass means that these probes and seeds found no violation; it is not a proof. A vacuous test, in
 // which nothing relevant happened, fails, and so does one that the checkers cannot decide.
 //
 // To test an unmodified client library, on a real server or compiled to WebAssembly, see
@@ -19,6 +21,7 @@
 //
 // The package adds these flags to the test binary:
 //
+//	-locktest.probe=P    run only the probes whose name begins with P
 //	-locktest.seed=S     run only this seed
 //	-locktest.seeds=N    number of seeds per subtest
 //	-locktest.budget=D   time per subtest, instead of a number of seeds
@@ -27,6 +30,7 @@ package locktest
 import (
 	"flag"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,6 +50,7 @@ import (
 const defaultSeeds = 200
 
 var (
+	probeFlag  = flag.String("locktest.probe", "", "run only the probes whose name begins with this prefix")
 	seedFlag   = flag.Uint64("locktest.seed", 0, "run only this seed (0 runs all)")
 	seedsFlag  = flag.Int("locktest.seeds", 0, "number of seeds per subtest, overriding the test's options")
 	budgetFlag = flag.Duration("locktest.budget", 0, "time per subtest, instead of a number of seeds")
@@ -55,11 +60,12 @@ var (
 type Option func(*config)
 
 type config struct {
-	seeds   int
-	budget  time.Duration
-	faults  []string // one subtest each
-	edits   []func(*scenario.Scenario)
-	backend *backend.Kind // nil for the simulated store
+	seeds    int
+	budget   time.Duration
+	faults   []string // one subtest each
+	edits    []func(*scenario.Scenario)
+	backend  *backend.Kind // nil for the simulated store
+	baseline string
 }
 
 // Seeds sets the number of seeds per subtest. The default is 200, or with [On], 20 for a
@@ -68,18 +74,24 @@ type config struct {
 func Seeds(n int) Option { return func(c *config) { c.seeds, c.budget = n, 0 } }
 
 // Budget runs each subtest for d instead of for a number of seeds. The speed of the host
-// then affects how many seeds run, but not the outcome of any seed.
+// then affects how many seeds run, but not the outcome of any seed. The probes are
+// not limited: there is a fixed number of them, and all of them run.
 func Budget(d time.Duration) Option { return func(c *config) { c.seeds, c.budget = 0, d } }
 
 // Faults selects the subtests, one per argument. Each is a list in the syntax of
 // [fault.ParseKinds]: "all", "none", groups such as "clock", or kinds such as
-// "lose-reply". The default is none, all, and each group.
+// "lose-reply". The argument "probe" selects the probes. The default is probe, none, all,
+// and each group.
 func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
+
+// Baseline accepts the findings of probes whose IDs the file lists, one per line, so that only
+// new ones fail the test. It does not affect the subtests with random faults.
+func Baseline(path string) Option { return func(c *config) { c.baseline = path } }
 
 // Scenario edits the scenario that all runs start from: the number of clients, the ttl,
 // the workload. Fields left zero get their defaults afterwards, except that an edited
 // Workload must be complete. If edit sets a Plan, every run has those faults instead of
-// random ones.
+// random ones, and the probes do not run by default. Probes use only the lease settings.
 func Scenario(edit func(*scenario.Scenario)) Option {
 	return func(c *config) { c.edits = append(c.edits, edit) }
 }
@@ -90,8 +102,8 @@ func Scenario(edit func(*scenario.Scenario)) Option {
 //
 //	locktest.Run(t, subject, locktest.On(backend.Server("etcd", address)))
 //
-// The default subtests are then "none" and "all", meaning all faults that can be injected
-// into this lock on this backend. Naming a fault that cannot be injected fails the test.
+// The default subtests are then "probe", "none" and "all", meaning all faults that can be
+// injected into this lock on this backend. Naming a fault that cannot be injected fails the test.
 // Failing runs are not shrunk.
 //
 // On a real server each seed takes about 40s, beginning with a [scenario.Opening], and is
@@ -108,18 +120,41 @@ func Run(t *testing.T, subject subjects.Subject, options ...Option) {
 		option(c)
 	}
 	switch {
-	case len(c.subtests()) == 0:
+	case c.faults != nil && len(c.faults) == 0:
 		t.Fatal("locktest: the list passed to Faults is empty")
 	case c.backend != nil && c.backend.Name == "":
 		t.Fatal("locktest: On: the backend has no name")
 	}
-	run := c.simulate
-	if c.backend != nil && c.backend.Load == nil {
-		run = c.runLive
+	for _, faults := range c.subtests(subject) {
+		t.Run(faults, func(t *testing.T) {
+			switch {
+			case faults == probeSubtest:
+				c.probe(t, subject)
+			case *probeFlag != "":
+				t.Skip("-locktest.probe selects only probes")
+			case c.live():
+				c.runLive(t, subject, faults)
+			default:
+				c.simulate(t, subject, faults)
+			}
+		})
 	}
-	for _, faults := range c.subtests() {
-		t.Run(faults, func(t *testing.T) { run(t, subject, faults) })
+}
+
+// live reports whether the backend is a real server.
+func (c *config) live() bool { return c.backend != nil && c.backend.Load == nil }
+
+// base returns the scenario that the test's edits start from.
+func (c *config) base(subject subjects.Subject) scenario.Scenario {
+	s := scenario.Scenario{Subject: subject.Name}
+	switch {
+	case c.live():
+		s.Backend, s.TTL, s.Duration = c.backend.Name, scenario.Duration(liveTTL), scenario.Duration(liveDuration)
+		s.Clients, s.Processes = liveClients, subject.Program != nil
+	case c.backend != nil:
+		s.Backend, s.TTL, s.Duration = c.backend.Name, scenario.Duration(backend.ServiceTTL), scenario.Duration(backend.ServiceDuration)
 	}
+	return s
 }
 
 // Program returns a subject that runs command once per client, for use with [On] and a
@@ -153,11 +188,14 @@ func Store(t *testing.T, open func(t *testing.T) (lock.Store, backendtest.Option
 	}
 }
 
-func (c *config) subtests() []string {
+func (c *config) subtests(subject subjects.Subject) []string {
 	if c.faults != nil {
 		return c.faults
 	}
 	names := []string{"none", "all"}
+	if s, _ := c.complete(c.base(subject), subject); len(s.Plan) == 0 {
+		names = slices.Insert(names, 0, probeSubtest)
+	}
 	if c.backend == nil {
 		for _, g := range fault.Groups() {
 			names = append(names, string(g))
@@ -201,9 +239,8 @@ func (c *config) complete(s scenario.Scenario, subject subjects.Subject) (_ scen
 // newSweep returns the sweep of a simulated subtest.
 func (c *config) newSweep(subject subjects.Subject, faults string) (sweep search.Sweep, err error) {
 	sweep = search.Sweep{Subject: subject, Workers: runtime.GOMAXPROCS(0), StopAfter: 1}
-	base, seeds := scenario.Scenario{Subject: subject.Name}, defaultSeeds
+	base, seeds := c.base(subject), defaultSeeds
 	if c.backend != nil {
-		base.Backend, base.TTL, base.Duration = c.backend.Name, scenario.Duration(backend.ServiceTTL), scenario.Duration(backend.ServiceDuration)
 		sweep.Backends, seeds = []backend.Kind{*c.backend}, backend.ServiceSeeds
 		if faults, err = c.backend.ExpandFaults(faults); err != nil {
 			return sweep, err

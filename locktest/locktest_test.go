@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -23,6 +24,9 @@ import (
 
 // childVariable selects the failing test that TestChild runs.
 const childVariable = "LOCKPROOF_LOCKTEST_CHILD"
+
+// baselineVariable names the baseline of the child "probes".
+const baselineVariable = "LOCKPROOF_LOCKTEST_BASELINE"
 
 func TestSimulatedReferencePasses(t *testing.T) {
 	slow.Simulation(t)
@@ -44,6 +48,13 @@ func TestChild(t *testing.T) {
 		t.Skip("helper for other tests")
 	case "broken":
 		locktest.Run(t, models.NATSLock(), locktest.Faults("none", "network"))
+	case "probes":
+		options := []locktest.Option{locktest.Seeds(1)}
+		if path := os.Getenv(baselineVariable); path != "" {
+			options = append(options, locktest.Baseline(path))
+		}
+		locktest.Run(t, models.NATSLock(), options...)
+		t.Fail() // to show the log
 	case "vacuous":
 		// A single client that never crashes and rarely abandons a lease has no takeovers.
 		locktest.Run(t, reference.Subject(), locktest.Seeds(60), locktest.Faults("none"), locktest.Scenario(func(s *scenario.Scenario) {
@@ -117,6 +128,40 @@ func TestSimulatedFailureReport(t *testing.T) {
 	}
 	if again := child(t, "broken", line[1], "-test.run=^TestChild$/^none$"); !strings.Contains(again, ": mutual-exclusion: c") {
 		t.Errorf("with %s:\n%s", line[1], again)
+	}
+}
+
+func TestProbeFindings(t *testing.T) {
+	slow.Simulation(t)
+	const only = "-test.run=^TestChild$/^probe$"
+	out := child(t, "probes", only, "-test.artifacts", "-test.outputdir="+t.TempDir())
+	for _, want := range []string{"--- FAIL: TestChild/probe", " victim ", " contender ", "Put ", "report.html"} {
+		if !strings.Contains(out, want) {
+			t.Fatalf("%q is missing:\n%s", want, out)
+		}
+	}
+	var ids []string
+	for _, m := range regexp.MustCompile(`;\s+id\s+(\S+)`).FindAllStringSubmatch(out, -1) {
+		ids = append(ids, m[1])
+	}
+	replay := regexp.MustCompile(`-run '\^TestChild\$/\^probe\$' (-locktest\.probe=\S+)`).FindStringSubmatch(out)
+	if replay == nil || len(ids) == 0 {
+		t.Fatalf("no replay command or no ID:\n%s", out)
+	}
+	if again := child(t, "probes", replay[1], "-test.v"); !strings.Contains(again, ids[0]) || !strings.Contains(again, "--- SKIP: TestChild/all") {
+		t.Errorf("with %s:\n%s", replay[1], again)
+	}
+
+	baseline := filepath.Join(t.TempDir(), "known.txt")
+	t.Setenv(baselineVariable, baseline)
+	if out := child(t, "probes", only); !strings.Contains(out, "locktest: Baseline: ") {
+		t.Errorf("with a missing baseline:\n%s", out)
+	}
+	if err := os.WriteFile(baseline, []byte(strings.Join(ids, "\n")), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if out := child(t, "probes", only, "-test.v"); !strings.Contains(out, "--- PASS: TestChild/probe") || !strings.Contains(out, "accepted in the baseline") {
+		t.Errorf("with a baseline:\n%s", out)
 	}
 }
 

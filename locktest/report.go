@@ -132,10 +132,15 @@ func writeFolder(t *testing.T, b *strings.Builder, r *harness.Result, seed uint6
 	}
 }
 
-// rerunCommand returns a command that reruns a seed, with the package and build tags of
+// rerunCommand returns a command that reruns a seed.
+func rerunCommand(t *testing.T, seed uint64) string {
+	return fmt.Sprintf("%s -locktest.seed=%d", testCommand(t), seed)
+}
+
+// testCommand returns a command that runs only t, with the package and build tags of
 // this test binary. The package comes first, because go test passes everything after an
 // unknown flag to the binary.
-func rerunCommand(t *testing.T, seed uint64) string {
+func testCommand(t *testing.T) string {
 	pkg, tags := ".", ""
 	if info, ok := debug.ReadBuildInfo(); ok {
 		if path, ok := strings.CutSuffix(info.Path, ".test"); ok && path != "command-line-arguments" {
@@ -148,5 +153,5 @@ func rerunCommand(t *testing.T, seed uint64) string {
 		}
 	}
 	pattern := strings.NewReplacer("/", "$/^", "'", `'\''`).Replace(regexp.QuoteMeta(t.Name()))
-	return fmt.Sprintf("go test %s%s -run '^%s$' -locktest.seed=%d", pkg, tags, pattern, seed)
+	return fmt.Sprintf("go test %s%s -run '^%s$'", pkg, tags, pattern)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
 	"github.com/lockproof/lockproof/harness/scenario"
 	"github.com/lockproof/lockproof/harness/search"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -23,7 +24,7 @@ import (
 // gateFlags are the flags of locksim gate.
 type gateFlags struct {
 	runFlags
-	state string
+	state, baseline string
 }
 
 // maxGateFailures limits the failures that a gate collects. At the limit it runs no new
@@ -38,8 +39,9 @@ func gateCommand() *cobra.Command {
 		Long: `Gate tests a lock in CI. It
 
   1. reproduces the known races (see locksim repro), as a self-test;
-  2. reruns earlier failures, which are kept until they pass;
-  3. runs new seeds, starting where the last gate stopped, until the budget is
+  2. tries every fault at every request (see locksim probe);
+  3. reruns earlier failures, which are kept until they pass;
+  4. runs new seeds, starting where the last gate stopped, until the budget is
      spent or ten seeds have failed.
 
 CI must preserve the --state file between runs. In GitHub Actions, gate also
@@ -62,6 +64,7 @@ writes annotations and a job summary.`,
 	fl.DurationVar(&f.budget, "budget", 2*time.Minute, "time for new seeds, divided evenly among fault groups")
 	fl.IntVar(&f.seeds, "seeds", 0, "number of new seeds, instead of --budget")
 	fl.StringVar(&f.state, "state", filepath.Join(".lockproof", "gate.json"), "state file with the next seed and the failed runs")
+	fl.StringVar(&f.baseline, "baseline", "", "accept the findings of probes that this `file` lists (see locksim probe)")
 	f.output.register(fl)
 	registerCompletions(cmd)
 	return cmd
@@ -71,6 +74,7 @@ writes annotations and a job summary.`,
 type gate struct {
 	path     string
 	sweep    search.Sweep
+	probes   probe.Config
 	settings string
 	previous []scenario.Scenario // failures of earlier gates
 	progress gateProgress
@@ -91,7 +95,11 @@ func (f *gateFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	out, err := f.output.open(cmd, append(subjectFiles(f.subject), f.state)...)
+	inputs := append(subjectFiles(f.subject), f.state)
+	if f.baseline != "" {
+		inputs = append(inputs, f.baseline)
+	}
+	out, err := f.output.open(cmd, inputs...)
 	if err != nil {
 		return err
 	}
@@ -148,6 +156,9 @@ func (f *gateFlags) prepare(cmd *cobra.Command) (*gate, error) {
 		return nil, err
 	}
 	g := &gate{path: f.state, sweep: sweep, settings: strings.TrimSuffix(report.ReplayLine(first), " --seed 1")}
+	if g.probes, err = (&probeFlags{baseline: f.baseline}).config(); err != nil {
+		return nil, err
+	}
 	g.progress.code = id.Binary + sweep.Subject.Digest
 	return g, g.update(func(s gateState, reset string) gateState {
 		if reset != "" {
@@ -176,12 +187,12 @@ func (g *gate) save() error {
 	})
 }
 
-// run runs the known races, the earlier failures and new seeds.
+// run runs the known races, the probes, the earlier failures and new seeds.
 func (g *gate) run(ctx context.Context, out *output) ([]report.Section, error) {
 	if err := findKnownRaces(ctx, search.Repros()); err != nil {
 		return []report.Section{{NotRun: &report.NotRun{Subject: g.sweep.Subject.Name, Backend: g.sweep.Base.Backend, Err: err}}}, nil
 	}
-	var sections []report.Section
+	sections := []report.Section{g.probe(ctx, out)}
 	worst, err := g.retry(ctx)
 	if err != nil {
 		return nil, err
@@ -211,6 +222,19 @@ func (g *gate) run(ctx context.Context, out *output) ([]report.Section, error) {
 		g.addFailure(scenario, reason, true)
 	}
 	return append(sections, report.Section{Summary: s}), nil
+}
+
+// probe runs the probes. They are the same in every gate, so the state does not keep their findings.
+// If they cannot be run, the seeds may still show why.
+func (g *gate) probe(ctx context.Context, out *output) report.Section {
+	s, err := runProbes(ctx, g.sweep.Subject, g.sweep.Base, g.probes, out)
+	if err != nil {
+		return report.Section{NotRun: &report.NotRun{
+			Subject: g.sweep.Subject.Name, Backend: g.sweep.Base.Backend, Err: fmt.Errorf("probes: %w", err), Interrupted: interrupted(ctx, err),
+		}}
+	}
+	s.NoteStale(g.probes)
+	return report.Section{Probes: s}
 }
 
 // findKnownRaces reproduces the known races. A missing one means that the harness cannot be trusted.

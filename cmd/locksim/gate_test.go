@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -100,6 +101,27 @@ func TestGateRerunsFailures(t *testing.T) {
 		if line := "\n  " + report.ReplayLine(s) + "\n"; strings.Count(stdout, line) != 1 {
 			t.Errorf("seed %d does not have exactly one replay line:\n%s", s.Seed, stdout)
 		}
+	}
+}
+
+// Seed 1 passes, so only the probes can fail this gate.
+func TestGateProbes(t *testing.T) {
+	slow.Test(t)
+	inGateFolder(t)
+	t.Setenv("GITHUB_ACTIONS", "true")
+	args := []string{"--subject", "natslock", "--seeds", "1", "--faults", "clock-rate", "--clients", "2"}
+	s, stdout := runGate(t, exitViolation, args...)
+	if len(s.Failed) != 0 || s.Next != 2 || !strings.Contains(stdout, "replay: locksim replay ") {
+		t.Fatalf("failed %v, next %d\n%s", seedsOf(s.Failed), s.Next, stdout)
+	}
+	known := ""
+	for _, m := range regexp.MustCompile(`(?m)^::error title=natslock failed probe .*%0Aid (\S+)$`).FindAllStringSubmatch(stdout, -1) {
+		known += m[1] + "\n"
+	}
+	write(t, "known.txt", known)
+	_, stdout = runGate(t, exitOK, append(args, "--baseline", "known.txt", "--state", "other.json")...)
+	if !strings.Contains(stdout, "accepted in the baseline") || strings.Contains(stdout, "::error") {
+		t.Errorf("with a baseline:\n%s", stdout)
 	}
 }
 

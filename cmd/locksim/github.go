@@ -35,7 +35,7 @@ func annotation(level, title, message string) string {
 	return "::" + level + " title=" + escapeProperty.Replace(title) + "::" + escapeMessage.Replace(message)
 }
 
-// annotate writes one annotation per failure. If the gate did not pass but has no
+// annotate writes one annotation per failed run and per finding. If the gate did not pass but has no
 // failures, it writes the reason.
 func (g *gate) annotate(w io.Writer, errs []string, sections []report.Section) {
 	for _, note := range g.notes {
@@ -45,7 +45,20 @@ func (g *gate) annotate(w io.Writer, errs []string, sections []report.Section) {
 		title := fmt.Sprintf("%s failed with seed %d", f.scenario.Subject, f.scenario.Seed)
 		fmt.Fprintln(w, annotation("error", title, humanize.Line(f.reason)+"\n"+f.replay))
 	}
-	if worst := report.Worst(sections...); worst != linearizability.OK && len(g.failures) == 0 {
+	failures := len(g.failures)
+	for _, s := range sections {
+		if s.Probes == nil {
+			continue
+		}
+		for _, f := range s.Probes.Findings {
+			if !f.Limitation && !f.Accepted {
+				failures++
+				title := s.Probes.Scenario.Subject + " failed probe " + f.Probes[0].Scenario.Probe.Name()
+				fmt.Fprintln(w, annotation("error", title, humanize.Line(f.Title)+"\nid "+f.ID))
+			}
+		}
+	}
+	if worst := report.Worst(sections...); worst != linearizability.OK && failures == 0 {
 		fmt.Fprintln(w, annotation("error", gateTitle+": "+worst.String(), humanize.Line(report.Message(sections...))))
 	}
 	for _, e := range errs {

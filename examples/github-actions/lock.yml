@@ -17,8 +17,8 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
-      # Seven subtests take forty seconds each. The package must come before any
-      # -locktest flag, or go test tests the current directory instead.
+      # After the probes, seven subtests take forty seconds each. The package must come
+      # before any -locktest flag, or go test tests the current directory instead.
       - run: go test ./mylock -timeout 20m -artifacts -outputdir "$PWD" -locktest.budget=40s
       - uses: actions/upload-artifact@v4
         if: failure()
