@@ -382,7 +382,7 @@ func (s *server[L]) describe(r request) {
 		}
 	}
 	slices.Sort(can)
-	m := message{"protocol": 1, "name": cmp.Or(s.Name, "a lock in Go"), "can": can, "permits": s.Permits}
+	m := message{"protocol": 1, "name": cmp.Or(s.Name, "a lock in Go"), "can": can, "permits": s.Permits, "wall_ns": time.Now().UnixNano()}
 	if s.Promises != nil {
 		m["promises"] = s.Promises(r.Env)
 	}

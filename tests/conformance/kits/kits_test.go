@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/adapters"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/subjects/protocol"
 )
@@ -47,7 +48,11 @@ func describe(t *testing.T, p program) {
 		},
 	} {
 		d := p.start(t, variant)
+		from := time.Now()
 		a := d.expect(d.send(protocol.Request{Type: protocol.Describe, Protocol: 1, Settings: settings()}), protocol.OK)
+		if wall := time.Unix(0, a.Wall); !faketime.Shows(wall, 0, from, time.Now()) {
+			t.Errorf("%s: the wall clock is %s, want about %s", variant, wall, from)
+		}
 		var promises history.Promises
 		if a.Promises != nil {
 			must(t, promises.UnmarshalJSON(a.Promises))
