@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/lockproof/lockproof/harness/backend"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
@@ -85,7 +86,8 @@ func TestManyClientsAndRepeatedRestarts(t *testing.T) {
 	const clients = 90
 	for _, name := range []string{"file", "nats", "dynamodb", "kubernetes", "postgres", "redis"} {
 		t.Run(name, func(t *testing.T) {
-			opened := open(t, testbed.Backend(t, name))
+			// The test is about limits. With the default connect timeout, a busy host would connect nobody.
+			opened := openWith(t, testbed.Backend(t, name), backend.Options{PingEvery: recoveryTimeout / 2})
 			ctx, cancel := context.WithTimeout(t.Context(), 5*recoveryTimeout)
 			defer cancel()
 			stores := make([]lock.Store, clients)
@@ -124,7 +126,7 @@ func TestManyClientsAndRepeatedRestarts(t *testing.T) {
 
 // takeTurn acquires and releases a lock.
 func takeTurn(ctx context.Context, store lock.Store, name string) error {
-	client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{TTL: recoveryTimeout, PollEvery: 200 * time.Millisecond})
+	client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{TTL: 3 * recoveryTimeout, RequestTimeout: recoveryTimeout, PollEvery: 200 * time.Millisecond})
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,12 @@ import (
 // open opens a backend or skips the test, and checks that closing it leaves no files.
 func open(t *testing.T, k backend.Kind) backend.Instance {
 	t.Helper()
+	return openWith(t, k, backend.Options{})
+}
+
+func openWith(t *testing.T, k backend.Kind, o backend.Options) backend.Instance {
+	t.Helper()
+	o.Namespace = "lockproof-target-test"
 	require.Enabled(t, k.Server)
 	temp := t.TempDir()
 	// Under root, PostgreSQL runs as another user, which needs access.
@@ -38,7 +44,7 @@ func open(t *testing.T, k backend.Kind) backend.Instance {
 		t.Fatal(err)
 	}
 	t.Setenv("TMPDIR", temp)
-	opened, err := k.Open(t.Context(), backend.Options{Namespace: "lockproof-target-test"})
+	opened, err := k.Open(t.Context(), o)
 	require.Server(t, k.Server, err)
 	t.Cleanup(func() {
 		if err := opened.Close(); err != nil {
