@@ -106,7 +106,13 @@ func (d *director) check(ctx context.Context, r *Result) {
 	if d.hasFired() {
 		c.firedAt = max(1, time.Duration(d.firedAt.Load())-d.began)
 	}
-	r.Outcome.Symptoms = d.symptoms
+	for _, s := range d.symptoms {
+		if !scenario.Simulated(r.Scenario.Backend) && c.timedOut(s, checked.external()) {
+			c.doubt = s.Detail + ", but the host or the server was slow"
+		} else {
+			c.add(s)
+		}
+	}
 	if r.Verdict.Malformed != "" {
 		c.doubt = "malformed history: " + r.Verdict.Malformed
 	} else {
@@ -362,6 +368,27 @@ func (c *probeCheck) checkUndisturbed() {
 func (c *probeCheck) slowServer(client int, at time.Duration) bool {
 	return slices.ContainsFunc(c.Requests, func(q wire.Request) bool {
 		return q.Client == client && q.Op != "Wait" && q.Sent < at && q.Sent > at-c.Scenario.TTL.D() && q.Answered-q.Sent > c.Scenario.RequestTimeout.D()
+	})
+}
+
+// timedOutLeases is for how many leases a timeout can delay a correct lock: a write in doubt may have been
+// applied, and its lease must first expire.
+const timedOutLeases = 3
+
+// timedOut reports whether requests that no fault had hit timed out shortly before s, and may explain it.
+// A library's request may block on the server by design, so there this holds only for a call that failed.
+func (c *probeCheck) timedOut(s Symptom, library bool) bool {
+	if !s.Timing || s.Kind == NotFreed || library && s.Kind != CallFails {
+		return false
+	}
+	timeout, overloaded := c.Scenario.RequestTimeout.D(), c.overloaded(s.At)
+	from := s.At - timedOutLeases*c.Scenario.TTL.D()
+	return slices.ContainsFunc(c.Requests, func(q wire.Request) bool {
+		late := q.Sent <= s.At-timeout && (q.Answered == 0 || q.Answered-q.Sent > timeout)
+		hit := q.Fault != "" || c.firedAt > 0 && q.Sent >= c.firedAt-timeout && q.Sent <= c.Params.HealAt
+		// On an idle host, a disturbed client or a library may have abandoned the request by its own bug.
+		innocent := overloaded || !library && !c.disturbed(q.Client, q.Sent)
+		return late && innocent && q.Sent >= from && q.Delivered > 0 && !hit && !q.Background && q.Op != "Wait"
 	})
 }
 

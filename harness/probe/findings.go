@@ -295,8 +295,26 @@ func (g *group) settle(again []*harness.Result) {
 	first.Outcome.Status, first.Outcome.Reason = harness.ProbeUnknown, fmt.Sprintf("in 1 of %d runs, %s", x.runs, s.Detail)
 }
 
+// dropUnconfirmed makes the probes unknown whose violation a slow host could have caused, and which an
+// interrupt kept from being repeated.
+func (e *engine) dropUnconfirmed() {
+	for _, g := range e.groups() {
+		if g.limitation || g.entries[0].runs > 0 {
+			continue
+		}
+		for _, x := range g.entries {
+			if o := x.result.Outcome; !slices.ContainsFunc(o.Symptoms, func(s harness.Symptom) bool { return !s.Timing && !s.Limitation }) {
+				o.Status, o.Reason = harness.ProbeUnknown, "not repeated: "+g.symptoms[x].Detail
+			}
+		}
+	}
+}
+
 // summarize completes the summary.
 func (e *engine) summarize() {
+	if e.Interrupted && !e.simulated() {
+		e.dropUnconfirmed()
+	}
 	planned := e.planned()
 	e.Planned = len(planned)
 	for _, x := range planned {

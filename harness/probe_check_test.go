@@ -1,0 +1,52 @@
+package harness
+
+import (
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/wire"
+)
+
+func TestProbeTimeoutsExplainOnlyTimingSymptoms(t *testing.T) {
+	const at = 10 * time.Second
+	unanswered := func(change func(*wire.Request)) wire.Request {
+		q := wire.Request{Client: observer, Op: "Get", Sent: at - time.Second, Delivered: at - time.Second}
+		change(&q)
+		return q
+	}
+	plain := unanswered(func(*wire.Request) {})
+	ofVictim := unanswered(func(q *wire.Request) { q.Client = victim })
+	for name, c := range map[string]struct {
+		kind                   SymptomKind
+		request                wire.Request
+		library, stalled, want bool
+	}{
+		"store timed out":          {kind: Stuck, request: plain, want: true},
+		"answered in time":         {kind: Stuck, request: unanswered(func(q *wire.Request) { q.Answered = q.Sent + 1 }), stalled: true},
+		"hit by the fault":         {kind: Stuck, request: unanswered(func(q *wire.Request) { q.Fault = fault.TargetedLoseReply }), stalled: true},
+		"during the fault":         {kind: Stuck, request: unanswered(func(q *wire.Request) { q.Sent = at - 2*time.Second }), stalled: true},
+		"before the fault":         {kind: CallFails, request: unanswered(func(q *wire.Request) { q.Sent = at - 3*time.Second }), want: true},
+		"watch":                    {kind: Stuck, request: unanswered(func(q *wire.Request) { q.Op = "Wait" }), stalled: true},
+		"long ago":                 {kind: Stuck, request: unanswered(func(q *wire.Request) { q.Sent = at / 2 }), stalled: true},
+		"still in flight":          {kind: Stuck, request: unanswered(func(q *wire.Request) { q.Sent = at - 1 }), stalled: true},
+		"refusal":                  {kind: NotFreed, request: plain, stalled: true},
+		"victim on an idle host":   {kind: NoRecovery, request: ofVictim},
+		"victim on a busy host":    {kind: NoRecovery, request: ofVictim, stalled: true, want: true},
+		"library blocks":           {kind: Stuck, request: plain, library: true, stalled: true},
+		"library fails, idle host": {kind: CallFails, request: plain, library: true},
+		"library fails, busy host": {kind: CallFails, request: plain, library: true, stalled: true, want: true},
+	} {
+		r := &Result{Scenario: scenario.Scenario{TTL: scenario.Duration(time.Second)}.WithDefaults(), Requests: []wire.Request{c.request}}
+		r.Params.HealAt = at - 3*time.Second/2
+		if c.stalled {
+			r.Params.Stalls = []history.Stall{{To: at}}
+		}
+		check := &probeCheck{Result: r, probe: scenario.Probe{Fault: scenario.Partition}, firedAt: at - 2*time.Second}
+		if got := check.timedOut(Symptom{Kind: c.kind, Timing: true, At: at}, c.library); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}

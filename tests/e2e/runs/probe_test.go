@@ -1,0 +1,54 @@
+package runs_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/subjects/reference"
+	"github.com/lockproof/lockproof/subjects/registry"
+	"github.com/lockproof/lockproof/testbed"
+)
+
+func probeOn(t *testing.T, subject subjects.Subject, backend string, only ...string) *probe.Summary {
+	t.Helper()
+	slow.Test(t)
+	testbed.Backend(t, backend)
+	s, err := probe.Run(t.Context(), subject, scenario.Scenario{Backend: backend}, probe.Config{Backends: testbed.All(), Only: only})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// A busy host may leave probes undecided, but must never cause a violation.
+func TestProbeReferenceHasNoViolation(t *testing.T) {
+	for _, backend := range []string{"nats", "dynamodb", "kubernetes", "redis", "redis-replica", "postgres", "file"} {
+		t.Run(backend, func(t *testing.T) {
+			s := probeOn(t, reference.Subject(), backend, "turn", "hold/0/", "release/1/")
+			for _, f := range s.Findings {
+				if !f.Limitation {
+					t.Errorf("%s in %s: %s", f.ID, f.Probes[0].Scenario.Probe.Name(), f.Symptom.Detail)
+				}
+			}
+			if s.Count(harness.ProbeOK) == 0 {
+				t.Errorf("none of %d probes was ok", len(s.Probes))
+			}
+		})
+	}
+}
+
+func TestProbeFindsGetPutRaceOnNATS(t *testing.T) {
+	subject, err := registry.Find("natslock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := probeOn(t, subject, "nats", "acquire/2/turn", "acquire/2/delay-request")
+	if !slices.ContainsFunc(s.Findings, func(f probe.Finding) bool { return f.ID == "acquire/late/two-holders" && !f.Limitation }) {
+		t.Errorf("findings: %+v", s.Findings)
+	}
+}
