@@ -66,10 +66,14 @@ func (c *Checker) validAnswers(_ context.Context, p *history.Params) Property {
 // lease ends when the release returns.
 func (x *index) validAfterEnd(i int, at int32, g *grant, since int64) Property {
 	end, endAt := g.beliefEnd, g.endEvent
-	if g.endOp == history.OpRelease {
+	switch {
+	case end == never:
+	case g.endOp == history.OpRelease:
 		if end = never; g.releasePhase != history.Invoke {
 			end = g.released
 		}
+	case g.endOp == history.OpExpire || g.endOp == history.OpLost:
+		end = x.h[endAt].At // beliefEnd is the earliest time at which a loss may have been reported
 	}
 	if since < g.beliefStart { // asked before the belief was resumed
 		for _, b := range x.resumed {
