@@ -203,7 +203,7 @@ public abstract class Lockproof<L> {
     private final Server server;
     private final BlockingQueue<Action> jobs = new LinkedBlockingQueue<>();
     private final List<Lease> leases = new ArrayList<>();
-    private volatile Long began, until;
+    private volatile Long began, until, ifGranted;
     private boolean lost;
 
     private Call(Server server, Json request) {
@@ -223,20 +223,24 @@ public abstract class Lockproof<L> {
     }
 
     /**
-     * Says, in tryAcquire, that the server grants a lease of this length, so the holder stops in time. The
-     * lease counts from before the request, less a margin for clock drift.
+     * Says, in tryAcquire, reenter or downgrade, that the server grants a lease of this length if the call
+     * succeeds, so the holder stops in time. The lease counts from before the request, less a margin for clock drift.
      */
     public void validFor(Duration lease) {
       Long since = began;
       if (since == null) {
         fatal("outside tryAcquire, call.validFor needs since: when the request was sent");
       }
-      validFor(lease, since);
+      ifGranted = end(lease, since);
     }
 
     /** Like {@link #validFor(Duration)}, for acquire and renewals: since is a System.nanoTime() from before the request. */
     public void validFor(Duration lease, long since) {
-      until = since + (long) (lease.toNanos() * (1 - env.maxClockDrift)) - ROUNDING_NS;
+      until = end(lease, since);
+    }
+
+    private long end(Duration lease, long since) {
+      return since + (long) (lease.toNanos() * (1 - env.maxClockDrift)) - ROUNDING_NS;
     }
   }
 
@@ -452,6 +456,9 @@ public abstract class Lockproof<L> {
 
     void grant(Json request, Call call, L lock) {
       var lease = new Lease(request.number("id"), call, lock);
+      if (call.ifGranted != null) {
+        call.until = call.ifGranted;
+      }
       var fields = new Json();
       guard(() -> fields.put("token", token(lock)));
       fields.putAll(validity(lease, System.nanoTime()));
@@ -575,6 +582,7 @@ public abstract class Lockproof<L> {
       try {
         waiter.allowInterrupt();
         lease.call.began = System.nanoTime();
+        lease.call.ifGranted = null;
         lock = downgrades ? downgrade(lease.lock, lease.call) : reenter(lease.lock, lease.call);
       } catch (Exception e) {
         error = e;

@@ -131,12 +131,15 @@ class Call {
 
   /**
    * Says that the server grants a lease of this length, so the holder stops in time. The lease counts from
-   * before the request, less a margin for clock drift. In tryAcquire the kit knows that time. In acquire and
-   * after a renewal, pass a process.hrtime.bigint() from before the request.
+   * before the request, less a margin for clock drift. In tryAcquire, reenter and downgrade the kit knows that
+   * time, and applies the lease if the call succeeds. In acquire and after a renewal, pass
+   * a process.hrtime.bigint() from before the request.
    */
-  validFor(ms, since = this.#hold.began) {
-    if (since === undefined) fatal('outside tryAcquire, call.validFor needs since: when the request was sent')
-    this.#hold.until = since + nanoseconds(ms * (1 - this.env.maxClockDrift) - ROUNDING)
+  validFor(ms, since) {
+    const length = nanoseconds(ms * (1 - this.env.maxClockDrift) - ROUNDING)
+    if (since !== undefined) this.#hold.until = since + length
+    else if (this.#hold.began !== undefined) this.#hold.ifGranted = this.#hold.began + length
+    else fatal('outside tryAcquire, call.validFor needs since: when the request was sent')
   }
 }
 
@@ -153,6 +156,7 @@ class Hold {
   /** Returns the lock that attempt returns, or undefined. */
   async attempt(signal, waits, attempt) {
     this.signal = signal
+    this.ifGranted = undefined
     this.began = waits ? undefined : now()
     try {
       const lock = await attempt(this.call)
@@ -266,6 +270,7 @@ class Server {
     const lease = { id: request.id, hold, lock, ending: false } // once it is ending, a loss is no news
     this.leases.set(lease.id, lease)
     hold.leases.add(lease)
+    hold.until = hold.ifGranted ?? hold.until
     const token = this.adapter.token && BigInt(this.adapter.token(lock))
     this.answer(request, 'ok', { token, ...this.validity(lease, now()) })
     if (hold.lost) send({ type: 'lost', lease: lease.id, at_ns: now() })

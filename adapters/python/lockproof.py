@@ -145,7 +145,7 @@ class Call:
         self.name = request["lock"]
         self.key = f"{namespace}-{self.name}" if namespace else self.name
         self.shared, self.renew = request.get("shared", False), not request.get("no_renewal")
-        self.cancelled = self._waiter = self._began = self._until = None
+        self.cancelled = self._waiter = self._began = self._until = self._if_granted = None
         self._server, self._lost, self._leases, self._jobs = server, False, {}, queue.SimpleQueue()
 
     def on_cancel(self, function):
@@ -162,17 +162,21 @@ class Call:
     def valid_for(self, seconds, since=None):
         """Says that the server grants a lease of this length, so the holder stops in time.
 
-        The lease counts from before the request, less a margin for clock drift. In try_acquire the kit
-        knows that time. In acquire and after a renewal, pass a time.monotonic() from before the request.
+        The lease counts from before the request, less a margin for clock drift. In try_acquire, reenter and
+        downgrade the kit knows that time, and applies the lease if the call succeeds. In acquire and after a
+        renewal, pass a time.monotonic() from before the request.
         """
-        since = self._began if since is None else since
-        if since is None:
+        seconds = seconds * (1 - self._server.adapter.env.max_clock_drift) - _ROUNDING
+        if since is not None:
+            self._until = since + seconds
+        elif self._began is not None:
+            self._if_granted = self._began + seconds
+        else:
             _fatal("outside try_acquire, call.valid_for needs since: when the request was sent")
-        self._until = since + seconds * (1 - self._server.adapter.env.max_clock_drift) - _ROUNDING
 
     def _attempt(self, waiter, function, *arguments, waits=False):
         self._waiter, self.cancelled = waiter, waiter.cancelled
-        self._began = None if waits else time.monotonic()
+        self._began, self._if_granted = None if waits else time.monotonic(), None
         try:
             lock = function(*arguments, self)
             return None if lock is False else lock
@@ -321,7 +325,7 @@ class _Server:
         return self.answer(request, "error", message="the caller gave up", definite=not (waits and asked))
 
     def grant(self, request, call, lock):
-        lease = _Lease(request["id"], call, lock)
+        lease, call._until = _Lease(request["id"], call, lock), call._if_granted or call._until
         token = {"token": int(self.adapter.token(lock))} if self.has("token") else {}
         validity = self.validity(lease, time.monotonic_ns())
         with self.mutex:

@@ -140,9 +140,9 @@ type Call struct {
 	turn    sync.Mutex // held by a release, reenter or downgrade
 
 	// Guarded by session.mu:
-	began, until time.Time // zero if unknown
-	lost         bool
-	leases       []*lease
+	began, until, ifGranted time.Time // zero if unknown
+	lost                    bool
+	leases                  []*lease
 }
 
 // Lost is to be called, from any goroutine, when the library reports a loss. If the library cancels a
@@ -154,29 +154,42 @@ func (c *Call) Lost() {
 	c.session.lose(c)
 }
 
-// ValidFor says, in TryAcquire, that the server grants a lease of this length, so the holder stops in
-// time. The lease counts from before the request, less a margin for clock drift.
+// ValidFor says, in TryAcquire, Reenter or Downgrade, that the server grants a lease of this length if
+// the call succeeds, so the holder stops in time. The lease counts from before the request, less
+// a margin for clock drift.
 func (c *Call) ValidFor(lease time.Duration) {
 	c.session.mu.Lock()
-	began := c.began
-	c.session.mu.Unlock()
-	if began.IsZero() {
+	defer c.session.mu.Unlock()
+	if c.began.IsZero() {
 		fatal("outside TryAcquire, the kit does not know when the request was sent: use Call.ValidSince")
 	}
-	c.ValidSince(began, lease)
+	c.ifGranted = c.end(c.began, lease)
 }
 
 // ValidSince is like ValidFor, for Acquire and renewals: sent is a time.Now from before the request.
 func (c *Call) ValidSince(sent time.Time, lease time.Duration) {
 	c.session.mu.Lock()
 	defer c.session.mu.Unlock()
-	c.until = sent.Add(lease - time.Duration(float64(lease)*float64(c.MaxClockDriftPPM)/1e6) - rounding)
+	c.until = c.end(sent, lease)
 }
 
-func (c *Call) setBegan(t time.Time) {
+func (c *Call) end(sent time.Time, lease time.Duration) time.Time {
+	return sent.Add(lease - time.Duration(float64(lease)*float64(c.MaxClockDriftPPM)/1e6) - rounding)
+}
+
+func (c *Call) beginAttempt() {
 	c.session.mu.Lock()
 	defer c.session.mu.Unlock()
-	c.began = t
+	c.began = time.Now()
+}
+
+func (c *Call) endAttempt(err error) {
+	c.session.mu.Lock()
+	defer c.session.mu.Unlock()
+	if err == nil && !c.ifGranted.IsZero() {
+		c.until = c.ifGranted
+	}
+	c.began, c.ifGranted = time.Time{}, time.Time{}
 }
 
 const (
@@ -426,7 +439,7 @@ func (s *server[L]) acquire(ctx context.Context, r request) {
 			attempt, call.began = s.TryAcquire, time.Now()
 		}
 		lock, err := attempt(ctx, call)
-		call.setBegan(time.Time{})
+		call.endAttempt(err)
 		if err == nil {
 			s.grant(r, call, lock)
 			return
@@ -548,9 +561,9 @@ func (s *server[L]) derive(ctx context.Context, r request, l *lease) {
 	if r.Type == "downgrade" {
 		attempt = s.Downgrade
 	}
-	l.call.setBegan(time.Now())
+	l.call.beginAttempt()
 	lock, err := attempt(ctx, s.lockOf(l), l.call)
-	l.call.setBegan(time.Time{})
+	l.call.endAttempt(err)
 	if r.Type == "downgrade" {
 		if err != nil {
 			_ = s.release(l) // err already leaves the outcome open

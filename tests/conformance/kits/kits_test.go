@@ -207,6 +207,23 @@ func deadline(t *testing.T, p program) {
 	latest = now(t)
 	h.end("return a")
 	check(d.expect(lease, protocol.OK), latest, earliest, latest)
+
+	// A reentrant acquire extends the lease only once it has succeeded.
+	id := d.on(lease, protocol.Reenter)
+	h = d.hook("reenter a")
+	h.order("valid-for")
+	check(d.expect(d.on(lease, protocol.Check), protocol.OK), latest, earliest, latest)
+	h.end("fail timeout")
+	d.expect(id, protocol.Error)
+	check(d.expect(d.on(lease, protocol.Check), protocol.OK), latest, earliest, latest)
+	earliest = now(t)
+	id = d.on(lease, protocol.Reenter)
+	h = d.hook("reenter a")
+	latest = now(t)
+	h.order("valid-for")
+	h.end("return a")
+	d.expect(id, protocol.OK)
+	check(d.expect(d.on(lease, protocol.Check), protocol.OK), latest, earliest, latest)
 }
 
 // A release runs on the lease's thread, and can be retried.
