@@ -214,23 +214,6 @@ func TestInterruptedRunIsNotOK(t *testing.T) {
 	wantVerdict(t, s, linearizability.Unknown)
 }
 
-// A live symptom that depends on a timeout is a violation only once it was repeated.
-func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
-	slow.Test(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	c := probe.Config{Backends: []backend.Kind{backend.Memory()}, Only: []string{"turn"}, Progress: func(p probe.Progress) {
-		if p.Done > 0 {
-			cancel()
-		}
-	}}
-	s, err := probe.Run(ctx, toy{releaseNothing: true}.subject(), scenario.Scenario{Backend: "memory"}, c)
-	if err != nil || len(s.Probes) != 1 {
-		t.Fatalf("%v, %+v", err, s)
-	}
-	wantVerdict(t, s, linearizability.Unknown)
-}
-
 func TestVerdictNeedsEveryFirstRequestReached(t *testing.T) {
 	result := func(index int, status harness.ProbeStatus) *harness.Result {
 		p := &scenario.Probe{Fault: scenario.Turn, Point: scenario.Point{Step: scenario.StepAcquire, Index: index, Nth: 1}}

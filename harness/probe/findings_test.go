@@ -1,0 +1,32 @@
+package probe
+
+import (
+	"testing"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/linearizability"
+)
+
+// A live symptom that depends on a timeout is a violation only once it was repeated.
+func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
+	stuck := harness.Symptom{Kind: harness.Stuck, Timing: true}
+	for _, c := range []struct {
+		symptom harness.Symptom
+		runs    int
+		want    linearizability.Status
+	}{
+		{stuck, 0, linearizability.Unknown},
+		{stuck, 1 + repeats, linearizability.Violation},
+		{harness.Symptom{Kind: harness.TwoHolders}, 0, linearizability.Violation},
+	} {
+		e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: "nats"}, Interrupted: true}}
+		p := scenario.Probe{Script: scenario.ScriptTurn}
+		outcome := &harness.Outcome{Status: harness.ProbeViolation, Symptoms: []harness.Symptom{c.symptom}}
+		e.entries = []*entry{{probe: p, result: &harness.Result{Scenario: e.scenarioOf(p), Outcome: outcome}, runs: c.runs, shown: c.runs}}
+		e.summarize()
+		if got, _ := e.Verdict(); got != c.want {
+			t.Errorf("%s after %d runs: %s, want %s", c.symptom.Kind, c.runs, got, c.want)
+		}
+	}
+}
