@@ -192,7 +192,14 @@ func (g *gate) run(ctx context.Context, out *output) ([]report.Section, error) {
 	if err := findKnownRaces(ctx, search.Repros()); err != nil {
 		return []report.Section{{NotRun: &report.NotRun{Subject: g.sweep.Subject.Name, Backend: g.sweep.Base.Backend, Err: err}}}, nil
 	}
-	sections := []report.Section{g.probe(ctx, out)}
+	probes := g.probe(ctx, out)
+	seeds, err := g.runSeeds(ctx, out)
+	return append([]report.Section{probes}, seeds...), err
+}
+
+// runSeeds runs the earlier failures and new seeds.
+func (g *gate) runSeeds(ctx context.Context, out *output) ([]report.Section, error) {
+	var sections []report.Section
 	worst, err := g.retry(ctx)
 	if err != nil {
 		return nil, err

@@ -203,7 +203,7 @@ func TestGateSavesProgressOnInterrupt(t *testing.T) {
 	}
 	base := scenario.Scenario{Subject: subject.Name, Backend: scenario.BackendSim, Duration: scenario.Duration(30e9)}.WithDefaults()
 	g := gate{path: gateFile, sweep: search.Sweep{Subject: subject, Base: base, First: 1, Seeds: 1000}}
-	sections, err := g.run(ctx, &output{stdout: new(bytes.Buffer), stderr: new(bytes.Buffer)})
+	sections, err := g.runSeeds(ctx, &output{stdout: new(bytes.Buffer), stderr: new(bytes.Buffer)})
 	if err != nil {
 		t.Fatal(err)
 	}
