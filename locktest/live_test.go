@@ -89,8 +89,9 @@ func TestLiveFailureReport(t *testing.T) {
 	}
 }
 
+// A lock that sends no request cannot be probed, which is not a pass.
 func TestLiveProbeFails(t *testing.T) {
-	if out := child(t, "live-probe", "-test.run=^TestChild$/^probe$"); !strings.Contains(out, "--- FAIL: TestChild/probe") || !strings.Contains(out, "two holders") {
+	if out := child(t, "live-probe", "-test.run=^TestChild$/^probe$"); !strings.Contains(out, "--- FAIL: TestChild/probe") || !strings.Contains(out, "granted without a request") {
 		t.Error(out)
 	}
 }

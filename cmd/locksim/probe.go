@@ -90,7 +90,7 @@ func (f *probeFlags) config() (c probe.Config, err error) {
 	}
 	switch c.Accepted, err = probe.ReadBaseline(f.baseline); {
 	case errors.Is(err, fs.ErrNotExist) && !f.updateBaseline:
-		return c, fmt.Errorf("--baseline: %w; --update-baseline creates it", err)
+		return c, fmt.Errorf("--baseline: %w; locksim probe --update-baseline creates it", err)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return c, fmt.Errorf("--baseline: %w", err)
 	}
