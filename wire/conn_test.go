@@ -186,6 +186,13 @@ func TestDropAndRepeat(t *testing.T) {
 	}
 }
 
+func TestUnansweredInboxesAreForgotten(t *testing.T) {
+	s := newSession(down("INFO {}\r\n"), up(strings.Repeat(natsSend("PUB a in", "", ""), maxPending+1)))
+	if got := s.Protocol(); got != "nats" {
+		t.Errorf("the protocol became %q", got)
+	}
+}
+
 func TestHugeMessageIsNotBuffered(t *testing.T) {
 	s := newSession(up("POST / HTTP/1.1\r\nX: "), up(strings.Repeat("x", maxMessage)))
 	s.checkPassed(t)

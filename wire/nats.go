@@ -10,6 +10,9 @@ import (
 	"strings"
 )
 
+// maxInboxes is how many unanswered requests are remembered: far more than a lock has in flight.
+const maxInboxes = 1 << 10
+
 // nats decodes the NATS client protocol (docs.nats.io, "Client Protocol"): lines, some of which are
 // followed by a message. The reply to a published message is the first that arrives at its inbox.
 //
@@ -99,6 +102,8 @@ func (d *nats) fromClient(c *Conn, b []byte) message {
 		d.subscriptions = slices.DeleteFunc(d.subscriptions, func(s subscription) bool { return s.sid == m.args[0] })
 	case strings.HasSuffix(m.verb, "PUB"):
 		if r = published(m); len(m.args) > 1 {
+			// Some requests get no reply at their inbox, such as a consumer's pull.
+			c.pending = c.pending[max(0, len(c.pending)-maxInboxes):]
 			return message{size: size, id: c.ask(r, inbox(m.args[1]))}
 		}
 	}
