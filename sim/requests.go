@@ -20,15 +20,13 @@ func (w *World) targetRequests() {
 	}
 }
 
-// methodNames are the names of ClientStore's methods.
-var methodNames = [...]string{
-	opGet: "Get", opCAS: "CompareAndSwap", opDelete: "Delete", opPut: "Put", opRemove: "Remove", opWait: "Wait",
-	opPutIf: "PutIf", opChange: "Change",
-}
-
 // request describes a store call for the log.
 func (c *call) request() wire.Request {
-	return wire.StoreCall(c.node.index, methodNames[c.kind], c.key, string(c.old), c.value)
+	methods := [...]string{
+		opGet: "Get", opCAS: "CompareAndSwap", opDelete: "Delete", opPut: "Put", opRemove: "Remove", opWait: "Wait",
+		opPutIf: "PutIf", opChange: "Change",
+	}
+	return wire.StoreCall(c.node.index, methods[c.kind], c.key, string(c.old), c.value)
 }
 
 // replyText describes the reply to a store call for the log.
