@@ -68,6 +68,8 @@ const (
 	NeverTold SymptomKind = "never-told"
 	// SharedByThreads means that two threads of one client held the lock at once.
 	SharedByThreads SymptomKind = "shared-by-threads"
+	// WriterInDowngrade means that a downgrade succeeded, though another writer held the lock meanwhile.
+	WriterInDowngrade SymptomKind = "writer-in-downgrade"
 	// LeaseLost means that an undisturbed holder lost the lock within its lease.
 	LeaseLost SymptomKind = "lease-lost"
 	// ExpiredGrant means that an undisturbed client was granted a lease that had already expired.

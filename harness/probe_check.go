@@ -117,6 +117,7 @@ func (d *director) check(ctx context.Context, r *Result) {
 		c.doubt = "malformed history: " + r.Verdict.Malformed
 	} else {
 		c.checkExclusion(ctx)
+		c.checkDowngrades()
 		c.checkPromises()
 		c.checkUndisturbed()
 	}
@@ -286,6 +287,32 @@ func (c *probeCheck) checkExclusion(ctx context.Context) {
 		c.add(Symptom{Kind: TwoHolders, Property: p.Name, Detail: withRoles(p.Detail), Note: "two holders", Client: c.holds[second].event.Client, At: at})
 	default:
 		exclusion.Informational = true
+	}
+}
+
+// checkDowngrades checks that no writer came between the two leases of a downgrade. Mutual exclusion
+// does not show that, since the history has a release and an acquire. A writer that came after the
+// exclusive lease may have expired proves nothing: the reply to the downgrade may have been late.
+func (c *probeCheck) checkDowngrades() {
+	if c.probe.Fault.OnServer() || c.probe.Fault.OnClock() {
+		return
+	}
+	for _, e := range c.History {
+		if e.Op != history.OpRelease || e.Detail != byDowngrade {
+			continue
+		}
+		w := c.holds[slices.IndexFunc(c.holds, func(g hold) bool { return g.event.Grant == e.Grant })]
+		for _, g := range c.holds {
+			between := g.invoked >= w.granted && g.granted < min(time.Duration(e.At), w.invoked+c.shortestLease())
+			if between && g.event.Lock == e.Lock && g.event.Client != e.Client && g.event.Mode == history.Exclusive {
+				c.add(Symptom{
+					Kind: WriterInDowngrade, Property: linearizability.MutualExclusion, Client: g.event.Client, At: g.granted, Note: "during the downgrade",
+					Detail: fmt.Sprintf("the %s's downgrade succeeded, though the %s was granted the write lock meanwhile",
+						scenario.RoleName(e.Client), scenario.RoleName(g.event.Client)),
+				})
+				return
+			}
+		}
 	}
 }
 

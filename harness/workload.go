@@ -225,6 +225,9 @@ func (c *client) effect(g *grant) {
 	})
 }
 
+// byDowngrade is the detail of a release that was a successful downgrade.
+const byDowngrade = "by downgrade"
+
 // downgrade may downgrade a writer to a reader, hold the lock and release it. It reports whether it
 // did.
 func (t *task) downgrade(ctx context.Context, g *grant, o subjects.Options) bool {
@@ -263,7 +266,7 @@ func (t *task) convertToShared(ctx context.Context, g *grant, noRenewal bool) (*
 	a.downgrades = g.event.Token
 	lease, err := g.lease.(subjects.Downgrader).Downgrade(a.ctx)
 	if err == nil {
-		g.recordRelease(history.OK, "by downgrade", 0)
+		g.recordRelease(history.OK, byDowngrade, 0)
 	} else {
 		g.recordRelease(history.Info, err.Error(), 0)
 	}

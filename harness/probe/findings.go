@@ -121,15 +121,16 @@ var titles = map[string]string{
 }
 
 var effects = map[harness.SymptomKind]string{
-	harness.TwoHolders:       "gives two holders",
-	harness.LeaseLost:        "ends a valid lease",
-	harness.Stuck:            "leaves the lock stuck",
-	harness.NoRecovery:       "leaves the client unable to acquire",
-	harness.NotFreed:         "keeps a released lock held",
-	harness.MissedRelease:    "misses the release",
-	harness.CallHangs:        "leaves a call hanging",
-	harness.CallFails:        "has a call that fails",
-	harness.RequestsContinue: "leaves requests running",
+	harness.TwoHolders:        "gives two holders",
+	harness.WriterInDowngrade: "lets another writer in",
+	harness.LeaseLost:         "ends a valid lease",
+	harness.Stuck:             "leaves the lock stuck",
+	harness.NoRecovery:        "leaves the client unable to acquire",
+	harness.NotFreed:          "keeps a released lock held",
+	harness.MissedRelease:     "misses the release",
+	harness.CallHangs:         "leaves a call hanging",
+	harness.CallFails:         "has a call that fails",
+	harness.RequestsContinue:  "leaves requests running",
 }
 
 // advice says what to do about a limitation.

@@ -241,6 +241,19 @@ func TestReferencePasses(t *testing.T) {
 	}
 }
 
+// Without promises, the order of tokens does not give the gap away.
+func TestDowngradeMustNotLetGo(t *testing.T) {
+	for name, want := range map[string]bool{"reference/downgrade": false, "downgrade-lets-go": true} {
+		subject := builtIn(t, name)
+		subject.Promises = nil
+		found := ids(run(t, subject, watchable, probe.Config{Only: []string{"downgrade"}}), false)
+		gap := slices.ContainsFunc(found, func(id string) bool { return strings.HasSuffix(id, string(harness.WriterInDowngrade)) })
+		if gap != want {
+			t.Errorf("%s: found %q", name, found)
+		}
+	}
+}
+
 func TestLiveProbesShareClients(t *testing.T) {
 	slow.Test(t)
 	c := probe.Config{Backends: []backend.Kind{backend.Memory()}, Only: []string{"release", "turn"}}
