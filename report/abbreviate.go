@@ -36,7 +36,7 @@ var (
 	namespace = regexp.MustCompile(`lockproof[-_][[:xdigit:]]{16}`)
 	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id.
 	randomID  = regexp.MustCompile(`\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|\b(?:0x)?\w{4}\.\.\w{4}\b|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
-	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[6-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)
+	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)
 	jsonField = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
 	shortID   = regexp.MustCompile(`\b(vic|con|obs)\d`)
 	// probeLock matches the name of any probe's lock.
@@ -55,28 +55,20 @@ func newAbbreviator(r *harness.Result) *abbreviator {
 	for _, name := range a.locks {
 		a.patterns = append(a.patterns, regexp.MustCompile(`(?:`+namespacePattern+`[-_:/.]?)?`+regexp.QuoteMeta(strings.ToValidUTF8(name, ""))))
 	}
+	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !a.concerns(&q) })
 	issued := map[string]int{} // by prefix
-	for _, q := range r.Requests {
-		if !a.concerns(&q) {
-			continue
-		}
-		for i, text := range []string{q.Text, q.Reply} {
-			text = a.names(text)
-			for _, id := range randomID.FindAllString(text, -1) {
-				if a.ids[id] != "" {
-					continue
-				}
-				prefix := "id" // chosen by the server, or by every client alike
-				if i == 0 && q.Client < scenario.ProbeClients && !sharedID(r, q.Client, id) {
-					prefix = scenario.RoleName(q.Client)[:3]
-				}
+	for _, q := range requests {
+		text := a.names(q.Text + " " + q.Reply)
+		for _, id := range randomID.FindAllString(text, -1) {
+			if a.ids[id] == "" {
+				prefix := idPrefix(requests, id)
 				issued[prefix]++
 				a.ids[id] = prefix + strconv.Itoa(issued[prefix])
 			}
-			for _, m := range jsonField.FindAllStringSubmatch(text, -1) {
-				if seen := a.values[m[1]]; len(seen) < 2 && !slices.Contains(seen, m[2]) {
-					a.values[m[1]] = append(seen, m[2])
-				}
+		}
+		for _, m := range jsonField.FindAllStringSubmatch(text, -1) {
+			if seen := a.values[m[1]]; len(seen) < 2 {
+				a.values[m[1]] = appendNew(seen, m[2])
 			}
 		}
 	}
@@ -90,16 +82,21 @@ func (a *abbreviator) concerns(q *wire.Request) bool {
 	return !q.Background && (len(names) == 0 || q.Fault != "" || slices.ContainsFunc(names, func(name string) bool { return slices.Contains(a.locks, name) }))
 }
 
-// sharedID reports whether another client sent an id without having been told it.
-func sharedID(r *harness.Result, owner int, id string) bool {
-	told := map[int]bool{owner: true}
-	for _, q := range r.Requests {
+// idPrefix names the client that made up an id: the only one that sent it without having been told it.
+func idPrefix(requests []wire.Request, id string) string {
+	var authors []int
+	told := map[int]bool{}
+	for i := range requests {
+		q := &requests[i]
 		if !told[q.Client] && strings.Contains(q.Text, id) {
-			return true
+			authors = appendNew(authors, q.Client)
 		}
 		told[q.Client] = told[q.Client] || strings.Contains(q.Reply, id)
 	}
-	return false
+	if len(authors) != 1 || authors[0] >= scenario.ProbeClients {
+		return "id"
+	}
+	return scenario.RoleName(authors[0])[:3]
 }
 
 // names shortens the names of the lock and the namespace, and timestamps.

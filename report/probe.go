@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
@@ -24,7 +23,7 @@ type probeView struct {
 	// single reports that the section is one run of one probe.
 	single   bool
 	verdict  lin.Status
-	reason   string // why the verdict is unknown
+	reason   string // why the verdict is unknown, or the run incomplete
 	findings []findingView
 	// replay is the command that repeats a single run, for its page.
 	replay string
@@ -55,8 +54,11 @@ func findingFolder(dir string, number int) string { return filepath.Join(dir, st
 func (p Section) probesView() view {
 	pv := &probeView{Summary: p.Probes}
 	pv.verdict, pv.reason = p.Probes.Verdict()
+	if p.Probes.Interrupted {
+		pv.reason = cmp.Or(pv.reason, "interrupted")
+	}
 	for i, f := range p.Probes.Findings {
-		fv := findingView{Finding: f, number: i + 1, unsent: unsent(p.Probes.Calls, f.Probes[0], f.Symptom.At)}
+		fv := findingView{Finding: f, number: i + 1, unsent: unsent(p.Probes.Calls, f.Probes[0], &f.Symptom)}
 		if p.ProbeFolder != "" {
 			fv.replay = replayFolderLine(findingFolder(p.ProbeFolder, fv.number), f.Probes[0].Scenario)
 		}
@@ -68,17 +70,17 @@ func (p Section) probesView() view {
 	return pv.view()
 }
 
-// unsent describes the request that follows the faulted one in a run without faults, if the victim has
-// not sent it by the given time. A story cannot show what is missing.
-func unsent(calls []probe.Call, r *harness.Result, by time.Duration) string {
+// unsent describes the request that follows the faulted one in a run without faults, if the victim never
+// sent it and the lock is stuck. A story cannot show what is missing.
+func unsent(calls []probe.Call, r *harness.Result, s *harness.Symptom) string {
 	point := r.Scenario.Probe.Point
 	i := slices.IndexFunc(calls, func(c probe.Call) bool { return c.Step == point.Step })
 	hit := slices.IndexFunc(r.Requests, func(q wire.Request) bool { return q.Fault != "" })
-	if i < 0 || hit < 0 || r.Requests[hit].Opaque || point.Index < 1 || point.Index >= len(calls[i].Ops) {
+	if s.Kind != harness.Stuck || i < 0 || hit < 0 || r.Requests[hit].Opaque || point.Index < 1 || point.Index >= len(calls[i].Ops) {
 		return ""
 	}
 	next := calls[i].Ops[point.Index]
-	if slices.ContainsFunc(r.Requests[hit+1:], func(q wire.Request) bool { return q.Client == scenario.Victim && q.Op == next && q.Sent <= by }) {
+	if slices.ContainsFunc(r.Requests[hit+1:], func(q wire.Request) bool { return q.Client == scenario.Victim && q.Op == next && q.Sent <= s.At }) {
 		return ""
 	}
 	return "the victim did not send " + next + ", which follows " + r.Requests[hit].Op + " if there is no fault"
@@ -127,7 +129,9 @@ func (p *probeView) view() view {
 	}
 	for i := range p.findings {
 		if f := &p.findings[i]; f.fails() {
-			v.headline.found = cmp.Or(v.headline.found, f.Title)
+			if len(v.failures) == 0 {
+				v.headline.found = headline{v.headline.found, f.Title}.String()
+			}
 			v.failures = append(v.failures, Failure{
 				Seed: p.Scenario.Seed, Verdict: lin.Violation, Property: f.Symptom.Property, Message: f.Title + " (" + f.name() + ")", Replay: f.replay,
 			})

@@ -184,6 +184,8 @@ func TestProbesExitCode(t *testing.T) {
 	accepted.Probes = slices.DeleteFunc(accepted.Probes, func(r *harness.Result) bool { return r.Outcome.Status == harness.ProbeNotReached })
 	accepted.Planned = len(accepted.Probes)
 	interrupted.Findings, interrupted.Interrupted, interrupted.Planned = nil, true, 80
+	partial := probeSummary()
+	partial.Interrupted = true
 	mismatch.Mismatch = "another hash"
 	for _, c := range []struct {
 		section Section
@@ -193,6 +195,7 @@ func TestProbesExitCode(t *testing.T) {
 		{Section{Probes: probeSummary()}, ExitViolation, "2 findings, 2 of 5 probes; 1 limitation, 1 not reached"},
 		{Section{Probes: accepted}, ExitOK, "no new violation in 4 probes; 2 accepted, 1 limitation"},
 		{Section{Probes: interrupted}, ExitUnknown, "75 not run"},
+		{Section{Probes: partial}, ExitViolation, "interrupted"},
 		{one(harness.ProbeViolation), ExitViolation, "probe hold/0/pause"},
 		{one(harness.ProbeLimitation), ExitOK, "This is a limitation"},
 		{one(harness.ProbeNotReached), ExitUnknown, "not reached"},

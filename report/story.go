@@ -100,9 +100,9 @@ func promptly(r *harness.Result) time.Duration { return r.Scenario.TTL.D() / 10 
 
 // endWith drops what follows a symptom, and notes the symptom on its line.
 func endWith(lines []storyLine, s *harness.Symptom) []storyLine {
-	lines = slices.DeleteFunc(lines, func(l storyLine) bool { return l.at > s.At })
+	lines = slices.DeleteFunc(lines, func(l storyLine) bool { return l.at > s.At || l.at == s.At && l.begins() })
 	for i := len(lines) - 1; i >= 0 && lines[i].at == s.At; i-- {
-		if l := &lines[i]; l.client == s.Client && l.kind == lineEvent && !l.begins() {
+		if l := &lines[i]; l.client == s.Client && l.kind == lineEvent {
 			l.symptom, l.notes = true, append(l.notes, s.Note)
 			return lines[:i+1]
 		}
