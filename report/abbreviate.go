@@ -41,7 +41,7 @@ var (
 	shortID   = regexp.MustCompile(`\b(vic|con|obs)\d`)
 	// probeLock matches the name of any probe's lock.
 	probeLock = regexp.MustCompile(`lock-\d{5}`)
-	jsonKey   = regexp.MustCompile(`"(\w+)":`)
+	jsonKey   = regexp.MustCompile(`,?"\w+":`)
 )
 
 func newAbbreviator(r *harness.Result) *abbreviator {
@@ -142,7 +142,8 @@ func (a *abbreviator) request(text string) string {
 			text = strings.ReplaceAll(changing, ",}", "}")
 		}
 	}
-	return jsonKey.ReplaceAllString(text, "$1:")
+	// Spaces between fields let a record wrap.
+	return jsonKey.ReplaceAllStringFunc(text, func(key string) string { return strings.NewReplacer(",", " ", `"`, "").Replace(key) })
 }
 
 var (

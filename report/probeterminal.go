@@ -270,5 +270,13 @@ func cutMiddle(text string, n int) string {
 		return text
 	}
 	keep := max(n-len(ellipsis), 2)
-	return string(runes[:keep-keep/2]) + ellipsis + string(runes[len(runes)-keep/2:])
+	head, tail := string(runes[:keep-keep/2]), string(runes[len(runes)-keep/2:])
+	// Drop the remains of a word, unless that takes most of its side.
+	if i := strings.LastIndexByte(head, ' '); i > len(head)/2 {
+		head = head[:i+1]
+	}
+	if i := strings.IndexByte(tail, ' '); 0 <= i && i < len(tail)/2 {
+		tail = tail[i:]
+	}
+	return head + ellipsis + tail
 }

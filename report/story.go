@@ -281,7 +281,8 @@ func prune(lines []storyLine, limit int) []storyLine {
 
 func rankLines(lines []storyLine) []int {
 	hit := slices.IndexFunc(lines, func(l storyLine) bool { return l.faulted })
-	ranks := make([]int, len(lines))
+	ranks, end := make([]int, len(lines)), lines[len(lines)-1]
+	beforeEnd := leadUp     // how many more lines lead up to the last one
 	wanted := map[int]int{} // by client, how many earlier lines lead up to a later one
 	for i, l := range slices.Backward(lines) {
 		victim := l.client == scenario.Victim && hit >= 0
@@ -290,10 +291,15 @@ func rankLines(lines []storyLine) []int {
 			ranks[i] = rankEssential
 		case l.landmark, victim && l.call != nil && l.call == lines[hit].call && max(i-hit, hit-i) <= 2*leadUp:
 			ranks[i] = rankLandmark
-		case l.call != nil && l.call.to > lines[len(lines)-1].at && (l.begins() || slices.Contains(l.notes, l.call.starts())):
+		case l.call != nil && l.call.to > end.at && (l.begins() || slices.Contains(l.notes, l.call.starts())):
 			ranks[i] = rankLandmark // a wait that lasts to the end
+		case l.client == end.client && beforeEnd > 0:
+			ranks[i] = rankLandmark
 		case wanted[l.client] > 0, victim && i > hit:
 			ranks[i] = rankContext
+		}
+		if l.client == end.client && !l.symptom {
+			beforeEnd--
 		}
 		wanted[l.client]--
 		if l.symptom || l.faulted || l.landmark && l.call != nil && l.call.op == history.OpAcquire {

@@ -155,7 +155,7 @@ func (l *storyLine) describeResult(e *history.Event, short *abbreviator) {
 	case e.Phase == history.Fail && e.Op != history.OpAcquire && e.Detail == "":
 		l.brief = l.call.name + " fails: not the holder"
 	default:
-		l.text = withDetail(l.call.name+" fails", short.text(e.Detail))
+		l.text, l.landmark = withDetail(l.call.name+" fails", short.text(e.Detail)), e.Op != history.OpRenew
 		return
 	}
 	l.text = l.brief
@@ -178,8 +178,13 @@ func faultLines(r *harness.Result) []storyLine {
 	}
 	for _, f := range r.Firings {
 		begins, ends := faultTexts(f.Fault)
-		add(f.At, f.Fault.Target, begins)
-		add(faultEnd(r, f.Fault.Target, f.At, f.Until), f.Fault.Target, ends)
+		// A script starts and ends a fault in response to what happened at that instant.
+		from, to := f.At+1, f.Until+1
+		if f.Fault.Kind != fault.ClockOffset {
+			to = faultEnd(r, f.Fault.Target, from, to)
+		}
+		add(from, f.Fault.Target, begins)
+		add(to, f.Fault.Target, ends)
 	}
 	p := r.Scenario.Probe
 	if i := slices.IndexFunc(r.Outcome.Steps, func(s harness.StepSpan) bool { return s.Step == p.Point.Step }); i >= 0 {
@@ -195,7 +200,7 @@ func faultLines(r *harness.Result) []storyLine {
 
 // faultEnd returns when a fault ended. A live run notes that afterwards, when the target may have gone on.
 func faultEnd(r *harness.Result, target int, from, noted time.Duration) time.Duration {
-	end := noted + 1 // after what the others did at that instant
+	end := noted
 	seen := func(client int, at time.Duration) {
 		if client == target && at > max((from+noted)/2, noted-promptly(r)) {
 			end = min(end, at)
