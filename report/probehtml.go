@@ -164,7 +164,7 @@ func appendNew[T comparable](all []T, one T) []T {
 // pointName names a point within its step.
 func (p *probeView) pointName(point scenario.Point) string {
 	if point.Index == 0 {
-		return "between"
+		return "between requests"
 	}
 	op := point.Op
 	for _, c := range p.Calls {

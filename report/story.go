@@ -168,7 +168,7 @@ func (l *storyLine) introduce(later []storyLine, gap time.Duration, noted bool) 
 	i := slices.IndexFunc(later, func(next storyLine) bool { return next.call == l.call })
 	switch {
 	case i < 0:
-		return false
+		return l.call.name == "try" && l.client != scenario.Victim // it had no effect yet
 	case !later[i].isMessage():
 		return later[i].at-l.at <= gap && !slices.ContainsFunc(later[:i], func(l storyLine) bool { return l.landmark || l.faulted })
 	case !noted:
