@@ -3,6 +3,7 @@
 // simulator, where every run is reproducible:
 //
 //	go run ./cmd/locksim build ./examples/natslock
+//	go run ./cmd/locksim probe --backend sim:nats --subject wasm:natslock.wasm
 //	go run ./cmd/locksim run --backend sim:nats --subject wasm:natslock.wasm --seeds 50
 //
 // examples/gotest does the same from go test.
@@ -16,11 +17,20 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest/guest"
+	"github.com/lockproof/lockproof/subjects"
 )
 
-func main() { guest.Main(open) }
+func main() {
+	guest.Run(subjects.Subject{Name: "natslock", New: open, RealServer: true, Promises: promises})
+}
+
+// promises says that the key never expires, so that probes do not wait for a crashed holder's lock.
+func promises(subjects.Settings) history.Promises {
+	return history.Promises{ShortestLease: history.Forever}
+}
 
 func open(env guest.Env) (guest.Locker, error) {
 	conn, err := nats.Connect("nats://"+env.Server.Address, nats.Timeout(env.Settings.RequestTimeout),
