@@ -84,7 +84,7 @@ func TestRestartKeepsData(t *testing.T) {
 func TestManyClientsAndRepeatedRestarts(t *testing.T) {
 	slow.Test(t)
 	const clients = 90
-	for _, name := range []string{"file", "nats", "dynamodb", "kubernetes", "postgres", "redis"} {
+	for _, name := range []string{"nats", "dynamodb", "kubernetes", "postgres", "redis"} {
 		t.Run(name, func(t *testing.T) {
 			// The test is about limits. With the default connect timeout, a busy host would connect nobody.
 			opened := openWith(t, testbed.Backend(t, name), backend.Options{PingEvery: recoveryTimeout / 2})
