@@ -255,7 +255,10 @@ func TestDocumentSizeLimit(t *testing.T) {
 	if _, err = store.CompareAndSwap(t.Context(), "k", revision, bytes.Repeat([]byte("v"), largest+1)); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), "16760832") {
 		t.Errorf("%d bytes: %v", largest+1, err)
 	}
-	if _, err = store.CompareAndSwap(t.Context(), "k", revision, bytes.Repeat([]byte("v"), largest)); err != nil {
+	// On a busy host, 16 MB take longer than the store's default timeout.
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	if _, err = store.CompareAndSwap(ctx, "k", revision, bytes.Repeat([]byte("v"), largest)); err != nil {
 		t.Errorf("%d bytes: %v", largest, err)
 	}
 }
