@@ -206,6 +206,8 @@ func (p *probeView) profileFacts() []fact {
 	show := func(d scenario.Duration) string { return humanize.Duration(d.D()) }
 	lease := show(m.Lease)
 	switch {
+	case m.Permanent:
+		lease = "was not seen to expire"
 	case m.Lease.D() < p.Scenario.TTL.D()/10:
 		lease = "ends with the holder's process"
 	case m.Renewed && m.RenewEvery > 0:
@@ -215,7 +217,10 @@ func (p *probeView) profileFacts() []fact {
 	default:
 		lease += ", not renewed"
 	}
-	waiters := "do not poll"
+	if !m.Permanent {
+		lease += "; takeover " + show(m.Takeover)
+	}
+	waiters := "send no repeated requests"
 	if m.PollEvery > 0 {
 		waiters = "poll every " + show(m.PollEvery)
 	}
@@ -232,7 +237,7 @@ func (p *probeView) profileFacts() []fact {
 		}
 	}
 	return []fact{
-		{"lease", lease + "; takeover " + show(m.Takeover)}, {"waiters", waiters},
+		{"lease", lease}, {"waiters", waiters},
 		{"holder", "gets " + cmp.Or(strings.Join(gets, ", "), "no deadline, loss signal or fencing token")},
 	}
 }

@@ -74,6 +74,8 @@ func mechanismOf(r *harness.Result, s harness.Symptom) mechanism {
 		return mechanism{"server", string(p.Fault), "broken-contract"}
 	case s.Kind == harness.StaleHolder || s.Kind == harness.SharedByThreads || s.Kind == harness.ExpiredGrant || string(s.Kind) == s.Property:
 		m.call, m.trigger = "lock", anyFault
+	case (s.Kind == harness.CallHangs || s.Kind == harness.CallFails) && s.Client != scenario.Victim && p.Fault != "" && !p.Fault.OnServer():
+		m.call, m.trigger = "lock", anyFault // no fault hit that call
 	case s.Kind == harness.NeverTold:
 		m.call, m.trigger = string(renewing), anyFault
 	case p.Profile.Permanent && p.Fault != "" && (s.Kind == harness.Stuck || s.Kind == harness.NoRecovery):
@@ -114,6 +116,8 @@ var titles = map[string]string{
 	"renewal/any/never-told":                     "A holder that lost the lock never gets the loss signal",
 	"lock/any/expired-grant":                     "A waiter is granted a lease that has already expired",
 	"lock/any/stale-holder":                      "A holder whose lease has ended goes on believing in it",
+	"lock/any/call-hangs":                        "A call of an undisturbed client never returns",
+	"lock/any/call-fails":                        "A call of an undisturbed client fails",
 	"lock/any/no-expiry":                         "A fault leaves the lock held, since it never expires",
 	"lock/any/shared-by-threads":                 "Threads of one client do not exclude each other",
 	"server/server-clock-ahead/broken-contract":  "If the server's clock jumps, leases end early",

@@ -2,6 +2,8 @@ package probe
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -27,17 +29,9 @@ func (e *engine) samples(scripts ...scenario.Script) []scenario.Probe {
 // busy host makes every time longer, so of two samples the shorter counts.
 func (e *engine) measure(ctx context.Context) error {
 	promises := e.Scenario.Promises(e.subject)
-	m := scenario.Profile{Permanent: true, Renewed: true, Lease: e.Scenario.TTL, Takeover: e.Scenario.TTL, Tokens: promises.Tokens}
-	if promises.ShortestLease < history.Forever {
-		results, err := e.runEach(ctx, e.samples(scenario.ScriptExpiry))
-		if err != nil {
-			return err
-		}
-		m = scenario.Profile{}
-		for _, r := range results {
-			measureLease(&m, r)
-		}
-		m.Lease = min(m.Lease, m.Takeover)
+	m, err := e.measureExpiry(ctx, promises)
+	if err != nil {
+		return err
 	}
 	e.Profile = m
 
@@ -67,6 +61,33 @@ func (e *engine) measure(ctx context.Context) error {
 	m.LossSignal = e.subject.LossSignal || promises.LossNotice
 	e.Profile = m
 	return nil
+}
+
+// measureExpiry returns a profile with the lease. A lock that is not freed in time is probed as if it never
+// expired, which can show bugs, but not that there are none.
+func (e *engine) measureExpiry(ctx context.Context, promises history.Promises) (m scenario.Profile, err error) {
+	permanent := scenario.Profile{Permanent: true, Renewed: true, Lease: e.Scenario.TTL, Takeover: e.Scenario.TTL, Tokens: promises.Tokens}
+	if promises.ShortestLease >= history.Forever {
+		return permanent, nil
+	}
+	results, err := e.runEach(ctx, e.samples(scenario.ScriptExpiry))
+	if long, ok := errors.AsType[*harness.LongLeaseError](err); ok && !long.Known {
+		e.Incomplete = fmt.Sprintf("a crashed holder kept the lock for more than %s, so its expiry was not tested; that would take over %s. "+
+			`Pass the ttl to the library, or give its lease with --ttl, or promise a shortest_lease of "forever"`,
+			long.Lease.Round(time.Second), estimate(long.Lease, typicalProbes, maxWorkers))
+		if e.Notify != nil {
+			e.Notify(e.Incomplete)
+		}
+		return permanent, nil
+	}
+	if err != nil {
+		return m, err
+	}
+	for _, r := range results {
+		measureLease(&m, r)
+	}
+	m.Lease = min(m.Lease, m.Takeover)
+	return m, nil
 }
 
 // shorter returns the smaller of two durations, where 0 means unknown.

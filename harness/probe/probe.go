@@ -52,7 +52,9 @@ type Progress struct {
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c Config) (*Summary, error) {
 	began := time.Now()
 	e := &engine{Config: c, subject: subject, unsupported: map[scenario.ProbeFault]string{}}
-	e.Scenario, e.Library = baseScenario(subject, s), subject.Summary
+	if e.Scenario, e.Library = baseScenario(subject, s), subject.Name; subject.Source == subject.Name {
+		e.Library = cmp.Or(subject.Summary, subject.Name) // a program describes itself
+	}
 	var err error
 	if e.prober, err = harness.NewProber(ctx, subject, e.scenarioOf(scenario.Probe{Script: scenario.ScriptTurn}), c.Backends...); err != nil {
 		return nil, err
@@ -276,7 +278,11 @@ const retries = 3
 // each time.
 func (e *engine) retryUndecided(ctx context.Context, entries []*entry) error {
 	for i := 0; i < retries && !e.simulated(); i++ {
+		before := len(entries)
 		entries = filter(entries, func(x *entry) bool { return x.is(harness.ProbeUnknown) || i == 0 && x.is(harness.ProbeNotReached) })
+		if i > 0 && len(entries) > max(before/2, e.workers()) {
+			return nil // the load is not ours, and fewer workers would only take longer
+		}
 		if err := e.runAll(ctx, entries, max(1, e.fewWorkers()>>i)); err != nil {
 			return err
 		}
@@ -317,16 +323,15 @@ func estimate(lease time.Duration, probes, workers int) string {
 	return (lease * leasesPerProbe * time.Duration(probes/workers+1)).Round(10 * time.Second).String()
 }
 
+// typicalProbes is the number of probes of a simple lock, for an estimate before they are planned.
+const typicalProbes = 200
+
 // explain adds the remedy to the error about a long lease.
 func (e *engine) explain(err error) error {
-	const typicalProbes = 200
 	long, ok := errors.AsType[*harness.LongLeaseError](err)
 	if !ok {
 		return err
 	}
-	remedy := `pass the ttl of the settings to the library, or give its lease with --ttl. If it has no expiry, promise a shortest_lease of "forever"`
-	if long.Known {
-		remedy = fmt.Sprintf("pass the ttl of the settings to the library, or accept that time with --ttl %s", long.Lease.Round(time.Second))
-	}
-	return fmt.Errorf("%w, with a ttl of %s. Probing would take at least %s; %s", long, e.Scenario.TTL, estimate(long.Lease, typicalProbes, maxWorkers), remedy)
+	return fmt.Errorf("%w, with a ttl of %s. Probing would take about %s; pass the ttl to the library, or accept that time with --ttl %s",
+		long, e.Scenario.TTL, estimate(long.Lease, typicalProbes, maxWorkers), long.Lease.Round(time.Second))
 }

@@ -186,16 +186,6 @@ func TestSetupErrors(t *testing.T) {
 			t.Errorf("got %v, want a set-up error with %q", err, want)
 		}
 	}
-	forever := toy{noDeadline: true}.subject()
-	forever.BucketTTL = false
-	if _, err := probe.Run(t.Context(), forever, watchable, probe.Config{}); !errors.Is(err, harness.ErrSetup) || !strings.Contains(err.Error(), "not freed within") {
-		t.Errorf("a lock that never expires: %v", err)
-	}
-	forever.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
-	s := run(t, forever, watchable, probe.Config{})
-	if wantVerdict(t, s, linearizability.OK); !slices.Equal(ids(s, true), []string{"lock/any/no-expiry"}) {
-		t.Errorf("a lock that promises never to expire has the limitations %q", ids(s, true))
-	}
 	if _, err := probe.Run(t.Context(), toy{}.subject(), watchable, probe.Config{Only: []string{"relaese"}}); err == nil {
 		t.Error("a prefix that selects nothing was accepted")
 	}
@@ -263,5 +253,18 @@ func TestLiveProbesShareClients(t *testing.T) {
 	}
 	if !slices.ContainsFunc(s.NotTested, func(n probe.NotTested) bool { return strings.Contains(n.What, string(scenario.Pause)) }) {
 		t.Errorf("a client in this process cannot be paused, but not tested is only %v", s.NotTested)
+	}
+}
+
+func TestLockThatNeverExpires(t *testing.T) {
+	correct, buggy := toy{noDeadline: true}.subject(), toy{noDeadline: true, errorIsSuccess: true}.subject()
+	correct.BucketTTL, buggy.BucketTTL = false, false
+	wantVerdict(t, run(t, correct, watchable, probe.Config{}), linearizability.Unknown)
+	wantVerdict(t, run(t, buggy, watchable, probe.Config{}), linearizability.Violation)
+
+	correct.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
+	s := run(t, correct, watchable, probe.Config{})
+	if wantVerdict(t, s, linearizability.OK); !slices.Equal(ids(s, true), []string{"lock/any/no-expiry"}) {
+		t.Errorf("limitations %q", ids(s, true))
 	}
 }

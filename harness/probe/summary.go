@@ -29,6 +29,8 @@ type Summary struct {
 	NotTested []NotTested
 	// Notes are remarks on the measurement, such as request counts that vary.
 	Notes []string
+	// Incomplete, if set, says why the verdict cannot be OK, whatever the probes showed.
+	Incomplete string
 	// Planned is the number of probes. It is greater than len(Probes) only if Interrupted is set.
 	Planned     int
 	Interrupted bool
@@ -85,6 +87,8 @@ func (s *Summary) Verdict() (status linearizability.Status, reason string) {
 		return linearizability.Violation, ""
 	case s.Interrupted:
 		return linearizability.Unknown, "interrupted"
+	case s.Incomplete != "":
+		return linearizability.Unknown, s.Incomplete
 	}
 	reached := map[scenario.Point]bool{}
 	for _, r := range s.Probes {
