@@ -240,6 +240,22 @@ func TestStoryKeepsFaultAndSymptomWithinLimit(t *testing.T) {
 	}
 }
 
+func TestStoryShowsStatementsInsteadOfTransactions(t *testing.T) {
+	p := newProbeScript("", 0, "", harness.ProbeOK)
+	p.acquire(0, scenario.Victim)
+	for i, q := range [][2]string{{"COMMIT", "error 40001"}, {"BEGIN READ WRITE", "BEGIN"}, {"UPDATE t", "UPDATE 1"}, {"COMMIT", "COMMIT"}} {
+		p.request(int64(i), scenario.Victim, q[0], q[1])
+	}
+	p.grant(5, scenario.Victim, 1, 0)
+	lines := tell(p.done(), nil, storyLimit).lines
+	if len(lines) != 2 || lines[0].reply != "error 40001" || lines[1].text != "UPDATE t" || lines[1].note() != "acquired" {
+		t.Errorf("got %+v", lines)
+	}
+	if n := len(tell(p.Result, nil, 0).lines); n != len(p.Requests) {
+		t.Errorf("the full story has %d lines", n)
+	}
+}
+
 func TestStoryAbbreviations(t *testing.T) {
 	p := newProbeScript("", 0, "", harness.ProbeOK)
 	p.acquire(0, scenario.Victim)

@@ -39,6 +39,8 @@ type storyLine struct {
 	// undelivered reports that the request has not reached the server at this line, and unanswered that
 	// its reply has not reached the client.
 	undelivered, unanswered bool
+	// framing reports that the request only began or ended a transaction, as asked and undisturbed.
+	framing bool
 	// held reports that the message goes on in a later line.
 	held bool
 	// call is the call that a request was sent in, or that an event begins or ends; nil if none.
@@ -83,6 +85,9 @@ func tell(r *harness.Result, symptom *harness.Symptom, limit int) story {
 	short := newAbbreviator(r)
 	calls := callsOf(r.History)
 	lines := slices.Concat(eventLines(r, calls, short), faultLines(r), requestLines(r, calls, short))
+	if limit > 0 {
+		lines = slices.DeleteFunc(lines, func(l storyLine) bool { return l.framing })
+	}
 	slices.SortStableFunc(lines, func(a, b storyLine) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.kind, b.kind)) })
 	if symptom != nil {
 		lines = endWith(lines, symptom)

@@ -286,6 +286,7 @@ func (l storyLine) plain(r *harness.Result, q *wire.Request) storyLine {
 	for _, f := range r.Firings {
 		disturbed = disturbed || f.Fault.Target == q.Client && f.At <= max(q.Delivered, q.Answered) && q.Sent <= f.Until
 	}
+	l.framing = !disturbed && q.Reply == q.Op && slices.Contains([]string{"BEGIN", "COMMIT", "ROLLBACK"}, q.Op)
 	switch {
 	case q.Delivered == 0:
 		l.notes = append(l.notes, "not delivered")

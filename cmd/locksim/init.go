@@ -24,8 +24,8 @@ func initCommand() *cobra.Command {
 		Use:   "init " + choice + " [DIR]",
 		Short: "Write a working adapter, to put your lock library in",
 		Long: `Init writes an adapter for a small correct lock to DIR (default "adapter"), with
-the kit that it uses. Both need only the language's standard library. Replace the
-lock by yours at the four places marked EDIT. Init never overwrites a file.`,
+the kit that it uses. Both need only the language's standard library. Replace
+the lock by yours at the four places marked EDIT. Init never overwrites a file.`,
 		Example: `  locksim init python
   locksim init java test/lock`,
 		Args: func(cmd *cobra.Command, args []string) error {
