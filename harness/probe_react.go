@@ -150,11 +150,17 @@ func (d *director) settle(since time.Duration) {
 func (d *director) expectWakeUp() {
 	m := d.probe.Profile
 	for _, k := range d.open(victim) {
-		if !d.within(d.period()/4+2*m.HandOff.D()+min(m.PollEvery, m.Takeover/4).D(), k.returned) {
-			d.report(MissedRelease, linearizability.HandOff, victim, "the lock is free: still waiting",
+		if d.within(d.period()/4+2*m.HandOff.D()+min(m.PollEvery, m.Takeover/4).D(), k.returned) {
+			continue
+		}
+		// A release can fail without saying so. A fair lock that refuses this try is left to the later checks.
+		try := d.attempt(observer)
+		if try.holding() && k.waiting() {
+			d.report(MissedRelease, linearizability.HandOff, victim, "the lock was free: still waiting",
 				"still waits %s after the lock was released; the usual hand-off takes %s",
 				humanize.Time(int64(d.now()-d.healedAt)), humanize.Time(int64(m.HandOff)))
 		}
+		d.release(try)
 	}
 }
 

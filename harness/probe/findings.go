@@ -102,9 +102,29 @@ func (m mechanism) title() string {
 	}
 	cause := map[string]string{
 		late: "A late %s", interrupted: "An interrupted %s", canceled: "A canceled %s", serverDown: "A server outage during the %s",
-		noFault: "Without any fault, the script %s", anyFault: "The %s after a fault", clockSkew: "A client's clock skew%.0s",
+		noFault: cmp.Or(situations[scenario.Script(m.call)], "A turn") + "%.0s", anyFault: "The %s after a fault", clockSkew: "A client's clock skew%.0s",
 	}[m.trigger]
 	return fmt.Sprintf(cause, m.call) + " " + effect
+}
+
+// situations describe the scripts, for findings without a fault.
+var situations = map[scenario.Script]string{
+	scenario.ScriptTurn:      "A plain acquire and release",
+	scenario.ScriptHold:      "A long hold",
+	scenario.ScriptWait:      "A hand-off",
+	scenario.ScriptLongWait:  "A long wait",
+	scenario.ScriptExpiry:    "A holder's crash",
+	scenario.ScriptTakeover:  "A holder's restart",
+	scenario.ScriptIdle:      "A turn after an idle time",
+	scenario.ScriptShared:    "A reader's turn",
+	scenario.ScriptReaders:   "A long hold by one of two readers",
+	scenario.ScriptDowngrade: "A downgrade",
+	scenario.ScriptReenter:   "A reentrant acquire",
+	scenario.ScriptThreads:   "A second thread of the holder",
+	scenario.ScriptTwoLocks:  "A second lock of the holder",
+	scenario.ScriptClose:     "Closing a client",
+	scenario.ScriptBurst:     "Plain contention",
+	"queue":                  "A queue of two waiters",
 }
 
 var titles = map[string]string{

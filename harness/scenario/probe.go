@@ -23,7 +23,7 @@ func RoleName(client int) string {
 	if client >= 0 && client < ProbeClients {
 		return [...]string{"victim", "contender", "observer"}[client]
 	}
-	return "holder " + strconv.Itoa(client)
+	return "client " + strconv.Itoa(client)
 }
 
 // Probe replaces the random workload and faults of a scenario by a short script with at most one
