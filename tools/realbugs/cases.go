@@ -65,9 +65,9 @@ var cases = []bug{
 	},
 	{
 		id:      "R3",
-		library: library{"shedlock-redis", maven, "net.javacrumbs.shedlock:shedlock-provider-redis-spring", []string{"redis.clients:jedis:5.2.0"}, "redis"},
-		broken:  version{number: "6.6.0"},
-		fixed:   version{number: "6.7.0", option: "safeUpdate"},
+		library: library{"shedlock-redis", maven, "net.javacrumbs.shedlock:shedlock-provider-redis-spring", nil, "redis"},
+		broken:  version{number: "6.6.0", requires: []string{"redis.clients:jedis:5.2.0"}},
+		fixed:   version{number: "6.7.0", option: "safeUpdate", requires: []string{"redis.clients:jedis:6.0.0"}},
 		summary: "Unlock deletes the key whoever holds it, so a late unlock removes the next holder's lock.",
 		reports: []string{"https://github.com/lukas-krecan/ShedLock/pull/2584"},
 	},
@@ -154,10 +154,10 @@ var cases = []bug{
 	{
 		id:      "R14",
 		library: redisson,
-		broken:  version{number: "3.8.0", option: "read-write"},
-		fixed:   version{number: "3.8.1", option: "read-write"},
-		summary: "The watchdog does not renew each reader's own key, so readers that hold the lock for longer than one lease lose it when another one unlocks.",
-		reports: []string{"https://github.com/redisson/redisson/issues/1604"},
+		broken:  version{number: "3.17.0", option: "read-write"},
+		fixed:   version{number: "3.17.1", option: "read-write"},
+		summary: "Releasing the write lock in a downgrade also stops the renewal of the read lock.",
+		reports: []string{"https://github.com/redisson/redisson/issues/4217"},
 	},
 	{
 		id:      "R15",

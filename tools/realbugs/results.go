@@ -121,7 +121,7 @@ func document(results []result, runs int, commit string) string {
 `+"`go run ./tools/realbugs -runs %d`"+` wrote this at commit %s, on %d cores. Each version is installed from its registry and
 probed through an [adapter](../adapters/libraries) that declares no promises, with no flag but the backend and the subject. The seconds are those
 of all probes, in the slowest run of the broken version. R1 to R10 were known when the probes were designed. The later cases were chosen
-without knowledge of the scripts, and each has the result of its first run.
+to test them, and each has the result of its first run.
 
 %s`, runs, commit, runtime.NumCPU(), table(results))
 	for _, r := range results {
