@@ -54,6 +54,7 @@ var cases = []bug{
 		fixed:   version{number: "3.0.1"},
 		summary: "Release reads the key and then deletes it, so a late release removes the next holder's lock. Acquire sets the key and then its expiry, so a crash between them leaves it for ever.",
 		reports: []string{"https://github.com/redis/redis-py/pull/1031", "https://github.com/redis/redis-py/issues/554"},
+		want:    []string{"release/late/two-holders", "acquire/interrupted/stuck"},
 	},
 	{
 		id:      "R2",
@@ -62,6 +63,7 @@ var cases = []bug{
 		fixed:   version{number: "6.1.3"},
 		summary: "Unlock reads the key and then deletes it, so a late unlock removes the next holder's lock.",
 		reports: []string{"https://github.com/spring-projects/spring-integration/issues/8699"},
+		want:    []string{"release/late/two-holders"},
 	},
 	{
 		id:      "R3",
@@ -70,6 +72,7 @@ var cases = []bug{
 		fixed:   version{number: "6.7.0", option: "safeUpdate", requires: []string{"redis.clients:jedis:6.0.0"}},
 		summary: "Unlock deletes the key whoever holds it, so a late unlock removes the next holder's lock.",
 		reports: []string{"https://github.com/lukas-krecan/ShedLock/pull/2584"},
+		want:    []string{"release/late/two-holders"},
 	},
 	{
 		id:      "R4",
@@ -78,6 +81,7 @@ var cases = []bug{
 		fixed:   version{number: "4.9.3", option: "usingDbTime"},
 		summary: "Expiry is by the clients' wall clocks, so a client whose clock is ahead takes a lock that is held. ShedLock documents that it assumes synchronized clocks.",
 		reports: []string{"https://github.com/lukas-krecan/ShedLock/issues/231"},
+		want:    []string{"lock/clock/two-holders"},
 	},
 	{
 		id:      "R5",
@@ -86,6 +90,10 @@ var cases = []bug{
 		fixed:   version{number: "5.3.1"},
 		summary: "A renewal recreates a key that has expired, so the holder never learns that another client had the lock meanwhile.",
 		reports: []string{"https://github.com/swarthy/redis-semaphore/issues/175"},
+		want:    []string{"renewal/any/never-told"},
+		others: map[string]string{
+			"lock/any/stale-holder": "Real: only the reply to a renewal tells of a loss, so a holder that is paused or cut off does not know of it.",
+		},
 	},
 	{
 		id:      "R6",
@@ -94,6 +102,7 @@ var cases = []bug{
 		fixed:   version{number: "3.16.3"},
 		summary: "If a thread is interrupted while its acquire is in flight, the call fails, but the watchdog renews the lock for ever.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2714"},
+		want:    []string{"acquire/canceled/stuck"},
 	},
 	{
 		id:      "R7",
@@ -102,6 +111,10 @@ var cases = []bug{
 		fixed:   version{number: "v1.9.0"},
 		summary: "A failed heartbeat ends the heartbeats, but IsReleased stays false, so the holder never learns of the loss.",
 		reports: []string{"https://github.com/cirello-io/pglock/issues/18"},
+		others: map[string]string{
+			"renewal/interrupted/call-hangs": "Real, and new in v1.9.0, but not due to the fault. A heartbeat that meets a serialization failure marks the lock as released, is retried and goes on; Release then waits for the heartbeats without stopping them (compare pglock issue 40).",
+		},
+		want: []string{"renewal/any/never-told"},
 	},
 	{
 		id:      "R8",
@@ -110,6 +123,7 @@ var cases = []bug{
 		fixed:   version{number: "4.2.0", requires: []string{"bluebird@3.7.2"}},
 		summary: "A lock's expiry counts from the first attempt, so after a wait it is granted already expired. The fix was never released; version 4 is right.",
 		reports: []string{"https://github.com/mike-marcacci/node-redlock/issues/296"},
+		want:    []string{"lock/any/expired-grant"},
 	},
 	{
 		id:      "R9",
@@ -118,6 +132,7 @@ var cases = []bug{
 		fixed:   version{number: "2.9.0"},
 		summary: "A reader waits for a writer that came later and that waits for the reader.",
 		reports: []string{"https://github.com/python-zk/kazoo/issues/649"},
+		want:    []string{"queue/no-fault/stuck"},
 	},
 	{
 		id:      "R10",
@@ -126,6 +141,7 @@ var cases = []bug{
 		fixed:   version{number: "3.0.4"},
 		summary: "Release unlinks the file, so two clients can lock two files of the same name.",
 		reports: []string{"https://github.com/tox-dev/filelock/issues/27"},
+		want:    []string{"burst/no-fault/two-holders"},
 	},
 	{
 		id:      "R11",
@@ -150,6 +166,8 @@ var cases = []bug{
 		fixed:   version{number: "3.11.0", option: "one-object"},
 		summary: "The reentrancy count is shared by all threads, so a second thread enters a lock that the first one holds.",
 		reports: []string{"https://github.com/tox-dev/filelock/pull/219"},
+		want:    []string{"lock/any/shared-by-threads"},
+		first:   "at 087adaf9 the probe `threads` found it, but as a limitation, so the exit code was 0. Only `threads`, `turn` and `reenter` were run.",
 	},
 	{
 		id:      "R14",
