@@ -56,17 +56,18 @@ type dynamoDB struct{ op string }
 type item map[string]map[string]json.RawMessage
 
 func (it item) attribute(name string) string {
-	for _, kind := range slices.Sorted(maps.Keys(it[name])) {
-		var s string
-		if json.Unmarshal(it[name][kind], &s) != nil {
-			s = string(it[name][kind])
-		}
-		if b, err := base64.StdEncoding.DecodeString(s); kind == "B" && err == nil {
-			s = string(b)
-		}
-		return value(s, maxValue)
+	if len(it[name]) == 0 {
+		return name
 	}
-	return name
+	kind := slices.Sorted(maps.Keys(it[name]))[0] // a valid attribute has only one
+	var s string
+	if json.Unmarshal(it[name][kind], &s) != nil {
+		s = string(it[name][kind])
+	}
+	if b, err := base64.StdEncoding.DecodeString(s); kind == "B" && err == nil {
+		s = string(b)
+	}
+	return value(s, maxValue)
 }
 
 func (it item) String() string {

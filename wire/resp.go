@@ -43,7 +43,7 @@ func readRESP(b []byte, depth int) (respValue, int) {
 		return respValue{}, incomplete
 	}
 	v := respValue{kind: b[0]}
-	if depth > maxDepth || !strings.Contains("+-:_#,($!=*~>%|", string(b[:1])) {
+	if depth > maxDepth || strings.IndexByte("+-:_#,($!=*~>%|", b[0]) < 0 {
 		return v, invalid
 	}
 	at := bytes.IndexByte(b, '\n') + 1

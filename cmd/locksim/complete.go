@@ -33,8 +33,8 @@ func registerCompletions(cmd *cobra.Command) {
 
 // completeBackends completes a backend's name, or the prefix of an address.
 func completeBackends(_ *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	if typed != "" && strings.HasPrefix(backend.TCPPrefix, typed) {
-		return []string{backend.TCPPrefix}, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+	if scheme := backend.TCPPrefix; typed != "" && strings.HasPrefix(scheme, typed) {
+		return []string{scheme}, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 	}
 	return append(backendNames(), backend.TCPPrefix), cobra.ShellCompDirectiveNoFileComp
 }

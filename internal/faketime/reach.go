@@ -16,7 +16,7 @@ import (
 // and wraps errors.ErrUnsupported.
 func (c *Clock) Reaches(pid int) error {
 	for _, id := range processTree(pid) {
-		dir := filepath.Join("/proc", strconv.Itoa(id))
+		dir := "/proc/" + strconv.Itoa(id)
 		mapped, err := os.ReadFile(filepath.Join(dir, "maps"))
 		switch {
 		case os.IsPermission(err):
@@ -67,7 +67,7 @@ func processTree(root int) []int {
 		if err != nil || pid == root {
 			continue
 		}
-		stat, _ := os.ReadFile(filepath.Join("/proc", entry.Name(), "stat"))
+		stat, _ := os.ReadFile("/proc/" + entry.Name() + "/stat")
 		// PID (COMMAND) STATE PARENT GROUP ...
 		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 		switch {

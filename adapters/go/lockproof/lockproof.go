@@ -86,7 +86,7 @@ type Adapter[L any] struct {
 var (
 	// ErrHeld means that the lock was not acquired because another client holds it.
 	ErrHeld = errors.New("the lock is held")
-	// ErrLost, from Release, Reenter or Downgrade, means that the lease was already over.
+	// ErrLost means that the lease was already over at Release, Reenter or Downgrade.
 	ErrLost = errors.New("the lease was lost")
 )
 

@@ -49,10 +49,10 @@ type program struct {
 	command []string
 }
 
-// notInstalled is an error for package require.
-type notInstalled struct{ error }
+// notInstalledError is an error for package require.
+type notInstalledError struct{ error }
 
-func (notInstalled) Missing() bool { return true }
+func (notInstalledError) Missing() bool { return true }
 
 // prepare writes a kit as locksim init does, and builds the toy adapter in the place of the kit's own.
 func prepare(t *testing.T, k adapters.Kit) program {
@@ -63,7 +63,7 @@ func prepare(t *testing.T, k adapters.Kit) program {
 	}
 	require.Enabled(t, k.Language)
 	if _, err := exec.LookPath(strings.Fields(k.Build + " " + k.Run)[0]); err != nil {
-		require.Available(t, k.Language, notInstalled{err})
+		require.Available(t, k.Language, notInstalledError{err})
 	}
 	p := program{t.TempDir(), strings.Fields(k.Run)}
 	must(t, k.Write(p.dir))
