@@ -150,6 +150,8 @@ var cases = []bug{
 		fixed:   version{number: "0.8.1"},
 		summary: "A waiter passes the ttl in milliseconds as a timeout in seconds, so it sleeps for 1,000 leases if the holder dies.",
 		reports: []string{"https://github.com/coleifer/walrus/issues/110"},
+		want:    []string{"expiry/no-fault/stuck"},
+		first:   "at 975322ea the probe `expiry` found it, and passed on the fixed version. No other probe was run.",
 	},
 	{
 		id:      "R12",
@@ -158,6 +160,7 @@ var cases = []bug{
 		fixed:   version{number: "3.0.0"},
 		summary: "A blocking acquire without a timeout fails if the holder keeps the lock for longer than one lease.",
 		reports: []string{"https://github.com/ionelmc/python-redis-lock/pull/35"},
+		first:   "at 975322ea the probe `long-wait` missed it: it repeats a wait that fails, and reports nothing. No other probe was run.",
 	},
 	{
 		id:      "R13",
@@ -167,7 +170,7 @@ var cases = []bug{
 		summary: "The reentrancy count is shared by all threads, so a second thread enters a lock that the first one holds.",
 		reports: []string{"https://github.com/tox-dev/filelock/pull/219"},
 		want:    []string{"lock/any/shared-by-threads"},
-		first:   "at 087adaf9 the probe `threads` found it, but as a limitation, so the exit code was 0. Only `threads`, `turn` and `reenter` were run.",
+		first:   "at 087adaf9 the probe `threads` found it, but as a limitation, so the exit code was 0.",
 	},
 	{
 		id:      "R14",
