@@ -136,17 +136,29 @@ func measureLease(m *scenario.Profile, r *harness.Result) {
 }
 
 // measureHold adds a run of ScriptHold to m. The lease is renewed if it lasted half as long again as one
-// that is not, or if the lock reports renewals.
+// that is not, if a request extended it, or if the lock reports renewals.
 func (e *engine) measureHold(m *scenario.Profile, r *harness.Result) {
 	first, next, ok := succession(r.History)
 	hold, _ := findStep(r, scenario.StepHold)
 	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Renews })
 	lease := max(m.Takeover, e.Scenario.TTL).D()
-	if reports || !ok || time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2 || time.Duration(next.At) > hold.To {
+	if reports || !ok || extended(r, first, next, lease) || time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2 || time.Duration(next.At) > hold.To {
 		m.Renewed = true
 		m.RenewEvery = shorter(m.RenewEvery, e.interval(r, scenario.Victim, hold))
 	}
 	m.PollEvery = shorter(m.PollEvery, e.interval(r, scenario.Contender, hold))
+}
+
+// extended reports whether the holder fell silent in the middle of its lease, and the lock then lasted for
+// a whole lease from its last request. A holder that only watches its lease goes on until that ends.
+func extended(r *harness.Result, first, next history.Event, lease time.Duration) bool {
+	var last time.Duration
+	for _, q := range stepRequests(r, scenario.StepHold) {
+		if q.Sent < time.Duration(next.At) && q.Answered > 0 && !q.Opaque {
+			last = q.Sent
+		}
+	}
+	return last-time.Duration(first.At) > lease/5+r.Counters.Stalled && time.Duration(next.At)-last > lease*9/10+r.Counters.Stalled
 }
 
 // interval returns the median time between a client's most frequent requests in a step, or 0 if none is

@@ -122,6 +122,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{hangsAfterError: true}, "release/interrupted/call-hangs", ""},
 		{toy{errorIsSuccess: true, noDeadline: true}, "acquire/interrupted/two-holders", ""},
 		{toy{reentrant: true, innerReleaseFrees: true}, "reenter/no-fault/two-holders", "reenter"},
+		{toy{renews: true, noDeadline: true, renewsOnce: true}, "hold/no-fault/two-holders", "hold"},
 		{toy{failsSometimes: true}, "turn/no-fault/call-fails", "turn"},
 		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},
 	} {

@@ -30,6 +30,7 @@ type toy struct {
 	errorIsSuccess     bool
 	sharedByThreads    bool
 	innerReleaseFrees  bool
+	renewsOnce         bool
 	failsSometimes     bool
 	giveUpAfterError   bool // the client never works again
 	// Set-up errors:
@@ -146,7 +147,7 @@ func (l *toyLease) grant(sent time.Duration) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	join := c.env.Runtime.Go(func() {
-		for c.env.Runtime.Sleep(ctx, c.env.Settings.RenewEvery) == nil && (l.renew() || c.renewsAfterRelease) {
+		for c.env.Runtime.Sleep(ctx, c.env.Settings.RenewEvery) == nil && (l.renew() || c.renewsAfterRelease) && !c.renewsOnce {
 		}
 	})
 	l.stop = func() {
