@@ -198,6 +198,16 @@ func (c *probeCheck) leaseStart(g hold) time.Duration {
 	return max(g.invoked, start-lease/10)
 }
 
+// extendedAt returns when the script began to renew g manually, or 0 if it did not.
+func (c *probeCheck) extendedAt(g hold) time.Duration {
+	for _, s := range c.Outcome.Steps {
+		if s.Step == scenario.StepExtend && g.event.Client == victim && g.granted <= s.From {
+			return s.From
+		}
+	}
+	return 0
+}
+
 // earliestExpiry returns the earliest time at which the lease of g can have ended without a bug in the
 // lock and without its holder's knowledge. ok is false if it cannot.
 func (c *probeCheck) earliestExpiry(g hold) (at time.Duration, ok bool) {
@@ -208,7 +218,7 @@ func (c *probeCheck) earliestExpiry(g hold) (at time.Duration, ok bool) {
 	case m.Lease.D() < ttl/4 && hit && f != scenario.Turn && f != scenario.DelayRequest && f != scenario.DelayReply:
 		return c.firedAt, true // the lease is tied to a connection, which the fault has broken
 	case !m.Renewed:
-		return c.leaseStart(g) + c.shortestLease(), true
+		return max(c.leaseStart(g), c.extendedAt(g)) + c.shortestLease(), true
 	case hit:
 		// The lease may belong to a session, which was last renewed before the acquire.
 		return max(c.firedAt, c.leaseStart(g)+min(ttl, max(m.Lease.D(), ttl/2))/2), true

@@ -41,6 +41,7 @@ func findScript(name scenario.Script) (func(*director), error) {
 		scenario.ScriptReenter:   (*director).playReenter,
 		scenario.ScriptThreads:   (*director).playThreads,
 		scenario.ScriptTwoLocks:  (*director).playTwoLocks,
+		scenario.ScriptExtend:    (*director).playExtend,
 		scenario.ScriptClose:     (*director).playClose,
 		scenario.ScriptBurst:     (*director).playBurst,
 		scenario.ScriptTryBurst:  (*director).playBurst,
@@ -228,6 +229,21 @@ func (d *director) playHold() {
 	d.step(scenario.StepHold, nil)
 	d.holdOut(k, holdLeases)
 	d.expectSilence()
+}
+
+// playExtend checks that a manual renewal extends the lease. One that directly follows the grant cannot
+// show that.
+func (d *director) playExtend() {
+	k := d.acquire(victim)
+	if !k.canRenew() {
+		return
+	}
+	d.sleep(d.lease() / 2)
+	if d.callStep(scenario.StepExtend, k, k.beginRenew); k.state().err != nil {
+		d.doubt = "the lease of the victim ended before its renewal; the host may be overloaded"
+		return
+	}
+	d.holdOut(k, holdLeases)
 }
 
 func (d *director) playReaders() {

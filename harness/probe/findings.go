@@ -122,6 +122,7 @@ var situations = map[scenario.Script]string{
 	scenario.ScriptReenter:   "A reentrant acquire",
 	scenario.ScriptThreads:   "A second thread of the holder",
 	scenario.ScriptTwoLocks:  "A second lock of the holder",
+	scenario.ScriptExtend:    "A manual renewal",
 	scenario.ScriptClose:     "Closing a client",
 	scenario.ScriptBurst:     "Plain contention",
 	"queue":                  "A queue of two waiters",

@@ -101,6 +101,9 @@ func (e *engine) scripts() []scenario.Script {
 	if e.Profile.Permanent {
 		all = filter(all, func(s scenario.Script) bool { return s != scenario.ScriptTakeover && s != scenario.ScriptExpiry })
 	}
+	if !e.Profile.Renewed {
+		all = append(all, scenario.ScriptExtend)
+	}
 	if e.subject.SharedMode {
 		all = append(all, scenario.ScriptShared, scenario.ScriptReaders)
 	}

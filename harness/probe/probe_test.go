@@ -77,6 +77,8 @@ func TestCorrectLocksPass(t *testing.T) {
 		"no deadline":           {toy{noDeadline: true}, stale},
 		"renewed, no deadline":  {toy{renews: true, noDeadline: true}, stale},
 		"loss signal":           {toy{renews: true, noDeadline: true, signals: true}, stale},
+		"manual":                {toy{manual: true}, nil},
+		"manual, no deadline":   {toy{manual: true, noDeadline: true}, stale},
 		"one lease for threads": {toy{sharedByThreads: true}, []string{"lock/any/shared-by-threads"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -123,6 +125,8 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{errorIsSuccess: true, noDeadline: true}, "acquire/interrupted/two-holders", ""},
 		{toy{reentrant: true, innerReleaseFrees: true}, "reenter/no-fault/two-holders", "reenter"},
 		{toy{renews: true, noDeadline: true, renewsOnce: true}, "hold/no-fault/two-holders", "hold"},
+		{toy{manual: true, renewalOnlyReads: true}, "extend/no-fault/two-holders", "extend"},
+		{toy{manual: true, renewalOnlyReads: true, noDeadline: true}, "extend/no-fault/two-holders", "extend"},
 		{toy{failsSometimes: true}, "turn/no-fault/call-fails", "turn"},
 		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},
 	} {

@@ -16,7 +16,7 @@ import (
 // and has a deadline. Each field changes one thing.
 type toy struct {
 	// Features:
-	renews, noDeadline, signals, watches, reentrant bool
+	renews, noDeadline, signals, watches, reentrant, manual bool
 	// Bugs:
 	readThenRemove     bool // the release is not atomic
 	releaseNothing     bool
@@ -31,6 +31,7 @@ type toy struct {
 	sharedByThreads    bool
 	innerReleaseFrees  bool
 	renewsOnce         bool
+	renewalOnlyReads   bool // a manual renewal succeeds without a write
 	failsSometimes     bool
 	giveUpAfterError   bool // the client never works again
 	// Set-up errors:
@@ -100,7 +101,9 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 		conflict := errors.Is(err, lock.ErrConflict)
 		switch {
 		case err == nil || c.errorIsSuccess && !conflict:
-			l.grant(began)
+			if l.grant(began); c.manual {
+				return manualLease{l}, nil
+			}
 			return l, nil
 		case !conflict:
 			if c.broken.Store(true); c.renewsAfterCancel && ctx.Err() != nil {
@@ -237,4 +240,20 @@ func (l innerLease) Release(context.Context) error {
 		return nil
 	}
 	return l.ifOurs(func(ctx context.Context, r lock.Record) error { return l.c.env.Store.Delete(ctx, l.name, r.Revision) }, false)
+}
+
+type manualLease struct{ *toyLease }
+
+func (l manualLease) Renew(context.Context) error {
+	sent := l.c.env.Runtime.Now()
+	err := l.ifOurs(func(ctx context.Context, r lock.Record) (err error) {
+		if !l.c.renewalOnlyReads {
+			_, err = l.c.env.Store.CompareAndSwap(ctx, l.name, r.Revision, l.value)
+		}
+		return err
+	}, false)
+	if err == nil {
+		l.extend(sent)
+	}
+	return err
 }

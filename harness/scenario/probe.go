@@ -53,6 +53,8 @@ const (
 	// ScriptHold holds the lock for several leases while the contender waits. If the lease is not
 	// renewed, the victim overstays it and releases late.
 	ScriptHold Script = "hold"
+	// ScriptExtend renews a lease manually when half of it has passed, and then overstays it.
+	ScriptExtend Script = "extend"
 	// ScriptWait tries a held lock, waits for it, and is handed it.
 	ScriptWait Script = "wait"
 	// ScriptLongWait waits for longer than a lease.
@@ -116,6 +118,8 @@ const (
 // The steps without faults.
 const (
 	StepIdle Step = "idle"
+	// StepExtend is the manual renewal of ScriptExtend.
+	StepExtend Step = "extend"
 	// StepRetry is an acquire, and StepLateRelease a release, by a victim whose lease has ended.
 	StepRetry       Step = "retry"
 	StepLateRelease Step = "late-release"
