@@ -42,6 +42,7 @@ func findScript(name scenario.Script) (func(*director), error) {
 		scenario.ScriptThreads:   (*director).playThreads,
 		scenario.ScriptTwoLocks:  (*director).playTwoLocks,
 		scenario.ScriptExtend:    (*director).playExtend,
+		scenario.ScriptGiveUp:    (*director).playGiveUp,
 		scenario.ScriptClose:     (*director).playClose,
 		scenario.ScriptBurst:     (*director).playBurst,
 		scenario.ScriptTryBurst:  (*director).playBurst,
@@ -394,6 +395,20 @@ func (d *director) playQueue() {
 			d.release(d.obtain(k))
 		}
 	}
+}
+
+// playGiveUp lets the first of two waiters give up. The second must neither take that for a release, nor
+// miss the real one.
+func (d *director) playGiveUp() {
+	holder := d.acquire(contender)
+	first := d.enqueue(d.start(victim, subjects.Options{}))
+	second := d.enqueue(d.start(observer, subjects.Options{}))
+	d.release(first)
+	if d.upTo(d.brief(), second.holding) {
+		d.sleep(time.Millisecond) // a release at the instant of the grant would be no overlap
+	}
+	d.release(holder)
+	d.release(d.obtain(second))
 }
 
 func (d *director) playDowngrade() {

@@ -123,6 +123,7 @@ var situations = map[scenario.Script]string{
 	scenario.ScriptThreads:   "A second thread of the holder",
 	scenario.ScriptTwoLocks:  "A second lock of the holder",
 	scenario.ScriptExtend:    "A manual renewal",
+	scenario.ScriptGiveUp:    "A waiter that gives up",
 	scenario.ScriptClose:     "Closing a client",
 	scenario.ScriptBurst:     "Plain contention",
 	"queue":                  "A queue of two waiters",

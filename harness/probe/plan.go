@@ -96,7 +96,7 @@ func variants(call callKind) []variant {
 func (e *engine) scripts() []scenario.Script {
 	all := []scenario.Script{
 		scenario.ScriptTurn, scenario.ScriptWait, scenario.ScriptTakeover, scenario.ScriptHold, scenario.ScriptLongWait, scenario.ScriptExpiry,
-		scenario.ScriptIdle, scenario.ScriptThreads, scenario.ScriptTwoLocks, scenario.ScriptClose,
+		scenario.ScriptGiveUp, scenario.ScriptIdle, scenario.ScriptThreads, scenario.ScriptTwoLocks, scenario.ScriptClose,
 	}
 	if e.Profile.Permanent {
 		all = filter(all, func(s scenario.Script) bool { return s != scenario.ScriptTakeover && s != scenario.ScriptExpiry })

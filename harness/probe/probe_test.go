@@ -127,6 +127,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{renews: true, noDeadline: true, renewsOnce: true}, "hold/no-fault/two-holders", "hold"},
 		{toy{manual: true, renewalOnlyReads: true}, "extend/no-fault/two-holders", "extend"},
 		{toy{manual: true, renewalOnlyReads: true, noDeadline: true}, "extend/no-fault/two-holders", "extend"},
+		{toy{renews: true, wakeUpIsHandOff: true}, "give-up/no-fault/two-holders", "give-up"},
 		{toy{failsSometimes: true}, "turn/no-fault/call-fails", "turn"},
 		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},
 	} {

@@ -32,6 +32,7 @@ type toy struct {
 	innerReleaseFrees  bool
 	renewsOnce         bool
 	renewalOnlyReads   bool // a manual renewal succeeds without a write
+	wakeUpIsHandOff    bool // a waiter that gives up wakes the next, which takes the lock unchecked
 	failsSometimes     bool
 	giveUpAfterError   bool // the client never works again
 	// Set-up errors:
@@ -62,7 +63,8 @@ type toyLease struct {
 	value []byte
 	lost  context.Context
 	lose  context.CancelCauseFunc
-	stop  func() // stops the renewals
+	stop  func()         // stops the renewals
+	wake  *lock.Revision // only with wakeUpIsHandOff
 
 	mu    sync.Mutex
 	until time.Duration
@@ -90,6 +92,9 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 		l.until, l.value = first.until, first.value
 		return l, nil
 	}
+	if c.wakeUpIsHandOff {
+		defer c.wakeIfCanceled(ctx, l)
+	}
 	for began := rt.Now(); ; {
 		if !c.leaseFromFirstTry {
 			began = rt.Now()
@@ -113,10 +118,35 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 		case o.Try:
 			return nil, &lock.HeldError{Name: name}
 		}
+		if c.wakeUpIsHandOff && c.woken(ctx, l) {
+			l.grant(began)
+			return l, nil
+		}
 		if err := c.pause(ctx, name); err != nil {
 			return nil, err
 		}
 	}
+}
+
+func (c *toyClient) wakeIfCanceled(ctx context.Context, l *toyLease) {
+	if ctx.Err() != nil {
+		_ = c.call(context.Background(), func(ctx context.Context) error {
+			_, err := c.env.Store.Put(ctx, l.name+"-wake", l.value)
+			return err
+		})
+	}
+}
+
+// woken reports whether another waiter has given up since the last call for l.
+func (c *toyClient) woken(ctx context.Context, l *toyLease) (woken bool) {
+	_ = c.call(ctx, func(ctx context.Context) error {
+		r, err := c.env.Store.Get(ctx, l.name+"-wake")
+		if err == nil || errors.Is(err, lock.ErrNotFound) {
+			woken, l.wake = err == nil && l.wake != nil && *l.wake != r.Revision, &r.Revision
+		}
+		return nil
+	})
+	return woken
 }
 
 // pause waits until the lock may be free.

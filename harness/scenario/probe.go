@@ -59,6 +59,8 @@ const (
 	ScriptWait Script = "wait"
 	// ScriptLongWait waits for longer than a lease.
 	ScriptLongWait Script = "long-wait"
+	// ScriptGiveUp cancels a wait while the observer waits behind it.
+	ScriptGiveUp Script = "give-up"
 	// ScriptExpiry crashes the holder. The contender waits, and the observer only tries.
 	ScriptExpiry Script = "expiry"
 	// ScriptTakeover crashes the holder, whose next process then takes over.
