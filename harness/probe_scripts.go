@@ -43,6 +43,7 @@ func findScript(name scenario.Script) (func(*director), error) {
 		scenario.ScriptTwoLocks:  (*director).playTwoLocks,
 		scenario.ScriptExtend:    (*director).playExtend,
 		scenario.ScriptGiveUp:    (*director).playGiveUp,
+		scenario.ScriptCoReader:  (*director).playCoReader,
 		scenario.ScriptClose:     (*director).playClose,
 		scenario.ScriptBurst:     (*director).playBurst,
 		scenario.ScriptTryBurst:  (*director).playBurst,
@@ -199,6 +200,14 @@ func (d *director) playShared() {
 	d.callStep(scenario.StepReleaseShared, k, k.beginRelease)
 	d.expectFree(k)
 	d.expectSilence()
+}
+
+// playCoReader checks that a reader's release leaves another reader's lease alone, even if it is repeated.
+func (d *director) playCoReader() {
+	k := d.obtain(d.start(victim, subjects.Options{Shared: true}))
+	other := d.obtain(d.start(contender, subjects.Options{Shared: true}))
+	d.callStep(scenario.StepReleaseBeside, k, k.beginRelease)
+	d.challenge(observer, other)
 }
 
 // holdLeases is the length of a long hold. A lock that fails to renew is taken over in the second

@@ -124,6 +124,7 @@ var situations = map[scenario.Script]string{
 	scenario.ScriptTwoLocks:  "A second lock of the holder",
 	scenario.ScriptExtend:    "A manual renewal",
 	scenario.ScriptGiveUp:    "A waiter that gives up",
+	scenario.ScriptCoReader:  "A release by one of two readers",
 	scenario.ScriptClose:     "Closing a client",
 	scenario.ScriptBurst:     "Plain contention",
 	"queue":                  "A queue of two waiters",

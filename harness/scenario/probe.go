@@ -71,6 +71,8 @@ const (
 	// reader that comes and goes.
 	ScriptShared  Script = "shared"
 	ScriptReaders Script = "readers"
+	// ScriptCoReader releases a shared lease while the contender holds another.
+	ScriptCoReader Script = "co-reader"
 	// ScriptDowngrade downgrades while a writer waits, and ScriptReenter acquires a held lock again.
 	ScriptDowngrade Script = "downgrade"
 	ScriptReenter   Script = "reenter"
@@ -112,6 +114,7 @@ const (
 	StepAcquireShared Step = "acquire-shared"
 	StepHoldShared    Step = "hold-shared"
 	StepReleaseShared Step = "release-shared"
+	StepReleaseBeside Step = "release-beside" // another reader
 	StepDowngrade     Step = "downgrade"
 	StepReenter       Step = "reenter"
 	StepReleaseInner  Step = "release-inner"

@@ -1,0 +1,114 @@
+package probe_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// rwToy is a read-write lock whose record lists its holders. Its zero value is correct.
+type rwToy struct {
+	countsReaders bool // a reader's release removes any reader, and so is not idempotent
+}
+
+func (t rwToy) subject() subjects.Subject {
+	return subjects.Subject{
+		Name: "rw-toy", BucketTTL: true, SharedMode: true,
+		New: func(env subjects.Env) (subjects.Locker, error) {
+			return &rwClient{rwToy: t, base: &toyClient{env: env}}, nil
+		},
+	}
+}
+
+type rwClient struct {
+	rwToy
+	base *toyClient
+}
+
+type rwLease struct {
+	*toyLease
+	rw *rwClient
+}
+
+// change replaces the holders of a lock by what f returns.
+func (c *rwClient) change(ctx context.Context, name string, f func(holders []string) ([]string, error)) error {
+	store, err := c.base.env.Store, lock.ErrConflict
+	for errors.Is(err, lock.ErrConflict) {
+		err = c.base.call(ctx, func(ctx context.Context) error {
+			r, err := store.Get(ctx, name)
+			if err != nil && !errors.Is(err, lock.ErrNotFound) {
+				return err
+			}
+			holders, err := f(strings.Fields(string(r.Value)))
+			if err == nil {
+				_, err = store.CompareAndSwap(ctx, name, r.Revision, []byte(strings.Join(holders, " ")+" "))
+			}
+			return err
+		})
+	}
+	return err
+}
+
+func (c *rwClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+	rt := c.base.env.Runtime
+	id := fmt.Sprint(map[bool]string{false: "w", true: "r"}[o.Shared], rt.Uint64())
+	l := rwLease{&toyLease{c: c.base, name: name, value: []byte(id), lost: context.Background()}, c}
+	for {
+		l.extend(rt.Now())
+		err := c.change(ctx, name, func(holders []string) ([]string, error) {
+			if len(holders) > 0 && (!o.Shared || holders[0][0] == 'w') {
+				return nil, &lock.HeldError{Name: name}
+			}
+			return append(holders, id), nil
+		})
+		if err == nil {
+			return l, nil
+		}
+		if errors.Is(err, lock.ErrHeld) && !o.Try {
+			err = rt.Sleep(ctx, c.base.env.Settings.PollEvery)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// Release tries again after an error.
+func (l rwLease) Release(ctx context.Context) error {
+	remove := func(holders []string) ([]string, error) {
+		i := slices.IndexFunc(holders, func(id string) bool {
+			return id == string(l.value) || l.rw.countsReaders && id[0] == 'r' && l.value[0] == 'r'
+		})
+		if i < 0 {
+			return nil, lock.ErrLost
+		}
+		return slices.Delete(holders, i, i+1), nil
+	}
+	err := l.rw.change(ctx, l.name, remove)
+	if err != nil && !errors.Is(err, lock.ErrLost) {
+		return l.rw.change(ctx, l.name, remove)
+	}
+	return err
+}
+
+func TestReadWriteLocks(t *testing.T) {
+	for toy, want := range map[rwToy]string{
+		{}:                    "",
+		{countsReaders: true}: "release/interrupted/two-holders",
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			got := ids(run(t, toy.subject(), watchable, probe.Config{}), false)
+			if want == "" && len(got) > 0 || want != "" && !slices.Contains(got, want) {
+				t.Errorf("violations %q", got)
+			}
+		})
+	}
+}
