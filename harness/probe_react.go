@@ -302,10 +302,17 @@ func (d *director) reuse() {
 	if !d.probe.Profile.Renewed {
 		d.fillPermits()
 	}
-	k := d.acquire(victim)
-	d.challenge(observer, k)
-	d.sleepWhileHeld(k)
-	d.release(k)
+	turn := func(o subjects.Options) {
+		k := d.obtain(d.start(victim, o))
+		d.challenge(observer, k)
+		d.sleepWhileHeld(k)
+		d.release(k)
+	}
+	// A client may keep separate state for each mode.
+	if slices.ContainsFunc(d.claims, func(k *claim) bool { return k.client == victim && k.opts.Shared }) {
+		turn(subjects.Options{Shared: true})
+	}
+	turn(subjects.Options{})
 	d.expectSilence()
 }
 

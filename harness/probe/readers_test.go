@@ -16,6 +16,7 @@ import (
 // rwToy is a read-write lock whose record lists its holders. Its zero value is correct.
 type rwToy struct {
 	countsReaders bool // a reader's release removes any reader, and so is not idempotent
+	leaksReader   bool // after a failed acquire, the client takes itself for a reader, and lets more readers in
 }
 
 func (t rwToy) subject() subjects.Subject {
@@ -29,7 +30,8 @@ func (t rwToy) subject() subjects.Subject {
 
 type rwClient struct {
 	rwToy
-	base *toyClient
+	base   *toyClient
+	leaked string // the lock, with leaksReader
 }
 
 type rwLease struct {
@@ -61,7 +63,9 @@ func (c *rwClient) Acquire(ctx context.Context, name string, o subjects.Options)
 	id := fmt.Sprint(map[bool]string{false: "w", true: "r"}[o.Shared], rt.Uint64())
 	l := rwLease{&toyLease{c: c.base, name: name, value: []byte(id), lost: context.Background()}, c}
 	for {
-		l.extend(rt.Now())
+		if l.extend(rt.Now()); o.Shared && c.leaked == name {
+			return l, nil
+		}
 		err := c.change(ctx, name, func(holders []string) ([]string, error) {
 			if len(holders) > 0 && (!o.Shared || holders[0][0] == 'w') {
 				return nil, &lock.HeldError{Name: name}
@@ -75,6 +79,9 @@ func (c *rwClient) Acquire(ctx context.Context, name string, o subjects.Options)
 			err = rt.Sleep(ctx, c.base.env.Settings.PollEvery)
 		}
 		if err != nil {
+			if c.leaksReader && o.Shared {
+				c.leaked = name
+			}
 			return nil, err
 		}
 	}
@@ -102,6 +109,7 @@ func TestReadWriteLocks(t *testing.T) {
 	for toy, want := range map[rwToy]string{
 		{}:                    "",
 		{countsReaders: true}: "release/interrupted/two-holders",
+		{leaksReader: true}:   "reuse/any/two-holders",
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
