@@ -206,7 +206,7 @@ func (d *director) playShared() {
 func (d *director) playCoReader() {
 	k := d.obtain(d.start(victim, subjects.Options{Shared: true}))
 	other := d.obtain(d.start(contender, subjects.Options{Shared: true}))
-	d.callStep(scenario.StepReleaseBeside, k, k.beginRelease)
+	d.callStep(scenario.StepReleaseOne, k, k.beginRelease)
 	d.challenge(observer, other)
 }
 
@@ -295,6 +295,10 @@ func (d *director) playLongWait() {
 			d.release(holder)
 			holder = d.attempt(contender)
 		}
+	}
+	// A lock may limit a wait, but must then say that it is held.
+	if s := k.state(); s.phase == claimDone && s.grant == nil && !k.refused() && !errors.Is(s.err, lock.ErrWaitLimit) {
+		d.report(CallFails, linearizability.CallReturns, victim, "though nothing was disturbed", "got an error while it waited for a held lock: %v", s.err)
 	}
 	d.release(holder)
 	k = d.obtain(k)
@@ -385,6 +389,7 @@ func (d *director) playQueue() {
 	mode := func(i int) subjects.Options { return subjects.Options{Shared: modes[i] == 'r'} }
 	holder := d.obtain(d.start(contender, mode(0)))
 	waiters := []*claim{d.enqueue(d.start(victim, mode(1))), d.enqueue(d.start(observer, mode(2)))}
+	d.sleep(instant)
 	d.release(holder)
 	for len(waiters) > 0 && !d.halted() {
 		from := d.now()
@@ -399,12 +404,16 @@ func (d *director) playQueue() {
 		waiters = slices.Delete(waiters, i, i+1)
 		if k.holding() {
 			d.upTo(d.brief(), func() bool { return slices.ContainsFunc(waiters, (*claim).returned) || len(waiters) == 0 })
+			d.sleep(instant)
 			d.release(k)
 		} else if len(waiters) == 0 {
 			d.release(d.obtain(k))
 		}
 	}
 }
+
+// instant separates a grant from the release of another lease. At the same time, they would not overlap.
+const instant = time.Millisecond
 
 // playGiveUp lets the first of two waiters give up. The second must neither take that for a release, nor
 // miss the real one.
@@ -413,9 +422,8 @@ func (d *director) playGiveUp() {
 	first := d.enqueue(d.start(victim, subjects.Options{}))
 	second := d.enqueue(d.start(observer, subjects.Options{}))
 	d.release(first)
-	if d.upTo(d.brief(), second.holding) {
-		d.sleep(time.Millisecond) // a release at the instant of the grant would be no overlap
-	}
+	d.upTo(d.brief(), second.holding)
+	d.sleep(instant)
 	d.release(holder)
 	d.release(d.obtain(second))
 }

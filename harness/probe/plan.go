@@ -59,7 +59,7 @@ var stepPlans = []stepPlan{
 	{step: scenario.StepAcquireShared, script: scenario.ScriptShared, call: acquiring},
 	{step: scenario.StepHoldShared, script: scenario.ScriptShared, call: renewing, repeats: true, between: processFaults},
 	{step: scenario.StepReleaseShared, script: scenario.ScriptShared, call: releasing},
-	{step: scenario.StepReleaseBeside, script: scenario.ScriptCoReader, call: releasing},
+	{step: scenario.StepReleaseOne, script: scenario.ScriptCoReader, call: releasing},
 	{step: scenario.StepDowngrade, script: scenario.ScriptDowngrade, call: downgrading, between: []scenario.ProbeFault{scenario.Pause}},
 	{step: scenario.StepReenter, script: scenario.ScriptReenter, call: reentering},
 	{step: scenario.StepReleaseInner, script: scenario.ScriptReenter, call: reentering},

@@ -129,6 +129,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{manual: true, renewalOnlyReads: true, noDeadline: true}, "extend/no-fault/two-holders", "extend"},
 		{toy{renews: true, wakeUpIsHandOff: true}, "give-up/no-fault/two-holders", "give-up"},
 		{toy{failsSometimes: true}, "turn/no-fault/call-fails", "turn"},
+		{toy{renews: true, waitFails: true}, "long-wait/no-fault/call-fails", "long-wait"},
 		{toy{giveUpAfterError: true}, "acquire/interrupted/no-recovery", ""},
 	} {
 		t.Run(c.id, func(t *testing.T) {

@@ -33,6 +33,7 @@ type toy struct {
 	renewsOnce         bool
 	renewalOnlyReads   bool // a manual renewal succeeds without a write
 	wakeUpIsHandOff    bool // a waiter that gives up wakes the next, which takes the lock unchecked
+	waitFails          bool // after one lease
 	failsSometimes     bool
 	giveUpAfterError   bool // the client never works again
 	// Set-up errors:
@@ -95,7 +96,10 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 	if c.wakeUpIsHandOff {
 		defer c.wakeIfCanceled(ctx, l)
 	}
-	for began := rt.Now(); ; {
+	for began, first := rt.Now(), rt.Now(); ; {
+		if c.waitFails && rt.Now()-first > c.env.Settings.TTL {
+			return nil, errors.New("assertion failed")
+		}
 		if !c.leaseFromFirstTry {
 			began = rt.Now()
 		}

@@ -114,7 +114,7 @@ const (
 	StepAcquireShared Step = "acquire-shared"
 	StepHoldShared    Step = "hold-shared"
 	StepReleaseShared Step = "release-shared"
-	StepReleaseBeside Step = "release-beside" // another reader
+	StepReleaseOne    Step = "release-one" // of two readers
 	StepDowngrade     Step = "downgrade"
 	StepReenter       Step = "reenter"
 	StepReleaseInner  Step = "release-inner"

@@ -160,6 +160,7 @@ var cases = []bug{
 		fixed:   version{number: "3.0.0"},
 		summary: "A blocking acquire without a timeout fails if the holder keeps the lock for longer than one lease.",
 		reports: []string{"https://github.com/ionelmc/python-redis-lock/pull/35"},
+		want:    []string{"long-wait/no-fault/call-fails"},
 		first:   "at 975322ea the probe `long-wait` missed it: it repeats a wait that fails, and reports nothing. No other probe was run.",
 	},
 	{

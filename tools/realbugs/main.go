@@ -2,7 +2,7 @@
 // Run it in the repository:
 //
 //	go run ./tools/realbugs            all cases; writes results/real-bugs.md
-//	go run ./tools/realbugs R1 R5      these cases; only prints the result
+//	go run ./tools/realbugs R1 R5      these cases; writes a page only with -out
 //	go run ./tools/realbugs -runs 3    three runs of each version
 //	go run ./tools/realbugs -install   only installs, and prints each version's --subject
 //
@@ -77,7 +77,8 @@ func (c *corpus) run(ctx context.Context, ids []string) error {
 	for _, b := range selected {
 		r, err := c.runCase(ctx, b)
 		if ctx.Err() != nil {
-			return errors.New("interrupted")
+			problems = append(problems, errors.New("interrupted"))
+			break
 		}
 		if err != nil {
 			r.err = fmt.Errorf("%s: %w", b.id, err)
@@ -88,11 +89,25 @@ func (c *corpus) run(ctx context.Context, ids []string) error {
 		return errors.Join(problems...)
 	}
 	fmt.Print("\n", table(results))
-	if len(ids) == 0 { // a part must not replace the whole
-		page := document(results, c.runs, c.commit(ctx))
-		problems = append(problems, os.WriteFile(filepath.Join(c.out, "real-bugs.md"), []byte(page), 0o644))
+	if len(results) == len(cases) || c.out != "" { // a part replaces the whole only on request
+		page := document(withOmitted(results), c.runs, c.commit(context.WithoutCancel(ctx)))
+		out := cmp.Or(c.out, filepath.Join(c.root, "results"))
+		problems = append(problems, os.WriteFile(filepath.Join(out, "real-bugs.md"), []byte(page), 0o644))
 	}
 	return errors.Join(problems...)
+}
+
+// withOmitted returns a result for every case, in their order.
+func withOmitted(results []result) []result {
+	var all []result
+	for _, b := range cases {
+		r := result{bug: b, err: errors.New("not run")}
+		if i := slices.IndexFunc(results, func(r result) bool { return r.id == b.id }); i >= 0 {
+			r = results[i]
+		}
+		all = append(all, r)
+	}
+	return all
 }
 
 // selectCases returns the cases with the given IDs, or all if there are none.
@@ -125,7 +140,6 @@ func (c *corpus) prepare(ctx context.Context) error {
 		return err
 	}
 	c.cache = filepath.Join(cache, "lockproof", "realbugs")
-	c.out = cmp.Or(c.out, filepath.Join(c.root, "results"))
 	if c.locksim != "" || c.installOnly {
 		return nil
 	}
