@@ -383,6 +383,8 @@ func (c *probeCheck) checkUndisturbed() {
 		switch {
 		case c.disturbed(g.event.Client, s.At) && g.invoked < recovered:
 			continue
+		case c.probe.Fault.OnClock() && g.event.Client == victim && g.invoked < recovered:
+			continue // a jump makes a deadline by the wall clock seem to have passed before it
 		case g.endedBy == history.OpExpire && g.end == g.granted:
 			s.Kind, s.Note = ExpiredGrant, "already expired"
 			s.Detail = fmt.Sprintf("the %s waited for %s, and was granted a lease that had already expired", who, humanize.Time(int64(g.granted-g.invoked)))

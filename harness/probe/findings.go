@@ -324,7 +324,7 @@ func (g *group) settle(again []*harness.Result) {
 }
 
 // dropUnconfirmed makes the probes unknown whose violation a slow host could have caused, and which an
-// interrupt kept from being repeated.
+// interrupt or an error kept from being repeated.
 func (e *engine) dropUnconfirmed() {
 	for _, g := range e.groups() {
 		if g.limitation || g.entries[0].runs > 0 {
@@ -340,7 +340,7 @@ func (e *engine) dropUnconfirmed() {
 
 // summarize completes the summary.
 func (e *engine) summarize() {
-	if e.Interrupted && !e.simulated() {
+	if !e.simulated() {
 		e.dropUnconfirmed()
 	}
 	planned := e.planned()

@@ -64,7 +64,11 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c C
 		e.Notes = append(e.Notes, "the clean-up failed: "+err.Error())
 	}
 	if e.Interrupted = ctx.Err() != nil; err != nil && !e.Interrupted {
-		return nil, e.explain(err)
+		if !slices.ContainsFunc(e.entries, func(x *entry) bool { return x.is(harness.ProbeViolation) }) {
+			return nil, e.explain(err)
+		}
+		e.Incomplete = "an error ended the run: " + err.Error() // what was found until then still counts
+		e.Notes = append(e.Notes, e.Incomplete)
 	}
 	e.summarize()
 	e.Wall = time.Since(began)

@@ -31,7 +31,7 @@ type Summary struct {
 	Notes []string
 	// Incomplete, if set, says why the verdict cannot be OK, whatever the probes showed.
 	Incomplete string
-	// Planned is the number of probes. It is greater than len(Probes) only if Interrupted is set.
+	// Planned is the number of probes. It is greater than len(Probes) only if the run ended early.
 	Planned     int
 	Interrupted bool
 	Wall        time.Duration

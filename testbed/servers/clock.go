@@ -82,7 +82,9 @@ func (p *Process) SetClock(ctx context.Context, offset time.Duration) error {
 	if err != nil {
 		return fmt.Errorf("servers: ask %s for its time: %w", p.name, err)
 	}
-	if !faketime.Shows(reading, offset, from, time.Now()) {
+	// Redis answers with a cached time, which it updates at least ten times a second.
+	const cached = 250 * time.Millisecond
+	if !faketime.Shows(reading, offset, from.Add(-cached), time.Now()) {
 		return fmt.Errorf("servers: the clock of %s is offset by %s, not by %s", p.name, reading.Sub(from).Round(time.Millisecond), offset)
 	}
 	return nil

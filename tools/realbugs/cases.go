@@ -112,7 +112,7 @@ var cases = []bug{
 		summary: "A failed heartbeat ends the heartbeats, but IsReleased stays false, so the holder never learns of the loss.",
 		reports: []string{"https://github.com/cirello-io/pglock/issues/18"},
 		others: map[string]string{
-			"renewal/interrupted/call-hangs": "Real, and new in v1.9.0, but not due to the fault. A heartbeat that meets a serialization failure marks the lock as released, is retried and goes on; Release then waits for the heartbeats without stopping them (compare pglock issue 40).",
+			"lock/any/call-hangs": "Real, and new in v1.9.0, but not due to the fault. A heartbeat that meets a serialization failure marks the lock as released, is retried and goes on; Release then waits for the heartbeats without stopping them (compare pglock issue 40).",
 		},
 		want: []string{"renewal/any/never-told"},
 	},
@@ -124,6 +124,9 @@ var cases = []bug{
 		summary: "A lock's expiry counts from the first attempt, so after a wait it is granted already expired. The fix was never released; version 4 is right.",
 		reports: []string{"https://github.com/mike-marcacci/node-redlock/issues/296"},
 		want:    []string{"lock/any/expired-grant"},
+		others: map[string]string{
+			"lock/clock/two-holders": "Real. A lock's expiration is a time of the wall clock, so it becomes valid again when that clock is set back.",
+		},
 	},
 	{
 		id:      "R9",
@@ -189,5 +192,6 @@ var cases = []bug{
 		fixed:   version{number: "3.12.1"},
 		summary: "After one renewal has failed, the client never again renews a lock of that name.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2515"},
+		first:   "at 59d5ab25 the run ended without a result, because the check of the server's clock failed. Only probes of the hold were run.",
 	},
 }
