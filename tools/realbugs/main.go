@@ -2,7 +2,8 @@
 // Run it in the repository:
 //
 //	go run ./tools/realbugs            all cases; writes results/real-bugs.md
-//	go run ./tools/realbugs R1 R5      these cases; writes a page only with -out
+//	go run ./tools/realbugs R1 R5      these cases; only prints the result
+//	go run ./tools/realbugs -collect   writes the page from the latest run of each case
 //	go run ./tools/realbugs -runs 3    three runs of each version
 //	go run ./tools/realbugs -install   only installs, and prints each version's --subject
 //
@@ -43,12 +44,14 @@ type corpus struct {
 	out         string // the directory of real-bugs.md
 	runs        int
 	installOnly bool
+	collect     bool // read the results of earlier runs
 }
 
 func main() {
 	var c corpus
 	flag.IntVar(&c.runs, "runs", 1, "how often each version is probed")
 	flag.BoolVar(&c.installOnly, "install", false, "only install, and print each version's --subject")
+	flag.BoolVar(&c.collect, "collect", false, "run nothing, and write the page from the latest run of each case")
 	flag.StringVar(&c.locksim, "locksim", "", "the locksim `binary` to use, instead of building it")
 	flag.StringVar(&c.out, "out", "", "the `directory` for real-bugs.md (default results/)")
 	flag.Parse()
@@ -77,8 +80,7 @@ func (c *corpus) run(ctx context.Context, ids []string) error {
 	for _, b := range selected {
 		r, err := c.runCase(ctx, b)
 		if ctx.Err() != nil {
-			problems = append(problems, errors.New("interrupted"))
-			break
+			return errors.New("interrupted")
 		}
 		if err != nil {
 			r.err = fmt.Errorf("%s: %w", b.id, err)
@@ -89,25 +91,16 @@ func (c *corpus) run(ctx context.Context, ids []string) error {
 		return errors.Join(problems...)
 	}
 	fmt.Print("\n", table(results))
-	if len(results) == len(cases) || c.out != "" { // a part replaces the whole only on request
-		page := document(withOmitted(results), c.runs, c.commit(context.WithoutCancel(ctx)))
+	if len(ids) == 0 { // a part must not replace the whole
+		how := fmt.Sprintf("`go run ./tools/realbugs -runs %d` wrote this at commit %s", c.runs, c.commit(ctx))
+		if c.collect {
+			how = fmt.Sprintf("`go run ./tools/realbugs -collect` wrote this from separate runs, made at commit %s or before it", c.commit(ctx))
+		}
+		page := document(results, how)
 		out := cmp.Or(c.out, filepath.Join(c.root, "results"))
 		problems = append(problems, os.WriteFile(filepath.Join(out, "real-bugs.md"), []byte(page), 0o644))
 	}
 	return errors.Join(problems...)
-}
-
-// withOmitted returns a result for every case, in their order.
-func withOmitted(results []result) []result {
-	var all []result
-	for _, b := range cases {
-		r := result{bug: b, err: errors.New("not run")}
-		if i := slices.IndexFunc(results, func(r result) bool { return r.id == b.id }); i >= 0 {
-			r = results[i]
-		}
-		all = append(all, r)
-	}
-	return all
 }
 
 // selectCases returns the cases with the given IDs, or all if there are none.
@@ -140,7 +133,7 @@ func (c *corpus) prepare(ctx context.Context) error {
 		return err
 	}
 	c.cache = filepath.Join(cache, "lockproof", "realbugs")
-	if c.locksim != "" || c.installOnly {
+	if c.locksim != "" || c.installOnly || c.collect {
 		return nil
 	}
 	c.locksim = filepath.Join(c.cache, "locksim")

@@ -41,10 +41,10 @@ func TestDocumentShowsMissesAndOtherFindings(t *testing.T) {
 	found.want, found.others = []string{"a"}, map[string]string{"b": "it is real"}
 	missed := result{bug: cases[1], brokenRuns: []report{runWith()}, fixedRuns: []report{runWith()}}
 	missed.want = nil
-	page := document([]result{found, missed, {bug: cases[2], err: errors.New("no Java")}}, 2, "abc")
+	page := document([]result{found, missed, {bug: cases[2], err: errors.New("no Java")}}, "abc")
 	for _, want := range []string{
 		"| R1 | redis-py | 2.10.6 | **1 of 2** | `probe-of-a` | 12 | 3.0.1 | 0 of 2 |",
-		"| `b`: title of b | 1 | 1 | it is real |", "| `c`: title of c | 0 | 1 | not examined |",
+		"| `b`: title of b | 1 of 2 | 1 of 2 | it is real |", "| `c`: title of c | 0 of 2 | 1 of 2 | not examined |",
 		"| 6.1.2 | **no** |", "| 6.6.0 | **not run** |",
 	} {
 		if !strings.Contains(page, want) {

@@ -74,7 +74,7 @@ func table(results []result) string {
 		row := func(found, probe, fixed string) {
 			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s | %s |\n", r.id, r.library.adapter, r.broken, found, probe, seconds(r.brokenRuns), r.fixed, fixed)
 		}
-		if r.err != nil {
+		if r.err != nil && len(r.brokenRuns) == 0 {
 			row("**not run**", "", "")
 			continue
 		}
@@ -92,6 +92,9 @@ func table(results []result) string {
 
 // fraction formats n runs out of all, in bold if it is not as wanted.
 func fraction(n, want, all int) string {
+	if all == 0 {
+		return "**not run**"
+	}
 	if n != want {
 		return fmt.Sprintf("**%d of %d**", n, all)
 	}
@@ -113,25 +116,23 @@ func seconds(runs []report) string {
 	return fmt.Sprintf("%.0f", slices.MaxFunc(runs, func(a, b report) int { return cmp.Compare(a.Seconds, b.Seconds) }).Seconds)
 }
 
-// document returns results/real-bugs.md.
-func document(results []result, runs int, commit string) string {
+// document returns results/real-bugs.md. how says which command wrote it.
+func document(results []result, how string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `# Reported bugs in real lock libraries
 
-`+"`go run ./tools/realbugs -runs %d`"+` wrote this at commit %s, on %d cores. Each version is installed from its registry and
+%s, on %d cores. Each version is installed from its registry and
 probed through an [adapter](../adapters/libraries) that declares no promises, with no flag but the backend and the subject. The seconds are those
 of all probes, in the slowest run of the broken version. R1 to R10 were known when the probes were designed. The later cases were chosen
 to test them, and each has the result of its first run.
 
-%s`, runs, commit, runtime.NumCPU(), table(results))
+%s`, how, runtime.NumCPU(), table(results))
 	for _, r := range results {
 		fmt.Fprintf(&b, "\n## %s: %s (%s), backend %s\n\n%s\n\nReported in <%s>.\n", r.id, r.library.name, r.library.registry.name, r.library.backend, r.summary, strings.Join(r.reports, "> and <"))
 		if r.first != "" {
 			fmt.Fprintf(&b, "\nBefore any change: %s\n", r.first)
 		}
-		if r.err == nil {
-			r.writeFindings(&b)
-		}
+		r.writeFindings(&b)
 	}
 	return b.String()
 }
@@ -157,8 +158,11 @@ func (r result) writeFindings(b *strings.Builder) {
 		cause := cmp.Or(r.others[id], "not examined")
 		if slices.Contains(r.want, id) {
 			cause = "**the reported bug**"
+		} else if (f.Limitation || g.Limitation) && r.others[id] == "" {
+			cause = "[by design](../docs/probe.md#results)"
 		}
-		fmt.Fprintf(b, "| %s: %s | %d%s | %d%s | %s |\n", code(id), cmp.Or(f.Title, g.Title), inBroken, f.remark(), inFixed, g.remark(), cause)
+		fmt.Fprintf(b, "| %s: %s | %d of %d%s | %d of %d%s | %s |\n", code(id), cmp.Or(f.Title, g.Title),
+			inBroken, len(r.brokenRuns), f.remark(), inFixed, len(r.fixedRuns), g.remark(), cause)
 	}
 	if slices.Sort(untested); len(untested) > 0 {
 		fmt.Fprintf(b, "\nNot tested: %s.\n", strings.Join(slices.Compact(untested), "; "))

@@ -22,12 +22,13 @@ const zooKeeper = "ZooKeeper"
 
 // A report is what realbugs reads of locksim probe --json.
 type report struct {
-	ExitCode  int       `json:"exit_code"`
-	Message   string    `json:"message"`
-	Seconds   float64   `json:"wall_seconds"`
-	Planned   int       `json:"planned"`
-	Findings  []finding `json:"findings"`
-	NotTested []struct {
+	ExitCode    int       `json:"exit_code"`
+	Message     string    `json:"message"`
+	Seconds     float64   `json:"wall_seconds"`
+	Planned     int       `json:"planned"`
+	Interrupted bool      `json:"interrupted"`
+	Findings    []finding `json:"findings"`
+	NotTested   []struct {
 		What string `json:"what"`
 	} `json:"not_tested"`
 }
@@ -41,6 +42,12 @@ type finding struct {
 
 func (c *corpus) runCase(ctx context.Context, b bug) (r result, err error) {
 	r.bug = b
+	if c.collect {
+		if r.brokenRuns, err = c.saved(b.id + "-broken"); err == nil {
+			r.fixedRuns, err = c.saved(b.id + "-fixed")
+		}
+		return r, err
+	}
 	broken, err := c.install(ctx, b.library, b.broken)
 	if err != nil {
 		return r, err
@@ -68,12 +75,33 @@ func (c *corpus) runCase(ctx context.Context, b bug) (r result, err error) {
 	return r, err
 }
 
+func (c *corpus) folder(name string, run int) string {
+	return filepath.Join(c.cache, "runs", fmt.Sprintf("%s-%d", name, run))
+}
+
+// saved reads the reports that probe left in the run folders.
+func (c *corpus) saved(name string) ([]report, error) {
+	var reports []report
+	for run := 1; run <= c.runs; run++ {
+		var r report
+		text, err := os.ReadFile(filepath.Join(c.folder(name, run), "summary.json"))
+		if err == nil {
+			err = json.Unmarshal(text, &r)
+		}
+		if err != nil || r.Planned == 0 || r.ExitCode > 1 || r.Interrupted {
+			return nil, errors.Join(fmt.Errorf("%s has no verdict", name), err)
+		}
+		reports = append(reports, r)
+	}
+	return reports, nil
+}
+
 // probe runs locksim probe c.runs times. A run without a verdict is an error, since the absence of a
 // finding would mean nothing.
 func (c *corpus) probe(ctx context.Context, name, backend, subject string) ([]report, error) {
 	var reports []report
 	for run := 1; run <= c.runs; run++ {
-		folder := filepath.Join(c.cache, "runs", fmt.Sprintf("%s-%d", name, run))
+		folder := c.folder(name, run)
 		if err := os.RemoveAll(folder); err != nil {
 			return nil, err
 		}
