@@ -80,6 +80,7 @@ func (r *run) stuckProbe(ctx context.Context, s scenario.Scenario, cause error) 
 type probeCheck struct {
 	*Result
 	probe   scenario.Probe
+	library bool          // the lock makes its own connections
 	firedAt time.Duration // 0 if the fault did not fire
 	holds   []hold
 	doubt   string
@@ -102,12 +103,12 @@ func (d *director) check(ctx context.Context, r *Result) {
 		checked.setDisturbed(&r.Params, nil, r.Firings)
 	}
 	checked.check(ctx, r, new(linearizability.Checker))
-	c := &probeCheck{Result: r, probe: d.probe, holds: holdsOf(r.History, r.Params.End), doubt: d.doubt}
+	c := &probeCheck{Result: r, probe: d.probe, library: checked.external(), holds: holdsOf(r.History, r.Params.End), doubt: d.doubt}
 	if d.hasFired() {
 		c.firedAt = max(1, time.Duration(d.firedAt.Load())-d.began)
 	}
 	for _, s := range d.symptoms {
-		if !scenario.Simulated(r.Scenario.Backend) && c.timedOut(s, checked.external()) {
+		if !scenario.Simulated(r.Scenario.Backend) && c.timedOut(s) {
 			c.doubt = s.Detail + ", but the host or the server was slow"
 		} else {
 			c.add(s)
@@ -394,7 +395,7 @@ func (c *probeCheck) checkUndisturbed() {
 		default:
 			continue
 		}
-		if c.slowServer(g.event.Client, s.At) || c.overloaded(s.At) && (s.Kind == LeaseLost && m.Renewed || c.slowReturn(g)) {
+		if !scenario.Simulated(c.Scenario.Backend) && c.slowServer(g.event.Client, s.At) || c.overloaded(s.At) && (s.Kind == LeaseLost && m.Renewed || c.slowReturn(g)) {
 			c.doubt = s.Detail + ", but the host or the server was slow"
 		} else {
 			c.add(s)
@@ -403,10 +404,13 @@ func (c *probeCheck) checkUndisturbed() {
 }
 
 // slowServer reports whether one of a client's requests in the lease before a true time took as long as
-// the request timeout, other than a watch.
+// the request timeout or was never answered, other than a watch.
 func (c *probeCheck) slowServer(client int, at time.Duration) bool {
 	return slices.ContainsFunc(c.Requests, func(q wire.Request) bool {
-		return q.Client == client && q.Op != "Wait" && q.Sent < at && q.Sent > at-c.Scenario.TTL.D() && q.Answered-q.Sent > c.Scenario.RequestTimeout.D()
+		timeout := c.Scenario.RequestTimeout.D()
+		// A library may send requests that have no reply; a store call always has one.
+		unanswered := q.Answered == 0 && !c.library && q.Sent < at-timeout
+		return q.Client == client && q.Op != "Wait" && q.Sent < at && q.Sent > at-c.Scenario.TTL.D() && (unanswered || q.Answered-q.Sent > timeout)
 	})
 }
 
@@ -416,8 +420,8 @@ const timedOutLeases = 3
 
 // timedOut reports whether requests that no fault had hit timed out shortly before s, and may explain it.
 // A library's request may block on the server by design, so there this holds only for a call that failed.
-func (c *probeCheck) timedOut(s Symptom, library bool) bool {
-	if !s.Timing || s.Kind == NotFreed || library && s.Kind != CallFails {
+func (c *probeCheck) timedOut(s Symptom) bool {
+	if !s.Timing || c.library && s.Kind != CallFails {
 		return false
 	}
 	timeout, overloaded := c.Scenario.RequestTimeout.D(), c.overloaded(s.At)
@@ -426,7 +430,7 @@ func (c *probeCheck) timedOut(s Symptom, library bool) bool {
 		late := q.Sent <= s.At-timeout && (q.Answered == 0 || q.Answered-q.Sent > timeout)
 		hit := q.Fault != "" || c.firedAt > 0 && q.Sent >= c.firedAt-timeout && q.Sent <= c.Params.HealAt
 		// On an idle host, a disturbed client or a library may have abandoned the request by its own bug.
-		innocent := overloaded || !library && !c.disturbed(q.Client, q.Sent)
+		innocent := overloaded || !c.library && !c.disturbed(q.Client, q.Sent)
 		return late && innocent && q.Sent >= from && q.Delivered > 0 && !hit && !q.Background && q.Op != "Wait"
 	})
 }

@@ -32,7 +32,7 @@ func TestProbeTimeoutsExplainOnlyTimingSymptoms(t *testing.T) {
 		"watch":                    {kind: Stuck, request: unanswered(func(q *wire.Request) { q.Op = "Wait" }), stalled: true},
 		"long ago":                 {kind: Stuck, request: unanswered(func(q *wire.Request) { q.Sent = at / 2 }), stalled: true},
 		"still in flight":          {kind: Stuck, request: unanswered(func(q *wire.Request) { q.Sent = at - 1 }), stalled: true},
-		"refusal":                  {kind: NotFreed, request: plain, stalled: true},
+		"try timed out":            {kind: NotFreed, request: plain, want: true},
 		"victim on an idle host":   {kind: NoRecovery, request: ofVictim},
 		"victim on a busy host":    {kind: NoRecovery, request: ofVictim, stalled: true, want: true},
 		"library blocks":           {kind: Stuck, request: plain, library: true, stalled: true},
@@ -44,8 +44,8 @@ func TestProbeTimeoutsExplainOnlyTimingSymptoms(t *testing.T) {
 		if c.stalled {
 			r.Params.Stalls = []history.Stall{{To: at}}
 		}
-		check := &probeCheck{Result: r, probe: scenario.Probe{Fault: scenario.Partition}, firedAt: at - 2*time.Second}
-		if got := check.timedOut(Symptom{Kind: c.kind, Timing: true, At: at}, c.library); got != c.want {
+		check := &probeCheck{Result: r, library: c.library, probe: scenario.Probe{Fault: scenario.Partition}, firedAt: at - 2*time.Second}
+		if got := check.timedOut(Symptom{Kind: c.kind, Timing: true, At: at}); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

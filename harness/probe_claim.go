@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -194,11 +195,12 @@ func (k *claim) begin(name string, run func(context.Context, *task, *grant) erro
 	})
 }
 
+// beginRelease releases the lease. An inner lease goes first, even one whose acquire has not returned yet.
 func (k *claim) beginRelease() {
-	if k.state().inner != nil {
-		k.beginReleaseInner()
-	}
-	k.begin("release", func(ctx context.Context, t *task, g *grant) error { return t.releaseOrError(ctx, g) })
+	k.begin("release", func(ctx context.Context, t *task, g *grant) error {
+		innerErr := k.releaseInner(ctx, t, g)
+		return cmp.Or(t.releaseOrError(ctx, g), innerErr)
+	})
 }
 
 // canRenew reports whether the lease can be renewed manually.
@@ -248,15 +250,15 @@ func (k *claim) beginReenter() {
 	})
 }
 
-func (k *claim) beginReleaseInner() {
-	k.begin("inner release", func(ctx context.Context, _ *task, _ *grant) error {
-		var inner subjects.Lease
-		k.update(func(s *claimState) { inner, s.inner = s.inner, nil })
-		if inner == nil {
-			return nil
-		}
-		return inner.Release(ctx)
-	})
+func (k *claim) beginReleaseInner() { k.begin("inner release", k.releaseInner) }
+
+func (k *claim) releaseInner(ctx context.Context, _ *task, _ *grant) error {
+	var inner subjects.Lease
+	k.update(func(s *claimState) { inner, s.inner = s.inner, nil })
+	if inner == nil {
+		return nil
+	}
+	return inner.Release(ctx)
 }
 
 // cancel cancels the acquire, if it has not returned.

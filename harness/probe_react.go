@@ -167,7 +167,8 @@ func (d *director) expectWakeUp() {
 // resolve brings every claim to its end, and checks that the lock is then available. holder is the
 // contender's claim, or nil.
 func (d *director) resolve(holder *claim) {
-	if holder != nil && !holder.holding() {
+	// The end of the fault may just have freed the lock. Canceling the wait then would be a second fault.
+	if holder != nil && (!d.upTo(d.brief(), holder.returned) || !holder.holding()) {
 		d.release(holder)
 		holder = nil
 	}

@@ -190,16 +190,26 @@ func (e *engine) workers() int {
 	return n
 }
 
-// forEach calls f for 0 to n-1 on at most workers goroutines, until a call fails.
+// errOverloaded is returned to forEach by a call that may have suffered from the load of the others.
+var errOverloaded = errors.New("overloaded")
+
+// forEach calls f for 0 to n-1 on at most workers goroutines, until a call fails. Each errOverloaded ends
+// one of them instead, down to two for each CPU.
 func forEach(ctx context.Context, n, workers int, f func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var next atomic.Int64
+	var next, spare atomic.Int64
+	spare.Store(int64(min(n, workers) - 2*runtime.GOMAXPROCS(0)))
 	var all sync.WaitGroup
 	for range min(n, workers) {
 		all.Go(func() {
 			for i := int(next.Add(1)) - 1; i < n && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
-				if err := f(ctx, i); err != nil {
+				switch err := f(ctx, i); {
+				case errors.Is(err, errOverloaded):
+					if spare.Add(-1) >= 0 {
+						return
+					}
+				case err != nil:
 					cancel(err)
 				}
 			}
@@ -242,7 +252,9 @@ func (e *engine) runAll(ctx context.Context, entries []*entry, workers int) erro
 		default:
 			x.result = r
 		}
-		e.progress()
+		if e.progress(); x.is(harness.ProbeUnknown) && !e.simulated() {
+			return errOverloaded
+		}
 		return nil
 	})
 }

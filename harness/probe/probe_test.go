@@ -73,7 +73,7 @@ func TestCorrectLocksPass(t *testing.T) {
 		"deadline":              {toy{}, nil},
 		"renewed":               {toy{renews: true}, nil},
 		"watch":                 {toy{watches: true}, nil},
-		"reentrant":             {toy{reentrant: true}, nil},
+		"reentrant":             {toy{reentrant: true, renews: true}, nil},
 		"no deadline":           {toy{noDeadline: true}, stale},
 		"renewed, no deadline":  {toy{renews: true, noDeadline: true}, stale},
 		"loss signal":           {toy{renews: true, noDeadline: true, signals: true}, stale},

@@ -64,6 +64,7 @@ type toyLease struct {
 	value []byte
 	lost  context.Context
 	lose  context.CancelCauseFunc
+	depth atomic.Int32   // inner leases
 	stop  func()         // stops the renewals
 	wake  *lock.Revision // only with wakeUpIsHandOff
 
@@ -245,6 +246,9 @@ func (l *toyLease) ValidUntil() (time.Duration, bool) {
 
 func (l *toyLease) Release(ctx context.Context) error {
 	c := l.c
+	if l.depth.Load() > 0 {
+		return nil
+	}
 	l.stop()
 	defer l.lose(lock.ErrReleased)
 	if c.sharedByThreads {
@@ -265,11 +269,19 @@ func (l *toyLease) Release(ctx context.Context) error {
 	return err
 }
 
-func (l *toyLease) Reenter(context.Context) (subjects.Lease, error) { return innerLease{l}, nil }
+// Reenter makes a request, so that a fault can hit it. The lock stays held until every lease is released.
+func (l *toyLease) Reenter(context.Context) (subjects.Lease, error) {
+	if err := l.ifOurs(func(context.Context, lock.Record) error { return nil }, false); err != nil {
+		return nil, err
+	}
+	l.depth.Add(1)
+	return innerLease{l}, nil
+}
 
 type innerLease struct{ *toyLease }
 
 func (l innerLease) Release(context.Context) error {
+	l.depth.Add(-1)
 	if !l.c.innerReleaseFrees {
 		return nil
 	}
