@@ -384,6 +384,8 @@ func (c *probeCheck) checkUndisturbed() {
 		switch {
 		case c.disturbed(g.event.Client, s.At) && g.invoked < recovered:
 			continue
+		case c.firstAfterCrash(g):
+			continue // a process that is still starting may take longer than a lease for its first call
 		case c.probe.Fault.OnClock() && g.event.Client == victim && g.invoked < recovered:
 			continue // a jump makes a deadline by the wall clock seem to have passed before it
 		case g.endedBy == history.OpExpire && g.end == g.granted:
@@ -401,6 +403,21 @@ func (c *probeCheck) checkUndisturbed() {
 			c.add(s)
 		}
 	}
+}
+
+// firstAfterCrash reports whether g is the first grant to a restarted client.
+func (c *probeCheck) firstAfterCrash(g hold) bool {
+	crashed := false
+	for _, e := range c.History {
+		switch granted := e.Op == history.OpAcquire && e.Phase == history.OK; {
+		case e.Client != g.event.Client:
+		case granted && e.Grant == g.event.Grant:
+			return crashed
+		case granted || e.Op == history.OpCrash:
+			crashed = !granted
+		}
+	}
+	return false
 }
 
 // slowServer reports whether one of a client's requests in the lease before a true time took as long as

@@ -396,7 +396,7 @@ func (d *director) brief() time.Duration { return d.lease() / 6 }
 
 // enqueue waits until k has returned, or has become a waiter.
 func (d *director) enqueue(k *claim) *claim {
-	d.within(d.patience(k.client), func() bool {
+	d.within(d.brief(), func() bool { // it may wait for a local mutex, and send nothing
 		s := k.state()
 		return s.phase != claimWaiting || s.owner != nil && (!d.run.sendsRequests || len(d.requests(k.client, s.invoked)) > 0)
 	})

@@ -303,6 +303,9 @@ func (d *director) reuse() {
 	if !d.probe.Profile.Renewed {
 		d.fillPermits()
 	}
+	if d.probe.Fault == scenario.Crash {
+		d.release(d.obtain(d.startOn(victim, 1, subjects.Options{}))) // connects the new process
+	}
 	turn := func(o subjects.Options) {
 		k := d.obtain(d.start(victim, o))
 		d.challenge(observer, k)

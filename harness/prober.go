@@ -227,6 +227,9 @@ type session struct {
 	*liveRun
 	changed *notifier
 	cold    []int // clients that have not taken a turn since they started
+	// faulted reports that a fault has hit the victim since it started. restartVictim makes the next probe
+	// begin with a new one.
+	faulted, restartVictim bool
 }
 
 func (p *Prober) runLive(ctx context.Context, s scenario.Scenario, script func(*director)) (*Result, error) {
@@ -246,6 +249,11 @@ func (p *Prober) runLive(ctx context.Context, s scenario.Scenario, script func(*
 		return nil, err
 	}
 	d, err := ss.play(ctx, &p.names, *s.Probe, script)
+	if missed := s.Probe.Fault != "" && !d.hasFired(); missed && ss.faulted && err == nil && !d.aborted {
+		// An earlier fault may have changed the victim's requests for good, for example to a fallback.
+		ss.restartVictim = true
+		d, err = ss.play(ctx, &p.names, *s.Probe, script)
+	}
 	if err = errors.Join(ctx.Err(), err); err != nil {
 		p.putSession(ss, errors.Is(err, errors.ErrUnsupported) && !d.hasFired())
 		return nil, err
@@ -375,9 +383,14 @@ func (s *session) play(ctx context.Context, names *atomic.Int64, probe scenario.
 	d := &director{run: s.run, probe: probe, world: s, rt: rt, ctx: ctx, changed: s.changed}
 	defer context.AfterFunc(ctx, s.changed.notify)()
 	if probe.Fault.OnClock() {
-		d.fail(s.prepareClock(d))
+		d.fail(s.prepareClock())
+	}
+	if s.restartVictim && !d.aborted {
+		d.restart()
+		d.firings, s.cold, s.faulted, s.restartVictim = nil, []int{victim}, false, false
 	}
 	d.play(script, names, s.cold)
+	s.faulted = s.faulted || d.hasFired()
 	if s.cold = nil; d.reopened || slices.ContainsFunc(d.firings, func(f sim.Firing) bool { return f.Fault.Kind == fault.Crash }) {
 		s.cold = []int{victim}
 	}
@@ -386,16 +399,18 @@ func (s *session) play(ctx context.Context, names *atomic.Int64, probe scenario.
 }
 
 // prepareClock makes the victim's wall clock settable, which for a program takes a new process.
-func (s *session) prepareClock(d *director) error {
+func (s *session) prepareClock() error {
 	switch state := &s.slots[victim].program; {
 	case s.subject.Program != nil:
-		if !state.fakeClock {
-			state.fakeClock = true
-			d.restart()
-			d.firings = nil
-			s.cold = []int{victim}
+		if state.fakeClock {
+			return nil
 		}
-		return state.clockError()
+		state.fakeClock = true
+		if err := state.clockError(); err != nil {
+			state.fakeClock = false
+			return err
+		}
+		s.restartVictim = true
 	case s.subject.RealServer:
 		return unsupported("a library in this process reads the host's clock; run it as a program")
 	}
