@@ -384,6 +384,8 @@ func (c *probeCheck) checkUndisturbed() {
 		switch {
 		case c.disturbed(g.event.Client, s.At) && g.invoked < recovered:
 			continue
+		case g.end == g.granted && c.blockedByFault(g):
+			continue
 		case c.firstAfterCrash(g):
 			continue // a process that is still starting may take longer than a lease for its first call
 		case c.probe.Fault.OnClock() && g.event.Client == victim && g.invoked < recovered:
@@ -403,6 +405,15 @@ func (c *probeCheck) checkUndisturbed() {
 			c.add(s)
 		}
 	}
+}
+
+// blockedByFault reports whether the server kept a request of g's acquire waiting until the fault ended,
+// as a database does behind the victim's open transaction.
+func (c *probeCheck) blockedByFault(g hold) bool {
+	return c.firedAt > 0 && slices.ContainsFunc(c.Requests, func(q wire.Request) bool {
+		return q.Client == g.event.Client && q.Sent >= g.invoked && q.Answered <= g.granted &&
+			q.Sent < c.Params.HealAt-c.Scenario.RequestTimeout.D() && q.Answered >= c.Params.HealAt-c.Scenario.RequestTimeout.D()/2
+	})
 }
 
 // firstAfterCrash reports whether g is the first grant to a restarted client.

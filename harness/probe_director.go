@@ -315,6 +315,11 @@ func (d *director) acquire(client int) *claim { return d.obtain(d.start(client, 
 // finish waits until k's calls have returned. If one does not, the probe ends with a symptom.
 func (d *director) finish(k *claim) {
 	from := d.now()
+	if d.hasFired() && d.endFault != nil {
+		// Any call may be blocked by the victim's open transaction. It is awaited again after the fault.
+		d.upTo(d.expiry(), k.idle)
+		return
+	}
 	if d.within(max(d.patience(k.client), startupTime), k.idle) {
 		return
 	}

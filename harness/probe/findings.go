@@ -217,12 +217,13 @@ func (e *engine) groups() []*group {
 		for _, s := range leading(x.result) {
 			m := mechanismOf(x.result, s)
 			// What a script shows without a fault is not due to one. Every probe includes a turn and a hold.
+			// Clock skew is kept apart, because it breaks a lock in ways of its own.
 			for _, script := range []scenario.Script{x.probe.Script, scenario.ScriptHold, scenario.ScriptTurn} {
-				if known, ok := faultless[occurrence{script, m.symptom}]; ok && !s.Limitation {
+				if known, ok := faultless[occurrence{script, m.symptom}]; ok && !s.Limitation && m.trigger != clockSkew {
 					m = known
 				}
 			}
-			if x.probe.Fault == "" && !s.Limitation {
+			if m.trigger == noFault && !s.Limitation {
 				faultless[occurrence{x.probe.Script, m.symptom}] = m
 			}
 			i := slices.IndexFunc(all, func(g *group) bool { return g.mechanism == m && g.limitation == s.Limitation })
