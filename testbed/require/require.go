@@ -28,6 +28,8 @@ var names = []string{
 	"docker", "docstore", "docstore-dynamodb", "docstore-firestore", "docstore-mem", "dynamodb", "etcd", "file", "firestore",
 	"kubernetes", "kubernetes-annotation", "memory", "mongodb", "mongodb-cluster", "nats", "nats-cluster", "none", "postgres",
 	"redis", "redis-quorum", "redis-replica", "sim:dynamodb", "sim:kubernetes", "sim:nats", "sim:nats-cluster", "zookeeper",
+	// Not servers, but tests are skipped without them too:
+	"java", "libfaketime", "node", "python",
 }
 
 // Validate returns an error if LOCKPROOF_REQUIRE has a name that is neither a server nor a backend.
