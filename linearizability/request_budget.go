@@ -11,8 +11,9 @@ import (
 // requestBudget checks that undisturbed calls send no more requests to the store than promised,
 // starting one TTL after HealAt. A blocking acquire may send Wait more for each overlapping grant
 // or acquire of another client, and for each poll interval. A renewal or release may send
-// Contention more for each, and twice that for one that ended during the call, which changed the
-// record both before and during it.
+// Contention more for each. It may send that once more for a client that can have changed the
+// record both before and during the call: for each that ended during it, or else for one that
+// waits or reads, and so has heartbeats.
 func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	if p.Promises.Requests == (history.RequestBudget{}) {
@@ -34,12 +35,12 @@ func (c *Checker) requestBudget(_ context.Context, p *history.Params) Property {
 			loaded = lock
 			x.collectBusy(&c.busy, &x.locks[lock], &p.Promises)
 		}
-		from, ended := e.At, 0
+		from, twice := e.At, 0
 		if e.Op != history.OpAcquire {
 			from -= int64(p.TTL) // since the lease's last write, which its next one replaces
-			ended = c.busy.endedIn(e.At, ret.At)
+			twice = max(c.busy.endedIn(e.At, ret.At), min(1, c.busy.overlapping(e.At, e.At)-1))
 		}
-		budget := callBudget(p, e.Op, ret.At-e.At, c.busy.overlapping(from, ret.At)-1+ended)
+		budget := callBudget(p, e.Op, ret.At-e.At, c.busy.overlapping(from, ret.At)-1+twice)
 		if budget == 0 {
 			continue
 		}
