@@ -82,6 +82,13 @@ func (k *claim) returned() bool { return !k.waiting() }
 func (k *claim) holding() bool  { return k.state().phase == claimHolding }
 func (k *claim) done() bool     { return k.state().phase == claimDone }
 
+func (k *claim) mode() string {
+	if k.opts.Shared {
+		return "reader"
+	}
+	return "writer"
+}
+
 // idle reports whether no call is in progress.
 func (k *claim) idle() bool {
 	s := k.state()

@@ -394,8 +394,13 @@ func (d *director) playQueue() {
 	for len(waiters) > 0 && !d.halted() {
 		from := d.now()
 		if !d.within(d.patience(observer), func() bool { return slices.ContainsFunc(waiters, (*claim).returned) }) {
+			behind := ""
+			if len(waiters) > 1 {
+				behind = fmt.Sprintf("; nor was the observer, which began to wait as a %s after it", waiters[1].mode())
+			}
 			d.report(Stuck, linearizability.Progress, waiters[0].client, "nobody holds it: stuck",
-				"was not granted the lock within %s, though nobody held it", humanize.Time(int64(d.now()-from)))
+				"waited as a %s and was not granted the lock within %s, though nobody held it%s",
+				waiters[0].mode(), humanize.Time(int64(d.now()-from)), behind)
 			d.aborted = true
 			return
 		}

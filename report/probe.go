@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/probe"
@@ -33,7 +34,7 @@ type probeView struct {
 type findingView struct {
 	probe.Finding
 	number int
-	// unsent says which request the fault prevented, if any.
+	// unsent says which requests the fault prevented, if any.
 	unsent string
 	replay string
 }
@@ -70,13 +71,41 @@ func (p Section) probesView() view {
 	return pv.view()
 }
 
-// unsent describes the request that follows the faulted one in a run without faults, if the victim never
-// sent it and the lock is stuck. A story cannot show what is missing.
+// unsent describes requests that the victim sends without a fault, and did not send before the symptom.
+// A story cannot show what is missing.
 func unsent(calls []probe.Call, r *harness.Result, s *harness.Symptom) string {
+	switch s.Kind {
+	case harness.Stuck:
+		return unsentSuccessor(calls, r, s)
+	case harness.NeverTold:
+		return unsentRenewals(r, s)
+	}
+	return ""
+}
+
+// unsentRenewals says when a holder that renews fell silent, if it did.
+func unsentRenewals(r *harness.Result, s *harness.Symptom) string {
+	const missed = 3 // renewals in a row, to tell silence from a backoff
+	every, last := r.Scenario.Probe.Profile.RenewEvery.D(), time.Duration(0)
+	for _, q := range r.Requests {
+		if q.Client == scenario.Victim && !q.Background && q.Sent <= s.At {
+			last = max(last, q.Sent)
+		}
+	}
+	if every == 0 || s.At-last < missed*every {
+		return ""
+	}
+	return fmt.Sprintf("the victim stopped renewing: it sent nothing after %ss, and renews every %s if there is no fault",
+		formatTime(int64(last), false), humanize.Duration(every))
+}
+
+// unsentSuccessor names the request that follows the faulted one in a run without faults, if the victim
+// never sent it.
+func unsentSuccessor(calls []probe.Call, r *harness.Result, s *harness.Symptom) string {
 	point := r.Scenario.Probe.Point
 	i := slices.IndexFunc(calls, func(c probe.Call) bool { return c.Step == point.Step })
 	hit := slices.IndexFunc(r.Requests, func(q wire.Request) bool { return q.Fault != "" })
-	if s.Kind != harness.Stuck || i < 0 || hit < 0 || r.Requests[hit].Opaque || point.Index < 1 || point.Index >= len(calls[i].Ops) {
+	if i < 0 || hit < 0 || r.Requests[hit].Opaque || point.Index < 1 || point.Index >= len(calls[i].Ops) {
 		return ""
 	}
 	next := calls[i].Ops[point.Index]

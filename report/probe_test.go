@@ -240,6 +240,34 @@ func TestStoryKeepsFaultAndSymptomWithinLimit(t *testing.T) {
 	}
 }
 
+func TestUnsentRenewals(t *testing.T) {
+	for until, want := range map[int64]string{
+		400:  "the victim stopped renewing: it sent nothing after 0.400s, and renews every 300ms if there is no fault",
+		5000: "",
+	} {
+		p := newProbeScript(scenario.StepHold, 0, scenario.Partition, harness.ProbeViolation)
+		p.Scenario.Probe.Profile.RenewEvery = scenario.Duration(millis(300))
+		for ms := int64(100); ms <= until; ms += 300 {
+			p.request(ms, scenario.Victim, "PEXPIRE KEY 1000", "1")
+		}
+		p.request(4900, scenario.Victim, "PING", "PONG").Background = true
+		p.request(4900, scenario.Contender, "PEXPIRE KEY 1000", "1")
+		if got := unsent(nil, p.done(), &harness.Symptom{Kind: harness.NeverTold, At: millis(5000)}); got != want {
+			t.Errorf("renewals until %d ms: got %q, want %q", until, got, want)
+		}
+	}
+}
+
+func TestStoryLabelsReentrantCalls(t *testing.T) {
+	p := newProbeScript("", 0, "", harness.ProbeOK)
+	p.Outcome.Steps = []harness.StepSpan{{Step: scenario.StepReenter, From: millis(10), To: millis(20)}}
+	p.request(10, scenario.Victim, "HINCRBY KEY", "2")
+	p.request(30, scenario.Victim, "PEXPIRE KEY", "1")
+	if lines := tell(p.done(), nil, 0).lines; len(lines) != 2 || lines[0].note() != "reentrant acquire" || lines[1].note() != "in background" {
+		t.Errorf("got %+v", lines)
+	}
+}
+
 func TestStoryShowsStatementsInsteadOfTransactions(t *testing.T) {
 	p := newProbeScript("", 0, "", harness.ProbeOK)
 	p.acquire(0, scenario.Victim)

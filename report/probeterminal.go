@@ -82,7 +82,7 @@ func (t *terminal) findings(p *probeView) {
 		return
 	}
 	t.briefFindings(p, "accepted in the baseline", func(f *findingView) bool { return f.Accepted && !f.Limitation })
-	t.briefFindings(p, "limitations (--strict makes them violations)", func(f *findingView) bool { return f.Limitation })
+	t.briefFindings(p, "limitations, which do not fail the run", func(f *findingView) bool { return f.Limitation })
 }
 
 func (t *terminal) finding(f *findingView, withStory bool) {
@@ -209,7 +209,7 @@ func (t *terminal) story(r *harness.Result, symptom *harness.Symptom) {
 		t.storyLine(&s.lines[i])
 	}
 	if s.omitted > 0 {
-		t.line(fmt.Sprintf("%s(%s omitted; see --verbose)", findingIndent, humanize.Counted(s.omitted, "line")))
+		t.line(fmt.Sprintf("%s(%s omitted; see the report)", findingIndent, humanize.Counted(s.omitted, "line")))
 	}
 }
 

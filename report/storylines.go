@@ -268,7 +268,7 @@ func requestLines(r *harness.Result, calls []*storyCall, short *abbreviator) []s
 			l.text = "@" + strconv.Itoa(q.Server+1) + " " + l.text
 		}
 		if l.call == nil {
-			l.notes = []string{"in background"}
+			l.notes = []string{outsideCalls(r, q)}
 		}
 		if q.Fault != "" {
 			lines = append(lines, l.hit(q, r.Scenario)...)
@@ -277,6 +277,17 @@ func requestLines(r *harness.Result, calls []*storyCall, short *abbreviator) []s
 		lines = append(lines, l.plain(r, q))
 	}
 	return lines
+}
+
+// outsideCalls labels a request that belongs to no call of the history, which has no reentrant calls.
+func outsideCalls(r *harness.Result, q *wire.Request) string {
+	labels := map[scenario.Step]string{scenario.StepReenter: "reentrant acquire", scenario.StepReleaseInner: "inner release"}
+	for _, s := range r.Outcome.Steps {
+		if label, ok := labels[s.Step]; ok && q.Client == scenario.Victim && s.From <= q.Sent && q.Sent <= s.To {
+			return label
+		}
+	}
+	return "in background"
 }
 
 // plain completes the line of a request that no fault was aimed at.
