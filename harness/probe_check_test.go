@@ -50,3 +50,36 @@ func TestProbeTimeoutsExplainOnlyTimingSymptoms(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiredGrantNeedsUndisturbedAcquire(t *testing.T) {
+	const invoked, granted, healed = time.Second, 3 * time.Second, 3 * time.Second
+	for name, c := range map[string]struct {
+		fault           scenario.ProbeFault
+		client          int
+		firedAt, sentAt time.Duration // sentAt is of the acquire's last request
+		crashed, want   bool
+	}{
+		"undisturbed":                   {client: contender, sentAt: granted, want: true},
+		"fault of another client":       {fault: scenario.DelayRequest, client: contender, firedAt: 1, sentAt: granted, want: true},
+		"blocked until the fault's end": {fault: scenario.DelayRequest, client: contender, firedAt: 1, sentAt: invoked},
+		"first call of a process":       {client: victim, sentAt: granted, crashed: true},
+		"clock jumps afterwards":        {fault: scenario.ClockAhead, client: victim, firedAt: granted + 1, sentAt: granted},
+		"another client's clock":        {fault: scenario.ClockAhead, client: contender, firedAt: granted + 1, sentAt: granted, want: true},
+	} {
+		r := &Result{Scenario: scenario.Scenario{Backend: scenario.BackendSim, TTL: scenario.Duration(time.Second)}.WithDefaults(), Outcome: &Outcome{}}
+		r.Params.HealAt, r.Params.End = healed, 2*granted
+		r.Requests = []wire.Request{{Client: c.client, Sent: c.sentAt, Answered: granted}}
+		if c.crashed {
+			r.History = history.Events{{Client: c.client, Op: history.OpCrash, Phase: history.Info}}
+		}
+		r.History = append(r.History,
+			history.Event{At: int64(invoked), Client: c.client, Op: history.OpAcquire, Phase: history.Invoke},
+			history.Event{At: int64(granted), Client: c.client, Op: history.OpAcquire, Phase: history.OK, Grant: 1},
+			history.Event{At: int64(granted), Client: c.client, Op: history.OpExpire, Phase: history.Info, Grant: 1})
+		check := &probeCheck{Result: r, probe: scenario.Probe{Fault: c.fault}, firedAt: c.firedAt, holds: holdsOf(r.History, r.Params.End)}
+		check.checkUndisturbed()
+		if got := r.Outcome.Symptoms; c.want != (len(got) == 1 && got[0].Kind == ExpiredGrant) {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}

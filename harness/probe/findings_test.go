@@ -30,3 +30,16 @@ func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
 		}
 	}
 }
+
+func TestFaultlessFindingAbsorbsAllButClockSkew(t *testing.T) {
+	e := &engine{Summary: Summary{Scenario: scenario.Scenario{Backend: scenario.BackendSim}}}
+	for _, f := range []scenario.ProbeFault{"", scenario.Pause, scenario.ClockAhead} {
+		p := scenario.Probe{Script: scenario.ScriptWait, Fault: f}
+		outcome := &harness.Outcome{Status: harness.ProbeViolation, Symptoms: []harness.Symptom{{Kind: harness.TwoHolders}}}
+		e.entries = append(e.entries, &entry{probe: p, result: &harness.Result{Scenario: e.scenarioOf(p), Outcome: outcome}})
+	}
+	e.summarize()
+	if f := e.Findings; len(f) != 2 || f[0].ID != "wait/no-fault/two-holders" || len(f[0].Probes) != 2 || f[1].ID != "lock/clock/two-holders" {
+		t.Errorf("got %+v", f)
+	}
+}
