@@ -46,6 +46,9 @@ var (
 	redisson = library{"redisson", maven, "org.redisson:redisson", nil, "redis"}
 )
 
+const kazooCleanup = "Real. An acquire that fails deletes its node in `_best_effort_cleanup`, which ignores a lost connection. " +
+	"If the session survives, the node stays and blocks all others."
+
 var cases = []bug{
 	{
 		id:      "R1",
@@ -136,6 +139,7 @@ var cases = []bug{
 		summary: "A reader waits for a writer that came later and that waits for the reader.",
 		reports: []string{"https://github.com/python-zk/kazoo/issues/649"},
 		want:    []string{"queue/no-fault/stuck"},
+		others:  map[string]string{"acquire/late/stuck": kazooCleanup, "acquire/interrupted/stuck": kazooCleanup},
 	},
 	{
 		id:      "R10",

@@ -3,7 +3,7 @@
 //
 //	go run ./tools/realbugs            all cases; writes results/real-bugs.md
 //	go run ./tools/realbugs R1 R5      these cases; only prints the result
-//	go run ./tools/realbugs -collect   writes the page from the latest run of each case
+//	go run ./tools/realbugs -collect   writes the page from the latest runs of each case
 //	go run ./tools/realbugs -runs 3    three runs of each version
 //	go run ./tools/realbugs -install   only installs, and prints each version's --subject
 //
@@ -51,7 +51,7 @@ func main() {
 	var c corpus
 	flag.IntVar(&c.runs, "runs", 1, "how often each version is probed")
 	flag.BoolVar(&c.installOnly, "install", false, "only install, and print each version's --subject")
-	flag.BoolVar(&c.collect, "collect", false, "run nothing, and write the page from the latest run of each case")
+	flag.BoolVar(&c.collect, "collect", false, "run nothing, and write the page from the latest runs of each case")
 	flag.StringVar(&c.locksim, "locksim", "", "the locksim `binary` to use, instead of building it")
 	flag.StringVar(&c.out, "out", "", "the `directory` for real-bugs.md (default results/)")
 	flag.Parse()

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -79,12 +80,15 @@ func (c *corpus) folder(name string, run int) string {
 	return filepath.Join(c.cache, "runs", fmt.Sprintf("%s-%d", name, run))
 }
 
-// saved reads the reports that probe left in the run folders.
+// saved reads the reports that probe left in the run folders. There must be at least one.
 func (c *corpus) saved(name string) ([]report, error) {
 	var reports []report
-	for run := 1; run <= c.runs; run++ {
+	for run := 1; ; run++ {
 		var r report
 		text, err := os.ReadFile(filepath.Join(c.folder(name, run), "summary.json"))
+		if run > 1 && errors.Is(err, fs.ErrNotExist) {
+			return reports, nil
+		}
 		if err == nil {
 			err = json.Unmarshal(text, &r)
 		}
@@ -93,18 +97,20 @@ func (c *corpus) saved(name string) ([]report, error) {
 		}
 		reports = append(reports, r)
 	}
-	return reports, nil
 }
 
 // probe runs locksim probe c.runs times. A run without a verdict is an error, since the absence of a
 // finding would mean nothing.
 func (c *corpus) probe(ctx context.Context, name, backend, subject string) ([]report, error) {
+	earlier, _ := fs.Glob(os.DirFS(c.cache), "runs/"+name+"-*") // the pattern is valid
+	for _, folder := range earlier {
+		if err := os.RemoveAll(filepath.Join(c.cache, folder)); err != nil {
+			return nil, err
+		}
+	}
 	var reports []report
 	for run := 1; run <= c.runs; run++ {
 		folder := c.folder(name, run)
-		if err := os.RemoveAll(folder); err != nil {
-			return nil, err
-		}
 		fmt.Fprintf(os.Stderr, "locksim probe --backend %s --subject '%s' --out %s\n", backend, subject, folder)
 		text, err := output(ctx, "", c.locksim, "probe", "--backend", backend, "--subject", subject, "--json", "-", "--out", folder)
 		var r report
