@@ -22,7 +22,8 @@ const (
 	observer  = scenario.Observer
 )
 
-// findScript returns the function that plays a script.
+// findScript returns the function that plays a script. Until the fault fires, a script must make the same
+// calls as without a fault, because the probes are planned from the requests of that run.
 func findScript(name scenario.Script) (func(*director), error) {
 	if slices.Contains(scenario.QueueScripts(true), name) {
 		return (*director).playQueue, nil
@@ -179,9 +180,6 @@ func (d *director) playTurn() {
 	if k.canRenew() {
 		d.callStep(scenario.StepRenew, k, k.beginRenew)
 	}
-	if d.probe.Fault == "" {
-		d.challenge(observer, k)
-	}
 	d.callStep(scenario.StepRelease, k, k.beginRelease)
 	d.expectFree(k)
 	k = d.acquireStep(scenario.StepReacquire, subjects.Options{})
@@ -194,11 +192,11 @@ func (d *director) playTurn() {
 func (d *director) playShared() {
 	k := d.acquireStep(scenario.StepAcquireShared, subjects.Options{Shared: true})
 	d.holdStep(scenario.StepHoldShared)
-	if d.probe.Fault == "" {
-		d.challenge(observer, k)
-	}
 	d.callStep(scenario.StepReleaseShared, k, k.beginRelease)
 	d.expectFree(k)
+	k = d.obtain(d.start(victim, subjects.Options{Shared: true}))
+	d.challenge(observer, k)
+	d.release(k)
 	d.expectSilence()
 }
 
@@ -433,18 +431,20 @@ func (d *director) playGiveUp() {
 	d.release(d.obtain(second))
 }
 
+// playDowngrade downgrades twice, the second time while a writer waits.
 func (d *director) playDowngrade() {
 	k := d.acquire(victim)
-	if d.probe.Fault == "" {
-		d.enqueue(d.start(observer, subjects.Options{}))
-	}
 	d.callStep(scenario.StepDowngrade, k, k.beginDowngrade)
-	for _, writer := range d.open(observer) {
-		d.upTo(d.brief(), writer.returned)
-		d.release(writer)
-	}
 	d.challenge(observer, k)
 	d.holdOut(k, 1.5)
+
+	k = d.acquire(victim)
+	writer := d.enqueue(d.start(observer, subjects.Options{}))
+	k.beginDowngrade()
+	d.succeed(k, string(scenario.StepDowngrade))
+	d.upTo(d.brief(), writer.returned)
+	d.release(writer)
+	d.challenge(observer, k)
 }
 
 func (d *director) playReenter() {

@@ -238,6 +238,15 @@ func TestReferencePasses(t *testing.T) {
 	}
 }
 
+// The try of this subject writes to the record, so one that only the run without faults makes would add a
+// conflict to the release there.
+func TestPlannedRequestsAreReached(t *testing.T) {
+	s := run(t, builtIn(t, "reference/several"), scenario.Scenario{Seed: 2}, probe.Config{Only: []string{"release-shared/"}})
+	if n := s.Count(harness.ProbeNotReached); n > 0 {
+		t.Errorf("%d of %d probes were not reached", n, len(s.Probes))
+	}
+}
+
 // Without promises, the order of tokens does not give the gap away.
 func TestDowngradeMustNotLetGo(t *testing.T) {
 	for name, want := range map[string]bool{"reference/downgrade": false, "downgrade-lets-go": true} {
