@@ -187,6 +187,7 @@ var cases = []bug{
 		fixed:   version{number: "3.17.1", option: "read-write"},
 		summary: "Releasing the write lock in a downgrade also stops the renewal of the read lock.",
 		reports: []string{"https://github.com/redisson/redisson/issues/4217"},
+		want:    []string{"downgrade/no-fault/lease-lost"},
 		first:   "at 975322ea, on an overloaded host, the probe `downgrade` saw the lock lost without a fault, but was undecided because of the load. Only probes of the downgrade were run.",
 	},
 	{
