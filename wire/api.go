@@ -35,8 +35,17 @@ type plainHTTP struct{}
 func (plainHTTP) request(r *http.Request, _ []byte) Request {
 	query := strings.Join(slices.Sorted(maps.Keys(r.URL.Query())), "&")
 	isPing := slices.Contains([]string{"/ping", "/health", "/healthz", "/livez", "/readyz", "/version"}, r.URL.Path)
-	return Request{Op: r.Method, Text: r.Method + " " + tidy(r.URL.Path+labeled("?", query), maxLine), Background: isPing}
+	segments := strings.Split(r.URL.Path, "/")
+	for i, s := range segments {
+		if strings.ContainsAny(s, "0123456789") && !apiVersion().MatchString(s) {
+			segments[i] = "*" // a key or an id, which differs between runs
+		}
+	}
+	show := func(path string) string { return r.Method + " " + tidy(path+labeled("?", query), maxLine) }
+	return Request{Op: show(strings.Join(segments, "/")), Text: show(r.URL.Path), Background: isPing}
 }
+
+var apiVersion = pattern(`^v\d[a-z]*\d?$`)
 
 func (plainHTTP) reply(status int, body []byte) string {
 	if answer := strings.TrimSpace(string(body)); answer == "true" || answer == "false" {

@@ -275,7 +275,10 @@ type signature struct {
 	decoder func() decoder
 }
 
-var serverSignatures = []signature{{"INFO {", newNATS}}
+var serverSignatures = []signature{
+	{"INFO {", newNATS},
+	{"\x00\x00?\x04\x00\x00\x00\x00\x00", newHTTP2}, // SETTINGS, which a server may send before it reads
+}
 
 var clientSignatures = []signature{
 	{"*~\r\n$", newRESP},

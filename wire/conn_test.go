@@ -181,7 +181,7 @@ func TestDropAndRepeat(t *testing.T) {
 	if diff := cmp.Diff(want, s.send(down(first, head, "0\r\n\r\n", last))); diff != "" {
 		t.Errorf("frames (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]string{"[HEAD] /a", "[GET] /b -> 200 OK", "[GET] /c -> 404 Not Found"}, s.requests()); diff != "" {
+	if diff := cmp.Diff([]string{"[HEAD /a]", "[GET /b] -> 200 OK", "[GET /c] -> 404 Not Found"}, s.requests()); diff != "" {
 		t.Errorf("requests (-want +got):\n%s", diff)
 	}
 }

@@ -107,6 +107,9 @@ func (*http1) fromClient(c *Conn, b []byte) message {
 	if size == incomplete && strings.EqualFold(r.Header.Get("Expect"), "100-continue") {
 		return message{early: head}
 	}
+	if size == incomplete && r.ContentLength < 0 {
+		return message{early: len(b)} // the client may wait for a response before it sends the next chunk
+	}
 	if size <= 0 {
 		return message{size: size}
 	}

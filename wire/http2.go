@@ -62,8 +62,9 @@ func (f http2Frame) endsStream() bool {
 
 func (d *http2) fromClient(c *Conn, b []byte) message {
 	if !d.started {
-		d.started = true
-		return message{size: len(http2Preface)}
+		n := match(http2Preface, b)
+		d.started = n > 0
+		return message{size: n}
 	}
 	f, n := readHTTP2(b)
 	if n == incomplete {

@@ -43,14 +43,16 @@ const (
 	tlsAlertSize          = 19
 	tlsFinishedSHA256Size = 53
 	tlsFinishedSHA384Size = 69
-	tlsLastFlight         = 3 // records: Certificate, CertificateVerify, Finished
+	tlsJavaPadding        = 16 // in every record
+	tlsLastFlight         = 3  // records: Certificate, CertificateVerify, Finished
 )
 
 // tls decodes TLS. Each record of application data is an opaque request.
 type tls struct {
 	opaque
 	encrypting bool // the client has sent ChangeCipherSpec
-	disguised  int  // how many more records of application data may be part of the handshake
+	padding    int
+	disguised  int // how many more records of application data may be part of the handshake
 }
 
 func (*tls) name() string { return "tls" }
@@ -74,11 +76,13 @@ func (d *tls) fromClient(c *Conn, b []byte) message {
 		d.encrypting = true
 	case kind == tlsHandshake && d.encrypting: // Finished, in TLS 1.2
 		d.disguised = 0
-	case kind != tlsApplicationData || n == tlsAlertSize:
+	case kind != tlsApplicationData || n == tlsAlertSize+d.padding:
 	case d.disguised == 0:
 		return write(c, tlsHeader+n)
 	case n == tlsFinishedSHA256Size || n == tlsFinishedSHA384Size:
 		d.disguised = 0
+	case n == tlsFinishedSHA384Size+tlsJavaPadding:
+		d.disguised, d.padding = 0, tlsJavaPadding
 	default:
 		d.disguised--
 	}

@@ -25,7 +25,8 @@ const (
 )
 
 // postgres decodes version 3 of PostgreSQL's frontend/backend protocol. A request is a simple query, or
-// the messages of an extended query up to Sync. Its reply ends with ReadyForQuery.
+// the messages of an extended query up to Sync. Its reply ends with ReadyForQuery. An Execute that is
+// followed by Flush runs without Sync, so it is a request too, whose detail is its number of results.
 type postgres struct {
 	started    bool              // the client has sent StartupMessage
 	idle       bool              // the server's last status was "not in a transaction"
@@ -153,7 +154,11 @@ func (d *postgres) fromClient(c *Conn, b []byte) message {
 	})
 	switch last {
 	case 'H':
-		d.flushed = true
+		if d.flushed = true; len(d.executed) > 0 {
+			m.id = c.ask(d.request(), len(d.executed))
+			c.commit(m.id)
+			d.executed, d.prepared = nil, ""
+		}
 	case 'X':
 		m.id = c.tell(background("Terminate"))
 	case 'p':
@@ -212,7 +217,7 @@ func (d *postgres) readRequest(kind byte, body pgBody) {
 		if !ok {
 			sql = "EXECUTE " + name
 		}
-		if strings.Contains(strings.ToLower(sql), "password") {
+		if mentionsCredential(sql) {
 			parameters = nil
 		}
 		d.portals[portal] = pgStatement{sql, strings.Join(parameters, " ")}
@@ -290,15 +295,27 @@ func (d *postgres) fromServer(c *Conn, b []byte) message {
 	if !d.started {
 		return d.encryption(c, b)
 	}
-	// A notification, a notice, and what the server sends because of Flush, pass one by one.
-	alone := len(c.pending) == 0 || b[0] == 'A' || b[0] == 'N'
+	flushed := func() (results int) {
+		if len(c.pending) > 0 {
+			results, _ = c.pending[0].detail.(int)
+		}
+		return results
+	}
+	for b[0] == 'Z' && flushed() > 0 { // after an error, the server skips everything up to Sync
+		c.pending = c.pending[1:]
+	}
+	// A notification, a notice, and what belongs to no request pass one by one.
+	alone, awaited := len(c.pending) == 0 || b[0] == 'A' || b[0] == 'N', flushed()
 	m := message{size: pgScan(b, pgServerTypes, func(kind byte, body pgBody, _ int) bool {
 		switch kind {
+		case 'C', 'I', 's':
+			awaited--
+			return alone || awaited == 0
 		case 'R':
 			code := body.int(4)
 			return alone || code != pgAuthenticationOK && code != pgSASLFinal
 		case 'E':
-			return alone || pgFields(body)['V'] != "ERROR" // a fatal error ends the connection
+			return alone || awaited > 0 || pgFields(body)['V'] != "ERROR" // a fatal error ends the connection
 		}
 		return alone || kind == 'Z'
 	})}

@@ -24,6 +24,13 @@ var respConversations = []conversation{
 		up(cmd("hello", "3", "AUTH", "me", secret), cmd("AUTH", secret), cmd("client", "setinfo", "a", "b"), cmd("CONFIG", "GET", "requirepass")),
 		down("-ERR unknown command 'hello', with args beginning with: '", secret, "'\r\n+OK\r\n+OK\r\n", cmd("requirepass", secret)),
 	}, want: []string{"~[HELLO] -> error ERR", "~[AUTH] -> OK", "~[CLIENT SETINFO] -> OK", "[CONFIG GET] -> OK"}},
+	{name: "RESP credentials", turns: []turn{
+		up(cmd("MIGRATE", "h", "AUTH", secret)), down("-ERR unknown command, with args: '", secret, "'\r\n"),
+		up(cmd("MULTI"), cmd("CONFIG", "GET", "requirepass"), cmd("EXEC")), down("+OK\r\n+QUEUED\r\n*1\r\n", cmd("requirepass", secret)),
+		up(cmd("SET", "k", `{"a":"{\"password\":\"`+secret+`\"}"}`)), down(cmd(`redis:\/\/me:` + secret + "@h")),
+	}, want: []string{
+		"[MIGRATE] -> error ERR", "[MULTI] -> OK", "[CONFIG GET] -> OK", "[EXEC] -> OK", `[SET] k {"a":"{\"password\":*** -> [redis://***@h]`,
+	}},
 	{name: "RESP transaction", turns: []turn{
 		up(cmd("WATCH", "k"), cmd("GET", "k")), down("+OK\r\n$4\r\na\r\nb\r\n"),
 		up(cmd("MULTI"), cmd("set", "k", "v", "NX"), cmd("EXEC")), down("+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n"),
@@ -109,8 +116,13 @@ var postgresConversations = []conversation{
 	), want: []string{
 		"~[Startup] -> OK", "~[Parse] UPDATE t SET a = $1 WHERE b = $2 -> OK",
 		"[UPDATE] t SET a = $1 WHERE b = $2 with $1=me $2=7 -> UPDATE 1", "[UPDATE] t SET a = $1 WHERE b = $2 with $1=you $2=-1 -> UPDATE 0",
-		"[DELETE] FROM t -> DELETE 3",
+		"[DELETE] FROM t -> DELETE 3", "~[Sync] -> OK",
 	}},
+	{name: "PostgreSQL pipeline with an error", turns: afterLogin(
+		up(pgParse("", "UPDATE t SET secret = $1"), pgBind("", secret), pgExecute, pg('H', "")), down(pg('E', "VERROR\x00C42501\x00Mdenied\x00\x00")),
+		up(pgParse("", "COMMIT"), pgBind(""), pgExecute, pg('H', "")), up(pgSync), down(pgReady),
+		up(pg('Q', "SELECT a\x00")), down(pg('C', "SELECT 0\x00"), pgReady),
+	), want: []string{"~[Startup] -> OK", "[UPDATE] t SET secret = *** -> error 42501 denied", "[COMMIT]", "~[Sync] -> OK", "[SELECT] a -> SELECT 0"}},
 	{name: "PostgreSQL cancel", turns: []turn{up(be32(16), be32(pgCancelRequest), secret+"!")}, want: []string{"[CancelRequest]"}},
 	{name: "PostgreSQL TLS", turns: []turn{up(be32(8), be32(pgSSLRequest)), down("S"), up(clientHello)}, want: []string{"~[SSLRequest] -> yes", "~[TLS]"}},
 }
@@ -166,10 +178,14 @@ var httpConversations = []conversation{
 		up("PUT /b HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"), down("HTTP/1.1 100 Continue\r\n\r\n"),
 		up("hi"), down("HTTP/1.1 204 No Content\r\n\r\n"),
 		up(httpRequest("GET /c", "")), down("HTTP/1.0 200 OK\r\n\r\n", secret),
-	}, want: []string{"~[HEAD] /ping -> 200 OK", "[PUT] /v1/kv/a?token -> 200 OK: true", "[PUT] /b -> 204 No Content", "[GET] /c -> 200 OK"}},
+	}, want: []string{"~[HEAD /ping] -> 200 OK", "[PUT /v1/kv/a?token] -> 200 OK: true", "[PUT /b] -> 204 No Content", "[GET /c] -> 200 OK"}},
+	{name: "HTTP names", turns: []turn{up(httpRequest("PUT /v3beta/kv/lock-7/x?acquire=1", ""))}, want: []string{"[PUT /v3beta/kv/*/x?acquire] PUT /v3beta/kv/lock-7/x?acquire"}},
+	{name: "HTTP stream in both directions", byWrites: true, turns: []turn{
+		up(chunked("POST /keepalive HTTP/1.1", "a")), down(chunked("HTTP/1.1 200 OK", "b")), up("1\r\na\r\n"),
+	}, want: []string{"[72 bytes] write 72 bytes"}},
 	{name: "HTTP upgrade", byWrites: true, turns: []turn{
 		up(httpRequest("GET /", "", "Upgrade: h2c\r\n")), down("HTTP/1.1 101 Switching Protocols\r\n\r\n\x00\x00"), up("PRI *"),
-	}, want: []string{"[GET] / -> 101 Switching Protocols", "[5 bytes] write 5 bytes"}},
+	}, want: []string{"[GET /] -> 101 Switching Protocols", "[5 bytes] write 5 bytes"}},
 }
 
 // natsSend returns a line with the sizes of a message, and the message.
@@ -226,6 +242,12 @@ var otherConversations = []conversation{
 	{name: "TLS 1.3", turns: []turn{
 		up(clientHello), down(record(22, 90)), up(record(20, 1), record(23, 99), record(23, 53), record(23, 53), record(23, 19)),
 	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "~[TLS]", "[58 bytes] write 58 bytes", "~[TLS]"}},
+	{name: "TLS 1.3 with padding", turns: []turn{
+		up(clientHello), down(record(22, 90)), up(record(20, 1), record(23, 85), record(23, 60), record(23, 35)),
+	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "[65 bytes] write 65 bytes", "~[TLS]"}},
+	{name: "gRPC with the server's settings first", turns: []turn{
+		down(h2(4, 0, 0, "123456")), up(http2Preface, h2(4, 1, 0, ""), h2(1, 5, 1, "\x82\x04\x02/k")),
+	}, want: []string{"[HTTP/2] (5 bytes)"}},
 	{name: "TLS 1.2", turns: []turn{
 		up(clientHello), down(record(22, 90)), up(record(22, 37), record(20, 1), record(22, 40)), up(record(23, 30)), down("x"),
 	}, want: []string{"~[TLS]", "~[TLS]", "~[TLS]", "~[TLS]", "[35 bytes] write 35 bytes -> 1 bytes"}},

@@ -22,6 +22,7 @@ const (
 // specification"). Each command is a request, and replies come in the same order.
 type resp struct {
 	multi      bool // between MULTI and EXEC
+	private    bool // the reply to the next EXEC includes one that is not shown
 	subscribed bool // in RESP2, arrays may be published messages
 	confirming int  // further confirmations of the last answered (un)subscription
 }
@@ -184,20 +185,23 @@ func command(args []string) Request {
 	return Request{Op: op, Text: strings.Join(text, " "), Background: isSetup}
 }
 
+// privateReplies are the commands whose replies describe the server and its users, or repeat a password.
+var privateReplies = []string{"AUTH", "HELLO", "CLIENT", "ECHO", "INFO", "COMMAND", "CONFIG", "ACL", "SENTINEL", "MIGRATE", "FUNCTION"}
+
 func (d *resp) fromServer(c *Conn, b []byte) message {
 	v, size := readRESP(b, 0)
 	if size <= 0 || d.unsolicited(c, v) || len(c.pending) == 0 {
 		return message{size: size}
 	}
 	text := v.String()
-	// These replies describe the server and its users.
-	switch name, _, _ := strings.Cut(c.pending[0].op, " "); name {
-	case "AUTH", "HELLO", "CLIENT", "ECHO", "INFO", "COMMAND", "CONFIG", "ACL", "SENTINEL":
+	switch name, _, _ := strings.Cut(c.pending[0].op, " "); {
+	case slices.Contains(privateReplies, name), name == "EXEC" && d.private:
+		d.private = name != "EXEC" && (d.private || text == "QUEUED")
 		if text = "OK"; v.kind == '-' || v.kind == '!' {
 			code, _, _ := strings.Cut(v.text, " ") // the rest may repeat the arguments
 			text = "error " + code
 		}
-	case "RESET":
+	case name == "RESET":
 		d.subscribed = false
 	}
 	return message{size: size, id: c.answer(0, text)}

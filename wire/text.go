@@ -23,8 +23,8 @@ const (
 
 // The patterns are compiled on first use, because every WebAssembly guest links this package.
 var (
-	userinfo = pattern(`://[^/\s"']*@`)
-	password = pattern(`(?i)((?:password|passwd|secret\w*)["']?\s*[=:]\s*|password\s+e?\B)("[^"]*"?|'(?:[^']|'')*'?|[^\s&,;]+)`)
+	userinfo = pattern(`:\\?/\\?/[^/\s"']*@`) // JSON may escape a slash
+	password = pattern(`(?i)((?:password|passwd|secret\w*)\\*["']?\s*[=:]\s*|password\s+e?\B)("[^"]*"?|'(?:[^']|'')*'?|[^\s&,;]+)`)
 	// longID matches a UUID, or a word that is too long for a name or a time in nanoseconds.
 	longID = pattern(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[[:alnum:]]{20,}`)
 )
@@ -35,11 +35,11 @@ func pattern(expr string) func() *regexp.Regexp {
 
 // tidy removes credentials from text, shortens its random ids, and cuts it to limit bytes.
 func tidy(s string, limit int) string {
-	if strings.Contains(s, "://") {
+	if strings.Contains(s, "@") {
 		s = userinfo().ReplaceAllString(s, "://***@")
 	}
 	s = cut(s, maxScanned)
-	if lower := strings.ToLower(s); strings.Contains(lower, "passw") || strings.Contains(lower, "secret") {
+	if mentionsCredential(s) {
 		s = password().ReplaceAllString(s, "$1***")
 	}
 	return cut(longID().ReplaceAllStringFunc(s, func(id string) string {
@@ -48,6 +48,11 @@ func tidy(s string, limit int) string {
 		}
 		return id[:idEnds] + ".." + id[len(id)-idEnds:]
 	}), limit)
+}
+
+func mentionsCredential(s string) bool {
+	s = strings.ToLower(s)
+	return strings.Contains(s, "passw") || strings.Contains(s, "secret")
 }
 
 // cut returns at most limit bytes of s, and marks an omission.
