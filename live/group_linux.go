@@ -3,11 +3,12 @@ package live
 import (
 	"bytes"
 	"os"
+	"slices"
 	"strconv"
 	"syscall"
 )
 
-// Group returns the IDs of the processes in the program's process group. It asks for the group of
+// Group returns the IDs of the processes in the program's process groups. It asks for the group of
 // every process on the host, so it should not be called often.
 func (p *Process) Group() []int {
 	dir, err := os.Open("/proc")
@@ -16,13 +17,14 @@ func (p *Process) Group() []int {
 	}
 	defer dir.Close()
 	names, _ := dir.Readdirnames(-1) // as many as can be read
+	groups := p.processGroups()
 	var members []int
 	for _, name := range names {
 		id, err := strconv.Atoi(name)
 		if err != nil {
 			continue
 		}
-		if group, err := syscall.Getpgid(id); err == nil && group == p.PID() {
+		if group, err := syscall.Getpgid(id); err == nil && slices.Contains(groups, group) {
 			members = append(members, id)
 		}
 	}

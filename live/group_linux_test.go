@@ -18,8 +18,13 @@ func stateOf(id int) byte {
 }
 
 func TestProcessBehindWrapper(t *testing.T) {
+	t.Run("in its group", func(t *testing.T) { testWrapper(t, "") })
+	t.Run("in another group", func(t *testing.T) { testWrapper(t, "setsid ") })
+}
+
+func testWrapper(t *testing.T, prefix string) {
 	// The child of the wrapper ignores the end of its input.
-	p, err := StartProcess([]string{"sh", "-c", "sh -c 'echo ready; exec sleep 600'; exit"})
+	p, err := StartProcess([]string{"sh", "-c", prefix + "sh -c 'echo ready; exec sleep 600'; exit"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/child"
@@ -24,6 +25,10 @@ type Process struct {
 	stderr child.Tail
 	done   chan struct{} // closed when the process has exited
 	result error         // from Wait; valid once done is closed
+
+	// groups has the program's process group and those of its descendants: a wrapper like timeout(1)
+	// creates its own. It is set when the program writes its first line.
+	groups atomic.Pointer[[]int]
 
 	mu      sync.Mutex
 	stops   int  // calls of Stop not yet undone by Continue
@@ -83,6 +88,9 @@ func (p *Process) Send(line []byte) error {
 func (p *Process) Receive() ([]byte, error) {
 	line, err := p.lines.Next()
 	if err == nil {
+		if p.groups.Load() == nil {
+			p.groups.Store(new(p.findGroups()))
+		}
 		return line, nil
 	}
 	defer p.stdout.Close()
@@ -129,7 +137,7 @@ func (p *Process) Close() {
 	p.Kill()
 }
 
-// Kill kills the program's process group and waits for the program to exit. It is idempotent.
+// Kill kills the program's process groups and waits for the program to exit. It is idempotent.
 func (p *Process) Kill() {
 	p.mu.Lock()
 	p.killed = true
@@ -168,6 +176,14 @@ func (p *Process) Stopped() bool {
 
 // Done returns a channel that is closed when the process has exited.
 func (p *Process) Done() <-chan struct{} { return p.done }
+
+// processGroups returns the IDs of the program's process groups.
+func (p *Process) processGroups() []int {
+	if groups := p.groups.Load(); groups != nil {
+		return *groups
+	}
+	return p.findGroups()
+}
 
 // PID returns the process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }

@@ -14,6 +14,8 @@ var kill, stop, resume = os.Kill, os.Signal(nil), os.Signal(nil)
 
 func setProcessGroup(*exec.Cmd) {}
 
+func (p *Process) findGroups() []int { return []int{p.PID()} }
+
 func (p *Process) signal(s os.Signal) {
 	if s != nil {
 		_ = p.cmd.Process.Signal(s)

@@ -4,7 +4,10 @@ package live
 
 import (
 	"os/exec"
+	"slices"
 	"syscall"
+
+	"github.com/lockproof/lockproof/internal/child"
 )
 
 // CanStop reports whether processes can be paused on this system.
@@ -20,5 +23,19 @@ const (
 // terminal's interrupt does not.
 func setProcessGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
 
-// signal sends a signal to the group. Nothing happens if it is gone.
-func (p *Process) signal(s syscall.Signal) { _ = syscall.Kill(-p.PID(), s) }
+func (p *Process) findGroups() []int {
+	groups := []int{p.PID()}
+	for _, id := range child.Tree(p.PID()) {
+		if group, err := syscall.Getpgid(id); err == nil && group != syscall.Getpgrp() && !slices.Contains(groups, group) {
+			groups = append(groups, group)
+		}
+	}
+	return groups
+}
+
+// signal sends a signal to the program's groups, innermost first. Nothing happens if they are gone.
+func (p *Process) signal(s syscall.Signal) {
+	for _, group := range slices.Backward(p.processGroups()) {
+		_ = syscall.Kill(-group, s)
+	}
+}

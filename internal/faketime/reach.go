@@ -3,19 +3,18 @@ package faketime
 import (
 	"bytes"
 	"debug/buildinfo"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
+
+	"github.com/lockproof/lockproof/internal/child"
 )
 
 // Reaches returns nil if the running process pid and all its descendants read this clock. It takes all
 // of them because it cannot tell a wrapper from the program that it wraps. The error names the remedy,
 // and wraps errors.ErrUnsupported.
 func (c *Clock) Reaches(pid int) error {
-	for _, id := range processTree(pid) {
+	for _, id := range child.Tree(pid) {
 		dir := "/proc/" + strconv.Itoa(id)
 		mapped, err := os.ReadFile(filepath.Join(dir, "maps"))
 		switch {
@@ -55,36 +54,4 @@ func (c *Clock) reachesProcess(dir string, mapped []byte) error {
 		return Unsupportedf("%s lacks the settings of libfaketime; pass the whole environment on to it", name)
 	}
 	return nil
-}
-
-// processTree returns root, the other members of its process group, and their descendants.
-func processTree(root int) []int {
-	tree := []int{root}
-	parents := map[int]int{}
-	entries, _ := os.ReadDir("/proc") // Reaches then fails to read the root's map
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil || pid == root {
-			continue
-		}
-		stat, _ := os.ReadFile("/proc/" + entry.Name() + "/stat")
-		// PID (COMMAND) STATE PARENT GROUP ...
-		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-		switch {
-		case len(fields) < 3: // it has exited
-		case fields[2] == strconv.Itoa(root):
-			tree = append(tree, pid)
-		default:
-			parents[pid], _ = strconv.Atoi(fields[1])
-		}
-	}
-	others := slices.Sorted(maps.Keys(parents))
-	for i := 0; i < len(tree); i++ {
-		for _, pid := range others {
-			if parents[pid] == tree[i] {
-				tree = append(tree, pid)
-			}
-		}
-	}
-	return tree
 }
