@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/testbed/servers"
 )
 
@@ -84,7 +85,7 @@ var redisReplicaKind = backend.Kind{
 	Name: "redis-replica", Server: "redis", Faults: clusterFaults,
 	Summary: "a Redis primary and a replica that a failover promotes, as child processes behind one address",
 	Open:    openRedisReplica,
-	Attach:  redisKind.Attach,
+	Attach:  attachTo("redis", func(_ string, s subjects.Server) string { return "redis://" + s.Address }),
 }
 
 type redisReplica struct {

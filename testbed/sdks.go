@@ -104,13 +104,18 @@ func (s singleServer) Close() error {
 // The child process inherits the variable that names an external server; localURL
 // returns the URL of a server that the parent started.
 func attachByName(name string, localURL func(subjects.Server) string) attachFunc {
+	return attachTo(name, func(variable string, s subjects.Server) string { return cmp.Or(os.Getenv(variable), localURL(s)) })
+}
+
+// attachTo is like attachByName, but url decides whether the variable counts.
+func attachTo(name string, url func(variable string, s subjects.Server) string) attachFunc {
 	return func(ctx context.Context, s subjects.Server, o backend.Options) (store lock.Store, closeStore func(), err error) {
 		k, err := connect.Find(name)
 		if err != nil {
 			return nil, nil, err
 		}
 		options := connect.Options{
-			Server: cmp.Or(os.Getenv(k.Variable), localURL(s)), Via: s.Address, Namespace: s.Namespace, Existing: true, PingEvery: pingEvery(o),
+			Server: url(k.Variable, s), Via: s.Address, Namespace: s.Namespace, Existing: true, PingEvery: pingEvery(o),
 		}
 		timeout := 2 * pingEvery(o)
 		if name == "mongodb" {
