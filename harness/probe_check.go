@@ -485,6 +485,9 @@ func (c *probeCheck) conclude() {
 		o.Status, status = ProbeViolation, linearizability.Violation
 	case c.probe.Fault != "" && c.firedAt == 0:
 		o.Status, o.Reason = ProbeNotReached, "the victim did not send that request"
+		if c.probe.Fault == scenario.ErrorReply {
+			o.Reason += ", or it cannot be answered with an error, as within a transaction"
+		}
 	case c.doubt != "" && !c.probe.Fault.BreaksContract():
 		o.Status, o.Reason = ProbeUnknown, c.doubt
 	case len(o.Symptoms) > 0:

@@ -5,7 +5,9 @@ import (
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // A live symptom that depends on a timeout is a violation only once it was repeated.
@@ -27,6 +29,18 @@ func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
 		e.summarize()
 		if got, _ := e.Verdict(); got != c.want {
 			t.Errorf("%s after %d runs: %s, want %s", c.symptom.Kind, c.runs, got, c.want)
+		}
+	}
+}
+
+func TestUnnamedRequestsAreNotTested(t *testing.T) {
+	for text, want := range map[string]int{"GET app:lock-7": 0, "write 12 bytes": 1} {
+		e := new(engine)
+		e.noteUnnamedRequests([]*harness.Result{{
+			History: history.Events{{Op: history.OpAcquire, Phase: history.OK, Lock: "lock-7"}}, Requests: []wire.Request{{Text: text}},
+		}})
+		if len(e.NotTested) != want {
+			t.Errorf("%s: not tested: %v", text, e.NotTested)
 		}
 	}
 }

@@ -126,6 +126,7 @@ func (e *engine) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	e.noteUnnamedRequests(runs)
 	for _, script := range scripts {
 		e.entries = append(e.entries, &entry{probe: scenario.Probe{Script: script}})
 	}
@@ -145,6 +146,22 @@ func (e *engine) plan(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// noteUnnamedRequests lists a check as not tested if it could not fail, because no request shows its lock.
+func (e *engine) noteUnnamedRequests(runs []*harness.Result) {
+	sent := false
+	for _, r := range runs {
+		i := slices.IndexFunc(r.History, isGrant)
+		for _, q := range r.Requests {
+			if sent = true; i >= 0 && strings.Contains(q.Text, r.History[i].Lock) {
+				return
+			}
+		}
+	}
+	if sent {
+		e.NotTested = append(e.NotTested, NotTested{What: string(harness.RequestsContinue), Why: "no request shows the name of its lock"})
+	}
 }
 
 // planStep adds the probes of a step, given runs of its script without faults.
