@@ -240,6 +240,18 @@ func TestStoryKeepsFaultAndSymptomWithinLimit(t *testing.T) {
 	}
 }
 
+func TestStoryKeepsGrantOfLostLease(t *testing.T) {
+	p := newProbeScript("", 0, "", harness.ProbeViolation)
+	p.take(1, 1, scenario.Victim)
+	for ms := int64(10); ms < 200; ms += 10 {
+		p.take(ms, ms, scenario.Contender)
+	}
+	r := p.end(300, scenario.Victim, "lost, though undisturbed", "")
+	if lines := tell(r, firstSymptom(r), storyLimit).lines; !slices.ContainsFunc(lines, func(l storyLine) bool { return l.client == scenario.Victim && l.isGrant() }) {
+		t.Errorf("got %+v", lines)
+	}
+}
+
 func TestUnsentRenewals(t *testing.T) {
 	for until, want := range map[int64]string{
 		400:  "the victim stopped renewing: it sent nothing after 0.400s, and renews every 300ms if there is no fault",

@@ -252,7 +252,7 @@ const (
 	rankOther     = iota
 	rankContext   // leads up to a grant or to the symptom, or shows what the victim did after the fault
 	rankLandmark  // also the victim's requests in the call that the fault hit
-	rankEssential // the fault and the symptom
+	rankEssential // the fault, the symptom, and the grant of a lease that the symptom is about
 )
 
 // leadUp is how many requests before a grant or a symptom belong to it, such as a read before a write.
@@ -307,9 +307,23 @@ func rankLines(lines []storyLine) []int {
 			beforeEnd--
 		}
 		wanted[l.client]--
-		if l.symptom || l.faulted || l.landmark && l.call != nil && l.call.op == history.OpAcquire {
+		if l.symptom || l.faulted || l.isGrant() {
 			wanted[l.client] = leadUp
 		}
 	}
+	if end.symptom && end.call == nil {
+		for i, l := range slices.Backward(lines[:len(lines)-1]) {
+			if l.client == end.client && l.landmark {
+				if l.isGrant() {
+					ranks[i] = rankEssential
+				}
+				break
+			}
+		}
+	}
 	return ranks
+}
+
+func (l *storyLine) isGrant() bool {
+	return l.landmark && l.call != nil && l.call.op == history.OpAcquire
 }
