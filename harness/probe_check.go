@@ -382,14 +382,14 @@ func (c *probeCheck) checkUndisturbed() {
 			lost, s.At = true, g.releaseFailed
 		}
 		switch {
-		case c.disturbed(g.event.Client, s.At) && g.invoked < recovered:
+		case c.disturbed(g.event.Client, c.Params.End) && g.invoked < recovered:
+			// An end that the fault causes is dated at the last query before it. What does happen before
+			// the fault happens in the script without one too.
 			continue
 		case g.end == g.granted && c.blockedByFault(g):
 			continue
 		case c.firstAfterCrash(g):
 			continue // a process that is still starting may take longer than a lease for its first call
-		case c.probe.Fault.OnClock() && g.event.Client == victim && g.invoked < recovered:
-			continue // a jump makes a deadline by the wall clock seem to have passed before it
 		case g.endedBy == history.OpExpire && g.end == g.granted:
 			s.Kind, s.Note = ExpiredGrant, "already expired"
 			s.Detail = fmt.Sprintf("the %s waited for %s, and was granted a lease that had already expired", who, humanize.Time(int64(g.granted-g.invoked)))

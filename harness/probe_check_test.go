@@ -64,6 +64,7 @@ func TestExpiredGrantNeedsUndisturbedAcquire(t *testing.T) {
 		"blocked until the fault's end": {fault: scenario.DelayRequest, client: contender, firedAt: 1, sentAt: invoked},
 		"first call of a process":       {client: victim, sentAt: granted, crashed: true},
 		"clock jumps afterwards":        {fault: scenario.ClockAhead, client: victim, firedAt: granted + 1, sentAt: granted},
+		"query fails afterwards":        {fault: scenario.ErrorReply, client: victim, firedAt: granted + 1, sentAt: granted},
 		"another client's clock":        {fault: scenario.ClockAhead, client: contender, firedAt: granted + 1, sentAt: granted, want: true},
 	} {
 		r := &Result{Scenario: scenario.Scenario{Backend: scenario.BackendSim, TTL: scenario.Duration(time.Second)}.WithDefaults(), Outcome: &Outcome{}}
