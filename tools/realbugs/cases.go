@@ -49,6 +49,9 @@ var (
 const kazooCleanup = "Real. An acquire that fails deletes its node in `_best_effort_cleanup`, which ignores a lost connection. " +
 	"If the session survives, the node stays and blocks all others."
 
+const redissonStaleRenewal = "Real. A client has one watchdog for each name. A renewal of a lost lease is retried after another thread has " +
+	"acquired the lock, and its reply stops the watchdog, so the new lease is never renewed."
+
 var cases = []bug{
 	{
 		id:      "R1",
@@ -106,6 +109,7 @@ var cases = []bug{
 		summary: "If a thread is interrupted while its acquire is in flight, the call fails, but the watchdog renews the lock for ever.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2714"},
 		want:    []string{"acquire/canceled/stuck"},
+		others:  map[string]string{"reuse/any/lease-lost": redissonStaleRenewal},
 	},
 	{
 		id:      "R7",
@@ -197,6 +201,8 @@ var cases = []bug{
 		fixed:   version{number: "3.12.1"},
 		summary: "After one renewal has failed, the client never again renews a lock of that name.",
 		reports: []string{"https://github.com/redisson/redisson/issues/2515"},
+		want:    []string{"reuse/any/lease-lost"},
+		others:  map[string]string{"acquire/canceled/stuck": "Real: the bug of R6, which was fixed later."},
 		first:   "at 59d5ab25 the run ended without a result, because the check of the server's clock failed. Only probes of the hold were run.",
 	},
 }
