@@ -107,7 +107,14 @@ func (d *director) contend() *claim {
 			d.sleep(from + d.period() - d.now()) // the message is late even if the lock was free
 		}
 	}
+	blocked := k.waiting()
 	d.healAndSettle()
+	// A request that waited for the victim's open transaction may get a lease that counts from before.
+	// Too little is left of that to challenge it.
+	if blocked && d.upTo(d.brief(), k.returned) && k.state().validity > 0 && k.state().validity < d.lease()/2 {
+		d.release(k)
+		return nil
+	}
 	if f == scenario.Turn && k.done() && k.state().grant != nil && d.wasShort() {
 		d.expectWakeUp()
 	}
