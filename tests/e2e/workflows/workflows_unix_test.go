@@ -80,7 +80,7 @@ func (r userRepo) run(t *testing.T, command string, want int) string {
 
 // violation matches the first line of a violation. The examples have races, and the lock of
 // natslock also never expires.
-var violation = regexp.MustCompile(`(?:mutual-exclusion|progress): (.+)`)
+var violation = regexp.MustCompile(`(?:(?:mutual-exclusion|progress):|: probe) (.+)`)
 
 // replay runs the command that pattern finds in out. It must show a violation that out reports.
 func (r userRepo) replay(t *testing.T, out, pattern string) {
