@@ -88,6 +88,11 @@ var cases = []bug{
 		summary: "Expiry is by the clients' wall clocks, so a client whose clock is ahead takes a lock that is held. ShedLock documents that it assumes synchronized clocks.",
 		reports: []string{"https://github.com/lukas-krecan/ShedLock/issues/231"},
 		want:    []string{"lock/clock/two-holders"},
+		others: map[string]string{
+			"lock/clock/stuck": "Real, and the same bug: a client whose clock is ahead writes an expiry that is far in the future.",
+			"release/late/two-holders": "Real. Unlock does not check which acquire it ends: its condition is the name, and with `usingDbTime` also the host name. " +
+				"A late one ends the lease of another thread or process on that host.",
+		},
 	},
 	{
 		id:      "R5",
