@@ -46,11 +46,15 @@ var (
 	redisson = library{"redisson", maven, "org.redisson:redisson", nil, "redis"}
 )
 
-const kazooCleanup = "Real. An acquire that fails deletes its node in `_best_effort_cleanup`, which ignores a lost connection. " +
-	"If the session survives, the node stays and blocks all others."
-
-const redissonStaleRenewal = "Real. A client has one watchdog for each name. A renewal of a lost lease is retried after another thread has " +
-	"acquired the lock, and its reply stops the watchdog, so the new lease is never renewed."
+// Explanations that apply to several findings.
+const (
+	kazooCleanup = "Real. An acquire that fails deletes its node in `_best_effort_cleanup`, which ignores a lost connection. " +
+		"If the session survives, the node stays and blocks all others."
+	redissonStaleRenewal = "Real. A client has one watchdog for each name. A renewal of a lost lease is retried after another thread has " +
+		"acquired the lock, and its reply stops the watchdog, so the new lease is never renewed."
+	pglockRelease = "Real. Release stops the heartbeats only after its commit. If it returns an error, they keep the lock until the caller tries again."
+	pglockRowLock = "Real. Even an acquire that fails locks the row. If its client stalls, the holder's heartbeat waits for that transaction and times out."
+)
 
 var cases = []bug{
 	{
@@ -124,7 +128,9 @@ var cases = []bug{
 		summary: "A failed heartbeat ends the heartbeats, but IsReleased stays false, so the holder never learns of the loss.",
 		reports: []string{"https://github.com/cirello-io/pglock/issues/18"},
 		others: map[string]string{
-			"lock/any/call-hangs": "Real, and new in v1.9.0, but not due to the fault. A heartbeat that meets a serialization failure marks the lock as released, is retried and goes on; Release then waits for the heartbeats without stopping them (compare pglock issue 40).",
+			"lock/any/call-hangs":       "Real, and new in v1.9.0, but not due to the fault. A heartbeat that meets a serialization failure marks the lock as released, is retried and goes on; Release then waits for the heartbeats without stopping them (compare pglock issue 40).",
+			"release/interrupted/stuck": pglockRelease, "release/late/stuck": pglockRelease,
+			"acquire/interrupted/lease-lost": pglockRowLock, "acquire/late/lease-lost": pglockRowLock,
 		},
 		want: []string{"renewal/any/never-told"},
 	},
