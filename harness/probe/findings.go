@@ -7,9 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
 )
 
 // mechanism is what the probes of a finding have in common: a symptom, and what led to it.
@@ -80,6 +82,8 @@ func mechanismOf(r *harness.Result, s harness.Symptom) mechanism {
 		m.call, m.trigger = string(renewing), anyFault
 	case p.Profile.Permanent && p.Fault != "" && (s.Kind == harness.Stuck || s.Kind == harness.NoRecovery):
 		return mechanism{"lock", anyFault, "no-expiry"}
+	case harms && followsLateRelease(r.History, s.At):
+		m.call, m.trigger, m.symptom = string(releasing), late, harness.TwoHolders
 	case m.trigger == clockSkew:
 		m.call = "lock"
 	case harms && during == scenario.StepLateRelease:
@@ -88,6 +92,27 @@ func mechanismOf(r *harness.Result, s harness.Symptom) mechanism {
 		m.call, m.trigger = string(during), anyFault
 	}
 	return m
+}
+
+// followsLateRelease reports whether, since the holder at a true time was granted the lock, the release
+// of an earlier lease has succeeded, though that lease had expired.
+func followsLateRelease(h history.Events, at time.Duration) bool {
+	var last history.Event // the latest exclusive grant, unless it was released
+	expired, late := map[int64]bool{}, false
+	for _, e := range h {
+		switch {
+		case time.Duration(e.At) >= at:
+		case isGrant(e) && e.Mode == history.Exclusive:
+			last, late = e, false
+		case e.Op == history.OpExpire:
+			expired[e.Grant] = true
+		case e.Op == history.OpRelease && e.Grant == last.Grant:
+			last, late = history.Event{}, false
+		case e.Op == history.OpRelease && e.Phase == history.OK && e.Lock == last.Lock && expired[e.Grant]:
+			late = true
+		}
+	}
+	return late
 }
 
 // title describes the mechanism. It names only what the probe establishes: the disturbed call, and the

@@ -162,6 +162,14 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 	}
 }
 
+// The release is also late after a clock fault, which is then not the cause.
+func TestOneBugIsOneFinding(t *testing.T) {
+	s := run(t, toy{releaseAnyLease: true}.subject(), watchable, probe.Config{})
+	if got := ids(s, false); !slices.Equal(got, []string{"release/late/two-holders"}) {
+		t.Errorf("violations %q", got)
+	}
+}
+
 func TestStrictMakesLimitationsViolations(t *testing.T) {
 	s := run(t, toy{noDeadline: true}.subject(), watchable, probe.Config{Strict: true, Only: []string{"hold/0"}})
 	wantVerdict(t, s, linearizability.Violation)

@@ -20,6 +20,7 @@ type toy struct {
 	// Bugs:
 	readThenRemove     bool // the release is not atomic
 	releaseNothing     bool
+	releaseAnyLease    bool // the release does not look at the record
 	leaseFromFirstTry  bool
 	renewalRecreates   bool
 	renewsAfterCancel  bool
@@ -253,6 +254,9 @@ func (l *toyLease) Release(ctx context.Context) error {
 	defer l.lose(lock.ErrReleased)
 	if c.sharedByThreads {
 		delete(c.held, l.name)
+	}
+	if c.releaseAnyLease {
+		return c.call(ctx, func(ctx context.Context) error { return c.env.Store.Remove(ctx, l.name) })
 	}
 	err := l.ifOurs(func(ctx context.Context, r lock.Record) error {
 		switch {
