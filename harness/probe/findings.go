@@ -159,6 +159,7 @@ var titles = map[string]string{
 	"release/late/two-holders":                   "A late release removes the next holder's lock",
 	"retry/any/two-holders":                      "A client that lost the lock takes it from the next holder",
 	"reuse/any/two-holders":                      "After a fault, the client's next lease does not hold",
+	"reuse/any/lease-lost":                       "After a fault, the client loses its next lease",
 	"queue/no-fault/stuck":                       "Queued waiters block each other while the lock is free",
 	"burst/no-fault/two-holders":                 "Plain contention, with no fault, gives two holders",
 	"renewal/any/never-told":                     "A holder that lost the lock never gets the loss signal",
