@@ -52,8 +52,9 @@ const (
 		"If the session survives, the node stays and blocks all others."
 	redissonStaleRenewal = "Real. A client has one watchdog for each name. A renewal of a lost lease is retried after another thread has " +
 		"acquired the lock, and its reply stops the watchdog, so the new lease is never renewed."
-	pglockRelease = "Real. Release stops the heartbeats only after its commit. If it returns an error, they keep the lock until the caller tries again."
-	pglockRowLock = "Real. Even an acquire that fails locks the row. If its client stalls, the holder's heartbeat waits for that transaction and times out."
+	shedLockOverstay = "Real: the unconditional unlock again, by a holder that overstayed its lease."
+	pglockRelease    = "Real. Release stops the heartbeats only after its commit. If it returns an error, they keep the lock until the caller tries again."
+	pglockRowLock    = "Real. Even an acquire that fails locks the row. If its client stalls, the holder's heartbeat waits for that transaction and times out."
 )
 
 var cases = []bug{
@@ -74,6 +75,7 @@ var cases = []bug{
 		summary: "Unlock reads the key and then deletes it, so a late unlock removes the next holder's lock.",
 		reports: []string{"https://github.com/spring-projects/spring-integration/issues/8699"},
 		want:    []string{"release/late/two-holders"},
+		others:  map[string]string{"release/interrupted/two-holders": "Real, and the same bug: after an UNLINK that failed, unlock sends DEL without reading the key again."},
 	},
 	{
 		id:      "R3",
@@ -83,6 +85,7 @@ var cases = []bug{
 		summary: "Unlock deletes the key whoever holds it, so a late unlock removes the next holder's lock.",
 		reports: []string{"https://github.com/lukas-krecan/ShedLock/pull/2584"},
 		want:    []string{"release/late/two-holders"},
+		others:  map[string]string{"long-wait/no-fault/two-holders": shedLockOverstay},
 	},
 	{
 		id:      "R4",
@@ -93,7 +96,8 @@ var cases = []bug{
 		reports: []string{"https://github.com/lukas-krecan/ShedLock/issues/231"},
 		want:    []string{"lock/clock/two-holders"},
 		others: map[string]string{
-			"lock/clock/stuck": "Real, and the same bug: a client whose clock is ahead writes an expiry that is far in the future.",
+			"long-wait/no-fault/two-holders": shedLockOverstay,
+			"lock/clock/stuck":               "Real, and the same bug: a client whose clock is ahead writes an expiry that is far in the future.",
 			"release/late/two-holders": "Real. Unlock does not check which acquire it ends: its condition is the name, and with `usingDbTime` also the host name. " +
 				"A late one ends the lease of another thread or process on that host.",
 		},
