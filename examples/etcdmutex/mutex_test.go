@@ -27,11 +27,11 @@ func TestMain(m *testing.M) {
 // Each client is a process, which can be paused and killed.
 func TestMutexInProcesses(t *testing.T) {
 	t.Setenv(clientVariable, "1")
-	locktest.Run(t, locktest.Program(t, os.Args[0]), locktest.On(backend.Server("etcd", startEtcd(t))))
+	locktest.Run(t, locktest.Program(t, os.Args[0]), locktest.On(backend.Server("etcd", startEtcd(t))), locktest.Baseline("known.txt"))
 }
 
 func TestMutex(t *testing.T) {
-	locktest.Run(t, Subject(), locktest.On(backend.Server("etcd", startEtcd(t))))
+	locktest.Run(t, Subject(), locktest.On(backend.Server("etcd", startEtcd(t))), locktest.Baseline("known.txt"))
 }
 
 // startEtcd starts an etcd of one member, and returns its address.
