@@ -220,9 +220,20 @@ func (k *claim) canRenew() bool {
 	return ok
 }
 
+// errNoRenewal is the error of a lease that turns out to have no manual renewal. A Go program declares
+// that ability before it has a lease to look at.
+var errNoRenewal = errors.New("the lease has no manual renewal")
+
 func (k *claim) beginRenew() {
-	k.begin("renewal", func(ctx context.Context, _ *task, g *grant) error { return g.renew(ctx) })
+	k.begin("renewal", func(ctx context.Context, _ *task, g *grant) error {
+		if err := g.renew(ctx); !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+		return errNoRenewal
+	})
 }
+
+func (k *claim) declinedRenewal() bool { return errors.Is(k.state().err, errNoRenewal) }
 
 func (k *claim) beginDowngrade() {
 	k.begin("downgrade", func(ctx context.Context, t *task, g *grant) error {

@@ -334,7 +334,7 @@ func (d *director) finish(k *claim) {
 
 // succeed is like finish, for a call that has no reason to fail.
 func (d *director) succeed(k *claim, call string) {
-	if d.finish(k); k.state().err != nil && !d.outlived(k) {
+	if d.finish(k); k.state().err != nil && !d.outlived(k) && !k.declinedRenewal() {
 		d.report(CallFails, linearizability.CallReturns, k.client, call+" fails", "got an error from its %s: %v", call, k.state().err)
 	}
 }

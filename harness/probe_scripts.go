@@ -248,7 +248,9 @@ func (d *director) playExtend() {
 	}
 	d.sleep(d.lease() / 2)
 	if d.callStep(scenario.StepExtend, k, k.beginRenew); k.state().err != nil {
-		d.doubt = "the lease of the victim ended before its renewal; the host may be overloaded"
+		if !k.declinedRenewal() {
+			d.doubt = "the lease of the victim ended before its renewal; the host may be overloaded"
+		}
 		return
 	}
 	d.holdOut(k, holdLeases)

@@ -79,6 +79,7 @@ func TestCorrectLocksPass(t *testing.T) {
 		"loss signal":           {toy{renews: true, noDeadline: true, signals: true}, stale},
 		"manual":                {toy{manual: true}, nil},
 		"manual, no deadline":   {toy{manual: true, noDeadline: true}, stale},
+		"renewal unsupported":   {toy{manual: true, declinesRenewal: true}, nil},
 		"one lease for threads": {toy{sharedByThreads: true}, []string{"lock/any/shared-by-threads"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 type toy struct {
 	// Features:
 	renews, noDeadline, signals, watches, reentrant, manual bool
+	declinesRenewal                                         bool // with manual: as a program that declared the ability for all its leases
 	// Bugs:
 	readThenRemove     bool // the release is not atomic
 	releaseNothing     bool
@@ -295,6 +296,9 @@ func (l innerLease) Release(context.Context) error {
 type manualLease struct{ *toyLease }
 
 func (l manualLease) Renew(context.Context) error {
+	if l.c.declinesRenewal {
+		return errors.ErrUnsupported
+	}
 	sent := l.c.env.Runtime.Now()
 	err := l.ifOurs(func(ctx context.Context, r lock.Record) (err error) {
 		if !l.c.renewalOnlyReads {

@@ -423,7 +423,7 @@ func (s *server) renew(r protocol.Request) protocol.Response {
 	}
 	renewer, ok := h.Lease.(subjects.Renewer)
 	if !ok {
-		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "this lock has no explicit renewal", Definite: true}
+		return protocol.Response{Type: protocol.Error, ID: r.ID, Message: "this lock has no explicit renewal", Definite: true, Unsupported: true}
 	}
 	if err := renewer.Renew(context.Background()); err != nil {
 		return errorResponse(r.ID, err)

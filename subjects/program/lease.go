@@ -232,6 +232,8 @@ func (f failure) Is(target error) bool {
 		return f.Definite
 	case lock.ErrRefused:
 		return f.Refused
+	case errors.ErrUnsupported:
+		return f.Unsupported
 	case lock.ErrWaitLimit:
 		return f.WaitLimit
 	}

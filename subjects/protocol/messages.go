@@ -159,12 +159,13 @@ type Response struct {
 	FreeIn int64  `json:"free_in_ns,omitempty"`
 
 	// Message is the error message. Definite means that the request had no effect and never will,
-	// Refused that the store rejected it permanently, and WaitLimit that the wait limit was
-	// reached.
-	Message   string `json:"message,omitempty"`
-	Definite  bool   `json:"definite,omitempty"`
-	Refused   bool   `json:"refused,omitempty"`
-	WaitLimit bool   `json:"wait_limit,omitempty"`
+	// Refused that the store rejected it permanently, WaitLimit that the wait limit was reached,
+	// and Unsupported that this lease cannot be renewed manually.
+	Message     string `json:"message,omitempty"`
+	Definite    bool   `json:"definite,omitempty"`
+	Refused     bool   `json:"refused,omitempty"`
+	WaitLimit   bool   `json:"wait_limit,omitempty"`
+	Unsupported bool   `json:"unsupported,omitempty"`
 
 	// Describe and Init:
 	Protocol int `json:"protocol,omitempty"`
