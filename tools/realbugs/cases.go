@@ -97,6 +97,7 @@ var cases = []bug{
 		want:    []string{"lock/clock/two-holders"},
 		others: map[string]string{
 			"long-wait/no-fault/two-holders": shedLockOverstay,
+			"wait/no-fault/two-holders":      shedLockOverstay,
 			"lock/clock/stuck":               "Real, and the same bug: a client whose clock is ahead writes an expiry that is far in the future.",
 			"release/late/two-holders": "Real. Unlock does not check which acquire it ends: its condition is the name, and with `usingDbTime` also the host name. " +
 				"A late one ends the lease of another thread or process on that host.",
