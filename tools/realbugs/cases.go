@@ -178,6 +178,7 @@ var cases = []bug{
 		summary: "A waiter passes the ttl in milliseconds as a timeout in seconds, so it sleeps for 1,000 leases if the holder dies.",
 		reports: []string{"https://github.com/coleifer/walrus/issues/110"},
 		want:    []string{"expiry/no-fault/stuck"},
+		others:  map[string]string{"acquire/canceled/stuck": "Real, and the same bug: the lock of the canceled acquire expires, and the waiter sleeps on."},
 		first:   "at 975322ea the probe `expiry` found it, and passed on the fixed version. No other probe was run.",
 	},
 	{
@@ -188,7 +189,10 @@ var cases = []bug{
 		summary: "A blocking acquire without a timeout fails if the holder keeps the lock for longer than one lease.",
 		reports: []string{"https://github.com/ionelmc/python-redis-lock/pull/35"},
 		want:    []string{"long-wait/no-fault/call-fails"},
-		first:   "at 975322ea the probe `long-wait` missed it: it repeats a wait that fails, and reports nothing. No other probe was run.",
+		others: map[string]string{
+			"release/late/two-holders": "Real, but the renewal is at fault: `SET ... XX` overwrites the next holder's id, so the late release passes its check.",
+		},
+		first: "at 975322ea the probe `long-wait` missed it: it repeats a wait that fails, and reports nothing. No other probe was run.",
 	},
 	{
 		id:      "R13",
