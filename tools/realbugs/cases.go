@@ -52,9 +52,12 @@ const (
 		"If the session survives, the node stays and blocks all others."
 	redissonStaleRenewal = "Real. A client has one watchdog for each name. A renewal of a lost lease is retried after another thread has " +
 		"acquired the lock, and its reply stops the watchdog, so the new lease is never renewed."
-	shedLockOverstay = "Real: the unconditional unlock again, by a holder that overstayed its lease."
-	pglockRelease    = "Real. Release stops the heartbeats only after its commit. If it returns an error, they keep the lock until the caller tries again."
-	pglockRowLock    = "Real. Even an acquire that fails locks the row. If its client stalls, the holder's heartbeat waits for that transaction and times out."
+	shedLockOverstay       = "Real: the unconditional unlock again, by a holder that overstayed its lease."
+	redissonRenewsReleased = "Real in 3.17.1, but not due to the fault. A released write lock is renewed once more, and the reply stops the watchdog " +
+		"of the client's next lease. Not examined in 3.17.0."
+	redissonCountsTwice = "Real. The client repeats a reentrant acquire whose reply it did not get, so the server counts it twice."
+	pglockRelease       = "Real. Release stops the heartbeats only after its commit. If it returns an error, they keep the lock until the caller tries again."
+	pglockRowLock       = "Real. Even an acquire that fails locks the row. If its client stalls, the holder's heartbeat waits for that transaction and times out."
 )
 
 var cases = []bug{
@@ -212,7 +215,11 @@ var cases = []bug{
 		summary: "Releasing the write lock in a downgrade also stops the renewal of the read lock.",
 		reports: []string{"https://github.com/redisson/redisson/issues/4217"},
 		want:    []string{"downgrade/no-fault/lease-lost"},
-		first:   "at 975322ea, on an overloaded host, the probe `downgrade` saw the lock lost without a fault, but was undecided because of the load. Only probes of the downgrade were run.",
+		others: map[string]string{
+			"reuse/any/lease-lost": redissonRenewsReleased, "lock/clock/lease-lost": redissonRenewsReleased,
+			"reentry/late/stuck": redissonCountsTwice, "reentry/interrupted/stuck": redissonCountsTwice,
+		},
+		first: "at 975322ea, on an overloaded host, the probe `downgrade` saw the lock lost without a fault, but was undecided because of the load. Only probes of the downgrade were run.",
 	},
 	{
 		id:      "R15",

@@ -94,7 +94,7 @@ func (c *corpus) run(ctx context.Context, ids []string) error {
 	if len(ids) == 0 { // a part must not replace the whole
 		how := fmt.Sprintf("`go run ./tools/realbugs -runs %d` wrote this at commit %s", c.runs, c.commit(ctx))
 		if c.collect {
-			how = fmt.Sprintf("`go run ./tools/realbugs -collect` wrote this from separate runs, made at commit %s or before it", c.commit(ctx))
+			how = fmt.Sprintf("`go run ./tools/realbugs -collect` wrote this from separate runs that may have shared the machine, made at commit %s or before it", c.commit(ctx))
 		}
 		page := document(results, how)
 		out := cmp.Or(c.out, filepath.Join(c.root, "results"))
