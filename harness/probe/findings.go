@@ -339,14 +339,11 @@ func (g *group) settle(again []*harness.Result) {
 	if x.shown > 1 || !s.Timing {
 		return
 	}
-	// If something explains the symptom, a clean repetition stands for the probe. Besides a stall, that can
-	// be a session that ends within a lease of the fault, and takes the victim's next lease with it.
-	sessionEnded := s.Kind == harness.LeaseLost && s.Client == scenario.Victim && x.probe.Fault != "" &&
-		s.At < first.Params.HealAt+first.Scenario.Probe.Profile.Lease.D()
+	// If the host stalled, that explains the symptom, and a clean repetition stands for the probe.
 	clean := slices.IndexFunc(again, func(r *harness.Result) bool {
 		return r.Outcome.Status == harness.ProbeOK || r.Outcome.Status == harness.ProbeLimitation
 	})
-	if (first.Counters.Stalled > 0 || sessionEnded) && clean >= 0 {
+	if first.Counters.Stalled > 0 && clean >= 0 {
 		x.result = again[clean]
 		return
 	}

@@ -2,7 +2,6 @@ package probe
 
 import (
 	"testing"
-	"time"
 
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/scenario"
@@ -30,20 +29,6 @@ func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
 		e.summarize()
 		if got, _ := e.Verdict(); got != c.want {
 			t.Errorf("%s after %d runs: %s, want %s", c.symptom.Kind, c.runs, got, c.want)
-		}
-	}
-}
-
-func TestLossSeenOnceIsExplainedOnlySoonAfterFault(t *testing.T) {
-	for at, want := range map[time.Duration]harness.ProbeStatus{time.Second / 2: harness.ProbeOK, 2 * time.Second: harness.ProbeUnknown} {
-		p := scenario.Probe{Fault: scenario.Partition, Profile: scenario.Profile{Lease: scenario.Duration(time.Second)}}
-		result := func(status harness.ProbeStatus) *harness.Result {
-			return &harness.Result{Scenario: scenario.Scenario{Probe: &p}, Outcome: &harness.Outcome{Status: status}}
-		}
-		x := &entry{probe: p, result: result(harness.ProbeViolation)}
-		g := group{entries: []*entry{x}, symptoms: map[*entry]harness.Symptom{x: {Kind: harness.LeaseLost, Timing: true, At: at}}}
-		if g.settle([]*harness.Result{result(harness.ProbeOK), result(harness.ProbeOK)}); !x.is(want) {
-			t.Errorf("lost %s after the fault: %s, want %s", at, x.result.Outcome.Status, want)
 		}
 	}
 }
