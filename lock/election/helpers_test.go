@@ -3,6 +3,7 @@ package election_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -121,6 +122,12 @@ func (d *eventLog) add(format string, args ...any) {
 	d.lines = append(d.lines, fmt.Sprintf("%s ", time.Since(d.began))+fmt.Sprintf(format, args...))
 }
 
+func (d *eventLog) events() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.lines)
+}
+
 // running is a Run in progress.
 type running struct {
 	cancel context.CancelFunc
@@ -160,9 +167,7 @@ func leads(d *eventLog, identity string, drain time.Duration) election.LeaderCal
 
 func wantEvents(t *testing.T, d *eventLog, lines ...string) {
 	t.Helper()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if diff := cmp.Diff(lines, d.lines); diff != "" {
+	if diff := cmp.Diff(lines, d.events()); diff != "" {
 		t.Errorf("events (-want +got):\n%s", diff)
 	}
 }
@@ -180,10 +185,8 @@ func elect(t *testing.T, e *election.Election) (*election.Term, time.Duration) {
 
 // starts returns the leaders in order.
 func (d *eventLog) starts() string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	var all []string
-	for _, line := range d.lines {
+	for _, line := range d.events() {
 		if words := strings.Fields(line); words[2] == "starts" {
 			all = append(all, words[1])
 		}

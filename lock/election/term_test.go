@@ -148,11 +148,13 @@ func TestTransferToNamedCandidate(t *testing.T) {
 	}
 }
 
-// slowWriteStore delays each write.
+const writeLatency = 10 * time.Millisecond
+
+// slowWriteStore delays each write by writeLatency.
 type slowWriteStore struct{ *memory.Store }
 
 func (s slowWriteStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	time.Sleep(10 * time.Millisecond)
+	time.Sleep(writeLatency)
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }
 
@@ -178,8 +180,18 @@ func TestTransferWithinRun(t *testing.T) {
 		if a.err != nil {
 			t.Error(a.err)
 		}
+		synctest.Wait()
+		wantEvents(t, d, "1m7s a returns")
+		// c renews before it leads. Its heartbeat is due at the same instant, and if that writes
+		// first, c needs a second write.
+		time.Sleep(2 * writeLatency)
+		synctest.Wait()
+		events := d.events()
+		if len(events) != 2 || d.starts() != "c" {
+			t.Errorf("after two writes: %q", events)
+		}
 		time.Sleep(5 * ttl)
-		wantEvents(t, d, "1m7s a returns", "1m7.01s c starts")
+		wantEvents(t, d, events...) // c keeps leading
 		for _, other := range others {
 			_ = other.stop()
 		}
