@@ -306,6 +306,10 @@ func (d *director) retryFailedReleases() {
 
 // reuse checks that the victim works as before.
 func (d *director) reuse() {
+	if d.probe.Profile.Session && d.probe.Fault != scenario.Crash {
+		// A session that missed heartbeats can still expire, and would take the next lease with it.
+		d.sleep(d.healedAt + d.expiry() - d.now())
+	}
 	d.step(scenario.StepReuse, nil)
 	if !d.probe.Profile.Renewed {
 		d.fillPermits()

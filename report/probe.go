@@ -241,6 +241,8 @@ func (p *probeView) profileFacts() []fact {
 		lease = "ends with the holder's process"
 	case m.Renewed && m.RenewEvery > 0:
 		lease += ", renewed every " + show(m.RenewEvery)
+	case m.Session:
+		lease += ", kept by the client's session"
 	case m.Renewed:
 		lease += ", kept without requests"
 	default:

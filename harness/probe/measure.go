@@ -145,6 +145,10 @@ func (e *engine) measureHold(m *scenario.Profile, r *harness.Result) {
 	if reports || !ok || extended(r, first, next, lease) || time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2 || time.Duration(next.At) > hold.To {
 		m.Renewed = true
 		m.RenewEvery = shorter(m.RenewEvery, e.interval(r, scenario.Victim, hold))
+		m.Session = m.Session || slices.ContainsFunc(stepRequests(r, scenario.StepHold), func(q wire.Request) bool {
+			_, idle := e.idleOps[q.Op]
+			return idle
+		})
 	}
 	m.PollEvery = shorter(m.PollEvery, e.interval(r, scenario.Contender, hold))
 }

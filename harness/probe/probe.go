@@ -95,7 +95,8 @@ type engine struct {
 	Summary
 	subject subjects.Subject
 	prober  *harness.Prober
-	// idleOps has the opaque writes that a client sends while it is idle: its pings.
+	// idleOps has the requests that a client sends while it is idle. The value is true for opaque writes,
+	// which are taken for pings.
 	idleOps map[string]bool
 	varying []string // the steps whose requests differ between runs
 

@@ -77,6 +77,7 @@ func TestCorrectLocksPass(t *testing.T) {
 		"no deadline":           {toy{noDeadline: true}, stale},
 		"renewed, no deadline":  {toy{renews: true, noDeadline: true}, stale},
 		"loss signal":           {toy{renews: true, noDeadline: true, signals: true}, stale},
+		"session":               {toy{renews: true, signals: true, session: true}, nil},
 		"manual":                {toy{manual: true}, nil},
 		"manual, no deadline":   {toy{manual: true, noDeadline: true}, stale},
 		"renewal unsupported":   {toy{manual: true, declinesRenewal: true}, nil},
@@ -97,7 +98,8 @@ func TestCorrectLocksPass(t *testing.T) {
 				t.Errorf("%d probes were not reached", n)
 			}
 			m := s.Profile
-			if m.Renewed != c.toy.renews || m.Deadline == c.toy.noDeadline || m.LossSignal != c.toy.signals || (m.RenewEvery > 0) != c.toy.renews {
+			if m.Renewed != c.toy.renews || m.Deadline == c.toy.noDeadline || m.LossSignal != c.toy.signals || (m.RenewEvery > 0) != c.toy.renews ||
+				m.Session != c.toy.session {
 				t.Errorf("profile %+v", m)
 			}
 			if ttl := s.Scenario.TTL; m.Lease < ttl*9/10 || m.Lease > ttl || m.Takeover < m.Lease || m.Takeover > ttl*11/10 {
@@ -121,6 +123,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{renews: true, renewsAfterRelease: true}, "turn/no-fault/requests-continue", "turn"},
 		{toy{renews: true, noDeadline: true, renewerDies: true}, "reuse/any/two-holders", ""},
 		{toy{renews: true, renewerDies: true}, "reuse/any/lease-lost", ""},
+		{toy{renews: true, renewerDies: true, session: true}, "reuse/any/lease-lost", ""},
 		{toy{watches: true, watchesTooLate: true}, "acquire/late/missed-release", "wait/2/turn/leaves"},
 		{toy{hangsAfterError: true}, "release/interrupted/call-hangs", ""},
 		{toy{errorIsSuccess: true, noDeadline: true}, "acquire/interrupted/two-holders", ""},

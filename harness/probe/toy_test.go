@@ -18,6 +18,7 @@ type toy struct {
 	// Features:
 	renews, noDeadline, signals, watches, reentrant, manual bool
 	declinesRenewal                                         bool // with manual: as a program that declared the ability for all its leases
+	session                                                 bool // with renews: leases also end with a session, which has its own heartbeat
 	// Bugs:
 	readThenRemove     bool // the release is not atomic
 	releaseNothing     bool
@@ -47,7 +48,11 @@ func (t toy) subject() subjects.Subject {
 	return subjects.Subject{
 		Name: "toy", Raw: true, BucketTTL: true, Reentrant: t.reentrant,
 		New: func(env subjects.Env) (subjects.Locker, error) {
-			return &toyClient{toy: t, env: env, held: map[string]*toyLease{}}, nil
+			c := &toyClient{toy: t, env: env, held: map[string]*toyLease{}}
+			if t.session {
+				env.Runtime.Go(c.keepSession)
+			}
+			return c, nil
 		},
 	}
 }
@@ -58,6 +63,7 @@ type toyClient struct {
 	broken atomic.Bool
 	calls  atomic.Int32
 	held   map[string]*toyLease // only with sharedByThreads
+	latest atomic.Pointer[toyLease]
 }
 
 type toyLease struct {
@@ -83,6 +89,21 @@ func (c *toyClient) call(ctx context.Context, request func(context.Context) erro
 		cancel()
 	})
 	return request(ctx)
+}
+
+// keepSession sends heartbeats. If one fails, the session ends half a lease later, and with it the lease
+// that the client holds then.
+func (c *toyClient) keepSession() {
+	rt, ctx := c.env.Runtime, context.Background()
+	for key := fmt.Sprint("session-", rt.Uint64()); rt.Sleep(ctx, c.env.Settings.RenewEvery) == nil; {
+		err := c.call(ctx, func(ctx context.Context) error {
+			_, err := c.env.Store.Put(ctx, key, nil)
+			return err
+		})
+		if err != nil && rt.Sleep(ctx, c.env.Settings.TTL/2) == nil && c.latest.Load() != nil {
+			c.latest.Load().lose(lock.ErrLost)
+		}
+	}
 }
 
 func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
@@ -179,6 +200,7 @@ func (c *toyClient) pause(ctx context.Context, name string) error {
 func (l *toyLease) grant(sent time.Duration) {
 	c := l.c
 	l.extend(sent)
+	c.latest.Store(l)
 	if c.sharedByThreads {
 		c.held[l.name] = l
 	}

@@ -236,6 +236,9 @@ type Profile struct {
 	// between its requests, or 0 if it sends none.
 	Renewed    bool     `json:"renewed,omitempty"`
 	RenewEvery Duration `json:"renew_every,omitzero"`
+	// Session reports that a client sends such requests even while it holds no lock. Its leases may then
+	// end with a session that is older than they are.
+	Session bool `json:"session,omitempty"`
 	// Permanent reports that the lock promises never to expire. Lease and Takeover are then the ttl.
 	Permanent bool `json:"permanent,omitempty"`
 	// SharedByThreads reports that the lock belongs to a client, and does not exclude its threads.
