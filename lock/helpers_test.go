@@ -593,7 +593,11 @@ func recordIntervals(s *testStore, decide func(call) effect) (gaps func() []time
 		at = append(at, fakeNow())
 		return decide(c)
 	})
-	return func() []time.Duration { return intervals(at) }
+	return func() []time.Duration {
+		s.mu.Lock() // a rollback may still be sending requests
+		defer s.mu.Unlock()
+		return intervals(at)
+	}
 }
 
 // acquireIntervals returns the times between consecutive requests of a waiting Acquire.
