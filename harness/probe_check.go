@@ -79,11 +79,12 @@ func (r *run) stuckProbe(ctx context.Context, s scenario.Scenario, cause error) 
 // probeCheck derives the outcome of a probe from its history.
 type probeCheck struct {
 	*Result
-	probe   scenario.Probe
-	library bool          // the lock makes its own connections
-	firedAt time.Duration // 0 if the fault did not fire
-	holds   []hold
-	doubt   string
+	probe     scenario.Probe
+	library   bool          // the lock makes its own connections
+	firedAt   time.Duration // 0 if the fault did not fire
+	settledAt time.Duration // see director.settledAt
+	holds     []hold
+	doubt     string
 }
 
 // hold is one grant of a history. The holder believed in it from granted until end.
@@ -106,6 +107,7 @@ func (d *director) check(ctx context.Context, r *Result) {
 	c := &probeCheck{Result: r, probe: d.probe, library: checked.external(), holds: holdsOf(r.History, r.Params.End), doubt: d.doubt}
 	if d.hasFired() {
 		c.firedAt = max(1, time.Duration(d.firedAt.Load())-d.began)
+		c.settledAt = d.settledAt() - d.began
 	}
 	for _, s := range d.symptoms {
 		if !scenario.Simulated(r.Scenario.Backend) && c.timedOut(s) {
@@ -216,6 +218,8 @@ func (c *probeCheck) earliestExpiry(g hold) (at time.Duration, ok bool) {
 	switch hit := c.disturbed(g.event.Client, g.end) && g.invoked <= c.Params.HealAt && !f.OnClock(); {
 	case m.Deadline || m.Permanent:
 		return 0, false
+	case c.disturbed(g.event.Client, g.invoked) && g.invoked > c.Params.HealAt && g.invoked < c.settledAt:
+		return g.granted, true // the fault may have doomed its session
 	case m.Lease.D() < ttl/4 && hit && f != scenario.Turn && f != scenario.DelayRequest && f != scenario.DelayReply:
 		return c.firedAt, true // the lease is tied to a connection, which the fault has broken
 	case !m.Renewed:

@@ -306,9 +306,13 @@ func (d *director) retryFailedReleases() {
 
 // reuse checks that the victim works as before.
 func (d *director) reuse() {
-	if d.probe.Profile.Session && d.probe.Fault != scenario.Crash {
-		// A session that missed heartbeats can still expire, and would take the next lease with it.
-		d.sleep(d.healedAt + d.expiry() - d.now())
+	if d.now() < d.settledAt() {
+		d.step(scenario.StepEarlyReuse, nil)
+		k := d.acquire(victim)
+		d.challenge(observer, k)
+		d.holdAgainstObserver(k, d.settledAt()-d.now())
+		d.release(k)
+		d.sleep(d.settledAt() - d.now())
 	}
 	d.step(scenario.StepReuse, nil)
 	if !d.probe.Profile.Renewed {
@@ -331,17 +335,33 @@ func (d *director) reuse() {
 	d.expectSilence()
 }
 
+// settledAt returns when a session that missed heartbeats during the fault has recovered or expired. Until
+// then it can take new leases with it. If there is no such session, that is when the fault ended.
+func (d *director) settledAt() time.Duration {
+	if !d.probe.Profile.Session || d.probe.Fault == scenario.Crash || d.probe.Fault.OnClock() {
+		return d.healedAt
+	}
+	return d.healedAt + d.expiry()
+}
+
 // sleepWhileHeld keeps a lock that renews itself until an unrenewed lease would have expired, and checks
 // that it is still held.
 func (d *director) sleepWhileHeld(k *claim) {
-	if d.probe.Profile.RenewEvery == 0 {
-		return
+	if d.probe.Profile.RenewEvery > 0 {
+		d.holdAgainstObserver(k, d.period()+d.brief())
 	}
+}
+
+// holdAgainstObserver holds k for a time while the observer waits, and then gives the observer its turn.
+// k is not released if the observer was granted the lock before that.
+func (d *director) holdAgainstObserver(k *claim, t time.Duration) {
 	next := d.start(observer, subjects.Options{})
-	d.upTo(d.period()+d.brief(), next.returned)
+	d.upTo(t, next.returned)
 	if !next.holding() {
 		d.release(k)
 		next = d.obtain(next)
+	} else if k.state().invoked < d.settledAt() {
+		d.expectLossSignal(k) // only the end of its session excuses that
 	}
 	d.release(next)
 }

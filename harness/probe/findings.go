@@ -70,6 +70,9 @@ func mechanismOf(r *harness.Result, s harness.Symptom) mechanism {
 			during = step.Step
 		}
 	}
+	if during == scenario.StepEarlyReuse {
+		during = scenario.StepReuse
+	}
 	harms := s.Kind == harness.TwoHolders || s.Kind == harness.LeaseLost
 	switch {
 	case m.trigger == serverLies:

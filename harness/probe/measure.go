@@ -145,12 +145,21 @@ func (e *engine) measureHold(m *scenario.Profile, r *harness.Result) {
 	if reports || !ok || extended(r, first, next, lease) || time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2 || time.Duration(next.At) > hold.To {
 		m.Renewed = true
 		m.RenewEvery = shorter(m.RenewEvery, e.interval(r, scenario.Victim, hold))
-		m.Session = m.Session || slices.ContainsFunc(stepRequests(r, scenario.StepHold), func(q wire.Request) bool {
-			_, idle := e.idleOps[q.Op]
-			return idle
-		})
+		m.Session = m.Session || e.repeatsOnlyIdleOps(stepRequests(r, scenario.StepHold))
 	}
 	m.PollEvery = shorter(m.PollEvery, e.interval(r, scenario.Contender, hold))
+}
+
+// repeatsOnlyIdleOps reports whether some operations are repeated, and an idle client sends all of those.
+func (e *engine) repeatsOnlyIdleOps(requests []wire.Request) bool {
+	seen, repeats := map[string]bool{}, false
+	for _, q := range requests {
+		if _, idle := e.idleOps[q.Op]; seen[q.Op] && !idle {
+			return false
+		}
+		repeats, seen[q.Op] = repeats || seen[q.Op], true
+	}
+	return repeats
 }
 
 // extended reports whether the holder fell silent in the middle of its lease, and the lock then lasted for

@@ -18,7 +18,8 @@ type toy struct {
 	// Features:
 	renews, noDeadline, signals, watches, reentrant, manual bool
 	declinesRenewal                                         bool // with manual: as a program that declared the ability for all its leases
-	session                                                 bool // with renews: leases also end with a session, which has its own heartbeat
+	session                                                 bool // with renews: leases end with a session, which has its own heartbeat
+	pings                                                   bool // a client reads an unrelated key now and then
 	// Bugs:
 	readThenRemove     bool // the release is not atomic
 	releaseNothing     bool
@@ -39,6 +40,8 @@ type toy struct {
 	waitFails          bool // after one lease
 	failsSometimes     bool
 	giveUpAfterError   bool // the client never works again
+	cleansUpLate       bool // half a lease after a failed release, the client removes its latest lease
+	renewerRests       bool // a lease that begins soon after a failed renewal is not renewed
 	// Set-up errors:
 	unreachable bool
 	lease       time.Duration // the reported validity, instead of the ttl
@@ -52,6 +55,9 @@ func (t toy) subject() subjects.Subject {
 			if t.session {
 				env.Runtime.Go(c.keepSession)
 			}
+			if t.pings {
+				env.Runtime.Go(c.ping)
+			}
 			return c, nil
 		},
 	}
@@ -64,6 +70,7 @@ type toyClient struct {
 	calls  atomic.Int32
 	held   map[string]*toyLease // only with sharedByThreads
 	latest atomic.Pointer[toyLease]
+	failed atomic.Int64 // when a renewal last failed
 }
 
 type toyLease struct {
@@ -91,18 +98,34 @@ func (c *toyClient) call(ctx context.Context, request func(context.Context) erro
 	return request(ctx)
 }
 
-// keepSession sends heartbeats. If one fails, the session ends half a lease later, and with it the lease
-// that the client holds then.
+func (c *toyClient) ping() {
+	for ctx := context.Background(); c.env.Runtime.Sleep(ctx, c.env.Settings.TTL/2) == nil; {
+		_ = c.call(ctx, func(ctx context.Context) error {
+			_, err := c.env.Store.Get(ctx, "health")
+			return err
+		})
+	}
+}
+
+// keepSession sends heartbeats, which have the same operations as a renewal. If one fails, the session ends
+// half a lease later, and with it the lease that the client holds then.
 func (c *toyClient) keepSession() {
 	rt, ctx := c.env.Runtime, context.Background()
 	for key := fmt.Sprint("session-", rt.Uint64()); rt.Sleep(ctx, c.env.Settings.RenewEvery) == nil; {
 		err := c.call(ctx, func(ctx context.Context) error {
-			_, err := c.env.Store.Put(ctx, key, nil)
+			r, _ := c.env.Store.Get(ctx, key)
+			_, err := c.env.Store.CompareAndSwap(ctx, key, r.Revision, []byte("alive"))
 			return err
 		})
-		if err != nil && rt.Sleep(ctx, c.env.Settings.TTL/2) == nil && c.latest.Load() != nil {
-			c.latest.Load().lose(lock.ErrLost)
+		if err == nil || rt.Sleep(ctx, c.env.Settings.TTL/2) != nil || c.latest.Load() == nil {
+			continue
 		}
+		l := c.latest.Load()
+		if c.noDeadline { // the server ends the session before the client knows
+			_ = l.remove()
+			_ = rt.Sleep(ctx, c.env.Settings.TTL/4)
+		}
+		l.lose(lock.ErrLost)
 	}
 }
 
@@ -204,7 +227,8 @@ func (l *toyLease) grant(sent time.Duration) {
 	if c.sharedByThreads {
 		c.held[l.name] = l
 	}
-	if !c.renews || c.renewerDies && c.broken.Load() {
+	resting := c.renewerRests && c.failed.Load() > 0 && sent < time.Duration(c.failed.Load())+c.env.Settings.TTL
+	if !c.renews || resting || c.renewerDies && c.broken.Load() {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -240,6 +264,7 @@ func (l *toyLease) renew() bool {
 		l.lose(err)
 	default:
 		c.broken.Store(true)
+		c.failed.Store(int64(c.env.Runtime.Now()))
 	}
 	return !errors.Is(err, lock.ErrLost)
 }
@@ -290,10 +315,23 @@ func (l *toyLease) Release(ctx context.Context) error {
 		}
 		return c.env.Store.Delete(ctx, l.name, r.Revision)
 	}, false)
-	if err != nil && !errors.Is(err, lock.ErrLost) && c.hangsAfterError {
+	switch {
+	case err == nil || errors.Is(err, lock.ErrLost):
+	case c.hangsAfterError:
 		return c.env.Runtime.Sleep(ctx, time.Hour)
+	case c.cleansUpLate:
+		c.env.Runtime.Go(func() {
+			if c.env.Runtime.Sleep(context.Background(), c.env.Settings.TTL/2) == nil {
+				_ = c.latest.Load().remove()
+			}
+		})
 	}
 	return err
+}
+
+// remove deletes the lock's record, unless that belongs to another lease.
+func (l *toyLease) remove() error {
+	return l.ifOurs(func(ctx context.Context, r lock.Record) error { return l.c.env.Store.Delete(ctx, l.name, r.Revision) }, false)
 }
 
 // Reenter makes a request, so that a fault can hit it. The lock stays held until every lease is released.
@@ -312,7 +350,7 @@ func (l innerLease) Release(context.Context) error {
 	if !l.c.innerReleaseFrees {
 		return nil
 	}
-	return l.ifOurs(func(ctx context.Context, r lock.Record) error { return l.c.env.Store.Delete(ctx, l.name, r.Revision) }, false)
+	return l.remove()
 }
 
 type manualLease struct{ *toyLease }

@@ -131,6 +131,8 @@ const (
 	// StepRecover checks that the lock is available again, and StepReuse that the victim still works.
 	StepRecover Step = "recover"
 	StepReuse   Step = "reuse"
+	// StepEarlyReuse precedes StepReuse while the victim's session may still expire.
+	StepEarlyReuse Step = "early-reuse"
 )
 
 // ProbeFault names the fault of a probe.
@@ -236,7 +238,7 @@ type Profile struct {
 	// between its requests, or 0 if it sends none.
 	Renewed    bool     `json:"renewed,omitempty"`
 	RenewEvery Duration `json:"renew_every,omitzero"`
-	// Session reports that a client sends such requests even while it holds no lock. Its leases may then
+	// Session reports that a holder repeats only requests that an idle client sends too. Its leases then
 	// end with a session that is older than they are.
 	Session bool `json:"session,omitempty"`
 	// Permanent reports that the lock promises never to expire. Lease and Takeover are then the ttl.
