@@ -102,7 +102,7 @@ func (d *director) contend() *claim {
 	} else {
 		k = d.persist(d.start(contender, subjects.Options{}), d.expiry())
 	}
-	if d.probe.Reaction == scenario.Leaves && k.holding() {
+	if d.probe.Reaction != scenario.Stays && k.holding() {
 		if d.release(k); f != scenario.Turn {
 			d.sleep(from + d.period() - d.now()) // the message is late even if the lock was free
 		}
@@ -214,6 +214,9 @@ func (d *director) superseded(k *claim) bool {
 func (d *director) releaseStale(k, holder *claim) *claim {
 	d.finish(k)
 	d.expectLossSignal(k)
+	if holder == nil && d.probe.Reaction == scenario.Lookalike && d.releaseBesideLookalike(k) {
+		return nil
+	}
 	if holder == nil && d.probe.Reaction == scenario.Leaves {
 		d.step(scenario.StepRetry, nil)
 		if again := d.attempt(victim); again.holding() {
@@ -244,6 +247,29 @@ func (d *director) releaseStale(k, holder *claim) *claim {
 	d.challenge(observer, holder)
 	d.release(again)
 	return holder
+}
+
+// releaseBesideLookalike releases the stale lease k while another reader, or the victim itself, holds the
+// lock. It reports whether there was such a holder: a client may refuse a lock that it has not released.
+func (d *director) releaseBesideLookalike(k *claim) bool {
+	client := victim
+	if k.opts.Shared {
+		client = contender
+	} else if d.probe.Profile.SharedByThreads {
+		return false // both leases would be the same
+	}
+	d.sleep(d.settledAt() - d.now())
+	d.fillPermits()
+	d.step(scenario.StepRetry, nil)
+	next := d.start(client, subjects.Options{Try: true, Shared: k.opts.Shared})
+	defer d.release(next)
+	if !d.within(d.brief(), next.returned) || !next.holding() {
+		return false
+	}
+	d.step(scenario.StepLateRelease, k.beginRelease)
+	d.finish(k)
+	d.challenge(observer, next)
+	return true
 }
 
 // expectLossSignal waits until the victim knows that k's lease has ended. If the lock is not known to

@@ -495,6 +495,13 @@ func (d *director) playThreads() {
 func (d *director) playTwoLocks() {
 	other := d.obtain(d.startOn(victim, 1, subjects.Options{}))
 	k := d.acquire(victim)
+	if d.probe.Profile.Renewed {
+		d.sleep(d.expiry()) // both must be renewed
+		try := d.startOn(observer, 1, subjects.Options{Try: true})
+		d.finish(try)
+		d.release(try)
+		d.challenge(observer, k)
+	}
 	d.release(other)
 	d.release(d.obtain(d.startOn(victim, 1, subjects.Options{})))
 	d.challenge(observer, k)

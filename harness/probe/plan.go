@@ -176,6 +176,7 @@ func (e *engine) planStep(p stepPlan, runs []*harness.Result) {
 		add(scenario.Point{Step: p.step}, variant{fault: f})
 		if p.call == renewing && (f == scenario.Pause || f == scenario.Partition) {
 			add(scenario.Point{Step: p.step}, variant{f, scenario.Leaves})
+			add(scenario.Point{Step: p.step}, variant{f, scenario.Lookalike})
 		}
 	}
 	points, requests := e.points(p, runs)

@@ -118,6 +118,10 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 	}{
 		{toy{readThenRemove: true}, "release/late/two-holders", "release/2/delay-request"},
 		{toy{readThenRemove: true, noDeadline: true}, "release/late/two-holders", ""},
+		{toy{ownerIsClient: true}, "release/late/two-holders", ""},
+		{toy{ownerIsClient: true, noDeadline: true}, "release/late/two-holders", ""},
+		{toy{renews: true, renewsLatestOnly: true}, "two-locks/no-fault/lease-lost", "two-locks"},
+		{toy{renews: true, noDeadline: true, renewsLatestOnly: true}, "two-locks/no-fault/two-holders", "two-locks"},
 		{toy{releaseNothing: true}, "turn/no-fault/not-freed", "turn"},
 		{toy{leaseFromFirstTry: true}, "lock/any/expired-grant", ""},
 		{toy{renews: true, noDeadline: true, signals: true, renewalRecreates: true}, "renewal/any/never-told", ""},

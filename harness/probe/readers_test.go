@@ -16,6 +16,7 @@ import (
 // rwToy is a read-write lock whose record lists its holders. Its zero value is correct.
 type rwToy struct {
 	countsReaders bool // a reader's release removes any reader, and so is not idempotent
+	releasesOnce  bool // a release that fails is not tried again, which is no bug by itself
 	leaksReader   bool // after a failed acquire, the client takes itself for a reader, and lets more readers in
 }
 
@@ -99,7 +100,7 @@ func (l rwLease) Release(ctx context.Context) error {
 		return slices.Delete(holders, i, i+1), nil
 	}
 	err := l.rw.change(ctx, l.name, remove)
-	if err != nil && !errors.Is(err, lock.ErrLost) {
+	if err != nil && !errors.Is(err, lock.ErrLost) && !l.rw.releasesOnce {
 		return l.rw.change(ctx, l.name, remove)
 	}
 	return err
@@ -109,7 +110,8 @@ func TestReadWriteLocks(t *testing.T) {
 	for toy, want := range map[rwToy]string{
 		{}:                    "",
 		{countsReaders: true}: "release/interrupted/two-holders",
-		{leaksReader: true}:   "reuse/any/two-holders",
+		{countsReaders: true, releasesOnce: true}: "release/late/two-holders",
+		{leaksReader: true}:                       "reuse/any/two-holders",
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()

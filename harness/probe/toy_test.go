@@ -41,6 +41,8 @@ type toy struct {
 	failsSometimes     bool
 	giveUpAfterError   bool // the client never works again
 	cleansUpLate       bool // half a lease after a failed release, the client removes its latest lease
+	ownerIsClient      bool // all leases of a client write the same value
+	renewsLatestOnly   bool // of the leases of a client
 	renewerRests       bool // a lease that begins soon after a failed renewal is not renewed
 	// Set-up errors:
 	unreachable bool
@@ -51,7 +53,7 @@ func (t toy) subject() subjects.Subject {
 	return subjects.Subject{
 		Name: "toy", Raw: true, BucketTTL: true, Reentrant: t.reentrant,
 		New: func(env subjects.Env) (subjects.Locker, error) {
-			c := &toyClient{toy: t, env: env, held: map[string]*toyLease{}}
+			c := &toyClient{toy: t, env: env, id: fmt.Append(nil, env.Runtime.Uint64()), held: map[string]*toyLease{}}
 			if t.session {
 				env.Runtime.Go(c.keepSession)
 			}
@@ -66,6 +68,7 @@ func (t toy) subject() subjects.Subject {
 type toyClient struct {
 	toy
 	env    subjects.Env
+	id     []byte
 	broken atomic.Bool
 	calls  atomic.Int32
 	held   map[string]*toyLease // only with sharedByThreads
@@ -136,6 +139,9 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 	rt := c.env.Runtime
 	l := &toyLease{c: c, name: name, value: fmt.Append(nil, rt.Uint64()), stop: func() {}}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
+	if c.ownerIsClient {
+		l.value = c.id
+	}
 	if first := c.held[name]; first != nil {
 		l.until, l.value = first.until, first.value
 		return l, nil
@@ -253,6 +259,9 @@ func (l *toyLease) extend(sent time.Duration) {
 // renew reports whether the lease may still be held.
 func (l *toyLease) renew() bool {
 	c, sent := l.c, l.c.env.Runtime.Now()
+	if latest := c.latest.Load(); c.renewsLatestOnly && latest != l && latest.lost.Err() == nil {
+		return true
+	}
 	err := l.ifOurs(func(ctx context.Context, r lock.Record) error {
 		_, err := c.env.Store.CompareAndSwap(ctx, l.name, r.Revision, l.value)
 		return err

@@ -76,8 +76,8 @@ const (
 	// ScriptDowngrade downgrades while a writer waits, and ScriptReenter acquires a held lock again.
 	ScriptDowngrade Script = "downgrade"
 	ScriptReenter   Script = "reenter"
-	// ScriptThreads contends for one lock from two threads of a client. ScriptTwoLocks holds one lock
-	// while it acquires and releases another.
+	// ScriptThreads contends for one lock from two threads of a client. ScriptTwoLocks holds two locks
+	// for longer than a lease, and then one while it releases and acquires the other.
 	ScriptThreads  Script = "threads"
 	ScriptTwoLocks Script = "two-locks"
 	// ScriptClose closes a client that holds one lock and waits for another.
@@ -198,6 +198,9 @@ const (
 	// Leaves means that the contender has come and gone by then. The victim acquires again before it
 	// releases.
 	Leaves Reaction = "leaves"
+	// Lookalike is like Leaves, but the victim releases while the lock has a lease that resembles its
+	// stale one: another reader's, or its own next one.
+	Lookalike Reaction = "lookalike"
 	// Overlaps means that the victim makes its next call while the request is in flight.
 	Overlaps Reaction = "overlaps"
 )
@@ -313,7 +316,7 @@ func (s Scenario) validateProbe() error {
 		return fmt.Errorf("probe: there is no fault %q at request %d", p.Fault, p.Point.Index)
 	case p.Point.Index < 0 || p.Point.Index > 0 && p.Point.Nth < 1:
 		return errors.New("probe: index and nth of a request count from 1")
-	case p.Reaction != Stays && p.Reaction != Leaves && p.Reaction != Overlaps:
+	case p.Reaction != Stays && p.Reaction != Leaves && p.Reaction != Lookalike && p.Reaction != Overlaps:
 		return fmt.Errorf("probe: unknown reaction %q", p.Reaction)
 	case min(m.Lease, m.Takeover, m.RenewEvery, m.PollEvery, m.HandOff) < 0 ||
 		max(m.Lease, m.Takeover, m.RenewEvery, m.PollEvery, m.HandOff).D() > maxDuration:
