@@ -364,7 +364,7 @@ func (d *director) attempt(client int) *claim {
 func (d *director) challenge(client int, holder *claim) {
 	d.release(d.attempt(client))
 	if holder != nil && d.outlived(holder) && !d.halted() && !d.disturbed(holder.client) {
-		d.doubt = fmt.Sprintf("the lease of the %s ended too soon to test it; the host may be overloaded", scenario.RoleName(holder.client))
+		d.doubt = fmt.Sprintf("the lease of the %s ended too soon to test it; a try or a canceled acquire may block, or the host is overloaded", scenario.RoleName(holder.client))
 	}
 }
 
