@@ -218,6 +218,8 @@ var cases = []bug{
 		others: map[string]string{
 			"reuse/any/lease-lost": redissonRenewsReleased, "lock/clock/lease-lost": redissonRenewsReleased,
 			"reentry/late/stuck": redissonCountsTwice, "reentry/interrupted/stuck": redissonCountsTwice,
+			"downgrade/interrupted/stuck": "Real. After a BUSY reply the client sends the read lock's script three more times. " +
+				"Each succeeds, but the call throws the first error, and the watchdog keeps the read lock.",
 		},
 		first: "at 975322ea, on an overloaded host, the probe `downgrade` saw the lock lost without a fault, but was undecided because of the load. Only probes of the downgrade were run.",
 	},
