@@ -239,10 +239,10 @@ func (p *probeView) profileFacts() []fact {
 		lease = "was not seen to expire"
 	case m.Lease.D() < p.Scenario.TTL.D()/10:
 		lease = "ends with the holder's process"
-	case m.Renewed && m.RenewEvery > 0:
-		lease += ", renewed every " + show(m.RenewEvery)
 	case m.Session:
 		lease += ", kept by the client's session"
+	case m.Renewed && m.RenewEvery > 0:
+		lease += ", renewed every " + show(m.RenewEvery)
 	case m.Renewed:
 		lease += ", kept without requests"
 	default:
