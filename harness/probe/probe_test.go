@@ -174,6 +174,26 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 	}
 }
 
+// Without a deadline, the end of a session can explain an overlap. That must not hide these bugs.
+func TestSessionExcusesOnlyItsOwnExpiry(t *testing.T) {
+	for _, c := range []struct {
+		toy       toy
+		id, probe string
+	}{
+		{toy{sessionEndsUnseen: true}, "renewal/any/never-told", "acquire/1/partition"},
+		{toy{renewerDies: true}, "reuse/any/two-holders", "hold/0/partition"},
+		{toy{ownerIsClient: true}, "release/late/two-holders", "hold/0/partition/lookalike"},
+	} {
+		c.toy.session, c.toy.renews, c.toy.noDeadline, c.toy.signals = true, true, true, true
+		subject := c.toy.subject()
+		subject.LossSignal = true
+		s := run(t, subject, watchable, probe.Config{Only: []string{c.probe}})
+		if got := ids(s, false); !s.Profile.Session || !slices.Contains(got, c.id) {
+			t.Errorf("%s: session %t, violations %q, want %s", c.probe, s.Profile.Session, got, c.id)
+		}
+	}
+}
+
 // The release is also late after a clock fault, which is then not the cause.
 func TestOneBugIsOneFinding(t *testing.T) {
 	s := run(t, toy{releaseAnyLease: true}.subject(), watchable, probe.Config{})

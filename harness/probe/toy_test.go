@@ -41,6 +41,7 @@ type toy struct {
 	failsSometimes     bool
 	giveUpAfterError   bool // the client never works again
 	cleansUpLate       bool // half a lease after a failed release, the client removes its latest lease
+	sessionEndsUnseen  bool // with session and noDeadline: its end gives no loss signal
 	ownerIsClient      bool // all leases of a client write the same value
 	renewsLatestOnly   bool // of the leases of a client
 	renewerRests       bool // a lease that begins soon after a failed renewal is not renewed
@@ -124,6 +125,11 @@ func (c *toyClient) keepSession() {
 			continue
 		}
 		l := c.latest.Load()
+		if c.sessionEndsUnseen {
+			l.stop()
+			_ = l.remove()
+			continue
+		}
 		if c.noDeadline { // the server ends the session before the client knows
 			_ = l.remove()
 			_ = rt.Sleep(ctx, c.env.Settings.TTL/4)
