@@ -257,7 +257,7 @@ func (r *Runtime) WithTimeoutCause(ctx context.Context, d time.Duration, cause e
 	n := r.node
 	t := &timeout{Context: ctx, parent: ctx, cause: cause, node: n}
 	if r.incarnation == n.incarnation {
-		t.alarm = n.AtLocal(n.clock.now(n.w.now)+d, t.due)
+		t.alarm = n.setAlarm(n.clock.now(n.w.now)+d, nil, t)
 	}
 	return t, t.stop
 }

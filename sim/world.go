@@ -335,6 +335,9 @@ func (w *World) deliver(ev *event) {
 		ev.node.link.deliver(ev)
 	case evAlarm:
 		f := ev.f
+		if ev.timeout != nil {
+			f = ev.timeout.due
+		}
 		w.dropTimer(ev)
 		w.observe(f)
 	case evObserve, evConn:
