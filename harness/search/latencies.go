@@ -20,6 +20,12 @@ type Latencies struct {
 // LatenciesOf returns the durations of one run.
 func LatenciesOf(c *linearizability.Coverage) Latencies {
 	var l Latencies
+	l.add(c)
+	return l
+}
+
+// add adds the durations of one run.
+func (l *Latencies) add(c *linearizability.Coverage) {
 	for _, one := range []struct {
 		to   *Histogram
 		from []time.Duration
@@ -28,7 +34,6 @@ func LatenciesOf(c *linearizability.Coverage) Latencies {
 			one.to.add(d)
 		}
 	}
-	return l
 }
 
 // merge adds the durations of other runs.

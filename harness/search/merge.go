@@ -37,8 +37,7 @@ func (p *tally) add(n int, r *harness.Result) {
 	}
 	p.properties = mergeProperties(p.properties, propertyResults(n, r.Verdict.Properties))
 	p.coverage.Add(withoutDurations(r.Coverage))
-	latencies := LatenciesOf(&r.Coverage)
-	p.latencies.merge(&latencies)
+	p.latencies.add(&r.Coverage)
 	addCounters(&p.counters, r.Counters)
 	switch r.Verdict.Verdict {
 	case linearizability.Violation:
