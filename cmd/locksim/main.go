@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -39,6 +40,8 @@ func (e exitError) Error() string { return fmt.Sprintf("exit code %d", e.code) }
 func init() { cobra.EnableCommandSorting = false }
 
 func main() {
+	// A dependency links in the heap profiler, which then samples allocations that nobody looks at.
+	runtime.MemProfileRate = 0
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
