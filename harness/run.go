@@ -193,7 +193,7 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 		}
 	}
 	if p.FairAfter > 0 && late {
-		p.FairAfter = 0
+		p.FairAfter, p.FairPerClient = 0, false
 		skip(linearizability.Fairness, "in this world a waiter may be passed because it learns late of a free lock")
 	}
 	if p.TasksEnd > 0 && r.external() {

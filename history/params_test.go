@@ -14,7 +14,7 @@ import (
 
 const fullParams = `TTL=1 MaxClockDriftPPM=2 HealAt=3 End=4 LivenessTTLs=5 RoundTrip=6 PollEvery=7 NoticeSlack=8 Clients=9 Lateness=10
 	StoreContractBroken Holders=1 ShortestLease=11 ShortestBelief=12 Release=held NoRetake EndIsFinal LossNotice Tokens KeepsTrying
-	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 RenewalOff FencedOnly Acquire=17 Renew=18 Requests.Release=19
+	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 FairPerClient RenewalOff FencedOnly Acquire=17 Renew=18 Requests.Release=19
 	Wait=20 Contention=21 HandOff=22 Exact TasksEnd=23;
 	paused c1 1-2; paused c2 3-4; disturbed c3 5-6; disturbed c-1 7-8; stall c-1 9-10; stall c-1 11-12`
 
@@ -134,6 +134,7 @@ func TestValidateParams(t *testing.T) {
 	}
 	checkRange(t, "LivenessTTLs=2 TTL=#", 0, 1<<59, check)
 	checkRange(t, "FencedOnly ShortestLease=#", 1, 1<<60, check)
+	checkRange(t, "FairPerClient FairAfter=#", 1, 1<<60, check)
 	checkRange(t, "FencedOnly Tokens Holders=#", 0, 1, check)
 	checkRange(t, "paused c0 0-0; paused c# 1-2", 0, 1<<20-1, check)
 	checkRange(t, "disturbed c0 0-0; disturbed c# 1-2", -1, 1<<20-1, check)
@@ -162,6 +163,7 @@ func TestPromisesString(t *testing.T) {
 		"GrantsFree RenewalOff Exact":                  and + "a free lock is not refused, leases without renewal, exact answers about leases",
 		"CallLimit=1 RenewEvery=1":                     and + "calls that return within 1ns, a renewal every 1ns",
 		"WaitGrants=1 FairAfter=1":                     and + "at most 1 grant to others while one waits, no waiter overtaken by one that arrived 1ns later",
+		"FairAfter=1 FairPerClient":                    and + "no waiter overtaken by one that arrived 1ns later, one place in that order per client",
 		"HandOff=1 TasksEnd=1":                         and + "hand-off to a waiter within 1ns, no leaked task 1ns after a close",
 		"Acquire=1 Wait=2":                             and + "request budgets: acquire 1, renew 0, release 0, wait 2, contention 0",
 	} {

@@ -71,6 +71,11 @@ type Promises struct {
 	// FairAfter promises that an undisturbed waiter is not overtaken by an acquire that began at
 	// least this much later. 0 means no fairness.
 	FairAfter time.Duration
+	// FairPerClient weakens FairAfter, which it requires, for a lock that queues the blocking
+	// acquires of each client locally. An acquire takes its place among other clients only once
+	// the client's earlier blocking acquires of that lock have returned, and the exclusive leases
+	// granted to them have ended. It is still not overtaken by its own client.
+	FairPerClient bool
 	// RenewalOff promises that a lease can be acquired without automatic renewal, and then
 	// expires by its holder's clock. Without it, the workload lets no lease expire.
 	RenewalOff bool
@@ -169,6 +174,9 @@ func (p *Promises) Validate() error {
 	if p.FencedOnly && p.Holders > 1 {
 		return errors.New("promises: fenced_only needs a lock with one holder")
 	}
+	if p.FairPerClient && p.FairAfter == 0 {
+		return errors.New("promises: fair_per_client needs fair_after")
+	}
 	if p.Release > ReleaseProvesHeld {
 		return fmt.Errorf("promises: unknown release proof %d", uint8(p.Release))
 	}
@@ -191,6 +199,7 @@ type promisesJSON struct {
 	RenewEvery     duration     `json:"renew_every,omitzero"`
 	WaitGrants     int          `json:"wait_grants,omitempty"`
 	FairAfter      duration     `json:"fair_after,omitzero"`
+	FairPerClient  bool         `json:"fair_per_client,omitempty"`
 	RenewalOff     bool         `json:"renewal_off,omitempty"`
 	FencedOnly     bool         `json:"fenced_only,omitempty"`
 	Requests       *budgetJSON  `json:"requests,omitempty"`
@@ -215,6 +224,7 @@ func (p Promises) toJSON() *promisesJSON {
 		KeepsTrying: p.KeepsTrying, GrantsFree: p.GrantsFree, CallLimit: duration(p.CallLimit),
 		RenewEvery: duration(p.RenewEvery), WaitGrants: p.WaitGrants, RenewalOff: p.RenewalOff, FencedOnly: p.FencedOnly,
 		FairAfter: duration(p.FairAfter), HandOff: duration(p.HandOff), TasksEnd: duration(p.TasksEnd), Exact: p.Exact,
+		FairPerClient: p.FairPerClient,
 	}
 	if p.Requests != (RequestBudget{}) {
 		b := budgetJSON(p.Requests)
@@ -230,6 +240,7 @@ func (j *promisesJSON) promises() Promises {
 		KeepsTrying: j.KeepsTrying, GrantsFree: j.GrantsFree, CallLimit: time.Duration(j.CallLimit),
 		RenewEvery: time.Duration(j.RenewEvery), WaitGrants: j.WaitGrants, RenewalOff: j.RenewalOff, FencedOnly: j.FencedOnly,
 		FairAfter: time.Duration(j.FairAfter), HandOff: time.Duration(j.HandOff), TasksEnd: time.Duration(j.TasksEnd), Exact: j.Exact,
+		FairPerClient: j.FairPerClient,
 	}
 	if j.Requests != nil {
 		p.Requests = RequestBudget(*j.Requests)
@@ -296,6 +307,7 @@ func (p Promises) String() string {
 	add(p.RenewEvery > 0, "a renewal every %s", humanize.Time(int64(p.RenewEvery)))
 	add(p.WaitGrants > 0, "at most %s to others while one waits", humanize.Counted(p.WaitGrants, "grant"))
 	add(p.FairAfter > 0, "no waiter overtaken by one that arrived %s later", humanize.Time(int64(p.FairAfter)))
+	add(p.FairPerClient, "one place in that order per client")
 	add(p.HandOff > 0, "hand-off to a waiter within %s", humanize.Time(int64(p.HandOff)))
 	add(p.Exact, "exact answers about leases")
 	add(p.TasksEnd > 0, "no leaked task %s after a close", humanize.Time(int64(p.TasksEnd)))

@@ -89,6 +89,9 @@ func (x *index) grantsToOthers(e *history.Event, from, to int64, limit int) int 
 //	c0  |==== holds ====|
 //	c1     |------waits------------------ - -
 //	c2     FairAfter      |-acquire-|====        wrong
+//
+// With FairPerClient, other clients may overtake a wait until it is first in its client's local
+// queue, but later acquires of the same client never may.
 func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 	x := &c.index
 	after := int64(p.Promises.FairAfter)
@@ -96,25 +99,39 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		return Property{Verdict: NotApplicable, Detail: "not promised: waiters may be granted a lock in any order"}
 	}
 	disturbances := x.disturbances(p)
+	var local map[int32]localWait
+	if p.Promises.FairPerClient {
+		local = x.localWaits(after)
+	}
 	checked, count := 0, 0
 	property := Property{}
 	for k, e := range x.waits {
+		w, queued := local[k.at]
+		if !queued {
+			w.first = e.At
+		}
 		until := x.waitEnd(k)
-		if until <= e.At+after {
+		long := until > w.first+after
+		followed := len(w.behind) > 0 && x.h[w.behind[0].at].At < until
+		if !long && !followed {
 			continue
 		}
-		why := x.unmeasured(k)
-		switch {
-		case x.damagedDuring(e.Lock, e.At, until):
-			why = exemptTampered
-		case !undisturbed(disturbances, int32(e.Client), e.At, until) || countDisturbed(disturbances, e.At, until) > 1:
-			why = exemptDisturbed
+		// Other clients are checked from w.first on, and the client's own acquires from the invoke on.
+		from := e.At
+		if long {
+			from = w.first
 		}
-		if !x.tally.count(why) {
+		if !x.tally.count(x.orderExemption(disturbances, k, from)) {
 			continue
 		}
 		checked++
-		g := x.overtakenBy(e, e.At+after, x.waitsBefore(k))
+		var g *grant
+		if long {
+			g = x.overtakenBy(e, w.first+after, x.waitsBefore(k))
+		}
+		if g == nil && followed && x.orderExemption(disturbances, k, e.At) == notExempt {
+			g = x.overtakenLocally(e, w.behind, x.waitsBefore(k))
+		}
 		if g == nil {
 			continue
 		}
@@ -136,6 +153,18 @@ func (c *Checker) fairness(_ context.Context, p *history.Params) Property {
 		property.Detail += fmt.Sprintf(" (the longest of %d)", count)
 	}
 	return property
+}
+
+// orderExemption returns why a wait may have lost its place in the order at or after from.
+func (x *index) orderExemption(disturbances []history.Interval, k *call, from int64) exemption {
+	e, until := &x.h[k.at], x.waitEnd(k)
+	switch {
+	case x.damagedDuring(e.Lock, from, until):
+		return exemptTampered
+	case !undisturbed(disturbances, int32(e.Client), from, until) || countDisturbed(disturbances, from, until) > 1:
+		return exemptDisturbed
+	}
+	return x.unmeasured(k)
 }
 
 // overtakenBy returns a grant of e's lock whose blocking acquire was invoked at or after from and

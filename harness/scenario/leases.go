@@ -128,6 +128,7 @@ func commonPromises(a, b history.Promises) history.Promises {
 	a.RenewEvery = time.Duration(bound(int64(a.RenewEvery), int64(b.RenewEvery)))
 	a.HandOff = time.Duration(bound(int64(a.HandOff), int64(b.HandOff)))
 	a.FairAfter = time.Duration(bound(int64(a.FairAfter), int64(b.FairAfter)))
+	a.FairPerClient = a.FairAfter > 0 && (a.FairPerClient || b.FairPerClient)
 	a.TasksEnd = time.Duration(bound(int64(a.TasksEnd), int64(b.TasksEnd)))
 	a.WaitGrants = count(a.WaitGrants, b.WaitGrants)
 	a.Requests.Acquire = count(a.Requests.Acquire, b.Requests.Acquire)

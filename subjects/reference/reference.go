@@ -50,7 +50,7 @@ func sessionPromises(s subjects.Settings) history.Promises {
 	p.ShortestLease = s.TTL/2 - margin
 	p.ShortestBelief = p.ShortestLease - margin
 	p.Requests = history.RequestBudget{}
-	p.FairAfter = 0 // the first client to notice an expired session may jump the queue
+	p.FairAfter, p.FairPerClient = 0, false // the first client to notice an expired session may jump the queue
 	p.Exact = false // a session renewal may still be in flight after a definite error
 	return p
 }
@@ -70,7 +70,7 @@ func referencePromises(s subjects.Settings) history.Promises {
 	// Time for crashed waiters ahead in the queue, one poll, and one conflicting request.
 	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout
 	// A client that has waited for half a ttl has a queue entry.
-	p.FairAfter = s.TTL
+	p.FairAfter, p.FairPerClient = s.TTL, true
 	p.LossNotice, p.Tokens, p.KeepsTrying, p.GrantsFree, p.RenewalOff = true, true, true, true, true
 	p.TasksEnd = time.Millisecond
 	p.Exact = true

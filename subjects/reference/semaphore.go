@@ -26,7 +26,7 @@ func Semaphore() subjects.Subject {
 func semaphorePromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
 	p.Holders, p.Tokens, p.Exact = semaphoreHolders, false, false
-	p.HandOff, p.FairAfter, p.Requests = 0, 0, history.RequestBudget{}
+	p.HandOff, p.FairAfter, p.FairPerClient, p.Requests = 0, 0, false, history.RequestBudget{}
 	// A permit may be renewed while AcquireAny is still withdrawing from the others, and that
 	// renewal is not recorded.
 	p.RenewEvery *= 2
