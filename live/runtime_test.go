@@ -140,7 +140,7 @@ func TestKillLetsLeaseExpire(t *testing.T) {
 		start := func(name string) (*lock.Client, *Runtime, *Store) {
 			r := NewRuntime(clock)
 			s := NewStore(server, NewStoreFaults(name, seeded()))
-			client, err := lock.New(s, r, lock.Config{Owner: name, TTL: 10 * time.Second})
+			client, err := lock.New(s, lock.Config{Runtime: r, Owner: name, TTL: 10 * time.Second})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -161,7 +161,7 @@ func TestAcquireRetriesIfReplyComesAfterExpiry(t *testing.T) {
 		cfg.TTL, cfg.RequestTimeout = time.Second, time.Second
 		c := newClient(t, s, cfg)
 		s.once(slow, "cas") // one second, of which the lease is 0.99
-		l := mustAcquire(t, c, "k", lock.ManualRenewal())
+		l := mustAcquire(t, c, "k", lock.WithManualRenewal())
 		if !l.Valid() {
 			t.Error("granted a lease that is over")
 		}
@@ -251,7 +251,7 @@ func TestAcquireReadsFirstAfterRecordChanged(t *testing.T) {
 				who := turn % 2
 				time.Sleep(time.Minute) // so that the lock does not count as contended
 				stores[who].takeCalls()
-				l := mustAcquire(t, clients[who], "k", lock.ManualRenewal())
+				l := mustAcquire(t, clients[who], "k", lock.WithManualRenewal())
 				if calls := stores[who].takeCalls(); turn >= 4 && !slices.Equal(calls, []string{"get", "cas"}) {
 					t.Errorf("%s, turn %d: %v", name, turn, calls)
 				}
@@ -260,7 +260,7 @@ func TestAcquireReadsFirstAfterRecordChanged(t *testing.T) {
 			time.Sleep(time.Minute)
 			for turn := range 3 {
 				stores[1].takeCalls()
-				l := mustAcquire(t, clients[1], "k", lock.ManualRenewal())
+				l := mustAcquire(t, clients[1], "k", lock.WithManualRenewal())
 				if calls := stores[1].takeCalls(); turn == 2 && !slices.Equal(calls, []string{"cas"}) {
 					t.Errorf("%s, alone: %v", name, calls)
 				}

@@ -8,9 +8,9 @@ import (
 )
 
 func BenchmarkAcquireReleaseUncontended(b *testing.B) {
-	for name, options := range map[string][]lock.AcquireOption{"heartbeat": nil, "manual renewal": {lock.ManualRenewal()}} {
+	for name, options := range map[string][]lock.Option{"heartbeat": nil, "manual renewal": {lock.WithManualRenewal()}} {
 		b.Run(name, func(b *testing.B) {
-			c, err := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+			c, err := lock.New(memory.New(), lock.Config{})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -29,11 +29,11 @@ func BenchmarkAcquireReleaseUncontended(b *testing.B) {
 }
 
 func BenchmarkRenew(b *testing.B) {
-	c, err := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	c, err := lock.New(memory.New(), lock.Config{})
 	if err != nil {
 		b.Fatal(err)
 	}
-	l, err := c.Acquire(b.Context(), "k", lock.ManualRenewal())
+	l, err := c.Acquire(b.Context(), "k", lock.WithManualRenewal())
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -112,7 +112,7 @@ func TestClientHoldsNoMutexOverStoreOrRuntimeCall(t *testing.T) {
 					for range 5 {
 						all.Go(func() {
 							for range 4 {
-								l, err := c.Acquire(context.Background(), "k", lock.WaitLimit(time.Minute))
+								l, err := c.Acquire(context.Background(), "k", lock.WithWaitLimit(time.Minute))
 								if err != nil {
 									continue
 								}
@@ -153,11 +153,11 @@ func TestClientUntracksFinishedWork(t *testing.T) {
 				a.store.set(nil)
 			case 2: // abandoned
 				a.store.once(loseReply, "cas")
-				if _, err := a.Acquire(t.Context(), name, lock.WaitLimit(time.Second)); err == nil {
+				if _, err := a.Acquire(t.Context(), name, lock.WithWaitLimit(time.Second)); err == nil {
 					t.Fatal("granted")
 				}
 			case 3: // lost, and released anyway
-				l := mustAcquire(t, a.Client, name, lock.ManualRenewal())
+				l := mustAcquire(t, a.Client, name, lock.WithManualRenewal())
 				<-l.Context().Done()
 				mustRelease(t, l)
 			}
@@ -177,7 +177,7 @@ func TestClientLeaksNoTasks(t *testing.T) {
 			}
 		},
 		"acquire with a limit": func(t *testing.T, c *lock.Client, _ *testStore) {
-			mustRelease(t, mustAcquire(t, c, "k", lock.WaitLimit(time.Hour)))
+			mustRelease(t, mustAcquire(t, c, "k", lock.WithWaitLimit(time.Hour)))
 		},
 		"acquire that waits": func(t *testing.T, c *lock.Client, s *testStore) {
 			holder := newTestClient(t, s.Store, "holder")
@@ -190,14 +190,14 @@ func TestClientLeaksNoTasks(t *testing.T) {
 		},
 		"limit reached": func(t *testing.T, c *lock.Client, s *testStore) {
 			l := mustAcquire(t, newTestClient(t, s.Store, "holder").Client, "k")
-			if _, err := c.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrHeld) {
+			if _, err := c.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrHeld) {
 				t.Error(err)
 			}
 			mustRelease(t, l)
 		},
 		"abandoned": func(t *testing.T, c *lock.Client, s *testStore) {
 			s.once(loseReply, "cas")
-			if _, err := c.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+			if _, err := c.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 				t.Error(err)
 			}
 			time.Sleep(5 * time.Second)
@@ -210,7 +210,7 @@ func TestClientLeaksNoTasks(t *testing.T) {
 				}
 				return unavailable
 			})
-			if _, err := c.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+			if _, err := c.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 				t.Error(err)
 			}
 			if err := c.Close(t.Context()); err != nil {
@@ -260,7 +260,7 @@ func TestClientUntracksLostLeasesAndRollbacks(t *testing.T) {
 		}
 		a.store.always(loseRequest)
 		for range 5 {
-			if _, err := a.Acquire(t.Context(), "other", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+			if _, err := a.Acquire(t.Context(), "other", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 				t.Fatal(err)
 			}
 			time.Sleep(2 * ttl) // its rollback has ended
@@ -297,7 +297,7 @@ func TestClientUnregistersFromCallerContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := countingContext{t.Context(), make(chan struct{}), new(atomic.Int64)}
 		a := newTestClient(t, memory.New(), "a")
-		l, err := a.Acquire(ctx, "k", lock.WaitLimit(time.Minute))
+		l, err := a.Acquire(ctx, "k", lock.WithWaitLimit(time.Minute))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -331,7 +331,7 @@ func TestClientUnregistersFromContextOfAdoptAndAcquireAny(t *testing.T) {
 		if _, err := p[1].Adopt(ctx, h); err != nil {
 			t.Error(err)
 		}
-		if _, err := p[1].AcquireAny(ctx, []string{"k"}, lock.WaitLimit(1)); !errors.Is(err, lock.ErrWaitLimit) {
+		if _, err := p[1].AcquireAny(ctx, []string{"k"}, lock.WithWaitLimit(1)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Error(err)
 		}
 		if n := ctx.registered.Load(); n != 0 {
@@ -447,16 +447,16 @@ func TestConfigValidation(t *testing.T) {
 		{lock.Config{MaxClockDriftPPM: -1}, "lock: MaxClockDriftPPM -1 must be between 0 and 500000"},
 		{lock.Config{MaxClockDriftPPM: 500_001}, "lock: MaxClockDriftPPM 500001 must be between 0 and 500000"},
 	} {
-		if _, err := lock.New(memory.New(), lock.SystemRuntime{}, c.cfg); fmtErr(err) != c.want {
+		if _, err := lock.New(memory.New(), c.cfg); fmtErr(err) != c.want {
 			t.Errorf("got  %v\nwant %s", err, c.want)
 		}
 	}
 	for _, cfg := range []lock.Config{{}, {TTL: time.Millisecond}, {TTL: year}, {TTL: year - time.Second, LockDelay: time.Second}, {MaxClockDriftPPM: 500_000}} {
-		if _, err := lock.New(memory.New(), lock.SystemRuntime{}, cfg); err != nil {
+		if _, err := lock.New(memory.New(), cfg); err != nil {
 			t.Errorf("%+v: %v", cfg, err)
 		}
 	}
-	if _, err := lock.New(nil, lock.SystemRuntime{}, lock.Config{}); err == nil {
+	if _, err := lock.New(nil, lock.Config{}); err == nil {
 		t.Error("no store")
 	}
 	if _, err := lock.New(memory.New(), nil, lock.Config{}); err == nil {
@@ -504,7 +504,7 @@ func TestListOmitsSessions(t *testing.T) {
 func TestListReturnsStoreError(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	c, err := lock.New(memory.New(), lock.SystemRuntime{}, config("a"))
+	c, err := lock.New(memory.New(), config("a"))
 	if err != nil {
 		t.Fatal(err)
 	}

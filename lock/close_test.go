@@ -65,7 +65,7 @@ func TestCloseCancelsPendingAcquires(t *testing.T) {
 					b := newClient(t, s, config("b"))
 					mustAcquire(t, a.Client, "k")
 					s.always(e)
-					pending := startAcquire(t.Context(), b, "k", lock.WaitLimit(time.Hour))
+					pending := startAcquire(t.Context(), b, "k", lock.WithWaitLimit(time.Hour))
 					time.Sleep(4 * time.Second)
 					began := fakeNow()
 					if err := b.Close(t.Context()); err != nil {
@@ -140,7 +140,7 @@ func TestCloseOnUnresponsiveStoreHonorsContext(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		mustAcquire(t, a.Client, "k")
 		a.store.always(loseRequest)
-		pending := startAcquire(t.Context(), a.Client, "other", lock.WaitLimit(time.Second))
+		pending := startAcquire(t.Context(), a.Client, "other", lock.WithWaitLimit(time.Second))
 		pending.wait(t) // its rollback continues in the background
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
@@ -533,7 +533,7 @@ func TestCloseWaitsForAllBackgroundTasks(t *testing.T) {
 			return unavailable
 		})
 		for i := range 3 {
-			if _, err := c.Acquire(t.Context(), fmt.Sprint("k", i), lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+			if _, err := c.Acquire(t.Context(), fmt.Sprint("k", i), lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 				t.Fatal(err)
 			}
 		}
@@ -558,7 +558,7 @@ func TestCloseReturnsWhenBackgroundTasksEnd(t *testing.T) {
 			}
 			return loseRequest
 		})
-		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+		if _, err := a.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Fatal(err)
 		}
 		mustAcquire(t, b.Client, "k") // a's write can no longer be applied

@@ -2,44 +2,33 @@ package lock
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sort"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// encode returns the record as one line of JSON, readable by an operator. It does
-// not use encoding/json because encoding dominates the cost of a renewal.
-func (s *state) encode() []byte {
-	b := make([]byte, 0, 160+100*len(s.queue)+len(s.data)*4/3)
+// encode returns the record as one line of JSON. It does not use encoding/json, which
+// would dominate the cost of a renewal.
+func (s state) encode() []byte {
+	b := make([]byte, 0, 64+112*len(s.entries)+len(s.data)*4/3)
 	b = append(b, `{"v":`...)
 	b = strconv.AppendInt(b, formatVersion, 10)
 	b = append(b, `,"token":`...)
 	b = strconv.AppendUint(b, s.token, 10)
-	if len(s.holders) > 0 {
+	if s.held > 0 {
 		b = append(b, `,"mode":"`...)
-		b = append(b, s.mode...)
-		b = append(b, `","holders":[`...)
-		for i, h := range s.holders {
-			b = append(appendHolder(b, i, h), '}')
-		}
-		b = append(b, ']')
+		b = append(b, s.entries[0].mode...)
+		b = appendEntries(append(b, `","holders":`...), s.holders(), false)
 	}
-	if len(s.queue) > 0 {
-		b = append(b, `,"queue":[`...)
-		for i, w := range s.queue {
-			b = append(appendHolder(b, i, w.holder), `,"ticket":`...)
-			b = strconv.AppendUint(b, w.ticket, 10)
-			if w.mode == Shared {
-				b = append(b, `,"mode":"shared"`...)
-			}
-			b = append(b, '}')
-		}
-		b = append(b, ']')
+	if s.held < len(s.entries) {
+		b = appendEntries(append(b, `,"queue":`...), s.queue(), true)
 	}
 	if len(s.data) > 0 {
 		b = append(b, `,"data":"`...)
@@ -54,33 +43,28 @@ func (s *state) encode() []byte {
 	return append(b, '}')
 }
 
-// appendHolder appends element i of an array, without the closing brace.
-func appendHolder(b []byte, i int, h holder) []byte {
-	if i > 0 {
-		b = append(b, ',')
+// appendEntries appends a JSON array, which must not be empty. Only waiters have a mode.
+func appendEntries(b []byte, entries []entry, waiters bool) []byte {
+	separator := byte('[')
+	for i := range entries {
+		e := &entries[i]
+		b = appendString(append(append(b, separator), `{"id":`...), e.id)
+		b = appendString(append(b, `,"owner":`...), e.owner)
+		b = strconv.AppendInt(append(b, `,"ttl_ms":`...), e.ttl.Milliseconds(), 10)
+		b = strconv.AppendUint(append(b, `,"beat":`...), e.seq, 10)
+		if e.expiresMillis != 0 {
+			b = strconv.AppendInt(append(b, `,"expires_ms":`...), e.expiresMillis, 10)
+		}
+		if waiters && e.mode == Shared {
+			b = append(b, `,"mode":"shared"`...)
+		}
+		b, separator = append(b, '}'), ','
 	}
-	b = append(b, `{"id":`...)
-	b = appendString(b, h.id)
-	b = append(b, `,"owner":`...)
-	b = appendString(b, h.owner)
-	b = append(b, `,"ttl_ms":`...)
-	b = strconv.AppendInt(b, h.ttl.Milliseconds(), 10)
-	b = append(b, `,"beat":`...)
-	b = strconv.AppendUint(b, h.seq, 10)
-	if h.session != "" {
-		b = append(b, `,"session":`...)
-		b = appendString(b, h.session)
-	}
-	return b
+	return append(b, ']')
 }
 
 func appendAttributes(b []byte, attributes map[string]string) []byte {
-	keys := make([]string, 0, len(attributes))
-	for k := range attributes {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	for i, k := range keys {
+	for i, k := range slices.Sorted(maps.Keys(attributes)) {
 		if i > 0 {
 			b = append(b, ',')
 		}
@@ -117,125 +101,103 @@ type wireRecord struct {
 }
 
 type wireHolder struct {
-	ID    string `json:"id"`
-	Owner string `json:"owner"`
-	TTLms int64  `json:"ttl_ms"`
-	Seq   uint64 `json:"beat"`
-
-	Session string `json:"session"`
+	ID            string `json:"id"`
+	Owner         string `json:"owner"`
+	TTLMillis     int64  `json:"ttl_ms"`
+	Seq           uint64 `json:"beat"`
+	ExpiresMillis int64  `json:"expires_ms"`
 }
 
 type wireWaiter struct {
 	wireHolder
-	Ticket uint64 `json:"ticket"`
-	Mode   Mode   `json:"mode"`
+	Mode Mode `json:"mode"`
 }
+
+// maxExpiresMillis is the end of the year 9999.
+const maxExpiresMillis = 253402300799999
 
 // decodeState decodes a record. It refuses anything it does not fully understand: a
 // client that guesses could take over from a live holder.
-func decodeState(value []byte) (*state, error) {
-	if s, ok := decodeFast(bytes.TrimRight(value, " ")); ok { // see withHeadroom
+func decodeState(value []byte) (state, error) {
+	if s, ok := decodeFast(bytes.TrimRight(value, " ")); ok { // see encodeWithHeadroom
 		return s, nil
 	}
 	return decodeSlow(value)
 }
 
-func decodeSlow(value []byte) (*state, error) {
+func decodeSlow(value []byte) (state, error) {
 	var version struct {
 		V *int `json:"v"`
 	}
-	if err := json.Unmarshal(value, &version); err != nil {
-		return nil, fmt.Errorf("not JSON: %w", err)
-	}
-	if version.V == nil {
-		return nil, errors.New(`it has no "v"`)
-	}
-	if *version.V != formatVersion {
-		return nil, fmt.Errorf("it has format version %d", *version.V)
+	switch err := json.Unmarshal(value, &version); {
+	case err != nil:
+		return state{}, fmt.Errorf("not JSON: %w", err)
+	case version.V == nil:
+		return state{}, errors.New(`it has no "v"`)
+	case *version.V != formatVersion:
+		return state{}, fmt.Errorf("it has format version %d", *version.V)
 	}
 	var w wireRecord
 	dec := json.NewDecoder(bytes.NewReader(value))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&w); err != nil {
-		return nil, err
+		return state{}, err
 	}
-	return w.state()
-}
-
-func (w *wireRecord) state() (*state, error) {
-	s := &state{token: w.Token, mode: w.Mode, attributes: w.Attributes}
+	if len(w.Holders) == 0 && w.Mode != "" {
+		return state{}, fmt.Errorf("mode %q without holders", w.Mode)
+	}
+	s := state{token: w.Token, held: len(w.Holders), content: content{attributes: w.Attributes}}
 	if len(w.Data) > 0 {
 		s.data = w.Data
 	}
-	for _, wire := range w.Holders {
-		h, err := wire.holder("holders")
-		if err != nil {
-			return nil, err
-		}
-		s.holders = append(s.holders, h)
+	var err error
+	add := func(h wireHolder, mode Mode) {
+		e, invalid := h.entry(mode)
+		s.entries, err = append(s.entries, e), cmp.Or(err, invalid)
 	}
-	for _, wire := range w.Queue {
-		h, err := wire.holder("queue")
-		if err != nil {
-			return nil, err
-		}
-		if wire.Mode == "" {
-			wire.Mode = Exclusive
-		}
-		s.queue = append(s.queue, waiter{h, wire.Mode, wire.Ticket})
+	for _, h := range w.Holders {
+		add(h, w.Mode)
 	}
-	return s, s.validate()
+	for _, waiter := range w.Queue {
+		add(waiter.wireHolder, cmp.Or(waiter.Mode, Exclusive))
+	}
+	return s, cmp.Or(err, s.validate())
 }
 
-func (w *wireHolder) holder(field string) (holder, error) {
-	if w.TTLms <= 0 || w.TTLms > maxTTL.Milliseconds() {
-		return holder{}, fmt.Errorf("%s: ttl_ms %d is not between 1 and %d", field, w.TTLms, maxTTL.Milliseconds())
+func (w *wireHolder) entry(mode Mode) (entry, error) {
+	switch {
+	case w.TTLMillis <= 0 || w.TTLMillis > maxTTL.Milliseconds():
+		return entry{}, fmt.Errorf("ttl_ms %d is not between 1 and %d", w.TTLMillis, maxTTL.Milliseconds())
+	case w.ExpiresMillis < 0 || w.ExpiresMillis > maxExpiresMillis:
+		return entry{}, fmt.Errorf("expires_ms %d is out of range", w.ExpiresMillis)
 	}
-	return holder{w.ID, w.Owner, time.Duration(w.TTLms) * time.Millisecond, w.Seq, w.Session}, nil
+	ttl := time.Duration(w.TTLMillis) * time.Millisecond
+	return entry{id: w.ID, owner: w.Owner, mode: mode, ttl: ttl, seq: w.Seq, expiresMillis: w.ExpiresMillis}, nil
 }
 
-// decodeFast decodes exactly what encode writes for a lock without attributes, the common
-// case, about ten times faster than encoding/json. For anything else it returns false, and
-// decodeSlow decides. A fuzz test compares the two.
-func decodeFast(value []byte) (*state, bool) {
-	r := reader{text: string(value)} // one copy; the holders' strings are substrings of it
-	var s *state
+// decodeFast decodes exactly what encode writes for a lock without attributes, about ten
+// times faster than encoding/json. For anything else it returns false, and decodeSlow
+// decides. A fuzz test compares the two.
+func decodeFast(value []byte) (s state, ok bool) {
+	r := reader{text: string(value)} // one copy; the strings of the entries are parts of it
 	r.literal(`{"v":1,"token":`)
-	token := r.uint()
-	if r.optional(`,"mode":"`) {
-		held := &struct { // one allocation, as there is almost always one holder
-			state
-			first [1]holder
-		}{}
-		s = &held.state
-		s.holders, s.mode = held.first[:0], Exclusive
-		if r.optional(`shared`) {
-			s.mode = Shared
-		} else {
-			r.literal(`exclusive`)
-		}
-		r.literal(`","holders":[`)
-		for more := true; more; more = r.optional(`,`) {
-			s.holders = append(s.holders, holder{})
-			r.holder(&s.holders[len(s.holders)-1])
-			r.literal(`}`)
-		}
-		r.literal(`]`)
-	} else {
-		s = &state{}
+	s.token = r.uint()
+	if n := strings.Count(r.text, "{") - 1; n > 0 {
+		s.entries = make([]entry, 0, n)
 	}
-	s.token = token
-	if r.optional(`,"queue":[`) {
-		r.queue(s)
+	if r.optional(`,"mode":"exclusive","holders":[`) {
+		s.entries = r.entries(s.entries, Exclusive, false)
+	} else if r.optional(`,"mode":"shared","holders":[`) {
+		s.entries = r.entries(s.entries, Shared, false)
+	}
+	if s.held = len(s.entries); r.optional(`,"queue":[`) {
+		s.entries = r.entries(s.entries, Exclusive, true)
 	}
 	if r.optional(`,"data":"`) {
 		s.data = r.base64()
 	}
 	r.literal(`}`)
-	if r.failed || r.at != len(r.text) || s.validate() != nil {
-		return nil, false
-	}
-	return s, true
+	return s, !r.failed && r.at == len(r.text) && s.validate() == nil
 }
 
 // reader consumes a record from the left. A failure is sticky.
@@ -260,42 +222,30 @@ func (r *reader) optional(want string) bool {
 	return true
 }
 
-// queue consumes the queue up to its closing bracket.
-func (r *reader) queue(s *state) {
-	s.queue = make([]waiter, 0, strings.Count(r.text[r.at:], "{")) // an upper bound
+// entries consumes an array after its opening bracket, and appends it to all.
+func (r *reader) entries(all []entry, mode Mode, waiters bool) []entry {
 	for more := true; more; more = r.optional(`,`) {
-		s.queue = append(s.queue, waiter{mode: Exclusive})
-		w := &s.queue[len(s.queue)-1]
-		r.holder(&w.holder)
-		r.literal(`,"ticket":`)
-		w.ticket = r.uint()
-		if r.optional(`,"mode":"shared"`) {
-			w.mode = Shared
+		var w wireHolder
+		r.literal(`{"id":"`)
+		w.ID = r.string()
+		r.literal(`,"owner":"`)
+		w.Owner = r.string()
+		r.literal(`,"ttl_ms":`)
+		w.TTLMillis = int64(r.uint())
+		r.literal(`,"beat":`)
+		w.Seq = r.uint()
+		if r.optional(`,"expires_ms":`) {
+			w.ExpiresMillis = int64(r.uint())
+		}
+		e, err := w.entry(mode)
+		if waiters && r.optional(`,"mode":"shared"`) {
+			e.mode = Shared
 		}
 		r.literal(`}`)
+		all, r.failed = append(all, e), r.failed || err != nil
 	}
 	r.literal(`]`)
-}
-
-// holder consumes a holder up to its closing brace.
-func (r *reader) holder(h *holder) {
-	r.literal(`{"id":"`)
-	h.id = r.string()
-	r.literal(`,"owner":"`)
-	h.owner = r.string()
-	r.literal(`,"ttl_ms":`)
-	ms := r.uint()
-	r.literal(`,"beat":`)
-	h.seq = r.uint()
-	if r.optional(`,"session":"`) {
-		if h.session = r.string(); h.session == "" {
-			r.failed = true
-		}
-	}
-	if ms == 0 || ms > uint64(maxTTL.Milliseconds()) {
-		r.failed = true
-	}
-	h.ttl = time.Duration(ms) * time.Millisecond
+	return all
 }
 
 // uint consumes a decimal number without leading zeros.

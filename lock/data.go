@@ -3,54 +3,51 @@ package lock
 import (
 	"bytes"
 	"encoding/base64"
-	"fmt"
 	"maps"
 	"slices"
 )
 
-// edit is a pending change to the parts of the record other than the lease. Every
-// write of the lease includes it until one is confirmed.
+// content is what holders store in a record. Every write preserves it.
+type content struct {
+	data       []byte
+	attributes map[string]string
+}
+
+func (c content) equal(other content) bool {
+	return bytes.Equal(c.data, other.data) && maps.Equal(c.attributes, other.attributes)
+}
+
+// size returns how many bytes c takes in a record.
+func (c content) size() int {
+	return base64.StdEncoding.EncodedLen(len(c.data)) + len(appendAttributes(nil, c.attributes))
+}
+
+// edit is a change of the content that is not known to be stored. Every write of the
+// lease includes it until one is confirmed.
 type edit struct {
-	data          []byte
-	attributes    map[string]string
-	setData       bool
-	setAttributes bool
-	evictOwner    string // the owner whose queue entries to remove (NameSuccessor), or empty
-	since         uint64 // sequence number of the first write that includes it
-	// refused is set if the store refused the edit. Background renewals then omit it,
-	// or none would succeed; Renew and Release retry it.
-	refused bool
+	content
+	setData, setAttributes bool
+	refused                bool // by the store, at the last try; guarded by Lease.calls
 }
 
-// apply returns s with the edit applied.
-func (e *edit) apply(s *state) *state {
-	if e == nil {
-		return s
+// apply returns s with the edit, which may be nil.
+func (e *edit) apply(s state) state {
+	if e != nil && e.setData {
+		s.data = e.data
 	}
-	next := *s
-	if e.setData {
-		next.data = e.data
+	if e != nil && e.setAttributes {
+		s.attributes = e.attributes
 	}
-	if e.setAttributes {
-		next.attributes = e.attributes
-	}
-	if e.evictOwner != "" {
-		next.queue = slices.DeleteFunc(slices.Clone(s.queue), func(w waiter) bool { return w.owner == e.evictOwner })
-	}
-	return &next
+	return s
 }
 
-// SetData sets the data stored in the lock's record (Info.Data). Data outlives the
-// lease. Shared holders should not set it: the last write wins.
+// SetData sets the data stored in the lock's record, which outlives the lease. Shared
+// holders should not set it: the last write wins.
 //
-// SetData sends no request. The data is stored with the next renewal or the release,
-// whichever comes first; with Config.Sessions, background renewals do not store it.
-// To store it now, call Renew, which returns an error that matches ErrRefused if the
-// data is too large for the store. The lease then continues without it, and the
-// release tries once more: if Release returns nil, the data is stored.
-//
-// The data is stored in base64, and is refused unless it leaves room in the record for
-// holders and waiters: about an eighth of its size, at most 16 KiB.
+// SetData sends no request. The data is stored with the next renewal or the release; if
+// Renew or Release returns nil, it is stored. Their error matches ErrRefused if the data is
+// too large. It must fit the store in base64, and leave room for holders and waiters: about
+// an eighth of its size, at most 16 KiB.
 func (l *Lease) SetData(data []byte) {
 	l.updateEdit(func(e *edit) { e.data, e.setData = slices.Clone(data), true })
 }
@@ -60,114 +57,60 @@ func (l *Lease) SetAttributes(attributes map[string]string) {
 	l.updateEdit(func(e *edit) { e.attributes, e.setAttributes = maps.Clone(attributes), true })
 }
 
-func (l *Lease) updateEdit(set func(*edit)) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	e := edit{}
-	if l.edit != nil {
-		e = *l.edit
-	}
-	set(&e)
-	e.since, e.refused = l.lastSeq+1, false
-	l.edit = &e
-}
-
 // Data returns the data of the lock, as last seen by this lease or set with SetData.
-func (l *Lease) Data() []byte {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.edit.apply(l.v.state).data)
-}
+func (l *Lease) Data() []byte { return slices.Clone(l.content().data) }
 
 // Attributes returns the attributes of the lock, as last seen by this lease or set with
 // SetAttributes.
-func (l *Lease) Attributes() map[string]string {
+func (l *Lease) Attributes() map[string]string { return maps.Clone(l.content().attributes) }
+
+func (l *Lease) content() content {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return maps.Clone(l.edit.apply(l.v.state).attributes)
+	return l.edit.apply(state{content: l.stored}).content
 }
 
-// withEdit returns s with the pending edit applied, unless the store refused it.
-func (l *Lease) withEdit(s *state) *state {
+func (l *Lease) updateEdit(set func(*edit)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.edit != nil && l.edit.refused {
-		return s
+	e := &edit{} // a write in progress still uses the old one
+	if old := l.edit; old != nil {
+		e.content, e.setData, e.setAttributes = old.content, old.setData, old.setAttributes
 	}
-	return l.edit.apply(s)
+	set(e)
+	l.edit = e
 }
 
-// retryEdit makes the next write include an edit that the store refused.
-func (l *Lease) retryEdit() {
+func (l *Lease) pendingEdit() *edit {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.edit != nil && l.edit.refused {
-		l.edit.since, l.edit.refused = l.lastSeq+1, false
-	}
+	return l.edit
 }
 
-// editRefused reports whether there is an edit that background renewals omit.
-func (l *Lease) editRefused() bool {
+// dropEdit discards e, unless it was replaced by a later edit.
+func (l *Lease) dropEdit(e *edit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.edit != nil && l.edit.refused
-}
-
-// refuseEdit records that the store refused write seq, unless the edit changed after
-// that write.
-func (l *Lease) refuseEdit(seq uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.edit != nil && l.edit.since <= seq {
-		l.edit.refused = true
+	if l.edit == e {
+		l.edit = nil
 	}
 }
 
-// dropEdit discards the pending edit and reports whether there was one.
-func (l *Lease) dropEdit() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	had := l.edit != nil
-	l.edit = nil
-	return had
-}
-
-// checkStored returns an error if s, a record after the release, lacks the data that was set.
-func (l *Lease) checkStored(s *state) error {
-	if l.o.deleteRecord || sameData(s, l.withEdit(s)) {
-		return nil
-	}
-	return fmt.Errorf("release lock %q: it was freed, but the record does not have its data", l.name)
-}
-
-func sameData(a, b *state) bool {
-	return bytes.Equal(a.data, b.data) && maps.Equal(a.attributes, b.attributes)
-}
-
-// The room that data must leave in a record, in bytes.
+// The room that content must leave in a record, in bytes.
 const (
-	entryHeadroom = 256      // a holder with a session and a long owner
+	entryHeadroom = 256      // one entry with a long owner
 	maxHeadroom   = 16 << 10 // a holder and a full queue
 )
 
-// withHeadroom encodes next, which replaces before. Data that only just fits the
-// store's limit would leave no room for a holder, and no client could acquire the
-// lock to shrink it. The limit is unknown, so a write that grows the data is padded
-// with spaces: if the store accepts it, there is room. The padding grows with the
-// data, so that small records stay small.
-func withHeadroom(before, next *state) []byte {
+// encodeWithHeadroom encodes next, which replaces before. Content that only just fits the
+// store's limit would leave no room for a holder, and no client could acquire the lock to
+// shrink it. The limit is unknown, so a write that grows the content is padded with spaces:
+// if the store accepts it, there is room.
+func encodeWithHeadroom(before, next state) []byte {
 	value := next.encode()
-	if sameData(before, next) {
+	if next.equal(before.content) || next.size() <= before.size() {
 		return value
 	}
-	size := next.dataSize()
-	if size <= before.dataSize() {
-		return value
-	}
+	size := next.size()
 	return append(value, bytes.Repeat([]byte{' '}, min(size, entryHeadroom+size/8, maxHeadroom))...)
-}
-
-// dataSize returns how many bytes data and attributes take in the record.
-func (s *state) dataSize() int {
-	return base64.StdEncoding.EncodedLen(len(s.data)) + len(appendAttributes(nil, s.attributes))
 }

@@ -156,7 +156,7 @@ func TestDataIsStoredBySuccessfulRenew(t *testing.T) {
 			}
 		}
 		a := newClient(t, s, cfg)
-		l := mustAcquire(t, a, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a, "k", lock.WithManualRenewal())
 		l.SetData([]byte("new"))
 		if err := l.Renew(t.Context()); err != nil {
 			t.Fatal(err)

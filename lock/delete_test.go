@@ -14,7 +14,7 @@ func TestDeleteOnReleaseInDoubtIsResolvedByNextGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
 		mustRelease(t, mustAcquire(t, p[0].Client, "k"))
-		l := mustAcquire(t, p[0].Client, "k", lock.DeleteOnRelease())
+		l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
 		p[0].store.once(loseReply, "delete")
 		began := fakeNow()
 		next := startAcquire(t.Context(), p[1].Client, "k")
@@ -29,13 +29,13 @@ func TestDeleteOnReleaseLeavesNoRecord(t *testing.T) {
 	for _, e := range []effect{pass, breakReply, breakRequest, unavailable, retried} {
 		synctest.Test(t, func(t *testing.T) {
 			p, _ := newTestClients(t, "a b")
-			l := mustAcquire(t, p[0].Client, "k", lock.DeleteOnRelease())
+			l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
 			p[0].store.once(e, "delete")
 			mustRelease(t, l)
 			if info, err := p[1].Inspect(t.Context(), "k"); err != nil || info.Revision != "" {
 				t.Errorf("effect %d: %+v, %v", e, info, err)
 			}
-			l = mustAcquire(t, p[0].Client, "k", lock.DeleteOnRelease())
+			l = mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
 			waiting := startAcquire(t.Context(), p[1].Client, "k")
 			time.Sleep(ttl)
 			mustRelease(t, l)
@@ -60,7 +60,7 @@ func TestDeleteOnReleaseKeepsWaiterOrder(t *testing.T) {
 				for range 10 {
 					mustRelease(t, mustAcquire(t, p[0].Client, "k"))
 				}
-				l := mustAcquire(t, p[0].Client, "k", lock.DeleteOnRelease())
+				l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease())
 				early := startAcquire(t.Context(), p[1].Client, "k")
 				time.Sleep(time.Second)
 				p[1].store.set(func(call) effect { return slow }) // so that it is overtaken
@@ -88,9 +88,9 @@ func TestDeleteOnReleaseKeepsWaiterOrder(t *testing.T) {
 func TestDeleteOnReleaseAfterTakeoverIsLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
-		l := mustAcquire(t, p[0].Client, "k", lock.DeleteOnRelease(), lock.ManualRenewal())
-		mustRelease(t, mustAcquire(t, p[1].Client, "k", lock.DeleteOnRelease()))
-		next := mustAcquire(t, p[1].Client, "k", lock.DeleteOnRelease())
+		l := mustAcquire(t, p[0].Client, "k", lock.WithDeleteOnRelease(), lock.WithManualRenewal())
+		mustRelease(t, mustAcquire(t, p[1].Client, "k", lock.WithDeleteOnRelease()))
+		next := mustAcquire(t, p[1].Client, "k", lock.WithDeleteOnRelease())
 		if next.Token() != l.Token() {
 			t.Fatalf("token %d, want %d", next.Token(), l.Token())
 		}

@@ -155,7 +155,7 @@ func TestDoReportsLossDespiteSuccessfulRelease(t *testing.T) {
 		err := a.Do(t.Context(), "k", func(ctx context.Context, _ *lock.Lease) error {
 			<-ctx.Done()
 			return nil
-		}, lock.ManualRenewal(), lock.WaitLimit(time.Minute))
+		}, lock.WithManualRenewal(), lock.WithWaitLimit(time.Minute))
 		if lostReason(err) != lock.LostExpired {
 			t.Error(err)
 		}

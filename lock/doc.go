@@ -1,56 +1,55 @@
-// Package lock is a lease lock with fencing tokens over any compare-and-swap
-// store.
+// Package lock is a distributed lease lock with fencing tokens. It runs on any store
+// with compare-and-swap; the packages under backends provide the common ones.
+//
+//	client, err := lock.New(store, lock.Config{})
+//	if err != nil {
+//		return err
+//	}
+//	defer client.Close(ctx)
+//
+//	return client.Do(ctx, "nightly-report", func(ctx context.Context, lease *lock.Lease) error {
+//		return writeReport(ctx, lease.Token()) // ctx is canceled if the lease is lost
+//	})
+//
+// [Client.Do] waits for the lock, renews its lease in the background and releases it.
+// [Client.TryDo] does not wait. [Client.Acquire] returns a [Lease] for the caller to
+// release. Options such as [WithMode] and [WithWaitLimit] apply to all of them.
 //
 // # Guarantees
 //
-// At any instant at most one holder of a lock considers its lease valid, or any
-// number of readers do (InMode). This holds despite network faults, wrong wall
-// clocks, pauses, suspends, crashes and lost replies, as long as (1) the store keeps
-// its contract (see Store) and (2) every process's Runtime clock runs at a rate
-// within Config.MaxClockDriftPPM of true time.
+// At any instant either one exclusive holder of a lock considers its lease valid, or any
+// number of shared holders do. This holds despite network faults, pauses, suspends,
+// crashes and wrong wall clocks, as long as the store keeps its contract (see [Store])
+// and each process's clock runs at a rate within Config.MaxClockDriftPPM of true time.
 //
-// Every grant of a lock has a token greater than that of every earlier grant, as
-// long as the record is not deleted. Readers that hold the lock together share one.
+// Every grant has a greater token than all earlier ones, unless the record was deleted.
+// Concurrent shared holders have the same token.
 //
-// Waiters are served in FIFO order, as long as they are alive and notice their turn
-// in time. The first waiter may be overtaken once, and a holder may choose its
-// successor among the waiters (Lease.NameSuccessor).
+// Waiting clients are served in FIFO order, and so are the goroutines of one client.
 //
 // # Limitations
 //
-// No lease lock can stop a process that checks its lease, is paused, and then
-// writes after the lease has expired. Pass Lease.Token to the resource and let it
-// reject every access, reads included, whose token is smaller than one it has seen.
-// A store that loses an acknowledged write can break mutual exclusion and repeat a
-// token.
+// No lease lock can stop a process that checks its lease, is paused, and writes after
+// the lease has expired. Pass [Lease.Token] to the resource and let it reject every
+// access whose token is smaller than one it has seen; package fence does that.
 //
-// # How it works
+// If the store loses an acknowledged write, a token can repeat, and the lock can have
+// two holders for up to one TTL.
 //
-// One record per lock holds the fencing token and the holder's id, TTL and heartbeat
-// sequence number (seq; "beat" in the stored JSON), which the holder increments with
-// every renewal. The record contains no timestamps.
+// A client takes over from a dead holder once it has observed no heartbeat for a TTL.
+// Clients that never live that long, such as cron jobs, need Config.MaxClockSkew.
 //
-//	holder     CAS sent ──► applied ──► reply      valid until sent + ttl·(1-drift)
-//	             t0          t1          t2
-//	contender                     read returned, seq n      may take over at t3 + ttl·(1+drift),
-//	                                   t3                   if seq is still n
+// # Implementation
 //
-// The holder counts from before its write was applied, the contender from after
-// it read it, each on its own clock: t0 ≤ t1 ≤ t3, so the first ends before
-// the second begins. The takeover is a compare-and-swap on exactly the revision
-// that was read; a renewal that is applied first makes it fail.
+// The package has three layers, each of which can be read without the next:
 //
-// A write whose reply is lost is in doubt: it may or may not have been applied. The
-// lock reads the record again and looks for its own id and sequence number. Because
-// every write names the revision it replaces, one that is applied late can only
-// replace the record that its sender had seen.
+//  1. Safety: the record (state.go), the rules that change it (rules.go), writes in
+//     doubt (claim.go), and the life of a lease (lease.go, renew.go, release.go).
+//  2. Waiting: a pure policy that decides when to write (policy.go), and the loop that
+//     follows it (attempt.go). It cannot affect what is written.
+//  3. Conveniences built on the public API (do.go, multi.go, package election).
 //
-// Readers are separate holders in one record, each with its own sequence number. The
-// record also holds the queue of waiters. The queue only decides who tries first and
-// confers no right to the lock, so a bug in it can make the lock unfair but not
-// unsafe.
-//
-// The rules are pure functions in rules.go and queue.go; docs/protocol.md describes
-// them all. The package reads clocks, starts goroutines and waits only through
-// Runtime and Store, so the same code also runs in a simulator.
+// docs/protocol.md specifies the protocol for other languages. The package reads
+// clocks, starts goroutines and blocks only through [Runtime] and [Store], so the same
+// code runs in a simulator.
 package lock

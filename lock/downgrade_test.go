@@ -53,7 +53,7 @@ func TestDowngradeIsOneWriteAndAdmitsReaders(t *testing.T) {
 		mem := memory.New()
 		a := newTestClient(t, mem, "a")
 		writer := mustAcquire(t, a.Client, "k")
-		other := startAcquire(t.Context(), newTestClient(t, mem, "b").Client, "k", lock.InMode(lock.Shared))
+		other := startAcquire(t.Context(), newTestClient(t, mem, "b").Client, "k", lock.WithMode(lock.Shared))
 		time.Sleep(time.Second)
 		a.store.takeCalls()
 		reader, err := writer.Downgrade(t.Context())
@@ -80,7 +80,7 @@ func TestDowngradeIsOneWriteAndAdmitsReaders(t *testing.T) {
 func TestDowngradeAfterTakeoverIsLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
-		writer := mustAcquire(t, newTestClient(t, mem, "a").Client, "k", lock.ManualRenewal())
+		writer := mustAcquire(t, newTestClient(t, mem, "a").Client, "k", lock.WithManualRenewal())
 		mustRelease(t, mustAcquire(t, newTestClient(t, mem, "b").Client, "k"))
 		if _, err := writer.Downgrade(t.Context()); !errors.Is(err, lock.ErrLost) {
 			t.Error(err)
@@ -99,7 +99,7 @@ func TestDowngradeFailureReleasesLock(t *testing.T) {
 				t.Fatalf("%v; valid: %t", err, writer.Valid())
 			}
 			store.set(nil)
-			mustAcquire(t, newTestClient(t, mem, "b").Client, "k", lock.WaitLimit(ttl))
+			mustAcquire(t, newTestClient(t, mem, "b").Client, "k", lock.WithWaitLimit(ttl))
 		})
 	}
 }
@@ -107,7 +107,7 @@ func TestDowngradeFailureReleasesLock(t *testing.T) {
 func TestUpgradeIsRefusedOnlyForHeldLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		reader := mustAcquire(t, a.Client, "k", lock.InMode(lock.Shared))
+		reader := mustAcquire(t, a.Client, "k", lock.WithMode(lock.Shared))
 		ctx := context.WithoutCancel(reader.Context())
 		if _, err := a.TryAcquire(ctx, "k", lock.WithOwner("job")); !errors.Is(err, lock.ErrUpgrade) || !lock.Definite(err) {
 			t.Errorf("the same lock: %v", err)

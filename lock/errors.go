@@ -46,24 +46,25 @@ type HeldError struct {
 	// Writer is the owner of the first waiting writer, if readers hold the lock and
 	// only that writer keeps this client from joining them.
 	Writer string
-	// FreeIn is how long after the error was created this client could take over if
-	// the holder does not renew. If Writer is set, it is how long until this client
-	// could join the readers if that writer has died, or 0 if that is unknown because
-	// the writer is not at the head of the queue.
+	// FreeIn is how long after the error was created this client could take the lock if the
+	// holders and waiters ahead of it have died.
 	FreeIn time.Duration
 	// Waited reports that the wait limit was reached.
 	Waited bool
+	// NeedsWallClock reports that this client saw the lock for the first time, and cannot tell
+	// whether its holder is alive. If every client is that short-lived, a dead holder keeps the
+	// lock until all of them set Config.MaxClockSkew, or one of them waits for FreeIn.
+	NeedsWallClock bool
 }
 
 func (e *HeldError) Error() string {
 	s := fmt.Sprintf("lock %q is held by %q with token %d", e.Name, e.Owner, e.Token)
-	switch {
-	case e.Writer == "":
-		s += fmt.Sprintf("; without a renewal it is free in %s", e.FreeIn)
-	case e.FreeIn == 0:
+	if e.Writer != "" {
 		s += fmt.Sprintf(", and %q waits to write before others may read", e.Writer)
-	default:
-		s += fmt.Sprintf(", and %q waits to write before others may read; if that one has died, they may in %s", e.Writer, e.FreeIn)
+	}
+	s += fmt.Sprintf("; without a renewal it is free in %s", e.FreeIn)
+	if e.NeedsWallClock {
+		s += " (only for this client: wait that long, retry with it, or set Config.MaxClockSkew in all clients)"
 	}
 	if e.Waited {
 		return ErrWaitLimit.Error() + ": " + s
@@ -157,7 +158,7 @@ func (e *indefiniteError) As(target any) bool {
 
 // indefinite returns err as an error that is not Definite.
 func indefinite(err error) error {
-	if Definite(err) {
+	if err != nil && Definite(err) {
 		return &indefiniteError{err}
 	}
 	return err

@@ -51,7 +51,7 @@ func TestStoreErrorInAcquire(t *testing.T) {
 		"all":     func(ctx context.Context, c *lock.Client) error { return errOf(c.AcquireAll(ctx, names)) },
 		"any":     func(ctx context.Context, c *lock.Client) error { return errOf(c.AcquireAny(ctx, names)) },
 		"limit": func(ctx context.Context, c *lock.Client) error {
-			return errOf(c.Acquire(ctx, "k", lock.WaitLimit(ttl)))
+			return errOf(c.Acquire(ctx, "k", lock.WithWaitLimit(ttl)))
 		},
 		"adopt": func(ctx context.Context, c *lock.Client) error {
 			return errOf(c.Adopt(ctx, lock.Handle{Name: "k"}))
@@ -77,7 +77,7 @@ func TestStoreErrorAtWaitLimit(t *testing.T) {
 				s := newStore(memory.New())
 				s.caps = caps
 				mustAcquire(t, newClient(t, s.Store, cfg), "k")
-				waiter := startAcquire(t.Context(), newClient(t, s, config("b")), "k", lock.WaitLimit(8*time.Second))
+				waiter := startAcquire(t.Context(), newClient(t, s, config("b")), "k", lock.WithWaitLimit(8*time.Second))
 				time.Sleep(time.Second)
 				s.always(unavailable)
 				if time.Sleep(4 * time.Second); recovers {
@@ -174,7 +174,7 @@ func TestNotFoundIsConflict(t *testing.T) {
 		tamper(t, s, `{"v":1,"token":7}`) // another client acquired and released it
 		s.takeCalls()
 		began := fakeNow()
-		l := mustAcquire(t, c, "k", lock.ManualRenewal())
+		l := mustAcquire(t, c, "k", lock.WithManualRenewal())
 		if l.Token() != 8 || fakeNow() != began {
 			t.Errorf("token %d after %s", l.Token(), fakeNow()-began)
 		}

@@ -16,14 +16,14 @@ import (
 
 func Example() {
 	ctx := context.Background()
-	client, err := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{Owner: "worker-1", TTL: 10 * time.Second})
+	client, err := lock.New(memory.New(), lock.Config{Owner: "worker-1", TTL: 10 * time.Second})
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer client.Close(ctx)
 
-	lease, err := client.Acquire(ctx, "nightly-report", lock.WaitLimit(time.Minute))
+	lease, err := client.Acquire(ctx, "nightly-report", lock.WithWaitLimit(time.Minute))
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -36,14 +36,14 @@ func Example() {
 }
 
 func ExampleNew() {
-	_, err := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{TTL: 8 * time.Second, RenewEvery: 5 * time.Second})
+	_, err := lock.New(memory.New(), lock.Config{TTL: 8 * time.Second, RenewEvery: 5 * time.Second})
 	fmt.Println(err)
 	// Output: lock: RenewEvery 5s must be at most a third of TTL 8s
 }
 
 func ExampleClient_Do() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
 	err := client.Do(ctx, "nightly-report", func(ctx context.Context, lease *lock.Lease) error {
@@ -60,8 +60,8 @@ func ExampleClient_Do() {
 func ExampleClient_TryAcquire() {
 	ctx := context.Background()
 	store := memory.New()
-	alice, _ := lock.New(store, lock.SystemRuntime{}, lock.Config{Owner: "alice"})
-	bob, _ := lock.New(store, lock.SystemRuntime{}, lock.Config{Owner: "bob"})
+	alice, _ := lock.New(store, lock.Config{Owner: "alice"})
+	bob, _ := lock.New(store, lock.Config{Owner: "bob"})
 	defer alice.Close(ctx)
 	defer bob.Close(ctx)
 
@@ -78,7 +78,7 @@ func ExampleClient_TryAcquire() {
 
 func ExampleClient_Inspect() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{Owner: "alice"})
+	client, _ := lock.New(memory.New(), lock.Config{Owner: "alice"})
 	defer client.Close(ctx)
 
 	lease, _ := client.Acquire(ctx, "nightly-report")
@@ -97,7 +97,7 @@ func ExampleClient_Inspect() {
 func ExampleConfig_lockDelay() {
 	ctx := context.Background()
 	config := lock.Config{TTL: 10 * time.Second, LockDelay: 15 * time.Second}
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, config)
+	client, _ := lock.New(memory.New(), config)
 	defer client.Close(ctx)
 
 	lease, _ := client.Acquire(ctx, "printer")
@@ -108,7 +108,7 @@ func ExampleConfig_lockDelay() {
 
 func ExampleClient_List() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
 	for _, name := range []string{"report/weekly", "report/daily", "backup"} {
@@ -120,16 +120,16 @@ func ExampleClient_List() {
 }
 
 // Readers hold the lock together; a writer holds it alone.
-func ExampleInMode() {
+func ExampleWithMode() {
 	ctx := context.Background()
 	store := memory.New()
-	alice, _ := lock.New(store, lock.SystemRuntime{}, lock.Config{Owner: "alice"})
-	bob, _ := lock.New(store, lock.SystemRuntime{}, lock.Config{Owner: "bob"})
+	alice, _ := lock.New(store, lock.Config{Owner: "alice"})
+	bob, _ := lock.New(store, lock.Config{Owner: "bob"})
 	defer alice.Close(ctx)
 	defer bob.Close(ctx)
 
-	first, _ := alice.Acquire(ctx, "index", lock.InMode(lock.Shared))
-	second, _ := bob.Acquire(ctx, "index", lock.InMode(lock.Shared))
+	first, _ := alice.Acquire(ctx, "index", lock.WithMode(lock.Shared))
+	second, _ := bob.Acquire(ctx, "index", lock.WithMode(lock.Shared))
 	fmt.Println(first.Mode(), first.Token(), second.Token())
 
 	_, err := bob.TryAcquire(ctx, "index") // exclusive
@@ -143,12 +143,12 @@ func ExampleInMode() {
 func ExampleClient_Acquire_inTurn() {
 	ctx := context.Background()
 	waits := make(chan struct{})
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{
+	client, _ := lock.New(memory.New(), lock.Config{
 		TTL:   10 * time.Minute,
 		Hooks: lock.Hooks{Waiting: func(*lock.HeldError) { waits <- struct{}{} }},
 	})
 	defer client.Close(ctx)
-	first, _ := client.Acquire(ctx, "index", lock.InMode(lock.Shared))
+	first, _ := client.Acquire(ctx, "index", lock.WithMode(lock.Shared))
 
 	var all sync.WaitGroup
 	for _, mode := range []lock.Mode{lock.Exclusive, lock.Shared} {
@@ -156,7 +156,7 @@ func ExampleClient_Acquire_inTurn() {
 			_ = client.Do(ctx, "index", func(context.Context, *lock.Lease) error {
 				fmt.Println("granted:", mode)
 				return nil
-			}, lock.InMode(mode))
+			}, lock.WithMode(mode))
 		})
 		<-waits // until this one waits
 	}
@@ -171,11 +171,11 @@ func ExampleClient_Acquire_inTurn() {
 func ExampleLease_NameSuccessor() {
 	ctx := context.Background()
 	store := memory.New()
-	client, _ := lock.New(store, lock.SystemRuntime{}, lock.Config{Owner: "worker-1"})
+	client, _ := lock.New(store, lock.Config{Owner: "worker-1"})
 	defer client.Close(ctx)
 	lease, _ := client.Acquire(ctx, "index")
 
-	other, _ := lock.New(store, lock.SystemRuntime{}, lock.Config{Owner: "worker-2", TTL: 200 * time.Millisecond})
+	other, _ := lock.New(store, lock.Config{Owner: "worker-2", TTL: 200 * time.Millisecond})
 	defer other.Close(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -193,23 +193,23 @@ func ExampleLease_NameSuccessor() {
 	// Output: worker-2 continues
 }
 
-func ExampleWaitLimit() {
+func ExampleWithWaitLimit() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{Owner: "alice"})
+	client, _ := lock.New(memory.New(), lock.Config{Owner: "alice"})
 	defer client.Close(ctx)
 	_, _ = client.Acquire(ctx, "nightly-report")
 
-	_, err := client.Acquire(ctx, "nightly-report", lock.WaitLimit(20*time.Millisecond))
+	_, err := client.Acquire(ctx, "nightly-report", lock.WithWaitLimit(20*time.Millisecond))
 	fmt.Println(errors.Is(err, lock.ErrWaitLimit)) // errors.As with a *HeldError gives the holder
 	// Output: true
 }
 
-func ExampleManualRenewal() {
+func ExampleWithManualRenewal() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{TTL: time.Minute})
+	client, _ := lock.New(memory.New(), lock.Config{TTL: time.Minute})
 	defer client.Close(ctx)
 
-	lease, _ := client.Acquire(ctx, "nightly-report", lock.ManualRenewal())
+	lease, _ := client.Acquire(ctx, "nightly-report", lock.WithManualRenewal())
 	before := lease.ValidUntil()
 	fmt.Println(lease.Renew(ctx), lease.ValidUntil() > before)
 	// Output: <nil> true
@@ -217,26 +217,26 @@ func ExampleManualRenewal() {
 
 // The callback ends the work in time if renewals fail. A program would choose a few
 // seconds; this lease is never renewed, so the first warning comes after 0.1 s.
-func ExampleWarn() {
+func ExampleWithWarning() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{TTL: 10 * time.Second})
+	client, _ := lock.New(memory.New(), lock.Config{TTL: 10 * time.Second})
 	defer client.Close(ctx)
 
 	warned := make(chan struct{})
-	lease, _ := client.Acquire(ctx, "nightly-report", lock.ManualRenewal(),
-		lock.Warn(9800*time.Millisecond, func(*lock.Lease) { close(warned) }))
+	lease, _ := client.Acquire(ctx, "nightly-report", lock.WithManualRenewal(),
+		lock.WithWarning(9800*time.Millisecond, func(*lock.Lease) { close(warned) }))
 	<-warned
 	fmt.Println("still valid:", lease.Valid())
 	// Output: still valid: true
 }
 
-func ExampleDeleteOnRelease() {
+func ExampleWithDeleteOnRelease() {
 	ctx := context.Background()
 	store := memory.New()
-	client, _ := lock.New(store, lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(store, lock.Config{})
 	defer client.Close(ctx)
 
-	lease, _ := client.Acquire(ctx, "upload-4711", lock.DeleteOnRelease())
+	lease, _ := client.Acquire(ctx, "upload-4711", lock.WithDeleteOnRelease())
 	_ = lease.Release(ctx)
 	_, err := store.Get(ctx, "upload-4711")
 	fmt.Println("gone:", errors.Is(err, lock.ErrNotFound))
@@ -246,7 +246,7 @@ func ExampleDeleteOnRelease() {
 // Data outlives the lease. The next holder and Inspect can read it.
 func ExampleLease_SetData() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
 	lease, _ := client.Acquire(ctx, "import")
@@ -270,7 +270,7 @@ func ExampleLease_SetData() {
 // The context of a lease ends with it, and says why.
 func ExampleLease_Context() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
 	lease, _ := client.Acquire(ctx, "nightly-report")
@@ -287,7 +287,7 @@ func ExampleLease_Context() {
 
 func ExampleLease_Ensure() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{TTL: time.Minute})
+	client, _ := lock.New(memory.New(), lock.Config{TTL: time.Minute})
 	defer client.Close(ctx)
 
 	lease, _ := client.Acquire(ctx, "nightly-report")
@@ -299,7 +299,7 @@ func ExampleLease_Ensure() {
 
 func ExampleLease_Release() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
 	lease, _ := client.Acquire(ctx, "nightly-report")
@@ -318,8 +318,8 @@ func ExampleLease_Release() {
 func ExampleClient_Adopt() {
 	ctx := context.Background()
 	store := memory.New()
-	alice, _ := lock.New(store, lock.SystemRuntime{}, lock.Config{Owner: "alice"})
-	bob, _ := lock.New(store, lock.SystemRuntime{}, lock.Config{Owner: "bob"})
+	alice, _ := lock.New(store, lock.Config{Owner: "alice"})
+	bob, _ := lock.New(store, lock.Config{Owner: "bob"})
 	defer alice.Close(ctx)
 	defer bob.Close(ctx)
 
@@ -340,7 +340,7 @@ func ExampleClient_Adopt() {
 // An operator frees the lock of a host that is permanently gone.
 func ExampleClient_ForceRelease() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{Owner: "host-3"})
+	client, _ := lock.New(memory.New(), lock.Config{Owner: "host-3"})
 	defer client.Close(ctx)
 	_, _ = client.Acquire(ctx, "nightly-report")
 
@@ -354,7 +354,7 @@ func ExampleClient_ForceRelease() {
 
 func ExampleClient_AcquireAll() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
 	leases, err := client.AcquireAll(ctx, []string{"account-7", "account-3"})
@@ -371,7 +371,7 @@ func ExampleClient_AcquireAll() {
 // A semaphore: two may download at a time.
 func ExampleClient_AcquireAny() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
 	entries := []string{"download-1", "download-2"}
@@ -379,7 +379,7 @@ func ExampleClient_AcquireAny() {
 	second, _ := client.AcquireAny(ctx, entries)
 	fmt.Println(first.Name() != second.Name())
 
-	_, err := client.AcquireAny(ctx, entries, lock.WaitLimit(20*time.Millisecond))
+	_, err := client.AcquireAny(ctx, entries, lock.WithWaitLimit(20*time.Millisecond))
 	fmt.Println(errors.Is(err, lock.ErrWaitLimit))
 	// Output:
 	// true
@@ -388,7 +388,7 @@ func ExampleClient_AcquireAny() {
 
 func ExampleClient_Locker() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
 	mu := client.Locker("nightly-report") // a sync.Locker
@@ -400,7 +400,7 @@ func ExampleClient_Locker() {
 
 func ExampleClient_Close() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	lease, _ := client.Acquire(ctx, "nightly-report")
 
 	fmt.Println(client.Close(ctx), lease.Valid()) // all locks are free
@@ -425,7 +425,7 @@ func ExampleConfig_WithDefaults() {
 // A client that holds many locks renews them together.
 func ExampleConfig_sessions() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{Sessions: true})
+	client, _ := lock.New(memory.New(), lock.Config{Sessions: true})
 	defer client.Close(ctx)
 
 	held := 0
@@ -440,7 +440,7 @@ func ExampleConfig_sessions() {
 
 func ExampleHooks() {
 	ctx, giveUp := context.WithCancel(context.Background())
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{
+	client, _ := lock.New(memory.New(), lock.Config{
 		Owner:  "alice",
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
 		Hooks: lock.Hooks{
@@ -464,7 +464,7 @@ func ExampleHooks() {
 // lock, and another instance takes over when it stops or dies.
 func ExampleClient_TryAcquire_loop() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx) // the next leader need not wait for the lease to end
 
 	var lease *lock.Lease
@@ -494,7 +494,7 @@ func Example_record() {
 	if err != nil {
 		fmt.Println(err)
 	}
-	client, _ := lock.New(store, lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(store, lock.Config{})
 	defer client.Close(ctx)
 	_, err = client.TryAcquire(ctx, "nightly-report")
 	fmt.Println(errors.Is(err, lock.ErrHeld))
@@ -509,7 +509,7 @@ func Example_record() {
 // not changed.
 func ExampleLease_Downgrade() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
 	writer, _ := client.Acquire(ctx, "index")
@@ -525,7 +525,7 @@ func ExampleLease_Downgrade() {
 
 func ExampleWithTTL() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{Owner: "worker-7"})
+	client, _ := lock.New(memory.New(), lock.Config{Owner: "worker-7"})
 	defer client.Close(ctx)
 
 	_, _ = client.Acquire(ctx, "backup", lock.WithTTL(5*time.Minute), lock.WithOwner("job-42"))
@@ -536,12 +536,12 @@ func ExampleWithTTL() {
 
 // A host whose cron is a little late still finds the lock held, and does not send the
 // mail again.
-func ExampleMinHold() {
+func ExampleWithMinHold() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
-	if lease, err := client.TryAcquire(ctx, "daily-mail", lock.MinHold(50*time.Millisecond)); err == nil {
+	if lease, err := client.TryAcquire(ctx, "daily-mail", lock.WithMinHold(50*time.Millisecond)); err == nil {
 		fmt.Println("sent")
 		fmt.Println(lease.Release(ctx)) // returns once 50 ms have passed
 	}

@@ -140,7 +140,7 @@ func TestAdoptAdvancesHeartbeat(t *testing.T) {
 func TestAdoptKeepsMode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
-		h := mustAcquire(t, p[0].Client, "k", lock.InMode(lock.Shared)).Abandon()
+		h := mustAcquire(t, p[0].Client, "k", lock.WithMode(lock.Shared)).Abandon()
 		l, err := p[1].Adopt(t.Context(), h)
 		if err != nil || l.Mode() != lock.Shared {
 			t.Errorf("mode %q, %v", l.Mode(), err)

@@ -305,7 +305,7 @@ func newTestClient(t testing.TB, mem *memory.Store, owner string) testClient {
 	return testClient{newClient(t, s, config(owner)), s}
 }
 
-func mustAcquire(t testing.TB, c *lock.Client, name string, options ...lock.AcquireOption) *lock.Lease {
+func mustAcquire(t testing.TB, c *lock.Client, name string, options ...lock.Option) *lock.Lease {
 	t.Helper()
 	l, err := c.Acquire(context.Background(), name, options...)
 	if err != nil {
@@ -329,7 +329,7 @@ type pendingAcquire struct {
 	done  chan struct{}
 }
 
-func startAcquire(ctx context.Context, c *lock.Client, name string, options ...lock.AcquireOption) *pendingAcquire {
+func startAcquire(ctx context.Context, c *lock.Client, name string, options ...lock.Option) *pendingAcquire {
 	a := &pendingAcquire{done: make(chan struct{})}
 	go func() {
 		defer close(a.done)
@@ -427,7 +427,7 @@ func newSessionClient(t *testing.T, mem *memory.Store, owner string) testClient 
 }
 
 // shared is the option of a reader.
-func shared() lock.AcquireOption { return lock.InMode(lock.Shared) }
+func shared() lock.Option { return lock.WithMode(lock.Shared) }
 
 func newTestClients(t *testing.T, names string) (all []testClient, mem *memory.Store) {
 	mem = memory.New()

@@ -121,8 +121,8 @@ func TestLogLevels(t *testing.T) {
 		}
 		mustRelease(t, mustAcquire(t, b, "k"))
 		logs(`level=DEBUG msg="lock granted"`)
-		mustAcquire(t, a.Client, "k", lock.ManualRenewal())
-		l := mustAcquire(t, b, "k", lock.ManualRenewal())
+		mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		l := mustAcquire(t, b, "k", lock.WithManualRenewal())
 		logs(`level=DEBUG msg="lock granted"`, `level=INFO msg="lock taken over"`)
 		<-l.Context().Done()
 		logs(`level=WARN msg="lease lost"`)
@@ -147,7 +147,7 @@ func TestLogMessages(t *testing.T) {
 				}
 			}
 		}
-		mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		want("grant", logs(), `level=DEBUG msg="lock granted" owner=a lock=k token=1`)
 		a.store.always(loseRequest)
 		mustAcquire(t, b.Client, "k")

@@ -25,7 +25,7 @@ func TestInDoubtAcquireIsResolved(t *testing.T) {
 					c := newClient(t, s, config("a"))
 					s.once(e, "cas")
 					called := fakeNow()
-					l := mustAcquire(t, c, "k", lock.ManualRenewal())
+					l := mustAcquire(t, c, "k", lock.WithManualRenewal())
 					if l.Token() != 1 {
 						t.Errorf("token %d", l.Token())
 					}
@@ -63,7 +63,7 @@ func TestInDoubtGrantAppliedAfterFirstReadIsFound(t *testing.T) {
 			}
 			return pass
 		})
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		wantNear(t, "counts from the first", l.ValidUntil(), sent+validFor, 0)
 		if l.Token() != 1 {
 			t.Errorf("token %d", l.Token())
@@ -81,7 +81,7 @@ func TestInDoubtGrantFoundAfterExpiryIsRewritten(t *testing.T) {
 			}
 			return loseRequest
 		})
-		pending := startAcquire(t.Context(), a.Client, "k", lock.ManualRenewal())
+		pending := startAcquire(t.Context(), a.Client, "k", lock.WithManualRenewal())
 		time.Sleep(time.Minute)
 		a.store.set(nil)
 		now := fakeNow()
@@ -113,7 +113,7 @@ func TestInDoubtRenewalIsResolved(t *testing.T) {
 					s := newStore(memory.New())
 					s.caps = caps
 					client := newClient(t, s, config("a"))
-					l := mustAcquire(t, client, "k", lock.ManualRenewal())
+					l := mustAcquire(t, client, "k", lock.WithManualRenewal())
 					end := l.ValidUntil()
 					time.Sleep(time.Second)
 					s.once(c.effect, "cas")
@@ -145,7 +145,7 @@ func TestInDoubtRenewalIsResolved(t *testing.T) {
 func TestInDoubtRenewalAppliedLateHasNoEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		a.store.once(delayRequest, "cas")
 		if err := l.Renew(t.Context()); err == nil {
 			t.Fatal("confirmed")
@@ -201,7 +201,7 @@ func TestInDoubtAcquireDoesNotLivelock(t *testing.T) {
 					}
 					return pass
 				})
-				pending := startAcquire(t.Context(), c, "k", lock.ManualRenewal())
+				pending := startAcquire(t.Context(), c, "k", lock.WithManualRenewal())
 				time.Sleep(3 * ttl)
 				s.mu.Lock()
 				blackout = false
@@ -305,7 +305,7 @@ func TestInDoubtGrantCountsFromAppliedWrite(t *testing.T) {
 			sent = append(sent, fakeNow())
 			return []effect{loseRequest, loseReply, pass}[min(2, len(sent)-1)]
 		})
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		if len(sent) != 2 {
 			t.Fatalf("%d writes", len(sent))
 		}
@@ -355,7 +355,7 @@ func (s throttledStore) CompareAndSwap(ctx context.Context, key string, old lock
 func TestInDoubtThrottledWriteCountsFromFirstSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, mem := newTestClients(t, "b")
-		a := startAcquire(t.Context(), newClient(t, throttledStore{mem}, config("a")), "k", lock.ManualRenewal())
+		a := startAcquire(t.Context(), newClient(t, throttledStore{mem}, config("a")), "k", lock.WithManualRenewal())
 		time.Sleep(time.Second)
 		b := startAcquire(t.Context(), p[0].Client, "k")
 		if time.Sleep(6 * time.Second); !a.ended() || a.err != nil {

@@ -4,314 +4,249 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
-// Lease is a granted lock. It is renewed in the background until it is released or
-// lost. It is safe for concurrent use.
+// leaseState is the state of a Lease. It never goes back: a holder that was told that its
+// lease has ended may have acted on that.
+type leaseState int
+
+const (
+	// leaseHeld: the lease is valid until Lease.end, which renewals advance as long as it
+	// has not passed.
+	leaseHeld leaseState = iota
+	// leaseLost: the lease has expired, or the record no longer names it. Its context is
+	// canceled and no renewal is sent. Release may still free the lock.
+	leaseLost
+	// leaseReleased: the holder has given the lease up, by Release, Downgrade or Abandon. It
+	// is in this state before any of them writes.
+	leaseReleased
+)
+
+// Lease is a granted lock. It is renewed in the background until it is released or lost.
+// It is safe for concurrent use.
 type Lease struct {
-	c      *Client
-	name   string
-	id     string
-	serial uint64
-	token  uint64
-	o      acquireOptions
-	// session is the lease on which this one depends, or nil.
-	session *Lease
-	// abandoned counts, for a session, the abandoned leases whose records may still name it.
-	abandoned atomic.Int32
-	// Only the release in progress uses these two fields. They are kept for a retry.
-	releaseInDoubt bool  // an earlier try may have freed the lock
-	dataErr        error // the store refused the data, which the release has dropped
-	// keepUntil is when MinHold ends, if it was given.
-	keepUntil time.Duration
+	c         *Client
+	o         *options
+	name, id  string
+	token     uint64
+	keepUntil time.Duration // the end of WithMinHold
 
-	ctx    context.Context // returned by Context; canceled when the lease ends
-	cancel context.CancelCauseFunc
-	work   context.Context // of the background tasks; canceled by a loss or Release
-	stop   context.CancelFunc
+	ctx      context.Context // returned by Context
+	cancel   context.CancelCauseFunc
+	work     context.Context // of the background tasks; done unless the state is leaseHeld
+	stopWork context.CancelCauseFunc
+	finish   sync.Once
 
-	mu              sync.Mutex // never held over a Store or Runtime call
-	joins           []func()   // wait for the background tasks
-	started         *latch     // set by a Release that waits until joins is complete
-	v               *view
-	lastSeq         uint64 // highest sequence number sent so far
-	end             time.Duration
-	sentAt          time.Duration // when the write that set end was sent
-	renewalsInDoubt []sentWrite
-	renewErr        error // see RenewErr
-	lost            *LostError
-	release         *release // nil until Release is called
-	edit            *edit    // to be stored with the next write, or nil
-	// successor is the id of the queue entry to which Release hands the lock, or empty.
-	successor string
-	tasks     int // number of background tasks still running
+	// calls serializes the renewals and releases, and guards the next two fields.
+	calls   mutex
+	claim   *claim
+	release releaseState
+
+	mu           sync.Mutex // never held over a Store or Runtime call
+	state        leaseState
+	lost         *LostError    // set in leaseLost, and kept afterwards
+	sentAt, end  time.Duration // of the last confirmed write, and of the lease it gave
+	checkedAt    time.Duration // the latest time at which the holder asked for validity
+	renewErr     error
+	stored       content // as of the last confirmed write
+	edit         *edit   // to store with the next write, or nil
+	successor    string  // the owner given to NameSuccessor
+	transferred  bool    // the entry is not this lease's to remove: it was abandoned or downgraded
+	inLocalQueue bool    // it holds local.waiting
+	cancelStart  func()  // keeps maintain from starting, if it has not yet
 }
 
-// sentWrite is the sequence number of a write and the time at which it was sent.
-type sentWrite struct {
-	seq uint64
-	at  time.Duration
-}
-
-// startLease returns the lease that attempt a has won and starts its background
-// tasks: heartbeat renews the lease; watchExpiry cancels the context at expiry, even
-// if a renewal is blocked; watchRecord follows a contended lock. All stop when the
-// lease is lost or released, and Release waits for them.
-func startLease(a *attempt, v *view, end, sentAt time.Duration) *Lease {
-	c := a.c
-	detached := context.WithoutCancel(a.ctx)
-	parent := detached
-	if a.o.scoped {
-		parent = a.ctx
-	}
+// startLease returns the lease that v grants to a, and starts its background tasks.
+func startLease(a *attempt, v *view, sentAt, end time.Duration) *Lease {
+	c, o, now := a.c, &a.o, a.c.rt.Now()
 	l := &Lease{
-		c: c, name: a.name, id: a.id, serial: a.serial, token: v.state.token, o: a.o, session: a.session,
-		v: v, lastSeq: a.nextSeq - 1, end: end, sentAt: sentAt,
+		c: c, o: o, name: a.local.name, id: v.entries[a.find(v.state)].id, token: v.token, keepUntil: now + o.minHold,
+		claim: &a.claim, sentAt: sentAt, end: end, checkedAt: now, stored: v.content,
+		inLocalQueue: a.inLocalQueue && o.mode == Exclusive,
 	}
-	if a.o.minHold > 0 {
-		l.keepUntil = c.rt.Now() + a.o.minHold
+	parent := a.caller
+	if o.mode == Shared {
+		parent = context.WithValue(parent, readerKey{c.clientState, l.name}, l)
 	}
-	if a.o.mode == Shared {
-		parent = context.WithValue(parent, readerKey{c.clientState, a.name}, l)
+	l.work, l.stopWork = context.WithCancelCause(context.WithoutCancel(parent))
+	l.ctx, l.cancel = l.work, l.stopWork
+	if o.scoped {
+		l.ctx, l.cancel = context.WithCancelCause(parent)
 	}
-	l.ctx, l.cancel = context.WithCancelCause(parent)
-	l.work, l.stop = context.WithCancel(detached)
-	tasks := make([]func(*Lease), 0, 3)
-	if l.session == nil || a.o.warn != nil {
-		tasks = append(tasks, (*Lease).watchExpiry)
+	if a.inLocalQueue && !l.inLocalQueue {
+		a.local.waiting.unlock()
 	}
-	if l.session == nil && !a.o.manualRenewal {
-		tasks = append(tasks, (*Lease).heartbeat)
+	if o.warn != nil {
+		c.spawn(l.warn)
 	}
-	idle := (min(end, renewAt(sentAt, c.cfg.RenewEvery)) - v.readAt) / 2 // no task has work to do before then
-	if a.o.warn != nil {
-		idle = 0
+	if c.watcher != nil && o.mode == Exclusive && (a.waited || len(v.queue()) > 0) {
+		c.spawn(func() { l.follow(v.rev) })
 	}
-	if c.watcher != nil && (len(v.state.queue) > 0 || c.contended(a.name)) {
-		tasks, idle = append(tasks, (*Lease).watchRecord), 0
-	}
-	l.tasks = len(tasks)
-	joins := make([]func(), 0, len(tasks))
-	for _, task := range tasks {
-		joins = append(joins, startWithin(c.rt, idle, func() { task(l); l.taskDone() }))
-	}
+	cancelStart := c.spawnWithin((sentAt+c.cfg.RenewEvery-now)/2, l.maintain)
 	l.mu.Lock()
-	l.joins = joins
-	started := l.started
+	l.cancelStart = cancelStart
 	l.mu.Unlock()
-	if started != nil {
-		started.open()
-	}
 	if c.log.Enabled(l.ctx, slog.LevelDebug) { // avoids allocating the arguments
 		c.log.Debug("lock granted", "lock", l.name, "token", l.token)
 	}
 	return l
 }
 
-// Mode returns the mode in which the lock was acquired.
-func (l *Lease) Mode() Mode { return l.o.mode }
-
 // Name returns the name of the lock.
 func (l *Lease) Name() string { return l.name }
 
-// Token returns the fencing token. It is greater than that of every earlier grant
-// of this lock.
+// Mode returns the mode in which the lock is held.
+func (l *Lease) Mode() Mode { return l.o.mode }
+
+// Token returns the fencing token. It is greater than that of every earlier grant of the
+// lock, except that concurrent readers have the same.
 func (l *Lease) Token() uint64 { return l.token }
 
-// Context returns a context that is canceled when the lease is lost (with a
-// *LostError as its cause, which matches ErrLost) or released (ErrReleased). It
-// has the values of the context passed to Acquire, but is not canceled with it;
-// within Do it is, and also by Client.Close (ErrClosed).
+// Context returns a context that is canceled when the lease is lost (with a *LostError as
+// its cause) or released (ErrReleased). It has the values of the context passed to
+// Acquire. Within Do it is also canceled with that context, and by Client.Close (ErrClosed).
 func (l *Lease) Context() context.Context { return l.ctx }
 
-// Valid reports whether the lease is valid now. It may have ended by the time the
-// caller acts on the result; only the fencing token protects against that.
+// Valid reports whether the lease is valid now. It may have ended by the time the caller
+// acts on the result; only the fencing token protects against that.
 func (l *Lease) Valid() bool { return l.Remaining() > 0 }
 
-// Remaining returns how long the lease stays valid if no further renewal succeeds.
-// It is 0 once the lease is lost or released.
+// Remaining returns how long the lease stays valid if no further renewal succeeds. It is 0
+// once the lease is lost or released.
 func (l *Lease) Remaining() time.Duration {
-	now, end := l.c.rt.Now(), l.ValidUntil()
-	if l.endCause() != nil {
+	now := l.c.rt.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.state != leaseHeld {
 		return 0
 	}
-	return max(0, end-now)
+	l.checkedAt = max(l.checkedAt, now)
+	return max(0, l.end-l.checkedAt)
 }
 
-// ValidUntil returns the time on the Runtime's clock at which the lease expires if
-// no further renewal succeeds.
+// ValidUntil returns the time on the Runtime's clock at which the lease expires if no
+// further renewal succeeds.
 func (l *Lease) ValidUntil() time.Duration {
-	if l.session != nil {
-		return l.session.ValidUntil()
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.end
-}
-
-// RenewErr returns why the last renewal failed, or nil if it succeeded or there was
-// none. It explains a lease that is about to expire. The error wraps the store's, and
-// is never Definite.
-func (l *Lease) RenewErr() error {
-	if l.session != nil {
-		return l.session.RenewErr()
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.renewErr
-}
-
-func (l *Lease) lostErr() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.lost == nil {
-		return nil
-	}
-	return l.lost
-}
-
-// released returns ErrReleased if l belongs to a session and is being released. Such
-// a release does not wait for the session's renewal.
-func (l *Lease) released() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.session != nil && l.release != nil {
-		return ErrReleased
-	}
-	return nil
 }
 
 // endCause returns why the lease has ended, or nil.
 func (l *Lease) endCause() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch {
-	case l.release != nil:
-		return ErrReleased
-	case l.lost != nil:
+	switch l.state {
+	case leaseLost:
 		return l.lost
-	case l.session != nil && l.session.endCause() != nil: // loseMembers has not reached l yet
-		return &LostError{Name: l.name, Token: l.token, Reason: LostExpired, Err: l.session.RenewErr()}
+	case leaseReleased:
+		return ErrReleased
 	}
 	return nil
 }
 
-// lose ends the lease. That is final: a holder that was notified of the loss must
-// never consider the lease valid again. The first reason is kept, except that
-// LostExpired is replaced by what the store shows later.
-func (l *Lease) lose(reason LostReason) *LostError {
-	var cause error
-	if reason == LostExpired {
-		cause = l.RenewErr()
-	}
+// lostErr returns the loss of the lease, or nil.
+func (l *Lease) lostErr() *LostError {
 	l.mu.Lock()
-	first := l.lost == nil
-	if first || l.lost.Reason == LostExpired {
-		l.lost = &LostError{Name: l.name, Token: l.token, Reason: reason, Err: cause}
+	defer l.mu.Unlock()
+	return l.lost
+}
+
+// lose moves a held lease to leaseLost, and returns why the lease has ended.
+func (l *Lease) lose(reason LostReason) error {
+	lost := &LostError{Name: l.name, Token: l.token, Reason: reason}
+	l.mu.Lock()
+	if l.state != leaseHeld {
+		l.mu.Unlock()
+		return l.endCause()
 	}
-	lost, released := l.lost, l.release != nil
+	if l.state, l.lost = leaseLost, lost; reason == LostExpired {
+		lost.Err = l.renewErr
+	}
 	l.mu.Unlock()
-	if first {
-		l.stop()
-		l.untrackIfIdle()
-		l.loseMembers(reason)
-		if l.session != nil && reason == LostExpired {
-			l.session.lose(reason) // or the session would keep the lock for a holder that has stopped
-		}
-	}
-	if first && !released {
-		l.cancel(lost)
-		if hook := l.c.cfg.Hooks.Lost; hook != nil && !l.o.isSession {
+	l.stopTasks(lost)
+	l.c.spawn(func() { // a slow hook or logger must not delay anything else
+		if hook := l.c.cfg.Hooks.Lost; hook != nil {
 			hook(l, lost)
 		}
 		attrs := []any{"lock", l.name, "token", l.token, "reason", reason}
-		if cause != nil {
-			attrs = append(attrs, "error", cause)
+		if lost.Err != nil {
+			attrs = append(attrs, "error", lost.Err)
 		}
 		l.c.log.Warn("lease lost", attrs...)
-	}
+	})
+	l.leaveClient()
 	return lost
 }
 
-// watchExpiry cancels the lease's context when the lease expires, and calls the Warn
-// callback before that. It returns when the lease ends.
-func (l *Lease) watchExpiry() {
-	warned := time.Duration(-1) // the expiry time of the last warning
-	for {
-		now := l.c.rt.Now()
+// stop moves the lease to leaseReleased, and reports whether it was in another state.
+func (l *Lease) stop() bool {
+	l.mu.Lock()
+	before := l.state
+	l.state = leaseReleased
+	l.mu.Unlock()
+	if before == leaseHeld {
+		l.stopTasks(ErrReleased)
+	}
+	return before != leaseReleased
+}
+
+// stopTasks cancels the lease's context and its background tasks. Client.Close waits for them.
+func (l *Lease) stopTasks(cause error) {
+	l.cancel(cause)
+	l.stopWork(cause)
+	l.mu.Lock()
+	cancelStart := l.cancelStart
+	l.mu.Unlock()
+	if cancelStart != nil {
+		cancelStart()
+	}
+}
+
+// leaveClient lets the client forget an ended lease, and admits the next local waiter.
+func (l *Lease) leaveClient() {
+	l.finish.Do(func() {
+		l.c.untrack(l)
+		if l.inLocalQueue {
+			l.claim.local.waiting.unlock()
+		}
+		l.c.locals.close(l.claim.local)
+	})
+}
+
+// maintain starts the heartbeat when the first renewal is due, and ends the lease when it
+// expires. The two are separate tasks because a renewal, or its hooks, may block.
+func (l *Lease) maintain() {
+	if !l.o.manualRenewal && l.c.rt.Sleep(l.work, l.untilRenewal()) == nil {
+		l.c.spawn(l.heartbeat)
+	}
+	for left := l.Remaining(); left > 0; left = l.Remaining() {
+		_ = l.c.rt.Sleep(l.work, left) // if work is done, nothing remains
+	}
+	_ = l.lose(LostExpired)
+}
+
+// warn calls the function of WithWarning once for each expiry that comes too close.
+func (l *Lease) warn() {
+	warned := never // the expiry of the last warning
+	for l.Valid() {
 		end := l.ValidUntil()
-		wake := end
-		if now >= end {
-			l.lose(LostExpired)
-			return
+		pause := end - l.o.warnLeft - l.c.rt.Now()
+		if end == warned {
+			pause = min(l.o.warnLeft, l.c.cfg.TTL) / 8 // a renewal may bring the next warning close
+		} else if pause <= 0 {
+			warned = end
+			l.o.warn(l)
 		}
-		if l.o.warn != nil && end != warned {
-			if wake = end - l.o.warnLeft; now >= wake {
-				warned = end
-				l.o.warn(l)
-				continue
-			}
-		} else if l.o.warn != nil {
-			wake = min(end, now+l.o.warnLeft/8) // a renewal may bring the next warning close
-		}
-		if l.c.rt.Sleep(l.work, wake-now) != nil {
-			return
-		}
+		_ = l.c.rt.Sleep(l.work, pause)
 	}
 }
 
-// watchRecord keeps the view of a contended lock up to date, so that the release does
-// not conflict with the waiters' queue writes. It returns when the lease ends or the
-// watch fails; the release then reads the record.
-func (l *Lease) watchRecord() {
-	l.mu.Lock()
-	v := l.v
-	l.mu.Unlock()
-	for {
-		rec, err := l.c.watcher.Wait(l.work, l.name, v.rev)
-		if err != nil {
-			return
-		}
-		if v, err = l.c.observe(l.name, v, rec); err != nil {
-			return
-		}
-		if !contains(v.state, l.id) {
-			return
-		}
-		l.rebaseOn(v)
-	}
-}
-
-// rebaseOn makes v the record that the next write replaces, if only other clients
-// have written since.
-func (l *Lease) rebaseOn(v *view) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	known, _ := l.v.state.find(l.id)
-	if h, held := v.state.find(l.id); held && known.seq == h.seq {
-		l.v = v
-	}
-}
-
-// taskDone is called when a background task ends. After the last task of a lost
-// lease there is nothing left for Close to wait for. If the lease is being
-// released, Release removes it from the client.
-func (l *Lease) taskDone() {
-	l.mu.Lock()
-	l.tasks--
-	l.mu.Unlock()
-	l.untrackIfIdle()
-}
-
-// untrackIfIdle removes a lost lease without background tasks from the client.
-func (l *Lease) untrackIfIdle() {
-	l.c.mu.Lock()
-	defer l.c.mu.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.tasks == 0 && l.release == nil && l.lost != nil {
-		delete(l.c.leases, l)
+// follow keeps the client's view up to date while others wait, so that the release does
+// not conflict with their writes. It returns when the lease ends or the watch fails.
+func (l *Lease) follow(rev Revision) {
+	for err := error(nil); err == nil; {
+		rev, err = l.c.watch(l.work, l.claim.local, rev, func(s state) bool { return s.holds(l.id) })
 	}
 }

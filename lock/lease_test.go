@@ -200,7 +200,7 @@ func TestLeaseKeepsFirstLossReasonUnlessExpired(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			a, logs := newLoggingClient(t, memory.New(), "a")
-			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 			logs()
 			l.Lose(c.first)
 			l.Lose(c.second)
@@ -218,7 +218,7 @@ func TestLeaseKeepsFirstLossReasonUnlessExpired(t *testing.T) {
 func TestLeaseLossDuringReleaseIsNotReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, logs := newLoggingClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		logs()
 		a.store.always(slow, "cas")
 		released := make(chan error)
@@ -241,7 +241,7 @@ func TestWarnFiresWhileRenewalHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a")
 		var warned []time.Duration
-		l := mustAcquire(t, p[0].Client, "k", lock.Warn(2*time.Second, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
+		l := mustAcquire(t, p[0].Client, "k", lock.WithWarning(2*time.Second, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
 		time.Sleep(3 * ttl)
 		if len(warned) != 0 {
 			t.Errorf("warned of a lease that is renewed, %v before its end", warned)
@@ -260,7 +260,7 @@ func TestWarnFiresAgainOnTime(t *testing.T) {
 		p, _ := newTestClients(t, "a")
 		const left = 5500 * time.Millisecond
 		var warned []time.Duration
-		l := mustAcquire(t, p[0].Client, "k", lock.Warn(left, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
+		l := mustAcquire(t, p[0].Client, "k", lock.WithWarning(left, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
 		p[0].store.always(slow, "cas")
 		time.Sleep(5 * time.Second)
 		p[0].store.always(loseRequest)

@@ -11,16 +11,16 @@ import (
 // AcquireAll acquires all the named locks or none: on error it releases those it had
 // acquired. It acquires them in name order, so that two calls cannot deadlock; the
 // caller must not already hold any of them. If a lease ends while the call waits for
-// the next lock, it starts over; with ManualRenewal this happens after one TTL.
+// the next lock, it starts over; with WithManualRenewal this happens after one TTL.
 //
 // The leases are returned in the order of names. A wait limit applies to each lock.
 // If the error is a *HeldError or Definite, none of the locks is held.
-func (c *Client) AcquireAll(ctx context.Context, names []string, options ...AcquireOption) ([]*Lease, error) {
+func (c *Client) AcquireAll(ctx context.Context, names []string, opts ...Option) ([]*Lease, error) {
 	if len(slices.Compact(slices.Sorted(slices.Values(names)))) != len(names) {
 		return nil, fmt.Errorf("acquire locks %q: duplicate name", names)
 	}
 	for {
-		leases, err := c.acquireEach(ctx, names, options)
+		leases, err := c.acquireEach(ctx, names, opts)
 		if err != nil || !slices.ContainsFunc(leases, func(l *Lease) bool { return !l.Valid() }) {
 			return leases, err
 		}
@@ -28,10 +28,10 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, options ...Acqu
 	}
 }
 
-func (c *Client) acquireEach(ctx context.Context, names []string, options []AcquireOption) ([]*Lease, error) {
+func (c *Client) acquireEach(ctx context.Context, names []string, opts []Option) ([]*Lease, error) {
 	leases := make([]*Lease, len(names))
-	for _, name := range c.rules.ordered(names) {
-		l, err := c.Acquire(ctx, name, options...)
+	for _, name := range c.rules.lockOrder(names) {
+		l, err := c.Acquire(ctx, name, opts...)
 		if err != nil {
 			return nil, joinErrors(append(c.releaseAll(ctx, leases), err))
 		}
@@ -44,8 +44,13 @@ func (c *Client) acquireEach(ctx context.Context, names []string, options []Acqu
 // still be held.
 func (c *Client) releaseAll(ctx context.Context, leases []*Lease) []error {
 	acquired := slices.DeleteFunc(slices.Clone(leases), func(l *Lease) bool { return l == nil })
+	for _, l := range acquired {
+		l.stop()
+	}
+	c.busy.add()
+	defer c.busy.done()
 	var errs []error
-	for _, err := range c.newBatch(context.WithoutCancel(ctx)).release(acquired) {
+	for _, err := range c.freeAll(context.WithoutCancel(ctx), acquired) {
 		if err != nil && !errors.Is(err, ErrLost) && !errors.Is(err, ErrUnconfirmed) {
 			errs = append(errs, &indefiniteError{err}) // a refused release must not look like a refused acquire
 		}
@@ -75,22 +80,26 @@ func joinErrors(errs []error) error {
 // tokens. It tries all locks before it waits, and then waits in the queue of each;
 // any extra lease that it wins is released at once. The error joins those of all
 // locks, and is a *HeldError or Definite only if none was acquired.
-func (c *Client) AcquireAny(ctx context.Context, names []string, options ...AcquireOption) (*Lease, error) {
+func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option) (*Lease, error) {
 	if len(names) == 0 {
 		return nil, errors.New("acquire any lock: no names")
 	}
 	var errs []error
+	waits := parseOptions(opts).waitLimit > 0
 	first := int(c.rt.Uint64() % uint64(len(names))) // spread clients over the locks
 	for i := range names {
-		l, err := c.TryAcquire(ctx, names[(first+i)%len(names)], options...)
+		l, err := c.Acquire(ctx, names[(first+i)%len(names)], append(slices.Clip(opts), WithWaitLimit(0))...)
 		switch {
 		case err == nil:
 			return l, nil
 		case errors.Is(err, ErrRefused):
 			return nil, joinErrors(append(errs, err))
-		case !errors.Is(err, ErrHeld) && !Definite(err):
+		case !waits || !errors.Is(err, ErrHeld) && !Definite(err):
 			errs = append(errs, err)
 		}
+	}
+	if !waits {
+		return nil, joinErrors(errs)
 	}
 	race, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -101,20 +110,18 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, options ...Acqu
 	joins := make([]func(), 0, len(names))
 	for _, name := range names {
 		joins = append(joins, c.rt.Go(func() {
-			l, err := c.Acquire(race, name, options...)
+			l, err := c.Acquire(race, name, opts...)
 			mu.Lock()
 			won := err == nil && winner == nil
 			if won {
 				winner = l
+				stop(errOtherGranted)
 			} else if err != nil {
 				errs = append(errs, err)
 			}
 			mu.Unlock()
-			switch {
-			case won:
-				stop(errOtherGranted)
-			case err == nil:
-				_ = l.releaseNow(context.WithoutCancel(ctx)) // on failure the lease expires
+			if err == nil && !won {
+				_ = l.Release(race) // race is done, so this skips WithMinHold; on failure the lease expires
 			}
 		}))
 	}

@@ -17,7 +17,7 @@ func TestAcquireAllTakesAllOrNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
 		held := mustAcquire(t, p[1].Client, "y")
-		if _, err := p[0].AcquireAll(t.Context(), []string{"z", "x", "y"}, lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrHeld) {
+		if _, err := p[0].AcquireAll(t.Context(), []string{"z", "x", "y"}, lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrHeld) {
 			t.Fatalf("one is held: %v", err)
 		}
 		for _, name := range []string{"x", "z"} {
@@ -50,7 +50,7 @@ func TestAcquireAllReturnsValidLeases(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
 		held := mustAcquire(t, p[1].Client, "y")
 		time.AfterFunc(2*ttl, func() { _ = held.Release(context.Background()) })
-		leases, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.ManualRenewal())
+		leases, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.WithManualRenewal())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func TestAcquireAllErrorIsNotDefiniteIfLockRemains(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
 		mustAcquire(t, p[1].Client, "y")
 		time.AfterFunc(time.Second, func() { p[0].store.always(refuse, "cas") })
-		_, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.WaitLimit(2*time.Second))
+		_, err := p[0].AcquireAll(t.Context(), []string{"x", "y"}, lock.WithWaitLimit(2*time.Second))
 		if err == nil || lock.Definite(err) || errors.Is(err, lock.ErrHeld) {
 			t.Errorf("x is still held, and the error is %v", err)
 		}
@@ -169,7 +169,7 @@ func TestAcquireAnyWaitLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a b")
 		mustAcquire(t, p[0].Client, "p0")
-		if _, err := p[1].AcquireAny(t.Context(), []string{"p0"}, lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+		if _, err := p[1].AcquireAny(t.Context(), []string{"p0"}, lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Errorf("all are held: %v", err)
 		}
 		if _, err := p[1].AcquireAny(t.Context(), nil); err == nil {
@@ -219,7 +219,7 @@ func TestAcquireAnyInDoubtErrorIsNotDefinite(t *testing.T) {
 			}
 			return pass
 		})
-		_, err := p[0].AcquireAny(t.Context(), []string{"p0", "p1"}, lock.WaitLimit(time.Second))
+		_, err := p[0].AcquireAny(t.Context(), []string{"p0", "p1"}, lock.WithWaitLimit(time.Second))
 		if !errors.Is(err, lock.ErrWaitLimit) || lock.Definite(err) || errors.Is(err, lock.ErrHeld) {
 			t.Errorf("p1 may have been acquired, and the error is %v", err)
 		}

@@ -2,115 +2,141 @@ package lock
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math/bits"
 	"time"
 )
 
-// AcquireOption configures a single call of Acquire, TryAcquire or Do.
-type AcquireOption func(*acquireOptions)
+// Option configures one call of Acquire, Do or one of their variants.
+type Option func(*options)
 
-type acquireOptions struct {
-	try           bool
-	waitLimit     time.Duration
-	manualRenewal bool
-	mode          Mode
-	deleteRecord  bool
-	isSession     bool // the lease is a session
-	warnLeft      time.Duration
-	warn          func(*Lease)
-	ttl           time.Duration
-	owner         string
-	minHold       time.Duration
-	scoped        bool // the lease's context ends with the caller's
+type options struct {
+	mode            Mode
+	waitLimit       time.Duration // never if there is none
+	ttl             time.Duration // 0 if it is the client's
+	owner           string
+	minHold         time.Duration
+	manualRenewal   bool
+	deleteOnRelease bool
+	warnLeft        time.Duration
+	warn            func(*Lease)
+	try             bool  // the call is TryAcquire or TryDo
+	scoped          bool  // the lease belongs to Do or a Locker
+	err             error // of an option with an invalid argument
 }
 
-// WaitLimit bounds how long Acquire waits. If the lock is not granted within d,
-// Acquire returns an error that matches ErrWaitLimit: a *HeldError if another client
-// is known to hold the lock. To be sure of that, Acquire first leaves the queue,
-// which takes one more request. Zero means no limit.
-func WaitLimit(d time.Duration) AcquireOption { return func(o *acquireOptions) { o.waitLimit = d } }
-
-// ManualRenewal turns off the heartbeat: the caller renews with Lease.Renew. A lease
-// that is not renewed ends TTL after its last successful write was sent.
-func ManualRenewal() AcquireOption { return func(o *acquireOptions) { o.manualRenewal = true } }
-
-// InMode acquires the lock in the given mode. The default is Exclusive.
-//
-// Shared holders (readers) exclude exclusive ones (writers), but not each other.
-// Concurrent readers have the same fencing token. While a writer waits, no new reader
-// is admitted. A writer becomes a reader with Lease.Downgrade. A reader cannot become
-// a writer: see ErrUpgrade.
-func InMode(m Mode) AcquireOption { return func(o *acquireOptions) { o.mode = m } }
-
-// DeleteOnRelease deletes the lock's record when it is released with no waiters. It
-// is for single-use lock names. The data is lost and tokens restart at 1, so do not
-// use them for fencing.
-//
-// A delayed request may recreate the record, which then blocks the lock for one TTL.
-// With a session (Config.Sessions) it would block the lock for as long as the client
-// lives, so this option disables sessions, and every client of the lock must use it.
-func DeleteOnRelease() AcquireOption { return func(o *acquireOptions) { o.deleteRecord = true } }
-
-// Warn calls f whenever the time remaining on the lease drops to left because no
-// renewal was confirmed, even if a renewal hangs. f runs on the goroutine that
-// watches the lease's expiry. It must return quickly, and must not call
-// Lease.Release, Lease.Abandon or Client.Close, which wait for that goroutine.
-func Warn(left time.Duration, f func(*Lease)) AcquireOption {
-	return func(o *acquireOptions) { o.warnLeft, o.warn = left, f }
+func parseOptions(opts []Option) options {
+	o := options{mode: Exclusive, waitLimit: never}
+	for _, opt := range opts {
+		opt(&o)
+	}
+	return o
 }
 
-// WithTTL overrides Config.TTL for this lease, in whole milliseconds. RenewEvery,
-// RequestTimeout and PollEvery are scaled in proportion. Such a lease is renewed on
-// its own, not through the client's session. Zero means Config.TTL.
-func WithTTL(ttl time.Duration) AcquireOption { return func(o *acquireOptions) { o.ttl = ttl } }
+func try(o *options) {
+	if 0 < o.waitLimit && o.waitLimit < never {
+		o.err = errors.New("WithWaitLimit cannot be combined with TryAcquire or TryDo, which do not wait")
+	}
+	o.try, o.waitLimit = true, 0
+}
+
+func scoped(o *options) { o.scoped = true }
+
+// WithMode acquires the lock in the given mode. The default is Exclusive.
+//
+// Concurrent readers have the same fencing token. A reader waits for every writer that came
+// before it, so a goroutine must not acquire the same lock twice. A writer can become a
+// reader (Lease.Downgrade), but not the other way round (ErrUpgrade).
+//
+// Each reader renews its own lease in the one record. All of them get through as long as
+// their number times the store's round trip is less than RenewEvery: 300 at 10 ms.
+func WithMode(m Mode) Option { return func(o *options) { o.mode = m } }
+
+// WithWaitLimit bounds the wait for the lock. If d is zero or negative, the call does not
+// wait at all. The error matches ErrWaitLimit, and is a *HeldError if the lock is known to
+// be held. To find that out the call may take up to RequestTimeout longer.
+func WithWaitLimit(d time.Duration) Option {
+	return func(o *options) { o.waitLimit = min(max(0, d), never/2) }
+}
+
+// WithTTL overrides Config.TTL for this lease. It must be a positive number of whole
+// milliseconds. RenewEvery is scaled in proportion; RequestTimeout and PollEvery only if
+// ttl is shorter.
+func WithTTL(ttl time.Duration) Option {
+	return func(o *options) {
+		if o.ttl = ttl; ttl <= 0 {
+			o.err = fmt.Errorf("WithTTL: %s is not positive", ttl)
+		}
+	}
+}
 
 // WithOwner overrides Config.Owner for this lease, for example with the name of a job.
-func WithOwner(owner string) AcquireOption { return func(o *acquireOptions) { o.owner = owner } }
+func WithOwner(owner string) Option { return func(o *options) { o.owner = owner } }
 
-// MinHold makes Release, and so Do, wait until d has passed since the grant, like
-// ShedLock's lockAtLeastFor. It is for a short job that several hosts start at about
-// the same time and only one should run. The lease stays valid meanwhile. The wait
-// ends early if the context of Release or Do is done, the lease is lost or the client
-// is closed.
-func MinHold(d time.Duration) AcquireOption { return func(o *acquireOptions) { o.minHold = d } }
+// WithManualRenewal turns off the heartbeat: the caller renews with Lease.Renew. A lease
+// that was handed over after a wait may have only two thirds of its TTL left.
+func WithManualRenewal() Option { return func(o *options) { o.manualRenewal = true } }
 
-func (o *acquireOptions) validate() error {
+// WithDeleteOnRelease deletes the lock's record if nobody waits at the release. It is for
+// single-use lock names. The data is lost and tokens restart at 1, so do not use them for
+// fencing.
+func WithDeleteOnRelease() Option { return func(o *options) { o.deleteOnRelease = true } }
+
+// WithMinHold makes Release, and so Do, wait until d has passed since the grant. It is for
+// a short job that several hosts start at about the same time and only one should run. The
+// wait ends early if the context is done, the lease is lost or the client is closed.
+func WithMinHold(d time.Duration) Option { return func(o *options) { o.minHold = d } }
+
+// WithWarning calls f on a goroutine of the client whenever the lease's remaining time
+// drops to left because no renewal was confirmed.
+func WithWarning(left time.Duration, f func(*Lease)) Option {
+	return func(o *options) {
+		if o.warnLeft, o.warn = left, f; left <= 0 || f == nil {
+			o.err = errors.New("WithWarning needs a positive duration and a function")
+		}
+	}
+}
+
+func (o *options) validate() error {
 	switch {
-	case o.waitLimit < 0:
-		return fmt.Errorf("wait limit %s is negative", o.waitLimit)
 	case o.mode != Exclusive && o.mode != Shared:
 		return fmt.Errorf("mode %q is neither %q nor %q", o.mode, Exclusive, Shared)
 	case o.minHold < 0, o.minHold > maxTTL:
-		return fmt.Errorf("MinHold %s must be between 0 and %s", o.minHold, maxTTL)
+		return fmt.Errorf("WithMinHold: %s is not between 0 and %s", o.minHold, maxTTL)
 	case o.minHold > 0 && o.manualRenewal:
-		return fmt.Errorf("MinHold %s cannot be combined with ManualRenewal: nothing would renew the lease while Release waits", o.minHold)
+		return errors.New("WithMinHold cannot be combined with WithManualRenewal: nothing would renew the lease while Release waits")
 	}
-	return nil
+	return o.err
 }
 
-// withOptions returns the client for one Acquire: c itself, or a copy with other
-// settings that shares c's state.
-func (c *Client) withOptions(o *acquireOptions) (*Client, error) {
-	if err := o.validate(); err != nil || o.ttl == 0 && o.owner == "" {
-		return c, err
+// withOptions returns the client for one call: c itself, or a copy with other settings
+// that shares its state. The error matches ErrRefused.
+func (c *Client) withOptions(name string, o *options) (*Client, error) {
+	err := o.validate()
+	if err == nil && (o.ttl != 0 || o.owner != "") {
+		other := *c
+		other.cfg = c.cfg.scaledTo(cmp.Or(o.ttl, c.cfg.TTL))
+		other.cfg.Owner = cmp.Or(o.owner, c.cfg.Owner)
+		other.log = c.cfg.Logger.With("owner", other.cfg.Owner)
+		c, err = &other, other.cfg.validate()
 	}
-	other := *c
-	if o.ttl != 0 && o.ttl != c.cfg.TTL {
-		other.cfg = c.cfg.scaledTo(o.ttl)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	other.cfg.Owner = cmp.Or(o.owner, c.cfg.Owner)
-	other.log = c.cfg.Logger.With("owner", other.cfg.Owner)
-	return &other, other.cfg.validate()
+	return c, checkName(name)
 }
 
-// scaledTo returns cfg with its intervals scaled to ttl, and without sessions.
+// scaledTo returns cfg for a lease of the given length.
 func (cfg Config) scaledTo(ttl time.Duration) Config {
-	for _, d := range []*time.Duration{&cfg.RenewEvery, &cfg.RequestTimeout, &cfg.PollEvery} {
-		high, low := bits.Mul64(uint64(min(*d, cfg.TTL)), uint64(ttl))
+	scale := func(d time.Duration) time.Duration {
+		high, low := bits.Mul64(uint64(min(d, cfg.TTL)), uint64(ttl))
 		scaled, _ := bits.Div64(high, low, uint64(cfg.TTL))
-		*d = max(1, time.Duration(scaled))
+		return max(1, time.Duration(scaled))
 	}
-	cfg.TTL, cfg.Sessions = ttl, false
+	cfg.RenewEvery = scale(cfg.RenewEvery)
+	cfg.RequestTimeout = min(cfg.RequestTimeout, scale(cfg.RequestTimeout))
+	cfg.PollEvery = min(cfg.PollEvery, scale(cfg.PollEvery))
+	cfg.TTL = ttl
 	return cfg
 }

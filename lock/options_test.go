@@ -15,7 +15,7 @@ import (
 func TestOptionsRejectUnknownMode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a")
-		if _, err := p[0].Acquire(t.Context(), "k", lock.InMode("update")); err == nil || !strings.Contains(err.Error(), `mode "update"`) {
+		if _, err := p[0].Acquire(t.Context(), "k", lock.WithMode("update")); err == nil || !strings.Contains(err.Error(), `mode "update"`) {
 			t.Errorf("got %v", err)
 		}
 		wantCalls(t, p[0].store, "an invalid mode")
@@ -41,13 +41,13 @@ func TestOptionsOverrideTTLAndOwner(t *testing.T) {
 }
 
 func TestOptionsValidation(t *testing.T) {
-	for want, options := range map[string][]lock.AcquireOption{
+	for want, options := range map[string][]lock.Option{
 		"TTL -1s must be":        {lock.WithTTL(-time.Second)},
 		"TTL 1.5ms must be":      {lock.WithTTL(1500 * time.Microsecond)},
 		"TTL 10000h0m0s must be": {lock.WithTTL(10_000 * time.Hour)},
-		"MinHold -1s must be":    {lock.MinHold(-time.Second)},
+		"MinHold -1s must be":    {lock.WithMinHold(-time.Second)},
 
-		"MinHold 1s cannot be combined with ManualRenewal": {lock.MinHold(time.Second), lock.ManualRenewal()},
+		"MinHold 1s cannot be combined with ManualRenewal": {lock.WithMinHold(time.Second), lock.WithManualRenewal()},
 	} {
 		a := newTestClient(t, memory.New(), "a")
 		if _, err := a.Acquire(t.Context(), "k", options...); err == nil || !strings.Contains(err.Error(), want) {
@@ -60,7 +60,7 @@ func TestOptionsValidation(t *testing.T) {
 func TestOptionsCombine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.WaitLimit(time.Second), lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithWaitLimit(time.Second), lock.WithManualRenewal())
 		time.Sleep(takeoverAfter)
 		if !errors.Is(context.Cause(l.Context()), lock.ErrLost) {
 			t.Error("it was renewed")
@@ -83,7 +83,7 @@ func TestMinHoldDelaysRelease(t *testing.T) {
 				a := newTestClient(t, memory.New(), "a")
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				l := mustAcquire(t, a.Client, "k", lock.MinHold(time.Minute))
+				l := mustAcquire(t, a.Client, "k", lock.WithMinHold(time.Minute))
 				time.AfterFunc(2*time.Second, func() { c.meanwhile(a, cancel) })
 				time.Sleep(time.Second)
 				_ = l.Release(ctx)
@@ -97,7 +97,7 @@ func TestMinHoldEndsWithContextOfDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := newTestClient(t, memory.New(), "a").Do(ctx, "k", func(context.Context, *lock.Lease) error { return nil }, lock.MinHold(time.Hour)); err != nil {
+		if err := newTestClient(t, memory.New(), "a").Do(ctx, "k", func(context.Context, *lock.Lease) error { return nil }, lock.WithMinHold(time.Hour)); err != nil {
 			t.Error(err)
 		}
 		wantNear(t, "Do returned at", fakeNow(), time.Second, 0)

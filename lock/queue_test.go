@@ -96,7 +96,7 @@ func TestQueueChurnDoesNotStarveRenewals(t *testing.T) {
 			c := newClient(t, store, config(fmt.Sprint(i)))
 			all.Go(func() {
 				for ctx.Err() == nil {
-					if l, err := c.Acquire(ctx, "k", lock.WaitLimit(2*time.Second)); err == nil {
+					if l, err := c.Acquire(ctx, "k", lock.WithWaitLimit(2*time.Second)); err == nil {
 						_ = l.Release(context.Background())
 					}
 				}

@@ -5,41 +5,60 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"slices"
 	"time"
 )
 
-// Release releases the lock, and hands it to the successor if one was named
-// (NameSuccessor). The lease stops being Valid as soon as Release is called (but see MinHold), and the
-// heartbeat is stopped before anything is written.
+// Release ends the lease and frees the lock, which hands it to the first waiter. The lease
+// stops being Valid before anything is written.
 //
-// Release returns nil if this call freed the lock, even if the lease had expired
-// before, as long as no other client had taken over. It returns an error that matches
-// ErrLost if the lock was no longer ours, and ErrUnconfirmed if it cannot tell which
-// of the two happened. If the store did not reply before ctx was done or the lease
-// ended, it returns another error; others can then take the lock over once they have
-// seen no heartbeat for TTL, as after a crash. A renewal still in flight counts as a
-// heartbeat when it is applied.
+// Release returns nil if it freed the lock, even if the lease had expired, as long as no
+// other client had taken over. The error matches ErrLost if the lock was no longer ours,
+// and ErrUnconfirmed if either may be the case. Any other error means that the store did
+// not reply before the lease ended or ctx was done. In the latter case the client keeps
+// trying in the background.
 //
-// If ctx is done already, or is the lease's own Context, Release still frees the lock,
-// and tries for twice RequestTimeout. So it can be deferred with any context.
-//
-// A call that overlaps another waits for its result, or until ctx is done. A later call
-// returns the same result, unless the store had not replied: then it tries again.
+// If ctx is done already, or is the lease's own Context, Release still tries for twice
+// RequestTimeout, so it can be deferred with any context. It may be called again, and
+// returns the same result once there is one.
 func (l *Lease) Release(ctx context.Context) error {
 	if l.o.minHold > 0 {
-		held, stop := withTimeout(ctx, l.c.rt, max(0, l.keepUntil-l.c.rt.Now()), nil)
-		_ = latch{ctx: l.ctx}.waitFor(held, l.c.rt) // whichever ends first
-		stop()
+		l.awaitMinHold(ctx)
 	}
-	r, mine := l.stopHolding() // cancels ctx too, if it derives from the lease's context
-	ctx, stop := l.c.cleanupContext(ctx)
-	defer stop()
-	return l.runRelease(ctx, r, mine)
+	l.stop() // cancels ctx too, if it derives from the lease's context
+	return l.freeNow(ctx)
 }
 
-// cleanupContext returns ctx or, if that is done, a context with its values that
-// lasts for cleanupTimeout. The caller must call stop.
+// awaitMinHold waits until keepUntil, or until ctx or the lease's context is done.
+func (l *Lease) awaitMinHold(ctx context.Context) {
+	rt := l.c.rt
+	either, stop := context.WithCancel(ctx)
+	timer, stopTimer := context.WithCancel(l.ctx)
+	join := rt.Go(func() {
+		_ = rt.Sleep(timer, l.keepUntil-rt.Now())
+		stop()
+	})
+	_ = rt.Sleep(either, maxTTL)
+	stopTimer()
+	join()
+}
+
+// freeNow frees the lock of a stopped lease, in the background if ctx is too short for that.
+func (l *Lease) freeNow(ctx context.Context) error {
+	c := l.c
+	c.busy.add()
+	defer c.busy.done()
+	ctx, stop := c.cleanupContext(ctx)
+	defer stop()
+	err := l.free(ctx)
+	if errors.Is(err, errNoReply) && ctx.Err() != nil && c.rt.Now() < l.ValidUntil() {
+		c.cleanUp(ctx, l.claim.serial, l.free)
+	}
+	return err
+}
+
+// cleanupContext returns ctx or, if that is done, a context with its values that lasts
+// for cleanupTimeout. The caller must call stop.
 func (c *Client) cleanupContext(ctx context.Context) (_ context.Context, stop func()) {
 	if ctx.Err() == nil {
 		return ctx, func() {}
@@ -47,255 +66,165 @@ func (c *Client) cleanupContext(ctx context.Context) (_ context.Context, stop fu
 	return withTimeout(context.WithoutCancel(ctx), c.rt, c.cleanupTimeout(), errRequestTimeout)
 }
 
-// cleanupTimeout bounds a release whose context was done from the start. It leaves
-// time for a retry after one request has timed out.
+// cleanupTimeout leaves time for a retry after one request has timed out.
 func (c *Client) cleanupTimeout() time.Duration { return 2 * c.cfg.RequestTimeout }
 
-// releaseNow is Release without MinHold, and without extra time if ctx is done.
-func (l *Lease) releaseNow(ctx context.Context) error {
-	r, mine := l.stopHolding()
-	return l.runRelease(ctx, r, mine)
+// releaseState is what the tries to release a lease have found out.
+type releaseState struct {
+	inDoubt bool  // a write may have freed the lock
+	dataErr error // the store refused the data, which was dropped
+	done    bool  // result is final
+	result  error
 }
 
-// stopHolding begins a release as beginRelease does, and ends the lease's tasks and context.
-func (l *Lease) stopHolding() (r *release, mine bool) {
-	r, mine = l.beginRelease(true)
-	if mine && !r.retry && l.c.rules.joinHeartbeat {
-		l.stopTasks()
-	}
-	l.cancel(ErrReleased)
-	return r, mine
-}
-
-// runRelease performs r if mine is set. Otherwise it waits for the task that does,
-// and retries if that task is interrupted.
-func (l *Lease) runRelease(ctx context.Context, r *release, mine bool) error {
-	for ; !mine; r, mine = l.beginRelease(true) {
-		if err := l.awaitRelease(ctx, r); ctx.Err() != nil || !r.interrupted {
-			return err
-		}
-	}
-	return l.freeAndFinish(ctx, r)
-}
-
-// freeAndFinish frees the lock and stores the result in r.
-func (l *Lease) freeAndFinish(ctx context.Context, r *release) error {
-	err := l.free(ctx)
-	if err != nil && !r.retry && l.session != nil && l.lostErr() == nil {
-		a := &attempt{c: l.c, name: l.name, id: l.id, session: l.session}
-		l.c.startBackground(l.ctx, a.rollBack)
-	}
-	if r.interrupted = ctx.Err() != nil && errors.Is(err, errNoReply); r.interrupted {
-		l.c.retryOnClose(l)
-	}
-	l.finishRelease(r, err)
-	return err
-}
-
-// finishRelease stores the result in r and removes the lease from the client.
-func (l *Lease) finishRelease(r *release, err error) {
-	l.c.mu.Lock()
-	defer l.c.mu.Unlock()
-	delete(l.c.leases, l)
-	r.err = err
-	r.done.open()
-}
-
-// stopTasks ends the lease's background tasks and waits for them.
-func (l *Lease) stopTasks() {
-	l.stop()
-	for _, join := range l.taskJoins() {
-		join()
-	}
-}
-
-// errNoReply marks the result of a release that can be retried.
+// errNoReply marks the result of a release that can be tried again.
 var errNoReply = errors.New("not confirmed")
 
-// release is one try to release a lease. At most one is in progress.
-type release struct {
-	retry bool // an earlier try got no reply
-	done  latch
-	// Set before done is opened:
-	err         error // guarded by the client's mutex until then
-	interrupted bool  // its context ended before the store replied
-}
-
-// beginRelease ends the lease and returns its release; mine reports that the caller must
-// carry it out. With retry, a release that got no reply is replaced by a new one. Close
-// waits for the release.
-func (l *Lease) beginRelease(retry bool) (r *release, mine bool) {
-	l.c.mu.Lock()
-	defer l.c.mu.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.release != nil && (!retry || !errors.Is(l.release.err, errNoReply)) {
-		return l.release, false
-	}
-	l.release = &release{retry: l.release != nil, done: newLatch(l.ctx)}
-	l.c.leases[l] = struct{}{}
-	return l.release, true
-}
-
-// lastRelease returns the latest release, or nil.
-func (l *Lease) lastRelease() *release {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.release
-}
-
-// awaitRelease waits for a Release that another task has begun.
-func (l *Lease) awaitRelease(ctx context.Context, r *release) error {
-	if err := r.done.waitFor(ctx, l.c.rt); err != nil {
-		return fmt.Errorf("release lock %q: another call of Release is not finished: %w", l.name, err)
-	}
-	return r.err
-}
-
-// taskJoins returns the functions that wait for the lease's background tasks. It
-// first waits until all of them have been started: a hook may pass the lease to a
-// task that releases it before Acquire has returned.
-func (l *Lease) taskJoins() []func() {
-	l.mu.Lock()
-	if l.joins == nil {
-		started := newLatch(l.ctx)
-		l.started = &started
-		l.mu.Unlock()
-		started.wait(l.c.rt)
-		l.mu.Lock()
-	}
-	defer l.mu.Unlock()
-	return l.joins
-}
-
-// free removes us from the record. It retries until the outcome is known, ctx is
-// done or the lease has ended.
+// free removes a stopped lease from the record. It gives up when ctx is done or others can
+// take the lock over, but not within cleanupTimeout.
 func (l *Lease) free(ctx context.Context) error {
 	c := l.c
-	until := l.ValidUntil()
+	defer l.leaveClient()
+	ctx, stop := withTimeout(ctx, c.rt, max(l.ValidUntil()+c.cfg.LockDelay-c.rt.Now(), c.cleanupTimeout()), errRequestTimeout)
+	defer stop()
+	if err := l.calls.lock(ctx, c.rt); err != nil {
+		return fmt.Errorf("release lock %q: %w: another call is in progress: %w", l.name, errNoReply, err)
+	}
+	defer l.calls.unlock()
+	s := &l.release
+	if !s.done {
+		s.result = l.remove(ctx)
+		s.done = !errors.Is(s.result, errNoReply)
+		c.noteCleanup(l.claim.serial, s.result)
+	}
+	return s.result
+}
+
+// remove writes the record without the lease until the outcome is known or ctx is done.
+func (l *Lease) remove(ctx context.Context) error {
 	l.mu.Lock()
-	v, lost := l.v, l.lost
-	until = max(until, l.sentAt+c.cfg.recordTTL())
+	lost, transferred := l.lost, l.transferred
 	l.mu.Unlock()
+	if transferred {
+		return nil
+	}
 	if lost != nil && lost.Reason != LostExpired {
 		return lost
 	}
-	inDoubt := l.releaseInDoubt
-	l.retryEdit()
-	for failures := 0; ; failures++ {
-		freed, err := l.writeFree(ctx, v)
+	s, k := &l.release, l.claim
+	var retry retrier
+	var lastErr error
+	for r := (reply{}); ctx.Err() == nil; {
+		e := l.pendingEdit()
+		if r.outcome == conflicted && l.o.mode == Shared {
+			r = retry.afterConflict(ctx, k)
+		} else {
+			r = k.update(ctx, func(base *view, now time.Duration) (state, bool) { return l.released(e.apply(base.state), now) })
+		}
+		s.inDoubt = s.inDoubt || r.outcome == inDoubt
 		switch {
-		case err == nil:
-			c.cacheView(l.name, freed)
-			l.rebase(freed)
-			return l.dataErr
-		case !Definite(err) && c.rules.inDoubtOutcome == outcomeApplied:
-			return nil
-		case errors.Is(err, ErrRefused) && l.dropEdit():
-			l.dataErr = fmt.Errorf("release lock %q: it is free, but its data was not stored: %w", l.name, err)
+		case r.outcome == applied:
+			return s.dataErr
+		case errors.Is(r.writeErr, ErrRefused) && e != nil:
+			l.dropEdit(e)
+			s.dataErr = fmt.Errorf("release lock %q: it is free, but its data was not stored: %w", l.name, r.writeErr)
 			continue
-		case errors.Is(err, ErrRefused):
-			if inDoubt { // an earlier write may still be applied
-				err = indefinite(err)
+		case errors.Is(r.err(), ErrRefused) && s.inDoubt:
+			return fmt.Errorf("release lock %q: %w", l.name, indefinite(r.err()))
+		case errors.Is(r.err(), ErrRefused):
+			return fmt.Errorf("release lock %q: %w", l.name, r.err())
+		case r.view != nil && !r.view.holds(l.id):
+			if done, err := l.resolveRelease(r.view, e); done {
+				return cmp.Or(err, s.dataErr)
 			}
-			return fmt.Errorf("release lock %q: %w", l.name, err)
+			r.readErr = errOldRecord
 		}
-		// A request that was not applied may have a duplicate that still will be.
-		inDoubt = inDoubt || !(errors.Is(err, ErrConflict) || errors.Is(err, ErrNotFound))
-		now, readErr := freed, error(nil)
-		if now == nil {
-			now, readErr = c.read(ctx, l.name, v)
-		}
-		if readErr == nil {
-			if statusOf(now.state, l.id, l.token) == statusHeld {
-				v = now
-			} else if done, result := l.resolveRelease(now, inDoubt); done {
-				if !inDoubt || l.releaseInDoubt { // ForceRelease or rollBack may have freed it
-					result = cmp.Or(result, l.checkStored(now.state))
-				}
-				return cmp.Or(result, l.dataErr)
-			}
-		}
-		if ctx.Err() != nil || c.rt.Now() >= until && failures > 0 {
-			if inDoubt {
-				err = indefinite(err)
-			}
-			l.releaseInDoubt = true
-			return fmt.Errorf("release lock %q: %w; others can take it over %s after its last heartbeat: %w",
-				l.name, errNoReply, c.cfg.recordTTL(), errors.Join(err, indefinite(readErr), CauseOf(ctx)))
-		}
-		if readErr != nil || failures > 2 {
-			steps := 5
-			if readErr == nil && errors.Is(err, ErrConflict) {
-				steps = 40 // the conflicts are with waiters, which back off for us
-			}
-			if c.rt.Sleep(ctx, jitter(c.cfg.PollEvery>>max(0, steps-failures), c.rt.Uint64())) != nil {
-				until = math.MinInt64 // without backoff the loop would spin
-			}
+		if err := r.err(); err != nil && (ctx.Err() == nil || lastErr == nil) {
+			lastErr = err
+			retry.afterFailure(ctx, l.c)
 		}
 	}
+	return l.giveUp(errors.Join(indefinite(lastErr), CauseOf(ctx)))
 }
 
-// writeFree removes us from record v, or deletes the record.
-func (l *Lease) writeFree(ctx context.Context, v *view) (*view, error) {
-	next := l.handOff(v, l.withEdit(v.state).without(l.id))
-	if !l.o.deleteRecord || len(next.holders) > 0 || len(next.queue) > 0 {
-		return l.c.write(ctx, l.name, v, next)
-	}
-	limited, stop := withTimeout(ctx, l.c.rt, l.c.cfg.RequestTimeout, errRequestTimeout)
-	defer stop()
-	if err := l.c.store.Delete(limited, l.name, v.rev); err != nil {
-		return nil, err
-	}
-	return &view{state: &state{}}, nil
+// giveUp returns the error of a release that got no reply.
+func (l *Lease) giveUp(cause error) error {
+	return fmt.Errorf("release lock %q: %w; others can take it over %s after its last heartbeat: %w",
+		l.name, errNoReply, l.c.cfg.recordTTL(), cause)
 }
 
-// resolveRelease determines the result of a release from a record that does not name
-// us. inDoubt reports that a write of the release has an unknown outcome. A free
-// record with our own token was freed by us (an SDK that retries a write conflicts
-// with itself) or by an operator, and has not been acquired since; to the caller
-// these are the same.
-func (l *Lease) resolveRelease(now *view, inDoubt bool) (done bool, err error) {
-	status := statusOf(now.state, l.id, l.token)
-	if l.o.deleteRecord && now.state.token <= l.token {
-		// The record was deleted; tokens have restarted if it was recreated since.
-		if l.c.rt.Now() < l.ValidUntil() {
-			l.c.cacheView(l.name, now)
-			return true, nil // no takeover was possible yet, so we deleted it
-		}
-		if inDoubt || now.state.token != 0 {
-			status = statusReplaced // or another client deleted it
-		}
+// released returns s after the release, and whether s names the lease as a holder.
+func (l *Lease) released(s state, now time.Duration) (state, bool) {
+	if !s.holds(l.id) {
+		return s, false
 	}
-	switch status {
-	case statusFreed:
-		if !inDoubt && now.state.token == 0 {
-			return true, l.lose(LostFreed)
+	s = l.c.rules.leave(s, s.index(l.id))
+	l.mu.Lock()
+	successor := l.successor
+	l.mu.Unlock()
+	if i := successorIndex(s, successor, now); i > 0 {
+		s = s.remove(i).insert(0, s.entries[i])
+	}
+	return l.c.rules.advance(s, now), true
+}
+
+// resolveRelease returns the result of a release from a record that no longer names the
+// lease. done is false if the record is too old to tell.
+func (l *Lease) resolveRelease(v *view, e *edit) (done bool, err error) {
+	inDoubt := l.release.inDoubt
+	unexpired := l.c.rt.Now() < l.ValidUntil() // so nobody has taken the lock over
+	status := statusOf(v.state, l.id, l.token)
+	if l.o.deleteOnRelease && v.token <= l.token { // tokens restart if the record was recreated
+		if unexpired {
+			return true, nil
 		}
-		l.c.cacheView(l.name, now)
+		status = statusReplaced
+	}
+	switch {
+	case status == statusStale:
+		return false, nil
+	case status == statusFreed && v.token == 0 && !inDoubt:
+		return true, &LostError{Name: l.name, Token: l.token, Reason: LostFreed}
+	case status == statusFreed && !v.equal(e.apply(v.state).content):
+		return true, fmt.Errorf("release lock %q: it was freed, but the record does not have its data", l.name)
+	case status == statusFreed, inDoubt && unexpired:
 		return true, nil
-	case statusReplaced:
-		switch {
-		case !inDoubt:
-			return true, l.lose(LostTaken)
-		case l.c.rt.Now() < l.ValidUntil():
-			return true, nil // no takeover was possible yet, so our write freed it
-		}
+	case inDoubt:
 		return true, fmt.Errorf("release lock %q: %w", l.name, ErrUnconfirmed)
 	}
-	return false, nil
+	return true, &LostError{Name: l.name, Token: l.token, Reason: LostTaken}
 }
 
-// rebase applies to mutants only: a heartbeat that was not stopped continues from
-// the record that the release wrote.
-func (l *Lease) rebase(v *view) {
-	if l.c.rules.joinHeartbeat {
-		return
+// NameSuccessor makes Release hand the lock to a client with the given owner, ahead of
+// other waiters. That client must be waiting in exclusive mode now, or the error matches
+// ErrNotWaiting. After an error, or if the successor stops waiting, the release is an
+// ordinary one.
+func (l *Lease) NameSuccessor(ctx context.Context, owner string) error {
+	err := l.endCause()
+	if l.o.mode != Exclusive {
+		err = fmt.Errorf("the lease is shared: %w", ErrRefused)
+	}
+	var v *view
+	if err == nil {
+		v, err = l.c.read(ctx, l.claim.local)
+	}
+	if err == nil && successorIndex(v.state, owner, l.c.rt.Now()) < 0 {
+		err = ErrNotWaiting
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	held := *v
-	held.state = v.state.heldBy(Exclusive, l.token, holder{id: l.id, owner: l.c.cfg.Owner, ttl: l.c.cfg.recordTTL(), seq: l.lastSeq})
-	held.seenAt = []time.Duration{l.sentAt}
-	l.v = &held
+	if l.successor = owner; err != nil {
+		l.successor = ""
+		return fmt.Errorf("lock %q: name successor %q: %w", l.name, owner, err)
+	}
+	return nil
+}
+
+// successorIndex returns the index of the first live writer that owner has in the queue, or -1.
+func successorIndex(s state, owner string, now time.Duration) int {
+	i := slices.IndexFunc(s.queue(), func(e entry) bool { return e.owner == owner && e.mode == Exclusive && !e.expired(now) })
+	if i < 0 || owner == "" {
+		return -1
+	}
+	return s.held + i
 }

@@ -88,7 +88,7 @@ func TestReleaseResolvesOutcome(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				a := newTestClient(t, memory.New(), "a")
-				l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+				l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 				if c.late {
 					time.Sleep(ttl)
 				}
@@ -441,7 +441,7 @@ func TestReleaseOfDeletedRecord(t *testing.T) {
 	for e, want := range map[effect]lock.LostReason{pass: lock.LostFreed, breakRequest: ""} {
 		synctest.Test(t, func(t *testing.T) {
 			a := newTestClient(t, memory.New(), "a")
-			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 			if err := a.store.Remove(t.Context(), "k"); err != nil {
 				t.Fatal(err)
 			}
@@ -512,7 +512,7 @@ func TestReleaseInDoubtIsNotLoss(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				a := newTestClient(t, memory.New(), "a")
-				l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+				l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 				a.store.takeCalls()
 				n := 0
 				if c.effects[0] == pass {
@@ -578,7 +578,7 @@ func TestReleaseBackoff(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newStore(memory.New())
-				l := mustAcquire(t, newClientOn(t, s, noJitterRuntime{}, config("a")), "k", lock.ManualRenewal())
+				l := mustAcquire(t, newClientOn(t, s, noJitterRuntime{}, config("a")), "k", lock.WithManualRenewal())
 				got := recordIntervals(s, c.decide)
 				if err := l.Release(t.Context()); err == nil {
 					t.Error("it was released")
@@ -594,7 +594,7 @@ func TestReleaseBackoff(t *testing.T) {
 func TestReleaseOnUnavailableStoreBoundsRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		a.store.takeCalls()
 		a.store.always(unavailable)
 		began := fakeNow()
@@ -612,7 +612,7 @@ func TestReleaseOnUnavailableStoreBoundsRequests(t *testing.T) {
 func TestReleaseAfterExpiryRetriesOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		time.Sleep(2 * ttl)
 		a.store.once(breakRequest, "cas")
 		mustRelease(t, l)
@@ -625,7 +625,7 @@ func TestReleaseAfterExpiryRetriesOnce(t *testing.T) {
 func TestReleaseAfterExpiryStopsAfterTwoTries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		time.Sleep(2 * ttl)
 		a.store.takeCalls()
 		a.store.always(breakRequest, "cas")
@@ -674,7 +674,7 @@ func newStaleReadStore() *staleReadStore {
 func TestReleaseStaysInDoubtAfterConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStaleReadStore()
-		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.ManualRenewal())
+		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.WithManualRenewal())
 		writes := 0
 		s.set(func(c call) effect {
 			if c.op != "cas" {
@@ -704,7 +704,7 @@ func TestReleaseIgnoresStaleRecord(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := mustAcquire(t, c, "k", lock.ManualRenewal())
+		l := mustAcquire(t, c, "k", lock.WithManualRenewal())
 		s.takeCalls()
 		s.old, s.staleReads = old, 1
 		s.once(breakRequest, "cas")
@@ -720,7 +720,7 @@ func TestReleaseIgnoresStaleRecord(t *testing.T) {
 func TestReleaseNotFoundIsLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStaleReadStore()
-		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.ManualRenewal())
+		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.WithManualRenewal())
 		if err := s.Remove(t.Context(), "k"); err != nil {
 			t.Fatal(err)
 		}
@@ -735,7 +735,7 @@ func TestReleaseNotFoundIsLoss(t *testing.T) {
 func TestReleaseErrorIsDefiniteIfNoWriteApplied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStaleReadStore()
-		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.ManualRenewal())
+		l := mustAcquire(t, newClient(t, s, config("a")), "k", lock.WithManualRenewal())
 		rec, err := s.Store.Get(t.Context(), "k")
 		if err == nil {
 			_, err = s.Store.CompareAndSwap(t.Context(), "k", rec.Revision, rec.Value)

@@ -19,7 +19,7 @@ func TestRenewCountsFromSend(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		a.store.always(slow)
 		sent := fakeNow()
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		wantNear(t, "granted after", fakeNow()-sent, time.Second, 0)
 		wantNear(t, "the grant's end", l.ValidUntil(), sent+validFor, 0)
 		time.Sleep(time.Second)
@@ -45,7 +45,7 @@ func TestRenewAfterReleaseFails(t *testing.T) {
 func TestRenewTimeoutKeepsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		a.store.always(loseRequest)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -90,7 +90,7 @@ func TestRenewInDoubtErrorIsNotDefinite(t *testing.T) {
 	for _, readFault := range []effect{unavailable, refuse} {
 		synctest.Test(t, func(t *testing.T) {
 			a := newTestClient(t, memory.New(), "a")
-			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 			a.store.set(func(c call) effect {
 				if c.op == "cas" {
 					return breakReply
@@ -157,7 +157,7 @@ func TestRenewConfirmedAfterExpiryIsLoss(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := c.Acquire(t.Context(), "k", lock.ManualRenewal())
+	l, err := c.Acquire(t.Context(), "k", lock.WithManualRenewal())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,7 +183,7 @@ func TestRenewIgnoresStaleRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		tamper(t, a.store, `{"v":1,"token":7}`)
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		end := l.ValidUntil()
 		now := record(t, a.store)
 		tamper(t, a.store, `{"v":1,"token":7}`)
@@ -204,7 +204,7 @@ func TestRenewIgnoresStaleRecord(t *testing.T) {
 func TestRenewIgnoresRestoredOlderHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		old := record(t, a.store)
 		time.Sleep(time.Second)
 		if err := l.Renew(t.Context()); err != nil {
@@ -236,7 +236,7 @@ func TestRenewIgnoresRestoredOlderHeartbeat(t *testing.T) {
 func TestRenewIgnoresReorderedReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		a.store.once(slow, "cas")
 		first := make(chan error, 1)
 		go func() { first <- l.Renew(context.Background()) }()
@@ -259,7 +259,7 @@ func TestRenewIgnoresReorderedReply(t *testing.T) {
 func TestRenewReturnsErrUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		a.store.takeCalls()
 		a.store.always(unavailable)
 		if err := l.Renew(t.Context()); !errors.Is(err, lock.ErrUnavailable) || errors.Is(err, lock.ErrLost) {
@@ -280,7 +280,7 @@ func TestRenewReturnsErrUnavailable(t *testing.T) {
 func TestRenewFailingAfterExpiryIsLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		time.Sleep(validFor - 100*time.Millisecond)
 		a.store.always(loseRequest)
 		if err := l.Renew(t.Context()); lostReason(err) != lock.LostExpired {
@@ -293,7 +293,7 @@ func TestRenewFailingAfterExpiryIsLoss(t *testing.T) {
 func TestRenewForgetsResolvedWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		renew := func(what string, e effect, want int) {
 			t.Helper()
 			a.store.once(e, "cas")
@@ -316,7 +316,7 @@ func TestRenewForgetsResolvedWrites(t *testing.T) {
 func TestRenewIsConfirmedOnlyByOwnWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		a.store.once(delayRequest, "cas")
 		if l.Renew(t.Context()) == nil {
 			t.Fatal("confirmed without a reply")
@@ -332,7 +332,7 @@ func TestRenewIsConfirmedOnlyByOwnWrite(t *testing.T) {
 func TestRenewReplyAfterLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		a.store.once(slow, "cas")
 		first := make(chan error)
 		go func() { first <- l.Renew(t.Context()) }()
@@ -412,7 +412,7 @@ func TestHeartbeatBackoff(t *testing.T) {
 func TestManualRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		for range 5 {
 			time.Sleep(validFor - 1)
 			if err := l.Renew(t.Context()); err != nil {
@@ -437,7 +437,7 @@ func TestManualRenewal(t *testing.T) {
 func TestEnsureRenewsOnlyIfNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "a")
-		l := mustAcquire(t, p[0].Client, "k", lock.ManualRenewal())
+		l := mustAcquire(t, p[0].Client, "k", lock.WithManualRenewal())
 		p[0].store.takeCalls()
 		if err := l.Ensure(t.Context(), validFor); err != nil {
 			t.Fatal(err)

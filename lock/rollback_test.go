@@ -15,7 +15,7 @@ import (
 
 func TestRollbackReleasesLateGrant(t *testing.T) {
 	for _, e := range []effect{loseReply, delayRequest} {
-		for _, limit := range []lock.AcquireOption{nil, lock.WaitLimit(time.Second)} {
+		for _, limit := range []lock.Option{nil, lock.WithWaitLimit(time.Second)} {
 			t.Run(fmt.Sprint("effect ", e, ", wait limit ", limit != nil), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					mem := memory.New()
@@ -23,7 +23,7 @@ func TestRollbackReleasesLateGrant(t *testing.T) {
 					mustRelease(t, mustAcquire(t, b.Client, "k"))
 					ctx, cancel := context.WithTimeout(t.Context(), 1200*time.Millisecond)
 					defer cancel()
-					options := []lock.AcquireOption{lock.ManualRenewal()}
+					options := []lock.Option{lock.WithManualRenewal()}
 					if limit != nil {
 						options = append(options, limit)
 					}
@@ -63,7 +63,7 @@ func TestRollbackBacksOff(t *testing.T) {
 			}
 			return unavailable
 		})
-		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+		if _, err := a.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Fatal(err)
 		}
 		a.store.takeCalls()
@@ -94,7 +94,7 @@ func TestRollbackEndsWhenAnotherClientAcquires(t *testing.T) {
 		mem := memory.New()
 		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		a.store.once(loseRequest, "cas")
-		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+		if _, err := a.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -118,7 +118,7 @@ func TestRollbackLastsOneTTL(t *testing.T) {
 		mem := memory.New()
 		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		a.store.once(delayRequest, "cas")
-		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+		if _, err := a.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 			t.Fatal(err)
 		}
 		time.Sleep(ttl - 1300*time.Millisecond)
@@ -140,7 +140,7 @@ func failAcquire(t *testing.T, a testClient, faults func(op string, count int) e
 		counts[c.op]++
 		return faults(c.op, counts[c.op])
 	})
-	if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+	if _, err := a.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 		t.Fatal(err)
 	}
 }

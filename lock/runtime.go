@@ -48,53 +48,7 @@ func withTimeout(ctx context.Context, rt Runtime, d time.Duration, cause error) 
 
 // starter is an optional interface of a Runtime that saves starting idle tasks.
 type starter interface {
-	// GoWithin is Go, but f starts up to d later, or when join is called.
-	GoWithin(d time.Duration, f func()) (join func())
-}
-
-// startWithin runs f in a new task that starts within d, or at once if rt cannot delay
-// tasks.
-func startWithin(rt Runtime, d time.Duration, f func()) (join func()) {
-	if s, ok := rt.(starter); ok && d > 0 {
-		return s.GoWithin(d, f)
-	}
-	return rt.Go(f)
-}
-
-// latch is a one-time event that tasks can wait for using only a Runtime.
-type latch struct {
-	ctx  context.Context // canceled by open, and by nothing else
-	open context.CancelFunc
-}
-
-// newLatch returns a closed latch. It uses only the values of ctx.
-func newLatch(ctx context.Context) latch {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	return latch{ctx, cancel}
-}
-
-// wait returns when the latch is open.
-func (w latch) wait(rt Runtime) {
-	for w.ctx.Err() == nil {
-		_ = rt.Sleep(w.ctx, maxTTL)
-	}
-}
-
-// waitFor waits until the latch is open and returns nil, or until ctx is done and
-// returns its cause. The task it starts has ended when it returns.
-func (w latch) waitFor(ctx context.Context, rt Runtime) error {
-	either, stop := context.WithCancel(ctx)
-	watched, unwatch := context.WithCancel(w.ctx)
-	join := rt.Go(func() {
-		latch{ctx: watched}.wait(rt)
-		stop()
-	})
-	latch{ctx: either}.wait(rt)
-	unwatch()
-	join()
-	stop()
-	if w.ctx.Err() == nil {
-		return CauseOf(ctx)
-	}
-	return nil
+	// GoWithin runs f concurrently, starting at most d from now. stop keeps it from starting,
+	// and reports whether it did so.
+	GoWithin(d time.Duration, f func()) (stop func() bool)
 }

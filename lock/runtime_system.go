@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// SystemRuntime is the Runtime of the host. The zero value is ready to use.
+// SystemRuntime is the Runtime of the host, and the default.
 //
 // On Linux, Now reads CLOCK_BOOTTIME, which cannot be set and keeps counting while
 // the machine is suspended (clock_gettime(2)). Elsewhere it is Go's monotonic
@@ -64,22 +64,10 @@ func (SystemRuntime) Go(f func()) (join func()) {
 	return func() { <-done }
 }
 
-// GoWithin is Go with a delayed start, so that a briefly held lock starts no
-// goroutines. f starts after d or 250 ms, whichever is less, or as soon as join is
-// called.
-func (SystemRuntime) GoWithin(d time.Duration, f func()) (join func()) {
-	done := make(chan struct{})
-	run := func() {
-		defer close(done)
-		f()
-	}
-	timer := time.AfterFunc(timerSlice(d), run)
-	return func() {
-		if timer.Stop() {
-			run()
-		}
-		<-done
-	}
+// GoWithin starts f after d or 250 ms, whichever is less, unless stop is called before. So
+// a briefly held lock starts no goroutine.
+func (SystemRuntime) GoWithin(d time.Duration, f func()) (stop func() bool) {
+	return time.AfterFunc(timerSlice(d), f).Stop
 }
 
 // Uint64 implements Runtime with the operating system's random source. Clones of a
@@ -97,6 +85,8 @@ func (SystemRuntime) Uint64() uint64 {
 func (SystemRuntime) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, d, cause)
 }
+
+func systemWallClock() time.Time { return time.Now() }
 
 // processStart is the zero of Go's monotonic clock.
 var processStart = time.Now()

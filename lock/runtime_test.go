@@ -104,7 +104,7 @@ func TestSystemRuntimeRunsLock(t *testing.T) {
 	counter := 0
 	var all sync.WaitGroup
 	for range 4 {
-		c, err := lock.New(store, lock.SystemRuntime{}, lock.Config{})
+		c, err := lock.New(store, lock.Config{})
 		if err != nil {
 			t.Fatal(err)
 		}

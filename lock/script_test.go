@@ -462,23 +462,23 @@ func (c *lockCall) open() string {
 func (c *lockCall) close() string { return errorText(c.client.Close(c.ctx), "ok") }
 
 // options reads the options of an acquire.
-func (c *lockCall) options(words []string) []lock.AcquireOption {
-	var options []lock.AcquireOption
+func (c *lockCall) options(words []string) []lock.Option {
+	var options []lock.Option
 	for _, word := range words {
 		name, value, _ := strings.Cut(word, "=")
 		switch name {
 		case "shared":
-			options = append(options, lock.InMode(lock.Shared))
+			options = append(options, lock.WithMode(lock.Shared))
 		case "mode":
-			options = append(options, lock.InMode(lock.Mode(value)))
+			options = append(options, lock.WithMode(lock.Mode(value)))
 		case "manual":
-			options = append(options, lock.ManualRenewal())
+			options = append(options, lock.WithManualRenewal())
 		case "delete":
-			options = append(options, lock.DeleteOnRelease())
+			options = append(options, lock.WithDeleteOnRelease())
 		case "limit":
-			options = append(options, lock.WaitLimit(duration(c.t, value)))
+			options = append(options, lock.WithWaitLimit(duration(c.t, value)))
 		case "warn":
-			options = append(options, lock.Warn(duration(c.t, value), func(l *lock.Lease) {
+			options = append(options, lock.WithWarning(duration(c.t, value), func(l *lock.Lease) {
 				c.s.printf("%s is warned: %s is valid for %v", c.n, l.Name(), l.Remaining().Round(time.Millisecond))
 			}))
 		default:

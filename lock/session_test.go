@@ -270,16 +270,16 @@ func TestSessionDoesNotKeepRecreatedRecord(t *testing.T) {
 		a.store.once(delayRequest, "cas")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := a.Acquire(ctx, "k", lock.DeleteOnRelease()); err == nil {
+		if _, err := a.Acquire(ctx, "k", lock.WithDeleteOnRelease()); err == nil {
 			t.Fatal("acquired without a reply")
 		}
-		l := mustAcquire(t, b.Client, "k", lock.DeleteOnRelease())
+		l := mustAcquire(t, b.Client, "k", lock.WithDeleteOnRelease())
 		time.Sleep(renewEvery)
 		mustRelease(t, l)
 		a.store.applyDelayed()
 		ctx, cancel = context.WithTimeout(t.Context(), takeoverAfter+time.Second)
 		defer cancel()
-		if _, err := b.Acquire(ctx, "k", lock.DeleteOnRelease()); err != nil {
+		if _, err := b.Acquire(ctx, "k", lock.WithDeleteOnRelease()); err != nil {
 			t.Error(err)
 		}
 	})
@@ -298,7 +298,7 @@ func TestSessionTakeoverSurvivesCacheEviction(t *testing.T) {
 		waiting := startAcquire(ctx, b.Client, "k")
 		for round := 0; !waiting.ended(); round++ {
 			for i := range 4200 {
-				mustRelease(t, mustAcquire(t, b.Client, fmt.Sprint(round%2, "-", i), lock.ManualRenewal()))
+				mustRelease(t, mustAcquire(t, b.Client, fmt.Sprint(round%2, "-", i), lock.WithManualRenewal()))
 			}
 			time.Sleep(ttl / 2)
 		}
@@ -451,7 +451,7 @@ func TestSessionMemberWarns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newSessionClient(t, memory.New(), "a")
 		var warned []time.Duration
-		l := mustAcquire(t, a.Client, "k", lock.Warn(2*time.Second, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
+		l := mustAcquire(t, a.Client, "k", lock.WithWarning(2*time.Second, func(l *lock.Lease) { warned = append(warned, l.Remaining()) }))
 		a.store.always(loseRequest)
 		<-l.Context().Done()
 		if !slices.Equal(warned, []time.Duration{2 * time.Second}) {
@@ -473,7 +473,7 @@ func TestSessionSurvivesTakenMember(t *testing.T) {
 }
 
 func TestSessionTakeoverWithoutWaiting(t *testing.T) {
-	brief := lock.WaitLimit(time.Second)
+	brief := lock.WithWaitLimit(time.Second)
 	for name, call := range map[string]func(context.Context, *lock.Client) error{
 		"try":        func(ctx context.Context, c *lock.Client) error { return errOf(c.TryAcquire(ctx, "k")) },
 		"try shared": func(ctx context.Context, c *lock.Client) error { return errOf(c.TryAcquire(ctx, "k", shared())) },

@@ -42,7 +42,7 @@ func TestSharedHoldersHaveOneToken(t *testing.T) {
 func TestSharedDeadReaderBlocksForOneTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newTestClients(t, "dead b w")
-		mustAcquire(t, p[0].Client, "k", shared(), lock.ManualRenewal())
+		mustAcquire(t, p[0].Client, "k", shared(), lock.WithManualRenewal())
 		b := mustAcquire(t, p[1].Client, "k", shared())
 		writer := startAcquire(t.Context(), p[2].Client, "k")
 		time.Sleep(takeoverAfter + time.Second)
@@ -58,7 +58,7 @@ func TestSharedDeadReadersAreDropped(t *testing.T) {
 		p, mem := newTestClients(t, "stays")
 		stays := mustAcquire(t, p[0].Client, "k", shared())
 		for range 20 {
-			mustAcquire(t, newTestClient(t, mem, "dies").Client, "k", shared(), lock.ManualRenewal())
+			mustAcquire(t, newTestClient(t, mem, "dies").Client, "k", shared(), lock.WithManualRenewal())
 			time.Sleep(ttl / 2)
 		}
 		if got := strings.Count(record(t, p[0].store), "dies"); got > 4 {

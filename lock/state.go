@@ -7,129 +7,112 @@ import (
 	"time"
 )
 
-// formatVersion is the record's "v". It must be incremented by every change that
-// affects who may hold the lock; a client refuses every other version.
+// formatVersion is the record's "v". A client refuses every other version.
 const formatVersion = 1
 
 // Mode is the mode in which a lock is held.
 type Mode string
 
-// The modes. Shared holders exclude exclusive ones, but not each other.
+// The modes. Shared holders (readers) exclude exclusive ones (writers), but not each other.
 const (
 	Exclusive Mode = "exclusive"
 	Shared    Mode = "shared"
 )
 
-// maxTTL bounds a lease: above it, arithmetic on durations could overflow.
+// maxTTL bounds a lease, so that arithmetic on durations cannot overflow.
 const maxTTL = 366 * 24 * time.Hour
 
-// state is a decoded lock record. It is immutable.
+// state is a decoded lock record. Its methods return modified copies and never change
+// the slices and maps of their receiver.
 //
-// A free lock has no holders; its token is that of the last grant. Every write
-// preserves data and attributes, so they outlive the holder.
+// Invariants: ids are distinct, and the holders are one writer or any number of readers.
+// In every state that this package writes, the first waiter conflicts with the holders,
+// so a lock without holders has no waiters.
 type state struct {
-	token      uint64
-	mode       Mode // of the holders; empty if there are none
-	holders    []holder
-	queue      []waiter // in the order of their turns (queue.go)
-	data       []byte
-	attributes map[string]string
+	token   uint64  // of the last grant
+	entries []entry // the holders, and then the waiters in order of arrival
+	held    int     // number of holders
+	content
 }
 
-// holder is one grant. seq, the heartbeat sequence number, increases with each
-// renewal, so an unchanged (id, seq) means that there was none.
-type holder struct {
+// entry is a holder or a waiter. Both stay in the record only as long as they keep
+// sending heartbeats.
+type entry struct {
 	id    string
 	owner string
+	mode  Mode
 	ttl   time.Duration
-	seq   uint64
-	// session is the name of the session whose heartbeat keeps this grant alive, or empty.
-	session string
+	seq   uint64 // heartbeat sequence number; "beat" in the record
+	// expiresMillis is the Unix time by which the lease has certainly ended, or 0 if its
+	// client does not trust its wall clock.
+	expiresMillis int64
+
+	// The rest is not stored. Once this client has observed the heartbeat, takeoverAt is
+	// the time on its clock from which it may remove the entry.
+	observed   bool
+	takeoverAt time.Duration
 }
 
-// find returns the holder with id.
-func (s *state) find(id string) (holder, bool) {
-	for _, h := range s.holders {
-		if h.id == id {
-			return h, true
+func (s state) holders() []entry { return s.entries[:s.held] }
+func (s state) queue() []entry   { return s.entries[s.held:] }
+
+// index returns the index of the entry with the given id, or -1.
+func (s state) index(id string) int {
+	for i := range s.entries {
+		if s.entries[i].id == id {
+			return i
 		}
 	}
-	return holder{}, false
+	return -1
 }
 
-func contains(s *state, id string) bool {
-	_, ok := s.find(id)
-	return ok
+// holds reports whether the entry with the given id is a holder.
+func (s state) holds(id string) bool {
+	i := s.index(id)
+	return 0 <= i && i < s.held
 }
 
-// heldBy returns s held by holders in the given mode under token.
-func (s *state) heldBy(mode Mode, token uint64, holders ...holder) *state {
-	next := *s
-	next.token, next.mode, next.holders = token, mode, holders
-	return &next
+// replace returns s with e in place of entry i.
+func (s state) replace(i int, e entry) state {
+	s.entries = slices.Clone(s.entries)
+	s.entries[i] = e
+	return s
 }
 
-// withSeq returns s with the sequence number of holder id set.
-func (s *state) withSeq(id string, seq uint64) *state {
-	h, _ := s.find(id)
-	h.seq = seq
-	return s.renewedBy(h)
+// insert returns s with e as the waiter at index i.
+func (s state) insert(i int, e entry) state {
+	s.entries = slices.Concat(s.entries[:i], []entry{e}, s.entries[i:])
+	return s
 }
 
-// renewedBy returns s with h instead of the holder that has its id.
-func (s *state) renewedBy(h holder) *state {
-	next := *s
-	next.holders = slices.Clone(s.holders)
-	for i := range next.holders {
-		if next.holders[i].id == h.id {
-			next.holders[i] = h
-		}
+// remove returns s without entry i.
+func (s state) remove(i int) state {
+	if i == 0 {
+		s.entries = s.entries[1:]
+	} else {
+		s.entries = slices.Concat(s.entries[:i], s.entries[i+1:])
 	}
-	return &next
+	if i < s.held {
+		s.held--
+	}
+	return s
 }
 
-// without returns s without holder id.
-func (s *state) without(id string) *state {
-	next := *s
-	next.holders = nil
-	for _, h := range s.holders {
-		if h.id != id {
-			next.holders = append(next.holders, h)
-		}
-	}
-	if len(next.holders) == 0 {
-		next.mode = ""
-	}
-	return &next
-}
-
-func (s *state) validate() error {
+func (s state) validate() error {
 	switch {
-	case len(s.holders) == 0 && s.mode != "":
-		return fmt.Errorf("mode %q without holders", s.mode)
-	case len(s.holders) > 0 && s.mode != Exclusive && s.mode != Shared:
-		return fmt.Errorf("mode %q is neither %q nor %q", s.mode, Exclusive, Shared)
-	case len(s.holders) > 1 && s.mode == Exclusive:
-		return fmt.Errorf("%d holders of an exclusive lock", len(s.holders))
-	case len(s.holders) > 0 && s.token == 0:
+	case s.held > 1 && s.entries[0].mode == Exclusive:
+		return fmt.Errorf("%d holders of an exclusive lock", s.held)
+	case s.held > 0 && s.token == 0:
 		return errors.New("held with token 0")
 	}
-	for i, h := range s.holders {
-		if h.id == "" {
-			return errors.New("a holder without an id")
-		}
-		for _, other := range s.holders[:i] {
-			if other.id == h.id {
-				return fmt.Errorf("holder %q twice", h.id)
-			}
-		}
-	}
-	for _, w := range s.queue {
-		switch {
-		case w.id == "":
-			return errors.New("a waiter without an id")
-		case w.mode != Exclusive && w.mode != Shared:
-			return fmt.Errorf("a waiter for mode %q, which is neither %q nor %q", w.mode, Exclusive, Shared)
+	for i := range s.entries {
+		switch e := &s.entries[i]; {
+		case e.id == "":
+			return errors.New("an entry without an id")
+		case s.index(e.id) != i:
+			return fmt.Errorf("id %q twice", e.id)
+		case e.mode != Exclusive && e.mode != Shared:
+			return fmt.Errorf("mode %q is neither %q nor %q", e.mode, Exclusive, Shared)
 		}
 	}
 	return nil

@@ -60,7 +60,7 @@ func TestHandOffCountsFromQueueEntry(t *testing.T) {
 		p, _ := newTestClients(t, "reader a b")
 		reader := mustAcquire(t, p[0].Client, "k", shared())
 		p[1].store.always(loseRequest, "wait")
-		a := startAcquire(t.Context(), p[1].Client, "k", lock.ManualRenewal())
+		a := startAcquire(t.Context(), p[1].Client, "k", lock.WithManualRenewal())
 		time.Sleep(time.Millisecond)
 		mustRelease(t, reader)
 		b := startAcquire(t.Context(), p[2].Client, "k")

@@ -71,7 +71,7 @@ func TestTakeoverIsNotDelayedByBackoff(t *testing.T) {
 					s := newStore(a.store.Store)
 					s.caps = caps
 					b := newClient(t, s, config("b"))
-					mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+					mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 					a.store.always(loseRequest)
 					if _, err := b.TryAcquire(t.Context(), "k"); err == nil {
 						t.Fatal("granted")
@@ -112,7 +112,7 @@ func TestTakeoverIsNotDelayedByFailedWatch(t *testing.T) {
 			a := newTestClient(t, memory.New(), "a")
 			s := &breakingWatch{newStore(a.store.Store), takeoverAfter - time.Duration(i+1)*20*time.Millisecond}
 			b := newClient(t, s, config("b"))
-			mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+			mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 			a.store.always(loseRequest)
 			began := fakeNow()
 			mustRelease(t, mustAcquire(t, b, "k"))
@@ -133,7 +133,7 @@ func TestTakeoverUsesHoldersTTL(t *testing.T) {
 					stores[i].caps = caps
 					clients[i] = newClient(t, stores[i], lock.Config{Owner: fmt.Sprint(i), TTL: ttls[i], MaxClockDriftPPM: 20_000})
 				}
-				l := mustAcquire(t, clients[0], "k", lock.ManualRenewal())
+				l := mustAcquire(t, clients[0], "k", lock.WithManualRenewal())
 				wantNear(t, "the holder's lease", l.Remaining(), ttls[0]*98/100, 0)
 				stores[0].always(loseRequest)
 				_, err := clients[1].TryAcquire(t.Context(), "k")
@@ -142,7 +142,7 @@ func TestTakeoverUsesHoldersTTL(t *testing.T) {
 					t.Errorf("%s: %+v", name, held)
 				}
 				began := fakeNow()
-				next := mustAcquire(t, clients[1], "k", lock.ManualRenewal())
+				next := mustAcquire(t, clients[1], "k", lock.WithManualRenewal())
 				wantNear(t, "taken over after", fakeNow()-began, ttls[0]*102/100, 0)
 				wantNear(t, "its lease", next.Remaining(), ttls[1]*98/100, 0)
 				if err := next.Renew(t.Context()); err != nil {
@@ -184,7 +184,7 @@ func TestTakeoverWaitRestartsAtEachHeartbeat(t *testing.T) {
 			s := newStore(a.store.Store)
 			s.caps = caps
 			b := newClient(t, s, config("b"))
-			l := mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 			pending := startAcquire(t.Context(), b, "k")
 			for range 5 {
 				time.Sleep(validFor - time.Millisecond)
@@ -206,7 +206,7 @@ func TestTakeoverByPollingSkipsLastRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newTestClient(t, mem, "a"), newPollingClient(t, mem)
-		mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		last, at := "", time.Duration(0)
 		b.store.set(func(c call) effect {
 			takeover := c.op == "cas" && c.count > 1 // TryAcquire, and joining the queue
@@ -230,7 +230,7 @@ func TestTakeoverTimeSurvivesWriteInDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
-		mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		a.store.always(loseRequest)
 		b.store.once(breakRequest, "cas")
 		began := fakeNow()
@@ -243,7 +243,7 @@ func TestTakeoverFromCachedViewIsOneRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := memory.New()
 		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
-		mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+		mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 		a.store.always(loseRequest)
 		if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 			t.Fatal(err)

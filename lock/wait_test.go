@@ -47,7 +47,7 @@ func TestWaitPollsIfWatchFails(t *testing.T) {
 			mem := memory.New()
 			a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 			a.store.set(nil)
-			mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+			mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 			b.store.always(e, "wait")
 			began := fakeNow()
 			mustRelease(t, mustAcquire(t, b.Client, "k"))

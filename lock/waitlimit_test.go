@@ -18,7 +18,7 @@ func TestWaitLimit(t *testing.T) {
 		a, b := newTestClient(t, mem, "a"), newTestClient(t, mem, "b")
 		mustAcquire(t, a.Client, "k")
 		began := fakeNow()
-		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(20*time.Second))
+		_, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(20*time.Second))
 		wantNear(t, "gave up after", fakeNow()-began, 20*time.Second, 0)
 		var held *lock.HeldError
 		if !errors.Is(err, lock.ErrWaitLimit) || !errors.Is(err, lock.ErrHeld) || !errors.As(err, &held) || held.Owner != "a" || !held.Waited {
@@ -47,7 +47,7 @@ func TestWaitLimitOnUnresponsiveStore(t *testing.T) {
 					}
 					return first
 				})
-				_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(takeoverAfter+time.Second))
+				_, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(takeoverAfter+time.Second))
 				if !errors.Is(err, lock.ErrWaitLimit) {
 					t.Errorf("got %v", err)
 				}
@@ -56,7 +56,7 @@ func TestWaitLimitOnUnresponsiveStore(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
-		if _, err := a.Acquire(t.Context(), "k", lock.WaitLimit(-1)); err == nil || !strings.Contains(err.Error(), "-1ns is negative") {
+		if _, err := a.Acquire(t.Context(), "k", lock.WithWaitLimit(-1)); err == nil || !strings.Contains(err.Error(), "-1ns is negative") {
 			t.Error(err)
 		}
 	})
@@ -74,7 +74,7 @@ func TestWaitLimitWithTakeoverInDoubtIsNotDefinite(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mem := memory.New()
 				a, b, c := newTestClient(t, mem, "a"), newTestClient(t, mem, "b"), newTestClient(t, mem, "c")
-				mustAcquire(t, a.Client, "k", lock.ManualRenewal())
+				mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
 				a.store.always(loseRequest)
 				if _, err := b.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 					t.Fatal(err)
@@ -94,7 +94,7 @@ func TestWaitLimitWithTakeoverInDoubtIsNotDefinite(t *testing.T) {
 				if later == pass {
 					limit = 2 * time.Second
 				}
-				_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(limit))
+				_, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(limit))
 				if !errors.Is(err, lock.ErrWaitLimit) || errors.Is(err, lock.ErrHeld) || lock.Definite(err) {
 					t.Errorf("with its takeover in doubt, b got %v", err)
 				}
@@ -135,7 +135,7 @@ func TestWaitLimitTakesOverPastDeadWaiters(t *testing.T) {
 			b := newClient(t, s, config("b"))
 			var err error
 			for range 4 { // two leases
-				if _, err = b.Acquire(t.Context(), "k", lock.WaitLimit(ttl/2)); err == nil {
+				if _, err = b.Acquire(t.Context(), "k", lock.WithWaitLimit(ttl/2)); err == nil {
 					return
 				}
 			}
@@ -165,7 +165,7 @@ func TestWaitLimitIgnoresCachedHolder(t *testing.T) {
 		}
 		mustRelease(t, l) // b does not know
 		b.store.always(unavailable, "get", "cas")
-		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(3*time.Second))
+		_, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(3*time.Second))
 		wantNoHolder(t, err)
 		if strings.Contains(err.Error(), "not known to have failed") {
 			t.Errorf("nothing was written, and b got %v", err)
@@ -191,7 +191,7 @@ func TestWaitLimitAfterOnlyConflictsNamesNoHolder(t *testing.T) {
 			}
 			return pass
 		})
-		_, err := b.Acquire(t.Context(), "k", lock.WaitLimit(3*time.Second))
+		_, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(3*time.Second))
 		wantNoHolder(t, err)
 		if strings.Contains(err.Error(), "not known to have failed") {
 			t.Errorf("every write conflicted, and b got %v", err)
@@ -203,7 +203,7 @@ func TestWaitLimitReportsWriteInDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		a.store.always(loseRequest)
-		_, err := a.Acquire(t.Context(), "k", lock.WaitLimit(3*time.Second))
+		_, err := a.Acquire(t.Context(), "k", lock.WithWaitLimit(3*time.Second))
 		wantNoHolder(t, err)
 		if !strings.Contains(err.Error(), "not known to have failed") {
 			t.Errorf("with a write in doubt, a got %v", err)
@@ -256,7 +256,7 @@ func TestWaitLimitIgnoresHolderFromStaleWatch(t *testing.T) {
 		mustRelease(t, l)
 		mustAcquire(t, now.Client, "k")
 		s := &staleStore{testStore: newStore(mem), old: old}
-		_, err = newClient(t, s, config("b")).Acquire(t.Context(), "k", lock.WaitLimit(time.Second))
+		_, err = newClient(t, s, config("b")).Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second))
 		wantNoHolder(t, err)
 	})
 }

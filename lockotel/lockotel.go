@@ -1,7 +1,7 @@
 // Package lockotel reports a lock client's activity as OpenTelemetry metrics:
 //
 //	hooks, err := lockotel.Hooks(otel.GetMeterProvider(), lockotel.Config{})
-//	client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{Hooks: hooks})
+//	client, err := lock.New(store, lock.Config{Hooks: hooks})
 //
 // The instruments are (durations in seconds):
 //

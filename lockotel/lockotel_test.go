@@ -70,7 +70,7 @@ func recorded(t *testing.T, reader *sdkmetric.ManualReader) map[string]int64 {
 
 func newClient(t *testing.T, store lock.Store, owner string, hooks lock.Hooks) *lock.Client {
 	t.Helper()
-	c, err := lock.New(store, bubble{}, lock.Config{Owner: owner, TTL: 9 * time.Second, Hooks: hooks})
+	c, err := lock.New(store, lock.Config{Runtime: bubble{}, Owner: owner, TTL: 9 * time.Second, Hooks: hooks})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,13 +93,13 @@ func TestHooksRecordMetrics(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Second) // three renewals
-			if _, err := b.Acquire(t.Context(), "k", lock.WaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
+			if _, err := b.Acquire(t.Context(), "k", lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrWaitLimit) {
 				t.Fatal(err)
 			}
 			if err := l.Release(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := b.Acquire(t.Context(), "k", lock.ManualRenewal()); err != nil {
+			if _, err := b.Acquire(t.Context(), "k", lock.WithManualRenewal()); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Second)
@@ -126,7 +126,7 @@ func ExampleHooks() {
 	if err != nil {
 		panic(err)
 	}
-	client, err := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{Hooks: hooks})
+	client, err := lock.New(memory.New(), lock.Config{Hooks: hooks})
 	if err != nil {
 		panic(err)
 	}

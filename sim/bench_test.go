@@ -97,7 +97,7 @@ func benchmarkReferenceLock(b *testing.B, preemptEvery int) {
 
 func contend(tb testing.TB, n *sim.Node) {
 	ctx := context.Background()
-	client, err := lock.New(n.Store(), n.Runtime(), lock.Config{Owner: n.String(), TTL: 10 * time.Second})
+	client, err := lock.New(n.Store(), lock.Config{Runtime: n.Runtime(), Owner: n.String(), TTL: 10 * time.Second})
 	if err != nil {
 		tb.Error(err)
 		return

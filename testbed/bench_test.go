@@ -41,7 +41,7 @@ func connect(b *testing.B, t backend.Instance, client int) (*backend.Connection,
 		b.Fatal(err)
 	}
 	b.Cleanup(c.Close)
-	locks, err := lock.New(c.Store, lock.SystemRuntime{}, lock.Config{TTL: time.Minute})
+	locks, err := lock.New(c.Store, lock.Config{TTL: time.Minute})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -126,7 +126,7 @@ func TestManyClientsAndRepeatedRestarts(t *testing.T) {
 
 // takeTurn acquires and releases a lock.
 func takeTurn(ctx context.Context, store lock.Store, name string) error {
-	client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{TTL: 3 * recoveryTimeout, RequestTimeout: recoveryTimeout, PollEvery: 200 * time.Millisecond})
+	client, err := lock.New(store, lock.Config{TTL: 3 * recoveryTimeout, RequestTimeout: recoveryTimeout, PollEvery: 200 * time.Millisecond})
 	if err != nil {
 		return err
 	}

@@ -88,7 +88,7 @@ func TestLockHandOff(t *testing.T) {
 			}
 			var before *lock.Client
 			for _, store := range stores {
-				client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{TTL: 30 * time.Second, PollEvery: 50 * time.Millisecond})
+				client, err := lock.New(store, lock.Config{TTL: 30 * time.Second, PollEvery: 50 * time.Millisecond})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -32,7 +32,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	locks, err := lock.New(store, lock.SystemRuntime{}, lock.Config{Owner: "worker 7"})
+	locks, err := lock.New(store, lock.Config{Owner: "worker 7"})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func ExampleOpen() {
 }
 
 func work(ctx context.Context, store lock.Store) error {
-	locks, err := lock.New(store, lock.SystemRuntime{}, lock.Config{Owner: "worker 7"})
+	locks, err := lock.New(store, lock.Config{Owner: "worker 7"})
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer store.Close()
-	client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{})
+	client, err := lock.New(store, lock.Config{})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func ExampleOpenAnnotations() {
 		log.Fatal(err)
 	}
 	defer store.Close()
-	client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{})
+	client, err := lock.New(store, lock.Config{})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -162,8 +162,9 @@ func (w *predictWorld) close() { w.Close() }
 // lock returns a reference lock client for p.
 func (w *predictWorld) lock(p *predictClient) (*lock.Client, error) {
 	s := w.c.Settings
-	return lock.New(p, p.node.Runtime(), lock.Config{
-		Owner: p.node.String(), TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
+	return lock.New(p, lock.Config{
+		Runtime: p.node.Runtime(),
+		Owner:   p.node.String(), TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
 		RequestTimeout: s.RequestTimeout, MaxClockDriftPPM: s.MaxClockDriftPPM,
 	})
 }

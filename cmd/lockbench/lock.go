@@ -54,7 +54,7 @@ func (f *lockFlags) check(cmd *cobra.Command) error {
 		return nil
 	}
 	// Let the lock validate its settings.
-	_, err := lock.New(unusedStore{}, lock.SystemRuntime{}, lock.Config{TTL: f.ttl, RenewEvery: f.renew})
+	_, err := lock.New(unusedStore{}, lock.Config{TTL: f.ttl, RenewEvery: f.renew})
 	return err
 }
 

@@ -12,13 +12,13 @@ import (
 // acquire acquires the lock as o specifies. The error matches lock.ErrHeld if a live
 // holder did not release it in time, and never if the store failed.
 func acquire(ctx context.Context, rt lock.Runtime, client *lock.Client, o options) (*lock.Lease, error) {
-	var how []lock.AcquireOption
+	var how []lock.Option
 	if o.shared {
-		how = append(how, lock.InMode(lock.Shared))
+		how = append(how, lock.WithMode(lock.Shared))
 	}
 	lease, err := tryAny(ctx, client, o.lockNames(), how)
 	if errors.Is(err, lock.ErrHeld) && !o.try {
-		lease, err = client.AcquireAny(ctx, o.lockNames(), append(how, lock.WaitLimit(o.wait))...)
+		lease, err = client.AcquireAny(ctx, o.lockNames(), append(how, lock.WithWaitLimit(o.wait))...)
 		if errors.Is(err, lock.ErrWaitLimit) {
 			// The store may have failed during the wait. Only a new response proves a
 			// conflict.
@@ -40,7 +40,7 @@ func acquire(ctx context.Context, rt lock.Runtime, client *lock.Client, o option
 }
 
 // tryAny acquires the first of the locks that is not held.
-func tryAny(ctx context.Context, client *lock.Client, names []string, how []lock.AcquireOption) (lease *lock.Lease, err error) {
+func tryAny(ctx context.Context, client *lock.Client, names []string, how []lock.Option) (lease *lock.Lease, err error) {
 	for _, name := range names {
 		if lease, err = client.TryAcquire(ctx, name, how...); !errors.Is(err, lock.ErrHeld) {
 			break

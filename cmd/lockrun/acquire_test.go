@@ -60,7 +60,7 @@ func TestAcquireOutageIsNotConflict(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				rt := bubbleRuntime{lock.SystemRuntime{}, time.Now()}
 				newClient := func(store lock.Store, ttl time.Duration) *lock.Client {
-					client, err := lock.New(store, rt, lock.Config{TTL: ttl})
+					client, err := lock.New(store, lock.Config{Runtime: rt, TTL: ttl})
 					if err != nil {
 						t.Fatal(err)
 					}

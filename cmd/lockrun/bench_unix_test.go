@@ -22,7 +22,7 @@ func BenchmarkKilledJobToNextGrant(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.Cleanup(hangUp)
-	client, err := lock.New(store, lock.SystemRuntime{}, lock.Config{})
+	client, err := lock.New(store, lock.Config{})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -135,7 +135,7 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 		return end, causeOr(ctx, err)
 	}
 	defer closeStore()
-	client, err := lock.New(store, lock.SystemRuntime{}, h.config(lock.Hooks{RenewEnd: h.onRenewal}))
+	client, err := lock.New(store, h.config(lock.Hooks{RenewEnd: h.onRenewal}))
 	if err != nil {
 		return end, err
 	}

@@ -77,7 +77,7 @@ func TestLossByServerOutage(t *testing.T) {
 
 func TestLossMessageIncludesStoreError(t *testing.T) {
 	life, fail := context.WithCancel(t.Context())
-	client, err := lock.New(failingStore{memory.New(), life}, lock.SystemRuntime{}, lock.Config{TTL: time.Hour})
+	client, err := lock.New(failingStore{memory.New(), life}, lock.Config{TTL: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestLossMessageIncludesStoreError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer lease.Abandon()
+	defer lease.Abandon(t.Context())
 	_ = lease.Renew(t.Context())
 	if got := renewalFailure(lease); !strings.Contains(got, errOutage.Error()) {
 		t.Errorf("got %q, want the store's error", got)

@@ -13,8 +13,7 @@ import (
 // Config holds the settings of an Election. The zero value works.
 type Config struct {
 	// Lock configures the lock behind the election. Its Owner is the identity under
-	// which this process leads, and need not be unique. Sessions is ignored: with one
-	// lock a session saves nothing.
+	// which this process leads, and need not be unique.
 	Lock lock.Config
 	// Grace is how long before the end of its lease a leader's context ends, if no
 	// renewal was confirmed until then. It is the time in which the leader must stop its
@@ -44,13 +43,12 @@ type Election struct {
 
 // New returns an Election. All processes that use the same store and name elect one
 // leader among them. New sends no request.
-func New(store lock.Store, rt lock.Runtime, name string, cfg Config) (*Election, error) {
-	if store == nil || rt == nil || name == "" {
-		return nil, errors.New("election: New needs a Store, a Runtime and a name")
+func New(store lock.Store, name string, cfg Config) (*Election, error) {
+	if store == nil || name == "" {
+		return nil, errors.New("election: New needs a Store and a name")
 	}
 	cfg.Lock = cfg.Lock.WithDefaults()
-	cfg.Lock.Sessions = false
-	client, err := lock.New(store, rt, cfg.Lock)
+	client, err := lock.New(store, cfg.Lock)
 	if err != nil {
 		return nil, fmt.Errorf("election %q: %w", name, err)
 	}
@@ -63,7 +61,7 @@ func New(store lock.Store, rt lock.Runtime, name string, cfg Config) (*Election,
 		return nil, fmt.Errorf("election %q: Grace %s and RenewEvery %s must together be less than TTL %s minus a clock drift of %s",
 			name, cfg.Grace, cfg.Lock.RenewEvery, cfg.Lock.TTL, drift)
 	}
-	return &Election{name: name, rt: rt, store: store, cfg: cfg, client: client}, nil
+	return &Election{name: name, rt: cfg.Lock.Runtime, store: store, cfg: cfg, client: client}, nil
 }
 
 // Campaign blocks until this process is the leader, or ctx is done. Its errors are
@@ -78,7 +76,7 @@ func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 }
 
 // acquire waits for a lease that is long enough to lead with. After a hand-off the
-// lease counts from when this process enqueued, so it may need a renewal first. If
+// lease counts from its last heartbeat as a waiter, so it may need a renewal first. If
 // less than Grace remains after that, acquire releases the lease and campaigns again.
 func (e *Election) acquire(ctx context.Context) (*lock.Lease, error) {
 	for {

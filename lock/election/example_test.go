@@ -14,7 +14,7 @@ import (
 func Example() {
 	ctx, cancel := context.WithCancel(context.Background()) // signal.NotifyContext in a program
 	defer cancel()
-	e, err := election.New(memory.New(), lock.SystemRuntime{}, "scheduler", election.Config{
+	e, err := election.New(memory.New(), "scheduler", election.Config{
 		Lock:            lock.Config{Owner: "host-1", TTL: 15 * time.Second},
 		ReleaseOnCancel: true,
 	})
@@ -40,7 +40,7 @@ func Example() {
 }
 
 func ExampleNew() {
-	_, err := election.New(memory.New(), lock.SystemRuntime{}, "scheduler", election.Config{
+	_, err := election.New(memory.New(), "scheduler", election.Config{
 		Lock:  lock.Config{TTL: 15 * time.Second},
 		Grace: 10 * time.Second,
 	})
@@ -50,7 +50,7 @@ func ExampleNew() {
 
 func ExampleElection_Campaign() {
 	ctx := context.Background()
-	e, _ := election.New(memory.New(), lock.SystemRuntime{}, "scheduler", election.Config{})
+	e, _ := election.New(memory.New(), "scheduler", election.Config{})
 	defer e.Close(ctx)
 
 	term, err := e.Campaign(ctx)
@@ -69,11 +69,11 @@ func ExampleElection_Campaign() {
 func ExampleTerm_Transfer() {
 	ctx := context.Background()
 	store := memory.New()
-	e, _ := election.New(store, lock.SystemRuntime{}, "scheduler", election.Config{Lock: lock.Config{Owner: "host-1"}})
+	e, _ := election.New(store, "scheduler", election.Config{Lock: lock.Config{Owner: "host-1"}})
 	defer e.Close(ctx)
 	term, _ := e.Campaign(ctx)
 
-	other, _ := election.New(store, lock.SystemRuntime{}, "scheduler", election.Config{
+	other, _ := election.New(store, "scheduler", election.Config{
 		Lock: lock.Config{Owner: "host-2", TTL: 200 * time.Millisecond},
 	})
 	defer other.Close(ctx)
@@ -94,11 +94,11 @@ func ExampleTerm_Transfer() {
 func ExampleElection_Observe() {
 	ctx := context.Background()
 	store := memory.New()
-	e, _ := election.New(store, lock.SystemRuntime{}, "scheduler", election.Config{Lock: lock.Config{Owner: "host-1"}})
+	e, _ := election.New(store, "scheduler", election.Config{Lock: lock.Config{Owner: "host-1"}})
 	defer e.Close(ctx)
 	term, _ := e.Campaign(ctx)
 
-	observer, _ := election.New(store, lock.SystemRuntime{}, "scheduler", election.Config{})
+	observer, _ := election.New(store, "scheduler", election.Config{})
 	for leader, err := range observer.Observe(ctx) {
 		fmt.Println(leader.Identity, leader.Token, err)
 		break // or go on, for the next leader
@@ -110,7 +110,7 @@ func ExampleElection_Observe() {
 }
 
 func ExampleElection_Run() {
-	e, _ := election.New(memory.New(), lock.SystemRuntime{}, "scheduler", election.Config{})
+	e, _ := election.New(memory.New(), "scheduler", election.Config{})
 	defer e.Close(context.Background())
 
 	err := e.Run(context.Background(), election.LeaderCallbacks{
@@ -131,7 +131,7 @@ func ExampleElection_Run() {
 
 func ExampleResourceLock() {
 	ctx := context.Background()
-	e, _ := election.New(memory.New(), lock.SystemRuntime{}, "controller", election.Config{Lock: lock.Config{Owner: "pod-1", TTL: 15 * time.Second}})
+	e, _ := election.New(memory.New(), "controller", election.Config{Lock: lock.Config{Owner: "pod-1", TTL: 15 * time.Second}})
 	defer e.Close(ctx)
 
 	// In a controller this type is resourcelock.LeaderElectionRecord, and the result is the Lock

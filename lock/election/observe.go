@@ -2,6 +2,7 @@ package election
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -31,8 +32,8 @@ type Leader struct {
 // lock.ErrRefused if the store refuses the request, and ErrReset if the order of tokens
 // was broken; it can then be called again.
 //
-// An observer reads the record after each change, which includes renewals, and every
-// Lock.PollEvery if the store is not a Watcher.
+// An observer reads the record after each change of leader and at least every Lock.TTL,
+// or every Lock.PollEvery if the store is not a Watcher.
 func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		var last uint64
@@ -58,16 +59,16 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 			if first {
 				seen = info.Revision
 			}
-			seen = e.awaitChange(ctx, seen)
+			seen = e.awaitChange(ctx, seen, info.Token)
 		}
 	}
 }
 
-// awaitChange waits until the record may have changed since revision seen, and returns
+// awaitChange waits until the token may have changed since revision seen, and returns
 // the revision to wait for next. That is the one that the watch has reported, not the
 // one that was read: a watch may lag behind, and would otherwise report the same old
 // revision again and again.
-func (e *Election) awaitChange(ctx context.Context, seen lock.Revision) lock.Revision {
+func (e *Election) awaitChange(ctx context.Context, seen lock.Revision, token uint64) lock.Revision {
 	store, watches := e.store.(lock.Watcher)
 	if !watches || !lock.CapabilitiesOf(e.store).Watch {
 		_ = e.rt.Sleep(ctx, e.pollInterval())
@@ -75,6 +76,10 @@ func (e *Election) awaitChange(ctx context.Context, seen lock.Revision) lock.Rev
 	}
 	limited, stop := e.withTimeout(ctx, e.cfg.Lock.TTL)
 	rec, err := store.Wait(limited, e.name, seen)
+	for err == nil && hasToken(rec, token) { // a heartbeat
+		seen = rec.Revision
+		rec, err = store.Wait(limited, e.name, seen)
+	}
 	timedOut := limited.Err() != nil
 	stop()
 	switch {
@@ -84,6 +89,12 @@ func (e *Election) awaitChange(ctx context.Context, seen lock.Revision) lock.Rev
 		_ = e.rt.Sleep(ctx, e.pollInterval())
 	}
 	return seen
+}
+
+// hasToken reports whether rec is a lock record with the given token.
+func hasToken(rec lock.Record, token uint64) bool {
+	var record struct{ Token uint64 }
+	return json.Unmarshal(rec.Value, &record) == nil && record.Token == token
 }
 
 // pollInterval returns PollEvery with a jitter of ±25 %, so that observers do not all

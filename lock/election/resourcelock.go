@@ -85,7 +85,7 @@ func (r *ResourceLock[R]) term(ctx context.Context) (*lock.Lease, error) {
 	if lease := r.lease.Load(); lease != nil && (r.led.Load() || lease.Valid()) {
 		return lease, context.Cause(lease.Context())
 	}
-	lease, err := r.e.client.TryAcquire(ctx, r.e.name, lock.ManualRenewal())
+	lease, err := r.e.client.TryAcquire(ctx, r.e.name, lock.WithManualRenewal())
 	if err == nil {
 		r.lease.Store(lease)
 	}

@@ -143,7 +143,7 @@ func (e *Election) stepDown(ctx context.Context, t *Term) error {
 	leave := !e.cfg.ReleaseOnCancel && !resigned
 	timeout := min(e.cfg.Grace, t.lease.Remaining())
 	if leave || timeout == 0 {
-		t.lease.Abandon()
+		_, _ = t.lease.Abandon(ctx) // fails only if the lease has ended
 		t.join()
 		if leave {
 			return lost

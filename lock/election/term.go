@@ -112,11 +112,12 @@ func (t *Term) Resign(ctx context.Context) error {
 
 // Transfer resigns in favor of the candidate with the given identity, which becomes
 // the next leader ahead of other candidates. It first checks, while this process
-// keeps leading, that the candidate is waiting and alive; if not, the error matches
-// lock.ErrNotWaiting after one Lock.TTL. After any error this process remains the
+// keeps leading, that the candidate is waiting; if not, the error matches
+// lock.ErrNotWaiting. After any error this process remains the
 // leader unless the term's context has ended. Otherwise Transfer behaves like Resign.
 //
-// If the candidate withdraws or dies before the lock is free, the next one leads.
+// If the candidate withdraws before the lock is free, the next one leads. If it has just
+// died, the next one leads after at most one Lock.TTL.
 func (t *Term) Transfer(ctx context.Context, identity string) error {
 	if err := t.lease.NameSuccessor(ctx, identity); err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)

@@ -12,7 +12,7 @@ import (
 
 func ExampleGuard() {
 	ctx := context.Background()
-	client, _ := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	client, _ := lock.New(memory.New(), lock.Config{})
 	defer client.Close(ctx)
 
 	var guard fence.Guard

@@ -22,7 +22,7 @@ func newDowngrade(env subjects.Env, rt lock.Runtime) (subjects.Locker, error) {
 		cfg.Owner = "nobody"
 		cfg.TTL, cfg.RenewEvery, cfg.PollEvery, cfg.RequestTimeout = 2*cfg.TTL, 2*cfg.RenewEvery, 2*cfg.PollEvery, 2*cfg.RequestTimeout
 	})
-	r.extraOptions = []lock.AcquireOption{lock.WithTTL(env.Settings.TTL), lock.WithOwner(env.Owner)}
+	r.extraOptions = []lock.Option{lock.WithTTL(env.Settings.TTL), lock.WithOwner(env.Owner)}
 	return r, err
 }
 

@@ -27,10 +27,13 @@ func Mutants() []subjects.Subject {
 			})
 		})
 	}
-	stored := func(name, summary, breaks string, when func(next record) bool) subjects.Subject {
-		s := mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) {
-			return newLocker(env, blindStore(env.Store, when), env.Runtime, plain)
+	stored := func(name, summary, breaks string, swap func(subjects.RawStore) swapFunc) subjects.Subject {
+		return mutant(name, summary, breaks, func(env subjects.Env) (subjects.Locker, error) {
+			return newLocker(env, withSwap(env.Store, swap(env.Store)), env.Runtime, plain)
 		})
+	}
+	blind := func(name, summary string, when func(next record) bool) subjects.Subject {
+		s := stored(name, summary, "mutual-exclusion", func(store subjects.RawStore) swapFunc { return blindSwap(store, when) })
 		s.Raw = true
 		return s
 	}
@@ -38,12 +41,8 @@ func Mutants() []subjects.Subject {
 		cache := &dataCache{data: map[string][]byte{}}
 		return newLocker(env, env.Store, env.Runtime, func(l refLease) subjects.Lease { return cachingLease{l, cache} })
 	})
-	sessions := mutant("session-not-ended", "takes over from a session that it has not ended", "mutual-exclusion", func(env subjects.Env) (subjects.Locker, error) {
-		return newLocker(env, env.Store, mutate(env.Runtime, "session-not-ended"), plain, withSessions)
-	})
-	sessions.Promises = sessionPromises
 	return append(append(semaphoreMutants(), downgradeMutants()...), unsortedMutant(),
-		sessions, staleData,
+		staleData,
 		inside("lease-from-reply", "counts its lease from the reply instead of the request", "mutual-exclusion"),
 		inside("no-local-end", "believes in its lease until the store says otherwise", "mutual-exclusion"),
 		inside("no-drift-margin", "assumes that all clocks run at the same rate", "mutual-exclusion"),
@@ -53,23 +52,22 @@ func Mutants() []subjects.Subject {
 		inside("reader-token-not-raised", "reads with the token of the writer before it", "token-order"),
 		inside("reader-joins-writer", "reads while another client writes", "mutual-exclusion"),
 		inside("writer-joins-readers", "writes while others read", "mutual-exclusion"),
-		inside("successor-from-notice", "counts a handed-off lease from when it learns of it", "mutual-exclusion"),
 		inside("successor-token-not-raised", "hands off the lock with its own token", "token-order"),
 		inside("successor-joins-readers", "hands the lock to a writer while others read", "mutual-exclusion"),
-		inside("queue-ignored", "tries to take a free lock although others came first", "fairness"),
+		inside("queue-ignored", "joins the queue at its head", "fairness"),
 		inside("reader-passes-writer", "lets readers in while a writer waits", "fairness"),
-		inside("unanswered-is-failure", "treats a lost reply as a failure", "lock-linearizability"),
-		inside("unanswered-is-success", "treats a lost reply as a success", "mutual-exclusion"),
-		inside("heartbeat-not-joined", "releases while its heartbeat is still running", "lock-linearizability"),
+		stored("unanswered-is-failure", "treats a lost reply as a failure", "lock-linearizability", assumeFailure),
+		stored("unanswered-is-success", "treats a lost reply as a success", "mutual-exclusion", assumeSuccess),
+		stored("heartbeat-not-joined", "sends one more heartbeat after its release", "lock-linearizability", renewAfterRelease),
 		clocked("wall-clock", "measures leases with the wall clock",
 			func(env subjects.Env) func() time.Duration { return env.Wall }),
 		clocked("clock-stops-in-suspend", "measures leases with a clock that stops during suspend",
 			func(env subjects.Env) func() time.Duration { return env.Monotonic }),
-		stored("takeover-blind", "takes over even if the record has changed", "mutual-exclusion",
+		blind("takeover-blind", "takes over even if the record has changed",
 			func(next record) bool { return len(next.Holders) > 0 && next.Holders[0].Beat == 0 }),
-		stored("renew-blind", "renews even if the record has changed", "mutual-exclusion",
+		blind("renew-blind", "renews even if the record has changed",
 			func(next record) bool { return len(next.Holders) > 0 && next.Holders[0].Beat > 0 }),
-		stored("release-blind", "releases even if another client holds the lock", "mutual-exclusion",
+		blind("release-blind", "releases even if another client holds the lock",
 			func(next record) bool { return len(next.Holders) == 0 }),
 	)
 }
@@ -227,31 +225,77 @@ type record struct {
 	} `json:"holders"`
 }
 
-// blind turns a compare-and-swap into an unconditional write if when returns true.
-type blind struct {
+// swapFunc is Store.CompareAndSwap.
+type swapFunc func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error)
+
+// swapStore is a store with another CompareAndSwap.
+type swapStore struct {
 	subjects.RawStore
-	when func(next record) bool
+	swap swapFunc
 }
 
-type blindWatcher struct {
-	blind
-	lock.Watcher
-}
-
-func blindStore(store subjects.RawStore, when func(next record) bool) lock.Store {
-	b := blind{store, when}
+func withSwap(store subjects.RawStore, swap swapFunc) lock.Store {
+	s := swapStore{store, swap}
 	if w, ok := store.(lock.Watcher); ok {
-		return blindWatcher{b, w}
+		return struct {
+			swapStore
+			lock.Watcher
+		}{s, w}
 	}
-	return b
+	return s
 }
 
-func (b blind) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(b.RawStore) }
+func (s swapStore) Capabilities() lock.Capabilities { return lock.CapabilitiesOf(s.RawStore) }
 
-func (b blind) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-	var next record
-	if err := json.Unmarshal(value, &next); err == nil && old != "" && b.when(next) {
-		return b.Put(ctx, key, value)
+func (s swapStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	return s.swap(ctx, key, old, value)
+}
+
+// blindSwap writes unconditionally if when returns true.
+func blindSwap(store subjects.RawStore, when func(next record) bool) swapFunc {
+	return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+		var next record
+		if err := json.Unmarshal(value, &next); err == nil && old != "" && when(next) {
+			return store.Put(ctx, key, value)
+		}
+		return store.CompareAndSwap(ctx, key, old, value)
 	}
-	return b.RawStore.CompareAndSwap(ctx, key, old, value)
+}
+
+// assumeFailure reports a write in doubt as not applied.
+func assumeFailure(store subjects.RawStore) swapFunc {
+	return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+		rev, err := store.CompareAndSwap(ctx, key, old, value)
+		if err != nil && !lock.Definite(err) {
+			err = lock.ErrRefused
+		}
+		return rev, err
+	}
+}
+
+// assumeSuccess reports a write in doubt as applied.
+func assumeSuccess(store subjects.RawStore) swapFunc {
+	return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+		rev, err := store.CompareAndSwap(ctx, key, old, value)
+		if err != nil && !lock.Definite(err) {
+			return old, nil
+		}
+		return rev, err
+	}
+}
+
+// renewAfterRelease repeats the client's previous write after one that frees the lock.
+func renewAfterRelease(store subjects.RawStore) swapFunc {
+	var last sync.Map // by key
+	return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+		rev, err := store.CompareAndSwap(ctx, key, old, value)
+		if err != nil {
+			return rev, err
+		}
+		var next record
+		if previous, ok := last.Swap(key, value); ok && json.Unmarshal(value, &next) == nil && len(next.Holders) == 0 {
+			_, _ = store.CompareAndSwap(ctx, key, rev, previous.([]byte))
+		}
+		return rev, nil
+	}
 }

@@ -1,4 +1,4 @@
-// Package reference provides package lock as a subject, in six variants, and the mutants of it
+// Package reference provides package lock as a subject, in several variants, and the mutants of it
 // that the harness must catch.
 package reference
 
@@ -29,32 +29,6 @@ func Subject() subjects.Subject {
 	}
 }
 
-// Sessions returns the reference lock with one session for all locks of a client.
-func Sessions() subjects.Subject {
-	s := Subject()
-	s.Name, s.Summary = "reference/sessions", "package lock: one session for all locks of a client"
-	s.Promises = sessionPromises
-	s.New = func(env subjects.Env) (subjects.Locker, error) {
-		return newLocker(env, env.Store, env.Runtime, plain, withSessions)
-	}
-	return s
-}
-
-func withSessions(cfg *lock.Config) { cfg.Sessions = true }
-
-// sessionPromises weakens the reference promises. A lease starts with the remainder of the session,
-// which is at least half a ttl, and the session sends requests of its own.
-func sessionPromises(s subjects.Settings) history.Promises {
-	p := referencePromises(s)
-	margin := p.ShortestLease - p.ShortestBelief
-	p.ShortestLease = s.TTL/2 - margin
-	p.ShortestBelief = p.ShortestLease - margin
-	p.Requests = history.RequestBudget{}
-	p.FairAfter, p.FairPerClient = 0, false // the first client to notice an expired session may jump the queue
-	p.Exact = false // a session renewal may still be in flight after a definite error
-	return p
-}
-
 // referencePromises returns every promise except a bound on the number of grants before a waiter's
 // turn, since any number of waiters may be ahead of it.
 func referencePromises(s subjects.Settings) history.Promises {
@@ -67,9 +41,9 @@ func referencePromises(s subjects.Settings) history.Promises {
 	p.RenewEvery = s.RenewEvery + margin + s.RequestTimeout
 	// The first write may use a stale revision; the client then reads the record and writes again.
 	p.Requests = history.RequestBudget{Acquire: 3, Renew: 1, Release: 1, Wait: 16, Contention: 2}
-	// Time for crashed waiters ahead in the queue, one poll, and one conflicting request.
+	// Time for the entries of crashed waiters to expire, one poll, and one conflicting request.
 	p.HandOff = s.TTL + s.PollEvery*5/4 + margin + s.RequestTimeout
-	// A client that has waited for half a ttl has a queue entry.
+	// Time to write a queue entry, which may conflict many times.
 	p.FairAfter, p.FairPerClient = s.TTL, true
 	p.LossNotice, p.Tokens, p.KeepsTrying, p.GrantsFree, p.RenewalOff = true, true, true, true, true
 	p.TasksEnd = time.Millisecond
@@ -87,7 +61,7 @@ func newLocker(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func(re
 	r := &refLocker{wrap: wrap}
 	cfg := lock.Config{
 		Owner: env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
-		RequestTimeout: s.RequestTimeout, MaxClockDriftPPM: s.MaxClockDriftPPM,
+		RequestTimeout: s.RequestTimeout, MaxClockDriftPPM: s.MaxClockDriftPPM, Runtime: rt,
 		Hooks: lock.Hooks{
 			RenewStart: func(l *lock.Lease) { env.Observe.RenewInvoked(wrap(refLease{l})) },
 			RenewEnd: func(l *lock.Lease, err error) {
@@ -99,7 +73,7 @@ func newLocker(env subjects.Env, store lock.Store, rt lock.Runtime, wrap func(re
 		set(&cfg)
 	}
 	var err error
-	r.client, err = lock.New(store, rt, cfg)
+	r.client, err = lock.New(store, cfg)
 	return r, err
 }
 
@@ -113,19 +87,19 @@ func lostInStore(err error) bool {
 type refLocker struct {
 	client       *lock.Client
 	wrap         func(refLease) subjects.Lease
-	extraOptions []lock.AcquireOption // added to every acquire
+	extraOptions []lock.Option // added to every acquire
 }
 
-func options(o subjects.Options) []lock.AcquireOption {
-	var options []lock.AcquireOption
+func options(o subjects.Options) []lock.Option {
+	var options []lock.Option
 	if o.Shared {
-		options = append(options, lock.InMode(lock.Shared))
+		options = append(options, lock.WithMode(lock.Shared))
 	}
 	if o.NoRenewal {
-		options = append(options, lock.ManualRenewal())
+		options = append(options, lock.WithManualRenewal())
 	}
 	if o.WaitLimit > 0 {
-		options = append(options, lock.WaitLimit(o.WaitLimit))
+		options = append(options, lock.WithWaitLimit(o.WaitLimit))
 	}
 	return options
 }

@@ -74,7 +74,7 @@ func lockNames(name string, n int) []string {
 
 // blockingOptions returns the options for a call that has no Try variant. Try becomes a wait of one
 // request timeout.
-func blockingOptions(o subjects.Options, s subjects.Settings) []lock.AcquireOption {
+func blockingOptions(o subjects.Options, s subjects.Settings) []lock.Option {
 	if o.Try {
 		o.WaitLimit = s.RequestTimeout
 	}

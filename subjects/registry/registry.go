@@ -14,7 +14,7 @@ import (
 // mutants.
 func All() []subjects.Subject {
 	all := []subjects.Subject{
-		reference.Subject(), reference.Sessions(), reference.Semaphore(), reference.Several(), reference.Downgrade(), reference.Election(),
+		reference.Subject(), reference.Semaphore(), reference.Several(), reference.Downgrade(), reference.Election(),
 		models.NATSLock(), models.DocLock(), models.DocLockReused(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
 		models.LeaderElection(), models.LeaderElectionAlone(), models.EtcdMutex(), models.EtcdMutexAlone(),
 	}

@@ -107,7 +107,7 @@ func testMutualExclusion(t *testing.T, opened backend.Instance) {
 }
 
 func testTakeover(t *testing.T, opened backend.Instance) {
-	dead, err := newClient(t, connect(t, opened, 0, ""), "dead", 300*time.Millisecond).Acquire(t.Context(), "expired", lock.ManualRenewal())
+	dead, err := newClient(t, connect(t, opened, 0, ""), "dead", 300*time.Millisecond).Acquire(t.Context(), "expired", lock.WithManualRenewal())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func testLostReply(t *testing.T, opened backend.Instance) {
 	}
 	proxy := storetest.Proxy(t, opened.Address(0))
 	c := newClient(t, connect(t, opened, 0, proxy.Addr()), "c", longTTL)
-	first, err := c.Acquire(t.Context(), "lost-reply", lock.ManualRenewal())
+	first, err := c.Acquire(t.Context(), "lost-reply", lock.WithManualRenewal())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func testLostReply(t *testing.T, opened backend.Instance) {
 		t.Fatal(err)
 	}
 	done := proxy.TruncateReplyAfter(0)
-	second, err := c.Acquire(t.Context(), "lost-reply", lock.ManualRenewal()) // its first request is the write
+	second, err := c.Acquire(t.Context(), "lost-reply", lock.WithManualRenewal()) // its first request is the write
 	if err != nil {
 		t.Fatal(err)
 	}

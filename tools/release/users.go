@@ -66,7 +66,7 @@ import (
 )
 
 func main() {
-	_, err := lock.New(memory.New(), lock.SystemRuntime{}, lock.Config{})
+	_, err := lock.New(memory.New(), lock.Config{})
 	fmt.Println(err)
 }
 `},

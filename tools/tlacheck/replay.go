@@ -94,9 +94,9 @@ func (r *replay) start(m move) {
 		rt = brokenRuntime{rt, r.rule}
 	}
 	node.Go(func() {
-		c, err := lock.New(a, rt, lock.Config{Owner: a.name, TTL: replayTTL, RenewEvery: settleTime / 2, PollEvery: settleTime / 2})
+		c, err := lock.New(a, lock.Config{Runtime: rt, Owner: a.name, TTL: replayTTL, RenewEvery: settleTime / 2, PollEvery: settleTime / 2})
 		if r.err = cmp.Or(r.err, err); err == nil {
-			a.lease, _ = c.Acquire(context.Background(), runLock, lock.InMode(lock.Mode(m.What)))
+			a.lease, _ = c.Acquire(context.Background(), runLock, lock.WithMode(lock.Mode(m.What)))
 		}
 	})
 }

@@ -136,7 +136,7 @@ func (s *simulated) runClient(n *sim.Node) {
 	if s.rule != "" {
 		rt = brokenRuntime{rt, s.rule}
 	}
-	c, err := lock.New(n.Store(), rt, lock.Config{Owner: fmt.Sprintf("%d.%d", i, n.Incarnation()), TTL: runTTL})
+	c, err := lock.New(n.Store(), lock.Config{Runtime: rt, Owner: fmt.Sprintf("%d.%d", i, n.Incarnation()), TTL: runTTL})
 	if err != nil {
 		s.err = err
 		return
@@ -155,7 +155,7 @@ func (s *simulated) runClient(n *sim.Node) {
 		if s.w.Choose("mode", 3) == 0 {
 			mode = lock.Shared
 		}
-		l, err := c.Acquire(ctx, runLock, lock.InMode(mode))
+		l, err := c.Acquire(ctx, runLock, lock.WithMode(mode))
 		if err != nil {
 			s.err = fmt.Errorf("seed %d: %w", s.seed, err)
 			return

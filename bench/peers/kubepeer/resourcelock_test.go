@@ -48,7 +48,7 @@ func startController(t *testing.T, store lock.Store, owner string, ttl time.Dura
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
 	c := &controller{Store: store, stop: stop}
-	e, err := election.New(c, bubbleRuntime{}, "k", election.Config{Lock: lock.Config{Owner: owner, TTL: ttl}})
+	e, err := election.New(c, "k", election.Config{Lock: lock.Config{Runtime: bubbleRuntime{}, Owner: owner, TTL: ttl}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 func TestLeaseSpecShowsHolder(t *testing.T) {
 	store, namespace := freshLeases(t)
 	c := storetest.Client(t, store, "worker-3", lock.Config{TTL: 2500 * time.Millisecond})
-	first, err := c.Acquire(t.Context(), "report", lock.ManualRenewal())
+	first, err := c.Acquire(t.Context(), "report", lock.WithManualRenewal())
 	if err != nil {
 		t.Fatal(err)
 	}

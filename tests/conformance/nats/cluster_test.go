@@ -57,7 +57,7 @@ func TestClusterSurvivesServerLoss(t *testing.T) {
 	c, stores := cluster(t)
 	var clients []*lock.Client
 	for _, s := range stores {
-		client, err := lock.New(s, lock.SystemRuntime{}, lock.Config{TTL: 3 * time.Second})
+		client, err := lock.New(s, lock.Config{TTL: 3 * time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -141,7 +141,7 @@ func (noJitter) Choose(string, uint64) uint64 { return 0 }
 func Client(t testing.TB, store lock.Store, owner string, config lock.Config) *lock.Client {
 	t.Helper()
 	config.Owner = owner
-	c, err := lock.New(store, lock.SystemRuntime{}, config)
+	c, err := lock.New(store, config)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ func setupFor(n int) (setup, error) {
 	case 0:
 		return newSetup(reference.Subject(), scenario.Scenario{})
 	case 1:
-		return newSetup(reference.Sessions(), scenario.Scenario{Locks: 3})
+		return newSetup(reference.Downgrade(), scenario.Scenario{Locks: 3})
 	default:
 		return newSetup(reference.Subject(), scenario.Scenario{Clients: 9, Locks: 2})
 	}

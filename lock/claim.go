@@ -1,0 +1,221 @@
+package lock
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// claim is one entry of a record from the side of the client that writes it, from the
+// first write of an Acquire until the release. It is not safe for concurrent use.
+//
+// A write without a reply is in doubt: it was applied, will be, or never will be. Every
+// write of the entry has its own sequence number, so the record shows which one was
+// applied. And every write names the revision that it replaces, so it can no longer be
+// applied once a reply shows another.
+type claim struct {
+	c      *Client
+	local  *local
+	serial uint64
+	o      options
+
+	sent      []sentWrite // those that are in the record, or in doubt
+	nextSeq   uint64
+	roundTrip time.Duration // of the last write or read that got a reply
+}
+
+// sentWrite is a write of a claim's entry.
+type sentWrite struct {
+	id      string
+	seq     uint64
+	at      time.Duration // when it was sent
+	base    Revision      // that it replaces
+	applied bool
+}
+
+// A change returns the record to write in place of base, or false if there is nothing to
+// write.
+type change func(base *view, now time.Duration) (state, bool)
+
+// outcome is what became of a change.
+type outcome int
+
+const (
+	notApplied outcome = iota // nothing was sent, or the store refused it
+	conflicted                // not applied, unless the store's SDK sent it twice
+	inDoubt                   // unknown; after ErrUnavailable, a duplicate may still be applied
+	applied
+)
+
+// reply is the result of an update. If there is no error, view is set.
+type reply struct {
+	outcome  outcome
+	view     *view // returned by the store after the write was sent, or nil
+	writeErr error // other than a conflict
+	readErr  error
+}
+
+// err returns the last error.
+func (r reply) err() error { return cmp.Or(r.readErr, r.writeErr) }
+
+// update tries once to apply f to the latest view. Unless the response to the write
+// includes the record or rules out a change, it then reads the record.
+func (k *claim) update(ctx context.Context, f change) reply {
+	c := k.c
+	if err := k.local.writing.lock(ctx, c.rt); err != nil {
+		return reply{readErr: err}
+	}
+	defer k.local.writing.unlock()
+	base := k.local.latest.Load()
+	if base == nil {
+		base = &view{} // assume that there is no record
+	}
+	now, seq := c.rt.Now(), k.nextSeq
+	next, ok := f(base, now)
+	if !ok {
+		return k.read(ctx)
+	}
+	v, err := c.write(ctx, k.local, base, next, k.o.deleteOnRelease)
+	r := reply{outcome: inDoubt, view: v, writeErr: err}
+	switch {
+	case err == nil:
+		r.outcome = applied
+	case errors.Is(err, ErrConflict), errors.Is(err, ErrNotFound):
+		r.outcome, r.writeErr = conflicted, nil
+	case errors.Is(err, ErrRefused):
+		k.sent = slices.DeleteFunc(k.sent, func(w sentWrite) bool { return w.seq >= seq })
+		return reply{writeErr: err}
+	case errors.Is(err, ErrUnavailable):
+		return r
+	}
+	if v == nil {
+		read := k.read(ctx)
+		r.view, r.readErr = read.view, read.readErr
+		return r
+	}
+	k.settle(v, now)
+	return r
+}
+
+// read reads the record, which resolves the writes in doubt if it has changed.
+func (k *claim) read(ctx context.Context) reply {
+	if ctx.Err() != nil {
+		return reply{readErr: CauseOf(ctx)}
+	}
+	sentAt := k.c.rt.Now()
+	v, err := k.c.read(ctx, k.local)
+	if err == nil {
+		k.settle(v, sentAt)
+	}
+	return reply{view: v, readErr: err}
+}
+
+// settle forgets the writes that are not in v and can no longer be applied. v must be the
+// response to a request, which was sent at sentAt: a watch may lag.
+func (k *claim) settle(v *view, sentAt time.Duration) {
+	k.roundTrip = k.c.rt.Now() - sentAt
+	kept := k.sent[:0]
+	for _, w := range k.sent {
+		if i := v.index(w.id); i >= 0 && v.entries[i].seq == w.seq {
+			w.applied = true
+		} else if w.base != v.rev || w.applied {
+			continue
+		}
+		kept = append(kept, w)
+	}
+	k.sent = kept
+}
+
+// inDoubt reports whether a write of the entry may have been applied, or may still be.
+func (k *claim) inDoubt() bool {
+	return len(k.sent) > 0 && !k.sent[len(k.sent)-1].applied
+}
+
+// find returns the index of the claim's entry in s, or -1.
+func (k *claim) find(s state) int {
+	for _, w := range k.sent {
+		if i := s.index(w.id); i >= 0 {
+			return i
+		}
+	}
+	return -1
+}
+
+// leaseOf returns when the write that stored the holder e was sent, and when its lease
+// ends. ok is false if e is not one of the claim's writes.
+func (k *claim) leaseOf(e *entry, now time.Duration) (sentAt, end time.Duration, ok bool) {
+	cfg := &k.c.cfg
+	for _, w := range k.sent {
+		if w.id == e.id && w.seq == e.seq {
+			return w.at, k.c.rules.leaseEnd(w.at, now, e.ttl-cfg.LockDelay, cfg.MaxClockDriftPPM), true
+		}
+	}
+	return 0, 0, false
+}
+
+// heartbeat returns the entry for a write that replaces base and is sent now, and
+// records that write. The caller must send it.
+func (k *claim) heartbeat(id string, ttl time.Duration, base *view, now time.Duration) entry {
+	cfg := &k.c.cfg
+	e := entry{id: id, owner: cfg.Owner, mode: k.o.mode, ttl: ttl, seq: k.nextSeq}
+	if cfg.MaxClockSkew > 0 {
+		e.expiresMillis = expiresMillis(cfg.WallClock(), ttl, cfg.MaxClockSkew)
+	}
+	// Retries must not accumulate during an outage. An expired one grants nothing.
+	k.sent = slices.DeleteFunc(k.sent, func(w sentWrite) bool {
+		return w.id == id && w.base == base.rev && now-w.at > cfg.recordTTL()
+	})
+	k.sent = append(k.sent, sentWrite{id: id, seq: e.seq, at: now, base: base.rev})
+	k.nextSeq++
+	return e
+}
+
+// nextID returns the id for the next write of an Acquire. Unless that write is a retry,
+// the id is new: a waiting process may be cloned with its memory, for example from a
+// snapshot of its virtual machine, and clones must not accept each other's grant.
+func (k *claim) nextID() string {
+	if k.inDoubt() {
+		return k.sent[len(k.sent)-1].id
+	}
+	id := make([]byte, 0, 40) // on the stack, unlike a concatenation
+	id = strconv.AppendUint(id, k.c.rt.Uint64(), 16)
+	return string(strconv.AppendUint(append(id, '-'), k.serial, 10))
+}
+
+// join returns the record in which the claim has a new heartbeat, in its old position or
+// at the end of the queue. The entry has a full lease if it is a holder afterwards.
+func (k *claim) join(base *view, now time.Duration, holder bool) state {
+	c, i, ttl := k.c, k.find(base.state), k.c.cfg.waiterTTL()
+	if holder {
+		ttl = c.cfg.recordTTL()
+	}
+	e := k.heartbeat(k.nextID(), ttl, base, now)
+	if i < 0 {
+		return c.rules.advance(c.rules.enqueue(base.state, e), now)
+	}
+	return c.rules.advance(base.replace(i, e), now)
+}
+
+// grant returns when the lease that s grants to the claim began and when it ends. ok is
+// false if the claim is not a holder, or must write again to get a full lease.
+func (k *claim) grant(s state, now time.Duration) (sentAt, end time.Duration, ok bool) {
+	i := k.find(s)
+	if i < 0 || i >= s.held || s.entries[i].ttl != k.c.cfg.recordTTL() {
+		return 0, 0, false
+	}
+	sentAt, end, ok = k.leaseOf(&s.entries[i], now)
+	return sentAt, end, ok && now < end
+}
+
+// withdraw returns the record without the claim's entry, and whether a write is needed.
+// If the entry is absent but a write is in doubt, the record is written as it is: the new
+// revision keeps that write from being applied later.
+func (k *claim) withdraw(base *view, now time.Duration) (state, bool) {
+	if i := k.find(base.state); i >= 0 {
+		return k.c.rules.advance(k.c.rules.leave(base.state, i), now), true
+	}
+	return base.state, slices.ContainsFunc(k.sent, func(w sentWrite) bool { return !w.applied && w.base == base.rev })
+}
