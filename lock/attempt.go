@@ -41,7 +41,7 @@ func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
 	if a.o.waitLimit > 0 {
 		if a.o.waitLimit < never {
 			var stop func()
-			ctx, stop = withTimeout(ctx, c.rt, a.o.waitLimit+min(c.cfg.RequestTimeout, maxOvertime), ErrWaitLimit)
+			ctx, stop = c.withWaitLimit(ctx, a.o.waitLimit)
 			defer stop()
 		}
 		if a.inLocalQueue = a.local.waiting.tryLock(); !a.inLocalQueue {
@@ -62,6 +62,11 @@ func (a *attempt) acquire(ctx context.Context) (*Lease, error) {
 		}
 	}
 	return nil, context.Cause(ctx)
+}
+
+// withWaitLimit returns a context that ends when a call with that limit must return.
+func (c *Client) withWaitLimit(ctx context.Context, limit time.Duration) (_ context.Context, stop func()) {
+	return withTimeout(ctx, c.rt, limit+min(c.cfg.RequestTimeout, maxOvertime), ErrWaitLimit)
 }
 
 // step performs one action. With guess it may write although it has not read the record.
@@ -202,13 +207,13 @@ func (a *attempt) heldError(v *view, waited bool) *HeldError {
 	e := &HeldError{Name: a.local.name, Owner: h.owner, Token: v.token, TTL: h.ttl, Waited: waited}
 	if p := a.c.rules.positionOf(v.state, a.find(v.state), a.o.mode, now); p.ahead > 0 {
 		e.FreeIn = p.freeAt - now
+		e.NeedsWallClock = a.firstContact && now-a.began < h.ttl && (a.c.cfg.MaxClockSkew == 0 || p.noExpiry)
 	}
 	for _, w := range v.queue() {
 		if e.Writer == "" && a.o.mode == Shared && h.mode == Shared && w.mode == Exclusive {
 			e.Writer = w.owner
 		}
 	}
-	e.NeedsWallClock = a.firstContact && now-a.began < h.ttl && (a.c.cfg.MaxClockSkew == 0 || h.expiresMillis == 0)
 	return e
 }
 

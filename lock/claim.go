@@ -211,11 +211,13 @@ func (k *claim) grant(s state, now time.Duration) (sentAt, end time.Duration, ok
 }
 
 // withdraw returns the record without the claim's entry, and whether a write is needed.
-// If the entry is absent but a write is in doubt, the record is written as it is: the new
-// revision keeps that write from being applied later.
+// If the entry is absent but a write is in doubt, one is: the new revision keeps that write
+// from being applied later.
 func (k *claim) withdraw(base *view, now time.Duration) (state, bool) {
-	if i := k.find(base.state); i >= 0 {
-		return k.c.rules.advance(k.c.rules.leave(base.state, i), now), true
+	s := base.state
+	if i := k.find(s); i >= 0 {
+		s = k.c.rules.leave(s, i)
 	}
-	return base.state, slices.ContainsFunc(k.sent, func(w sentWrite) bool { return !w.applied && w.base == base.rev })
+	s = k.c.rules.advance(s, now)
+	return s, len(s.entries) < len(base.entries) || slices.ContainsFunc(k.sent, func(w sentWrite) bool { return !w.applied && w.base == base.rev })
 }

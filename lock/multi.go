@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 )
 
 // AcquireAll acquires all the named locks or none: on error it releases those it had
@@ -61,11 +62,10 @@ func (c *Client) releaseAll(ctx context.Context, leases []*Lease) []error {
 // joinErrors joins the errors of several calls. The result proves that nothing was
 // acquired only if each of them does.
 func joinErrors(errs []error) error {
-	proves := func(err error) bool { return Definite(err) || errors.Is(err, ErrHeld) }
-	inDoubt := slices.ContainsFunc(errs, func(err error) bool { return !proves(err) })
+	inDoubt := slices.ContainsFunc(errs, func(err error) bool { return !provesFailure(err) })
 	for i, err := range errs {
 		switch {
-		case !inDoubt || !proves(err):
+		case !inDoubt || !provesFailure(err):
 		case errors.Is(err, ErrWaitLimit):
 			errs[i] = fmt.Errorf("not known to have failed: %w", ErrWaitLimit)
 		default:
@@ -75,6 +75,9 @@ func joinErrors(errs []error) error {
 	return errors.Join(errs...)
 }
 
+// provesFailure reports whether the error of an Acquire proves that it acquired nothing.
+func provesFailure(err error) bool { return Definite(err) || errors.Is(err, ErrHeld) }
+
 // AcquireAny acquires whichever of the named locks is free first. With N names it is
 // a semaphore with N permits; each permit is a lock with its own name and fencing
 // tokens. It tries all locks before it waits, and then waits in the queue of each;
@@ -82,24 +85,21 @@ func joinErrors(errs []error) error {
 // locks, and is a *HeldError or Definite only if none was acquired.
 func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option) (*Lease, error) {
 	if len(names) == 0 {
-		return nil, errors.New("acquire any lock: no names")
+		return nil, fmt.Errorf("acquire any lock: no names: %w", ErrRefused)
 	}
-	var errs []error
-	waits := parseOptions(opts).waitLimit > 0
-	first := int(c.rt.Uint64() % uint64(len(names))) // spread clients over the locks
-	for i := range names {
-		l, err := c.Acquire(ctx, names[(first+i)%len(names)], append(slices.Clip(opts), WithWaitLimit(0))...)
-		switch {
-		case err == nil:
-			return l, nil
-		case errors.Is(err, ErrRefused):
-			return nil, joinErrors(append(errs, err))
-		case !waits || !errors.Is(err, ErrHeld) && !Definite(err):
-			errs = append(errs, err)
-		}
-	}
-	if !waits {
+	began, limit := c.rt.Now(), parseOptions(opts).waitLimit
+	l, errs := c.tryEach(ctx, names, limit, opts)
+	switch {
+	case l != nil:
+		return l, nil
+	case limit == 0, errors.Is(errs[len(errs)-1], ErrRefused):
 		return nil, joinErrors(errs)
+	case limit < never:
+		opts = append(slices.Clip(opts), WithWaitLimit(max(1, limit-(c.rt.Now()-began))))
+	}
+	errs = slices.DeleteFunc(errs, provesFailure) // the wait gives newer ones
+	for i, err := range errs {
+		errs[i] = &indefiniteError{err} // only the wait can reach the limit
 	}
 	race, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -132,6 +132,28 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option)
 		return winner, nil
 	}
 	return nil, joinErrors(errs)
+}
+
+// tryEach tries the locks until one is granted or the store fails. It returns the lease, or
+// the error of each try.
+func (c *Client) tryEach(ctx context.Context, names []string, limit time.Duration, opts []Option) (_ *Lease, errs []error) {
+	if 0 < limit && limit < never {
+		var stop func()
+		ctx, stop = c.withWaitLimit(ctx, limit)
+		defer stop()
+	}
+	opts = append(slices.Clip(opts), WithWaitLimit(0))
+	first := int(c.rt.Uint64() % uint64(len(names))) // spread clients over the locks
+	for i := range names {
+		l, err := c.Acquire(ctx, names[(first+i)%len(names)], opts...)
+		if err == nil {
+			return l, nil
+		}
+		if errs = append(errs, err); !errors.Is(err, ErrHeld) {
+			break
+		}
+	}
+	return nil, errs
 }
 
 var errOtherGranted = errors.New("another of the locks was granted")

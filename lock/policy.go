@@ -20,12 +20,15 @@ const (
 // never is later than any time that matters.
 const never time.Duration = 1 << 62
 
-// position is where an Acquire stands in a record, ignoring expired entries.
+// position is where an Acquire stands in a record. Expired entries do not count.
 type position struct {
 	ahead  int           // the entries before it with which it conflicts
 	freeAt time.Duration // when they have all expired, if none is renewed
 	queued bool          // it has an entry
 	full   bool          // the queue has no room for another
+	// sawExpired is set if an entry before it has expired, and noExpiry if one of those ahead
+	// has no wall-clock expiry.
+	sawExpired, noExpiry bool
 }
 
 // positionOf returns the position of entry i, or of a new one if i is negative.
@@ -37,6 +40,7 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 			break
 		}
 		if e.expired(now) {
+			p.sawExpired = true
 			continue
 		}
 		if j >= s.held {
@@ -46,6 +50,7 @@ func (r *rules) positionOf(s state, i int, mode Mode, now time.Duration) positio
 			if p.ahead++; p.ahead == 1 || e.takeoverAt > p.freeAt {
 				p.freeAt = e.takeoverAt
 			}
+			p.noExpiry = p.noExpiry || e.expiresMillis == 0
 		}
 	}
 	p.full = !p.queued && waiters >= maxQueue
@@ -70,7 +75,7 @@ type action int
 
 const (
 	actionJoin     action = iota // write the entry, as a holder if nobody is ahead
-	actionWithdraw               // remove the entry
+	actionWithdraw               // remove the entry, and the expired ones
 	actionGiveUp                 // return a HeldError
 	actionWatch                  // wait for a change, at most until the given time
 	actionPoll                   // sleep until the given time, and read
@@ -82,10 +87,10 @@ func (s *situation) next(now time.Duration) (_ action, until time.Duration) {
 	write, at := actionJoin, now
 	switch {
 	case s.ahead == 0:
-	case now >= s.deadline && !s.inRecord:
-		return actionGiveUp, now
-	case now >= s.deadline:
+	case now >= s.deadline && (s.inRecord || s.sawExpired): // those ahead may never see the expiry
 		write = actionWithdraw
+	case now >= s.deadline:
+		return actionGiveUp, now
 	case s.queued:
 		at = min(s.heartbeatAt, s.freeAt, s.deadline)
 	case s.full:
