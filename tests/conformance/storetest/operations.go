@@ -1,0 +1,97 @@
+package storetest
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/lock"
+)
+
+// Survives checks that a lock is unaffected by event, such as a restart of the server:
+// the holder on store a can renew afterward, and the waiter on store b gets a greater
+// token after the release, and no sooner.
+func Survives(t *testing.T, a, b lock.Store, event func()) {
+	t.Helper()
+	config := lock.Config{TTL: 10 * Timeout, PollEvery: 100 * time.Millisecond} // nothing expires
+	name := t.Name()
+	first, err := Client(t, a, "holder", config).Acquire(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	waiting := make(chan error, 1)
+	config.Hooks.Waiting = func(held *lock.HeldError) { waiting <- held }
+	waiter := Client(t, b, "waiter", config)
+	var second *lock.Lease
+	granted := make(chan error, 1)
+	go func() {
+		var err error
+		second, err = waiter.Acquire(t.Context(), name)
+		granted <- err
+	}()
+	_ = Await(t, waiting)
+
+	event()
+
+	Eventually(t, "a renewal", func() bool {
+		err := first.Renew(t.Context())
+		if errors.Is(err, lock.ErrLost) {
+			t.Fatal(err)
+		}
+		return err == nil
+	})
+	if len(granted) > 0 {
+		t.Fatal("the wait ended before the release:", <-granted)
+	}
+	if err := first.Release(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := Await(t, granted); err != nil {
+		t.Fatal(err)
+	}
+	if second.Token() <= first.Token() {
+		t.Errorf("token %d after %d", second.Token(), first.Token())
+	}
+	if err := second.Release(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
+// WantWarnings calls open with a logger, and checks that it logs one warning for
+// each of want, in order, that contains it.
+func WantWarnings(t *testing.T, open func(*slog.Logger), want ...string) {
+	t.Helper()
+	r := &recorder{Handler: slog.DiscardHandler}
+	open(slog.New(r))
+	ok := len(r.messages) == len(want)
+	for i := 0; ok && i < len(want); i++ {
+		ok = strings.Contains(r.messages[i], want[i])
+	}
+	if !ok {
+		t.Errorf("got the warnings %q, want %q", r.messages, want)
+	}
+}
+
+// recorder is a [slog.Handler] that keeps the messages of warnings.
+type recorder struct {
+	slog.Handler
+	messages []string
+}
+
+func (*recorder) Enabled(_ context.Context, level slog.Level) bool { return level == slog.LevelWarn }
+
+func (r *recorder) Handle(_ context.Context, record slog.Record) error {
+	r.messages = append(r.messages, record.Message)
+	return nil
+}
+
+// Must ends the test if err is not nil.
+func Must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
