@@ -26,8 +26,8 @@ const variable = "LOCKPROOF_REQUIRE"
 // build tag leaves out. Package testbed, which imports this one, tests that none is missing.
 var names = []string{
 	"docker", "docstore", "docstore-dynamodb", "docstore-firestore", "docstore-mem", "dynamodb", "etcd", "file", "firestore",
-	"kubernetes", "kubernetes-annotation", "memory", "mongodb", "mongodb-cluster", "nats", "nats-cluster", "none", "postgres",
-	"redis", "redis-quorum", "redis-replica", "sim:dynamodb", "sim:kubernetes", "sim:nats", "sim:nats-cluster", "zookeeper",
+	"kubernetes", "kubernetes-annotation", "memory", "mongodb", "mongodb-cluster", "nats", "nats-cluster", "none", "pgbouncer",
+	"postgres", "redis", "redis-quorum", "redis-replica", "sim:dynamodb", "sim:kubernetes", "sim:nats", "sim:nats-cluster", "zookeeper",
 	// Not servers, but tests are skipped without them too:
 	"java", "libfaketime", "node", "python",
 }
