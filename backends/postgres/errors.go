@@ -53,7 +53,7 @@ func (s *Store) query(ctx context.Context, sql string, args []any, into ...any) 
 	}
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
-	conn, err := s.pool.Acquire(ctx)
+	conn, err := s.acquire(ctx)
 	if err != nil {
 		if class := errorClass(err); class != nil {
 			return outcome.Classify(ctx, err, true, class)
@@ -61,6 +61,7 @@ func (s *Store) query(ctx context.Context, sql string, args []any, into ...any) 
 		return outcome.Classify(ctx, err, false, nil)
 	}
 	defer conn.Release()
+	args = append([]any{s.mode}, args...)
 	for try := 1; ; try++ {
 		err := conn.QueryRow(ctx, sql, args...).Scan(into...)
 		if err == nil {

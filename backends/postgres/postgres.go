@@ -30,11 +30,15 @@
 //   - Replication is asynchronous unless synchronous_standby_names is set and
 //     synchronous_commit is on or remote_apply. Otherwise any failover can lose the
 //     latest writes, so use synchronous replication if a standby can be promoted.
+//     Open warns if it sees a standby and no synchronous replication.
 //   - Even then, canceling or terminating a session that is waiting for the standby
 //     makes the server report success early, with a warning (syncrep.c,
 //     SyncRepWaitForLSN).
 //   - A former primary that keeps running accepts writes from the clients that can
 //     still reach it. The failover mechanism must fence it first.
+//
+// In production, grant SELECT, INSERT, UPDATE and DELETE on the table, and allow for
+// the Store's own connections (see [Open]) in max_connections.
 //
 // # Failure model
 //
@@ -49,10 +53,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"sync/atomic"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/lockproof/lockproof/backends/internal/version"
+	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -72,24 +80,28 @@ type Config struct {
 	// Table is the name of an existing table, optionally qualified with a schema:
 	// "locks", "jobs.locks". It is case-sensitive. Required.
 	Table string
-	// NoWatch disables LISTEN, so locks poll. Set it behind a transaction pooler such
-	// as PgBouncer, which does not deliver notifications. The Store's writes still
-	// notify other clients.
+	// NoWatch disables LISTEN, so locks poll. It is implied behind a pooler such as
+	// PgBouncer. The Store's writes still notify other clients.
 	NoWatch bool
 	// AllowUnsafe permits a table or server that may lose acknowledged writes. Use it
 	// only in tests.
 	AllowUnsafe bool
+	// Logger receives Open's warnings about asynchronous standbys.
+	// The default is [slog.Default].
+	Logger *slog.Logger
 }
 
 // Store keeps lock records in a table, one row each. It is safe for concurrent use.
 // It does not close the pool.
 type Store struct {
-	pool    *pgxpool.Pool
+	pool    *pgxpool.Pool                // the caller's
+	own     atomic.Pointer[pgxpool.Pool] // nil in CreateTable and after Close
+	mode    pgx.QueryExecMode
 	table   string // as configured
 	name    string // table, quoted
 	sql     statements
 	channel string                      // for change notifications
-	watch   *watch.Hub[version.Version] // nil with Config.NoWatch
+	watch   *watch.Hub[version.Version] // nil if locks poll
 }
 
 // Open returns a Store on an existing table. It fails with [lock.ErrRefused] if the
@@ -97,19 +109,34 @@ type Store struct {
 // [lock.ErrUnavailable] on a standby. Other errors come from the request, which ctx
 // limits. Close the Store when done.
 //
-// Each call borrows a pool connection for one round trip. Waits share one more
-// connection, which uses the pool's settings but does not count toward its limit.
+// The Store opens its own connections with the pool's settings, so that a renewal
+// never queues behind the program's queries: as needed up to the pool's MaxConns, and
+// one more that all waits share.
+//
+// Behind a pooler such as PgBouncer, which Open detects, the Store prepares no
+// statements and does not LISTEN, so locks poll.
 func Open(ctx context.Context, pool *pgxpool.Pool, config Config) (*Store, error) {
 	s, err := newStore(pool, config.Table)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.check(ctx, config.AllowUnsafe); err != nil {
+	own, err := clonePool(ctx, pool)
+	if err != nil {
+		return nil, fmt.Errorf("postgres: %w", err)
+	}
+	s.own.Store(own)
+	info, err := s.check(ctx, config.AllowUnsafe)
+	if err != nil {
+		s.Close()
 		return nil, fmt.Errorf("postgres: table %q: %w", s.table, err)
 	}
-	if !config.NoWatch {
-		s.watch = watch.NewHub(watch.Config[version.Version]{Run: s.runWatch})
+	if !info.pooler {
+		s.mode = pool.Config().ConnConfig.DefaultQueryExecMode
+		if !config.NoWatch {
+			s.watch = watch.NewHub(watch.Config[version.Version]{Run: s.runWatch})
+		}
 	}
+	warn.Check(ctx, config.Logger, "postgres", s.warnings)
 	return s, nil
 }
 
@@ -121,19 +148,21 @@ func newStore(pool *pgxpool.Pool, table string) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("postgres: %w", err)
 	}
-	return &Store{pool: pool, table: table, name: name, sql: statementsFor(name)}, nil
+	mode := poolerSafe(pool.Config().ConnConfig.DefaultQueryExecMode)
+	return &Store{pool: pool, mode: mode, table: table, name: name, sql: statementsFor(name)}, nil
 }
 
-// Close ends all waits and blocks until the listening connection, if any, is
-// closed. Reads and writes keep working. Close is idempotent.
+// Close ends all waits and closes the Store's connections. Reads and writes keep
+// working, on the pool that was passed to Open. Close is idempotent.
 func (s *Store) Close() {
 	if s.watch != nil {
 		s.watch.Close()
 	}
+	s.closePool()
 }
 
 // Capabilities declares ConflictReturnsCurrent, and Watch unless Config.NoWatch is
-// set.
+// set or the server is behind a pooler.
 func (s *Store) Capabilities() lock.Capabilities {
 	return lock.Capabilities{Watch: s.watch != nil, ConflictReturnsCurrent: true}
 }

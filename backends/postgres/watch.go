@@ -32,7 +32,8 @@ const (
 // the table. If it breaks or is unresponsive for 3.5 seconds, all waits fail with
 // [lock.ErrUnavailable]; the caller should then read the record and wait again. A
 // change not made through a Store is noticed within 7 seconds. After Close, waits
-// fail with [lock.ErrRefused]. With Config.NoWatch, Wait polls ten times a second.
+// fail with [lock.ErrRefused]. Without the capability Watch, Wait polls ten times a
+// second.
 func (s *Store) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	err := checkKey(key)
 	var v version.Version

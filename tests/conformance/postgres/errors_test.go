@@ -9,10 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/lockproof/lockproof/backends/postgres"
-	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/testbed/require"
-	"github.com/lockproof/lockproof/testbed/servers"
 	"github.com/lockproof/lockproof/tests/conformance/storetest"
 )
 
@@ -137,11 +134,7 @@ func TestServerErrorsAreClassified(t *testing.T) {
 
 // A standby's reads may be stale.
 func TestStandbyIsUnavailable(t *testing.T) {
-	slow.Test(t)
-	t.Setenv("LOCKPROOF_POSTGRES_URL", "")
-	srv, err := servers.StartPostgres(t.Context())
-	require.Server(t, "postgres", err)
-	storetest.StopOnCleanup(t, srv.Stop)
+	srv := start(t)
 	pool := connect(t, srv, "")
 	if err := postgres.CreateTable(t.Context(), pool, "locks"); err != nil {
 		t.Fatal(err)
@@ -151,7 +144,7 @@ func TestStandbyIsUnavailable(t *testing.T) {
 	if err := srv.Demote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	storetest.Eventually(t, "a new connection", func() bool { return pool.Ping(t.Context()) == nil })
+	storetest.Eventually(t, "a new connection", func() bool { _, err := store.List(t.Context(), ""); return err == nil })
 	_, getErr := store.Get(t.Context(), "k")
 	_, writeErr := store.CompareAndSwap(t.Context(), "k", revision, nil)
 	_, openErr := postgres.Open(t.Context(), pool, postgres.Config{Table: "locks"})

@@ -1,0 +1,56 @@
+package postgres
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// clonePool returns an empty pool with the settings and the limit of pool.
+func clonePool(ctx context.Context, pool *pgxpool.Pool) (*pgxpool.Pool, error) {
+	config := pool.Config()
+	config.MinConns, config.MinIdleConns = 0, 0
+	return pgxpool.NewWithConfig(ctx, config)
+}
+
+// acquire returns one of the Store's own connections, or one of the caller's if the
+// Store has none or is closed.
+func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
+	if own := s.own.Load(); own != nil {
+		conn, err := own.Acquire(ctx)
+		if err == nil || s.own.Load() != nil {
+			return conn, err
+		}
+	}
+	return s.pool.Acquire(ctx)
+}
+
+// closePool closes the Store's own connections. It waits at most closeTimeout,
+// because the pool waits for calls in progress, and up to 15 seconds for a server
+// that does not respond.
+func (s *Store) closePool() {
+	own := s.own.Swap(nil)
+	if own == nil {
+		return
+	}
+	closed := make(chan struct{})
+	go func() { // exits with the last connection
+		own.Close()
+		close(closed)
+	}()
+	select {
+	case <-closed:
+	case <-time.After(closeTimeout):
+	}
+}
+
+// poolerSafe returns mode, or a replacement if mode prepares a statement in one
+// transaction and runs it in another. A pooler may give those to different sessions.
+func poolerSafe(mode pgx.QueryExecMode) pgx.QueryExecMode {
+	if mode == pgx.QueryExecModeCacheStatement || mode == pgx.QueryExecModeDescribeExec {
+		return pgx.QueryExecModeExec
+	}
+	return mode
+}
