@@ -27,12 +27,12 @@ var etcdKind = Kind{
 	Namespace: `a key prefix, followed by a slash; default "lockproof"`, Open: openEtcd,
 }
 
-func openEtcd(_ context.Context, o Options) (lock.Store, func(), error) {
+func openEtcd(ctx context.Context, o Options) (lock.Store, func(), error) {
 	e := o.endpoint(EtcdVariable)
 	if e.Server == "" {
 		return nil, nil, errNoServer("etcd", EtcdVariable)
 	}
-	var config etcd.Config // the default prefix is the backend's, so that library users see the same locks
+	config := etcd.Config{Logger: o.Logger} // the default prefix is the backend's, so that library users see the same locks
 	if o.Namespace != "" {
 		config.Prefix = strings.TrimSuffix(o.Namespace, "/") + "/"
 	}
@@ -40,7 +40,7 @@ func openEtcd(_ context.Context, o Options) (lock.Store, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	store, err := etcd.Open(client, config)
+	store, err := etcd.Open(ctx, client, config)
 	return withClient(func() { _ = client.Close() }, store, err)
 }
 

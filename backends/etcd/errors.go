@@ -54,6 +54,9 @@ func (s *Store) checkConnected(ctx context.Context) error {
 // error (apply/quota.go, Txn).
 func classify(ctx context.Context, err error) error {
 	outcome.AwaitDeadline(ctx)
+	if errors.Is(rpctypes.Error(err), rpctypes.ErrNoSpace) {
+		err = fmt.Errorf("%w; %s", err, remedyFull)
+	}
 	return outcome.Classify(ctx, err, true, errorClass(err))
 }
 

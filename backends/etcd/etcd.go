@@ -14,6 +14,12 @@
 //
 // # Caveats
 //
+// In production, start etcd with --auto-compaction-retention=1h. By default it keeps
+// every revision, about 230 bytes for each heartbeat, and at its quota of 2 GiB it
+// rejects the writes of all its clients. The Store never compacts, because that
+// would discard the history of other keys too. Open warns about a cluster that is
+// full, or has more than 10,000 revisions and was never compacted.
+//
 // Restoring a cluster from a backup rolls back holders and fencing tokens. Bumping
 // the revision, as etcd recommends (etcdutl snapshot restore --bump-revision),
 // keeps revisions from repeating but does not recover the locks.
@@ -35,12 +41,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strconv"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -68,6 +76,9 @@ type Config struct {
 	// independent, unless one prefix begins with the other. The default is
 	// "lockproof/".
 	Prefix string
+	// Logger receives Open's warnings about a cluster that is full or never compacted.
+	// The default is [slog.Default].
+	Logger *slog.Logger
 }
 
 // Store keeps lock records in etcd, one key each. It is safe for concurrent use. It
@@ -78,9 +89,10 @@ type Store struct {
 	watch  *watch.Hub[entry]
 }
 
-// Open returns a Store. It sends no request, and fails only if client is nil, with
-// [lock.ErrRefused]. Close the Store before closing the client.
-func Open(client *clientv3.Client, config Config) (*Store, error) {
+// Open returns a Store. It fails only if client is nil, with [lock.ErrRefused]. It
+// spends up to 2 seconds, which ctx may shorten, looking for settings to warn about.
+// Close the Store before closing the client.
+func Open(ctx context.Context, client *clientv3.Client, config Config) (*Store, error) {
 	if client == nil {
 		return nil, fmt.Errorf("etcd: %w: the client is nil", lock.ErrRefused)
 	}
@@ -89,6 +101,7 @@ func Open(client *clientv3.Client, config Config) (*Store, error) {
 		s.prefix = defaultPrefix
 	}
 	s.watch = watch.NewHub(watch.Config[entry]{Run: s.runWatch, MaxKeySessions: maxKeyWatches})
+	warn.Check(ctx, config.Logger, "etcd", s.warnings)
 	return s, nil
 }
 

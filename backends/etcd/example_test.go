@@ -23,12 +23,13 @@ func ExampleOpen() {
 		log.Fatal(err)
 	}
 	defer client.Close()
-	store, err := etcd.Open(client, etcd.Config{})
+	ctx := context.Background()
+	store, err := etcd.Open(ctx, client, etcd.Config{})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer store.Close()
-	if err := work(context.Background(), store); err != nil {
+	if err := work(ctx, store); err != nil {
 		log.Print(err)
 	}
 	// On a server it prints: the lock is ours, with token 1

@@ -45,7 +45,7 @@ func wait(t *testing.T, s *fakeServer, then func()) (took time.Duration, err err
 	t.Helper()
 	client := clientv3.NewCtxClient(t.Context())
 	client.KV, client.Watcher = s, s
-	store, err := Open(client, Config{})
+	store, err := Open(t.Context(), client, Config{})
 	if err != nil {
 		t.Fatal(err)
 	}

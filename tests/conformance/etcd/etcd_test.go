@@ -60,7 +60,7 @@ func connect(t testing.TB, srv *servers.Etcd, via string) *clientv3.Client {
 
 func open(t testing.TB, client *clientv3.Client, prefix string) *etcd.Store {
 	t.Helper()
-	store, err := etcd.Open(client, etcd.Config{Prefix: prefix})
+	store, err := etcd.Open(t.Context(), client, etcd.Config{Prefix: prefix})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	if _, err := store.CompareAndSwap(t.Context(), "k", "", make([]byte, 1<<20)); err != nil {
 		t.Error(err)
 	}
-	if _, err := etcd.Open(nil, etcd.Config{}); !errors.Is(err, lock.ErrRefused) {
+	if _, err := etcd.Open(t.Context(), nil, etcd.Config{}); !errors.Is(err, lock.ErrRefused) {
 		t.Error(err)
 	}
 }

@@ -1,0 +1,114 @@
+package etcd_test
+
+import (
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/lockproof/lockproof/backends/etcd"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
+)
+
+// opening returns a function for storetest.WantWarnings.
+func opening(t *testing.T, client *clientv3.Client) func(*slog.Logger) {
+	return func(l *slog.Logger) {
+		store, err := etcd.Open(t.Context(), client, etcd.Config{Logger: l})
+		storetest.Must(t, err)
+		store.Close()
+	}
+}
+
+// compact discards all history and returns its space to the file system.
+func compact(t *testing.T, client *clientv3.Client) {
+	t.Helper()
+	resp, err := client.Get(t.Context(), "k")
+	storetest.Must(t, err)
+	_, err = client.Compact(t.Context(), resp.Header.Revision, clientv3.WithCompactPhysical())
+	storetest.Must(t, err)
+	_, err = client.Defragment(t.Context(), client.Endpoints()[0])
+	storetest.Must(t, err)
+}
+
+func TestOpenWarnsOfMissingCompaction(t *testing.T) {
+	client := connect(t, start(t), "")
+	storetest.WantWarnings(t, opening(t, client))
+	var all sync.WaitGroup
+	for range 100 { // concurrent writes share an fsync
+		all.Go(func() {
+			for range 100 {
+				if _, err := client.Put(t.Context(), "k", "v"); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+	storetest.WantWarnings(t, opening(t, client), "--auto-compaction-retention")
+	compact(t, client)
+	storetest.WantWarnings(t, opening(t, client))
+}
+
+// The error and the warning name the remedy, and it works.
+func TestHeartbeatsFillServerWithoutCompaction(t *testing.T) {
+	client := connect(t, start(t, "--quota-backend-bytes", "262144"), "")
+	locks := storetest.Client(t, open(t, client, ""), "holder", lock.Config{TTL: 10 * storetest.Timeout})
+	lease, err := locks.Acquire(t.Context(), "job")
+	for err == nil {
+		err = lease.Renew(t.Context())
+	}
+	if !strings.Contains(err.Error(), "--auto-compaction-retention") {
+		t.Error("the error does not name the remedy:", err)
+	}
+	storetest.WantWarnings(t, opening(t, client), "space quota")
+	compact(t, client)
+	_, err = client.AlarmDisarm(t.Context(), &clientv3.AlarmMember{})
+	storetest.Must(t, err)
+	storetest.WantWarnings(t, opening(t, client))
+	storetest.Must(t, lease.Renew(t.Context()))
+}
+
+func TestOpenIgnoresFailedChecks(t *testing.T) {
+	srv := start(t, "--bcrypt-cost", "4")
+	anonymous := connect(t, srv, "")
+	enableAuth(t, anonymous)
+	storetest.WantWarnings(t, opening(t, anonymous))
+	storetest.WantWarnings(t, opening(t, connect(t, srv, storetest.ClosedAddress(t))))
+}
+
+// enableAuth creates the user root with the password "secret".
+func enableAuth(t *testing.T, client *clientv3.Client) {
+	t.Helper()
+	_, err := client.UserAdd(t.Context(), "root", "secret")
+	storetest.Must(t, err)
+	_, err = client.UserGrantRole(t.Context(), "root", "root")
+	storetest.Must(t, err)
+	_, err = client.AuthEnable(t.Context())
+	storetest.Must(t, err)
+}
+
+func TestLockSurvivesMaintenance(t *testing.T) {
+	srv := start(t, "--bcrypt-cost", "4")
+	survives := func(name string, event func(t *testing.T)) {
+		t.Run(name, func(t *testing.T) {
+			storetest.Survives(t, open(t, connect(t, srv, ""), ""), open(t, connect(t, srv, ""), ""), func() { event(t) })
+		})
+	}
+	restart := func(t *testing.T) {
+		srv.Local().Kill()
+		storetest.Must(t, srv.Local().Start(t.Context()))
+	}
+	survives("restart", restart)
+	enableAuth(t, connect(t, srv, ""))
+	t.Setenv("ETCDCTL_USER", "root:secret")
+	survives("compaction", func(t *testing.T) { compact(t, connect(t, srv, "")) })
+	survives("new user", func(t *testing.T) {
+		_, err := connect(t, srv, "").UserAdd(t.Context(), "ann", "secret")
+		storetest.Must(t, err)
+	})
+	survives("restart with authentication", restart)
+}
