@@ -3,7 +3,6 @@ package redis
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -58,29 +57,6 @@ func errorClass(err error) error {
 		return lock.ErrUnavailable
 	case hasPrefix(refusedReplies):
 		return lock.ErrRefused
-	}
-	return nil
-}
-
-// check rejects a server that may evict locks when it is full.
-func (s *Store) check(ctx context.Context) error {
-	if err := outcome.CheckContext(ctx); err != nil {
-		return err
-	}
-	ctx, cancel := outcome.WithDefaultTimeout(ctx)
-	defer cancel()
-	resp, err := s.sendOnce(ctx, []any{"info", "memory"})
-	if redis.HasErrorPrefix(err, "NOPERM") {
-		return fmt.Errorf("%w: no permission to read the server's settings; allow INFO, or set Config.Unchecked: %w", lock.ErrRefused, err)
-	}
-	if err != nil {
-		return classify(ctx, err)
-	}
-	text, _ := resp.(string)
-	_, rest, _ := strings.Cut(text, "maxmemory_policy:")
-	policy, _, _ := strings.Cut(rest, "\r\n")
-	if strings.HasPrefix(policy, "allkeys-") {
-		return fmt.Errorf("%w: the server evicts any key when it is full, which loses holders and fencing tokens; set its maxmemory-policy, which is %s, to noeviction or volatile-lru", lock.ErrRefused, policy)
 	}
 	return nil
 }

@@ -36,6 +36,10 @@
 //   - With an allkeys-* maxmemory-policy, a full server evicts locks. Open rejects
 //     such a server.
 //
+// In production, set appendonly yes and appendfsync always; Open warns if it sees
+// other values, or replicas. Give the Store a client of its own if the program's
+// blocking commands can use up the connection pool, because renewals wait for it.
+//
 // # Failure model
 //
 // A write is never retried, whatever the client's MaxRetries. The definite errors
@@ -52,6 +56,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -87,9 +92,12 @@ type Config struct {
 	// Prefix is prepended to a lock's name to form its Redis key. Stores with
 	// different prefixes have different locks. The default is DefaultPrefix.
 	Prefix string
-	// Unchecked makes Open skip its check of the server's settings, for clients that
-	// may not call INFO.
+	// Unchecked makes Open skip its check of the server's settings, which calls INFO
+	// and CONFIG GET.
 	Unchecked bool
+	// Logger receives Open's warnings about a server that may lose writes.
+	// The default is [slog.Default].
+	Logger *slog.Logger
 }
 
 // Store keeps lock records in Redis, one key each. It is safe for concurrent use.
@@ -113,7 +121,7 @@ func Open(ctx context.Context, client redis.UniversalClient, config Config) (*St
 	}
 	database, err := databaseOf(client)
 	if err == nil && !config.Unchecked {
-		err = s.check(ctx)
+		err = s.check(ctx, config.Logger)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("redis: %w", err)

@@ -1,9 +1,11 @@
 package redis_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -66,6 +68,7 @@ func start(t *testing.T, options ...string) *servers.Redis {
 
 func open(t testing.TB, client goredis.UniversalClient, config redis.Config) *redis.Store {
 	t.Helper()
+	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
 	store, err := redis.Open(t.Context(), client, config)
 	if err != nil {
 		t.Fatal(err)
