@@ -120,3 +120,15 @@ func checkSettings(c jetstream.StreamConfig) error {
 	}
 	return nil
 }
+
+// warnings reports settings with which a bucket works, but does not survive failures.
+func warnings(bucket string, c jetstream.StreamConfig, clustered bool) []string {
+	var found []string
+	if c.Storage == jetstream.MemoryStorage {
+		found = append(found, fmt.Sprintf("bucket %q is in memory, so restarting its servers loses holders and fencing tokens; use a bucket with file storage", bucket))
+	}
+	if clustered && c.Replicas < 3 {
+		found = append(found, fmt.Sprintf("bucket %q has fewer than 3 replicas, so its locks fail with one server of the cluster; run `nats stream edit %s --replicas 3`", bucket, c.Name))
+	}
+	return found
+}

@@ -18,6 +18,9 @@
 //
 //	jetstream { sync_interval: always }
 //
+// A client cannot see that setting. In production a bucket also needs file storage,
+// and in a cluster three replicas; Open warns if it has not.
+//
 // In a cluster, a partitioned leader may serve a stale Get until it steps down.
 // That causes a conflict but never a second grant, because only CompareAndSwap
 // grants a lock.
@@ -44,6 +47,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strconv"
 	"strings"
 
@@ -51,6 +55,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -76,6 +81,9 @@ type Config struct {
 	// AllowUnsafe permits a bucket whose settings can break a lock, such as a time to
 	// live. Only models of published locks that rely on such settings need it.
 	AllowUnsafe bool
+	// Logger receives Open's warnings about the bucket's storage and replicas.
+	// The default is [slog.Default].
+	Logger *slog.Logger
 }
 
 // Store keeps lock records in a bucket, in the standard key-value layout, so `nats
@@ -111,6 +119,9 @@ func Open(ctx context.Context, js jetstream.JetStream, config Config) (*Store, e
 	if err := checkSettings(stream.CachedInfo().Config); err != nil && !config.AllowUnsafe {
 		return nil, fmt.Errorf("nats: %w: bucket %q is not safe for locks: %w", lock.ErrRefused, config.Bucket, err)
 	}
+	warn.Check(ctx, config.Logger, "nats", func(context.Context) []string {
+		return warnings(config.Bucket, stream.CachedInfo().Config, js.Conn().ConnectedClusterName() != "")
+	})
 	return newStore(js, config.Bucket), nil
 }
 
