@@ -16,7 +16,10 @@
 //
 // An eventually consistent global table does not provide mutual exclusion across
 // regions: conditions are checked in one region, and the last writer wins. All
-// clients of a lock must use the same region.
+// clients of a lock must use the same region. Open warns about such a table.
+//
+// In production, allow GetItem, PutItem, DeleteItem and DescribeTable, and prefer
+// on-demand capacity: a lease whose renewals are throttled expires.
 //
 // Do not enable DynamoDB's time to live on these items. Like restoring the table
 // from a backup, it loses holders and fencing tokens.
@@ -39,6 +42,7 @@ package dynamodb
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -46,6 +50,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
+	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -74,9 +79,11 @@ type Config struct {
 	// SortValue is the sort key value of all lock items, which distinguishes them
 	// from the table's other items. The default is "lock" if SortKey is set.
 	SortValue string
-	// Unchecked makes Open skip its check of the table, for clients that may not call
-	// DescribeTable.
+	// Unchecked makes Open skip its check of the table, which calls DescribeTable.
 	Unchecked bool
+	// Logger receives Open's warnings about a global table, or one it may not check.
+	// The default is [slog.Default].
+	Logger *slog.Logger
 }
 
 func (c Config) withDefaults() Config {
@@ -128,8 +135,8 @@ type Store struct {
 }
 
 // Open returns a Store on an existing table. It fails with [lock.ErrRefused] if the
-// table is missing, has a different key schema, or may not be described; the error
-// says how to fix it. Other errors come from the request, which ctx limits.
+// table is missing or has a different key schema; the error says how to fix it.
+// Other errors come from the request, which ctx limits.
 //
 // The Store uses the client's settings except for retries (see the failure model in
 // the package documentation).
@@ -152,6 +159,10 @@ func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, 
 	ctx, cancel := outcome.WithDefaultTimeout(ctx)
 	defer cancel()
 	table, err := describe(ctx, s.client, config.Table)
+	if accessDenied(err) {
+		warn.Log(ctx, config.Logger, "dynamodb", fmt.Sprintf("no permission to check table %q; allow dynamodb:DescribeTable, or set Config.Unchecked", config.Table))
+		return s, nil
+	}
 	if err != nil {
 		return nil, fmt.Errorf("dynamodb: %w", err)
 	}
@@ -161,6 +172,9 @@ func Open(ctx context.Context, client *dynamodb.Client, config Config) (*Store, 
 	if table.TableStatus == types.TableStatusCreating || table.TableStatus == types.TableStatusDeleting {
 		return nil, fmt.Errorf("dynamodb: %w: table %q is %s; wait until it is ACTIVE, as CreateTable does",
 			lock.ErrUnavailable, config.Table, strings.ToLower(string(table.TableStatus)))
+	}
+	if len(table.Replicas) > 0 && table.MultiRegionConsistency != types.MultiRegionConsistencyStrong {
+		warn.Log(ctx, config.Logger, "dynamodb", fmt.Sprintf("table %q is an eventually consistent global table, so clients in different regions can hold the same lock; use a table in one region", config.Table))
 	}
 	return s, nil
 }

@@ -177,14 +177,3 @@ func TestCancelCauseIsReported(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
-
-func TestOpenNamesMissingPermission(t *testing.T) {
-	f := &transport{respond: code(400, "AccessDeniedException")}
-	client := dynamodb.New(dynamodb.Options{
-		BaseEndpoint: aws.String("http://nowhere.invalid"), Region: "eu-central-1", HTTPClient: f, Credentials: testCredentials,
-	})
-	_, err := Open(t.Context(), client, Config{Table: "locks"})
-	if !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), `"locks"`) || !strings.Contains(err.Error(), "dynamodb:DescribeTable") {
-		t.Errorf("got %v", err)
-	}
-}

@@ -132,17 +132,21 @@ func describe(ctx context.Context, client *dynamodb.Client, name string) (*types
 		return output.Table, nil
 	}
 	var missing *types.ResourceNotFoundException
-	var api smithy.APIError
 	switch region := client.Options().Region; {
 	case errors.As(err, &missing):
 		return nil, fmt.Errorf("%w: there is no table %q in region %q; create it with CreateTable, or check the region and the endpoint: %w", lock.ErrRefused, name, region, err)
-	case errors.As(err, &api) && api.ErrorCode() == "AccessDeniedException":
-		return nil, fmt.Errorf("%w: no permission to describe table %q in region %q; allow dynamodb:DescribeTable, or set Config.Unchecked (locks need GetItem, PutItem and DeleteItem): %w", lock.ErrRefused, name, region, err)
+	case accessDenied(err):
+		return nil, fmt.Errorf("%w: no permission to describe table %q in region %q; allow dynamodb:DescribeTable: %w", lock.ErrRefused, name, region, err)
 	}
 	if class := errorClass(err); class != nil {
 		return nil, fmt.Errorf("%w: table %q: %w", class, name, err)
 	}
 	return nil, fmt.Errorf("table %q: %w", name, outcome.WithCause(ctx, err))
+}
+
+func accessDenied(err error) bool {
+	var api smithy.APIError
+	return errors.As(err, &api) && api.ErrorCode() == "AccessDeniedException"
 }
 
 // checkKeys returns an error if the table's key schema differs from the given one.
