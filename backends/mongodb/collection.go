@@ -206,6 +206,18 @@ func validateShardKey(collection bson.Raw) error {
 	return nil
 }
 
+// warnings reports a replica set whose reads may return writes that a crash loses.
+func (s *Store) warnings(ctx context.Context) []string {
+	resp, err := call(ctx, s.collection.Database().Client().Database("admin"), bson.D{{Key: "replSetGetConfig", Value: 1}})
+	if err != nil {
+		return nil
+	}
+	if journaled, ok := resp.Lookup("config", "writeConcernMajorityJournalDefault").BooleanOK(); !ok || journaled {
+		return nil
+	}
+	return []string{"writeConcernMajorityJournalDefault is false, so a waiter can read a grant that a crash then loses; set it to true with rs.reconfig"}
+}
+
 // hasChangeStreams tries to open a change stream. Missing support or permission is
 // not an error; the lock then polls. On a standalone server any error response
 // means no support: MongoDB has none there, and compatible servers return their own

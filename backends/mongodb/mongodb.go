@@ -31,7 +31,11 @@
 // fencing tokens, and one with a collation, which treats different names as equal.
 // Restoring a backup or forcing a member to become primary rolls locks back. A
 // replica set with writeConcernMajorityJournalDefault disabled keeps acknowledged
-// writes, but a read may return an unacknowledged write that a crash then loses.
+// writes, but a read may return an unacknowledged write that a crash then loses;
+// Open warns about that if it may read the replica set's configuration.
+//
+// In production, grant the role readWrite, and give the Store a client of its own if
+// the program can use up the connection pool, because renewals wait for it.
 //
 // # Failure model
 //
@@ -56,6 +60,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"regexp"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -65,6 +70,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/backends/internal/version"
+	"github.com/lockproof/lockproof/backends/internal/warn"
 	"github.com/lockproof/lockproof/backends/internal/watch"
 	"github.com/lockproof/lockproof/lock"
 )
@@ -84,9 +90,12 @@ type Config struct {
 	// AllowUnsafe permits capped collections and TTL indexes. Only models of
 	// published locks that rely on them need it.
 	AllowUnsafe bool
-	// Unchecked makes Open skip its check of the collection, for clients that may not
-	// call listCollections and listIndexes (the role "read" allows both).
+	// Unchecked makes Open skip its check of the collection and the replica set,
+	// which calls listCollections, listIndexes and replSetGetConfig.
 	Unchecked bool
+	// Logger receives Open's warnings about the replica set's journaling, or a
+	// collection that it may not check. The default is [slog.Default].
+	Logger *slog.Logger
 }
 
 // Store keeps lock records in a collection, one document each. It is safe for
@@ -98,9 +107,8 @@ type Store struct {
 }
 
 // Open returns a Store on an existing collection. It fails with [lock.ErrRefused]
-// if the collection is missing, is unsuitable or may not be inspected; the error
-// says how to fix it. Other errors come from the requests, which ctx limits. Close
-// the Store when done.
+// if the collection is missing or unsuitable; the error says how to fix it. Other
+// errors come from the requests, which ctx limits. Close the Store when done.
 //
 // The Store uses the client's settings except for read and write concerns, read
 // preference and retries (see the failure model in the package documentation).
@@ -124,8 +132,14 @@ func (s *Store) open(ctx context.Context, config Config) error {
 	}
 	s.readLevel = server.readLevel()
 	if !config.Unchecked {
-		if err := s.check(ctx, server, config.AllowUnsafe); err != nil {
+		err := s.check(ctx, server, config.AllowUnsafe)
+		if hasCode(err, codeUnauthorized) {
+			warn.Log(ctx, config.Logger, "mongodb", fmt.Sprintf("collection %q: %v", s.name(), err))
+		} else if err != nil {
 			return err
+		}
+		if server.SetName != "" {
+			warn.Check(ctx, config.Logger, "mongodb", s.warnings)
 		}
 	}
 	if config.NoWatch {

@@ -69,10 +69,11 @@ func StartMongoDB(ctx context.Context) (*MongoDB, error) {
 
 // StartStandaloneMongoDB starts the installed mongod as a child process, without a replica
 // set.
-func StartStandaloneMongoDB(ctx context.Context) (*MongoDB, error) {
+// The options are added to its command line.
+func StartStandaloneMongoDB(ctx context.Context, options ...string) (*MongoDB, error) {
 	ctx, cancel := context.WithTimeout(ctx, processStartTimeout)
 	defer cancel()
-	return startMongod(ctx, alwaysReady)
+	return startMongod(ctx, alwaysReady, options...)
 }
 
 func startMongod(ctx context.Context, ready mongoReady, options ...string) (*MongoDB, error) {
