@@ -33,7 +33,7 @@ func attachDynamoDB(ctx context.Context, s subjects.Server, o backend.Options) (
 	provider := credentials.NewStaticCredentialsProvider(s.User, s.Password, s.Token)
 	client, closeClient := connect.DynamoDB("http://"+s.Address, servers.DynamoDBRegion(), provider)
 	store, err := retry(ctx, 2*pingEvery(o), func(ctx context.Context) (*dynamodb.Store, error) {
-		return dynamodb.Open(ctx, client, dynamodb.Config{Table: s.Namespace})
+		return dynamodb.Open(ctx, client, dynamodb.Config{Table: s.Namespace, Logger: noWarnings})
 	})
 	if err != nil {
 		closeClient()
@@ -84,7 +84,7 @@ func (d *dynamodbInstance) Connect(ctx context.Context, _ int, via string) (*bac
 	}
 	client, closeClient := d.server.Server().Connect(via)
 	store, err := retry(ctx, 2*pingEvery(d.o), func(ctx context.Context) (*dynamodb.Store, error) {
-		return dynamodb.Open(ctx, client, dynamodb.Config{Table: d.o.Namespace})
+		return dynamodb.Open(ctx, client, dynamodb.Config{Table: d.o.Namespace, Logger: noWarnings})
 	})
 	if err != nil {
 		closeClient()

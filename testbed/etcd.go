@@ -44,8 +44,8 @@ func (e etcdInstance) connect(ctx context.Context, via string) (*backend.Connect
 	if err != nil {
 		return nil, err
 	}
-	c, err := openStore(ctx, 2*pingEvery(e.o), func() { _ = client.Close() }, func(context.Context) (*etcd.Store, error) {
-		return etcd.Open(client, etcd.Config{Prefix: e.o.Namespace + "/"})
+	c, err := openStore(ctx, 2*pingEvery(e.o), func() { _ = client.Close() }, func(ctx context.Context) (*etcd.Store, error) {
+		return etcd.Open(ctx, client, etcd.Config{Prefix: e.o.Namespace + "/", Logger: noWarnings})
 	})
 	if err != nil {
 		return nil, err

@@ -81,7 +81,7 @@ func (m mongoInstance) connect(ctx context.Context, via string) (*backend.Connec
 	database := client.Database(connect.MongoDatabase)
 	// Opening takes several requests and may run into an election.
 	c, err := openStore(ctx, slowOpenTimeout(m.o), closeClient, func(ctx context.Context) (*mongodb.Store, error) {
-		return mongodb.Open(ctx, database.Collection(m.o.Namespace), mongodb.Config{})
+		return mongodb.Open(ctx, database.Collection(m.o.Namespace), mongodb.Config{Logger: noWarnings})
 	})
 	if err != nil {
 		return nil, err

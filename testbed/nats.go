@@ -157,7 +157,7 @@ func (b *natsBucket) connect(ctx context.Context, client int, url string) (*back
 		return nil, err
 	}
 	store, err := retry(ctx, 2*ping, func(ctx context.Context) (*nats.Store, error) {
-		return nats.Open(ctx, js, nats.Config{Bucket: b.o.Namespace, AllowUnsafe: b.o.Expiry > 0})
+		return nats.Open(ctx, js, nats.Config{Bucket: b.o.Namespace, AllowUnsafe: b.o.Expiry > 0, Logger: noWarnings})
 	})
 	if err != nil {
 		conn.Close()

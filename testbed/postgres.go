@@ -61,7 +61,7 @@ func (p postgresInstance) connect(ctx context.Context, via string) (*backend.Con
 		return nil, err
 	}
 	c, err := openStore(ctx, 2*pingEvery(p.o), closePool, func(ctx context.Context) (*postgres.Store, error) {
-		return postgres.Open(ctx, pool, postgres.Config{Table: p.o.Namespace})
+		return postgres.Open(ctx, pool, postgres.Config{Table: p.o.Namespace, Logger: noWarnings})
 	})
 	if err != nil {
 		return nil, err

@@ -48,7 +48,7 @@ func (r redisInstance) connect(ctx context.Context, via string) (*backend.Connec
 		return nil, err
 	}
 	c, err := openStore(ctx, 2*pingEvery(r.o), func() { _ = client.Close() }, func(ctx context.Context) (*redis.Store, error) {
-		return redis.Open(ctx, client, redis.Config{Prefix: r.o.Namespace + ":"})
+		return redis.Open(ctx, client, redis.Config{Prefix: r.o.Namespace + ":", Logger: noWarnings})
 	})
 	if err != nil {
 		return nil, err

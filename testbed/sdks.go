@@ -116,6 +116,7 @@ func attachTo(name string, url func(variable string, s subjects.Server) string) 
 		}
 		options := connect.Options{
 			Server: url(k.Variable, s), Via: s.Address, Namespace: s.Namespace, Existing: true, PingEvery: pingEvery(o),
+			Logger: noWarnings,
 		}
 		timeout := 2 * pingEvery(o)
 		if name == "mongodb" {

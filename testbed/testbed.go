@@ -17,6 +17,7 @@ package testbed
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -123,3 +124,7 @@ func Wasm(t testing.TB, dir string, tags ...string) subjects.Subject {
 	}
 	return subject
 }
+
+// noWarnings is the logger of all stores. Their servers hold only test data, and
+// every client of a run would repeat a warning.
+var noWarnings = slog.New(slog.DiscardHandler)

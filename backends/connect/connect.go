@@ -18,6 +18,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -56,6 +57,9 @@ type Options struct {
 	PingEvery time.Duration
 	// Via is as in [Endpoint]. Only etcd, mongodb, postgres and redis use it.
 	Via string
+	// Logger receives the backend's warnings about dangerous settings, during Open.
+	// The default is [slog.Default].
+	Logger *slog.Logger
 }
 
 // Endpoint tells a client how to reach a server.

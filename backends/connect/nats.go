@@ -38,7 +38,7 @@ func openNATS(ctx context.Context, o Options) (lock.Store, func(), error) {
 		return nil, nil, err
 	}
 	store, err := openOrCreate(o, func() (*nats.Store, error) {
-		return nats.Open(ctx, js, nats.Config{Bucket: o.namespace()})
+		return nats.Open(ctx, js, nats.Config{Bucket: o.namespace(), Logger: o.Logger})
 	}, func() error {
 		return nats.CreateBucket(ctx, js, nats.BucketConfig{Bucket: o.namespace()})
 	})

@@ -28,7 +28,7 @@ func openPostgres(ctx context.Context, o Options) (lock.Store, func(), error) {
 		return nil, nil, err
 	}
 	store, err := openOrCreate(o, func() (*postgres.Store, error) {
-		return postgres.Open(ctx, pool, postgres.Config{Table: o.namespace()})
+		return postgres.Open(ctx, pool, postgres.Config{Table: o.namespace(), Logger: o.Logger})
 	}, func() error {
 		return postgres.CreateTable(ctx, pool, o.namespace())
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -113,6 +114,7 @@ func (s *session) connect(ctx context.Context, number int, trace func(bench.Call
 		return nil, err
 	}
 	store, closeStore, err := kind.Open(ctx, connect.Options{
+		Logger:    slog.New(slog.DiscardHandler),
 		Namespace: s.spec.Namespace, Existing: true, PingEvery: min(max(s.spec.Settings.TTL/2, 50*time.Millisecond), 5*time.Second),
 	})
 	if errors.Is(err, lock.ErrRefused) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"time"
 
@@ -45,13 +46,13 @@ func Peers(ctx context.Context, ttl time.Duration) (*bench.PeerServer, error) {
 }
 
 func referencePeer(s *servers.Etcd, preset bench.Preset, settings subjects.Settings) bench.Peer {
-	open := func(_ context.Context, o bench.ClientOptions) (*bench.Client, error) {
+	open := func(ctx context.Context, o bench.ClientOptions) (*bench.Client, error) {
 		dialer := &adapter.Dialer{}
 		client, err := newClient(s, dialer)
 		if err != nil {
 			return nil, err
 		}
-		store, err := etcd.Open(client, etcd.Config{})
+		store, err := etcd.Open(ctx, client, etcd.Config{Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			return nil, errors.Join(err, client.Close())
 		}

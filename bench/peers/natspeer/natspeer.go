@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strconv"
 	"time"
 
@@ -97,7 +98,7 @@ func (s *server) referencePeer(preset bench.Preset, settings subjects.Settings) 
 		if err != nil {
 			return nil, err
 		}
-		store, err := nats.Open(ctx, js, nats.Config{Bucket: referenceBucket})
+		store, err := nats.Open(ctx, js, nats.Config{Bucket: referenceBucket, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			conn.Close()
 			return nil, err

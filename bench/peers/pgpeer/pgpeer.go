@@ -4,6 +4,7 @@ package pgpeer
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -59,7 +60,7 @@ func referencePeer(url string, settings subjects.Settings) bench.Peer {
 		if err != nil {
 			return nil, err
 		}
-		store, err := postgres.Open(ctx, pool, postgres.Config{Table: table})
+		store, err := postgres.Open(ctx, pool, postgres.Config{Table: table, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			pool.Close()
 			return nil, err

@@ -6,6 +6,7 @@ package main
 
 import (
 	"context"
+	"log/slog"
 	"net"
 
 	natsgo "github.com/nats-io/nats.go"
@@ -52,7 +53,7 @@ func dial(env guest.Env) (*nats.Store, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), ttl)
 		defer cancel()
 		var store *nats.Store
-		if store, err = nats.Open(ctx, js, nats.Config{Bucket: env.Server.Namespace}); err == nil {
+		if store, err = nats.Open(ctx, js, nats.Config{Bucket: env.Server.Namespace, Logger: slog.New(slog.DiscardHandler)}); err == nil {
 			return store, nil
 		}
 	}

@@ -4,6 +4,7 @@ package connect_test
 
 import (
 	"errors"
+	"log/slog"
 	"slices"
 	"testing"
 
@@ -123,6 +124,7 @@ func TestOpenFromEnvironment(t *testing.T) {
 
 func openStore(t *testing.T, k connect.Kind, o connect.Options) lock.Store {
 	t.Helper()
+	o.Logger = slog.New(slog.DiscardHandler)
 	store, closeStore, err := k.Open(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
