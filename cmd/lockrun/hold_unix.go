@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -129,12 +130,16 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 	ctx, stop := h.untilSignal(parent, 0)
 	defer stop()
 	opening, cancel := context.WithTimeout(ctx, openTimeout)
-	store, closeStore, err := h.kind.Open(opening, h.storeOptions())
+	warnings := &warnings{off: h.noWarnings}
+	store, closeStore, err := h.kind.Open(opening, h.storeOptions(slog.New(warnings)))
 	cancel()
 	if err != nil {
 		return end, causeOr(ctx, err)
 	}
 	defer closeStore()
+	if h.conflictCode != exitOK { // otherwise only the host that runs the job may make cron send mail
+		warnings.flush(h.logf)
+	}
 	client, err := lock.New(store, h.config(lock.Hooks{RenewEnd: h.onRenewal}))
 	if err != nil {
 		return end, err
@@ -153,6 +158,7 @@ func (h *holder) run(parent context.Context, cmd *exec.Cmd) (end exitStatus, err
 	if err := causeOr(ctx, nil); err != nil {
 		return end, err // the signal arrived just before the grant
 	}
+	warnings.flush(h.logf)
 	j, err := h.start(cmd, lease)
 	if h.expiryFile != nil {
 		defer h.expiryFile.remove()

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -29,6 +30,7 @@ type options struct {
 	grace        time.Duration
 	atLeast      time.Duration
 	conflictCode int
+	noWarnings   bool
 	command      []string
 }
 
@@ -64,6 +66,7 @@ func (o *options) register(cmd *cobra.Command) {
 	fl.DurationVar(&o.grace, "grace", 0, "time between SIGTERM and SIGKILL, if the lease cannot be renewed or the command leaves processes behind (default ttl/4)")
 	fl.DurationVar(&o.atLeast, "at-least", 0, "minimum time to hold the lock, even if the command exits sooner")
 	fl.StringVar(&o.owner, "owner", "", "holder name shown to other clients (default HOST/PID)")
+	fl.BoolVar(&o.noWarnings, "no-warnings", false, "do not warn about server settings that can lose locks")
 	_ = cmd.RegisterFlagCompletionFunc("backend", cobra.FixedCompletions(backendCompletions(), cobra.ShellCompDirectiveNoFileComp))
 	for _, name := range []string{"server", "lock", "owner"} { // fails only for flags that do not exist
 		_ = cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
@@ -87,8 +90,8 @@ func (o *options) lockNames() []string {
 }
 
 // storeOptions pings often enough to detect a dead connection within one renewal.
-func (o *options) storeOptions() connect.Options {
-	return connect.Options{Server: o.server, Namespace: o.namespace, PingEvery: o.ttl / 20}
+func (o *options) storeOptions(logger *slog.Logger) connect.Options {
+	return connect.Options{Server: o.server, Namespace: o.namespace, PingEvery: o.ttl / 20, Logger: logger}
 }
 
 func (o *options) config(hooks lock.Hooks) lock.Config {

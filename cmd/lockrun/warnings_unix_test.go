@@ -1,0 +1,51 @@
+//go:build unix
+
+package main
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/lockproof/lockproof/backends/connect"
+	"github.com/lockproof/lockproof/internal/slow"
+)
+
+func TestWarnings(t *testing.T) {
+	slow.Test(t)
+	s := startNATS(t)
+	conn, err := connect.NATS("nats://" + s.address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	js, err := jetstream.New(conn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "locks", Storage: jetstream.MemoryStorage}); err != nil {
+		t.Fatal(err)
+	}
+	check := func(flags string, code, warnings int) {
+		t.Helper()
+		p := start(t, s.flags("", strings.Fields(flags+" -- true")...)...)
+		p.want(t, code)
+		text := p.stderr.String()
+		if strings.Count(text, `lockrun: warning: nats: bucket "locks" is in memory`) != warnings || warnings == 0 && text != "" {
+			t.Errorf("%s: want %d warnings, got %q", flags, warnings, text)
+		}
+	}
+	check("--try", exitOK, 1)
+	check("--try -E 0", exitOK, 1)
+	check("--no-warnings", exitOK, 0)
+
+	dir := t.TempDir()
+	holder := start(t, append(s.flags("", "--ttl", "6s"), work(dir, "obey")...)...)
+	await(t, dir, "work")
+	check("--try", exitNotGranted, 1)
+	check("--try -E 0", exitOK, 0) // cron must send no mail
+	kill(t, holder.cmd.Process.Pid, syscall.SIGTERM)
+	holder.wait(t)
+}
