@@ -27,7 +27,8 @@
 // program that bypasses this package can create one.
 //
 // Reads must be strongly consistent. Those of awsdynamodb are not by default; see
-// Config.BeforeRead.
+// Config.BeforeRead. In production the collection must also have no time to live
+// and accept writes in only one region at a time, which Open cannot check.
 //
 // # Deletion
 //

@@ -25,7 +25,9 @@
 //
 // Open rejects network and FUSE file systems, whose flock, rename and fsync cannot
 // be trusted. It also rejects in-memory file systems, which lose fencing tokens on
-// reboot. It cannot detect what underlies a container or overlay file system.
+// reboot. It cannot detect what underlies a container or overlay file system. In
+// production, use a directory on a persistent volume that no cleaner such as
+// systemd-tmpfiles visits.
 //
 // Get may return a write that is not durable yet. A power failure at that moment
 // may lose the write, but also stops every process that saw it.

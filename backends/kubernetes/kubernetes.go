@@ -40,6 +40,11 @@
 // the new object starts again at token 1. Mutating admission webhooks and
 // controllers must not modify this package's annotations.
 //
+// In production, a Role needs get, create, update, delete, list and watch on leases,
+// or get, patch, list and watch on the annotated object. The server's API Priority
+// and Fairness can queue renewals behind the other requests of the same user, so give
+// a busy program's Leases a FlowSchema of their own.
+//
 // # Failure model
 //
 // Each request is sent once. The client library's retries (up to ten, after status
