@@ -2,11 +2,15 @@ package etcd_test
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/lockproof/lockproof/live"
 	"github.com/lockproof/lockproof/lock"
@@ -120,15 +124,29 @@ func TestWaitFailsOnPartition(t *testing.T) {
 	})
 }
 
+// readTracker records that a read has returned.
+type readTracker struct {
+	clientv3.KV
+	read atomic.Bool
+}
+
+func (r *readTracker) Get(ctx context.Context, key string, options ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+	defer r.read.Store(true)
+	return r.KV.Get(ctx, key, options...)
+}
+
 // The watch would have to resume from a compacted revision.
 func TestWaitFailsOnCompaction(t *testing.T) {
 	direct, client, prefix := fresh(t)
 	proxy := storetest.Proxy(t, shared.Address())
-	store := open(t, connect(t, shared, proxy.Addr()), prefix)
+	proxied := connect(t, shared, proxy.Addr())
+	store := open(t, proxied, prefix)
+	kv := &readTracker{KV: proxied.KV}
+	proxied.KV = kv
 	revision := storetest.Create(t, direct, "k")
-	before := watchers(t, shared)
 	done := storetest.StartWait(t.Context(), store, "k", revision)
-	storetest.Eventually(t, "a watch", func() bool { return watchers(t, shared) > before })
+	// The wait reads once its watch is open. A later read would find the new revision.
+	storetest.Eventually(t, "the first read", kv.read.Load)
 	proxy.RefuseDials()
 	proxy.ResetAll()
 	for range 3 {
