@@ -264,7 +264,7 @@ func closeClients(clients []*Client) {
 	defer cancel()
 	for _, s := range clients {
 		if c, ok := s.Locker.(subjects.Closer); ok {
-			_ = c.Close(ctx) // a session outlives its locks
+			_ = c.Close(ctx) // a library may have a session that outlives its locks
 		}
 		s.Close()
 	}

@@ -9,28 +9,25 @@ import (
 	"github.com/lockproof/lockproof/subjects"
 )
 
-func TestHeldLocksAreCheaperWithSessions(t *testing.T) {
+func TestHeldLocksAreMeasured(t *testing.T) {
 	slow.Test(t)
-	measure := func(name string) map[string]float64 {
-		c, closeAll, err := bench.OpenCandidate(t.Context(), "memory", name, subjects.Settings{TTL: time.Hour, RenewEvery: 700 * time.Millisecond})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = closeAll() }()
-		r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{Candidate: c, Rounds: 1, Samples: 5, Held: 1000})
-		if err != nil {
-			t.Fatal(err)
-		}
-		values := map[string]float64{}
-		for _, m := range r.Cells[len(r.Cells)-1].Metrics {
-			values[m.Name] = m.Value
-		}
-		return values
+	c, closeAll, err := bench.OpenCandidate(t.Context(), "memory", "reference", subjects.Settings{TTL: time.Hour, RenewEvery: 700 * time.Millisecond})
+	if err != nil {
+		t.Fatal(err)
 	}
-	alone, together := measure("reference"), measure("reference/sessions")
-	for _, name := range []string{"requests/s", "goroutines/lock", "bytes/lock"} {
-		if together[name] >= alone[name] {
-			t.Errorf("%s: %g with a session, %g without", name, together[name], alone[name])
-		}
+	defer func() { _ = closeAll() }()
+	r, err := bench.MeasureAcquire(t.Context(), bench.AcquireConfig{Candidate: c, Rounds: 1, Samples: 5, Held: 1000})
+	if err != nil {
+		t.Fatal(err)
+	}
+	values := map[string]float64{}
+	for _, m := range r.Cells[len(r.Cells)-1].Metrics {
+		values[m.Name] = m.Value
+	}
+	if got := values["goroutines/lock"]; got < 1 || got > 3 {
+		t.Errorf("%g goroutines per lock, want those of its heartbeat and its expiry", got)
+	}
+	if values["requests/s"] <= 0 || values["bytes/lock"] <= 0 {
+		t.Errorf("held locks cost nothing: %v", values)
 	}
 }

@@ -11,7 +11,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-all="acquire-nats crowd-nats held-reference held-sessions acquire-memory acquire-file acquire-dynamodb acquire-kubernetes failover-nats failover-crash killed-job tune-nats tune-seeds peers peers-etcd scale"
+all="acquire-nats crowd-nats held-reference acquire-memory acquire-file acquire-dynamodb acquire-kubernetes failover-nats failover-crash killed-job tune-nats tune-seeds peers peers-etcd scale"
 [ $# -gt 0 ] || set -- $all
 
 # What is built before anything changes is stamped with the commit alone.
@@ -52,7 +52,6 @@ make_one() {
 	acquire-nats) measure "$1" acquire --backend nats --clients 2,8,64 ;;
 	crowd-nats) measure "$1" acquire --backend nats --clients 512 --locks 1 --rate none --duration 30s ;;
 	held-reference) measure "$1" acquire --backend nats --lock reference --clients none --held 10000 ;;
-	held-sessions) measure "$1" acquire --backend nats --lock reference/sessions --clients none --held 10000 ;;
 	acquire-*) measure "$1" acquire --backend "${1#acquire-}" ;;
 	failover-nats) measure "$1" failover --backend nats ;;
 	failover-crash) measure "$1" failover --backend nats --failures crash --trials 400 --healthy 0s ;;
