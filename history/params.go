@@ -48,8 +48,12 @@ type Params struct {
 	Stalls   []Stall
 	Lateness time.Duration
 	// StoreContractBroken means that faults made the store violate its own guarantees, so any
-	// lock may violate any property.
+	// lock may violate any property other than Promises.Recovery.
 	StoreContractBroken bool
+	// LostWrites lists the true times at which the store may have forgotten writes that it had
+	// acknowledged, of any lock. They start the time for Promises.Recovery, and excuse nothing
+	// else. If a time is not known exactly, give the latest possible one.
+	LostWrites []time.Duration
 }
 
 // Interval is the half-open interval [From, To) of one client, in true time since the start of
@@ -117,6 +121,11 @@ func (p *Params) Validate() error {
 			return fmt.Errorf("invalid stall: %v to %v", s.From, s.To)
 		}
 	}
+	for _, at := range p.LostWrites {
+		if at < 0 || int64(at) > maxTime {
+			return fmt.Errorf("lost_writes %v is out of range", at)
+		}
+	}
 	return p.Promises.Validate()
 }
 
@@ -162,6 +171,7 @@ type paramsJSON struct {
 	Stalls              []stallJSON    `json:"stalls,omitempty"`
 	Lateness            duration       `json:"lateness,omitzero"`
 	StoreContractBroken bool           `json:"store_contract_broken,omitempty"`
+	LostWrites          []duration     `json:"lost_writes,omitempty"`
 	Promises            *promisesJSON  `json:"promises,omitempty"`
 	// Legacy fields of headers without promises. They are read but never written.
 	PromisesNotice bool `json:"promises_notice,omitempty"`
@@ -183,6 +193,9 @@ func (p Params) toJSON() paramsJSON {
 	}
 	for _, s := range p.Stalls {
 		j.Stalls = append(j.Stalls, stallJSON{duration(s.From), duration(s.To)})
+	}
+	for _, at := range p.LostWrites {
+		j.LostWrites = append(j.LostWrites, duration(at))
 	}
 	return j
 }
@@ -216,6 +229,9 @@ func (j paramsJSON) params() Params {
 	}
 	for _, s := range j.Stalls {
 		p.Stalls = append(p.Stalls, Stall{time.Duration(s.From), time.Duration(s.To)})
+	}
+	for _, at := range j.LostWrites {
+		p.LostWrites = append(p.LostWrites, time.Duration(at))
 	}
 	return p
 }

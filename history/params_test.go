@@ -15,7 +15,7 @@ import (
 const fullParams = `TTL=1 MaxClockDriftPPM=2 HealAt=3 End=4 LivenessTTLs=5 RoundTrip=6 PollEvery=7 NoticeSlack=8 Clients=9 Lateness=10
 	StoreContractBroken Holders=1 ShortestLease=11 ShortestBelief=12 Release=held NoRetake EndIsFinal LossNotice Tokens KeepsTrying
 	GrantsFree CallLimit=13 RenewEvery=14 WaitGrants=15 FairAfter=16 FairPerClient RenewalOff FencedOnly Acquire=17 Renew=18 Requests.Release=19
-	Wait=20 Contention=21 HandOff=22 Exact TasksEnd=23;
+	Wait=20 Contention=21 HandOff=22 Exact TasksEnd=23 Recovery=24; lost-writes c-1 13-13; lost-writes c-1 14-14;
 	paused c1 1-2; paused c2 3-4; disturbed c3 5-6; disturbed c-1 7-8; stall c-1 9-10; stall c-1 11-12`
 
 func TestParamsJSON(t *testing.T) {
@@ -124,8 +124,8 @@ func TestValidateParams(t *testing.T) {
 		return p.Validate()
 	}
 	for fields, hi := range map[string]int64{
-		"TTL HealAt End RoundTrip PollEvery NoticeSlack Lateness ShortestLease ShortestBelief CallLimit RenewEvery HandOff FairAfter TasksEnd": 1 << 60,
-		"Clients Holders WaitGrants Acquire Renew Requests.Release Wait Contention":                                                            1 << 20,
+		"TTL HealAt End RoundTrip PollEvery NoticeSlack Lateness ShortestLease ShortestBelief CallLimit RenewEvery HandOff FairAfter TasksEnd Recovery": 1 << 60,
+		"Clients Holders WaitGrants Acquire Renew Requests.Release Wait Contention":                                                                     1 << 20,
 		"MaxClockDriftPPM": 999_999, "LivenessTTLs": 1_000_000, "Release": 2,
 	} {
 		for _, field := range strings.Fields(fields) {
@@ -141,7 +141,8 @@ func TestValidateParams(t *testing.T) {
 	for _, kind := range []string{"paused", "disturbed", "stall"} {
 		checkRange(t, kind+" c0 0-0;"+kind+" c0 5-#", 5, 1<<60, check)
 	}
-	for _, p := range []history.Params{{Faulty: []history.Interval{{From: -1}}}, {Disturbed: []history.Interval{{From: -1}}}, {Stalls: []history.Stall{{From: -1}}}} {
+	for _, p := range []history.Params{{Faulty: []history.Interval{{From: -1}}}, {Disturbed: []history.Interval{{From: -1}}}, {Stalls: []history.Stall{{From: -1}}},
+		{LostWrites: []time.Duration{-1}}} {
 		if p.Validate() == nil {
 			t.Errorf("accepted %+v", p)
 		}
@@ -164,6 +165,7 @@ func TestPromisesString(t *testing.T) {
 		"CallLimit=1 RenewEvery=1":                     and + "calls that return within 1ns, a renewal every 1ns",
 		"WaitGrants=1 FairAfter=1":                     and + "at most 1 grant to others while one waits, no waiter overtaken by one that arrived 1ns later",
 		"FairAfter=1 FairPerClient":                    and + "no waiter overtaken by one that arrived 1ns later, one place in that order per client",
+		"Recovery=1":                                   and + "recovery from a lost write within 1ns",
 		"HandOff=1 TasksEnd=1":                         and + "hand-off to a waiter within 1ns, no leaked task 1ns after a close",
 		"Acquire=1 Wait=2":                             and + "request budgets: acquire 1, renew 0, release 0, wait 2, contention 0",
 	} {

@@ -97,6 +97,10 @@ type Promises struct {
 	// TasksEnd is the maximum time that a closed client's tasks keep running after all its calls
 	// have returned. 0 means no limit.
 	TasksEnd time.Duration
+	// Recovery is the maximum time for which holders may overlap after the store has lost an
+	// acknowledged write (Params.LostWrites), or the record was changed from outside (OpTamper).
+	// 0 means no limit.
+	Recovery time.Duration
 }
 
 // RequestBudget is the maximum number of requests of undisturbed calls.
@@ -151,7 +155,7 @@ func (p *Promises) Validate() error {
 		{"shortest_lease", p.ShortestLease}, {"shortest_belief", p.ShortestBelief},
 		{"call_limit", p.CallLimit}, {"renew_every", p.RenewEvery},
 		{"hand_off", p.HandOff}, {"fair_after", p.FairAfter},
-		{"tasks_end", p.TasksEnd},
+		{"tasks_end", p.TasksEnd}, {"recovery", p.Recovery},
 	} {
 		if d.d < 0 || int64(d.d) > maxTime {
 			return fmt.Errorf("promises: %s %v is out of range", d.name, d.d)
@@ -206,6 +210,7 @@ type promisesJSON struct {
 	HandOff        duration     `json:"hand_off,omitzero"`
 	Exact          bool         `json:"exact,omitempty"`
 	TasksEnd       duration     `json:"tasks_end,omitzero"`
+	Recovery       duration     `json:"recovery,omitzero"`
 }
 
 type budgetJSON struct {
@@ -224,7 +229,7 @@ func (p Promises) toJSON() *promisesJSON {
 		KeepsTrying: p.KeepsTrying, GrantsFree: p.GrantsFree, CallLimit: duration(p.CallLimit),
 		RenewEvery: duration(p.RenewEvery), WaitGrants: p.WaitGrants, RenewalOff: p.RenewalOff, FencedOnly: p.FencedOnly,
 		FairAfter: duration(p.FairAfter), HandOff: duration(p.HandOff), TasksEnd: duration(p.TasksEnd), Exact: p.Exact,
-		FairPerClient: p.FairPerClient,
+		FairPerClient: p.FairPerClient, Recovery: duration(p.Recovery),
 	}
 	if p.Requests != (RequestBudget{}) {
 		b := budgetJSON(p.Requests)
@@ -240,7 +245,7 @@ func (j *promisesJSON) promises() Promises {
 		KeepsTrying: j.KeepsTrying, GrantsFree: j.GrantsFree, CallLimit: time.Duration(j.CallLimit),
 		RenewEvery: time.Duration(j.RenewEvery), WaitGrants: j.WaitGrants, RenewalOff: j.RenewalOff, FencedOnly: j.FencedOnly,
 		FairAfter: time.Duration(j.FairAfter), HandOff: time.Duration(j.HandOff), TasksEnd: time.Duration(j.TasksEnd), Exact: j.Exact,
-		FairPerClient: j.FairPerClient,
+		FairPerClient: j.FairPerClient, Recovery: time.Duration(j.Recovery),
 	}
 	if j.Requests != nil {
 		p.Requests = RequestBudget(*j.Requests)
@@ -311,6 +316,7 @@ func (p Promises) String() string {
 	add(p.HandOff > 0, "hand-off to a waiter within %s", humanize.Time(int64(p.HandOff)))
 	add(p.Exact, "exact answers about leases")
 	add(p.TasksEnd > 0, "no leaked task %s after a close", humanize.Time(int64(p.TasksEnd)))
+	add(p.Recovery > 0, "recovery from a lost write within %s", humanize.Time(int64(p.Recovery)))
 	if b := p.Requests; b != (RequestBudget{}) {
 		add(true, "request budgets: acquire %d, renew %d, release %d, wait %d, contention %d", b.Acquire, b.Renew, b.Release, b.Wait, b.Contention)
 	}

@@ -70,6 +70,7 @@ var properties = [...]struct {
 	{ProtectedEffectUnfenced, Safety, (*Checker).unfencedEffect},
 	{TokenOrder, Safety, (*Checker).tokenOrder},
 	{DataKept, Safety, (*Checker).dataKept},
+	{Recovery, Safety, (*Checker).recovery},
 	{LossNotice, Notice, (*Checker).lossNotice},
 	{LeaseKept, Notice, (*Checker).leaseKept},
 	{EndIsFinal, Notice, (*Checker).endIsFinal},

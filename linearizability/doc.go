@@ -5,7 +5,7 @@
 //
 // # Properties
 //
-// A verdict covers 22 properties in four classes. Safety:
+// A verdict covers 23 properties in four classes. Safety:
 //
 //   - mutual-exclusion: the intervals in which clients definitely believed that they held a lock
 //     do not overlap, except those of readers. For a semaphore, no more overlap than it has
@@ -20,6 +20,8 @@
 //     holder is paused, so it is informational and never affects the verdict.
 //   - token-order: a later grant has a greater token.
 //   - data-kept: a holder reads the data that earlier holders stored with the lock.
+//   - recovery: after the store lost acknowledged writes or a record was modified externally,
+//     mutual exclusion holds again within a bound.
 //
 // Notice, which is what the lock reports to its clients:
 //

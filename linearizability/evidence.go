@@ -75,6 +75,7 @@ const (
 	exemptOtherGrant
 	exemptNoToken
 	exemptTampered
+	exemptRecovering
 	exemptStalled
 	exemptDisturbed
 	exemptNotMeasured
@@ -94,6 +95,7 @@ var exemptionNames = [numExemptions]string{
 	exemptOtherGrant:     "other-grant",
 	exemptNoToken:        "no-token",
 	exemptTampered:       "tampered",
+	exemptRecovering:     "recovering",
 	exemptStalled:        "stalled",
 	exemptDisturbed:      "disturbed",
 	exemptNotMeasured:    "not-measured",

@@ -28,12 +28,18 @@ func (c *Checker) mutualExclusion(_ context.Context, p *history.Params) Property
 	if p.Promises.Holders > 1 {
 		return c.semaphoreExclusion(p)
 	}
+	return c.checkOverlaps(p, c.index.beliefSpans)
+}
+
+// checkOverlaps checks that no conflicting beliefs of a lock overlap. beliefs appends them, sorted
+// by start.
+func (c *Checker) checkOverlaps(p *history.Params, beliefs func([]span, int32) []span) Property {
 	x := &c.index
 	first := noOverlap
 	count, grants := 0, 0
 	for i := range x.locks {
 		grants += len(x.locks[i].grants)
-		c.spans = x.beliefSpans(c.spans[:0], int32(i))
+		c.spans = beliefs(c.spans[:0], int32(i))
 		x.countContenders(&x.locks[i], c.spans, p.Promises.NoRetake)
 		o := x.firstOverlap(c.spans, p.Promises.NoRetake)
 		if o == noOverlap {
@@ -78,7 +84,7 @@ func (x *index) beliefSpans(spans []span, lock int32) []span {
 			if x.tally.count(exemptTampered); to <= from {
 				continue
 			}
-		case to == from && (g.endOp == history.OpExpire || g.endOp == history.OpLost):
+		case g.neverValid():
 			x.tally.count(exemptNeverValid)
 			continue
 		}
@@ -93,6 +99,11 @@ func (x *index) beliefSpans(spans []span, lock int32) []span {
 		slices.SortStableFunc(spans, byStart)
 	}
 	return spans
+}
+
+// neverValid reports whether g had expired or was lost when its last belief was to start.
+func (g *grant) neverValid() bool {
+	return g.beliefEnd == g.beliefStart && (g.endOp == history.OpExpire || g.endOp == history.OpLost)
 }
 
 func byStart(a, b span) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to)) }
@@ -239,7 +250,10 @@ func (x *index) overlapViolation(o overlap, count int) Property {
 	}
 	event, acquired := b.okEvent, "acquired it"
 	if o.second.from != b.ok {
-		event, acquired = x.resumedAt(o.second), "considered it valid again"
+		acquired = "still held it"
+		if event = x.resumedAt(o.second); event != b.okEvent {
+			acquired = "considered it valid again"
+		}
 	}
 	size := humanize.Time(o.size)
 	if o.size == 0 {
@@ -261,7 +275,7 @@ func (x *index) overlapViolation(o overlap, count int) Property {
 		Size: o.size, Events: sortedUnique(events)}
 }
 
-// resumedAt returns the event that resumed a belief.
+// resumedAt returns the event that resumed a belief at the start of s, or else that of its grant.
 func (x *index) resumedAt(s span) int32 {
 	for _, b := range x.resumed {
 		if b.grant == s.grant && x.h[b.resumeEvent].At == s.from {

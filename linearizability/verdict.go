@@ -93,6 +93,7 @@ const (
 	ProtectedEffectUnfenced = "protected-effect-unfenced"
 	TokenOrder              = "token-order"
 	DataKept                = "data-kept"
+	Recovery                = "recovery"
 	LossNotice              = "loss-notice"
 	LeaseKept               = "lease-kept"
 	EndIsFinal              = "end-is-final"
@@ -140,7 +141,7 @@ type Verdict struct {
 	// Vacuous is the reason why the verdict is Unknown although no property is.
 	Vacuous string `json:"vacuous,omitempty"`
 	// StoreContractBroken means that faults made the store violate its own guarantees, so a
-	// violation may not be a bug in the lock.
+	// violation may not be a bug in the lock, unless it is one of Recovery.
 	StoreContractBroken bool `json:"store_contract_broken,omitempty"`
 	// Properties always contains all properties, in the order of the package comment.
 	Properties []Property `json:"properties"`
@@ -199,6 +200,22 @@ func Conclude(properties []Property) (verdict Status, vacuous string) {
 		return Unknown, "no safety property had the chance to fail"
 	}
 	return verdict, ""
+}
+
+// Decisive returns the property that best explains a verdict: the first with that status that is
+// not informational. A violation of Recovery comes before all others, because the store may have
+// caused those.
+func Decisive(properties []Property, verdict Status) (Property, bool) {
+	first := -1
+	for i := range properties {
+		if p := &properties[i]; p.Verdict == verdict && !p.Informational && (first < 0 || verdict == Violation && p.Name == Recovery) {
+			first = i
+		}
+	}
+	if first < 0 {
+		return Property{}, false
+	}
+	return properties[first], true
 }
 
 // sortedUnique sorts event indexes and removes duplicates.

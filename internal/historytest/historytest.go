@@ -22,6 +22,7 @@ import (
 //	acquire c1 3-4 fail Holder=1  another phase, and fields of Event
 //	expire c0 9                   a single event
 //	paused c0 5-7                 also "disturbed c0 5-7" and "stall c-1 5-7"
+//	lost-writes c-1 5-5           an element of Params.LostWrites
 //
 // By default the lock is "a", each item has its own process, grants and their tokens count from
 // 1, a call sends one request, and an item refers to its client's last acquire in the script.
@@ -123,6 +124,8 @@ func (s *scriptState) interval(kind string, i history.Interval) {
 		s.p.Faulty = append(s.p.Faulty, i)
 	case "disturbed":
 		s.p.Disturbed = append(s.p.Disturbed, i)
+	case "lost-writes":
+		s.p.LostWrites = append(s.p.LostWrites, i.From)
 	case "stall":
 		s.p.Stalls = append(s.p.Stalls, history.Stall{From: i.From, To: i.To})
 	default:
