@@ -134,8 +134,8 @@ var table = [...]Info{
 	{Throttle, StoreSide, "the store may throttle a request, which is not applied", PerMille, 1, certain, Lasting, store, covered, byOps, nil},
 	{Refuse, StoreSide, "the store may refuse a request permanently, which is not applied", PerMille, 1, certain, Lasting, store, covered, byOps, nil},
 
-	// These break the store's contract or come from outside the lock protocol. No lock can promise
-	// anything under LostWrite, and under StaleRead only what does not rely on Get. Selecting a
+	// These break the store's contract or come from outside the lock protocol. A lock can promise
+	// only recovery under LostWrite, and under StaleRead only what does not rely on Get. Selecting a
 	// group therefore never includes them.
 	{StaleRead, StoreSide, "a read may return an old value (breaks the store's contract)", Nanoseconds, 1, maxDelay, Lasting, store, notCovered, allOps, nil},
 	{LostWrite, StoreSide, "the store forgets writes that it acknowledged (breaks the store's contract)", Nanoseconds, 1, maxDelay, Instant, store, notCovered, allOps, nil},

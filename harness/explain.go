@@ -220,15 +220,18 @@ func withoutPolls(ops []StoreOp) []StoreOp {
 }
 
 // Violated returns the first violated property that is not informational and has events in r's
-// history, or nil.
+// history, or nil. Recovery comes before all others, which the store may have caused.
 func (r *Result) Violated() *linearizability.Property {
+	var first *linearizability.Property
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
 		if p.Verdict == linearizability.Violation && !p.Informational && len(p.Events) > 0 && slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History) {
-			return p
+			if first == nil || p.Name == linearizability.Recovery {
+				first = p
+			}
 		}
 	}
-	return nil
+	return first
 }
 
 // invokeOf returns the time at which the acquire that ended with event i was invoked. For

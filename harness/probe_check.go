@@ -47,6 +47,9 @@ func (d *director) result(s scenario.Scenario, server string) *Result {
 	}
 	p := &r.Params
 	p.HealAt, p.StoreContractBroken = max(0, d.healedAt-d.began), d.probe.Fault.BreaksContract()
+	if d.probe.Fault == scenario.ServerLosesWrites {
+		p.LostWrites = []time.Duration{p.HealAt} // the fault ends with the failover
+	}
 	p.LivenessTTLs = int((d.patience(victim)+startupTime)/p.TTL) + 1 // the script's own bounds are tighter
 	for i := range r.Firings {
 		x := &r.Firings[i]
@@ -479,7 +482,8 @@ func (c *probeCheck) conclude() {
 	o := c.Outcome
 	for i := range o.Symptoms {
 		s := &o.Symptoms[i]
-		unavoidable := c.probe.Fault.BreaksContract() || c.probe.Profile.Permanent && (s.Kind == Stuck || s.Kind == NoRecovery)
+		unavoidable := c.probe.Fault.BreaksContract() && s.Property != linearizability.Recovery ||
+			c.probe.Profile.Permanent && (s.Kind == Stuck || s.Kind == NoRecovery)
 		s.Limitation = !c.probe.Strict && (s.Limitation || unavoidable && c.firedAt > 0)
 	}
 	slices.SortStableFunc(o.Symptoms, func(a, b Symptom) int { return cmp.Or(a.rank()-b.rank(), cmp.Compare(a.At, b.At)) })

@@ -172,7 +172,9 @@ func (r *run) params(end time.Duration) history.Params {
 		case fault.Suspend:
 			// After a suspend, timers are late by up to this time.
 			p.Faulty = append(p.Faulty, history.Interval{Client: f.Target, From: f.Start, To: f.End() + 250*time.Millisecond})
-		case fault.LostWrite, fault.StaleRead, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord:
+		case fault.LostWrite:
+			p.StoreContractBroken, p.LostWrites = true, append(p.LostWrites, f.Start)
+		case fault.StaleRead, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord:
 			p.StoreContractBroken = true
 		}
 	}
@@ -196,6 +198,10 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 		p.FairAfter, p.FairPerClient = 0, false
 		skip(linearizability.Fairness, "in this world a waiter may be passed because it learns late of a free lock")
 	}
+	if p.Recovery > 0 && slices.ContainsFunc(r.scenario.Plan.Uncovered(r.scenario.MaxClockDriftPPM), outsideRecovery) {
+		p.Recovery = 0
+		skip(linearizability.Recovery, "stale reads or faulty clocks may cause an overlap at any time")
+	}
 	if p.TasksEnd > 0 && r.external() {
 		p.TasksEnd = 0
 		skip(linearizability.NoTaskLeak, "the tasks of a library or program are not visible")
@@ -211,6 +217,11 @@ func (r *run) check(ctx context.Context, result *Result, c *linearizability.Chec
 	for _, u := range unchecked {
 		result.override(u[0], linearizability.NotApplicable, "cannot be checked: "+u[1])
 	}
+}
+
+// outsideRecovery reports whether f is not one of the faults that history.Promises.Recovery covers.
+func outsideRecovery(f fault.Fault) bool {
+	return !slices.Contains([]fault.Kind{fault.LostWrite, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord}, f.Kind)
 }
 
 // setDisturbed sets p.Disturbed to the intervals in which faults may have kept a client from the

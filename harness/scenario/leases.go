@@ -130,6 +130,7 @@ func commonPromises(a, b history.Promises) history.Promises {
 	a.FairAfter = time.Duration(bound(int64(a.FairAfter), int64(b.FairAfter)))
 	a.FairPerClient = a.FairAfter > 0 && (a.FairPerClient || b.FairPerClient)
 	a.TasksEnd = time.Duration(bound(int64(a.TasksEnd), int64(b.TasksEnd)))
+	a.Recovery = time.Duration(bound(int64(a.Recovery), int64(b.Recovery)))
 	a.WaitGrants = count(a.WaitGrants, b.WaitGrants)
 	a.Requests.Acquire = count(a.Requests.Acquire, b.Requests.Acquire)
 	a.Requests.Renew = count(a.Requests.Renew, b.Requests.Renew)

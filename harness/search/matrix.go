@@ -28,7 +28,8 @@ type Matrix struct {
 	Seeds   int
 	Workers int
 	// ShrinkRuns is the maximum number of runs spent on shrinking each failure. Zero disables
-	// shrinking. Failures that are masked or beyond the promises are not shrunk.
+	// shrinking. Failures that are masked or beyond the promises are not shrunk, but those of
+	// recovery are.
 	ShrinkRuns int
 	// Progress, if set, is called after each run of a sweep with the total so far. ShrinkProgress, if
 	// set, is called after each failure is shrunk.
@@ -214,7 +215,7 @@ func (m Matrix) shrink(ctx context.Context, all []MatrixSweep) error {
 	var failures []failure
 	for i := range all {
 		for j := range all[i].Broken {
-			if !all[i].BeyondPromises && !all[i].Broken[j].Masked {
+			if f := &all[i].Broken[j]; !f.Masked && (!all[i].BeyondPromises || f.Name == linearizability.Recovery) {
 				failures = append(failures, failure{i, j})
 			}
 		}

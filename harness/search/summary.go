@@ -181,14 +181,8 @@ type Mechanism struct {
 
 // mechanism returns how r failed.
 func mechanismOf(r *harness.Result) Mechanism {
-	m := Mechanism{Cause: r.Cause, Seeds: 1, Run: r}
-	for _, p := range r.Verdict.Properties {
-		if p.Verdict == linearizability.Violation && !p.Informational {
-			m.Property = p.Name
-			break
-		}
-	}
-	return m
+	p, _ := linearizability.Decisive(r.Verdict.Properties, linearizability.Violation)
+	return Mechanism{Property: p.Name, Cause: r.Cause, Seeds: 1, Run: r}
 }
 
 func (m *Mechanism) same(o *Mechanism) bool { return m.Property == o.Property && m.Cause == o.Cause }

@@ -48,6 +48,7 @@ func referencePromises(s subjects.Settings) history.Promises {
 	p.LossNotice, p.Tokens, p.KeepsTrying, p.GrantsFree, p.RenewalOff = true, true, true, true, true
 	p.TasksEnd = time.Millisecond
 	p.Exact = true
+	p.Recovery = s.TTL // a lease that rests on a lost write is not renewed
 	return p
 }
 
