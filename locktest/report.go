@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
 
@@ -84,11 +83,11 @@ func violation(r *harness.Result) string {
 // firstProperty describes the first promised property with the given status, or if there
 // is none, what is malformed about the history.
 func firstProperty(r *harness.Result, status linearizability.Status) string {
-	i := slices.IndexFunc(r.Verdict.Properties, func(p linearizability.Property) bool { return p.Verdict == status && !p.Informational })
-	if i < 0 {
+	p, ok := linearizability.Decisive(r.Verdict.Properties, status)
+	if !ok {
 		return r.Verdict.Malformed
 	}
-	return r.Verdict.Properties[i].Name + ": " + r.Verdict.Properties[i].Detail
+	return p.Name + ": " + p.Detail
 }
 
 // caveats lists what a pass does not cover: violations of properties that the lock does

@@ -61,7 +61,7 @@ func focusOf(p lin.Property, h history.Events) (f focus, ok bool) {
 	return f, true
 }
 
-// fociOf locates all violations in a result, informational ones last.
+// fociOf locates all violations in a result: recovery first, informational ones last.
 func fociOf(r *harness.Result) []focus {
 	var counting, informational []focus
 	for _, p := range r.Verdict.Properties {
@@ -69,6 +69,8 @@ func fociOf(r *harness.Result) []focus {
 		switch {
 		case ok && p.Informational:
 			informational = append(informational, f)
+		case ok && p.Name == lin.Recovery:
+			counting = slices.Insert(counting, 0, f)
 		case ok:
 			counting = append(counting, f)
 		}

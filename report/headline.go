@@ -52,13 +52,11 @@ func because(r *harness.Result) string {
 	return ", because " + r.Cause
 }
 
-// decidedBy quotes the first property that has the verdict, if that is a violation or
-// unknown. Otherwise it returns "".
+// decidedBy quotes the property that explains the verdict, if that is a violation or unknown.
+// Otherwise it returns "".
 func decidedBy(verdict lin.Status, properties []lin.Property) string {
-	for _, p := range properties {
-		if !p.Informational && p.Verdict == verdict && (verdict == lin.Violation || verdict == lin.Unknown) {
-			return p.Name + ": " + p.Detail
-		}
+	if p, ok := lin.Decisive(properties, verdict); ok && (verdict == lin.Violation || verdict == lin.Unknown) {
+		return p.Name + ": " + p.Detail
 	}
 	return ""
 }
@@ -74,18 +72,27 @@ func countOK(properties []lin.Property) int {
 	return n
 }
 
-const storeBrokenText = "Store contract broken: a fault made the store break its contract. " +
-	"A violation is caused by the store, not by the lock."
+// storeBrokenWarning says whose fault the violations are after the store broke its contract.
+func storeBrokenWarning(properties []lin.Property) string {
+	const lead = "Store contract broken: a fault made the store break its contract. "
+	if p, _ := lin.Decisive(properties, lin.Violation); p.Name == lin.Recovery {
+		return lead + "The lock promises to recover from that, and did not. Other violations may be caused by the store."
+	}
+	return lead + "A violation is caused by the store, not by the lock."
+}
 
 // resultWarnings returns the warnings that qualify a run's verdict.
 func resultWarnings(r *harness.Result) []string {
 	var all []string
 	if r.Verdict.StoreContractBroken {
-		all = append(all, storeBrokenText)
+		all = append(all, storeBrokenWarning(r.Verdict.Properties))
 	}
 	if beyond := r.Scenario.Plan.Uncovered(r.Scenario.MaxClockDriftPPM); len(beyond) > 0 {
-		all = append(all, "Beyond the promise: no lock promises anything under "+joinKinds(beyond.Kinds())+
-			" as strong as this.")
+		who := "no lock promises anything"
+		if r.Params.Promises.Recovery > 0 {
+			who = "the lock promises only recovery"
+		}
+		all = append(all, "Beyond the promise: "+who+" under "+joinKinds(beyond.Kinds())+" as strong as this.")
 	}
 	return append(all, overloadWarning(r.Counters)...)
 }

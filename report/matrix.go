@@ -121,13 +121,13 @@ func matrixCell(s search.MatrixSweep, dir string) MatrixCell {
 }
 
 // Verdict returns the worst verdict of a lock in a class, or in all classes if it is "", under
-// faults that locks promise to survive.
+// faults that locks promise to survive. Under other faults, only a violation of recovery counts.
 func (m *Matrix) Verdict(lock string, class lin.Class) lin.Status {
 	worst := lin.NotApplicable
 	for _, l := range m.Locks {
 		for i, c := range l.Cells {
-			if l.Name == lock && !m.Faults[i].BreaksContract {
-				worst = lin.Worst(worst, c.worst(tableSpec{class: class}).Verdict)
+			if l.Name == lock {
+				worst = lin.Worst(worst, c.counted(m.Faults[i], class).Verdict)
 			}
 		}
 	}
@@ -135,17 +135,29 @@ func (m *Matrix) Verdict(lock string, class lin.Class) lin.Status {
 }
 
 // BrokenBy returns the columns in which a lock violated a property of the class. It skips
-// masked violations and faults that break the store contract.
+// masked violations and, except for recovery, faults that break the store contract.
 func (m *Matrix) BrokenBy(lock string, class lin.Class) []string {
 	var faults []string
 	for _, l := range m.Locks {
 		for i, c := range l.Cells {
-			if p := c.worst(tableSpec{class: class}); l.Name == lock && p.Verdict == lin.Violation && !p.Masked && !m.Faults[i].BreaksContract {
+			if p := c.counted(m.Faults[i], class); l.Name == lock && p.Verdict == lin.Violation && !p.Masked {
 				faults = append(faults, m.Faults[i].Faults)
 			}
 		}
 	}
 	return faults
+}
+
+// counted returns the cell's worst property of a class among those that count for or against the
+// lock in that column.
+func (c *MatrixCell) counted(column MatrixColumn, class lin.Class) MatrixProperty {
+	if !column.BreaksContract {
+		return c.worst(tableSpec{class: class})
+	}
+	if p := c.worst(tableSpec{class: class, only: lin.Recovery}); p.Verdict == lin.Violation {
+		return p
+	}
+	return MatrixProperty{Verdict: lin.NotApplicable}
 }
 
 // worst returns the cell's worst property in a table. Among violations it prefers unmasked
@@ -227,7 +239,12 @@ func (m *Matrix) tables() []tableSpec {
 	}
 	if slices.ContainsFunc(m.Faults, func(f MatrixColumn) bool { return f.BreaksContract }) {
 		sections = append(sections, tableSpec{class: lin.Safety, title: "Safety on a store that breaks its contract", breaksContract: true,
-			about: "No lock can promise anything here: reads are stale, or acknowledged writes are lost."})
+			except: lin.Recovery, about: "No lock can promise anything here: reads are stale, or acknowledged writes are lost."})
+	}
+	recovery := tableSpec{only: lin.Recovery, title: "Recovery", breaksContract: true,
+		about: "After a lost write or a change from outside, the lock is back to one holder in the promised time."}
+	if slices.ContainsFunc(m.Locks, func(l MatrixLock) bool { return l.promises(recovery, m.columns(recovery)) }) {
+		sections = append(sections, recovery)
 	}
 	return sections
 }

@@ -60,6 +60,33 @@ func TestMatrixSeparatesMutualExclusion(t *testing.T) {
 	}
 }
 
+func TestMatrixCountsRecoveryOnBrokenStore(t *testing.T) {
+	overlap := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.Violation}
+	for recovery, want := range map[lin.Status]lin.Status{lin.OK: lin.NotApplicable, lin.Violation: lin.Violation} {
+		s := matrixSweep(reference.Subject(), "lost-write", overlap, lin.Property{Name: lin.Recovery, Class: lin.Safety, Verdict: recovery})
+		s.BeyondPromises = true
+		m := NewMatrix(1, "results", []search.MatrixSweep{s})
+		got, by := m.Verdict(reference.Name, ""), m.BrokenBy(reference.Name, lin.Safety)
+		if got != want || (len(by) > 0) != (want == lin.Violation) {
+			t.Errorf("recovery %v: verdict %v, want %v; broken by %v", recovery, got, want, by)
+		}
+		if _, table, _ := strings.Cut(m.Markdown(), "## Recovery"); !strings.Contains(table, recovery.String()) {
+			t.Errorf("recovery %v:\n%s", recovery, m.Markdown())
+		}
+	}
+}
+
+func TestHeadlineBlamesLockForRecovery(t *testing.T) {
+	properties := []lin.Property{{Name: lin.MutualExclusion, Verdict: lin.Violation}, {Name: lin.Recovery, Verdict: lin.Violation, Detail: "late"}}
+	if got := decidedBy(lin.Violation, properties); got != "recovery: late" {
+		t.Errorf("decided by %q", got)
+	}
+	const excuse = "not by the lock"
+	if with, without := storeBrokenWarning(properties), storeBrokenWarning(properties[:1]); strings.Contains(with, excuse) || !strings.Contains(without, excuse) {
+		t.Errorf("with recovery: %s\nwithout: %s", with, without)
+	}
+}
+
 func TestMatrixShowsMaskedCellsAndKnownRaces(t *testing.T) {
 	overlap := lin.Property{Name: lin.MutualExclusion, Class: lin.Safety, Verdict: lin.Violation}
 	masked, known := matrixSweep(models.NATSLock(), "clock", overlap), matrixSweep(models.NATSLock(), "network", overlap)

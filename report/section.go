@@ -203,7 +203,7 @@ func (p Section) sweepView() view {
 	}
 	v.headline, v.mechanisms = summaryHeadline(s), mechanismsOf(s)
 	if v.storeBroken {
-		v.warnings = append(v.warnings, storeBrokenText)
+		v.warnings = append(v.warnings, storeBrokenWarning(s.Properties))
 	}
 	v.warnings = append(v.warnings, overloadWarning(s.Counters)...)
 	if s.Sample != nil {
@@ -294,15 +294,12 @@ func seedOf(s *search.Summary, p lin.Property) string {
 	return ""
 }
 
-// failure describes a run that did not pass, using the first property that has the run's verdict.
+// failure describes a run that did not pass, using the property that explains its verdict.
 func (p Section) failure(r *harness.Result) (Failure, bool) {
 	if r.Verdict.Verdict != lin.Violation && r.Verdict.Verdict != lin.Unknown {
 		return Failure{}, false
 	}
-	for _, property := range r.Verdict.Properties {
-		if property.Verdict != r.Verdict.Verdict || property.Informational {
-			continue
-		}
+	if property, ok := lin.Decisive(r.Verdict.Properties, r.Verdict.Verdict); ok {
 		f := Failure{Seed: r.Scenario.Seed, Verdict: property.Verdict, Class: property.Class, Property: property.Name, Message: property.Detail}
 		f.Replay, f.label = p.replay(r), r.Scenario.Label()
 		if from := r.Scenario.ShrunkFrom; from != nil {

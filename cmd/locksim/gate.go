@@ -299,10 +299,8 @@ func failureReason(r *harness.Result) string {
 	if vacuous := search.Summarize(r).Vacuous; vacuous != "" {
 		return vacuous
 	}
-	for _, p := range r.Verdict.Properties {
-		if p.Verdict == r.Verdict.Verdict && !p.Informational {
-			return p.Name + ": " + p.Detail
-		}
+	if p, ok := linearizability.Decisive(r.Verdict.Properties, r.Verdict.Verdict); ok {
+		return p.Name + ": " + p.Detail
 	}
 	return "nothing was proved"
 }
