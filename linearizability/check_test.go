@@ -178,6 +178,7 @@ var badHistories = map[string]struct {
 		"c1 found 0 in the data of a at 2.2s (grant 2), but it was 5 since c0 had the lock (grant 1)"},
 	"bad-data-kept-confirmed-and-gone": {[]string{DataKept}, "c1 found 0 in the data of a at 15.2s (grant 2), but it was 5 since c0"},
 	"bad-renewal-off-renewed":          {[]string{RenewalOff}, "c0 acquired a without renewal (grant 1), but the lock renewed it at 3s"},
+	"bad-recovery-two-holders-remain":  {[]string{MutualExclusion, Recovery}, "overlap 25s"},
 	"bad-no-task-leak-late": {[]string{NoTaskLeak},
 		"c0 was closed and its last call had returned at 1.1s, but it had tasks running until 2.2s, limit 1s"},
 	"bad-no-task-leak-never": {[]string{NoTaskLeak}, "had tasks running until 60s, limit 1s"},

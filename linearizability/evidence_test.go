@@ -148,6 +148,16 @@ var boundCases = []boundCase{
 	{"refusal of a tampered lock", strictHeader, NoSpuriousRefusal, "tampered", func(l *timeline) { l.tamper(1); l.refuse(0, 2) }},
 	{"refusal of a repaired lock", strictHeader, NoSpuriousRefusal, "", func(l *timeline) { l.tamper(1); l.use(1, 2, 1); l.refuse(0, 3) }},
 	{"wrong answer before a tamper", strictHeader, HolderAnswers, "", func(l *timeline) { l.grant(1, 1, 2, 7); l.refuse(0, 3); l.tamper(4) }},
+	{"overlap until the limit of recovery", `"end":"20s","lost_writes":["2s"],"promises":{"recovery":"10s"}`, Recovery, "recovering",
+		func(l *timeline) {
+			l.call(l.grant(0, 1, 1.1, 0), history.OpRelease, 12, history.OK)
+			l.grant(1, 11.9, 12, 0)
+		}},
+	{"overlap past the limit of recovery", `"end":"20s","lost_writes":["2s"],"promises":{"recovery":"10s"}`, Recovery, "",
+		func(l *timeline) {
+			l.call(l.grant(0, 1, 1.1, 0), history.OpRelease, 12.001, history.OK)
+			l.grant(1, 11.9, 12, 0)
+		}},
 	{"data changes after a tamper", strictHeader, DataKept, "", func(l *timeline) {
 		l.tamper(0)
 		l.use(0, 1, 1)
