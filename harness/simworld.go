@@ -169,6 +169,7 @@ func (rn *Runner) simulate(ctx context.Context, subject subjects.Subject, s scen
 	rn.history = r.rec.history
 	result := &Result{Scenario: s, SubjectDigest: r.subject.Digest, SubjectFile: r.subject.File, Server: r.serverDescription(), Params: r.params(w.Now()), History: r.rec.history, TraceHash: w.Hash()}
 	result.Firings = w.Firings()
+	result.Params.LostWrites = append(result.Params.LostWrites, w.AmbiguousWrites()...)
 	allowForVariant(s.World, &result.Params, result.Firings)
 	r.setDisturbed(&result.Params, s.Plan, result.Firings)
 	counters := w.Counters()

@@ -33,6 +33,9 @@ func TestScripts(t *testing.T) {
 			s := newScript(t, d)
 			run(t, s.w, s.until)
 			s.printf("counters %s", nonZero(s.w.Counters()))
+			if at := s.w.AmbiguousWrites(); len(at) > 0 {
+				s.printf("ambiguous writes at %v", at)
+			}
 			s.w.Close()
 			return s.out.String()
 		})

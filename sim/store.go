@@ -44,6 +44,8 @@ type entry struct {
 	waiters   []*call
 	expiry    *event    // set if the bucket has a TTL and the key exists
 	versions  []version // oldest first, if the plan needs them
+	// undone are the revisions that fault.LostWrite took back, and that may be given again.
+	undone []lock.Revision
 }
 
 // version is the state of an entry from the given time on.
@@ -134,6 +136,7 @@ func (s *server) apply(c *call, e *entry) (lock.Record, error) {
 		if e.record.Revision != c.old {
 			return lock.Record{}, s.conflict(e)
 		}
+		s.noteMatch(e)
 		return s.serve(c, e), nil
 	default: // opDelete
 		if !e.exists {
@@ -142,6 +145,7 @@ func (s *server) apply(c *call, e *entry) (lock.Record, error) {
 		if e.record.Revision != c.old {
 			return lock.Record{}, s.conflict(e)
 		}
+		s.noteMatch(e)
 		s.remove(e)
 		s.wrote(c)
 		return lock.Record{}, nil

@@ -151,6 +151,11 @@ func (s *server) rollBack(ago time.Duration) {
 	}
 	for _, e := range s.entries {
 		v := e.versionAt(at)
+		for _, x := range e.versions {
+			if x.at > at && x.exists {
+				e.undone = append(e.undone, x.record.Revision)
+			}
+		}
 		e.versions = slices.DeleteFunc(e.versions, func(x version) bool { return x.at > at })
 		if v.exists == e.exists && v.record.Revision == e.record.Revision {
 			continue
@@ -165,6 +170,18 @@ func (s *server) rollBack(ago time.Duration) {
 	}
 	s.w.mix(s.counter)
 }
+
+// noteMatch is called when a conditional write matches the current revision of e.
+func (s *server) noteMatch(e *entry) {
+	if slices.Contains(e.undone, e.record.Revision) {
+		s.w.ambiguousWrites = append(s.w.ambiguousWrites, s.w.now)
+	}
+}
+
+// AmbiguousWrites returns the true times at which a conditional write matched a revision that the
+// store had, because of fault.LostWrite, given to two versions of the key. The writer may have
+// meant the lost version, and so have overwritten an acknowledged write that it never saw.
+func (w *World) AmbiguousWrites() []time.Duration { return slices.Clone(w.ambiguousWrites) }
 
 // restoreExpiry reschedules the expiry of a key that was rolled back.
 func (s *server) restoreExpiry(e *entry) {

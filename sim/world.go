@@ -164,6 +164,7 @@ type World struct {
 	counters                                 Counters
 	trace                                    func(time.Duration, string)
 	onWrite                                  func(Write)
+	ambiguousWrites                          []time.Duration
 	onTamper                                 func(Tamper)
 	firings                                  []Firing
 	blocked                                  []*Conn // whose messages wait for the end of a fault
