@@ -122,6 +122,21 @@ func TestTamperingIsRecorded(t *testing.T) {
 	}
 }
 
+func TestLostWritesAreRecorded(t *testing.T) {
+	lost := fault.Fault{Kind: fault.LostWrite, Target: fault.Store, Start: 7 * time.Second, Amount: int64(6 * time.Second)}
+	s := fixture.Short(t, reference.Name, "none")
+	s.Seed, s.Plan = 3, fault.Plan{lost}
+	r := simulated(t, s)
+	// The fault comes first; writes that match a reused revision may follow.
+	if at := r.Params.LostWrites; len(at) == 0 || at[0] != lost.Start {
+		t.Errorf("writes were lost at %v", at)
+	}
+	s.Plan = append(s.Plan, fault.Fault{Kind: fault.StaleRead, Target: fault.Store, Start: 8 * time.Second, Duration: time.Second, Amount: 1})
+	if p, _ := simulated(t, s).Verdict.Property(linearizability.Recovery); !strings.HasPrefix(p.Detail, "cannot be checked") {
+		t.Errorf("with stale reads, recovery is %v: %s", p.Verdict, p.Detail)
+	}
+}
+
 // TestRunParams pins the bounds that the checkers use. A bound ten times too large would let every
 // stall and late notice pass, and no run of a correct lock would reveal it.
 func TestRunParams(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness"
 	"github.com/lockproof/lockproof/harness/internal/fixture"
 	"github.com/lockproof/lockproof/internal/slow"
@@ -41,10 +42,20 @@ func TestReferencePassesAllFaults(t *testing.T) {
 			t.Errorf("%s: %d in %d seeds: the sweep proves little", covered.name, covered.count, s.Seeds)
 		}
 	}
-	// Every promised property was checked at least once.
+	// Every promised property was checked at least once. Recovery needs other faults.
 	for _, p := range s.Properties {
-		if p.Verdict == linearizability.NotApplicable && !strings.HasPrefix(p.Detail, "not promised") {
+		if p.Verdict == linearizability.NotApplicable && !strings.HasPrefix(p.Detail, "not promised") && p.Name != linearizability.Recovery {
 			t.Errorf("%s does not apply: %s", p.Name, p.Detail)
+		}
+	}
+}
+
+func TestReferenceRecovers(t *testing.T) {
+	base := fixture.Default(t, reference.Name, "lost-write,remove-record,restore-record")
+	s := sweep(t, Sweep{Subject: reference.Subject(), Base: base, First: fixture.FirstSeed(t), Seeds: max(10, fixture.Count(60, 10)), Workers: 2})
+	for _, name := range []string{linearizability.Recovery, linearizability.Progress} {
+		if p := property(t, s, name); p.Verdict != linearizability.OK {
+			t.Errorf("%s is %s: %s", name, p.Verdict, p.Detail)
 		}
 	}
 }
@@ -53,8 +64,12 @@ func TestReferencePassesAllFaults(t *testing.T) {
 // took.
 func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (after int, r *harness.Result) {
 	t.Helper()
+	faults := "all"
+	if subject.Breaks == linearizability.Recovery {
+		faults = string(fault.RemoveRecord)
+	}
 	for after < most {
-		s := sweep(t, Sweep{Base: fixture.Default(t, subject.Name, "all"), First: first + uint64(after), Seeds: most - after, StopAfter: 1})
+		s := sweep(t, Sweep{Base: fixture.Default(t, subject.Name, faults), First: first + uint64(after), Seeds: most - after, StopAfter: 1})
 		after += s.Seeds
 		for _, f := range s.Failures {
 			if p, ok := f.Verdict.Property(subject.Breaks); ok && p.Verdict == linearizability.Violation {

@@ -3,6 +3,7 @@ package reference
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 	"time"
 
@@ -43,6 +44,9 @@ func Mutants() []subjects.Subject {
 	})
 	return append(append(semaphoreMutants(), downgradeMutants()...), unsortedMutant(),
 		staleData,
+		mutant("deletion-ignored", "goes on renewing a lock whose record was deleted", "recovery", func(env subjects.Env) (subjects.Locker, error) {
+			return newLocker(env, &deletionIgnoringStore{Store: env.Store}, env.Runtime, plain)
+		}),
 		inside("lease-from-reply", "counts its lease from the reply instead of the request", "mutual-exclusion"),
 		inside("no-local-end", "believes in its lease until the store says otherwise", "mutual-exclusion"),
 		inside("no-drift-margin", "assumes that all clocks run at the same rate", "mutual-exclusion"),
@@ -298,4 +302,37 @@ func renewAfterRelease(store subjects.RawStore) swapFunc {
 		}
 		return rev, nil
 	}
+}
+
+// deletionIgnoringStore reports success for a write to a record that was deleted, and for every
+// later write that names the same revision.
+type deletionIgnoringStore struct {
+	lock.Store
+	deleted sync.Map // from a key to its last revision before a deletion
+}
+
+func (s *deletionIgnoringStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if last, _ := s.deleted.Load(key); last == old {
+		return old, nil
+	}
+	revision, err := s.Store.CompareAndSwap(ctx, key, old, value)
+	if old == "" || !errors.Is(err, lock.ErrConflict) {
+		return revision, err
+	}
+	// A write raises the token by at most one, and a record that was created again starts over.
+	current, readErr := s.Get(ctx, key)
+	if errors.Is(readErr, lock.ErrNotFound) || readErr == nil && tokenOf(current.Value)+1 < tokenOf(value) {
+		s.deleted.Store(key, old)
+		return old, nil
+	}
+	return revision, err
+}
+
+// tokenOf returns the token of a lock record, or 0 if value is not one.
+func tokenOf(value []byte) uint64 {
+	var r struct {
+		Token uint64 `json:"token"`
+	}
+	_ = json.Unmarshal(value, &r)
+	return r.Token
 }

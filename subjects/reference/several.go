@@ -29,6 +29,7 @@ func severalPromises(s subjects.Settings) history.Promises {
 	p := referencePromises(s)
 	p.Tokens, p.Exact, p.RenewEvery, p.FairAfter, p.Requests = false, false, 0, 0, history.RequestBudget{}
 	p.FairPerClient = false
+	p.Recovery = 0 // the history does not show external changes to all of its records
 	p.CallLimit, p.HandOff = 2*p.CallLimit, 2*p.HandOff
 	p.ShortestLease = p.ShortestBelief // then the other lock is released
 	return p

@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/subjects"
 	"github.com/lockproof/lockproof/subjects/reference"
 )
@@ -31,6 +32,9 @@ func setupFor(n int) (setup, error) {
 
 func newSetup(subject subjects.Subject, s scenario.Scenario) (setup, error) {
 	kinds, err := fault.ParseKinds("all")
+	if subject.Breaks == linearizability.Recovery {
+		kinds = []fault.Kind{fault.RemoveRecord}
+	}
 	s.Subject, s.Kinds = subject.Name, kinds
 	return setup{subject, s.WithDefaults()}, err
 }
