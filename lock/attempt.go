@@ -27,7 +27,7 @@ type attempt struct {
 
 	lastReply    *view    // of a request of this attempt; nil if the next step must read
 	watched      Revision // to pass to the next watch
-	conflicts    int      // consecutive
+	conflicts    int      // since its last write, or since the lock changed hands
 	backoffUntil time.Duration
 	failures     int   // consecutive
 	storeErr     error // of the last failure, if failures > 0
@@ -163,6 +163,9 @@ func (a *attempt) handle(ctx context.Context, r reply) error {
 		a.conflicts, a.failures = 0, 0
 	case err == nil && r.outcome == conflicted:
 		a.conflicts, a.failures = a.conflicts+1, 0
+		if r.view.token != r.base.token || r.view.held == 0 {
+			a.conflicts = 0 // backing off from grants and releases would favor those who make them
+		}
 		a.backoffUntil = c.rt.Now() + conflictBackoff(a.conflicts, a.roundTrip, &c.cfg, c.rt.Uint64())
 	case err != nil && ctx.Err() == nil:
 		a.failures, a.storeErr, a.lastReply = a.failures+1, err, nil
@@ -244,7 +247,7 @@ func (a *attempt) rollBack(ctx context.Context) error {
 	defer stop()
 	var retry retrier
 	for r := (reply{}); len(a.sent) > 0; {
-		if r.outcome == conflicted && a.find(a.local.latest.Load().state) != 0 {
+		if r.outcome == conflicted && r.view != nil && a.find(r.view.state) != 0 { // unless it holds the lock
 			r = retry.afterConflict(ctx, &a.claim)
 		} else {
 			r = a.update(ctx, a.withdraw)

@@ -53,6 +53,7 @@ const (
 // reply is the result of an update. If there is no error, view is set.
 type reply struct {
 	outcome  outcome
+	base     *view // that the write was to replace
 	view     *view // returned by the store after the write was sent, or nil
 	writeErr error // other than a conflict
 	readErr  error
@@ -79,7 +80,7 @@ func (k *claim) update(ctx context.Context, f change) reply {
 		return k.read(ctx)
 	}
 	v, err := c.write(ctx, k.local, base, next, k.o.deleteOnRelease)
-	r := reply{outcome: inDoubt, view: v, writeErr: err}
+	r := reply{outcome: inDoubt, base: base, view: v, writeErr: err}
 	switch {
 	case err == nil:
 		r.outcome = applied

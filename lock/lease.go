@@ -80,7 +80,7 @@ func startLease(a *attempt, v *view, sentAt, end time.Duration) *Lease {
 	if o.warn != nil {
 		c.spawn(l.warn)
 	}
-	if c.watcher != nil && o.mode == Exclusive && (a.waited || len(v.queue()) > 0) {
+	if c.watcher != nil && o.mode == Exclusive && (a.waited && v.contended || len(v.queue()) > 0) {
 		c.spawn(func() { l.follow(v.rev) })
 	}
 	cancelStart := c.spawnWithin((sentAt+c.cfg.RenewEvery-now)/2, l.maintain)

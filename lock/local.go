@@ -3,6 +3,7 @@ package lock
 import (
 	"context"
 	"errors"
+	"hash/crc32"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 type view struct {
 	state
 	rev        Revision
+	checksum   uint32        // of the value; a store that has lost writes may reuse a revision
 	tokenSince time.Duration // when the client first saw this token
 	// contended is set if the client observed this view within a TTL of foreignAt, when it
 	// last noticed another client's write.
@@ -122,8 +124,8 @@ func (c *Client) watch(ctx context.Context, k *local, after Revision, current fu
 
 // receive decodes and observes rec, unless keep returns false for it. keep may be nil.
 func (c *Client) receive(k *local, rec Record, keep func(state) bool) (*view, error) {
-	v := &view{rev: rec.Revision}
-	if before := k.latest.Load(); before != nil && before.rev == v.rev {
+	v := &view{rev: rec.Revision, checksum: crc32.ChecksumIEEE(rec.Value)}
+	if before := k.latest.Load(); before != nil && before.rev == v.rev && before.checksum == v.checksum {
 		return before, nil
 	}
 	if v.rev != "" {
@@ -144,15 +146,17 @@ func (c *Client) receive(k *local, rec Record, keep func(state) bool) (*view, er
 func (c *Client) write(ctx context.Context, k *local, base *view, next state, deleteEmpty bool) (*view, error) {
 	ctx, stop := withTimeout(ctx, c.rt, c.cfg.RequestTimeout, errRequestTimeout)
 	var rev Revision
+	var value []byte
 	var err error
 	if deleteEmpty && len(next.entries) == 0 && len(base.entries) > 0 {
 		next, err = state{}, c.store.Delete(ctx, k.name, base.rev)
 	} else {
-		rev, err = c.store.CompareAndSwap(ctx, k.name, base.rev, encodeWithHeadroom(base.state, next))
+		value = encodeWithHeadroom(base.state, next)
+		rev, err = c.store.CompareAndSwap(ctx, k.name, base.rev, value)
 	}
 	stop()
 	if err == nil {
-		v := &view{state: next, rev: rev}
+		v := &view{state: next, rev: rev, checksum: crc32.ChecksumIEEE(value)}
 		c.observe(k, v, false)
 		return v, nil
 	}
