@@ -17,7 +17,7 @@ func acquire(ctx context.Context, rt lock.Runtime, client *lock.Client, o option
 		how = append(how, lock.WithMode(lock.Shared))
 	}
 	lease, err := tryAny(ctx, client, o.lockNames(), how)
-	if errors.Is(err, lock.ErrHeld) && !o.try {
+	if errors.Is(err, lock.ErrHeld) && o.wait > 0 {
 		lease, err = client.AcquireAny(ctx, o.lockNames(), append(how, lock.WithWaitLimit(o.wait))...)
 		if errors.Is(err, lock.ErrWaitLimit) {
 			// The store may have failed during the wait. Only a new response proves a

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"strings"
 	"time"
@@ -25,7 +26,7 @@ type options struct {
 	shared       bool
 	semaphore    int
 	try          bool
-	wait         time.Duration
+	wait         time.Duration // after validate: 0 with --try, noLimit by default
 	ttl          time.Duration
 	grace        time.Duration
 	atLeast      time.Duration
@@ -40,6 +41,10 @@ const (
 	defaultTTL = 30 * time.Second
 	// minTTL leaves 100 ms to kill a job, even on a busy host.
 	minTTL = time.Second
+	// maxTTL is the library's limit for a lease.
+	maxTTL = 366 * 24 * time.Hour
+	// noLimit is the wait without --wait and --try.
+	noLimit time.Duration = math.MaxInt64
 	// maxGraceDivisor and defaultGraceDivisor give --grace as a fraction of the TTL.
 	// Renewals are sent after a third of it; the rest must leave time for a retry.
 	maxGraceDivisor     = 3
@@ -60,7 +65,7 @@ func (o *options) register(cmd *cobra.Command) {
 	fl.BoolVar(&o.shared, "shared", false, "acquire the lock in shared mode")
 	fl.IntVar(&o.semaphore, "semaphore", 1, "number of commands that may run concurrently; all must pass the same value")
 	fl.BoolVar(&o.try, "try", false, "fail instead of waiting if the holder is alive")
-	fl.DurationVar(&o.wait, "wait", 0, "maximum time to wait for the lock (default no limit)")
+	fl.DurationVar(&o.wait, "wait", 0, "maximum time to wait for the lock; 0 is like --try (default no limit)")
 	fl.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotGranted, "exit code if the lock was not granted")
 	fl.DurationVar(&o.ttl, "ttl", defaultTTL, "lease duration: how long others wait if this host dies")
 	fl.DurationVar(&o.grace, "grace", 0, "time between SIGTERM and SIGKILL, if the lease cannot be renewed or the command leaves processes behind (default ttl/4)")
@@ -145,6 +150,9 @@ func (o *options) validate(given func(flag string) bool) (err error) {
 	if !given("grace") {
 		o.grace = o.ttl / defaultGraceDivisor
 	}
+	if !given("wait") && !o.try {
+		o.wait = noLimit
+	}
 	switch {
 	case o.semaphore < 1 || o.semaphore > maxPermits:
 		return fmt.Errorf("--semaphore is %d and must be between 1 and %d", o.semaphore, maxPermits)
@@ -152,10 +160,12 @@ func (o *options) validate(given func(flag string) bool) (err error) {
 		return errors.New("--shared and --semaphore are mutually exclusive")
 	case o.try && given("wait"):
 		return errors.New("--try and --wait are mutually exclusive")
-	case given("wait") && o.wait <= 0:
-		return fmt.Errorf("--wait is %s and must be positive; use --try not to wait", o.wait)
+	case o.wait < 0:
+		return fmt.Errorf("--wait is %s and must not be negative; omit it to wait without limit", o.wait)
 	case o.ttl < minTTL:
 		return fmt.Errorf("--ttl is %s and must be at least %s", o.ttl, minTTL)
+	case o.ttl > maxTTL, o.ttl%time.Millisecond != 0:
+		return fmt.Errorf("--ttl is %s and must be whole milliseconds and at most %s", o.ttl, maxTTL)
 	case o.atLeast < 0:
 		return fmt.Errorf("--at-least is %s and must not be negative", o.atLeast)
 	case o.grace < 0:
