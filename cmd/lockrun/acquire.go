@@ -3,83 +3,159 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
 )
 
-// acquire acquires the lock as o specifies. The error matches lock.ErrHeld if a live
-// holder did not release it in time, and never if the store failed.
+const (
+	// pollsPerTTL and minPollEvery set how soon a holder's heartbeat is noticed.
+	pollsPerTTL  = 50
+	minPollEvery = 10 * time.Millisecond
+	// evictWait is how long a job waits in the queue to remove a dead holder: long enough
+	// for a read and a write.
+	evictWait = time.Second
+)
+
+// acquire acquires the lock as o specifies. The error matches lock.ErrHeld if others did
+// not release it in time, and never if the store failed.
 func acquire(ctx context.Context, rt lock.Runtime, client *lock.Client, o options) (*lock.Lease, error) {
-	var how []lock.Option
-	if o.shared {
-		how = append(how, lock.WithMode(lock.Shared))
-	}
-	lease, err := tryAny(ctx, client, o.lockNames(), how)
-	if errors.Is(err, lock.ErrHeld) && o.wait > 0 {
-		lease, err = client.AcquireAny(ctx, o.lockNames(), append(how, lock.WithWaitLimit(o.wait))...)
-		if errors.Is(err, lock.ErrWaitLimit) {
-			// The store may have failed during the wait. Only a new response proves a
-			// conflict.
-			lease, err = tryAny(ctx, client, o.lockNames(), how)
+	a := acquirer{o, rt, client}
+	lease, held, err := a.tryEach(ctx)
+	if held != nil && o.wait > 0 {
+		lease, err = client.AcquireAny(ctx, o.lockNames(), o.mode(), lock.WithWaitLimit(o.wait))
+		if !errors.Is(err, lock.ErrWaitLimit) {
+			return lease, err
 		}
+		// The store may have failed during the wait. Only a new response proves a conflict.
+		lease, held, err = a.tryEach(ctx)
 	}
-	held := (*lock.HeldError)(nil)
-	if !errors.As(err, &held) {
+	if held == nil {
 		return lease, err
 	}
-	dead, failed := awaitExpiry(ctx, rt, client, held)
-	if failed != nil {
-		return nil, failed
+	var suspects []*suspect
+	for _, h := range held {
+		suspects = append(suspects, &suspect{HeldError: h, freeAt: rt.Now() + h.FreeIn})
 	}
-	if !dead {
-		return nil, held
+	if lease, err = a.takeOver(ctx, suspects); lease != nil || err != nil {
+		return lease, err
 	}
-	return client.TryAcquire(ctx, held.Name, how...)
+	return nil, conflictError(o, held[0])
 }
 
-// tryAny acquires the first of the locks that is not held.
-func tryAny(ctx context.Context, client *lock.Client, names []string, how []lock.Option) (lease *lock.Lease, err error) {
-	for _, name := range names {
-		if lease, err = client.TryAcquire(ctx, name, how...); !errors.Is(err, lock.ErrHeld) {
-			break
+// acquirer acquires one of the locks of a job.
+type acquirer struct {
+	options
+	rt     lock.Runtime
+	client *lock.Client
+}
+
+// tryEach acquires the first lock that is free, or returns the holder of each. Unlike
+// AcquireAny, it stops at the first failure of the store.
+func (a acquirer) tryEach(ctx context.Context) (*lock.Lease, []*lock.HeldError, error) {
+	var all []*lock.HeldError
+	for _, name := range a.lockNames() {
+		lease, err := a.client.TryAcquire(ctx, name, a.mode())
+		held, ok := errors.AsType[*lock.HeldError](err)
+		if !ok {
+			return lease, nil, err
+		}
+		all = append(all, held)
+	}
+	return nil, all, nil
+}
+
+// suspect is a lock whose holders may have died.
+type suspect struct {
+	*lock.HeldError
+	freeAt  time.Duration
+	holders []lock.HolderInfo // at the first poll
+}
+
+// alive records a poll, and reports whether it shows that one of the original holders has
+// renewed, or that all have left. Waiters and later readers say nothing about them.
+func (s *suspect) alive(now lock.Info) bool {
+	if s.holders == nil {
+		s.holders = now.Holders
+	}
+	silent := false
+	for _, h := range now.Holders {
+		if slices.Contains(s.holders, h) {
+			silent = true
+		} else if slices.ContainsFunc(s.holders, func(then lock.HolderInfo) bool { return then.ID == h.ID }) {
+			return true
 		}
 	}
-	return lease, err
+	return !silent || now.Token != s.Token
 }
 
-// awaitExpiry polls the record until a holder renews or releases, or until the lock
-// can be taken over, and reports whether it can. It fails if the store does not
-// respond for maxRenewEvery.
+// takeOver polls the suspects and acquires the first that expires. It returns nil, nil once
+// all have turned out to be in use, and fails if the store does not respond for maxRenewEvery.
+// It leaves a lock that is released meanwhile: with --try, the job has then run elsewhere.
 //
 // A takeover requires observing no heartbeat for a whole lease, and each new process
 // starts that wait from zero. If all contenders gave up sooner, as cron jobs with
 // --try would, a dead holder would keep the lock forever.
-func awaitExpiry(ctx context.Context, rt lock.Runtime, client *lock.Client, held *lock.HeldError) (bool, error) {
-	freeAt := rt.Now() + held.FreeIn
-	pause := min(max(held.TTL/50, 10*time.Millisecond), maxPollEvery)
-	var first []lock.HolderInfo // not the revision, which waiters change too
-	respondedAt := rt.Now()
-	for {
-		now, err := client.Inspect(ctx, held.Name)
-		switch {
-		case ctx.Err() != nil:
-			return false, context.Cause(ctx)
-		case errors.Is(err, lock.ErrRefused), err != nil && rt.Now()-respondedAt > maxRenewEvery:
-			return false, err
-		case err != nil: // says nothing about the holder
-		case !now.Held() || now.Token != held.Token || first != nil && !slices.Equal(now.Holders, first):
-			return false, nil
-		default:
-			first, respondedAt = now.Holders, rt.Now()
+func (a acquirer) takeOver(ctx context.Context, suspects []*suspect) (*lock.Lease, error) {
+	for respondedAt := a.rt.Now(); ; {
+		var left []*suspect
+		pause := maxPollEvery
+		for _, s := range suspects {
+			info, err := a.client.Inspect(ctx, s.Name)
+			if err == nil {
+				respondedAt = a.rt.Now()
+			}
+			switch {
+			case errors.Is(err, lock.ErrRefused), err != nil && a.rt.Now()-respondedAt > maxRenewEvery:
+				return nil, err
+			case err == nil && s.alive(info):
+			case err == nil && a.rt.Now() >= s.freeAt:
+				if lease, err := a.evict(ctx, s); !errors.Is(err, lock.ErrHeld) {
+					return lease, err
+				}
+			default:
+				left, pause = append(left, s), min(pause, s.TTL/pollsPerTTL)
+			}
 		}
-		left := freeAt - rt.Now()
-		if left <= 0 {
-			return true, nil
+		if suspects = left; len(left) == 0 {
+			return nil, nil
 		}
-		if err := rt.Sleep(ctx, min(pause, left)); err != nil {
-			return false, err
+		if err := a.rt.Sleep(ctx, max(pause, minPollEvery)); err != nil {
+			return nil, err
 		}
 	}
 }
+
+// evict removes the expired holders of s, and acquires the lock unless others come first.
+func (a acquirer) evict(ctx context.Context, s *suspect) (*lock.Lease, error) {
+	lease, err := a.client.TryAcquire(ctx, s.Name, a.mode())
+	if held, ok := errors.AsType[*lock.HeldError](err); ok && held.Token == s.Token {
+		// A try does not write if a live waiter or reader is ahead, and those may all exit
+		// before they see the expiry. Joining the queue removes the expired entries.
+		return a.client.Acquire(ctx, s.Name, a.mode(), lock.WithWaitLimit(evictWait))
+	}
+	return lease, err
+}
+
+// conflictError describes held in terms of lockrun's flags.
+func conflictError(o options, held *lock.HeldError) error {
+	text := fmt.Sprintf("lock %q is held by %q with token %d", held.Name, held.Owner, held.Token)
+	if held.Writer != "" {
+		text += fmt.Sprintf(", and %q waits to write before others may read", held.Writer)
+	}
+	if o.semaphore > 1 {
+		text = fmt.Sprintf("all %d permits are in use: %s", o.semaphore, text)
+	}
+	if o.wait > 0 {
+		text = fmt.Sprintf("--wait %s has passed: %s", o.wait, text)
+	}
+	return heldError(text)
+}
+
+// heldError is a message that matches lock.ErrHeld.
+type heldError string
+
+func (e heldError) Error() string { return string(e) }
+func (heldError) Unwrap() error   { return lock.ErrHeld }

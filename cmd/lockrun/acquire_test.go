@@ -134,6 +134,16 @@ func (f *fleet) hold(flags string) *contender {
 	return f.granted(f.start(flags))
 }
 
+// atOnce is like start for a job that must not block.
+func (f *fleet) atOnce(flags string) *contender {
+	f.Helper()
+	c := f.start(flags)
+	if !c.isDone() {
+		f.Fatalf("lockrun %s is waiting", flags)
+	}
+	return c
+}
+
 func (f *fleet) release(c *contender) {
 	f.Helper()
 	if err := c.lease.Release(f.Context()); err != nil {
@@ -186,4 +196,147 @@ func TestAcquireOutageIsNotConflict(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Jobs that give up sooner than a lease ends must recover the lock from dead ones, and leave
+// it to live ones.
+func TestTakeover(t *testing.T) {
+	for name, test := range map[string]func(f *fleet, impatient string){
+		"holder": func(f *fleet, impatient string) {
+			holder := f.hold("")
+			f.refused(f.start(impatient))
+			holder.crash()
+			f.hold(impatient)
+		},
+		"holder with a long ttl": func(f *fleet, impatient string) {
+			holder := f.hold("--ttl=1h")
+			f.refused(f.start(impatient))
+			holder.crash()
+			if f.hold(impatient); holder.lease.Valid() {
+				f.Error("the dead holder's lease is still valid")
+			}
+		},
+		"permits": func(f *fleet, impatient string) {
+			for live := range 3 {
+				flags := fmt.Sprintf("%s --semaphore=3 --lock=s%d", impatient, live)
+				for i, holder := range []*contender{f.hold(flags), f.hold(flags), f.hold(flags)} {
+					if i != live {
+						holder.crash()
+					}
+				}
+				f.hold(flags)
+				f.hold(flags)
+				f.refused(f.start(flags))
+			}
+		},
+		"permit that expires first": func(f *fleet, impatient string) {
+			long, short, last := f.hold("--semaphore=3 --ttl=1h"), f.hold("--semaphore=3"), f.hold("--semaphore=3 --ttl=1h")
+			long.crash()
+			short.crash()
+			last.crash()
+			if got := f.hold(impatient + " --semaphore=3").lease.Name(); got != short.lease.Name() {
+				f.Errorf("got permit %s, want %s", got, short.lease.Name())
+			}
+		},
+		"some readers": func(f *fleet, impatient string) {
+			dead, live := f.hold("--shared --ttl=1h"), f.hold("--shared")
+			dead.crash()
+			if f.refused(f.start(impatient)); !dead.lease.Valid() {
+				f.Error("waited for the dead reader despite a live one")
+			}
+			f.release(live)
+			f.hold(impatient)
+		},
+		"reader among short readers": func(f *fleet, impatient string) {
+			f.hold("--shared").crash()
+			writer := f.start(impatient)
+			for time.Sleep(2 * time.Second); !writer.isDone(); time.Sleep(2 * time.Second) {
+				reader := f.start("--shared --try")
+				time.Sleep(2 * time.Second)
+				if <-reader.done; reader.err == nil {
+					f.release(reader)
+				}
+			}
+			if writer.err != nil { // it met a live reader, but has removed the dead one
+				f.granted(f.atOnce("--try"))
+			}
+		},
+		"holder and waiter": func(f *fleet, impatient string) {
+			holder, waiter := f.hold("--ttl=3s"), f.start("")
+			waiter.crash()
+			holder.crash()
+			f.hold(impatient)
+		},
+		"waiter that was handed the lock": func(f *fleet, impatient string) {
+			holder := f.hold("")
+			f.start("").crash()
+			f.release(holder)
+			f.hold(impatient)
+		},
+		"reader and waiting writer": func(f *fleet, impatient string) {
+			reader := f.hold("--shared")
+			f.start("").crash()
+			reader.crash()
+			f.hold(impatient + " --shared")
+		},
+		"waiting writer behind a live reader": func(f *fleet, impatient string) {
+			f.hold("--shared")
+			writer := f.start("")
+			f.refused(f.start(impatient + " --shared"))
+			writer.crash()
+			time.Sleep(2 * defaultTTL) // the reader removes it
+			f.hold(impatient + " --shared")
+		},
+		"holder before a live waiter": func(f *fleet, impatient string) {
+			f.hold("").crash()
+			first := f.start(impatient)
+			time.Sleep(defaultTTL / 2)
+			waiter := f.start("")
+			f.refused(first)
+			f.granted(waiter)
+		},
+	} {
+		for _, impatient := range []string{"--try", "--wait=1s"} {
+			t.Run(name+"/"+impatient, func(t *testing.T) {
+				inFleet(t, func(f *fleet) { test(f, impatient) })
+			})
+		}
+	}
+}
+
+// The queue is never empty, and nobody in it has seen the holder for a whole lease.
+func TestTakeoverWithOverlappingWaits(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.hold("").crash()
+		var all []*contender
+		for range 3 * defaultTTL / (4 * time.Second) {
+			all = append(all, f.start("--wait=10s"))
+			time.Sleep(4 * time.Second)
+		}
+		for _, c := range all {
+			if c.isDone() && c.err == nil {
+				return
+			}
+		}
+		f.Error("the dead holder's lock was not granted")
+	})
+}
+
+func TestConflictMessages(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.hold("--shared --owner=r")
+		f.start("--owner=w")
+		f.hold("--semaphore=2 --owner=p")
+		f.hold("--semaphore=2 --owner=q")
+		for flags, want := range map[string]string{
+			"--try":               `lock "a" is held by "r" with token 1`,
+			"--wait=2s":           `--wait 2s has passed: lock "a" is held by "r" with token 1`,
+			"--try --shared":      `lock "a" is held by "r" with token 1, and "w" waits to write before others may read`,
+			"--try --semaphore=2": `all 2 permits are in use: lock "a.0" is held by "p" with token 1`,
+		} {
+			if got := f.refused(f.start(flags)); got != want {
+				f.Errorf("%s: got %q, want %q", flags, got, want)
+			}
+		}
+	})
 }

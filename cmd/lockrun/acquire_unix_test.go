@@ -85,8 +85,7 @@ func TestTakeoverWithShortWaitOnlyFromDeadHolder(t *testing.T) {
 	}
 }
 
-// Contenders that wait for more than half a lease enqueue in the record, and must not
-// be mistaken for a holder.
+// Contenders that wait have entries in the record, and must not be mistaken for a holder.
 func TestTakeoverByManyShortWaits(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -94,6 +94,13 @@ func (o *options) lockNames() []string {
 	return names
 }
 
+func (o *options) mode() lock.Option {
+	if o.shared {
+		return lock.WithMode(lock.Shared)
+	}
+	return lock.WithMode(lock.Exclusive)
+}
+
 // storeOptions pings often enough to detect a dead connection within one renewal.
 func (o *options) storeOptions(logger *slog.Logger) connect.Options {
 	return connect.Options{Server: o.server, Namespace: o.namespace, PingEvery: o.ttl / 20, Logger: logger}
