@@ -23,7 +23,8 @@ const (
 // not release it in time, and never if the store failed.
 func acquire(ctx context.Context, rt lock.Runtime, client *lock.Client, o options) (*lock.Lease, error) {
 	a := acquirer{o, rt, client}
-	lease, held, err := a.tryEach(ctx)
+	lease, first, err := a.tryEach(ctx)
+	held := first
 	if held != nil && o.wait > 0 {
 		lease, err = client.AcquireAny(ctx, o.lockNames(), o.mode(), lock.WithWaitLimit(o.wait))
 		if !errors.Is(err, lock.ErrWaitLimit) {
@@ -36,13 +37,15 @@ func acquire(ctx context.Context, rt lock.Runtime, client *lock.Client, o option
 		return lease, err
 	}
 	var suspects []*suspect
-	for _, h := range held {
-		suspects = append(suspects, &suspect{HeldError: h, freeAt: rt.Now() + h.FreeIn})
+	for i, h := range held {
+		if o.maxClockSkew == 0 || first[i].NeedsWallClock { // only a first try sets it
+			suspects = append(suspects, &suspect{HeldError: h, freeAt: rt.Now() + h.FreeIn})
+		}
 	}
 	if lease, err = a.takeOver(ctx, suspects); lease != nil || err != nil {
 		return lease, err
 	}
-	return nil, conflictError(o, held[0])
+	return nil, conflictError(o, held[0], len(suspects) > 0)
 }
 
 // acquirer acquires one of the locks of a job.
@@ -139,8 +142,9 @@ func (a acquirer) evict(ctx context.Context, s *suspect) (*lock.Lease, error) {
 	return lease, err
 }
 
-// conflictError describes held in terms of lockrun's flags.
-func conflictError(o options, held *lock.HeldError) error {
+// conflictError describes held in terms of lockrun's flags. polled reports whether lockrun
+// had to look for a heartbeat.
+func conflictError(o options, held *lock.HeldError, polled bool) error {
 	text := fmt.Sprintf("lock %q is held by %q with token %d", held.Name, held.Owner, held.Token)
 	if held.Writer != "" {
 		text += fmt.Sprintf(", and %q waits to write before others may read", held.Writer)
@@ -150,6 +154,9 @@ func conflictError(o options, held *lock.HeldError) error {
 	}
 	if o.wait > 0 {
 		text = fmt.Sprintf("--wait %s has passed: %s", o.wait, text)
+	}
+	if polled && o.maxClockSkew > 0 {
+		text += "; for an immediate answer, pass --max-clock-skew to all jobs"
 	}
 	return heldError(text)
 }

@@ -322,6 +322,50 @@ func TestTakeoverWithOverlappingWaits(t *testing.T) {
 	})
 }
 
+func TestMaxClockSkew(t *testing.T) {
+	const skew = " --max-clock-skew=1s"
+	for name, test := range map[string]func(f *fleet){
+		"holder": func(f *fleet) {
+			holder := f.hold(skew)
+			time.Sleep(2 * defaultTTL)
+			f.refused(f.atOnce("--try" + skew))
+			holder.crash()
+			f.refused(f.atOnce("--try" + skew))
+			time.Sleep(2 * defaultTTL)
+			f.granted(f.atOnce("--try" + skew))
+		},
+		"holder and waiter": func(f *fleet) {
+			holder := f.hold(skew)
+			f.start(skew).crash()
+			holder.crash()
+			time.Sleep(2 * defaultTTL)
+			f.granted(f.atOnce("--try" + skew))
+		},
+		"short wait": func(f *fleet) {
+			f.hold(skew).crash()
+			f.refused(f.start("--wait=1s" + skew))
+		},
+		"holder without the flag": func(f *fleet) {
+			for _, impatient := range []string{"--try --lock=t", "--wait=1s --lock=w"} {
+				holder := f.hold(impatient)
+				if text := f.refused(f.start(impatient + skew)); !strings.Contains(text, "--max-clock-skew") {
+					f.Errorf("the message does not name the flag: %s", text)
+				}
+				holder.crash()
+				f.hold(impatient + skew)
+			}
+		},
+		"one permit without the flag": func(f *fleet) {
+			f.hold("--semaphore=3" + skew)
+			f.hold("--semaphore=3").crash()
+			f.hold("--semaphore=3" + skew)
+			f.hold("--semaphore=3 --try" + skew)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { inFleet(t, test) })
+	}
+}
+
 func TestConflictMessages(t *testing.T) {
 	inFleet(t, func(f *fleet) {
 		f.hold("--shared --owner=r")

@@ -119,6 +119,18 @@ func TestTakeoverByManyShortWaits(t *testing.T) {
 	t.Error("the dead holder's lock is never granted")
 }
 
+// Without the stored expiry, --try would wait an hour for a heartbeat.
+func TestMaxClockSkewBetweenProcesses(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	flags := []string{"--backend=file", "--namespace", t.TempDir(), "--lock=a", "--try", "--max-clock-skew=1s", longTTL}
+	holder := start(t, slices.Concat(flags, work(dir, "work"))...)
+	await(t, dir, "work")
+	kill(t, holder.cmd.Process.Pid, syscall.SIGKILL)
+	_, _ = holder.wait(t)
+	start(t, slices.Concat(flags, work(dir, "once"))...).want(t, exitNotGranted)
+}
+
 func TestSecretsStayOutOfErrors(t *testing.T) {
 	for _, kind := range connect.All() {
 		if !strings.HasSuffix(kind.Variable, "_URL") && !strings.HasSuffix(kind.Variable, "_URI") {

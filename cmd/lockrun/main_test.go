@@ -38,6 +38,7 @@ func TestUsageErrors(t *testing.T) {
 		{"--backend nats --lock= -- ./job", "--lock is empty"},
 		{"--backend nats --lock a --try --wait 1s -- ./job", "--try and --wait are mutually exclusive"},
 		{"--backend nats --lock a --wait -1s -- ./job", "--wait is -1s"},
+		{"--backend nats --lock a --max-clock-skew 0 -- ./job", "--max-clock-skew is 0s and must be positive"},
 		{"--backend nats --lock a --ttl 1.0005s -- ./job", "--ttl is 1.0005s and must be whole milliseconds"},
 		{"--backend nats --lock a --ttl 10ms -- ./job", "--ttl is 10ms and must be at least 1s"},
 		{"--backend nats --lock a --ttl 9s --grace 4s -- ./job", "--grace is 4s and must be at most a third of --ttl, which is 9s"},

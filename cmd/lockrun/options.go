@@ -30,6 +30,7 @@ type options struct {
 	ttl          time.Duration
 	grace        time.Duration
 	atLeast      time.Duration
+	maxClockSkew time.Duration // 0 if wall clocks are not used
 	conflictCode int
 	noWarnings   bool
 	command      []string
@@ -41,7 +42,7 @@ const (
 	defaultTTL = 30 * time.Second
 	// minTTL leaves 100 ms to kill a job, even on a busy host.
 	minTTL = time.Second
-	// maxTTL is the library's limit for a lease.
+	// maxTTL is the library's limit for a lease and for the clock skew.
 	maxTTL = 366 * 24 * time.Hour
 	// noLimit is the wait without --wait and --try.
 	noLimit time.Duration = math.MaxInt64
@@ -66,6 +67,7 @@ func (o *options) register(cmd *cobra.Command) {
 	fl.IntVar(&o.semaphore, "semaphore", 1, "number of commands that may run concurrently; all must pass the same value")
 	fl.BoolVar(&o.try, "try", false, "fail instead of waiting if the holder is alive")
 	fl.DurationVar(&o.wait, "wait", 0, "maximum time to wait for the lock; 0 is like --try (default no limit)")
+	fl.DurationVar(&o.maxClockSkew, "max-clock-skew", 0, "how far this host's clock may be from true time; if all jobs pass it, --try answers at once (default: do not rely on the clock)")
 	fl.IntVarP(&o.conflictCode, "conflict-exit-code", "E", exitNotGranted, "exit code if the lock was not granted")
 	fl.DurationVar(&o.ttl, "ttl", defaultTTL, "lease duration: how long others wait if this host dies")
 	fl.DurationVar(&o.grace, "grace", 0, "time between SIGTERM and SIGKILL, if the lease cannot be renewed or the command leaves processes behind (default ttl/4)")
@@ -109,6 +111,7 @@ func (o *options) storeOptions(logger *slog.Logger) connect.Options {
 func (o *options) config(hooks lock.Hooks) lock.Config {
 	return lock.Config{
 		Owner: o.owner, TTL: o.ttl, RenewEvery: min(o.ttl/3, maxRenewEvery), PollEvery: min(o.ttl/10, maxPollEvery), Hooks: hooks,
+		MaxClockSkew: o.maxClockSkew,
 	}
 }
 
@@ -169,6 +172,8 @@ func (o *options) validate(given func(flag string) bool) (err error) {
 		return errors.New("--try and --wait are mutually exclusive")
 	case o.wait < 0:
 		return fmt.Errorf("--wait is %s and must not be negative; omit it to wait without limit", o.wait)
+	case given("max-clock-skew") && (o.maxClockSkew <= 0 || o.maxClockSkew > maxTTL):
+		return fmt.Errorf("--max-clock-skew is %s and must be positive and at most %s", o.maxClockSkew, maxTTL)
 	case o.ttl < minTTL:
 		return fmt.Errorf("--ttl is %s and must be at least %s", o.ttl, minTTL)
 	case o.ttl > maxTTL, o.ttl%time.Millisecond != 0:
