@@ -37,7 +37,13 @@ func TestAllBackends(t *testing.T) {
 				{"hand-off", testHandOff},
 				{"mutual exclusion", testMutualExclusion},
 				{"takeover", testTakeover},
+				{"takeover by tries", testTakeoverByTries},
+				{"local queue", testLocalQueue},
+				{"readers", testReaders},
+				{"release with lease context", testReleaseWithLeaseContext},
+				{"exit after close", testExitAfterClose},
 				{"lost reply", testLostReply},
+				{"lost writes", testLostWrites},
 			} {
 				t.Run(c.name, func(t *testing.T) { c.test(t, opened) })
 			}

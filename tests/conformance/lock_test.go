@@ -1,0 +1,273 @@
+package conformance_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/harness/backend"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/tests/conformance/storetest"
+)
+
+// meteredStore counts requests. Once cut is set it fails them, as if its process had exited.
+type meteredStore struct {
+	lock.Store
+	noWatch  bool
+	requests atomic.Int64 // reads and writes
+	watches  atomic.Int64
+	cut      atomic.Bool
+}
+
+func (s *meteredStore) admit() error {
+	if s.cut.Load() {
+		return lock.ErrUnavailable
+	}
+	s.requests.Add(1)
+	return nil
+}
+
+func (s *meteredStore) Capabilities() lock.Capabilities {
+	caps := lock.CapabilitiesOf(s.Store)
+	caps.Watch = caps.Watch && !s.noWatch
+	return caps
+}
+
+func (s *meteredStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	if err := s.admit(); err != nil {
+		return lock.Record{}, err
+	}
+	return s.Store.Get(ctx, key)
+}
+
+func (s *meteredStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if err := s.admit(); err != nil {
+		return "", err
+	}
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+func (s *meteredStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	if s.cut.Load() {
+		return lock.Record{}, lock.ErrUnavailable
+	}
+	s.watches.Add(1)
+	return s.Store.(lock.Watcher).Wait(ctx, key, after)
+}
+
+// wantRequests checks that n operations took one request each. It allows a quarter more, for
+// the first read and for retries.
+func (s *meteredStore) wantRequests(t *testing.T, n int) {
+	t.Helper()
+	if got, limit := int(s.requests.Load()), n+n/4; got > limit {
+		t.Errorf("%d requests for %d operations, want at most %d", got, n, limit)
+	}
+}
+
+// quietTTL is so long that no heartbeat is sent during a test.
+const quietTTL = time.Hour
+
+// concurrently calls f(0) to f(n-1), each in a goroutine, and ends the test if one fails.
+func concurrently(t *testing.T, n int, f func(ctx context.Context, i int) error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), storetest.Timeout)
+	defer cancel()
+	errs := make([]error, n)
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() { errs[i] = f(ctx, i) })
+	}
+	all.Wait()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func acquire(t *testing.T, c *lock.Client, name string, opts ...lock.Option) *lock.Lease {
+	t.Helper()
+	lease, err := c.Acquire(t.Context(), name, append(opts, lock.WithWaitLimit(storetest.Timeout))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return lease
+}
+
+// wantFree checks that the lock has no holder or waiter, and returns its last token.
+func wantFree(t *testing.T, c *lock.Client, name string) uint64 {
+	t.Helper()
+	info, err := c.Inspect(t.Context(), name)
+	if err != nil || info.Held() || len(info.Queue) > 0 {
+		t.Errorf("want a free lock, got %+v, %v", info, err)
+	}
+	return info.Token
+}
+
+// The goroutines of one client wait in its memory, not by polling or watching the store.
+func testLocalQueue(t *testing.T, opened backend.Instance) {
+	goroutines := slow.Size(20, 100)
+	for _, noWatch := range []bool{false, true} {
+		name := fmt.Sprint("local-queue-", noWatch)
+		store := &meteredStore{Store: connect(t, opened, 0, ""), noWatch: noWatch}
+		c := newClient(t, store, "c", quietTTL)
+		var started sync.WaitGroup
+		started.Add(goroutines)
+		var inside atomic.Int64
+		concurrently(t, goroutines, func(ctx context.Context, _ int) error {
+			started.Done()
+			return c.Do(ctx, name, func(ctx context.Context, _ *lock.Lease) error {
+				defer inside.Add(-1)
+				if inside.Add(1) > 1 {
+					return errors.New("two holders")
+				}
+				started.Wait()
+				return lock.SystemRuntime{}.Sleep(ctx, time.Millisecond)
+			})
+		})
+		store.wantRequests(t, 2*goroutines)
+		// A holder may watch the record, and wake up once or twice for its own writes.
+		if got := store.watches.Load(); got > int64(3*goroutines) {
+			t.Errorf("%d watches for %d grants", got, goroutines)
+		}
+		if token := wantFree(t, c, name); token != uint64(goroutines) {
+			t.Errorf("token %d after %d grants", token, goroutines)
+		}
+	}
+}
+
+// The readers of one client share a record, and must not spend their leases on conflicts
+// with each other.
+func testReaders(t *testing.T, opened backend.Instance) {
+	store := &meteredStore{Store: connect(t, opened, 0, "")}
+	c := newClient(t, store, "c", quietTTL)
+	leases := make([]*lock.Lease, slow.Size(20, 100))
+	concurrently(t, len(leases), func(ctx context.Context, i int) (err error) {
+		leases[i], err = c.Acquire(ctx, "readers", lock.WithMode(lock.Shared))
+		return err
+	})
+	concurrently(t, len(leases), func(ctx context.Context, i int) error { return leases[i].Renew(ctx) })
+	concurrently(t, len(leases), func(ctx context.Context, i int) error { return leases[i].Release(ctx) })
+	store.wantRequests(t, 3*len(leases))
+	if token := wantFree(t, c, "readers"); token != 1 {
+		t.Errorf("the readers ended with token %d, want 1", token)
+	}
+}
+
+// A client that only tries keeps its observations from one call to the next.
+func testTakeoverByTries(t *testing.T, opened backend.Instance) {
+	store := &meteredStore{Store: connect(t, opened, 0, "")}
+	dead := acquire(t, newClient(t, store, "dead", 300*time.Millisecond), "tried")
+	store.cut.Store(true)
+	c := newClient(t, connect(t, opened, 1, ""), "next", longTTL)
+	storetest.Eventually(t, "a try succeeds", func() bool {
+		next, err := c.TryAcquire(t.Context(), "tried")
+		if err != nil && !errors.Is(err, lock.ErrHeld) {
+			t.Fatal(err)
+		}
+		if err == nil && (dead.Valid() || next.Token() != dead.Token()+1) {
+			t.Errorf("taken over with token %d from %d, which is valid: %v", next.Token(), dead.Token(), dead.Valid())
+		}
+		return err == nil
+	})
+}
+
+// Release cancels the lease's context, which must not cancel the release.
+func testReleaseWithLeaseContext(t *testing.T, opened backend.Instance) {
+	c := newClient(t, connect(t, opened, 0, ""), "c", quietTTL)
+	lease := acquire(t, c, "own-context")
+	if err := lease.Release(lease.Context()); err != nil {
+		t.Error(err)
+	}
+	wantFree(t, c, "own-context")
+}
+
+// A process may exit as soon as Close returns, wherever its calls of Do were.
+func testExitAfterClose(t *testing.T, opened backend.Instance) {
+	const goroutines = 8
+	connection := connect(t, opened, 0, "")
+	observer := newClient(t, connect(t, opened, 1, ""), "observer", quietTTL)
+	for round := range slow.Size(3, 10) {
+		store, name := &meteredStore{Store: connection}, fmt.Sprint("closed-", round)
+		c := newClient(t, store, "c", quietTTL)
+		var grants atomic.Int64
+		busy := make(chan struct{})
+		concurrently(t, 1+goroutines, func(ctx context.Context, i int) (err error) {
+			if i == 0 {
+				defer store.cut.Store(true)
+				select {
+				case <-busy:
+				case <-ctx.Done():
+				}
+				return c.Close(ctx)
+			}
+			for err == nil {
+				err = c.Do(ctx, name, func(context.Context, *lock.Lease) error {
+					if grants.Add(1) == 2 {
+						close(busy)
+					}
+					// Vary whether Close meets a holder, a release or an acquire.
+					return lock.SystemRuntime{}.Sleep(ctx, time.Duration(round%3)*time.Millisecond)
+				})
+			}
+			if errors.Is(err, lock.ErrClosed) {
+				return nil
+			}
+			return err
+		})
+		wantFree(t, observer, name)
+	}
+}
+
+// After a failover that loses a release and some grants, each lock returns to one holder.
+func testLostWrites(t *testing.T, opened backend.Instance) {
+	loseWrites := opened.Faults().LoseWrites
+	if loseWrites == nil {
+		t.Skip("the backend cannot be made to lose writes")
+	}
+	a := newClient(t, connect(t, opened, 0, ""), "a", 3*time.Second)
+	release := func(l *lock.Lease) {
+		if err := l.Release(t.Context()); err != nil && !errors.Is(err, lock.ErrLost) { // on a busy host
+			t.Error(err)
+		}
+	}
+	released := acquire(t, a, "lost-release")
+	failover, err := loseWrites()
+	if err != nil {
+		t.Fatal(err)
+	}
+	release(released)
+	release(acquire(t, a, "lost-grants"))
+	// The next holder gets the same token as the first of these, and a smaller one than the second.
+	forgotten := []*lock.Lease{acquire(t, a, "lost-grant"), acquire(t, a, "lost-grants")}
+	if err := failover(); err != nil {
+		t.Fatal(err)
+	}
+
+	b := newClient(t, connect(t, opened, 1, ""), "b", quietTTL)
+	var current []*lock.Lease
+	for _, old := range forgotten {
+		next := acquire(t, b, old.Name())
+		if current = append(current, next); next.Token() != 1 {
+			t.Fatalf("%s: token %d, so the grant was not lost", old.Name(), next.Token())
+		}
+	}
+	for i, old := range forgotten {
+		// A lease that no renewal extends ends within its TTL.
+		storetest.Eventually(t, "the forgotten lease ends", func() bool {
+			if old.Renew(t.Context()) == nil {
+				t.Fatalf("%s: the forgotten lease was renewed", old.Name())
+			}
+			return errors.Is(context.Cause(old.Context()), lock.ErrLost)
+		})
+		if err := current[i].Renew(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}
+	if next := acquire(t, b, "lost-release"); next.Token() != released.Token()+1 {
+		t.Errorf("token %d came after %d", next.Token(), released.Token())
+	}
+}
