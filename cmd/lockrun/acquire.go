@@ -14,9 +14,6 @@ const (
 	// pollsPerTTL and minPollEvery set how soon a holder's heartbeat is noticed.
 	pollsPerTTL  = 50
 	minPollEvery = 10 * time.Millisecond
-	// evictWait is how long a job waits in the queue to remove a dead holder: long enough
-	// for a read and a write.
-	evictWait = time.Second
 )
 
 // acquire acquires the lock as o specifies. The error matches lock.ErrHeld if others did
@@ -55,8 +52,7 @@ type acquirer struct {
 	client *lock.Client
 }
 
-// tryEach acquires the first lock that is free, or returns the holder of each. Unlike
-// AcquireAny, it stops at the first failure of the store.
+// tryEach acquires the first lock that is free, or returns the holder of each.
 func (a acquirer) tryEach(ctx context.Context) (*lock.Lease, []*lock.HeldError, error) {
 	var all []*lock.HeldError
 	for _, name := range a.lockNames() {
@@ -115,7 +111,7 @@ func (a acquirer) takeOver(ctx context.Context, suspects []*suspect) (*lock.Leas
 				return nil, err
 			case err == nil && s.alive(info):
 			case err == nil && a.rt.Now() >= s.freeAt:
-				if lease, err := a.evict(ctx, s); !errors.Is(err, lock.ErrHeld) {
+				if lease, err := a.client.TryAcquire(ctx, s.Name, a.mode()); !errors.Is(err, lock.ErrHeld) {
 					return lease, err
 				}
 			default:
@@ -129,17 +125,6 @@ func (a acquirer) takeOver(ctx context.Context, suspects []*suspect) (*lock.Leas
 			return nil, err
 		}
 	}
-}
-
-// evict removes the expired holders of s, and acquires the lock unless others come first.
-func (a acquirer) evict(ctx context.Context, s *suspect) (*lock.Lease, error) {
-	lease, err := a.client.TryAcquire(ctx, s.Name, a.mode())
-	if held, ok := errors.AsType[*lock.HeldError](err); ok && held.Token == s.Token {
-		// A try does not write if a live waiter or reader is ahead, and those may all exit
-		// before they see the expiry. Joining the queue removes the expired entries.
-		return a.client.Acquire(ctx, s.Name, a.mode(), lock.WithWaitLimit(evictWait))
-	}
-	return lease, err
 }
 
 // conflictError describes held in terms of lockrun's flags. polled reports whether lockrun

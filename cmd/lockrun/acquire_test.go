@@ -355,6 +355,13 @@ func TestMaxClockSkew(t *testing.T) {
 				f.hold(impatient + skew)
 			}
 		},
+		"waiter without the flag": func(f *fleet) {
+			holder := f.hold(skew)
+			f.start("").crash()
+			holder.crash()
+			time.Sleep(2 * defaultTTL)
+			f.hold("--try" + skew)
+		},
 		"one permit without the flag": func(f *fleet) {
 			f.hold("--semaphore=3" + skew)
 			f.hold("--semaphore=3").crash()
