@@ -86,7 +86,7 @@ func TestLossMessageIncludesStoreError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer lease.Abandon(t.Context())
+	defer func() { _, _ = lease.Abandon(t.Context()) }()
 	_ = lease.Renew(t.Context())
 	if got := renewalFailure(lease); !strings.Contains(got, errOutage.Error()) {
 		t.Errorf("got %q, want the store's error", got)
