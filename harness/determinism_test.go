@@ -100,8 +100,8 @@ func TestDeterminismOfFullRuns(t *testing.T) {
 		{"reference", "all", 8, 0, 0},
 		{"reference", "all", 2, 12, 0},
 		{"reference", "all", 2, 6, 4},
-		{"reference/sessions", "all", 4, 0, 3},
-		{"reference/sessions", "none", 1, 0, 3},
+		{"reference/downgrade", "all", 4, 0, 3},
+		{"reference/downgrade", "none", 1, 0, 3},
 		{"reference/election", "all", 1, 0, 0},
 	}
 	for _, faults := range []string{

@@ -61,7 +61,7 @@ func (o *options) register(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.StringVar(&o.backend, "backend", "", "store that holds the lock: "+strings.Join(backends(), ", "))
 	fl.StringVar(&o.server, "server", "", "server address (default from the environment: NATS_URL, KUBECONFIG, MONGODB_URI, AWS_REGION...)")
-	fl.StringVar(&o.namespace, "namespace", "", "bucket, table, collection, Kubernetes namespace or directory that holds the locks (default \"locks\")")
+	fl.StringVar(&o.namespace, "namespace", "", "bucket, table, collection, key prefix, Kubernetes namespace or directory that holds the locks; the default depends on the backend")
 	fl.StringVar(&o.lock, "lock", "", "name of the lock")
 	fl.BoolVar(&o.shared, "shared", false, "acquire the lock in shared mode")
 	fl.IntVar(&o.semaphore, "semaphore", 1, "number of commands that may run concurrently; all must pass the same value")

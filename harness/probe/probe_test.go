@@ -266,7 +266,7 @@ func TestVerdictNeedsEveryFirstRequestReached(t *testing.T) {
 func TestReferencePasses(t *testing.T) {
 	names, seeds := []string{"reference"}, uint64(1)
 	if slow.Enabled() {
-		names, seeds = []string{"reference", "reference/sessions", "reference/semaphore", "reference/several", "reference/downgrade", "reference/election"}, 4
+		names, seeds = []string{"reference", "reference/semaphore", "reference/several", "reference/downgrade", "reference/election"}, 4
 	}
 	for _, name := range names {
 		for seed := range seeds {

@@ -80,7 +80,6 @@ func TestExplorationFindsBugsThatNeedObserver(t *testing.T) {
 	}{
 		{"unanswered-is-failure", linearizability.LockLinearizability, 0, scenario.DefaultMoves()},
 		{"heartbeat-not-joined", linearizability.LockLinearizability, 0, scenario.DefaultMoves()},
-		{"session-not-ended", linearizability.MutualExclusion, 9 * time.Second, scenario.Moves{Ops: 2, Faults: 1, Pauses: 1}},
 	} {
 		r := exploreHolding(t, x.name, x.hold, x.size, 10_000)
 		if r.Failure == nil {
