@@ -1,7 +1,7 @@
 // Command tlacheck model-checks the lock's TLA+ specification in docs/spec with TLC. Run
 // it from the root of the repository:
 //
-//	go run ./tools/tlacheck           what CI checks: some two minutes on two cores
+//	go run ./tools/tlacheck           what CI checks: about three CPU minutes
 //	go run ./tools/tlacheck -large    more clients and longer queues, too
 //	go run ./tools/tlacheck -runs N   more simulated runs
 //
@@ -42,7 +42,7 @@ type options struct {
 
 func main() {
 	var o options
-	flag.BoolVar(&o.large, "large", false, "check the large models, too, which takes an hour")
+	flag.BoolVar(&o.large, "large", false, "check the large models, too, which takes several CPU minutes more")
 	flag.Uint64Var(&o.runs, "runs", 100, "how many simulated runs are compared with the protocol")
 	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "how many models are checked at a time")
 	flag.StringVar(&o.out, "out", "results", "where spec.md and spec.json are written; empty for nowhere")

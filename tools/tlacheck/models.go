@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// model is one run of TLC: a module of docs/spec with values for its constants.
+// model is one run of TLC: values for the constants of docs/spec/Lock.tla.
 type model struct {
-	// Name says what is modelled or, if Breaks is set, which rule is broken.
+	// Name says what is modeled or, if Breaks is set, which rule is broken.
 	Name   string
 	Module string
 	// Breaks is the property that TLC must find broken. Without it, all must hold.
@@ -24,16 +24,19 @@ type model struct {
 	Rule        string
 }
 
-// The sizes are chosen so that all of small together takes some two minutes on two busy cores.
+// small returns the models that CI checks. They are sized to take about three CPU minutes
+// together. WallClock = TRUE has more behaviors but fewer states.
 func small() []model {
 	return append([]model{
-		{Name: "exclusive, with a queue", Module: "Lock"},
-		{Name: "exclusive, three clients", Module: "Lock", Set: []string{"Client = {a, b, c}", "MaxQueue = 0"}},
-		{Name: "shared", Module: "Lock", Set: both("MaxQueue = 0", "TTL = 1")},
-		{Name: "sessions", Module: "Session"},
-		{Name: "nobody is forgotten", Module: "Lock", Set: settled("MaxQueue = 2"), Live: true},
-		{Name: "runs of a lock that takes over too early", Module: "Trace", Runs: 10, First: 1, Rule: "early-takeover", Breaks: noStep},
-		{Name: "a run whose holder stands still before it renews", Module: "Trace", Runs: 1, First: 175},
+		{Name: "exclusive", Module: "Lock"},
+		{Name: "exclusive, three clients that only try", Module: "Lock", Set: []string{"Client = {a, b, c}", "MaxQueue = 0"}},
+		{Name: "exclusive, two waiters", Module: "Lock", Set: short("MaxQueue = 2", "Successor = TRUE")},
+		{Name: "shared", Module: "Lock", Set: both(short()...)},
+		{Name: "shared, three clients", Module: "Lock", Set: both(three("Successor = TRUE", "WallClock = TRUE")...)},
+		{Name: "no starvation", Module: "Lock", Set: synchronous("MaxQueue = 2"), Live: true},
+		{Name: "runs with early-takeover", Module: "Trace", Runs: 10, First: 1, Rule: "early-takeover", Breaks: noStep},
+		{Name: "runs with queue-ignored", Module: "Trace", Runs: 10, First: 1, Rule: "queue-ignored", Breaks: noStep},
+		{Name: "a run whose holder is paused before it renews", Module: "Trace", Runs: 1, First: 269},
 	}, broken()...)
 }
 
@@ -50,51 +53,54 @@ func simulatedRuns(n uint64) []model {
 
 func large() []model {
 	return []model{
-		{Name: "exclusive, with a queue, two open writes", Module: "Lock", Set: []string{"MaxQueue = 2", "MaxOpen = 2"}},
-		{Name: "exclusive, three clients with a queue", Module: "Lock", Set: []string{"Client = {a, b, c}"}},
-		{Name: "shared, longer leases", Module: "Lock", Set: both("MaxQueue = 0")},
-		{Name: "shared, three clients", Module: "Lock", Set: both("Client = {a, b, c}", "MaxQueue = 0")},
-		{Name: "nobody is forgotten, three clients", Module: "Lock", Set: settled("Client = {a, b, c}", "MaxQueue = 3"), Live: true},
+		{Name: "exclusive, three clients", Module: "Lock", Set: short("Client = {a, b, c}")},
+		{Name: "no starvation, three clients", Module: "Lock", Set: three("WallClock = TRUE"), Live: true},
+		{Name: "exclusive, two writes in flight", Module: "Lock", Set: short("MaxInFlight = 2")},
 	}
 }
 
-// broken are the rules of lock/mutant.go that the modules can express, and one that the lock itself once
-// broke (equal-beats).
+// broken returns a model for each mutation of lock/mutant.go that concerns a single lock.
 func broken() []model {
 	var all []model
 	add := func(breaks string, set []string, rules ...string) {
 		for _, rule := range rules {
-			all = append(all, model{Name: rule, Module: "Lock", Breaks: breaks, Live: breaks == forgotten, Set: append(slices.Clone(set), fmt.Sprintf("Broken = %q", rule))})
+			all = append(all, model{Name: rule, Module: "Lock", Breaks: breaks, Live: breaks == starvation, Set: append(slices.Clone(set), fmt.Sprintf("Broken = %q", rule))})
 		}
 	}
-	alone := []string{"MaxQueue = 0"}
-	add("MutualExclusion", alone, "lease-from-reply", "no-local-end", "no-drift-margin", "early-takeover", "beat-ignored", "equal-beats", "unanswered-is-success")
+	noQueue := []string{"MaxQueue = 0"}
+	add("MutualExclusion", noQueue, "lease-from-reply", "no-local-end", "no-drift-margin", "early-takeover", "beat-ignored")
 	add("MutualExclusion", both("MaxQueue = 0"), "reader-joins-writer", "writer-joins-readers", "downgrade-blind")
-	add("TokensRise", alone, "token-not-raised", "heartbeat-not-joined")
-	add("TokensRise", both("MaxQueue = 0"), "reader-token-not-raised", "downgrade-same-token")
-	add("MutualExclusion", nil, "successor-from-notice")
-	add("TokensRise", nil, "successor-token-not-raised")
-	// The network is not needed for this one, and three clients have too many states with it.
-	add("MutualExclusion", both("Client = {a, b, c}", "Settled = TRUE"), "successor-joins-readers")
-	add(forgotten, settled("MaxQueue = 2", "Successor = FALSE"), "queue-ignored")
-	return append(all, model{Name: "session-not-ended", Module: "Session", Breaks: "MutualExclusion", Set: []string{`Broken = "session-not-ended"`}})
+	add("TokensIncrease", noQueue, "token-not-raised")
+	add("TokensIncrease", both("MaxQueue = 0"), "reader-token-not-raised", "downgrade-same-token")
+	add("TokensIncrease", nil, "successor-token-not-raised")
+	add("MutualExclusion", both(three()...), "successor-joins-readers")
+	add("FIFO", both(three()...), "queue-ignored", "reader-passes-writer")
+	add(starvation, three("WallClock = TRUE"), "queue-ignored")
+	return all
 }
 
-// replayed reports whether the counterexample can happen to the lock's code: it has an end, is about one record,
-// and lock/mutant.go can break its rule.
-func (m *model) replayed() bool {
-	return m.Module == "Lock" && m.Breaks != "" && !m.Live && m.Name != "equal-beats"
+// replayed reports whether the model has a finite counterexample, which is replayed against
+// the lock's code.
+func (m *model) replayed() bool { return m.Module == "Lock" && m.Breaks != "" && !m.Live }
+
+func both(set ...string) []string {
+	return append(set, `Modes = {"exclusive", "shared"}`)
 }
 
-func both(set ...string) []string { return append(set, `Modes = {"exclusive", "shared"}`) }
+// short makes a lease one tick long, and lets it expire as early as any clock allows.
+func short(set ...string) []string { return append(set, "TTL = 1", "WallClock = TRUE") }
 
-func settled(set ...string) []string {
-	return append([]string{"Settled = TRUE", "TTL = 1", "Drift = 0"}, set...)
+func synchronous(set ...string) []string { return append(set, "Synchronous = TRUE") }
+
+// three has a holder and two waiters, but no network faults or crashes, which would multiply
+// the states.
+func three(set ...string) []string {
+	return synchronous(append(set, "Client = {a, b, c}", "MaxQueue = 2", "MaxCrashes = 0")...)
 }
 
 const (
-	forgotten = "NobodyIsForgotten"
-	noStep    = "TraceNext" // a write of a run is no step of the protocol
+	starvation = "NoStarvation"
+	noStep     = "TraceNext" // a write of a run is no step of the protocol
 )
 
 var assignment = regexp.MustCompile(`(?m)^  (\w+) = .*$`)
@@ -121,9 +127,9 @@ func (m *model) config(own string) (string, error) {
 	}
 	switch {
 	case m.Live:
-		head = "SPECIFICATION FairSpec\nPROPERTY " + forgotten + "\nVIEW View\n"
-	case m.Breaks == "TokensRise":
-		head = "SPECIFICATION Spec\nPROPERTY TokensRise\nVIEW View\nSYMMETRY Symmetry\n"
+		head = "SPECIFICATION FairSpec\nPROPERTY " + starvation + "\nVIEW View\n"
+	case m.Breaks == "TokensIncrease", m.Breaks == "FIFO":
+		head = "SPECIFICATION Spec\nPROPERTY " + m.Breaks + "\nVIEW View\nSYMMETRY Symmetry\n"
 	case m.Breaks != "":
 		head = "SPECIFICATION Spec\nINVARIANT " + m.Breaks + "\nVIEW View\nSYMMETRY Symmetry\n"
 	}

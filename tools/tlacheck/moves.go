@@ -12,35 +12,37 @@ import (
 type move struct {
 	What   string `json:"what"` // a mode in which the lock is asked for, write, learn, downgrade, release or tick
 	Client string `json:"client,omitempty"`
-	// Holders and Queue are the clients in the record after a write, sorted.
+	// Holders and Queue are the clients in the record after a write. Holders is sorted.
 	Holders string `json:"holders,omitempty"`
 	Queue   string `json:"queue,omitempty"`
 }
 
 var (
 	told  = regexp.MustCompile(`/\\ told = [^/:]*`)
-	words = regexp.MustCompile(`<<"(\w+)"(?:, (\w))?(?:, \{(.*?)\}, \{(.*?)\})?>>`)
+	words = regexp.MustCompile(`<<"(\w+)"(?:, (\w))?(?:, \{(.*?)\}, <<(.*?)>>)?>>`)
 )
 
 // parseMoves returns the moves in what TLC printed.
 func parseMoves(out string) (moves []move) {
 	for _, state := range told.FindAllString(out, -1) {
 		for _, w := range words.FindAllStringSubmatch(state, -1) {
-			moves = append(moves, move{w[1], w[2], letters(strings.Split(w[3], ", ")), letters(strings.Split(w[4], ", "))})
+			moves = append(moves, move{w[1], w[2], sorted(letters(w[3])), letters(w[4])})
 		}
 	}
 	return moves
 }
 
-func letters(clients []string) string { return strings.Join(slices.Sorted(slices.Values(clients)), "") }
+func letters(list string) string { return strings.NewReplacer(",", "", " ", "").Replace(list) }
 
-// owners returns the clients of entries in the form that a move uses.
+func sorted(clients string) string { return string(slices.Sorted(slices.Values([]byte(clients)))) }
+
+// owners returns the clients of entries, in order. The name of an owner begins with its client.
 func owners(entries []entry) string {
-	var all []string
+	var all []byte
 	for _, e := range entries {
-		all = append(all, e.Owner)
+		all = append(all, e.Owner[0])
 	}
-	return letters(all)
+	return string(all)
 }
 
 // formatMoves returns moves as one line for people.

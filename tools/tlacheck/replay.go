@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,7 +19,7 @@ import (
 // holder is withheld until the client's "learn" move. The lock decides what to write and
 // when, so each move waits for it.
 const (
-	replayTTL  = 10 * time.Minute
+	replayTTL  = 30 * time.Second // the longest that a waiter's entry has too
 	tick       = replayTTL / 2    // TTL = 2 in Lock.cfg
 	settleTime = replayTTL / 1000 // long enough for every client to read the record again
 )
@@ -43,13 +42,14 @@ func confirm(r *result) error {
 
 // A replay is the state of a counterexample being replayed.
 type replay struct {
-	w      *sim.World
-	rule   string
-	actors map[string]*actor
-	next   *move // the write that may be applied
-	record stored
-	broken string // a property
-	err    error
+	w       *sim.World
+	rule    string
+	actors  map[string]*actor
+	started int   // actors
+	next    *move // the write that may be applied
+	record  stored
+	broken  string // a property
+	err     error
 }
 
 // replayMoves returns the property that the moves break, if any, and how many of them the lock has made.
@@ -89,12 +89,14 @@ func (r *replay) start(m move) {
 	node := r.w.Node(int(m.Client[0] - 'a'))
 	a := &actor{Store: node.Store(), r: r, node: node, name: m.Client}
 	r.actors[m.Client] = a
+	r.started++
+	owner := fmt.Sprint(a.name, r.started)
 	rt := node.Runtime()
 	if r.rule != "" {
 		rt = brokenRuntime{rt, r.rule}
 	}
 	node.Go(func() {
-		c, err := lock.New(a, lock.Config{Runtime: rt, Owner: a.name, TTL: replayTTL, RenewEvery: settleTime / 2, PollEvery: settleTime / 2})
+		c, err := lock.New(a, lock.Config{Runtime: rt, Owner: owner, TTL: replayTTL, RenewEvery: settleTime / 2, PollEvery: settleTime / 2})
 		if r.err = cmp.Or(r.err, err); err == nil {
 			a.lease, _ = c.Acquire(context.Background(), runLock, lock.WithMode(lock.Mode(m.What)))
 		}
@@ -112,11 +114,7 @@ func (r *replay) apply(m move) bool {
 		if a.leaves != "" {
 			a.node.Go(a.leave)
 		}
-		for _, other := range r.actors {
-			if other == a || r.queues() {
-				other.answer()
-			}
-		}
+		a.answer()
 		return r.until(func() bool { return r.next == nil })
 	case "learn":
 		return r.learn(a)
@@ -132,10 +130,8 @@ func (r *replay) apply(m move) bool {
 	return true
 }
 
-// learn delivers a client's withheld responses. A client that no record has named gets a
-// timeout.
+// learn delivers a client's withheld responses.
 func (r *replay) learn(a *actor) bool {
-	a.unanswered = !a.named
 	return r.until(func() bool {
 		a.answer()
 		return a.lease != nil
@@ -167,21 +163,44 @@ func (r *replay) advance(d time.Duration) {
 	}
 }
 
-// wrote checks TokensRise.
+// wrote checks TokensIncrease and FIFO.
 func (r *replay) wrote(sim.Write) {
 	rec, _ := r.w.Peek(runLock)
 	before := r.record
 	r.record = r.decode(rec.Value)
+	switch {
+	case tokenRepeated(&before, &r.record):
+		r.broken = cmp.Or(r.broken, "TokensIncrease")
+	case overtaken(&before, &r.record):
+		r.broken = cmp.Or(r.broken, "FIFO")
+	}
+}
+
+// tokenRepeated reports whether a write granted the lock without increasing the token, other
+// than to readers that join others.
+func tokenRepeated(before, after *stored) bool {
 	stayed := 0
-	for _, h := range r.record.Holders {
-		if slices.ContainsFunc(before.Holders, func(b entry) bool { return b.ID == h.ID }) {
+	for _, h := range after.Holders {
+		if index(before.Holders, h) >= 0 {
 			stayed++
 		}
 	}
-	joined := stayed > 0 && before.Mode == string(lock.Shared) && r.record.Mode == before.Mode
-	if stayed < len(r.record.Holders) && r.record.Token <= before.Token && !joined {
-		r.broken = cmp.Or(r.broken, "TokensRise")
+	joined := stayed > 0 && before.Mode == string(lock.Shared) && after.Mode == before.Mode
+	return stayed < len(after.Holders) && after.Token <= before.Token && !joined
+}
+
+// overtaken reports whether a write put more entries ahead of a waiter.
+func overtaken(before, after *stored) bool {
+	for i, w := range before.Queue {
+		if j := index(after.Queue, w); j >= 0 && len(after.Holders)+j > len(before.Holders)+i {
+			return true
+		}
 	}
+	return false
+}
+
+func index(entries []entry, e entry) int {
+	return slices.IndexFunc(entries, func(other entry) bool { return other.key() == e.key() })
 }
 
 func (r *replay) decode(value []byte) (s stored) {
@@ -199,10 +218,9 @@ type actor struct {
 	// leaves is the move that ends the lease. It is made with the next write, which the lock sends at once.
 	leaves string
 
-	asked      bool // its move that asks for the lock has come
-	named      bool // an answer has named it as a holder
-	unanswered bool // its next write is lost
-	withheld   bool // a response is being withheld
+	asked    bool // its move that asks for the lock has come
+	named    bool // an answer has named it as a holder
+	withheld bool // a response is being withheld
 }
 
 func (a *actor) leave() {
@@ -240,31 +258,19 @@ func (a *actor) Get(ctx context.Context, key string) (lock.Record, error) {
 func (a *actor) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	r := a.r
 	s := r.decode(value)
-	write := move{"write", a.name, owners(s.Holders), owners(s.Queue)}
+	write := move{"write", a.name, sorted(owners(s.Holders)), owners(s.Queue)}
 	isNext := r.next != nil && *r.next == write && r.actors[a.name] == a
 	cutOff := a.lease != nil && (r.next == nil || r.next.Client != a.name) // or it would learn of a loss
 	if current, _ := r.w.Peek(key); current.Revision != old && !cutOff {
 		return "", lock.ErrConflict
 	}
-	if a.unanswered {
-		a.unanswered = false
-		return "", errors.New("no answer")
-	}
-	if !isNext && !r.renewsMeanwhile(write) {
+	if !isNext {
 		return "", lock.ErrUnavailable
 	}
 	rev, err := a.Store.CompareAndSwap(ctx, key, old, value)
-	if err == nil && isNext {
+	if err == nil {
 		r.next = nil
 		a.withhold(value)
 	}
 	return rev, err
 }
-
-// renewsMeanwhile reports whether write is a renewal while the next move adds a queue
-// entry. The lock waits half a ttl before it queues; Lock.tla does not.
-func (r *replay) renewsMeanwhile(write move) bool {
-	return r.queues() && write.Holders == r.next.Holders && write.Queue == owners(r.record.Queue)
-}
-
-func (r *replay) queues() bool { return r.next != nil && len(r.next.Queue) > len(r.record.Queue) }

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +18,7 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// The simulated runs that are compared with docs/spec: three clients acquire, hold and release one
+// The simulated runs that are compared with docs/spec: three clients wait for, hold and release one
 // lock for two minutes, under all faults that the lock's promises cover but refusals.
 const (
 	runClients = 3
@@ -25,22 +29,23 @@ const (
 
 // A write is a write that the store applied, in the form that docs/spec/Trace.tla reads.
 type write struct {
-	client, attempt int
-	wants           string // the mode of the attempt
-	leaves          bool   // the write removes it from the record
-	sent, at        time.Duration
-	token           uint64
-	mode            string
-	holders         []heartbeat
-	queue           []id
-	valid           []int // clients that considered their lease valid
+	attempt
+	wants          string // the mode of the heartbeat that it writes; empty if there is none
+	sent, at       time.Duration
+	token          uint64
+	mode           string
+	holders, queue []logged
+	valid          []int // the clients whose lease was valid
 }
 
-type id struct{ client, attempt int }
+// An attempt is a call of Acquire. The attempts of each client are numbered from 1.
+type attempt struct{ client, serial int }
 
-type heartbeat struct {
-	id
-	known bool // it was in the record before
+// logged is an entry of a write.
+type logged struct {
+	attempt
+	mode  string
+	fresh bool // its heartbeat was not in the record before
 }
 
 // stored is the part of a lock's record that matters here.
@@ -58,44 +63,26 @@ type entry struct {
 	Mode  string `json:"mode"`
 }
 
-func (n entry) mode() string {
-	if n.Mode == "" {
-		return string(lock.Exclusive)
-	}
-	return n.Mode
+// key identifies the call that wrote e. Its id changes while it waits, except for the serial
+// number at the end.
+func (e entry) key() string {
+	_, serial, _ := strings.Cut(e.ID, "-")
+	return e.Owner + " " + serial
 }
 
-// attempts numbers the attempts of each client from 1. An attempt has several ids in the store,
-// and the same serial number at their end.
-type attempts struct {
-	known map[string]id
-	last  [runClients]int
-	wants map[id]string
-}
-
-func (a *attempts) of(n entry) id {
-	_, serial, _ := strings.Cut(n.ID, "-")
-	key := n.Owner + " " + serial
-	if known, ok := a.known[key]; ok {
-		return known
-	}
-	node, _, _ := strings.Cut(n.Owner, ".")
-	client, _ := strconv.Atoi(node)
-	a.last[client]++
-	a.known[key] = id{client, a.last[client]}
-	return a.known[key]
-}
+func (s *stored) entries() []entry { return slices.Concat(s.Holders, s.Queue) }
 
 // simulated is one run.
 type simulated struct {
-	w      *sim.World
-	seed   uint64
-	rule   string // of lock/mutant.go that is broken, or empty
-	leases [runClients]*lock.Lease
-	before stored
-	names  attempts
-	writes []write
-	err    error
+	w        *sim.World
+	seed     uint64
+	rule     string // of lock/mutant.go that is broken, or empty
+	leases   [runClients]*lock.Lease
+	before   stored             // the record before the current write
+	attempts map[string]attempt // by entry.key
+	serials  [runClients]int    // of the last attempts
+	writes   []write
+	err      error
 }
 
 // simulate returns the writes of one run.
@@ -111,13 +98,20 @@ func simulate(seed uint64, rule string) ([]write, error) {
 	plan := fault.Generate(random, fault.GenerateConfig{
 		Kinds: kinds, Clients: runClients, Until: runFor, TTL: runTTL, MaxClockDriftPPM: 10_000,
 	})
+	if seed%10 == 0 { // random faults rarely get a write applied after its timeout
+		for i := range runClients {
+			plan = slices.Insert(plan, i, fault.Fault{
+				Kind: fault.Latency, Target: i, Duration: runTTL, Amount: int64(runTTL / 2), Selector: fault.Selector{Ops: fault.Writes},
+			})
+		}
+	}
 	watch := random.Choose("watch", 2) == 0
 	w, err := sim.New(sim.Config{Chooser: random, Plan: plan, Clients: runClients, Store: sim.StoreConfig{Watch: watch}})
 	if err != nil {
 		return nil, err
 	}
 	defer w.Close()
-	s := &simulated{w: w, seed: seed, rule: rule, names: attempts{known: map[string]id{}, wants: map[id]string{}}}
+	s := &simulated{w: w, seed: seed, rule: rule, attempts: map[string]attempt{}}
 	w.OnWrite(s.wrote)
 	for i := range runClients {
 		w.Node(i).OnStart(func() { s.runClient(w.Node(i)) })
@@ -155,7 +149,17 @@ func (s *simulated) runClient(n *sim.Node) {
 		if s.w.Choose("mode", 3) == 0 {
 			mode = lock.Shared
 		}
-		l, err := c.Acquire(ctx, runLock, lock.WithMode(mode))
+		opts := []lock.Option{lock.WithMode(mode)}
+		if s.w.Choose("limit", 4) == 0 {
+			opts = append(opts, lock.WithWaitLimit(held/4))
+		}
+		l, err := c.Acquire(ctx, runLock, opts...)
+		if errors.Is(err, lock.ErrWaitLimit) {
+			if !errors.Is(err, lock.ErrHeld) {
+				_ = rt.Sleep(ctx, 2*runTTL) // outlast the cleanup, which takes at most a TTL
+			}
+			continue
+		}
 		if err != nil {
 			s.err = fmt.Errorf("seed %d: %w", s.seed, err)
 			return
@@ -169,55 +173,73 @@ func (s *simulated) runClient(n *sim.Node) {
 // wrote records a write that the store has just applied.
 func (s *simulated) wrote(w sim.Write) {
 	rec, _ := s.w.Peek(runLock)
-	var now stored
-	if err := json.Unmarshal(rec.Value, &now); err != nil {
+	var after stored
+	if err := json.Unmarshal(rec.Value, &after); err != nil {
 		s.err = fmt.Errorf("seed %d: %w", s.seed, err)
 		return
 	}
 	before := s.before
-	s.before = now
-	x := write{client: w.Client, sent: w.Sent, at: w.At, token: now.Token, mode: now.Mode}
+	if reflect.DeepEqual(before, after) {
+		return // it only keeps a write in doubt from being applied
+	}
+	s.before = after
+	x := write{
+		sent: w.Sent, at: w.At, token: after.Token, mode: after.Mode,
+		holders: s.log(after.Holders, after.Mode, &before), queue: s.log(after.Queue, string(lock.Exclusive), &before),
+	}
+	x.attempt = attempt{w.Client, s.serials[w.Client]}
+	for _, e := range slices.Concat(x.holders, x.queue) {
+		if e.fresh && e.attempt == x.attempt {
+			x.wants = e.mode
+		}
+	}
 	for i, l := range s.leases {
 		if l != nil && l.Valid() {
 			x.valid = append(x.valid, i)
 		}
 	}
-	own := id{client: -1} // of the client that wrote, new or gone
-	for _, h := range now.Holders {
-		name := s.names.of(h)
-		known := slices.ContainsFunc(before.Holders, func(b entry) bool { return b.ID == h.ID && b.Beat == h.Beat })
-		x.holders = append(x.holders, heartbeat{name, known})
-		if !known && name.client == w.Client {
-			own, s.names.wants[name] = name, now.Mode
-		}
+	if x.wants == "" {
+		x.attempt = s.leaver(x.attempt, &before, &after)
 	}
-	for _, q := range now.Queue {
-		name := s.names.of(q)
-		x.queue = append(x.queue, name)
-		if name.client == w.Client && !slices.Contains(before.Queue, q) {
-			own, s.names.wants[name] = name, q.mode()
-		}
-	}
-	if own.client < 0 {
-		for _, b := range slices.Concat(before.Holders, before.Queue) {
-			// An older attempt is a queue entry left by a crashed process.
-			if name := s.names.of(b); name == (id{w.Client, s.names.last[w.Client]}) && !x.names(name) {
-				own, x.leaves = name, true
-			}
-		}
-	}
-	if own.client < 0 { // it dropped a waiter that had died, or wrote the same again
-		if n := len(s.writes); n > 0 {
-			s.writes[n-1].queue = x.queue
-		}
-		return
-	}
-	x.attempt, x.wants = own.attempt, s.names.wants[own]
 	s.writes = append(s.writes, x)
 }
 
-func (x *write) names(name id) bool {
-	return slices.Contains(x.queue, name) || slices.ContainsFunc(x.holders, func(h heartbeat) bool { return h.id == name })
+// leaver returns the attempt that made a write without a heartbeat, given the last one of its
+// client that has had an entry.
+func (s *simulated) leaver(last attempt, before, after *stored) attempt {
+	in := func(entries []entry) bool {
+		return slices.ContainsFunc(entries, func(e entry) bool { return s.attempts[e.key()] == last })
+	}
+	held, had, has := in(before.Holders), in(before.entries()), in(after.entries())
+	if !held && !has {
+		// A call that has left the queue still acquires the lock if it then finds it free. In
+		// Lock.tla that is another attempt.
+		maps.DeleteFunc(s.attempts, func(_ string, a attempt) bool { return a == last })
+	}
+	if had && !has {
+		return last
+	}
+	s.serials[last.client]++ // one without an entry, which only removes expired ones
+	return attempt{last.client, s.serials[last.client]}
+}
+
+// log converts entries, which have the given mode unless they state another, and numbers the
+// new attempts among them.
+func (s *simulated) log(entries []entry, mode string, before *stored) []logged {
+	var all []logged
+	for _, e := range entries {
+		a, ok := s.attempts[e.key()]
+		if !ok {
+			node, _, _ := strings.Cut(e.Owner, ".")
+			client, _ := strconv.Atoi(node)
+			s.serials[client]++
+			a = attempt{client, s.serials[client]}
+			s.attempts[e.key()] = a
+		}
+		known := slices.ContainsFunc(before.entries(), func(b entry) bool { return b.ID == e.ID && b.Beat == e.Beat })
+		all = append(all, logged{a, cmp.Or(e.Mode, mode), !known})
+	}
+	return all
 }
 
 // brokenRuntime makes package lock break a rule (lock/mutant.go).

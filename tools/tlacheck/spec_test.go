@@ -1,7 +1,6 @@
 package main
 
 import (
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,11 +11,9 @@ import (
 
 var dir = filepath.Join("..", "..", "docs", "spec")
 
-// notModeled are the rules that no module can express, with the reason.
+// notModeled are the rules that Lock.tla cannot express, with the reason.
 var notModeled = map[string]string{
-	"unanswered-is-failure": "it gives a wrong answer to the caller, and the modules have no answers",
-	"several-not-sorted":    "it takes two locks for two clients to wait for each other, and the modules have one",
-	"reader-passes-writer":  "it takes three clients to starve one, which is too much for CI",
+	"several-not-sorted": "a deadlock takes two locks, and Lock.tla has one",
 }
 
 func TestModelsCoverLockMutants(t *testing.T) {
@@ -38,7 +35,6 @@ func TestModelsCoverLockMutants(t *testing.T) {
 		}
 		delete(modelled, rule[1])
 	}
-	maps.DeleteFunc(modelled, func(rule string, _ bool) bool { return rule == "equal-beats" })
 	if len(modelled) > 0 {
 		t.Errorf("lock/mutant.go has none of %v", modelled)
 	}
@@ -85,10 +81,10 @@ func TestConclusions(t *testing.T) {
 	)
 	for _, c := range []struct{ must, out, want string }{
 		{"", finished + "\n" + counts + depth, "holds"},
-		{"TokensRise", finished + "\n" + counts + depth, "NOT NOTICED"},
-		{"TokensRise", "Error: Action property TokensRise is violated.\n" + trace + counts, "breaks TokensRise"},
+		{"TokensIncrease", finished + "\n" + counts + depth, "NOT NOTICED"},
+		{"TokensIncrease", "Error: Action property TokensIncrease is violated.\n" + trace + counts, "breaks TokensIncrease"},
 		{"", "Error: Invariant MutualExclusion is violated.\n" + trace + counts, "BREAKS MutualExclusion"},
-		{forgotten, "Error: " + temporal + "\n" + trace + counts, "breaks " + forgotten},
+		{starvation, "Error: " + temporal + "\n" + trace + counts, "breaks " + starvation},
 		{"", "Error: TLC threw an unexpected exception.\n" + counts, ""},
 		{"", finished, ""},
 	} {
@@ -112,20 +108,8 @@ func TestSimulatedRunsCoverEveryStep(t *testing.T) {
 		}
 		var before write
 		for _, x := range run {
-			for _, h := range x.holders {
-				switch {
-				case h.known:
-				case h.client != x.client:
-					found["successor"]++
-				case before.names(h.id) && !slices.Contains(before.queue, h.id):
-					found["renewal"]++
-				case len(x.holders) > 1:
-					found["reader joins"]++
-				case len(before.holders) > 0:
-					found["takeover"]++
-				default:
-					found["grant"]++
-				}
+			for _, step := range steps(&before, &x) {
+				found[step]++
 			}
 			if x.at-x.sent > runTTL/3 {
 				found["late write"]++
@@ -134,17 +118,51 @@ func TestSimulatedRunsCoverEveryStep(t *testing.T) {
 		}
 	}
 	t.Log(found)
-	for _, what := range []string{"grant", "renewal", "takeover", "reader joins", "late write", "successor"} {
+	for _, what := range []string{
+		"grant", "renewal", "takeover", "reader joins", "hand-off", "late write",
+		"enqueue", "second waiter", "waiter renews", "waiter leaves", "waiter expires",
+	} {
 		if found[what] == 0 {
 			t.Errorf("no %s in 100 runs", what)
 		}
 	}
 }
 
+// steps returns the kinds of step that x makes after the write before.
+func steps(before, x *write) (kinds []string) {
+	in := func(entries []logged, e logged) bool {
+		return slices.ContainsFunc(entries, func(other logged) bool { return other.attempt == e.attempt })
+	}
+	add := func(kind string, happened bool) {
+		if happened {
+			kinds = append(kinds, kind)
+		}
+	}
+	for _, e := range x.holders {
+		held := in(before.holders, e)
+		add("renewal", held && e.fresh)
+		add("grant", len(before.holders) == 0)
+		add("hand-off", !held && x.wants == "")
+		add("takeover", !held && e.fresh && len(before.holders) > 0 && x.token > before.token)
+		add("reader joins", !held && x.token == before.token)
+	}
+	for i, e := range x.queue {
+		add("enqueue", !in(before.queue, e))
+		add("second waiter", !in(before.queue, e) && i > 0)
+		add("waiter renews", in(before.queue, e) && e.fresh)
+	}
+	for _, e := range before.queue {
+		gone := !in(x.holders, e) && !in(x.queue, e)
+		add("waiter leaves", gone && e.attempt == x.attempt)
+		add("waiter expires", gone && e.attempt != x.attempt)
+	}
+	return kinds
+}
+
 func TestConfirmRequiresMatchingRule(t *testing.T) {
-	moves := parseMoves(`/\ told = <<<<>>, {<<>>, <<"exclusive", a>>}, <<"write", a, {a}, {}>>>>
+	moves := parseMoves(`/\ told = <<<<>>, {<<>>, <<"exclusive", a>>}, <<"write", a, {a}, <<>>>>>>
 /\ told = <<<<"tick">>, {<<"learn", a>>}, <<>>>>
-/\ told = <<<<>>, {<<"exclusive", b>>}, <<"write", b, {b}, {}>>>>
+/\ told = <<<<>>, {<<"exclusive", b>>}, <<"write", b, {b}, <<>>>>>>
 /\ told = <<<<>>, {<<"learn", b>>}, <<>>>>`)
 	if got, want := formatMoves(moves), "a exclusive, a write (a), tick, a learn, b exclusive, b write (b), b learn"; got != want {
 		t.Fatalf("%s, want %s", got, want)

@@ -84,6 +84,9 @@ func (t *checker) tlc(ctx context.Context, m model, module, config string, flags
 	}
 	args := []string{"-XX:+UseSerialGC", "-Xmx2g", "-Djava.io.tmpdir=" + work, "-DTLA-Library=" + t.dir, "-cp", t.jar,
 		"tlc2.TLC", "-workers", "1", "-nowarning", "-metadir", work}
+	if m.Breaks != "" && !m.Live { // too short for the optimizing compiler to pay off
+		args = append([]string{"-XX:TieredStopAtLevel=1"}, args...)
+	}
 	cmd := exec.CommandContext(ctx, t.java, append(append(args, flags...), "Checked.tla")...)
 	cmd.Dir = work
 	out, err := cmd.CombinedOutput()
@@ -106,7 +109,7 @@ func parse(m model, out string) (*result, bool) {
 	if found := violated.FindStringSubmatch(out); found != nil {
 		r.Broken = found[1]
 	} else if strings.Contains(out, temporal) {
-		r.Broken = forgotten
+		r.Broken = starvation
 	} else if strings.Contains(out, deadlock) {
 		r.Broken = noStep
 	}

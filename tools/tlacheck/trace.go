@@ -1,13 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
 	"strings"
 )
 
-// compare reports whether simulated runs are behaviours of docs/spec/Lock.tla.
+// compare reports whether simulated runs are behaviors of docs/spec/Lock.tla.
 func (t *checker) compare(ctx context.Context, m model) (*result, error) {
 	var b strings.Builder
 	writes := 0
@@ -26,7 +27,7 @@ func (t *checker) compare(ctx context.Context, m model) (*result, error) {
 		b.WriteString(">>\n")
 		writes += len(run)
 	}
-	b.WriteString(">>\nFirst == TraceInit(Runs)\nThen == TraceNext(Runs)\nValid == ValidIsBelieved(Runs)\n====\n")
+	b.WriteString(">>\nFirst == TraceInit(Runs)\nThen == TraceNext(Runs)\nLeasesAgree == ValidInSpec(Runs)\n====\n")
 	r, err := t.tlc(ctx, m, b.String(), traceConfig)
 	if err == nil {
 		r.Runs, r.Writes = int(m.Runs), writes
@@ -36,34 +37,31 @@ func (t *checker) compare(ctx context.Context, m model) (*result, error) {
 
 var traceConfig = fmt.Sprintf(`INIT First
 NEXT Then
-INVARIANTS MutualExclusion NamedByRecord Valid
+INVARIANTS MutualExclusion ValidLeaseIsHolder LeasesAgree
 CONSTANTS
   Client = {0, 1, 2}
   Modes = {"exclusive", "shared"}
   TTL = %d
   Drift = %d
-  MaxQueue = 128
-  MaxOpen = 1
-  Successor = TRUE
-  Settled = FALSE
-  Crashes = 0
+  MaxQueue = 64
+  MaxInFlight = 1
+  WallClock = FALSE
+  Successor = FALSE
+  Synchronous = FALSE
+  MaxCrashes = 0
   Broken = "none"
 `, runTTL.Microseconds(), runTTL.Microseconds()/100)
 
 // tla writes x as a record of TLA+. Times are in microseconds: TLC's numbers have 32 bits.
 func (x *write) tla(b *strings.Builder) {
-	mode := x.mode
-	if mode == "" {
-		mode = "none"
-	}
-	fmt.Fprintf(b, `[client |-> %d, attempt |-> %d, wants |-> %q, leaves |-> %s, sent |-> %d, at |-> %d, token |-> %d, mode |-> %q, holders |-> {`,
-		x.client, x.attempt, x.wants, strings.ToUpper(strconv.FormatBool(x.leaves)), x.sent.Microseconds(), x.at.Microseconds(), x.token, mode)
+	fmt.Fprintf(b, `[client |-> %d, serial |-> %d, wants |-> %q, sent |-> %d, at |-> %d, token |-> %d, mode |-> %q, holders |-> {`,
+		x.client, x.serial, cmp.Or(x.wants, "none"), x.sent.Microseconds(), x.at.Microseconds(), x.token, cmp.Or(x.mode, "none"))
 	for i, h := range x.holders {
-		fmt.Fprintf(b, "%s<<%s, %s>>", comma(i), h.id, strings.ToUpper(strconv.FormatBool(h.known)))
+		b.WriteString(comma(i) + h.tla())
 	}
 	b.WriteString("}, queue |-> <<")
 	for i, q := range x.queue {
-		b.WriteString(comma(i) + q.String())
+		b.WriteString(comma(i) + q.tla())
 	}
 	b.WriteString(">>, valid |-> {")
 	for i, c := range x.valid {
@@ -72,7 +70,9 @@ func (x *write) tla(b *strings.Builder) {
 	b.WriteString("}]")
 }
 
-func (i id) String() string { return fmt.Sprintf("<<%d, %d>>", i.client, i.attempt) }
+func (e logged) tla() string {
+	return fmt.Sprintf("<<<<%d, %d>>, %q, %s>>", e.client, e.serial, e.mode, strings.ToUpper(strconv.FormatBool(e.fresh)))
+}
 
 func comma(i int) string {
 	if i == 0 {
