@@ -70,9 +70,14 @@ func (l *lease) update(a protocol.Response, from, now instant) {
 	case a.Type == protocol.Renewing || a.Type == protocol.Renewed && a.Message != "":
 		l.report.At, l.report.By, l.report.HeldUntil = reported.local, by, reported.local
 	case a.Type == protocol.OK || a.Type == protocol.Renewed:
+		before := l.report
 		l.report = subjects.Report{At: reported.local, By: by, HeldUntil: reported.local}
 		if a.Valid != nil {
 			l.report.Until, l.report.Bounded = reported.local+time.Duration(*a.Valid), true
+			if *a.Valid == 0 && before.Bounded {
+				// Libraries clamp at 0, so the lease may have ended long ago.
+				l.report.Until = min(l.report.Until, before.Until)
+			}
 		}
 	case a.Type == protocol.Lost:
 		if l.lost.Err() == nil {

@@ -136,6 +136,48 @@ func TestGrantUsesProgramTimestamp(t *testing.T) {
 	}
 }
 
+// Most libraries clamp the remaining time at 0, which does not say when the lease ended.
+func TestZeroValidityDoesNotExtendLease(t *testing.T) {
+	for name, test := range map[string]struct {
+		grant, check string        // the validity in the answers; checks follow after 3 s and 6 s
+		until        time.Duration // after the grant
+	}{
+		"after the deadline":  {`,"valid_ns":1000000000`, "0", time.Second},
+		"before the deadline": {`,"valid_ns":9000000000`, "0", 3 * time.Second},
+		"without a deadline":  {"", "0", 3 * time.Second},
+		"still valid":         {`,"valid_ns":1000000000`, "1", 6*time.Second + 1},
+		"negative":            {`,"valid_ns":1000000000`, "-1000000000", 5 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			failed := play(t, func(r protocol.Request) []string {
+				if r.Type == protocol.Check {
+					return []string{`{"type":"ok","id":ID,"at_ns":NOW,"valid_ns":` + test.check + `}`}
+				}
+				return respondWith(`{"type":"ok","id":ID,"at_ns":NOW` + test.grant + `}`)(r)
+			}, func(t *testing.T, c *program.Client, s *script) {
+				l, err := c.Acquire(t.Context(), "a", subjects.Options{})
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				granted := s.now()
+				for range 2 {
+					time.Sleep(3 * time.Second)
+					if err := l.(subjects.Remote).Check(t.Context()); err != nil {
+						t.Error(err)
+					}
+				}
+				if until, bounded := l.ValidUntil(); !bounded || until-granted != test.until {
+					t.Errorf("valid for %v (%v), want %v", until-granted, bounded, test.until)
+				}
+			})
+			if failed != nil {
+				t.Error(failed)
+			}
+		})
+	}
+}
+
 func TestResponseErrors(t *testing.T) {
 	for text, want := range map[string]error{
 		`{"type":"held","id":ID,"holder":"c3","token":4,"free_in_ns":5}`:                  lock.ErrHeld,

@@ -146,8 +146,8 @@ type Response struct {
 	// At is the clock reading taken just before the reported state was read. If it is 0, the
 	// program cannot read the clock and the time of the request is used.
 	At int64 `json:"at_ns,omitempty"`
-	// Valid is how long after At the holder may use the lease: negative if it has expired, nil if
-	// the holder knows no deadline.
+	// Valid is how long after At the holder may use the lease: nil if it knows no deadline, negative
+	// if the lease expired that long ago, and 0 if it is over and the holder does not say since when.
 	Valid *int64 `json:"valid_ns,omitempty"`
 	// Since, in Lost, is the last time at which the lease had certainly not been reported lost.
 	Since int64 `json:"since_ns,omitempty"`
