@@ -163,13 +163,20 @@ func (d *director) callStep(name scenario.Step, k *claim, begin func()) {
 	d.endStep()
 }
 
-// holdStep holds the lock until its first renewal is complete.
+// holdStep holds the lock until its first renewal is complete. That may come later than the profile says,
+// because the interval was measured while another client waited, but it is due within a lease.
 func (d *director) holdStep(name scenario.Step) {
 	d.step(name, nil)
-	if hold := 3 * d.probe.Profile.RenewEvery.D() / 2; name == d.probe.Point.Step {
-		d.within(2*hold, d.hasFired)
-	} else if d.probe.Fault == "" {
-		d.sleep(hold)
+	from, every := d.now(), d.probe.Profile.RenewEvery.D()
+	renewed := func() bool { return len(d.requests(victim, from+1)) > 0 }
+	switch {
+	case every == 0:
+	case name == d.probe.Point.Step:
+		d.within(max(3*every, d.period()), d.hasFired)
+	case d.probe.Fault == "":
+		if d.sleep(3 * every / 2); !renewed() && d.within(d.period()-3*every/2, renewed) {
+			d.sleep(every / 2)
+		}
 	}
 	d.endStep()
 }

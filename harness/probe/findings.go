@@ -399,12 +399,7 @@ func (e *engine) summarize() {
 	}
 	slices.SortStableFunc(e.Findings, func(a, b Finding) int { return cmp.Compare(rank(a), rank(b)) })
 	for _, f := range slices.Sorted(maps.Keys(e.unsupported)) {
-		why := e.unsupported[f]
-		if i := slices.IndexFunc(e.NotTested, func(n NotTested) bool { return n.Why == why }); i >= 0 {
-			e.NotTested[i].What += ", " + string(f)
-		} else {
-			e.NotTested = append(e.NotTested, NotTested{What: string(f), Why: why})
-		}
+		e.noteNotTested(string(f), e.unsupported[f])
 	}
 	if len(e.varying) > 0 {
 		e.Notes = append(e.Notes, "the requests vary between runs, and only those that always occur were probed: "+strings.Join(e.varying, ", "))

@@ -144,7 +144,9 @@ func (e *engine) measureHold(m *scenario.Profile, r *harness.Result) {
 	lease := max(m.Takeover, e.Scenario.TTL).D()
 	if reports || !ok || extended(r, first, next, lease) || time.Duration(next.At-first.At) > 3*lease/2+r.Counters.Stalled/2 || time.Duration(next.At) > hold.To {
 		m.Renewed = true
-		m.RenewEvery = shorter(m.RenewEvery, e.interval(r, scenario.Victim, hold))
+		if every := e.interval(r, scenario.Victim, hold); every > 0 {
+			m.RenewEvery, e.renewals = shorter(m.RenewEvery, every), stepRequests(r, scenario.StepHold)
+		}
 		m.Session = m.Session || e.repeatsOnlyIdleOps(stepRequests(r, scenario.StepHold))
 	}
 	m.PollEvery = shorter(m.PollEvery, e.interval(r, scenario.Contender, hold))
@@ -174,28 +176,59 @@ func extended(r *harness.Result, first, next history.Event, lease time.Duration)
 	return last-time.Duration(first.At) > lease/5+r.Counters.Stalled && time.Duration(next.At)-last > lease*9/10+r.Counters.Stalled
 }
 
-// interval returns the median time between a client's most frequent requests in a step, or 0 if none is
+// interval returns the usual time between a client's most frequent requests in a step, or 0 if none is
 // repeated. Requests in quick succession count as one.
 func (e *engine) interval(r *harness.Result, client int, step harness.StepSpan) time.Duration {
+	requests := filter(r.Requests[step.First:step.End], func(q wire.Request) bool {
+		return q.Client == client && !q.Background && !e.idleOps[q.Op] && q.Op != "Wait" // a watch returns when others write
+	})
 	succession := e.Scenario.TTL.D() / 200
-	last, gaps := map[string]time.Duration{}, map[string][]time.Duration{}
-	var most []time.Duration
-	for _, q := range r.Requests[step.First:step.End] {
-		if q.Client != client || q.Background || e.idleOps[q.Op] || q.Op == "Wait" { // a watch returns when others write
-			continue
+	gaps := repetitions(requests, succession)
+	if len(gaps) == 0 { // opaque writes may differ in size each time
+		requests = filter(requests, func(q wire.Request) bool { return q.Opaque })
+		for i := range requests {
+			requests[i].Op = ""
 		}
+		gaps = repetitions(requests, succession)
+	}
+	// A write that conflicts with another client's is retried after a round trip, which has no upper bound
+	// on a busy host. Retries can be most of the gaps, but they take little of the time. So the median is
+	// weighted by length.
+	slices.Sort(gaps)
+	left := total(gaps) / 2
+	for _, gap := range gaps {
+		if left -= gap; left <= 0 {
+			return gap
+		}
+	}
+	return 0
+}
+
+// repetitions returns the gaps longer than succession between the requests with the most frequent
+// operation. Operations that are repeated only briefly, as in one series of retries, are left out.
+func repetitions(requests []wire.Request, succession time.Duration) (most []time.Duration) {
+	last, gaps := map[string]time.Duration{}, map[string][]time.Duration{}
+	var longest time.Duration
+	for _, q := range requests {
 		if before, ok := last[q.Op]; ok && q.Sent-before > succession {
-			if gaps[q.Op] = append(gaps[q.Op], q.Sent-before); len(gaps[q.Op]) > len(most) {
-				most = gaps[q.Op]
-			}
+			gaps[q.Op] = append(gaps[q.Op], q.Sent-before)
+			longest = max(longest, total(gaps[q.Op]))
 		}
 		last[q.Op] = q.Sent
 	}
-	if len(most) == 0 {
-		return 0
+	for _, q := range requests {
+		if g := gaps[q.Op]; len(g) > len(most) && total(g) >= longest/2 {
+			most = g
+		}
 	}
-	slices.Sort(most)
-	return most[len(most)/2]
+	return most
+}
+
+func total(gaps []time.Duration) (sum time.Duration) {
+	for _, gap := range gaps {
+		sum += gap
+	}
+	return sum
 }
 
 func findStep(r *harness.Result, name scenario.Step) (harness.StepSpan, bool) {

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -131,10 +132,16 @@ func (e *engine) plan(ctx context.Context) error {
 		e.entries = append(e.entries, &entry{probe: scenario.Probe{Script: script}})
 	}
 	for _, p := range stepPlans {
-		e.planStep(p, filter(runs, func(r *harness.Result) bool {
+		reached := filter(runs, func(r *harness.Result) bool {
 			_, ok := findStep(r, p.step)
 			return ok && r.Scenario.Probe.Script == p.script
-		}))
+		})
+		switch {
+		case len(reached) > 0:
+			e.planStep(p, reached)
+		case slices.Contains(scripts, p.script) && p.step != scenario.StepRenew: // not every lease can be renewed manually
+			e.noteUnreached(p)
+		}
 	}
 	e.entries = append(e.entries, &entry{probe: scenario.Probe{Script: scenario.ScriptBurst}}, &entry{probe: scenario.Probe{Script: scenario.ScriptTryBurst}})
 	if len(e.Only) > 0 {
@@ -146,6 +153,27 @@ func (e *engine) plan(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// noteUnreached lists a step as not tested because its script ended before it, unless Only excludes it.
+func (e *engine) noteUnreached(p stepPlan) {
+	name := string(p.step) + "/"
+	selects := func(prefix string) bool { return strings.HasPrefix(name, prefix) || strings.HasPrefix(prefix, name) }
+	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, selects) {
+		return
+	}
+	why := fmt.Sprintf("not reached, because the script %s ended early without a fault", p.script)
+	e.noteNotTested(string(p.step), why)
+	e.Incomplete = cmp.Or(e.Incomplete, fmt.Sprintf("the step %s was %s", p.step, why))
+}
+
+// noteNotTested adds to NotTested, which has one element for each reason.
+func (e *engine) noteNotTested(what, why string) {
+	if i := slices.IndexFunc(e.NotTested, func(n NotTested) bool { return n.Why == why }); i >= 0 {
+		e.NotTested[i].What += ", " + what
+	} else {
+		e.NotTested = append(e.NotTested, NotTested{What: what, Why: why})
+	}
 }
 
 // noteUnnamedRequests lists a check as not tested if it could not fail, because no request shows its lock.
@@ -166,9 +194,6 @@ func (e *engine) noteUnnamedRequests(runs []*harness.Result) {
 
 // planStep adds the probes of a step, given runs of its script without faults.
 func (e *engine) planStep(p stepPlan, runs []*harness.Result) {
-	if len(runs) == 0 {
-		return
-	}
 	add := func(at scenario.Point, v variant) {
 		e.entries = append(e.entries, &entry{probe: scenario.Probe{Script: p.script, Point: at, Fault: v.fault, Reaction: v.reaction}})
 	}
@@ -213,13 +238,34 @@ func (e *engine) covered(call Call, like []scenario.Step) bool {
 // The second may differ from the first, such as the check after a subscription; later ones do not.
 const maxRepeats = 2
 
-// points returns the requests of a step that occur in all runs, and notes if others occur in some.
+// points returns the requests of a step that occur in all runs, and notes if others occur in some. If none
+// does, it returns those that any run suggests, so that their probes are either run or listed as not reached.
 func (e *engine) points(p stepPlan, runs []*harness.Result) (points []scenario.Point, requests []wire.Request) {
+	notPing := func(q wire.Request) bool { return !e.idleOps[q.Op] }
 	var samples [][]wire.Request
 	for _, r := range runs {
-		samples = append(samples, filter(stepRequests(r, p.step), func(q wire.Request) bool { return !e.idleOps[q.Op] }))
+		samples = append(samples, filter(stepRequests(r, p.step), notPing))
 	}
 	first, last := samples[0], samples[len(samples)-1]
+	if points, requests = commonPoints(p, first, last); len(points) > 0 {
+		if !p.repeats && (len(points) < len(first) || len(points) < len(last)) {
+			e.varying = append(e.varying, fmt.Sprintf("%s (%d and %d)", p.step, len(first), len(last)))
+		}
+		return points, requests
+	}
+	if p.call == renewing && p.repeats {
+		samples = append(samples, filter(e.renewals, notPing))
+	}
+	for _, sample := range samples {
+		if len(sample) > 0 {
+			return commonPoints(p, sample, sample)
+		}
+	}
+	return nil, nil
+}
+
+// commonPoints returns the requests that two samples of a step have in common.
+func commonPoints(p stepPlan, first, last []wire.Request) (points []scenario.Point, requests []wire.Request) {
 	// Writes whose size varies, such as those with a random number as text, are known only by position.
 	bySize := !slices.ContainsFunc(first, func(q wire.Request) bool {
 		return q.Opaque && !slices.ContainsFunc(last, func(other wire.Request) bool { return other.Op == q.Op })
@@ -238,9 +284,6 @@ func (e *engine) points(p stepPlan, runs []*harness.Result) (points []scenario.P
 			requests = append(requests, q)
 			points = append(points, scenario.Point{Step: p.step, Index: len(requests), Op: op, Nth: seen[op]})
 		}
-	}
-	if !p.repeats && (len(points) < len(first) || len(points) < len(last)) {
-		e.varying = append(e.varying, fmt.Sprintf("%s (%d and %d)", p.step, len(first), len(last)))
 	}
 	return points, requests
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/subjects"
+	"github.com/lockproof/lockproof/wire"
 )
 
 // Config configures Run. The zero value works on the simulated store.
@@ -99,6 +100,8 @@ type engine struct {
 	// which are taken for pings.
 	idleOps map[string]bool
 	varying []string // the steps whose requests differ between runs
+	// renewals are the requests of a long hold, if a holder repeats any.
+	renewals []wire.Request
 
 	// Guarded by mu while probes run:
 	mu          sync.Mutex

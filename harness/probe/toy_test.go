@@ -20,6 +20,9 @@ type toy struct {
 	declinesRenewal                                         bool // with manual: as a program that declared the ability for all its leases
 	session                                                 bool // with renews: leases end with a session, which has its own heartbeat
 	pings                                                   bool // a client reads an unrelated key now and then
+	retries                                                 bool // with renews: a renewal is sent three times, as after conflicts on a slow host
+	// refusals, if set, counts the refused writes of all clients. A holder then renews after each.
+	refusals *atomic.Int64
 	// Bugs:
 	readThenRemove     bool // the release is not atomic
 	releaseNothing     bool
@@ -45,6 +48,8 @@ type toy struct {
 	ownerIsClient      bool // all leases of a client write the same value
 	renewsLatestOnly   bool // of the leases of a client
 	renewerRests       bool // a lease that begins soon after a failed renewal is not renewed
+	renewsOnDemand     bool // with refusals: and at no other time
+	releaseHangs       bool // except for a client's first
 	// Set-up errors:
 	unreachable bool
 	lease       time.Duration // the reported validity, instead of the ttl
@@ -167,6 +172,9 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options
 			return err
 		})
 		conflict := errors.Is(err, lock.ErrConflict)
+		if conflict && c.refusals != nil {
+			c.refusals.Add(1)
+		}
 		switch {
 		case err == nil || c.errorIsSuccess && !conflict:
 			if l.grant(began); c.manual {
@@ -245,7 +253,7 @@ func (l *toyLease) grant(sent time.Duration) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	join := c.env.Runtime.Go(func() {
-		for c.env.Runtime.Sleep(ctx, c.env.Settings.RenewEvery) == nil && (l.renew() || c.renewsAfterRelease) && !c.renewsOnce {
+		for n := 0; l.awaitRenewal(ctx, n) == nil && (l.renew() || c.renewsAfterRelease) && !c.renewsOnce; n++ {
 		}
 	})
 	l.stop = func() {
@@ -254,6 +262,24 @@ func (l *toyLease) grant(sent time.Duration) {
 			join()
 		}
 	}
+}
+
+// awaitRenewal sleeps until the renewal with the number n is due.
+func (l *toyLease) awaitRenewal(ctx context.Context, n int) error {
+	c, every := l.c, l.c.env.Settings.RenewEvery
+	if c.retries && n%3 > 0 {
+		every /= 10
+	}
+	if c.refusals == nil {
+		return c.env.Runtime.Sleep(ctx, every)
+	}
+	before := c.refusals.Load()
+	for i := 0; i < 10 || c.renewsOnDemand; i++ {
+		if err := c.env.Runtime.Sleep(ctx, every/10); err != nil || c.refusals.Load() > before {
+			return err
+		}
+	}
+	return nil
 }
 
 func (l *toyLease) extend(sent time.Duration) {
@@ -312,6 +338,9 @@ func (l *toyLease) Release(ctx context.Context) error {
 	c := l.c
 	if l.depth.Load() > 0 {
 		return nil
+	}
+	if c.releaseHangs && c.calls.Add(1) > 1 {
+		return c.env.Runtime.Sleep(ctx, time.Hour)
 	}
 	l.stop()
 	defer l.lose(lock.ErrReleased)

@@ -1,0 +1,78 @@
+package probe_test
+
+import (
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/harness"
+	"github.com/lockproof/lockproof/harness/probe"
+	"github.com/lockproof/lockproof/harness/scenario"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/subjects"
+)
+
+// renewalProbes counts the probes with the given status that target a request of the step hold.
+func renewalProbes(s *probe.Summary, status harness.ProbeStatus) int {
+	n := 0
+	for _, r := range s.Probes {
+		if p := r.Scenario.Probe.Point; p.Step == scenario.StepHold && p.Index > 0 && r.Outcome.Status == status {
+			n++
+		}
+	}
+	return n
+}
+
+var onlyHold = probe.Config{Only: []string{"hold/"}}
+
+func TestRenewalIntervalIgnoresRetries(t *testing.T) {
+	s := run(t, toy{renews: true, retries: true}.subject(), watchable, onlyHold)
+	if got, want := s.Profile.RenewEvery, s.Scenario.RenewEvery; got < want || got > want*11/10 {
+		t.Errorf("renewed every %s, want %s", got, want)
+	}
+	if renewalProbes(s, harness.ProbeOK) == 0 {
+		t.Error("no renewal was probed")
+	}
+}
+
+// The interval is measured while another client waits, and the renewals are probed while none does.
+func TestRenewalLaterThanMeasuredIsProbed(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // one run at a time, because they share the counter
+	fastPolls := watchable
+	fastPolls.PollEvery = scenario.Duration(20 * time.Millisecond)
+	s := run(t, toy{renews: true, refusals: new(atomic.Int64)}.subject(), fastPolls, onlyHold)
+	if s.Profile.RenewEvery > s.Scenario.RenewEvery/3 {
+		t.Fatalf("renewed every %s, want much less than %s", s.Profile.RenewEvery, s.Scenario.RenewEvery)
+	}
+	if ok, missed := renewalProbes(s, harness.ProbeOK), renewalProbes(s, harness.ProbeNotReached); ok == 0 || missed > 0 {
+		t.Errorf("%d probes of renewals are ok, and %d not reached", ok, missed)
+	}
+}
+
+func TestRenewalNeverSeenIsNotReached(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // one run at a time, because they share the counter
+	subject := toy{renews: true, noDeadline: true, refusals: new(atomic.Int64), renewsOnDemand: true}.subject()
+	subject.BucketTTL = false
+	subject.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
+	s := run(t, subject, watchable, probe.Config{Only: []string{"hold/1", "release/1/turn"}})
+	if renewalProbes(s, harness.ProbeNotReached) == 0 {
+		t.Error("no probe of a renewal is listed as not reached")
+	}
+	wantVerdict(t, s, linearizability.Unknown)
+}
+
+// A script that ends early shows no requests of its later steps.
+func TestStepNeverSeenIsNotReached(t *testing.T) {
+	subject := toy{releaseHangs: true}.subject()
+	s := run(t, subject, watchable, probe.Config{Only: []string{"acquire/1/crash", "reacquire"}})
+	if !slices.ContainsFunc(s.NotTested, func(n probe.NotTested) bool { return strings.Contains(n.What, "reacquire") }) || s.Incomplete == "" {
+		t.Errorf("not tested: %v; incomplete: %q", s.NotTested, s.Incomplete)
+	}
+	if s = run(t, subject, watchable, probe.Config{Only: []string{"acquire/1/crash"}}); s.Incomplete != "" {
+		t.Errorf("incomplete because of a step that was not selected: %s", s.Incomplete)
+	}
+}
