@@ -148,6 +148,21 @@ func TestLinearizabilityIsSoundWithRetakes(t *testing.T) {
 	t.Logf("oracle, checker: %v", found)
 }
 
+// Two overlapping acquires of a client may be one lease. A renewal extends it in either order.
+func TestRenewalExtendsRetakenLease(t *testing.T) {
+	const renewed = "ShortestLease=50 ShortestBelief=50 Release=held; acquire c0 0-5; acquire c0 0-15; renew c0 15-20"
+	for rival, want := range map[string]Status{"acquire c1 50-64": Violation, "acquire c1 50-65": OK} {
+		p, h := historytest.Parse(renewed + "; " + rival)
+		var c Checker
+		if err := c.load(&p, h); err != nil {
+			t.Fatal(err)
+		}
+		if oracle, got := oracleVerdict(p, h), c.lockLinearizability(t.Context(), &p); oracle != want || got.Verdict != want {
+			t.Errorf("%s: oracle %v, checker %v, want %v: %s", rival, oracle, got.Verdict, want, got.Detail)
+		}
+	}
+}
+
 // Porcupine and the prefix search each check every lock of every known history in full.
 func TestSearchAndPorcupineAgreeOnTestdata(t *testing.T) {
 	for name, file := range testdataFiles(t, "*") {

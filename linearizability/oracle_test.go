@@ -230,7 +230,7 @@ func (s *oracleSearch) from(st oracleState) bool {
 	}
 	state := []int64{int64(st.done), st.now, int64(st.largest), int64(st.largestWriter)}
 	for _, h := range st.holders {
-		state = append(state, h.grant)
+		state = append(state, h.grant, h.lo)
 	}
 	packed, _ := binary.Append(nil, binary.LittleEndian, state) // cannot fail for []int64
 	key := string(packed)
@@ -261,7 +261,7 @@ func (s *oracleSearch) from(st oracleState) bool {
 // outcomes returns the states that an operation may lead to. If a client may reacquire its own
 // lease, its consecutive grants are one lease: a response about one may apply to the other, and
 // releasing one may end both. An expiry ends only its own grant, because reacquiring extends the
-// lease.
+// lease. So does a renewal, whichever grant it applies to.
 func (s *oracleSearch) outcomes(st oracleState, op oracleOp) []oracleState {
 	var all []oracleState
 	if next, ok := s.perform(st, op); ok {
@@ -295,7 +295,14 @@ func (s *oracleSearch) outcomes(st oracleState, op oracleOp) []oracleState {
 			}
 		}
 	case "held":
-		all = append(all, st)
+		for i, t := range st.holders {
+			if t.client == op.client {
+				next := st
+				next.holders = slices.Clone(st.holders)
+				next.holders[i].lo = max(t.lo, op.lo)
+				all = append(all, next)
+			}
+		}
 	case "release", "end":
 		all = append(all, st, without)
 	}
